@@ -35,7 +35,7 @@ linters:
 
   settings:
     depguard:
-      # Who may import whom. internal/deps holds the same rules for what is imported indirectly. A name is a prefix, unless
+      # Who may import whom. tools/deps holds the same rules for what is imported indirectly. A name is a prefix, unless
       # it ends with a dollar.
       rules:
         core:
@@ -108,13 +108,13 @@ linters:
             - "!$test"
             - "!${config-path}/conformance/**"
             - "!${config-path}/internal/testenv/**"
-            - "!${config-path}/transports/idemhttp/internal/rules/**"
+            - "!${config-path}/internal/testenv/rules/**"
           deny:
             - pkg: testing
               desc: a user's binary must not contain it
             - pkg: github.com/idem-go/idem/internal/testenv
               desc: for tests only
-            - pkg: github.com/idem-go/idem/transports/idemhttp/internal/rules
+            - pkg: github.com/idem-go/idem/internal/testenv/rules
               desc: for tests only
     embeddedstructfieldcheck:
       empty-line: false
@@ -189,10 +189,10 @@ linters:
           - prealloc
           - unparam
       # The suite is test code that others run.
-      - path: ^(conformance|internal/testenv|transports/idemhttp/internal/rules)/
+      - path: ^(conformance|internal/testenv)/
         linters: [containedctx, dupl, funlen, gocognit, goconst, gosec, prealloc, thelper, unparam]
       # Programs and examples print.
-      - path: ^(cmd|examples|benchmarks)/|example_test\.go$
+      - path: ^(cmd|examples|integration/benchmarks)/|example_test\.go$
         linters: [forbidigo]
 
 formatters:

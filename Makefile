@@ -50,13 +50,13 @@ histories: ## Check ten thousand random histories of every driver (HISTORIES=100
 PROGRAMS ?= 10000
 .PHONY: programs
 programs: ## Run ten thousand random programs that combine the features on every store (PROGRAMS=1000)
-	@scripts/services run $(SERVERS) -- go test -count=1 -v -timeout=60m ./internal/programs -programs=$(PROGRAMS) $(ARGS)
+	@scripts/services run $(SERVERS) -- go -C integration test -count=1 -v -timeout=60m ./programs -programs=$(PROGRAMS) $(ARGS)
 
 # To choose the duration and more: make soak SOAK=30m ARGS='-seed=7'
 SOAK ?= 10m
 .PHONY: soak
 soak: ## Run all drivers for ten minutes while servers and connections fail, and count the effects (SOAK=30m)
-	@scripts/services run $(ALL_SERVERS) -- go -C internal/soak run -race . -for=$(SOAK) $(ARGS)
+	@scripts/services run $(ALL_SERVERS) -- go -C integration/soak run -race . -for=$(SOAK) $(ARGS)
 
 .PHONY: bench
 bench: ## Run every module's benchmarks against all servers
@@ -86,11 +86,11 @@ lint-scripts:
 
 .PHONY: lint-docs
 lint-docs:
-	@go -C internal/docs run . $(CURDIR)
+	@go -C tools/docs run . $(CURDIR)
 
 .PHONY: llms
 llms: ## Write llms.txt, the reference for coding assistants
-	@go -C internal/docs run . -write $(CURDIR)
+	@go -C tools/docs run . -write $(CURDIR)
 
 # On Debian and Ubuntu: apt-get install spin
 .PHONY: model

@@ -9,9 +9,9 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/envelope"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // call holds the parts of a call that do not depend on the type of its result. [task] embeds it

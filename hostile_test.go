@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/idem-go/idem/internal/envelope"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 func TestReadingADamagedOutcomeAllocatesLittle(t *testing.T) { //nolint:paralleltest // it measures

@@ -11,9 +11,9 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/envelope"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // operationSetting is an option of [NewOperation] that a call cannot override.

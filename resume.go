@@ -11,10 +11,10 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/envelope"
+	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
-	"github.com/idem-go/idem/internal/resume"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // MaxResumableInput is the largest encoded input of a call that can be resumed: 64 KiB.

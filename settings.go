@@ -11,9 +11,9 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/envelope"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // settings holds the options that an operation sets as defaults, and that a call can override.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/idem-go/idem/internal/engine/parallel"
 	"github.com/idem-go/idem/internal/identity"
-	"github.com/idem-go/idem/internal/parallel"
 )
 
 // KeyFunc returns the key of an input. [Wrap] takes one, and so do packages idemqueue and

@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // records is a log in memory.
@@ -128,7 +129,7 @@ func TestRecordThatHasChangedSinceItWasShownIsNotChanged(t *testing.T) {
 	lose(t, op, "lost")
 	s := open(t, d, console.WithActions(ann))
 	shown := s.get(lostRecord)
-	must(t, op.Resolve(t.Context(), "lost", idem.Succeeded("receipt of a colleague")))
+	testenv.Must(t, op.Resolve(t.Context(), "lost", idem.Succeeded("receipt of a colleague")))
 	for _, filled := range [][]string{{"not-run", ""}, {"not-run", "yes"}, {"forget", "yes"}} {
 		p := s.post(lostChange, shown.form("action", filled[0], "why", "x", "confirmed", filled[1]))
 		if p.status != http.StatusConflict || !p.says("the record has changed since it was shown") {

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestOldestUnknownPaymentIsFirst(t *testing.T) {
@@ -95,7 +96,7 @@ func TestListCanBeFilteredAndHasPages(t *testing.T) {
 	t.Parallel()
 	op, d := payments(t)
 	refunds, err := idem.NewOperation("refunds", d, idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	for i := range 60 {
 		pay(t, op, fmt.Sprintf("pay-%02d", i), nil)
 	}
@@ -133,7 +134,7 @@ func TestConsoleWorksBelowAnyPath(t *testing.T) {
 	op, d := payments(t)
 	lose(t, op, "a/b?c=d&e")
 	pages, err := console.New(d, console.WithActions(ann))
-	must(t, err)
+	testenv.Must(t, err)
 	mux := http.NewServeMux()
 	mux.Handle("/idem/", pages)
 	mux.Handle("/admin/store/", http.StripPrefix("/admin/store", pages))

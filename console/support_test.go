@@ -17,25 +17,19 @@ import (
 	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	"github.com/idem-go/idem/internal/leaks"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // payments returns an operation with a new store.
 func payments(t *testing.T) (*idem.Operation, driver.Driver) {
 	t.Helper()
 	d, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("payments", d, idem.AtMostOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	return op, d
 }
 
@@ -75,7 +69,7 @@ type site struct {
 func open(t *testing.T, d driver.Driver, opts ...console.Option) site {
 	t.Helper()
 	pages, err := console.New(d, opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	return serve(t, pages, "/")
 }
 
@@ -110,17 +104,17 @@ func (s site) post(link string, form url.Values) page {
 func (s site) send(method, link string, form url.Values, header http.Header) page {
 	s.t.Helper()
 	base, err := url.Parse(s.url)
-	must(s.t, err)
+	testenv.Must(s.t, err)
 	address, err := base.Parse(link)
-	must(s.t, err)
+	testenv.Must(s.t, err)
 	r, err := http.NewRequestWithContext(s.t.Context(), method, address.String(), strings.NewReader(form.Encode()))
-	must(s.t, err)
+	testenv.Must(s.t, err)
 	maps.Copy(r.Header, header)
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	res, err := s.client.Do(r)
-	must(s.t, err)
+	testenv.Must(s.t, err)
 	body, err := io.ReadAll(res.Body)
-	must(s.t, errors.Join(err, res.Body.Close()))
+	testenv.Must(s.t, errors.Join(err, res.Body.Close()))
 	return page{res.StatusCode, res.Request.URL, res.Header, string(body)}
 }
 

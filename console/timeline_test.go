@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestTimelineSaysHowLongARecordHasExistedAndIsKept(t *testing.T) {
@@ -17,13 +18,13 @@ func TestTimelineSaysHowLongARecordHasExistedAndIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		op, d := payments(t)
 		pages, err := console.New(d)
-		must(t, err)
+		testenv.Must(t, err)
 		lose(t, op, "lost")
 		_, err = d.Claim(t.Context(), driver.ClaimParams{
 			Key: driver.Key{Scope: "payments", ID: "running"}, Token: driver.Token{1}, Format: 1, Guarantee: driver.AtLeastOnce,
 			Lease: 3 * time.Hour, OnLapse: driver.TakeOver, Retention: time.Hour,
 		})
-		must(t, err)
+		testenv.Must(t, err)
 		time.Sleep(2 * time.Hour)
 		for key, says := range map[string][]string{
 			"lost":    {"ran for 0s", "unknown for 2 hours", "kept for ever"},

@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // attributes returns the attributes of a call in idem.call.duration. failure is the value of
@@ -31,14 +32,14 @@ func TestCallsAreCountedByOutcomeUnderEachGuarantee(t *testing.T) {
 			t.Parallel()
 			r := newRecorder(t)
 			op := idem.On(r.operation(t, database(t), g))
-			must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
+			testenv.Must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
 				if err := idem.Do(context.Background(), "pay-1", nothing, op); err == nil {
 					t.Error("the function ran again for a duplicate")
 				}
 				return nil
 			}, op, idem.WithFingerprint("500 EUR")))
-			must(t, idem.Do(t.Context(), "pay-1", nothing, op, idem.WithFingerprint("500 EUR")))
-			must(t, idem.Do(t.Context(), "pay-1", nothing, op, idem.WithFingerprint("500 EUR")))
+			testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, op, idem.WithFingerprint("500 EUR")))
+			testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, op, idem.WithFingerprint("500 EUR")))
 			if err := idem.Do(t.Context(), "pay-1", nothing, op, idem.WithFingerprint("900 EUR")); !errors.Is(err, idem.ErrMismatch) {
 				t.Errorf("got %v, want idem.ErrMismatch", err)
 			}
@@ -128,7 +129,7 @@ func TestDurationsOfCallsFunctionsAndRequestsAreMeasured(t *testing.T) {
 		slow := faults.Inject(memory(t), func(faults.Call) faults.CallFault { return faults.CallFault{Delay: time.Second} })
 		op := idem.On(r.operation(t, slow, idem.AtLeastOnce))
 		for range 2 {
-			must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error { time.Sleep(5 * time.Second); return nil }, op))
+			testenv.Must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error { time.Sleep(5 * time.Second); return nil }, op))
 		}
 		for metric, want := range map[string]map[string]measured{
 			"idem.call.duration": {

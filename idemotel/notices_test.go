@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // faulty is a store that can refuse requests or lose replies.
@@ -42,7 +43,7 @@ func die(t *testing.T, store driver.Driver) {
 	t.Helper()
 	r := newRecorder(t)
 	op := r.operation(t, &faulty{Driver: store, completes: driver.ErrLost}, idem.AtLeastOnce)
-	must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op), idem.WithLeaseTTL(time.Second), idem.WithMaxLease(time.Second)))
+	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op), idem.WithLeaseTTL(time.Second), idem.WithMaxLease(time.Second)))
 }
 
 func TestLostLeasesUnrecordedOutcomesAndUnprotectedRunsAreCounted(t *testing.T) {
@@ -73,7 +74,7 @@ func TestLostLeasesUnrecordedOutcomesAndUnprotectedRunsAreCounted(t *testing.T) 
 					c.run = nothing
 				}
 				r := newRecorder(t)
-				must(t, idem.Do(t.Context(), "pay-1", c.run, append(c.opts, idem.On(r.operation(t, &store, idem.AtLeastOnce)))...))
+				testenv.Must(t, idem.Do(t.Context(), "pay-1", c.run, append(c.opts, idem.On(r.operation(t, &store, idem.AtLeastOnce)))...))
 				want := "idem.guarantee=AtLeastOnce,idem.notice=" + notice + ",idem.operation=payments"
 				if got := r.read(t, "idem.notices"); got[want].count != 1 {
 					t.Errorf("got %v, want one notice with %s", got, want)

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemotel"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // last returns the span that ended last.
@@ -44,14 +45,14 @@ func TestReplayIsLinkedToTheRunThatProducedItsOutcome(t *testing.T) {
 			first, other := newRecorder(t), newRecorder(t) // two processes
 			store := database(t)
 			op := idem.On(first.operation(t, store, g, idem.WithLocalCache(10)))
-			must(t, idem.Do(t.Context(), "pay-1", nothing, op))
+			testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, op))
 			run := first.last(t)
 			if links := run.Links(); len(links) > 0 {
 				t.Errorf("the span of the run has the links %v, want none", links)
 			}
-			must(t, idem.Do(t.Context(), "pay-1", nothing, op)) // from the local cache
+			testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, op)) // from the local cache
 			first.wantLink(t, run)
-			must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(other.operation(t, store, g))))
+			testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(other.operation(t, store, g))))
 			other.wantLink(t, run)
 		})
 	}
@@ -62,7 +63,7 @@ func TestCallIsLinkedToTheRunInProgress(t *testing.T) {
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 		first, other := newRecorder(t), newRecorder(t)
 		store := memory(t)
-		must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
+		testenv.Must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
 			err := idem.Do(context.Background(), "pay-1", nothing, idem.On(other.operation(t, store, g)))
 			if err == nil {
 				t.Error("the function ran again for a duplicate")
@@ -79,8 +80,8 @@ func TestReplayOfAResolvedOutcomeIsLinkedToTheRun(t *testing.T) {
 	op := r.operation(t, memory(t), idem.AtMostOnce)
 	_ = idem.Do(t.Context(), "pay-1", func(context.Context) error { return context.Canceled }, idem.On(op))
 	run := r.last(t)
-	must(t, op.Resolve(t.Context(), "pay-1", idem.Succeeded(nil)))
-	must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
+	testenv.Must(t, op.Resolve(t.Context(), "pay-1", idem.Succeeded(nil)))
+	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
 	r.wantLink(t, run)
 }
 
@@ -90,12 +91,12 @@ func TestReplayOfAReconciledOutcomeIsLinkedToTheCallThatFoundIt(t *testing.T) {
 	op := r.operation(t, memory(t), idem.AtMostOnce,
 		idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Succeeded(nil), nil }))
 	_ = idem.Do(t.Context(), "pay-1", func(context.Context) error { return context.Canceled }, idem.On(op))
-	must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
+	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
 	asked := r.last(t)
 	if links := asked.Links(); len(links) > 0 {
 		t.Errorf("the span of the call that found the outcome has the links %v, want none", links)
 	}
-	must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
+	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
 	r.wantLink(t, asked)
 }
 
@@ -104,9 +105,9 @@ func TestReplayOfARunWithoutATraceHasNoLink(t *testing.T) {
 	r := newRecorder(t)
 	store := memory(t)
 	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
-	must(t, err)
-	must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
-	must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(r.operation(t, store, idem.AtLeastOnce))))
+	testenv.Must(t, err)
+	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
+	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(r.operation(t, store, idem.AtLeastOnce))))
 	if links := r.last(t).Links(); len(links) > 0 {
 		t.Errorf("the span has the links %v, want none", links)
 	}

@@ -19,7 +19,8 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemotel"
-	"github.com/idem-go/idem/internal/leaks"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
@@ -39,7 +40,7 @@ func newRecorder(tb testing.TB) *recorder {
 	r.Telemetry, err = idemotel.New(
 		idemotel.WithMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(r.metrics))),
 		idemotel.WithTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(r.spans))))
-	must(tb, err)
+	testenv.Must(tb, err)
 	return r
 }
 
@@ -48,7 +49,7 @@ func (r *recorder) operation(tb testing.TB, d driver.Driver, g idem.Guarantee, o
 	tb.Helper()
 	op, err := idem.NewOperation("payments", r.Store(d), g,
 		append(opts, idem.WithObserver(r.Observer()), idem.WithOwner(idemotel.Owner), idem.WithLogger(slog.New(slog.DiscardHandler)))...)
-	must(tb, err)
+	testenv.Must(tb, err)
 	return op
 }
 
@@ -62,7 +63,7 @@ type measured struct {
 func (r *recorder) read(tb testing.TB, name string) map[string]measured {
 	tb.Helper()
 	var all metricdata.ResourceMetrics
-	must(tb, r.metrics.Collect(tb.Context(), &all))
+	testenv.Must(tb, r.metrics.Collect(tb.Context(), &all))
 	found := map[string]measured{}
 	for _, scope := range all.ScopeMetrics {
 		for _, m := range scope.Metrics {
@@ -89,7 +90,7 @@ func text(s attribute.Set) string { return s.Encoded(attribute.DefaultEncoder())
 func memory(tb testing.TB) driver.Driver {
 	tb.Helper()
 	store, err := idemmemory.New()
-	must(tb, err)
+	testenv.Must(tb, err)
 	return store
 }
 
@@ -97,18 +98,11 @@ func memory(tb testing.TB) driver.Driver {
 func database(tb testing.TB) driver.Driver {
 	tb.Helper()
 	db, err := sqlx.Open("sqlite", idemsql.SQLiteDSN(filepath.Join(tb.TempDir(), "records.db")))
-	must(tb, err)
+	testenv.Must(tb, err)
 	tb.Cleanup(func() { _ = db.Close() })
 	store, err := idemsql.Open(tb.Context(), db)
-	must(tb, err)
+	testenv.Must(tb, err)
 	return store
-}
-
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
-	}
 }
 
 func nothing(context.Context) error { return nil }

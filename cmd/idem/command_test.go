@@ -76,7 +76,7 @@ func newFile(t *testing.T) string {
 func open(t *testing.T, address string) driver.Driver {
 	t.Helper()
 	s, err := stores.Open(t.Context(), address)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(s.Close)
 	return s
 }
@@ -84,7 +84,7 @@ func open(t *testing.T, address string) driver.Driver {
 func operation(t *testing.T, d driver.Driver, name idem.Alias, g idem.Guarantee) *idem.Operation {
 	t.Helper()
 	op, err := idem.NewOperation(name, d, g)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 

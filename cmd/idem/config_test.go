@@ -15,7 +15,7 @@ func TestRoutesCanHaveTheirOwnPolicies(t *testing.T) {
 	t.Parallel()
 	service := upstream(t)
 	file := filepath.Join(t.TempDir(), "idem.yaml")
-	must(t, os.WriteFile(file, []byte(`
+	testenv.Must(t, os.WriteFile(file, []byte(`
 upstream: `+service+`
 policy:
   retention: 1h
@@ -53,7 +53,7 @@ routes:
 		{"/elsewhere", "", "", 201, "1"},
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.url+row.path, strings.NewReader("500"))
-		must(t, err)
+		testenv.Must(t, err)
 		if row.key != "" {
 			r.Header.Set("Idempotency-Key", row.key)
 		}
@@ -61,7 +61,7 @@ routes:
 			r.Header.Set("X-Tenant", row.tenant)
 		}
 		a, err := do(r)
-		must(t, err)
+		testenv.Must(t, err)
 		if n := arrived(t, service, row.path); a.status != row.status || n != row.arrived {
 			t.Errorf("%+v: got %+v, and %s requests reached the service", row, a, n)
 		}
@@ -93,7 +93,7 @@ func TestErrorsAboutTheConfigurationSayWhatToWrite(t *testing.T) {
 	t.Parallel()
 	file := func(text string) string {
 		path := filepath.Join(t.TempDir(), "idem.yaml")
-		must(t, os.WriteFile(path, []byte(text), 0o600))
+		testenv.Must(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
 	const up = "http://127.0.0.1:9"

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // startConsole starts idem console, and returns the address that it prints. At the end of the
@@ -23,15 +24,15 @@ func startConsole(t *testing.T, args ...string) string {
 	cmd.Stderr = t.Output()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // called at the end of the test
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testenv.Must(t, err)
+	testenv.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 0 {
 			t.Error("idem console ended with the error", err)
 		}
 	})
 	line, err := bufio.NewReader(out).ReadString('\n')
-	must(t, err)
+	testenv.Must(t, err)
 	return regexp.MustCompile(`http://127\.0\.0\.1:\d+/\w+/`).FindString(line)
 }
 
@@ -45,7 +46,7 @@ func TestConsoleCanChangeRecordsOnlyWithAFlag(t *testing.T) {
 	for _, flags := range [][]string{nil, {"--actions", "--who", "ann", "--audit-log", log}} {
 		address := startConsole(t, append(flags, "--store", store)...)
 		shown, err := get(t, address+"record?scope=payments&key=pay-42")
-		must(t, err)
+		testenv.Must(t, err)
 		fence := regexp.MustCompile(`name="fence" value="(\d+)"`).FindStringSubmatch(shown.body)
 		if shown.status != http.StatusOK || (fence != nil) != (flags != nil) {
 			t.Fatalf("with the flags %q, the record is shown as %+v", flags, shown)
@@ -55,7 +56,7 @@ func TestConsoleCanChangeRecordsOnlyWithAFlag(t *testing.T) {
 			form.Set("fence", fence[1])
 		}
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, address+"change?scope=payments&key=pay-42", strings.NewReader(form.Encode()))
-		must(t, err)
+		testenv.Must(t, err)
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		if a, err := do(r); err != nil || (a.status == http.StatusOK) != (flags != nil) {
 			t.Errorf("with the flags %q, the change was answered with %+v, %v", flags, a, err)
@@ -76,7 +77,7 @@ func TestConsoleHasASecretAddress(t *testing.T) {
 		t.Errorf("got %+v, %v, want no error and the status OK", a, err)
 	}
 	u, err := url.Parse(address)
-	must(t, err)
+	testenv.Must(t, err)
 	for _, path := range []string{"/", "/records", "/x/records"} {
 		if a, err := get(t, "http://"+u.Host+path); err != nil || a.status != http.StatusNotFound {
 			t.Errorf("%s: got %+v, %v, want no error and the status NotFound", path, a, err)

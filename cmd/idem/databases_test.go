@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // ownSchema creates a schema in PostgreSQL for the test, and returns the URL of a store in it.
@@ -30,7 +32,7 @@ func made(t *testing.T, driver, dsn, create, drop, cascade string) string {
 	t.Helper()
 	name := "idem_command_" + strings.ToLower(rand.Text()[:10])
 	db, err := sqlx.Open(driver, dsn)
-	must(t, err)
+	testenv.Must(t, err)
 	db.MustExec(create + name)
 	t.Cleanup(func() {
 		db.MustExec(drop + name + cascade)

@@ -8,6 +8,7 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestDoctorSaysWhetherTheStoreIsFitForEachGuarantee(t *testing.T) {
@@ -38,10 +39,10 @@ func TestDoctorReportsMissingTablesAndMigrateCreatesThem(t *testing.T) {
 	t.Parallel()
 	address := newFile(t)
 	db, err := sqlx.Open("sqlite", strings.TrimPrefix(address, "sqlite:"))
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = db.ExecContext(t.Context(), "CREATE TABLE orders (id INTEGER)")
-	must(t, err)
-	must(t, db.Close())
+	testenv.Must(t, err)
+	testenv.Must(t, db.Close())
 	if got := command(t, "doctor", "--store", address); got.status != 1 || !strings.Contains(got.stdout, "there is no table idem_records") {
 		t.Errorf("got %+v, want the status 1 and a text with \"there is no table idem_records\"", got)
 	}
@@ -67,10 +68,10 @@ func TestPrintedSQLCreatesTheTables(t *testing.T) {
 		}
 		address := newFile(t)
 		db, err := sqlx.Open("sqlite", strings.TrimPrefix(address, "sqlite:"))
-		must(t, err)
+		testenv.Must(t, err)
 		_, err = db.ExecContext(t.Context(), got.stdout)
-		must(t, err)
-		must(t, db.Close())
+		testenv.Must(t, err)
+		testenv.Must(t, db.Close())
 		if got := command(t, "list", "--store", address); got.status != 0 {
 			t.Errorf("got %+v, want the status 0", got)
 		}
@@ -85,12 +86,12 @@ func TestPurgeDeletesOnlyExpiredRecords(t *testing.T) {
 		_, _, _ = pay(t, op, key, nil)
 	}
 	db, err := sqlx.Open("sqlite", strings.TrimPrefix(address, "sqlite:"))
-	must(t, err)
+	testenv.Must(t, err)
 	week := (7 * 24 * time.Hour).Microseconds()
 	_, err = db.ExecContext(t.Context(),
 		"UPDATE idem_records SET claimed_at = claimed_at - ?1, ended_at = ended_at - ?1, purge_at = purge_at - ?1 WHERE id <> ?2", week, []byte("new"))
-	must(t, err)
-	must(t, db.Close())
+	testenv.Must(t, err)
+	testenv.Must(t, db.Close())
 	if got := command(t, "purge", "--store", address); got.status != 0 || got.stdout != "2 expired records were deleted.\n" {
 		t.Errorf("got %+v, want two deleted records", got)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/creack/pty"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 var errDeclined = errors.New("card declined")
@@ -106,13 +107,13 @@ func TestNothingIsChangedWithoutConfirmation(t *testing.T) {
 func onTerminal(t *testing.T, typed string, args ...string) result {
 	t.Helper()
 	keyboard, terminal, err := pty.Open()
-	must(t, err)
-	defer func() { must(t, errors.Join(keyboard.Close(), terminal.Close())) }()
+	testenv.Must(t, err)
+	defer func() { testenv.Must(t, errors.Join(keyboard.Close(), terminal.Close())) }()
 	cmd := newCommand(t, args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = terminal, &stdout, &stderr
 	_, err = keyboard.WriteString(typed)
-	must(t, err)
+	testenv.Must(t, err)
 	_ = cmd.Run()
 	return result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
 }
@@ -180,7 +181,7 @@ func TestAuditLogIsAppendedToAFile(t *testing.T) {
 		}
 	}
 	text, err := os.ReadFile(log)
-	must(t, err)
+	testenv.Must(t, err)
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	if len(lines) != 2 || !strings.Contains(lines[1], "who=ann") || !strings.Contains(lines[1], "key=b") {
 		t.Errorf("the audit log is %q, want two entries, the second one of ann", text)

@@ -51,10 +51,10 @@ func TestClientThatStopsReadingDoesNotBlockItsKey(t *testing.T) {
 	t.Cleanup(service.Close)
 	p := start(t, "--upstream", service.URL, "--timeout", "5s", "--wait", "1m")
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.url+"/pay", strings.NewReader("500"))
-	must(t, err)
+	testenv.Must(t, err)
 	r.Header.Set("Idempotency-Key", "k")
 	unread, err := http.DefaultClient.Do(r)
-	must(t, err)
+	testenv.Must(t, err)
 	defer unread.Body.Close()
 	if a := p.post("/pay", "k", "500"); a.header.Get("Idempotency-Replayed") != "omitted" || runs.Load() != 1 {
 		t.Errorf("got the status %d after %d runs, want the stored status of the first run", a.status, runs.Load())

@@ -37,7 +37,7 @@ func TestDuplicatesOfASlowRequestReachTheServiceOnce(t *testing.T) {
 		}
 	}
 	_, err := get(t, service+"/release")
-	must(t, err)
+	testenv.Must(t, err)
 	first, again := <-answers, p.post("/slow", "k", "500")
 	if first.status != http.StatusCreated || again.body != first.body || again.header.Get("Idempotency-Replayed") != "true" ||
 		again.header.Get("Set-Cookie") != "" {
@@ -85,7 +85,7 @@ func TestGuaranteeHoldsIfTheGatewayIsKilled(t *testing.T) {
 				t.Error("the client got a response from a gateway that was killed")
 			}
 			_, err := get(t, service+"/release")
-			must(t, err)
+			testenv.Must(t, err)
 			p.endLeases()
 			p.restart()
 			if a, n := p.post("/slow", "k", "500"), arrived(t, service, "/slow"); a.status != row.status || n != row.arrived {
@@ -106,7 +106,7 @@ func TestResponseIsStoredEvenIfTheClientLeaves(t *testing.T) {
 	cancel()
 	<-gone
 	_, err := get(t, service+"/release")
-	must(t, err)
+	testenv.Must(t, err)
 	if a := p.post("/slow", "k", "500"); a.status != http.StatusCreated || arrived(t, service, "/slow") != "1" {
 		t.Errorf("got %+v, and %s requests reached the service; want the response to one request", a, arrived(t, service, "/slow"))
 	}
@@ -208,19 +208,19 @@ func TestServiceGetsTheFenceButNoHopByHopHeaders(t *testing.T) {
 	service := upstream(t)
 	p := start(t, "--upstream", service)
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.url+"/echo", strings.NewReader("12345"))
-	must(t, err)
+	testenv.Must(t, err)
 	r.Host = "shop.example"
 	r.Header = http.Header{
 		"Idempotency-Key": {`"k"`}, "Connection": {"X-Hop"}, "X-Hop": {"1"}, "Te": {"gzip"}, "Keep-Alive": {"timeout=5"}, "Proxy-Authorization": {"secret"},
 		"Idempotency-Fence": {"999"}, "X-Forwarded-For": {"1.2.3.4"}, "Authorization": {"Bearer t"},
 	}
 	a, err := do(r)
-	must(t, err)
+	testenv.Must(t, err)
 	var seen struct {
 		Headers map[string]string `json:"headers"`
 		Length  int               `json:"length"`
 	}
-	must(t, json.Unmarshal([]byte(a.body), &seen))
+	testenv.Must(t, json.Unmarshal([]byte(a.body), &seen))
 	h := seen.Headers
 	for _, hop := range []string{"x-hop", "te", "keep-alive", "proxy-authorization", "transfer-encoding"} {
 		if h[hop] != "" {
@@ -260,7 +260,7 @@ func TestBodiesOfUnknownLengthAreStoredAndLargeOnesStream(t *testing.T) {
 	}
 	// If the client does not say how long the body is, the gateway adds the length.
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.url+"/echo", io.MultiReader(strings.NewReader("12"), strings.NewReader("3")))
-	must(t, err)
+	testenv.Must(t, err)
 	r.Header.Set("Idempotency-Key", "k3")
 	if a, err := do(r); err != nil || !strings.Contains(a.body, `"length": 3}`) {
 		t.Errorf("got %+v, %v, want the service to get 3 bytes", a, err)
@@ -272,17 +272,17 @@ func TestEventsAreForwardedAtOnce(t *testing.T) {
 	service := upstream(t)
 	p := start(t, "--upstream", service)
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.url+"/events", http.NoBody)
-	must(t, err)
+	testenv.Must(t, err)
 	r.Header.Set("Idempotency-Key", "k")
 	res, err := client.Do(r)
-	must(t, err)
+	testenv.Must(t, err)
 	defer res.Body.Close()
 	events := bufio.NewReader(res.Body)
 	if line, err := events.ReadString('\n'); err != nil || line != "data: first\n" {
 		t.Fatalf("got %q, %v, want the first event at once", line, err)
 	}
 	_, err = get(t, service+"/release") // lets the service send the second event
-	must(t, err)
+	testenv.Must(t, err)
 	rest, err := io.ReadAll(events)
 	if err != nil || !strings.Contains(string(rest), "second") {
 		t.Errorf("got %q, %v, want the second event", rest, err)
@@ -302,7 +302,7 @@ func TestRunningRequestsFinishWhenTheGatewayStops(t *testing.T) {
 		over <- a
 	}()
 	awaitArrival(t, service, "/slow")
-	must(t, p.cmd.Process.Signal(syscall.SIGTERM))
+	testenv.Must(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	for began := time.Now(); ; time.Sleep(time.Millisecond) {
 		a, err := get(t, p.admin+"/readyz")
 		if err == nil && a.status == http.StatusServiceUnavailable {
@@ -316,7 +316,7 @@ func TestRunningRequestsFinishWhenTheGatewayStops(t *testing.T) {
 		t.Errorf("/healthz got %+v, %v, want the status 200 until the end", a, err)
 	}
 	_, err := get(t, service+"/release")
-	must(t, err)
+	testenv.Must(t, err)
 	if a := <-over; a.status != http.StatusCreated {
 		t.Errorf("got %+v, want the status Created", a)
 	}

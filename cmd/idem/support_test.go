@@ -16,8 +16,8 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 // commandEnv is an environment variable that makes the test binary run the command.
@@ -38,13 +38,6 @@ func TestMain(m *testing.M) {
 	leaks.VerifyTestMain(m)
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // upstream starts the service, which is written in Python, and returns its URL.
 func upstream(t *testing.T) string {
 	t.Helper()
@@ -55,11 +48,11 @@ func upstream(t *testing.T) string {
 	cmd := exec.CommandContext(t.Context(), python, "testdata/upstream.py", "0")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testenv.Must(t, err)
+	testenv.Must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
 	port, err := bufio.NewReader(out).ReadString('\n')
-	must(t, err)
+	testenv.Must(t, err)
 	return "http://127.0.0.1:" + strings.TrimSpace(port)
 }
 
@@ -90,7 +83,7 @@ func (p *process) restart() {
 	p.cmd = exec.CommandContext(context.Background(), os.Args[0], p.args...)
 	p.cmd.Env = commandEnviron()
 	p.cmd.Stderr = p.t.Output()
-	must(p.t, p.cmd.Start())
+	testenv.Must(p.t, p.cmd.Start())
 	p.over = make(chan error, 1)
 	go func(cmd *exec.Cmd, over chan error) { over <- cmd.Wait() }(p.cmd, p.over)
 	for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(10 * time.Millisecond) {
@@ -121,10 +114,10 @@ func (p *process) store() string { return p.args[6] }
 func (p *process) endLeases() {
 	p.t.Helper()
 	db, err := sqlx.Open("sqlite", strings.TrimPrefix(p.store(), "sqlite:"))
-	must(p.t, err)
+	testenv.Must(p.t, err)
 	defer func() { _ = db.Close() }()
 	_, err = db.ExecContext(p.t.Context(), "UPDATE idem_records SET lease_end = claimed_at WHERE lease_end IS NOT NULL")
-	must(p.t, err)
+	testenv.Must(p.t, err)
 }
 
 type answer struct {
@@ -138,7 +131,7 @@ var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 func get(t *testing.T, url string) (answer, error) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, http.NoBody)
-	must(t, err)
+	testenv.Must(t, err)
 	return do(r)
 }
 
@@ -155,7 +148,7 @@ func do(r *http.Request) (answer, error) {
 func (p *process) post(path, key, body string) answer {
 	p.t.Helper()
 	a, err := p.try(p.t.Context(), path, key, body)
-	must(p.t, err)
+	testenv.Must(p.t, err)
 	return a
 }
 
@@ -172,7 +165,7 @@ func (p *process) try(ctx context.Context, path, key, body string) (answer, erro
 func arrived(t *testing.T, upstream, path string) string {
 	t.Helper()
 	a, err := get(t, upstream+"/arrived"+path)
-	must(t, err)
+	testenv.Must(t, err)
 	return a.body
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -45,7 +46,7 @@ func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 		t.Fatal("the gateway answers, although it was killed")
 	}
 	_, err := get(t, service+"/release")
-	must(t, err)
+	testenv.Must(t, err)
 	p.endLeases()
 	p.restart()
 	runTranscripts(t, "../../docs/operations.md", storeVariable+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
@@ -59,9 +60,9 @@ func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 func runTranscripts(t *testing.T, path string, environ ...string) {
 	t.Helper()
 	guide, err := os.ReadFile(path)
-	must(t, err)
+	testenv.Must(t, err)
 	bin := t.TempDir()
-	must(t, os.Symlink(os.Args[0], filepath.Join(bin, "idem")))
+	testenv.Must(t, os.Symlink(os.Args[0], filepath.Join(bin, "idem")))
 	environ = append(append(commandEnviron(), "PATH="+bin+":"+os.Getenv("PATH")), environ...)
 	ran := 0
 	for block := range strings.SplitSeq(string(guide), "```console\n") {
@@ -111,7 +112,7 @@ func guideStore(t *testing.T) string {
 	d := open(t, address)
 	on := func(name idem.Alias, g idem.Guarantee) *idem.Operation {
 		op, err := idem.NewOperation(name, d, g, idem.WithOwner(func(context.Context) string { return "api-7" }))
-		must(t, err)
+		testenv.Must(t, err)
 		return op
 	}
 	payments := on("payments", idem.AtMostOnce)
@@ -119,11 +120,11 @@ func guideStore(t *testing.T) string {
 	attempt(t, payments, "pay-42", context.DeadlineExceeded)
 	attempt(t, on("refunds", idem.AtLeastOnce), "pay-17", errDeclined, idem.WithScope("tenant 7"))
 	db, err := sqlx.Open("sqlite", strings.TrimPrefix(address, "sqlite:"))
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = db.ExecContext(t.Context(), "UPDATE idem_records SET claimed_at = claimed_at - ?1, ended_at = ended_at - ?1",
 		(3 * time.Hour).Microseconds())
-	must(t, err)
-	must(t, db.Close())
+	testenv.Must(t, err)
+	testenv.Must(t, db.Close())
 	return address
 }
 
@@ -131,7 +132,7 @@ func guideStore(t *testing.T) string {
 func guideAPI(t *testing.T) string {
 	t.Helper()
 	protect, err := idemhttp.New(operation(t, open(t, newFile(t)), "api", idem.AtLeastOnce), idemhttp.WithoutPrincipal())
-	must(t, err)
+	testenv.Must(t, err)
 	var id atomic.Int64
 	run := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusCreated)

@@ -15,24 +15,18 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/codec/protobuf"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestMessageDoesNotChange(t *testing.T) {
 	t.Parallel()
 	full, err := structpb.NewStruct(map[string]any{"b": 1.5, "a": []any{"x", nil, true}, "\x00": map[string]any{}})
-	must(t, err)
+	testenv.Must(t, err)
 	for _, m := range []*structpb.Struct{full, {}, nil} {
 		data, err := protobuf.New().Append([]byte("before"), &m)
-		must(t, err)
+		testenv.Must(t, err)
 		var back *structpb.Struct
-		must(t, protobuf.New().Decode(data[len("before"):], &back))
+		testenv.Must(t, protobuf.New().Decode(data[len("before"):], &back))
 		if !proto.Equal(m, back) || (m == nil) != (back == nil) {
 			t.Errorf("%v came back as %v", m, back)
 		}
@@ -42,9 +36,9 @@ func TestMessageDoesNotChange(t *testing.T) {
 func TestReplayReturnsTheFirstMessage(t *testing.T) {
 	t.Parallel()
 	store, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.WithCodec(protobuf.New()))
-	must(t, err)
+	testenv.Must(t, err)
 	runs := 0
 	for range 2 {
 		got, err := idem.Execute(t.Context(), "k", func(context.Context) (*wrapperspb.StringValue, error) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/codec/zstd"
-	"github.com/idem-go/idem/internal/leaks"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }

@@ -19,8 +19,8 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 func TestMain(m *testing.M) {
@@ -33,7 +33,7 @@ func TestMemory(t *testing.T) {
 	histories.Check(t, conformance.Harness{Open: func(t testing.TB) driver.Driver {
 		t.Helper()
 		d, err := idemmemory.New(idemmemory.WithMaxRecords(1 << 20))
-		must(t, err)
+		testenv.Must(t, err)
 		return d
 	}}, histories.Options{})
 }
@@ -66,19 +66,19 @@ func checkSQL(t *testing.T, dsn, first, others string) {
 	open := func(t testing.TB, name string) *idemsql.Store {
 		t.Helper()
 		db, err := sqlx.Open(name, dsn)
-		must(t, err)
+		testenv.Must(t, err)
 		db.SetMaxOpenConns(16)
 		db.SetMaxIdleConns(16)
 		t.Cleanup(func() { _ = db.Close() })
 		store, err := idemsql.New(t.Context(), db, idemsql.WithTable(table))
-		must(t, err)
+		testenv.Must(t, err)
 		return store
 	}
 	histories.Check(t, conformance.Harness{
 		Open: func(t testing.TB) driver.Driver {
 			t.Helper()
 			store := open(t, first)
-			must(t, store.Migrate(t.Context()))
+			testenv.Must(t, store.Migrate(t.Context()))
 			t.Cleanup(func() { drop(t, first, dsn, table) })
 			return store
 		},
@@ -89,26 +89,26 @@ func checkSQL(t *testing.T, dsn, first, others string) {
 func drop(t testing.TB, name, dsn, table string) {
 	t.Helper()
 	db, err := sqlx.Open(name, dsn)
-	must(t, err)
+	testenv.Must(t, err)
 	defer func() { _ = db.Close() }()
 	for _, suffix := range []string{"", "_version"} {
 		_, err := db.Exec("DROP TABLE " + table + suffix)
-		must(t, err)
+		testenv.Must(t, err)
 	}
 }
 
 func TestRedis(t *testing.T) {
 	t.Parallel()
 	o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
-	must(t, err)
+	testenv.Must(t, err)
 	prefix := "histories-" + newName() + ":"
 	open := func(t testing.TB) driver.Driver {
 		t.Helper()
 		c, err := rueidis.NewClient(o)
-		must(t, err)
+		testenv.Must(t, err)
 		t.Cleanup(c.Close)
 		store, err := idemredis.New(c, idemredis.WithPrefix(prefix))
-		must(t, err)
+		testenv.Must(t, err)
 		return store
 	}
 	histories.Check(t, conformance.Harness{
@@ -118,10 +118,3 @@ func TestRedis(t *testing.T) {
 }
 
 func newName() string { return strings.ToLower(rand.Text()[:10]) }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // pair starts a master and a replica, and waits until the replica is up to date.
@@ -49,7 +50,7 @@ const patience = 9 * time.Second
 func (b *bundle) hasty() *idemredis.Store {
 	b.t.Helper()
 	s, err := idemredis.New(b.client, idemredis.WithPrefix(b.prefix), idemredis.WithWaitReplicas(1, 50*time.Millisecond))
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	return s
 }
 
@@ -66,7 +67,7 @@ func TestClaimWaitsForReplicas(t *testing.T) {
 		}
 	}
 
-	must(t, replica.cmd.Process.Signal(syscall.SIGSTOP))
+	testenv.Must(t, replica.cmd.Process.Signal(syscall.SIGSTOP))
 	p := claimOf("alone")
 	if _, err := hasty.Claim(t.Context(), p); !errors.Is(err, driver.ErrBusy) {
 		t.Errorf("the claim returned %v, want ErrBusy", err)
@@ -75,7 +76,7 @@ func TestClaimWaitsForReplicas(t *testing.T) {
 		t.Errorf("the claim was not released: the same claim returned %v, want ErrLost", err)
 	}
 	op, err := idem.NewOperation("payments", hasty, idem.AtMostOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = idem.Execute(t.Context(), "never", func(context.Context) (int, error) {
 		t.Error("the function ran")
 		return 0, nil
@@ -83,7 +84,7 @@ func TestClaimWaitsForReplicas(t *testing.T) {
 	if !errors.Is(err, idem.ErrStore) {
 		t.Errorf("Execute returned %v, want ErrStore", err)
 	}
-	must(t, replica.cmd.Process.Signal(syscall.SIGCONT))
+	testenv.Must(t, replica.cmd.Process.Signal(syscall.SIGCONT))
 	p = claimOf("alone")
 	for s.tryClaim(p) != nil {
 		p = claimOf("alone")
@@ -97,13 +98,13 @@ func TestRepeatedClaimWaitsForReplicasToo(t *testing.T) {
 	c := master.dial()
 	s := setupOn(t, c, idemredis.WithWaitReplicas(1, patience))
 	careless, err := idemredis.New(c, idemredis.WithPrefix(s.prefix))
-	must(t, err)
+	testenv.Must(t, err)
 	s.mustClaim(claimOf("before"), driver.DecisionClaimed)
 
-	must(t, replica.cmd.Process.Signal(syscall.SIGSTOP))
+	testenv.Must(t, replica.cmd.Process.Signal(syscall.SIGSTOP))
 	p := atMostOnceOf("key")
 	_, err = careless.Claim(t.Context(), p)
-	must(t, err)
+	testenv.Must(t, err)
 	if res, err := s.hasty().Claim(t.Context(), p); !errors.Is(err, driver.ErrBusy) {
 		t.Errorf("a claim that no replica has returned %v, %v; want ErrBusy", res.Decision, err)
 	}
@@ -120,14 +121,14 @@ func TestUnconfirmedClaimOfAnUncertainKeyLeavesItUncertain(t *testing.T) {
 	c := spawn(t).dial()
 	s := setupOn(t, c, idemredis.WithWaitReplicas(1, 10*time.Millisecond))
 	hasty, err := idemredis.New(c, idemredis.WithPrefix(s.prefix))
-	must(t, err)
+	testenv.Must(t, err)
 	p := atMostOnceOf("key")
 	won, err := hasty.Claim(t.Context(), p)
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = hasty.Complete(t.Context(), driver.CompleteParams{
 		Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: 1,
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	over := atMostOnceOf("key")
 	over.Over = won.Fence
 	if _, err := s.Claim(t.Context(), over); !errors.Is(err, driver.ErrBusy) {

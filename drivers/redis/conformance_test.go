@@ -76,7 +76,7 @@ func (h *harness) store(t testing.TB, c rueidis.Client, prefix string) driver.Dr
 	t.Helper()
 	// Outcomes of 512 MiB, the default limit, would delay the other tests on this server.
 	s, err := idemredis.New(c, idemredis.WithPrefix(prefix), idemredis.WithMaxOutcome(18<<20))
-	must(t, err)
+	testenv.Must(t, err)
 	h.prefixes.Store(s, prefix)
 	return s
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestNumberOfCommandsPerCall(t *testing.T) {
@@ -22,13 +23,13 @@ func TestNumberOfCommandsPerCall(t *testing.T) {
 		}
 	}
 	op, err := idem.NewOperation("payments", s.Store, idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	once, err := idem.NewOperation("transfers", s.Store, idem.AtMostOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	pay := func(on *idem.Operation, key string) func() {
 		return func() {
 			_, err := idem.Execute(t.Context(), key, func(context.Context) (int, error) { return 500, nil }, idem.On(on))
-			must(t, err)
+			testenv.Must(t, err)
 		}
 	}
 	pay(op, "before")() // the server may not know the scripts yet
@@ -72,15 +73,15 @@ func TestApplicationClockIsNotSent(t *testing.T) {
 		won := s.mustClaim(claim, driver.DecisionClaimed)
 		s.mustClaim(claimOf("key"), driver.DecisionInFlight)
 		_, err := s.Renew(t.Context(), driver.RenewParams{Key: claim.Key, Token: claim.Token, Lease: time.Hour})
-		must(t, err)
+		testenv.Must(t, err)
 		s.mustComplete(claim, "x")
 		_, err = s.Resolve(t.Context(), driver.ResolveParams{Key: claim.Key, Fence: won.Fence + 1, Action: driver.ResolveForget, Format: 1})
-		must(t, err)
+		testenv.Must(t, err)
 		released := claimOf("released")
 		s.mustClaim(released, driver.DecisionClaimed)
 		_, err = s.Release(t.Context(), driver.ReleaseParams{Key: released.Key, Token: released.Token, Keep: time.Hour})
-		must(t, err)
-		must(t, s.list(driver.ListParams{Limit: 10}))
+		testenv.Must(t, err)
+		testenv.Must(t, s.list(driver.ListParams{Limit: 10}))
 	})
 	now := time.Now()
 	for _, command := range sent {

@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // life returns how long the server keeps the record of a key; 0 means for ever.
 func (b *bundle) life(k driver.Key) time.Duration {
 	b.t.Helper()
 	ms, err := do(b.t, b.client, "PTTL", b.physical(k)).ToInt64()
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	if ms == -2 {
 		b.t.Fatalf("there is no record of %v", k)
 	}
@@ -40,14 +41,14 @@ func TestServerDeletesExpiredRecords(t *testing.T) {
 			c.Outcome = nil
 		}
 		_, err := s.Complete(t.Context(), c)
-		must(t, err)
+		testenv.Must(t, err)
 	}
 
 	p := claimOf("in progress")
 	s.mustClaim(p, driver.DecisionClaimed)
 	s.keeps("a lease of a minute", p.Key, time.Minute+p.Retention)
 	_, err := s.Renew(t.Context(), driver.RenewParams{Key: p.Key, Token: p.Token, Lease: time.Hour})
-	must(t, err)
+	testenv.Must(t, err)
 	s.keeps("a renewed lease", p.Key, time.Hour+p.Retention)
 
 	p = atMostOnceOf("AtMostOnce in progress")
@@ -83,14 +84,14 @@ func TestServerDeletesExpiredRecords(t *testing.T) {
 		p = atMostOnceOf("released after " + keep.String())
 		s.mustClaim(p, driver.DecisionClaimed)
 		_, err = s.Release(t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: keep})
-		must(t, err)
+		testenv.Must(t, err)
 		s.keeps("a released record", p.Key, max(keep, memory))
 	}
 	p = atMostOnceOf("forgotten")
 	won := s.mustClaim(p, driver.DecisionClaimed)
 	s.mustComplete(p, "x")
 	res, err := s.Resolve(t.Context(), driver.ResolveParams{Key: p.Key, Fence: won.Fence, Action: driver.ResolveForget, Format: 1})
-	must(t, err)
+	testenv.Must(t, err)
 	if !res.Applied {
 		t.Fatalf("the record was not forgotten: %+v", res)
 	}
@@ -106,10 +107,10 @@ func TestRetentionEndsOnTime(t *testing.T) {
 	c := completionOf(p, "x")
 	c.Retention = 150 * time.Millisecond
 	done, err := s.Complete(t.Context(), c)
-	must(t, err)
+	testenv.Must(t, err)
 	for {
 		res, err := s.Claim(t.Context(), claimOf("key"))
-		must(t, err)
+		testenv.Must(t, err)
 		age := res.DecidedAt.Sub(done.CompletedAt)
 		if res.Decision == driver.DecisionClaimed {
 			if age < c.Retention || res.Fence <= done.CompletedAt.UnixMicro() {
@@ -136,7 +137,7 @@ func TestVeryLongAndVeryShortDurations(t *testing.T) {
 	c := completionOf(p, "x")
 	c.Retention, c.Tombstone = driver.RetainForever-1, driver.RetainForever-1
 	_, err := s.Complete(t.Context(), c)
-	must(t, err)
+	testenv.Must(t, err)
 	if res := s.mustClaim(claimOf("long"), driver.DecisionCompleted); res.LifeLeft != driver.RetainForever {
 		t.Errorf("a retention of three centuries has %v left", res.LifeLeft)
 	}
@@ -181,7 +182,7 @@ func TestFenceRisesAlthoughTheClockWasSetBack(t *testing.T) {
 	p := claimOf("key")
 	won := s.mustClaim(p, driver.DecisionClaimed)
 	_, err := s.Release(t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token})
-	must(t, err)
+	testenv.Must(t, err)
 	s.age(p.Key, -time.Minute)
 	ahead := won.Fence + time.Minute.Microseconds()
 	if res := s.mustClaim(claimOf("key"), driver.DecisionClaimed); res.Fence != ahead+1 || res.Generation != ahead {

@@ -51,7 +51,7 @@ func failOver(t *testing.T, group *group, g idem.Guarantee, wait bool) {
 	}
 	s := setupOn(t, dial(t, group.options), opts...)
 	op, err := idem.NewOperation("payments", s.Store, g, idem.WithLeaseTTL(2*time.Second), idem.WithWait(5*time.Second))
-	must(t, err)
+	testenv.Must(t, err)
 	callers := 8 * min(size(), 8)
 	load{callers: callers, op: op, disturb: func() {
 		for range (size() + 4) / 5 {
@@ -136,7 +136,7 @@ func sentinelGroup(t testing.TB) *group {
 	for range 3 {
 		dir := t.TempDir()
 		conf := filepath.Join(dir, "sentinel.conf")
-		must(t, os.WriteFile(conf, fmt.Appendf(nil, "sentinel monitor idem 127.0.0.1 %d 2\n"+
+		testenv.Must(t, os.WriteFile(conf, fmt.Appendf(nil, "sentinel monitor idem 127.0.0.1 %d 2\n"+
 			"sentinel down-after-milliseconds idem 700\nsentinel failover-timeout idem 4000\n"+
 			"sentinel parallel-syncs idem 2\n", master.port), 0o600))
 		s := &server{t: t, dir: dir, port: testenv.Port(t), first: []string{conf}, args: []string{"--sentinel"}}

@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/failure"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // isScript reports whether the command runs a script. Such commands come from the driver, not from the client library
@@ -59,7 +60,7 @@ func TestFunctionDoesNotRunIfTheServerRefusesTheClaim(t *testing.T) {
 			}
 			for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 				op, err := idem.NewOperation("payments", s.Store, g)
-				must(t, err)
+				testenv.Must(t, err)
 				_, err = idem.Execute(t.Context(), "key", func(context.Context) (int, error) {
 					t.Error("the function ran")
 					return 0, nil
@@ -85,7 +86,7 @@ func TestFunctionRunsOnceAlthoughAConnectionBreaks(t *testing.T) {
 				client, p := through(t, standalone(t))
 				s := setupOn(t, client)
 				op, err := idem.NewOperation("payments", s.Store, g)
-				must(t, err)
+				testenv.Must(t, err)
 				for i := range 60 {
 					step, steps := i%3, 0 // the claim, the completion, the replay
 					p.on(func(command []string) action {
@@ -131,7 +132,7 @@ func TestFullServerAcceptsTheOutcomesOfRunningFunctions(t *testing.T) {
 	_, err := s.Complete(t.Context(), driver.CompleteParams{
 		Key: uncertain.Key, Token: uncertain.Token, To: driver.StateUncertain, Retention: time.Hour, Format: 1,
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	do(t, client, "CONFIG", "SET", "maxmemory", "1kb")
 	if _, err := s.Claim(t.Context(), claimOf("new")); !errors.Is(err, driver.ErrBusy) {
 		t.Errorf("the claim of a new key returned %v, want ErrBusy", err)
@@ -140,7 +141,7 @@ func TestFullServerAcceptsTheOutcomesOfRunningFunctions(t *testing.T) {
 	s.mustHold(renewed)
 	s.mustComplete(completed, strings.Repeat("x", 1<<10))
 	_, err = s.Release(t.Context(), driver.ReleaseParams{Key: released.Key, Token: released.Token})
-	must(t, err)
+	testenv.Must(t, err)
 	res, err := s.Resolve(t.Context(), driver.ResolveParams{
 		Key: uncertain.Key, Fence: won.Fence, Action: driver.ResolveCompleted, Outcome: []byte("x"), Retention: time.Hour, Format: 1,
 	})
@@ -158,7 +159,7 @@ func TestCallsSucceedAlthoughTheServerForgetsItsScripts(t *testing.T) {
 	client := spawn(t).dial()
 	s := setupOn(t, client)
 	op, err := idem.NewOperation("payments", s.Store, idem.AtMostOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	flushed := make(chan struct{})
 	go func() {
@@ -178,7 +179,7 @@ func TestCallsSucceedAlthoughTheServerForgetsItsScripts(t *testing.T) {
 			}
 		}
 	})
-	must(t, s.list(driver.ListParams{Limit: 100}))
+	testenv.Must(t, s.list(driver.ListParams{Limit: 100}))
 	cancel()
 	<-flushed
 }
@@ -228,7 +229,7 @@ func TestRedisErrorsAreClassified(t *testing.T) {
 func TestClosedClientIsAnError(t *testing.T) {
 	t.Parallel()
 	c, err := rueidis.NewClient(standalone(t))
-	must(t, err)
+	testenv.Must(t, err)
 	s := setupOn(t, c)
 	c.Close()
 	if _, err := s.Claim(t.Context(), claimOf("key")); err == nil {

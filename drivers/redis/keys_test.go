@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestRedisKeyContainsScopeAndID(t *testing.T) {
@@ -29,7 +30,7 @@ func TestKeysWithBracesAreDifferent(t *testing.T) {
 			client := dial(t, options(t))
 			for _, prefix := range []string{"", "{}", "{", "}", "{tag}", "}{"} {
 				s, err := idemredis.New(client, idemredis.WithPrefix(newPrefix()+prefix))
-				must(t, err)
+				testenv.Must(t, err)
 				checkBraces(t, s)
 			}
 		})
@@ -53,7 +54,7 @@ func checkBraces(t *testing.T, s *idemredis.Store) {
 	}
 	for i := range claims {
 		_, err := s.Complete(t.Context(), completionOf(claims[i], strconv.Itoa(i)))
-		must(t, err)
+		testenv.Must(t, err)
 	}
 	for i, p := range claims {
 		p.Token = newToken()
@@ -85,10 +86,10 @@ func TestPrefixesThatCanHaveTheSameKeysOverlap(t *testing.T) {
 		{"idem:", "idem", "x", "x", false}, // no length begins with a colon
 	} {
 		a, err := idemredis.New(client, idemredis.WithPrefix(tc.a))
-		must(t, err)
+		testenv.Must(t, err)
 		for _, c := range []rueidis.Client{client, other} {
 			b, err := idemredis.New(c, idemredis.WithPrefix(tc.b))
-			must(t, err)
+			testenv.Must(t, err)
 			if got := a.Overlaps(driver.OverlapParams{Scope: tc.sa, Other: b, OtherScope: tc.b2}).Overlap; got != tc.want {
 				t.Errorf("prefix %q with scope %q and prefix %q with scope %q overlap: %v, want %v", tc.a, tc.sa, tc.b, tc.b2, got, tc.want)
 			}
@@ -102,9 +103,9 @@ func TestPrefixesThatCanHaveTheSameKeysOverlap(t *testing.T) {
 func TestStoresOnDifferentServersDoNotOverlap(t *testing.T) {
 	t.Parallel()
 	a, err := idemredis.New(dial(t, standalone(t)))
-	must(t, err)
+	testenv.Must(t, err)
 	b, err := idemredis.New(spawn(t).dial())
-	must(t, err)
+	testenv.Must(t, err)
 	if a.Overlaps(driver.OverlapParams{Scope: "x", Other: b, OtherScope: "x"}).Overlap {
 		t.Error("stores on two servers overlap")
 	}

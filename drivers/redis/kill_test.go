@@ -14,6 +14,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // size returns the value of the environment variable IDEM_TEST_SIZE, or 1. It makes heavy tests longer; 10 is a long
@@ -149,11 +150,11 @@ func TestCallsWhileTheServerIsKilled(t *testing.T) {
 			o := server.options()
 			o.ConnWriteTimeout = 2 * time.Second
 			client, err := rueidis.NewClient(o)
-			must(t, err)
+			testenv.Must(t, err)
 			t.Cleanup(client.Close)
 			s := setupOn(t, client)
 			op, err := idem.NewOperation("payments", s.Store, g, idem.WithLeaseTTL(2*time.Second), idem.WithWait(10*time.Second))
-			must(t, err)
+			testenv.Must(t, err)
 			book := load{callers: 16, op: op, disturb: func() {
 				for range 3 * size() {
 					time.Sleep(100 * time.Millisecond)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestListContainsEveryRecordThatExistsThroughout(t *testing.T) {
@@ -27,7 +28,7 @@ func TestListContainsEveryRecordThatExistsThroughout(t *testing.T) {
 			fill("stays")
 			seen := make(map[string]bool)
 			pages := 0
-			must(t, s.list(driver.ListParams{Scope: "payments", Limit: 7}, func(r driver.Record) {
+			testenv.Must(t, s.list(driver.ListParams{Scope: "payments", Limit: 7}, func(r driver.Record) {
 				if seen[r.Key.ID] = true; len(seen)%100 == 0 && pages < 3 {
 					pages++
 					fill(fmt.Sprint("new", pages, " "))
@@ -47,7 +48,7 @@ func TestListLeavesOutOtherKeysWithTheSamePrefix(t *testing.T) {
 	client := dial(t, standalone(t))
 	prefix := newPrefix() + `*?[a]\`
 	s, err := idemredis.New(client, idemredis.WithPrefix(prefix))
-	must(t, err)
+	testenv.Must(t, err)
 	b := &bundle{Store: s, t: t, client: client, prefix: prefix}
 	b.mustClaim(claimOf("mine"), driver.DecisionClaimed)
 	b.write(key("corrupt"), []byte("corrupt"))
@@ -57,7 +58,7 @@ func TestListLeavesOutOtherKeysWithTheSamePrefix(t *testing.T) {
 	}
 	for _, scope := range []string{"", "payments"} {
 		var ids []string
-		must(t, b.list(driver.ListParams{Scope: scope, Limit: 100}, func(r driver.Record) { ids = append(ids, r.Key.ID) }))
+		testenv.Must(t, b.list(driver.ListParams{Scope: scope, Limit: 100}, func(r driver.Record) { ids = append(ids, r.Key.ID) }))
 		if len(ids) != 1 || ids[0] != "mine" {
 			t.Errorf("scope %q lists %q, want only the record", scope, ids)
 		}
@@ -84,12 +85,12 @@ func TestListIsCompleteAlthoughTheServerRestarts(t *testing.T) {
 		s.mustClaim(claimOf(strconv.Itoa(i)), driver.DecisionClaimed)
 	}
 	first, err := s.List(t.Context(), driver.ListParams{Limit: 200})
-	must(t, err)
+	testenv.Must(t, err)
 	server.kill()
 	server.start()
 	s = &bundle{Store: reopened(t, server.dial(), s.prefix), t: t}
 	seen := make(map[driver.Key]bool)
-	must(t, s.list(driver.ListParams{Limit: 200, After: first.Next}, func(r driver.Record) { seen[r.Key] = true }))
+	testenv.Must(t, s.list(driver.ListParams{Limit: 200, After: first.Next}, func(r driver.Record) { seen[r.Key] = true }))
 	if len(seen) != n {
 		t.Errorf("%d records are listed after the restart, want %d", len(seen), n)
 	}
@@ -99,6 +100,6 @@ func TestListIsCompleteAlthoughTheServerRestarts(t *testing.T) {
 func reopened(t testing.TB, c rueidis.Client, prefix string) *idemredis.Store {
 	t.Helper()
 	s, err := idemredis.New(c, idemredis.WithPrefix(prefix))
-	must(t, err)
+	testenv.Must(t, err)
 	return s
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/redis/rueidis"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // proxy forwards the commands of a client to a server. It can also answer a command itself, or break the connection.
@@ -46,7 +48,7 @@ func through(t testing.TB, o rueidis.ClientOption) (rueidis.Client, *proxy) {
 func proxyOf(t testing.TB, server string) *proxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testenv.Must(t, err)
 	p := &proxy{t: t, listener: l, server: server, conns: make(map[net.Conn]struct{})}
 	go p.accept()
 	t.Cleanup(func() {

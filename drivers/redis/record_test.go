@@ -11,6 +11,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // write stores a value in the Redis key of a record.
@@ -26,7 +27,7 @@ func (b *bundle) read(k driver.Key) []byte {
 	if rueidis.IsRedisNil(err) {
 		return nil
 	}
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	return value
 }
 
@@ -129,7 +130,7 @@ func TestRedisKeyOfAnotherTypeIsNotChanged(t *testing.T) {
 		do(t, s.client, "DEL", name)
 		do(t, s.client, command...)
 		kind, err := do(t, s.client, "TYPE", name).ToString()
-		must(t, err)
+		testenv.Must(t, err)
 		s.each(p, func(call string, err error) {
 			if !errors.Is(err, driver.ErrCorrupt) {
 				t.Errorf("with a %s, %s returned %v; want ErrCorrupt", kind, call, err)
@@ -221,7 +222,7 @@ func TestNewKeyIsClaimedLikeAReleasedOne(t *testing.T) {
 		}
 		res, record, life := claim()
 		_, err := s.Release(t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: time.Hour})
-		must(t, err)
+		testenv.Must(t, err)
 		p.Token = newToken()
 		resAgain, recordAgain, lifeAgain := claim()
 		if !reflect.DeepEqual(res, resAgain) {

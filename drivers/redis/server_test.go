@@ -47,13 +47,13 @@ func (s *server) addr() string { return net.JoinHostPort("127.0.0.1", strconv.It
 func (s *server) start() {
 	s.t.Helper()
 	log, err := os.OpenFile(filepath.Join(s.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	must(s.t, err)
+	testenv.Must(s.t, err)
 	defer func() { _ = log.Close() }()
 	args := append(slices.Clone(s.first), "--bind", "127.0.0.1", "--port", strconv.Itoa(s.port), "--dir", s.dir, "--save", "")
 	args = append(args, s.args...)
 	s.cmd = exec.CommandContext(context.Background(), "redis-server", args...)
 	s.cmd.Stdout, s.cmd.Stderr = log, log
-	must(s.t, s.cmd.Start())
+	testenv.Must(s.t, s.cmd.Start())
 	s.await()
 }
 

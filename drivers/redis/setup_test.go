@@ -14,8 +14,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m, left) }
@@ -42,7 +42,7 @@ func setupOn(t testing.TB, client rueidis.Client, opts ...idemredis.Option) *bun
 	t.Helper()
 	prefix := newPrefix()
 	s, err := idemredis.New(client, append([]idemredis.Option{idemredis.WithPrefix(prefix)}, opts...)...)
-	must(t, err)
+	testenv.Must(t, err)
 	return &bundle{Store: s, t: t, client: client, prefix: prefix}
 }
 
@@ -55,7 +55,7 @@ func newPrefix() string {
 func standalone(t testing.TB) rueidis.ClientOption {
 	t.Helper()
 	o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
-	must(t, err)
+	testenv.Must(t, err)
 	return small(o)
 }
 
@@ -73,7 +73,7 @@ func cluster(t testing.TB) rueidis.ClientOption {
 func valkey(t testing.TB) rueidis.ClientOption {
 	t.Helper()
 	o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Valkey))
-	must(t, err)
+	testenv.Must(t, err)
 	return small(o)
 }
 
@@ -97,16 +97,9 @@ func small(o rueidis.ClientOption) rueidis.ClientOption {
 func dial(t testing.TB, o rueidis.ClientOption) rueidis.Client {
 	t.Helper()
 	c, err := rueidis.NewClient(o)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(c.Close)
 	return c
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func newToken() (tok driver.Token) {
@@ -141,7 +134,7 @@ func completionOf(p driver.ClaimParams, outcome string) driver.CompleteParams {
 func (b *bundle) mustClaim(p driver.ClaimParams, want driver.Decision) driver.ClaimResult {
 	b.t.Helper()
 	res, err := b.Claim(b.t.Context(), p)
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	if res.Decision != want {
 		b.t.Fatalf("the claim returned %v, want %v: %+v", res.Decision, want, res)
 	}
@@ -151,7 +144,7 @@ func (b *bundle) mustClaim(p driver.ClaimParams, want driver.Decision) driver.Cl
 func (b *bundle) mustComplete(p driver.ClaimParams, outcome string) driver.CompleteResult {
 	b.t.Helper()
 	res, err := b.Complete(b.t.Context(), completionOf(p, outcome))
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	return res
 }
 
@@ -171,7 +164,7 @@ func (b *bundle) tryClaim(p driver.ClaimParams) error {
 func (b *bundle) mustHold(p driver.ClaimParams) {
 	b.t.Helper()
 	_, err := b.Renew(b.t.Context(), driver.RenewParams{Key: p.Key, Token: p.Token, Lease: time.Minute})
-	must(b.t, err)
+	testenv.Must(b.t, err)
 }
 
 // list reads all pages of a listing, and passes each record to the given functions.
@@ -205,6 +198,6 @@ func parallel(n int, f func(i int)) {
 func (b *bundle) on(c rueidis.Client) *bundle {
 	b.t.Helper()
 	s, err := idemredis.New(c, idemredis.WithPrefix(b.prefix))
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	return &bundle{Store: s, t: b.t, client: c, prefix: b.prefix}
 }

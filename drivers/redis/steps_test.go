@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // dying is the store of a process that dies. When dead is set, Complete and Release no longer reach the server.
@@ -39,7 +40,7 @@ func TestUnfinishedKeyAndItsStepsAreKeptForADay(t *testing.T) {
 		s := setup(t)
 		store := &dying{Store: s.Store}
 		op, err := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.WithRetention(time.Minute))
-		must(t, err)
+		testenv.Must(t, err)
 		err = idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
 			_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { return 500, nil })
 			store.dead.Store(dies)
@@ -49,7 +50,7 @@ func TestUnfinishedKeyAndItsStepsAreKeptForADay(t *testing.T) {
 			t.Fatal(err)
 		}
 		records := 0
-		must(t, s.list(driver.ListParams{Limit: 10}, func(r driver.Record) {
+		testenv.Must(t, s.list(driver.ListParams{Limit: 10}, func(r driver.Record) {
 			records++
 			if left := s.life(r.Key); left < idem.StepRetention-time.Minute {
 				t.Errorf("if the process dies (%v), the server deletes %v in %v", dies, r.Key, left)

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // forEver matches the warning that each AtMostOnce operation gets.
@@ -187,7 +188,7 @@ func TestPermissionsInTheGuideAreEnough(t *testing.T) {
 	o := server.options()
 	o.Username, o.Password = "app", "secret"
 	s, err := idemredis.New(dial(t, o))
-	must(t, err)
+	testenv.Must(t, err)
 	b := &bundle{Store: s, t: t, prefix: idemredis.DefaultPrefix}
 	if text, unfit := b.verdictOf(driver.AtMostOnce); unfit || text != "" {
 		t.Errorf("unfit %v, %q", unfit, text)
@@ -197,7 +198,7 @@ func TestPermissionsInTheGuideAreEnough(t *testing.T) {
 	b.mustClaim(atMostOnceOf("key"), driver.DecisionInFlight)
 	b.mustHold(p)
 	b.mustComplete(p, "x")
-	must(t, b.list(driver.ListParams{Limit: 10}))
+	testenv.Must(t, b.list(driver.ListParams{Limit: 10}))
 
 	do(t, server.dial(), "ACL", "SETUSER", "app", "-evalsha")
 	if text, unfit := b.verdictOf(driver.AtLeastOnce); !unfit || !strings.Contains(text, "docs/redis.md") {
@@ -208,7 +209,7 @@ func TestPermissionsInTheGuideAreEnough(t *testing.T) {
 		t.Errorf("without the keys: unfit %v, %q", unfit, text)
 	}
 	op, err := idem.NewOperation("payments", s, idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = idem.Execute(t.Context(), "x", func(context.Context) (int, error) { return 1, nil }, idem.On(op))
 	if !errors.Is(err, idem.ErrStore) {
 		t.Errorf("a call without permission returned %v", err)

@@ -49,7 +49,7 @@ func TestReplaysDoNotWaitForWriters(t *testing.T) {
 		}
 	}
 	var n int
-	must(t, a.db.Get(&n, "SELECT count(DISTINCT id) FROM effects"))
+	testenv.Must(t, a.db.Get(&n, "SELECT count(DISTINCT id) FROM effects"))
 	if n != writers*calls || a.rows() != writers*calls+1 {
 		t.Errorf("%d effects and %d records after %d calls", n, a.rows(), writers*calls)
 	}
@@ -59,7 +59,7 @@ func TestReplaysDoNotWaitForWriters(t *testing.T) {
 func (b *bundle) mustTransact(p driver.ClaimParams) string {
 	b.t.Helper()
 	_, err := b.transact(b.t.Context(), p, func(context.Context) error { return nil })
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	return p.Key.ID
 }
 
@@ -192,7 +192,7 @@ func TestLeaseBeginsAfterTheWaitForTheLock(t *testing.T) {
 		time.AfterFunc(wait, unlock)
 		started := time.Now()
 		left, err := call()
-		must(t, err)
+		testenv.Must(t, err)
 		if time.Since(started) < wait {
 			t.Errorf("%s did not wait for the lock", what)
 		}
@@ -200,7 +200,7 @@ func TestLeaseBeginsAfterTheWaitForTheLock(t *testing.T) {
 			t.Errorf("%s: %v left of a lease of %v", what, left, lease)
 		}
 		var end int64
-		must(t, s.db.QueryRow("SELECT max(lease_end) FROM idem_records").Scan(&end))
+		testenv.Must(t, s.db.QueryRow("SELECT max(lease_end) FROM idem_records").Scan(&end))
 		if early := started.Add(wait + lease).Sub(time.UnixMicro(end)); early > time.Millisecond { // the precision of the clock
 			t.Errorf("%s: the lease ends %v too early", what, early)
 		}
@@ -219,7 +219,7 @@ func TestLeaseIsNeverTooShort(t *testing.T) {
 		next := claimOf(strconv.Itoa(i))
 		for {
 			res, err := s.Claim(t.Context(), next)
-			must(t, err)
+			testenv.Must(t, err)
 			if res.Decision == driver.DecisionClaimed {
 				break
 			}

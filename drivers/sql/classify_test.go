@@ -15,6 +15,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/failure"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // applicationError has a method Code, like the errors of SQLite.
@@ -50,9 +51,9 @@ func TestSQLiteErrorsAreClassifiedByTheirCode(t *testing.T) {
 	unlock()
 	closed := sqlx.MustOpen("sqlite", "file:"+path)
 	tx := closed.MustBegin()
-	must(t, tx.Rollback())
+	testenv.Must(t, tx.Rollback())
 	_, txDone := tx.Exec("SELECT 1")
-	must(t, closed.Close())
+	testenv.Must(t, closed.Close())
 
 	for what, c := range map[string]struct {
 		err  error
@@ -89,7 +90,7 @@ func TestFullDatabaseIsErrBusy(t *testing.T) {
 	s.mustClaim(p, driver.DecisionClaimed)
 	s.db.SetMaxOpenConns(1)
 	var pages int
-	must(t, s.db.Get(&pages, "PRAGMA page_count"))
+	testenv.Must(t, s.db.Get(&pages, "PRAGMA page_count"))
 	s.db.MustExec(fmt.Sprintf("PRAGMA max_page_count = %d", pages+2))
 	c := completionOf(p, "x")
 	c.Outcome = make([]byte, 1<<20)

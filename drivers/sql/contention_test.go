@@ -144,7 +144,7 @@ func (b *bundle) abandon(n int) {
 func (c contendSpec) run(t *testing.T, b *bundle) {
 	t.Helper()
 	spec, err := json.Marshal(c)
-	must(t, err)
+	testenv.Must(t, err)
 	type process struct {
 		cmd *exec.Cmd
 		in  *os.File
@@ -156,17 +156,17 @@ func (c contendSpec) run(t *testing.T, b *bundle) {
 		cmd.Env = append(os.Environ(), contendEnv+"="+string(spec))
 		cmd.Stderr = os.Stderr
 		r, w, err := os.Pipe()
-		must(t, err)
+		testenv.Must(t, err)
 		cmd.Stdin = r
 		out, err := cmd.StdoutPipe()
-		must(t, err)
-		must(t, cmd.Start())
+		testenv.Must(t, err)
+		testenv.Must(t, cmd.Start())
 		_ = r.Close()
 		all = append(all, process{cmd, w, bufio.NewReader(out)})
 	}
 	for _, p := range all {
 		_, err := p.out.ReadString('\n')
-		must(t, err)
+		testenv.Must(t, err)
 	}
 	began := time.Now()
 	for _, p := range all {
@@ -175,16 +175,16 @@ func (c contendSpec) run(t *testing.T, b *bundle) {
 	var sum contendReport
 	for _, p := range all {
 		var r contendReport
-		must(t, json.NewDecoder(p.out).Decode(&r))
-		must(t, p.cmd.Wait())
+		testenv.Must(t, json.NewDecoder(p.out).Decode(&r))
+		testenv.Must(t, p.cmd.Wait())
 		sum.Ran += r.Ran
 		sum.InFlight += r.InFlight
 		sum.Errors = append(sum.Errors, r.Errors...)
 	}
 	t.Logf("%d calls in %v, of which %d returned ErrInProgress", contenders*c.Goroutines*c.Keys, time.Since(began).Round(time.Millisecond), sum.InFlight)
 	var effects, keys int
-	must(t, b.db.Get(&effects, "SELECT count(*) FROM "+c.Table+"_effects"))
-	must(t, b.db.Get(&keys, "SELECT count(DISTINCT id) FROM "+c.Table+"_effects"))
+	testenv.Must(t, b.db.Get(&effects, "SELECT count(*) FROM "+c.Table+"_effects"))
+	testenv.Must(t, b.db.Get(&keys, "SELECT count(DISTINCT id) FROM "+c.Table+"_effects"))
 	// Under ExactlyOnce, a function may run again after a conflict, because its effect was rolled back.
 	if effects != c.Keys || keys != c.Keys || c.Guarantee != idem.ExactlyOnce && sum.Ran != c.Keys {
 		t.Errorf("%d functions ran, %d effects for %d keys, want %d", sum.Ran, effects, keys, c.Keys)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // docs/sql-performance.md contains these numbers.
@@ -25,7 +26,7 @@ func TestNumberOfStatementsPerCallOnSQLite(t *testing.T) {
 		check("a claim", "SELECT INSERT", func() { s.mustClaim(p, driver.DecisionClaimed) })
 		check("a renewal", "UPDATE", func() {
 			_, err := s.Renew(t.Context(), renewalOf(p, time.Hour))
-			must(t, err)
+			testenv.Must(t, err)
 		})
 		check("completing", "UPDATE", func() { s.mustComplete(p, "x") })
 		check("a replay", "SELECT", func() { s.mustClaim(claimOf("pay-1"), driver.DecisionCompleted) })
@@ -33,31 +34,31 @@ func TestNumberOfStatementsPerCallOnSQLite(t *testing.T) {
 		s.mustClaim(q, driver.DecisionClaimed)
 		check("a release", "UPDATE", func() {
 			_, err := s.Release(t.Context(), releaseOf(q))
-			must(t, err)
+			testenv.Must(t, err)
 		})
 		check("purging", "DELETE", func() {
 			_, err := s.Purge(t.Context(), driver.PurgeParams{Limit: 10})
-			must(t, err)
+			testenv.Must(t, err)
 		})
 		check("an ExactlyOnce call", "SELECT BEGIN INSERT INSERT UPDATE COMMIT", func() {
 			_, err := s.transact(t.Context(), claimOf("pay-2"), effect("pay-2"))
-			must(t, err)
+			testenv.Must(t, err)
 		})
 		check("its replay", "SELECT", func() {
 			_, err := s.transact(t.Context(), claimOf("pay-2"), none)
-			must(t, err)
+			testenv.Must(t, err)
 		})
 		tx := s.db.MustBegin()
 		ctx := s.Join(t.Context(), tx)
 		check("a call in a joined transaction", "SELECT SAVEPOINT INSERT INSERT UPDATE RELEASE", func() {
 			_, err := s.transact(ctx, claimOf("joined"), effect("joined"))
-			must(t, err)
+			testenv.Must(t, err)
 		})
 		check("its duplicate", "SELECT", func() {
 			_, err := s.transact(ctx, claimOf("joined"), none)
-			must(t, err)
+			testenv.Must(t, err)
 		})
-		must(t, tx.Commit())
+		testenv.Must(t, tx.Commit())
 	}
 }
 
@@ -71,7 +72,7 @@ func TestReplayDoesNotWaitForTheLockOfTheFile(t *testing.T) {
 	defer unlock()
 	s.mustClaim(claimOf("done"), driver.DecisionCompleted)
 	res, err := s.transact(t.Context(), claimOf("done"), func(context.Context) error { return nil })
-	must(t, err)
+	testenv.Must(t, err)
 	if res.Claim.Decision != driver.DecisionCompleted {
 		t.Errorf("Transact returned %v, want Completed", res.Claim.Decision)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // crashed is the exit status of crashProcess.
@@ -43,6 +44,6 @@ func TestEffectOfACrashedExactlyOnceFunctionIsRolledBack(t *testing.T) {
 	}
 	s.unchanged("after the crash", "x")
 	_, err := s.transact(t.Context(), claimOf("x"), effect("x"))
-	must(t, err)
+	testenv.Must(t, err)
 	s.mustClaim(claimOf("x"), driver.DecisionCompleted)
 }

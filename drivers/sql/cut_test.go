@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // TestGuaranteesHoldWhenConnectionsBreak breaks the connection before, in the middle of and after each message of a
@@ -91,7 +92,7 @@ func (c *cutting) operation(t *testing.T, b *bundle) *idem.Operation {
 		opts = append(opts, idem.WithLeaseTTL(5*time.Second))
 	}
 	op, err := idem.NewOperation("cuts", b.Store, c.guarantee, opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -147,7 +148,7 @@ func TestCallReturnsWhenItsContextEndsAlthoughTheServerIsSilent(t *testing.T) {
 		b, p := s.through(t, shared)
 		b.mustClaim(claimOf("warm"), driver.DecisionClaimed)
 		_, err := b.transact(t.Context(), claimOf("warm transaction"), b.write("warm"))
-		must(t, err)
+		testenv.Must(t, err)
 		for what, call := range map[string]func(context.Context) error{
 			"a claim": func(ctx context.Context) error { _, err := b.Claim(ctx, claimOf("pay-1")); return err },
 			"a transaction": func(ctx context.Context) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestSQLiteDSNAcceptsAnyCharacterInAPath(t *testing.T) {
@@ -20,7 +21,7 @@ func TestSQLiteDSNAcceptsAnyCharacterInAPath(t *testing.T) {
 		path := filepath.Join(t.TempDir(), name)
 		db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(path))
 		db.MustExec("CREATE TABLE x (y)")
-		must(t, db.Close())
+		testenv.Must(t, db.Close())
 		if _, err := os.Stat(path); err != nil {
 			t.Errorf("%q: %v", name, err)
 		}
@@ -30,10 +31,10 @@ func TestSQLiteDSNAcceptsAnyCharacterInAPath(t *testing.T) {
 func TestSQLiteDSNAcceptsARelativePath(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, path := range []string{"a b.db", "./c?.db", "sub/d.db", "//" + t.TempDir() + "/e.db"} {
-		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		testenv.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(path))
 		db.MustExec("CREATE TABLE x (y)")
-		must(t, db.Close())
+		testenv.Must(t, db.Close())
 		if _, err := os.Stat(path); err != nil {
 			t.Errorf("%q: %v", path, err)
 		}
@@ -47,13 +48,13 @@ func TestDatabaseInMemoryIsSharedByTheConnectionsOfAPool(t *testing.T) {
 	a.mustClaim(claimOf("x"), driver.DecisionClaimed)
 	b.mustClaim(claimOf("x"), driver.DecisionClaimed)
 	first, err := a.db.Conn(t.Context())
-	must(t, err)
+	testenv.Must(t, err)
 	defer first.Close()
 	second, err := a.db.Conn(t.Context())
-	must(t, err)
+	testenv.Must(t, err)
 	defer second.Close()
 	var n int
-	must(t, second.QueryRowContext(t.Context(), "SELECT count(*) FROM idem_records").Scan(&n))
+	testenv.Must(t, second.QueryRowContext(t.Context(), "SELECT count(*) FROM idem_records").Scan(&n))
 	if n != 1 {
 		t.Errorf("another connection of the pool sees %d records, want 1", n)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // TestRecordsOfTheFirstFormatAreRead reads records of the first version of idem. The records are in the files
@@ -34,7 +35,7 @@ func (b *bundle) readFrozen(file string) {
 	t := b.t
 	t.Helper()
 	text, err := os.ReadFile("testdata/v1_" + file + ".sql")
-	must(t, err)
+	testenv.Must(t, err)
 	b.db.MustExec(strings.ReplaceAll(string(text), "{table}", b.table))
 	at := func(us int64) time.Time { return time.UnixMicro(us).UTC() }
 	for id, want := range map[string]driver.Record{
@@ -68,7 +69,7 @@ func (b *bundle) readFrozen(file string) {
 		},
 	} {
 		res, err := b.Inspect(t.Context(), driver.InspectParams{Key: key(id)})
-		must(t, err)
+		testenv.Must(t, err)
 		got := res.Record
 		if id == "claimed" && got.LeaseLeft < time.Hour || id == "released" && got.LifeLeft < time.Hour {
 			t.Errorf("%s ends too early: %+v", id, got)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // mishaps are ways in which a statement of a function fails. Each returns the error of the statement.
@@ -42,7 +43,7 @@ func TestFunctionThatIgnoresAnErrorTakesEffectOnceOrNotAtAll(t *testing.T) {
 		t.Helper()
 		b := s.open(t)
 		_, err := b.db.ExecContext(t.Context(), "CREATE TABLE "+b.table+"_rows (id VARCHAR(50) PRIMARY KEY)")
-		must(t, err)
+		testenv.Must(t, err)
 		t.Cleanup(func() { b.db.MustExec("DROP TABLE " + b.table + "_rows") })
 		for mishap, fail := range mishaps {
 			for habit, then := range habits {
@@ -91,7 +92,7 @@ func TestFunctionRunsOncePerCallIfItWouldFailAgain(t *testing.T) {
 	b.db.MustExec("CREATE TABLE " + b.table + "_rows (id TEXT PRIMARY KEY DEFERRABLE INITIALLY DEFERRED)")
 	t.Cleanup(func() { b.db.MustExec("DROP TABLE " + b.table + "_rows") })
 	op, err := idem.NewOperation("transfers", b.Store, idem.ExactlyOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	for mishap, fail := range map[string]func(context.Context, *sqlx.Tx){
 		"a hidden error":        func(ctx context.Context, tx *sqlx.Tx) { _, _ = tx.ExecContext(ctx, "NONSENSE") },
 		"a deferred constraint": func(_ context.Context, tx *sqlx.Tx) { tx.MustExec("INSERT INTO " + b.table + "_rows VALUES (1), (1)") },
@@ -100,7 +101,7 @@ func TestFunctionRunsOncePerCallIfItWouldFailAgain(t *testing.T) {
 		err := idem.Do(t.Context(), mishap, func(ctx context.Context) error {
 			runs++
 			tx, _ := idemsql.Tx(ctx)
-			must(t, b.write(mishap)(ctx))
+			testenv.Must(t, b.write(mishap)(ctx))
 			fail(ctx, tx)
 			return nil
 		}, idem.On(op))
@@ -119,7 +120,7 @@ func TestIgnoredDeadlockInAJoinedTransactionIsAnUnknownOutcome(t *testing.T) {
 			b.db.MustExec("CREATE TABLE " + b.table + "_rows (id VARCHAR(50) PRIMARY KEY)")
 			t.Cleanup(func() { b.db.MustExec("DROP TABLE " + b.table + "_rows") })
 			op, err := idem.NewOperation("transfers", b.Store, idem.ExactlyOnce)
-			must(t, err)
+			testenv.Must(t, err)
 			tx := b.db.MustBegin()
 			err = idem.Do(b.Join(t.Context(), tx), "pay-42", func(ctx context.Context) error {
 				_ = deadlock(ctx, servers[name], b, tx)
@@ -128,7 +129,7 @@ func TestIgnoredDeadlockInAJoinedTransactionIsAnUnknownOutcome(t *testing.T) {
 			if !errors.Is(err, idem.ErrOutcomeUnknown) {
 				t.Errorf("the call returned %v, want ErrOutcomeUnknown", err)
 			}
-			must(t, tx.Rollback())
+			testenv.Must(t, tx.Rollback())
 		})
 	}
 }
@@ -139,11 +140,11 @@ func TestIgnoredDeadlockInAJoinedTransactionIsAnUnknownOutcome(t *testing.T) {
 func checkHabit(t *testing.T, b *bundle, key string, fail func(ctx context.Context, later func() error) error) {
 	t.Helper()
 	op, err := idem.NewOperation("transfers", b.Store, idem.ExactlyOnce, idem.WithWait(time.Minute)) // waits for the server to unlock a killed session's key
-	must(t, err)
+	testenv.Must(t, err)
 	runs := 0
 	pay := func(ctx context.Context) (string, error) {
 		runs++
-		must(t, b.write(key)(ctx))
+		testenv.Must(t, b.write(key)(ctx))
 		later := func() error { return b.write(key + " later")(ctx) }
 		if runs == 1 {
 			return "paid", fail(ctx, later)
@@ -168,50 +169,50 @@ func deadlock(ctx context.Context, s server, b *bundle, tx *sqlx.Tx) error {
 	rows := []string{newID(), newID()}
 	for _, id := range rows {
 		_, err := b.db.ExecContext(ctx, b.db.Rebind("INSERT INTO "+b.table+"_rows (id) VALUES (?)"), id)
-		must(b.t, err)
+		testenv.Must(b.t, err)
 	}
 	lock := b.db.Rebind("SELECT id FROM " + b.table + "_rows WHERE id = ? FOR UPDATE")
 	other, err := b.db.BeginTxx(ctx, nil)
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	for range 100 { // the server ends the transaction that has written less
 		_, err := other.ExecContext(ctx, b.db.Rebind("INSERT INTO "+b.table+"_rows (id) VALUES (?)"), newID())
-		must(b.t, err)
+		testenv.Must(b.t, err)
 	}
 	waiting := "SELECT true"
 	if !s.family() { // PostgreSQL ends the transaction whose deadlock_timeout passes first
 		other.MustExec("SET LOCAL deadlock_timeout = '1h'")
 		tx.MustExec("SET LOCAL deadlock_timeout = '10ms'")
 		var session int64
-		must(b.t, other.Get(&session, "SELECT pg_backend_pid()"))
+		testenv.Must(b.t, other.Get(&session, "SELECT pg_backend_pid()"))
 		waiting = fmt.Sprintf("SELECT coalesce(wait_event_type = 'Lock', false) FROM pg_stat_activity WHERE pid = %d", session)
 	}
 	_, err = tx.ExecContext(ctx, lock, rows[0])
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	_, err = other.ExecContext(ctx, lock, rows[1])
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	ended := make(chan error)
 	go func() {
 		_, err := other.ExecContext(ctx, lock, rows[0])
 		ended <- errors.Join(err, other.Rollback())
 	}()
 	for ok := false; !ok; {
-		must(b.t, b.db.GetContext(ctx, &ok, waiting))
+		testenv.Must(b.t, b.db.GetContext(ctx, &ok, waiting))
 	}
 	_, err = tx.ExecContext(ctx, lock, rows[1])
-	must(b.t, <-ended)
+	testenv.Must(b.t, <-ended)
 	return err
 }
 
 func lockTimeout(ctx context.Context, _ server, b *bundle, tx *sqlx.Tx) error {
 	id := newID()
 	_, err := b.db.ExecContext(ctx, b.db.Rebind("INSERT INTO "+b.table+"_rows (id) VALUES (?)"), id)
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	lock := b.db.Rebind("SELECT id FROM " + b.table + "_rows WHERE id = ? FOR UPDATE")
 	other, err := b.db.BeginTxx(ctx, nil)
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	defer func() { _ = other.Rollback() }()
 	_, err = other.ExecContext(ctx, lock, id)
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	_, err = tx.ExecContext(ctx, lock+" NOWAIT", id)
 	return err
 }
@@ -219,7 +220,7 @@ func lockTimeout(ctx context.Context, _ server, b *bundle, tx *sqlx.Tx) error {
 func uniqueViolation(ctx context.Context, _ server, b *bundle, tx *sqlx.Tx) error {
 	insert, id := b.db.Rebind("INSERT INTO "+b.table+"_rows (id) VALUES (?)"), newID()
 	_, err := tx.ExecContext(ctx, insert, id)
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	_, err = tx.ExecContext(ctx, insert, id)
 	return err
 }
@@ -266,7 +267,7 @@ func ended(ctx context.Context, s server, b *bundle, tx *sqlx.Tx, end string) er
 }
 
 func (s server) session(ctx context.Context, b *bundle, tx *sqlx.Tx) (id int64) {
-	must(b.t, tx.GetContext(ctx, &id, s.or("SELECT CONNECTION_ID()", "SELECT pg_backend_pid()")))
+	testenv.Must(b.t, tx.GetContext(ctx, &id, s.or("SELECT CONNECTION_ID()", "SELECT pg_backend_pid()")))
 	return id
 }
 

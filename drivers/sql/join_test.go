@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestJoinedCallIsCommittedOrRolledBackWithItsTransaction(t *testing.T) {
@@ -19,14 +20,14 @@ func TestJoinedCallIsCommittedOrRolledBackWithItsTransaction(t *testing.T) {
 	for id, commit := range map[string]bool{"kept": true, "lost": false} {
 		tx := s.db.MustBegin()
 		res, err := s.transact(s.Join(t.Context(), tx), claimOf(id), effect(id))
-		must(t, err)
+		testenv.Must(t, err)
 		if !res.Claim.Joined || res.Claim.Decision != driver.DecisionClaimed || res.Complete.CompletedAt.IsZero() {
 			t.Errorf("the joined call returned %+v", res)
 		}
 		if commit {
-			must(t, tx.Commit())
+			testenv.Must(t, tx.Commit())
 		} else {
-			must(t, tx.Rollback())
+			testenv.Must(t, tx.Rollback())
 		}
 	}
 	if k, l := s.effects("kept"), s.effects("lost"); k != 1 || l != 0 {
@@ -42,9 +43,9 @@ func TestFailedJoinedCallRollsBackOnlyItsOwnEffect(t *testing.T) {
 	tx := s.db.MustBegin()
 	ctx := s.Join(t.Context(), tx)
 	_, err := s.transact(ctx, claimOf("before"), effect("before"))
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = s.transact(ctx, claimOf("failed"), func(ctx context.Context) error {
-		must(t, effect("failed")(ctx))
+		testenv.Must(t, effect("failed")(ctx))
 		return errEffect
 	})
 	if !errors.Is(err, errEffect) {
@@ -53,13 +54,13 @@ func TestFailedJoinedCallRollsBackOnlyItsOwnEffect(t *testing.T) {
 	func() {
 		defer func() { _ = recover() }()
 		_, _ = s.transact(ctx, claimOf("panicked"), func(ctx context.Context) error {
-			must(t, effect("panicked")(ctx))
+			testenv.Must(t, effect("panicked")(ctx))
 			panic(errEffect)
 		})
 	}()
 	_, err = s.transact(ctx, claimOf("after"), effect("after"))
-	must(t, err)
-	must(t, tx.Commit())
+	testenv.Must(t, err)
+	testenv.Must(t, tx.Commit())
 	for id, want := range map[string]int{"before": 1, "failed": 0, "panicked": 0, "after": 1} {
 		if n := s.effects(id); n != want {
 			t.Errorf("%d effects of %q, want %d", n, id, want)
@@ -76,18 +77,18 @@ func TestNestedExactlyOnceCallJoinsTheOuterTransaction(t *testing.T) {
 	other := setupPool(t, s.path, s.db, idemsql.WithTable("other")) // the same pool, but another table
 	nested := func(outer error) error {
 		_, err := s.transact(t.Context(), claimOf("outer"), func(ctx context.Context) error {
-			must(t, effect("outer")(ctx))
+			testenv.Must(t, effect("outer")(ctx))
 			for _, b := range []*bundle{s, other} {
 				res, err := b.transact(ctx, claimOf("inner"), func(ctx context.Context) error {
 					_, err := b.transact(ctx, claimOf("innermost"), effect("inner"))
 					return err
 				})
-				must(t, err)
+				testenv.Must(t, err)
 				if !res.Claim.Joined {
 					t.Error("the nested call did not join")
 				}
 				_, err = b.transact(ctx, claimOf("inner failed"), func(ctx context.Context) error {
-					must(t, effect("inner failed")(ctx))
+					testenv.Must(t, effect("inner failed")(ctx))
 					return errEffect
 				})
 				if !errors.Is(err, errEffect) {
@@ -104,7 +105,7 @@ func TestNestedExactlyOnceCallJoinsTheOuterTransaction(t *testing.T) {
 	if n := s.effects("inner"); n != 0 || s.rows() != 0 {
 		t.Errorf("%d effects and %d records are left after the rollback of the outer call", n, s.rows())
 	}
-	must(t, nested(nil))
+	testenv.Must(t, nested(nil))
 	if i, f, o := s.effects("inner"), s.effects("inner failed"), s.effects("outer"); i != 2 || f != 0 || o != 1 {
 		t.Errorf("%d inner, %d failed, %d outer effects", i, f, o)
 	}
@@ -137,10 +138,10 @@ func TestCallThatWouldWaitForItsOwnTransactionIsRefusedOnSQLite(t *testing.T) {
 		check(ctx)
 		return nil
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	tx := s.db.MustBegin()
 	check(s.Join(t.Context(), tx))
-	must(t, tx.Rollback())
+	testenv.Must(t, tx.Rollback())
 }
 
 func TestCallOnAnotherDatabaseIsAllowedInsideATransaction(t *testing.T) {
@@ -154,11 +155,11 @@ func TestCallOnAnotherDatabaseIsAllowedInsideATransaction(t *testing.T) {
 		_, err := b.Complete(ctx, completionOf(p, "x"))
 		return err
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	tx := a.db.MustBegin()
 	_, err = b.Claim(a.Join(t.Context(), tx), claimOf("joined"))
-	must(t, err)
-	must(t, tx.Rollback())
+	testenv.Must(t, err)
+	testenv.Must(t, tx.Rollback())
 }
 
 func TestInspectInsideATransactionSeesItsRecords(t *testing.T) {
@@ -172,7 +173,7 @@ func TestInspectInsideATransactionSeesItsRecords(t *testing.T) {
 		}
 		return err
 	})
-	must(t, err)
+	testenv.Must(t, err)
 }
 
 func TestTransactionOfAnotherDatabaseIsNotJoined(t *testing.T) {
@@ -187,11 +188,11 @@ func TestTransactionOfAnotherDatabaseIsNotJoined(t *testing.T) {
 		}
 		return effect("x")(ctx)
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	if res.Claim.Joined {
 		t.Error("a transaction of another database was joined")
 	}
-	must(t, tx.Rollback())
+	testenv.Must(t, tx.Rollback())
 	if n := b.effects("x"); n != 1 {
 		t.Errorf("%d effects in the database of the store, want 1", n)
 	}
@@ -208,13 +209,13 @@ func TestEachStoreJoinsTheTransactionOfItsPool(t *testing.T) {
 	ctx := b.Join(a.Join(t.Context(), txA), txB)
 	for _, s := range []*bundle{a, b} {
 		res, err := s.transact(ctx, claimOf("x"), effect("x"))
-		must(t, err)
+		testenv.Must(t, err)
 		if !res.Claim.Joined {
 			t.Error("a transaction was not joined")
 		}
 	}
-	must(t, txA.Rollback())
-	must(t, txB.Commit())
+	testenv.Must(t, txA.Rollback())
+	testenv.Must(t, txB.Commit())
 	if lost, kept := a.effects("x"), b.effects("x"); lost != 0 || kept != 1 {
 		t.Errorf("%d effects of the transaction that was rolled back, %d of the other", lost, kept)
 	}
@@ -231,7 +232,7 @@ func TestConcurrentCallsInOneTransactionRunOneAfterTheOther(t *testing.T) {
 		_, err := s.transact(ctx, claimOf("a"), func(ctx context.Context) error {
 			close(first)
 			<-finish
-			must(t, effect("a")(ctx))
+			testenv.Must(t, effect("a")(ctx))
 			return errEffect
 		})
 		ended <- err
@@ -252,7 +253,7 @@ func TestConcurrentCallsInOneTransactionRunOneAfterTheOther(t *testing.T) {
 	if err := errors.Join(<-ended, <-ended); !errors.Is(err, errEffect) {
 		t.Error(err)
 	}
-	must(t, tx.Commit())
+	testenv.Must(t, tx.Commit())
 	if a, b := s.effects("a"), s.effects("b"); a != 0 || b != 1 {
 		t.Errorf("%d effects of the failed call, %d of the other", a, b)
 	}
@@ -263,16 +264,16 @@ func TestJoinedCallIsAConflictIfAnotherWriterWasFasterOnSQLite(t *testing.T) {
 	path := t.TempDir() + "/deferred.db"
 	s := setupDSN(t, path, "file:"+path+"?_pragma=journal_mode(WAL)&_pragma=busy_timeout(1000)")
 	_, err := verify(s.Store)
-	must(t, err)
+	testenv.Must(t, err)
 	tx := s.db.MustBegin()
 	var n int
-	must(t, tx.Get(&n, "SELECT count(*) FROM effects")) // begins the snapshot of the transaction
+	testenv.Must(t, tx.Get(&n, "SELECT count(*) FROM effects")) // begins the snapshot of the transaction
 	s.mustClaim(claimOf("between"), driver.DecisionClaimed)
 	_, err = s.transact(s.Join(t.Context(), tx), claimOf("x"), effect("x"))
 	if !errors.Is(err, driver.ErrConflict) {
 		t.Errorf("the call returned %v, want ErrConflict", err)
 	}
-	must(t, tx.Rollback())
+	testenv.Must(t, tx.Rollback())
 }
 
 func TestInTxPassesTheTransaction(t *testing.T) {
@@ -292,7 +293,7 @@ func TestInTxPassesTheTransaction(t *testing.T) {
 		}
 		return err
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	if n := s.effects("x"); n != 1 {
 		t.Errorf("%d effects", n)
 	}
@@ -312,7 +313,7 @@ func TestJoinReturnsTheSameContextIfItAlreadyHasTheTransaction(t *testing.T) {
 		}
 		return nil
 	})
-	must(t, err)
+	testenv.Must(t, err)
 }
 
 func TestJoinWithoutATransactionPanics(t *testing.T) {
@@ -338,13 +339,13 @@ func TestReplayInsideATransactionDoesNotLockTheKey(t *testing.T) {
 			}
 		}
 		_, err := b.transact(t.Context(), claimOf("tenant"), b.write("tenant"))
-		must(t, err)
+		testenv.Must(t, err)
 		_, err = b.transact(t.Context(), claimOf("order"), func(ctx context.Context) error {
 			replay(ctx, b)
 			replay(t.Context(), other)
 			return nil
 		})
-		must(t, err)
+		testenv.Must(t, err)
 	})
 }
 
@@ -358,7 +359,7 @@ func TestForgetWorksInTheTransactionOfTheCall(t *testing.T) {
 			_, err := idem.Execute(ctx, "pay-42", fn, idem.On(op))
 			return errors.Join(err, op.Forget(ctx, "pay-42"))
 		}, idem.On(outer))
-		must(t, err)
+		testenv.Must(t, err)
 		_, err = idem.Execute(t.Context(), "pay-42", fn, idem.On(op))
 		if err != nil || *runs != 2 {
 			t.Errorf("%d runs, %v; want another one after Forget", *runs, err)

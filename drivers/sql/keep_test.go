@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // A completion keeps the purge time that the claim has set, unless that time is too early or much too late. So it
@@ -37,7 +38,7 @@ func everywhere(t *testing.T, f func(*testing.T, *bundle)) {
 func (b *bundle) row(dest any, columns, id string) {
 	b.t.Helper()
 	table := cmp.Or(b.table, "idem_records")
-	must(b.t, b.db.Get(dest, b.db.Rebind("SELECT "+columns+" FROM "+table+" WHERE id = ?"), []byte(id)))
+	testenv.Must(b.t, b.db.Get(dest, b.db.Rebind("SELECT "+columns+" FROM "+table+" WHERE id = ?"), []byte(id)))
 }
 
 func keepsPurgeTime(t *testing.T, b *bundle) {
@@ -59,7 +60,7 @@ func keepsPurgeTime(t *testing.T, b *bundle) {
 		c := completionOf(p, "x")
 		c.Retention = kept
 		res, err := b.Complete(t.Context(), c)
-		must(t, err)
+		testenv.Must(t, err)
 		now := purgeAt(id)
 		switch {
 		case (now == nil) != (kept == driver.RetainForever):
@@ -86,7 +87,7 @@ func TestRenewalPostponesThePurge(t *testing.T) {
 		} {
 			b.mustClaim(*p, driver.DecisionClaimed)
 			_, err := b.Renew(t.Context(), renewalOf(*p, 1000*time.Hour))
-			must(t, err)
+			testenv.Must(t, err)
 			var row struct {
 				LeaseEnd int64  `db:"lease_end"`
 				PurgeAt  *int64 `db:"purge_at"`

@@ -192,7 +192,7 @@ func TestGuaranteesHoldWhenProcessesAreKilledOnServers(t *testing.T) {
 func killAll(t *testing.T, s *bundle, k killSpec, n int) {
 	t.Helper()
 	op, err := k.operation(s.db, nil)
-	must(t, err)
+	testenv.Must(t, err)
 	all := k.run(t, "alive", 0).points
 	var victims []victim
 	died := map[string]int{}
@@ -222,12 +222,12 @@ func (k killSpec) run(t *testing.T, key string, n int) victim {
 	t.Helper()
 	k.Key = key
 	spec, err := json.Marshal(k)
-	must(t, err)
+	testenv.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), killEnv+"="+string(spec))
 	cmd.Stderr = os.Stderr
 	points, killed, err := faults.Crash(t.Context(), cmd, n)
-	must(t, err)
+	testenv.Must(t, err)
 	if killed != (n > 0) {
 		t.Fatalf("point %d of %s: killed %v after %q", n, key, killed, points)
 	}
@@ -270,7 +270,7 @@ func (v victim) effects(t *testing.T, s *bundle) int {
 		return s.effects(v.Key)
 	}
 	ledger, err := os.ReadFile(v.Path + ".ledger")
-	must(t, err)
+	testenv.Must(t, err)
 	n := 0
 	for line := range strings.Lines(string(ledger)) {
 		if strings.TrimSpace(line) == v.Key {

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func (b *bundle) inspect(id string) driver.Record {
 	b.t.Helper()
 	res, err := b.Inspect(b.t.Context(), driver.InspectParams{Key: key(id)})
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	if !res.Found {
 		b.t.Fatalf("there is no record of %q", id)
 	}
@@ -23,7 +24,7 @@ func TestFenceRisesAlthoughTheClockWasSetBack(t *testing.T) {
 	s := setup(t)
 	stepBack := func() (fence int64) { // simulates setting the clock back by moving the stored fence an hour ahead
 		s.db.MustExec("UPDATE idem_records SET fence = fence + 3600000000")
-		must(t, s.db.Get(&fence, "SELECT fence FROM idem_records"))
+		testenv.Must(t, s.db.Get(&fence, "SELECT fence FROM idem_records"))
 		return fence
 	}
 	p := claimOf("x")
@@ -38,7 +39,7 @@ func TestFenceRisesAlthoughTheClockWasSetBack(t *testing.T) {
 	c := completionOf(next, "x")
 	c.Retention = time.Millisecond
 	_, err := s.Complete(t.Context(), c)
-	must(t, err)
+	testenv.Must(t, err)
 	time.Sleep(3 * time.Millisecond)
 	before = stepBack()
 	if res := s.mustClaim(claimOf("x"), driver.DecisionClaimed); res.Fence != before+1 || res.Generation != res.Fence || res.Attempt != 1 {
@@ -53,7 +54,7 @@ func TestReleaseKeepsTheFingerprint(t *testing.T) {
 	p.Fingerprint = []byte("v001request")
 	s.mustClaim(p, driver.DecisionClaimed)
 	_, err := s.Release(t.Context(), releaseOf(p))
-	must(t, err)
+	testenv.Must(t, err)
 	if rec := s.inspect("x"); !bytes.Equal(rec.Fingerprint, p.Fingerprint) || rec.State != driver.StateReleased {
 		t.Errorf("after the release, the record is %+v", rec)
 	}
@@ -77,7 +78,7 @@ func TestShortDurationsAreRoundedUp(t *testing.T) {
 	c := completionOf(p, "x")
 	c.Retention = 500 * time.Microsecond
 	res, err := s.Complete(t.Context(), c)
-	must(t, err)
+	testenv.Must(t, err)
 	if res.LifeLeft != time.Millisecond {
 		t.Errorf("%v left of a retention of %v", res.LifeLeft, c.Retention)
 	}

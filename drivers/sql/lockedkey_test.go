@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // Many keys are claimed at the same time, and another transaction has locked one of them.
@@ -22,7 +23,7 @@ func TestLockedKeyDoesNotDelayOtherKeys(t *testing.T) {
 			b.db.SetMaxOpenConns(callers)
 			b.db.SetMaxIdleConns(callers)
 			op, err := idem.NewOperation("payments", b.Store, idem.AtMostOnce)
-			must(t, err)
+			testenv.Must(t, err)
 			run := func(ctx context.Context, key string) error {
 				return idem.Do(ctx, key, func(context.Context) error { return nil }, idem.On(op))
 			}
@@ -33,7 +34,7 @@ func TestLockedKeyDoesNotDelayOtherKeys(t *testing.T) {
 				}
 				all.Wait()
 			}
-			crowd(func(i int) { must(t, run(t.Context(), "connects "+strconv.Itoa(i))) })
+			crowd(func(i int) { testenv.Must(t, run(t.Context(), "connects "+strconv.Itoa(i))) })
 
 			locked, release, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
 			other := servers[name].openTable(t, b.path, b.table)

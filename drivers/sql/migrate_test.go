@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func openFile(t testing.TB, path string) *sqlx.DB {
@@ -30,7 +31,7 @@ func verify(s *idemsql.Store, gs ...driver.Guarantee) ([]string, error) {
 
 func names(t testing.TB, db *sqlx.DB) (list []string) {
 	t.Helper()
-	must(t, db.Select(&list, "SELECT name FROM sqlite_master WHERE name NOT LIKE 'sqlite_%' ORDER BY name"))
+	testenv.Must(t, db.Select(&list, "SELECT name FROM sqlite_master WHERE name NOT LIKE 'sqlite_%' ORDER BY name"))
 	return list
 }
 
@@ -39,7 +40,7 @@ func TestMigrateTwiceChangesNothing(t *testing.T) {
 	s := setup(t)
 	before := names(t, s.db)
 	s.mustClaim(claimOf("kept"), driver.DecisionClaimed)
-	must(t, s.Migrate(t.Context()))
+	testenv.Must(t, s.Migrate(t.Context()))
 	if after := names(t, s.db); !slices.Equal(before, after) {
 		t.Errorf("the schema was %v, and is %v", before, after)
 	}
@@ -75,7 +76,7 @@ func TestSeveralProcessesMayMigrateAtTheSameTime(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), os.Args[0])
 			cmd.Env = append(os.Environ(), migrateEnv+"="+path)
 			cmd.Stderr = os.Stderr
-			must(t, cmd.Start())
+			testenv.Must(t, cmd.Start())
 			all = append(all, cmd)
 		}
 		for _, cmd := range all {
@@ -84,7 +85,7 @@ func TestSeveralProcessesMayMigrateAtTheSameTime(t *testing.T) {
 			}
 		}
 		var versions int
-		must(t, openFile(t, path).Get(&versions, "SELECT count(*) FROM idem_records_version"))
+		testenv.Must(t, openFile(t, path).Get(&versions, "SELECT count(*) FROM idem_records_version"))
 		if versions != 1 {
 			t.Errorf("%d migrations ran, want 1", versions)
 		}
@@ -94,7 +95,7 @@ func TestSeveralProcessesMayMigrateAtTheSameTime(t *testing.T) {
 func TestVerifySaysHowToGetAMissingSchema(t *testing.T) {
 	t.Parallel()
 	s, err := idemsql.New(t.Context(), openFile(t, filepath.Join(t.TempDir(), "empty.db")))
-	must(t, err)
+	testenv.Must(t, err)
 	if _, err := verify(s); err == nil || !strings.Contains(err.Error(), "call Migrate") {
 		t.Errorf("Verify of an empty database returned %v", err)
 	}
@@ -108,7 +109,7 @@ func TestVerifyFindsAMissingColumn(t *testing.T) {
 	b := setup(t)
 	b.db.MustExec("ALTER TABLE idem_records DROP COLUMN took_over")
 	s, err := idemsql.New(t.Context(), b.db)
-	must(t, err)
+	testenv.Must(t, err)
 	if _, err := verify(s); err == nil || !strings.Contains(err.Error(), "took_over") {
 		t.Errorf("Verify returned %v", err)
 	}
@@ -131,19 +132,19 @@ func TestMigrateFinishesAnIncompleteSchema(t *testing.T) {
 	db := openFile(t, filepath.Join(t.TempDir(), "old.db"))
 	db.MustExec("CREATE TABLE idem_records_version (version INTEGER NOT NULL PRIMARY KEY)")
 	s, err := idemsql.New(t.Context(), db)
-	must(t, err)
+	testenv.Must(t, err)
 	if _, err := verify(s); err == nil || !strings.Contains(err.Error(), "call Migrate") {
 		t.Errorf("Verify returned %v", err)
 	}
-	must(t, s.Migrate(t.Context()))
+	testenv.Must(t, s.Migrate(t.Context()))
 	_, err = verify(s)
-	must(t, err)
+	testenv.Must(t, err)
 }
 
 func TestStepsCreateTheSchemaAndRemoveIt(t *testing.T) {
 	t.Parallel()
 	steps, err := idemsql.Steps(idemsql.SQLite, idemsql.WithTable("other"))
-	must(t, err)
+	testenv.Must(t, err)
 	db := openFile(t, filepath.Join(t.TempDir(), "manual.db"))
 	for _, step := range steps {
 		for _, s := range step.Up {
@@ -151,10 +152,10 @@ func TestStepsCreateTheSchemaAndRemoveIt(t *testing.T) {
 		}
 	}
 	s, err := idemsql.New(t.Context(), db, idemsql.WithTable("other"))
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = verify(s)
-	must(t, err)
-	must(t, s.Migrate(t.Context()))
+	testenv.Must(t, err)
+	testenv.Must(t, s.Migrate(t.Context()))
 	for _, step := range slices.Backward(steps) {
 		for _, s := range step.Down {
 			db.MustExec(s)

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestExactlyOnceFunctionRunsOnceAlthoughItsOutcomeExpiresBeforeTheCommitIsConfirmed(t *testing.T) {
@@ -42,9 +43,9 @@ func TestFunctionWhoseTransactionWasCommittedDoesNotRunAgain(t *testing.T) {
 		pay := func(ctx context.Context) error {
 			runs++
 			tx, _ := idemsql.Tx(ctx)
-			must(t, b.write("pay-42")(ctx))
+			testenv.Must(t, b.write("pay-42")(ctx))
 			_, err := tx.ExecContext(ctx, "COMMIT")
-			must(t, err)
+			testenv.Must(t, err)
 			return errors.Join(&mysql.MySQLError{Number: 1213}, &pq.Error{Code: "40P01"}) // a deadlock
 		}
 		for range 2 {
@@ -53,8 +54,8 @@ func TestFunctionWhoseTransactionWasCommittedDoesNotRunAgain(t *testing.T) {
 				t.Errorf("the call returned %v after %d runs, with %d effects", err, runs, b.count("pay-42"))
 			}
 		}
-		must(t, op.Resolve(t.Context(), "pay-42", idem.Succeeded(nil)))
-		must(t, idem.Do(t.Context(), "pay-42", pay, idem.On(op)))
+		testenv.Must(t, op.Resolve(t.Context(), "pay-42", idem.Succeeded(nil)))
+		testenv.Must(t, idem.Do(t.Context(), "pay-42", pay, idem.On(op)))
 	})
 }
 
@@ -64,7 +65,7 @@ func TestConcurrentDuplicatesAllGetTheOutcome(t *testing.T) {
 		t.Helper()
 		b := s.open(t)
 		_, err := b.transact(t.Context(), claimOf("pay-42"), b.write("pay-42"))
-		must(t, err)
+		testenv.Must(t, err)
 		var all sync.WaitGroup
 		for range 8 { // each duplicate locks the key for a short time
 			other := s.openTable(t, b.path, b.table)
@@ -92,7 +93,7 @@ func TestSchemasOfOneDatabaseHaveSeparateKeys(t *testing.T) {
 	db := s.pool(t, b.path+"&search_path="+schema)
 	t.Cleanup(func() { _ = db.Close() })
 	tenant, err := idemsql.Open(t.Context(), db, idemsql.WithTable(b.table))
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = b.transact(t.Context(), claimOf("pay-42"), func(context.Context) error {
 		res, err := (&bundle{Store: tenant}).transact(t.Context(), claimOf("pay-42"), func(context.Context) error { return nil })
 		if err != nil || res.Claim.Decision != driver.DecisionClaimed {
@@ -100,5 +101,5 @@ func TestSchemasOfOneDatabaseHaveSeparateKeys(t *testing.T) {
 		}
 		return nil
 	})
-	must(t, err)
+	testenv.Must(t, err)
 }

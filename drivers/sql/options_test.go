@@ -13,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 var errAway = errors.New("no connection")
@@ -68,10 +69,10 @@ func TestNewReturnsTheErrorOfTheConnection(t *testing.T) {
 func TestOpenReturnsAStoreThatIsReadyForUse(t *testing.T) {
 	t.Parallel()
 	db, err := sql.Open("sqlite", idemsql.SQLiteDSN(filepath.Join(t.TempDir(), "x.db")))
-	must(t, err)
+	testenv.Must(t, err)
 	defer db.Close()
 	s, err := idemsql.Open(t.Context(), db)
-	must(t, err)
+	testenv.Must(t, err)
 	res, err := s.Claim(t.Context(), claimOf("x"))
 	if err != nil || res.Decision != driver.DecisionClaimed || s.Capabilities().Name != "sqlite" {
 		t.Errorf("the first claim on %s got %v, %v", s.Capabilities().Name, res.Decision, err)
@@ -104,7 +105,7 @@ func TestStoreWorksWithoutPreparedStatements(t *testing.T) {
 	s.mustComplete(p, "x")
 	s.mustClaim(claimOf("a"), driver.DecisionCompleted)
 	_, err := s.transact(t.Context(), claimOf("b"), effect("b"))
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = verify(s.Store)
-	must(t, err)
+	testenv.Must(t, err)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // onServers runs a test on each server, with the default options.
@@ -45,7 +46,7 @@ func (b *bundle) write(id string) func(context.Context) error {
 
 func (b *bundle) count(id string) (n int) {
 	b.t.Helper()
-	must(b.t, b.db.Get(&n, b.db.Rebind("SELECT count(*) FROM "+b.table+"_effects WHERE id = ?"), id))
+	testenv.Must(b.t, b.db.Get(&n, b.db.Rebind("SELECT count(*) FROM "+b.table+"_effects WHERE id = ?"), id))
 	return n
 }
 
@@ -103,7 +104,7 @@ func TestKeyIsFreeAsSoonAsItsTransactionFails(t *testing.T) {
 			<-done
 			// The pool has only one connection, so this call uses the same one.
 			_, err := one.transact(t.Context(), claimOf("after "+end), one.write("after "+end))
-			must(t, err)
+			testenv.Must(t, err)
 			res, err := shared.transact(t.Context(), claimOf(end), shared.write(end))
 			if err != nil || res.Claim.Decision != driver.DecisionClaimed || shared.count(end) != 1 {
 				t.Errorf("%s: a call on another connection got %v, %v, and there are %d effects", end, res.Claim.Decision, err, shared.count(end))
@@ -144,7 +145,7 @@ func TestTakeoverReleasesAllItsLocks(t *testing.T) {
 			q := claimOf(p.Key.ID)
 			q.Lease = time.Millisecond
 			_, err := one.transact(t.Context(), q, one.write(p.Key.ID))
-			must(t, err)
+			testenv.Must(t, err)
 			res, err := shared.transact(t.Context(), claimOf(p.Key.ID), nil)
 			if err != nil || res.Claim.Decision != driver.DecisionCompleted {
 				t.Errorf("after the takeover, a duplicate on another connection got %v, %v; want Completed", res.Claim.Decision, err)
@@ -152,7 +153,7 @@ func TestTakeoverReleasesAllItsLocks(t *testing.T) {
 		}
 		if s.family() {
 			var name sql.NullString
-			must(t, one.db.Get(&name, "SELECT RELEASE_ALL_LOCKS()"))
+			testenv.Must(t, one.db.Get(&name, "SELECT RELEASE_ALL_LOCKS()"))
 			if name.String != "0" {
 				t.Errorf("%s locks are left on the connection", name.String)
 			}
@@ -175,7 +176,7 @@ func TestCallsSucceedAlthoughTheServerHasClosedIdleConnections(t *testing.T) {
 			id := strconv.Itoa(round)
 			if round%2 == 0 {
 				_, err := few.transact(t.Context(), claimOf(id), few.write(id))
-				must(t, err)
+				testenv.Must(t, err)
 				continue
 			}
 			p := claimOf(id)
@@ -200,12 +201,12 @@ func (s server) kick(t *testing.T, shared, few *bundle, n int) {
 	}()
 	for i := range conns {
 		c, err := few.db.Connx(t.Context())
-		must(t, err)
+		testenv.Must(t, err)
 		conns[i] = c
 		var session int64
-		must(t, c.GetContext(t.Context(), &session, id))
+		testenv.Must(t, c.GetContext(t.Context(), &session, id))
 		_, err = shared.db.ExecContext(t.Context(), fmt.Sprintf(end, session))
-		must(t, err)
+		testenv.Must(t, err)
 	}
 }
 
@@ -215,13 +216,13 @@ func TestSecondPoolRenewsLeasesWhileAllConnectionsAreInUse(t *testing.T) {
 		t.Helper()
 		shared := s.open(t)
 		second, err := sqlx.Open(s.driver, shared.path)
-		must(t, err)
+		testenv.Must(t, err)
 		t.Cleanup(func() { _ = second.Close() })
 		one := s.one(t, shared, idemsql.WithSecondPool(second))
 		p := claimOf("x")
 		one.mustClaim(p, driver.DecisionClaimed)
 		c, err := one.db.Connx(t.Context())
-		must(t, err)
+		testenv.Must(t, err)
 		defer c.Close()
 		res, err := one.Renew(t.Context(), renewalOf(p, time.Hour))
 		if err != nil || res.LeaseLeft < 59*time.Minute {
@@ -242,12 +243,12 @@ func TestPostgreSQLEndsTheTransactionOfALostClient(t *testing.T) {
 		_, err := b.transact(t.Context(), claimOf("the server's limit is "+server), func(ctx context.Context) error {
 			tx, _ := idemsql.Tx(ctx)
 			var limit string
-			must(t, tx.GetContext(ctx, &limit, "SHOW idle_in_transaction_session_timeout"))
+			testenv.Must(t, tx.GetContext(ctx, &limit, "SHOW idle_in_transaction_session_timeout"))
 			if limit != want {
 				t.Errorf("with a limit of %s on the server, the limit of the transaction is %s, want %s", server, limit, want)
 			}
 			return nil
 		})
-		must(t, err)
+		testenv.Must(t, err)
 	}
 }

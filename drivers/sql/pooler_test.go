@@ -29,13 +29,13 @@ func TestVerifyReturnsAnErrorIfPreparedStatementsDoNotWorkThroughAPooler(t *test
 	} {
 		table := "pooled_" + strings.ToLower(newID()[:8])
 		db, err := sqlx.Open(tc.driver, dsn+tc.params)
-		must(t, err)
+		testenv.Must(t, err)
 		store, err := idemsql.New(t.Context(), db, append([]idemsql.Option{idemsql.WithTable(table)}, tc.opts...)...)
 		if err == nil {
 			err = store.Migrate(t.Context())
 		}
 		if tc.fit {
-			must(t, err)
+			testenv.Must(t, err)
 		}
 		if err == nil {
 			_, err = store.Verify(context.Background(), driver.VerifyParams{})
@@ -46,6 +46,6 @@ func TestVerifyReturnsAnErrorIfPreparedStatementsDoNotWorkThroughAPooler(t *test
 		t.Logf("%s%s, %d options: %v", tc.driver, tc.params, len(tc.opts), err)
 		_, _ = db.Exec("DROP TABLE " + table)
 		_, _ = db.Exec("DROP TABLE " + table + "_version")
-		must(t, db.Close())
+		testenv.Must(t, db.Close())
 	}
 }

@@ -21,7 +21,7 @@ func (s server) restricted(t *testing.T, b *bundle) *bundle {
 	var statements, undo []string
 	if s.family() {
 		c, err := mysql.ParseDSN(dsn)
-		must(t, err)
+		testenv.Must(t, err)
 		statements = []string{
 			"CREATE USER '" + user + "'@'%' IDENTIFIED BY 'plain'",
 			"GRANT SELECT, INSERT, UPDATE, DELETE ON " + c.DBName + "." + b.table + " TO '" + user + "'@'%'",
@@ -33,7 +33,7 @@ func (s server) restricted(t *testing.T, b *bundle) *bundle {
 		dsn = c.FormatDSN()
 	} else {
 		u, err := url.Parse(dsn)
-		must(t, err)
+		testenv.Must(t, err)
 		statements = []string{
 			"CREATE ROLE " + user + " LOGIN PASSWORD 'plain'",
 			"GRANT SELECT, INSERT, UPDATE, DELETE ON " + b.table + " TO " + user,
@@ -46,7 +46,7 @@ func (s server) restricted(t *testing.T, b *bundle) *bundle {
 	}
 	for _, statement := range statements {
 		_, err := b.db.ExecContext(t.Context(), statement)
-		must(t, err)
+		testenv.Must(t, err)
 	}
 	t.Cleanup(func() {
 		for _, statement := range undo {
@@ -66,26 +66,26 @@ func TestPrivilegesInTheGuideAreEnough(t *testing.T) {
 			s := servers[name]
 			b := s.restricted(t, s.open(t))
 			_, err := b.Verify(t.Context(), driver.VerifyParams{})
-			must(t, err)
+			testenv.Must(t, err)
 			lease := claimOf("pay-1")
 			won := b.mustClaim(lease, driver.DecisionClaimed)
 			_, err = b.Renew(t.Context(), renewalOf(lease, time.Hour))
-			must(t, err)
+			testenv.Must(t, err)
 			b.mustComplete(lease, "x")
 			b.mustClaim(claimOf("pay-1"), driver.DecisionCompleted)
 			released := claimOf("released")
 			b.mustClaim(released, driver.DecisionClaimed)
 			_, err = b.Release(t.Context(), releaseOf(released))
-			must(t, err)
+			testenv.Must(t, err)
 			b.mustClaim(claimOf("released"), driver.DecisionClaimed)
 			_, err = b.transact(t.Context(), claimOf("pay-2"), b.write("pay-2"))
-			must(t, err)
+			testenv.Must(t, err)
 			_, err = b.Resolve(t.Context(), driver.ResolveParams{Key: lease.Key, Fence: won.Fence, Action: driver.ResolveForget, Format: 1})
-			must(t, err)
+			testenv.Must(t, err)
 			_, err = b.List(t.Context(), driver.ListParams{Limit: 10})
-			must(t, err)
+			testenv.Must(t, err)
 			_, err = b.Purge(t.Context(), driver.PurgeParams{Limit: 10})
-			must(t, err)
+			testenv.Must(t, err)
 			if _, err := b.db.ExecContext(t.Context(), "ALTER TABLE "+b.table+" ADD COLUMN more INTEGER"); err == nil {
 				t.Error("the user can change the table, so the test does not test the privileges")
 			}

@@ -81,15 +81,15 @@ func TestPurgeUsesTheIndex(t *testing.T) {
 	s.db.MustExec("ANALYZE")
 	var plan []string
 	rows, err := s.db.Queryx("EXPLAIN QUERY PLAN "+idemsql.PurgeStatement(s.Store), 10)
-	must(t, err)
+	testenv.Must(t, err)
 	defer rows.Close()
 	for rows.Next() {
 		var id, parent, unused int
 		var detail string
-		must(t, rows.Scan(&id, &parent, &unused, &detail))
+		testenv.Must(t, rows.Scan(&id, &parent, &unused, &detail))
 		plan = append(plan, detail)
 	}
-	must(t, rows.Err())
+	testenv.Must(t, rows.Err())
 	text := strings.Join(plan, "\n")
 	if !strings.Contains(text, "USING COVERING INDEX idem_records_purge (purge_at>? AND purge_at<?)") ||
 		strings.Contains(text, "SCAN") || strings.Contains(text, "B-TREE") {
@@ -102,7 +102,7 @@ func TestOnlyExpiredRecordsArePurged(t *testing.T) {
 	s := setup(t)
 	purge := func() int {
 		res, err := s.Purge(t.Context(), driver.PurgeParams{Limit: 100})
-		must(t, err)
+		testenv.Must(t, err)
 		return res.Purged
 	}
 	// age changes the times in all records, as if everything had happened earlier by d.
@@ -124,12 +124,12 @@ func TestOnlyExpiredRecordsArePurged(t *testing.T) {
 		s.mustClaim(p, driver.DecisionClaimed)
 	}
 	_, err := s.Release(t.Context(), releaseOf(released))
-	must(t, err)
+	testenv.Must(t, err)
 	s.mustComplete(completed, "x") // kept for an hour
 	c := completionOf(short, "x")
 	c.Retention = time.Millisecond
 	_, err = s.Complete(t.Context(), c)
-	must(t, err)
+	testenv.Must(t, err)
 	if n := purge(); n != 0 {
 		t.Errorf("%d new records were purged", n)
 	}
@@ -138,7 +138,7 @@ func TestOnlyExpiredRecordsArePurged(t *testing.T) {
 		t.Errorf("%d records were purged before FenceMemory", n)
 	}
 	_, err = s.Renew(t.Context(), renewalOf(renewed, time.Hour))
-	must(t, err)
+	testenv.Must(t, err)
 	age(3 * time.Minute)
 	if n := purge(); n != 3 { // expired, released and short
 		t.Errorf("%d records were purged, want 3: the expired lease, the released record and the short retention", n)

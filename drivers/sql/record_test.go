@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestCorruptRecordIsNotChanged(t *testing.T) {
@@ -52,7 +53,7 @@ func TestCorruptRecordIsNotChanged(t *testing.T) {
 func (b *bundle) dump(id string) string {
 	b.t.Helper()
 	row := map[string]any{}
-	must(b.t, b.db.QueryRowx("SELECT * FROM idem_records WHERE id = ?", []byte(id)).MapScan(row)) //nolint:unqueryvet // all columns
+	testenv.Must(b.t, b.db.QueryRowx("SELECT * FROM idem_records WHERE id = ?", []byte(id)).MapScan(row)) //nolint:unqueryvet // all columns
 	return fmt.Sprint(row)
 }
 
@@ -106,7 +107,7 @@ func TestOutcomesAreReturnedUnchanged(t *testing.T) {
 			p := claimOf(fmt.Sprint(name, inTransaction))
 			if inTransaction {
 				_, err := s.Transact(t.Context(), driver.TransactParams{Claim: p}, completeWith(p, outcome))
-				must(t, err)
+				testenv.Must(t, err)
 			} else {
 				s.mustClaim(p, driver.DecisionClaimed)
 				s.mustComplete(p, string(outcome))
@@ -132,7 +133,7 @@ func TestKeysAreComparedByteByByte(t *testing.T) {
 		t.Errorf("%d records for %d keys", n, len(keys))
 	}
 	res, err := s.List(t.Context(), driver.ListParams{Scope: "payments", Limit: 100})
-	must(t, err)
+	testenv.Must(t, err)
 	got := map[string]bool{}
 	for _, r := range res.Records {
 		got[r.Key.ID] = true
@@ -159,7 +160,7 @@ func TestListReturnsEveryRecord(t *testing.T) {
 		seen := map[driver.Key]int{}
 		for {
 			res, err := s.List(t.Context(), p)
-			must(t, err)
+			testenv.Must(t, err)
 			for _, r := range res.Records {
 				seen[r.Key]++
 			}

@@ -13,6 +13,7 @@ import (
 	"modernc.org/sqlite"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // recorder is a connector that records the statements that are sent. A test can make the reply to a statement get lost.
@@ -30,7 +31,7 @@ func record(t testing.TB, opts ...idemsql.Option) (*bundle, *recorder) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "records.db")
 	c, err := sqlite.NewConnector(idemsql.SQLiteDSN(path))
-	must(t, err)
+	testenv.Must(t, err)
 	r := &recorder{Connector: c}
 	db := sqlx.NewDb(sql.OpenDB(r), "sqlite")
 	t.Cleanup(func() { _ = db.Close() })

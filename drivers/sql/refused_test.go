@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // refusing is a connector. While full is set, it returns the error of a server that has too many connections.
@@ -35,20 +36,20 @@ func TestClaimWithALostReplyIsReleasedWhenTheServerAcceptsConnectionsAgain(t *te
 	b := servers["postgres"].open(t)
 	addr, with := addressed(t, b.path)
 	p, err := faults.NewProxy(addr)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	connector, err := pq.NewConnector(with(p.Addr()))
-	must(t, err)
+	testenv.Must(t, err)
 	server := &refusing{Connector: connector}
 	db := sql.OpenDB(server)
 	t.Cleanup(func() { _ = db.Close() })
 	db.SetMaxOpenConns(1)
 	store, err := idemsql.New(t.Context(), db, idemsql.WithTable(b.table))
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("transfers", store, idem.AtMostOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	run := func(context.Context) error { return nil }
-	must(t, idem.Do(t.Context(), "first use of the statements", run, idem.On(op)))
+	testenv.Must(t, idem.Do(t.Context(), "first use of the statements", run, idem.On(op)))
 
 	p.Handle(func(m faults.Message) faults.Fault {
 		if m.Direction != faults.ToClient {

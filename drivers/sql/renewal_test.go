@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestLockedRecordDoesNotDelayOtherRenewals(t *testing.T) {
@@ -27,7 +28,7 @@ func TestLockedRecordDoesNotDelayOtherRenewals(t *testing.T) {
 		}
 		tx := b.db.MustBegin()
 		var scope []byte
-		must(t, tx.Get(&scope, tx.Rebind("SELECT scope FROM "+b.table+" WHERE scope = ? AND id = ? FOR UPDATE"),
+		testenv.Must(t, tx.Get(&scope, tx.Rebind("SELECT scope FROM "+b.table+" WHERE scope = ? AND id = ? FOR UPDATE"),
 			[]byte(claims[0].Key.Scope), []byte(claims[0].Key.ID)))
 		var locked, others sync.WaitGroup
 		locked.Go(func() { renew(claims[0]) })
@@ -35,7 +36,7 @@ func TestLockedRecordDoesNotDelayOtherRenewals(t *testing.T) {
 			others.Go(func() { renew(p) })
 		}
 		others.Wait() // would hang if the other renewals waited for the locked record
-		must(t, tx.Rollback())
+		testenv.Must(t, tx.Rollback())
 		locked.Wait()
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 type order struct {
@@ -65,9 +66,9 @@ func newProgram(t *testing.T, store driver.Driver, s *shop, opts ...idem.Operati
 			End: func(_ context.Context, _ idem.Info, err error, _ time.Duration) { p.finished <- err },
 		}),
 	}, opts...)...)
-	must(t, err)
+	testenv.Must(t, err)
 	p.payOnce, err = idem.Wrap(p.payments, "pay", orderID, s.pay, idem.Resumable(), idem.WithInputFingerprint())
-	must(t, err)
+	testenv.Must(t, err)
 	return p
 }
 
@@ -82,7 +83,7 @@ func (p *program) resume(t *testing.T) {
 	go func() { over <- p.payments.Resume(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		must(t, <-over)
+		testenv.Must(t, <-over)
 	})
 }
 
@@ -103,7 +104,7 @@ func TestCallOfACrashedProcessIsFinishedWithoutItsClient(t *testing.T) {
 		s.afterCharge = nil
 		second := newProgram(t, b.Store, s)
 		second.resume(t)
-		must(t, <-second.finished)
+		testenv.Must(t, <-second.finished)
 		if n := <-second.notices; n.Kind != idem.NoticeResumed || n.Info.Attempt != 1 || n.Info.Key != "o-1" {
 			t.Errorf("unexpected notice: %+v", n)
 		}
@@ -132,7 +133,7 @@ func TestCallWhoseClientHasLeftIsFinished(t *testing.T) {
 		b.rest(t, "o-1")
 		s.afterCharge = nil
 		p.resume(t)
-		must(t, <-p.finished)
+		testenv.Must(t, <-p.finished)
 		if s.charges.Load() != 1 || s.orders.Load() != 1 {
 			t.Errorf("%d charges and %d orders, want one of each", s.charges.Load(), s.orders.Load())
 		}
@@ -142,7 +143,7 @@ func TestCallWhoseClientHasLeftIsFinished(t *testing.T) {
 func (b *bundle) unfinished(t *testing.T) (ids []string) {
 	t.Helper()
 	res, err := b.Unfinished(t.Context(), driver.UnfinishedParams{Scope: "8:payments,3:pay,", Limit: 100})
-	must(t, err)
+	testenv.Must(t, err)
 	for _, k := range res.Keys {
 		ids = append(ids, k.Key.ID)
 	}
@@ -161,7 +162,7 @@ func TestOnlyUnfinishedKeysAreResumed(t *testing.T) {
 		early, err := idem.Wrap(p.payments, "early", orderID, func(context.Context, order) (string, error) {
 			return "", context.DeadlineExceeded
 		}, idem.Resumable())
-		must(t, err)
+		testenv.Must(t, err)
 		if _, err := early(t.Context(), order{"no step", 500}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatal(err)
 		}
@@ -178,9 +179,9 @@ func TestOnlyUnfinishedKeysAreResumed(t *testing.T) {
 			t.Errorf("the unfinished keys are %q, want only the charged one", got)
 		}
 		close(finish)
-		must(t, <-over)
+		testenv.Must(t, <-over)
 		res, err := b.Unfinished(t.Context(), driver.UnfinishedParams{Scope: "8:payments,5:early,", Limit: 100})
-		if must(t, err); len(res.Keys) != 0 {
+		if testenv.Must(t, err); len(res.Keys) != 0 {
 			t.Errorf("a function without a finished step would be resumed: %+v", res.Keys)
 		}
 	})
@@ -196,9 +197,9 @@ func TestKeyIsNotResumedByAnotherVersionOfItsFunction(t *testing.T) {
 
 	changed, err := idem.NewOperation("payments", b.Store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Minute),
 		idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) { p.notices <- n }}))
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = idem.Wrap(changed, "pay", func(o order) (string, error) { return "order " + o.ID, nil }, s.pay, idem.Resumable())
-	must(t, err)
+	testenv.Must(t, err)
 	p.payments = changed
 	p.resume(t)
 	if n := <-p.notices; n.Kind != idem.NoticeNotResumed || !strings.Contains(n.Err.Error(), "now has the key") {
@@ -216,7 +217,7 @@ func TestResumableChecksTheOperation(t *testing.T) {
 		idem.ExactlyOnce: "leaves nothing unfinished", idem.AtMostOnce: "add WithReconcile", idem.AtLeastOnce: "another function has this name",
 	} {
 		op, err := idem.NewOperation("payments", b.Store, g)
-		must(t, err)
+		testenv.Must(t, err)
 		for range 2 {
 			_, err = idem.Wrap(op, "pay", orderID, new(shop).pay, idem.Resumable())
 		}
@@ -241,7 +242,7 @@ func TestUnfinishedKeyIsNotGivenToAnotherRequest(t *testing.T) {
 		}
 		p.waitForCall()
 		p.resume(t)
-		must(t, <-p.finished)
+		testenv.Must(t, <-p.finished)
 		if got, err := p.payOnce(t.Context(), order{"o-1", 500}); got != "charge 1 of 500" || err != nil {
 			t.Errorf("%q, %v", got, err)
 		}
@@ -268,13 +269,13 @@ func TestNewVersionWithAnotherInputFieldFinishesOldCalls(t *testing.T) {
 	done := make(chan newOrder, 1)
 	payments, err := idem.NewOperation("payments", b.Store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Minute),
 		idem.WithTypeName[newOrder]("order"))
-	must(t, err)
+	testenv.Must(t, err)
 	later := &program{payments: payments}
 	_, err = idem.Wrap(payments, "pay", func(o newOrder) (string, error) { return o.ID, nil }, func(ctx context.Context, o newOrder) (string, error) {
 		done <- o
 		return s.pay(ctx, order{o.ID, o.Cents})
 	}, idem.Resumable(), idem.WithInputFingerprint())
-	must(t, err)
+	testenv.Must(t, err)
 	later.resume(t)
 	if o := <-done; o != (newOrder{"o-1", 500, ""}) {
 		t.Errorf("%+v", o)
@@ -297,12 +298,12 @@ func TestPanicInAResumedFunctionDoesNotEndTheProcess(t *testing.T) {
 		return nil
 	}
 	p.resume(t)
-	must(t, <-p.finished) // a panic has no error
+	testenv.Must(t, <-p.finished) // a panic has no error
 	for len(b.unfinished(t)) == 0 {
 		time.Sleep(time.Millisecond) // until the key is released
 	}
 	b.rest(t, "o-1")
-	must(t, <-p.finished)
+	testenv.Must(t, <-p.finished)
 	if s.charges.Load() != 1 || s.orders.Load() != 1 {
 		t.Errorf("%d charges and %d orders, want one of each", s.charges.Load(), s.orders.Load())
 	}
@@ -318,7 +319,7 @@ func TestClaimWhoseReplyWasLostIsNotResumed(t *testing.T) {
 		t.Fatal(err)
 	}
 	lost.claims.Store(false)
-	must(t, p.payments.Drain(t.Context()))
+	testenv.Must(t, p.payments.Drain(t.Context()))
 	if rec, ok, err := p.payments.Inspect(t.Context(), "o-1", idem.WithScope("pay")); err != nil || ok && rec.State != driver.StateReleased {
 		t.Errorf("%+v, %v, %v", rec, ok, err)
 	}
@@ -360,7 +361,7 @@ func TestUnknownOutcomeIsReconciledWithoutAClient(t *testing.T) {
 			op, err := idem.NewOperation(idem.Alias(name), store, idem.AtMostOnce, idem.WithLeaseTTL(time.Minute),
 				idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return row.outcome, nil }),
 				idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) { answered <- struct{}{} }}))
-			must(t, err)
+			testenv.Must(t, err)
 			pay, err := idem.Wrap(op, "pay", orderID, func(context.Context, order) (string, error) {
 				if n := runs.Add(1); n > 1 {
 					return fmt.Sprint("run ", n), nil
@@ -368,7 +369,7 @@ func TestUnknownOutcomeIsReconciledWithoutAClient(t *testing.T) {
 				store.dead.Store(row.dies)
 				return "", context.DeadlineExceeded
 			}, idem.Resumable())
-			must(t, err)
+			testenv.Must(t, err)
 			if _, err := pay(t.Context(), order{"o-1", 500}); !errors.Is(err, context.DeadlineExceeded) {
 				t.Fatal(err)
 			}
@@ -402,7 +403,7 @@ func halfPaid(t *testing.T, b *bundle, s *shop, ids ...string) *program {
 func (b *bundle) change(t *testing.T, set, id string) {
 	t.Helper()
 	_, err := b.db.Exec(b.db.Rebind("UPDATE "+cmp.Or(b.table, "idem_records")+" SET "+set+" WHERE id = ?"), []byte(id))
-	must(t, err)
+	testenv.Must(t, err)
 }
 
 // rest makes an unfinished key look as if its last run had ended an hour ago.
@@ -429,8 +430,8 @@ func TestExpiredUnfinishedKeyRunsAgainAfterNotRun(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.waitForCall()
-		must(t, p.payments.Resolve(t.Context(), "o-1", idem.NotRun(), idem.WithScope("pay")))
-		must(t, <-p.finished)
+		testenv.Must(t, p.payments.Resolve(t.Context(), "o-1", idem.NotRun(), idem.WithScope("pay")))
+		testenv.Must(t, <-p.finished)
 		if s.orders.Load() != 1 {
 			t.Error(s.orders.Load(), "orders")
 		}
@@ -443,7 +444,7 @@ func TestDamagedRecordDoesNotBlockOtherUnfinishedKeys(t *testing.T) {
 	p := halfPaid(t, b, s, "damaged", "whole")
 	b.change(t, "token = x'01', "+aDay, "damaged")
 	p.resume(t)
-	must(t, <-p.finished)
+	testenv.Must(t, <-p.finished)
 	if s.orders.Load() != 1 {
 		t.Error(s.orders.Load(), "orders")
 	}
@@ -465,9 +466,9 @@ func TestForgottenKeyIsNotResumed(t *testing.T) {
 		},
 		End: func(_ context.Context, _ idem.Info, err error, _ time.Duration) { ended <- err },
 	}))
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = idem.Wrap(op, "pay", orderID, s.pay, idem.Resumable(), idem.WithInputFingerprint())
-	must(t, err)
+	testenv.Must(t, err)
 	(&program{payments: op}).resume(t)
 	if err := <-ended; !errors.Is(err, idem.ErrStore) || s.charges.Load() != 1 {
 		t.Errorf("the resumed call returned %v after %d charges, want ErrStore after one", err, s.charges.Load())

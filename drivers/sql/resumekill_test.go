@@ -164,14 +164,14 @@ func (r resumeSpec) storm(t *testing.T, b *bundle) {
 	start := func(i int) {
 		r.Number = i
 		spec, err := json.Marshal(r)
-		must(t, err)
+		testenv.Must(t, err)
 		processes[i] = exec.CommandContext(context.Background(), os.Args[0])
 		processes[i].Env = append(os.Environ(), resumeEnv+"="+string(spec))
 		processes[i].Stderr = t.Output()
-		must(t, processes[i].Start())
+		testenv.Must(t, processes[i].Start())
 	}
 	kill := func(i int) {
-		must(t, processes[i].Process.Kill())
+		testenv.Must(t, processes[i].Process.Kill())
 		_ = processes[i].Wait()
 	}
 	for i := range processes {
@@ -195,7 +195,7 @@ func (r resumeSpec) storm(t *testing.T, b *bundle) {
 			kills++
 			if kills%4 == 0 { // long enough for its leases to expire
 				frozen := processes[i].Process
-				must(t, frozen.Signal(syscall.SIGSTOP))
+				testenv.Must(t, frozen.Signal(syscall.SIGSTOP))
 				time.AfterFunc(2*time.Second, func() { _ = frozen.Signal(syscall.SIGCONT) })
 				continue
 			}
@@ -211,7 +211,7 @@ func (r resumeSpec) read(t *testing.T) string {
 	t.Helper()
 	ledger, err := os.ReadFile(r.Ledger)
 	if !os.IsNotExist(err) {
-		must(t, err)
+		testenv.Must(t, err)
 	}
 	return string(ledger)
 }
@@ -221,7 +221,7 @@ func (r resumeSpec) waitUntilFinished(t *testing.T, b *bundle) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		var left int
-		must(t, b.db.Get(&left, "SELECT count(*) FROM "+cmp.Or(b.table, "idem_records")+" WHERE state <> 2 AND outcome IS NOT NULL"))
+		testenv.Must(t, b.db.Get(&left, "SELECT count(*) FROM "+cmp.Or(b.table, "idem_records")+" WHERE state <> 2 AND outcome IS NOT NULL"))
 		if left == 0 {
 			return
 		}
@@ -239,7 +239,7 @@ func (r resumeSpec) check(t *testing.T, b *bundle) {
 		t.Errorf("%s runs again for a client that calls again", o.ID)
 		return "", nil
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	ran, recorded, again := map[string]int{}, map[string]bool{}, 0
 	for line := range strings.Lines(r.read(t)) {
 		what, step, _ := strings.Cut(strings.TrimSpace(line), " ")

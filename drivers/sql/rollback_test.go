@@ -10,12 +10,13 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func exactlyOnceOn(t *testing.T, d driver.Driver, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
 	op, err := idem.NewOperation("payments", d, idem.ExactlyOnce, opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -41,7 +42,7 @@ func TestOutcomeOfARolledBackTransactionIsNotReplayed(t *testing.T) {
 				t.Fatalf("in the transaction, the call returned %q, %v after %d runs", v, err, *runs)
 			}
 		}
-		must(t, tx.Rollback())
+		testenv.Must(t, tx.Rollback())
 		again, _ := pays("paid")
 		if v, err := idem.Execute(t.Context(), "pay-42", again, idem.On(op)); err != nil || v != "paid" {
 			t.Errorf("after the rollback, the call returned %q, %v; want a new run", v, err)
@@ -78,8 +79,8 @@ func anotherTable(t *testing.T, b *bundle) *idemsql.Store {
 	t.Helper()
 	table := b.table + "_other"
 	s, err := idemsql.New(t.Context(), b.db, idemsql.WithTable(table), idemsql.WithSweep(0))
-	must(t, err)
-	must(t, s.Migrate(t.Context()))
+	testenv.Must(t, err)
+	testenv.Must(t, s.Migrate(t.Context()))
 	t.Cleanup(func() {
 		b.db.MustExec("DROP TABLE " + table)
 		b.db.MustExec("DROP TABLE " + table + "_version")
@@ -109,7 +110,7 @@ func TestCallInATransactionDoesNotWaitForADuplicateOutsideOfIt(t *testing.T) {
 		ctx := b.Join(t.Context(), tx)
 		fn, runs := pays("paid")
 		_, err := idem.Execute(ctx, "pay-42", fn, idem.On(op))
-		must(t, err)
+		testenv.Must(t, err)
 		<-store.calls
 
 		outside := make(chan error)
@@ -124,8 +125,8 @@ func TestCallInATransactionDoesNotWaitForADuplicateOutsideOfIt(t *testing.T) {
 		if v, err := idem.Execute(ctx, "pay-42", fn, idem.On(op)); err != nil || v != "paid" {
 			t.Errorf("the duplicate in the transaction returned %q, %v", v, err)
 		}
-		must(t, tx.Commit())
-		must(t, <-outside)
+		testenv.Must(t, tx.Commit())
+		testenv.Must(t, <-outside)
 		if *runs != 1 {
 			t.Errorf("%d runs, want 1", *runs)
 		}
@@ -137,7 +138,7 @@ func TestOnlyExactlyOnceFunctionsSeeTheTransaction(t *testing.T) {
 	everywhere(t, func(t *testing.T, b *bundle) {
 		t.Helper()
 		memory, err := idemmemory.New()
-		must(t, err)
+		testenv.Must(t, err)
 		sees := func(ctx context.Context) error {
 			if _, ok := idemsql.Tx(ctx); !ok {
 				return errors.New("there is no transaction")
@@ -147,8 +148,8 @@ func TestOnlyExactlyOnceFunctionsSeeTheTransaction(t *testing.T) {
 		inside := func(ctx context.Context) error {
 			for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 				op, err := idem.NewOperation("mails", memory, g, idem.WithKeySpace(g.String()))
-				must(t, err)
-				must(t, idem.Do(ctx, "mail-42", func(ctx context.Context) error {
+				testenv.Must(t, err)
+				testenv.Must(t, idem.Do(ctx, "mail-42", func(ctx context.Context) error {
 					if sees(ctx) == nil {
 						t.Errorf("an %v function sees the transaction", g)
 					}
@@ -159,7 +160,7 @@ func TestOnlyExactlyOnceFunctionsSeeTheTransaction(t *testing.T) {
 			_, err := idem.Step(ctx, "pay", func(ctx context.Context) (bool, error) { return true, sees(ctx) })
 			return errors.Join(err, sees(ctx))
 		}
-		must(t, idem.Do(t.Context(), "pay-42", inside, idem.On(exactlyOnceOn(t, b))))
+		testenv.Must(t, idem.Do(t.Context(), "pay-42", inside, idem.On(exactlyOnceOn(t, b))))
 	})
 }
 
@@ -168,9 +169,9 @@ func TestAtLeastOnceCallInsideATransactionIsNotRolledBack(t *testing.T) {
 	everywhere(t, func(t *testing.T, b *bundle) {
 		t.Helper()
 		memory, err := idemmemory.New()
-		must(t, err)
+		testenv.Must(t, err)
 		mails, err := idem.NewOperation("mails", memory, idem.AtLeastOnce)
-		must(t, err)
+		testenv.Must(t, err)
 		op := exactlyOnceOn(t, b)
 		fn, runs := pays("paid")
 		err = idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
@@ -184,7 +185,7 @@ func TestAtLeastOnceCallInsideATransactionIsNotRolledBack(t *testing.T) {
 				}
 				return errEffect
 			}
-			must(t, err)
+			testenv.Must(t, err)
 			return errEffect
 		}, idem.On(op))
 		if !errors.Is(err, errEffect) {

@@ -24,9 +24,9 @@ func payAndMail(t *testing.T, s server, opts ...idemsql.Option) []error {
 	b := s.open(t, opts...)
 	b.db.SetMaxOpenConns(connections)
 	pay, err := idem.NewOperation("payments", b.Store, idem.ExactlyOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	mail, err := idem.NewOperation("mails", b.Store, idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // only ends if a call hangs
 	defer cancel()
 	var entered, wg sync.WaitGroup
@@ -78,7 +78,7 @@ func TestCallsInsideTransactionsSucceedWithASecondPool(t *testing.T) {
 		t.Cleanup(func() { _ = second.Close() })
 		second.SetMaxOpenConns(1)
 		for _, err := range payAndMail(t, s, idemsql.WithSecondPool(second)) {
-			must(t, err)
+			testenv.Must(t, err)
 		}
 	})
 }
@@ -97,7 +97,7 @@ func TestCallsInsideATransactionUseTheSecondPool(t *testing.T) {
 			_, err := one.Complete(ctx, completionOf(p, "x"))
 			return err
 		})
-		must(t, err)
+		testenv.Must(t, err)
 	})
 }
 

@@ -41,7 +41,7 @@ func TestOnAPrivateServer(t *testing.T) {
 func (s server) own(t *testing.T, p *private) *bundle {
 	t.Helper()
 	b := s.openTable(t, p.dsn, "own")
-	must(t, b.Migrate(t.Context()))
+	testenv.Must(t, b.Migrate(t.Context()))
 	b.db.MustExec("CREATE TABLE own_effects (id VARCHAR(300) NOT NULL)")
 	return b
 }
@@ -54,7 +54,7 @@ func replaysWriteNothing(t *testing.T, s server, b *bundle) {
 	b.mustClaim(p, driver.DecisionClaimed)
 	b.mustComplete(p, "x")
 	_, err := b.transact(t.Context(), claimOf("transacted"), b.write("transacted"))
-	must(t, err)
+	testenv.Must(t, err)
 	replay := func(n int) {
 		for range n {
 			b.mustClaim(claimOf("replayed"), driver.DecisionCompleted)
@@ -70,10 +70,10 @@ func replaysWriteNothing(t *testing.T, s server, b *bundle) {
 	written := func() (n int64) {
 		switch {
 		case !s.family():
-			must(t, b.db.Get(&n, "SELECT CAST(CAST(pg_snapshot_xmax(pg_current_snapshot()) AS text) AS bigint)"))
+			testenv.Must(t, b.db.Get(&n, "SELECT CAST(CAST(pg_snapshot_xmax(pg_current_snapshot()) AS text) AS bigint)"))
 		default:
 			var name string
-			must(t, b.db.QueryRow("SHOW GLOBAL STATUS LIKE 'Innodb_os_log_written'").Scan(&name, &n))
+			testenv.Must(t, b.db.QueryRow("SHOW GLOBAL STATUS LIKE 'Innodb_os_log_written'").Scan(&name, &n))
 		}
 		return n
 	}
@@ -104,12 +104,12 @@ func refusedCommit(t *testing.T, s server, b *bundle) {
 		return errors.Join(err, e)
 	})
 	_, e := b.db.Exec("SET GLOBAL read_only = 0")
-	must(t, e)
+	testenv.Must(t, e)
 	if err == nil {
 		t.Error("the server did not refuse the COMMIT")
 	}
 	_, err = plain.transact(t.Context(), claimOf("next"), plain.write("next"))
-	must(t, err)
+	testenv.Must(t, err)
 	if n := b.count("refused"); n != 0 {
 		t.Errorf("after a refused COMMIT there are %d effects", n)
 	}
@@ -149,7 +149,7 @@ func serverKilled(t *testing.T, p *private, b *bundle) {
 		}
 		var err error
 		o.op, err = idem.NewOperation("outage", b.Store, g, opts...)
-		must(t, err)
+		testenv.Must(t, err)
 		o.run(p)
 	}
 }

@@ -79,9 +79,9 @@ func (s server) open(t testing.TB, opts ...idemsql.Option) *bundle {
 	dsn := testenv.Backend(t, s.backend) + s.params
 	table := fmt.Sprintf("idem_test_%s_%d", strings.ToLower(newID()[:8]), tables.Add(1))
 	b := s.openTable(t, dsn, table, opts...)
-	must(t, b.Migrate(t.Context()))
+	testenv.Must(t, b.Migrate(t.Context()))
 	_, err := b.db.ExecContext(t.Context(), "CREATE TABLE "+table+"_effects (id VARCHAR(300) NOT NULL)")
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() {
 		for _, suffix := range []string{"", "_version", "_effects"} {
 			_, err := b.db.ExecContext(context.Background(), "DROP TABLE "+table+suffix)
@@ -100,7 +100,7 @@ func (s server) openTable(t testing.TB, dsn, table string, opts ...idemsql.Optio
 	db.SetMaxOpenConns(20)
 	t.Cleanup(func() { _ = db.Close() })
 	store, err := idemsql.New(t.Context(), db, append(s.options(table), opts...)...)
-	must(t, err)
+	testenv.Must(t, err)
 	return &bundle{Store: store, t: t, db: db, path: dsn, table: table}
 }
 
@@ -110,11 +110,11 @@ func (s server) pool(t testing.TB, dsn string) *sqlx.DB {
 	t.Helper()
 	if s.driver != "pgx" {
 		db, err := sqlx.Open(s.driver, dsn)
-		must(t, err)
+		testenv.Must(t, err)
 		return db
 	}
 	config, err := pgx.ParseConfig(dsn)
-	must(t, err)
+	testenv.Must(t, err)
 	never := func(context.Context, stdlib.ShouldPingParams) bool { return false }
 	return sqlx.NewDb(stdlib.OpenDB(*config, stdlib.OptionShouldPing(never)), s.driver)
 }

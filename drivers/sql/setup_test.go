@@ -18,8 +18,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 // If one of these environment variables is set, the test binary runs migrateProcess or crashProcess, and exits. The
@@ -86,18 +86,11 @@ func setupDSN(t testing.TB, path, dsn string, opts ...idemsql.Option) *bundle {
 func setupPool(t testing.TB, path string, db *sqlx.DB, opts ...idemsql.Option) *bundle {
 	t.Helper()
 	s, err := idemsql.New(t.Context(), db, append([]idemsql.Option{idemsql.WithSweep(0)}, opts...)...)
-	must(t, err)
-	must(t, s.Migrate(t.Context()))
+	testenv.Must(t, err)
+	testenv.Must(t, s.Migrate(t.Context()))
 	_, err = db.ExecContext(t.Context(), "CREATE TABLE IF NOT EXISTS effects (id TEXT NOT NULL)")
-	must(t, err)
+	testenv.Must(t, err)
 	return &bundle{Store: s, t: t, db: db, path: path}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func newToken() (tok driver.Token) {
@@ -133,7 +126,7 @@ func renewalOf(p driver.ClaimParams, lease time.Duration) driver.RenewParams {
 func (b *bundle) mustClaim(p driver.ClaimParams, want driver.Decision) driver.ClaimResult {
 	b.t.Helper()
 	res, err := b.Claim(b.t.Context(), p)
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	if res.Decision != want {
 		b.t.Fatalf("the claim returned %v, want %v: %+v", res.Decision, want, res)
 	}
@@ -143,7 +136,7 @@ func (b *bundle) mustClaim(p driver.ClaimParams, want driver.Decision) driver.Cl
 func (b *bundle) mustComplete(p driver.ClaimParams, outcome string) driver.CompleteResult {
 	b.t.Helper()
 	res, err := b.Complete(b.t.Context(), completionOf(p, outcome))
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	return res
 }
 
@@ -169,14 +162,14 @@ func effect(id string) func(context.Context) error {
 
 func (b *bundle) effects(id string) (n int) {
 	b.t.Helper()
-	must(b.t, b.db.QueryRow("SELECT count(*) FROM effects WHERE id = ?", id).Scan(&n))
+	testenv.Must(b.t, b.db.QueryRow("SELECT count(*) FROM effects WHERE id = ?", id).Scan(&n))
 	return n
 }
 
 // rows returns the number of records in the default table.
 func (b *bundle) rows() (n int) {
 	b.t.Helper()
-	must(b.t, b.db.QueryRow("SELECT count(*) FROM idem_records").Scan(&n))
+	testenv.Must(b.t, b.db.QueryRow("SELECT count(*) FROM idem_records").Scan(&n))
 	return n
 }
 
@@ -184,9 +177,9 @@ func (b *bundle) rows() (n int) {
 func (b *bundle) lock() (unlock func()) {
 	b.t.Helper()
 	db, err := sql.Open("sqlite", idemsql.SQLiteDSN(b.path))
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	tx, err := db.Begin()
-	must(b.t, err)
+	testenv.Must(b.t, err)
 	return func() {
 		_ = tx.Rollback()
 		_ = db.Close()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // TestCallReturnsWhileItsConnectionIsStalled stalls the connection at each message of a call, and cancels the context
@@ -30,7 +31,7 @@ func TestCallReturnsWhileItsConnectionIsStalled(t *testing.T) {
 					c := &cutting{server: way, guarantee: g, shared: way.open(t)}
 					b, p := c.through(t, c.shared)
 					op, err := idem.NewOperation("stalls", b.Store, g)
-					must(t, err)
+					testenv.Must(t, err)
 					for n, hit := 1, true; hit; n++ {
 						hit = stallAt(t, c, b, p, op, n)
 					}

@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // dying is the store of a process that dies. When dead is set, the database gets no more outcomes and releases.
@@ -41,7 +42,7 @@ func TestUnfinishedKeyAndItsStepsAreKeptForADay(t *testing.T) {
 		for _, dies := range []bool{false, true} {
 			store := &dying{Store: b.Store}
 			op, err := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.WithRetention(time.Minute))
-			must(t, err)
+			testenv.Must(t, err)
 			err = idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
 				_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { return 500, nil })
 				store.dead.Store(dies)
@@ -52,7 +53,7 @@ func TestUnfinishedKeyAndItsStepsAreKeptForADay(t *testing.T) {
 			}
 			var records int
 			var first int64
-			must(t, b.db.QueryRow("SELECT count(*), min(purge_at) FROM "+cmp.Or(b.table, "idem_records")).Scan(&records, &first))
+			testenv.Must(t, b.db.QueryRow("SELECT count(*), min(purge_at) FROM "+cmp.Or(b.table, "idem_records")).Scan(&records, &first))
 			if left := time.Until(time.UnixMicro(first)); records != 2 || left < idem.StepRetention-time.Minute {
 				t.Errorf("if the process dies (%v), there are %d records, and the first may be purged in %v", dies, records, left)
 			}
@@ -70,7 +71,7 @@ func TestRetainPostponesThePurge(t *testing.T) {
 		res, err := b.Resolve(t.Context(), driver.ResolveParams{
 			Key: p.Key, Fence: won.Fence, Action: driver.ResolveRetain, Retention: 48 * time.Hour, Format: 1,
 		})
-		must(t, err)
+		testenv.Must(t, err)
 		var purge int64
 		b.row(&purge, "purge_at", "x")
 		if left := time.Until(time.UnixMicro(purge)); !res.Applied || left < 47*time.Hour {

@@ -102,9 +102,9 @@ func (b *bundle) purgePlan(s server) string {
 	query := "SELECT scope, id FROM " + b.table + " WHERE purge_at < 1000 ORDER BY purge_at LIMIT 1000 FOR UPDATE SKIP LOCKED"
 	var plan string
 	if s.family() {
-		must(b.t, b.db.Get(&plan, "EXPLAIN FORMAT=JSON "+query))
+		testenv.Must(b.t, b.db.Get(&plan, "EXPLAIN FORMAT=JSON "+query))
 		return plan
 	}
-	must(b.t, b.db.Get(&plan, "EXPLAIN (FORMAT JSON) "+query))
+	testenv.Must(b.t, b.db.Get(&plan, "EXPLAIN (FORMAT JSON) "+query))
 	return plan
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem/conformance/faults"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 var mysqlAddress = regexp.MustCompile(`tcp\(([^)]*)\)`)
@@ -19,7 +20,7 @@ func addressed(t testing.TB, dsn string) (addr string, with func(string) string)
 		return m[1], func(other string) string { return strings.Replace(dsn, m[0], "tcp("+other+")", 1) }
 	}
 	u, err := url.Parse(dsn)
-	must(t, err)
+	testenv.Must(t, err)
 	return u.Host, func(other string) string {
 		v := *u
 		v.Host = other
@@ -32,12 +33,12 @@ func (s server) through(t testing.TB, b *bundle, opts ...idemsql.Option) (*bundl
 	t.Helper()
 	addr, with := addressed(t, b.path)
 	p, err := faults.NewProxy(addr)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	db := s.pool(t, with(p.Addr()))
 	db.SetMaxOpenConns(1)
 	t.Cleanup(func() { _ = db.Close() })
 	store, err := idemsql.New(t.Context(), db, append(s.options(b.table), opts...)...)
-	must(t, err)
+	testenv.Must(t, err)
 	return &bundle{Store: store, t: t, db: db, path: b.path, table: b.table}, p
 }

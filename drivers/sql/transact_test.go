@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/failure"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 var errEffect = errors.New("the effect failed")
@@ -62,7 +63,7 @@ func TestFailedFunctionIsRolledBack(t *testing.T) {
 				}
 			}()
 			_, err = s.transact(t.Context(), claimOf(what), func(ctx context.Context) error {
-				must(t, effect(what)(ctx))
+				testenv.Must(t, effect(what)(ctx))
 				return fail(ctx)
 			})
 			exited = false
@@ -79,7 +80,7 @@ func TestCancelledFunctionIsRolledBack(t *testing.T) {
 	s.db.SetMaxOpenConns(1)
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err := s.transact(ctx, claimOf("x"), func(ctx context.Context) error {
-		must(t, effect("x")(ctx))
+		testenv.Must(t, effect("x")(ctx))
 		tx, _ := idemsql.Tx(ctx)
 		return insertForEver(ctx, tx, cancel)
 	})
@@ -94,12 +95,12 @@ func TestCancellationAfterTheFunctionDoesNotRollItBack(t *testing.T) {
 	s := setup(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err := s.transact(ctx, claimOf("x"), func(ctx context.Context) error {
-		must(t, effect("x")(ctx))
+		testenv.Must(t, effect("x")(ctx))
 		cancel()
 		<-ctx.Done()
 		return nil
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	if n := s.effects("x"); n != 1 {
 		t.Errorf("%d effects, want 1", n)
 	}
@@ -177,7 +178,7 @@ func TestDuplicatesInTheSameProcessDoNotWait(t *testing.T) {
 	}
 	wg.Wait()
 	close(finish) // the test would hang if a duplicate waited for this
-	must(t, <-ended)
+	testenv.Must(t, <-ended)
 	s.mustClaim(claimOf("x"), driver.DecisionCompleted)
 }
 
@@ -226,7 +227,7 @@ func TestLostReplyToACommitIsErrUnknown(t *testing.T) {
 		t.Error("the function ran again")
 		return nil
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	if res.Claim.Decision != driver.DecisionCompleted || !res.Claim.Own || s.effects("x") != 1 {
 		t.Errorf("the call with the same token got %+v, and there are %d effects", res.Claim, s.effects("x"))
 	}
@@ -258,7 +259,7 @@ func TestFunctionCannotCommitItsTransactionOnSQLite(t *testing.T) {
 	s := setup(t)
 	for what, end := range map[string]func(*sqlx.Tx) error{"commit": (*sqlx.Tx).Commit, "rollback": (*sqlx.Tx).Rollback} {
 		_, err := s.transact(t.Context(), claimOf(what), func(ctx context.Context) error {
-			must(t, effect(what)(ctx))
+			testenv.Must(t, effect(what)(ctx))
 			tx, _ := idemsql.Tx(ctx)
 			_ = end(tx)
 			return nil
@@ -305,7 +306,7 @@ func TestTakeoverIsRolledBackWithItsTransaction(t *testing.T) {
 			t.Errorf("the call got %+v, %v; want a takeover", res.Claim, err)
 		}
 		rec, err := s.Inspect(t.Context(), driver.InspectParams{Key: key("x")})
-		must(t, err)
+		testenv.Must(t, err)
 		if rec.Record.Fence != first.Fence || rec.Record.Attempt != 1 {
 			t.Errorf("the record was not rolled back: %+v", rec.Record)
 		}
@@ -323,7 +324,7 @@ func TestRepeatedStatementsTakeEffectOnce(t *testing.T) {
 	}
 	r.lose("UPDATE", sqldriver.ErrBadConn)
 	_, err := s.Renew(t.Context(), renewalOf(p, time.Hour))
-	must(t, err)
+	testenv.Must(t, err)
 	r.lose("UPDATE", sqldriver.ErrBadConn)
 	if res := s.mustComplete(p, "x"); !res.Already {
 		t.Errorf("the repeated completion got %+v", res)
@@ -332,7 +333,7 @@ func TestRepeatedStatementsTakeEffectOnce(t *testing.T) {
 	s.mustClaim(q, driver.DecisionClaimed)
 	r.lose("UPDATE", sqldriver.ErrBadConn)
 	_, err = s.Release(t.Context(), releaseOf(q))
-	must(t, err)
+	testenv.Must(t, err)
 	q.Token = newToken()
 	r.lose("UPDATE", sqldriver.ErrBadConn) // claims the released key
 	if res := s.mustClaim(q, driver.DecisionClaimed); !res.Own || res.Attempt != 2 {

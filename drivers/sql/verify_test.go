@@ -16,7 +16,7 @@ import (
 func TestVerifyHasNoWarningsForSQLiteDSN(t *testing.T) {
 	t.Parallel()
 	warnings, err := verify(setup(t).Store, driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	if len(warnings) > 0 {
 		t.Errorf("Verify returned warnings: %v", warnings)
 	}
@@ -76,7 +76,7 @@ func TestVerifyWorksOnAPoolOfOneConnection(t *testing.T) {
 	db.SetMaxOpenConns(1)
 	s := setupPool(t, "", db)
 	warnings, err := verify(s.Store, driver.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	if len(warnings) != 1 || !strings.Contains(warnings[0], "in memory") {
 		t.Errorf("Verify returned the warnings %v for a database in memory", warnings)
 	}
@@ -84,7 +84,7 @@ func TestVerifyWorksOnAPoolOfOneConnection(t *testing.T) {
 		t.Error("Verify accepted AtMostOnce for a database in memory")
 	}
 	_, err = s.transact(t.Context(), claimOf("x"), effect("x"))
-	must(t, err)
+	testenv.Must(t, err)
 }
 
 func TestNewRefusesAPoolWithoutAutocommit(t *testing.T) {
@@ -92,10 +92,10 @@ func TestNewRefusesAPoolWithoutAutocommit(t *testing.T) {
 	for _, name := range []string{"mysql", "mariadb"} {
 		s := servers[name]
 		db, err := sqlx.Open(s.driver, testenv.Backend(t, s.backend)+"&autocommit=0")
-		must(t, err)
+		testenv.Must(t, err)
 		if _, err := idemsql.New(t.Context(), db); !errors.Is(err, driver.ErrUnfit) || !strings.Contains(err.Error(), "autocommit") {
 			t.Errorf("%s: New returned %v", name, err)
 		}
-		must(t, db.Close())
+		testenv.Must(t, db.Close())
 	}
 }

@@ -69,7 +69,7 @@ func TestDuplicatesOfALongTransactionDoNotWaitInTheServer(t *testing.T) {
 			t.Errorf("%d sessions still wait in the server after the duplicates have returned", n)
 		}
 		close(answered)
-		must(t, <-done)
+		testenv.Must(t, <-done)
 		if n := b.count("long"); n != 1 || b.count("other") != 10 {
 			t.Errorf("%d effects of the long call and %d of the others, want 1 and 10", n, b.count("other"))
 		}
@@ -87,7 +87,7 @@ func (b *bundle) waiting(s server) (n int) {
 		query = "SELECT count(*) FROM information_schema.innodb_lock_waits AS w JOIN information_schema.innodb_locks AS l " +
 			"ON l.lock_id = w.requested_lock_id WHERE l.lock_table LIKE CONCAT('%', ?, '%')"
 	}
-	must(b.t, b.db.Get(&n, query, b.table))
+	testenv.Must(b.t, b.db.Get(&n, query, b.table))
 	return n
 }
 
@@ -154,7 +154,7 @@ func TestJoinedCallIsCommittedOrRolledBackWithItsTransactionOnServers(t *testing
 		b := s.open(t)
 		for _, commit := range []bool{false, true} {
 			tx, err := b.db.Beginx()
-			must(t, err)
+			testenv.Must(t, err)
 			ctx := b.Join(t.Context(), tx)
 			for _, scope := range []string{"one", "two"} {
 				p := claimOf("x")
@@ -166,10 +166,10 @@ func TestJoinedCallIsCommittedOrRolledBackWithItsTransactionOnServers(t *testing
 			}
 			want := 0
 			if commit {
-				must(t, tx.Commit())
+				testenv.Must(t, tx.Commit())
 				want = 2
 			} else {
-				must(t, tx.Rollback())
+				testenv.Must(t, tx.Rollback())
 			}
 			if n := b.count("x"); n != want {
 				t.Errorf("commit %v: there are %d effects", commit, n)
@@ -197,7 +197,7 @@ func TestSeveralProcessesMayMigrateAServerAtTheSameTime(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), os.Args[0])
 			cmd.Env = append(os.Environ(), migrateEnv+"="+strings.Join([]string{s.driver, b.path, table}, "\n"))
 			cmd.Stderr = os.Stderr
-			must(t, cmd.Start())
+			testenv.Must(t, cmd.Start())
 			all = append(all, cmd)
 		}
 		for _, cmd := range all {
@@ -206,7 +206,7 @@ func TestSeveralProcessesMayMigrateAServerAtTheSameTime(t *testing.T) {
 			}
 		}
 		_, err := verify(fresh.Store, driver.AtMostOnce)
-		must(t, err)
+		testenv.Must(t, err)
 		fresh.mustClaim(claimOf("x"), driver.DecisionClaimed)
 		b.mustClaim(claimOf("x"), driver.DecisionClaimed)
 		b.db.MustExec("INSERT INTO " + table + "_version (version) VALUES (99)")

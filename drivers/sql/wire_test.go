@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // cost holds the number of round trips for each kind of call, not counting those that write the effect.
@@ -50,7 +51,7 @@ func countTrips(t *testing.T, s server, want cost, opts ...idemsql.Option) {
 	t.Helper()
 	b, p := s.through(t, s.open(t), opts...)
 	_, err := verify(b.Store) // prepares the statement that reads a record, as Open does
-	must(t, err)
+	testenv.Must(t, err)
 	none := func(context.Context) error { return nil }
 	trips := func(f func()) int {
 		before := p.RoundTrips()
@@ -66,14 +67,14 @@ func countTrips(t *testing.T, s server, want cost, opts ...idemsql.Option) {
 		got.claim = trips(func() { b.mustClaim(lease, driver.DecisionClaimed) })
 		rest.renewal = trips(func() {
 			_, err := b.Renew(t.Context(), renewalOf(lease, time.Hour))
-			must(t, err)
+			testenv.Must(t, err)
 		})
 		rest.completion = trips(func() { b.mustComplete(lease, "x") })
 		got.replay = trips(func() { b.mustClaim(claimOf(id), driver.DecisionCompleted) })
 		transact := func(ctx context.Context, id string) func() {
 			return func() {
 				_, err := b.transact(ctx, claimOf(id), none)
-				must(t, err)
+				testenv.Must(t, err)
 			}
 		}
 		got.transaction = trips(transact(t.Context(), "transaction "+id))
@@ -82,7 +83,7 @@ func countTrips(t *testing.T, s server, want cost, opts ...idemsql.Option) {
 		ctx := b.Join(t.Context(), tx)
 		got.joined = trips(transact(ctx, "joined "+id))
 		got.joinedReplay = trips(transact(ctx, "joined "+id))
-		must(t, tx.Commit())
+		testenv.Must(t, tx.Commit())
 	}
 	if got != want || rest != (others{1, 1}) {
 		t.Errorf("round trips: %+v, want %+v; %+v, want 1 each", got, want, rest)

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 var why = admin.Reason{Who: "ann", Why: "the bank says so"}
@@ -21,7 +22,7 @@ var why = admin.Reason{Who: "ann", Why: "the bank says so"}
 func found(t *testing.T, result string) admin.Finding {
 	t.Helper()
 	f, err := admin.FoundSuccess([]byte(result))
-	must(t, err)
+	testenv.Must(t, err)
 	return f
 }
 
@@ -36,7 +37,7 @@ func TestNextCallGetsWhatAnOperatorHasFoundOut(t *testing.T) {
 	op := operation(t, d, "payments", idem.AtMostOnce)
 	next := func(key string, f admin.Finding) (paid, int, error) {
 		run(t, op, key, context.DeadlineExceeded)
-		must(t, s.Resolve(t.Context(), show(t, s, key), f, why))
+		testenv.Must(t, s.Resolve(t.Context(), show(t, s, key), f, why))
 		runs := 0
 		got, err := idem.Execute(t.Context(), key, func(context.Context) (paid, error) { runs++; return paid{}, nil }, idem.On(op))
 		return got, runs, err
@@ -89,7 +90,7 @@ func TestRecordThatHasChangedSinceItWasShownIsNotChanged(t *testing.T) {
 		_, err := d.Complete(t.Context(), driver.CompleteParams{
 			Key: p.Key, Token: p.Token, To: driver.StateCompleted, Outcome: outcome.FromOperator([]byte("1")), Retention: time.Hour, Format: 1,
 		})
-		must(t, err)
+		testenv.Must(t, err)
 		if now := show(t, s, "late"); now.Fence != shown.Fence {
 			t.Fatal("the fence has changed: this test needs a record whose fence stays the same")
 		}
@@ -103,7 +104,7 @@ func TestRecordThatHasChangedSinceItWasShownIsNotChanged(t *testing.T) {
 		if err := s.Resolve(t.Context(), now, admin.FoundNotRun(), why); !errors.Is(err, admin.ErrNotUnknown) {
 			t.Error("resolve a known outcome:", err)
 		}
-		must(t, s.Forget(t.Context(), now, why))
+		testenv.Must(t, s.Forget(t.Context(), now, why))
 		if err := s.Forget(t.Context(), now, why); !errors.Is(err, admin.ErrNotFound) {
 			t.Error("forget again:", err)
 		}
@@ -121,7 +122,7 @@ func TestEachChangeIsInTheAuditLog(t *testing.T) {
 	if err := s.Forget(t.Context(), shown, admin.Reason{Who: "ann", Why: " "}); err == nil || log.Len() > 0 {
 		t.Error("a record was changed without a reason")
 	}
-	must(t, s.Resolve(t.Context(), shown, admin.FoundFailure("declined"), why))
+	testenv.Must(t, s.Resolve(t.Context(), shown, admin.FoundFailure("declined"), why))
 	if err := s.Forget(t.Context(), shown, why); err == nil {
 		t.Fatal("the record has changed")
 	}
@@ -157,7 +158,7 @@ func TestMemoryStoreUpholdsItsGuarantees(t *testing.T) {
 	t.Parallel()
 	d, s := memory(t)
 	h, err := s.Examine(t.Context())
-	must(t, err)
+	testenv.Must(t, err)
 	if !h.Fit() || len(h.Guarantees) == 0 || h.ClockAhead.Abs() > time.Hour {
 		t.Errorf("%+v", h)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func keysOf(records []admin.Record) (keys []string) {
@@ -40,7 +41,7 @@ func TestUnknownAndStuckRecordsAreListedFirstAndTheOldestOfThemFirst(t *testing.
 			time.Sleep(time.Minute)
 		}
 		page, err := s.List(t.Context(), admin.ListParams{})
-		must(t, err)
+		testenv.Must(t, err)
 		if got := keysOf(page.Records); !slices.Equal(got, []string{"z unknown", "unknown", "a stuck", "running", "succeeded"}) {
 			t.Errorf("%q", got)
 		}
@@ -63,7 +64,7 @@ func TestPagesHaveEachRecordOnceAndSayIfMoreUrgentOnesMayFollow(t *testing.T) {
 	p, pages, partial := admin.ListParams{Limit: 100, Scan: 500}, 0, 0
 	for {
 		page, err := s.List(t.Context(), p)
-		must(t, err)
+		testenv.Must(t, err)
 		for _, key := range keysOf(page.Records) {
 			if seen[key] {
 				t.Fatal(key, "is on two pages")
@@ -81,7 +82,7 @@ func TestPagesHaveEachRecordOnceAndSayIfMoreUrgentOnesMayFollow(t *testing.T) {
 		t.Errorf("%d records on %d pages, %d of them partial", len(seen), pages, partial)
 	}
 	all, err := s.List(t.Context(), admin.ListParams{Limit: 3, Scan: admin.ScanAll})
-	must(t, err)
+	testenv.Must(t, err)
 	if all.Partial || all.Found != 1203 || len(all.Records) != 3 {
 		t.Errorf("%+v", all)
 	}
@@ -104,7 +105,7 @@ func TestRecordsAreFoundByOperationStatusAndKey(t *testing.T) {
 	_, err := idem.Execute(t.Context(), "c", func(ctx context.Context) (int, error) {
 		return idem.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil })
 	}, idem.On(payments))
-	must(t, err)
+	testenv.Must(t, err)
 
 	for _, row := range []struct {
 		ask  admin.ListParams
@@ -120,7 +121,7 @@ func TestRecordsAreFoundByOperationStatusAndKey(t *testing.T) {
 		{admin.ListParams{Key: "a", Operation: "refunds", Status: admin.Succeeded}, 1},
 	} {
 		page, err := s.List(t.Context(), row.ask)
-		must(t, err)
+		testenv.Must(t, err)
 		if len(page.Records) != row.want {
 			t.Errorf("%+v finds %q, want %d", row.ask, keysOf(page.Records), row.want)
 		}
@@ -131,7 +132,7 @@ func TestRecordsAreFoundByOperationStatusAndKey(t *testing.T) {
 		}
 	}
 	page, err := s.List(t.Context(), admin.ListParams{Key: "b"})
-	must(t, err)
+	testenv.Must(t, err)
 	if n := page.Records[0].Name; n.Operation != "payments" || !slices.Equal(n.Scopes, []string{"tenant 7", "POST /pay"}) {
 		t.Errorf("%+v", n)
 	}

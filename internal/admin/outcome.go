@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/idem-go/idem/internal/envelope"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // Outcome is a stored outcome in readable form.

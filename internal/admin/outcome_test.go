@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 type receipt struct {
@@ -34,7 +35,7 @@ func TestResultIsShownAsJSON(t *testing.T) {
 	for name, c := range map[string]codec.Codec{"msgpack": codec.MessagePack(), "json": codec.JSON()} {
 		op := operation(t, d, "payments", idem.AtLeastOnce, idem.WithCodec(c))
 		_, err := idem.Execute(t.Context(), name, returns(full), idem.On(op))
-		must(t, err)
+		testenv.Must(t, err)
 		r := show(t, s, name)
 		o, result := r.Outcome, strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(string(r.Outcome.Result))
 		if r.Status != admin.Succeeded || result != fullJSON || o.Problem != "" || !strings.HasSuffix(o.Type, "admin_test.receipt") {
@@ -46,7 +47,7 @@ func TestResultIsShownAsJSON(t *testing.T) {
 	}
 	raw := operation(t, d, "payments", idem.AtLeastOnce, idem.WithCodec(codec.Raw()))
 	_, err := idem.Execute(t.Context(), "raw", returns("héllo"), idem.On(raw))
-	must(t, err)
+	testenv.Must(t, err)
 	if o := show(t, s, "raw").Outcome; string(o.Result) != `"héllo"` {
 		t.Errorf("%+v", o)
 	}
@@ -79,7 +80,7 @@ func TestOutcomeThatCannotBeShownSaysWhy(t *testing.T) {
 	} {
 		op := operation(t, d, "payments", idem.AtLeastOnce, o)
 		_, err := idem.Execute(t.Context(), says+"!", returns("long enough"), idem.On(op))
-		must(t, err)
+		testenv.Must(t, err)
 		if o := show(t, s, says+"!").Outcome; !strings.Contains(o.Problem, says) || (o.Result == nil) != (says != "") {
 			t.Errorf("%+v does not say %q", o, says)
 		}

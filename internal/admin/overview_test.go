@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestOverviewSaysWhetherAllRecordsWereRead(t *testing.T) {
@@ -22,7 +23,7 @@ func TestOverviewSaysWhetherAllRecordsWereRead(t *testing.T) {
 	run(t, op, "unknown", context.DeadlineExceeded)
 	claim(t, d, "running", driver.ClaimParams{Lease: time.Hour, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce})
 	o, err := s.Overview(t.Context(), admin.ScanAll)
-	must(t, err)
+	testenv.Must(t, err)
 	if !slices.Equal(keysOf(o.Urgent), []string{"unknown"}) || !slices.Equal(keysOf(o.Running), []string{"running"}) || o.Scanned != 1002 || o.Partial {
 		t.Errorf("%+v", o)
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/envelope"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // Status says in one word what has happened to a key.

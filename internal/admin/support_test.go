@@ -9,17 +9,11 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/leaks"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func ignore(context.Context, admin.Change) {}
 
@@ -27,14 +21,14 @@ func ignore(context.Context, admin.Change) {}
 func memory(t *testing.T) (driver.Driver, *admin.Store) {
 	t.Helper()
 	d, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	return d, admin.New(d, ignore)
 }
 
 func operation(t *testing.T, d driver.Driver, name idem.Alias, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
 	op, err := idem.NewOperation(name, d, g, opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -54,7 +48,7 @@ func claim(t *testing.T, d driver.Driver, key string, p driver.ClaimParams) driv
 		p.Retention = idem.DefaultRetention
 	}
 	res, err := d.Claim(t.Context(), p)
-	must(t, err)
+	testenv.Must(t, err)
 	if res.Decision != driver.DecisionClaimed {
 		t.Fatal(res.Decision)
 	}
@@ -65,6 +59,6 @@ func claim(t *testing.T, d driver.Driver, key string, p driver.ClaimParams) driv
 func show(t *testing.T, s *admin.Store, key string) admin.Record {
 	t.Helper()
 	r, err := s.Show(t.Context(), admin.KeyOf(admin.Name{Operation: "payments", Key: key}))
-	must(t, err)
+	testenv.Must(t, err)
 	return r
 }

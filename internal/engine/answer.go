@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/inflight"
+	"github.com/idem-go/idem/internal/engine/inflight"
 )
 
 const (

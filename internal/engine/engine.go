@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/cache"
-	"github.com/idem-go/idem/internal/inflight"
+	"github.com/idem-go/idem/internal/engine/cache"
+	"github.com/idem-go/idem/internal/engine/inflight"
 )
 
 // RecordFormat is the version of the record format that the engine writes. A driver refuses to

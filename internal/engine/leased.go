@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/inflight"
-	"github.com/idem-go/idem/internal/lease"
+	"github.com/idem-go/idem/internal/engine/inflight"
+	"github.com/idem-go/idem/internal/engine/lease"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/lazyctx"
-	"github.com/idem-go/idem/internal/lease"
+	"github.com/idem-go/idem/internal/engine/lazyctx"
+	"github.com/idem-go/idem/internal/engine/lease"
 )
 
 // Run is one run of a function. It is also the context that the function gets.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/envelope"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // Format says how the outcomes of an operation are stored. It may be used concurrently.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/idem-go/idem/internal/envelope"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // operatorCodec is the codec of results that an operator has recorded. They are stored

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/codec"
-	"github.com/idem-go/idem/internal/envelope"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // Type describes how a codec stores the results of a type.

@@ -6,6 +6,7 @@
 package testenv
 
 import (
+	"crypto/rand"
 	"os"
 	"path/filepath"
 	"slices"
@@ -133,3 +134,6 @@ func remedy(name Name) string {
 	return "run `make test-all`, or start a server with `scripts/services up " + string(name) +
 		"` and set what `scripts/services env` prints"
 }
+
+// UniqueName returns a name for a table, a queue or a prefix of keys that no other test uses.
+func UniqueName() string { return "test_" + strings.ToLower(rand.Text()[:12]) }

@@ -18,19 +18,12 @@ import (
 	"github.com/idem-go/idem/transports/idemasynq"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func operation(t *testing.T, g idem.Guarantee) *idem.Operation {
 	t.Helper()
 	s, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("orders", s, g)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -43,7 +36,7 @@ var errBroken = errors.New("broken")
 func TestAsynqRetriesFailuresAndArchivesDeadLetters(t *testing.T) {
 	t.Parallel()
 	once, err := idemasynq.Middleware(operation(t, idem.AtLeastOnce), idemasynq.Header("key"))
-	must(t, err)
+	testenv.Must(t, err)
 	runs, end := 0, errBroken
 	h := once(asynq.HandlerFunc(func(context.Context, *asynq.Task) error { runs++; return end }))
 	if err := h.ProcessTask(t.Context(), task("charge", "k")); !errors.Is(err, errBroken) || errors.Is(err, asynq.SkipRetry) || runs != 1 {
@@ -66,7 +59,7 @@ func TestAsynqRetriesFailuresAndArchivesDeadLetters(t *testing.T) {
 func TestTaskInProgressIsDelayedUntilTheLeaseExpires(t *testing.T) {
 	t.Parallel()
 	once, err := idemasynq.Middleware(operation(t, idem.AtLeastOnce), idemasynq.Header("key"))
-	must(t, err)
+	testenv.Must(t, err)
 	delay := idemasynq.RetryDelay(func(int, error, *asynq.Task) time.Duration { return time.Hour })
 	var h asynq.Handler
 	h = once(asynq.HandlerFunc(func(context.Context, *asynq.Task) error {
@@ -76,7 +69,7 @@ func TestTaskInProgressIsDelayedUntilTheLeaseExpires(t *testing.T) {
 		}
 		return nil
 	}))
-	must(t, h.ProcessTask(t.Context(), task("charge", "k")))
+	testenv.Must(t, h.ProcessTask(t.Context(), task("charge", "k")))
 	if d := delay(1, errBroken, nil); d != time.Hour {
 		t.Errorf("after a failure, the delay is %v, want that of the other function", d)
 	}
@@ -87,18 +80,18 @@ func TestTaskInProgressIsDelayedUntilTheLeaseExpires(t *testing.T) {
 func TestTaskOfAServerRunsOnce(t *testing.T) {
 	t.Parallel()
 	redis, err := asynq.ParseRedisURI(testenv.Backend(t, testenv.Redis))
-	must(t, err)
+	testenv.Must(t, err)
 	queue := "idemasynq_" + strings.ToLower(rand.Text()[:10])
 	client := asynq.NewClient(redis)
 	inspector := asynq.NewInspector(redis)
 	t.Cleanup(func() {
-		must(t, inspector.DeleteQueue(queue, true))
-		must(t, errors.Join(client.Close(), inspector.Close()))
+		testenv.Must(t, inspector.DeleteQueue(queue, true))
+		testenv.Must(t, errors.Join(client.Close(), inspector.Close()))
 	})
 	once, err := idemasynq.Middleware(operation(t, idem.AtLeastOnce), idemasynq.TaskID)
-	must(t, err)
+	testenv.Must(t, err)
 	byHeader, err := idemasynq.Middleware(operation(t, idem.AtLeastOnce), idemasynq.Header("key"))
-	must(t, err)
+	testenv.Must(t, err)
 	var runs, sent atomic.Int64
 	ended := make(chan string, 10)
 	mux := asynq.NewServeMux()
@@ -119,19 +112,19 @@ func TestTaskOfAServerRunsOnce(t *testing.T) {
 	})
 	for range 3 {
 		_, err := client.Enqueue(task("charge", "order-7"), asynq.Queue(queue), asynq.Retention(time.Hour))
-		must(t, err)
+		testenv.Must(t, err)
 		sent.Add(1)
 	}
 	_, err = client.Enqueue(asynq.NewTask("id", nil), asynq.Queue(queue), asynq.TaskID("mine"))
-	must(t, err)
-	must(t, server.Start(mux))
+	testenv.Must(t, err)
+	testenv.Must(t, server.Start(mux))
 	defer server.Shutdown()
 	if id := <-ended; id != "mine" {
 		t.Errorf("the task has the ID %q, want \"mine\"", id)
 	}
 	for {
 		info, err := inspector.GetQueueInfo(queue)
-		must(t, err)
+		testenv.Must(t, err)
 		if int64(info.Completed) == sent.Load() {
 			break
 		}

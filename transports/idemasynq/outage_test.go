@@ -14,19 +14,19 @@ import (
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/transports/idemasynq"
-	"github.com/idem-go/idem/transports/internal/outage"
 )
 
 // behind returns a middleware whose store refuses the given number of claims before it answers.
 func behind(t *testing.T, claims int) asynq.MiddlewareFunc {
 	t.Helper()
 	memory, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("orders", outage.Of(memory, claims), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	once, err := idemasynq.Middleware(op, idemasynq.Header("key"))
-	must(t, err)
+	testenv.Must(t, err)
 	return once
 }
 
@@ -34,12 +34,12 @@ func behind(t *testing.T, claims int) asynq.MiddlewareFunc {
 func TestOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
 	t.Parallel()
 	redis, err := asynq.ParseRedisURI(testenv.Backend(t, testenv.Redis))
-	must(t, err)
+	testenv.Must(t, err)
 	queue := "idemasynq_" + strings.ToLower(rand.Text()[:10])
 	client, inspector := asynq.NewClient(redis), asynq.NewInspector(redis)
 	t.Cleanup(func() {
-		must(t, inspector.DeleteQueue(queue, true))
-		must(t, errors.Join(client.Close(), inspector.Close()))
+		testenv.Must(t, inspector.DeleteQueue(queue, true))
+		testenv.Must(t, errors.Join(client.Close(), inspector.Close()))
 	})
 	over := make(chan error, 10)
 	server := asynq.NewServer(redis, asynq.Config{
@@ -47,8 +47,8 @@ func TestOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
 		ErrorHandler: asynq.ErrorHandlerFunc(func(_ context.Context, _ *asynq.Task, err error) { over <- err }),
 	})
 	_, err = client.Enqueue(task("charge", "order-7"), asynq.Queue(queue), asynq.MaxRetry(1))
-	must(t, err)
-	must(t, server.Start(behind(t, 3)(asynq.HandlerFunc(func(context.Context, *asynq.Task) error { over <- nil; return nil }))))
+	testenv.Must(t, err)
+	testenv.Must(t, server.Start(behind(t, 3)(asynq.HandlerFunc(func(context.Context, *asynq.Task) error { over <- nil; return nil }))))
 	defer server.Shutdown()
 	if err := <-over; err != nil {
 		t.Errorf("the outage used up a retry: %v", err)

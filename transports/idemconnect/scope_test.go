@@ -12,6 +12,7 @@ import (
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemconnect"
 )
 
@@ -51,7 +52,7 @@ func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
 	protect, err := idemconnect.Interceptor(map[string]*idem.Operation{empty: op, start: op},
 		idemconnect.WithScope("all", empty, start), idemconnect.WithoutPrincipal())
-	must(t, err)
+	testenv.Must(t, err)
 	mux := http.NewServeMux()
 	mux.Handle(empty, connect.NewUnaryHandlerSimple(empty, func(context.Context, *pb.Empty) (*pb.Empty, error) {
 		return &pb.Empty{}, nil
@@ -67,7 +68,7 @@ func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 	first.Header().Set(idemconnect.KeyHeader, "k")
 	second.Header().Set(idemconnect.KeyHeader, "k")
 	_, err = connect.NewClient[pb.Empty, pb.Empty](server.Client(), server.URL+empty).CallUnary(t.Context(), first)
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = connect.NewClient[pb.ReconnectParams, pb.Empty](server.Client(), server.URL+start).CallUnary(t.Context(), second)
 	e, _ := errors.AsType[*connect.Error](err)
 	answer{err: e}.wantProblem(t, connect.CodeFailedPrecondition, idemconnect.KeyReused, false)

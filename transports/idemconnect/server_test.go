@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemconnect"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
@@ -48,7 +49,7 @@ func TestHandlerDoesNotRunAgainIfItsAnswerCannotBeRead(t *testing.T) {
 	} {
 		_, err := idem.Execute(t.Context(), key, func(context.Context) (rpc.Response, error) { return r, nil },
 			idem.On(op), idem.WithScope(unary))
-		must(t, err)
+		testenv.Must(t, err)
 		s.call(key, "500").wantProblem(t, connect.CodeInternal, idemconnect.ResponseUnreadable, false)
 	}
 	if s.runs.Load() != 0 {

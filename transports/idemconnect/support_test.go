@@ -25,8 +25,8 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/transports/idemconnect"
 )
 
@@ -59,7 +59,7 @@ var stores = []store{
 	{"memory", leases, func(t *testing.T) driver.Driver {
 		t.Helper()
 		s, err := idemmemory.New()
-		must(t, err)
+		testenv.Must(t, err)
 		return s
 	}},
 	{"sqlite", all, func(t *testing.T) driver.Driver {
@@ -73,13 +73,13 @@ var stores = []store{
 	{"redis", leases, func(t *testing.T) driver.Driver {
 		t.Helper()
 		o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
-		must(t, err)
+		testenv.Must(t, err)
 		o.ForceSingleClient, o.DisableCache, o.PipelineMultiplex = true, true, -1
 		client, err := rueidis.NewClient(o)
-		must(t, err)
+		testenv.Must(t, err)
 		t.Cleanup(client.Close)
 		s, err := idemredis.New(client, idemredis.WithPrefix(newName()+":"))
-		must(t, err)
+		testenv.Must(t, err)
 		return s
 	}},
 }
@@ -89,10 +89,10 @@ func newName() string { return "idemconnect_" + strings.ToLower(rand.Text()[:10]
 func openSQL(t *testing.T, name, dsn string) driver.Driver {
 	t.Helper()
 	db, err := sqlx.Open(name, dsn)
-	must(t, err)
+	testenv.Must(t, err)
 	table := newName()
 	s, err := idemsql.Open(t.Context(), db, idemsql.WithTable(table))
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() {
 		db.MustExec("DROP TABLE " + table)
 		db.MustExec("DROP TABLE " + table + "_version")
@@ -101,17 +101,10 @@ func openSQL(t *testing.T, name, dsn string) driver.Driver {
 	return s
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func operation(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
 	op, err := idem.NewOperation("payments", d, g, append(opts, idem.WithLogger(quiet), idem.WithKeySpace(t.Name()))...)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -136,7 +129,7 @@ func serve(t *testing.T, op *idem.Operation, protocol string, opts ...idemconnec
 	t.Helper()
 	protect, err := idemconnect.Interceptor(map[string]*idem.Operation{unary: op, other: op},
 		append([]idemconnect.Option{idemconnect.WithoutPrincipal(), idemconnect.WithLogger(quiet)}, opts...)...)
-	must(t, err)
+	testenv.Must(t, err)
 	s := &service{t: t, opts: protocols[protocol]}
 	mux := http.NewServeMux()
 	for _, procedure := range []string{unary, other, bare} {
@@ -218,7 +211,7 @@ func (a answer) wantProblem(t *testing.T, code connect.Code, reason idemconnect.
 	if a.err != nil {
 		for _, d := range a.err.Details() {
 			value, err := d.Value()
-			must(t, err)
+			testenv.Must(t, err)
 			switch d := value.(type) {
 			case *errdetails.ErrorInfo:
 				got = d.GetReason()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemconnect"
 )
 
@@ -72,7 +73,7 @@ var answerRules = map[string]rule{
 		declined := connect.NewError(connect.CodeFailedPrecondition, errors.New("the card is declined: ä"))
 		for _, m := range []proto.Message{&errdetails.BadRequest{}, &pb.Payload{Body: []byte{0, 255}}} {
 			detail, err := connect.NewErrorDetail(m)
-			must(t, err)
+			testenv.Must(t, err)
 			declined.AddDetail(detail)
 		}
 		s.handle = func(context.Context, *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
@@ -85,9 +86,9 @@ var answerRules = map[string]rule{
 		}
 		for i, d := range again.err.Details() {
 			one, err := first.err.Details()[i].Value()
-			must(t, err)
+			testenv.Must(t, err)
 			two, err := d.Value()
-			if must(t, err); !proto.Equal(one, two) {
+			if testenv.Must(t, err); !proto.Equal(one, two) {
 				t.Errorf("the detail is first %v, then %v", one, two)
 			}
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	"github.com/idem-go/idem/internal/leaks"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/transports/idemevent"
 )
 
@@ -26,7 +27,7 @@ type plain struct{ ID string }
 func operation(t *testing.T, d driver.Driver, g idem.Guarantee) *idem.Operation {
 	t.Helper()
 	op, err := idem.NewOperation("events", d, g)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -55,11 +56,11 @@ var rules = map[string]func(*testing.T, *idem.Operation){
 	"a second dispatch runs only the listeners that have not succeeded": func(t *testing.T, op *idem.Operation) {
 		t.Helper()
 		d, err := idemevent.NewDispatcher[orderPaid](op)
-		must(t, err)
+		testenv.Must(t, err)
 		var ran []string
 		broken := true
 		for _, name := range []string{"first", "second", "third", "fourth"} {
-			must(t, d.Listen(name, func(context.Context, orderPaid) error {
+			testenv.Must(t, d.Listen(name, func(context.Context, orderPaid) error {
 				ran = append(ran, name)
 				if broken && (name == "second" || name == "third") {
 					return errBroken
@@ -92,9 +93,9 @@ var rules = map[string]func(*testing.T, *idem.Operation){
 		runs := 0
 		for range 2 {
 			d, err := idemevent.NewDispatcher[orderPaid](op)
-			must(t, err)
-			must(t, d.Listen("mail", func(context.Context, orderPaid) error { runs++; return nil }))
-			must(t, d.Dispatch(t.Context(), orderPaid{"o-1"}))
+			testenv.Must(t, err)
+			testenv.Must(t, d.Listen("mail", func(context.Context, orderPaid) error { runs++; return nil }))
+			testenv.Must(t, d.Dispatch(t.Context(), orderPaid{"o-1"}))
 		}
 		if runs != 1 {
 			t.Errorf("got %d runs, want 1", runs)
@@ -103,12 +104,12 @@ var rules = map[string]func(*testing.T, *idem.Operation){
 	"an unknown outcome of a nested call is a failure": func(t *testing.T, op *idem.Operation) {
 		t.Helper()
 		payments, err := idem.NewOperation("payments", memory(t), idem.AtMostOnce)
-		must(t, err)
+		testenv.Must(t, err)
 		timeout := func(context.Context) error { return context.DeadlineExceeded }
 		_ = idem.Do(t.Context(), "pay-1", timeout, idem.On(payments)) // the outcome of this payment is unknown
 		d, err := idemevent.NewDispatcher[orderPaid](op)
-		must(t, err)
-		must(t, d.Listen("pay", func(ctx context.Context, _ orderPaid) error { return idem.Do(ctx, "pay-1", timeout, idem.On(payments)) }))
+		testenv.Must(t, err)
+		testenv.Must(t, d.Listen("pay", func(ctx context.Context, _ orderPaid) error { return idem.Do(ctx, "pay-1", timeout, idem.On(payments)) }))
 		if err := d.Dispatch(t.Context(), orderPaid{"o-1"}); !errors.Is(err, idem.ErrOutcomeUnknown) {
 			t.Errorf("the dispatch returned %v, although the payment's outcome is unknown", err)
 		}
@@ -116,9 +117,9 @@ var rules = map[string]func(*testing.T, *idem.Operation){
 	"an event without a key is an error": func(t *testing.T, op *idem.Operation) {
 		t.Helper()
 		d, err := idemevent.NewDispatcher[orderPaid](op)
-		must(t, err)
+		testenv.Must(t, err)
 		for _, name := range []string{"one", "two"} {
-			must(t, d.Listen(name, func(context.Context, orderPaid) error {
+			testenv.Must(t, d.Listen(name, func(context.Context, orderPaid) error {
 				t.Error("a listener ran for an event without a key")
 				return nil
 			}))
@@ -134,16 +135,16 @@ func TestEventWithoutAKeyIsAnError(t *testing.T) {
 	op := operation(t, memory(t), idem.AtLeastOnce)
 	ran := func(context.Context, plain) error { t.Error("a listener ran for an event without a key"); return nil }
 	l, err := idemevent.Listener(op, "mail", ran)
-	must(t, err)
+	testenv.Must(t, err)
 	if err := l(t.Context(), plain{"p"}); !errors.Is(err, idem.ErrInvalidKey) || !strings.Contains(err.Error(), "IdempotencyKey") {
 		t.Errorf("got %v, want idem.ErrInvalidKey with a hint about IdempotencyKey", err)
 	}
 	runs := 0
 	key := idem.KeyOf(func(p plain) string { return p.ID })
 	l, err = idemevent.Listener(op, "mail", func(context.Context, plain) error { runs++; return nil }, idemevent.WithKey(key))
-	must(t, err)
-	must(t, l(t.Context(), plain{"p"}))
-	must(t, l(t.Context(), plain{"p"}))
+	testenv.Must(t, err)
+	testenv.Must(t, l(t.Context(), plain{"p"}))
+	testenv.Must(t, l(t.Context(), plain{"p"}))
 	if err := l(t.Context(), plain{}); !errors.Is(err, idem.ErrInvalidKey) || runs != 1 {
 		t.Errorf("got %v, %v, want idem.ErrInvalidKey and 1 run", err, runs)
 	}
@@ -156,7 +157,7 @@ func TestAtMostOnceListenerRunsOnlyOnceEvenIfItFails(t *testing.T) {
 		runs++
 		return context.DeadlineExceeded
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	if err := l(t.Context(), orderPaid{"o-1"}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want context.DeadlineExceeded", err)
 	}
@@ -168,13 +169,13 @@ func TestAtMostOnceListenerRunsOnlyOnceEvenIfItFails(t *testing.T) {
 func TestListenerCanHaveItsOwnOptions(t *testing.T) {
 	t.Parallel()
 	d, err := idemevent.NewDispatcher[orderPaid](operation(t, memory(t), idem.AtLeastOnce))
-	must(t, err)
+	testenv.Must(t, err)
 	runs := map[string]int{}
 	listener := func(name string) func(context.Context, orderPaid) error {
 		return func(context.Context, orderPaid) error { runs[name]++; return errBroken }
 	}
-	must(t, d.Listen("retried", listener("retried")))
-	must(t, d.Listen("once", listener("once"), idemevent.With[orderPaid](idem.WithFailurePolicy(idem.PolicyCache))))
+	testenv.Must(t, d.Listen("retried", listener("retried")))
+	testenv.Must(t, d.Listen("once", listener("once"), idemevent.With[orderPaid](idem.WithFailurePolicy(idem.PolicyCache))))
 	for range 3 {
 		if err := d.Dispatch(t.Context(), orderPaid{"o-1"}); !errors.Is(err, errBroken) {
 			t.Errorf("got %v, want errBroken", err)
@@ -193,7 +194,7 @@ func TestListenerWithAnUnknownOutcomeIsNotDone(t *testing.T) {
 		runs++
 		return errBroken
 	}, idemevent.With[orderPaid](idem.WithFailurePolicy(idem.PolicyHold)))
-	must(t, err)
+	testenv.Must(t, err)
 	_ = l(t.Context(), orderPaid{"o-1"})
 	if err := l(t.Context(), orderPaid{"o-1"}); !errors.Is(err, idem.ErrOutcomeUnknown) || runs != 1 {
 		t.Errorf("%v after %d runs, want an unknown outcome after one", err, runs)
@@ -205,8 +206,8 @@ func TestWrongListenerIsRefused(t *testing.T) {
 	op := operation(t, memory(t), idem.AtLeastOnce)
 	fn := func(context.Context, orderPaid) error { return nil }
 	d, err := idemevent.NewDispatcher[orderPaid](op)
-	must(t, err)
-	must(t, d.Listen("mail", fn))
+	testenv.Must(t, err)
+	testenv.Must(t, d.Listen("mail", fn))
 	for says, err := range map[string]error{
 		"has no name":          d.Listen(" ", fn),
 		"is nil":               d.Listen("x", nil),

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemevent"
 )
 
 func TestResumedListenerDoesNotRunAgainAfterItHasSucceeded(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("orders", stores["sqlite"](t), idem.AtLeastOnce, idem.WithWait(time.Minute))
-	must(t, err)
+	testenv.Must(t, err)
 	var runs atomic.Int64
 	resumed := make(chan struct{}, 10)
 	ship := func(ctx context.Context, _ orderPaid) error {
@@ -23,11 +24,11 @@ func TestResumedListenerDoesNotRunAgainAfterItHasSucceeded(t *testing.T) {
 			return nil
 		}
 		_, err := idem.Step(ctx, "pack", func(context.Context) (int, error) { return 1, nil })
-		must(t, err)
+		testenv.Must(t, err)
 		return io.ErrUnexpectedEOF
 	}
 	handle, err := idemevent.Listener(op, "ship", ship, idemevent.With[orderPaid](idem.Resumable()))
-	must(t, err)
+	testenv.Must(t, err)
 	_ = handle(t.Context(), orderPaid{ID: "7"}) // fails after its first step
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -41,7 +42,7 @@ func TestResumedListenerDoesNotRunAgainAfterItHasSucceeded(t *testing.T) {
 	}
 	_ = handle(t.Context(), orderPaid{ID: "7"}) // waits for the resumed run
 	cancel()
-	must(t, <-ended)
+	testenv.Must(t, <-ended)
 	if runs.Load() != 2 {
 		t.Errorf("got %d runs, want 2: the failed one and the resumed one", runs.Load())
 	}

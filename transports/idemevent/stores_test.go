@@ -43,7 +43,7 @@ var stores = map[string]func(*testing.T) driver.Driver{
 func memory(t *testing.T) driver.Driver {
 	t.Helper()
 	s, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	return s
 }
 
@@ -52,10 +52,10 @@ func newName() string { return "idemevent_" + strings.ToLower(rand.Text()[:10]) 
 func openSQL(t *testing.T, name, dsn string) driver.Driver {
 	t.Helper()
 	db, err := sqlx.Open(name, dsn)
-	must(t, err)
+	testenv.Must(t, err)
 	table := newName()
 	s, err := idemsql.Open(t.Context(), db, idemsql.WithTable(table))
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() {
 		db.MustExec("DROP TABLE " + table)
 		db.MustExec("DROP TABLE " + table + "_version")
@@ -67,19 +67,12 @@ func openSQL(t *testing.T, name, dsn string) driver.Driver {
 func openRedis(t *testing.T) driver.Driver {
 	t.Helper()
 	o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
-	must(t, err)
+	testenv.Must(t, err)
 	o.ForceSingleClient, o.DisableCache, o.PipelineMultiplex = true, true, -1
 	client, err := rueidis.NewClient(o)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(client.Close)
 	s, err := idemredis.New(client, idemredis.WithPrefix(newName()+":"))
-	must(t, err)
+	testenv.Must(t, err)
 	return s
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

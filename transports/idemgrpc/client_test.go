@@ -17,6 +17,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -48,17 +49,17 @@ func TestRetriesByGRPCHaveTheSameKey(t *testing.T) {
 	server := grpc.NewServer(grpc.UnaryInterceptor(flaky))
 	pb.RegisterTestServiceServer(server, &service{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testenv.Must(t, err)
 	over := make(chan error, 1)
 	go func() { over <- server.Serve(l) }()
-	t.Cleanup(func() { server.Stop(); must(t, <-over) })
+	t.Cleanup(func() { server.Stop(); testenv.Must(t, <-over) })
 	conn, err := grpc.NewClient(l.Addr().String(), dialOptions()...)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	client := pb.NewTestServiceClient(conn)
 	for _, ctx := range []context.Context{t.Context(), t.Context(), metadata.AppendToOutgoingContext(t.Context(), idemgrpc.KeyEntry, "mine")} {
 		_, err = client.EmptyCall(ctx, &pb.Empty{})
-		must(t, err)
+		testenv.Must(t, err)
 	}
 	if len(keys) != 9 || len(attempts) != 6 {
 		t.Fatalf("got the keys %q and the numbers of earlier attempts %q, want 9 and 6 of them", keys, attempts)
@@ -140,7 +141,7 @@ func TestNestedCallInProgressReleasesTheOuterKey(t *testing.T) {
 		t.Errorf("the record of the outer call is %+v, %v, want it released", rec, err)
 	}
 	close(leave)
-	must(t, <-over)
+	testenv.Must(t, <-over)
 	if got, err := idem.Execute(t.Context(), "outer", call, idem.On(outer), idem.WithWait(time.Minute)); got != "inner" || err != nil {
 		t.Errorf("got %v, %v, want \"inner\" and no error", got, err)
 	}

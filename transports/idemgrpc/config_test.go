@@ -20,6 +20,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -65,7 +66,7 @@ func TestInvalidConfigurationIsRefused(t *testing.T) {
 	}
 	_, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{"/plain.Service/Do": op},
 		idemgrpc.WithServices(plain), idemgrpc.WithoutPrincipal())
-	must(t, err)
+	testenv.Must(t, err)
 }
 
 func TestMissingPrincipalIsLogged(t *testing.T) {
@@ -74,12 +75,12 @@ func TestMissingPrincipalIsLogged(t *testing.T) {
 	var said strings.Builder
 	log := idemgrpc.WithLogger(slog.New(slog.NewTextHandler(&said, nil)))
 	_, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: op}, log)
-	if must(t, err); !strings.Contains(said.String(), "no principal is configured") {
+	if testenv.Must(t, err); !strings.Contains(said.String(), "no principal is configured") {
 		t.Errorf("the log is %q, want a warning", said.String())
 	}
 	said.Reset()
 	_, err = idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: op}, log, idemgrpc.WithPrincipal(tenant))
-	if must(t, err); said.String() != "" {
+	if testenv.Must(t, err); said.String() != "" {
 		t.Errorf("the log is %q, want no warning", said.String())
 	}
 }
@@ -138,21 +139,21 @@ var option = sync.OnceValues(func() (protoreflect.ExtensionType, error) {
 
 func TestMethodsByOptionFindsMethods(t *testing.T) { //nolint:paralleltest // it registers a file, which other tests may read
 	ext, err := option()
-	must(t, err)
+	testenv.Must(t, err)
 	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
 	r, err := idem.NewRegistry(op)
-	must(t, err)
+	testenv.Must(t, err)
 	methods, err := idemgrpc.MethodsByOption(ext, r)
-	if must(t, err); len(methods) != 1 || methods["/idemgrpc_test.Payments/Charge"] != op {
+	if testenv.Must(t, err); len(methods) != 1 || methods["/idemgrpc_test.Payments/Charge"] != op {
 		t.Errorf("got %v, want only the method Charge", methods)
 	}
 	_, err = idemgrpc.UnaryServerInterceptor(methods, idemgrpc.WithoutPrincipal())
-	must(t, err)
+	testenv.Must(t, err)
 
 	other, err := idem.NewOperation("other", stores[0].open(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	strangers, err := idem.NewRegistry(other)
-	must(t, err)
+	testenv.Must(t, err)
 	for says, err := range map[string]error{
 		"is nil":                            second(idemgrpc.MethodsByOption(nil, r)),
 		"has no such operation":             second(idemgrpc.MethodsByOption(ext, strangers)),
@@ -176,7 +177,7 @@ func descriptorExtension(t *testing.T) protoreflect.ExtensionDescriptor {
 			Type: descriptorpb.FieldDescriptorProto_TYPE_STRING.Enum(), Label: descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum(),
 		}},
 	}, protoregistry.GlobalFiles)
-	must(t, err)
+	testenv.Must(t, err)
 	return file.Extensions().Get(0)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -156,7 +157,7 @@ var keyRules = map[string]rule{
 		s := serve(t, operation(t, d, g))
 		for want := range 3 {
 			_, err := s.client.EmptyCall(metadata.AppendToOutgoingContext(t.Context(), idemgrpc.KeyEntry, "k"), &pb.Empty{})
-			if must(t, err); s.runs.Load() != int64(want+1) {
+			if testenv.Must(t, err); s.runs.Load() != int64(want+1) {
 				t.Errorf("got %d runs, want %d", s.runs.Load(), want+1)
 			}
 		}

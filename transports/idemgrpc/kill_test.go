@@ -112,11 +112,11 @@ func (p *payments) UnaryCall(ctx context.Context, _ *pb.SimpleRequest) (*pb.Simp
 func (do task) start(t *testing.T) <-chan struct{} {
 	t.Helper()
 	spec, err := json.Marshal(do)
-	must(t, err)
+	testenv.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), childEnv+"="+string(spec))
 	cmd.Stderr = os.Stderr
-	must(t, cmd.Start())
+	testenv.Must(t, cmd.Start())
 	over := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(over) }()
 	t.Cleanup(func() { _ = cmd.Process.Kill(); <-over })
@@ -148,7 +148,7 @@ func TestCallSurvivesTheDeathOfItsServer(t *testing.T) {
 				died := do.start(t)
 				do.Dies = false
 				conn, err := grpc.NewClient(do.Address, dialOptions()...)
-				must(t, err)
+				testenv.Must(t, err)
 				t.Cleanup(func() { _ = conn.Close() })
 				over := make(chan error, 1)
 				go func() {
@@ -161,7 +161,7 @@ func TestCallSurvivesTheDeathOfItsServer(t *testing.T) {
 					t.Errorf("got %v, want the code %v", err, want.code)
 				}
 				var keys []string
-				must(t, db.Select(&keys, "SELECT id FROM "+do.Table+"_effects"))
+				testenv.Must(t, db.Select(&keys, "SELECT id FROM "+do.Table+"_effects"))
 				if len(keys) != want.effects || strings.Count(strings.Join(keys, " "), keys[0]) != want.effects {
 					t.Errorf("the effects are %q, want %d with the same key", keys, want.effects)
 				}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemgrpc"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
@@ -50,7 +51,7 @@ func TestRequestWhoseNestedCallIsInProgressCanBeRetried(t *testing.T) {
 					t.Errorf("got %+v, want the status 409 with Retry-After", first)
 				}
 				close(leave)
-				must(t, <-over)
+				testenv.Must(t, <-over)
 				again := order("order-1")
 				if g == idem.AtMostOnce {
 					if again.status != http.StatusConflict || !strings.Contains(again.body, "outcome_unknown") {
@@ -78,7 +79,7 @@ type reply struct {
 func orders(t *testing.T, d driver.Driver, g idem.Guarantee, charge pb.TestServiceClient) func(key string) reply {
 	t.Helper()
 	protect, err := idemhttp.New(operation(t, d, g), idemhttp.WithoutPrincipal())
-	must(t, err)
+	testenv.Must(t, err)
 	server := httptest.NewServer(protect(idemhttp.HandlerFunc(func(w http.ResponseWriter, r *http.Request) error {
 		res, err := charge.UnaryCall(metadata.AppendToOutgoingContext(r.Context(), idemgrpc.KeyEntry, "charge-1"), request("500"))
 		if err != nil {
@@ -90,13 +91,13 @@ func orders(t *testing.T, d driver.Driver, g idem.Guarantee, charge pb.TestServi
 	t.Cleanup(server.Close)
 	return func(key string) reply {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL, strings.NewReader("{}"))
-		must(t, err)
+		testenv.Must(t, err)
 		r.Header.Set("Idempotency-Key", key)
 		res, err := server.Client().Do(r)
-		must(t, err)
+		testenv.Must(t, err)
 		defer func() { _ = res.Body.Close() }()
 		body, err := io.ReadAll(res.Body)
-		must(t, err)
+		testenv.Must(t, err)
 		return reply{res.StatusCode, res.Header, string(body)}
 	}
 }
@@ -129,7 +130,7 @@ func TestClientLearnsThatANestedCallIsInProgress(t *testing.T) {
 	go func() { over <- inner.callIn(context.Background(), inner.client.UnaryCall, "charge-1", "500") }()
 	<-entered
 	plain, err := grpc.NewClient(inner.conn.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = plain.Close() })
 
 	outer := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce))

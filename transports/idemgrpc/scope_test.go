@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -60,7 +61,7 @@ func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 		ctx := metadata.AppendToOutgoingContext(t.Context(), idemgrpc.KeyEntry, "k")
 		for range 2 {
 			_, err := s.client.EmptyCall(ctx, &pb.Empty{})
-			must(t, err)
+			testenv.Must(t, err)
 		}
 		other := pb.NewReconnectServiceClient(s.conn)
 		_, request := other.Start(ctx, &pb.ReconnectParams{})

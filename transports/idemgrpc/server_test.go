@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemgrpc"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
@@ -67,7 +68,7 @@ func TestHandlerDoesNotRunAgainIfItsAnswerCannotBeRead(t *testing.T) {
 	} {
 		_, err := idem.Execute(t.Context(), key, func(context.Context) (rpc.Response, error) { return r, nil },
 			idem.On(op), idem.WithScope(unary))
-		must(t, err)
+		testenv.Must(t, err)
 		s := serve(t, op)
 		s.call(key, "500").wantProblem(t, codes.Internal, idemgrpc.ResponseUnreadable, false)
 		if s.runs.Load() != 0 {
@@ -92,7 +93,7 @@ func TestRequestThatIsNotAMessageDoesNotRun(t *testing.T) {
 	t.Parallel()
 	protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: operation(t, stores[0].open(t), idem.AtLeastOnce)},
 		idemgrpc.WithoutPrincipal(), idemgrpc.WithLogger(quiet))
-	must(t, err)
+	testenv.Must(t, err)
 	ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs(idemgrpc.KeyEntry, "k"))
 	info := &grpc.UnaryServerInfo{FullMethod: unary}
 	_, err = protect(ctx, 5, info, func(context.Context, any) (any, error) { t.Error("the handler ran"); return request(""), nil })

@@ -28,8 +28,8 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -65,7 +65,7 @@ var stores = []store{
 	{"memory", leases, func(t *testing.T) driver.Driver {
 		t.Helper()
 		s, err := idemmemory.New()
-		must(t, err)
+		testenv.Must(t, err)
 		return s
 	}},
 	{"sqlite", all, func(t *testing.T) driver.Driver {
@@ -79,13 +79,13 @@ var stores = []store{
 	{"redis", leases, func(t *testing.T) driver.Driver {
 		t.Helper()
 		o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
-		must(t, err)
+		testenv.Must(t, err)
 		o.ForceSingleClient, o.DisableCache, o.PipelineMultiplex = true, true, -1
 		client, err := rueidis.NewClient(o)
-		must(t, err)
+		testenv.Must(t, err)
 		t.Cleanup(client.Close)
 		s, err := idemredis.New(client, idemredis.WithPrefix(tableName()+":"))
-		must(t, err)
+		testenv.Must(t, err)
 		return s
 	}},
 }
@@ -95,22 +95,15 @@ func tableName() string { return "idemgrpc_" + strings.ToLower(rand.Text()[:10])
 func openSQL(t *testing.T, name, dsn, table string) driver.Driver {
 	t.Helper()
 	db, err := sqlx.Open(name, dsn)
-	must(t, err)
+	testenv.Must(t, err)
 	s, err := idemsql.Open(t.Context(), db, idemsql.WithTable(table))
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() {
 		db.MustExec("DROP TABLE " + table)
 		db.MustExec("DROP TABLE " + table + "_version")
 		_ = db.Close()
 	})
 	return s
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // service is a server with two protected methods, and a client.
@@ -141,7 +134,7 @@ func (s *service) EmptyCall(context.Context, *pb.Empty) (*pb.Empty, error) {
 func operation(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
 	op, err := idem.NewOperation("payments", d, g, append(opts, idem.WithLogger(quiet), idem.WithKeySpace(t.Name()))...)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -160,18 +153,18 @@ func serveMethods(t *testing.T, methods map[string]*idem.Operation, dial []grpc.
 	t.Helper()
 	protect, err := idemgrpc.UnaryServerInterceptor(methods,
 		append([]idemgrpc.Option{idemgrpc.WithoutPrincipal(), idemgrpc.WithLogger(quiet)}, opts...)...)
-	must(t, err)
+	testenv.Must(t, err)
 	s := &service{t: t}
 	server := grpc.NewServer(grpc.ChainUnaryInterceptor(recoverer, protect))
 	pb.RegisterTestServiceServer(server, s)
 	pb.RegisterReconnectServiceServer(server, pb.UnimplementedReconnectServiceServer{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testenv.Must(t, err)
 	over := make(chan error, 1)
 	go func() { over <- server.Serve(l) }()
-	t.Cleanup(func() { server.Stop(); must(t, <-over) })
+	t.Cleanup(func() { server.Stop(); testenv.Must(t, <-over) })
 	s.conn, err = grpc.NewClient(l.Addr().String(), append(dial, grpc.WithTransportCredentials(insecure.NewCredentials()))...)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = s.conn.Close() })
 	s.client = pb.NewTestServiceClient(s.conn)
 	return s

@@ -16,6 +16,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -76,7 +77,7 @@ var answerRules = map[string]rule{
 		declined, err := status.New(codes.FailedPrecondition, "the card is declined: ä").WithDetails(
 			&errdetails.PreconditionFailure{Violations: []*errdetails.PreconditionFailure_Violation{{Type: "CARD", Subject: "4242", Description: "declined"}}},
 			&pb.Payload{Body: []byte{0, 255}})
-		must(t, err)
+		testenv.Must(t, err)
 		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 			return nil, fmt.Errorf("wrapped: %w", declined.Err())
 		}

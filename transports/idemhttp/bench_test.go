@@ -12,6 +12,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -27,11 +28,11 @@ func BenchmarkAddedCost(b *testing.B) {
 		_, _ = io.WriteString(w, `{"id":"ch_1","amount":500}`)
 	})
 	store, err := idemmemory.New(idemmemory.WithMaxRecords(1 << 20))
-	must(b, err)
+	testenv.Must(b, err)
 	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
-	must(b, err)
+	testenv.Must(b, err)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
-	must(b, err)
+	testenv.Must(b, err)
 	protected, n := protect(pay), 0
 	send := func(h http.Handler, key string) {
 		r := httptest.NewRequestWithContext(b.Context(), http.MethodPost, "/payments",

@@ -9,7 +9,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
+	"github.com/idem-go/idem/internal/testenv/rules"
 )
 
 // conflicting is a driver that rolls back its first transaction after the function has run.

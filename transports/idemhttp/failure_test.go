@@ -17,8 +17,8 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
 )
 
 // onEach runs a test on each store that supports the guarantee.
@@ -140,7 +140,7 @@ func TestFailureOfANestedCallInProgressIsNotStored(t *testing.T) {
 				v.Handler = idemhttp.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) error {
 					return charge(r.Context(), func(context.Context) error { return nil })
 				}).ServeHTTP
-				must(t, charge(t.Context(), func(context.Context) error {
+				testenv.Must(t, charge(t.Context(), func(context.Context) error {
 					a := v.Send(rules.Request{Key: "k"})
 					a.WantProblem(t, http.StatusConflict, "in_progress")
 					if a.Header.Get("Retry-After") == "" {
@@ -161,7 +161,7 @@ func TestReturnedFailureRollsTheTransactionBack(t *testing.T) {
 	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(testenv.Backend(t, testenv.SQLite)))
 	t.Cleanup(func() { _ = db.Close() })
 	store, err := idemsql.Open(t.Context(), db)
-	must(t, err)
+	testenv.Must(t, err)
 	db.MustExec("CREATE TABLE debits (cents INT)")
 	v := rules.Setup{Open: func(*testing.T) driver.Driver { return store }, Guarantee: idem.ExactlyOnce}.Serve(t,
 		idemhttp.WithRollback(func(status int) bool { return status >= http.StatusInternalServerError }),
@@ -175,7 +175,7 @@ func TestReturnedFailureRollsTheTransactionBack(t *testing.T) {
 	}).ServeHTTP
 	a := v.Send(rules.Request{Key: "k"})
 	var debits int
-	must(t, db.Get(&debits, "SELECT count(*) FROM debits"))
+	testenv.Must(t, db.Get(&debits, "SELECT count(*) FROM debits"))
 	if a.Status != http.StatusPaymentRequired || a.Body != "" || debits != 0 {
 		t.Errorf("got %+v with %d debits, want status 402 and no debit", a, debits)
 	}
@@ -225,9 +225,9 @@ func TestClientIsToldToRetryIfTheHandlerLosesItsLease(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce, idem.WithMaxLease(time.Minute), idem.WithLogger(quiet))
-			must(t, err)
+			testenv.Must(t, err)
 			protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
-			must(t, err)
+			testenv.Must(t, err)
 			req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/payments", nil)
 			req.Header.Set("Idempotency-Key", "k")
 			res := httptest.NewRecorder()

@@ -10,8 +10,9 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
 )
 
 // local returns a function that calls a protected handler without a network connection. The
@@ -19,9 +20,9 @@ import (
 func local(t *testing.T, opts ...idemhttp.Option) (call func(lines ...string) *httptest.ResponseRecorder, runs *int) {
 	t.Helper()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	protect, err := idemhttp.New(op, append([]idemhttp.Option{idemhttp.WithoutPrincipal()}, opts...)...)
-	must(t, err)
+	testenv.Must(t, err)
 	runs = new(int)
 	h := protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { *runs++ }))
 	return func(lines ...string) *httptest.ResponseRecorder {
@@ -105,9 +106,9 @@ func TestKeyCanBeInTheQueryOrTheBody(t *testing.T) {
 		"too long":      {func(*http.Request) (string, error) { return strings.Repeat("k", 300), nil }, "/p", "", 400},
 	} {
 		op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-		must(t, err)
+		testenv.Must(t, err)
 		protect, err := idemhttp.New(op, idemhttp.WithKey(row.f), idemhttp.WithoutPrincipal())
-		must(t, err)
+		testenv.Must(t, err)
 		seen := ""
 		h := protect(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			all, _ := io.ReadAll(r.Body)
@@ -166,9 +167,9 @@ func TestWholeBodyIsCompared(t *testing.T) {
 func TestFormThatWasParsedBeforeIsCompared(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
-	must(t, err)
+	testenv.Must(t, err)
 	h := protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.PostForm.Get("amount")) }))
 	call := func(body string, before func(*http.Request)) *httptest.ResponseRecorder {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/p", strings.NewReader(body))
@@ -179,7 +180,7 @@ func TestFormThatWasParsedBeforeIsCompared(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w
 	}
-	parse := func(r *http.Request) { must(t, r.ParseForm()) }
+	parse := func(r *http.Request) { testenv.Must(t, r.ParseForm()) }
 	if w := call("amount=500", parse); w.Body.String() != "500" {
 		t.Errorf("got %d %s, want the handler's response 500", w.Code, w.Body)
 	}

@@ -15,8 +15,9 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
 )
 
 // compress is a middleware that compresses responses. Its response writer has no method Unwrap, as
@@ -88,7 +89,7 @@ func TestFailureInsideABatchDoesNotFailTheBatch(t *testing.T) {
 		for _, path := range []string{"/pay", "/mail"} {
 			part := httptest.NewRecorder()
 			inner, err := http.NewRequestWithContext(r.Context(), http.MethodPost, path, http.NoBody)
-			must(t, err)
+			testenv.Must(t, err)
 			api.ServeHTTP(part, inner)
 			fmt.Fprint(w, path, " ", part.Code, ";")
 		}
@@ -107,7 +108,7 @@ func TestProxiedResponseIsReplayed(t *testing.T) {
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body) }))
 	t.Cleanup(backend.Close)
 	u, err := url.Parse(backend.URL)
-	must(t, err)
+	testenv.Must(t, err)
 	v := onMemory.Serve(t)
 	proxy := httputil.NewSingleHostReverseProxy(u)
 	proxy.Transport = &http.Transport{DisableKeepAlives: true}

@@ -14,8 +14,9 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
 )
 
 func TestWithRedactChangesOnlyTheStoredResponse(t *testing.T) {
@@ -124,13 +125,13 @@ func TestApplicationWritesProblemsInItsOwnFormat(t *testing.T) {
 func TestRouteCanHaveItsOwnRetention(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	long, err := op.With(idem.WithRetention(48 * time.Hour))
-	must(t, err)
+	testenv.Must(t, err)
 	mux := http.NewServeMux()
 	for path, op := range map[string]*idem.Operation{"/payments": op, "/refunds": long} {
 		protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
-		must(t, err)
+		testenv.Must(t, err)
 		mux.Handle(path, protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})))
 	}
 	for path, want := range map[string]time.Duration{"/payments": idem.DefaultRetention, "/refunds": 48 * time.Hour} {
@@ -161,14 +162,14 @@ func TestWithFingerprintComparesOnlyAPartOfTheRequest(t *testing.T) {
 func TestMissingPrincipalIsLogged(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	tenant := func(*http.Request) (string, error) { return "a", nil }
 	for name, opts := range map[string][]idemhttp.Option{
 		"": nil, "a principal": {idemhttp.WithPrincipal(tenant)}, "none meant": {idemhttp.WithoutPrincipal()},
 	} {
 		var log strings.Builder
 		_, err := idemhttp.New(op, append(opts, idemhttp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))...)
-		must(t, err)
+		testenv.Must(t, err)
 		if warned := strings.Count(log.String(), "WithoutPrincipal"); (warned == 1) != (name == "") {
 			t.Errorf("option %q: got %d warnings, want one only without options:\n%s", name, warned, log.String())
 		}
@@ -178,11 +179,11 @@ func TestMissingPrincipalIsLogged(t *testing.T) {
 func TestErrorOfThePrincipalFunctionIsLoggedAndNotSent(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	var log strings.Builder
 	protect, err := idemhttp.New(op, idemhttp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))),
 		idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "", errors.New("no session") }))
-	must(t, err)
+	testenv.Must(t, err)
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/payments", strings.NewReader("500"))
 	r.Header.Set("Idempotency-Key", "k")
 	w := httptest.NewRecorder()
@@ -198,10 +199,10 @@ func TestErrorOfThePrincipalFunctionIsLoggedAndNotSent(t *testing.T) {
 func TestClientThatLeavesIsNotLogged(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	var log strings.Builder
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-	must(t, err)
+	testenv.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/payments", strings.NewReader("500"))
@@ -216,7 +217,7 @@ func TestClientThatLeavesIsNotLogged(t *testing.T) {
 func TestWrongOptionsSayWhatToWrite(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	for want, o := range map[string]idemhttp.Option{
 		"an option must not be nil":                         nil,
 		`WithMethods: "GET" needs no key`:                   idemhttp.WithMethods(http.MethodPost, http.MethodGet),

@@ -20,8 +20,9 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
 )
 
 // childEnv is an environment variable that makes the test binary run a server.
@@ -90,18 +91,18 @@ func (c child) pay(w http.ResponseWriter, r *http.Request) {
 func (c child) start(t *testing.T) string {
 	t.Helper()
 	spec, err := json.Marshal(c)
-	must(t, err)
+	testenv.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), childEnv+"="+string(spec), "GORACE=atexit_sleep_ms=10")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
-	must(t, err)
+	testenv.Must(t, err)
 	in, err := cmd.StdinPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testenv.Must(t, err)
+	testenv.Must(t, cmd.Start())
 	t.Cleanup(func() { _ = in.Close(); _ = cmd.Wait() })
 	address, err := bufio.NewReader(out).ReadString('\n')
-	must(t, err)
+	testenv.Must(t, err)
 	return "http://" + strings.TrimSpace(address)
 }
 
@@ -144,7 +145,7 @@ func TestConcurrentRequestsToFourProcessesHaveOneEffect(t *testing.T) {
 					}
 				}
 				ledger, err := os.ReadFile(c.Ledger)
-				must(t, err)
+				testenv.Must(t, err)
 				if n := strings.Count(string(ledger), "\n"); n != keys {
 					t.Errorf("got %d effects for %d keys:\n%s", n, keys, ledger)
 				}

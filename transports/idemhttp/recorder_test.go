@@ -14,8 +14,9 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
 )
 
 func TestTrailersReachTheFirstClient(t *testing.T) {
@@ -35,13 +36,13 @@ func TestTrailersReachTheFirstClient(t *testing.T) {
 				w.Header().Set(http.TrailerPrefix+"Late", "2")
 			}
 			r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, v.URL+"/payments", http.NoBody)
-			must(t, err)
+			testenv.Must(t, err)
 			r.Header.Set("Idempotency-Key", "k")
 			res, err := v.Client.Do(r)
-			must(t, err)
+			testenv.Must(t, err)
 			body, err := io.ReadAll(res.Body)
-			must(t, err)
-			must(t, res.Body.Close())
+			testenv.Must(t, err)
+			testenv.Must(t, res.Body.Close())
 			if string(body) != "body" || res.Trailer.Get("Checksum") != "1" || res.Trailer.Get("Late") != "2" {
 				t.Errorf("http2=%v flush=%v: got the body %q and the trailers %v", http2, flush, body, res.Trailer)
 			}
@@ -116,24 +117,24 @@ func TestHijackedConnectionIsNotReplayed(t *testing.T) {
 		_, _ = conn.Write([]byte(line))
 	}
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, v.URL+"/payments", http.NoBody)
-	must(t, err)
+	testenv.Must(t, err)
 	r.Header = http.Header{"Idempotency-Key": {"k"}, "Connection": {"Upgrade"}, "Upgrade": {"echo"}, "Content-Type": {"application/json"}}
 	res, err := v.Client.Do(r) //nolint:bodyclose // the body is the connection, which is closed below
-	must(t, err)
+	testenv.Must(t, err)
 	stream, ok := res.Body.(io.ReadWriteCloser)
 	if res.StatusCode != http.StatusSwitchingProtocols || !ok {
 		t.Fatalf("got %s, want 101 Switching Protocols", res.Status)
 	}
 	_, err = io.WriteString(stream, "hello\n")
-	must(t, err)
+	testenv.Must(t, err)
 	line, err := bufio.NewReader(stream).ReadString('\n')
-	must(t, stream.Close())
+	testenv.Must(t, stream.Close())
 	if line != "hello\n" || err != nil {
 		t.Errorf("the handler answered %q over the connection, %v; want \"hello\"", line, err)
 	}
 	again, err := v.Client.Do(r.Clone(t.Context()))
-	must(t, err)
-	must(t, again.Body.Close())
+	testenv.Must(t, err)
+	testenv.Must(t, again.Body.Close())
 	if again.StatusCode != http.StatusConflict || v.Runs.Load() != 1 {
 		t.Errorf("a duplicate got %s after %d runs, want status 409 after one run", again.Status, v.Runs.Load())
 	}
@@ -180,7 +181,7 @@ func TestRequestWhoseBodyEndsEarlyDoesNotRun(t *testing.T) {
 	v.Handler = func(http.ResponseWriter, *http.Request) {}
 	body := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(errors.New("the connection broke")))
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, v.URL+"/payments", body)
-	must(t, err)
+	testenv.Must(t, err)
 	r.Header.Set("Idempotency-Key", "k")
 	if res, err := v.Client.Do(r); err == nil {
 		t.Error("the request that broke off got a response:", res.Status, res.Body.Close())

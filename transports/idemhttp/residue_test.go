@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -25,15 +26,15 @@ func TestRequestsLeakNeitherGoroutinesNorMemory(t *testing.T) { //nolint:paralle
 	if text := os.Getenv(requestsEnv); text != "" {
 		var err error
 		requests, err = strconv.Atoi(text)
-		must(t, err)
+		testenv.Must(t, err)
 	}
 	const kept = 100 // the number of records in the store, before and after
 	store, err := idemmemory.New(idemmemory.WithMaxRecords(kept))
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
-	must(t, err)
+	testenv.Must(t, err)
 	server := httptest.NewServer(protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "paid") })))
 	t.Cleanup(server.Close)
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}}

@@ -8,8 +8,9 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
 )
 
 func TestRoutersUnderTwoPrefixesDoNotShareKeys(t *testing.T) {
@@ -67,9 +68,9 @@ func TestRetryIsReplayedAfterARouterWasChanged(t *testing.T) {
 		}},
 	} {
 		op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
-		must(t, err)
+		testenv.Must(t, err)
 		protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
-		must(t, err)
+		testenv.Must(t, err)
 		address := serve(t, deploy.build(protect))
 		if a := wire(t, address, postTo("/shop/orders/7?fast=1")); a.Body != "paid" || runs != 1 {
 			t.Errorf("%s: got %+v after %d runs, want a replay after one run", deploy.name, a, runs)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
+	"github.com/idem-go/idem/internal/testenv/rules"
 )
 
 // TestRules checks the rules with each store, guarantee and version of HTTP.
@@ -35,7 +35,7 @@ var onMemory = rules.Setup{Open: memory, Guarantee: idem.AtLeastOnce}
 func TestTableInTheGuideIsCorrect(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../../docs/http.md")
-	must(t, err)
+	testenv.Must(t, err)
 	var want strings.Builder
 	for _, row := range rules.Answers {
 		fmt.Fprintln(&want, row)

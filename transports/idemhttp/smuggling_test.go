@@ -13,8 +13,9 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
-	"github.com/idem-go/idem/transports/idemhttp/internal/rules"
 )
 
 // wire sends bytes over a new connection, and returns the response. Its status is 0 if the server
@@ -22,9 +23,9 @@ import (
 func wire(t *testing.T, address, bytes string) rules.Answer {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)
-	must(t, err)
+	testenv.Must(t, err)
 	defer func() { _ = conn.Close() }()
-	must(t, conn.SetDeadline(time.Now().Add(30*time.Second)))
+	testenv.Must(t, conn.SetDeadline(time.Now().Add(30*time.Second)))
 	go func() { _, _ = io.WriteString(conn, bytes) }() // in the background, because the server may answer before it has read everything
 	res, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
@@ -40,9 +41,9 @@ func wire(t *testing.T, address, bytes string) rules.Answer {
 func plain(t *testing.T) (address string, runs *atomic.Int64) {
 	t.Helper()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
-	must(t, err)
+	testenv.Must(t, err)
 	runs = new(atomic.Int64)
 	return serve(t, protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

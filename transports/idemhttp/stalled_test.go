@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -31,9 +32,9 @@ func TestHandlerFinishesAfterWriteTimeoutIfItsClientStopsReading(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce, idem.WithWait(2*time.Minute))
-		must(t, err)
+		testenv.Must(t, err)
 		protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
-		must(t, err)
+		testenv.Must(t, err)
 		var runs atomic.Int64
 		pay := protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			runs.Add(1)
@@ -50,7 +51,7 @@ func TestHandlerFinishesAfterWriteTimeoutIfItsClientStopsReading(t *testing.T) {
 		listener <- conn
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/payments", http.NoBody)
 		r.Header.Set("Idempotency-Key", "k")
-		must(t, r.Write(client))
+		testenv.Must(t, r.Write(client))
 		synctest.Wait() // the handler is blocked in Flush
 
 		retry := httptest.NewRecorder()

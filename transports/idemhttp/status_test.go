@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -23,7 +24,7 @@ type shop struct {
 func openShop(t *testing.T, st store, g idem.Guarantee, opts ...idemhttp.Option) *shop {
 	t.Helper()
 	op, err := idem.NewOperation("payments", st.open(t), g)
-	must(t, err)
+	testenv.Must(t, err)
 	opts = append(opts, idemhttp.WithLogger(quiet), idemhttp.WithPrincipal(func(r *http.Request) (string, error) {
 		user, _, ok := r.BasicAuth()
 		if !ok {
@@ -32,9 +33,9 @@ func openShop(t *testing.T, st store, g idem.Guarantee, opts ...idemhttp.Option)
 		return user, nil
 	}))
 	protect, err := idemhttp.New(op, opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	status, err := idemhttp.StatusHandler(op, "POST /orders/{id}/pay", opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	s := &shop{t: t, pay: func(http.ResponseWriter, *http.Request) {}}
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders/{id}/pay", protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.pay(w, r) })))
@@ -48,16 +49,16 @@ func openShop(t *testing.T, st store, g idem.Guarantee, opts ...idemhttp.Option)
 func (s *shop) send(method, path, user, key string) (code int, body string) {
 	s.t.Helper()
 	r, err := http.NewRequestWithContext(s.t.Context(), method, s.url+path, strings.NewReader(""))
-	must(s.t, err)
+	testenv.Must(s.t, err)
 	r.Header.Set("Idempotency-Key", key)
 	if user != "" {
 		r.SetBasicAuth(user, "")
 	}
 	res, err := http.DefaultClient.Do(r)
-	must(s.t, err)
+	testenv.Must(s.t, err)
 	defer func() { _ = res.Body.Close() }()
 	all, err := io.ReadAll(res.Body)
-	must(s.t, err)
+	testenv.Must(s.t, err)
 	return res.StatusCode, string(all)
 }
 
@@ -107,7 +108,7 @@ func TestStatusHandlerTellsThatTheOutcomeIsUnknown(t *testing.T) {
 	s := openShop(t, stores[0], idem.AtMostOnce)
 	s.pay = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/orders/7/pay", http.NoBody)
-	must(t, err)
+	testenv.Must(t, err)
 	r.Header.Set("Idempotency-Key", "k")
 	r.SetBasicAuth("ann", "")
 	if res, err := http.DefaultClient.Do(r); err == nil {
@@ -120,7 +121,7 @@ func TestStatusHandlerTellsThatTheOutcomeIsUnknown(t *testing.T) {
 func TestWrongRouteOfAStatusHandlerIsRefused(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	for route, want := range map[string]string{
 		"/payments":             `write "POST /payments"`,
 		"POST payments":         "does not begin with a slash",

@@ -20,8 +20,8 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 func TestMain(m *testing.M) {
@@ -88,7 +88,7 @@ func (s store) open(t *testing.T) driver.Driver {
 func (p place) forTest(t *testing.T) driver.Driver {
 	t.Helper()
 	d, shut, err := p.open(t.Context())
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(shut)
 	if p.Driver != "" {
 		t.Cleanup(func() {
@@ -125,13 +125,6 @@ func (p place) open(ctx context.Context) (d driver.Driver, shut func(), err erro
 func memory(t *testing.T) driver.Driver {
 	t.Helper()
 	s, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	return s
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -25,7 +26,7 @@ func TestTranscriptsInTheGuideAreCorrect(t *testing.T) {
 		t.Skip("curl is not installed, so the commands of docs/http.md cannot be run")
 	}
 	guide, err := os.ReadFile("../../docs/http.md")
-	must(t, err)
+	testenv.Must(t, err)
 	url := serveGuide(t)
 	ran := 0
 	for block := range strings.SplitSeq(string(guide), "```console\n") {
@@ -38,7 +39,7 @@ func TestTranscriptsInTheGuideAreCorrect(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), "bash", "-c", command)
 			cmd.Env = append(os.Environ(), "URL="+url)
 			out, err := cmd.CombinedOutput()
-			must(t, err)
+			testenv.Must(t, err)
 			printed := strings.Split(strings.ReplaceAll(string(out), "\r\n", "\n"), "\n")
 			for line := range strings.Lines(shown) {
 				if line = strings.TrimSpace(line); !slices.Contains(printed, line) {
@@ -56,9 +57,9 @@ func TestTranscriptsInTheGuideAreCorrect(t *testing.T) {
 func serveGuide(t *testing.T) string {
 	t.Helper()
 	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
-	must(t, err)
+	testenv.Must(t, err)
 	var id atomic.Int64
 	running, finish := make(chan struct{}), make(chan struct{})
 	mux := http.NewServeMux()
@@ -74,7 +75,7 @@ func serveGuide(t *testing.T) string {
 		<-finish
 	})))
 	status, err := idemhttp.StatusHandler(op, "POST /payments")
-	must(t, err)
+	testenv.Must(t, err)
 	mux.Handle("GET /payments/status", status)
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
@@ -98,7 +99,7 @@ func serveGuide(t *testing.T) string {
 	}
 	t.Cleanup(func() {
 		close(finish)
-		must(t, <-slow)
+		testenv.Must(t, <-slow)
 	})
 	return server.URL
 }

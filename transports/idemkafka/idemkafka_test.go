@@ -14,16 +14,10 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemkafka"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // open starts a simulated Kafka server with one partition, which contains a record for each key.
 func open(ctx context.Context, keys ...string) (address string, shut func(), err error) {
@@ -55,13 +49,13 @@ func join(address string, opts ...kgo.Opt) (*kgo.Client, error) {
 func TestOffsetIsCommittedWhenARecordIsDone(t *testing.T) {
 	t.Parallel()
 	address, shut, err := open(t.Context(), "a", "dead", "b", "later", "c")
-	must(t, err)
+	testenv.Must(t, err)
 	defer shut()
 	key := idemkafka.Header("key")
 	var seen, dead []string
 	handle := func(_ context.Context, r *kgo.Record) idemqueue.Decision {
 		k, err := key(r)
-		must(t, err)
+		testenv.Must(t, err)
 		seen = append(seen, k)
 		switch {
 		case k == "dead":
@@ -82,10 +76,10 @@ func TestOffsetIsCommittedWhenARecordIsDone(t *testing.T) {
 	}
 	run := func(until int) {
 		client, err := join(address)
-		must(t, err)
+		testenv.Must(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		var once sync.Once
-		must(t, idemkafka.Run(ctx, client, func(ctx context.Context, r *kgo.Record) idemqueue.Decision {
+		testenv.Must(t, idemkafka.Run(ctx, client, func(ctx context.Context, r *kgo.Record) idemqueue.Decision {
 			d := handle(ctx, r)
 			if len(seen) == until {
 				once.Do(cancel)

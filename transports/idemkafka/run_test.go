@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemkafka"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
@@ -27,7 +28,7 @@ type group struct {
 func newGroup(t *testing.T) *group {
 	t.Helper()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "orders"))
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(c.Close)
 	return &group{cluster: c}
 }
@@ -36,17 +37,17 @@ func newGroup(t *testing.T) *group {
 func (g *group) send(t *testing.T, values ...string) {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(g.cluster.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	must(t, err)
+	testenv.Must(t, err)
 	defer c.Close()
 	for _, v := range values {
-		must(t, c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(v)}).FirstErr())
+		testenv.Must(t, c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(v)}).FirstErr())
 	}
 }
 
 func (g *group) join(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	client, err := join(g.cluster.ListenAddrs()[0], opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(client.Close)
 	return client
 }
@@ -82,9 +83,9 @@ func TestRecordsThatAreNotDoneAreFetchedAgain(t *testing.T) {
 	g := newGroup(t)
 	g.send(t, "a", "b", "c")
 	client := g.join(t)
-	must(t, g.run(t, client, "b", true))
+	testenv.Must(t, g.run(t, client, "b", true))
 	g.send(t, "d")
-	must(t, g.run(t, client, "d", false))
+	testenv.Must(t, g.run(t, client, "d", false))
 	g.wants(t, "a", "b", "b", "c", "d")
 }
 
@@ -93,7 +94,7 @@ func TestFetchErrorDoesNotStopOtherPartitions(t *testing.T) {
 	g := newGroup(t)
 	g.send(t, "a")
 	first := g.join(t)
-	must(t, g.run(t, first, "a", false))
+	testenv.Must(t, g.run(t, first, "a", false))
 	first.Close()
 	g.send(t, "b", "c")
 	client := g.join(t, kgo.ConsumeResetOffset(kgo.NewOffset().AtCommitted())) // fails for the second partition, which has no committed offset
@@ -115,7 +116,7 @@ func TestRebalanceLosesNoRecord(t *testing.T) {
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { assigned <- struct{}{} }))
 	<-assigned
 	ctx, cancel := context.WithCancel(t.Context())
-	must(t, idemkafka.Run(ctx, client, func(_ context.Context, r *kgo.Record) idemqueue.Decision {
+	testenv.Must(t, idemkafka.Run(ctx, client, func(_ context.Context, r *kgo.Record) idemqueue.Decision {
 		if string(r.Value) != "b" {
 			return idemqueue.Decision{Action: idemqueue.Ack}
 		}
@@ -124,7 +125,7 @@ func TestRebalanceLosesNoRecord(t *testing.T) {
 		cancel()
 		return idemqueue.Decision{Action: idemqueue.Retry}
 	}, dropDead))
-	must(t, g.run(t, client, "c", false))
+	testenv.Must(t, g.run(t, client, "c", false))
 	if !slices.Contains(g.seen, "b") {
 		t.Errorf("after the rebalance, the consumers handled %q, want b among them", g.seen)
 	}
@@ -158,14 +159,14 @@ func TestRefusedCommitDoesNotEndTheConsumer(t *testing.T) {
 		<-refused
 		g.send(t, "b")
 	}()
-	must(t, g.run(t, client, "b", false))
+	testenv.Must(t, g.run(t, client, "b", false))
 	g.wants(t, "a", "b")
 }
 
 func TestClientWithAutomaticCommitsIsRefused(t *testing.T) {
 	t.Parallel()
 	client, err := kgo.NewClient(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"))
-	must(t, err)
+	testenv.Must(t, err)
 	defer client.Close()
 	if err := idemkafka.Run(t.Context(), client, nil, nil); !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "DisableAutoCommit") {
 		t.Errorf("got %v, want idem.ErrConfig", err)
@@ -175,7 +176,7 @@ func TestClientWithAutomaticCommitsIsRefused(t *testing.T) {
 func TestRunWithoutAFunctionForDeadLettersIsRefused(t *testing.T) {
 	t.Parallel()
 	client, err := kgo.NewClient(kgo.SeedBrokers("127.0.0.1:1"), kgo.ConsumerGroup("shop"), kgo.DisableAutoCommit())
-	must(t, err)
+	testenv.Must(t, err)
 	client.Close() // so that Run returns even if it accepts the arguments
 	handle := func(context.Context, *kgo.Record) idemqueue.Decision { return idemqueue.Decision{} }
 	if err := idemkafka.Run(t.Context(), client, handle, nil); !errors.Is(err, idem.ErrConfig) {

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
@@ -27,7 +28,7 @@ func addBoth[Out any](t *testing.T, server *mcp.Server, op *idem.Operation, name
 		return &fresh, out, nil
 	}
 	mcp.AddTool(server, &mcp.Tool{Name: name}, handler)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: name + "_protected"}, op, handler, idemmcp.WithoutPrincipal()))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: name + "_protected"}, op, handler, idemmcp.WithoutPrincipal()))
 }
 
 func TestProtectedToolAnswersLikeAnUnprotectedOne(t *testing.T) {
@@ -49,7 +50,7 @@ func TestProtectedToolAnswersLikeAnUnprotectedOne(t *testing.T) {
 	addBoth[any](t, server, op, "any", nil, receipt{"r", 5})
 	client := serve(t, server)
 	tools, err := client.ListTools(t.Context(), nil)
-	must(t, err)
+	testenv.Must(t, err)
 	schemas := map[string]string{}
 	for _, tool := range tools.Tools {
 		schemas[tool.Name] = text(t, tool.OutputSchema)
@@ -79,7 +80,7 @@ func TestDuplicatesWaitForTheFirstCall(t *testing.T) {
 		Begin: func(ctx context.Context, _ idem.Info) context.Context { begun <- struct{}{}; return ctx },
 	}))
 	server, runs := newServer(), new(counter)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op,
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op,
 		func(ctx context.Context, req *mcp.CallToolRequest, in transfer) (*mcp.CallToolResult, int64, error) {
 			<-finish
 			return runs.pay(ctx, req, in)
@@ -101,7 +102,7 @@ func TestToolCanAskForInput(t *testing.T) {
 	t.Parallel()
 	for name, op := range map[string]*idem.Operation{"AtLeastOnce": operation(t, idem.AtLeastOnce), "ExactlyOnce": sqlite(t)} {
 		server, runs := newServer(), new(counter)
-		must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op,
+		testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op,
 			func(_ context.Context, req *mcp.CallToolRequest, _ transfer) (*mcp.CallToolResult, any, error) {
 				runs.Add(1)
 				if req.Params.InputResponses == nil {
@@ -128,19 +129,19 @@ func TestModelIsToldNotToRepeatARequestWhoseAnswerIsLost(t *testing.T) {
 	t.Parallel()
 	server, runs := newServer(), new(counter)
 	op := operation(t, idem.AtLeastOnce, idem.WithMaxResultSize(1))
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, runs.pay,
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, runs.pay,
 		idemmcp.WithoutPrincipal(), idemmcp.WithLogger(quiet), idemmcp.WithStatusTool("payment_status")))
 	client := serve(t, server)
 	call(t, client, "pay", request).want(t, false, "1")
 	call(t, client, "pay", request).want(t, true, "This request was carried out before", "Do not send it again. Call payment_status")
-	must(t, op.Forget(t.Context(), "k", idemmcp.KeyOptions("pay", "")...))
+	testenv.Must(t, op.Forget(t.Context(), "k", idemmcp.KeyOptions("pay", "")...))
 	call(t, client, "pay", request).want(t, false, "2")
 }
 
 func TestModelIsToldNotToRepeatARequestWhoseOutputCannotBeEncoded(t *testing.T) {
 	t.Parallel()
 	server, runs := newServer(), new(counter)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce),
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce),
 		func(context.Context, *mcp.CallToolRequest, transfer) (*mcp.CallToolResult, float64, error) {
 			runs.Add(1)
 			return nil, math.NaN(), nil
@@ -164,11 +165,11 @@ func (down) Claim(context.Context, driver.ClaimParams) (driver.ClaimResult, erro
 func TestOutageOfTheStoreIsExplained(t *testing.T) {
 	t.Parallel()
 	memory, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("payments", down{memory}, idem.AtLeastOnce, idem.WithLogger(quiet))
-	must(t, err)
+	testenv.Must(t, err)
 	server, runs := newServer(), new(counter)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, runs.pay, idemmcp.WithoutPrincipal(), idemmcp.WithLogger(quiet)))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, runs.pay, idemmcp.WithoutPrincipal(), idemmcp.WithLogger(quiet)))
 	call(t, serve(t, server), "pay", request).want(t, true, "Call again in a few seconds with the same idempotency_key and the same arguments.")
 	if n := runs.Load(); n != 0 {
 		t.Errorf("the handler has run %d times", n)

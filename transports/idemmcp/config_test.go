@@ -9,6 +9,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
@@ -46,7 +47,7 @@ func TestWrongArgumentsAreRefused(t *testing.T) {
 		}
 	}
 	list, err := serve(t, server).ListTools(t.Context(), nil)
-	must(t, err)
+	testenv.Must(t, err)
 	if len(list.Tools) != 0 {
 		t.Errorf("a refused tool was added: %v", list.Tools)
 	}

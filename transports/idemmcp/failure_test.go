@@ -13,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
@@ -47,9 +48,9 @@ func sqlite(t *testing.T) *idem.Operation {
 	db := sqlx.MustOpen("sqlite", dsn+"&_pragma=foreign_keys(1)")
 	t.Cleanup(func() { _ = db.Close() })
 	store, err := idemsql.Open(t.Context(), db)
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("payments", store, idem.ExactlyOnce, idem.WithLogger(quiet))
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -78,7 +79,7 @@ func TestFailureOfATool(t *testing.T) {
 			t.Run(row.name+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				server, runs := newServer(), new(counter)
-				must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, row.open(t),
+				testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, row.open(t),
 					func(context.Context, *mcp.CallToolRequest, transfer) (*mcp.CallToolResult, any, error) {
 						res, err := fail(runs.Add(1))
 						return res, nil, err
@@ -102,7 +103,7 @@ func TestFailureOfATool(t *testing.T) {
 func TestErrorOfTheProtocolIsReplayed(t *testing.T) {
 	t.Parallel()
 	server, runs := newServer(), new(counter)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce),
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce),
 		func(context.Context, *mcp.CallToolRequest, transfer) (*mcp.CallToolResult, any, error) {
 			runs.Add(1)
 			return nil, nil, &jsonrpc.Error{Code: 42, Message: "no such account"}
@@ -126,7 +127,7 @@ func TestErrorOfANestedCallIsExplained(t *testing.T) {
 		idem.ErrMismatch:   "The request failed because of a fault in the server.",
 	} {
 		server := newServer()
-		must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce),
+		testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce),
 			func(context.Context, *mcp.CallToolRequest, transfer) (*mcp.CallToolResult, any, error) {
 				return nil, nil, fmt.Errorf("charging: %w", &idem.Error{Reason: reason, Operation: "payments", RetryAfter: 2500e6})
 			}, idemmcp.WithoutPrincipal(), idemmcp.WithLogger(quiet)))
@@ -139,7 +140,7 @@ func TestErrorOfANestedCallIsExplained(t *testing.T) {
 func TestRefusedCommitIsAFault(t *testing.T) {
 	t.Parallel()
 	server, runs, op := newServer(), new(counter), sqlite(t)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op,
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op,
 		func(ctx context.Context, req *mcp.CallToolRequest, in transfer) (*mcp.CallToolResult, int64, error) {
 			tx, _ := idemsql.Tx(ctx)
 			for _, statement := range []string{

@@ -11,6 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
@@ -30,7 +31,7 @@ func (c *counter) pay(context.Context, *mcp.CallToolRequest, transfer) (*mcp.Cal
 func TestCallWithoutAKeyIsToldWhatToSend(t *testing.T) {
 	t.Parallel()
 	server, runs := newServer(), new(counter)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce), runs.pay, idemmcp.WithLogger(quiet)))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce), runs.pay, idemmcp.WithLogger(quiet)))
 	client := serve(t, server)
 	for _, key := range []string{``, `,"idempotency_key":""`} {
 		call(t, client, "pay", `{"to":"a","amount":5`+key+`}`).want(t, true,
@@ -48,13 +49,13 @@ func TestCallWithoutAKeyIsToldWhatToSend(t *testing.T) {
 func TestKeyCanBeInTheMetadata(t *testing.T) {
 	t.Parallel()
 	server, runs := newServer(), new(counter)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce), runs.pay, idemmcp.WithLogger(quiet)))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce), runs.pay, idemmcp.WithLogger(quiet)))
 	client := serve(t, server)
 	send := func(meta, argument string) string {
 		res, err := client.CallTool(t.Context(), &mcp.CallToolParams{
 			Name: "pay", Meta: mcp.Meta{"idempotency_key": meta}, Arguments: json.RawMessage(`{"to":"a","amount":5` + argument + `}`),
 		})
-		must(t, err)
+		testenv.Must(t, err)
 		return text(t, res.StructuredContent)
 	}
 	for _, row := range []struct{ meta, argument, want string }{
@@ -73,8 +74,8 @@ func TestKeyCanBeInTheMetadata(t *testing.T) {
 func TestReusedKeyIsRefused(t *testing.T) {
 	t.Parallel()
 	server, runs, op := newServer(), new(counter), operation(t, idem.AtLeastOnce)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, runs.pay, idemmcp.WithLogger(quiet)))
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "send"}, op, runs.pay, idemmcp.WithLogger(quiet), idemmcp.WithComparedArguments("to", "amount")))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, runs.pay, idemmcp.WithLogger(quiet)))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "send"}, op, runs.pay, idemmcp.WithLogger(quiet), idemmcp.WithComparedArguments("to", "amount")))
 	client := serve(t, server)
 	call(t, client, "pay", `{"to":"a","amount":5,"idempotency_key":"k"}`).want(t, false, "1")
 	for _, other := range []string{`{"to":"a","amount":6,"idempotency_key":"k"}`, `{"to":"a","amount":5,"comment":"x","idempotency_key":"k"}`} {
@@ -90,7 +91,7 @@ func TestReusedKeyIsRefused(t *testing.T) {
 func TestArgumentThatIdentifiesTheRequestCanBeTheKey(t *testing.T) {
 	t.Parallel()
 	server, runs := newServer(), new(counter)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce), runs.pay,
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce), runs.pay,
 		idemmcp.WithoutPrincipal(), idemmcp.WithKeyArgument("to")))
 	client := serve(t, server)
 	for range 2 {
@@ -117,16 +118,16 @@ func TestClientsSeeTheKeyAndTheHint(t *testing.T) {
 		Name: "own", Annotations: &mcp.ToolAnnotations{Title: "Own"},
 		InputSchema: map[string]any{"type": "object", "properties": map[string]any{"a": map[string]any{"type": "integer"}}},
 	}
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "ship"}, op, handler))
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "ship_order"}, op, handler, idemmcp.WithKeyArgument("order")))
-	must(t, idemmcp.AddTool(server, own, op, anything))
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "any"}, op, anything))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "ship"}, op, handler))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "ship_order"}, op, handler, idemmcp.WithKeyArgument("order")))
+	testenv.Must(t, idemmcp.AddTool(server, own, op, anything))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "any"}, op, anything))
 	if own.Annotations.IdempotentHint || len(own.InputSchema.(map[string]any)["properties"].(map[string]any)) != 1 {
 		t.Errorf("AddTool has changed the tool of its caller: %+v", own)
 	}
 
 	list, err := serve(t, server).ListTools(t.Context(), nil)
-	must(t, err)
+	testenv.Must(t, err)
 	const description = "Always send this. For each new request, make up a new text: what the request is for, and ten random letters and digits. " +
 		"To repeat a request, for example after a timeout, send the same text and the same arguments again: it is then carried out only once."
 	key := map[string]any{"type": "string", "description": description}

@@ -15,6 +15,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
@@ -32,7 +33,7 @@ func (user as) RoundTrip(r *http.Request) (*http.Response, error) {
 func serveUsers(t *testing.T, authenticate bool, opts ...idemmcp.Option) string {
 	t.Helper()
 	server, runs := newServer(), new(counter)
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce), runs.pay, opts...))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce), runs.pay, opts...))
 	var handler http.Handler = mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, nil)
 	if authenticate {
 		handler = auth.RequireBearerToken(func(_ context.Context, token string, _ *http.Request) (*auth.TokenInfo, error) {

@@ -20,8 +20,8 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
@@ -138,7 +138,7 @@ func (s *paymentServer) pay(ctx context.Context, _ *mcp.CallToolRequest, p payme
 func (s *paymentServer) start(t *testing.T) *mcp.ClientSession {
 	t.Helper()
 	spec, err := json.Marshal(s)
-	must(t, err)
+	testenv.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), childEnv+"="+string(spec), "GORACE=atexit_sleep_ms=10")
 	cmd.Stderr = os.Stderr
@@ -146,11 +146,11 @@ func (s *paymentServer) start(t *testing.T) *mcp.ClientSession {
 		return connect(t, &mcp.CommandTransport{Command: cmd})
 	}
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testenv.Must(t, err)
+	testenv.Must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	address, err := bufio.NewReader(out).ReadString('\n')
-	must(t, err)
+	testenv.Must(t, err)
 	return connect(t, overHTTP("http://"+strings.TrimSpace(address)))
 }
 
@@ -163,7 +163,7 @@ func newDatabase(t *testing.T) (dsn string, effects func() []string) {
 	t.Cleanup(func() { _ = db.Close() })
 	db.MustExec("CREATE TABLE effects (key TEXT)")
 	return dsn, func() (keys []string) {
-		must(t, db.Select(&keys, "SELECT key FROM effects"))
+		testenv.Must(t, db.Select(&keys, "SELECT key FROM effects"))
 		return keys
 	}
 }

@@ -12,23 +12,17 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func operation(t *testing.T, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
 	store, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("payments", store, g, append(opts, idem.WithLogger(quiet))...)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -61,7 +55,7 @@ func connect(t *testing.T, transport mcp.Transport) *mcp.ClientSession {
 func connectWith(t *testing.T, transport mcp.Transport, opts *mcp.ClientOptions) *mcp.ClientSession {
 	t.Helper()
 	session, err := mcp.NewClient(&mcp.Implementation{Name: "test"}, opts).Connect(t.Context(), transport, nil)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = session.Close() })
 	return session
 }
@@ -93,7 +87,7 @@ func call(t *testing.T, client *mcp.ClientSession, tool, arguments string) toolA
 func text(t *testing.T, v any) string {
 	t.Helper()
 	doc, err := json.Marshal(v)
-	must(t, err)
+	testenv.Must(t, err)
 	return strings.ReplaceAll(string(doc), `\"`, `"`)
 }
 

@@ -14,16 +14,10 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemnats"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // open starts a server in this process, with the stream orders and a consumer.
 func open(ctx context.Context, dir string) (js jetstream.JetStream, cons jetstream.Consumer, shut func(), err error) {
@@ -53,7 +47,7 @@ func open(ctx context.Context, dir string) (js jetstream.JetStream, cons jetstre
 func TestSettleTellsTheServerTheDecision(t *testing.T) {
 	t.Parallel()
 	js, cons, shut, err := open(t.Context(), t.TempDir())
-	must(t, err)
+	testenv.Must(t, err)
 	defer shut()
 	for _, row := range []struct {
 		d     idemqueue.Decision
@@ -66,11 +60,11 @@ func TestSettleTellsTheServerTheDecision(t *testing.T) {
 		{idemqueue.Decision{Action: idemqueue.Retry, Delay: 300 * time.Millisecond}, true, 300 * time.Millisecond},
 	} {
 		_, err := js.Publish(t.Context(), "orders", nil)
-		must(t, err)
+		testenv.Must(t, err)
 		m, err := cons.Next()
-		must(t, err)
+		testenv.Must(t, err)
 		began := time.Now()
-		must(t, idemnats.Settle(m, row.d))
+		testenv.Must(t, idemnats.Settle(m, row.d))
 		wait := 200 * time.Millisecond
 		if row.again {
 			wait = time.Minute
@@ -80,7 +74,7 @@ func TestSettleTellsTheServerTheDecision(t *testing.T) {
 			t.Errorf("%v: was the message delivered again? %v, after %v", row.d, err == nil, time.Since(began))
 		}
 		if err == nil {
-			must(t, m.DoubleAck(t.Context()))
+			testenv.Must(t, m.DoubleAck(t.Context()))
 		}
 	}
 }
@@ -88,16 +82,16 @@ func TestSettleTellsTheServerTheDecision(t *testing.T) {
 func TestKeysOfMessages(t *testing.T) {
 	t.Parallel()
 	js, cons, shut, err := open(t.Context(), t.TempDir())
-	must(t, err)
+	testenv.Must(t, err)
 	defer shut()
 	_, err = js.PublishMsg(t.Context(), &nats.Msg{Subject: "orders", Header: nats.Header{"Idempotency-Key": {"k"}, nats.MsgIdHdr: {"id"}}})
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = js.Publish(t.Context(), "orders", nil)
-	must(t, err)
+	testenv.Must(t, err)
 	key := idemqueue.FirstKey(idemnats.Header("Idempotency-Key"), idemnats.MessageID)
 	for _, want := range []string{"k", ""} {
 		m, err := cons.Next()
-		must(t, err)
+		testenv.Must(t, err)
 		if got, _ := key(m); got != want {
 			t.Errorf("got the key %q, want %q", got, want)
 		}

@@ -16,8 +16,9 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/transports/idemqueue"
-	"github.com/idem-go/idem/transports/internal/outage"
 )
 
 func TestMessageIsKeptUntilTheStoreAnswers(t *testing.T) {
@@ -34,7 +35,7 @@ func TestMessagesOfABatchAreKeptUntilTheStoreAnswers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		op, err := idem.NewOperation("orders", outage.Of(memory(t), 50), idem.AtLeastOnce)
-		must(t, err)
+		testenv.Must(t, err)
 		var mu sync.Mutex
 		runs := map[string]int{}
 		handle, err := idemqueue.BatchHandler(op, "charge", keyOf, func(_ context.Context, m message) error {
@@ -43,7 +44,7 @@ func TestMessagesOfABatchAreKeptUntilTheStoreAnswers(t *testing.T) {
 			runs[m.Header]++
 			return nil
 		})
-		must(t, err)
+		testenv.Must(t, err)
 		for i, d := range handle(t.Context(), []message{{Header: "a"}, {}, {Header: "b"}}) {
 			if want := map[bool]idemqueue.Action{true: idemqueue.DeadLetter, false: idemqueue.Ack}[i == 1]; d.Action != want {
 				t.Errorf("message %d: %+v, want %v", i, d, want)
@@ -75,9 +76,9 @@ func TestMessageWhoseCommitIsRefusedIsRetriedByTheBroker(t *testing.T) {
 	db.MustExec("CREATE TABLE customers (id INTEGER PRIMARY KEY)")
 	db.MustExec("CREATE TABLE orders (customer INTEGER REFERENCES customers DEFERRABLE INITIALLY DEFERRED)")
 	store, err := idemsql.Open(t.Context(), db)
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("orders", store, idem.ExactlyOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	runs := 0
 	order := idemsql.InTx(func(ctx context.Context, tx *sqlx.Tx) (struct{}, error) {
 		runs++
@@ -86,9 +87,9 @@ func TestMessageWhoseCommitIsRefusedIsRetriedByTheBroker(t *testing.T) {
 	})
 	fn := func(ctx context.Context, _ message) error { _, err := order(ctx); return err }
 	one, err := idemqueue.Handler(op, "order", keyOf, fn)
-	must(t, err)
+	testenv.Must(t, err)
 	many, err := idemqueue.BatchHandler(op, "orders", keyOf, fn)
-	must(t, err)
+	testenv.Must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // ends the test if the consumer wrongly keeps the message
 	defer cancel()
 	for _, d := range append(many(ctx, []message{{Header: "k"}}), one(ctx, message{Header: "k"})) {
@@ -126,7 +127,7 @@ func TestMessageIsReturnedBeforeTheDeadline(t *testing.T) {
 func TestUnknownOutcomeOfANestedCallIsNotAcknowledged(t *testing.T) {
 	t.Parallel()
 	inner, err := idem.NewOperation("payments", memory(t), idem.AtMostOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	pay := func(ctx context.Context) error {
 		return idem.Do(ctx, "pay-1", func(context.Context) error { return context.DeadlineExceeded }, idem.On(inner))
 	}
@@ -150,8 +151,8 @@ func TestUnknownOutcomeOfANestedCallIsNotAcknowledged(t *testing.T) {
 func TestMessageWaitsForANestedCallInProgress(t *testing.T) {
 	t.Parallel()
 	inner, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	must(t, err)
-	must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
+	testenv.Must(t, err)
+	testenv.Must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
 		c := consume(t, memory(t), idem.AtLeastOnce)
 		c.end = func() error {
 			return idem.Do(context.Background(), "pay-1", func(context.Context) error { return nil }, idem.On(inner))

@@ -18,7 +18,8 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/leaks"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
@@ -34,7 +35,7 @@ func keyOf(m message) (string, error) { return m.Header, nil }
 func memory(t *testing.T) driver.Driver {
 	t.Helper()
 	s, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	return s
 }
 
@@ -43,15 +44,8 @@ func sqlite(t *testing.T) driver.Driver {
 	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(filepath.Join(t.TempDir(), "q.db")))
 	t.Cleanup(func() { _ = db.Close() })
 	s, err := idemsql.Open(t.Context(), db)
-	must(t, err)
+	testenv.Must(t, err)
 	return s
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // consumer is a handler that counts its runs and returns the result of the function in its field
@@ -65,10 +59,10 @@ type consumer struct {
 func consume(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.WrapOption) *consumer {
 	t.Helper()
 	op, err := idem.NewOperation("orders", d, g)
-	must(t, err)
+	testenv.Must(t, err)
 	c := &consumer{end: func() error { return nil }}
 	c.handle, err = idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { c.runs++; return c.end() }, opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	return c
 }
 
@@ -126,15 +120,15 @@ func TestMessageThatFailsBecauseOfABugIsADeadLetter(t *testing.T) {
 func TestHandlersOfOneOperationDoNotShareKeys(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("orders", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	ran := map[string]int{}
 	for _, name := range []string{"charge", "ship", "charge many", "ship many"} {
 		does := func(context.Context, message) error { ran[name]++; return nil }
 		one, err := idemqueue.Handler(op, name, keyOf, does)
-		must(t, err)
+		testenv.Must(t, err)
 		if strings.HasSuffix(name, "many") {
 			many, err := idemqueue.BatchHandler(op, name, keyOf, does)
-			must(t, err)
+			testenv.Must(t, err)
 			one = func(ctx context.Context, m message) idemqueue.Decision { return many(ctx, []message{m})[0] }
 		}
 		for range 2 {
@@ -197,10 +191,10 @@ func TestMessageWithAStoredFailureIsADeadLetter(t *testing.T) {
 func TestFailurePolicyOfTheOperationHasPrecedence(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("orders", memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
-	must(t, err)
+	testenv.Must(t, err)
 	runs := 0
 	handle, err := idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { runs++; return errBroken })
-	must(t, err)
+	testenv.Must(t, err)
 	for range 2 {
 		handle(t.Context(), message{Header: "k"})
 	}
@@ -221,13 +215,13 @@ func TestMessageWithAnUnknownOutcomeIsADeadLetter(t *testing.T) {
 func TestProcessorReturnsTheStoredResultOfADuplicate(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("orders", memory(t), idem.AtLeastOnce, idem.WithMaxResultSize(100))
-	must(t, err)
+	testenv.Must(t, err)
 	runs := 0
 	handle, err := idemqueue.Processor(op, "charge", keyOf, func(_ context.Context, m message) ([]string, error) {
 		runs++
 		return []string{strings.Repeat("x", m.Cents)}, nil
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	for range 2 {
 		if out, d := handle(t.Context(), message{Header: "small", Cents: 5}); d.Action != idemqueue.Ack || len(out) != 1 || out[0] != "xxxxx" || runs != 1 {
 			t.Errorf("got %q, %+v after %d runs, want the same result after one run", out, d, runs)
@@ -250,7 +244,7 @@ func TestBatchHandlerReturnsADecisionForEachMessage(t *testing.T) {
 				continue
 			}
 			op, err := idem.NewOperation("orders", open(t), g)
-			must(t, err)
+			testenv.Must(t, err)
 			broken := true
 			var runs atomic.Int64
 			handle, err := idemqueue.BatchHandler(op, "charge", keyOf, func(_ context.Context, m message) error {
@@ -260,7 +254,7 @@ func TestBatchHandlerReturnsADecisionForEachMessage(t *testing.T) {
 				}
 				return nil
 			}, idem.WithInputFingerprint("Cents"))
-			must(t, err)
+			testenv.Must(t, err)
 			batch := []message{{Header: "a"}, {Header: "b", Cents: 13}, {}, {Header: "a"}, {Header: "a", Cents: 9}}
 			failed, again := idemqueue.Retry, idemqueue.Ack
 			if g == idem.AtMostOnce { // the failure is stored
@@ -305,7 +299,7 @@ func TestFirstKeyPrefersTheFirstFunction(t *testing.T) {
 func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("orders", memory(t), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	fn := func(context.Context, message) error { return nil }
 	for says, err := range map[string]error{
 		"the handler is nil":                 second(idemqueue.Handler[message](op, "charge", keyOf, nil)),

@@ -18,32 +18,25 @@ import (
 	"github.com/idem-go/idem/transports/idemrabbitmq"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // queues creates a queue with the arguments, and a queue for its dead letters.
 func queues(t *testing.T, args amqp.Table) (ch *amqp.Channel, orders, dead string) {
 	t.Helper()
 	conn, err := amqp.Dial(testenv.Backend(t, testenv.RabbitMQ))
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	ch, err = conn.Channel()
-	must(t, err)
+	testenv.Must(t, err)
 	orders = "idemrabbitmq_" + rand.Text()[:10]
 	dead = orders + "_dead"
 	_, err = ch.QueueDeclare(dead, false, false, true, false, nil)
-	must(t, err)
+	testenv.Must(t, err)
 	args["x-dead-letter-exchange"], args["x-dead-letter-routing-key"] = "", dead
 	_, err = ch.QueueDeclare(orders, true, false, false, false, args)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() {
 		for _, q := range []string{orders, dead} {
 			_, err := ch.QueueDelete(q, false, false, false)
-			must(t, err)
+			testenv.Must(t, err)
 		}
 	})
 	return ch, orders, dead
@@ -54,7 +47,7 @@ func get(t *testing.T, ch *amqp.Channel, queue string, wait time.Duration) (m am
 	for end := time.Now().Add(wait); !ok && time.Now().Before(end); {
 		var err error
 		m, ok, err = ch.Get(queue, false)
-		must(t, err)
+		testenv.Must(t, err)
 	}
 	return m, ok
 }
@@ -71,13 +64,13 @@ func TestSettleTellsTheBrokerTheDecision(t *testing.T) {
 		{idemqueue.Decision{Action: idemqueue.Retry}, orders},
 		{idemqueue.Decision{Action: idemqueue.Retry, Delay: 100 * time.Millisecond}, orders},
 	} {
-		must(t, ch.PublishWithContext(t.Context(), "", orders, false, false, amqp.Publishing{}))
+		testenv.Must(t, ch.PublishWithContext(t.Context(), "", orders, false, false, amqp.Publishing{}))
 		m, ok := get(t, ch, orders, time.Minute)
 		if !ok {
 			t.Fatal("the broker delivered no message")
 		}
 		began := time.Now()
-		must(t, idemrabbitmq.Settle(t.Context(), m, row.d))
+		testenv.Must(t, idemrabbitmq.Settle(t.Context(), m, row.d))
 		if took := time.Since(began); took < row.d.Delay {
 			t.Errorf("the message was requeued after %v, want %v", took, row.d.Delay)
 		}
@@ -91,7 +84,7 @@ func TestSettleTellsTheBrokerTheDecision(t *testing.T) {
 				t.Errorf("%v: is the message in the queue %s? got %v", row.d, queue, ok)
 			}
 			if ok {
-				must(t, m.Ack(false))
+				testenv.Must(t, m.Ack(false))
 			}
 		}
 	}
@@ -121,7 +114,7 @@ func TestFailedMessageWaitsLongerEachTime(t *testing.T) {
 			told, m := delivery("k")
 			m.Headers["x-delivery-count"] = before
 			began := time.Now()
-			must(t, idemrabbitmq.Settle(t.Context(), m, idemqueue.Decision{Action: idemqueue.Retry}))
+			testenv.Must(t, idemrabbitmq.Settle(t.Context(), m, idemqueue.Decision{Action: idemqueue.Retry}))
 			if rest := time.Since(began); rest <= rested || told.what != "given back true" {
 				t.Errorf("%s after %v and %d deliveries, want a longer wait than %v", told.what, rest, before, rested)
 			} else {
@@ -136,7 +129,7 @@ func TestDelayEndsWithTheContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	s, m := delivery("k")
-	must(t, idemrabbitmq.Settle(ctx, m, idemqueue.Decision{Action: idemqueue.Retry, Delay: time.Hour}))
+	testenv.Must(t, idemrabbitmq.Settle(ctx, m, idemqueue.Decision{Action: idemqueue.Retry, Delay: time.Hour}))
 	if s.what != "given back true" {
 		t.Errorf("the broker was told %q, want the message requeued", s.what)
 	}

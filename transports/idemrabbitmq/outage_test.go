@@ -8,9 +8,10 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemrabbitmq"
-	"github.com/idem-go/idem/transports/internal/outage"
 )
 
 // The first four claims fail, and the queue redelivers a message only once. The message must still
@@ -19,24 +20,24 @@ func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 	t.Parallel()
 	ch, orders, dead := queues(t, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
 	memory, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("orders", outage.Of(memory, 4), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	handled := make(chan struct{}, 1)
 	handle, err := idemqueue.Handler(op, "charge", idemrabbitmq.Header("key"), func(context.Context, amqp.Delivery) error {
 		handled <- struct{}{}
 		return nil
 	})
-	must(t, err)
+	testenv.Must(t, err)
 	deliveries, err := ch.Consume(orders, "", false, false, false, false, nil)
-	must(t, err)
+	testenv.Must(t, err)
 	lost, err := ch.Consume(dead, "", true, false, false, false, nil)
-	must(t, err)
-	must(t, ch.PublishWithContext(t.Context(), "", orders, false, false, amqp.Publishing{Headers: amqp.Table{"key": "order-7"}}))
+	testenv.Must(t, err)
+	testenv.Must(t, ch.PublishWithContext(t.Context(), "", orders, false, false, amqp.Publishing{Headers: amqp.Table{"key": "order-7"}}))
 	for {
 		select {
 		case m := <-deliveries:
-			must(t, idemrabbitmq.Settle(t.Context(), m, handle(t.Context(), m)))
+			testenv.Must(t, idemrabbitmq.Settle(t.Context(), m, handle(t.Context(), m)))
 		case <-handled:
 			return
 		case <-lost:

@@ -14,23 +14,17 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/transports/idemriver"
-	"github.com/idem-go/idem/transports/internal/outage"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func operation(t *testing.T, g idem.Guarantee) *idem.Operation {
 	t.Helper()
 	s, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("orders", s, g)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -43,7 +37,7 @@ var errBroken = errors.New("broken")
 func TestRiverRetriesFailuresAndCancelsDeadLetters(t *testing.T) {
 	t.Parallel()
 	once, err := idemriver.Middleware(operation(t, idem.AtLeastOnce), idemriver.Metadata("key"))
-	must(t, err)
+	testenv.Must(t, err)
 	runs := 0
 	work := func(j *rivertype.JobRow, end error) error {
 		return once.Work(t.Context(), j, func(ctx context.Context) error {
@@ -76,10 +70,10 @@ func TestRiverRetriesFailuresAndCancelsDeadLetters(t *testing.T) {
 func TestJobInProgressIsSnoozed(t *testing.T) {
 	t.Parallel()
 	once, err := idemriver.Middleware(operation(t, idem.AtLeastOnce), idemriver.Arg("id"))
-	must(t, err)
+	testenv.Must(t, err)
 	j := &rivertype.JobRow{Kind: "charge", EncodedArgs: []byte(`{"id":"order-7"}`)}
 	var snoozed *rivertype.JobSnoozeError
-	must(t, once.Work(t.Context(), j, func(context.Context) error {
+	testenv.Must(t, once.Work(t.Context(), j, func(context.Context) error {
 		err := once.Work(t.Context(), j, func(context.Context) error { t.Error("the job ran twice"); return nil })
 		if !errors.As(err, &snoozed) || snoozed.Duration <= 0 || snoozed.Duration > idem.DefaultLeaseTTL {
 			t.Errorf("got %v, want the job snoozed for at most the rest of the lease", err)
@@ -91,9 +85,9 @@ func TestJobInProgressIsSnoozed(t *testing.T) {
 func TestJobWhoseNestedCallIsInProgressIsSnoozed(t *testing.T) {
 	t.Parallel()
 	once, err := idemriver.Middleware(operation(t, idem.AtLeastOnce), idemriver.Metadata("key"))
-	must(t, err)
+	testenv.Must(t, err)
 	payments := operation(t, idem.AtLeastOnce)
-	must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
+	testenv.Must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
 		err := once.Work(t.Context(), job("charge", "k"), func(ctx context.Context) error {
 			return idem.Do(ctx, "pay-1", func(context.Context) error { t.Error("the payment ran twice"); return nil }, idem.On(payments))
 		})
@@ -110,11 +104,11 @@ func TestOutageOfTheStoreUsesUpNoAttempts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		memory, err := idemmemory.New()
-		must(t, err)
+		testenv.Must(t, err)
 		op, err := idem.NewOperation("orders", outage.Of(memory, 100), idem.AtLeastOnce)
-		must(t, err)
+		testenv.Must(t, err)
 		once, err := idemriver.Middleware(op, idemriver.Metadata("key"))
-		must(t, err)
+		testenv.Must(t, err)
 		runs := 0
 		for runs == 0 {
 			ctx, cancel := context.WithTimeout(t.Context(), river.JobTimeoutDefault)
@@ -130,12 +124,12 @@ func TestOutageOfTheStoreUsesUpNoAttempts(t *testing.T) {
 func TestFailedJobIsCancelledUnderAtMostOnce(t *testing.T) {
 	t.Parallel()
 	once, err := idemriver.Middleware(operation(t, idem.AtMostOnce), idemriver.Metadata("key"))
-	must(t, err)
+	testenv.Must(t, err)
 	err = once.Work(t.Context(), job("charge", "k"), func(context.Context) error { return context.DeadlineExceeded })
 	if _, cancelled := errors.AsType[*rivertype.JobCancelError](err); !cancelled {
 		t.Errorf("got %v, want the job cancelled", err)
 	}
-	must(t, once.Work(t.Context(), job("charge", "k"), func(context.Context) error { t.Error("the job ran again"); return nil }))
+	testenv.Must(t, once.Work(t.Context(), job("charge", "k"), func(context.Context) error { t.Error("the job ran again"); return nil }))
 }
 
 func TestInvalidArgumentsAreRefused(t *testing.T) {

@@ -13,29 +13,22 @@ import (
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemstreams"
-	"github.com/idem-go/idem/transports/internal/outage"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func open(t *testing.T) idemstreams.Consumer {
 	t.Helper()
 	o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
-	must(t, err)
+	testenv.Must(t, err)
 	o.ForceSingleClient, o.DisableCache = true, true
 	client, err := rueidis.NewClient(o)
-	must(t, err)
+	testenv.Must(t, err)
 	c := idemstreams.Consumer{Client: client, Stream: "idemstreams_" + rand.Text()[:10], Group: "billing", Name: "one", Idle: 100 * time.Millisecond}
 	c.Dead = c.Stream + "_dead"
 	t.Cleanup(func() {
-		must(t, client.Do(context.Background(), client.B().Del().Key(c.Stream, c.Dead).Build()).Error())
+		testenv.Must(t, client.Do(context.Background(), client.B().Del().Key(c.Stream, c.Dead).Build()).Error())
 		client.Close()
 	})
 	return c
@@ -43,7 +36,7 @@ func open(t *testing.T) idemstreams.Consumer {
 
 func send(t *testing.T, c idemstreams.Consumer, key string) {
 	t.Helper()
-	must(t, c.Client.Do(t.Context(), c.Client.B().Xadd().Key(c.Stream).Id("*").FieldValue().FieldValue("key", key).Build()).Error())
+	testenv.Must(t, c.Client.Do(t.Context(), c.Client.B().Xadd().Key(c.Stream).Id("*").FieldValue().FieldValue("key", key).Build()).Error())
 }
 
 func TestEntriesAreAcknowledgedRetriedOrMoved(t *testing.T) {
@@ -55,9 +48,9 @@ func TestEntriesAreAcknowledgedRetriedOrMoved(t *testing.T) {
 	seen := map[string]int{}
 	began := time.Now()
 	ctx, cancel := context.WithCancel(t.Context())
-	must(t, c.Run(ctx, func(_ context.Context, e idemstreams.Entry) idemqueue.Decision {
+	testenv.Must(t, c.Run(ctx, func(_ context.Context, e idemstreams.Entry) idemqueue.Decision {
 		key, err := idemstreams.Field("key")(e)
-		must(t, err)
+		testenv.Must(t, err)
 		seen[key]++
 		switch {
 		case key == "dead":
@@ -76,11 +69,11 @@ func TestEntriesAreAcknowledgedRetriedOrMoved(t *testing.T) {
 		t.Errorf("got the runs %v, want 2 of \"later\" and 1 of the others", seen)
 	}
 	dead, err := c.Client.Do(t.Context(), c.Client.B().Xrange().Key(c.Dead).Start("-").End("+").Build()).AsXRange()
-	if must(t, err); len(dead) != 1 || dead[0].FieldValues["key"] != "dead" {
+	if testenv.Must(t, err); len(dead) != 1 || dead[0].FieldValues["key"] != "dead" {
 		t.Errorf("got the dead letters %v, want only \"dead\"", dead)
 	}
 	pending, err := c.Client.Do(t.Context(), c.Client.B().Xpending().Key(c.Stream).Group(c.Group).Build()).ToArray()
-	must(t, err)
+	testenv.Must(t, err)
 	if n, err := pending[0].AsInt64(); n != 0 || err != nil {
 		t.Errorf("%d entries are still pending (%v), want none", n, err)
 	}
@@ -97,11 +90,11 @@ func TestFailingEntriesDoNotBlockThoseBehindThem(t *testing.T) {
 	}
 	send(t, c, "good")
 	b := c.Client.B()
-	must(t, c.Client.Do(t.Context(), b.XgroupCreate().Key(c.Stream).Group(c.Group).Id("0").Build()).Error())
-	must(t, c.Client.Do(t.Context(), b.Xreadgroup().Group(c.Group, "dead").Streams().Key(c.Stream).Id(">").Build()).Error())
+	testenv.Must(t, c.Client.Do(t.Context(), b.XgroupCreate().Key(c.Stream).Group(c.Group).Id("0").Build()).Error())
+	testenv.Must(t, c.Client.Do(t.Context(), b.Xreadgroup().Group(c.Group, "dead").Streams().Key(c.Stream).Id(">").Build()).Error())
 	ctx, cancel := context.WithCancel(t.Context())
 	failures := 0
-	must(t, c.Run(ctx, func(_ context.Context, e idemstreams.Entry) idemqueue.Decision {
+	testenv.Must(t, c.Run(ctx, func(_ context.Context, e idemstreams.Entry) idemqueue.Decision {
 		if e.FieldValues["key"] == "good" {
 			cancel()
 			return idemqueue.Decision{Action: idemqueue.Ack}
@@ -121,29 +114,29 @@ func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 	c.Idle = time.Millisecond
 	send(t, c, "order-7")
 	memory, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("orders", outage.Of(memory, 3), idem.AtLeastOnce)
-	must(t, err)
+	testenv.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	handle, err := idemqueue.Handler(op, "charge", idemstreams.Field("key"), func(context.Context, idemstreams.Entry) error {
 		defer cancel()
 		pending, err := c.Client.Do(t.Context(), c.Client.B().Xpending().Key(c.Stream).Group(c.Group).Start("-").End("+").Count(1).Build()).ToArray()
-		must(t, err)
+		testenv.Must(t, err)
 		entry, err := pending[0].ToArray()
-		must(t, err)
+		testenv.Must(t, err)
 		if deliveries, err := entry[3].AsInt64(); deliveries != 1 || err != nil {
 			t.Errorf("got %d deliveries, %v, want 1", deliveries, err)
 		}
 		return nil
 	})
-	must(t, err)
-	must(t, c.Run(ctx, handle))
+	testenv.Must(t, err)
+	testenv.Must(t, c.Run(ctx, handle))
 }
 
 func TestFailureOfTheServerEndsTheConsumer(t *testing.T) {
 	t.Parallel()
 	c := open(t)
-	must(t, c.Client.Do(t.Context(), c.Client.B().Set().Key(c.Stream).Value("no stream").Build()).Error())
+	testenv.Must(t, c.Client.Do(t.Context(), c.Client.B().Set().Key(c.Stream).Value("no stream").Build()).Error())
 	if err := c.Run(t.Context(), nil); err == nil {
 		t.Error("Run returned no error, although the key is not a stream")
 	}

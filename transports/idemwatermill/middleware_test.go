@@ -22,11 +22,11 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemwatermill"
-	"github.com/idem-go/idem/transports/internal/outage"
 )
 
 // By default, Watermill's Deduplicator starts a goroutine that cannot be stopped.
@@ -34,24 +34,17 @@ func TestMain(m *testing.M) {
 	leaks.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/ThreeDotsLabs/watermill/message/router/middleware.(*mapExpiringKeyRepository).cleanOutLoop"))
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func memory(t *testing.T) driver.Driver {
 	t.Helper()
 	s, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	return s
 }
 
 func operation(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
 	op, err := idem.NewOperation("orders", d, g, opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	return op
 }
 
@@ -70,7 +63,7 @@ func named(t *testing.T, name string) context.Context {
 	t.Helper()
 	bus := gochannel.NewGoChannel(gochannel.Config{BlockPublishUntilSubscriberAck: true}, watermill.NopLogger{})
 	router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
-	must(t, err)
+	testenv.Must(t, err)
 	var ctx context.Context
 	router.AddConsumerHandler(name, "names", bus, func(m *message.Message) error {
 		ctx = context.WithoutCancel(m.Context()) //nolint:fatcontext // this happens only once
@@ -79,8 +72,8 @@ func named(t *testing.T, name string) context.Context {
 	over := make(chan error, 1)
 	go func() { over <- router.Run(context.Background()) }()
 	<-router.Running()
-	must(t, bus.Publish("names", message.NewMessage("1", nil)))
-	must(t, errors.Join(router.Close(), bus.Close(), <-over))
+	testenv.Must(t, bus.Publish("names", message.NewMessage("1", nil)))
+	testenv.Must(t, errors.Join(router.Close(), bus.Close(), <-over))
 	return ctx
 }
 
@@ -95,7 +88,7 @@ type handler struct {
 func protect(t *testing.T, op *idem.Operation, opts ...idem.WrapOption) *handler {
 	t.Helper()
 	once, err := idemwatermill.Middleware(op, idemwatermill.Metadata("key"), opts...)
-	must(t, err)
+	testenv.Must(t, err)
 	h := &handler{end: func(*message.Message) ([]*message.Message, error) { return nil, nil }}
 	handle := once(func(m *message.Message) ([]*message.Message, error) { h.runs++; return h.end(m) })
 	ctx := named(t, "charge")
@@ -192,7 +185,7 @@ func TestHandlerGetsItsTransactionFromTheMessage(t *testing.T) {
 	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(testenv.Backend(t, testenv.SQLite)))
 	t.Cleanup(func() { _ = db.Close() })
 	store, err := idemsql.Open(t.Context(), db)
-	must(t, err)
+	testenv.Must(t, err)
 	db.MustExec("CREATE TABLE effects (id TEXT)")
 	h := protect(t, operation(t, store, idem.ExactlyOnce))
 	h.end = func(m *message.Message) ([]*message.Message, error) {
@@ -213,7 +206,7 @@ func TestHandlerGetsItsTransactionFromTheMessage(t *testing.T) {
 	h.wants(t, m, nil, 2)
 	h.wants(t, m, nil, 2)
 	var n int
-	must(t, db.Get(&n, "SELECT count(*) FROM effects"))
+	testenv.Must(t, db.Get(&n, "SELECT count(*) FROM effects"))
 	if n != 1 {
 		t.Errorf("got %d effects, want 1", n)
 	}
@@ -222,7 +215,7 @@ func TestHandlerGetsItsTransactionFromTheMessage(t *testing.T) {
 func TestTwoHandlersOfOneTopicDoNotShareKeys(t *testing.T) {
 	t.Parallel()
 	once, err := idemwatermill.Middleware(operation(t, memory(t), idem.AtLeastOnce), idemwatermill.UUID)
-	must(t, err)
+	testenv.Must(t, err)
 	for _, name := range []string{"charge", "ship"} {
 		runs := 0
 		handle := once(func(*message.Message) ([]*message.Message, error) { runs++; return nil, nil })
@@ -240,7 +233,7 @@ func TestTwoHandlersOfOneTopicDoNotShareKeys(t *testing.T) {
 func TestMessageWithoutARouterIsRefused(t *testing.T) {
 	t.Parallel()
 	once, err := idemwatermill.Middleware(operation(t, memory(t), idem.AtLeastOnce), idemwatermill.UUID)
-	must(t, err)
+	testenv.Must(t, err)
 	handle := once(func(*message.Message) ([]*message.Message, error) { t.Error("the handler ran"); return nil, nil })
 	if _, err := handle(orderMessage("k")); !errors.Is(err, idem.ErrInvalidKey) || !strings.Contains(err.Error(), "add it to a message.Router") {
 		t.Errorf("got %v, want idem.ErrInvalidKey with a hint about message.Router", err)
@@ -280,14 +273,14 @@ func TestDeduplicatorLosesFailedMessagesAndIdemDoesNot(t *testing.T) {
 	const n = 2000
 	bus := gochannel.NewGoChannel(gochannel.Config{BlockPublishUntilSubscriberAck: true}, watermill.NopLogger{})
 	router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
-	must(t, err)
+	testenv.Must(t, err)
 	keys, err := middleware.NewMapExpiringKeyRepository(time.Hour)
-	must(t, err)
+	testenv.Must(t, err)
 	dedup := &middleware.Deduplicator{
 		KeyFactory: func(m *message.Message) (string, error) { return m.UUID, nil }, Repository: keys, Timeout: time.Minute,
 	}
 	once, err := idemwatermill.Middleware(operation(t, memory(t), idem.AtLeastOnce), idemwatermill.UUID)
-	must(t, err)
+	testenv.Must(t, err)
 	with := consume(router, bus, "idem", once)
 	beside := consume(router, bus, "deduplicator", dedup.Middleware)
 	over := make(chan error, 1)
@@ -297,12 +290,12 @@ func TestDeduplicatorLosesFailedMessagesAndIdemDoesNot(t *testing.T) {
 	for i := range n {
 		for range 1 + i%10/9 {
 			published++
-			must(t, bus.Publish("orders", message.NewMessage(strconv.Itoa(i), nil)))
+			testenv.Must(t, bus.Publish("orders", message.NewMessage(strconv.Itoa(i), nil)))
 		}
 	}
-	must(t, router.Close())
-	must(t, bus.Close())
-	must(t, <-over)
+	testenv.Must(t, router.Close())
+	testenv.Must(t, bus.Close())
+	testenv.Must(t, <-over)
 
 	lostWith, againWith := with.count(n)
 	lostBeside, againBeside := beside.count(n)

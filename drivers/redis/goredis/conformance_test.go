@@ -39,7 +39,7 @@ func conform(t *testing.T, o *redis.UniversalOptions) {
 		t.Helper()
 		// Outcomes of 512 MiB, the default limit, would delay the other tests on this server.
 		s, err := idemgoredis.New(c, idemredis.WithPrefix(prefix.(string)), idemredis.WithMaxOutcome(18<<20))
-		must(t, err)
+		testenv.Must(t, err)
 		prefixes.Store(s, prefix)
 		return s
 	}

@@ -23,7 +23,7 @@ func TestClientDoesNotRepeatAClaimWhoseReplyWasLost(t *testing.T) {
 	client, w := watched(t, standalone(t))
 	s := open(t, client)
 	_, err := s.Claim(t.Context(), claimOf("before")) // the server may not know the script yet
-	must(t, err)
+	testenv.Must(t, err)
 	p := claimOf("key")
 	w.lose("EVALSHA")
 	sent := w.of(func() {
@@ -98,12 +98,12 @@ func TestStoresOfRueidisAndGoRedisOverlap(t *testing.T) {
 			t.Parallel()
 			o := options(t)
 			client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: o.Addrs, DisableCache: true})
-			must(t, err)
+			testenv.Must(t, err)
 			t.Cleanup(client.Close)
 			a, err := idemredis.New(client)
-			must(t, err)
+			testenv.Must(t, err)
 			b, err := idemgoredis.New(dial(t, o))
-			must(t, err)
+			testenv.Must(t, err)
 			if !a.Overlaps(driver.OverlapParams{Scope: "x", Other: b, OtherScope: "x"}).Overlap {
 				t.Error("the stores do not overlap")
 			}
@@ -130,7 +130,7 @@ func TestErrorsOfGoRedisAreClassified(t *testing.T) {
 		t.Errorf("redis.Nil is %v, want Unknown", got)
 	}
 	closed := redis.NewClient(&redis.Options{Addr: testenv.Nobody})
-	must(t, closed.Close())
+	testenv.Must(t, closed.Close())
 	if err := closed.Ping(t.Context()).Err(); failure.Classify(err) != driver.KindInfrastructure {
 		t.Errorf("%v is %v, want Infrastructure", err, failure.Classify(err))
 	}
@@ -144,7 +144,7 @@ func (once) NoRetry() bool { return true }
 func TestOtherClientsAreRefused(t *testing.T) {
 	t.Parallel()
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": testenv.Nobody}})
-	t.Cleanup(func() { must(t, ring.Close()) })
+	t.Cleanup(func() { testenv.Must(t, ring.Close()) })
 	for _, client := range []redis.UniversalClient{nil, (*redis.Client)(nil), (*redis.ClusterClient)(nil), ring} {
 		if s, err := idemgoredis.New(client); err == nil || s != nil {
 			t.Errorf("New(%T) = %v, %v; want an error", client, s, err)

@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemgoredis "github.com/idem-go/idem/drivers/redis/goredis"
-	"github.com/idem-go/idem/internal/leaks"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
 func TestMain(m *testing.M) {
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 func standalone(t testing.TB) *redis.UniversalOptions {
 	t.Helper()
 	o, err := redis.ParseURL(testenv.Backend(t, testenv.Redis))
-	must(t, err)
+	testenv.Must(t, err)
 	return patient(&redis.UniversalOptions{Addrs: []string{o.Addr}, Username: o.Username, Password: o.Password, DB: o.DB})
 }
 
@@ -50,7 +50,7 @@ func patient(o *redis.UniversalOptions) *redis.UniversalOptions {
 func dial(t testing.TB, o *redis.UniversalOptions) redis.UniversalClient {
 	t.Helper()
 	c := redis.NewUniversalClient(o)
-	t.Cleanup(func() { must(t, c.Close()) })
+	t.Cleanup(func() { testenv.Must(t, c.Close()) })
 	return c
 }
 
@@ -58,18 +58,11 @@ func dial(t testing.TB, o *redis.UniversalOptions) redis.UniversalClient {
 func open(t testing.TB, c redis.UniversalClient, opts ...idemredis.Option) *idemredis.Store {
 	t.Helper()
 	s, err := idemgoredis.New(c, append([]idemredis.Option{idemredis.WithPrefix(newPrefix())}, opts...)...)
-	must(t, err)
+	testenv.Must(t, err)
 	return s
 }
 
 func newPrefix() string { return "test-" + rand.Text() + ":" }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func claimOf(id string) driver.ClaimParams {
 	return driver.ClaimParams{

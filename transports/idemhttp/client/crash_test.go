@@ -23,6 +23,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -114,17 +115,17 @@ func (c child) die(here string) {
 func (c child) supervise(t *testing.T) (url string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testenv.Must(t, err)
 	socket, err := listener.(*net.TCPListener).File()
-	must(t, err)
+	testenv.Must(t, err)
 	spec, err := json.Marshal(c)
-	must(t, err)
+	testenv.Must(t, err)
 	start := func() *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), os.Args[0])
 		cmd.Env = append(os.Environ(), childEnv+"="+string(spec))
 		cmd.ExtraFiles = []*os.File{socket}
 		cmd.Stderr = os.Stderr
-		must(t, cmd.Start())
+		testenv.Must(t, cmd.Start())
 		return cmd
 	}
 	cmd := start()
@@ -165,9 +166,9 @@ func TestRequestIsRepeatedAfterItsServerDied(t *testing.T) {
 			db.MustExec("CREATE TABLE effects (key TEXT)")
 			url := child{database, row.guarantee, row.dieAt}.supervise(t)
 			a, err := send(t, newClient(t), post(t, url, payment()))
-			must(t, err)
+			testenv.Must(t, err)
 			var effects int
-			must(t, db.Get(&effects, "SELECT count(*) FROM effects"))
+			testenv.Must(t, db.Get(&effects, "SELECT count(*) FROM effects"))
 			if a.status != row.status || effects != row.effects || a.header.Get("Idempotency-Replayed") != row.replayed {
 				t.Errorf("got %+v and %d effects, want %+v", a, effects, row)
 			}

@@ -13,7 +13,8 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	"github.com/idem-go/idem/internal/leaks"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/transports/idemhttp"
 	idemclient "github.com/idem-go/idem/transports/idemhttp/client"
 )
@@ -24,13 +25,6 @@ func TestMain(m *testing.M) {
 		return
 	}
 	leaks.VerifyTestMain(m)
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // server counts the requests that reach it.
@@ -60,11 +54,11 @@ func serve(t *testing.T, h http.Handler) *server {
 func protected(t *testing.T, g idem.Guarantee, fn http.HandlerFunc) http.Handler {
 	t.Helper()
 	store, err := idemmemory.New()
-	must(t, err)
+	testenv.Must(t, err)
 	op, err := idem.NewOperation("payments", store, g)
-	must(t, err)
+	testenv.Must(t, err)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler)))
-	must(t, err)
+	testenv.Must(t, err)
 	return protect(fn)
 }
 
@@ -76,7 +70,7 @@ func newClient(t *testing.T, opts ...idemclient.Option) *http.Client {
 	transport, err := idemclient.NewTransport(base, append([]idemclient.Option{
 		idemclient.WithBackOff(time.Millisecond, 10*time.Millisecond),
 	}, opts...)...)
-	must(t, err)
+	testenv.Must(t, err)
 	return &http.Client{Transport: transport}
 }
 
@@ -96,15 +90,15 @@ func send(t *testing.T, c *http.Client, r *http.Request) (answer, error) {
 		return answer{}, err
 	}
 	body, err := io.ReadAll(res.Body)
-	must(t, err)
-	must(t, res.Body.Close())
+	testenv.Must(t, err)
+	testenv.Must(t, res.Body.Close())
 	return answer{res.StatusCode, string(body), res.Header}, nil
 }
 
 func post(t *testing.T, url string, body io.Reader) *http.Request {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, body)
-	must(t, err)
+	testenv.Must(t, err)
 	return r
 }
 

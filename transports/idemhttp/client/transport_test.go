@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	idemclient "github.com/idem-go/idem/transports/idemhttp/client"
 )
 
@@ -52,7 +53,7 @@ func TestRequestIsRepeatedWithTheSameKey(t *testing.T) {
 	} {
 		s := serve(t, failing(hangUp, status(425), status(429), status(502)))
 		a, err := send(t, newClient(t), post(t, s.URL, body))
-		must(t, err)
+		testenv.Must(t, err)
 		want := `{"amount":500}`
 		if strings.HasSuffix(name, "empty one") || strings.HasSuffix(name, "without a body") {
 			want = ""
@@ -75,17 +76,17 @@ func TestEveryRequestHasItsOwnKeyByDefault(t *testing.T) {
 	c := newClient(t)
 	for range 2 {
 		_, err := send(t, c, post(t, s.URL, nil))
-		must(t, err)
+		testenv.Must(t, err)
 	}
 	if a, b := <-s.keys, <-s.keys; a == b || a == "" {
 		t.Errorf("two requests have the keys %q and %q, want different keys", a, b)
 	}
 	r := post(t, s.URL, nil).WithContext(idemclient.ContextWithKey(t.Context(), "of the context"))
 	_, err := send(t, c, r)
-	must(t, err)
+	testenv.Must(t, err)
 	r.Header.Set("Idempotency-Key", `"of the header"`)
 	_, err = send(t, c, r)
-	must(t, err)
+	testenv.Must(t, err)
 	if a, b := <-s.keys, <-s.keys; a != "of the context" || b != `"of the header"` {
 		t.Errorf("got the keys %q and %q, want those of the context and of the header", a, b)
 	}
@@ -93,7 +94,7 @@ func TestEveryRequestHasItsOwnKeyByDefault(t *testing.T) {
 		r := post(t, s.URL, nil)
 		r.Method = method
 		_, err := send(t, c, r)
-		must(t, err)
+		testenv.Must(t, err)
 		if key := <-s.keys; key != "" {
 			t.Errorf("a %s request has the key %q, want none", method, key)
 		}
@@ -126,7 +127,7 @@ func TestFinalResponseIsNotRepeated(t *testing.T) {
 	} {
 		s := serve(t, failing(answered))
 		a, err := send(t, newClient(t), post(t, s.URL, payment()))
-		must(t, err)
+		testenv.Must(t, err)
 		if s.arrived.Load() != 1 || a.status == http.StatusCreated {
 			t.Errorf("%s: got %+v after %d tries, want one try", name, a, s.arrived.Load())
 		}
@@ -145,7 +146,7 @@ func TestTransportWaitsForRetryAfter(t *testing.T) {
 		s := serve(t, failing(answered))
 		began := time.Now()
 		a, err := send(t, newClient(t), post(t, s.URL, payment()))
-		must(t, err)
+		testenv.Must(t, err)
 		if took := time.Since(began); a.status != http.StatusCreated || took < time.Second {
 			t.Errorf("%s: got %+v after %v, want status 201 after at least a second", name, a, took)
 		}
@@ -224,7 +225,7 @@ func TestTimeLimitOfTheBaseTransportIsRetried(t *testing.T) {
 	}}
 	t.Cleanup(base.CloseIdleConnections)
 	transport, err := idemclient.NewTransport(base, idemclient.WithBackOff(time.Millisecond, 10*time.Millisecond))
-	must(t, err)
+	testenv.Must(t, err)
 	a, err := send(t, &http.Client{Transport: transport}, post(t, s.URL, payment()))
 	if err != nil || a.status != http.StatusCreated || tries.Load() != 2 {
 		t.Errorf("got %+v, %v after %d tries, want the response of the second try", a, err, tries.Load())
@@ -354,7 +355,7 @@ func TestReusedKeyAndEmptyResponseAreReturnedAtOnce(t *testing.T) {
 	c := newClient(t)
 	ctx := idemclient.ContextWithKey(t.Context(), "k")
 	_, err := send(t, c, post(t, s.URL, payment()).WithContext(ctx))
-	must(t, err)
+	testenv.Must(t, err)
 	if a, err := send(t, c, post(t, s.URL, strings.NewReader("900")).WithContext(ctx)); err != nil || a.status != http.StatusUnprocessableEntity {
 		t.Errorf("got %+v, %v, want no error and the status UnprocessableEntity", a, err)
 	}

@@ -1,0 +1,45 @@
+package classification_test
+
+import (
+	"database/sql"
+	sqldriver "database/sql/driver"
+	"fmt"
+	"io"
+	"net/url"
+	"testing"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/redis/rueidis"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
+	idemredis "github.com/idem-go/idem/drivers/redis"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+func TestLostConnectionIsTransientForEveryStore(t *testing.T) {
+	t.Parallel()
+	memory, err := idemmemory.New()
+	testenv.Must(t, err)
+	at, err := url.Parse(testenv.Backend(t, testenv.Redis))
+	testenv.Must(t, err)
+	redis, err := idemredis.New(dialRedis(t, at.Host))
+	testenv.Must(t, err)
+	sqlite, err := idemsql.Open(t.Context(), open(t, "sqlite", idemsql.SQLiteDSN(t.TempDir()+"/records.db")))
+	testenv.Must(t, err)
+	closed := open(t, "sqlite", ":memory:")
+	testenv.Must(t, closed.Close())
+	for where, store := range map[string]driver.Driver{"memory": memory, "Redis": redis, "SQLite": sqlite} {
+		op, err := idem.NewOperation("broken", store, idem.AtLeastOnce)
+		testenv.Must(t, err)
+		for _, broken := range []error{
+			sqldriver.ErrBadConn, sql.ErrConnDone, closed.PingContext(t.Context()), mysql.ErrInvalidConn, io.EOF, rueidis.ErrClosing,
+		} {
+			if isStored(t, op, name(), fmt.Errorf("pay: %w", broken)) {
+				t.Errorf("records in %s: the transient error %q is stored", where, broken)
+			}
+		}
+	}
+}

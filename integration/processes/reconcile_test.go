@@ -1,0 +1,131 @@
+package processes_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/conformance/faults"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// held returns an operation with PolicyHold. If the outcome of a key is
+// unknown, the operation reads the ledger to find out whether the card was
+// charged.
+func held(d driver.Driver, ledger string, c *faults.Crasher) (*idem.Operation, error) {
+	return idem.NewOperation("held", d, idem.AtLeastOnce, idem.WithWait(time.Minute),
+		idem.WithFailurePolicy(idem.PolicyHold), idem.WithReconcile(func(_ context.Context, key string) (idem.Outcome, error) {
+			if err := effect(ledger+".asked", key, c); err != nil {
+				return idem.Outcome{}, err
+			}
+			data, err := os.ReadFile(ledger)
+			switch {
+			case err == nil && strings.Contains(string(data), "charged "+key+"\n"):
+				return idem.Succeeded("receipt of " + key), nil
+			case err == nil || errors.Is(err, os.ErrNotExist):
+				return idem.NotRun(), nil
+			}
+			return idem.Outcome{}, err
+		}))
+}
+
+func pay(do task, c *faults.Crasher) func(context.Context) (string, error) {
+	return func(context.Context) (string, error) {
+		c.Point("entered")
+		return "receipt of " + do.Key, effect(do.Ledger, "charged "+do.Key, c)
+	}
+}
+
+func charge(ctx context.Context, do task, d driver.Driver, c *faults.Crasher) error {
+	op, err := held(d, do.Ledger, c)
+	if err != nil {
+		return err
+	}
+	got, err := idem.Execute(ctx, do.Key, pay(do, c), idem.On(op))
+	if err == nil && got != "receipt of "+do.Key {
+		err = fmt.Errorf("the call returned %q", got)
+	}
+	return err
+}
+
+// reconcile calls [charge]; it only provides a separate task name. Tests use it for the process
+// that reconciles a key by reading the ledger.
+func reconcile(ctx context.Context, do task, d driver.Driver, c *faults.Crasher) error {
+	return charge(ctx, do, d, c)
+}
+
+func TestKilledPaymentIsReconciledAndChargedOnce(t *testing.T) {
+	t.Parallel()
+	everyStore(t, func(t *testing.T, where place, d driver.Driver) {
+		t.Helper()
+		points := task{Name: "charge", Where: where}.rehearse(t)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for _, row := range []struct {
+			point string
+			asked int
+		}{
+			{"entered", 1},        // there was no effect, so the function runs again
+			{"charged", 1},        // the card was charged, but the outcome is not stored
+			{"after Complete", 0}, // the outcome is stored
+		} {
+			do := task{Name: "charge", Where: where, Key: "died-" + strings.ReplaceAll(row.point, " ", "-"), Ledger: filepath.Join(t.TempDir(), "ledger")}
+			if point := row.point; point == "charged" {
+				do.run(t, 4) // before Claim, after Claim, entered, effect
+			} else {
+				do.diesAt(t, point, points)
+			}
+			do.Name = "reconcile"
+			first, second := do.command(t), do.command(t)
+			wg.Go(func() { // this process and two others call the key at the same time
+				errs := make(chan error, 3)
+				go func() { errs <- first.Run() }()
+				go func() { errs <- second.Run() }()
+				go func() { errs <- charge(t.Context(), do, d, nil) }()
+				for range 3 {
+					if err := <-errs; err != nil {
+						t.Error(err)
+					}
+				}
+				n, asked := counts(t, do.Ledger), counts(t, do.Ledger+".asked")
+				if n["charged "+do.Key] != 1 || asked[do.Key] != row.asked {
+					t.Errorf("%s: charged %d times, asked %d times, want 1 and %d", row.point, n["charged "+do.Key], asked[do.Key], row.asked)
+				}
+				t.Logf("died %s: the ledger has %v, asked %v", row.point, n, asked)
+			})
+		}
+	})
+}
+
+func TestNextProcessReconcilesIfTheFirstIsKilled(t *testing.T) {
+	t.Parallel()
+	everyStore(t, func(t *testing.T, where place, d driver.Driver) {
+		t.Helper()
+		do := task{Name: "charge", Where: where, Key: "pay-42", Ledger: filepath.Join(t.TempDir(), "ledger")}
+		do.run(t, 4)
+		plain, err := idem.NewOperation("held", d, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold), idem.WithWait(time.Minute))
+		testenv.Must(t, err)
+		if _, err := idem.Execute(t.Context(), do.Key, pay(do, nil), idem.On(plain)); !errors.Is(err, idem.ErrOutcomeUnknown) {
+			t.Fatal("the outcome of the dead process should be unknown:", err)
+		}
+		do.Name = "reconcile"
+		points := do.run(t, 5) // before and after the first claim, before and after the claim to reconcile, and reading the ledger
+		if last := points[len(points)-1]; last != "effect "+do.Key {
+			t.Fatalf("%q", points)
+		}
+		testenv.Must(t, charge(t.Context(), do, d, nil))
+		n, asked := counts(t, do.Ledger), counts(t, do.Ledger+".asked")
+		if n["charged "+do.Key] != 1 || asked[do.Key] != 2 {
+			t.Error(n, asked)
+		}
+		t.Logf("the ledger has %v, asked %v", n, asked)
+	})
+}

@@ -1,0 +1,16 @@
+// Package programs tests idem with random programs that combine its features as users do.
+//
+// A program has several threads in several processes that share a store. The threads call operations with random guarantees and
+// options. Calls are nested, run inside transactions, and have steps. Functions fail and panic, contexts end, processes die,
+// connections break, replies are lost, leases expire, and keys are forgotten and resolved. A ledger outside of the store records
+// which effects really happened. After each program, the test checks these rules:
+//
+//   - No call returned an effect that did not happen, or the effect of another request.
+//   - No call had its effect more than once.
+//   - No effect happened more often than the guarantee allows.
+//   - No finished step ran again.
+//
+// If a program breaks a rule, the test makes it as short as possible and prints it with its seed. To run it again:
+//
+//	go -C integration test -run TestPrograms/postgres ./programs -programs=10000 -seed=7
+package programs

@@ -1,0 +1,234 @@
+package programs
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"log"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/jmoiron/sqlx"
+	"github.com/redis/rueidis"
+	_ "modernc.org/sqlite"
+
+	"github.com/idem-go/idem/driver"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
+	idemredis "github.com/idem-go/idem/drivers/redis"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+var (
+	countFlag = flag.Int("programs", 0, "how many programs to run on each store; 0: a few hundred")
+	seedFlag  = flag.Uint64("seed", 0, "the seed of the first program; 0: random in `make test-all`, otherwise 1")
+)
+
+const (
+	atOnce     = 32 // how many programs run at the same time
+	repeats    = 5  // how often a shorter program runs, to find out whether it breaks a rule too
+	shortening = time.Minute
+)
+
+// impatient returns the DSN with a lock wait timeout of one second, which limits how long a duplicate
+// blocks in a caller's transaction. MySQL's default is 50 s.
+func impatient(dsn string) string { return dsn + "&innodb_lock_wait_timeout=1" }
+
+func TestMain(m *testing.M) {
+	testenv.UseMemory()
+	flag.Parse()
+	_ = mysql.SetLogger(log.New(io.Discard, "", 0)) // it would log each connection that breaks
+	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
+		_ = f.Value.Set("6") // test all stores at the same time, because the programs mostly wait
+	}
+	m.Run()
+}
+
+func TestPrograms(t *testing.T) {
+	t.Parallel()
+	for name, open := range map[string]func(testing.TB) *store{
+		"memory": openMemory, "redis": openRedis,
+		"sqlite":   openSQL("sqlite", testenv.SQLite, idemsql.SQLiteDSN),
+		"postgres": openSQL("pgx", testenv.Postgres, func(dsn string) string { return dsn }),
+		"mysql":    openSQL("mysql", testenv.MySQL, impatient),
+		"mariadb":  openSQL("mysql", testenv.MariaDB, impatient),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := open(t)
+			s.name = name
+			s.check(t)
+		})
+	}
+}
+
+// check runs a fixed number of random programs (flag -programs). It stops early if one breaks a rule.
+func (s *store) check(t *testing.T) {
+	t.Helper()
+	count, seed := *countFlag, *seedFlag
+	if count == 0 {
+		count = testenv.Size(200, 2_000)
+	}
+	if seed == 0 {
+		seed = 1
+		if testenv.All() {
+			seed = rand.Uint64()
+		}
+	}
+	var next atomic.Int64
+	var broken atomic.Uint64
+	var workers, left sync.WaitGroup
+	defer left.Wait()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	left.Go(func() { s.watch(ctx) })
+	for range atOnce {
+		workers.Go(func() {
+			for broken.Load() == 0 {
+				n := next.Add(1)
+				if n > int64(count) {
+					return
+				}
+				seed := seed + uint64(n) - 1
+				p := newProgram(seed, s.guarantees())
+				if violation := s.run(t, p, seed, &left); violation != "" && broken.CompareAndSwap(0, seed) {
+					t.Errorf("%s\nseed %d:\n%s", violation, seed, p)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	if seed := broken.Load(); seed != 0 {
+		if p, violation := s.shorten(t, newProgram(seed, s.guarantees()), seed, &left); violation != "" {
+			t.Errorf("shorter: %s\n%s", violation, p)
+		}
+	}
+}
+
+var programs atomic.Int64
+
+// run runs a program. If the program breaks a rule while the machine or the store is stalled, the
+// program is run again.
+func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (violation string) {
+	t.Helper()
+	for range repeats {
+		began := time.Now()
+		if violation = s.runOnce(t, p, seed, left); violation == "" || !s.stalledSince(began) {
+			return violation
+		}
+	}
+	t.Logf("seed %d: the machine is too slow to find out whether this is a violation: %s", seed, violation)
+	return ""
+}
+
+// runOnce runs a program, with new names for its keys.
+func (s *store) runOnce(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (violation string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	id := fmt.Sprintf("p%d-%x", programs.Add(1), rand.Uint32())
+	violation, err := p.play(ctx, s, seed, id, left)
+	if err != nil {
+		return "the program cannot run: " + err.Error()
+	}
+	return violation
+}
+
+// shorten returns the shortest program that it finds within a minute and that still breaks a rule. violation is empty
+// if the violation cannot be reproduced, even with p itself.
+func (s *store) shorten(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (shortest program, violation string) {
+	t.Helper()
+	breaks := func(p program) string {
+		found := make(chan string, repeats)
+		for range repeats {
+			go func() { found <- s.run(t, p, seed, left) }()
+		}
+		violation := ""
+		for range repeats {
+			if v := <-found; v != "" {
+				violation = v
+			}
+		}
+		return violation
+	}
+	violation, until := breaks(p), time.Now().Add(shortening)
+	for shorter := violation != ""; shorter; {
+		shorter = false
+		for _, q := range p.shorter() {
+			if time.Now().After(until) {
+				break
+			}
+			if v := breaks(q); v != "" {
+				p, violation, shorter = q, v, true
+				break
+			}
+		}
+	}
+	return p, violation
+}
+
+func openMemory(t testing.TB) *store {
+	t.Helper()
+	d, err := idemmemory.New(idemmemory.WithMaxRecords(1 << 20))
+	testenv.Must(t, err)
+	return &store{drivers: [2]driver.Driver{d, d}}
+}
+
+func openRedis(t testing.TB) *store {
+	t.Helper()
+	option, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
+	testenv.Must(t, err)
+	client, err := rueidis.NewClient(option)
+	testenv.Must(t, err)
+	t.Cleanup(client.Close)
+	d, err := idemredis.New(client, idemredis.WithPrefix("programs:"))
+	testenv.Must(t, err)
+	return &store{drivers: [2]driver.Driver{d, d}}
+}
+
+// openSQL returns a function that opens a database of a backend. name is the
+// driver of database/sql.
+func openSQL(name string, backend testenv.Name, dsn func(string) string) func(testing.TB) *store {
+	return func(t testing.TB) *store {
+		t.Helper()
+		return newTables(t, name, dsn(testenv.Backend(t, backend)))
+	}
+}
+
+func newTables(t testing.TB, name, dsn string) *store {
+	t.Helper()
+	direct := sqlx.MustOpen(name, dsn)
+	t.Cleanup(func() { _ = direct.Close() })
+	if name != "sqlite" {
+		dsn = breaking(t, dsn)
+	}
+	db, err := sqlx.Open(name, dsn)
+	testenv.Must(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	db.SetMaxOpenConns(4 * atOnce)
+	db.SetMaxIdleConns(4 * atOnce)
+	s := &store{db: db, direct: direct, table: "programs_" + strconv.FormatUint(rand.Uint64(), 36)}
+	for i := range s.drivers {
+		table := idemsql.WithTable(fmt.Sprintf("%s_%d", s.table, i))
+		_, err := idemsql.Open(t.Context(), direct, table)
+		testenv.Must(t, err)
+		d, err := idemsql.New(t.Context(), db, table)
+		testenv.Must(t, err)
+		s.drivers[i] = d
+	}
+	direct.MustExec("CREATE TABLE " + s.table + " (program VARCHAR(40) NOT NULL, run VARCHAR(40) NOT NULL)")
+	direct.MustExec("CREATE INDEX " + s.table + "_program ON " + s.table + " (program, run)")
+	t.Cleanup(func() {
+		for _, suffix := range []string{"", "_0", "_0_version", "_1", "_1_version"} {
+			direct.MustExec("DROP TABLE " + s.table + suffix)
+		}
+	})
+	return s
+}

@@ -1,0 +1,147 @@
+package routers_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/gin-gonic/gin"
+	"github.com/go-chi/chi/v5"
+	"github.com/labstack/echo/v4"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/rules"
+)
+
+func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
+
+// routers builds a server for each router, with the middleware around its routes. The tests of
+// package idemhttp use the standard mux with the middleware inside it, around each handler.
+var routers = map[string]func(protect rules.Middleware, fn http.Handler) http.Handler{
+	"net/http, outside": func(protect rules.Middleware, fn http.Handler) http.Handler {
+		mux := http.NewServeMux()
+		mux.Handle("/payments", fn)
+		mux.Handle("/refunds", fn)
+		return protect(mux)
+	},
+	"chi": func(protect rules.Middleware, fn http.Handler) http.Handler {
+		r := chi.NewRouter()
+		r.Use(protect)
+		r.Handle("/payments", fn)
+		r.Handle("/refunds", fn)
+		return r
+	},
+	"echo": func(protect rules.Middleware, fn http.Handler) http.Handler {
+		e := echo.New()
+		e.Use(echo.WrapMiddleware(protect))
+		e.Any("/payments", echo.WrapHandler(fn))
+		e.Any("/refunds", echo.WrapHandler(fn))
+		return e
+	},
+	"gin": func(protect rules.Middleware, fn http.Handler) http.Handler {
+		gin.SetMode(gin.ReleaseMode)
+		g := gin.New()
+		g.Any("/payments", gin.WrapH(protect(fn)))
+		g.Any("/refunds", gin.WrapH(protect(fn)))
+		return g
+	},
+}
+
+func TestRulesHoldUnderEveryRouter(t *testing.T) {
+	t.Parallel()
+	for name, build := range routers {
+		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
+			for _, http2 := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s/%v/http2=%v", name, g, http2), func(t *testing.T) {
+					t.Parallel()
+					rules.Setup{Open: memory, Guarantee: g, HTTP2: http2, Build: build}.Run(t)
+				})
+			}
+		}
+	}
+}
+
+func memory(t *testing.T) driver.Driver {
+	t.Helper()
+	store, err := idemmemory.New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return store
+}
+
+// Without the second middleware, the first one would store an empty response before echo writes the
+// error.
+func TestErrorOfAnEchoHandlerIsItsResponse(t *testing.T) {
+	t.Parallel()
+	s := rules.Setup{Open: memory, Guarantee: idem.AtLeastOnce, Build: func(protect rules.Middleware, fn http.Handler) http.Handler {
+		e := echo.New()
+		e.Use(echo.WrapMiddleware(protect), func(next echo.HandlerFunc) echo.HandlerFunc {
+			return func(c echo.Context) error {
+				if err := next(c); err != nil {
+					c.Error(err)
+				}
+				return nil
+			}
+		})
+		e.POST("/payments", func(c echo.Context) error {
+			fn.ServeHTTP(httptest.NewRecorder(), c.Request())
+			return echo.NewHTTPError(http.StatusPaymentRequired, "declined")
+		})
+		return e
+	}}
+	v := s.Serve(t)
+	v.Handler = func(http.ResponseWriter, *http.Request) {}
+	for range 2 {
+		if a := v.Send(rules.Request{Key: "k"}); a.Status != http.StatusPaymentRequired || v.Runs.Load() != 1 {
+			t.Errorf("got %+v after %d runs, want the status PaymentRequired and 1 run", a, v.Runs.Load())
+		}
+	}
+}
+
+func TestGinHandlerCanStreamItsResponse(t *testing.T) {
+	t.Parallel()
+	s := rules.Setup{Open: memory, Guarantee: idem.AtLeastOnce, Build: func(protect rules.Middleware, fn http.Handler) http.Handler {
+		g := gin.New()
+		g.POST("/payments", func(c *gin.Context) {
+			fn.ServeHTTP(httptest.NewRecorder(), c.Request)
+			lines := 0
+			c.Stream(func(w io.Writer) bool {
+				lines++
+				_, _ = io.WriteString(w, "line\n")
+				return lines < 3
+			})
+		})
+		return protect(g)
+	}}
+	v := s.Serve(t)
+	v.Handler = func(http.ResponseWriter, *http.Request) {}
+	for range 2 {
+		if a := v.Send(rules.Request{Key: "k"}); a.Body != "line\nline\nline\n" || v.Runs.Load() != 1 {
+			t.Errorf("got %+v after %d runs, want three lines and 1 run", a, v.Runs.Load())
+		}
+	}
+}
+
+func TestBrokenResponseIsNotEmptyAlthoughGinRecoversThePanic(t *testing.T) {
+	t.Parallel()
+	s := rules.Setup{Open: memory, Guarantee: idem.AtLeastOnce, Build: func(protect rules.Middleware, fn http.Handler) http.Handler {
+		g := gin.New()
+		g.Use(gin.RecoveryWithWriter(io.Discard))
+		g.POST("/payments", gin.WrapH(protect(fn)))
+		return g
+	}}
+	v := s.Serve(t)
+	v.Handler = func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "a part")
+		panic(http.ErrAbortHandler)
+	}
+	if a, err := v.Try(t.Context(), rules.Request{Key: "k"}); err == nil {
+		t.Errorf("got %+v, want a broken connection", a)
+	}
+}

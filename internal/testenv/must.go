@@ -1,0 +1,12 @@
+package testenv
+
+import "testing"
+
+// Must ends the test with a failure if err is not nil.
+func Must(tb testing.TB, err error) {
+	tb.Helper()
+
+	if err != nil {
+		tb.Fatal(err)
+	}
+}

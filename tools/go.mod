@@ -1,0 +1,98 @@
+module github.com/idem-go/idem/tools
+
+go 1.26.0
+
+require (
+	connectrpc.com/connect v1.21.1
+	github.com/gofiber/fiber/v3 v3.7.0
+	github.com/golangci/misspell v0.8.0
+	github.com/idem-go/idem v0.0.0
+	github.com/idem-go/idem/codec/zstd v0.0.0-00010101000000-000000000000
+	github.com/idem-go/idem/conformance/histories v0.0.0-00010101000000-000000000000
+	github.com/idem-go/idem/idemotel v0.0.0-00010101000000-000000000000
+	github.com/idem-go/idem/transports/idemconnect v0.0.0-00010101000000-000000000000
+	github.com/idem-go/idem/transports/idemgrpc v0.0.0-00010101000000-000000000000
+	github.com/idem-go/idem/transports/idemhttp/client v0.0.0-00010101000000-000000000000
+	github.com/idem-go/idem/transports/idemmcp v0.0.0-00010101000000-000000000000
+	github.com/idem-go/idem/transports/idemnats v0.0.0-00010101000000-000000000000
+	github.com/jackc/pgx/v5 v5.12.0
+	github.com/jmoiron/sqlx v1.4.0
+	github.com/labstack/echo/v4 v4.16.5
+	github.com/modelcontextprotocol/go-sdk v1.9.1
+	github.com/nats-io/nats.go v1.55.0
+	github.com/redis/rueidis v1.0.79
+	github.com/yuin/goldmark v1.8.7
+	golang.org/x/mod v0.44.0
+	golang.org/x/tools v0.54.0
+	google.golang.org/grpc v1.85.0
+)
+
+require (
+	github.com/anishathalye/porcupine v1.3.1 // indirect
+	github.com/cenkalti/backoff/v5 v5.0.3 // indirect
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	github.com/dustin/go-humanize v1.1.0 // indirect
+	github.com/go-logr/logr v1.4.4 // indirect
+	github.com/go-logr/stdr v1.2.2 // indirect
+	github.com/gofiber/schema v1.9.3 // indirect
+	github.com/gofiber/utils/v2 v2.6.4 // indirect
+	github.com/google/jsonschema-go v0.4.3 // indirect
+	github.com/google/uuid v1.6.0 // indirect
+	github.com/idem-go/idem/transports/internal/rpc v0.0.0 // indirect
+	github.com/jackc/pgpassfile v1.0.0 // indirect
+	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
+	github.com/jackc/puddle/v2 v2.2.3 // indirect
+	github.com/klauspost/compress v1.20.4 // indirect
+	github.com/labstack/gommon v0.5.0 // indirect
+	github.com/mattn/go-colorable v0.1.16 // indirect
+	github.com/mattn/go-isatty v0.0.24 // indirect
+	github.com/molecule-man/go-brrr v1.3.1 // indirect
+	github.com/nats-io/nkeys v0.4.17 // indirect
+	github.com/nats-io/nuid v1.0.1 // indirect
+	github.com/philhofer/fwd v1.2.1 // indirect
+	github.com/segmentio/asm v1.1.3 // indirect
+	github.com/segmentio/encoding v0.5.4 // indirect
+	github.com/tinylib/msgp v1.6.5 // indirect
+	github.com/valyala/bytebufferpool v1.0.0 // indirect
+	github.com/valyala/fasthttp v1.78.0 // indirect
+	github.com/valyala/fasttemplate v1.2.2 // indirect
+	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
+	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+	github.com/yosida95/uritemplate/v3 v3.0.2 // indirect
+	go.opentelemetry.io/auto/sdk v1.2.2 // indirect
+	go.opentelemetry.io/otel v1.48.0 // indirect
+	go.opentelemetry.io/otel/log v1.48.0 // indirect
+	go.opentelemetry.io/otel/metric v1.48.0 // indirect
+	go.opentelemetry.io/otel/trace v1.48.0 // indirect
+	golang.org/x/crypto v0.61.0 // indirect
+	golang.org/x/net v0.65.0 // indirect
+	golang.org/x/oauth2 v0.37.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
+	golang.org/x/time v0.16.0 // indirect
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20260921155816-b14227669459 // indirect
+	google.golang.org/protobuf v1.36.12 // indirect
+	pgregory.net/rapid v1.3.0 // indirect
+)
+
+replace (
+	github.com/idem-go/idem => ../
+	github.com/idem-go/idem/codec/protobuf => ../codec/protobuf
+	github.com/idem-go/idem/codec/zstd => ../codec/zstd
+	github.com/idem-go/idem/conformance/histories => ../conformance/histories
+	github.com/idem-go/idem/drivers/redis/goredis => ../drivers/redis/goredis
+	github.com/idem-go/idem/idemotel => ../idemotel
+	github.com/idem-go/idem/transports/idemasynq => ../transports/idemasynq
+	github.com/idem-go/idem/transports/idemconnect => ../transports/idemconnect
+	github.com/idem-go/idem/transports/idemgrpc => ../transports/idemgrpc
+	github.com/idem-go/idem/transports/idemhttp/client => ../transports/idemhttp/client
+	github.com/idem-go/idem/transports/idemkafka => ../transports/idemkafka
+	github.com/idem-go/idem/transports/idemmcp => ../transports/idemmcp
+	github.com/idem-go/idem/transports/idemnats => ../transports/idemnats
+	github.com/idem-go/idem/transports/idemrabbitmq => ../transports/idemrabbitmq
+	github.com/idem-go/idem/transports/idemriver => ../transports/idemriver
+	github.com/idem-go/idem/transports/idemstreams => ../transports/idemstreams
+	github.com/idem-go/idem/transports/idemwatermill => ../transports/idemwatermill
+	github.com/idem-go/idem/transports/internal/rpc => ../transports/internal/rpc
+)
