@@ -1,6 +1,7 @@
 package idem
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ type call struct {
 	settings *settings // the operation's, or a copy that the call has changed
 	key      string    // as passed by the caller
 	typ      *outcome.Type
+	former   formerFingerprints
 	steps    steps
 	timed    bool          // runTime is measured, because there is an Observer.End
 	runTime  time.Duration // how long the function ran
@@ -46,6 +48,7 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	if c.typ, err = c.op.resultType(w.resultType(), c.settings); err != nil {
 		return c.info(), c.fail(ErrConfig, err)
 	}
+	c.former = r.former
 	stored := r.storedKey(c.op, key)
 	if err := c.op.engine.CheckNesting(ctx, stored); err != nil {
 		return c.info(), c.fail(ErrConfig, err)
@@ -78,7 +81,7 @@ func (c *call) observe(ctx context.Context, w work, ec engine.Call) (info Info, 
 
 // run passes the call to the engine, and turns the engine's answer into a result or an error.
 func (c *call) run(ctx context.Context, e *engine.Engine, w work, ec *engine.Call) (Info, engine.Answer, error) {
-	a, err := e.Execute(ctx, ec)
+	a, err := c.ask(ctx, e, ec)
 	info := c.info()
 	info.Fence, info.Attempt, info.Owner, info.Recorded = a.Record.Fence, a.Record.Attempt, a.Record.Owner, a.Recorded
 	if a.Record.Decision != driver.DecisionUncertain {
@@ -98,6 +101,37 @@ func (c *call) run(ctx context.Context, e *engine.Engine, w work, ec *engine.Cal
 	}
 	info.Replayed = a.Record.Decision == driver.DecisionCompleted
 	return info, a, c.answer(w, ec.Key, &a.Record)
+}
+
+// ask passes the call to the engine. If the record has a former fingerprint of the request, ask
+// puts that fingerprint into ec and asks again, so the engine and the drivers compare only one.
+func (c *call) ask(ctx context.Context, e *engine.Engine, ec *engine.Call) (engine.Answer, error) {
+	a, err := e.Execute(ctx, ec)
+	if err != nil || a.Ran || driver.SameFingerprint(a.Record.Fingerprint, ec.Fingerprint) {
+		return a, err
+	}
+
+	same, err := c.former.contain(a.Record.Fingerprint, c.op.fingerprintKey)
+	if err != nil {
+		return engine.Answer{}, c.fail(ErrConfig, err)
+	}
+	if !same {
+		return a, nil
+	}
+
+	current := ec.Fingerprint
+	ec.Fingerprint = a.Record.Fingerprint
+	if a.Record.Decision == driver.DecisionCompleted {
+		return a, nil
+	}
+	a, err = e.Execute(ctx, ec)
+	if err != nil || a.Ran || !bytes.Equal(a.Record.Fingerprint, current) {
+		return a, err
+	}
+
+	// The record was removed, and a duplicate has made a new one.
+	ec.Fingerprint = current
+	return e.Execute(ctx, ec)
 }
 
 // answer turns a record of the store into what a duplicate gets. It decodes the stored result into

@@ -1,7 +1,10 @@
 package idem
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
@@ -51,18 +54,72 @@ func WithClassifier(f ClassifierFunc) Option {
 	})
 }
 
-// IsDomain implements [engine.Task].
-func (c *call) IsDomain(err error) bool { return c.classify(err) == KindDomain }
+// Transient marks err as a failure that may not recur ([KindInfrastructure]), so it is never
+// stored. Under AtMostOnce, the outcome of the key becomes unknown. The returned error wraps err and
+// has the same text. Transient returns nil if err is nil.
+func Transient(err error) error { return mark(err, KindInfrastructure) }
 
-// classify returns the kind of a failure. If a classifier panics, the kind is KindBug.
-func (c *call) classify(err error) FailureKind {
+// Permanent marks err as the answer to the request ([KindDomain]), so duplicates get it if the
+// operation stores failures. The returned error wraps err and has the same text. Permanent returns
+// nil if err is nil. If an error is marked more than once, the outermost mark counts.
+func Permanent(err error) error { return mark(err, KindDomain) }
+
+func mark(err error, kind FailureKind) error {
+	if err == nil {
+		return nil
+	}
+	return &failure.MarkedError{Err: err, Kind: kind}
+}
+
+// IsDomain implements [engine.Task].
+func (c *call) IsDomain(ctx context.Context, err error) bool {
+	if kind := c.classify(ctx, err); kind != KindUnknown {
+		return kind == KindDomain
+	}
+	if failure.Ended(ctx) { // the error may be the interruption in other words
+		return false
+	}
+	if run, ok := FromContext(ctx); ok && c.storesFailures() {
+		run.reportUnclassified(ctx, err)
+	}
+	return true
+}
+
+// storesFailures reports whether the call stores a failure of KindDomain.
+func (c *call) storesFailures() bool {
+	return engine.Decide(c.op.guarantee, c.settings.Policy, engine.FailedDomain) == engine.Store
+}
+
+// reportUnclassified sends [NoticeUnclassified], unless the operation has sent it for the type of
+// err. The notice leaves out the text of err, which may contain personal data.
+func (a *Attempt) reportUnclassified(ctx context.Context, err error) {
+	c := a.call()
+	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
+	if _, reported := c.op.unclassified.LoadOrStore(name, true); reported {
+		return
+	}
+
+	remedy := fmt.Errorf("idem does not know this error of type %s, and stores it as a permanent failure: "+
+		"return idem.Transient(err) if a retry may succeed and idem.Permanent(err) if not, or use WithClassifier", name)
+	c.Notify(ctx, engine.Notice{Kind: engine.NoticeUnclassified, Fence: a.Fence(), Attempt: a.Number(), Err: remedy})
+}
+
+// classify returns the kind of the failure of a function that ran with ctx, or KindUnknown if nobody
+// knows the error. If a classifier panics, the kind is KindBug.
+func (c *call) classify(ctx context.Context, err error) FailureKind {
 	kind := KindBug
-	_ = outcome.Guard(func() error { kind = c.askClassifiers(err); return nil })
+	_ = outcome.Guard(func() error {
+		kind = c.askClassifiers(ctx, err)
+		return nil
+	})
 	return kind
 }
 
-func (c *call) askClassifiers(err error) FailureKind {
-	if kind := classifyNested(err); kind != KindUnknown {
+func (c *call) askClassifiers(ctx context.Context, err error) FailureKind {
+	if failure.Interrupted(ctx, err) {
+		return KindInfrastructure
+	}
+	if kind := cmp.Or(classifyNested(err), failure.Marked(err)); kind != KindUnknown {
 		return kind
 	}
 	if f := c.settings.classifier; f != nil {
@@ -86,7 +143,7 @@ func (c *call) askClassifiers(err error) FailureKind {
 	if failure.Transient(err) {
 		return KindInfrastructure
 	}
-	return KindDomain
+	return KindUnknown
 }
 
 // classifyNested classifies the idem errors that must never be stored as an outcome, such as
@@ -124,12 +181,18 @@ func ReplayableOnly(error) FailureKind { return kindReplayableOnly }
 // call.
 func (op *Operation) Classify(err error) FailureKind {
 	c := call{op: op, settings: &op.defaults}
-	return c.classify(err)
+	return cmp.Or(c.classify(context.Background(), err), KindDomain)
 }
 
 // Records reports whether the operation stores err if a function returns it, and replays it to
 // duplicates. Only failures of [KindDomain] are stored, and none under ExactlyOnce, [PolicyRelease]
-// or [PolicyHold]. Transports call Records to decide whether to store their response to a failure.
-func (op *Operation) Records(err error) bool {
-	return op.guarantee != ExactlyOnce && op.defaults.Policy == engine.PolicyCache && op.Classify(err) == KindDomain
+// or [PolicyHold]. Inside a function, use [Operation.RecordsContext].
+func (op *Operation) Records(err error) bool { return op.RecordsContext(context.Background(), err) }
+
+// RecordsContext is like [Operation.Records], for a function that runs with the context ctx. It
+// also returns false if the end of ctx may have caused the failure, and it sends
+// [NoticeUnclassified]. Transports call it to decide whether to store their response to a failure.
+func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
+	c := call{op: op, settings: &op.defaults}
+	return c.storesFailures() && c.IsDomain(ctx, err)
 }

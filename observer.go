@@ -93,6 +93,10 @@ const (
 	NoticeRetry       NoticeKind = 6 // a request to the store failed and is repeated
 	NoticeResumed     NoticeKind = 7 // [Operation.Resume] runs an unfinished function again
 	NoticeNotResumed  NoticeKind = 8 // an unfinished function cannot be resumed, or the input of a call was not stored
+
+	// NoticeUnclassified says that a failure is stored as permanent only because idem does not know
+	// its error. It is sent once for each operation and type of error; see [ClassifierFunc].
+	NoticeUnclassified NoticeKind = 9
 )
 
 // String returns the kind as a short phrase.
@@ -114,6 +118,8 @@ func (k NoticeKind) String() string {
 		return "resumed"
 	case NoticeNotResumed:
 		return "not resumed"
+	case NoticeUnclassified:
+		return "unclassified error"
 	default:
 		return "notice"
 	}
@@ -138,7 +144,7 @@ func (c *call) Notify(ctx context.Context, n engine.Notice) {
 			c.op.log().LogAttrs(ctx, slog.LevelError, "idem: the function Observer.Notice panicked", slog.String("error", err.Error()))
 		}
 	}
-	if kind != NoticeLeaseLost && kind != NoticeNotRecorded && kind != NoticeFailedOpen && kind != NoticeNotResumed {
+	if kind != NoticeLeaseLost && kind != NoticeNotRecorded && kind != NoticeFailedOpen && kind != NoticeNotResumed && kind != NoticeUnclassified {
 		return
 	}
 	attrs := []slog.Attr{

@@ -38,6 +38,7 @@ type Operation struct {
 	format         outcome.Format
 	typeNames      map[reflect.Type][]string // set by WithTypeName: the name that is stored, then the former ones
 	types          *sync.Map                 // from reflect.Type to *outcome.Type, for the codec of the operation
+	unclassified   *sync.Map                 // the names of the error types that NoticeUnclassified has reported
 	logger         *slog.Logger              // nil: slog.Default()
 	cacheSize      int                       // of the local cache; 0: off
 
@@ -83,14 +84,10 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 			return nil, configError(alias, "%w", err)
 		}
 	}
-	if err := op.check(&op.defaults); err != nil {
+	if err := op.checkDefaults(); err != nil {
 		return nil, configError(alias, "%w", err)
 	}
-	for _, e := range op.format.Errors {
-		if err := e.Check(op.defaults.codec); err != nil {
-			return nil, configError(alias, "%w", err)
-		}
-	}
+	op.unclassified = new(sync.Map)
 	op.resetTypeCache()
 	op.scope, op.nestedScope = identity.JoinScope(op.space), identity.AppendPart("", op.space)
 	op.engine = engine.New(d, g, op.cacheSize)
@@ -119,11 +116,21 @@ func (op *Operation) With(opts ...Option) (*Operation, error) {
 			return nil, configError(op.alias, "%w", err)
 		}
 	}
-	if err := changed.check(&changed.defaults); err != nil {
+	if err := changed.checkDefaults(); err != nil {
 		return nil, configError(op.alias, "%w", err)
 	}
 	changed.resetTypeCache()
 	return &changed, nil
+}
+
+// checkDefaults returns an error if the options of the operation contradict each other.
+func (op *Operation) checkDefaults() error {
+	for _, e := range op.format.Errors {
+		if err := e.Check(op.defaults.codec); err != nil {
+			return err
+		}
+	}
+	return op.check(&op.defaults)
 }
 
 // resetTypeCache gives op an empty cache of result types if its codec has changed. A cache is valid

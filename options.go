@@ -7,7 +7,6 @@ import (
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/identity"
 )
 
 // OperationOption is an option of [NewOperation].
@@ -40,28 +39,25 @@ type KeyOption interface {
 // The type of an option decides which functions accept it. operationSetting, an [OperationOption],
 // is in operationoptions.go.
 type (
-	settingOption     func(s *settings, op *Operation) error // an Option
-	onOption          struct{ op *Operation }                // this and the next type are ExecuteOptions
-	fingerprintOption func(secret []byte) ([]byte, error)
-	scopeOption       string // this and the next type are KeyOptions
-	fenceOption       int64
+	settingOption func(s *settings, op *Operation) error // an Option
+	onOption      struct{ op *Operation }                // an ExecuteOption
+	scopeOption   string                                 // this and the next type are KeyOptions
+	fenceOption   int64
 )
 
-func (settingOption) operationOption()   {}
-func (settingOption) wrapOption()        {}
-func (settingOption) executeOption()     {}
-func (Alias) wrapOption()                {}
-func (Alias) executeOption()             {}
-func (onOption) wrapOption()             {}
-func (onOption) executeOption()          {}
-func (fingerprintOption) wrapOption()    {}
-func (fingerprintOption) executeOption() {}
-func (scopeOption) wrapOption()          {}
-func (scopeOption) executeOption()       {}
-func (scopeOption) keyOption()           {}
-func (fenceOption) wrapOption()          {}
-func (fenceOption) executeOption()       {}
-func (fenceOption) keyOption()           {}
+func (settingOption) operationOption() {}
+func (settingOption) wrapOption()      {}
+func (settingOption) executeOption()   {}
+func (Alias) wrapOption()              {}
+func (Alias) executeOption()           {}
+func (onOption) wrapOption()           {}
+func (onOption) executeOption()        {}
+func (scopeOption) wrapOption()        {}
+func (scopeOption) executeOption()     {}
+func (scopeOption) keyOption()         {}
+func (fenceOption) wrapOption()        {}
+func (fenceOption) executeOption()     {}
+func (fenceOption) keyOption()         {}
 
 // On selects the operation of the call. Use either On or an [Alias]: a call with both returns
 // [ErrConfig].
@@ -77,24 +73,6 @@ func WithScope(s string) KeyOption { return scopeOption(s) }
 // after you inspected the record. [Execute] refuses this option. Default: the fence that the record
 // has now.
 func IfFence(n int64) KeyOption { return fenceOption(n) }
-
-// WithFingerprint stores a hash of the request v with the key. If a later call has the same key but
-// a different request, it returns [ErrMismatch]. A call without a fingerprint is not compared. If
-// the first call has failed and its failure is not stored, a different request can use the key
-// after 10 minutes (immediately under ExactlyOnce).
-//
-// v is encoded as JSON, and the order of an object's members does not matter. To pass a document
-// that is already JSON, use [encoding/json.RawMessage]. If fields are given, only these members are
-// compared. A field can be a path, such as "order.id". Default: no fingerprint.
-func WithFingerprint(v any, fields ...string) ExecuteOption {
-	return fingerprintOption(func(secret []byte) ([]byte, error) { return identity.Fingerprint(secret, v, fields...) })
-}
-
-// WithFingerprintBytes is like [WithFingerprint], for a request that is compared byte by byte.
-// Default: no fingerprint.
-func WithFingerprintBytes(b []byte) ExecuteOption {
-	return fingerprintOption(func(secret []byte) ([]byte, error) { return identity.FingerprintBytes(secret, b), nil })
-}
 
 // WithLeaseTTL sets how long a lease lasts unless it is renewed, at least 1 ms. While the function
 // runs, idem renews the lease each time a third of it has passed. If the process dies, the lease

@@ -46,6 +46,7 @@ const (
 type request struct {
 	scope       string // the stored form of the nested scopes, before it is shortened; empty: none
 	fingerprint []byte
+	former      formerFingerprints
 	fence       int64
 	input       *inputOption // nil: the call cannot be resumed
 	generation  int64        // see [engine.Call]
@@ -69,7 +70,12 @@ func (r *request) add(o any, op *Operation) (err error) {
 	case resumedOption:
 		r.fingerprint, r.generation = o.key.Fingerprint, o.key.Generation
 	case fingerprintOption:
-		r.fingerprint, err = o(op.fingerprintKey)
+		var found identity.Fingerprints
+		found, err = o(op.fingerprintKey)
+		r.fingerprint, r.former.ofLibrary = found.Current, found.Former
+	case formerFingerprintOption:
+		r.former.ofProgram = append(r.former.ofProgram, o)
+		err = errIfNil("WithFormerFingerprint", o == nil)
 	}
 	return err
 }

@@ -133,6 +133,7 @@ func storeStep(ctx context.Context, run *engine.Run, parent *call, w work, path 
 	s.Retention, s.FailureRetention, s.Tombstone = engine.Sum(2*StepRetention, s.MaxLease), 0, 0
 	s.Wait = 2 * s.LeaseTTL // the process of an earlier run may have died in the step, and its lease must expire first
 	c.settings = &s
+	c.former = parent.former
 	if c.typ, err = c.op.resultType(w.resultType(), &s); err != nil {
 		return c.fail(ErrConfig, err)
 	}

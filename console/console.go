@@ -69,6 +69,9 @@ func New(d driver.Driver, opts ...Option) (http.Handler, error) {
 	}
 	h := &handler{logger: slog.Default()}
 	for _, option := range opts {
+		if option == nil {
+			return nil, errors.New("console: an option must not be nil")
+		}
 		if err := option(h); err != nil {
 			return nil, err
 		}

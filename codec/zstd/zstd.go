@@ -50,6 +50,9 @@ func WithMaxSize(n int) Option { return func(t *transform) { t.maxSize = n } }
 func New(opts ...Option) (codec.Transform, error) {
 	t := &transform{threshold: DefaultThreshold, maxSize: DefaultMaxSize}
 	for _, o := range opts {
+		if o == nil {
+			return nil, errors.New("zstd: an option must not be nil")
+		}
 		o(t)
 	}
 	if t.threshold < 0 || t.maxSize < 1 {

@@ -59,8 +59,8 @@ type Task interface {
 	// Run runs the function and keeps its result. ctx is a [*Run].
 	Run(ctx context.Context) error
 	// IsDomain reports whether a failure of the function is of [driver.KindDomain], so that another
-	// run would fail in the same way.
-	IsDomain(failure error) bool
+	// run would fail in the same way. ctx is the context that the function ran with.
+	IsDomain(ctx context.Context, failure error) bool
 	// Encode returns the stored form of the failure, or of the result of Run if failure is nil. If
 	// short is true, the full form was too large for the store, and Encode returns a shorter one.
 	// If Encode returns nil, the engine stores nothing and releases the key.
@@ -181,14 +181,15 @@ type NoticeKind uint8
 
 // The kinds of events.
 const (
-	NoticeWaiting     NoticeKind = iota + 1 // the call waits, because another call is running the key
-	NoticeTakeover                          // the call takes over a key whose lease has expired, or that was left unfinished
-	NoticeLeaseLost                         // the lease ended while the function ran
-	NoticeNotRecorded                       // the outcome could not be stored, or the key could not be released
-	NoticeFailedOpen                        // the store has failed, and the function runs without protection
-	NoticeRetry                             // a request to the store has failed and is repeated
-	NoticeResumed                           // an unfinished function runs again
-	NoticeNotResumed                        // an unfinished function cannot be resumed, or the input of a call was not stored
+	NoticeWaiting      NoticeKind = iota + 1 // the call waits, because another call is running the key
+	NoticeTakeover                           // the call takes over a key whose lease has expired, or that was left unfinished
+	NoticeLeaseLost                          // the lease ended while the function ran
+	NoticeNotRecorded                        // the outcome could not be stored, or the key could not be released
+	NoticeFailedOpen                         // the store has failed, and the function runs without protection
+	NoticeRetry                              // a request to the store has failed and is repeated
+	NoticeResumed                            // an unfinished function runs again
+	NoticeNotResumed                         // an unfinished function cannot be resumed, or the input of a call was not stored
+	NoticeUnclassified                       // a failure is stored although nobody has classified it
 )
 
 // Notice is an event during a call.

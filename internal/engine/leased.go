@@ -197,7 +197,7 @@ func (e *Engine) runClaimed(
 	a.Ran, end.ending = true, Failed
 	if err = c.Task.Run(run); err == nil {
 		end.ending = Succeeded
-	} else if c.Task.IsDomain(err) {
+	} else if c.Task.IsDomain(run, err) {
 		end = runEnd{ending: FailedDomain, failure: err}
 	}
 	return a, err

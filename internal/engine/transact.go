@@ -65,14 +65,15 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 // the short form of the result was sent. last reports whether this was the last run that the call
 // may make.
 func (t *transaction) retryOrError(ctx context.Context, c *Call, short, last bool) (again bool, err error) {
+	if t.ran && t.failure == nil && errors.Is(t.err, driver.ErrTooLarge) && !short && !last {
+		return true, nil // the next run stores the short form
+	}
 	last = last || t.joined // only the caller can repeat a transaction that it has begun
 	switch {
 	case t.failure != nil:
 		return !last && errors.Is(t.err, driver.ErrConflict), t.failure
 	case !t.ran:
 		return false, StoreProblem(ctx, t.err)
-	case errors.Is(t.err, driver.ErrTooLarge) && !short: // run again, and store the short form
-		return true, nil
 	case isAny(t.err, driver.ErrConflict, driver.ErrBusy, errNotCommitted):
 		return !last, StoreProblem(ctx, t.err)
 	case errors.Is(t.err, driver.ErrUnknown):
@@ -80,7 +81,7 @@ func (t *transaction) retryOrError(ctx context.Context, c *Call, short, last boo
 			return false, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
 		return false, &Problem{Reason: OutcomeUnknown, RetryAfter: retryAfter, Detail: "the reply to the commit was lost", Err: t.err}
-	case !isFinal(t.err) && c.Task.IsDomain(t.err): // what the function wrote violates a constraint
+	case !isFinal(t.err) && c.Task.IsDomain(ctx, t.err): // what the function wrote violates a constraint
 		return false, t.err
 	}
 	return false, StoreProblem(ctx, t.err)

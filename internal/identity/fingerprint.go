@@ -32,6 +32,12 @@ const (
 	kindBytes = "bytes\x00"
 )
 
+// Fingerprints are the fingerprints that the record of a request may have.
+type Fingerprints struct {
+	Current []byte // what is stored with a new record
+	Former  []byte // what an earlier release stored for the request; nil: the same as Current
+}
+
 // FingerprintBytes returns the fingerprint of a request that is compared byte by
 // byte. The secret may be nil.
 func FingerprintBytes(secret, request []byte) []byte { return digest(secret, kindBytes, request) }

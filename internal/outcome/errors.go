@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/internal/failure"
 )
 
 // Error describes errors that a duplicate can recognise: all errors of a type,
@@ -76,13 +77,13 @@ func walk(err error, f func(error) bool) {
 	_ = Guard(func() error { visit(err); return nil })
 }
 
-// typeOf returns the type of an error, for people who read the stored failure. It
-// ignores the types of packages errors and fmt, which only carry a text or another
+// ErrorType returns the type of an error, for people who read the stored failure. It
+// ignores the types of packages errors, fmt and failure, which only carry a text or another
 // error.
-func typeOf(err error) (name string) {
+func ErrorType(err error) (name string) {
 	walk(err, func(err error) bool {
 		switch t := BaseType(reflect.TypeOf(err)); t.PkgPath() {
-		case "errors", "fmt":
+		case "errors", "fmt", reflect.TypeFor[failure.MarkedError]().PkgPath():
 			return true
 		default:
 			name = reflect.TypeOf(err).String()

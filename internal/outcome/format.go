@@ -73,7 +73,7 @@ func (f *Format) Omitted(key driver.Key) []byte {
 // recognise. If short is true, or if the full form is too large, only the beginning of the text is
 // stored. If a transform fails, only the fact that there was a failure is stored, and err says why.
 func (f *Format) Failure(key driver.Key, c codec.Codec, failure error, short bool) (stored []byte, err error) {
-	text, first, rest := "", typeOf(failure), []byte(nil)
+	text, first, rest := "", ErrorType(failure), []byte(nil)
 	if !f.HideText {
 		text = strings.ToValidUTF8(textOf(failure), "\uFFFD")
 	}

@@ -1,0 +1,87 @@
+package idem
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/idem-go/idem/internal/identity"
+)
+
+// WithFingerprint stores a hash of the request v with the key. If a later call has the same key but
+// a different request, it returns [ErrMismatch]. A call without a fingerprint is not compared. If
+// the first call has failed and its failure is not stored, a different request can use the key
+// after 10 minutes (immediately under ExactlyOnce).
+//
+// v is encoded as JSON, and the order of an object's members does not matter. To pass a document
+// that is already JSON, use [encoding/json.RawMessage]. If fields are given, only these members are
+// compared. A field can be a path, such as "order.id". Default: no fingerprint.
+func WithFingerprint(v any, fields ...string) ExecuteOption {
+	return fingerprintOption(func(secret []byte) (identity.Fingerprints, error) {
+		current, err := identity.Fingerprint(secret, v, fields...)
+		return identity.Fingerprints{Current: current}, err
+	})
+}
+
+// WithFingerprintBytes is like [WithFingerprint], for a request that is compared byte by byte.
+// Default: no fingerprint.
+func WithFingerprintBytes(b []byte) ExecuteOption {
+	return fingerprintOption(func(secret []byte) (identity.Fingerprints, error) {
+		return identity.Fingerprints{Current: identity.FingerprintBytes(secret, b)}, nil
+	})
+}
+
+// WithFormerFingerprint names the fingerprint that an earlier version of the program stored for the
+// same request. A record with that fingerprint matches the call. Use it when you change what a
+// fingerprint covers, so that requests can be retried across the deployment. New records get the
+// fingerprint of [WithFingerprint] or [WithFingerprintBytes].
+//
+// former returns one of those two options, or nil if the request had no other fingerprint. It is
+// called only if a record does not match otherwise, and concurrently if steps run in parallel. The
+// former fingerprint of a request must not be the present one of a different request. The option
+// may be given more than once. Default: none.
+func WithFormerFingerprint(former func() ExecuteOption) ExecuteOption {
+	return formerFingerprintOption(former)
+}
+
+type (
+	fingerprintOption       func(secret []byte) (identity.Fingerprints, error)
+	formerFingerprintOption func() ExecuteOption
+)
+
+func (fingerprintOption) wrapOption()          {}
+func (fingerprintOption) executeOption()       {}
+func (formerFingerprintOption) wrapOption()    {}
+func (formerFingerprintOption) executeOption() {}
+
+// formerFingerprints are the other fingerprints that a record of a call's request may have.
+type formerFingerprints struct {
+	ofLibrary []byte // see [identity.Fingerprints]
+	ofProgram []formerFingerprintOption
+}
+
+// contain reports whether the fingerprint of a record, which is not empty, is one of f.
+func (f *formerFingerprints) contain(stored, secret []byte) (bool, error) {
+	if bytes.Equal(stored, f.ofLibrary) {
+		return true, nil
+	}
+	for _, former := range f.ofProgram {
+		option := former()
+		if option == nil {
+			continue
+		}
+		compute, ok := option.(fingerprintOption)
+		if !ok {
+			return false, errors.New("WithFormerFingerprint: the function must return WithFingerprint, WithFingerprintBytes or nil")
+		}
+
+		found, err := compute(secret)
+		if err != nil {
+			return false, fmt.Errorf("WithFormerFingerprint: %w", err)
+		}
+		if bytes.Equal(stored, found.Current) || bytes.Equal(stored, found.Former) {
+			return true, nil
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,91 @@
+package failure
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// MarkedError is an error whose kind the function has stated.
+type MarkedError struct {
+	Err  error
+	Kind driver.FailureKind
+}
+
+// Error returns the text of Err.
+func (e *MarkedError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *MarkedError) Unwrap() error { return e.Err }
+
+// Marked returns the kind of the outermost [MarkedError] in err, or KindUnknown.
+func Marked(err error) driver.FailureKind {
+	return outermost(err, func(err error) driver.FailureKind {
+		if marked, ok := err.(*MarkedError); ok { //nolint:errorlint // outermost unwraps the errors
+			return marked.Kind
+		}
+		return driver.KindUnknown
+	})
+}
+
+// outermost returns the first kind that kindOf finds in err or in the errors that it wraps. Among
+// joined errors, a kind that is not stored has precedence, because part of the work has no answer.
+func outermost(err error, kindOf func(error) driver.FailureKind) driver.FailureKind {
+	if err == nil {
+		return driver.KindUnknown
+	}
+	kind := kindOf(err)
+	if kind != driver.KindUnknown {
+		return kind
+	}
+
+	for _, inner := range wrapped(err) {
+		switch found := outermost(inner, kindOf); found {
+		case driver.KindInfrastructure, driver.KindBug:
+			return found
+		case driver.KindDomain:
+			kind = found
+		case driver.KindUnknown:
+		}
+	}
+	return kind
+}
+
+// wrapped returns the errors that err wraps directly.
+func wrapped(err error) []error {
+	switch err := err.(type) { //nolint:errorlint // this function unwraps one level
+	case interface{ Unwrap() error }:
+		return []error{err.Unwrap()}
+	case interface{ Unwrap() []error }:
+		return err.Unwrap()
+	}
+	return nil
+}
+
+// Ended reports whether ctx has ended. A context whose deadline has passed counts as ended even
+// before its timer fires, because a connection with the same deadline may fail first.
+func Ended(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
+}
+
+// Interrupted reports whether ctx has ended, and err is or wraps its error or its cause.
+func Interrupted(ctx context.Context, err error) bool {
+	if ctx.Err() == nil {
+		return Ended(ctx) && errors.Is(err, context.DeadlineExceeded)
+	}
+	if errors.Is(err, ctx.Err()) {
+		return true
+	}
+
+	cause := context.Cause(ctx)
+	if reflect.ValueOf(cause).Comparable() {
+		return errors.Is(err, cause)
+	}
+	// errors.Is does not find an error that contains a slice or a map.
+	_, found := find(err, func(err error) (struct{}, bool) { return struct{}{}, reflect.DeepEqual(err, cause) })
+	return found
+}
