@@ -11,6 +11,7 @@ package idemotel
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"go.opentelemetry.io/otel"
@@ -51,11 +52,14 @@ func WithTracerProvider(p trace.TracerProvider) Option {
 	return func(to *providers) { to.tracers = p }
 }
 
-// New returns a Telemetry. It returns an error if the meter provider refuses an
-// instrument.
+// New returns a Telemetry. It returns an error if an option is nil, or if the meter provider
+// refuses an instrument.
 func New(opts ...Option) (*Telemetry, error) {
 	to := providers{meters: otel.GetMeterProvider(), tracers: otel.GetTracerProvider()}
 	for _, o := range opts {
+		if o == nil {
+			return nil, errors.New("idemotel: an option must not be nil")
+		}
 		o(&to)
 	}
 	created, err := newInstruments(to.meters.Meter(scope))

@@ -71,7 +71,7 @@ func Run[R any](
 // cancelled, [Run] returns an error in place of the response. The error tells the client whether a
 // retry can help.
 func NotStored(ctx context.Context, op *idem.Operation, cause error) error {
-	e := &notStoredError{cause: cause}
+	e := &notStoredError{cause: idem.Transient(cause)} // cause may be marked as permanent
 	if ctx.Err() == nil {
 		return e
 	}
