@@ -15,6 +15,8 @@ linters:
     - cyclop
     - gocyclo
     - maintidx
+    # The rules for imports stand in tools/deps, which also sees what is imported indirectly.
+    - depguard
     # Matters of taste that stand against common Go.
     - exhaustruct_v5 # structs of parameters and options are made to be filled in part, and to grow
     - funcorder # a file reads from the top down: a helper stands below its first caller
@@ -34,88 +36,6 @@ linters:
     - wrapcheck # errors are wrapped once, where they enter; the user's own pass through unchanged
 
   settings:
-    depguard:
-      # Who may import whom. tools/deps holds the same rules for what is imported indirectly. A name is a prefix, unless
-      # it ends with a dollar.
-      rules:
-        core:
-          list-mode: strict
-          files: ["${config-path}/*.go", "!$test"]
-          allow:
-            - $gostd
-            - github.com/idem-go/idem/codec$
-            - github.com/idem-go/idem/driver$
-            - github.com/idem-go/idem/internal/
-          deny:
-            - pkg: database/sql
-              desc: the core knows no backend; that belongs into drivers/
-            - pkg: net/http
-              desc: the core knows no transport; that belongs into transports/
-            - pkg: github.com/idem-go/idem/internal/testenv
-              desc: for tests only
-        driver:
-          list-mode: strict
-          files: ["${config-path}/driver/*.go", "!$test"]
-          allow: [$gostd]
-          deny:
-            - pkg: database/sql
-              desc: the contract knows no backend
-            - pkg: net/http
-              desc: the contract knows no transport
-        drivers:
-          list-mode: lax
-          files: ["${config-path}/drivers/**", "!$test"]
-          deny:
-            - pkg: github.com/idem-go/idem/transports
-              desc: a driver knows no transport
-            - pkg: github.com/idem-go/idem/conformance
-              desc: for tests only
-            - pkg: github.com/idem-go/idem$
-              desc: a driver knows the contract, github.com/idem-go/idem/driver, not the engine on top of it
-        drivers-sql:
-          list-mode: lax
-          files: ["${config-path}/drivers/sql/**", "!$test"]
-          deny:
-            - pkg: github.com/go-sql-driver/mysql
-              desc: the user chooses the database driver
-            - pkg: github.com/jackc/pgx
-              desc: the user chooses the database driver
-            - pkg: github.com/lib/pq
-              desc: the user chooses the database driver
-            - pkg: modernc.org/sqlite
-              desc: the user chooses the database driver
-        conformance:
-          list-mode: strict
-          files: ["${config-path}/conformance/**", "!${config-path}/conformance/histories/**", "!$test"]
-          allow:
-            - $gostd
-            - github.com/idem-go/idem$
-            - github.com/idem-go/idem/conformance
-            - github.com/idem-go/idem/driver$
-        histories:
-          list-mode: strict
-          files: ["${config-path}/conformance/histories/**", "!$test"]
-          allow:
-            - $gostd
-            - github.com/anishathalye/porcupine
-            - github.com/idem-go/idem/conformance
-            - github.com/idem-go/idem/driver$
-            - pgregory.net/rapid
-        testing-in-tests-only:
-          list-mode: lax
-          files:
-            - $all
-            - "!$test"
-            - "!${config-path}/conformance/**"
-            - "!${config-path}/internal/testenv/**"
-            - "!${config-path}/internal/testenv/rules/**"
-          deny:
-            - pkg: testing
-              desc: a user's binary must not contain it
-            - pkg: github.com/idem-go/idem/internal/testenv
-              desc: for tests only
-            - pkg: github.com/idem-go/idem/internal/testenv/rules
-              desc: for tests only
     embeddedstructfieldcheck:
       empty-line: false
       forbid-mutex: true

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestCachedOutcomeIsReplayedWithoutTheStore(t *testing.T) {
@@ -63,9 +64,7 @@ func TestCachedOutcomeExpiresWithItsRecord(t *testing.T) {
 			}, idem.On(op))
 			return err
 		}
-		if err := call("pay-42"); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, call("pay-42"))
 		time.Sleep(10*time.Second - time.Millisecond)
 		if err := call("pay-42"); err != nil || store.claimed.Load() != 1 {
 			t.Fatal(err, store.claimed.Load(), "claims")
@@ -84,9 +83,7 @@ func TestFingerprintIsComparedWithACachedOutcome(t *testing.T) {
 		return err
 	}
 	for range 2 {
-		if err := call(idem.WithFingerprint(500)); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, call(idem.WithFingerprint(500)))
 		wantError(t, call(idem.WithFingerprint(900)), idem.ErrMismatch)
 	}
 	if err := call(); err != nil || store.claimed.Load() != 1 || pay.runs.Load() != 1 {
@@ -104,9 +101,7 @@ func TestForgetRemovesAnOutcomeFromTheCache(t *testing.T) {
 				t.Fatalf("%d, want %d", n, want)
 			}
 		}
-		if err := op.Forget(t.Context(), "pay-42"); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, op.Forget(t.Context(), "pay-42"))
 	}
 }
 
@@ -136,9 +131,7 @@ func TestCachedValuesShareNoMemory(t *testing.T) {
 	op := newOperation(t, idem.AtLeastOnce, idem.WithLocalCache(10))
 	call := func() []string {
 		got, err := idem.Execute(t.Context(), "k", func(context.Context) ([]string, error) { return []string{"a"}, nil }, idem.On(op))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		return got
 	}
 	for range 4 {

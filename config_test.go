@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // declares is a driver with the given capabilities. It panics if a request is
@@ -201,9 +202,7 @@ func TestRegistryFindsOperationsByAlias(t *testing.T) {
 	store := newMemory(t)
 	build := func(alias idem.Alias, opts ...idem.OperationOption) *idem.Operation {
 		op, err := idem.NewOperation(alias, store, idem.AtLeastOnce, opts...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		return op
 	}
 	orders, mails := build("orders"), build("mails")
@@ -216,9 +215,7 @@ func TestRegistryFindsOperationsByAlias(t *testing.T) {
 		return res.Operation, err
 	}
 	full, err := idem.NewRegistry(orders, mails)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	if got, err := call(full); err != nil || got != "orders" {
 		t.Error("no alias:", got, err)
 	}
@@ -229,9 +226,7 @@ func TestRegistryFindsOperationsByAlias(t *testing.T) {
 		t.Error("On:", got, err)
 	}
 	without, err := idem.NewRegistry(nil, mails)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	for says, err := range map[string]error{
 		`only "mails", "orders"`:            second(call(full, idem.Alias("letters"))),
 		"has no default operation":          second(call(without)),

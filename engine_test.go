@@ -12,6 +12,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // unknown makes the outcome of pay-42 unknown.
@@ -103,9 +104,7 @@ func TestWaitingCallDoesNotGetAnOutcomeThatTheStoreHasRefused(t *testing.T) {
 		})
 		time.Sleep(45 * time.Second)
 		other := operationOn(t, store, idem.AtMostOnce) // another process
-		if err := other.Resolve(t.Context(), "pay-42", idem.Succeeded(receipt{ID: "resolved"})); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, other.Resolve(t.Context(), "pay-42", idem.Succeeded(receipt{ID: "resolved"})))
 		wg.Wait()
 	})
 }

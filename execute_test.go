@@ -12,6 +12,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestDuplicateGetsTheStoredResult(t *testing.T) {
@@ -64,9 +65,7 @@ func TestZeroValuesAreStoredLikeOtherResults(t *testing.T) {
 	replays(t, op, "empty bytes", []byte{})
 	replays(t, op, "nil map", map[string]int(nil))
 	replays(t, op, "empty map", map[string]int{})
-	if err := idem.Do(t.Context(), "do", func(context.Context) error { return nil }, idem.On(op)); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, idem.Do(t.Context(), "do", func(context.Context) error { return nil }, idem.On(op)))
 	if err := idem.Do(t.Context(), "do", func(context.Context) error { return errDeclined }, idem.On(op)); err != nil {
 		t.Fatal("Do ran again:", err)
 	}
@@ -233,12 +232,8 @@ func TestCallWithTheKeyOfItsOwnRunIsRefused(t *testing.T) {
 		leaked = ctx //nolint:fatcontext // the test uses the context after the run
 		return idem.Do(ctx, "pay-44", func(context.Context) error { return nil }, idem.On(op))
 	}, idem.On(op))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := idem.Do(context.WithoutCancel(leaked), "pay-43", func(context.Context) error { return nil }, idem.On(op)); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
+	testenv.Must(t, idem.Do(context.WithoutCancel(leaked), "pay-43", func(context.Context) error { return nil }, idem.On(op)))
 }
 
 func TestCallsLeaveNoGoroutine(t *testing.T) { // TestMain also checks this, with goleak

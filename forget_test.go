@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // amount calls Execute and returns the amount of the receipt, which is the
@@ -29,9 +30,7 @@ func TestCacheReturnsAnOutcomeThatAnotherProcessHasForgottenForAMinuteAtMost(t *
 		store, pay := newSpy(t), new(charge)
 		here, there := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10)), operationOn(t, store, idem.AtLeastOnce)
 		amount(t, pay, here, "pay-42")
-		if err := there.Forget(t.Context(), "pay-42"); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, there.Forget(t.Context(), "pay-42"))
 		time.Sleep(idem.LocalCacheAge - 1)
 		if n := amount(t, pay, here, "pay-42"); n != 1 {
 			t.Errorf("before LocalCacheAge, the call gets the outcome of run %d, want 1", n)

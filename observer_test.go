@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // kindsOf returns the kinds of the notices that a call causes.
@@ -94,9 +95,7 @@ func TestErrorsAndInspectNameTheOwnerOfAKey(t *testing.T) {
 		}
 		return nil
 	}, idem.On(lease))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	transfers := operationOn(t, store, idem.AtMostOnce)
 	_ = idem.Do(t.Context(), "pay-43", func(context.Context) error { return context.Canceled }, idem.On(transfers))
 	err = idem.Do(t.Context(), "pay-43", nothing, idem.On(transfers), owner("api-2"))
@@ -150,9 +149,7 @@ func TestObserverGetsTheRunTimeOfTheFunction(t *testing.T) {
 		}))
 		slow := func(context.Context) error { time.Sleep(2 * time.Second); return nil }
 		for range 2 {
-			if err := idem.Do(t.Context(), "pay-42", slow, idem.On(op)); err != nil {
-				t.Fatal(err)
-			}
+			testenv.Must(t, idem.Do(t.Context(), "pay-42", slow, idem.On(op)))
 		}
 		func() {
 			defer func() { _ = recover() }()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // newUnknown returns an AtMostOnce operation in which the outcome of pay-42 is
@@ -28,17 +29,13 @@ func TestResolveRecordsAnUnknownOutcome(t *testing.T) {
 	found := receipt{Amount: 500, ID: "found"}
 
 	op, pay := newUnknown(t), new(charge)
-	if err := op.Resolve(t.Context(), "pay-42", idem.Succeeded(found)); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, op.Resolve(t.Context(), "pay-42", idem.Succeeded(found)))
 	if got, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)); err != nil || got != found || pay.runs.Load() != 0 {
 		t.Fatal("succeeded:", got, err)
 	}
 
 	op = newUnknown(t)
-	if err := op.Resolve(t.Context(), "pay-42", idem.Failed(errDeclined)); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, op.Resolve(t.Context(), "pay-42", idem.Failed(errDeclined)))
 	_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
 	var replayed *idem.ReplayedError
 	if !errors.As(err, &replayed) || replayed.Message != "declined" || pay.runs.Load() != 0 {
@@ -46,9 +43,7 @@ func TestResolveRecordsAnUnknownOutcome(t *testing.T) {
 	}
 
 	op = newUnknown(t)
-	if err := op.Resolve(t.Context(), "pay-42", idem.NotRun()); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, op.Resolve(t.Context(), "pay-42", idem.NotRun()))
 	res, err := idem.ExecuteResult(t.Context(), "pay-42", pay.run, idem.On(op))
 	if err != nil || pay.runs.Load() != 1 || res.Attempt != 2 {
 		t.Fatalf("not run: %+v, %v", res, err)
@@ -57,9 +52,7 @@ func TestResolveRecordsAnUnknownOutcome(t *testing.T) {
 	op = newOperation(t, idem.AtMostOnce)
 	end := func(context.Context) error { return context.Canceled }
 	_ = idem.Do(t.Context(), "mail", end, idem.On(op))
-	if err := op.Resolve(t.Context(), "mail", idem.Succeeded(nil)); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, op.Resolve(t.Context(), "mail", idem.Succeeded(nil)))
 	if err := idem.Do(t.Context(), "mail", end, idem.On(op)); err != nil {
 		t.Fatal("Do:", err)
 	}
@@ -107,12 +100,8 @@ func TestForgetDeletesARecordUnlessACallIsRunning(t *testing.T) {
 		wantError(t, op.Forget(t.Context(), "pay-42"), idem.ErrInProgress)
 		time.Sleep(2 * time.Second)
 		before, _, _ := op.Inspect(t.Context(), "pay-42")
-		if err := op.Forget(t.Context(), "pay-42"); err != nil {
-			t.Fatal(err)
-		}
-		if err := op.Forget(t.Context(), "never seen"); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, op.Forget(t.Context(), "pay-42"))
+		testenv.Must(t, op.Forget(t.Context(), "never seen"))
 		res, err := idem.ExecuteResult(t.Context(), "pay-42", pay.run, idem.On(op))
 		if err != nil || res.Replayed || res.Attempt != 1 || res.Fence <= before.Fence {
 			t.Fatalf("%+v, %v after the fence %d", res, err, before.Fence)

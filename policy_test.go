@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // The ways in which a function can fail, by the kind of the failure.
@@ -131,9 +132,7 @@ func TestErrorForAnUnknownOutcomeHasTheTimeAndNumberOfTheRun(t *testing.T) {
 			if e := idemError(t, err, idem.ErrOutcomeUnknown); !e.Final || e.Attempt != attempt || e.Since.Before(began) {
 				t.Errorf("%+v, want attempt %d since %v", e, attempt, began)
 			}
-			if err := op.Resolve(t.Context(), "pay-42", idem.NotRun()); err != nil {
-				t.Fatal(err)
-			}
+			testenv.Must(t, op.Resolve(t.Context(), "pay-42", idem.NotRun()))
 			_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.Canceled }, idem.On(op))
 		}
 	})

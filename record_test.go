@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestOutcomeIsStoredWhenTheStoreAnswersAgain(t *testing.T) {
@@ -158,9 +159,7 @@ func TestTombstoneFollowsAfterTheRetention(t *testing.T) {
 			_, err := idem.Execute(t.Context(), "pay-42", pay.run, append(opts, idem.On(op), idem.WithRetention(time.Minute))...)
 			return err
 		}
-		if err := call(); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, call())
 		time.Sleep(time.Minute + time.Millisecond)
 		wantError(t, call(), idem.ErrKeyExpired)
 		time.Sleep(time.Hour)

@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // declinedError is stored with its exported fields.
@@ -215,9 +216,7 @@ func TestRenamedTypeReadsResultsOfItsFormerName(t *testing.T) {
 	store := newMemory(t)
 	before := operationOn(t, store, idem.AtLeastOnce, idem.WithTypeName[oldReceipt]("receipt.v1"))
 	_, err := idem.Execute(t.Context(), "k", func(context.Context) (oldReceipt, error) { return oldReceipt{5}, nil }, idem.On(before))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	call := func(opts ...idem.OperationOption) (*newReceipt, error) {
 		op := operationOn(t, store, idem.AtLeastOnce, opts...)
 		return idem.Execute(t.Context(), "k", func(context.Context) (*newReceipt, error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // journey is a function with three steps. It counts the runs of each step. fail
@@ -144,9 +145,7 @@ func TestUnfinishedKeyKeepsItsStepsWhileItIsRetried(t *testing.T) {
 					store.set(&store.releases, nil)
 					time.Sleep(12 * time.Hour)
 					if row.guarantee == idem.AtMostOnce {
-						if err := op.Resolve(t.Context(), "order-7", idem.NotRun()); err != nil {
-							t.Fatal(err)
-						}
+						testenv.Must(t, op.Resolve(t.Context(), "order-7", idem.NotRun()))
 					}
 					time.Sleep(11 * time.Hour)
 					if _, err := store.Purge(t.Context(), driver.PurgeParams{Limit: 100}); err != nil {
@@ -285,9 +284,7 @@ func TestWrongStepsAreRefused(t *testing.T) {
 		says["cannot be stored"] = second(idem.Step(ctx, "c", func(context.Context) (func(), error) { return func() {}, nil }))
 		return err
 	}, idem.On(op))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	for want, err := range says {
 		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\n\tdoes not say %q", err, want)
@@ -346,9 +343,7 @@ func TestStepIsRefusedWhileItRuns(t *testing.T) {
 		}
 		return nil
 	}, idem.On(op))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 }
 
 func TestFinishedStepIsNotRepeatedAfterNotRun(t *testing.T) {
@@ -366,9 +361,7 @@ func TestFinishedStepIsNotRepeatedAfterNotRun(t *testing.T) {
 	if rec, _, _ := op.Inspect(t.Context(), "trip"); rec.State != driver.StateUncertain {
 		t.Fatal(rec.State)
 	}
-	if err := op.Resolve(t.Context(), "trip", idem.NotRun()); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, op.Resolve(t.Context(), "trip", idem.NotRun()))
 	if _, err := idem.Execute(t.Context(), "trip", j.run, idem.On(op)); err != nil || j.counts() != [3]int64{1, 1, 1} {
 		t.Fatal(err, j.counts())
 	}

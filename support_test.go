@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
@@ -26,18 +27,14 @@ func newOperation(tb testing.TB, g idem.Guarantee, opts ...idem.OperationOption)
 func operationOn(tb testing.TB, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	tb.Helper()
 	op, err := idem.NewOperation("payments", d, g, opts...)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testenv.Must(tb, err)
 	return op
 }
 
 func newMemory(tb testing.TB) *idemmemory.Store {
 	tb.Helper()
 	store, err := idemmemory.New()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testenv.Must(tb, err)
 	return store
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // ledger is a SQLite store with a table in which functions record their
@@ -39,9 +40,7 @@ func newLedger(t *testing.T) *ledger {
 	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(filepath.Join(t.TempDir(), "ledger.db")))
 	t.Cleanup(func() { _ = db.Close() })
 	store, err := idemsql.Open(t.Context(), db)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	db.MustExec("CREATE TABLE effects (id TEXT NOT NULL)")
 	return &ledger{Store: store, db: db}
 }
@@ -74,9 +73,7 @@ func book(ctx context.Context) (receipt, error) {
 
 func (l *ledger) effects(t *testing.T, key string) (n int) {
 	t.Helper()
-	if err := l.db.Get(&n, "SELECT count(*) FROM effects WHERE id = ?", key); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, l.db.Get(&n, "SELECT count(*) FROM effects WHERE id = ?", key))
 	return n
 }
 
@@ -210,9 +207,7 @@ func TestCallThatWouldWaitForItsOwnTransactionIsRefused(t *testing.T) {
 	l := newLedger(t)
 	payments := operationOn(t, l, idem.ExactlyOnce)
 	mails, err := idem.NewOperation("mails", l, idem.AtLeastOnce)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	err = idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
 		return idem.Do(ctx, "mail-42", func(context.Context) error { return nil }, idem.On(mails))
 	}, idem.On(payments))
@@ -221,9 +216,7 @@ func TestCallThatWouldWaitForItsOwnTransactionIsRefused(t *testing.T) {
 	tx := l.db.MustBegin()
 	err = idem.Do(l.Join(t.Context(), tx), "mail-43", func(context.Context) error { return nil }, idem.On(mails))
 	wantError(t, err, idem.ErrConfig)
-	if err := tx.Rollback(); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, tx.Rollback())
 }
 
 func TestNestedExactlyOnceCallJoinsTheOuterTransaction(t *testing.T) {
@@ -231,9 +224,7 @@ func TestNestedExactlyOnceCallJoinsTheOuterTransaction(t *testing.T) {
 	l := newLedger(t)
 	outer := operationOn(t, l, idem.ExactlyOnce)
 	inner, err := idem.NewOperation("lines", l, idem.ExactlyOnce)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	call := func(fail error) error {
 		return idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
 			res, err := idem.ExecuteResult(ctx, "line-1", book, idem.On(inner))
@@ -269,9 +260,7 @@ func TestExactlyOnceCallJoinsTheTransactionOfTheCaller(t *testing.T) {
 		if commit {
 			end = tx.Commit
 		}
-		if err := end(); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, end())
 	}
 	l.wantOnce(t, op)
 }

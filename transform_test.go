@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem/codec/aead"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func ring(t *testing.T, write byte, read ...byte) codec.Transform {
@@ -24,9 +25,7 @@ func ring(t *testing.T, write byte, read ...byte) codec.Transform {
 		older = append(older, key(n))
 	}
 	r, err := aead.New(key(write), older...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	return r
 }
 
@@ -34,9 +33,7 @@ func ring(t *testing.T, write byte, read ...byte) codec.Transform {
 func dump(t *testing.T, store *idemmemory.Store) string {
 	t.Helper()
 	res, err := store.List(t.Context(), driver.ListParams{Limit: 1000})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	var all strings.Builder
 	for _, r := range res.Records {
 		all.Write(r.Outcome)
@@ -104,9 +101,7 @@ func TestEncryptedOutcomeCanBeReadAfterAChangeOfTheKey(t *testing.T) {
 		return err
 	}
 	for range 2 {
-		if err := call(ring(t, 1)); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, call(ring(t, 1)))
 	}
 	if err := call(ring(t, 2, 1)); err != nil {
 		t.Fatal("with a new key and the old one:", err)
@@ -126,9 +121,7 @@ func TestEncryptedOutcomeCannotBeCopiedToAnotherKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	from, err := store.Inspect(t.Context(), driver.InspectParams{Key: driver.Key{Scope: "payments", ID: "pay-42"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	to := driver.ClaimParams{
 		Key: driver.Key{Scope: "payments", ID: "pay-43"}, Token: driver.Token{1}, Lease: idem.DefaultLeaseTTL,
 		OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce, Format: 1,
@@ -196,9 +189,7 @@ func TestFingerprintsOfDifferentSecretsAreNotCompared(t *testing.T) {
 		_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op), idem.WithFingerprint(request))
 		return err
 	}
-	if err := call("0123456789abcdef", 1); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, call("0123456789abcdef", 1))
 	wantError(t, call("0123456789abcdef", 2), idem.ErrMismatch)
 	if err := call("fedcba9876543210", 2); err != nil || pay.runs.Load() != 1 {
 		t.Fatal(err, pay.runs.Load())

@@ -9,15 +9,14 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestOperationWithOtherDefaultsHasTheSameKeys(t *testing.T) {
 	t.Parallel()
 	op := newOperation(t, idem.AtLeastOnce)
 	long, err := op.With(idem.WithRetention(48*time.Hour), idem.WithLeaseTTL(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	ran := 0
 	for key, first := range map[string]*idem.Operation{"a": op, "b": long} {
 		for _, next := range []*idem.Operation{first, op, long} {
@@ -44,9 +43,7 @@ func TestClassifierOfWithIsAskedFirst(t *testing.T) {
 	}
 	op, err := newOperation(t, idem.AtLeastOnce, kinds(map[string]idem.FailureKind{"a": idem.KindBug, "b": idem.KindBug})).
 		With(kinds(map[string]idem.FailureKind{"a": idem.KindInfrastructure}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	for text, want := range map[string]idem.FailureKind{"a": idem.KindInfrastructure, "b": idem.KindBug, "c": idem.KindDomain} {
 		if got := op.Classify(errors.New(text)); got != want {
 			t.Errorf("%s is %v, want %v", text, got, want)

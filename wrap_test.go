@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 type command struct {
@@ -26,9 +27,7 @@ func TestWrappedFunctionRunsOncePerKey(t *testing.T) {
 		runs++
 		return receipt{Amount: c.Cents}, nil
 	}, idem.WithInputFingerprint("Cents"), idem.WithRetention(time.Hour))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	for range 2 {
 		if got, err := pay(t.Context(), command{"o-1", 500}); err != nil || got.Amount != 500 || runs != 1 {
 			t.Fatal(got, err, runs)
@@ -48,16 +47,12 @@ func TestTwoWrappedFunctionsOfOneOperationDoNotShareKeys(t *testing.T) {
 		for _, name := range []string{"charge", "refund"} {
 			does := func(context.Context, command) (string, error) { return name, nil }
 			one, err := idem.Wrap(op, name, key, does)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testenv.Must(t, err)
 			if got, err := one(t.Context(), command{OrderID: "o-1"}); got != name || err != nil {
 				t.Errorf("%s returned %q, %v", name, got, err)
 			}
 			many, err := idem.WrapBatch(op, name+" many", key, does)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testenv.Must(t, err)
 			if got, errs := many(t.Context(), []command{{OrderID: "o-1"}}); got[0] != name || errs[0] != nil {
 				t.Errorf("%s of a batch returned %q, %v", name, got, errs)
 			}
@@ -98,9 +93,7 @@ func TestFunctionDoesNotRunForAnInputWithoutAKey(t *testing.T) {
 	pay, err := idem.Wrap(newOperation(t, idem.AtLeastOnce), "pay",
 		func(command) (string, error) { return "", cause },
 		func(context.Context, command) (int, error) { t.Error("the function ran"); return 0, nil })
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	_, err = pay(t.Context(), command{})
 	if wantError(t, err, idem.ErrInvalidKey); !errors.Is(err, cause) {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func numbers(n int) (ins []int) {
@@ -31,13 +32,9 @@ type batchFunc = func(context.Context, []int) ([]int, []error)
 func wrapBatch(t *testing.T, d driver.Driver, g idem.Guarantee, fn func(context.Context, int) (int, error), opts ...idem.WrapOption) batchFunc {
 	t.Helper()
 	op, err := idem.NewOperation("orders", d, g)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	run, err := idem.WrapBatch(op, "charge", intKey, fn, opts...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	return run
 }
 
@@ -93,9 +90,7 @@ func TestEmptyBatchReturnsNothing(t *testing.T) {
 func TestEachInputOfABatchHasItsOwnOutcome(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("orders", newSpy(t), idem.AtLeastOnce)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	type order struct {
 		ID    string
 		Cents int
@@ -109,9 +104,7 @@ func TestEachInputOfABatchHasItsOwnOutcome(t *testing.T) {
 		}
 		return o.Cents, nil
 	}, idem.WithInputFingerprint("Cents"), idem.WithFailurePolicy(idem.PolicyRelease))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	ins := []order{{"a", 1}, {"b", 13}, {"", 3}, {"a", 1}, {"a", 9}}
 	for i := range 20 {
 		ins = append(ins, order{fmt.Sprint("more ", i), 100 + i})
@@ -140,9 +133,7 @@ func TestInputThatWaitsDoesNotBlockTheRestOfTheBatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		op, err := idem.NewOperation("orders", newSpy(t), idem.AtLeastOnce, idem.WithWait(time.Hour))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		leave := make(chan struct{})
 		held := make(chan error, 1)
 		go func() {
@@ -156,9 +147,7 @@ func TestInputThatWaitsDoesNotBlockTheRestOfTheBatch(t *testing.T) {
 			}
 			return struct{}{}, nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		began := time.Now()
 		_, errs := run(t.Context(), numbers(20))
 		if err := errors.Join(append(errs, <-held)...); err != nil || ran.Load() != 19 || time.Since(began) > time.Second {
@@ -171,18 +160,14 @@ func TestSlowInputDoesNotDelayTheOutcomesOfOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		op, err := idem.NewOperation("orders", newSpy(t), idem.AtLeastOnce)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		run, err := idem.WrapBatch(op, "charge", intKey, func(_ context.Context, i int) (int, error) {
 			if i == 5 {
 				time.Sleep(time.Minute) // longer than the lease
 			}
 			return i, nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		done := make(chan []error)
 		go func() { _, errs := run(context.Background(), numbers(20)); done <- errs }()
 		time.Sleep(time.Second)
@@ -260,9 +245,7 @@ func TestBatchDoesNotRunIfItsContextHasEnded(t *testing.T) {
 func TestWrongBatchIsRefused(t *testing.T) {
 	t.Parallel()
 	op, err := idem.NewOperation("orders", newSpy(t), idem.AtLeastOnce)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	fn := func(_ context.Context, i int) (int, error) { return i, nil }
 	for says, err := range map[string]error{
 		"the operation is nil":    onlyErr(idem.WrapBatch(nil, "charge", intKey, fn)),

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 type (
@@ -175,9 +176,7 @@ func TestValueOfAnOlderTypeIsReadIfItFits(t *testing.T) {
 	t.Parallel()
 	write := func(v any) []byte {
 		data, err := codec.MessagePack().Append(nil, v)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		return data
 	}
 	old := write(&struct {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 type order struct {
@@ -48,9 +49,7 @@ func TestRawStoresBytesUnchanged(t *testing.T) {
 		from := reflect.New(reflect.TypeOf(want))
 		from.Elem().Set(reflect.ValueOf(want))
 		data, err := codec.Raw().Append(nil, from.Interface())
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		to := reflect.New(reflect.TypeOf(want))
 		if err := codec.Raw().Decode(data, to.Interface()); err != nil || !reflect.DeepEqual(to.Elem().Interface(), want) {
 			t.Errorf("%#v, %v; want %#v", to.Elem().Interface(), err, want)

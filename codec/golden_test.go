@@ -11,6 +11,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // invoice has fields of many different types.
@@ -68,9 +69,7 @@ func TestFormatIsCompatibleWithOtherMessagePackPrograms(t *testing.T) {
 	t.Parallel()
 	want := sample()
 	data, err := codec.MessagePack().Append(nil, &want)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	var theirs, ours invoice
 	if err := msgpack.Unmarshal(data, &theirs); err != nil || !reflect.DeepEqual(theirs, want) {
 		t.Errorf("vmihailenco/msgpack reads %+v, %v; want %+v", theirs, err, want)
@@ -78,9 +77,7 @@ func TestFormatIsCompatibleWithOtherMessagePackPrograms(t *testing.T) {
 	var buffer bytes.Buffer
 	enc := msgpack.NewEncoder(&buffer)
 	enc.UseCompactInts(true)
-	if err := enc.Encode(&want); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, enc.Encode(&want))
 	if !bytes.Equal(buffer.Bytes(), data) {
 		t.Errorf("vmihailenco/msgpack writes\n%x, we write\n%x", buffer.Bytes(), data)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // roundTrip encodes and decodes the value, and returns the result.
@@ -36,9 +37,7 @@ func times(t *testing.T) map[string]time.Time {
 	}
 	for name, zone := range map[string]string{"winter": "Europe/Berlin", "half": "Asia/Kolkata"} {
 		loc, err := time.LoadLocation(zone)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		all[name], all[name+", in summer"] = at.In(loc), at.AddDate(0, -5, 0).In(loc)
 	}
 	return all
@@ -75,9 +74,7 @@ func TestTimeKeepsItsInstantAndZone(t *testing.T) {
 func asJSON(t *testing.T, v any) string {
 	t.Helper()
 	data, err := json.Marshal(v)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	return string(data)
 }
 
@@ -102,9 +99,7 @@ func TestTimestampOfOtherProgramsIsReadAsUTC(t *testing.T) {
 	t.Parallel()
 	for _, at := range []time.Time{time.Unix(5, 0), time.Unix(5, 6), time.Unix(-5, 6), {}} {
 		data, err := msgpack.Marshal(at)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		var got time.Time
 		if err := codec.MessagePack().Decode(data, &got); err != nil || !got.Equal(at) || got.Location() != time.UTC {
 			t.Errorf("got %v, %v; want %v in UTC", got, err, at)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata/mutants.txt with the cases that fail now")
@@ -95,9 +97,7 @@ func (f fault) breaks(t *testing.T) []string {
 func readMutants(t *testing.T) map[string][]string {
 	t.Helper()
 	data, err := os.ReadFile(mutantsFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	table := make(map[string][]string)
 	var mutant string
 	for line := range strings.Lines(string(data)) {
@@ -120,9 +120,7 @@ func updateMutants(t *testing.T) {
 			b.WriteString("\t" + name + "\n")
 		}
 	}
-	if err := os.WriteFile(mutantsFile, []byte(b.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, os.WriteFile(mutantsFile, []byte(b.String()), 0o600))
 }
 
 func allFaults() []fault {

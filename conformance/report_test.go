@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestParsedMatrixIsTheSame(t *testing.T) {
@@ -53,18 +55,12 @@ func TestRunsWithTheSameNameShareAColumn(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "report.md")
 	first, second := Cases()[0].Name, Cases()[1].Name
 	stale := matrix{"shared": {first: broken}, "other": {first: kept}}
-	if err := os.WriteFile(file, []byte(stale.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, os.WriteFile(file, []byte(stale.String()), 0o600))
 	for _, cells := range []column{{first: kept, second: broken}, {first: "needs more", second: kept}} {
-		if err := (&findings{cells: cells}).write(file, "shared"); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, (&findings{cells: cells}).write(file, "shared"))
 	}
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	want := matrix{"shared": {first: kept, second: broken}, "other": {first: kept}}
 	if string(text) != want.String() {
 		t.Errorf("the report is\n%s", text)
@@ -88,9 +84,7 @@ func TestOutdatedReportFailsTheTest(t *testing.T) {
 	} {
 		_ = os.Remove(file)
 		if e.text != "" {
-			if err := os.WriteFile(file, []byte(e.text), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			testenv.Must(t, os.WriteFile(file, []byte(e.text), 0o600))
 		}
 		v := &verdict{TB: t}
 		(&findings{cells: column{name: kept}}).compare(v, file, "mine")

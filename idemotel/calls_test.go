@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // attributes returns the attributes of a call in idem.call.duration. failure is the value of
@@ -31,7 +32,7 @@ func TestCallsAreCountedByOutcomeUnderEachGuarantee(t *testing.T) {
 		t.Run(g.String(), func(t *testing.T) {
 			t.Parallel()
 			r := newRecorder(t)
-			op := idem.On(r.operation(t, database(t), g))
+			op := idem.On(r.operation(t, stores.Open(t, testenv.SQLite), g))
 			testenv.Must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
 				if err := idem.Do(context.Background(), "pay-1", nothing, op); err == nil {
 					t.Error("the function ran again for a duplicate")
@@ -112,7 +113,7 @@ func TestEachKindOfCallHasItsOwnOutcomeAttribute(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRecorder(t)
 				g := max(c.guarantee, idem.AtLeastOnce)
-				store := &faulty{Driver: memory(t), claims: c.claims}
+				store := &faulty{Driver: stores.Memory(t), claims: c.claims}
 				c.do(t.Context(), idem.On(r.operation(t, store, g, c.opts...)))
 				if calls := r.read(t, "idem.call.duration"); calls[attributes(g, name, c.failure)].count == 0 {
 					t.Errorf("no call is counted as %q: %v", name, calls)
@@ -126,7 +127,7 @@ func TestDurationsOfCallsFunctionsAndRequestsAreMeasured(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecorder(t)
-		slow := faults.Inject(memory(t), func(faults.Call) faults.CallFault { return faults.CallFault{Delay: time.Second} })
+		slow := faults.Inject(stores.Memory(t), func(faults.Call) faults.CallFault { return faults.CallFault{Delay: time.Second} })
 		op := idem.On(r.operation(t, slow, idem.AtLeastOnce))
 		for range 2 {
 			testenv.Must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error { time.Sleep(5 * time.Second); return nil }, op))
@@ -158,7 +159,7 @@ func TestDurationsOfCallsFunctionsAndRequestsAreMeasured(t *testing.T) {
 func TestMetricsDoNotContainKeys(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(t)
-	op := idem.On(r.operation(t, &faulty{Driver: memory(t), completes: driver.ErrLost}, idem.AtLeastOnce))
+	op := idem.On(r.operation(t, &faulty{Driver: stores.Memory(t), completes: driver.ErrLost}, idem.AtLeastOnce))
 	for range 2 {
 		_ = idem.Do(t.Context(), "pay-1", nothing, op)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // faulty is a store that can refuse requests or lose replies.
@@ -66,7 +67,7 @@ func TestLostLeasesUnrecordedOutcomesAndUnprotectedRunsAreCounted(t *testing.T) 
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				store := c.store
-				store.Driver = memory(t)
+				store.Driver = stores.Memory(t)
 				if c.dead {
 					die(t, store.Driver)
 				}

@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemotel"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // last returns the span that ended last.
@@ -43,7 +44,7 @@ func TestReplayIsLinkedToTheRunThatProducedItsOutcome(t *testing.T) {
 		t.Run(g.String(), func(t *testing.T) {
 			t.Parallel()
 			first, other := newRecorder(t), newRecorder(t) // two processes
-			store := database(t)
+			store := stores.Open(t, testenv.SQLite)
 			op := idem.On(first.operation(t, store, g, idem.WithLocalCache(10)))
 			testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, op))
 			run := first.last(t)
@@ -62,7 +63,7 @@ func TestCallIsLinkedToTheRunInProgress(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 		first, other := newRecorder(t), newRecorder(t)
-		store := memory(t)
+		store := stores.Memory(t)
 		testenv.Must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
 			err := idem.Do(context.Background(), "pay-1", nothing, idem.On(other.operation(t, store, g)))
 			if err == nil {
@@ -77,7 +78,7 @@ func TestCallIsLinkedToTheRunInProgress(t *testing.T) {
 func TestReplayOfAResolvedOutcomeIsLinkedToTheRun(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(t)
-	op := r.operation(t, memory(t), idem.AtMostOnce)
+	op := r.operation(t, stores.Memory(t), idem.AtMostOnce)
 	_ = idem.Do(t.Context(), "pay-1", func(context.Context) error { return context.Canceled }, idem.On(op))
 	run := r.last(t)
 	testenv.Must(t, op.Resolve(t.Context(), "pay-1", idem.Succeeded(nil)))
@@ -88,7 +89,7 @@ func TestReplayOfAResolvedOutcomeIsLinkedToTheRun(t *testing.T) {
 func TestReplayOfAReconciledOutcomeIsLinkedToTheCallThatFoundIt(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(t)
-	op := r.operation(t, memory(t), idem.AtMostOnce,
+	op := r.operation(t, stores.Memory(t), idem.AtMostOnce,
 		idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Succeeded(nil), nil }))
 	_ = idem.Do(t.Context(), "pay-1", func(context.Context) error { return context.Canceled }, idem.On(op))
 	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
@@ -103,7 +104,7 @@ func TestReplayOfAReconciledOutcomeIsLinkedToTheCallThatFoundIt(t *testing.T) {
 func TestReplayOfARunWithoutATraceHasNoLink(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(t)
-	store := memory(t)
+	store := stores.Memory(t)
 	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
 	testenv.Must(t, err)
 	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
@@ -116,7 +117,7 @@ func TestReplayOfARunWithoutATraceHasNoLink(t *testing.T) {
 func TestSpanContainsTheKeyTheOutcomeAndTheErrors(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(t)
-	op := r.operation(t, &faulty{Driver: memory(t), completes: driver.ErrLost}, idem.AtLeastOnce)
+	op := r.operation(t, &faulty{Driver: stores.Memory(t), completes: driver.ErrLost}, idem.AtLeastOnce)
 	declined := errors.New("declined")
 	var inside trace.SpanContext
 	err := idem.Do(t.Context(), "pay-1", func(ctx context.Context) error {

@@ -11,13 +11,14 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMeasuredStorePassesTheConformanceTests(t *testing.T) {
 	t.Parallel()
 	conformance.Run(t, conformance.Harness{Bubble: true, Open: func(t testing.TB) driver.Driver {
 		t.Helper()
-		return newRecorder(t).Store(memory(t))
+		return newRecorder(t).Store(stores.Memory(t))
 	}})
 }
 
@@ -51,7 +52,7 @@ func TestDurationOfATransactionExcludesTheFunction(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRecorder(t)
-			store, ok := driver.As[driver.Transactor](r.Store(transactor{memory(t), c.store}))
+			store, ok := driver.As[driver.Transactor](r.Store(transactor{stores.Memory(t), c.store}))
 			if !ok {
 				t.Fatal("the measured store does not support transactions")
 			}

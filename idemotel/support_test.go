@@ -3,21 +3,16 @@ package idemotel_test
 import (
 	"context"
 	"log/slog"
-	"path/filepath"
 	"testing"
 
-	"github.com/jmoiron/sqlx"
 	"go.opentelemetry.io/otel/attribute"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
-	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
-	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemotel"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
@@ -86,24 +81,6 @@ func (r *recorder) read(tb testing.TB, name string) map[string]measured {
 }
 
 func text(s attribute.Set) string { return s.Encoded(attribute.DefaultEncoder()) }
-
-func memory(tb testing.TB) driver.Driver {
-	tb.Helper()
-	store, err := idemmemory.New()
-	testenv.Must(tb, err)
-	return store
-}
-
-// database returns a store that supports all guarantees.
-func database(tb testing.TB) driver.Driver {
-	tb.Helper()
-	db, err := sqlx.Open("sqlite", idemsql.SQLiteDSN(filepath.Join(tb.TempDir(), "records.db")))
-	testenv.Must(tb, err)
-	tb.Cleanup(func() { _ = db.Close() })
-	store, err := idemsql.Open(tb.Context(), db)
-	testenv.Must(tb, err)
-	return store
-}
 
 func nothing(context.Context) error { return nil }
 

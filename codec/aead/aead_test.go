@@ -7,6 +7,7 @@ import (
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/codec/aead"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func key(id string, fill byte) aead.Key {
@@ -16,9 +17,7 @@ func key(id string, fill byte) aead.Key {
 func ring(t *testing.T, write aead.Key, read ...aead.Key) codec.Transform {
 	t.Helper()
 	r, err := aead.New(write, read...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	return r
 }
 
@@ -55,9 +54,7 @@ func TestChangedOrMovedOutcomeCannotBeOpened(t *testing.T) {
 func TestOldKeyStillDecrypts(t *testing.T) {
 	t.Parallel()
 	sealed, err := ring(t, key("old", 1)).Seal(nil, []byte("x"), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	if got, err := ring(t, key("new", 2), key("old", 1)).Open(nil, sealed, nil); err != nil || string(got) != "x" {
 		t.Fatalf("got %q, %v, want x", got, err)
 	}

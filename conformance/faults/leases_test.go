@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func claimOf(token byte) driver.ClaimParams {
@@ -23,9 +24,7 @@ func TestKeyOfADeadProcessIsFreeAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store, err := idemmemory.New()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		dying := faults.WithLapsedLeases(store)
 		if res, err := dying.Claim(t.Context(), claimOf(1)); err != nil || res.LeaseLeft != time.Minute {
 			t.Errorf("the claim returned %+v, %v; want a lease of a minute", res, err)
@@ -44,9 +43,7 @@ func TestLeaseIsRenewedEarlyAndKept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store, err := idemmemory.New()
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		renewals := make(chan struct{}, 1000)
 		d := leased{faults.Inject(faults.WithEarlyRenewals(store), func(c faults.Call) faults.CallFault {
 			if c.Method == "Renew" {
@@ -55,9 +52,7 @@ func TestLeaseIsRenewedEarlyAndKept(t *testing.T) {
 			return faults.CallFault{}
 		})}
 		op, err := idem.NewOperation("payments", &d, idem.AtLeastOnce)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		began := time.Now()
 		err = idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
 			for range 3 {

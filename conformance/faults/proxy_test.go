@@ -9,15 +9,14 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/conformance/faults"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // echo starts a server that answers "hello" to each line, and counts the bytes that it gets.
 func echo(t *testing.T) (addr string, got *atomic.Int64) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	got = new(atomic.Int64)
 	go func() {
@@ -48,14 +47,10 @@ func proxied(t *testing.T) (*faults.Proxy, net.Conn, *atomic.Int64) {
 	t.Helper()
 	addr, got := echo(t)
 	p, err := faults.NewProxy(addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	c, err := net.Dial("tcp", p.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return p, c, got
 }

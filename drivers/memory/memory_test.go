@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
@@ -94,9 +95,7 @@ func newToken() (t driver.Token) {
 func setup(t testing.TB, maxRecords int) *store {
 	t.Helper()
 	s, err := idemmemory.New(idemmemory.WithMaxRecords(maxRecords))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	return &store{Store: s, t: t, tokens: make(map[string]driver.Token)}
 }
 

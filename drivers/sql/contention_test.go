@@ -21,8 +21,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// If the environment variable contendEnv is set, the test binary runs contendProcess.
-const contendEnv = "IDEMSQL_TEST_CONTEND"
+// If the environment variable contender is set, the test binary runs contendProcess.
+const contender testenv.Child[contendSpec] = "IDEMSQL_TEST_CONTEND"
 
 // contenders is the number of processes.
 const contenders = 4
@@ -46,28 +46,24 @@ type contendReport struct {
 
 // contendProcess calls the same keys as the other processes. It first waits until stdin is closed, so that all
 // processes begin at the same time.
-func contendProcess(spec string) int {
-	var c contendSpec
-	if err := json.Unmarshal([]byte(spec), &c); err != nil {
-		return exitCode(err)
-	}
+func contendProcess(c contendSpec) error {
 	db, err := sqlx.Open(c.Driver, c.DSN)
 	if err != nil {
-		return exitCode(err)
+		return err
 	}
 	db.SetMaxOpenConns(20)
 	db.SetMaxIdleConns(20)
 	store, err := idemsql.New(context.Background(), db, idemsql.WithTable(c.Table), idemsql.WithSweep(16))
 	if err != nil {
-		return exitCode(err)
+		return err
 	}
 	op, err := idem.NewOperation("contention", store, c.Guarantee)
 	if err != nil {
-		return exitCode(err)
+		return err
 	}
 	_, _ = fmt.Fprintln(os.Stdout, "ready")
 	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
-	return exitCode(json.NewEncoder(os.Stdout).Encode(c.contend(op, db)))
+	return json.NewEncoder(os.Stdout).Encode(c.contend(op, db))
 }
 
 // contend calls every key from every goroutine.
@@ -143,8 +139,6 @@ func (b *bundle) abandon(n int) {
 
 func (c contendSpec) run(t *testing.T, b *bundle) {
 	t.Helper()
-	spec, err := json.Marshal(c)
-	testenv.Must(t, err)
 	type process struct {
 		cmd *exec.Cmd
 		in  *os.File
@@ -152,8 +146,7 @@ func (c contendSpec) run(t *testing.T, b *bundle) {
 	}
 	var all []process
 	for range contenders {
-		cmd := exec.CommandContext(t.Context(), os.Args[0])
-		cmd.Env = append(os.Environ(), contendEnv+"="+string(spec))
+		cmd := contender.Command(t, c)
 		cmd.Stderr = os.Stderr
 		r, w, err := os.Pipe()
 		testenv.Must(t, err)

@@ -3,7 +3,6 @@ package idemsql_test
 import (
 	"context"
 	"os"
-	"os/exec"
 	"testing"
 
 	"github.com/jmoiron/sqlx"
@@ -17,27 +16,26 @@ import (
 const crashed = 3
 
 // crashProcess exits in the middle of an ExactlyOnce function, after its effect.
-func crashProcess(path string) int {
+func crashProcess(path string) error {
 	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(path))
 	s, err := idemsql.New(context.Background(), db)
 	if err != nil {
-		return 1
+		return err
 	}
 	b := &bundle{Store: s, db: db, path: path}
-	_, _ = b.transact(context.Background(), claimOf("x"), func(ctx context.Context) error {
+	_, err = b.transact(context.Background(), claimOf("x"), func(ctx context.Context) error {
 		if effect("x")(ctx) == nil {
 			os.Exit(crashed)
 		}
 		return nil
 	})
-	return 1
+	return err
 }
 
 func TestEffectOfACrashedExactlyOnceFunctionIsRolledBack(t *testing.T) {
 	t.Parallel()
 	s := setup(t)
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), crashEnv+"="+s.path)
+	cmd := crashingChild.Command(t, s.path)
 	_ = cmd.Run()
 	if code := cmd.ProcessState.ExitCode(); code != crashed {
 		t.Fatalf("the process exited with status %d", code)

@@ -5,11 +5,9 @@ import (
 	"context"
 	"database/sql"
 	sqldriver "database/sql/driver"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,9 +26,9 @@ import (
 )
 
 const (
-	// If the environment variable killEnv is set, the test binary runs killProcess.
-	killEnv   = "IDEMSQL_TEST_KILL"
-	killLease = 5 * time.Second
+	// If the environment variable killedChild is set, the test binary runs killProcess.
+	killedChild testenv.Child[killSpec] = "IDEMSQL_TEST_KILL"
+	killLease                           = 5 * time.Second
 )
 
 // killSpec tells a process which call to make. The process is killed during that call.
@@ -45,14 +43,10 @@ type killSpec struct {
 
 // killProcess makes one call. It can be killed after each statement, before and after each call of the driver, and
 // before and after the effect.
-func killProcess(spec string) int {
-	var k killSpec
-	if err := json.Unmarshal([]byte(spec), &k); err != nil {
-		return exitCode(err)
-	}
+func killProcess(k killSpec) error {
 	connector, err := k.connector()
 	if err != nil {
-		return exitCode(err)
+		return err
 	}
 	c := faults.CrasherFromEnv()
 	r := &recorder{Connector: connector, after: func(statement string) error {
@@ -62,10 +56,10 @@ func killProcess(spec string) int {
 	}}
 	op, err := k.operation(sqlx.NewDb(sql.OpenDB(r), cmp.Or(k.Driver, "sqlite")), c)
 	if err != nil {
-		return exitCode(err)
+		return err
 	}
 	_, err = idem.Execute(context.Background(), k.Key, k.effect(c), idem.On(op))
-	return exitCode(err)
+	return err
 }
 
 func (k killSpec) connector() (sqldriver.Connector, error) {
@@ -76,14 +70,6 @@ func (k killSpec) connector() (sqldriver.Connector, error) {
 		return mysql.MySQLDriver{}.OpenConnector(k.DSN)
 	}
 	return sqlite.NewConnector(idemsql.SQLiteDSN(k.Path))
-}
-
-func exitCode(err error) int {
-	if err == nil {
-		return 0
-	}
-	fmt.Fprintln(os.Stderr, err)
-	return 1
 }
 
 func (k killSpec) operation(db *sqlx.DB, c *faults.Crasher) (*idem.Operation, error) {
@@ -221,10 +207,7 @@ func killAll(t *testing.T, s *bundle, k killSpec, n int) {
 func (k killSpec) run(t *testing.T, key string, n int) victim {
 	t.Helper()
 	k.Key = key
-	spec, err := json.Marshal(k)
-	testenv.Must(t, err)
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), killEnv+"="+string(spec))
+	cmd := killedChild.Command(t, k)
 	cmd.Stderr = os.Stderr
 	points, killed, err := faults.Crash(t.Context(), cmd, n)
 	testenv.Must(t, err)

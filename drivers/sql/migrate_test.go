@@ -2,7 +2,6 @@ package idemsql_test
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -47,9 +46,9 @@ func TestMigrateTwiceChangesNothing(t *testing.T) {
 	s.mustClaim(claimOf("kept"), driver.DecisionInFlight)
 }
 
-func migrateProcess(path string) int {
+func migrateProcess(path string) error {
 	if strings.Contains(path, "\n") {
-		return exitCode(migrateServer(path))
+		return migrateServer(path)
 	}
 	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(path))
 	defer db.Close()
@@ -60,11 +59,7 @@ func migrateProcess(path string) int {
 	if err == nil {
 		_, err = verify(s, driver.AtMostOnce)
 	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return 0
+	return err
 }
 
 func TestSeveralProcessesMayMigrateAtTheSameTime(t *testing.T) {
@@ -73,8 +68,7 @@ func TestSeveralProcessesMayMigrateAtTheSameTime(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "records.db")
 		var all []*exec.Cmd
 		for range 4 {
-			cmd := exec.CommandContext(t.Context(), os.Args[0])
-			cmd.Env = append(os.Environ(), migrateEnv+"="+path)
+			cmd := migratingChild.Command(t, path)
 			cmd.Stderr = os.Stderr
 			testenv.Must(t, cmd.Start())
 			all = append(all, cmd)

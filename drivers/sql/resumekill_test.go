@@ -3,7 +3,6 @@ package idemsql_test
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -25,8 +24,8 @@ import (
 )
 
 const (
-	// If the environment variable resumeEnv is set, the test binary runs resumeProcess.
-	resumeEnv = "IDEMSQL_TEST_RESUME"
+	// If the environment variable resumingChild is set, the test binary runs resumeProcess.
+	resumingChild testenv.Child[resumeSpec] = "IDEMSQL_TEST_RESUME"
 
 	resumers = 12 // the number of processes
 )
@@ -54,23 +53,19 @@ type impatienceKey struct{}
 
 // resumeProcess takes payments, many of which are cancelled by their clients, and resumes unfinished ones. It runs
 // until it is killed.
-func resumeProcess(spec string) int {
-	var r resumeSpec
-	if err := json.Unmarshal([]byte(spec), &r); err != nil {
-		return exitCode(err)
-	}
+func resumeProcess(r resumeSpec) error {
 	db, err := sqlx.Open(r.Driver, r.DSN)
 	if err != nil {
-		return exitCode(err)
+		return err
 	}
 	db.SetMaxOpenConns(5)
 	store, err := idemsql.New(context.Background(), db, idemsql.WithTable(r.Table))
 	if err != nil {
-		return exitCode(err)
+		return err
 	}
 	payments, payOnce, err := r.wrap(&noting{store, r.Ledger}, r.pay)
 	if err != nil {
-		return exitCode(err)
+		return err
 	}
 	go func() {
 		for i := r.Number; i < r.Payments; i += resumers {
@@ -82,7 +77,7 @@ func resumeProcess(spec string) int {
 		}
 		_ = appendLine(r.Ledger, fmt.Sprint("taken ", r.Number))
 	}()
-	return exitCode(payments.Resume(context.Background()))
+	return payments.Resume(context.Background())
 }
 
 func (r resumeSpec) wrap(
@@ -163,10 +158,7 @@ func (r resumeSpec) storm(t *testing.T, b *bundle) {
 	processes := make([]*exec.Cmd, resumers)
 	start := func(i int) {
 		r.Number = i
-		spec, err := json.Marshal(r)
-		testenv.Must(t, err)
-		processes[i] = exec.CommandContext(context.Background(), os.Args[0])
-		processes[i].Env = append(os.Environ(), resumeEnv+"="+string(spec))
+		processes[i] = resumingChild.Command(t, r)
 		processes[i].Stderr = t.Output()
 		testenv.Must(t, processes[i].Start())
 	}

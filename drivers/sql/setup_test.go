@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"flag"
-	"os"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -25,26 +24,16 @@ import (
 // If one of these environment variables is set, the test binary runs migrateProcess or crashProcess, and exits. The
 // value is the path of the database.
 const (
-	migrateEnv = "IDEMSQL_TEST_MIGRATE"
-	crashEnv   = "IDEMSQL_TEST_CRASH"
+	migratingChild testenv.Child[string] = "IDEMSQL_TEST_MIGRATE"
+	crashingChild  testenv.Child[string] = "IDEMSQL_TEST_CRASH"
 )
 
 func TestMain(m *testing.M) {
-	if path := os.Getenv(migrateEnv); path != "" {
-		os.Exit(migrateProcess(path))
-	}
-	if path := os.Getenv(crashEnv); path != "" {
-		os.Exit(crashProcess(path))
-	}
-	if spec := os.Getenv(killEnv); spec != "" {
-		os.Exit(killProcess(spec))
-	}
-	if spec := os.Getenv(contendEnv); spec != "" {
-		os.Exit(contendProcess(spec))
-	}
-	if spec := os.Getenv(resumeEnv); spec != "" {
-		os.Exit(resumeProcess(spec))
-	}
+	migratingChild.Main(migrateProcess)
+	crashingChild.Main(crashProcess)
+	killedChild.Main(killProcess)
+	contender.Main(contendProcess)
+	resumingChild.Main(resumeProcess)
 	testenv.UseMemory()
 	registerBegun()
 	// Most of these tests wait for a lease, a server or a process, so more of them can run at the same time.

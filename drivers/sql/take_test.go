@@ -10,6 +10,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func newStore(t *testing.T) *Store {
@@ -17,12 +18,8 @@ func newStore(t *testing.T) *Store {
 	db := sqlx.MustOpen("sqlite", SQLiteDSN(filepath.Join(t.TempDir(), "x.db")))
 	t.Cleanup(func() { _ = db.Close() })
 	s, err := New(t.Context(), db)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Migrate(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
+	testenv.Must(t, s.Migrate(t.Context()))
 	return s
 }
 
@@ -46,9 +43,7 @@ func TestClaimDoesNotTakeOverARecordThatHasChangedSinceItWasRead(t *testing.T) {
 	for err == nil && !seen.leaseExpired() {
 		seen, err = in.read(t.Context(), a)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	for what, change := range map[string]func(r *record){
 		"another fence":     func(r *record) { r.fence++ },
 		"another state":     func(r *record) { r.state = driver.StateReleased; r.endedAt = r.leaseEnd },
@@ -75,9 +70,7 @@ func TestClaimDoesNotTakeOverALeaseThatTheDatabaseConsidersValid(t *testing.T) {
 	}
 	in, a := session{Store: s}, s.claimArgs(&next)
 	seen, err := in.read(t.Context(), a)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	seen.now += int64(2 * time.Hour / time.Microsecond)
 	if _, res, err := in.take(t.Context(), &next, a, seen); err != nil || res.Decision != 0 {
 		t.Errorf("a lease was taken over before its end: %+v, %v", res, err)

@@ -194,8 +194,7 @@ func TestSeveralProcessesMayMigrateAServerAtTheSameTime(t *testing.T) {
 		}
 		var all []*exec.Cmd
 		for range 3 {
-			cmd := exec.CommandContext(t.Context(), os.Args[0])
-			cmd.Env = append(os.Environ(), migrateEnv+"="+strings.Join([]string{s.driver, b.path, table}, "\n"))
+			cmd := migratingChild.Command(t, strings.Join([]string{s.driver, b.path, table}, "\n"))
 			cmd.Stderr = os.Stderr
 			testenv.Must(t, cmd.Start())
 			all = append(all, cmd)

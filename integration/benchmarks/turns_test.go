@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 const (
@@ -72,9 +74,7 @@ func delayed(b *testing.B, dsn string, trip time.Duration) string {
 	address := regexp.MustCompile(`127\.0\.0\.1:\d+`)
 	server := address.FindString(dsn)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
+	testenv.Must(b, err)
 	b.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for {

@@ -3,9 +3,7 @@ package brokers_test
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
-	"fmt"
 	mathrand "math/rand/v2"
 	"os"
 	"os/exec"
@@ -23,8 +21,8 @@ import (
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
-// childEnv is an environment variable that makes the test binary run a consumer.
-const childEnv = "IDEM_TEST_CONSUMER"
+// childProcess is an environment variable that makes the test binary run a consumer.
+const childProcess testenv.Child[task] = "IDEM_TEST_CONSUMER"
 
 const (
 	keyHeader = "idempotency-key"
@@ -59,17 +57,8 @@ type broker struct {
 var brokers = map[string]broker{"nats": natsBroker, "rabbitmq": rabbitBroker, "redis streams": streamsBroker, "kafka": kafkaBroker}
 
 func TestMain(m *testing.M) {
-	spec := os.Getenv(childEnv)
-	if spec == "" {
-		os.Exit(m.Run())
-	}
-	var do task
-	err := json.Unmarshal([]byte(spec), &do)
-	if err == nil {
-		err = do.consume()
-	}
-	fmt.Fprintln(os.Stderr, do.Broker, err)
-	os.Exit(1)
+	childProcess.Main(task.consume)
+	m.Run()
 }
 
 // consumer handles the messages of a broker. Each message has one effect.
@@ -143,10 +132,7 @@ type process struct {
 
 func (do task) start(t *testing.T) *process {
 	t.Helper()
-	spec, err := json.Marshal(do)
-	testenv.Must(t, err)
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), childEnv+"="+string(spec), "GORACE=atexit_sleep_ms=10")
+	cmd := childProcess.Command(t, do)
 	cmd.Stderr = os.Stderr
 	testenv.Must(t, cmd.Start())
 	p := &process{cmd, make(chan struct{})}

@@ -3,17 +3,15 @@ package browser_test
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/jmoiron/sqlx"
 	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 type charge struct {
@@ -42,11 +40,7 @@ func pay(t *testing.T, op *idem.Operation, key string, err error, opts ...idem.E
 // succeeded, failed, running and unknown calls.
 func history(t *testing.T) (*idem.Operation, driver.Driver) {
 	t.Helper()
-	db, err := sqlx.Open("sqlite", idemsql.SQLiteDSN(filepath.Join(t.TempDir(), "idem.db")))
-	testenv.Must(t, err)
-	t.Cleanup(func() { _ = db.Close() })
-	d, err := idemsql.Open(t.Context(), db)
-	testenv.Must(t, err)
+	d := stores.Open(t, testenv.SQLite)
 	on := func(name idem.Alias, g idem.Guarantee, owner string) *idem.Operation {
 		op, err := idem.NewOperation(name, d, g, idem.WithOwner(func(context.Context) string { return owner }))
 		testenv.Must(t, err)

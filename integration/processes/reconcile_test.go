@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // held returns an operation with PolicyHold. If the outcome of a key is
@@ -64,7 +65,7 @@ func reconcile(ctx context.Context, do task, d driver.Driver, c *faults.Crasher)
 
 func TestKilledPaymentIsReconciledAndChargedOnce(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where place, d driver.Driver) {
+	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
 		t.Helper()
 		points := task{Name: "charge", Where: where}.rehearse(t)
 		var wg sync.WaitGroup
@@ -107,7 +108,7 @@ func TestKilledPaymentIsReconciledAndChargedOnce(t *testing.T) {
 
 func TestNextProcessReconcilesIfTheFirstIsKilled(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where place, d driver.Driver) {
+	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
 		t.Helper()
 		do := task{Name: "charge", Where: where, Key: "pay-42", Ledger: filepath.Join(t.TempDir(), "ledger")}
 		do.run(t, 4)

@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 type declinedError struct {
@@ -82,7 +83,7 @@ func replay(ctx context.Context, do task, d driver.Driver, _ *faults.Crasher) er
 
 func TestAnotherProcessReplaysTheNamedErrors(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where place, _ driver.Driver) {
+	everyStore(t, func(t *testing.T, where stores.Place, _ driver.Driver) {
 		t.Helper()
 		do := task{Name: "fail", Where: where, Key: "pay-42", Ledger: filepath.Join(t.TempDir(), "ledger")}
 		do.run(t, 0)

@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem/codec/aead"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 const secret = "card 4111-1111-1111-1111"
@@ -39,11 +40,11 @@ func encrypted(t *testing.T, d driver.Driver, keys ...byte) *idem.Operation {
 
 // dump returns everything that the store keeps, as seen by somebody who can read its
 // disk.
-func (p place) dump(t *testing.T) string {
+func dump(t *testing.T, p stores.Place) string {
 	t.Helper()
 	var all strings.Builder
-	if p.Driver == "redis" {
-		testenv.Must(t, p.redis(t.Context(), func(c rueidis.Client, keys []string) error {
+	if p.Driver == "" {
+		testenv.Must(t, withKeys(t.Context(), p, func(c rueidis.Client, keys []string) error {
 			for _, key := range keys {
 				data, err := c.Do(t.Context(), c.B().Dump().Key(key).Build()).ToString() // the value as it appears in a backup
 				fields, hashErr := c.Do(t.Context(), c.B().Hgetall().Key(key).Build()).AsStrMap()
@@ -91,7 +92,7 @@ func (p place) dump(t *testing.T) string {
 
 func TestDumpOfAnEncryptedStoreHidesTheSecret(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where place, d driver.Driver) {
+	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
 		t.Helper()
 		op := encrypted(t, d, 1)
 		value := func(ctx context.Context) (string, error) {
@@ -110,7 +111,7 @@ func TestDumpOfAnEncryptedStoreHidesTheSecret(t *testing.T) {
 			}
 		}
 		replays(op)
-		all := where.dump(t)
+		all := dump(t, where)
 		const part = "4111-" // digits alone could be a part of a time
 		if len(all) < 300 || strings.Contains(all, part) {
 			t.Fatalf("%d bytes, the secret is at %d", len(all), strings.Index(all, part))

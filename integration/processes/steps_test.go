@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func trips(d driver.Driver) (*idem.Operation, error) {
@@ -44,7 +45,7 @@ func steps(ctx context.Context, do task, d driver.Driver, c *faults.Crasher) err
 
 func TestRunAfterACrashSkipsFinishedSteps(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where place, d driver.Driver) {
+	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
 		t.Helper()
 		op, err := trips(d)
 		testenv.Must(t, err)

@@ -5,8 +5,6 @@ package processes_test
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -16,31 +14,27 @@ import (
 	"strings"
 	"testing"
 
-	_ "github.com/go-sql-driver/mysql"
-	"github.com/jmoiron/sqlx"
-	_ "github.com/lib/pq"
 	"github.com/redis/rueidis"
-	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
-	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// childEnv is the variable that makes the test binary perform a task in a new
+// childProcess is the variable that makes the test binary perform a task in a new
 // process.
-const childEnv = "IDEM_TEST_TASK"
+const childProcess testenv.Child[task] = "IDEM_TEST_TASK"
 
 // task is what a child process does.
 type task struct {
-	Name   string `json:"name"`
-	Where  place  `json:"where"`
-	Key    string `json:"key"`
-	Ledger string `json:"ledger"` // a file with a line for each effect
-	Dies   bool   `json:"dies"`   // the child is killed, and its leases expire at once
+	Name   string       `json:"name"`
+	Where  stores.Place `json:"where"`
+	Key    string       `json:"key"`
+	Ledger string       `json:"ledger"` // a file with a line for each effect
+	Dies   bool         `json:"dies"`   // the child is killed, and its leases expire at once
 }
 
 // tasks maps task names to their functions.
@@ -49,29 +43,19 @@ var tasks = map[string]func(context.Context, task, driver.Driver, *faults.Crashe
 }
 
 func TestMain(m *testing.M) {
-	spec := os.Getenv(childEnv)
-	if spec == "" {
-		testenv.UseMemory()
-		leaks.VerifyTestMain(m)
-		return
-	}
-	if err := child(spec); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
+	childProcess.Main(child)
+	testenv.UseMemory()
+	leaks.VerifyTestMain(m)
 }
 
-func child(spec string) error {
-	var do task
-	if err := json.Unmarshal([]byte(spec), &do); err != nil {
-		return err
-	}
+func child(do task) error {
 	ctx, c := context.Background(), faults.CrasherFromEnv()
-	store, shut, err := do.Where.open(ctx)
+	opened, err := do.Where.Connect(ctx, idemsql.WithSweep(0))
 	if err != nil {
 		return err
 	}
-	defer shut()
+	defer opened.Close()
+	store := opened.Driver
 	if do.Dies {
 		store = faults.WithLapsedLeases(store)
 	}
@@ -111,91 +95,23 @@ func (do task) diesAt(t *testing.T, point string, points []string) {
 
 func (do task) command(t *testing.T) *exec.Cmd {
 	t.Helper()
-	spec, err := json.Marshal(do)
-	testenv.Must(t, err)
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), childEnv+"="+string(spec), "GORACE=atexit_sleep_ms=10") // without this, each child sleeps for a second when it exits
+	cmd := childProcess.Command(t, do)
 	cmd.Stderr = os.Stderr
 	return cmd
 }
 
-// place says where a store is.
-type place struct {
-	Driver string `json:"driver"` // the driver of database/sql, or "redis"
-	DSN    string `json:"dsn"`
-	Table  string `json:"table"` // the table, or the prefix of the Redis keys
-}
-
-func (p place) open(ctx context.Context) (driver.Driver, func(), error) {
-	if p.Driver == "redis" {
-		o, err := rueidis.ParseURL(p.DSN)
-		if err != nil {
-			return nil, nil, err
-		}
-		o.ForceSingleClient, o.DisableCache, o.PipelineMultiplex = true, true, -1
-		client, err := rueidis.NewClient(o)
-		if err != nil {
-			return nil, nil, err
-		}
-		store, err := idemredis.New(client, idemredis.WithPrefix(p.Table))
-		return store, client.Close, err
-	}
-	db, err := sqlx.Open(p.Driver, p.DSN)
-	if err != nil {
-		return nil, nil, err
-	}
-	shut := func() { _ = db.Close() }
-	store, err := idemsql.Open(ctx, db, idemsql.WithTable(p.Table), idemsql.WithSweep(0))
-	return store, shut, err
-}
-
 // everyStore runs a test on a store of each kind.
-func everyStore(t *testing.T, test func(t *testing.T, where place, d driver.Driver)) {
+func everyStore(t *testing.T, test func(t *testing.T, where stores.Place, d driver.Driver)) {
 	t.Helper()
-	for name, driverName := range map[testenv.Name]string{
-		testenv.SQLite: "sqlite", testenv.Postgres: "postgres", testenv.MySQL: "mysql", testenv.MariaDB: "mysql", testenv.Redis: "redis",
-	} {
-		t.Run(string(name), func(t *testing.T) {
-			t.Parallel()
-			where := place{Driver: driverName, DSN: testenv.Backend(t, name), Table: "idem_processes_" + strings.ToLower(rand.Text()[:10])}
-			if name == testenv.SQLite {
-				where.DSN = idemsql.SQLiteDSN(where.DSN)
-			}
-			d, shut, err := where.open(t.Context())
-			testenv.Must(t, err)
-			t.Cleanup(func() {
-				testenv.Must(t, where.drop(context.Background()))
-				shut()
-			})
-			test(t, where, d)
-		})
-	}
+	stores.Each(t, stores.Durable, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		where := stores.NewPlace(t, name)
+		test(t, where, where.Open(t, idemsql.WithSweep(0)).Driver)
+	})
 }
 
-// drop removes the tables or keys of the store from the server.
-func (p place) drop(ctx context.Context) error {
-	if p.Driver == "redis" {
-		return p.redis(ctx, func(c rueidis.Client, keys []string) error {
-			for _, key := range keys {
-				if err := c.Do(ctx, c.B().Del().Key(key).Build()).Error(); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	db, err := sqlx.Open(p.Driver, p.DSN)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = db.Close() }()
-	_, err = db.ExecContext(ctx, "DROP TABLE "+p.Table)
-	_, errVersion := db.ExecContext(ctx, "DROP TABLE "+p.Table+"_version")
-	return errors.Join(err, errVersion)
-}
-
-// redis calls f with a client and all Redis keys of the store.
-func (p place) redis(ctx context.Context, f func(c rueidis.Client, keys []string) error) error {
+// withKeys calls f with a client and all Redis keys of the store.
+func withKeys(ctx context.Context, p stores.Place, f func(c rueidis.Client, keys []string) error) error {
 	o, err := rueidis.ParseURL(p.DSN)
 	if err != nil {
 		return err

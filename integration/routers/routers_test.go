@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/rules"
 )
@@ -69,9 +70,7 @@ func TestRulesHoldUnderEveryRouter(t *testing.T) {
 func memory(t *testing.T) driver.Driver {
 	t.Helper()
 	store, err := idemmemory.New()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	return store
 }
 

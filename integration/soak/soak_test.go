@@ -23,9 +23,7 @@ func TestStoresUpholdTheirGuaranteesUnderFaults(t *testing.T) {
 		t.Run(string(name), func(t *testing.T) { testenv.Backend(t, name) })
 	}
 	s, err := run(t.Context(), config{length: shortly, seed: 7, open: backends, progress: t.Output()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	t.Log(s)
 	if s.violations() > 0 {
 		t.Error("there are violations")
@@ -84,9 +82,7 @@ func TestBrokenStoreIsFound(t *testing.T) {
 			return []*backend{{name: name, handles: []driver.Driver{d, d, d}, clean: d}}, err
 		}
 		s, err := run(t.Context(), config{length: time.Second, seed: 7, open: open, progress: t.Output()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 		if s.violations() == 0 || !strings.Contains(s.String(), "VIOLATION: "+name) {
 			t.Errorf("%s: nothing was found:\n%v", name, s)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // columns are the guarantees and policies of the table, in its order.
@@ -64,9 +65,7 @@ func TestDecideFollowsTheTable(t *testing.T) {
 func TestFailuresGuideHasTheTable(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../../docs/failures.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	var head, rule, table strings.Builder
 	for _, column := range columns {
 		fmt.Fprintf(&head, " %s |", column.name)

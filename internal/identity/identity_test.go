@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // The stored form of a key never changes, so that a later version of idem finds the
@@ -89,9 +90,7 @@ func TestFingerprintWithASecretHidesTheRequest(t *testing.T) {
 	request := json.RawMessage(`{"amount":500}`)
 	key := []byte("0123456789abcdef")
 	keyed, err := identity.Fingerprint(key, request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	if got, want := hex.EncodeToString(keyed), "015a13b14f2e4c9721a36c2584508c519f9570fc02e89a8c1830d8aa1b87582dce844caa"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
@@ -114,9 +113,7 @@ func TestInvalidUTF8HasNoFingerprint(t *testing.T) {
 		}
 	}
 	raw, err := identity.Fingerprint(nil, json.RawMessage(`{"a":"\ufffd"}`))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	own, err := identity.Fingerprint(nil, map[string]string{"a": "\uFFFD"})
 	if err != nil || !bytes.Equal(raw, own) {
 		t.Fatal(err)

@@ -5,12 +5,16 @@ package deps_test
 import (
 	"encoding/json"
 	"errors"
+	"go/parser"
+	"go/token"
 	"io"
 	"io/fs"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 const (
@@ -33,20 +37,15 @@ var msgpack = []string{"github.com/vmihailenco/msgpack/v5", "github.com/vmihaile
 
 // rules maps packages to their rules. A package without an entry uses the rule of its nearest parent folder.
 var rules = map[string]rule{
-	".":                      {own: []string{"codec", "driver", "internal"}, modules: msgpack},
-	"driver":                 {},
-	"codec":                  {own: []string{"internal"}, modules: msgpack},
-	"internal":               {own: []string{"codec", "driver", "internal"}, modules: msgpack},
-	"internal/testenv/leaks": {modules: []string{"go.uber.org/goleak"}},
-	"internal/testenv":       {std: []string{"testing"}},
-	"drivers/memory":         {own: []string{"driver", "internal"}},
-	"drivers/redis":          {own: []string{"driver", "internal"}, modules: []string{"github.com/redis/rueidis", "golang.org/x/sys"}},
-	"drivers/sql":            {own: []string{"driver", "internal"}, modules: []string{"github.com/jmoiron/sqlx"}, std: []string{"database/sql"}},
-	"transports":             {own: []string{".", "codec", "driver", "internal"}, modules: msgpack, std: []string{"net/http"}},
-	"internal/testenv/rules": {
-		own:     []string{".", "codec", "conformance/faults", "driver", "internal", "transports"},
-		modules: msgpack, std: []string{"net/http", "testing"},
-	},
+	".":                {own: []string{"codec", "driver", "internal"}, modules: msgpack},
+	"driver":           {},
+	"codec":            {own: []string{"internal"}, modules: msgpack},
+	"internal":         {own: []string{"codec", "driver", "internal"}, modules: msgpack},
+	"internal/testenv": {own: []string{""}, modules: []string{""}, std: forbidden},
+	"drivers/memory":   {own: []string{"driver", "internal"}},
+	"drivers/redis":    {own: []string{"driver", "internal"}, modules: []string{"github.com/redis/rueidis", "golang.org/x/sys"}},
+	"drivers/sql":      {own: []string{"driver", "internal"}, modules: []string{"github.com/jmoiron/sqlx"}, std: []string{"database/sql"}},
+	"transports":       {own: []string{".", "codec", "driver", "internal"}, modules: msgpack, std: []string{"net/http"}},
 	"console": {
 		own:     []string{".", "codec", "driver", "internal"},
 		modules: append([]string{"github.com/dustin/go-humanize"}, msgpack...), std: []string{"net/http"},
@@ -63,7 +62,7 @@ var rules = map[string]rule{
 var forbidden = []string{"database/sql", "net/http", "testing"}
 
 // testOnly lists the packages that only tests may depend on, whatever the rules say.
-var testOnly = []string{"internal/testenv/leaks", "internal/testenv", "internal/testenv/rules"}
+var testOnly = []string{"internal/testenv"}
 
 func TestDependencies(t *testing.T) {
 	t.Parallel()
@@ -83,6 +82,39 @@ func TestDependencies(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A separate module may depend on any library, so only its own imports are checked.
+func TestSeparateModulesKeepToTheirLayer(t *testing.T) {
+	t.Parallel()
+
+	refused := map[string][]string{
+		"drivers":    {"testing", "internal/testenv", "conformance", "transports", "."},
+		"transports": {"testing", "internal/testenv", "conformance", "internal/engine"},
+		"cmd":        {"testing", "internal/testenv", "conformance"},
+		"codec":      {"testing", "internal/testenv"},
+		"idemotel":   {"testing", "internal/testenv"},
+	}
+
+	for folder, packages := range refused {
+		err := filepath.WalkDir(filepath.Join(root, folder), func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+
+			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
+			testenv.Must(t, err)
+
+			for _, spec := range file.Imports {
+				if imported, _ := relative(strings.Trim(spec.Path.Value, `"`)); isBelowAny(imported, packages) {
+					t.Errorf("%s must not import %s", path, spec.Path.Value)
+				}
+			}
+
+			return nil
+		})
+		testenv.Must(t, err)
 	}
 }
 
@@ -109,7 +141,7 @@ func (r rule) allows(dependency string) bool {
 
 	switch {
 	case isOwn:
-		return !isBelowAny(own, testOnly) && (isBelow(own, r.folder) || isBelowAny(own, r.own))
+		return isBelow(own, r.folder) || !isBelowAny(own, testOnly) && isBelowAny(own, r.own)
 	case strings.Contains(first, "."): // a path that starts with a host name belongs to another module
 		return isBelowAny(dependency, r.modules)
 	default:
@@ -173,9 +205,7 @@ func listPackages(t *testing.T) map[string][]string {
 			break
 		}
 
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
 
 		path, _ := relative(listed.ImportPath)
 		packages[path] = listed.Deps
@@ -200,9 +230,7 @@ func readFolders(t *testing.T) {
 
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 }
 
 func TestRules(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
 )
 
@@ -17,7 +18,7 @@ func TestNameOfTheKeyHeaderCanBeChanged(t *testing.T) {
 	t.Parallel()
 	header := idemconnect.WithKeyHeader("payment-key")
 	for protocol := range protocols {
-		s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), protocol, header)
+		s := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), protocol, header)
 		s.handle = func(_ context.Context, r *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
 			return response(strings.Join(r.Header().Values("Payment-Key"), " ")), nil
 		}
@@ -37,7 +38,7 @@ func TestNameOfTheKeyHeaderCanBeChanged(t *testing.T) {
 
 func TestRequestThatIsSentAgainKeepsItsKey(t *testing.T) {
 	t.Parallel()
-	s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect")
+	s := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect")
 	s.handle = func(context.Context, *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
 		return response("paid"), nil
 	}
@@ -54,13 +55,13 @@ func TestRequestThatIsSentAgainKeepsItsKey(t *testing.T) {
 
 func TestInvalidNameOfTheKeyHeaderIsRefused(t *testing.T) {
 	t.Parallel()
-	s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect", idemconnect.WithOptionalKey())
+	s := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect", idemconnect.WithOptionalKey())
 	for name, says := range map[string]string{
 		" ": "is blank", ":path": "consists of letters", "Payment-Key-Bin": "for binary values", "Grpc-Key": "reserves",
 		"Connect-Timeout-Ms": "reserves", "Content-Type": "reserves",
 	} {
 		option := idemconnect.WithKeyHeader(name)
-		_, server := idemconnect.Interceptor(map[string]*idem.Operation{unary: operation(t, stores[0].open(t), idem.AtLeastOnce)}, option)
+		_, server := idemconnect.Interceptor(map[string]*idem.Operation{unary: operation(t, stores.Memory(t), idem.AtLeastOnce)}, option)
 		_, client := s.to(unary, connect.WithInterceptors(idemconnect.ClientInterceptor(option)))(t.Context(), connect.NewRequest(request("500")))
 		for _, err := range []error{server, client} {
 			if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) || !strings.Contains(err.Error(), "WithKeyHeader") {

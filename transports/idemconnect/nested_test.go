@@ -8,17 +8,18 @@ import (
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
 )
 
 func TestReuseOfANestedKeyIsNotReportedToTheClient(t *testing.T) {
 	t.Parallel()
-	inner := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect")
+	inner := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect")
 	inner.handle = func(context.Context, *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
 		return response("charged"), nil
 	}
 	charge := inner.to(unary, connect.WithInterceptors(idemconnect.ClientInterceptor()))
-	outer := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect")
+	outer := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect")
 	outer.handle = func(ctx context.Context, r *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
 		nested := connect.NewRequest(r.Msg)
 		nested.Header().Set(idemconnect.KeyHeader, "charge-1")
@@ -32,9 +33,9 @@ func TestReuseOfANestedKeyIsNotReportedToTheClient(t *testing.T) {
 
 func TestHandlerCanGiveTheErrorOfANestedCallAnotherCode(t *testing.T) {
 	t.Parallel()
-	inner := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect")
+	inner := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect")
 	charge := inner.to(unary, connect.WithInterceptors(idemconnect.ClientInterceptor()))
-	outer := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect")
+	outer := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect")
 	outer.handle = func(ctx context.Context, r *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
 		nested := connect.NewRequest(r.Msg)
 		nested.Header().Set(idemconnect.KeyHeader, " ") // the inner server refuses it
@@ -50,7 +51,7 @@ func TestHandlerCanGiveTheErrorOfANestedCallAnotherCode(t *testing.T) {
 
 func TestClientLearnsThatANestedCallIsInProgress(t *testing.T) {
 	t.Parallel()
-	inner := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect")
+	inner := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect")
 	entered, leave := make(chan struct{}), make(chan struct{})
 	inner.handle = func(context.Context, *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
 		close(entered)
@@ -62,7 +63,7 @@ func TestClientLearnsThatANestedCallIsInProgress(t *testing.T) {
 		over <- inner.callTo(context.Background(), inner.to(unary), "500", idemconnect.KeyHeader, "charge-1")
 	}()
 	<-entered
-	outer := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect")
+	outer := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect")
 	for key, charge := range map[string]call{
 		"plain client":                inner.to(unary),
 		"client with the interceptor": inner.to(unary, connect.WithInterceptors(idemconnect.ClientInterceptor())),

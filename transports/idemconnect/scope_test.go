@@ -13,43 +13,16 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
 )
-
-func TestProceduresWithTheSameScopeShareAnswers(t *testing.T) {
-	t.Parallel()
-	s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect", idemconnect.WithScope("charges", unary, other))
-	s.handle = func(context.Context, *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
-		return response(s.runs.Load()), nil
-	}
-	s.call("k", "500")
-	if a := s.callTo(t.Context(), s.to(other), "500", idemconnect.KeyHeader, "k"); a.body != "1" || !a.replayed {
-		t.Errorf("got %+v, want the body \"1\" and a replay", a)
-	}
-	s.callTo(t.Context(), s.to(other), "900", idemconnect.KeyHeader, "k").
-		wantProblem(t, connect.CodeFailedPrecondition, idemconnect.KeyReused, false)
-}
-
-func TestRenamedProcedureKeepsItsKeys(t *testing.T) {
-	t.Parallel()
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
-	before, after := serve(t, op, "connect"), serve(t, op, "connect", idemconnect.WithScope(unary, other))
-	before.handle = func(context.Context, *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
-		return response("before"), nil
-	}
-	before.call("k", "500")
-	a := after.callTo(t.Context(), after.to(other), "500", idemconnect.KeyHeader, "k")
-	if a.body != "before" || !a.replayed || after.runs.Load() != 0 {
-		t.Errorf("got %+v, want the body \"before\", a replay and no runs", a)
-	}
-}
 
 // TestSharedKeyCannotBeUsedForAnotherMessageType calls procedures whose requests are all encoded
 // as an empty message.
 func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 	t.Parallel()
 	const empty, start = pb.TestService_EmptyCall_FullMethodName, pb.ReconnectService_Start_FullMethodName
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	protect, err := idemconnect.Interceptor(map[string]*idem.Operation{empty: op, start: op},
 		idemconnect.WithScope("all", empty, start), idemconnect.WithoutPrincipal())
 	testenv.Must(t, err)
@@ -76,7 +49,7 @@ func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 
 func TestInvalidScopeIsRefused(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	for says, option := range map[string]idemconnect.Option{
 		`WithScope(""): the name is blank`: idemconnect.WithScope("", unary),
 		other + " is not protected":        idemconnect.WithScope("charges", other),

@@ -11,56 +11,14 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
-	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
-	"github.com/idem-go/idem/transports/internal/rpc"
 )
-
-func tenant(_ context.Context, r connect.AnyRequest) (string, error) {
-	if r.Header().Get("Tenant") == "stranger" {
-		return "", connect.NewError(connect.CodeUnauthenticated, errors.New("who are you?"))
-	}
-	return r.Header().Get("Tenant"), nil
-}
-
-type down struct{ driver.Driver }
-
-func (down) Claim(context.Context, driver.ClaimParams) (driver.ClaimResult, error) {
-	return driver.ClaimResult{}, errors.New("secret host is down")
-}
-
-func TestHandlerDoesNotRunWhileTheStoreIsDown(t *testing.T) {
-	t.Parallel()
-	s := serve(t, operation(t, &down{stores[0].open(t)}, idem.AtLeastOnce), "connect")
-	s.call("k", "500").wantProblem(t, connect.CodeUnavailable, idemconnect.StoreUnavailable, true)
-	if s.runs.Load() != 0 {
-		t.Errorf("got %d runs, want 0", s.runs.Load())
-	}
-}
-
-func TestHandlerDoesNotRunAgainIfItsAnswerCannotBeRead(t *testing.T) {
-	t.Parallel()
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
-	s := serve(t, op, "connect")
-	for key, r := range map[string]rpc.Response{
-		"unknown type": {Type: "payments.v9.Receipt"}, "bad message": {Type: "grpc.testing.SimpleResponse", Message: []byte{255}},
-		"bad status": {Status: []byte{255}}, "nothing": {},
-	} {
-		_, err := idem.Execute(t.Context(), key, func(context.Context) (rpc.Response, error) { return r, nil },
-			idem.On(op), idem.WithScope(unary))
-		testenv.Must(t, err)
-		s.call(key, "500").wantProblem(t, connect.CodeInternal, idemconnect.ResponseUnreadable, false)
-	}
-	if s.runs.Load() != 0 {
-		t.Errorf("got %d runs, want 0", s.runs.Load())
-	}
-}
 
 func TestClientSendsAKeyAndFindsTheReason(t *testing.T) {
 	t.Parallel()
 	for protocol := range protocols {
-		s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), protocol)
+		s := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), protocol)
 		with := s.to(unary, connect.WithInterceptors(idemconnect.ClientInterceptor()))
 		var nested error
 		s.handle = func(ctx context.Context, r *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
@@ -88,8 +46,8 @@ func TestClientSendsAKeyAndFindsTheReason(t *testing.T) {
 
 func TestInvalidConfigurationIsRefused(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
-	raw := operation(t, stores[0].open(t), idem.AtLeastOnce, idem.WithCodec(codec.Raw()))
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
+	raw := operation(t, stores.Memory(t), idem.AtLeastOnce, idem.WithCodec(codec.Raw()))
 	for _, row := range []struct {
 		says, procedure string
 		op              *idem.Operation
@@ -116,19 +74,5 @@ func TestInvalidConfigurationIsRefused(t *testing.T) {
 	}
 	if _, err := idemconnect.Interceptor(nil); !errors.Is(err, idem.ErrConfig) {
 		t.Errorf("got %v, want idem.ErrConfig", err)
-	}
-}
-
-func TestOptionalKeyLetsCallsWithoutAKeyRun(t *testing.T) {
-	t.Parallel()
-	s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), "connect", idemconnect.WithOptionalKey())
-	s.handle = func(context.Context, *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {
-		return response("done"), nil
-	}
-	for range 2 {
-		s.call("", "500")
-	}
-	if s.runs.Load() != 2 {
-		t.Errorf("got %d runs, want 2", s.runs.Load())
 	}
 }

@@ -2,7 +2,6 @@ package idemconnect_test
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,20 +12,14 @@ import (
 	"testing"
 
 	"connectrpc.com/connect"
-	"github.com/jmoiron/sqlx"
-	_ "github.com/lib/pq"
-	"github.com/redis/rueidis"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	pb "google.golang.org/grpc/interop/grpc_testing"
-	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
-	idemredis "github.com/idem-go/idem/drivers/redis"
-	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
 )
 
@@ -43,69 +36,9 @@ const (
 	bare  = pb.TestService_UnimplementedCall_FullMethodName // not protected
 )
 
-// store describes a kind of store for the tests.
-type store struct {
-	name       string
-	guarantees []idem.Guarantee
-	open       func(t *testing.T) driver.Driver
-}
-
-var (
-	leases = []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce}
-	all    = append(leases, idem.ExactlyOnce)
-)
-
-var stores = []store{
-	{"memory", leases, func(t *testing.T) driver.Driver {
-		t.Helper()
-		s, err := idemmemory.New()
-		testenv.Must(t, err)
-		return s
-	}},
-	{"sqlite", all, func(t *testing.T) driver.Driver {
-		t.Helper()
-		return openSQL(t, "sqlite", idemsql.SQLiteDSN(testenv.Backend(t, testenv.SQLite)))
-	}},
-	{"postgres", all, func(t *testing.T) driver.Driver {
-		t.Helper()
-		return openSQL(t, "postgres", testenv.Backend(t, testenv.Postgres))
-	}},
-	{"redis", leases, func(t *testing.T) driver.Driver {
-		t.Helper()
-		o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
-		testenv.Must(t, err)
-		o.ForceSingleClient, o.DisableCache, o.PipelineMultiplex = true, true, -1
-		client, err := rueidis.NewClient(o)
-		testenv.Must(t, err)
-		t.Cleanup(client.Close)
-		s, err := idemredis.New(client, idemredis.WithPrefix(newName()+":"))
-		testenv.Must(t, err)
-		return s
-	}},
-}
-
-func newName() string { return "idemconnect_" + strings.ToLower(rand.Text()[:10]) }
-
-func openSQL(t *testing.T, name, dsn string) driver.Driver {
-	t.Helper()
-	db, err := sqlx.Open(name, dsn)
-	testenv.Must(t, err)
-	table := newName()
-	s, err := idemsql.Open(t.Context(), db, idemsql.WithTable(table))
-	testenv.Must(t, err)
-	t.Cleanup(func() {
-		db.MustExec("DROP TABLE " + table)
-		db.MustExec("DROP TABLE " + table + "_version")
-		_ = db.Close()
-	})
-	return s
-}
-
 func operation(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
-	op, err := idem.NewOperation("payments", d, g, append(opts, idem.WithLogger(quiet), idem.WithKeySpace(t.Name()))...)
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "payments", d, g, append(opts, idem.WithKeySpace(t.Name()))...)
 }
 
 type call = func(context.Context, *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error)

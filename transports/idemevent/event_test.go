@@ -13,6 +13,7 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemevent"
 )
 
@@ -36,11 +37,11 @@ var errBroken = errors.New("broken")
 // TestEvents runs the tests with each store and guarantee.
 func TestEvents(t *testing.T) {
 	t.Parallel()
-	for name, open := range stores {
-		t.Run(name, func(t *testing.T) {
+	for _, name := range stores.All {
+		t.Run(string(name), func(t *testing.T) {
 			t.Parallel()
 			for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
-				d := open(t)
+				d := stores.Open(t, name)
 				if !d.Capabilities().Guarantees.Has(g) {
 					continue
 				}
@@ -103,7 +104,7 @@ var rules = map[string]func(*testing.T, *idem.Operation){
 	},
 	"an unknown outcome of a nested call is a failure": func(t *testing.T, op *idem.Operation) {
 		t.Helper()
-		payments, err := idem.NewOperation("payments", memory(t), idem.AtMostOnce)
+		payments, err := idem.NewOperation("payments", stores.Memory(t), idem.AtMostOnce)
 		testenv.Must(t, err)
 		timeout := func(context.Context) error { return context.DeadlineExceeded }
 		_ = idem.Do(t.Context(), "pay-1", timeout, idem.On(payments)) // the outcome of this payment is unknown
@@ -132,7 +133,7 @@ var rules = map[string]func(*testing.T, *idem.Operation){
 
 func TestEventWithoutAKeyIsAnError(t *testing.T) {
 	t.Parallel()
-	op := operation(t, memory(t), idem.AtLeastOnce)
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	ran := func(context.Context, plain) error { t.Error("a listener ran for an event without a key"); return nil }
 	l, err := idemevent.Listener(op, "mail", ran)
 	testenv.Must(t, err)
@@ -153,7 +154,7 @@ func TestEventWithoutAKeyIsAnError(t *testing.T) {
 func TestAtMostOnceListenerRunsOnlyOnceEvenIfItFails(t *testing.T) {
 	t.Parallel()
 	runs := 0
-	l, err := idemevent.Listener(operation(t, memory(t), idem.AtMostOnce), "mail", func(context.Context, orderPaid) error {
+	l, err := idemevent.Listener(operation(t, stores.Memory(t), idem.AtMostOnce), "mail", func(context.Context, orderPaid) error {
 		runs++
 		return context.DeadlineExceeded
 	})
@@ -168,7 +169,7 @@ func TestAtMostOnceListenerRunsOnlyOnceEvenIfItFails(t *testing.T) {
 
 func TestListenerCanHaveItsOwnOptions(t *testing.T) {
 	t.Parallel()
-	d, err := idemevent.NewDispatcher[orderPaid](operation(t, memory(t), idem.AtLeastOnce))
+	d, err := idemevent.NewDispatcher[orderPaid](operation(t, stores.Memory(t), idem.AtLeastOnce))
 	testenv.Must(t, err)
 	runs := map[string]int{}
 	listener := func(name string) func(context.Context, orderPaid) error {
@@ -190,7 +191,7 @@ func TestListenerCanHaveItsOwnOptions(t *testing.T) {
 func TestListenerWithAnUnknownOutcomeIsNotDone(t *testing.T) {
 	t.Parallel()
 	runs := 0
-	l, err := idemevent.Listener(operation(t, memory(t), idem.AtLeastOnce), "mail", func(context.Context, orderPaid) error {
+	l, err := idemevent.Listener(operation(t, stores.Memory(t), idem.AtLeastOnce), "mail", func(context.Context, orderPaid) error {
 		runs++
 		return errBroken
 	}, idemevent.With[orderPaid](idem.WithFailurePolicy(idem.PolicyHold)))
@@ -203,7 +204,7 @@ func TestListenerWithAnUnknownOutcomeIsNotDone(t *testing.T) {
 
 func TestWrongListenerIsRefused(t *testing.T) {
 	t.Parallel()
-	op := operation(t, memory(t), idem.AtLeastOnce)
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	fn := func(context.Context, orderPaid) error { return nil }
 	d, err := idemevent.NewDispatcher[orderPaid](op)
 	testenv.Must(t, err)

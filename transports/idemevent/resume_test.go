@@ -9,12 +9,13 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemevent"
 )
 
 func TestResumedListenerDoesNotRunAgainAfterItHasSucceeded(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", stores["sqlite"](t), idem.AtLeastOnce, idem.WithWait(time.Minute))
+	op, err := idem.NewOperation("orders", stores.Open(t, testenv.SQLite), idem.AtLeastOnce, idem.WithWait(time.Minute))
 	testenv.Must(t, err)
 	var runs atomic.Int64
 	resumed := make(chan struct{}, 10)

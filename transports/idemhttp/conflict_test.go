@@ -9,7 +9,9 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // conflicting is a driver that rolls back its first transaction after the function has run.
@@ -36,7 +38,7 @@ func (c *conflicting) Transact(ctx context.Context, p driver.TransactParams, fn 
 
 func TestResponseOfARunThatWasRolledBackIsNotSent(t *testing.T) {
 	t.Parallel()
-	sqlite := stores[1].open(t)
+	sqlite := stores.Open(t, testenv.SQLite)
 	on := func(d driver.Driver) rules.Setup {
 		return rules.Setup{Guarantee: idem.ExactlyOnce, Open: func(*testing.T) driver.Driver { return d }}
 	}

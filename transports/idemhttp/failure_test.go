@@ -6,31 +6,31 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 // onEach runs a test on each store that supports the guarantee.
 func onEach(t *testing.T, g idem.Guarantee, test func(t *testing.T, s rules.Setup)) {
 	t.Helper()
-	for _, st := range stores {
-		if g == idem.ExactlyOnce && len(st.guarantees) < len(guarantees) {
+	for _, st := range stores.Usual {
+		if !slices.Contains(stores.Guarantees(st), g) {
 			continue
 		}
-		t.Run(string(st.name), func(t *testing.T) {
+		t.Run(string(st), func(t *testing.T) {
 			t.Parallel()
-			test(t, rules.Setup{Open: st.open, Guarantee: g})
+			test(t, rules.Setup{Open: opener(st), Guarantee: g})
 		})
 	}
 }
@@ -91,7 +91,7 @@ func TestTimeoutIsNotRenderedAsAnAnswer(t *testing.T) {
 
 func TestReturnedDomainFailureIsReplayed(t *testing.T) {
 	t.Parallel()
-	for _, g := range leases {
+	for _, g := range stores.Guarantees(stores.InMemory) {
 		t.Run(g.String(), func(t *testing.T) {
 			t.Parallel()
 			onEach(t, g, func(t *testing.T, s rules.Setup) {
@@ -158,10 +158,7 @@ func TestFailureOfANestedCallInProgressIsNotStored(t *testing.T) {
 
 func TestReturnedFailureRollsTheTransactionBack(t *testing.T) {
 	t.Parallel()
-	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(testenv.Backend(t, testenv.SQLite)))
-	t.Cleanup(func() { _ = db.Close() })
-	store, err := idemsql.Open(t.Context(), db)
-	testenv.Must(t, err)
+	store, db := stores.SQL(t, testenv.SQLite)
 	db.MustExec("CREATE TABLE debits (cents INT)")
 	v := rules.Setup{Open: func(*testing.T) driver.Driver { return store }, Guarantee: idem.ExactlyOnce}.Serve(t,
 		idemhttp.WithRollback(func(status int) bool { return status >= http.StatusInternalServerError }),

@@ -3,7 +3,6 @@ package idemhttp_test
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -22,32 +20,29 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// childEnv is an environment variable that makes the test binary run a server.
-const childEnv = "IDEM_TEST_SERVE"
+// childProcess is an environment variable that makes the test binary run a server.
+const childProcess testenv.Child[child] = "IDEM_TEST_SERVE"
 
 // child describes a server that runs in a separate process. Its handler has an effect: it writes
 // a line into the file Ledger.
 type child struct {
-	Where     place          `json:"where"`
+	Where     stores.Place   `json:"where"`
 	Guarantee idem.Guarantee `json:"guarantee"`
 	Ledger    string         `json:"ledger"`
 }
 
 // serveChild runs a server until its standard input is closed. It prints the server's address.
-func serveChild(spec string) error {
-	var c child
-	if err := json.Unmarshal([]byte(spec), &c); err != nil {
-		return err
-	}
-	store, shut, err := c.Where.open(context.Background())
+func serveChild(c child) error {
+	store, err := c.Where.Connect(context.Background())
 	if err != nil {
 		return err
 	}
-	defer shut()
-	op, err := idem.NewOperation("payments", store, c.Guarantee, idem.WithLogger(quiet))
+	defer store.Close()
+	op, err := idem.NewOperation("payments", store.Driver, c.Guarantee, idem.WithLogger(quiet))
 	if err != nil {
 		return err
 	}
@@ -90,10 +85,7 @@ func (c child) pay(w http.ResponseWriter, r *http.Request) {
 // start starts the server and returns its URL.
 func (c child) start(t *testing.T) string {
 	t.Helper()
-	spec, err := json.Marshal(c)
-	testenv.Must(t, err)
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), childEnv+"="+string(spec), "GORACE=atexit_sleep_ms=10")
+	cmd := childProcess.Command(t, c)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	testenv.Must(t, err)
@@ -109,15 +101,15 @@ func (c child) start(t *testing.T) string {
 func TestConcurrentRequestsToFourProcessesHaveOneEffect(t *testing.T) {
 	t.Parallel()
 	const processes, keys, duplicates = 4, 5, 3
-	for _, st := range stores {
-		for _, g := range st.guarantees {
-			if st.name == "memory" {
+	for _, st := range stores.Usual {
+		for _, g := range stores.Guarantees(st) {
+			if st == "memory" {
 				continue
 			}
-			t.Run(fmt.Sprintf("%s/%v", st.name, g), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s/%v", st, g), func(t *testing.T) {
 				t.Parallel()
-				c := child{st.place(t), g, filepath.Join(t.TempDir(), "ledger")}
-				c.Where.forTest(t)
+				c := child{stores.NewPlace(t, st), g, filepath.Join(t.TempDir(), "ledger")}
+				c.Where.Open(t)
 				var urls []string
 				for range processes {
 					urls = append(urls, c.start(t))

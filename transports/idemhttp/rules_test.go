@@ -9,20 +9,21 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // TestRules checks the rules with each store, guarantee and version of HTTP.
 func TestRules(t *testing.T) {
 	t.Parallel()
-	for _, st := range stores {
-		for _, g := range st.guarantees {
+	for _, st := range stores.Usual {
+		for _, g := range stores.Guarantees(st) {
 			for _, http2 := range []bool{false, true} {
-				if http2 && st.name != "memory" && !testenv.All() {
+				if http2 && st != "memory" && !testenv.All() {
 					continue // the store makes no difference to the version of HTTP
 				}
-				t.Run(fmt.Sprintf("%s/%v/http2=%v", st.name, g, http2), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s/%v/http2=%v", st, g, http2), func(t *testing.T) {
 					t.Parallel()
-					rules.Setup{Open: st.open, Guarantee: g, HTTP2: http2}.Run(t)
+					rules.Setup{Open: opener(st), Guarantee: g, HTTP2: http2}.Run(t)
 				})
 			}
 		}

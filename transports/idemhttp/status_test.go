@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -21,9 +22,9 @@ type shop struct {
 	pay http.HandlerFunc
 }
 
-func openShop(t *testing.T, st store, g idem.Guarantee, opts ...idemhttp.Option) *shop {
+func openShop(t *testing.T, st testenv.Name, g idem.Guarantee, opts ...idemhttp.Option) *shop {
 	t.Helper()
-	op, err := idem.NewOperation("payments", st.open(t), g)
+	op, err := idem.NewOperation("payments", stores.Open(t, st), g)
 	testenv.Must(t, err)
 	opts = append(opts, idemhttp.WithLogger(quiet), idemhttp.WithPrincipal(func(r *http.Request) (string, error) {
 		user, _, ok := r.BasicAuth()
@@ -73,10 +74,10 @@ func (s *shop) wants(user, order, want string) {
 
 func TestStatusHandlerTellsWhatBecameOfARequest(t *testing.T) {
 	t.Parallel()
-	for _, st := range stores {
-		for _, g := range st.guarantees {
+	for _, st := range stores.Usual {
+		for _, g := range stores.Guarantees(st) {
 			for name, opts := range map[string][]idemhttp.Option{"path": nil, "equal paths": {idemhttp.WithEqualPaths("/pay/{id}", "/orders/{id}/pay")}} {
-				t.Run(string(st.name)+"/"+g.String()+"/"+name, func(t *testing.T) {
+				t.Run(string(st)+"/"+g.String()+"/"+name, func(t *testing.T) {
 					t.Parallel()
 					s := openShop(t, st, g, opts...)
 					s.wants("ann", "7%20b", "none")
@@ -105,7 +106,7 @@ func TestStatusHandlerTellsWhatBecameOfARequest(t *testing.T) {
 
 func TestStatusHandlerTellsThatTheOutcomeIsUnknown(t *testing.T) {
 	t.Parallel()
-	s := openShop(t, stores[0], idem.AtMostOnce)
+	s := openShop(t, stores.InMemory, idem.AtMostOnce)
 	s.pay = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/orders/7/pay", http.NoBody)
 	testenv.Must(t, err)

@@ -3,12 +3,10 @@ package idemmcp_test
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -25,22 +23,11 @@ import (
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
-// childEnv is an environment variable that makes the test binary run a server.
-const childEnv = "IDEM_TEST_MCP_SERVER"
+// childProcess is an environment variable that makes the test binary run a server.
+const childProcess testenv.Child[*paymentServer] = "IDEM_TEST_MCP_SERVER"
 
 func TestMain(m *testing.M) {
-	if spec := os.Getenv(childEnv); spec != "" {
-		var s paymentServer
-		err := json.Unmarshal([]byte(spec), &s)
-		if err == nil {
-			err = s.run(context.Background())
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		return
-	}
+	childProcess.Main(func(s *paymentServer) error { return s.run(context.Background()) })
 	testenv.UseMemory()
 	leaks.VerifyTestMain(m)
 }
@@ -121,11 +108,7 @@ func (s *paymentServer) pay(ctx context.Context, _ *mcp.CallToolRequest, p payme
 		return nil, receipt{}, err
 	}
 	if s.Dies {
-		self, err := os.FindProcess(os.Getpid())
-		if err == nil {
-			_ = self.Kill()
-		}
-		select {} // wait for the signal
+		testenv.Die()
 	}
 	if s.Waits {
 		s.started <- struct{}{}
@@ -137,10 +120,7 @@ func (s *paymentServer) pay(ctx context.Context, _ *mcp.CallToolRequest, p payme
 // start starts the server in a separate process, and connects a client.
 func (s *paymentServer) start(t *testing.T) *mcp.ClientSession {
 	t.Helper()
-	spec, err := json.Marshal(s)
-	testenv.Must(t, err)
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), childEnv+"="+string(spec), "GORACE=atexit_sleep_ms=10")
+	cmd := childProcess.Command(t, s)
 	cmd.Stderr = os.Stderr
 	if s.Transport == "stdio" {
 		return connect(t, &mcp.CommandTransport{Command: cmd})

@@ -14,10 +14,10 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/outage"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
@@ -25,7 +25,7 @@ func TestMessageIsKeptUntilTheStoreAnswers(t *testing.T) {
 	t.Parallel()
 	for _, claims := range []int{1, 1000} { // a short outage, and one of more than an hour
 		synctest.Test(t, func(t *testing.T) {
-			c := consume(t, outage.Of(memory(t), claims), idem.AtLeastOnce)
+			c := consume(t, outage.Of(stores.Memory(t), claims), idem.AtLeastOnce)
 			c.wants(t, message{Header: "k"}, idemqueue.Ack, 1)
 		})
 	}
@@ -34,7 +34,7 @@ func TestMessageIsKeptUntilTheStoreAnswers(t *testing.T) {
 func TestMessagesOfABatchAreKeptUntilTheStoreAnswers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, err := idem.NewOperation("orders", outage.Of(memory(t), 50), idem.AtLeastOnce)
+		op, err := idem.NewOperation("orders", outage.Of(stores.Memory(t), 50), idem.AtLeastOnce)
 		testenv.Must(t, err)
 		var mu sync.Mutex
 		runs := map[string]int{}
@@ -61,7 +61,7 @@ func TestLongOutageIsLoggedOnceForEachMessage(t *testing.T) { //nolint:parallelt
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 	synctest.Test(t, func(t *testing.T) {
-		c := consume(t, outage.Of(memory(t), 1000), idem.AtLeastOnce)
+		c := consume(t, outage.Of(stores.Memory(t), 1000), idem.AtLeastOnce)
 		c.wants(t, message{Header: "k"}, idemqueue.Ack, 1)
 	})
 	if n := strings.Count(log.String(), "the store does not answer"); n != 1 {
@@ -107,7 +107,7 @@ func TestMessageWhoseCommitIsRefusedIsRetriedByTheBroker(t *testing.T) {
 func TestMessageIsReturnedBeforeTheDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := consume(t, outage.Of(memory(t), 1000), idem.AtLeastOnce)
+		c := consume(t, outage.Of(stores.Memory(t), 1000), idem.AtLeastOnce)
 		limited, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		d := c.handle(limited, message{Header: "k"})
@@ -126,18 +126,15 @@ func TestMessageIsReturnedBeforeTheDeadline(t *testing.T) {
 // that the message is done.
 func TestUnknownOutcomeOfANestedCallIsNotAcknowledged(t *testing.T) {
 	t.Parallel()
-	inner, err := idem.NewOperation("payments", memory(t), idem.AtMostOnce)
+	inner, err := idem.NewOperation("payments", stores.Memory(t), idem.AtMostOnce)
 	testenv.Must(t, err)
 	pay := func(ctx context.Context) error {
 		return idem.Do(ctx, "pay-1", func(context.Context) error { return context.DeadlineExceeded }, idem.On(inner))
 	}
 	_ = pay(t.Context())
-	for name, open := range map[string]func(*testing.T) driver.Driver{"memory": memory, "sqlite": sqlite} {
-		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
-			if name == "memory" && g == idem.ExactlyOnce {
-				continue
-			}
-			c := consume(t, open(t), g)
+	for _, name := range []testenv.Name{stores.InMemory, testenv.SQLite} {
+		for _, g := range stores.Guarantees(name) {
+			c := consume(t, stores.Open(t, name), g)
 			c.end = func() error { return pay(t.Context()) }
 			for runs := range 2 {
 				if d := c.wants(t, message{Header: "k"}, idemqueue.Retry, runs+1); !errors.Is(d.Err, idem.ErrOutcomeUnknown) {
@@ -150,10 +147,10 @@ func TestUnknownOutcomeOfANestedCallIsNotAcknowledged(t *testing.T) {
 
 func TestMessageWaitsForANestedCallInProgress(t *testing.T) {
 	t.Parallel()
-	inner, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
+	inner, err := idem.NewOperation("payments", stores.Memory(t), idem.AtLeastOnce)
 	testenv.Must(t, err)
 	testenv.Must(t, idem.Do(t.Context(), "pay-1", func(context.Context) error {
-		c := consume(t, memory(t), idem.AtLeastOnce)
+		c := consume(t, stores.Memory(t), idem.AtLeastOnce)
 		c.end = func() error {
 			return idem.Do(context.Background(), "pay-1", func(context.Context) error { return nil }, idem.On(inner))
 		}

@@ -4,22 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/jmoiron/sqlx"
-	_ "modernc.org/sqlite"
-
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
@@ -31,22 +27,6 @@ type message struct {
 }
 
 func keyOf(m message) (string, error) { return m.Header, nil }
-
-func memory(t *testing.T) driver.Driver {
-	t.Helper()
-	s, err := idemmemory.New()
-	testenv.Must(t, err)
-	return s
-}
-
-func sqlite(t *testing.T) driver.Driver {
-	t.Helper()
-	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(filepath.Join(t.TempDir(), "q.db")))
-	t.Cleanup(func() { _ = db.Close() })
-	s, err := idemsql.Open(t.Context(), db)
-	testenv.Must(t, err)
-	return s
-}
 
 // consumer is a handler that counts its runs and returns the result of the function in its field
 // end.
@@ -79,12 +59,9 @@ var errBroken = errors.New("broken")
 
 func TestFailedMessageRunsAgainAndFinishedMessageIsAcknowledged(t *testing.T) {
 	t.Parallel()
-	for name, open := range map[string]func(*testing.T) driver.Driver{"memory": memory, "sqlite": sqlite} {
-		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
-			if name == "memory" && g == idem.ExactlyOnce {
-				continue
-			}
-			c := consume(t, open(t), g)
+	for _, name := range []testenv.Name{stores.InMemory, testenv.SQLite} {
+		for _, g := range stores.Guarantees(name) {
+			c := consume(t, stores.Open(t, name), g)
 			c.end = func() error { return errBroken } // a domain failure, which an operation stores by default
 			if d := c.wants(t, message{Header: "k"}, idemqueue.Retry, 1); !errors.Is(d.Err, errBroken) {
 				t.Errorf("got %v, want errBroken", d.Err)
@@ -106,7 +83,7 @@ func TestMessageThatFailsBecauseOfABugIsADeadLetter(t *testing.T) {
 		return idem.KindUnknown
 	})
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
-		c := consume(t, sqlite(t), g, bug)
+		c := consume(t, stores.Open(t, testenv.SQLite), g, bug)
 		c.end = func() error { return errBroken }
 		c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 1)
 		c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 2) // somebody has returned the message to the queue
@@ -119,7 +96,7 @@ func TestMessageThatFailsBecauseOfABugIsADeadLetter(t *testing.T) {
 
 func TestHandlersOfOneOperationDoNotShareKeys(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", memory(t), idem.AtLeastOnce)
+	op, err := idem.NewOperation("orders", stores.Memory(t), idem.AtLeastOnce)
 	testenv.Must(t, err)
 	ran := map[string]int{}
 	for _, name := range []string{"charge", "ship", "charge many", "ship many"} {
@@ -143,7 +120,7 @@ func TestMessageInProgressIsNotAcknowledged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-			d := memory(t)
+			d := stores.Memory(t)
 			first, second := consume(t, d, g), consume(t, d, g)
 			over := make(chan idemqueue.Decision)
 			first.end = func() error { time.Sleep(time.Minute); return nil }
@@ -162,18 +139,18 @@ func TestMessageInProgressIsNotAcknowledged(t *testing.T) {
 
 func TestFailedMessageIsADeadLetterUnderAtMostOnce(t *testing.T) {
 	t.Parallel()
-	c := consume(t, memory(t), idem.AtMostOnce)
+	c := consume(t, stores.Memory(t), idem.AtMostOnce)
 	c.end = func() error { return context.DeadlineExceeded }
 	c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 1)
 	c.wants(t, message{Header: "k"}, idemqueue.Ack, 1)
-	without := consume(t, memory(t), idem.AtMostOnce)
+	without := consume(t, stores.Memory(t), idem.AtMostOnce)
 	without.wants(t, message{Header: "k"}, idemqueue.Ack, 1)
 	without.wants(t, message{Header: "k"}, idemqueue.Ack, 1)
 }
 
 func TestMessageWithoutAKeyOrWithAReusedKeyIsADeadLetter(t *testing.T) {
 	t.Parallel()
-	c := consume(t, memory(t), idem.AtLeastOnce, idem.WithInputFingerprint("Cents"))
+	c := consume(t, stores.Memory(t), idem.AtLeastOnce, idem.WithInputFingerprint("Cents"))
 	c.wants(t, message{}, idemqueue.DeadLetter, 0)
 	c.wants(t, message{Header: "k", Cents: 5}, idemqueue.Ack, 1)
 	c.wants(t, message{Header: "k", Cents: 9}, idemqueue.DeadLetter, 1)
@@ -182,7 +159,7 @@ func TestMessageWithoutAKeyOrWithAReusedKeyIsADeadLetter(t *testing.T) {
 
 func TestMessageWithAStoredFailureIsADeadLetter(t *testing.T) {
 	t.Parallel()
-	c := consume(t, memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyCache))
+	c := consume(t, stores.Memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyCache))
 	c.end = func() error { return errBroken }
 	c.handle(t.Context(), message{Header: "k"})
 	c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 1)
@@ -190,7 +167,7 @@ func TestMessageWithAStoredFailureIsADeadLetter(t *testing.T) {
 
 func TestFailurePolicyOfTheOperationHasPrecedence(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
+	op, err := idem.NewOperation("orders", stores.Memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
 	testenv.Must(t, err)
 	runs := 0
 	handle, err := idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { runs++; return errBroken })
@@ -206,7 +183,7 @@ func TestFailurePolicyOfTheOperationHasPrecedence(t *testing.T) {
 // With PolicyHold, the outcome of a failed message is unknown until somebody records it.
 func TestMessageWithAnUnknownOutcomeIsADeadLetter(t *testing.T) {
 	t.Parallel()
-	c := consume(t, memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
+	c := consume(t, stores.Memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
 	c.end = func() error { return errBroken }
 	c.wants(t, message{Header: "k"}, idemqueue.Retry, 1)
 	c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 1)
@@ -214,7 +191,7 @@ func TestMessageWithAnUnknownOutcomeIsADeadLetter(t *testing.T) {
 
 func TestProcessorReturnsTheStoredResultOfADuplicate(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", memory(t), idem.AtLeastOnce, idem.WithMaxResultSize(100))
+	op, err := idem.NewOperation("orders", stores.Memory(t), idem.AtLeastOnce, idem.WithMaxResultSize(100))
 	testenv.Must(t, err)
 	runs := 0
 	handle, err := idemqueue.Processor(op, "charge", keyOf, func(_ context.Context, m message) ([]string, error) {
@@ -238,12 +215,9 @@ func TestProcessorReturnsTheStoredResultOfADuplicate(t *testing.T) {
 
 func TestBatchHandlerReturnsADecisionForEachMessage(t *testing.T) {
 	t.Parallel()
-	for name, open := range map[string]func(*testing.T) driver.Driver{"memory": memory, "sqlite": sqlite} {
-		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
-			if name == "memory" && g == idem.ExactlyOnce {
-				continue
-			}
-			op, err := idem.NewOperation("orders", open(t), g)
+	for _, name := range []testenv.Name{stores.InMemory, testenv.SQLite} {
+		for _, g := range stores.Guarantees(name) {
+			op, err := idem.NewOperation("orders", stores.Open(t, name), g)
 			testenv.Must(t, err)
 			broken := true
 			var runs atomic.Int64
@@ -298,7 +272,7 @@ func TestFirstKeyPrefersTheFirstFunction(t *testing.T) {
 
 func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", memory(t), idem.AtLeastOnce)
+	op, err := idem.NewOperation("orders", stores.Memory(t), idem.AtLeastOnce)
 	testenv.Must(t, err)
 	fn := func(context.Context, message) error { return nil }
 	for says, err := range map[string]error{

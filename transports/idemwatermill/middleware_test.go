@@ -14,17 +14,15 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
-	"github.com/jmoiron/sqlx"
 	"go.uber.org/goleak"
-	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/outage"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemwatermill"
 )
@@ -32,13 +30,6 @@ import (
 // By default, Watermill's Deduplicator starts a goroutine that cannot be stopped.
 func TestMain(m *testing.M) {
 	leaks.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/ThreeDotsLabs/watermill/message/router/middleware.(*mapExpiringKeyRepository).cleanOutLoop"))
-}
-
-func memory(t *testing.T) driver.Driver {
-	t.Helper()
-	s, err := idemmemory.New()
-	testenv.Must(t, err)
-	return s
 }
 
 func operation(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
@@ -107,7 +98,7 @@ func (h *handler) wants(t *testing.T, m *message.Message, failure error, runs in
 
 func TestFailedMessageRunsAgainAndFinishedMessageDoesNot(t *testing.T) {
 	t.Parallel()
-	h := protect(t, operation(t, memory(t), idem.AtLeastOnce))
+	h := protect(t, operation(t, stores.Memory(t), idem.AtLeastOnce))
 	h.end = func(*message.Message) ([]*message.Message, error) { return nil, errBroken }
 	h.wants(t, orderMessage("k"), errBroken, 1)
 	h.wants(t, orderMessage("k"), errBroken, 2)
@@ -118,7 +109,7 @@ func TestFailedMessageRunsAgainAndFinishedMessageDoesNot(t *testing.T) {
 
 func TestDuplicateReturnsTheSameMessages(t *testing.T) {
 	t.Parallel()
-	h := protect(t, operation(t, memory(t), idem.AtLeastOnce))
+	h := protect(t, operation(t, stores.Memory(t), idem.AtLeastOnce))
 	h.end = func(m *message.Message) ([]*message.Message, error) {
 		one, two := message.NewMessage("receipt-1", append([]byte("of "), m.Payload...)), message.NewMessage("empty", nil)
 		one.Metadata.Set("key", "receipt")
@@ -135,7 +126,7 @@ func TestDuplicateReturnsTheSameMessages(t *testing.T) {
 
 func TestMessageWithoutAKeyOrWithAReusedKeyIsADeadLetter(t *testing.T) {
 	t.Parallel()
-	h := protect(t, operation(t, memory(t), idem.AtLeastOnce), idem.WithInputFingerprint("Payload"))
+	h := protect(t, operation(t, stores.Memory(t), idem.AtLeastOnce), idem.WithInputFingerprint("Payload"))
 	h.wants(t, orderMessage("k"), nil, 1)
 	h.wants(t, orderMessage("k"), nil, 1)
 	other := orderMessage("k")
@@ -152,7 +143,7 @@ func TestMessageWithoutAKeyOrWithAReusedKeyIsADeadLetter(t *testing.T) {
 
 func TestFailedMessageIsADeadLetterUnderAtMostOnce(t *testing.T) {
 	t.Parallel()
-	h := protect(t, operation(t, memory(t), idem.AtMostOnce))
+	h := protect(t, operation(t, stores.Memory(t), idem.AtMostOnce))
 	h.end = func(*message.Message) ([]*message.Message, error) { return nil, context.DeadlineExceeded }
 	if _, err := h.handle(orderMessage("k")); !idemwatermill.IsDeadLetter(err) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want a dead letter with the handler's error", err)
@@ -162,7 +153,7 @@ func TestFailedMessageIsADeadLetterUnderAtMostOnce(t *testing.T) {
 
 func TestDuplicateWaitsForAMessageInProgress(t *testing.T) {
 	t.Parallel()
-	op := operation(t, memory(t), idem.AtLeastOnce)
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	slow, patient, hasty := protect(t, op), protect(t, op), protect(t, op, idem.WithWait(0))
 	entered, leave := make(chan struct{}), make(chan struct{})
 	slow.end = func(*message.Message) ([]*message.Message, error) { close(entered); <-leave; return nil, nil }
@@ -177,15 +168,12 @@ func TestDuplicateWaitsForAMessageInProgress(t *testing.T) {
 
 func TestMessageIsKeptUntilTheStoreAnswers(t *testing.T) {
 	t.Parallel()
-	protect(t, operation(t, outage.Of(memory(t), 2), idem.AtLeastOnce)).wants(t, orderMessage("k"), nil, 1)
+	protect(t, operation(t, outage.Of(stores.Memory(t), 2), idem.AtLeastOnce)).wants(t, orderMessage("k"), nil, 1)
 }
 
 func TestHandlerGetsItsTransactionFromTheMessage(t *testing.T) {
 	t.Parallel()
-	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(testenv.Backend(t, testenv.SQLite)))
-	t.Cleanup(func() { _ = db.Close() })
-	store, err := idemsql.Open(t.Context(), db)
-	testenv.Must(t, err)
+	store, db := stores.SQL(t, testenv.SQLite)
 	db.MustExec("CREATE TABLE effects (id TEXT)")
 	h := protect(t, operation(t, store, idem.ExactlyOnce))
 	h.end = func(m *message.Message) ([]*message.Message, error) {
@@ -214,7 +202,7 @@ func TestHandlerGetsItsTransactionFromTheMessage(t *testing.T) {
 
 func TestTwoHandlersOfOneTopicDoNotShareKeys(t *testing.T) {
 	t.Parallel()
-	once, err := idemwatermill.Middleware(operation(t, memory(t), idem.AtLeastOnce), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(operation(t, stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
 	testenv.Must(t, err)
 	for _, name := range []string{"charge", "ship"} {
 		runs := 0
@@ -232,7 +220,7 @@ func TestTwoHandlersOfOneTopicDoNotShareKeys(t *testing.T) {
 
 func TestMessageWithoutARouterIsRefused(t *testing.T) {
 	t.Parallel()
-	once, err := idemwatermill.Middleware(operation(t, memory(t), idem.AtLeastOnce), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(operation(t, stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
 	testenv.Must(t, err)
 	handle := once(func(*message.Message) ([]*message.Message, error) { t.Error("the handler ran"); return nil, nil })
 	if _, err := handle(orderMessage("k")); !errors.Is(err, idem.ErrInvalidKey) || !strings.Contains(err.Error(), "add it to a message.Router") {
@@ -242,7 +230,7 @@ func TestMessageWithoutARouterIsRefused(t *testing.T) {
 
 func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
-	op := operation(t, memory(t), idem.AtLeastOnce)
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	for says, err := range map[string]error{
 		"the key function is nil": second(idemwatermill.Middleware(op, nil)),
 		"the operation is nil":    second(idemwatermill.Middleware(nil, idemwatermill.UUID)),
@@ -279,7 +267,7 @@ func TestDeduplicatorLosesFailedMessagesAndIdemDoesNot(t *testing.T) {
 	dedup := &middleware.Deduplicator{
 		KeyFactory: func(m *message.Message) (string, error) { return m.UUID, nil }, Repository: keys, Timeout: time.Minute,
 	}
-	once, err := idemwatermill.Middleware(operation(t, memory(t), idem.AtLeastOnce), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(operation(t, stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
 	testenv.Must(t, err)
 	with := consume(router, bus, "idem", once)
 	beside := consume(router, bus, "deduplicator", dedup.Middleware)

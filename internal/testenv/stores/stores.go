@@ -21,6 +21,7 @@ const InMemory testenv.Name = "memory"
 var (
 	Databases = []testenv.Name{testenv.SQLite, testenv.Postgres, testenv.MySQL, testenv.MariaDB}
 	Durable   = []testenv.Name{testenv.SQLite, testenv.Postgres, testenv.MySQL, testenv.MariaDB, testenv.Redis}
+	Usual     = []testenv.Name{InMemory, testenv.SQLite, testenv.Postgres, testenv.MySQL, testenv.Redis} // one of each dialect
 	All       = []testenv.Name{InMemory, testenv.SQLite, testenv.Postgres, testenv.MySQL, testenv.MariaDB, testenv.Redis}
 )
 

@@ -2,7 +2,6 @@ package idemclient_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -27,9 +26,9 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// childEnv is an environment variable that makes the test binary run a server, on the socket that
+// childProcess is an environment variable that makes the test binary run a server, on the socket that
 // it inherits as file 3.
-const childEnv = "IDEM_TEST_SERVE"
+const childProcess testenv.Child[child] = "IDEM_TEST_SERVE"
 
 // child describes a server that kills itself the first time that it reaches a certain point.
 type child struct {
@@ -43,9 +42,7 @@ const (
 	beforeTheReply = "before the reply"
 )
 
-func serveChild(spec string) {
-	var c child
-	check(json.Unmarshal([]byte(spec), &c))
+func serveChild(c child) error {
 	db, err := sqlx.Open("sqlite", idemsql.SQLiteDSN(c.Database))
 	check(err)
 	store, err := idemsql.Open(context.Background(), db)
@@ -60,7 +57,7 @@ func serveChild(spec string) {
 	check(err)
 	listener, err := net.FileListener(os.NewFile(3, "socket"))
 	check(err)
-	check(http.Serve(listener, c.repliesLost(protect(c.pay(db)))))
+	return http.Serve(listener, c.repliesLost(protect(c.pay(db))))
 }
 
 func check(err error) {
@@ -118,11 +115,8 @@ func (c child) supervise(t *testing.T) (url string) {
 	testenv.Must(t, err)
 	socket, err := listener.(*net.TCPListener).File()
 	testenv.Must(t, err)
-	spec, err := json.Marshal(c)
-	testenv.Must(t, err)
 	start := func() *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), os.Args[0])
-		cmd.Env = append(os.Environ(), childEnv+"="+string(spec))
+		cmd := childProcess.Command(t, c)
 		cmd.ExtraFiles = []*os.File{socket}
 		cmd.Stderr = os.Stderr
 		testenv.Must(t, cmd.Start())

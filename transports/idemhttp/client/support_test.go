@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,10 +19,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if spec := os.Getenv(childEnv); spec != "" {
-		serveChild(spec)
-		return
-	}
+	childProcess.Main(serveChild)
+	testenv.UseMemory()
 	leaks.VerifyTestMain(m)
 }
 

@@ -1,4 +1,4 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
@@ -14,36 +14,9 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
-
-func TestMethodsWithTheSameScopeShareAnswers(t *testing.T) {
-	t.Parallel()
-	for _, g := range all {
-		s := serve(t, operation(t, stores[1].open(t), g), idemgrpc.WithScope("charges", unary, cacheable))
-		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
-			return response(s.runs.Load()), nil
-		}
-		if a := s.call("k", "500"); a.body != "1" || a.replayed {
-			t.Errorf("%v: got %+v, want the body \"1\" and no replay", g, a)
-		}
-		if a := s.callIn(t.Context(), s.client.CacheableUnaryCall, "k", "500"); a.body != "1" || !a.replayed {
-			t.Errorf("%v: got %+v, want the body \"1\" and a replay", g, a)
-		}
-		s.callIn(t.Context(), s.client.CacheableUnaryCall, "k", "900").wantProblem(t, codes.FailedPrecondition, idemgrpc.KeyReused, false)
-	}
-}
-
-func TestRenamedMethodKeepsItsKeys(t *testing.T) {
-	t.Parallel()
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
-	before, after := serve(t, op), serve(t, op, idemgrpc.WithScope(unary, cacheable))
-	before.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) { return response("before"), nil }
-	before.call("k", "500")
-	if a := after.callIn(t.Context(), after.client.CacheableUnaryCall, "k", "500"); a.body != "before" || !a.replayed || after.runs.Load() != 0 {
-		t.Errorf("got %+v, want the body \"before\", a replay and no runs", a)
-	}
-}
 
 // TestSharedKeyCannotBeUsedForAnotherMessageType calls methods whose requests are all encoded as
 // an empty message.
@@ -56,7 +29,7 @@ func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 	)
 	nothing := func(context.Context, proto.Message) ([]byte, error) { return nil, nil }
 	for name, opts := range map[string][]idemgrpc.Option{"default": nil, "no fingerprint": {idemgrpc.WithFingerprint(nothing)}} {
-		op := operation(t, stores[0].open(t), idem.AtLeastOnce)
+		op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 		s := serveMethods(t, map[string]*idem.Operation{empty: op, start: op, stop: op}, nil, append(opts, idemgrpc.WithScope("all", empty, start, stop))...)
 		ctx := metadata.AppendToOutgoingContext(t.Context(), idemgrpc.KeyEntry, "k")
 		for range 2 {
@@ -77,7 +50,7 @@ func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 
 func TestInvalidScopeIsRefused(t *testing.T) {
 	t.Parallel()
-	one, two := operation(t, stores[0].open(t), idem.AtLeastOnce), operation(t, stores[0].open(t), idem.AtLeastOnce)
+	one, two := operation(t, stores.Memory(t), idem.AtLeastOnce), operation(t, stores.Memory(t), idem.AtLeastOnce)
 	for says, opts := range map[string][]idemgrpc.Option{
 		`WithScope(" "): the name is blank`:                    {idemgrpc.WithScope(" ", unary)},
 		`WithScope("charges"): no method is named`:             {idemgrpc.WithScope("charges")},

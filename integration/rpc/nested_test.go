@@ -1,4 +1,4 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
@@ -28,12 +29,12 @@ import (
 // unknown.
 func TestRequestWhoseNestedCallIsInProgressCanBeRetried(t *testing.T) {
 	t.Parallel()
-	for _, st := range stores {
-		for _, g := range st.guarantees {
-			t.Run(st.name+"/"+g.String(), func(t *testing.T) {
+	for _, st := range stores.Usual {
+		for _, g := range stores.Guarantees(st) {
+			t.Run(string(st)+"/"+g.String(), func(t *testing.T) {
 				t.Parallel()
-				store := st.open(t)
-				inner := serveTo(t, operation(t, stores[0].open(t), idem.AtLeastOnce), dialOptions())
+				store := stores.Open(t, st)
+				inner := serveTo(t, operation(t, stores.Memory(t), idem.AtLeastOnce), dialOptions())
 				entered, leave := make(chan struct{}), make(chan struct{})
 				inner.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 					close(entered)
@@ -104,10 +105,10 @@ func orders(t *testing.T, d driver.Driver, g idem.Guarantee, charge pb.TestServi
 
 func TestReuseOfANestedKeyIsNotReportedToTheClient(t *testing.T) {
 	t.Parallel()
-	store := stores[0].open(t)
+	store := stores.Memory(t)
 	inner := serveTo(t, operation(t, store, idem.AtLeastOnce), dialOptions())
 	inner.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) { return response("charged"), nil }
-	outer := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce))
+	outer := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce))
 	outer.handle = func(ctx context.Context, r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		return inner.client.UnaryCall(metadata.NewOutgoingContext(ctx, metadata.Pairs(idemgrpc.KeyEntry, "charge-1")), r)
 	}
@@ -119,7 +120,7 @@ func TestReuseOfANestedKeyIsNotReportedToTheClient(t *testing.T) {
 
 func TestClientLearnsThatANestedCallIsInProgress(t *testing.T) {
 	t.Parallel()
-	inner := serveTo(t, operation(t, stores[0].open(t), idem.AtLeastOnce), dialOptions())
+	inner := serveTo(t, operation(t, stores.Memory(t), idem.AtLeastOnce), dialOptions())
 	entered, leave := make(chan struct{}), make(chan struct{})
 	inner.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		close(entered)
@@ -133,7 +134,7 @@ func TestClientLearnsThatANestedCallIsInProgress(t *testing.T) {
 	testenv.Must(t, err)
 	t.Cleanup(func() { _ = plain.Close() })
 
-	outer := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce))
+	outer := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce))
 	charge := func(client pb.TestServiceClient) func(context.Context) error {
 		return func(ctx context.Context) error {
 			_, err := client.UnaryCall(metadata.NewOutgoingContext(ctx, metadata.Pairs(idemgrpc.KeyEntry, "charge-1")), request("500"))

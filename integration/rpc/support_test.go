@@ -1,19 +1,14 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
 
-	"github.com/jmoiron/sqlx"
-	_ "github.com/lib/pq"
-	"github.com/redis/rueidis"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -21,23 +16,17 @@ import (
 	pb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
-	idemredis "github.com/idem-go/idem/drivers/redis"
-	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
 func TestMain(m *testing.M) {
-	if spec := os.Getenv(childEnv); spec != "" {
-		child(spec)
-		return
-	}
+	childProcess.Main(task.serve)
 	testenv.UseMemory()
 	leaks.VerifyTestMain(m)
 }
@@ -48,63 +37,6 @@ const (
 	unary     = pb.TestService_UnaryCall_FullMethodName
 	cacheable = pb.TestService_CacheableUnaryCall_FullMethodName
 )
-
-// store describes a kind of store for the tests.
-type store struct {
-	name       string
-	guarantees []idem.Guarantee
-	open       func(t *testing.T) driver.Driver
-}
-
-var (
-	leases = []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce}
-	all    = append(leases, idem.ExactlyOnce)
-)
-
-var stores = []store{
-	{"memory", leases, func(t *testing.T) driver.Driver {
-		t.Helper()
-		s, err := idemmemory.New()
-		testenv.Must(t, err)
-		return s
-	}},
-	{"sqlite", all, func(t *testing.T) driver.Driver {
-		t.Helper()
-		return openSQL(t, "sqlite", idemsql.SQLiteDSN(testenv.Backend(t, testenv.SQLite)), tableName())
-	}},
-	{"postgres", all, func(t *testing.T) driver.Driver {
-		t.Helper()
-		return openSQL(t, "postgres", testenv.Backend(t, testenv.Postgres), tableName())
-	}},
-	{"redis", leases, func(t *testing.T) driver.Driver {
-		t.Helper()
-		o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
-		testenv.Must(t, err)
-		o.ForceSingleClient, o.DisableCache, o.PipelineMultiplex = true, true, -1
-		client, err := rueidis.NewClient(o)
-		testenv.Must(t, err)
-		t.Cleanup(client.Close)
-		s, err := idemredis.New(client, idemredis.WithPrefix(tableName()+":"))
-		testenv.Must(t, err)
-		return s
-	}},
-}
-
-func tableName() string { return "idemgrpc_" + strings.ToLower(rand.Text()[:10]) }
-
-func openSQL(t *testing.T, name, dsn, table string) driver.Driver {
-	t.Helper()
-	db, err := sqlx.Open(name, dsn)
-	testenv.Must(t, err)
-	s, err := idemsql.Open(t.Context(), db, idemsql.WithTable(table))
-	testenv.Must(t, err)
-	t.Cleanup(func() {
-		db.MustExec("DROP TABLE " + table)
-		db.MustExec("DROP TABLE " + table + "_version")
-		_ = db.Close()
-	})
-	return s
-}
 
 // service is a server with two protected methods, and a client.
 type service struct {
@@ -133,9 +65,7 @@ func (s *service) EmptyCall(context.Context, *pb.Empty) (*pb.Empty, error) {
 
 func operation(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
-	op, err := idem.NewOperation("payments", d, g, append(opts, idem.WithLogger(quiet), idem.WithKeySpace(t.Name()))...)
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "payments", d, g, append(opts, idem.WithKeySpace(t.Name()))...)
 }
 
 func serve(t *testing.T, op *idem.Operation, opts ...idemgrpc.Option) *service {

@@ -1,12 +1,9 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -20,48 +17,31 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
-	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
-// childEnv is an environment variable that makes the test binary run a server.
-const childEnv = "IDEM_TEST_GRPC_SERVER"
+// childProcess is an environment variable that makes the test binary run a server.
+const childProcess testenv.Child[task] = "IDEM_TEST_GRPC_SERVER"
 
 // task describes the server that a child process runs.
 type task struct {
 	Address   string         `json:"address"`
-	Driver    string         `json:"driver"`
-	DSN       string         `json:"dsn"`
-	Table     string         `json:"table"`
+	Where     stores.Place   `json:"where"`
 	Guarantee idem.Guarantee `json:"guarantee"`
 	Dies      bool           `json:"dies"` // the server kills itself after the effect of its first call
 }
 
-// child runs a server until the process is killed.
-func child(spec string) {
-	var do task
-	err := json.Unmarshal([]byte(spec), &do)
-	if err == nil {
-		err = do.serve()
-	}
-	fmt.Fprintln(os.Stderr, err)
-	os.Exit(1)
-}
-
 func (do task) serve() error {
-	db, err := sqlx.Open(do.Driver, do.DSN)
+	store, err := do.Where.Connect(context.Background())
 	if err != nil {
 		return err
 	}
-	store, err := idemsql.New(context.Background(), db, idemsql.WithTable(do.Table))
-	if err != nil {
-		return err
-	}
-	var d driver.Driver = store
+	d := store.Driver
 	if do.Dies {
-		d = faults.WithLapsedLeases(store)
+		d = faults.WithLapsedLeases(d)
 	}
 	op, err := idem.NewOperation("payments", d, do.Guarantee, idem.WithWait(time.Minute))
 	if err != nil {
@@ -72,7 +52,7 @@ func (do task) serve() error {
 		return err
 	}
 	server := grpc.NewServer(grpc.UnaryInterceptor(protect))
-	pb.RegisterTestServiceServer(server, &payments{do: do, db: db})
+	pb.RegisterTestServiceServer(server, &payments{do: do, db: store.DB})
 	l, err := net.Listen("tcp", do.Address)
 	if err != nil {
 		return err
@@ -94,40 +74,21 @@ func (p *payments) UnaryCall(ctx context.Context, _ *pb.SimpleRequest) (*pb.Simp
 	if tx, ok := idemsql.Tx(ctx); ok {
 		run = tx.ExecContext
 	}
-	insert := "INSERT INTO " + p.do.Table + "_effects (id) VALUES ('" + md.Get(idemgrpc.KeyEntry)[0] + "')"
+	insert := "INSERT INTO " + p.do.Where.Table + "_effects (id) VALUES ('" + md.Get(idemgrpc.KeyEntry)[0] + "')"
 	if _, err := run(ctx, insert); err != nil {
 		return nil, err
 	}
 	if p.do.Dies {
-		self, err := os.FindProcess(os.Getpid())
-		if err == nil {
-			_ = self.Kill()
-		}
-		select {} // wait for the signal
+		testenv.Die()
 	}
 	return response("charged"), nil
-}
-
-// start starts the server. It returns a channel that is closed when the server has ended.
-func (do task) start(t *testing.T) <-chan struct{} {
-	t.Helper()
-	spec, err := json.Marshal(do)
-	testenv.Must(t, err)
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), childEnv+"="+string(spec))
-	cmd.Stderr = os.Stderr
-	testenv.Must(t, cmd.Start())
-	over := make(chan struct{})
-	go func() { _ = cmd.Wait(); close(over) }()
-	t.Cleanup(func() { _ = cmd.Process.Kill(); <-over })
-	return over
 }
 
 // TestCallSurvivesTheDeathOfItsServer makes one call with a client that has a retry policy. Its
 // server is killed after the effect and started again.
 func TestCallSurvivesTheDeathOfItsServer(t *testing.T) {
 	t.Parallel()
-	for name, driverName := range map[testenv.Name]string{testenv.SQLite: "sqlite", testenv.Postgres: "postgres"} {
+	for _, name := range []testenv.Name{testenv.SQLite, testenv.Postgres} {
 		for g, want := range map[idem.Guarantee]struct {
 			effects int
 			code    codes.Code
@@ -136,16 +97,12 @@ func TestCallSurvivesTheDeathOfItsServer(t *testing.T) {
 		} {
 			t.Run(fmt.Sprintf("%s/%v", name, g), func(t *testing.T) {
 				t.Parallel()
-				do := task{Driver: driverName, DSN: testenv.Backend(t, name), Table: tableName(), Guarantee: g, Dies: true, Address: testenv.Address(t)}
-				if name == testenv.SQLite {
-					do.DSN = idemsql.SQLiteDSN(do.DSN)
-				}
-				openSQL(t, do.Driver, do.DSN, do.Table)
-				db := sqlx.MustOpen(do.Driver, do.DSN)
-				t.Cleanup(func() { db.MustExec("DROP TABLE " + do.Table + "_effects"); _ = db.Close() })
-				db.MustExec("CREATE TABLE " + do.Table + "_effects (id TEXT)")
+				do := task{Where: stores.NewPlace(t, name), Guarantee: g, Dies: true, Address: testenv.Address(t)}
+				db := do.Where.Open(t).DB
+				t.Cleanup(func() { db.MustExec("DROP TABLE " + do.Where.Table + "_effects") })
+				db.MustExec("CREATE TABLE " + do.Where.Table + "_effects (id TEXT)")
 
-				died := do.start(t)
+				died := childProcess.Start(t, do)
 				do.Dies = false
 				conn, err := grpc.NewClient(do.Address, dialOptions()...)
 				testenv.Must(t, err)
@@ -156,12 +113,12 @@ func TestCallSurvivesTheDeathOfItsServer(t *testing.T) {
 					over <- err
 				}()
 				<-died
-				do.start(t)
+				childProcess.Start(t, do)
 				if err := <-over; status.Code(err) != want.code {
 					t.Errorf("got %v, want the code %v", err, want.code)
 				}
 				var keys []string
-				testenv.Must(t, db.Select(&keys, "SELECT id FROM "+do.Table+"_effects"))
+				testenv.Must(t, db.Select(&keys, "SELECT id FROM "+do.Where.Table+"_effects"))
 				if len(keys) != want.effects || strings.Count(strings.Join(keys, " "), keys[0]) != want.effects {
 					t.Errorf("the effects are %q, want %d with the same key", keys, want.effects)
 				}

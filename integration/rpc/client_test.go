@@ -1,4 +1,4 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -76,7 +77,7 @@ func TestRetriesByGRPCHaveTheSameKey(t *testing.T) {
 
 func TestClientFindsTheReasonInTheError(t *testing.T) {
 	t.Parallel()
-	held := operation(t, stores[0].open(t), idem.AtLeastOnce)
+	held := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	s := serveTo(t, held, dialOptions())
 	entered, leave := make(chan struct{}), make(chan struct{})
 	s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
@@ -105,7 +106,7 @@ func TestClientFindsTheReasonInTheError(t *testing.T) {
 	if _, err = s.client.UnaryCall(bad, request("500")); !errors.Is(err, idem.ErrInvalidKey) {
 		t.Errorf("got %v, want idem.ErrInvalidKey", err)
 	}
-	broken := serveTo(t, operation(t, &down{stores[0].open(t)}, idem.AtLeastOnce), dialOptions()[1:2])
+	broken := serveTo(t, operation(t, &down{stores.Memory(t)}, idem.AtLeastOnce), dialOptions()[1:2])
 	if _, err = broken.client.UnaryCall(ctx, request("500")); !errors.Is(err, idem.ErrStore) || status.Code(err) != codes.Unavailable {
 		t.Errorf("got %v, want idem.ErrStore and the code Unavailable", err)
 	}
@@ -115,7 +116,7 @@ func TestClientFindsTheReasonInTheError(t *testing.T) {
 // same inner key is running.
 func TestNestedCallInProgressReleasesTheOuterKey(t *testing.T) {
 	t.Parallel()
-	inner := serveTo(t, operation(t, stores[0].open(t), idem.AtLeastOnce), dialOptions())
+	inner := serveTo(t, operation(t, stores.Memory(t), idem.AtLeastOnce), dialOptions())
 	entered, leave := make(chan struct{}), make(chan struct{})
 	inner.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		if inner.runs.Load() == 1 {
@@ -129,7 +130,7 @@ func TestNestedCallInProgressReleasesTheOuterKey(t *testing.T) {
 	go func() { _, err := inner.client.UnaryCall(ctx, request("500")); over <- err }()
 	<-entered
 
-	outer := operation(t, stores[0].open(t), idem.AtLeastOnce)
+	outer := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	call := func(context.Context) (string, error) {
 		res, err := inner.client.UnaryCall(ctx, request("500"))
 		return string(res.GetPayload().GetBody()), err

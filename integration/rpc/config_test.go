@@ -1,4 +1,4 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
@@ -21,13 +21,14 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
 func TestInvalidConfigurationIsRefused(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
-	raw := operation(t, stores[0].open(t), idem.AtLeastOnce, idem.WithCodec(codec.Raw()))
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
+	raw := operation(t, stores.Memory(t), idem.AtLeastOnce, idem.WithCodec(codec.Raw()))
 	plain := &grpc.ServiceDesc{
 		ServiceName: "plain.Service", Methods: []grpc.MethodDesc{{MethodName: "Do"}}, Streams: []grpc.StreamDesc{{StreamName: "Watch"}},
 	}
@@ -71,7 +72,7 @@ func TestInvalidConfigurationIsRefused(t *testing.T) {
 
 func TestMissingPrincipalIsLogged(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	var said strings.Builder
 	log := idemgrpc.WithLogger(slog.New(slog.NewTextHandler(&said, nil)))
 	_, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: op}, log)
@@ -87,7 +88,7 @@ func TestMissingPrincipalIsLogged(t *testing.T) {
 
 func TestWithFingerprintSetsWhatIsCompared(t *testing.T) {
 	t.Parallel()
-	s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce),
+	s := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce),
 		idemgrpc.WithFingerprint(func(_ context.Context, m proto.Message) ([]byte, error) {
 			if len(m.(*pb.SimpleRequest).GetPayload().GetBody()) == 0 {
 				return nil, errors.New("secret")
@@ -140,7 +141,7 @@ var option = sync.OnceValues(func() (protoreflect.ExtensionType, error) {
 func TestMethodsByOptionFindsMethods(t *testing.T) { //nolint:paralleltest // it registers a file, which other tests may read
 	ext, err := option()
 	testenv.Must(t, err)
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	r, err := idem.NewRegistry(op)
 	testenv.Must(t, err)
 	methods, err := idemgrpc.MethodsByOption(ext, r)
@@ -150,7 +151,7 @@ func TestMethodsByOptionFindsMethods(t *testing.T) { //nolint:paralleltest // it
 	_, err = idemgrpc.UnaryServerInterceptor(methods, idemgrpc.WithoutPrincipal())
 	testenv.Must(t, err)
 
-	other, err := idem.NewOperation("other", stores[0].open(t), idem.AtLeastOnce)
+	other, err := idem.NewOperation("other", stores.Memory(t), idem.AtLeastOnce)
 	testenv.Must(t, err)
 	strangers, err := idem.NewRegistry(other)
 	testenv.Must(t, err)
@@ -185,8 +186,8 @@ func TestSuccessIsStoredWhateverWithFinalSays(t *testing.T) {
 	t.Parallel()
 	never := func(codes.Code) bool { return false }
 	always := func(codes.Code) bool { return true }
-	for _, g := range all {
-		s := serve(t, operation(t, stores[1].open(t), g), idemgrpc.WithFinal(never), idemgrpc.WithRollback(always))
+	for _, g := range stores.Guarantees(testenv.SQLite) {
+		s := serve(t, operation(t, stores.Open(t, testenv.SQLite), g), idemgrpc.WithFinal(never), idemgrpc.WithRollback(always))
 		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) { return response("done"), nil }
 		s.call("k", "500")
 		if a := s.call("k", "500"); a.body != "done" || !a.replayed {

@@ -1,4 +1,4 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
@@ -12,12 +12,13 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
 func TestNameOfTheKeyEntryCanBeChanged(t *testing.T) {
 	t.Parallel()
-	s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), idemgrpc.WithKeyEntry("Payment-Key"))
+	s := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), idemgrpc.WithKeyEntry("Payment-Key"))
 	s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		return response(s.runs.Load()), nil
 	}
@@ -37,7 +38,7 @@ func TestClientUsesTheConfiguredKeyEntry(t *testing.T) {
 	t.Parallel()
 	entry := idemgrpc.WithKeyEntry("payment-key")
 	dial := []grpc.DialOption{grpc.WithUnaryInterceptor(idemgrpc.UnaryClientInterceptor(entry))}
-	s := serveTo(t, operation(t, stores[0].open(t), idem.AtLeastOnce), dial, entry)
+	s := serveTo(t, operation(t, stores.Memory(t), idem.AtLeastOnce), dial, entry)
 	s.handle = func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		md, _ := metadata.FromIncomingContext(ctx)
 		return response(strings.Join(md.Get("payment-key"), " ")), nil
@@ -55,7 +56,7 @@ func TestClientUsesTheConfiguredKeyEntry(t *testing.T) {
 
 func TestInvalidNameOfTheKeyEntryIsRefused(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores[0].open(t), idem.AtLeastOnce)
+	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	for name, says := range map[string]string{
 		"": "is blank", " ": "is blank", ":path": "consists of letters", "payment key": "consists of letters", "clé": "consists of letters",
 		"payment-key-bin": "for binary values", "Payment-Key-BIN": "for binary values", "grpc-key": "reserves", "GRPC-Key": "reserves",

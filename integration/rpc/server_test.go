@@ -1,4 +1,4 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
-	"github.com/idem-go/idem/transports/internal/rpc"
 )
 
 // recoverer is an outer interceptor that turns a panic into an error.
@@ -49,49 +49,9 @@ func (down) Claim(context.Context, driver.ClaimParams) (driver.ClaimResult, erro
 	return driver.ClaimResult{}, errors.New("secret host is down")
 }
 
-func TestHandlerDoesNotRunWhileTheStoreIsDown(t *testing.T) {
-	t.Parallel()
-	s := serve(t, operation(t, &down{stores[0].open(t)}, idem.AtLeastOnce))
-	s.call("k", "500").wantProblem(t, codes.Unavailable, idemgrpc.StoreUnavailable, true)
-	if s.runs.Load() != 0 {
-		t.Errorf("got %d runs, want 0", s.runs.Load())
-	}
-}
-
-func TestHandlerDoesNotRunAgainIfItsAnswerCannotBeRead(t *testing.T) {
-	t.Parallel()
-	d := stores[0].open(t)
-	op := operation(t, d, idem.AtLeastOnce)
-	for key, r := range map[string]rpc.Response{
-		"unknown type": {Type: "payments.v9.Receipt"}, "bad message": {Type: "grpc.testing.SimpleResponse", Message: []byte{255}},
-		"bad status": {Status: []byte{255}}, "nothing": {},
-	} {
-		_, err := idem.Execute(t.Context(), key, func(context.Context) (rpc.Response, error) { return r, nil },
-			idem.On(op), idem.WithScope(unary))
-		testenv.Must(t, err)
-		s := serve(t, op)
-		s.call(key, "500").wantProblem(t, codes.Internal, idemgrpc.ResponseUnreadable, false)
-		if s.runs.Load() != 0 {
-			t.Errorf("got %d runs, want 0", s.runs.Load())
-		}
-	}
-}
-
-func TestOptionalKeyLetsCallsWithoutAKeyRun(t *testing.T) {
-	t.Parallel()
-	s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce), idemgrpc.WithOptionalKey())
-	s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) { return response("done"), nil }
-	for range 2 {
-		s.call("", "500")
-	}
-	if s.call("a", "500", idemgrpc.KeyEntry, "b"); s.runs.Load() != 2 {
-		t.Errorf("got %d runs, want 2", s.runs.Load())
-	}
-}
-
 func TestRequestThatIsNotAMessageDoesNotRun(t *testing.T) {
 	t.Parallel()
-	protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: operation(t, stores[0].open(t), idem.AtLeastOnce)},
+	protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: operation(t, stores.Memory(t), idem.AtLeastOnce)},
 		idemgrpc.WithoutPrincipal(), idemgrpc.WithLogger(quiet))
 	testenv.Must(t, err)
 	ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs(idemgrpc.KeyEntry, "k"))
@@ -110,7 +70,7 @@ func TestRequestThatIsNotAMessageDoesNotRun(t *testing.T) {
 
 func TestOutcomeIsUnknownAfterATransientCodeUnderPolicyHold(t *testing.T) {
 	t.Parallel()
-	s := serve(t, operation(t, stores[0].open(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold)))
+	s := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold)))
 	s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		return nil, status.Error(codes.Unavailable, "x")
 	}
@@ -142,7 +102,7 @@ func (c *conflicting) Transact(ctx context.Context, p driver.TransactParams, fn 
 
 func TestAnswerOfARunThatWasRolledBackIsNotSent(t *testing.T) {
 	t.Parallel()
-	sqlite := stores[1].open(t)
+	sqlite := stores.Open(t, testenv.SQLite)
 	other := serve(t, operation(t, sqlite, idem.ExactlyOnce))
 	other.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		return response("the other's"), nil

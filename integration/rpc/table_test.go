@@ -1,9 +1,10 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -17,40 +18,47 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
-// TestRules checks the rules with each store and guarantee.
+// TestRules checks the rules that idemgrpc and idemconnect share, with each store and guarantee.
 func TestRules(t *testing.T) {
 	t.Parallel()
-	for _, st := range stores {
-		for _, g := range st.guarantees {
-			t.Run(fmt.Sprintf("%s/%v", st.name, g), func(t *testing.T) {
-				t.Parallel()
-				open := st.open
-				if d := open(t); !d.Capabilities().SingleWriter { // with a single writer, a running transaction would block the other rules
-					open = func(*testing.T) driver.Driver { return d }
-				}
-				for _, rules := range []map[string]rule{answerRules, keyRules} {
-					for name, rule := range rules {
-						t.Run(name, func(t *testing.T) {
-							t.Parallel()
-							rule(t, open(t), g)
-						})
-					}
-				}
-			})
+	stores.Each(t, []testenv.Name{stores.InMemory, testenv.SQLite, testenv.Postgres, testenv.Redis}, func(t *testing.T, store testenv.Name) {
+		t.Helper()
+		protocols := []protocol{nativeGRPC, "connect"}
+		if store == stores.InMemory { // the store makes no difference to the other protocols of Connect
+			protocols = append(protocols, "connect-json", "connect-grpc", "connect-grpcweb")
 		}
-	}
+		shared := stores.Open(t, store)
+		rules := maps.Clone(answerRules)
+		maps.Copy(rules, keyRules)
+
+		for _, g := range stores.Guarantees(store) {
+			for _, p := range protocols {
+				for name, rule := range rules {
+					t.Run(fmt.Sprintf("%v/%s/%s", g, p, name), func(t *testing.T) {
+						t.Parallel()
+						d := shared
+						if d.Capabilities().SingleWriter { // a running transaction would block the other rules
+							d = stores.Open(t, store)
+						}
+						rule(t, d, g, p)
+					})
+				}
+			}
+		}
+	})
 }
 
-type rule = func(t *testing.T, d driver.Driver, g idem.Guarantee)
+type rule = func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol)
 
 // answerRules are rules about the answers that duplicates get.
 var answerRules = map[string]rule{
-	"a duplicate gets the stored message": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"a duplicate gets the stored message": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g))
+		s := p.serve(t, operation(t, d, g))
 		s.handle = func(ctx context.Context, r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 			if a, ok := idem.FromContext(ctx); !ok || a.Key() != "k" {
 				t.Error("the context of the handler contains no idem.Attempt")
@@ -62,18 +70,18 @@ var answerRules = map[string]rule{
 			t.Errorf("got first %+v\nthen %+v\nafter %d runs; want a replay after one run", first, again, s.runs.Load())
 		}
 	},
-	"an empty message is stored": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"an empty message is stored": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g))
+		s := p.serve(t, operation(t, d, g))
 		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) { return &pb.SimpleResponse{}, nil }
 		first, again := s.call("k", ""), s.call("k", "")
 		if first.status.Code() != codes.OK || again.status.Code() != codes.OK || !again.replayed || s.runs.Load() != 1 {
 			t.Errorf("got first %+v\nthen %+v\nwant the code OK, a replay and 1 run", first, again)
 		}
 	},
-	"a status is stored with its details": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"a status is stored with its details": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g), idemgrpc.WithRollback(isInternal))
+		s := p.serve(t, operation(t, d, g), withRollback(isInternal))
 		declined, err := status.New(codes.FailedPrecondition, "the card is declined: ä").WithDetails(
 			&errdetails.PreconditionFailure{Violations: []*errdetails.PreconditionFailure_Violation{{Type: "CARD", Subject: "4242", Description: "declined"}}},
 			&pb.Payload{Body: []byte{0, 255}})
@@ -87,9 +95,9 @@ var answerRules = map[string]rule{
 			t.Errorf("got first %+v\nthen %+v\nafter %d runs; want the same status with its details after one run", first.status, again.status, s.runs.Load())
 		}
 	},
-	"a transient code is not stored": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"a transient code is not stored": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g))
+		s := p.serve(t, operation(t, d, g))
 		for _, code := range []codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.Internal, codes.Aborted, codes.ResourceExhausted, codes.Unknown} {
 			s.runs.Store(0)
 			s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
@@ -108,9 +116,9 @@ var answerRules = map[string]rule{
 			}
 		}
 	},
-	"an error without a status gets the code of gRPC": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"an error without a status gets the code of gRPC": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g))
+		s := p.serve(t, operation(t, d, g))
 		for key, err := range map[string]error{
 			"Unknown": errors.New("text"), "DeadlineExceeded": context.DeadlineExceeded, "Canceled": context.Canceled,
 			"Aborted":            &idem.Error{Reason: idem.ErrInProgress, RetryAfter: time.Second, Detail: "secret"},
@@ -124,9 +132,9 @@ var answerRules = map[string]rule{
 			}
 		}
 	},
-	"an error without a status has the same effect as in Execute": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"an error without a status has the same effect as in Execute": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g))
+		s := p.serve(t, operation(t, d, g))
 		fails := func(key string, err error) answer {
 			s.runs.Store(0)
 			s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {

@@ -1,4 +1,4 @@
-package idemgrpc_test
+package rpc_test
 
 import (
 	"context"
@@ -20,9 +20,9 @@ import (
 
 // keyRules are rules about keys: when a call is refused, and which calls have the same key.
 var keyRules = map[string]rule{
-	"a call in progress is not run again": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"a call in progress is not run again": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g))
+		s := p.serve(t, operation(t, d, g))
 		entered, leave := make(chan struct{}), make(chan struct{})
 		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 			close(entered)
@@ -47,9 +47,9 @@ var keyRules = map[string]rule{
 			t.Errorf("got %+v, want the body \"done\" and a replay", a)
 		}
 	},
-	"a missing or invalid key is refused": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"a missing or invalid key is refused": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g))
+		s := p.serve(t, operation(t, d, g))
 		s.call("", "500").wantProblem(t, codes.InvalidArgument, idemgrpc.KeyMissing, false)
 		s.call("a", "500", idemgrpc.KeyEntry, "a").wantProblem(t, codes.InvalidArgument, idemgrpc.KeyInvalid, false)
 		for _, key := range []string{" ", "   ", strings.Repeat("k", 256)} {
@@ -59,9 +59,9 @@ var keyRules = map[string]rule{
 			t.Errorf("got %d runs, want 0", s.runs.Load())
 		}
 	},
-	"an answer over the limit is not stored": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"an answer over the limit is not stored": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g, idem.WithMaxResultSize(1000)))
+		s := p.serve(t, operation(t, d, g, idem.WithMaxResultSize(1000)))
 		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 			return response(strings.Repeat("x", 5000)), nil
 		}
@@ -73,9 +73,9 @@ var keyRules = map[string]rule{
 			t.Errorf("got %d runs, want 1", s.runs.Load())
 		}
 	},
-	"an expired outcome is not run again": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"an expired outcome is not run again": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g, idem.WithRetention(5*time.Millisecond), idem.WithTombstone(time.Hour)))
+		s := p.serve(t, operation(t, d, g, idem.WithRetention(5*time.Millisecond), idem.WithTombstone(time.Hour)))
 		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) { return response("done"), nil }
 		a := s.call("k", "500")
 		for a.status.Code() == codes.OK { // repeat the call until the outcome has expired
@@ -86,10 +86,10 @@ var keyRules = map[string]rule{
 			t.Errorf("got %d runs, want 1", s.runs.Load())
 		}
 	},
-	"the handler continues if the client disconnects, and a retry gets its answer": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"the handler continues if the client disconnects, and a retry gets its answer": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
 		var caller context.Context // the context of the first call
-		s := serve(t, operation(t, d, g, idem.WithWait(time.Minute)), idemgrpc.WithPrincipal(func(ctx context.Context) (string, error) {
+		s := p.serve(t, operation(t, d, g, idem.WithWait(time.Minute)), withPrincipal(func(ctx context.Context) (string, error) {
 			if caller == nil {
 				caller = ctx //nolint:fatcontext // it is set once
 			}
@@ -101,7 +101,7 @@ var keyRules = map[string]rule{
 			if <-caller.Done(); ctx.Err() != nil && g != idem.ExactlyOnce {
 				t.Error("the handler is cancelled:", ctx.Err())
 			}
-			if err := grpc.SetHeader(ctx, metadata.Pairs("receipt", "7")); err != nil {
+			if err := grpc.SetHeader(ctx, metadata.Pairs("receipt", "7")); err != nil && p == nativeGRPC {
 				t.Error("the handler cannot set a header:", err)
 			}
 			return response("done"), nil
@@ -111,9 +111,9 @@ var keyRules = map[string]rule{
 			t.Errorf("got %+v, want the body \"done\" and a replay", a)
 		}
 	},
-	"a retry after a panic runs at once": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"a retry after a panic runs at once": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g))
+		s := p.serve(t, operation(t, d, g))
 		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 			if s.runs.Load() == 1 {
 				panic("bug")
@@ -130,9 +130,9 @@ var keyRules = map[string]rule{
 			t.Errorf("the retry did not run at once: %+v", a)
 		}
 	},
-	"a key belongs to one method and one principal": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"a key belongs to one method and one principal": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g), idemgrpc.WithPrincipal(tenant))
+		s := p.serve(t, operation(t, d, g), withPrincipal(tenant))
 		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 			return response(s.runs.Load()), nil
 		}
@@ -152,9 +152,9 @@ var keyRules = map[string]rule{
 			t.Errorf("got %+v, want the code Unauthenticated", a.status)
 		}
 	},
-	"a method without an operation runs each time": func(t *testing.T, d driver.Driver, g idem.Guarantee) {
+	"a method without an operation runs each time": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
-		s := serve(t, operation(t, d, g))
+		s := p.serve(t, operation(t, d, g))
 		for want := range 3 {
 			_, err := s.client.EmptyCall(metadata.AppendToOutgoingContext(t.Context(), idemgrpc.KeyEntry, "k"), &pb.Empty{})
 			if testenv.Must(t, err); s.runs.Load() != int64(want+1) {
@@ -162,4 +162,71 @@ var keyRules = map[string]rule{
 			}
 		}
 	},
+	"the handler does not run while the store is down": func(t *testing.T, d driver.Driver, _ idem.Guarantee, p protocol) {
+		t.Helper()
+		s := p.serve(t, operation(t, &down{d}, idem.AtLeastOnce))
+		s.call("k", "500").wantProblem(t, codes.Unavailable, idemgrpc.StoreUnavailable, true)
+		if s.runs.Load() != 0 {
+			t.Errorf("got %d runs, want 0", s.runs.Load())
+		}
+	},
+	"the handler does not run again if its answer cannot be read": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
+		t.Helper()
+		op := operation(t, d, g, idem.WithTypeName[storedResponse]("github.com/idem-go/idem/transports/internal/rpc.Response"))
+		for key, r := range map[string]storedResponse{
+			"unknown type": {Type: "payments.v9.Receipt"}, "bad message": {Type: "grpc.testing.SimpleResponse", Message: []byte{255}},
+			"bad status": {Status: []byte{255}}, "nothing": {},
+		} {
+			_, err := idem.Execute(t.Context(), key, func(context.Context) (storedResponse, error) { return r, nil },
+				idem.On(op), idem.WithScope(unary))
+			testenv.Must(t, err)
+			s := p.serve(t, op)
+			s.call(key, "500").wantProblem(t, codes.Internal, idemgstoredResponseUnreadable, false)
+			if s.runs.Load() != 0 {
+				t.Errorf("got %d runs, want 0", s.runs.Load())
+			}
+		}
+	},
+	"an optional key lets calls without a key run": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
+		t.Helper()
+		s := p.serve(t, operation(t, d, g), withOptionalKey())
+		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) { return response("done"), nil }
+		for range 2 {
+			s.call("", "500")
+		}
+		if s.call("a", "500", idemgrpc.KeyEntry, "b"); s.runs.Load() != 2 {
+			t.Errorf("got %d runs, want 2", s.runs.Load())
+		}
+	},
+	"methods with the same scope share answers": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
+		t.Helper()
+		s := p.serve(t, operation(t, d, g), withScope("charges", unary, cacheable))
+		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			return response(s.runs.Load()), nil
+		}
+		if a := s.call("k", "500"); a.body != "1" || a.replayed {
+			t.Errorf("%v: got %+v, want the body \"1\" and no replay", g, a)
+		}
+		if a := s.callIn(t.Context(), s.client.CacheableUnaryCall, "k", "500"); a.body != "1" || !a.replayed {
+			t.Errorf("%v: got %+v, want the body \"1\" and a replay", g, a)
+		}
+		s.callIn(t.Context(), s.client.CacheableUnaryCall, "k", "900").wantProblem(t, codes.FailedPrecondition, idemgrpc.KeyReused, false)
+	},
+	"a renamed method keeps its keys": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
+		t.Helper()
+		op := operation(t, d, g)
+		before, after := p.serve(t, op), p.serve(t, op, withScope(unary, cacheable))
+		before.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) { return response("before"), nil }
+		before.call("k", "500")
+		if a := after.callIn(t.Context(), after.client.CacheableUnaryCall, "k", "500"); a.body != "before" || !a.replayed || after.runs.Load() != 0 {
+			t.Errorf("got %+v, want the body \"before\", a replay and no runs", a)
+		}
+	},
+}
+
+// storedResponse has the stored form of an answer.
+type storedResponse struct {
+	Type    string
+	Message []byte
+	Status  []byte
 }
