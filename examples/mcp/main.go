@@ -61,7 +61,7 @@ func agent(ctx context.Context) (err error) {
 	return nil
 }
 
-// call starts a server with the flags, calls its tools, and prints their answers. All calls have
+// call starts a server with the flags, calls its tools, and prints their answers. All payments have
 // the same key.
 func call(ctx context.Context, tools []string, flags ...string) error {
 	cmd := exec.CommandContext(ctx, os.Args[0], flags...) //nolint:gosec // the program starts itself
@@ -72,9 +72,11 @@ func call(ctx context.Context, tools []string, flags ...string) error {
 	}
 	defer session.Close()
 	for _, tool := range tools {
-		res, err := session.CallTool(ctx, &mcp.CallToolParams{
-			Name: tool, Arguments: map[string]any{"invoice": "A-7", "idempotency_key": "5e0c"},
-		})
+		arguments := map[string]string{"invoice": "A-7"}
+		if tool == "pay" {
+			arguments["idempotency_key"] = "5e0c"
+		}
+		res, err := session.CallTool(ctx, &mcp.CallToolParams{Name: tool, Arguments: arguments})
 		if err != nil {
 			fmt.Printf("  %s: no answer, because the server has died\n", tool)
 			continue

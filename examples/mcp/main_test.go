@@ -3,7 +3,10 @@ package main
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
 // mainEnv is an environment variable that makes the test binary run the program.
@@ -42,5 +45,23 @@ exactly-once
 `
 	if string(got) != want {
 		t.Errorf("the program has printed\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestStatusNeedsAnInvoice(t *testing.T) {
+	t.Parallel()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-serve", filepath.Join(t.TempDir(), "db"), "-guarantee", "at-most-once")
+	cmd.Env = append(os.Environ(), mainEnv+"=yes", "GORACE=atexit_sleep_ms=10")
+	session, err := mcp.NewClient(&mcp.Implementation{Name: "agent"}, nil).Connect(t.Context(), &mcp.CommandTransport{Command: cmd}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close()
+
+	for _, arguments := range []map[string]string{{}, {"invoice": " "}, {"idempotency_key": "5e0c"}} {
+		res, err := session.CallTool(t.Context(), &mcp.CallToolParams{Name: "payment_status", Arguments: arguments})
+		if err != nil || !res.IsError {
+			t.Errorf("%v: got %+v, %v; want an error result", arguments, res, err)
+		}
 	}
 }

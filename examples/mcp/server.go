@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/jmoiron/sqlx"
@@ -76,9 +78,12 @@ func (b *bank) pay(ctx context.Context, _ *mcp.CallToolRequest, in invoice) (*mc
 	return text("invoice %s is paid", in.Invoice), nil, nil
 }
 
-func (b *bank) status(ctx context.Context, _ *mcp.CallToolRequest, in map[string]string) (*mcp.CallToolResult, any, error) {
+func (b *bank) status(ctx context.Context, _ *mcp.CallToolRequest, in invoice) (*mcp.CallToolResult, any, error) {
+	if strings.TrimSpace(in.Invoice) == "" { // the answer "0" would make the agent pay again
+		return nil, nil, errors.New("the invoice is blank: give its number")
+	}
 	var n int
-	err := b.db.GetContext(ctx, &n, "SELECT COUNT(*) FROM charges WHERE invoice = ?", in["invoice"])
+	err := b.db.GetContext(ctx, &n, "SELECT COUNT(*) FROM charges WHERE invoice = ?", in.Invoice)
 	return text("charges: %d", n), nil, err
 }
 

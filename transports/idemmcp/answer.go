@@ -11,6 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -66,13 +67,25 @@ func encodeOutput[Out any](out Out) (json.RawMessage, error) {
 // outcome returns the stored form of the answer. If the answer is not the outcome of the key, it
 // returns the error from [handler.NotStored]. ctx is the context of the handler.
 func (a answer) outcome(ctx context.Context, op *idem.Operation) ([]byte, error) {
+	var wrapped *jsonrpc.Error
 	switch {
+	case a.Error != nil && isPrecondition(a.Error):
+		_ = engine.FromContext(ctx).NoEffect() // cannot fail during the run
+		return nil, handler.NotStored(ctx, op, a.failure)
+	case errors.As(a.failure, &wrapped) && isPrecondition(wrapped): // it may come from another server, after an effect
+		return nil, handler.NotStored(ctx, op, a.failure)
 	case a.Result != nil && (a.Result.InputRequests != nil || a.Result.RequestState != ""):
 		return nil, handler.NotStored(ctx, op, errInput)
 	case a.failure != nil && !op.Records(a.failure):
 		return nil, handler.NotStored(ctx, op, a.failure)
 	}
 	return json.Marshal(a)
+}
+
+// isPrecondition reports whether e is one of the protocol's ways to say that the request was not
+// processed, and that the client has to do something before it repeats the request.
+func isPrecondition(e *jsonrpc.Error) bool {
+	return e.Code == mcp.CodeURLElicitationRequired || e.Code == mcp.CodeMissingRequiredClientCapabilities
 }
 
 // values returns the answer in the form in which a handler returns it.

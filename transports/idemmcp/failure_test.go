@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jmoiron/sqlx"
@@ -155,4 +156,31 @@ func TestRefusedCommitIsAFault(t *testing.T) {
 			return runs.pay(ctx, req, in)
 		}, idemmcp.WithoutPrincipal(), idemmcp.WithLogger(quiet)))
 	call(t, serve(t, server), "pay", request).want(t, true, "The request failed because of a fault in the server.")
+}
+
+func TestCallRunsOnceItsPreconditionIsMet(t *testing.T) {
+	t.Parallel()
+	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
+		for _, precondition := range []error{
+			mcp.URLElicitationRequiredError([]*mcp.ElicitParams{{Mode: "url", URL: "https://bank.example", ElicitationID: "1", Message: "Confirm"}}),
+			&jsonrpc.Error{Code: mcp.CodeMissingRequiredClientCapabilities, Message: "elicitation is required"},
+		} {
+			var runs atomic.Int32
+			server := newServer()
+			must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, g),
+				func(context.Context, *mcp.CallToolRequest, map[string]any) (*mcp.CallToolResult, int32, error) {
+					if runs.Add(1) == 1 {
+						return nil, 0, precondition
+					}
+					return nil, runs.Load(), nil
+				}, idemmcp.WithoutPrincipal()))
+
+			if got, err := tryCall(t, serve(t, server), "pay", request); err == nil {
+				t.Errorf("%v: got %v, want %v", g, got, precondition)
+			}
+			for range 2 {
+				call(t, serve(t, server), "pay", request).want(t, false, "2")
+			}
+		}
+	}
 }

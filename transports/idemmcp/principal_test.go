@@ -36,9 +36,7 @@ func serveUsers(t *testing.T, authenticate bool, opts ...idemmcp.Option) string 
 	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce), runs.pay, opts...))
 	var handler http.Handler = mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, nil)
 	if authenticate {
-		handler = auth.RequireBearerToken(func(_ context.Context, token string, _ *http.Request) (*auth.TokenInfo, error) {
-			return &auth.TokenInfo{UserID: token, Expiration: time.Now().Add(time.Hour)}, nil
-		}, nil)(handler)
+		handler = requireUser(handler)
 	}
 	s := httptest.NewServer(handler)
 	t.Cleanup(s.Close)
@@ -95,4 +93,72 @@ func TestUnknownCallerIsRefused(t *testing.T) {
 		url := serveUsers(t, false, idemmcp.WithLogger(quiet), idemmcp.WithPrincipal(func(*mcp.CallToolRequest) (string, error) { return "", err }))
 		payAs(t, url, "ann").want(t, true, "Nothing was done, because the server does not know who is calling.")
 	}
+}
+
+// requireUser authenticates requests. The token is the name of the user.
+var requireUser = auth.RequireBearerToken(func(_ context.Context, token string, _ *http.Request) (*auth.TokenInfo, error) {
+	return &auth.TokenInfo{UserID: token, Expiration: time.Now().Add(time.Hour)}, nil
+}, nil)
+
+// serveOver offers the tool over a transport of the SDK, and returns a function that pays as a user.
+func serveOver(t *testing.T, kind string, op *idem.Operation, authenticate bool, opts ...idemmcp.Option) func(user string) toolAnswer {
+	t.Helper()
+	server := newServer()
+	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, new(counter).pay, opts...))
+	get := func(*http.Request) *mcp.Server { return server }
+	var handler http.Handler = mcp.NewStreamableHTTPHandler(get, &mcp.StreamableHTTPOptions{Stateless: kind == "stateless", JSONResponse: kind == "JSON"})
+	if kind == "SSE" {
+		handler = mcp.NewSSEHandler(get, nil)
+	}
+	if authenticate {
+		handler = requireUser(handler)
+	}
+	s := httptest.NewServer(handler)
+	t.Cleanup(s.Close)
+
+	return func(user string) toolAnswer {
+		if kind != "SSE" {
+			return payAs(t, s.URL, user)
+		}
+		return call(t, connect(t, &mcp.SSEClientTransport{Endpoint: s.URL, HTTPClient: &http.Client{Transport: as(user)}}), "pay", request)
+	}
+}
+
+func TestEveryTransportSeparatesUsersOrWarns(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"streamable", "stateless", "JSON", "SSE"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			pay := serveOver(t, kind, operation(t, idem.AtLeastOnce), true)
+			pay("ann").want(t, false, "1")
+			pay("bob").want(t, false, "2")
+			pay("ann").want(t, false, "1")
+
+			var log bytes.Buffer
+			serveOver(t, kind, operation(t, idem.AtLeastOnce), false, idemmcp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))("ann")
+			if want := "have no user"; !strings.Contains(log.String(), want) {
+				t.Errorf("without authentication, the log is %q, want %q", &log, want)
+			}
+		})
+	}
+}
+
+func TestRecordWithoutUserIsNeitherReplayedNorRepeatedOverSSE(t *testing.T) {
+	t.Parallel()
+	op := operation(t, idem.AtLeastOnce)
+	pay := serveOver(t, "SSE", op, true)
+	pay("ann").want(t, false, "1")
+	serveOver(t, "SSE", op, true, idemmcp.WithoutPrincipal())("bob").want(t, false, "1")
+
+	pay("bob").want(t, true, "may have taken effect")
+	pay("ann").want(t, false, "1")
+}
+
+func TestPrincipalFunctionSeesTheTokenOverSSE(t *testing.T) {
+	t.Parallel()
+	pay := serveOver(t, "SSE", operation(t, idem.AtLeastOnce), true, idemmcp.WithPrincipal(func(req *mcp.CallToolRequest) (string, error) {
+		return req.Extra.TokenInfo.UserID, nil
+	}))
+	pay("ann").want(t, false, "1")
+	pay("bob").want(t, false, "2")
 }

@@ -3,7 +3,6 @@ package idemmcp
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -96,6 +95,12 @@ func (p *protected) call(ctx context.Context, req *mcp.CallToolRequest, in any, 
 		p.logger.WarnContext(ctx, "idemmcp: a call was refused, because its principal is not known", "tool", p.name, "error", err)
 		return forbidden()
 	}
+	if principal != "" && p.principal == nil && req.Extra == nil {
+		if err := p.checkUnattributed(ctx, key, principal); err != nil {
+			return p.noAnswer(ctx, err)
+		}
+	}
+
 	var first answer
 	stored, answered, err := handler.Run(ctx, key, func(ctx context.Context) ([]byte, error) {
 		first = p.withoutInternals(ctx, run(ctx))
@@ -120,31 +125,6 @@ func (p *protected) key(params *mcp.CallToolParamsRaw) (key string) {
 		key, _ = params.Meta[p.keyArgument].(string)
 	}
 	return key
-}
-
-var errNoPrincipal = errors.New("the function of WithPrincipal has returned no principal")
-
-// principalOf returns the principal of the call, or "" if all callers share their keys.
-func (p *protected) principalOf(ctx context.Context, req *mcp.CallToolRequest) (string, error) {
-	if p.principal != nil {
-		principal, err := p.principal(req)
-		if err == nil && principal == "" {
-			err = errNoPrincipal
-		}
-		return principal, err
-	}
-	if p.shared || req.Extra == nil { // a server over stdio has one client
-		return "", nil
-	}
-	if token := req.Extra.TokenInfo; token != nil && token.UserID != "" {
-		return token.UserID, nil
-	}
-	p.warn.Do(func() {
-		p.logger.WarnContext(ctx, "idemmcp: requests over HTTP have no user, so all callers share their keys: a caller who guesses the key "+
-			"of another one gets the answer; use auth.RequireBearerToken or WithPrincipal, or WithoutPrincipal if callers may share keys",
-			"tool", p.name)
-	})
-	return "", nil
 }
 
 // options returns the options of a call.

@@ -1,0 +1,76 @@
+package idemmcp
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/modelcontextprotocol/go-sdk/auth"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+)
+
+var errNoPrincipal = errors.New("the function of WithPrincipal has returned no principal")
+
+// principalOf returns the principal of the call, or "" if all callers share their keys.
+func (p *protected) principalOf(ctx context.Context, req *mcp.CallToolRequest) (string, error) {
+	req = withToken(ctx, req)
+	if p.principal != nil {
+		principal, err := p.principal(req)
+		if err == nil && principal == "" {
+			err = errNoPrincipal
+		}
+		return principal, err
+	}
+
+	overHTTP := req.Extra != nil || ctx.Value(http.ServerContextKey) != nil
+	if p.shared || !overHTTP { // a server over stdio has one client
+		return "", nil
+	}
+	if req.Extra != nil && req.Extra.TokenInfo != nil && req.Extra.TokenInfo.UserID != "" {
+		return req.Extra.TokenInfo.UserID, nil
+	}
+	p.warn.Do(func() {
+		p.logger.WarnContext(ctx, "idemmcp: requests over HTTP have no user, so all callers share their keys: a caller who guesses the key "+
+			"of another one gets the answer; use auth.RequireBearerToken with a UserID or WithPrincipal, or WithoutPrincipal if callers may share keys",
+			"tool", p.name)
+	})
+	return "", nil
+}
+
+// withToken returns the request with its token in Extra. Only the streamable transport puts it
+// there. Over SSE, the token is in the context of the session.
+func withToken(ctx context.Context, req *mcp.CallToolRequest) *mcp.CallToolRequest {
+	token := auth.TokenInfoFromContext(ctx)
+	if req.Extra != nil || token == nil {
+		return req
+	}
+	completed := *req
+	completed.Extra = &mcp.RequestExtra{TokenInfo: token}
+	return &completed
+}
+
+// checkUnattributed returns an error if the only record of the key has no principal. Earlier
+// versions stored all calls over SSE like that. Such a record may belong to another user, so it
+// must not be replayed, or to this user, so the handler must not run.
+func (p *protected) checkUnattributed(ctx context.Context, key, principal string) error {
+	if _, ok := driver.As[driver.Inspector](p.op.Driver()); !ok {
+		return nil
+	}
+	used, err := p.isUsed(ctx, key, "")
+	if err != nil || !used {
+		return err
+	}
+	used, err = p.isUsed(ctx, key, principal)
+	if err != nil || used {
+		return err
+	}
+	return &idem.Error{Reason: idem.ErrOutcomeUnknown, Final: true}
+}
+
+func (p *protected) isUsed(ctx context.Context, key, principal string) (bool, error) {
+	record, found, err := p.op.Inspect(ctx, key, KeyOptions(p.name, principal)...)
+	return found && record.State != driver.StateReleased, err
+}
