@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/jmoiron/sqlx"
 
@@ -121,12 +122,8 @@ func (c *charges) count(ctx context.Context) (map[string]int, error) {
 		return nil, err
 	}
 	for lines := bufio.NewScanner(c.ledger); lines.Scan(); {
-		var id string
-		var cents int
-		if _, err := fmt.Sscan(lines.Text(), &id, &cents); err != nil {
-			return nil, err
-		}
-		times[id]++
+		line := lines.Text()
+		times[line[:max(strings.LastIndex(line, " "), 0)]]++ // the ID may contain spaces
 	}
 	return times, nil
 }

@@ -47,6 +47,7 @@ func run(ctx context.Context) (err error) {
 	name := flag.String("guarantee", "at-least-once", "at-least-once, at-most-once or exactly-once")
 	crash := flag.Int("crash-after", 0, "kill the process in the `n`-th charge, after the money is taken and before the outcome is recorded")
 	reset := flag.Bool("reset", false, "delete the database and the list of charges first")
+	verbose := flag.Bool("v", false, "print a line for each order")
 	flag.Parse()
 	guarantee, ok := guarantees[*name]
 	if !ok {
@@ -73,7 +74,7 @@ func run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	err = takeAll(ctx, op, charges, orders)
+	err = takeAll(ctx, op, charges, orders, *verbose)
 	// If the database was slow, some outcomes may not be stored yet.
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
@@ -109,9 +110,9 @@ func prepare(base string, reset bool) error {
 	return os.MkdirAll(filepath.Dir(base), 0o750)
 }
 
-// takeAll charges the orders one after the other, and prints a line for each.
-func takeAll(ctx context.Context, op *idem.Operation, c *charges, orders []order) error {
-	p := newProgress(os.Stdout, len(orders))
+// takeAll charges the orders one after the other, and prints what happened.
+func takeAll(ctx context.Context, op *idem.Operation, c *charges, orders []order, verbose bool) error {
+	p := newProgress(os.Stdout, len(orders), verbose)
 	for _, o := range orders {
 		p.begin(o)
 		res, err := idem.ExecuteResult(ctx, o.ID, func(ctx context.Context) (receipt, error) {
@@ -120,5 +121,17 @@ func takeAll(ctx context.Context, op *idem.Operation, c *charges, orders []order
 		p.end(o, res, err)
 	}
 	p.summary()
-	return c.report(ctx, os.Stdout, orders)
+	if err := c.report(ctx, os.Stdout, orders); err != nil {
+		return err
+	}
+	fmt.Print(whatNext)
+	return nil
 }
+
+const whatNext = `
+Try next:
+  the same command again     nothing is charged; every outcome is replayed
+  -reset -crash-after 100    die in the middle of a charge; then run without these two flags
+  -guarantee exactly-once    repeat the crash under this guarantee, or under at-most-once
+  -v                         print a line for each order
+`

@@ -39,9 +39,13 @@ func readOrders(file string) (orders []order, err error) {
 	}
 	lines := bufio.NewScanner(in)
 	for n := 1; lines.Scan(); n++ {
+		line := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff")) // some editors begin a file with a byte-order mark
+		if line == "" {
+			continue
+		}
 		var o order
-		if err := json.Unmarshal(lines.Bytes(), &o); err != nil {
-			return nil, fmt.Errorf("line %d is not an order: %w", n, err)
+		if err := json.Unmarshal([]byte(line), &o); err != nil {
+			return nil, fmt.Errorf(`line %d is not an order: %w: write {"id":"a-1","item":"pen","cents":500}, in UTF-8`, n, err)
 		}
 		orders = append(orders, o)
 	}

@@ -12,18 +12,20 @@ import (
 // outcomes lists what can happen to an order, in the order of the summary.
 var outcomes = []string{"ran", "replayed", "refused", "failed", "unknown"}
 
-// progress prints a line for each order. On a terminal, it also shows a progress bar below them.
+// progress prints the first order of each outcome, or every order if verbose is set. On a terminal,
+// it also shows a progress bar below them.
 type progress struct {
 	out         *os.File
 	terminal    bool
+	verbose     bool
 	done, total int
 	counts      map[string]int
 }
 
-func newProgress(out *os.File, total int) *progress {
+func newProgress(out *os.File, total int, verbose bool) *progress {
 	info, err := out.Stat()
 	return &progress{
-		out: out, total: total, counts: map[string]int{},
+		out: out, total: total, verbose: verbose, counts: map[string]int{},
 		terminal: err == nil && info.Mode()&os.ModeCharDevice != 0,
 	}
 }
@@ -44,7 +46,9 @@ func (p *progress) end(o order, res idem.Result[receipt], err error) {
 	if p.terminal {
 		_, _ = fmt.Fprint(p.out, "\r\033[K")
 	}
-	_, _ = fmt.Fprintf(p.out, "%-9s %-8s %s\n", o.ID, what, detail)
+	if p.verbose || p.counts[what] == 1 {
+		_, _ = fmt.Fprintf(p.out, "%-9s %-8s %s\n", o.ID, what, detail)
+	}
 }
 
 // outcome says what happened to an order: in one word, and in detail.
@@ -66,9 +70,12 @@ func outcome(res idem.Result[receipt], err error) (what, detail string) {
 }
 
 func (p *progress) summary() {
+	if hidden := p.done - len(p.counts); !p.verbose && hidden > 0 {
+		_, _ = fmt.Fprintf(p.out, "... and %d more\n", hidden)
+	}
 	parts := make([]string, 0, len(outcomes))
 	for _, o := range outcomes {
 		parts = append(parts, fmt.Sprintf("%d %s", p.counts[o], o))
 	}
-	_, _ = fmt.Fprintf(p.out, "\n%d orders: %s\n", p.done, strings.Join(parts, ", "))
+	_, _ = fmt.Fprintf(p.out, "\n%d orders sent: %s\n", p.done, strings.Join(parts, ", "))
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -56,6 +57,28 @@ func TestEachGuaranteeKeepsItsPromise(t *testing.T) {
 			}
 			says([]string{row.afterCrash, row.charged})
 		})
+	}
+}
+
+func TestOutputFitsOnOneScreenUnlessItIsVerbose(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if out := quickstart(t, "-dir", dir); strings.Count(out, "\n") > 20 {
+		t.Errorf("got\n%s\nwant at most 20 lines", out)
+	}
+	if got := strings.Count("\n"+quickstart(t, "-dir", dir, "-v"), "\norder-"); got != 235 {
+		t.Errorf("-v prints %d orders, want 235", got)
+	}
+}
+
+func TestOrdersAreReadAsEditorsSaveThem(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "orders.jsonl")
+	if err := os.WriteFile(file, []byte("\ufeff{\"id\":\"a 1 b\"}\r\n \r\n{\"id\":\"b\"}\n\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := quickstart(t, "-dir", t.TempDir(), "-orders", file), "2 charged once"; !strings.Contains(got, want) {
+		t.Errorf("got %s, want %q", got, want)
 	}
 }
 
