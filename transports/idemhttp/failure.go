@@ -108,7 +108,9 @@ func (x *exchange) answer(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	switch {
 	case isNested(err):
-		x.fail(w, r, err)
+		why := x.refusalFor(r, err)
+		why.title = nestedTitles[why.code]
+		x.refuse(w, r, why)
 	case x.renderer != nil && x.op.Classify(err) == idem.KindDomain:
 		x.rendered = true
 		x.renderer(w, r, err)

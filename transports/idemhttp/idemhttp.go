@@ -73,7 +73,7 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if refused == nil && key == "" && !m.optional {
 		refused = &refusal{status: http.StatusBadRequest, code: "key_missing"}
 	}
-	var few [4]idem.ExecuteOption // avoids an allocation for up to four options
+	var few [5]idem.ExecuteOption // avoids an allocation for up to five options
 	opts := few[:0]
 	if refused == nil && key != "" {
 		opts, refused = m.appendOptions(opts, r)
@@ -104,16 +104,14 @@ func (m *middleware) appendOptions(opts []idem.ExecuteOption, r *http.Request) (
 		return nil, refused
 	}
 	path, _ := target(r)
-	fingerprint, err := m.fingerprint(r, bodyOf(r))
-	if err != nil {
-		return nil, m.misconfigured(r, fmt.Errorf("the function of WithFingerprint has failed: %w", err))
-	}
-	opts = append(opts, idem.On(m.op), m.scopeOf(r.Method, path))
+	scope := m.scopeOf(r.Method, path)
+	opts = append(opts, idem.On(m.op), scope.option)
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
-	if fingerprint != nil {
-		opts = append(opts, idem.WithFingerprintBytes(fingerprint))
+	opts, err := m.appendFingerprint(opts, r, scope)
+	if err != nil {
+		return nil, m.misconfigured(r, fmt.Errorf("the function of WithFingerprint has failed: %w", err))
 	}
 	return opts, nil
 }
@@ -206,7 +204,7 @@ var (
 
 // isOutcome reports whether the response is the outcome of the key. If so, duplicates get it.
 func (x *exchange) isOutcome() bool {
-	if x.failure != nil && (x.cut || !x.op.Records(x.failure)) {
+	if x.failure != nil && (x.cut || !x.op.RecordsContext(x, x.failure)) {
 		return false
 	}
 	retry := x.rec.status >= http.StatusBadRequest && x.rec.sent.Get("Retry-After") != ""

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/idem-go/idem/internal/syntax"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -14,14 +15,28 @@ import (
 // body. If it returns an error, the client gets 400.
 type KeyFunc func(*http.Request) (string, error)
 
+// KeyFromHeader takes the key from a header, such as X-GitHub-Delivery. The whole value is the key.
+func KeyFromHeader(name string) KeyFunc {
+	return func(r *http.Request) (string, error) { return only(r.Header.Values(name)) }
+}
+
 // KeyFromQuery takes the key from a query parameter.
 func KeyFromQuery(name string) KeyFunc {
 	return func(r *http.Request) (string, error) { return only(r.URL.Query()[name]) }
 }
 
-// KeyFromForm takes the key from a field of a URL-encoded form in the body.
+// KeyFromForm takes the key from a field of a URL-encoded or multipart form in the body.
 func KeyFromForm(name string) KeyFunc {
 	return func(r *http.Request) (string, error) {
+		if parts, ok := partsOf(r.Header, bodyOf(r)); ok {
+			var values []string
+			for _, p := range parts {
+				if p.name == name {
+					values = append(values, p.content)
+				}
+			}
+			return only(values)
+		}
 		_ = r.ParseForm() // a form that cannot be parsed has no key
 		return only(r.PostForm[name])
 	}
@@ -32,7 +47,11 @@ func KeyFromForm(name string) KeyFunc {
 func KeyFromJSON(path string) KeyFunc {
 	names := strings.Split(path, ".")
 	return func(r *http.Request) (string, error) {
-		value := json.RawMessage(bodyOf(r))
+		value := json.RawMessage(syntax.Text(bodyOf(r)))
+		meantAsJSON := len(value) > 0 && isJSON(r.Header) || bytes.HasPrefix(bytes.TrimSpace(value), []byte("{"))
+		if meantAsJSON && !json.Valid(value) {
+			return "", errBrokenJSON
+		}
 		for _, name := range names {
 			var fields map[string]json.RawMessage
 			_ = json.Unmarshal(value, &fields) // a value that is not an object has no fields
@@ -59,10 +78,11 @@ func scalar(value json.RawMessage) (key string, err error) {
 }
 
 var (
-	errTwoKeys  = errors.New("there are two keys: send one")
-	errComma    = errors.New(`a key with a comma or a quote must be a quoted string, with \" for a quote and \\ for a backslash`)
-	errUnquoted = errors.New(`the key must be a quoted string: "abc"`)
-	errNoScalar = errors.New("the key must be a string or an integer")
+	errTwoKeys    = errors.New("there are two keys: send one")
+	errComma      = errors.New(`a key with a comma or a quote must be a quoted string, with \" for a quote and \\ for a backslash`)
+	errUnquoted   = errors.New(`the key must be a quoted string: "abc"`)
+	errBrokenJSON = errors.New("the body is not valid JSON")
+	errNoScalar   = errors.New("the key must be a string or an integer")
 )
 
 func only(values []string) (string, error) {
@@ -77,17 +97,29 @@ func only(values []string) (string, error) {
 
 // keyOf returns the key of a request, or "" if the request has no key.
 func (m *middleware) keyOf(r *http.Request) (string, *refusal) {
-	key, present, err := m.headerKey(r.Header[m.keyHeader])
+	lines := r.Header[m.keyHeader]
+	if m.ignoreHeader {
+		lines = nil
+	}
+	key, present, err := m.headerKey(lines)
+	brokenJSON := false
 	for i := 0; !present && err == nil && i < len(m.otherKeys); i++ {
 		if refused := m.readBody(r); refused != nil {
 			return "", refused
 		}
 		key, err = m.otherKeys[i](r)
+		if errors.Is(err, errBrokenJSON) { // a later function may find the key
+			brokenJSON = true
+			err = nil
+		}
 		present = key != ""
 		rewind(r)
 	}
 	if err == nil && present {
 		err = handler.CheckKey(key)
+	}
+	if brokenJSON && err == nil && !present && (!m.optional || isJSON(r.Header)) {
+		return "", &refusal{status: http.StatusBadRequest, code: "body_unreadable", detail: errBrokenJSON.Error()}
 	}
 	if err == nil {
 		return key, nil

@@ -59,15 +59,74 @@ func WithStrictKey() Option {
 	return optionFunc(func(c *config) error { c.strict = true; return nil })
 }
 
-// WithKey sets where to look for the key if a request does not have the header: see [KeyFromQuery],
-// [KeyFromForm] and [KeyFromJSON]. The functions are called in the order in which you pass them,
-// until one returns a key. Default: only the header is used.
+// WithKey sets where to look for the key if a request does not have the header: see [KeyFromHeader],
+// [KeyFromQuery], [KeyFromForm] and [KeyFromJSON]. The functions are called in the order in which you pass
+// them, until one returns a key. Default: only the header is used.
 func WithKey(from ...KeyFunc) Option {
 	return optionFunc(func(c *config) error {
 		if len(from) == 0 || slices.ContainsFunc(from, func(f KeyFunc) bool { return f == nil }) {
 			return errNil("WithKey")
 		}
 		c.otherKeys = from
+		return nil
+	})
+}
+
+// WithWebhook configures the middleware for a receiver of webhooks. id returns the ID that all
+// deliveries of an event have:
+//
+//	idemhttp.WithWebhook(idemhttp.KeyFromHeader("Webhook-Id"))
+//
+// The ID is the key; the key header is ignored. Deliveries are not compared, because senders change
+// the body between tries. Only a 2xx status is final, because senders repeat a delivery after any
+// other. A principal is not required. Check the signature outside the middleware. Later options
+// override these settings.
+func WithWebhook(id KeyFunc) Option {
+	return optionFunc(func(c *config) error {
+		if id == nil {
+			return errNil("WithWebhook")
+		}
+		c.otherKeys = []KeyFunc{id}
+		c.ignoreHeader = true
+		c.shared = true
+		c.final = func(status int) bool { return status < http.StatusMultipleChoices }
+		return WithoutFingerprint().apply(c)
+	})
+}
+
+// WithScope makes routes share their keys. Without routes, it applies to all requests of the
+// middleware. Middlewares with the same operation and the same name share their keys too.
+//
+//	idemhttp.WithScope("charges", "POST /charges", "/orders/{id}/pay")
+//
+// A key that was used with one method and path gets 422 with another, so that a refund is never
+// answered with the response to a charge. To replay the response instead, add
+// WithFingerprint([QueryAndBody]).
+//
+// The name replaces method and path in the stored keys, so records from before the option was added
+// are not found, except those of a route whose method and path are the name, such as "POST /charges".
+// Of [WithEqualPaths], name the first path. If several scopes contain a request, the first applies.
+// Default: each method and path has its own keys.
+func WithScope(name string, routes ...string) Option {
+	return optionFunc(func(c *config) error {
+		if strings.TrimSpace(name) == "" {
+			return errors.New(`WithScope: the name is blank: use a name such as "payments"`)
+		}
+		if len(routes) == 0 {
+			c.scopes = append(c.scopes, sharedScope{name: name})
+		}
+		for _, route := range routes {
+			method, path, hasMethod := strings.Cut(route, " ")
+			if !hasMethod {
+				method = ""
+				path = route
+			}
+			p, _, err := newPattern(path)
+			if err != nil {
+				return fmt.Errorf("WithScope: %w", err)
+			}
+			c.scopes = append(c.scopes, sharedScope{name: name, method: method, path: p})
+		}
 		return nil
 	})
 }
@@ -135,8 +194,8 @@ func WithoutPrincipal() Option {
 }
 
 // WithFingerprint sets the function that computes the fingerprint of a request. A request whose key
-// was used with another fingerprint is answered with 422. Default: the fingerprint covers the query
-// and the body; JSON bodies are compared by value.
+// was used with another fingerprint is answered with 422. Default: [QueryAndBody]; with
+// [WithScope], also the method and the path.
 func WithFingerprint(f FingerprintFunc) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
@@ -145,6 +204,12 @@ func WithFingerprint(f FingerprintFunc) Option {
 		c.fingerprint = f
 		return nil
 	})
+}
+
+// WithoutFingerprint switches the comparison of requests off: every request with the same key gets
+// the stored response. Default: see [WithFingerprint].
+func WithoutFingerprint() Option {
+	return WithFingerprint(func(*http.Request, []byte) ([]byte, error) { return nil, nil })
 }
 
 // WithMaxBody sets the maximum size of a request body, in bytes. A request with a longer body is

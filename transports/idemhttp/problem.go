@@ -1,6 +1,7 @@
 package idemhttp
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"math"
@@ -62,10 +63,17 @@ var titles = map[string]string{
 	"failed":              "The request failed",
 }
 
+// nestedTitles replace titles if the problem is that of a call inside the handler.
+var nestedTitles = map[string]string{
+	"in_progress":     "Another operation that this request needs is in progress",
+	"outcome_unknown": "The outcome of another operation that this request needs is unknown",
+}
+
 // refusal says why the middleware answers a request itself.
 type refusal struct {
 	status int
 	code   string
+	title  string // "": the title of the code
 	detail string
 	retry  time.Duration // 0: no Retry-After
 }
@@ -83,7 +91,7 @@ func (c *config) refuse(w http.ResponseWriter, r *http.Request, why *refusal) {
 		h.Del(name)
 	}
 	h.Set("Cache-Control", "no-store")
-	p := Problem{Type: typePrefix + why.code, Title: titles[why.code], Status: why.status, Code: why.code, Detail: why.detail}
+	p := Problem{Type: typePrefix + why.code, Title: cmp.Or(why.title, titles[why.code]), Status: why.status, Code: why.code, Detail: why.detail}
 	if c.writeProblem != nil {
 		c.writeProblem(w, r, p)
 		return
@@ -103,10 +111,15 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 
 // fail answers a request whose call returned no result. The text of the error is only logged.
 func (c *config) fail(w http.ResponseWriter, r *http.Request, err error) {
+	c.refuse(w, r, c.refusalFor(r, err))
+}
+
+// refusalFor returns the refusal for the error of a call, and logs errors on the server's side.
+func (c *config) refusalFor(r *http.Request, err error) *refusal {
 	e, ok := errors.AsType[*idem.Error](err)
 	if !ok {
-		c.internalError(w, r, err)
-		return
+		c.log(r, err)
+		return &refusal{status: http.StatusInternalServerError, code: "failed"}
 	}
 	a := answers[len(answers)-1]
 	if i := slices.IndexFunc(answers, func(a answer) bool { return errors.Is(e.Reason, a.reason) }); i >= 0 {
@@ -119,7 +132,7 @@ func (c *config) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if a.status == http.StatusServiceUnavailable {
 		retry = time.Second
 	}
-	c.refuse(w, r, &refusal{status: a.status, code: a.code, retry: retry})
+	return &refusal{status: a.status, code: a.code, retry: retry}
 }
 
 // internalError logs the error and answers with the code "failed", which tells the client no

@@ -2,21 +2,13 @@ package idemhttp
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"io"
 	"mime"
 	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/idem-go/idem/internal/canonical"
 )
-
-// FingerprintFunc returns the fingerprint of a request. If it returns nil, the request is
-// not compared: if its key already has a response, the client gets that response, even if
-// the first request was different.
-type FingerprintFunc func(r *http.Request, body []byte) ([]byte, error)
 
 var bodyTooLarge = &refusal{status: http.StatusRequestEntityTooLarge, code: "body_too_large"}
 
@@ -107,24 +99,6 @@ func readAll(src io.Reader, expected int, limit int64) ([]byte, error) {
 		}
 	}
 	return all, nil
-}
-
-// queryAndBody is the default of [WithFingerprint]. It leaves out method and path, because they
-// are part of the key's scope.
-func queryAndBody(r *http.Request, body []byte) ([]byte, error) {
-	_, query := target(r)
-	form := make([]byte, 0, len(query)+len(body)*3/2+32)
-	form = appendPart(form, query)
-	if isJSON(r.Header) {
-		if all, err := canonical.Append(appendPart(form, "json"), body); err == nil {
-			return all, nil
-		}
-	}
-	return append(appendPart(form, "bytes"), body...), nil
-}
-
-func appendPart(dst []byte, part string) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(part))), part...)
 }
 
 func isForm(h http.Header) bool {

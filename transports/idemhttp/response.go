@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 )
 
 // Response is the part of a response that is stored.
@@ -27,6 +28,11 @@ var neverStored = []string{
 	"Trailer", "Transfer-Encoding", "Upgrade", "Date", "Content-Length",
 }
 
+func isNeverStored(name string) bool {
+	name = http.CanonicalHeaderKey(name)
+	return slices.Contains(neverStored, name) || strings.HasPrefix(name, "Proxy-") || strings.HasPrefix(name, http.TrailerPrefix)
+}
+
 // stored returns the part of the recorded response that is stored.
 func (c *config) stored(rec *recorder) Response {
 	res := Response{Status: rec.status, Header: http.Header{}, Body: rec.body.Bytes(), Omitted: rec.omitted}
@@ -35,7 +41,8 @@ func (c *config) stored(rec *recorder) Response {
 	}
 	outer := rec.outerHeader() // headers that other middlewares have set belong to this exchange
 	for name, values := range rec.sent {
-		if slices.Contains(c.headers, name) && !slices.Equal(values, outer[name]) {
+		wanted := slices.Contains(c.headers, name) || c.allHeaders && !isNeverStored(name) && name != c.keyHeader
+		if wanted && !slices.Equal(values, outer[name]) {
 			res.Header[name] = values
 		}
 	}
@@ -54,10 +61,20 @@ func (c *config) replay(w http.ResponseWriter, r *http.Request, res Response) {
 		c.refuse(w, r, &refusal{status: http.StatusConflict, code: "response_omitted"})
 		return
 	}
+	if c.beforeReplay != nil {
+		adapted := Response{Status: res.Status, Header: http.Header{}, Body: slices.Clone(res.Body), Omitted: res.Omitted}
+		maps.Copy(adapted.Header, res.Header.Clone())
+		c.beforeReplay(&adapted, r)
+		res = adapted
+	}
+
 	maps.Copy(w.Header(), res.Header)
 	replayed := "true"
 	if res.Omitted {
 		replayed = "omitted"
+		if res.Header.Get("Content-Encoding") != "" { // clients fail to decompress an empty body
+			w.Header().Del("Content-Encoding")
+		}
 	}
 	w.Header().Set(c.replayed, replayed)
 	w.WriteHeader(res.Status)

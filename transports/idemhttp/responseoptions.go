@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/textproto"
-	"slices"
-	"strings"
 )
 
 // The options in this file are about responses: what is stored, what is replayed, and how failures
@@ -31,7 +29,7 @@ func WithStoredHeaders(names ...string) Option {
 	return optionFunc(func(c *config) error {
 		for _, name := range names {
 			name = textproto.CanonicalMIMEHeaderKey(name)
-			if slices.Contains(neverStored, name) || strings.HasPrefix(name, "Proxy-") {
+			if isNeverStored(name) {
 				return fmt.Errorf("WithStoredHeaders: %s is never stored: it belongs to one exchange or one caller", name)
 			}
 			c.headers = append(c.headers, name)
@@ -40,9 +38,27 @@ func WithStoredHeaders(names ...string) Option {
 	})
 }
 
+// WithAllHeaders stores all headers that the handler sets, except those that [WithStoredHeaders]
+// refuses.
+func WithAllHeaders() Option {
+	return optionFunc(func(c *config) error { c.allHeaders = true; return nil })
+}
+
+// WithBeforeReplay sets a function that adapts a copy of the stored response to the request that
+// gets it, for example to its Origin or Accept-Encoding. Default: responses are replayed as stored.
+func WithBeforeReplay(f func(*Response, *http.Request)) Option {
+	return optionFunc(func(c *config) error {
+		if f == nil {
+			return errNil("WithBeforeReplay")
+		}
+		c.beforeReplay = f
+		return nil
+	})
+}
+
 // WithFinal sets which statuses are final, for AtLeastOnce operations. A response with a final
 // status is stored and replayed. After any other status, the failure policy of the operation
-// decides; by default it releases the key. Default: all statuses are final, except 408, 425, 429
+// decides; by default it releases the key. Default: all statuses are final, except 401, 408, 425, 429
 // and 5xx. A response with a status of 400 or above and a Retry-After header is never final.
 func WithFinal(f func(status int) bool) Option {
 	return optionFunc(func(c *config) error {

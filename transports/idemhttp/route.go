@@ -8,12 +8,13 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/syntax"
 )
 
 // KeyOptions returns the options to pass to [idem.Operation.Inspect], Resolve or Forget to select the record of a
 // request. path is the one that the client sent, such as /orders/7/pay. With [WithEqualPaths], pass the first path of
 // that option, with its wildcards filled in. principal is what the function of [WithPrincipal] returns, or "" without
-// that option.
+// that option. With [WithScope], pass [idem.WithScope] of its name instead, and then of the principal if there is one.
 func KeyOptions(method, path, principal string) []idem.KeyOption {
 	opts := []idem.KeyOption{idem.WithScope(scopeOf(method, canonicalPath(path)))}
 	if principal != "" {
@@ -28,17 +29,40 @@ func scopeOf(method, path string) string { return method + " " + path }
 type pathScope struct {
 	method, path string
 	option       idem.KeyOption
+	route        string // the method and the canonical path if the scope does not name them; otherwise ""
 }
 
 // scopeOf returns the scope option for a request. It caches the most recent option, because most requests to a route
 // have the same path.
-func (m *middleware) scopeOf(method, path string) idem.KeyOption {
+func (m *middleware) scopeOf(method, path string) *pathScope {
 	last := m.lastScope.Load()
 	if last == nil || last.method != method || last.path != path {
-		last = &pathScope{method, path, idem.WithScope(scopeOf(method, m.pathOf(path)))}
+		last = m.newPathScope(method, path)
 		m.lastScope.Store(last)
 	}
-	return last.option
+	return last
+}
+
+func (c *config) newPathScope(method, path string) *pathScope {
+	stored := c.pathOf(path)
+	route := scopeOf(method, stored)
+	i := slices.IndexFunc(c.scopes, func(s sharedScope) bool { return s.contains(method, stored) })
+	if i < 0 || c.scopes[i].name == route {
+		return &pathScope{method: method, path: path, option: idem.WithScope(route)}
+	}
+	return &pathScope{method: method, path: path, option: idem.WithScope(c.scopes[i].name), route: route}
+}
+
+// sharedScope is a route of [WithScope].
+type sharedScope struct {
+	name   string
+	method string  // "": all methods
+	path   pattern // nil: all paths
+}
+
+func (s sharedScope) contains(method, path string) bool {
+	_, matches := s.path.match(path)
+	return (s.method == "" || s.method == method) && (s.path == nil || matches)
 }
 
 // pattern is a path that may contain wildcards, split at its slashes.
@@ -48,6 +72,9 @@ type pattern []string
 func newPattern(path string) (p pattern, wildcards []string, err error) {
 	if !strings.HasPrefix(path, "/") {
 		return nil, nil, fmt.Errorf("the path %q does not begin with a slash", path)
+	}
+	if err := syntax.CheckPath(path); err != nil {
+		return nil, nil, err
 	}
 	p = strings.Split(path, "/")
 	for i, segment := range p {

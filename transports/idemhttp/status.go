@@ -47,6 +47,9 @@ func StatusHandler(op *idem.Operation, route string, opts ...Option) (http.Handl
 	if !ok || method == "" {
 		return nil, fmt.Errorf("idemhttp: StatusHandler: the route %q is not a method and a path: write \"POST /payments\"", route)
 	}
+	if upper := strings.ToUpper(method); upper != method {
+		return nil, fmt.Errorf("idemhttp: StatusHandler: there is no method %q: write %q", method, upper)
+	}
 	p, _, err := newPattern(path)
 	if err != nil {
 		return nil, fmt.Errorf("idemhttp: StatusHandler: %w", err)
@@ -75,7 +78,11 @@ func (s *statusHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.refuse(w, r, refused)
 		return
 	}
-	record, found, err := s.op.Inspect(r.Context(), key, KeyOptions(s.method, s.pathOf(s.protectedPath(r)), principal)...)
+	opts := []idem.KeyOption{s.scopeOf(s.method, s.protectedPath(r)).option}
+	if principal != "" {
+		opts = append(opts, idem.WithScope(principal))
+	}
+	record, found, err := s.op.Inspect(r.Context(), key, opts...)
 	if err != nil {
 		s.fail(w, r, err)
 		return

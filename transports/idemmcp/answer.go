@@ -76,7 +76,7 @@ func (a answer) outcome(ctx context.Context, op *idem.Operation) ([]byte, error)
 		return nil, handler.NotStored(ctx, op, a.failure)
 	case a.Result != nil && (a.Result.InputRequests != nil || a.Result.RequestState != ""):
 		return nil, handler.NotStored(ctx, op, errInput)
-	case a.failure != nil && !op.Records(a.failure):
+	case a.failure != nil && !op.RecordsContext(ctx, a.failure):
 		return nil, handler.NotStored(ctx, op, a.failure)
 	}
 	return json.Marshal(a)

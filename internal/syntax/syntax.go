@@ -1,0 +1,79 @@
+// Package syntax reads text files, durations and routes as people write them.
+package syntax
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf16"
+)
+
+// Text returns the content of a text file in UTF-8, without a byte-order mark. It converts a file
+// that is marked as UTF-16, which Windows PowerShell writes.
+func Text(file []byte) []byte {
+	var order binary.ByteOrder
+	switch {
+	case bytes.HasPrefix(file, []byte{0xff, 0xfe}):
+		order = binary.LittleEndian
+	case bytes.HasPrefix(file, []byte{0xfe, 0xff}):
+		order = binary.BigEndian
+	default:
+		return bytes.TrimPrefix(file, []byte("\ufeff"))
+	}
+
+	units := make([]uint16, 0, len(file)/2)
+	for rest := file[2:]; len(rest) >= 2; rest = rest[2:] {
+		units = append(units, order.Uint16(rest))
+	}
+	return []byte(string(utf16.Decode(units)))
+}
+
+var daysOrWeeks = regexp.MustCompile(`[0-9.]+[dw]`)
+
+// Duration is like [time.ParseDuration], with the further units d (24 hours) and w (7 days).
+func Duration(text string) (time.Duration, error) {
+	inHours := daysOrWeeks.ReplaceAllStringFunc(strings.TrimSpace(text), func(term string) string {
+		days, err := strconv.ParseFloat(term[:len(term)-1], 64)
+		if err != nil {
+			return term
+		}
+		if strings.HasSuffix(term, "w") {
+			days *= 7
+		}
+		return strconv.FormatFloat(days*24, 'f', -1, 64) + "h"
+	})
+	d, err := time.ParseDuration(inHours)
+	if err != nil {
+		return 0, fmt.Errorf("invalid duration %q: write a number with a unit, such as 30s, 5m, 24h or 7d", text)
+	}
+	return d, nil
+}
+
+// foreignWildcard matches the wildcards of other routers: :id, <int:id>, [id] and {id:[0-9]+}.
+var foreignWildcard = regexp.MustCompile(`^(?::(\w+).*|<(?:\w+:)?(\w+)>|\[(\w+)\]|\{(\w+):.*\})$`)
+
+// CheckPath returns an error if the path of a route is written for another router than
+// net/http's, which would take it literally. The error has the right spelling.
+func CheckPath(path string) error {
+	segments := strings.Split(path, "/")
+	for i, segment := range segments {
+		if strings.HasPrefix(segment, "*") {
+			segments[i] = "{name}"
+		} else {
+			segments[i] = foreignWildcard.ReplaceAllString(segment, "{$1$2$3$4}")
+		}
+	}
+	if right := strings.Join(segments, "/"); right != path {
+		return fmt.Errorf("a wildcard must stand for one whole segment, and has braces: write %q instead of %q", right, path)
+	}
+
+	if i := strings.IndexAny(path, "?#*^\\[<| \t"); i >= 0 {
+		return fmt.Errorf("%q is not a plain path: write one such as /orders/{id}, without a query or a regular expression, "+
+			"and %%%02X for a literal %q", path, path[i], path[i])
+	}
+	return nil
+}
