@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/cmd/idem/internal/gateway"
 	"github.com/idem-go/idem/cmd/idem/internal/stores"
+	"github.com/idem-go/idem/internal/syntax"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -52,6 +53,7 @@ func serve(ctx context.Context, c gateway.Config, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	store.Limit(c.StoreConnections, 2*c.StoreTimeout)
 	if err := g.Verify(ctx); err != nil {
 		return err
 	}
@@ -65,17 +67,28 @@ func addServeFlags(flags *pflag.FlagSet, c *gateway.Config) (file *string) {
 		flags.StringVar(to, name, "", fmt.Sprintf("%s (default %s)", usage, otherwise))
 	}
 	duration := func(to *time.Duration, name string, otherwise any, usage string) {
-		flags.DurationVar(to, name, 0, fmt.Sprintf("%s (default %v)", usage, otherwise))
+		flags.Var((*durationFlag)(to), name, fmt.Sprintf("%s (default %v)", usage, otherwise))
 	}
 	flags.StringVar(&c.Upstream, "upstream", "", "the address of the service, for example http://127.0.0.1:9000; required")
 	text(&c.Listen, "listen", gateway.DefaultListen, "the address for clients")
 	text(&c.Admin, "admin", gateway.DefaultAdmin, "the address for /healthz, /readyz and /metrics")
 	flags.BoolVar(&c.Console, "console", false, "also show the records of the store at /console/ on the admin address, to everybody who can reach it")
 	text(&c.Store, "store", "$"+storeVariable+", or "+gateway.DefaultStore, "the store: "+stores.Forms)
+	flags.IntVar(&c.StoreConnections, "store-connections", 0,
+		fmt.Sprintf("the largest number of connections to a SQL store (default %d)", gateway.DefaultStoreConnections))
+	duration(&c.StoreTimeout, "store-timeout", gateway.DefaultStoreTimeout, "how long a request waits for the store before it gets 503")
+	flags.StringSliceVar(&c.TrustedProxies, "trusted-proxies", nil, "the addresses or networks of load balancers whose forwarding headers are passed on")
+	flags.BoolVar(&c.NoCORS, "no-cors", false, "add no CORS headers, because a proxy in front of the gateway does")
 	duration(&c.Timeout, "timeout", gateway.DefaultTimeout, "how long the service may send nothing before the gateway gives up its request")
 	duration(&c.Drain, "drain", gateway.DefaultDrain, "how long running requests may take to finish when the gateway stops")
 	text(&c.Policy.Guarantee, "guarantee", "at-least-once", "the guarantee: at-least-once or at-most-once")
 	text(&c.Policy.Key, "key", "required", "required, optional (requests without a key are not protected) or ignored (no request is protected)")
+	text(&c.Policy.KeyFrom, "key-from", "nowhere", "where else to look for the key: "+gateway.KeySources)
+	text(&c.Policy.Webhook, "webhook", "none", "receive webhooks, whose ID is at "+gateway.KeySources)
+	text(&c.Policy.Compare, "compare", "request", "what must be equal in a duplicate: request, content (query and body) or nothing")
+	text(&c.Policy.Scope, "scope", "each method and path has its own keys", "the name under which all routes share their keys")
+	text(&c.Policy.KeyHost, "key-host", "the host of the request", "the host under which keys are stored")
+	flags.IntSliceVar(&c.Policy.NoEffect, "no-effect", nil, "the statuses with which the service refuses a request before any effect (default 401)")
 	text(&c.Policy.Principal, "principal", "none, with a warning",
 		"the header that says who has sent a request, or none if all callers share their keys")
 	duration(&c.Policy.Lease, "lease", idem.DefaultLeaseTTL, "how long the key of a request stays locked if the gateway dies")
@@ -86,6 +99,27 @@ func addServeFlags(flags *pflag.FlagSet, c *gateway.Config) (file *string) {
 		fmt.Sprintf("the longest response body that is stored, in bytes (default %d)", idemhttp.DefaultMaxResponse))
 	return file
 }
+
+// durationFlag is a flag for a duration that may be given in days.
+type durationFlag time.Duration
+
+// Set implements [pflag.Value].
+func (f *durationFlag) Set(text string) error {
+	d, err := syntax.Duration(text)
+	*f = durationFlag(d)
+	return err
+}
+
+// String implements [pflag.Value]. It is empty for 0, so that the help shows no second default.
+func (f *durationFlag) String() string {
+	if *f == 0 {
+		return ""
+	}
+	return time.Duration(*f).String()
+}
+
+// Type implements [pflag.Value].
+func (*durationFlag) Type() string { return "duration" }
 
 // configure adds the settings that the flags leave out. It takes them from the file, then from
 // the environment, and then from the defaults.

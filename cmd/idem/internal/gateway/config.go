@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/syntax"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -26,6 +28,11 @@ type Config struct {
 	Drain    time.Duration `yaml:"drain"`    // how long running requests may take to finish at shutdown; default [DefaultDrain]
 	Policy   Policy        `yaml:"policy"`   // for all routes; a route can override its fields
 	Routes   []Route       `yaml:"routes"`   // the protected requests; empty: all POST, PUT, PATCH and DELETE requests
+
+	StoreConnections int           `yaml:"storeConnections"` // the size of a SQL store's pool; default [DefaultStoreConnections]
+	StoreTimeout     time.Duration `yaml:"storeTimeout"`     // how long a request waits for the store; default [DefaultStoreTimeout]
+	TrustedProxies   []string      `yaml:"trustedProxies"`   // addresses and networks whose forwarding headers are passed on
+	NoCORS           bool          `yaml:"noCors"`           // add no CORS headers
 }
 
 // Policy says how requests are protected.
@@ -38,7 +45,16 @@ type Policy struct {
 	Wait        time.Duration `yaml:"wait"`        // how long a duplicate waits for the first request; default: not at all
 	MaxBody     int64         `yaml:"maxBody"`     // in bytes; default [idemhttp.DefaultMaxBody]
 	MaxResponse int           `yaml:"maxResponse"` // in bytes; default [idemhttp.DefaultMaxResponse]
+	KeyFrom     string        `yaml:"keyFrom"`     // where else to look for the key; see [KeySources]
+	Webhook     string        `yaml:"webhook"`     // where the ID of a webhook is; see [KeySources] and [idemhttp.WithWebhook]
+	Compare     string        `yaml:"compare"`     // request (default), content or nothing
+	Scope       string        `yaml:"scope"`       // routes with the same scope share their keys
+	KeyHost     string        `yaml:"keyHost"`     // the host under which keys are stored; default: that of the request
+	NoEffect    []int         `yaml:"noEffect"`    // the statuses that release the key under every guarantee; default 401
 }
+
+// KeySources lists the places that a key can come from, for error messages and help texts.
+const KeySources = "header:NAME, query:NAME, form:NAME or json:PATH"
 
 // Route selects some of the requests, and overrides the policy for them.
 type Route struct {
@@ -54,6 +70,9 @@ const (
 	DefaultStore   = "sqlite:idem.db"
 	DefaultTimeout = 5 * time.Minute
 	DefaultDrain   = 30 * time.Second
+
+	DefaultStoreConnections = 20
+	DefaultStoreTimeout     = 5 * time.Second
 )
 
 // The values of the fields of a [Policy].
@@ -70,13 +89,23 @@ const (
 // Parse reads a configuration file. It returns an error if the file contains an unknown field.
 func Parse(file []byte) (Config, error) {
 	var c Config
+	file = bytes.ReplaceAll(syntax.Text(file), []byte("\r\n"), []byte("\n"))
 	if len(bytes.TrimSpace(file)) == 0 {
 		return c, nil
 	}
-	if err := yaml.UnmarshalWithOptions(file, &c, yaml.Strict()); err != nil {
+	if err := yaml.UnmarshalWithOptions(file, &c, yaml.Strict(), yaml.CustomUnmarshaler(unmarshalDuration)); err != nil {
 		return c, errors.New(yaml.FormatError(err, false, true))
 	}
 	return c, nil
+}
+
+func unmarshalDuration(d *time.Duration, node []byte) (err error) {
+	var text string
+	if err := yaml.Unmarshal(node, &text); err != nil || text == "" {
+		return err
+	}
+	*d, err = syntax.Duration(text)
+	return err
 }
 
 // Or returns c, with each field that is zero taken from other.
@@ -88,6 +117,12 @@ func (c Config) Or(other Config) Config {
 	c.Store = cmp.Or(c.Store, other.Store)
 	c.Timeout = cmp.Or(c.Timeout, other.Timeout)
 	c.Drain = cmp.Or(c.Drain, other.Drain)
+	c.StoreConnections = cmp.Or(c.StoreConnections, other.StoreConnections)
+	c.StoreTimeout = cmp.Or(c.StoreTimeout, other.StoreTimeout)
+	c.NoCORS = c.NoCORS || other.NoCORS
+	if c.TrustedProxies == nil {
+		c.TrustedProxies = other.TrustedProxies
+	}
 	c.Policy = c.Policy.or(other.Policy)
 	if c.Routes == nil {
 		c.Routes = other.Routes
@@ -96,6 +131,9 @@ func (c Config) Or(other Config) Config {
 }
 
 func (p Policy) or(other Policy) Policy {
+	if p.NoEffect == nil {
+		p.NoEffect = other.NoEffect
+	}
 	return Policy{
 		Guarantee:   cmp.Or(p.Guarantee, other.Guarantee),
 		Key:         cmp.Or(p.Key, other.Key),
@@ -105,6 +143,12 @@ func (p Policy) or(other Policy) Policy {
 		Wait:        cmp.Or(p.Wait, other.Wait),
 		MaxBody:     cmp.Or(p.MaxBody, other.MaxBody),
 		MaxResponse: cmp.Or(p.MaxResponse, other.MaxResponse),
+		KeyFrom:     cmp.Or(p.KeyFrom, other.KeyFrom),
+		Webhook:     cmp.Or(p.Webhook, other.Webhook),
+		Compare:     cmp.Or(p.Compare, other.Compare),
+		Scope:       cmp.Or(p.Scope, other.Scope),
+		KeyHost:     cmp.Or(p.KeyHost, other.KeyHost),
+		NoEffect:    p.NoEffect,
 	}
 }
 
@@ -112,8 +156,25 @@ func (p Policy) or(other Policy) Policy {
 func (c Config) WithDefaults() Config {
 	return c.Or(Config{
 		Listen: DefaultListen, Admin: DefaultAdmin, Store: DefaultStore, Timeout: DefaultTimeout, Drain: DefaultDrain,
-		Policy: Policy{Guarantee: atLeastOnce, Key: required, MaxBody: idemhttp.DefaultMaxBody, MaxResponse: idemhttp.DefaultMaxResponse},
+		StoreConnections: DefaultStoreConnections, StoreTimeout: DefaultStoreTimeout,
+		Policy: Policy{
+			Guarantee: atLeastOnce, Key: required, MaxBody: idemhttp.DefaultMaxBody, MaxResponse: idemhttp.DefaultMaxResponse,
+			NoEffect: []int{http.StatusUnauthorized},
+		},
 	})
+}
+
+// checkLimits returns an error if no request could succeed within a limit.
+func (c Config) checkLimits() error {
+	switch {
+	case c.Timeout < time.Millisecond:
+		return fmt.Errorf("the timeout %v is too short: give it with its unit, for example %v", c.Timeout, DefaultTimeout)
+	case c.StoreTimeout < time.Millisecond:
+		return fmt.Errorf("the store timeout %v is too short: give it with its unit, for example %v", c.StoreTimeout, DefaultStoreTimeout)
+	case c.StoreConnections < 1:
+		return fmt.Errorf("the store cannot have %d connections: give a number above 0", c.StoreConnections)
+	}
+	return nil
 }
 
 // upstream returns the address of the service.
@@ -170,5 +231,63 @@ func (p Policy) keyOptions() ([]idemhttp.Option, error) {
 	if strings.ContainsAny(p.Principal, " :\t") {
 		return nil, fmt.Errorf("the principal %q is not the name of a header: write, for example, Authorization, or none", p.Principal)
 	}
+	for _, status := range p.NoEffect {
+		if status < 300 || status > 599 {
+			return nil, fmt.Errorf("noEffect has the status %d: name statuses from 300 to 599", status)
+		}
+	}
+	more, err := p.duplicateOptions()
+	return append(opts, more...), err
+}
+
+// duplicateOptions returns the options that say which requests are duplicates.
+func (p Policy) duplicateOptions() (opts []idemhttp.Option, err error) {
+	fallback, err := keySource(p.KeyFrom)
+	if err != nil {
+		return nil, err
+	}
+	id, err := keySource(p.Webhook)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case id != nil:
+		opts = append(opts, idemhttp.WithWebhook(id))
+	case fallback != nil:
+		opts = append(opts, idemhttp.WithKey(fallback))
+	}
+
+	if p.Scope != "" {
+		opts = append(opts, idemhttp.WithScope(p.Scope))
+	}
+	switch p.Compare {
+	case "", "request":
+	case "content":
+		if p.Scope != "" || id != nil { // otherwise the default compares the same
+			opts = append(opts, idemhttp.WithFingerprint(idemhttp.QueryAndBody))
+		}
+	case "nothing":
+		opts = append(opts, idemhttp.WithoutFingerprint())
+	default:
+		return nil, fmt.Errorf("compare is %q: use request, content or nothing", p.Compare)
+	}
 	return opts, nil
+}
+
+var keySources = map[string]func(string) idemhttp.KeyFunc{
+	"header": idemhttp.KeyFromHeader, "query": idemhttp.KeyFromQuery, "form": idemhttp.KeyFromForm, "json": idemhttp.KeyFromJSON,
+}
+
+// keySource returns the function for one of [KeySources], or nil if the text names none.
+func keySource(text string) (idemhttp.KeyFunc, error) {
+	if text == "" || text == none {
+		return nil, nil //nolint:nilnil // the setting is optional
+	}
+	kind, name, _ := strings.Cut(text, ":")
+	name = strings.TrimSpace(name)
+	from, ok := keySources[kind]
+	if !ok || name == "" {
+		return nil, fmt.Errorf("%q is not the place of a key: write %s", text, KeySources)
+	}
+	return from(name), nil
 }

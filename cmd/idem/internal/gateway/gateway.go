@@ -3,6 +3,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -10,9 +11,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/url"
-	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -35,6 +35,7 @@ type Gateway struct {
 	ops    map[string]*idem.Operation // the operations, by a description of their route for error messages
 
 	timeout   time.Duration // how long a write to a client may take
+	cors      *cors
 	telemetry *idemotel.Telemetry
 	metrics   http.Handler
 	console   http.Handler // nil: the console is switched off
@@ -47,13 +48,19 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.Timeout < time.Millisecond {
-		return nil, fmt.Errorf("the timeout %v is too short: give it with its unit, for example %v", c.Timeout, DefaultTimeout)
+	if err := c.checkLimits(); err != nil {
+		return nil, err
 	}
-	g := &Gateway{
-		proxy: newProxy(upstream, c.Timeout, logger), timeout: c.Timeout,
-		byName: map[string]http.Handler{}, ops: map[string]*idem.Operation{},
+	trusted, err := newTrustedProxies(c.TrustedProxies, logger)
+	if err != nil {
+		return nil, err
 	}
+
+	g := &Gateway{timeout: c.Timeout, byName: map[string]http.Handler{}, ops: map[string]*idem.Operation{}}
+	if !c.NoCORS {
+		g.cors = &cors{}
+	}
+	g.proxy = g.newProxy(upstream, trusted, logger)
 	if g.telemetry, g.metrics, err = newMetrics(); err != nil {
 		return nil, err
 	}
@@ -62,34 +69,25 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 			return nil, err
 		}
 	}
-	g.rest = g.proxy
+
+	store = &timedStore{Driver: store, limit: c.StoreTimeout, logger: logger}
+	g.rest = g.unrouted(logger)
 	if len(c.Routes) == 0 {
 		g.rest, err = g.protect("every request", c.Policy, store, logger)
 		return g, err
 	}
 	for _, route := range c.Routes {
-		h, err := g.protect(fmt.Sprintf("the route %q", route.Match), route.or(c.Policy), store, logger)
+		what := fmt.Sprintf("the route %q", route.Match)
+		route.Policy = route.or(c.Policy)
+		h, err := g.protect(what, route.Policy, store, logger)
 		if err != nil {
 			return nil, err
 		}
-		if err := g.add(route.Match, h); err != nil {
-			return nil, err
+		if err := g.add(route, h, logger); err != nil {
+			return nil, fmt.Errorf("%s: %w", what, err)
 		}
 	}
 	return g, nil
-}
-
-// add registers a handler for a pattern. It turns the panic of the mux for an invalid pattern
-// into an error.
-func (g *Gateway) add(pattern string, h http.Handler) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("the route %q: %v: write a pattern such as \"POST /payments/{id}\"", pattern, p)
-		}
-	}()
-	g.routes.Handle(pattern, h)
-	g.byName[pattern] = h
-	return nil
 }
 
 // protect returns a handler that applies the policy and then calls the proxy. what describes the
@@ -112,22 +110,48 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
+	opts = append(opts, idemhttp.WithAllHeaders(), idemhttp.WithBeforeReplay(g.adapt), idemhttp.WithProblemWriter(g.writeProblem))
 	protect, err := idemhttp.New(op, append(opts, idemhttp.WithLogger(logger))...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
-	if p.Principal == "" {
+	if p.Principal == "" && cmp.Or(p.Webhook, none) == none {
 		logger.Warn(what + " has no principal, so all callers share their keys: a caller who guesses another's key gets the other's " +
 			"response; set principal to the header that says who has sent a request, or to none if callers may share keys")
 	}
 	protected := protect(g.proxy)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			// The request continues even if its client leaves or stops reading, so that a retry finds the response.
-			w, r = timedWriter{w, g.timeout}, r.WithContext(context.WithoutCancel(r.Context()))
+		if r.Method == http.MethodGet || r.Method == http.MethodHead {
+			protected.ServeHTTP(w, r)
+			return
 		}
-		protected.ServeHTTP(w, r)
+		// The request continues even if its client leaves or stops reading, so that a retry finds the response.
+		ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
+		defer cancel()
+		ctx = context.WithValue(ctx, callKey{}, &call{noEffect: p.NoEffect, cancel: cancel})
+		protected.ServeHTTP(timedWriter{w, g.timeout}, r.WithContext(ctx))
 	}), nil
+}
+
+// call is what the store and the proxy need to know about a protected request.
+type call struct {
+	noEffect []int              // see [Policy]
+	cancel   context.CancelFunc // ends the wait for the store, but not the request to the service
+	timedOut sync.Once
+}
+
+type callKey struct{}
+
+// callOf returns the call of a protected request, or nil.
+func callOf(ctx context.Context) *call {
+	c, _ := ctx.Value(callKey{}).(*call)
+	return c
+}
+
+// adapt makes a stored response readable for the client that repeats the request.
+func (g *Gateway) adapt(res *idemhttp.Response, r *http.Request) {
+	makeReadable(res, r)
+	g.cors.replay(res.Header, r)
 }
 
 // ServeHTTP implements [http.Handler].
@@ -137,21 +161,6 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	g.rest.ServeHTTP(w, r)
-}
-
-// match returns the pattern that matches the request. It cleans the path first, because the mux
-// would answer an unclean path with a redirect.
-func (g *Gateway) match(r *http.Request) string {
-	clean := path.Clean("/" + r.URL.EscapedPath())
-	if strings.HasSuffix(r.URL.Path, "/") && clean != "/" {
-		clean += "/"
-	}
-	u, err := url.Parse(clean)
-	if err != nil {
-		u = r.URL
-	}
-	_, pattern := g.routes.Handler(&http.Request{Method: r.Method, Host: r.Host, URL: u})
-	return pattern
 }
 
 // Verify checks whether the store can provide the guarantees of all routes.
@@ -167,7 +176,7 @@ func (g *Gateway) Verify(ctx context.Context) error {
 // principal returns who has sent a request: the host and, if the policy names a principal header, a
 // hash of its value. The value is hashed because it may be a credential.
 func (p Policy) principal(r *http.Request) (string, error) {
-	host := strings.ToLower(r.Host)
+	host := strings.ToLower(cmp.Or(p.KeyHost, r.Host))
 	if p.Principal == "" || p.Principal == none {
 		return "host " + host, nil
 	}

@@ -2,18 +2,20 @@ package gateway
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
-	"time"
+	"sync"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 // Headers that tell the service about the run. The service can refuse a run with a lower fence
@@ -25,15 +27,16 @@ const (
 
 // newProxy returns a proxy to the service. It passes on the Host header, but no hop-by-hop
 // headers. It cancels a request if the service sends nothing within the timeout.
-func newProxy(upstream *url.URL, timeout time.Duration, logger *slog.Logger) http.Handler {
+func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *slog.Logger) http.Handler {
 	transport := http.DefaultTransport.(*http.Transport).Clone() //nolint:forcetypeassert // DefaultTransport is an *http.Transport
 	transport.Proxy = nil
+	transport.DisableCompression = true // otherwise it adds Accept-Encoding
 	transport.MaxIdleConnsPerHost = 64
 	return &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
-			p.SetURL(upstream)
-			p.SetXForwarded()
-			p.Out.Host = p.In.Host
+			setTarget(p, upstream)
+			trusted.forward(p)
+			g.cors.request(p.Out)
 			hideKey(p.Out.Header)
 			p.Out.Header.Del(fenceHeader)
 			p.Out.Header.Del(attemptHeader)
@@ -42,13 +45,51 @@ func newProxy(upstream *url.URL, timeout time.Duration, logger *slog.Logger) htt
 				p.Out.Header.Set(attemptHeader, strconv.Itoa(a.Number()))
 			}
 		},
-		Transport: &impatient{transport, timeout},
-		ErrorLog:  slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
+		ModifyResponse: func(res *http.Response) error {
+			g.cors.response(res, res.Request)
+			ctx := res.Request.Context()
+			if run := engine.FromContext(ctx); run != nil && slices.Contains(callOf(ctx).noEffect, res.StatusCode) {
+				return run.NoEffect()
+			}
+			return nil
+		},
+		BufferPool: &buffers{},
+		Transport:  &impatient{transport, g.timeout},
+		ErrorLog:   slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			unanswered(w, r, err, logger)
+			g.unanswered(w, r, err, logger)
 		},
 	}
 }
+
+// setTarget directs the request to the service, with the host, path and query that the client sent.
+// By default, the proxy drops parameters that Go cannot parse, and escapes some paths anew.
+func setTarget(p *httputil.ProxyRequest, upstream *url.URL) {
+	p.Out.URL.RawQuery = p.In.URL.RawQuery
+	p.SetURL(upstream)
+	p.Out.Host = p.In.Host
+
+	sent, _, _ := strings.Cut(p.In.RequestURI, "?")
+	if strings.HasPrefix(sent, "/") && !strings.HasPrefix(sent, "//") { // two slashes in Opaque begin a host
+		p.Out.URL.Opaque = strings.TrimSuffix(upstream.EscapedPath(), "/") + sent
+	}
+}
+
+// buffers keeps the buffers through which the proxy copies responses.
+type buffers struct{ pool sync.Pool }
+
+type buffer [32 << 10]byte
+
+// Get implements [httputil.BufferPool].
+func (b *buffers) Get() []byte {
+	if free, ok := b.pool.Get().(*buffer); ok {
+		return free[:]
+	}
+	return new(buffer)[:]
+}
+
+// Put implements [httputil.BufferPool].
+func (b *buffers) Put(used []byte) { b.pool.Put((*buffer)(used)) }
 
 // hideKey lowercases the names of the idempotency key headers, so that Go's transport does not
 // recognise them. Otherwise the transport would resend the request if a connection breaks, and only
@@ -64,7 +105,7 @@ func hideKey(h http.Header) {
 
 // unanswered answers a request that the service has not answered. The outcome is unknown, unless
 // the request did not reach the service.
-func unanswered(w http.ResponseWriter, r *http.Request, err error, logger *slog.Logger) {
+func (g *Gateway) unanswered(w http.ResponseWriter, r *http.Request, err error, logger *slog.Logger) {
 	if !errors.Is(err, context.Canceled) {
 		logger.WarnContext(r.Context(), "the upstream did not answer", "error", err)
 	}
@@ -80,8 +121,14 @@ func unanswered(w http.ResponseWriter, r *http.Request, err error, logger *slog.
 	if errors.Is(err, errSilent) {
 		status, code = http.StatusGatewayTimeout, "upstream_timeout"
 	}
-	w.Header().Set("Content-Type", "application/problem+json")
 	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(status)
-	_, _ = fmt.Fprintf(w, `{"type":"tag:idem-go,2026:problem:%s","title":"The service did not answer","status":%d,"code":"%[1]s"}`+"\n", code, status)
+	g.writeProblem(w, r, idemhttp.Problem{Type: "tag:idem-go,2026:problem:" + code, Title: "The service did not answer", Status: status, Code: code})
+}
+
+// writeProblem sends one of the gateway's own answers.
+func (g *Gateway) writeProblem(w http.ResponseWriter, r *http.Request, p idemhttp.Problem) {
+	g.cors.problem(w.Header(), r)
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.WriteHeader(p.Status)
+	_ = json.NewEncoder(w).Encode(p) //nolint:errchkjson // it fails only if the client has left
 }

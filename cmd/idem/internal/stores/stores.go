@@ -12,7 +12,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jmoiron/sqlx"
-	_ "github.com/lib/pq"
 	"github.com/redis/rueidis"
 	_ "modernc.org/sqlite"
 
@@ -31,6 +30,7 @@ type Store struct {
 	driver.Driver
 
 	close func()
+	pool  *pool // nil for Redis
 }
 
 // Unwrap returns the driver, so that [driver.As] finds its optional interfaces.
@@ -130,15 +130,15 @@ func sqlitePath(address string) (path string, ok bool) {
 }
 
 func openSQL(ctx context.Context, name, dsn string, o opener, opts ...idemsql.Option) (*Store, error) {
-	db, err := sqlx.Open(name, dsn)
+	p, err := newPool(name, dsn)
 	if err != nil {
 		return nil, fmt.Errorf("the URL of the store is invalid (%s): write %s", name, Forms)
 	}
-	s, err := o(ctx, db, opts...)
+	s, err := o(ctx, p.db, opts...)
 	if err != nil {
-		return nil, errors.Join(err, db.Close())
+		return nil, errors.Join(err, p.db.Close())
 	}
-	return &Store{s, func() { _ = db.Close() }}, nil
+	return &Store{s, func() { _ = p.db.Close() }, p}, nil
 }
 
 // mysqlDSN turns a URL into the form that the Go driver needs. It keeps the parameters.
@@ -178,5 +178,5 @@ func openRedis(address, prefix string) (*Store, error) {
 		client.Close()
 		return nil, err
 	}
-	return &Store{s, client.Close}, nil
+	return &Store{s, client.Close, nil}, nil
 }

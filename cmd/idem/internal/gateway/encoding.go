@@ -1,0 +1,74 @@
+package gateway
+
+import (
+	"bytes"
+	"compress/gzip"
+	"compress/zlib"
+	"errors"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/andybalholm/brotli"
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+// maxDecoded is the largest size to which a stored body is decompressed, in bytes.
+const maxDecoded = 64 << 20
+
+// makeReadable decompresses a stored response if the retry does not accept its encoding. If that
+// fails, the response stays as the service sent it.
+func makeReadable(res *idemhttp.Response, r *http.Request) {
+	encoding := strings.ToLower(strings.Join(res.Header.Values("Content-Encoding"), ","))
+	if encoding == "" || accepts(r.Header, encoding) {
+		return
+	}
+
+	decoder, err := newDecoder(encoding, bytes.NewReader(res.Body))
+	if err != nil {
+		return
+	}
+	defer decoder.Close()
+	body, err := io.ReadAll(io.LimitReader(decoder, maxDecoded+1))
+	if err != nil || len(body) > maxDecoded {
+		return
+	}
+
+	res.Body = body
+	for _, name := range [...]string{"Content-Encoding", "Content-Digest", "Repr-Digest", "Digest", "Content-Md5"} {
+		res.Header.Del(name)
+	}
+}
+
+func newDecoder(encoding string, src io.Reader) (io.ReadCloser, error) {
+	switch encoding {
+	case "gzip", "x-gzip":
+		return gzip.NewReader(src)
+	case "deflate":
+		return zlib.NewReader(src)
+	case "br":
+		return io.NopCloser(brotli.NewReader(src)), nil
+	case "zstd":
+		decoder, err := zstd.NewReader(src, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxDecoded))
+		if err != nil {
+			return nil, err
+		}
+		return decoder.IOReadCloser(), nil
+	}
+	return nil, errors.ErrUnsupported
+}
+
+// accepts reports whether Accept-Encoding names the encoding, with a weight above 0.
+func accepts(request http.Header, encoding string) bool {
+	for entry := range strings.SplitSeq(strings.ToLower(strings.Join(request.Values("Accept-Encoding"), ",")), ",") {
+		name, weight, weighted := strings.Cut(strings.ReplaceAll(entry, " ", ""), ";q=")
+		if name == encoding {
+			q, _ := strconv.ParseFloat(weight, 64)
+			return !weighted || q > 0
+		}
+	}
+	return false
+}

@@ -1,0 +1,62 @@
+package gateway
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http/httputil"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// forwardingHeaders tell the service where a request comes from. Any client can forge them.
+var forwardingHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"}
+
+// trustedProxies are the load balancers whose forwarding headers are passed on.
+type trustedProxies struct {
+	networks []netip.Prefix
+	logger   *slog.Logger
+	warn     sync.Once
+}
+
+func newTrustedProxies(networks []string, logger *slog.Logger) (*trustedProxies, error) {
+	t := &trustedProxies{logger: logger}
+	for _, text := range networks {
+		text = strings.TrimSpace(text)
+		if address, err := netip.ParseAddr(text); err == nil {
+			text = netip.PrefixFrom(address, address.BitLen()).String()
+		}
+		network, err := netip.ParsePrefix(text)
+		if err != nil {
+			return nil, fmt.Errorf("the trusted proxy %q is invalid: write an address or a network, such as 10.0.0.0/8", text)
+		}
+		t.networks = append(t.networks, network)
+	}
+	return t, nil
+}
+
+// forward sets the forwarding headers of the outgoing request.
+func (t *trustedProxies) forward(p *httputil.ProxyRequest) {
+	p.SetXForwarded()
+	for _, name := range forwardingHeaders {
+		received := p.In.Header[name]
+		switch {
+		case len(received) == 0:
+		case !t.contains(p.In.RemoteAddr):
+			t.warn.Do(func() {
+				t.logger.Warn("the header "+name+" was not passed on; if its sender is your load balancer, add it to --trusted-proxies",
+					"sender", p.In.RemoteAddr)
+			})
+		case name == "X-Forwarded-For":
+			p.Out.Header.Set(name, strings.Join(slices.Concat(received, p.Out.Header[name]), ", "))
+		default:
+			p.Out.Header[name] = received
+		}
+	}
+}
+
+func (t *trustedProxies) contains(remote string) bool {
+	peer, err := netip.ParseAddrPort(remote)
+	return err == nil && slices.ContainsFunc(t.networks, func(n netip.Prefix) bool { return n.Contains(peer.Addr().Unmap().WithZone("")) })
+}
