@@ -89,6 +89,7 @@ func (c *call) run(ctx context.Context, e *engine.Engine, w work, ec *engine.Cal
 	}
 	if a.Ran {
 		info.Ran, info.Owner = true, ec.Owner
+		info.NoEffect = a.NoEffect
 		return info, a, err
 	}
 	w.reset() // the function may have set a result in a transaction that was rolled back

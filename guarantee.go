@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
 )
 
 // Guarantee decides what happens if a process dies after its function has run, for example after it
@@ -56,13 +57,13 @@ type FailurePolicy uint8
 const (
 	// PolicyCache stores a failure of [KindDomain] and replays it. After any other failure it
 	// releases the key, and the next call runs the function. It is the default.
-	PolicyCache FailurePolicy = 1
+	PolicyCache = FailurePolicy(engine.PolicyCache)
 	// PolicyRelease releases the key after any failure, and the next call runs the function. Use it
 	// for messages and events that are delivered again after a failure.
-	PolicyRelease FailurePolicy = 2
+	PolicyRelease = FailurePolicy(engine.PolicyRelease)
 	// PolicyHold does not run the function again after a failure, or after its process has died.
 	// Calls return [ErrOutcomeUnknown] until somebody records the outcome with [Operation.Resolve].
-	PolicyHold FailurePolicy = 3
+	PolicyHold = FailurePolicy(engine.PolicyHold)
 )
 
 // String returns the policy's name.

@@ -235,3 +235,15 @@ func (a *Attempt) DoNotRecord() error {
 	}
 	return a.run.DoNotRecord()
 }
+
+// NoEffect declares that this run has changed nothing, apart from its finished steps: for example,
+// the connection to the provider could not be opened. Whatever the function returns is not stored,
+// and the next call runs the function again, even under AtMostOnce. A timeout does not prove that
+// there was no effect. NoEffect returns [ErrConfig] if the function has already returned. Under
+// ExactlyOnce it always returns ErrConfig: return an error to roll the transaction back.
+func (a *Attempt) NoEffect() error {
+	if a.call().op.guarantee == ExactlyOnce {
+		return a.call().fail(ErrConfig, errors.New("NoEffect cannot be used under ExactlyOnce: return an error to roll the transaction back"))
+	}
+	return a.run.NoEffect()
+}

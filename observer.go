@@ -22,6 +22,7 @@ type Info struct {
 	Attempt     int           // the number of that run, from 1; 0: none
 	Owner       string        // which process runs or ran the key, see WithOwner; empty: not known
 	Ran         bool          // the function of this call ran, and the call returns its result or error
+	NoEffect    bool          // the function ran and called Attempt.NoEffect, so the next call runs it again
 	Replayed    bool          // the call got a stored outcome; its function did not run
 	Recorded    bool          // the outcome is stored: duplicates get it
 	CompletedAt time.Time     // when the outcome was stored, by the store's clock; zero: it was not stored
@@ -85,18 +86,18 @@ type NoticeKind uint8
 
 // The kinds of notices.
 const (
-	NoticeWaiting     NoticeKind = 1 // the call waits, because another call is running the key
-	NoticeTakeover    NoticeKind = 2 // the call takes over a key whose lease has expired, or that was left unfinished
-	NoticeLeaseLost   NoticeKind = 3 // the lease ended while the function ran
-	NoticeNotRecorded NoticeKind = 4 // the outcome could not be stored, or the key could not be released
-	NoticeFailedOpen  NoticeKind = 5 // the store failed, and the function runs without protection
-	NoticeRetry       NoticeKind = 6 // a request to the store failed and is repeated
-	NoticeResumed     NoticeKind = 7 // [Operation.Resume] runs an unfinished function again
-	NoticeNotResumed  NoticeKind = 8 // an unfinished function cannot be resumed, or the input of a call was not stored
+	NoticeWaiting     = NoticeKind(engine.NoticeWaiting)     // the call waits, because another call is running the key
+	NoticeTakeover    = NoticeKind(engine.NoticeTakeover)    // the call takes over a key whose lease has expired, or that was left unfinished
+	NoticeLeaseLost   = NoticeKind(engine.NoticeLeaseLost)   // the lease ended while the function ran
+	NoticeNotRecorded = NoticeKind(engine.NoticeNotRecorded) // the outcome could not be stored, or the key could not be released
+	NoticeFailedOpen  = NoticeKind(engine.NoticeFailedOpen)  // the store failed, and the function runs without protection
+	NoticeRetry       = NoticeKind(engine.NoticeRetry)       // a request to the store failed and is repeated
+	NoticeResumed     = NoticeKind(engine.NoticeResumed)     // [Operation.Resume] runs an unfinished function again
+	NoticeNotResumed  = NoticeKind(engine.NoticeNotResumed)  // an unfinished function cannot be resumed, or the input of a call was not stored
 
 	// NoticeUnclassified says that a failure is stored as permanent only because idem does not know
 	// its error. It is sent once for each operation and type of error; see [ClassifierFunc].
-	NoticeUnclassified NoticeKind = 9
+	NoticeUnclassified = NoticeKind(engine.NoticeUnclassified)
 )
 
 // String returns the kind as a short phrase.
@@ -136,7 +137,7 @@ type Notice struct {
 func (c *call) Notify(ctx context.Context, n engine.Notice) {
 	info := c.info()
 	info.Fence, info.Attempt, info.Owner = n.Fence, n.Attempt, n.Owner
-	kind := NoticeKind(n.Kind) // the engine uses the same numbers
+	kind := NoticeKind(n.Kind)
 	if notice := c.settings.observer.Notice; notice != nil {
 		// Recover from a panic in the observer: the engine still has to store the outcome or
 		// release the key.

@@ -68,8 +68,37 @@ func Wrap[In, Out any](
 	}
 	return func(ctx context.Context, in In) (Out, error) {
 		k, err := key(in)
+		res, err := w.call(ctx, in, k, err)
+		return res.Value, err
+	}, nil
+}
+
+// WrapResult is like [Wrap], but the returned function also returns the [Info] of the call, as
+// [ExecuteResult] does. A transport needs it to tell the errors of a call apart: if Info.Ran is
+// true, the error is the one that fn returned, even if it is the [*Error] of a call that fn made.
+func WrapResult[In, Out any](
+	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
+) (func(context.Context, In) (Result[Out], error), error) {
+	w, err := newWrapped(op, name, key, fn, opts)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, in In) (Result[Out], error) {
+		k, err := key(in)
 		return w.call(ctx, in, k, err)
 	}, nil
+}
+
+// CheckResultType returns [ErrConfig] if op cannot store results of type T. [Wrap] makes this check
+// itself. Call it at the start of a program or a transport that uses [Execute].
+func CheckResultType[T any](op *Operation) error {
+	if !op.built() {
+		return configError("", "the operation is nil or was not made by NewOperation: make one")
+	}
+	if _, err := op.resultType(reflect.TypeFor[T](), &op.defaults); err != nil {
+		return configError(op.alias, "%w", err)
+	}
+	return nil
 }
 
 // wrapped is a function that was given to [Wrap] or [WrapBatch], with the options of its calls.
@@ -134,10 +163,10 @@ func newWrapped[In, Out any](
 
 // call runs the function for an input. key and keyErr are the results of the key function. The
 // options in more are appended to w.opts.
-func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr error, more ...ExecuteOption) (Out, error) {
+func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr error, more ...ExecuteOption) (Result[Out], error) {
 	if keyErr != nil {
-		var zero Out
-		return zero, &Error{Reason: ErrInvalidKey, Operation: w.op.alias, Detail: "the key function has failed", Err: keyErr}
+		none := Result[Out]{Info: Info{Operation: w.op.alias, Guarantee: w.op.guarantee}}
+		return none, &Error{Reason: ErrInvalidKey, Operation: w.op.alias, Detail: "the key function has failed", Err: keyErr}
 	}
 	opts := w.opts
 	if w.fingerprint != nil {
@@ -147,10 +176,10 @@ func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr e
 		opts = append(slices.Clip(opts), more...)
 	}
 	if !w.resumable {
-		return Execute(ctx, key, func(ctx context.Context) (Out, error) { return w.fn(ctx, in) }, opts...)
+		return ExecuteResult(ctx, key, func(ctx context.Context) (Out, error) { return w.fn(ctx, in) }, opts...)
 	}
 	stored := &inputOption{input: &in}
-	return Execute(ctx, key, func(ctx context.Context) (Out, error) {
+	return ExecuteResult(ctx, key, func(ctx context.Context) (Out, error) {
 		stored.report(ctx)
 		return w.fn(ctx, in)
 	}, append(slices.Clip(opts), stored)...)
@@ -188,12 +217,30 @@ const maxConcurrent = 32
 func WrapBatch[In, Out any](
 	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
 ) (func(context.Context, []In) ([]Out, []error), error) {
-	w, err := newWrapped(op, name, key, fn, opts)
+	batch, err := WrapBatchResult(op, name, key, fn, opts...)
 	if err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context, ins []In) ([]Out, []error) {
-		outs, errs := make([]Out, len(ins)), make([]error, len(ins))
+		results, errs := batch(ctx, ins)
+		outs := make([]Out, len(results))
+		for i := range results {
+			outs[i] = results[i].Value
+		}
+		return outs, errs
+	}, nil
+}
+
+// WrapBatchResult is like [WrapBatch], but returns the [Info] of each call too; see [WrapResult].
+func WrapBatchResult[In, Out any](
+	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
+) (func(context.Context, []In) ([]Result[Out], []error), error) {
+	w, err := newWrapped(op, name, key, fn, opts)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, ins []In) ([]Result[Out], []error) {
+		outs, errs := make([]Result[Out], len(ins)), make([]error, len(ins))
 		keys, keyErrs := make([]string, len(ins)), make([]error, len(ins))
 		for i, in := range ins {
 			keys[i], keyErrs[i] = key(in)

@@ -86,6 +86,7 @@ type Finding struct {
 type Answer struct {
 	Ran      bool // the call returns the function's own result or error
 	Recorded bool // the outcome is in the store
+	NoEffect bool // the function has called Run.NoEffect
 	// Record is the store's answer to the claim. If the function ran, Record describes that run.
 	Record driver.ClaimResult
 }

@@ -162,6 +162,7 @@ func (e *Engine) runClaimed(
 	defer func() { // runs even after a panic or runtime.Goexit
 		end.apply(run.stop())
 		a = e.settle(ctx, c, claim, end, a)
+		a.NoEffect = a.Ran && end.ending == NotStarted
 		run.wait()
 	}()
 

@@ -73,29 +73,20 @@ func Listener[E any](
 	if err != nil {
 		return nil, err
 	}
-	wrapped, err := idem.Wrap(op, name, c.key, func(ctx context.Context, e E) (struct{}, error) {
-		err := fn(ctx, e)
-		if failure, ok := ctx.Value(failureKey{}).(*error); ok { // a call by Operation.Resume has no such value
-			*failure = err
-		}
-		return struct{}{}, err
+	wrapped, err := idem.WrapResult(op, name, c.key, func(ctx context.Context, e E) (struct{}, error) {
+		return struct{}{}, fn(ctx, e)
 	}, wrapOpts...)
 	if err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context, e E) error {
-		var failure error
-		_, err := wrapped(context.WithValue(ctx, failureKey{}, &failure), e)
-		if failure == nil && done(op.Guarantee(), err) {
+		res, err := wrapped(ctx, e)
+		if !res.Ran && done(op.Guarantee(), err) {
 			return nil
 		}
 		return err
 	}, nil
 }
-
-// failureKey is the context key of an *error in which [Listener] saves the error of fn. This keeps
-// an [*idem.Error] from a nested call in fn from being mistaken for an error about the event's key.
-type failureKey struct{}
 
 // done reports whether err means that the listener has run before and never runs again.
 func done(g idem.Guarantee, err error) bool {

@@ -2,20 +2,10 @@ package idemqueue
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
-
-// entry is a message of a batch. failure points to where the error of its handler is stored.
-type entry[M any] struct {
-	message M
-	failure *error
-}
-
-// MarshalJSON encodes only e.message, so that e.failure does not affect the fingerprint.
-func (e entry[M]) MarshalJSON() ([]byte, error) { return json.Marshal(e.message) }
 
 // BatchHandler is like [Handler], but for a consumer that gets many messages at once. The returned
 // function handles each message as [Handler] does, up to 32 of them at the same time, and returns a
@@ -24,23 +14,16 @@ func (e entry[M]) MarshalJSON() ([]byte, error) { return json.Marshal(e.message)
 func BatchHandler[M any](
 	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) error, opts ...idem.WrapOption,
 ) (func(context.Context, []M) []Decision, error) {
-	switch {
-	case fn == nil:
+	if fn == nil {
 		return nil, errNoHandler
-	case key == nil:
-		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemqueue: the key function is nil: use idem.KeyOf, or write one"}
 	}
 	op, opts, err := handler.ForRedelivery(op, opts)
 	if err != nil {
 		return nil, err
 	}
-	wrapped, err := idem.WrapBatch(op, name,
-		func(e entry[M]) (string, error) { return key(e.message) },
-		func(ctx context.Context, e entry[M]) (struct{}, error) {
-			err := fn(ctx, e.message)
-			*e.failure = err
-			return struct{}{}, err
-		}, opts...)
+	wrapped, err := idem.WrapBatchResult(op, name, key, func(ctx context.Context, m M) (struct{}, error) {
+		return struct{}{}, fn(ctx, m)
+	}, opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -51,14 +34,14 @@ func BatchHandler[M any](
 			open[i] = i
 		}
 		outlast(ctx, func() (outage error) {
-			entries, failures := make([]entry[M], len(open)), make([]error, len(open))
+			batch := make([]M, len(open))
 			for i, at := range open {
-				entries[i] = entry[M]{messages[at], &failures[i]}
+				batch[i] = messages[at]
 			}
-			_, errs := wrapped(ctx, entries)
+			results, errs := wrapped(ctx, batch)
 			var failed []int
 			for i, at := range open {
-				decisions[at] = decide(ctx, op, errs[i], failures[i])
+				decisions[at] = decide(ctx, op, results[i].Info, errs[i])
 				if err := outageOf(decisions[at]); err != nil {
 					failed, outage = append(failed, at), err
 				}

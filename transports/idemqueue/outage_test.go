@@ -134,6 +134,9 @@ func TestUnknownOutcomeOfANestedCallIsNotAcknowledged(t *testing.T) {
 	_ = pay(t.Context())
 	for _, name := range []testenv.Name{stores.InMemory, testenv.SQLite} {
 		for _, g := range stores.Guarantees(name) {
+			if g == idem.AtMostOnce { // a handler that has failed does not run again
+				continue
+			}
 			c := consume(t, stores.Open(t, name), g)
 			c.end = func() error { return pay(t.Context()) }
 			for runs := range 2 {

@@ -112,26 +112,19 @@ var errNoHandler = &idem.Error{Reason: idem.ErrConfig, Detail: "idemqueue: the h
 func process[M, Out any](
 	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) (Out, error), omitted Action, opts []idem.WrapOption,
 ) (func(context.Context, M) (Out, Decision), error) {
-	type failureKey struct{}
 	op, opts, err := handler.ForRedelivery(op, opts)
 	if err != nil {
 		return nil, err
 	}
-	wrapped, err := idem.Wrap(op, name, key, func(ctx context.Context, m M) (Out, error) {
-		out, err := fn(ctx, m)
-		if failure, ok := ctx.Value(failureKey{}).(*error); ok { // a call by Operation.Resume has no such value
-			*failure = err
-		}
-		return out, err
-	}, opts...)
+	wrapped, err := idem.WrapResult(op, name, key, fn, opts...)
 	if err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context, m M) (out Out, d Decision) {
 		outlast(ctx, func() error {
-			var err, failure error
-			out, err = wrapped(context.WithValue(ctx, failureKey{}, &failure), m)
-			d = decide(ctx, op, err, failure)
+			res, err := wrapped(ctx, m)
+			out = res.Value
+			d = decide(ctx, op, res.Info, err)
 			if d.Action == Ack && errors.Is(err, idem.ErrResultOmitted) {
 				d.Action = omitted
 			}
@@ -141,18 +134,18 @@ func process[M, Out any](
 	}, nil
 }
 
-// decide returns the decision for a message whose call ended with err. failure is the error that
-// the handler returned; it is nil if the handler did not run or succeeded. failure may wrap an
-// [*idem.Error] of a call that the handler made; that error is about another key.
-func decide(ctx context.Context, op *idem.Operation, err, failure error) Decision {
+// decide returns the decision for a message whose call ended with err. If the handler ran, err is
+// its error, and may be the [*idem.Error] of a call that the handler made with another key.
+func decide(ctx context.Context, op *idem.Operation, info idem.Info, err error) Decision {
 	g := op.Guarantee()
 	e, ok := err.(*idem.Error) //nolint:errorlint // errors.As could find the error of another key
 	switch {
 	case err == nil:
 		return Decision{Action: Ack}
-	case failure != nil && (g == idem.AtMostOnce || ctx.Err() == nil && isBug(op, failure)): // a redelivery would not run it, or it would fail again
+	case info.Ran && g == idem.AtMostOnce && !info.NoEffect, // a redelivery would not run it
+		info.Ran && ctx.Err() == nil && isBug(op, err): // it would fail again
 		return Decision{Action: DeadLetter, Err: err}
-	case failure != nil:
+	case info.Ran:
 		return Decision{Action: Retry, Delay: delay(err), Err: err}
 	case isReplayed(err): // the failure is stored, so a redelivery would return it again
 		return Decision{Action: DeadLetter, Err: err}

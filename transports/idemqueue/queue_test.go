@@ -61,6 +61,9 @@ func TestFailedMessageRunsAgainAndFinishedMessageIsAcknowledged(t *testing.T) {
 	t.Parallel()
 	for _, name := range []testenv.Name{stores.InMemory, testenv.SQLite} {
 		for _, g := range stores.Guarantees(name) {
+			if g == idem.AtMostOnce { // a handler that has failed does not run again
+				continue
+			}
 			c := consume(t, stores.Open(t, name), g)
 			c.end = func() error { return errBroken } // a domain failure, which an operation stores by default
 			if d := c.wants(t, message{Header: "k"}, idemqueue.Retry, 1); !errors.Is(d.Err, errBroken) {

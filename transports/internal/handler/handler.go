@@ -22,10 +22,7 @@ func Prepare[R any](op *idem.Operation) (*idem.Operation, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = idem.Wrap(op, "response",
-		func(struct{}) (string, error) { return "", nil },
-		func(context.Context, struct{}) (R, error) { panic("never called") })
-	return op, err
+	return op, idem.CheckResultType[R](op)
 }
 
 // ForRedelivery returns a copy of op for messages or events, which are delivered again after a
