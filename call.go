@@ -49,7 +49,10 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 		return c.info(), c.fail(ErrConfig, err)
 	}
 	c.former = r.former
-	stored := r.storedKey(c.op, key)
+	stored, err := c.followFirstFormat(ctx, r.storedKey(c.op, key), &r, opts)
+	if err != nil {
+		return c.info(), err
+	}
 	if err := c.op.engine.CheckNesting(ctx, stored); err != nil {
 		return c.info(), c.fail(ErrConfig, err)
 	}

@@ -45,6 +45,7 @@ type Operation struct {
 	engine     *engine.Engine
 	stepEngine *engine.Engine // see Step
 	resumables *resumables    // see Resume
+	wrapped    *sync.Map      // from the name of each wrapped function to whether reportNameless has logged it
 }
 
 // NewOperation returns an operation with the name alias and the guarantee g that keeps its records
@@ -88,6 +89,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 		return nil, configError(alias, "%w", err)
 	}
 	op.unclassified = new(sync.Map)
+	op.wrapped = new(sync.Map)
 	op.resetTypeCache()
 	op.scope, op.nestedScope = identity.JoinScope(op.space), identity.AppendPart("", op.space)
 	op.engine = engine.New(d, g, op.cacheSize)

@@ -77,7 +77,7 @@ func WithReconcile(f ReconcileFunc) Option {
 // Inspect returns the record of a key, and does not change it. ok is false if the store has no
 // record of the key.
 func (op *Operation) Inspect(ctx context.Context, key string, opts ...KeyOption) (rec Record, ok bool, err error) {
-	t, err := op.target(key, opts)
+	t, err := op.target(ctx, key, opts)
 	if err != nil {
 		return Record{}, false, err
 	}
@@ -100,7 +100,7 @@ func (op *Operation) Inspect(ctx context.Context, key string, opts ...KeyOption)
 // Operations with [WithLocalCache] in other processes may return an earlier outcome for up to
 // [LocalCacheAge].
 func (op *Operation) Resolve(ctx context.Context, key string, o Outcome, opts ...KeyOption) error {
-	t, err := op.target(key, opts)
+	t, err := op.target(ctx, key, opts)
 	if err != nil {
 		return err
 	}
@@ -132,9 +132,12 @@ func (op *Operation) Resolve(ctx context.Context, key string, o Outcome, opts ..
 // Other operations and other processes that have [WithLocalCache] may return the old outcome from
 // memory for up to [LocalCacheAge].
 func (op *Operation) Forget(ctx context.Context, key string, opts ...KeyOption) error {
-	t, err := op.target(key, opts)
+	t, err := op.target(ctx, key, opts)
 	if err != nil {
 		return err
+	}
+	if t.doubtful {
+		return t.fail(ErrConfig, errDoubtful)
 	}
 	return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveForget})
 }
@@ -145,9 +148,11 @@ type target struct {
 
 	stored driver.Key
 	fence  int64 // the fence that the record must have; 0: any
+
+	doubtful bool // see errDoubtful
 }
 
-func (op *Operation) target(key string, opts []KeyOption) (*target, error) {
+func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (*target, error) {
 	if !op.built() {
 		return nil, configError("", "the operation is nil or was not made by NewOperation: make one")
 	}
@@ -165,7 +170,7 @@ func (op *Operation) target(key string, opts []KeyOption) (*target, error) {
 		}
 	}
 	t.stored, t.fence = r.storedKey(op, key), r.fence
-	return t, nil
+	return t, t.followFirstFormat(ctx, &r, opts)
 }
 
 func (t *target) inspect(ctx context.Context) (driver.Record, bool, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/outcome/envelope"
@@ -27,6 +28,8 @@ type settings struct {
 	observer   Observer
 	reconcile  ReconcileFunc
 	owner      func(context.Context) string
+
+	firstFormat *bool // see WithFirstFormat; nil: ask the store
 }
 
 // The defaults of the options.
@@ -50,6 +53,7 @@ type request struct {
 	fence       int64
 	input       *inputOption // nil: the call cannot be resumed
 	generation  int64        // see [engine.Call]
+	firstFormat firstformat.Option
 }
 
 // add adds the option o to the request. It ignores options that do not set a field of the request.
@@ -65,6 +69,8 @@ func (r *request) add(o any, op *Operation) (err error) {
 			return fmt.Errorf("IfFence(%d): a fence is above 0: take it from the result of Inspect", o)
 		}
 		r.fence = int64(o)
+	case firstformat.Option:
+		r.firstFormat = o
 	case *inputOption:
 		r.input = o
 	case resumedOption:
@@ -169,6 +175,7 @@ func (op *Operation) resultType(t reflect.Type, s *settings) (*outcome.Type, err
 	names := op.typeNames[outcome.BaseType(t)]
 	if names == nil {
 		names = []string{outcome.TypeName(t)}
+		names = append(names, firstformat.TypeNames(names[0])...)
 	}
 	known, err := outcome.NewType(s.codec, t, names[0], names[1:]...)
 	if err == nil && s.ownCodec {

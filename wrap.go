@@ -125,7 +125,8 @@ func newWrapped[In, Out any](
 	case fn == nil:
 		return nil, configError(op.alias, "Wrap: the function is nil")
 	}
-	w := &wrapped[In, Out]{op: op, key: key, fn: fn, opts: []ExecuteOption{WithScope(name)}}
+	w := &wrapped[In, Out]{op: op, key: key, fn: fn, opts: []ExecuteOption{WithScope(name), namelessOption{}}}
+	op.wrapped.LoadOrStore(name, false)
 	var defaults []Option
 	for _, o := range opts {
 		switch o := o.(type) {
@@ -168,7 +169,7 @@ func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr e
 		none := Result[Out]{Info: Info{Operation: w.op.alias, Guarantee: w.op.guarantee}}
 		return none, &Error{Reason: ErrInvalidKey, Operation: w.op.alias, Detail: "the key function has failed", Err: keyErr}
 	}
-	opts := w.opts
+	opts := appendFirstFormatKey(w.opts, in)
 	if w.fingerprint != nil {
 		opts = append(slices.Clip(opts), WithFingerprint(in, w.fingerprint.fields...))
 	}

@@ -1,7 +1,6 @@
 package histories_test
 
 import (
-	"path/filepath"
 	"testing"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
@@ -10,7 +9,6 @@ import (
 	"github.com/idem-go/idem/conformance/histories"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -33,7 +31,7 @@ func TestMemory(t *testing.T) {
 
 func TestSQLite(t *testing.T) {
 	t.Parallel()
-	checkSQL(t, idemsql.SQLiteDSN(filepath.Join(t.TempDir(), "records.db")), "sqlite", "sqlite")
+	checkSQL(t, stores.NewPlace(t, testenv.SQLite), "sqlite", "sqlite")
 }
 
 func TestPostgres(t *testing.T) {

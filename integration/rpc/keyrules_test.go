@@ -181,7 +181,7 @@ var keyRules = map[string]rule{
 				idem.On(op), idem.WithScope(unary))
 			testenv.Must(t, err)
 			s := p.serve(t, op)
-			s.call(key, "500").wantProblem(t, codes.Internal, idemgstoredResponseUnreadable, false)
+			s.call(key, "500").wantProblem(t, codes.Internal, idemgrpc.ResponseUnreadable, false)
 			if s.runs.Load() != 0 {
 				t.Errorf("got %d runs, want 0", s.runs.Load())
 			}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -30,6 +31,15 @@ func (d impatient) Release(ctx context.Context, p driver.ReleaseParams) (driver.
 // Renew implements [driver.Driver].
 func (d impatient) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
 	return within(ctx, func() (driver.RenewResult, error) { return d.Driver.Renew(ctx, p) })
+}
+
+// Inspect reads a record for a call. Like the other requests of a call, it returns soon after ctx ends.
+func Inspect(ctx context.Context, d driver.Driver, key driver.Key) (driver.InspectResult, error) {
+	inspector, ok := driver.As[driver.Inspector](d)
+	if !ok {
+		return driver.InspectResult{}, errors.ErrUnsupported
+	}
+	return within(ctx, func() (driver.InspectResult, error) { return inspector.Inspect(ctx, driver.InspectParams{Key: key}) })
 }
 
 // reply holds the results of a request.

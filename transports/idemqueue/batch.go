@@ -17,6 +17,9 @@ func BatchHandler[M any](
 	if fn == nil {
 		return nil, errNoHandler
 	}
+	if key == nil {
+		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemqueue: the key function is nil: use idem.KeyOf, or write one"}
+	}
 	op, opts, err := handler.ForRedelivery(op, opts)
 	if err != nil {
 		return nil, err

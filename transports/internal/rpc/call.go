@@ -50,7 +50,7 @@ func (i *Interceptor[Req, Res]) Call(
 	if err != nil {
 		return res, i.fail(ctx, fmt.Errorf("the request of %s has no fingerprint: %w", name, err))
 	}
-	opts = append(opts, idem.WithFingerprintBytes(fingerprint))
+	opts = append(opts, idem.WithFingerprintBytes(fingerprint), firstFormatFingerprint(fingerprint))
 	return i.run(ctx, m.operation, keys[0], func(ctx context.Context) (Res, error) { return handle(ctx, req) }, opts)
 }
 

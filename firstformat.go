@@ -1,0 +1,163 @@
+package idem
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/firstformat"
+	"github.com/idem-go/idem/internal/identity"
+)
+
+// WithFirstFormat sets whether calls look for records of the first format, which kept the keys of
+// wrapped functions and HTTP routes in other scopes; see docs/compatibility.md. Looking costs a
+// read for each such call. Pass false when those records have expired, and for a function that was
+// added later: the first format did not store the names of functions, so the new function would get
+// the outcomes of the old ones. Default: the SQL and Redis stores find out whether they were used
+// with that format; with other drivers, false.
+func WithFirstFormat(look bool) Option {
+	return settingOption(func(s *settings, op *Operation) error {
+		if _, ok := driver.As[driver.Inspector](op.driver); look && !ok {
+			return errors.New("WithFirstFormat needs a driver that implements driver.Inspector: leave the option out")
+		}
+		s.firstFormat = &look
+		return nil
+	})
+}
+
+// namelessOption finds the record of a wrapped function, whose name was not part of the scope.
+type namelessOption struct {
+	input firstformat.Input // nil: the key was the same
+}
+
+func (namelessOption) wrapOption()    {}
+func (namelessOption) executeOption() {}
+
+// FirstFormatAddresses implements [firstformat.Option].
+func (o namelessOption) FirstFormatAddresses(present firstformat.Address) []firstformat.Address {
+	if len(present.Scopes) == 0 {
+		return nil
+	}
+	former := firstformat.Address{Key: present.Key, Scopes: present.Scopes[1:]}
+	if o.input != nil {
+		former.Key = o.input.FirstFormatKey(present.Key)
+	}
+	return []firstformat.Address{former}
+}
+
+// appendFirstFormatKey appends an option if the input had another key in the first format.
+func appendFirstFormatKey[In any](opts []ExecuteOption, in In) []ExecuteOption {
+	if _, ok := any((*In)(nil)).(firstformat.Input); !ok { // asking in itself would allocate
+		return opts
+	}
+	input, _ := any(in).(firstformat.Input)
+	return append(slices.Clip(opts), namelessOption{input})
+}
+
+// followFirstFormat returns the key under which the call runs: present, unless the request has a
+// record of the first format under another key. Then it also adapts the call to that record.
+func (c *call) followFirstFormat(ctx context.Context, present driver.Key, r *request, opts []ExecuteOption) (driver.Key, error) {
+	resumed := r.generation != 0
+	if r.firstFormat == nil || resumed || !c.looksForFirstFormat(ctx) {
+		return present, nil
+	}
+
+	record, found, err := c.findFirstFormat(ctx, present, r.firstFormat.FirstFormatAddresses(addressOf(c.key, opts)))
+	switch {
+	case err != nil && c.settings.FailOpen:
+		return present, nil
+	case err != nil || !found:
+		return present, err
+	}
+
+	if _, nameless := r.firstFormat.(namelessOption); nameless {
+		c.reportNameless(ctx, addressOf(c.key, opts).Scopes[0])
+	}
+
+	settings := *c.settings
+	settings.owner = func(context.Context) string { return "" } // so that the record is still recognised after a takeover
+	c.settings = &settings
+	r.input = nil                    // Resume does not look in that scope
+	r.generation = record.Generation // if the record expires now, duplicates use the present key
+	return record.Key, nil
+}
+
+// reportNameless logs, once for each function, that idem cannot know whose record it has found.
+func (c *call) reportNameless(ctx context.Context, name string) {
+	if c.op.wrapped.CompareAndSwap(name, false, true) {
+		c.op.log().LogAttrs(ctx, slog.LevelWarn, "idem: a function uses a record of the first format, which does not name its function; "+
+			"if this function was added later, pass WithFirstFormat(false) to it",
+			slog.String("operation", string(c.op.alias)), slog.String("function", name))
+	}
+}
+
+// followFirstFormat makes the record of the first format the target, if there is one.
+func (t *target) followFirstFormat(ctx context.Context, r *request, opts []KeyOption) error {
+	address := addressOf(t.key, opts)
+	if len(address.Scopes) == 0 || !t.looksForFirstFormat(ctx) {
+		return nil
+	}
+	source := r.firstFormat
+	if source == nil {
+		source = namelessOption{}
+	}
+
+	record, found, err := t.findFirstFormat(ctx, t.stored, source.FirstFormatAddresses(address))
+	if found {
+		_, isFunction := t.op.wrapped.Load(address.Scopes[0])
+		t.stored = record.Key
+		t.doubtful = r.firstFormat == nil && !isFunction && r.fence == 0
+	}
+	return err
+}
+
+// errDoubtful is the error of Forget if the first scope may be a customer, not the name of a function.
+var errDoubtful = errors.New("the key has a record of the first format, which does not have the first scope and may belong to another call: " +
+	"look at it with Inspect, and pass its fence with IfFence")
+
+func (c *call) looksForFirstFormat(ctx context.Context) bool {
+	if c.settings.firstFormat != nil {
+		return *c.settings.firstFormat
+	}
+	store, ok := driver.As[firstformat.Store](c.op.driver)
+	return ok && store.MayHaveFirstFormat(ctx)
+}
+
+// findFirstFormat returns the record of the first format at one of the addresses. Such a record has
+// no owner. A record under the present key takes precedence.
+func (c *call) findFirstFormat(ctx context.Context, present driver.Key, addresses []firstformat.Address) (driver.Record, bool, error) {
+	for _, address := range addresses {
+		key := driver.Key{Scope: identity.JoinScope(c.op.space, address.Scopes...), ID: identity.Shorten(address.Key)}
+		if key == present {
+			continue
+		}
+
+		former, err := engine.Inspect(ctx, c.op.driver, key)
+		if err != nil {
+			return driver.Record{}, false, c.Error(engine.StoreProblem(ctx, err))
+		}
+		if !former.Found || former.Record.Owner != "" {
+			continue
+		}
+
+		newer, err := engine.Inspect(ctx, c.op.driver, present)
+		if err != nil {
+			return driver.Record{}, false, c.Error(engine.StoreProblem(ctx, err))
+		}
+		return former.Record, !newer.Found, nil
+	}
+	return driver.Record{}, false, nil
+}
+
+func addressOf[O ExecuteOption](key string, opts []O) firstformat.Address {
+	address := firstformat.Address{Key: key}
+	for _, o := range opts {
+		if scope, ok := ExecuteOption(o).(scopeOption); ok {
+			address.Scopes = append(address.Scopes, string(scope))
+		}
+	}
+	return address
+}

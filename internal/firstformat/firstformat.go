@@ -1,0 +1,40 @@
+// Package firstformat has what stores and transports tell package idem about records of the first
+// format. That format kept the keys of wrapped functions and HTTP routes in other scopes; see
+// docs/compatibility.md.
+package firstformat
+
+import "context"
+
+// Store is a driver that knows whether it was used with the first format.
+type Store interface {
+	// MayHaveFirstFormat returns false if it is certain that the store has no record of the first
+	// format. Once the answer is known, it sends no request.
+	MayHaveFirstFormat(ctx context.Context) bool
+}
+
+// Address is a key with its scopes, outermost first.
+type Address struct {
+	Key    string
+	Scopes []string
+}
+
+// Option is an option of a call that knows where the first format kept the record of the call.
+type Option interface {
+	// FirstFormatAddresses returns the places to look at, given the present key and scopes.
+	FirstFormatAddresses(present Address) []Address
+}
+
+// Input is the input of a wrapped function that had another key in the first format.
+type Input interface {
+	// FirstFormatKey returns the former key, given the present one.
+	FirstFormatKey(key string) string
+}
+
+// TypeNames returns the names under which the first format stored results of the named type.
+func TypeNames(name string) []string {
+	const transports = "github.com/idem-go/idem/transports/"
+	if name == transports+"internal/rpc.Response" {
+		return []string{transports + "idemgrpc.Response", transports + "idemconnect.Response"}
+	}
+	return nil
+}
