@@ -19,9 +19,9 @@
 //	DeadLetter  has failed, and is archived (asynq.SkipRetry)
 //
 // There are two exceptions. A task is delayed if another worker is running it, or if the store
-// still does not answer shortly before the task's timeout or deadline. With [RetryDelay] and
-// [IsFailure], a delay does not use up a retry. Give tasks at least one retry: asynq archives a
-// task that has no retries left, even if the task was only delayed.
+// has not answered within half of the task's time. With [RetryDelay] and [IsFailure], a delay does
+// not use up a retry. asynq cannot delay a task that has no retries left, so such a task waits in
+// its worker, and is archived if its time runs out.
 package idemasynq
 
 import (
@@ -34,6 +34,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/transports/idemqueue"
+	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
 // Header takes the key from a header of the task.
@@ -79,7 +80,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*asynq.Task], opts ...idem.
 	}
 	return func(next asynq.Handler) asynq.Handler {
 		return asynq.HandlerFunc(func(ctx context.Context, t *asynq.Task) error {
-			d := handle(ctx, work{t, next})
+			d := work{t, next}.decide(ctx, handle)
 			switch {
 			case d.Action == idemqueue.Ack:
 				return nil
@@ -91,6 +92,31 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*asynq.Task], opts ...idem.
 			return d.Err
 		})
 	}, nil
+}
+
+// decide calls handle, and ends a wait while the task can still be delayed: at the deadline, asynq
+// counts the task as failed, whatever the handler returns.
+func (w work) decide(ctx context.Context, handle func(context.Context, work) idemqueue.Decision) idemqueue.Decision {
+	retried, _ := asynq.GetRetryCount(ctx)
+	if allowed, ok := asynq.GetMaxRetry(ctx); ok && retried >= allowed {
+		return handle(delivery.WithKeeping(ctx, delivery.ForStoreAndKey), w)
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return handle(ctx, w)
+	}
+
+	ctx, limit := delivery.NewLimit(ctx, time.Until(deadline)/2) // the other half is for the handler
+	d := handle(ctx, work{w.Task, asynq.HandlerFunc(func(ctx context.Context, t *asynq.Task) error {
+		if err := limit.Begin(ctx); err != nil {
+			return err
+		}
+		return w.next.ProcessTask(ctx, t)
+	})})
+	if limit.End() {
+		d.Delay = max(d.Delay, time.Second)
+	}
+	return d
 }
 
 // delayedError is returned for a task that is delayed and has not failed.

@@ -12,6 +12,7 @@ import (
 	"github.com/hibiken/asynq"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/outage"
@@ -69,5 +70,39 @@ func TestTaskIsDelayedIfTheOutageIsLongerThanItsTimeout(t *testing.T) {
 	})
 	if !idemasynq.IsFailure(errBroken) || idemasynq.IsFailure(nil) {
 		t.Error("IsFailure is wrong for a failure of the handler or for a success")
+	}
+}
+
+// silentStore answers no claim.
+type silentStore struct{ driver.Driver }
+
+func (silentStore) Claim(ctx context.Context, _ driver.ClaimParams) (driver.ClaimResult, error) {
+	<-ctx.Done()
+	return driver.ClaimResult{}, ctx.Err()
+}
+
+func TestOnlyTheWaitForTheStoreEndsBeforeTheDeadline(t *testing.T) {
+	t.Parallel()
+	for _, silent := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := operation(t, idem.AtLeastOnce).Driver()
+			if silent {
+				store = silentStore{store}
+			}
+			op, err := idem.NewOperation("orders", store, idem.AtLeastOnce)
+			testenv.Must(t, err)
+			once, err := idemasynq.Middleware(op, idemasynq.Header("key"))
+			testenv.Must(t, err)
+
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			err = once(asynq.HandlerFunc(func(ctx context.Context, _ *asynq.Task) error {
+				time.Sleep(59 * time.Second)
+				return ctx.Err()
+			})).ProcessTask(ctx, task("charge", "k"))
+			if (err != nil) != silent || idemasynq.IsFailure(err) || ctx.Err() != nil {
+				t.Errorf("silent store %t: got %v (context: %v), want no failure, before the deadline", silent, err, ctx.Err())
+			}
+		})
 	}
 }

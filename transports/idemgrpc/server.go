@@ -2,6 +2,7 @@ package idemgrpc
 
 import (
 	"context"
+	"strings"
 
 	statuspb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc"
@@ -38,39 +39,43 @@ func UnaryServerInterceptor(methods map[string]*idem.Operation, opts ...Option) 
 	}
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		return i.Call(ctx, info.FullMethod, req, func(run context.Context, req any) (any, error) {
-			if s := grpc.ServerTransportStreamFromContext(ctx); s != nil {
-				run = grpc.NewContextWithServerTransportStream(run, &stream{s, ctx})
+			res, err := handler(&handlerContext{run, ctx}, req)
+			if err != nil && ctx.Err() != nil && strings.Contains(err.Error(), noStream) {
+				err = idem.Transient(err)
 			}
-			return handler(run, req)
+			return res, err
 		})
 	}, nil
 }
 
-// stream is the stream of a call whose handler continues after the client has left. Once the client
-// has left, headers and trailers cannot be sent; stream hides those errors so that the handler does
-// not fail.
-type stream struct {
-	grpc.ServerTransportStream
+// noStream is the text of the error that [grpc.SetSendCompressor] returns after the client has left.
+// That error has neither a type nor a status, and must not become the outcome of the key.
+const noStream = "failed to fetch the stream from the given context"
+
+// handlerContext is the context of a handler. While the client is there, it contains gRPC's own
+// stream, because [grpc.SetSendCompressor] accepts no other type.
+type handlerContext struct {
+	context.Context //nolint:containedctx // it is a context itself
 
 	client context.Context //nolint:containedctx // it ends when the client leaves
 }
 
-func (s *stream) SetHeader(md metadata.MD) error {
-	return s.ignore(s.ServerTransportStream.SetHeader(md))
-}
-func (s *stream) SendHeader(md metadata.MD) error {
-	return s.ignore(s.ServerTransportStream.SendHeader(md))
-}
-func (s *stream) SetTrailer(md metadata.MD) error {
-	return s.ignore(s.ServerTransportStream.SetTrailer(md))
+// Value implements [context.Context].
+func (c *handlerContext) Value(key any) any {
+	v := c.Context.Value(key)
+	if s, ok := v.(grpc.ServerTransportStream); ok && c.client.Err() != nil {
+		return abandonedStream{s}
+	}
+	return v
 }
 
-func (s *stream) ignore(err error) error {
-	if s.client.Err() == nil {
-		return err
-	}
-	return nil
-}
+// abandonedStream is the stream of a call whose client has left. It drops headers and trailers
+// without an error, so that the handler continues.
+type abandonedStream struct{ grpc.ServerTransportStream }
+
+func (abandonedStream) SetHeader(metadata.MD) error  { return nil }
+func (abandonedStream) SendHeader(metadata.MD) error { return nil }
+func (abandonedStream) SetTrailer(metadata.MD) error { return nil }
 
 // protocol implements [rpc.Protocol].
 type protocol struct{}

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/transports/idemqueue"
@@ -29,8 +31,9 @@ type handler struct {
 // Run returns nil when ctx ends or the client is closed. If a partition cannot be fetched or an
 // offset cannot be committed, Run handles the fetched records of the other partitions and returns
 // an error. You can then call Run again with the same client: records that are not done are fetched
-// again. A commit that fails because of a rebalance is not an error: Run continues, and the next
-// consumer of the partition resumes from the last committed offset.
+// again. A rebalance or an expired session is not an error: Run leaves the partitions that it has
+// lost, and their next consumer resumes from the last committed offset. With
+// kgo.BlockRebalanceOnPoll, Run allows rebalances between polls, and once a record must be retried.
 //
 // The client needs the option kgo.DisableAutoCommit. Otherwise it commits records that are not
 // done. Run returns [idem.ErrConfig] if that option is missing, or if handle or dead is nil.
@@ -51,7 +54,9 @@ func Run(
 		}
 	}
 	h := handler{client, handle, dead}
+	defer client.AllowRebalance()
 	for {
+		client.AllowRebalance()
 		fetches := client.PollFetches(ctx)
 		if fetches.IsClientClosed() {
 			return nil
@@ -73,7 +78,7 @@ func (h handler) all(ctx context.Context, fetches kgo.Fetches) error {
 	var errs []error
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		wg.Go(func() {
-			err := errors.Join(h.partition(ctx, p.Records), p.Err)
+			err := errors.Join(h.partition(ctx, p.Records), fetchError(ctx, p.Err))
 			mu.Lock()
 			defer mu.Unlock()
 			errs = append(errs, err)
@@ -83,18 +88,34 @@ func (h handler) all(ctx context.Context, fetches kgo.Fetches) error {
 	return errors.Join(errs...)
 }
 
+// fetchError returns err, unless it is about a session that the client renews itself.
+func fetchError(ctx context.Context, err error) error {
+	var session *kgo.ErrGroupSession
+	var refusal *kerr.Error
+	if !errors.As(err, &session) || errors.As(err, &refusal) && !refusal.Retriable && !moved(err) {
+		return err
+	}
+	slog.WarnContext(ctx, "idemkafka: the consumer has lost its group, and joins it again", "error", err)
+	return nil
+}
+
 // partition handles the records of a partition in order, and commits those that are done. It makes
 // the client fetch the remaining records again.
 func (h handler) partition(ctx context.Context, records []*kgo.Record) error {
+	if len(records) == 0 {
+		return nil
+	}
+	last := records[len(records)-1]
+
 	done := 0
-	for done < len(records) && h.settle(ctx, records[done]) {
+	for done < len(records) && h.settle(ctx, records[done], last) {
 		done++
 	}
 	var err error
 	if done > 0 {
-		err = h.client.CommitRecords(context.WithoutCancel(ctx), records[done-1])
+		err = h.commit(context.WithoutCancel(ctx), records[done-1], last)
 	}
-	if done < len(records) {
+	if done < len(records) && h.owns(last) {
 		next := records[done]
 		h.client.SetOffsets(map[string]map[int32]kgo.EpochOffset{
 			next.Topic: {next.Partition: {Epoch: next.LeaderEpoch, Offset: next.Offset}},
@@ -106,22 +127,57 @@ func (h handler) partition(ctx context.Context, records []*kgo.Record) error {
 	return err
 }
 
+// owns reports whether the client still has the partition from which it has polled up to the
+// record last. The client forgets that position when the partition is revoked. If it gets the
+// partition back, it fetches from the committed offset again.
+func (h handler) owns(last *kgo.Record) bool {
+	if polled, ok := h.client.UncommittedOffsets()[last.Topic][last.Partition]; ok {
+		return polled.Offset > last.Offset
+	}
+	// A client that was set back has nothing uncommitted when it reaches its committed offset again.
+	return h.client.CommittedOffsets()[last.Topic][last.Partition].Offset == last.Offset+1
+}
+
+var errRebalanced = errors.New("idemkafka: the group has rebalanced before the commit")
+
+// commit commits the record done, unless the partition was lost. Kafka accepts a commit from every
+// member of the group, so a late one would set the new owner's offset back.
+func (h handler) commit(ctx context.Context, done, last *kgo.Record) error {
+	for {
+		_, generation := h.client.GroupMetadata()
+		if !h.owns(last) {
+			return nil
+		}
+		err := h.client.CommitRecords(kgo.PreCommitFnContext(ctx, func(req *kmsg.OffsetCommitRequest) error {
+			if req.Generation != generation {
+				return errRebalanced
+			}
+			return nil
+		}), done)
+		if !errors.Is(err, errRebalanced) {
+			return err
+		}
+	}
+}
+
 // moved reports whether a commit failed because the partitions are moving to other consumers.
 // Those consumers resume from the last committed offset.
 func moved(err error) bool {
-	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID)
+	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID) ||
+		errors.Is(err, kerr.StaleMemberEpoch) || errors.Is(err, kerr.FencedMemberEpoch)
 }
 
-// settle handles a record until it is done. It returns false if ctx ends first.
-func (h handler) settle(ctx context.Context, r *kgo.Record) bool {
+// settle handles a record until it is done. It returns false if ctx ends or the partition is lost first.
+func (h handler) settle(ctx context.Context, r, last *kgo.Record) bool {
 	var d idemqueue.Decision
-	for try := 1; ctx.Err() == nil; try++ {
+	for try := 1; ctx.Err() == nil && h.owns(last); try++ {
 		if d.Action != idemqueue.DeadLetter { // do not run the handler again only because dead has failed
 			d = h.handle(ctx, r)
 		}
 		if d.Action == idemqueue.Ack || d.Action == idemqueue.DeadLetter && h.dead(ctx, r, d.Err) == nil {
 			return true
 		}
+		h.client.AllowRebalance() // retries have no limit, and must not block the group
 		timer := time.NewTimer(cmp.Or(d.Delay, idemqueue.Pause(try)))
 		select {
 		case <-timer.C:

@@ -11,7 +11,6 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -70,7 +69,8 @@ func (a answer) outcome(ctx context.Context, op *idem.Operation) ([]byte, error)
 	var wrapped *jsonrpc.Error
 	switch {
 	case a.Error != nil && isPrecondition(a.Error):
-		_ = engine.FromContext(ctx).NoEffect() // cannot fail during the run
+		attempt, _ := idem.FromContext(ctx)
+		_ = attempt.NoEffect() // cannot fail during the run
 		return nil, handler.NotStored(ctx, op, a.failure)
 	case errors.As(a.failure, &wrapped) && isPrecondition(wrapped): // it may come from another server, after an effect
 		return nil, handler.NotStored(ctx, op, a.failure)

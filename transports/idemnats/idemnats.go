@@ -35,7 +35,7 @@ func Settle(m jetstream.Msg, d idemqueue.Decision) error {
 	case idemqueue.Ack:
 		return m.Ack()
 	case idemqueue.DeadLetter:
-		return m.TermWithReason("idem: dead letter") // the text of the error may be confidential
+		return m.Term() // servers before 2.10.4 ignore TermWithReason
 	case idemqueue.Retry:
 	}
 	if d.Delay == 0 { // without a delay, the server would deliver the message again at once, up to MaxDeliver times

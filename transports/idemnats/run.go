@@ -1,9 +1,11 @@
 package idemnats
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/transports/idemqueue"
+	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
 // Run handles the messages of the consumer until ctx ends, and then returns nil. The argument
@@ -18,20 +21,30 @@ import (
 // connection is closed or the consumer is deleted.
 //
 // Run takes a message only when a worker is free, and keeps telling the server that the message
-// is in progress while the handler runs. So neither a long run nor an outage of the store uses up
-// deliveries (MaxDeliver).
+// is in progress while the handler runs. So a long run, an outage of the store and waiting for a key
+// use up no deliveries (MaxDeliver). A handler that calls Nak has failed, even if it returns nil.
+// Calling Ack has no effect: Run acknowledges the message when the handler has succeeded.
 func Run(
 	ctx context.Context, consumer jetstream.Consumer, workers int, handle func(context.Context, jetstream.Msg) idemqueue.Decision,
 ) error {
 	if workers < 1 {
 		return &idem.Error{Reason: idem.ErrConfig, Detail: fmt.Sprintf("idemnats: Run was called with %d workers: use at least 1", workers)}
 	}
-	if consumer.CachedInfo().Config.AckPolicy != jetstream.AckExplicitPolicy {
+	config := consumer.CachedInfo().Config
+	if config.AckPolicy != jetstream.AckExplicitPolicy {
 		return &idem.Error{
 			Reason: idem.ErrConfig,
 			Detail: "idemnats: the consumer acknowledges messages before they are done: create it with jetstream.AckExplicitPolicy",
 		}
 	}
+	if pullExpiry(config) < time.Second {
+		return &idem.Error{Reason: idem.ErrConfig, Detail: "idemnats: the consumer's MaxRequestExpires is too short for the client: use at least 1s"}
+	}
+	if config.MaxDeliver > 0 {
+		ctx = delivery.WithKeeping(ctx, delivery.ForStoreAndKey)
+	}
+
+	r := &runner{consumer: consumer, config: config, handle: handle}
 	taking, stop := context.WithCancel(ctx) // if one worker fails, the others finish their messages and stop
 	defer stop()
 	errs := make([]error, workers)
@@ -39,40 +52,87 @@ func Run(
 	for i := range errs {
 		wg.Go(func() {
 			defer stop()
-			errs[i] = work(ctx, taking, consumer, handle)
+			errs[i] = r.work(ctx, taking)
 		})
 	}
 	wg.Wait()
 	return errors.Join(errs...)
 }
 
+// runner is what the workers of [Run] share.
+type runner struct {
+	consumer jetstream.Consumer
+	config   jetstream.ConsumerConfig
+	handle   func(context.Context, jetstream.Msg) idemqueue.Decision
+	checking sync.Mutex
+}
+
 // work handles one message after the other until the context named taking ends. The handlers run
 // with ctx.
-func work(
-	ctx, taking context.Context, consumer jetstream.Consumer, handle func(context.Context, jetstream.Msg) idemqueue.Decision,
-) error {
+func (r *runner) work(ctx, taking context.Context) error {
 	// Do not prefetch: the server would redeliver messages that wait too long in the client's
 	// buffer.
-	messages, err := consumer.Messages(jetstream.PullMaxMessages(1), jetstream.WithMessagesErrOnMissingHeartbeat(false))
+	messages, err := r.consumer.Messages(jetstream.PullMaxMessages(1), jetstream.PullExpiry(pullExpiry(r.config)))
 	if err != nil {
 		return err
 	}
 	defer messages.Stop()
-	for {
+
+	for taking.Err() == nil {
 		m, err := messages.Next(jetstream.NextContext(taking))
-		if err != nil && taking.Err() != nil {
+		switch {
+		case err == nil:
+			err = r.process(ctx, m)
+		case taking.Err() != nil:
 			return nil
+		case errors.Is(err, jetstream.ErrNoHeartbeat):
+			err = r.check(taking)
 		}
 		if err != nil {
 			return err
 		}
-		release := hold(m, ackWait(consumer)/3)
-		d := handle(ctx, m)
-		release()
-		if err := Settle(m, d); err != nil {
-			return err
-		}
 	}
+	return nil
+}
+
+// process handles a message, and tells the server the decision.
+func (r *runner) process(ctx context.Context, m jetstream.Msg) error {
+	given := &message{Msg: m}
+	release := hold(m, ackWait(r.config)/3)
+	d := r.handle(delivery.WithNacked(ctx, given.nacked), given)
+	release()
+
+	if delay := given.nakDelay.Load(); delay != nil && d.Action != idemqueue.DeadLetter {
+		d = idemqueue.Decision{Action: idemqueue.Retry, Delay: *delay}
+	}
+	if err := Settle(m, d); !errors.Is(err, jetstream.ErrMsgAlreadyAckd) { // the handler may have called Term
+		return err
+	}
+	return nil
+}
+
+// check is called when a request for messages has had no answer. It returns an error if the
+// consumer no longer exists: the server reports a deletion only to workers that wait at that moment.
+func (r *runner) check(ctx context.Context) error {
+	if !r.checking.TryLock() { // another worker is asking
+		return nil
+	}
+	defer r.checking.Unlock()
+
+	_, err := r.consumer.Info(ctx)
+	if errors.Is(err, jetstream.ErrConsumerNotFound) || errors.Is(err, jetstream.ErrStreamNotFound) {
+		return fmt.Errorf("%w: %w", jetstream.ErrConsumerDeleted, err)
+	}
+	slog.WarnContext(ctx, "idemnats: a request for messages had no answer and is repeated; check the server, and the consumer's "+
+		"MaxWaiting and MaxRequestExpires", "consumer", r.config.Name, "error", err)
+	return nil
+}
+
+// pullExpiry returns how long a request for messages waits. The server refuses one that would wait
+// longer than MaxRequestExpires.
+func pullExpiry(config jetstream.ConsumerConfig) time.Duration {
+	const longest = 10 * time.Second
+	return min(cmp.Or(config.MaxRequestExpires, longest), longest)
 }
 
 // hold keeps telling the server that m is in progress, until release is called.
@@ -96,8 +156,7 @@ func hold(m jetstream.Msg, every time.Duration) (release func()) {
 
 // ackWait returns the shortest time after which the server delivers an unacknowledged message
 // again.
-func ackWait(consumer jetstream.Consumer) time.Duration {
-	config := consumer.CachedInfo().Config
+func ackWait(config jetstream.ConsumerConfig) time.Duration {
 	shortest := config.AckWait
 	for _, wait := range config.BackOff {
 		shortest = min(shortest, wait)

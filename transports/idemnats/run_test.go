@@ -96,3 +96,61 @@ func TestConsumerThatCouldLoseMessagesIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// consumerOfOne returns a consumer with the configuration, for which one message waits.
+func consumerOfOne(t *testing.T, config jetstream.ConsumerConfig) (jetstream.JetStream, jetstream.Consumer) {
+	t.Helper()
+	js, _, shut, err := open(t.Context(), t.TempDir())
+	testenv.Must(t, err)
+	t.Cleanup(shut)
+	config.Durable = "own"
+	consumer, err := js.CreateConsumer(t.Context(), "orders", config)
+	testenv.Must(t, err)
+	_, err = js.Publish(t.Context(), "orders", nil, jetstream.WithMsgID("order-7"))
+	testenv.Must(t, err)
+	return js, consumer
+}
+
+func TestRunNoticesADeletionWhileAllWorkersAreBusy(t *testing.T) {
+	t.Parallel()
+	js, consumer := consumerOfOne(t, jetstream.ConsumerConfig{MaxRequestExpires: time.Second})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	err := idemnats.Run(ctx, consumer, 1, func(ctx context.Context, _ jetstream.Msg) idemqueue.Decision {
+		return idemqueue.Decision{Action: idemqueue.Ack, Err: js.DeleteConsumer(ctx, "orders", "own")}
+	})
+	if !errors.Is(err, jetstream.ErrConsumerDeleted) {
+		t.Errorf("got %v, want %v", err, jetstream.ErrConsumerDeleted)
+	}
+}
+
+func TestMessageReachesItsHandlerAgain(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		deliveries int
+		first      func(jetstream.Msg) error
+	}{
+		"after its own Nak":       {2, jetstream.Msg.Nak},
+		"after waiting for a key": {1, func(jetstream.Msg) error { return &idem.Error{Reason: idem.ErrInProgress, RetryAfter: time.Second} }},
+	} {
+		_, consumer := consumerOfOne(t, jetstream.ConsumerConfig{MaxDeliver: row.deliveries})
+		memory, err := idemmemory.New()
+		testenv.Must(t, err)
+		op, err := idem.NewOperation("orders", memory, idem.AtLeastOnce)
+		testenv.Must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		runs := 0
+		handle, err := idemqueue.Handler(op, "charge", idemnats.MessageID, func(_ context.Context, m jetstream.Msg) error {
+			runs++
+			if runs == 1 {
+				return row.first(m)
+			}
+			cancel()
+			return m.Ack()
+		})
+		testenv.Must(t, err)
+		if err := idemnats.Run(ctx, consumer, 1, handle); err != nil || runs != 2 {
+			t.Errorf("%s: got %v and %d runs, want 2 runs", name, err, runs)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
 // Pause returns how long to wait before a message is handled again, after the given number of
@@ -21,13 +22,15 @@ const (
 	longestPause = 5 * time.Second
 )
 
-// outlast calls try until try returns nil or ctx ends. try returns an error if the store did not
-// answer. The consumer keeps the message in the meantime, because brokers drop a message that was
+// outlast calls try until try returns nil or ctx ends. try returns the result of
+// reasonToKeep. The consumer keeps the message in the meantime, because brokers drop a message that was
 // delivered too often.
 func outlast(ctx context.Context, try func() (outage error)) {
+	warned := false
 	for n := 1; ; n++ {
 		err := try()
-		if err != nil && Pause(n) == longestPause && Pause(n-1) < longestPause {
+		if errors.Is(err, idem.ErrStore) && Pause(n) == longestPause && !warned {
+			warned = true
 			slog.WarnContext(ctx, "idemqueue: the store does not answer; the consumer keeps the message and tries again", "error", err)
 		}
 		if err == nil || !sleep(ctx, Pause(n)) {
@@ -53,10 +56,21 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// outageOf returns d.Err if d is a Retry because a store did not answer, and nil otherwise. The
-// store may belong to the handler's own operation, or to another one that the handler called.
-func outageOf(d Decision) error {
-	if d.Action == Retry && errors.Is(d.Err, idem.ErrStore) {
+// Keep returns a context with which the functions of [Handler], [Processor] and [BatchHandler] wait
+// while another consumer runs the key, instead of returning Retry. Use it with a broker that limits
+// deliveries. It is not needed with idemnats.Run, nor for messages of the type amqp.Delivery.
+func Keep(ctx context.Context) context.Context {
+	return delivery.WithKeeping(ctx, delivery.ForStoreAndKey)
+}
+
+// reasonToKeep returns d.Err if the consumer keeps the message and tries again, and nil otherwise.
+// The store or the key that it waits for may be that of a call inside the handler.
+func reasonToKeep[M any](ctx context.Context, message M, d Decision) error {
+	if d.Action != Retry {
+		return nil
+	}
+	keeping := delivery.KeepingOf(ctx, message)
+	if keeping != delivery.Never && errors.Is(d.Err, idem.ErrStore) || keeping == delivery.ForStoreAndKey && d.Delay > 0 {
 		return d.Err
 	}
 	return nil

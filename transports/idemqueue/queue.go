@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/internal/delivery"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -116,7 +117,13 @@ func process[M, Out any](
 	if err != nil {
 		return nil, err
 	}
-	wrapped, err := idem.WrapResult(op, name, key, fn, opts...)
+	wrapped, err := idem.WrapResult(op, name, key, func(ctx context.Context, m M) (Out, error) {
+		out, err := fn(ctx, m)
+		if err == nil && delivery.Nacked(ctx) {
+			err = delivery.ErrNacked
+		}
+		return out, err
+	}, opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +135,7 @@ func process[M, Out any](
 			if d.Action == Ack && errors.Is(err, idem.ErrResultOmitted) {
 				d.Action = omitted
 			}
-			return outageOf(d)
+			return reasonToKeep(ctx, m, d)
 		})
 		return out, d
 	}, nil

@@ -9,6 +9,9 @@
 // The channel must consume without automatic acknowledgement. Set its prefetch count
 // (Channel.Qos), which limits how many handlers run at the same time. A dead letter is rejected:
 // RabbitMQ drops it, unless the queue has a dead-letter exchange (x-dead-letter-exchange).
+//
+// The handler must not acknowledge or reject the message itself. While another consumer runs the
+// key, handle waits, because quorum queues drop a message that is requeued too often.
 package idemrabbitmq
 
 import (
@@ -50,6 +53,10 @@ func Settle(ctx context.Context, m amqp.Delivery, d idemqueue.Decision) error {
 	select {
 	case <-timer.C:
 	case <-ctx.Done():
+	}
+
+	if d.Err != nil && d.Delay == 0 && ctx.Err() == nil { // from RabbitMQ 4.3 on, only a rejection counts towards the delivery limit
+		return m.Reject(true)
 	}
 	return m.Nack(false, true)
 }

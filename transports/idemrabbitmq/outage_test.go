@@ -2,7 +2,10 @@ package idemrabbitmq_test
 
 import (
 	"context"
+	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -43,5 +46,42 @@ func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 		case <-lost:
 			t.Fatal("the queue has dropped the message")
 		}
+	}
+}
+
+func TestMessageIsKeptWhileAnotherConsumerRunsItsKey(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		memory, err := idemmemory.New()
+		testenv.Must(t, err)
+		op, err := idem.NewOperation("orders", memory, idem.AtLeastOnce)
+		testenv.Must(t, err)
+		handle, err := idemqueue.Handler(op, "charge", idemrabbitmq.MessageID, func(_ context.Context, m amqp.Delivery) error {
+			if m.Redelivered {
+				return nil
+			}
+			time.Sleep(15 * time.Minute)
+			return io.ErrUnexpectedEOF
+		})
+		testenv.Must(t, err)
+
+		go handle(t.Context(), amqp.Delivery{MessageId: "k"})
+		synctest.Wait()
+		if got := handle(t.Context(), amqp.Delivery{MessageId: "k", Redelivered: true}); got.Action != idemqueue.Ack {
+			t.Errorf("got %+v, want Ack", got)
+		}
+	})
+}
+
+func TestFailuresCountTowardsTheDeliveryLimit(t *testing.T) {
+	t.Parallel()
+	ch, orders, dead := queues(t, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
+	testenv.Must(t, ch.PublishWithContext(t.Context(), "", orders, false, false, amqp.Publishing{}))
+	for range 2 {
+		m, _ := get(t, ch, orders, time.Minute)
+		testenv.Must(t, idemrabbitmq.Settle(t.Context(), m, idemqueue.Decision{Action: idemqueue.Retry, Err: io.ErrUnexpectedEOF}))
+	}
+	if _, ok := get(t, ch, dead, time.Minute); !ok {
+		t.Error("got no dead letter, want one after two failures")
 	}
 }

@@ -14,21 +14,26 @@
 //	DeadLetter  is cancelled
 //
 // There are two exceptions. A job is snoozed if another worker is running a job with the same key,
-// or if the job is about to time out while it waits for a store that does not answer. Snoozing does
-// not use up an attempt.
+// or if the store fails or is silent for a minute. Snoozing does not use up an attempt.
+//
+// A worker that returns river.JobSnooze asks to run again, and does so under every guarantee. Under
+// ExactlyOnce, its transaction is rolled back.
 package idemriver
 
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/rivertype"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/transports/idemqueue"
+	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
 // Metadata returns a function that takes the key from a field of the job's metadata. The field must
@@ -92,7 +97,13 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 		return nil, fmt.Errorf("idemriver: %w", err)
 	}
 	return river.WorkerMiddlewareFunc(func(ctx context.Context, job *rivertype.JobRow, inner func(context.Context) error) error {
-		d := handle(ctx, work{job, inner})
+		// River begins the timeout of a job in inner, so ctx has no deadline.
+		ctx, limit := delivery.NewLimit(delivery.WithKeeping(ctx, delivery.Never), river.JobTimeoutDefault)
+		d := handle(ctx, work{job, func(ctx context.Context) error { return run(ctx, limit, inner) }})
+		if limit.End() {
+			d.Delay = max(d.Delay, time.Second)
+		}
+
 		switch {
 		case d.Action == idemqueue.Ack:
 			return nil
@@ -103,4 +114,20 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 		}
 		return d.Err
 	}), nil
+}
+
+// run runs the worker. If the worker snoozes the job, run releases the key.
+func run(ctx context.Context, limit delivery.Limit, worker func(context.Context) error) error {
+	if err := limit.Begin(ctx); err != nil {
+		return err
+	}
+	err := worker(ctx)
+
+	var snooze *rivertype.JobSnoozeError
+	if !errors.As(err, &snooze) {
+		return err
+	}
+	attempt, _ := idem.FromContext(ctx)
+	_ = attempt.NoEffect() // cannot fail during the run
+	return idem.Transient(err)
 }

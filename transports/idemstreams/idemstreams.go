@@ -12,6 +12,7 @@ package idemstreams
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -73,7 +74,7 @@ func (c Consumer) Run(ctx context.Context, handle func(context.Context, Entry) i
 	}
 	b := c.Client.B()
 	err := c.Client.Do(ctx, b.XgroupCreate().Key(c.Stream).Group(c.Group).Id("0").Mkstream().Build()).Error()
-	if err != nil && !strings.HasPrefix(err.Error(), "BUSYGROUP") {
+	if err != nil && !strings.HasPrefix(err.Error(), "BUSYGROUP") && !isFull(err) { // a full server refuses even if the group exists
 		return c.ended(ctx, err)
 	}
 	next, began := first, time.Time{} // the position and start time of the current search through the pending entries
@@ -97,6 +98,9 @@ func (c Consumer) Run(ctx context.Context, handle func(context.Context, Entry) i
 	return nil
 }
 
+// isFull reports whether the server has refused a command because it has reached maxmemory.
+func isFull(err error) bool { return err != nil && strings.HasPrefix(err.Error(), "OOM ") }
+
 func (Consumer) ended(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the caller has stopped Run, so this is no failure
@@ -116,11 +120,57 @@ func (c Consumer) recover(ctx context.Context, next string, handle func(context.
 	if next, err = answer[0].ToString(); err != nil {
 		return first, err
 	}
-	entries, err := answer[1].AsXRange()
+	entries, err := c.claimed(ctx, answer)
 	if err != nil {
 		return first, err
 	}
 	return next, c.settle(ctx, entries, handle)
+}
+
+// claimed returns the entries in an answer to XAUTOCLAIM, and logs those that were trimmed from the
+// stream while they were pending.
+func (c Consumer) claimed(ctx context.Context, answer []rueidis.RedisMessage) (entries []Entry, err error) {
+	items, err := answer[1].ToArray()
+	if err != nil {
+		return nil, err
+	}
+	for _, item := range items {
+		if item.IsNil() {
+			continue
+		}
+		e, err := item.AsXRangeEntry()
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, e)
+	}
+
+	var trimmed []string
+	switch {
+	case len(answer) > 2:
+		trimmed, err = answer[2].AsStrSlice()
+	case len(entries) < len(items):
+		trimmed, err = c.dropTrimmed(ctx)
+	}
+	if len(trimmed) > 0 {
+		slog.ErrorContext(ctx, "idemstreams: entries were deleted before they were acknowledged; trim the stream less", "stream", c.Stream, "ids", trimmed)
+	}
+	return entries, err
+}
+
+// dropTrimmed acknowledges the consumer's pending entries that no longer exist, and returns their
+// IDs. From version 7 on, Redis does that itself.
+func (c Consumer) dropTrimmed(ctx context.Context) (ids []string, err error) {
+	pending, err := c.Client.Do(ctx, c.Client.B().Xreadgroup().Group(c.Group, c.Name).Streams().Key(c.Stream).Id(first).Build()).AsXRead()
+	for _, e := range pending[c.Stream] {
+		if e.FieldValues == nil {
+			ids = append(ids, e.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, err
+	}
+	return ids, c.Client.Do(ctx, c.Client.B().Xack().Key(c.Stream).Group(c.Group).Id(ids...).Build()).Error()
 }
 
 // read waits for new entries and handles them.
@@ -161,7 +211,12 @@ func (c Consumer) tell(ctx context.Context, e Entry, d idemqueue.Decision) error
 		for name, value := range e.FieldValues {
 			add = add.FieldValue(name, value)
 		}
-		if err := c.Client.Do(ctx, add.Build()).Error(); err != nil {
+		err := c.Client.Do(ctx, add.Build()).Error()
+		if isFull(err) { // continue, so that the stream can be worked off and trimmed
+			slog.ErrorContext(ctx, "idemstreams: the server is full, so a dead letter stays pending", "stream", c.Stream, "id", e.ID, "error", d.Err)
+			return nil
+		}
+		if err != nil {
 			return errors.Join(errors.New("idemstreams: the dead letter could not be moved to the stream "+c.Dead), err)
 		}
 	case idemqueue.Ack:

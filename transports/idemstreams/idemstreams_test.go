@@ -1,9 +1,12 @@
 package idemstreams_test
 
 import (
+	"bufio"
 	"context"
 	"crypto/rand"
 	"errors"
+	"os/exec"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -159,5 +162,59 @@ func TestConsumerNeedsAStreamForDeadLetters(t *testing.T) {
 	err := idemstreams.Consumer{Stream: "orders", Group: "billing", Name: "one"}.Run(t.Context(), nil)
 	if err == nil || !strings.Contains(err.Error(), "Dead") {
 		t.Error(err)
+	}
+}
+
+// private returns a consumer on a server of its own, whose settings the test may change.
+func private(t *testing.T) idemstreams.Consumer {
+	t.Helper()
+	if _, err := exec.LookPath("redis-server"); err != nil {
+		t.Skip("redis-server is not installed")
+	}
+	port := strconv.Itoa(testenv.Port(t))
+	server := exec.CommandContext(t.Context(), "redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", t.TempDir())
+	log, err := server.StdoutPipe()
+	testenv.Must(t, err)
+	testenv.Must(t, server.Start())
+	t.Cleanup(func() { _ = server.Wait() })
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		if strings.Contains(lines.Text(), "Ready to accept") {
+			break
+		}
+	}
+
+	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{"127.0.0.1:" + port}, DisableCache: true})
+	testenv.Must(t, err)
+	t.Cleanup(client.Close)
+	return idemstreams.Consumer{Client: client, Stream: "orders", Group: "billing", Name: "one", Dead: "dead", Idle: time.Millisecond}
+}
+
+func TestConsumerWorksOffATrimmedStreamOnAFullServer(t *testing.T) {
+	t.Parallel()
+	c := private(t)
+	for _, key := range []string{"trimmed", "dead", "good"} {
+		send(t, c, key)
+	}
+	b := c.Client.B()
+	for _, command := range []rueidis.Completed{
+		b.XgroupCreate().Key(c.Stream).Group(c.Group).Id("0").Build(),
+		b.Xreadgroup().Group(c.Group, "gone").Streams().Key(c.Stream).Id(">").Build(),
+		b.Xtrim().Key(c.Stream).Maxlen().Threshold("2").Build(),
+		b.ConfigSet().ParameterValue().ParameterValue("maxmemory", "1").Build(),
+	} {
+		testenv.Must(t, c.Client.Do(t.Context(), command).Error())
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	testenv.Must(t, c.Run(ctx, func(_ context.Context, e idemstreams.Entry) idemqueue.Decision {
+		if e.FieldValues["key"] != "good" {
+			return idemqueue.Decision{Action: idemqueue.DeadLetter}
+		}
+		cancel()
+		return idemqueue.Decision{Action: idemqueue.Ack}
+	}))
+	pending, err := c.Client.Do(t.Context(), b.Xpending().Key(c.Stream).Group(c.Group).Start("-").End("+").Count(9).Build()).ToArray()
+	if len(pending) != 1 {
+		t.Errorf("got %d pending entries (%v), want only the dead letter", len(pending), err)
 	}
 }

@@ -46,7 +46,10 @@ type produced struct {
 // The middleware has two defaults that opts can override. First, a failure releases the key of an
 // AtLeastOnce operation (idem.PolicyRelease), even if the operation was created with
 // idem.PolicyCache. Second, if another consumer is handling the message, the middleware waits for
-// up to [idem.DefaultLeaseTTL], because Watermill cannot delay a redelivery.
+// up to [idem.DefaultMaxLease], because Watermill cannot delay a redelivery.
+//
+// A handler that calls Nack has failed, even if it returns nil. Under ExactlyOnce, a handler's own
+// Ack does not reach the broker before the transaction has ended.
 func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...idem.WrapOption) (message.HandlerMiddleware, error) {
 	if key == nil {
 		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemwatermill: the key function is nil: use Metadata"}
@@ -54,19 +57,25 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 	process, err := idemqueue.Processor(op, "handler",
 		func(d delivery) (string, error) { return d.key(key) },
 		func(ctx context.Context, d delivery) ([]produced, error) { return d.handle(ctx) },
-		append([]idem.WrapOption{idem.WithWait(idem.DefaultLeaseTTL)}, opts...)...)
+		append([]idem.WrapOption{idem.WithWait(idem.DefaultMaxLease)}, opts...)...)
 	if err != nil {
 		return nil, fmt.Errorf("idemwatermill: %w", err)
 	}
 	return func(h message.HandlerFunc) message.HandlerFunc {
 		return func(m *message.Message) ([]*message.Message, error) {
-			out, d := process(m.Context(), delivery{m, h})
+			r := &run{handler: h, transactional: op.Guarantee() == idem.ExactlyOnce}
+			out, d := process(m.Context(), delivery{m, r.handle})
+			r.settle(m)
+
 			switch d.Action {
 			case idemqueue.Ack:
-				return messages(out), nil
+				return r.withContexts(messages(out), m), nil
 			case idemqueue.DeadLetter:
 				return nil, &deadLetterError{d.Err}
 			case idemqueue.Retry:
+			}
+			if errors.Is(d.Err, errNacked) { // with an error, other middlewares would retry or set aside the message too
+				return r.despiteNack(m), nil
 			}
 			return nil, d.Err
 		}

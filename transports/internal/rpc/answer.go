@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -39,6 +40,8 @@ func (i *Interceptor[Req, Res]) answerOf(res Res, err error) answer[Res] {
 		err = fmt.Errorf("%w (%w)", err, nested)
 	case s != nil && s.GetCode() == int32(code.Code_OK): // an error cannot have this status
 		return i.withStatus(code.Code_UNKNOWN, s.GetMessage())
+	case s != nil && failure.Marked(err) != idem.KindUnknown: // idem.Transient or idem.Permanent decides, not the code
+		return answer[Res]{err: err, status: s, failure: err}
 	case s != nil:
 		return answer[Res]{err: err, status: s}
 	default:
@@ -68,9 +71,9 @@ func codeOf(err error) code.Code {
 }
 
 // isOutcome reports whether the answer is the outcome of the key. If so, duplicates get it.
-func (i *Interceptor[Req, Res]) isOutcome(op *idem.Operation, a answer[Res]) bool {
+func (i *Interceptor[Req, Res]) isOutcome(ctx context.Context, op *idem.Operation, a answer[Res]) bool {
 	if a.failure != nil {
-		return op.Records(a.failure)
+		return op.RecordsContext(ctx, a.failure)
 	}
 	if a.err != nil {
 		c := uint32(a.status.GetCode()) //nolint:gosec // there are 17 codes
@@ -90,7 +93,8 @@ type Response struct {
 func (a answer[Res]) stored() (r Response, err error) {
 	deterministic := proto.MarshalOptions{Deterministic: true}
 	if a.err != nil {
-		r.Status, err = deterministic.Marshal(a.status)
+		text := string([]rune(a.status.GetMessage())) // protobuf needs UTF-8; gRPC replaces invalid bytes in the same way
+		r.Status, err = deterministic.Marshal(&statuspb.Status{Code: a.status.GetCode(), Message: text, Details: a.status.GetDetails()})
 		return r, err
 	}
 	r.Type = string(a.message.ProtoReflect().Descriptor().FullName())

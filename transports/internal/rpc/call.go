@@ -76,7 +76,7 @@ func (i *Interceptor[Req, Res]) run(
 		if a.failure != nil && a.status.GetCode() == int32(code.Code_INTERNAL) { // the client does not learn the cause
 			i.Logger.ErrorContext(ctx, i.pkg+": the handler failed", "error", a.failure)
 		}
-		if !i.isOutcome(op, a) {
+		if !i.isOutcome(ctx, op, a) {
 			return Response{}, handler.NotStored(ctx, op, cmp.Or(a.failure, a.err))
 		}
 		return a.stored()

@@ -14,7 +14,6 @@ import (
 	"sync"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -48,7 +47,7 @@ func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *s
 		ModifyResponse: func(res *http.Response) error {
 			g.cors.response(res, res.Request)
 			ctx := res.Request.Context()
-			if run := engine.FromContext(ctx); run != nil && slices.Contains(callOf(ctx).noEffect, res.StatusCode) {
+			if run, ok := idem.FromContext(ctx); ok && slices.Contains(callOf(ctx).noEffect, res.StatusCode) {
 				return run.NoEffect()
 			}
 			return nil
@@ -109,7 +108,7 @@ func (g *Gateway) unanswered(w http.ResponseWriter, r *http.Request, err error, 
 	if !errors.Is(err, context.Canceled) {
 		logger.WarnContext(r.Context(), "the upstream did not answer", "error", err)
 	}
-	if run := engine.FromContext(r.Context()); run != nil {
+	if run, ok := idem.FromContext(r.Context()); ok {
 		// NoEffect and DoNotRecord cannot fail while the handler is running.
 		if errors.Is(err, errUnreached) {
 			_ = run.NoEffect()

@@ -5,7 +5,9 @@ package guide
 import (
 	"context"
 	"errors"
+	"net/http"
 
+	"connectrpc.com/connect"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -13,6 +15,8 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/tools/docs/code/pb"
+	paymentsv1connect "github.com/idem-go/idem/tools/docs/code/pb"
+	"github.com/idem-go/idem/transports/idemconnect"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -31,4 +35,13 @@ var (
 	verifyToken func(context.Context) (string, error)
 	target      string
 	ErrDeclined error
+)
+
+var (
+	server    any
+	logIn     connect.Interceptor
+	callerOf  func(context.Context, connect.AnyRequest) (string, error)
+	recovered func(context.Context, connect.Spec, http.Header, any) error
+	mux       *http.ServeMux
+	url       string
 )

@@ -4,10 +4,12 @@ package guide
 
 import (
 	"context"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/idemevent"
 	"github.com/idem-go/idem/transports/idemnats"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
@@ -22,3 +24,18 @@ var (
 	m        Message
 	orders   *idem.Operation
 )
+
+type OrderPaid struct {
+	ID    string
+	Order struct{ ID int64 }
+}
+
+var (
+	err    error
+	events *idem.Operation
+	event  OrderPaid
+	d      *idemevent.Dispatcher[OrderPaid]
+)
+
+var mail func(context.Context, OrderPaid) error
+var tell func(context.Context, OrderPaid) error

@@ -1,0 +1,29 @@
+package idemnats
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// message is the message that [Run] passes to a handler. It postpones the handler's own
+// acknowledgements until the outcome is known. Otherwise an Ack before a failed commit would lose
+// the message, and so would a Nak that is followed by a stored success.
+type message struct {
+	jetstream.Msg
+
+	nakDelay atomic.Pointer[time.Duration] // nil: the handler has not asked for another delivery
+}
+
+func (*message) Ack() error                      { return nil }
+func (*message) DoubleAck(context.Context) error { return nil }
+func (m *message) Nak() error                    { return m.NakWithDelay(0) }
+
+func (m *message) NakWithDelay(delay time.Duration) error {
+	m.nakDelay.Store(&delay)
+	return nil
+}
+
+func (m *message) nacked() bool { return m.nakDelay.Load() != nil }
