@@ -167,7 +167,7 @@ func TestCallRunsOnceItsPreconditionIsMet(t *testing.T) {
 		} {
 			var runs atomic.Int32
 			server := newServer()
-			must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, g),
+			testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, g),
 				func(context.Context, *mcp.CallToolRequest, map[string]any) (*mcp.CallToolResult, int32, error) {
 					if runs.Add(1) == 1 {
 						return nil, 0, precondition

@@ -104,7 +104,7 @@ var requireUser = auth.RequireBearerToken(func(_ context.Context, token string, 
 func serveOver(t *testing.T, kind string, op *idem.Operation, authenticate bool, opts ...idemmcp.Option) func(user string) toolAnswer {
 	t.Helper()
 	server := newServer()
-	must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, new(counter).pay, opts...))
+	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, new(counter).pay, opts...))
 	get := func(*http.Request) *mcp.Server { return server }
 	var handler http.Handler = mcp.NewStreamableHTTPHandler(get, &mcp.StreamableHTTPOptions{Stateless: kind == "stateless", JSONResponse: kind == "JSON"})
 	if kind == "SSE" {
