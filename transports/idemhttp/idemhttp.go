@@ -73,7 +73,7 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if refused == nil && key == "" && !m.optional {
 		refused = &refusal{status: http.StatusBadRequest, code: "key_missing"}
 	}
-	var few [5]idem.ExecuteOption // avoids an allocation for up to five options
+	var few [7]idem.ExecuteOption // avoids an allocation for up to seven options
 	opts := few[:0]
 	if refused == nil && key != "" {
 		opts, refused = m.appendOptions(opts, r)
@@ -113,7 +113,7 @@ func (m *middleware) appendOptions(opts []idem.ExecuteOption, r *http.Request) (
 	if err != nil {
 		return nil, m.misconfigured(r, fmt.Errorf("the function of WithFingerprint has failed: %w", err))
 	}
-	return opts, nil
+	return m.appendFirstFormat(opts, r), nil
 }
 
 // principalOf returns the principal of the request, or "" if callers share their keys.

@@ -54,14 +54,15 @@ func StatusHandler(op *idem.Operation, route string, opts ...Option) (http.Handl
 	if err != nil {
 		return nil, fmt.Errorf("idemhttp: StatusHandler: %w", err)
 	}
-	return &statusHandler{middleware: m, method: method, path: p}, nil
+	return &statusHandler{middleware: m, method: method, path: p, written: path}, nil
 }
 
 type statusHandler struct {
 	*middleware
 
-	method string
-	path   pattern
+	method  string
+	path    pattern
+	written string // the path as StatusHandler got it
 }
 
 // ServeHTTP implements [http.Handler].
@@ -82,6 +83,7 @@ func (s *statusHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
+	opts = append(opts, firstFormatRoute{method: s.method, paths: []string{s.protectedPath(r), s.written}})
 	record, found, err := s.op.Inspect(r.Context(), key, opts...)
 	if err != nil {
 		s.fail(w, r, err)
