@@ -20,19 +20,22 @@ import (
 // that the operation names with [Replayable] or [ReplayableSentinel] (they are KindDomain), and the
 // default.
 //
-// The default knows the errors of modernc.org/sqlite, lib/pq, pgx, go-sql-driver/mysql, rueidis,
-// go-redis and valkey-go, whatever store the operation has. For other clients, write a classifier.
-// The default returns
+// The default recognises the errors of common clients by what they carry, such as an SQLSTATE, an
+// HTTP or gRPC status, or a method Temporary; docs/failures.md lists the clients. It returns
 //
-//   - KindInfrastructure for context errors, timeouts, network and connection errors, HTTP requests
-//     without an answer, a full or failing disk, [ErrLeaseLost], and every error whose method
-//     Retryable() bool returns true; also for a database that is locked, full, read-only or not
-//     reachable, a deadlock, and an interrupted statement;
+//   - KindInfrastructure for context errors, timeouts, network and connection errors, a full or
+//     failing disk, a server that is overloaded, locked or failing, and every error whose method
+//     Retryable() bool returns true;
 //   - KindBug for a statement or command that the database does not understand, and for a
 //     transaction that is used after it has ended;
-//   - KindDomain for everything else.
+//   - KindDomain for a violated constraint, and for a request that a service has rejected.
 //
-// Some failures bypass the classifiers. A panic is always KindBug, including a panic in a
+// An error that nobody knows is KindDomain, and is reported with [NoticeUnclassified]. But if the
+// context of the function has ended, such an error is KindInfrastructure.
+//
+// Some failures bypass the classifiers. If the context of the function has ended, an error that is
+// or wraps its [context.Cause] is always KindInfrastructure. Otherwise, an error from [Transient] or
+// [Permanent] has the kind that it states. A panic is always KindBug, including a panic in a
 // classifier or in a method of the error. An [*Error] from a nested call is KindBug if the program
 // must be corrected ([ErrConfig], [ErrInvalidKey], [ErrUnreadable]), and KindInfrastructure if the
 // nested call may succeed later ([ErrInProgress], [ErrOutcomeUnknown], [ErrStore], [ErrLeaseLost]).
@@ -137,13 +140,11 @@ func (c *call) askClassifiers(ctx context.Context, err error) FailureKind {
 	if c.op.format.Knows(err) {
 		return KindDomain
 	}
-	if kind := failure.Classify(err); kind != KindUnknown {
-		return kind
+	kind := failure.Classify(err)
+	if kind == KindUnknown && errors.As(err, new(*ReplayedError)) { // the stored failure of a nested call
+		return KindDomain
 	}
-	if failure.Transient(err) {
-		return KindInfrastructure
-	}
-	return KindUnknown
+	return kind
 }
 
 // classifyNested classifies the idem errors that must never be stored as an outcome, such as

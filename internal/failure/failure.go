@@ -1,24 +1,18 @@
-// Package failure finds out what an error of a database means. It recognises errors by
-// their methods, numbers and texts, so that it need not import the clients of the
-// databases.
+// Package failure finds out what an error of a database, a broker or a service means. It recognises
+// errors by their methods, codes and texts, so that it need not import their clients.
 package failure
 
 import (
-	"context"
-	"errors"
-	"io"
 	"reflect"
 	"strings"
-
-	"github.com/idem-go/idem/driver"
 )
 
-// Kind says what an error of a database means.
+// Kind says what an error means.
 type Kind uint8
 
 // The kinds.
 const (
-	Other       Kind = iota // not an error of a database, or not a known one
+	Other       Kind = iota // not a known error
 	Refused                 // another transaction or the state of the server blocks the request; nothing took effect, and a retry may succeed
 	Full                    // there is no space for new data; nothing took effect
 	TooLarge                // the data is larger than the database allows
@@ -28,67 +22,8 @@ const (
 	Aborted                 // an earlier statement of the transaction has failed, so the transaction accepts no more statements
 	Lost                    // the connection is lost, along with its uncommitted work
 	Wrong                   // the program uses the database incorrectly
+	Rejected                // the server has understood the request, and its answer is no
 )
-
-// Classify returns the [driver.FailureKind] of a database error that a function has
-// returned. It returns KindUnknown for all other errors.
-func Classify(err error) driver.FailureKind {
-	for _, kindOf := range [...]func(error) Kind{goKind, SQLite, Postgres, MySQL, Redis} {
-		switch kindOf(err) {
-		case Refused, Full, Unavailable, Denied, Aborted, Lost:
-			return driver.KindInfrastructure
-		case Constraint, TooLarge:
-			return driver.KindDomain
-		case Wrong:
-			return driver.KindBug
-		case Other:
-		}
-	}
-	return driver.KindUnknown
-}
-
-// goKind returns the kind of an error that has no code: an error from package
-// database/sql, or an error variable of a client, such as "redis: client is closed".
-func goKind(err error) Kind {
-	if errors.Is(err, io.EOF) { // lib/pq returns it if the connection is lost
-		return Lost
-	}
-	kind, _ := find(err, func(err error) (Kind, bool) {
-		if safe, ok := err.(interface{ SafeToRetry() bool }); ok && DeclaredIn(err, "github.com/jackc/pgx") && safe.SafeToRetry() {
-			return Lost, true // pgx has not sent the statement
-		}
-		kind, ok := values[text(err)]
-		return kind, ok
-	})
-	if kind == Wrong && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
-		return Unavailable // the context has ended the transaction
-	}
-	return kind
-}
-
-// text returns the text of an error that [errors.New] has made, and "" for all other errors.
-// Matching on the text avoids importing the package that declares the error.
-func text(err error) string {
-	if reflect.TypeOf(err) != reflect.TypeOf(io.EOF) {
-		return ""
-	}
-	return err.Error()
-}
-
-// values maps the texts of error variables to their kinds.
-var values = map[string]Kind{
-	"driver: bad connection":                                     Lost,
-	"sql: connection is already closed":                          Lost,
-	"sql: database is closed":                                    Lost,
-	"closed pool":                                                Lost,
-	"redis: client is closed":                                    Lost,
-	"redis: connection pool timeout":                             Unavailable,
-	"no alive address in InitAddress":                            Lost, // rueidis
-	"the slot has no redis node":                                 Lost,
-	"rueidis client is closing or unable to connect redis":       Lost,
-	"rueidis: parse error":                                       Wrong,
-	"sql: transaction has already been committed or rolled back": Wrong,
-}
 
 // find calls f for err and the errors that it wraps, in the order of [errors.As], until f
 // returns true.

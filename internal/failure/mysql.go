@@ -39,18 +39,30 @@ func MySQL(err error) Kind {
 var numbers = func() map[uint64]Kind {
 	all := map[uint64]Kind{}
 	for k, codes := range map[Kind][]uint64{
-		Refused:    {1205, 1213, 3572, 1020},       // lock wait timeout, deadlock, NOWAIT, snapshot isolation
+		Refused: {
+			1205, 1213, 3572, 1020, // lock wait timeout, deadlock, NOWAIT, snapshot isolation
+			1412, 1615, // a table has changed since the snapshot, or since the statement was prepared
+			3101, // Group Replication has found a conflict
+		},
 		Full:       {1021, 1037, 1038, 1041, 1114}, // disk, memory, table
 		TooLarge:   {1153, 1301},                   // max_allowed_packet
 		Constraint: {1048, 1062, 1264, 1292, 1366, 1406, 1451, 1452, 1690, 3819, 4025},
 		Unavailable: {
 			1040, 1203, // too many connections: a statement that was sent before on another connection may have taken effect
 			1030, 1180, 1290, 1317, 1792, 1836, 1969, 3024,
+			1047, 3098, 3100, 3796, 3797, 3798, 3032, // a member of a cluster is not ready, or the server is offline
+			1129, 1135, 1206, 1226, 1461, 1637, 1197, 3170, // limits of connections, threads, locks, statements and memory
+			1015, 1016, 1024, 1026, 1028, 1034, 1181, 1194, 1195, 1598, 1874, 1878, 3675, // files, crashed tables, the binary log
+			1223, 1402, 1613, 1614, 1689, 3058, // other locks, and XA transactions that were rolled back
+			1218, 1297, 1429, 1430, // another server has failed
+			8022, 8027, 8028, 9001, 9002, 9003, 9005, 9007, // TiDB and ProxySQL
 		},
 		Lost: {
 			1053, 1077, 1079, 1152, 1158, 1159, 1160, 1161, 1927, 2006, 2013, 3169, 4031,
+			1042, 1043, 1078, 1080, 1081, 1154, 1155, 1156, 1157, 1184, 1189, 1190, 2002, 2003, 2055,
 		},
-		Wrong: {1044, 1045, 1049, 1054, 1064, 1142, 1143, 1146, 1227},
+		Rejected: {1644}, // SIGNAL
+		Wrong:    {1044, 1045, 1049, 1054, 1064, 1142, 1143, 1146, 1227},
 	} {
 		for _, code := range codes {
 			all[code] = k

@@ -1,5 +1,7 @@
 package failure
 
+import "slices"
+
 // State returns the SQLSTATE of an error. ok is false if the error has none. It
 // works for clients whose errors have a method SQLState: lib/pq and pgx.
 func State(err error) (state string, ok bool) {
@@ -13,10 +15,21 @@ func State(err error) (state string, ok bool) {
 
 // Postgres returns the kind of an error of PostgreSQL.
 func Postgres(err error) Kind {
-	if state, ok := State(err); ok {
-		return stateKind(state)
+	state, ok := State(err)
+	switch {
+	case !ok:
+		return Other
+	case state == "0A000" && slices.ContainsFunc(parts(err), isStalePlan):
+		return Unavailable
 	}
-	return Other
+	return stateKind(state)
+}
+
+// isStalePlan reports whether a table has changed since the statement was prepared. The server may
+// translate the message, but not the name of its routine.
+func isStalePlan(err error) bool {
+	texts := readTexts(err, "Routine", "Message")
+	return slices.Contains(texts, "RevalidateCachedQuery") || slices.Contains(texts, "cached plan must not change result type")
 }
 
 // stateKind returns the kind of an SQLSTATE
@@ -33,6 +46,8 @@ func stateKind(state string) Kind {
 	// Refused, because an earlier attempt on another connection may have taken effect.
 	case "25006", "57014", "53300":
 		return Unavailable
+	case "P0001": // raise_exception
+		return Rejected
 	case "54000", "54001": // program_limit_exceeded, statement_too_complex
 		return TooLarge
 	}
@@ -45,9 +60,11 @@ func stateKind(state string) Kind {
 		return Denied
 	case "57", "58", "55", "40", "XX": // starting up, I/O, locks, rollbacks, corruption
 		return Unavailable
+	case "72", "F0", "HV", "3D": // an old snapshot, the configuration, a foreign server, a missing database
+		return Unavailable
 	case "23", "22", "44": // violated constraints, data that is out of range
 		return Constraint
-	case "42", "0A", "26", "34", "25": // wrong syntax and names, unknown statements and cursors
+	case "42", "0A", "26", "34", "25", "24", "2D", "3B", "3F": // wrong syntax and names, misused cursors and transactions
 		return Wrong
 	}
 	return Other

@@ -6,7 +6,8 @@ import "strings"
 // returned.
 func Redis(err error) Kind {
 	kind, _ := find(err, func(err error) (Kind, bool) {
-		if !DeclaredIn(err, "github.com/redis/rueidis", "github.com/redis/go-redis", "github.com/valkey-io/valkey-go") {
+		if !DeclaredIn(err, "github.com/redis/rueidis", "github.com/redis/go-redis", "github.com/valkey-io/valkey-go",
+			"github.com/go-redis/redis", "github.com/gomodule/redigo") {
 			return Other, false
 		}
 		return messageKind(err.Error()), true
@@ -20,6 +21,7 @@ func Redis(err error) Kind {
 var codes = map[string]Kind{
 	"READONLY": Refused, "LOADING": Refused, "MASTERDOWN": Refused, "CLUSTERDOWN": Refused,
 	"TRYAGAIN": Refused, "MOVED": Refused, "ASK": Refused, "BUSY": Refused, "FAILOVER": Refused,
+	"UNBLOCKED": Unavailable, "IOERR": Unavailable, "NOMASTERLINK": Unavailable, "REDIRECT": Unavailable,
 	"OOM": Full, "MISCONF": Full, "NOREPLICAS": Full, "NOGOODSLAVE": Full,
 	"NOAUTH": Denied, "NOPERM": Denied, "WRONGPASS": Denied, "DENIED": Denied,
 	"WRONGTYPE": Wrong, "CROSSSLOT": Wrong, "EXECABORT": Wrong, "NOPROTO": Wrong,

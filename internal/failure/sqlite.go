@@ -7,6 +7,9 @@ const SQLiteClient = "modernc.org/sqlite"
 // error, because errors of the application may have a method Code too.
 func SQLite(err error) Kind {
 	kind, _ := find(err, func(err error) (Kind, bool) {
+		if DeclaredIn(err, "github.com/mattn/go-sqlite3") {
+			return resultKind(readNumber(err, "Code")), true
+		}
 		e, ok := err.(interface{ Code() int })
 		if !ok || !DeclaredIn(err, SQLiteClient) {
 			return Other, false

@@ -12,6 +12,7 @@ import (
 // resource.
 var transientNumbers = [...]syscall.Errno{
 	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE, syscall.ENETUNREACH, syscall.EHOSTUNREACH,
+	syscall.ENETDOWN, syscall.ENETRESET, syscall.ENOTCONN, syscall.ENOBUFS, syscall.ESTALE, syscall.EBUSY,
 	syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
 }
 

@@ -7,11 +7,12 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"strings"
 )
 
-// Transient reports whether err is a failure of the network or of the system,
+// isNetworkOrSystem reports whether err is a failure of the network or of the system,
 // or a timeout, so that another run may succeed.
-func Transient(err error) bool {
+func isNetworkOrSystem(err error) bool {
 	var (
 		retryable interface{ Retryable() bool }
 		timeout   interface{ Timeout() bool }
@@ -31,11 +32,34 @@ func Transient(err error) bool {
 	}
 	for _, transient := range [...]error{
 		context.Canceled, context.DeadlineExceeded, os.ErrDeadlineExceeded,
-		net.ErrClosed, io.ErrUnexpectedEOF, io.ErrClosedPipe,
+		net.ErrClosed, io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe,
 	} {
 		if errors.Is(err, transient) {
 			return true
 		}
 	}
 	return false
+}
+
+// standardKind recognises the errors of the standard library's protocols and of child processes.
+func standardKind(err error) Kind {
+	switch {
+	case DeclaredIn(err, "net/textproto"): // a reply of SMTP or FTP
+		switch readNumber(err, "Code") / 100 {
+		case 4:
+			return Unavailable
+		case 5:
+			return Rejected
+		}
+	case DeclaredIn(err, "net/http", "golang.org/x/net/http2"): // the body of a response was cut off
+		switch strings.TrimPrefix(typeName(err), "http2") {
+		case "StreamError", "GoAwayError", "ConnectionError":
+			return Lost
+		}
+	case DeclaredIn(err, "crypto/tls"):
+		return Lost
+	case DeclaredIn(err, "os/exec") && readNumber(err, "ExitCode()") < 0: // a signal has ended the process
+		return Lost
+	}
+	return Other
 }

@@ -1,0 +1,59 @@
+package failure
+
+import (
+	"reflect"
+	"slices"
+)
+
+// amqpKind recognises a reply code of AMQP 0-9-1.
+func amqpKind(err error) Kind {
+	if !DeclaredIn(err, "github.com/rabbitmq/amqp091-go", "github.com/streadway/amqp") {
+		return Other
+	}
+	switch readNumber(err, "Code") {
+	case 320, 501, 503, 504, 505, 541: // closed by the server, a broken frame, a closed channel, an internal error
+		return Lost
+	case 311, 313, 405, 506: // no room, no consumers, a locked queue, no resources
+		return Unavailable
+	case 403, 530: // the client also reports 403 for a connection that is cut during the login
+		return Denied
+	}
+	return Other
+}
+
+// retriableKafkaCodes are the codes that https://kafka.apache.org/protocol#protocol_error_codes
+// calls retriable, and those of an unknown server error, a rebalance and a concurrent transaction.
+var retriableKafkaCodes = []int{
+	2, 3, 5, 6, 7, 8, 9, 13, 14, 15, 16, 19, 20, 41, 56, 70, 71, 72, 74, 75, 78, 80, 83, 84, 88, 89, 100, 103, 106, 133,
+	-1, 22, 25, 27, 51,
+}
+
+// kafkaKind recognises an error code of Kafka.
+func kafkaKind(err error) Kind {
+	if !DeclaredIn(err, "github.com/twmb/franz-go", "github.com/IBM/sarama", "github.com/Shopify/sarama", "github.com/segmentio/kafka-go") {
+		return Other
+	}
+	code := readNumber(err, "Code")
+	if v := reflect.ValueOf(err); v.CanInt() {
+		code = int(v.Int())
+	}
+
+	switch {
+	case slices.Contains(retriableKafkaCodes, code):
+		return Unavailable
+	case code == 10, code == 18: // MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE
+		return TooLarge
+	}
+	return Other
+}
+
+// natsKind recognises a response of JetStream, whose codes are those of HTTP.
+func natsKind(err error) Kind {
+	if !DeclaredIn(err, "github.com/nats-io/nats.go") {
+		return Other
+	}
+	if status := readNumber(err, "Code"); status >= 400 {
+		return httpKind(status)
+	}
+	return Other
+}

@@ -1,0 +1,92 @@
+package failure
+
+import (
+	"reflect"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// recognisers return the kind of one error, or Other. They need not unwrap it.
+var recognisers = [...]func(error) Kind{
+	selfDescribed, standardKind, textKind, serviceKind,
+	SQLite, Postgres, MySQL, Redis, sqlServerKind, mongoKind, cassandraKind,
+	amqpKind, kafkaKind, natsKind,
+}
+
+// Classify returns the [driver.FailureKind] of an error that a function has returned, or
+// KindUnknown. If any error inside err is transient, so is err: part of the work has no answer.
+func Classify(err error) driver.FailureKind {
+	if isNetworkOrSystem(err) {
+		return driver.KindInfrastructure
+	}
+
+	kind := driver.KindUnknown
+	for _, part := range parts(err) {
+		for _, recognise := range recognisers {
+			switch recognise(part) {
+			case Refused, Full, Unavailable, Denied, Aborted, Lost:
+				return driver.KindInfrastructure
+			case Wrong:
+				kind = driver.KindBug
+			case Constraint, TooLarge, Rejected:
+				if kind == driver.KindUnknown {
+					kind = driver.KindDomain
+				}
+			case Other:
+			}
+		}
+	}
+	return kind
+}
+
+// maxParts limits how many errors are unwrapped, because an error may name itself as its cause.
+const maxParts = 1000
+
+// parts returns err and all errors inside it, without nil pointers.
+func parts(err error) []error {
+	var found []error
+	for queue := []error{err}; len(queue) > 0; queue = queue[1:] {
+		if !indirect(reflect.ValueOf(queue[0])).IsValid() {
+			continue
+		}
+		found = append(found, queue[0])
+		if len(found) < maxParts {
+			queue = append(queue, causes(queue[0])...)
+		}
+	}
+	return found
+}
+
+// causes is like [wrapped], but also knows the conventions that are older than Unwrap.
+func causes(err error) []error {
+	if inner := wrapped(err); inner != nil {
+		return inner
+	}
+	switch err := err.(type) { //nolint:errorlint // this function unwraps one level
+	case interface{ Cause() error }:
+		return []error{err.Cause()}
+	case interface{ OrigErr() error }: // version 1 of the AWS SDK
+		return []error{err.OrigErr()}
+	}
+
+	var inner []error
+	if list := reflect.ValueOf(err); list.Kind() == reflect.Slice { // the errors of a batch
+		for i := range list.Len() {
+			if one, ok := list.Index(i).Interface().(error); ok {
+				inner = append(inner, one)
+			}
+		}
+	}
+	return inner
+}
+
+// selfDescribed recognises an error that says that it is transient. An error that denies it may be
+// transient all the same: Temporary is false for a refused connection.
+func selfDescribed(err error) Kind {
+	for _, v := range read(err, "Timeout()", "Temporary()", "Retryable()", "RetryableError()", "IsRetryable()", "IsRetriable()", "SafeToRetry()") {
+		if v.Kind() == reflect.Bool && v.Bool() {
+			return Unavailable
+		}
+	}
+	return Other
+}

@@ -1,0 +1,91 @@
+package failure
+
+import (
+	"reflect"
+	"strings"
+)
+
+// read returns the values that err has at the given paths. A path consists of exported fields and
+// of methods without arguments, for example "GRPCStatus().Code()". A slice stands for its elements.
+func read(err error, paths ...string) []reflect.Value {
+	var found []reflect.Value
+	for _, path := range paths {
+		found = append(found, follow(reflect.ValueOf(err), path)...)
+	}
+	return found
+}
+
+// readNumber returns the first integer that err has at one of the paths, or 0.
+func readNumber(err error, paths ...string) int {
+	for _, v := range read(err, paths...) {
+		if v.CanInt() || v.CanUint() {
+			return int(v.Convert(reflect.TypeFor[int]()).Int())
+		}
+	}
+	return 0
+}
+
+// readTexts returns the strings that err has at the paths.
+func readTexts(err error, paths ...string) []string {
+	var texts []string
+	for _, v := range read(err, paths...) {
+		if v.Kind() == reflect.String {
+			texts = append(texts, v.String())
+		}
+	}
+	return texts
+}
+
+func follow(v reflect.Value, path string) []reflect.Value {
+	if !indirect(v).IsValid() {
+		return nil
+	}
+	if path == "" {
+		return []reflect.Value{indirect(v)}
+	}
+
+	name, rest, _ := strings.Cut(path, ".")
+	next := member(v, name)
+	if next.Kind() != reflect.Slice {
+		return follow(next, rest)
+	}
+	var found []reflect.Value
+	for i := range next.Len() {
+		found = append(found, follow(next.Index(i), rest)...)
+	}
+	return found
+}
+
+// member returns a field of v or the result of a method, or the zero Value if there is none.
+func member(v reflect.Value, name string) reflect.Value {
+	defer func() { _ = recover() }() // the member may belong to an embedded pointer that is nil
+
+	if name, ok := strings.CutSuffix(name, "()"); ok {
+		method := v.MethodByName(name)
+		if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 {
+			return reflect.Value{}
+		}
+		// A method that returns an error is no getter: it may change its receiver.
+		if method.Type().Out(0).Implements(reflect.TypeFor[error]()) {
+			return reflect.Value{}
+		}
+		return method.Call(nil)[0]
+	}
+
+	v = indirect(v)
+	if v.Kind() != reflect.Struct {
+		return reflect.Value{}
+	}
+	return v.FieldByName(name)
+}
+
+// indirect returns the value behind pointers and interfaces, or the zero Value if one is nil.
+func indirect(v reflect.Value) reflect.Value {
+	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
+	return v
+}
+
+// typeName returns the name of the type of err, without its package. err is not a nil pointer.
+func typeName(err error) string { return indirect(reflect.ValueOf(err)).Type().Name() }

@@ -1,0 +1,133 @@
+package failure
+
+import (
+	"net/textproto"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+)
+
+// serviceKind recognises the response of a service that is called over HTTP or gRPC.
+func serviceKind(err error) Kind {
+	if hasTransientCode(err) {
+		return Unavailable
+	}
+
+	status := httpStatus(err)
+	if status == 0 {
+		return rpcKind(err)
+	}
+	if asksForRetry(err) {
+		return Unavailable
+	}
+	return httpKind(status)
+}
+
+// httpKind returns the kind of an HTTP status of at least 400.
+func httpKind(status int) Kind {
+	switch {
+	case status >= 500, status == 408, status == 425, status == 429, status == 499:
+		return Unavailable
+	case status == 401, status == 403, status == 409, status == 423:
+		return Other // whether credentials or a conflict will change depends on the service
+	}
+	return Rejected
+}
+
+// statusPaths are the places in which clients keep the HTTP status of a response.
+var statusPaths = []string{
+	"HTTPStatusCode()", "StatusCode()", "HTTPCode()", "HTTPStatus()",
+	"HTTPStatusCode", "HttpStatusCode", "StatusCode", "HTTPStatus",
+	"Response.StatusCode", "LastResponse.StatusCode", "ErrStatus.Code",
+}
+
+// statusInText matches the errors of Stripe and Twilio for a response that is not JSON, such as the
+// page of a load balancer.
+var statusInText = regexp.MustCompile(
+	`^(?:Couldn't deserialize JSON \(response status|error decoding the response for an HTTP error code): ([45]\d\d)`)
+
+// httpStatus returns the status from 400 to 599 that err carries, or 0.
+func httpStatus(err error) int {
+	if match := statusInText.FindStringSubmatch(clientText(err)); match != nil {
+		status, _ := strconv.Atoi(match[1]) // it has three digits
+		return status
+	}
+
+	// In other packages, fields with these names may hold the reason why a bank declines a card.
+	paths := statusPaths
+	switch {
+	case DeclaredIn(err, "google.golang.org/api"):
+		paths = []string{"Code"}
+	case DeclaredIn(err, "github.com/twilio", "github.com/elastic", "github.com/olivere/elastic", "github.com/opensearch-project"):
+		paths = append([]string{"Status"}, paths...)
+	}
+	for _, path := range paths {
+		if status := readNumber(err, path); status >= 400 && status <= 599 {
+			return status
+		}
+	}
+	return 0
+}
+
+// asksForRetry reports whether a header of the response tells the client to try again.
+func asksForRetry(err error) bool {
+	for _, v := range read(err, "Header", "Response.Header", "RawResponse.Header", "LastResponse.Header") {
+		var header textproto.MIMEHeader
+		if !v.CanConvert(reflect.TypeOf(header)) {
+			continue
+		}
+		header, _ = v.Convert(reflect.TypeOf(header)).Interface().(textproto.MIMEHeader)
+		if header.Get("Retry-After") != "" || header.Get("Stripe-Should-Retry") == "true" {
+			return true
+		}
+	}
+	return false
+}
+
+// transientCodes are the codes of transient failures that come without a transient HTTP status.
+var transientCodes = []string{
+	// AWS: the lists of package aws/retry, and the conflicts of DynamoDB and S3.
+	"BandwidthLimitExceeded", "EC2ThrottledException", "LimitExceededException", "PriorRequestNotComplete",
+	"ProvisionedThroughputExceeded", "ProvisionedThroughputExceededException", "RequestLimitExceeded", "RequestThrottled",
+	"RequestThrottledException", "SlowDown", "Throttled", "ThrottledException", "Throttling", "ThrottlingError", "ThrottlingException",
+	"TooManyRequestsException", "KmsThrottled", "RequestTimeout", "RequestTimeoutException", "RequestTimeTooSkewed", "RequestExpired",
+	"ExpiredToken", "ExpiredTokenException", "TransactionConflict", "TransactionConflictException", "TransactionInProgressException",
+	"ReplicatedWriteConflictException", "ConditionalRequestConflict", "OperationAborted",
+	// Google Cloud
+	"rateLimitExceeded", "userRateLimitExceeded", "backendError",
+	// Stripe
+	"idempotency_key_in_use", "lock_timeout", "rate_limit",
+	// PayPal
+	"PREVIOUS_REQUEST_IN_PROGRESS",
+}
+
+func hasTransientCode(err error) bool {
+	if DeclaredIn(err, "github.com/aws/aws-sdk-go-v2/aws/ratelimit") { // the client has used up its retries
+		return true
+	}
+	if DeclaredIn(err, "github.com/stripe/stripe-go") && typeName(err) == "RateLimitError" {
+		return true
+	}
+	codes := readTexts(err, "ErrorCode()", "Code()", "Code", "Errors.Reason", "CancellationReasons.Code", "Details.Issue")
+	return slices.ContainsFunc(codes, func(code string) bool { return slices.Contains(transientCodes, code) })
+}
+
+// rpcKind recognises a status of gRPC or Connect (https://grpc.io/docs/guides/status-codes/). The
+// transient codes are those that the interceptors of idem do not store either.
+func rpcKind(err error) Kind {
+	for _, code := range read(err, "GRPCStatus().Code()", "Code()") {
+		if !code.CanUint() || !DeclaredIn(code.Interface(), "google.golang.org/grpc", "connectrpc.com/connect", "github.com/bufbuild/connect-go") {
+			continue
+		}
+		switch code.Uint() {
+		case 1, 2, 4, 8, 10, 12, 13, 14, 15:
+			// Canceled, Unknown, DeadlineExceeded, ResourceExhausted, Aborted, Unimplemented, Internal,
+			// Unavailable, DataLoss
+			return Unavailable
+		case 3, 5, 6, 9, 11: // InvalidArgument, NotFound, AlreadyExists, FailedPrecondition, OutOfRange
+			return Rejected
+		}
+	}
+	return Other
+}
