@@ -15,11 +15,15 @@ import (
 //
 // v is encoded as JSON, and the order of an object's members does not matter. To pass a document
 // that is already JSON, use [encoding/json.RawMessage]. If fields are given, only these members are
-// compared. A field can be a path, such as "order.id". Default: no fingerprint.
+// compared. A field can be a path, such as "order.id".
+//
+// Unlike in JSON, times are compared as instants, and the values inside v are compared with their
+// unexported fields, such as the digits of a [math/big.Int]. The unexported fields of v itself are
+// not compared; see [NoticeIgnoredField]. The call returns [ErrConfig] if a part of v cannot be
+// compared, or if the type of v does not have one of the fields. Default: no fingerprint.
 func WithFingerprint(v any, fields ...string) ExecuteOption {
 	return fingerprintOption(func(secret []byte) (identity.Fingerprints, error) {
-		current, err := identity.Fingerprint(secret, v, fields...)
-		return identity.Fingerprints{Current: current}, err
+		return identity.Fingerprint(secret, v, fields...)
 	})
 }
 

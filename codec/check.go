@@ -4,7 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"runtime"
+
+	"github.com/idem-go/idem/internal/shape"
 )
 
 // checker refuses types whose values would not survive encoding and decoding. Some, such as
@@ -19,13 +20,15 @@ type checker struct {
 	// copies is true if the codec copies an unaddressable value, such as an element of a map, so
 	// that it can call methods with a pointer receiver.
 	copies bool
+	// supplements is true if the codec stores a [supplement], and leaves out optional fields.
+	supplements bool
 	// key reports whether the codec supports a type as the key of a map; nil: it supports all
 	// types.
 	key func(t reflect.Type) bool
 }
 
 var (
-	msgpackChecker = &checker{forms: msgpackForms, tag: msgpackTag, nests: true, copies: true}
+	msgpackChecker = &checker{forms: msgpackForms, tag: msgpackTag, nests: true, copies: true, supplements: true}
 	jsonChecker    = &checker{
 		forms: forms{{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.Unmarshaler]()}, textForm},
 		tag:   jsonTag,
@@ -36,16 +39,27 @@ var (
 )
 
 func (c *checker) check(t reflect.Type) error {
-	w := &walk{checker: c, root: t, seen: map[place]bool{}}
-	return w.value(t, true)
+	_, err := c.inspect(t)
+	return err
+}
+
+// inspect checks the type of a result. dynamic is true if the type contains parts, such as an
+// interface, of which only some values can be stored.
+func (c *checker) inspect(t reflect.Type) (dynamic bool, err error) {
+	if t.Kind() == reflect.Interface {
+		return false, within(t.String(), refuse(t, "return a concrete type"))
+	}
+	w := &walk{checker: c, seen: map[place]bool{}}
+	err = w.value(t, true)
+	return w.dynamic, within(t.String(), err)
 }
 
 // walk holds the state for checking one type and all types that it contains.
 type walk struct {
 	*checker
 
-	root reflect.Type
-	seen map[place]bool
+	dynamic bool // see [checker.inspect]
+	seen    map[place]bool
 }
 
 // place is a type and whether its values are addressable. A codec may treat addressable and
@@ -54,8 +68,6 @@ type place struct {
 	typ     reflect.Type
 	address bool
 }
-
-func (w *walk) refuse(t reflect.Type, instead string) error { return unsupported(w.root, t, instead) }
 
 // value checks the type t. address reports whether its values are addressable here.
 func (w *walk) value(t reflect.Type, address bool) error {
@@ -68,24 +80,26 @@ func (w *walk) value(t reflect.Type, address bool) error {
 	w.seen[place{t, address}] = true
 	switch t.Kind() {
 	case reflect.Chan, reflect.Func, reflect.UnsafePointer, reflect.Uintptr:
-		return w.refuse(t, "return the data behind it")
+		return refuse(t, "return the data behind it")
 	case reflect.Complex64, reflect.Complex128:
-		return w.refuse(t, "return its real and imaginary parts")
-	case reflect.Interface: // the value would come back with another type
-		return w.refuse(t, "return a concrete type")
+		return refuse(t, "return its real and imaginary parts")
+	case reflect.Interface:
+		if t.NumMethod() > 0 { // the codec could not make a value of the original type
+			return refuse(t, "return a concrete type")
+		}
+		w.dynamic = true
 	case reflect.Pointer:
-		switch elem := t.Elem(); {
-		case w.forms.any(elem):
-		case elem.Kind() == reflect.Pointer, elem.Kind() == reflect.Slice, elem.Kind() == reflect.Map:
-			return w.refuse(t, "a nil value behind the pointer would come back as a nil pointer: use a type without the pointer")
+		w.dynamic = w.dynamic || w.forms.nilable(t.Elem())
+		if t.Elem().Kind() == reflect.Pointer {
+			return refuse(t, "a nil value behind the pointer would come back as a nil pointer: use a type without the pointer")
 		}
 		return w.value(t.Elem(), true)
 	case reflect.Slice:
-		return w.value(t.Elem(), true)
+		return within("[]", w.value(t.Elem(), true))
 	case reflect.Array:
-		return w.value(t.Elem(), address)
+		return within("[]", w.value(t.Elem(), address))
 	case reflect.Map:
-		return w.table(t)
+		return w.entries(t)
 	case reflect.Struct:
 		return w.fields(t, address)
 	default:
@@ -93,24 +107,24 @@ func (w *walk) value(t reflect.Type, address bool) error {
 	return nil
 }
 
-func (w *walk) table(t reflect.Type) error {
+func (w *walk) entries(t reflect.Type) error {
 	if w.key != nil && !w.key(t.Key()) {
-		return w.refuse(t, "use keys that are strings or integers")
+		return refuse(t, "use keys that are strings or integers")
 	}
 	if holdsPointer(t.Key()) {
-		return w.refuse(t, "a pointer would come back as another pointer, and so as another key: use keys without pointers")
+		return refuse(t, "a pointer would come back as another pointer, and so as another key: use keys without pointers and interfaces")
 	}
 	if err := w.value(t.Key(), false); err != nil {
 		return err
 	}
-	return w.value(t.Elem(), false)
+	return within("[]", w.value(t.Elem(), false))
 }
 
 // holdsPointer reports whether the map key type t contains pointers. If it does, a decoded key
 // does not equal the original.
 func holdsPointer(t reflect.Type) bool {
 	switch t.Kind() { //nolint:exhaustive // other kinds cannot contain pointers
-	case reflect.Pointer:
+	case reflect.Pointer, reflect.Interface:
 		return true
 	case reflect.Array:
 		return holdsPointer(t.Elem())
@@ -128,16 +142,21 @@ func holdsPointer(t reflect.Type) bool {
 func (w *walk) itself(t reflect.Type, address bool) error {
 	out, in := w.forms.writer(t), w.forms.reader(t)
 	switch {
+	case out < 0 && w.forms[in].reader == reflect.TypeFor[json.Unmarshaler]() && !shape.Opaque(t):
+		// The structs of SDKs have only this method, which also reads what encoding/json writes for
+		// their fields. Append checks that.
+		w.dynamic = true
+		return nil
 	case out < 0 || in < 0 || out != in:
-		return w.refuse(t, fmt.Sprintf("it has %s and %s: give it both methods of one pair", w.method(out, true), w.method(in, false)))
+		return refuse(t, fmt.Sprintf("it has %s and %s: give it both methods of one pair", w.method(out, true), w.method(in, false)))
 	case !w.copies && !address && !t.Implements(w.forms[out].writer):
-		return w.refuse(t, "inside a map, the codec does not find its method "+w.method(out, true)+": use a value receiver instead of a pointer receiver")
-	case t.Kind() != reflect.Struct || !promoted(t, w.method(out, true)):
+		return refuse(t, "inside a map, the codec does not find its method "+w.method(out, true)+": use a value receiver instead of a pointer receiver")
+	case !shape.Promoted(t, w.method(out, true)):
 		return nil
 	}
 	for f := range t.Fields() {
-		if name, _ := w.tag(f); !f.Anonymous && stores(f, name) {
-			return w.refuse(t, "an embedded field encodes the whole struct, and leaves out "+f.Name+": give the embedded field a name")
+		if name, _ := w.tag(f); stores(f, name) && !shape.Provides(f, w.method(out, true)) && f.Type.Size() > 0 && !shape.NoData(f.Type) {
+			return refuse(t, "an embedded field encodes the whole struct, and leaves out "+f.Name+": give the embedded field a name")
 		}
 	}
 	return nil
@@ -157,56 +176,50 @@ func (w *walk) method(i int, writer bool) string {
 	return w.forms[i].reader.Method(0).Name
 }
 
-// promoted reports whether the named method of the struct t is promoted from an embedded field. It
-// recognises a promoted method by its compiler-generated wrapper.
-func promoted(t reflect.Type, method string) bool {
-	embeds := false
-	for f := range t.Fields() {
-		embeds = embeds || f.Anonymous
-	}
-	if !embeds {
-		return false
-	}
-	for _, t := range [...]reflect.Type{t, reflect.PointerTo(t)} {
-		m, ok := t.MethodByName(method)
-		if !ok {
-			continue
+// embedded checks the embedded fields of the struct t.
+func (w *walk) embedded(t reflect.Type) error {
+	_, decodes := supplementOf(t)
+	for _, f := range shape.Fields(t) {
+		if f.Anonymous && !f.IsExported() && f.Type.Kind() == reflect.Pointer {
+			return refuse(t, "the embedded *"+f.Name+" cannot be created when the value is read: embed the struct itself, or give the field a name")
 		}
-		f := runtime.FuncForPC(m.Func.Pointer())
-		if f == nil {
-			return false
-		}
-		if file, _ := f.FileLine(f.Entry()); file != "<autogenerated>" {
-			return false
+		// A struct that can be printed is a value, such as an amount, and not a helper.
+		name, _ := w.tag(f)
+		if name == "" && shape.Provides(f, "String") && shape.Opaque(f.Type) && !w.forms.any(f.Type) && !decodes {
+			return within("."+f.Name, refuse(f.Type, exportOrEncode))
 		}
 	}
-	return true
+	return nil
 }
 
+const exportOrEncode = "none of its fields is exported: export them, or add methods that encode and decode the type"
+
 func (w *walk) fields(t reflect.Type, address bool) error {
-	for f := range t.Fields() {
-		if f.Anonymous && !f.IsExported() && f.Type.Kind() == reflect.Pointer {
-			return w.refuse(t, "the embedded *"+f.Name+" cannot be created when the value is read: embed the struct itself, or give the field a name")
-		}
+	if err := w.embedded(t); err != nil {
+		return err
 	}
+	kept := w.supplements && keepsItself(t)
 	list := storedFields(t, w.tag, w.forms)
 	names := map[string]bool{}
 	for _, f := range list {
 		for _, name := range w.names(f) {
 			if names[name] {
-				return w.refuse(t, fmt.Sprintf("two of its fields are stored as %q: give them different names", name))
+				return refuse(t, fmt.Sprintf("two of its fields are stored as %q: give them different names", name))
 			}
 			names[name] = true
 		}
 		if !f.IsExported() && (w.forms.any(f.Type) || f.Type == timeType) {
-			return w.refuse(t, "the embedded "+f.Name+" cannot be read: give the field a name")
+			return refuse(t, "the embedded "+f.Name+" cannot be read: give the field a name")
+		}
+		if kept || w.supplements && isOptional(f.StructField) {
+			continue
 		}
 		if err := w.value(f.Type, address); err != nil {
-			return err
+			return within("."+f.Name, err)
 		}
 	}
-	if len(list) == 0 && t.NumField() > 0 && !onlyEmpty(t) {
-		return w.refuse(t, "none of its fields is exported: export them, or add methods that encode and decode the type")
+	if len(list) == 0 && !kept && t.NumField() > 0 && !onlyEmpty(t) {
+		return refuse(t, exportOrEncode)
 	}
 	return nil
 }
@@ -237,11 +250,4 @@ func onlyEmpty(t reflect.Type) bool {
 		}
 	}
 	return true
-}
-
-func unsupported(root, t reflect.Type, instead string) error {
-	if root == t {
-		return fmt.Errorf("%w: %v cannot be stored: %s", ErrUnsupportedType, t, instead)
-	}
-	return fmt.Errorf("%w: %v contains a %v, which cannot be stored: %s", ErrUnsupportedType, root, t, instead)
 }

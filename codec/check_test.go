@@ -72,9 +72,11 @@ func TestTypesThatWouldChangeAreRefused(t *testing.T) {
 		v             any
 		msgpack, json bool
 	}{
-		{struct{ A any }{}, false, false},
-		{map[string]any{}, false, false},
-		{[]any{}, false, false},
+		{struct{ A any }{}, true, true},
+		{struct{ A error }{}, false, false},
+		{map[any]int{}, false, false},
+		{map[string]any{}, true, true},
+		{[]any{}, true, true},
 		{struct{ inside }{}, false, false},
 		{secret{}, false, false},
 		{[]secret{}, false, false},
@@ -89,8 +91,8 @@ func TestTypesThatWouldChangeAreRefused(t *testing.T) {
 		{map[netip.Addr]time.Duration{}, true, true},
 		{new(*int), false, false},
 		{new([]int), true, true}, // the outer pointer is the argument of Append
-		{struct{ P *[]int }{}, false, false},
-		{struct{ P *map[string]int }{}, false, false},
+		{struct{ P *[]int }{}, true, true},
+		{struct{ P *map[string]int }{}, true, true},
 		{struct{ P *net.IP }{}, true, true},
 		{struct{ P *Public }{}, true, true},
 		{struct{ *Public }{}, true, true},

@@ -1,9 +1,9 @@
 // Package codec turns results into the bytes that a store keeps, and back.
 //
 // [MessagePack] is the default. [JSON] is readable in the store. [Raw] stores bytes and strings
-// without encoding them. MessagePack and JSON store only the exported fields of a struct: in a
-// replayed result, the other fields are zero. Both codecs refuse types that they cannot store, such
-// as interfaces and structs without exported fields.
+// without encoding them. MessagePack and JSON store the exported fields of a struct, and what its
+// methods for encoding write: in a replayed result, the other fields are zero. Both codecs refuse
+// types that they cannot store, such as interfaces with methods, and name the field.
 //
 // Decoding is safe even if the stored bytes come from an attacker: memory use is at most
 // proportional to the length of the input. With JSON, memory use also grows with the size of the

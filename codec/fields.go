@@ -3,6 +3,8 @@ package codec
 import (
 	"reflect"
 	"strings"
+
+	"github.com/idem-go/idem/internal/shape"
 )
 
 // storedField is a field of a struct, with the name under which it is stored.
@@ -57,6 +59,12 @@ func storedFields(t reflect.Type, tag tagFunc, fs forms) []storedField {
 // stores reports whether f is stored. name is the name in f's struct tag.
 func stores(f reflect.StructField, name string) bool {
 	return name != "-" && (f.IsExported() || f.Anonymous && f.Type.Kind() == reflect.Struct)
+}
+
+// isOptional reports whether f is left out, and not refused, if its type cannot be stored. SDKs keep
+// errors and responses in such fields.
+func isOptional(f reflect.StructField) bool {
+	return f.Tag.Get("json") == "-" || shape.NoData(f.Type)
 }
 
 func storedName(f reflect.StructField, name string) string {

@@ -6,6 +6,7 @@ import (
 	"reflect"
 
 	"github.com/idem-go/idem/internal/canonical"
+	"github.com/idem-go/idem/internal/shape"
 )
 
 // JSON returns a codec that uses encoding/json, so that people can read the stored results.
@@ -28,7 +29,31 @@ func (jsonCodec) Append(dst []byte, v any) ([]byte, error) {
 	if canonical.HidesText(data) {
 		return nil, errNoText
 	}
+	if target := reflect.ValueOf(v); target.Kind() == reflect.Pointer && !target.IsNil() && dependsOnValue(target.Type().Elem()) {
+		if err := checkJSON(data, target.Elem()); err != nil {
+			return nil, err
+		}
+	}
 	return append(dst, data...), nil
+}
+
+// dependsOnValue reports whether JSON keeps only some values of a type.
+var dependsOnValue = shape.Cached(func(t reflect.Type) bool {
+	dynamic, err := jsonChecker.inspect(t)
+	return dynamic && err == nil
+})
+
+// checkJSON returns an error if data, the JSON of v, would be decoded as another value.
+func checkJSON(data []byte, v reflect.Value) error {
+	decoded := reflect.New(v.Type())
+	if err := json.Unmarshal(data, decoded.Interface()); err != nil {
+		return err
+	}
+	comparison := shape.Comparison{Tag: "json", ExportedOnly: true}
+	if path, lost := comparison.Loss(v, decoded.Elem()); lost {
+		return &fieldError{path: v.Type().String() + path, instead: "JSON would change its type or its value: use codec.MessagePack"}
+	}
+	return nil
 }
 
 func (jsonCodec) Decode(data []byte, v any) error { return json.Unmarshal(data, v) }

@@ -1,7 +1,6 @@
 package codec
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -13,7 +12,8 @@ import (
 
 // MessagePack returns the default codec. It encodes exported fields by name, in a compact form. It
 // understands the struct tags of vmihailenco/msgpack, such as `msgpack:"name,omitempty"`, and calls
-// the methods of types that encode themselves.
+// the methods of types that encode themselves. If the exported fields of a struct lack some of its
+// data, it also calls the methods for JSON or gob.
 //
 // What is stored comes back unchanged: nil slices and maps stay different from empty ones, and a
 // time keeps its instant, its offset and the abbreviation of its time zone.
@@ -43,7 +43,7 @@ func (msgpackCodec) Append(dst []byte, v any) ([]byte, error) {
 	*e = encoder{enc: e.enc, out: dst, head: len(dst), next: firstScan}
 	defer func() { e.out = nil }()
 	if err := planOf(target.Type().Elem()).write(e, target.Elem()); err != nil {
-		return nil, err
+		return nil, within(target.Type().Elem().String(), err)
 	}
 	written := e.out[e.head:]
 	if e.cost > budget(len(written)) {
@@ -62,6 +62,11 @@ func (msgpackCodec) Decode(data []byte, v any) error {
 	if target.Kind() != reflect.Pointer || target.IsNil() {
 		return errors.New("codec: Decode needs a pointer that is not nil")
 	}
+	return within(target.Type().Elem().String(), decodeValue(data, target.Elem(), budget(len(data))))
+}
+
+// decodeValue decodes data into v, which may take limit bytes of memory.
+func decodeValue(data []byte, v reflect.Value, limit int) error {
 	rest, err := scan(data, 0)
 	if err != nil {
 		return err
@@ -71,9 +76,9 @@ func (msgpackCodec) Decode(data []byte, v any) error {
 	}
 	d := decoders.Get().(*decoder) //nolint:forcetypeassert // the pool holds nothing else
 	defer decoders.Put(d)
-	d.data, d.left, d.zone = data, budget(len(data)), nil
+	d.data, d.left, d.zone = data, limit, nil
 	defer func() { d.data = nil }()
-	return planOf(target.Type().Elem()).read(d, target.Elem())
+	return planOf(v.Type()).read(d, v)
 }
 
 func (msgpackCodec) CheckType(t reflect.Type) error { return msgpackChecker.check(t) }
@@ -133,7 +138,7 @@ type decoder struct {
 	zone *time.Location // the location of the last time with a zone; nil: none
 
 	dec *msgpack.Decoder // for types that decode themselves
-	in  bytes.Reader
+	in  guardedReader
 }
 
 // take subtracts n times size bytes from the budget. Call it before you allocate them.

@@ -2,9 +2,9 @@ package codec
 
 import (
 	"encoding"
+	"math/big"
 	"reflect"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
@@ -33,15 +33,7 @@ func planOf(t reflect.Type) *plan {
 // later returns a function that returns the plan of t. The plan is only created when the function
 // is called.
 func later(t reflect.Type) func() *plan {
-	var found atomic.Pointer[plan]
-	return func() *plan {
-		p := found.Load()
-		if p == nil {
-			p = planOf(t)
-			found.Store(p)
-		}
-		return p
-	}
+	return sync.OnceValue(func() *plan { return planOf(t) })
 }
 
 var timeType = reflect.TypeFor[time.Time]()
@@ -51,6 +43,8 @@ func newPlan(t reflect.Type) *plan {
 	switch kind := t.Kind(); {
 	case t == timeType:
 		p.write, p.read = writeTime, readTime
+	case t == reflect.TypeFor[big.Float]():
+		p.write, p.read = writeBigFloat, readBigFloat
 	case msgpackForms.any(t):
 		p.write, p.read = writeItself, readItself
 	case kind == reflect.Bool:
@@ -65,21 +59,36 @@ func newPlan(t reflect.Type) *plan {
 		p.write, p.read = writeString, readString
 	case (kind == reflect.Slice || kind == reflect.Array) && t.Elem().Kind() == reflect.Uint8 && !msgpackForms.any(t.Elem()):
 		p.write, p.read = writeBytes, readBytes
+	default:
+		return newCompositePlan(t)
+	}
+	return p
+}
+
+// newCompositePlan returns the plan of a type whose values contain other values.
+func newCompositePlan(t reflect.Type) *plan {
+	p := &plan{typ: t}
+	switch kind := t.Kind(); {
+	case kind == reflect.Interface && t.NumMethod() == 0:
+		p.write, p.read = writeDynamic, readDynamic
 	case kind == reflect.Slice, kind == reflect.Array:
 		l := list{elem: later(t.Elem()), size: int(t.Elem().Size())}
 		p.write, p.read = l.write, l.read
 	case kind == reflect.Map:
-		m := &table{key: later(t.Key()), elem: later(t.Elem()), size: int(t.Key().Size() + t.Elem().Size())}
+		m := &mapPlan{key: later(t.Key()), elem: later(t.Elem()), size: int(t.Key().Size() + t.Elem().Size())}
 		p.write, p.read = m.write, m.read
 	case kind == reflect.Pointer:
-		r := reference{elem: later(t.Elem()), typ: t.Elem(), size: int(t.Elem().Size())}
+		r := reference{elem: later(t.Elem()), typ: t.Elem(), size: int(t.Elem().Size()), nilable: msgpackForms.nilable(t.Elem())}
 		p.write, p.read = r.write, r.read
 	case kind == reflect.Struct:
-		r := newRow(t)
+		r := newStructPlan(t)
 		p.write, p.read = r.write, r.read
+		if r.supplement != nil {
+			p.write = r.writeSupplemented
+		}
 	default:
-		p.write = func(*encoder, reflect.Value) error { return unsupported(t, t, "return a concrete type") }
-		p.read = func(*decoder, reflect.Value) error { return unsupported(t, t, "use a concrete type") }
+		p.write = func(*encoder, reflect.Value) error { return refuse(t, "return a concrete type") }
+		p.read = func(*decoder, reflect.Value) error { return refuse(t, "use a concrete type") }
 	}
 	return p
 }
@@ -107,6 +116,11 @@ func (fs forms) any(t reflect.Type) bool {
 	}
 	w, r := fs.writer(t), fs.reader(t)
 	return w >= 0 || r >= 0
+}
+
+// nilable reports whether t is a slice, a map or an interface that does not encode itself.
+func (fs forms) nilable(t reflect.Type) bool {
+	return (t.Kind() == reflect.Slice || t.Kind() == reflect.Map || t.Kind() == reflect.Interface) && !fs.any(t)
 }
 
 // writer returns the index of the form that encodes t, or -1. Methods of t have precedence over

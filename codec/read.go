@@ -182,7 +182,7 @@ const (
 // readItself lets the value's own methods decode it. They get only the bytes of this value.
 func readItself(d *decoder, v reflect.Value) error {
 	if !v.CanInterface() {
-		return unsupported(v.Type(), v.Type(), "give the embedded field a name, or export its type")
+		return refuse(v.Type(), "give the embedded field a name, or export its type")
 	}
 	rest, err := scan(d.data, 0)
 	if err != nil {
@@ -190,11 +190,8 @@ func readItself(d *decoder, v reflect.Value) error {
 	}
 	own := d.data[:len(d.data)-len(rest)]
 	d.data = rest
-	if hidesMap(own) {
-		return errMalformed
-	}
-	d.in.Reset(own)
-	defer d.in.Reset(nil)
+	d.in.reset(own)
+	defer d.in.reset(nil)
 	d.dec.Reset(&d.in)
 	return d.dec.DecodeValue(v)
 }

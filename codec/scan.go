@@ -51,36 +51,6 @@ func scan(data []byte, depth int) ([]byte, error) {
 	return rest, nil
 }
 
-// hidesMap reports whether a scanned value contains an extension that vmihailenco/msgpack would
-// misread as a large map. When that package expects a map but finds an extension, it reads the
-// extension's payload as a map header, and allocates space for the declared number of entries.
-// Timestamps are not checked, because they may begin with any byte.
-func hidesMap(data []byte) bool {
-	for len(data) > 0 {
-		form := data[0]
-		h := headers[form]
-		n, at := h.fixed, 1+h.width
-		for i, b := range data[1:at] {
-			n += int(b) << (8 * (h.width - 1 - i))
-		}
-		if h.values > 0 {
-			data = data[at:]
-			continue
-		}
-		if body := data[at : at+n]; h.ext && body[0] != extTimestamp && len(body) > 1 && headers[body[1]].values == inMap {
-			announced := uint64(0)
-			for _, b := range body[2:min(len(body), 2+headers[body[1]].width)] {
-				announced = announced<<8 | uint64(b)
-			}
-			if announced > uint64(len(data)) {
-				return true
-			}
-		}
-		data = data[at+n:]
-	}
-	return false
-}
-
 // header describes how to read a value from its first byte. A big-endian length of width bytes
 // follows. Adding header.fixed to that length gives the number of bytes or elements that come next.
 type header struct {

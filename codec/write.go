@@ -7,7 +7,17 @@ import (
 	"reflect"
 )
 
-const formNil = 0xc0
+const (
+	formNil  = 0xc0
+	formExt1 = 0xd4 // an extension with a payload of one byte
+)
+
+// The types of the extensions that the codec writes, besides extTime.
+const (
+	extDynamic   = 2
+	extNilInside = 3
+	extBigFloat  = 4
+)
 
 func writeBool(e *encoder, v reflect.Value) error {
 	form := byte(0xc2)
@@ -138,7 +148,7 @@ func (e *encoder) enter() error {
 // writeItself lets the value's own methods encode it.
 func writeItself(e *encoder, v reflect.Value) error {
 	if !v.CanInterface() {
-		return unsupported(v.Type(), v.Type(), "give the embedded field a name, or export its type")
+		return refuse(v.Type(), "give the embedded field a name, or export its type")
 	}
 	if !v.CanAddr() { // the methods may have pointer receivers
 		addressable := reflect.New(v.Type()).Elem()

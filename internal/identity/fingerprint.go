@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/canonical"
@@ -36,38 +35,74 @@ const (
 type Fingerprints struct {
 	Current []byte // what is stored with a new record
 	Former  []byte // what an earlier release stored for the request; nil: the same as Current
+
+	// Ignored describes the parts of the request that are not compared, but may matter.
+	Ignored []string
 }
 
 // FingerprintBytes returns the fingerprint of a request that is compared byte by
 // byte. The secret may be nil.
 func FingerprintBytes(secret, request []byte) []byte { return digest(secret, kindBytes, request) }
 
-// Fingerprint encodes the request as JSON and returns its fingerprint. If
+var (
+	errNoText = errors.New("it contains text that is not valid UTF-8")
+	errCycle  = errors.New("it contains itself")
+)
+
+// Fingerprint encodes the request as JSON and returns its fingerprints. If
 // fields are given, only these fields count. The secret may be nil.
-func Fingerprint(secret []byte, request any, fields ...string) ([]byte, error) {
-	doc, err := json.Marshal(request)
+func Fingerprint(secret []byte, request any, fields ...string) (Fingerprints, error) {
+	doc, form, err := encode(request, fields)
 	if err != nil {
-		return nil, fmt.Errorf("the value for the fingerprint cannot be encoded as JSON (use WithFingerprintBytes): %w", err)
+		return Fingerprints{}, err
+	}
+	plain := digest(secret, kindJSON, form)
+	if request == nil || len(fields) == 0 && !needsCorrection(reflect.TypeOf(request)) {
+		return Fingerprints{Current: plain}, nil
+	}
+
+	var c correction
+	corrected, err := c.request(reflect.ValueOf(request), doc, fields)
+	if err != nil {
+		return Fingerprints{}, err
+	}
+	if !c.changed {
+		return Fingerprints{Current: plain, Ignored: c.ignored}, nil
+	}
+	_, form, err = encode(corrected, nil)
+	if err != nil {
+		return Fingerprints{}, err
+	}
+	return Fingerprints{Current: digest(secret, kindJSON, form), Former: plain, Ignored: c.ignored}, nil
+}
+
+// encode returns the JSON of the request, or of the given fields of it, and its canonical form.
+func encode(request any, fields []string) (doc, form []byte, err error) {
+	doc, err = json.Marshal(request)
+	if err != nil {
+		return nil, nil, fmt.Errorf("the value for the fingerprint cannot be encoded as JSON (use WithFingerprintBytes): %w", err)
 	}
 	if !isJSON(request) && canonical.HidesText(doc) {
-		return nil, errors.New("the value for the fingerprint contains text that is not valid UTF-8: use WithFingerprintBytes")
+		return nil, nil, errors.New("the value for the fingerprint contains text that is not valid UTF-8: use WithFingerprintBytes")
 	}
 	if hidesFields(request, doc) {
-		return nil, fmt.Errorf("the value for the fingerprint (%T) has only unexported fields, so it cannot be compared: use WithFingerprintBytes", request)
+		return nil, nil, fmt.Errorf("the value for the fingerprint (%T) has only unexported fields, so it cannot be compared: "+
+			"use WithFingerprintBytes", request)
 	}
-	form, err := canonical.Append(nil, doc)
+	form, err = canonical.Append(nil, doc)
 	if err != nil {
-		return nil, fmt.Errorf("the fingerprint cannot be computed from this JSON (use WithFingerprintBytes): %w", err)
+		return nil, nil, fmt.Errorf("the fingerprint cannot be computed from this JSON (use WithFingerprintBytes): %w", err)
 	}
-	if len(fields) > 0 { // canonical.Append has checked that no member occurs twice
-		if doc, err = selectFields(doc, fields); err != nil {
-			return nil, err
-		}
-		if form, err = canonical.Append(form[:0], doc); err != nil {
-			return nil, err
-		}
+	if len(fields) == 0 {
+		return doc, form, nil
 	}
-	return digest(secret, kindJSON, form), nil
+
+	doc, err = selectFields(doc, fields) // canonical.Append has checked that no member occurs twice
+	if err != nil {
+		return nil, nil, err
+	}
+	form, err = canonical.Append(form[:0], doc)
+	return doc, form, err
 }
 
 // hidesFields reports whether the JSON of v is empty because encoding/json sees none of its fields.
@@ -107,29 +142,4 @@ func digest(secret []byte, kind string, data []byte) []byte {
 	h.Write([]byte(kind))
 	h.Write(data)
 	return h.Sum(prefix[:])
-}
-
-// selectFields returns a document that contains only the named fields. A field that is absent
-// is left out, so it differs from a field that is null.
-func selectFields(doc []byte, fields []string) ([]byte, error) {
-	chosen := make(map[string]json.RawMessage, len(fields))
-	for _, field := range fields {
-		current, found := json.RawMessage(doc), true
-		for name := range strings.SplitSeq(field, ".") {
-			var members map[string]json.RawMessage
-			if err := json.Unmarshal(current, &members); err != nil {
-				return nil, fmt.Errorf("the field %q of the fingerprint is not inside an object", field)
-			}
-			if current, found = members[name]; !found {
-				break
-			}
-		}
-		if found {
-			chosen[field] = current
-		}
-	}
-	if len(chosen) == 0 {
-		return nil, fmt.Errorf("the value for the fingerprint has none of the fields %q", fields)
-	}
-	return json.Marshal(chosen)
 }

@@ -72,7 +72,7 @@ func TestStoredFormOfFingerprintsDoesNotChange(t *testing.T) {
 		"empty bytes":   {[]byte{}, nil, "01000000388c5568fafc5325058396619a74cd28c3220a233a050d67bafe65dd313d0b23"},
 		"null document": {nil, nil, "01000000d69cc6a58232eff0c7d46e39032ad3be18d0d6de84fb2545e3197fc14dd78863"},
 	} {
-		fp, err := identity.Fingerprint(nil, row.request, row.fields...)
+		fp, err := current(nil, row.request, row.fields...)
 		if raw, ok := row.request.([]byte); ok {
 			fp = identity.FingerprintBytes(nil, raw)
 		}
@@ -89,17 +89,17 @@ func TestFingerprintWithASecretHidesTheRequest(t *testing.T) {
 	t.Parallel()
 	request := json.RawMessage(`{"amount":500}`)
 	key := []byte("0123456789abcdef")
-	keyed, err := identity.Fingerprint(key, request)
+	keyed, err := current(key, request)
 	testenv.Must(t, err)
 	if got, want := hex.EncodeToString(keyed), "015a13b14f2e4c9721a36c2584508c519f9570fc02e89a8c1830d8aa1b87582dce844caa"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
-	bare, _ := identity.Fingerprint(nil, request)
-	other, _ := identity.Fingerprint([]byte("fedcba9876543210"), request)
+	bare, _ := current(nil, request)
+	other, _ := current([]byte("fedcba9876543210"), request)
 	if !driver.SameFingerprint(keyed, bare) || !driver.SameFingerprint(keyed, other) {
 		t.Error("fingerprints with different secrets are compared")
 	}
-	changed, _ := identity.Fingerprint(key, 1)
+	changed, _ := current(key, 1)
 	if driver.SameFingerprint(keyed, changed) {
 		t.Error("two requests have the same fingerprint")
 	}
@@ -108,13 +108,13 @@ func TestFingerprintWithASecretHidesTheRequest(t *testing.T) {
 func TestInvalidUTF8HasNoFingerprint(t *testing.T) {
 	t.Parallel()
 	for _, v := range []any{"a\xff", struct{ A string }{"\xfe"}, map[string]int{"\xff": 1}, json.RawMessage(`"\ud800"`), json.RawMessage("\"\xff\"")} {
-		if _, err := identity.Fingerprint(nil, v); err == nil || !strings.Contains(err.Error(), "use WithFingerprintBytes") {
+		if _, err := current(nil, v); err == nil || !strings.Contains(err.Error(), "use WithFingerprintBytes") {
 			t.Errorf("%q: %v", v, err)
 		}
 	}
-	raw, err := identity.Fingerprint(nil, json.RawMessage(`{"a":"\ufffd"}`))
+	raw, err := current(nil, json.RawMessage(`{"a":"\ufffd"}`))
 	testenv.Must(t, err)
-	own, err := identity.Fingerprint(nil, map[string]string{"a": "\uFFFD"})
+	own, err := current(nil, map[string]string{"a": "\uFFFD"})
 	if err != nil || !bytes.Equal(raw, own) {
 		t.Fatal(err)
 	}
@@ -135,8 +135,14 @@ func TestValueWithoutExportedFieldsHasNoFingerprint(t *testing.T) {
 		{message{"500"}, false}, {&message{"500"}, false}, {wrapper{&Message{"500"}}, false},
 		{order{}, true}, {&order{}, true}, {struct{}{}, true}, {map[string]int{}, true}, {nil, true}, {time.Unix(0, 0), true},
 	} {
-		if _, err := identity.Fingerprint(nil, row.value); (err == nil) != row.valid {
+		if _, err := current(nil, row.value); (err == nil) != row.valid {
 			t.Errorf("%T: got the error %v, want a fingerprint: %v", row.value, err, row.valid)
 		}
 	}
+}
+
+// current returns the fingerprint that is stored for a request.
+func current(secret []byte, request any, fields ...string) ([]byte, error) {
+	found, err := identity.Fingerprint(secret, request, fields...)
+	return found.Current, err
 }

@@ -6,14 +6,17 @@ import (
 	"strings"
 )
 
-// row encodes and decodes structs.
-type row struct {
+// structPlan encodes and decodes structs.
+type structPlan struct {
 	typ    reflect.Type
 	fields []field
 	names  map[string]int // the index in fields, by stored name
 	array  bool           // the fields are stored as a list, without their names
 	omits  bool           // some fields may be left out
 	size   int            // of the struct in memory, in bytes
+
+	supplement *supplement // nil: the struct has none
+	decodes    bool        // see supplementOf
 }
 
 type field struct {
@@ -31,14 +34,18 @@ func (f *field) of(v reflect.Value) reflect.Value {
 	return v.FieldByIndex(f.index)
 }
 
-func newRow(t reflect.Type) *row {
-	r := &row{typ: t, names: map[string]int{}, size: int(t.Size())}
+func newStructPlan(t reflect.Type) *structPlan {
+	r := &structPlan{typ: t, names: map[string]int{}, size: int(t.Size())}
 	if f, ok := t.FieldByName("_msgpack"); ok {
 		_, options := msgpackTag(f)
 		r.array, r.omits = options["as_array"] || options["asArray"], options["omitempty"]
 	}
+	r.supplement, r.decodes = supplementOf(t)
 	all := r.omits
 	for _, f := range storedFields(t, msgpackTag, msgpackForms) {
+		if (isOptional(f.StructField) || keepsItself(t)) && msgpackChecker.check(f.Type) != nil {
+			continue
+		}
 		_, options := msgpackTag(f.StructField)
 		omit := all || options["omitempty"]
 		r.omits = r.omits || omit
@@ -53,7 +60,7 @@ func newRow(t reflect.Type) *row {
 	return r
 }
 
-func (r *row) write(e *encoder, v reflect.Value) error {
+func (r *structPlan) write(e *encoder, v reflect.Value) error {
 	n := len(r.fields)
 	if r.omits && !r.array {
 		for i := range r.fields {
@@ -74,14 +81,14 @@ func (r *row) write(e *encoder, v reflect.Value) error {
 	}
 	for i := range r.fields {
 		if err := r.writeField(e, v, &r.fields[i]); err != nil {
-			return err
+			return within("."+r.typ.FieldByIndex(r.fields[i].index).Name, err)
 		}
 	}
 	e.depth--
 	return nil
 }
 
-func (r *row) writeField(e *encoder, v reflect.Value, f *field) error {
+func (r *structPlan) writeField(e *encoder, v reflect.Value, f *field) error {
 	if !r.array {
 		if f.omitted(v) {
 			return nil
@@ -110,7 +117,7 @@ func (f *field) omitted(v reflect.Value) bool {
 	return v.IsZero()
 }
 
-func (r *row) read(d *decoder, v reflect.Value) error {
+func (r *structPlan) read(d *decoder, v reflect.Value) error {
 	if n, ok := d.length(inList); ok {
 		if n != len(r.fields) {
 			return mismatch("a list of length "+strconv.Itoa(n), v.Type())
@@ -127,17 +134,24 @@ func (r *row) read(d *decoder, v reflect.Value) error {
 		return d.mismatch(v)
 	}
 	for range n {
-		if !d.isText() {
-			return mismatch("a map whose keys are not strings", v.Type())
-		}
-		i, ok := r.names[string(d.body())]
-		if !ok { // another version of the type had this field
-			d.data, _ = scan(d.data, 0)
-			continue
-		}
-		if err := r.fields[i].plan().read(d, r.fields[i].of(v)); err != nil {
+		if err := r.readMember(d, v); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+func (r *structPlan) readMember(d *decoder, v reflect.Value) error {
+	if !d.isText() {
+		return mismatch("a map whose keys are not strings", v.Type())
+	}
+	name := d.body()
+	if i, ok := r.names[string(name)]; ok {
+		return r.fields[i].plan().read(d, r.fields[i].of(v))
+	}
+	if len(name) > 0 && name[0] == ',' {
+		return r.readSupplement(d, v, string(name))
+	}
+	d.data, _ = scan(d.data, 0) // another version of the type had this field
 	return nil
 }

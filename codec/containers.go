@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"bytes"
 	"errors"
 	"reflect"
 	"strconv"
@@ -30,7 +31,7 @@ func (l list) write(e *encoder, v reflect.Value) error {
 	elem := l.elem()
 	for i := range v.Len() {
 		if err := elem.write(e, v.Index(i)); err != nil {
-			return err
+			return within("[]", err)
 		}
 	}
 	e.depth--
@@ -67,8 +68,8 @@ func (l list) read(d *decoder, v reflect.Value) error {
 	return nil
 }
 
-// table encodes and decodes maps.
-type table struct {
+// mapPlan encodes and decodes maps.
+type mapPlan struct {
 	key, elem func() *plan
 	size      int // of a key and an element in memory, in bytes
 	entries   sync.Pool
@@ -77,8 +78,8 @@ type table struct {
 // entry is scratch space for a key and an element, because values inside a map are not settable.
 type entry struct{ key, elem reflect.Value }
 
-// entry returns an entry that contains zero values. The caller must release it with [table.put].
-func (m *table) entry() *entry {
+// entry returns an entry that contains zero values. The caller must release it with [mapPlan.put].
+func (m *mapPlan) entry() *entry {
 	if e, ok := m.entries.Get().(*entry); ok {
 		return e
 	}
@@ -86,7 +87,7 @@ func (m *table) entry() *entry {
 }
 
 // put clears e and returns it to the pool.
-func (m *table) put(e *entry) {
+func (m *mapPlan) put(e *entry) {
 	e.key.SetZero()
 	e.elem.SetZero()
 	m.entries.Put(e)
@@ -94,9 +95,9 @@ func (m *table) put(e *entry) {
 
 // cost returns how many bytes of memory an entry takes. It is more than the size of the entry,
 // because maps reserve space.
-func (m *table) cost() int { return (m.size + 1) * 5 / 2 }
+func (m *mapPlan) cost() int { return (m.size + 1) * 5 / 2 }
 
-func (m *table) write(e *encoder, v reflect.Value) error {
+func (m *mapPlan) write(e *encoder, v reflect.Value) error {
 	if v.IsNil() {
 		e.out = append(e.out, formNil)
 		return nil
@@ -117,14 +118,14 @@ func (m *table) write(e *encoder, v reflect.Value) error {
 			return err
 		}
 		if err := elem.write(e, one.elem); err != nil {
-			return err
+			return within("[]", err)
 		}
 	}
 	e.depth--
 	return nil
 }
 
-func (m *table) read(d *decoder, v reflect.Value) error {
+func (m *mapPlan) read(d *decoder, v reflect.Value) error {
 	if d.isNil() {
 		return nil
 	}
@@ -150,6 +151,9 @@ func (m *table) read(d *decoder, v reflect.Value) error {
 		if err := elem.read(d, one.elem); err != nil {
 			return err
 		}
+		if one.key.Kind() == reflect.Interface && !one.key.Comparable() {
+			return errMalformed
+		}
 		v.SetMapIndex(one.key, one.elem)
 	}
 	return nil
@@ -157,10 +161,14 @@ func (m *table) read(d *decoder, v reflect.Value) error {
 
 // reference encodes and decodes pointers.
 type reference struct {
-	elem func() *plan
-	typ  reflect.Type
-	size int
+	elem    func() *plan
+	typ     reflect.Type
+	size    int
+	nilable bool // see [forms.nilable]
 }
+
+// nilInside is stored for a pointer to a nil slice, map or interface.
+var nilInside = []byte{formExt1, extNilInside, 0}
 
 var errNilInside = errors.New("codec: the pointer points to a nil value, and would come back as a nil pointer")
 
@@ -170,6 +178,10 @@ func (r reference) write(e *encoder, v reflect.Value) error {
 		return nil
 	}
 	e.cost += r.size
+	if r.nilable && v.Elem().IsNil() {
+		e.out = append(e.out, nilInside...)
+		return nil
+	}
 	// Pointers add no nesting to the encoding, so they have their own depth limit. Without the limit,
 	// encoding a pointer cycle would never end.
 	if e.pointers++; e.pointers > maxDepth {
@@ -192,5 +204,9 @@ func (r reference) read(d *decoder, v reflect.Value) error {
 		return err
 	}
 	v.Set(reflect.New(r.typ))
+	if r.nilable && bytes.HasPrefix(d.data, nilInside) {
+		d.data = d.data[len(nilInside):]
+		return nil
+	}
 	return r.elem().read(d, v.Elem())
 }

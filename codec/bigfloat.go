@@ -1,0 +1,39 @@
+package codec
+
+import (
+	"math/big"
+	"reflect"
+
+	"github.com/idem-go/idem/internal/shape"
+)
+
+// The text of a big.Float does not contain its precision, so it may be read as another number. Such
+// a value is stored as an extension of type extBigFloat, which holds the result of GobEncode.
+
+func writeBigFloat(e *encoder, v reflect.Value) error {
+	f, _ := shape.Addressable(v).Addr().Interface().(*big.Float)
+	if parsed, ok := new(big.Float).SetString(f.Text('g', -1)); ok && parsed.Cmp(f) == 0 {
+		return writeItself(e, v)
+	}
+
+	data, err := f.GobEncode()
+	if err != nil {
+		return err
+	}
+	err = e.length(len(data), ofExt)
+	e.out = append(e.out, extBigFloat)
+	e.out = append(e.out, data...)
+	return err
+}
+
+func readBigFloat(d *decoder, v reflect.Value) error {
+	if !headers[d.data[0]].ext {
+		return readItself(d, v)
+	}
+	body := d.body()
+	if body[0] != extBigFloat {
+		return mismatch("another extension", v.Type())
+	}
+	f, _ := v.Addr().Interface().(*big.Float)
+	return f.GobDecode(body[1:])
+}

@@ -1,0 +1,98 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"time"
+)
+
+// An empty interface can hold the values of dynamicTypes. Those of the first untaggedTypes types
+// are stored as they are, because their first byte tells the type. Any other is stored as a list of
+// two: an extension of type extDynamic that holds the index of the type, and the value.
+//
+// The indexes are stored, so new types are added at the end.
+var dynamicTypes = []reflect.Type{
+	reflect.TypeFor[bool](), reflect.TypeFor[string](), reflect.TypeFor[float64](), reflect.TypeFor[int](),
+	reflect.TypeFor[[]any](), reflect.TypeFor[map[string]any](),
+
+	reflect.TypeFor[int8](), reflect.TypeFor[int16](), reflect.TypeFor[int32](), reflect.TypeFor[int64](),
+	reflect.TypeFor[uint](), reflect.TypeFor[uint8](), reflect.TypeFor[uint16](), reflect.TypeFor[uint32](), reflect.TypeFor[uint64](),
+	reflect.TypeFor[float32](), reflect.TypeFor[json.Number](), reflect.TypeFor[json.RawMessage](),
+	reflect.TypeFor[time.Time](), reflect.TypeFor[time.Duration](),
+	reflect.TypeFor[[]byte](), reflect.TypeFor[[]string](), reflect.TypeFor[[]int](), reflect.TypeFor[[]int64](), reflect.TypeFor[[]float64](),
+	reflect.TypeFor[[]map[string]any](), reflect.TypeFor[map[string]string](), reflect.TypeFor[map[string]int](),
+}
+
+const untaggedTypes = 6
+
+// dynamicTag is what precedes the index of the type.
+var dynamicTag = []byte{0x92, formExt1, extDynamic}
+
+func writeDynamic(e *encoder, v reflect.Value) error {
+	if v.IsNil() {
+		e.out = append(e.out, formNil)
+		return nil
+	}
+	v = v.Elem()
+	index := slices.Index(dynamicTypes, v.Type())
+	if index < 0 {
+		return &fieldError{typ: v.Type(), instead: "in an interface, it would come back with another type: use a field of a concrete type"}
+	}
+	e.cost += int(v.Type().Size())
+
+	isNil := (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.IsNil()
+	if index < untaggedTypes && !isNil {
+		return planOf(v.Type()).write(e, v)
+	}
+	if err := e.enter(); err != nil {
+		return err
+	}
+	e.out = append(e.out, dynamicTag...)
+	e.out = append(e.out, byte(index)) //nolint:gosec // there are few types
+	err := planOf(v.Type()).write(e, v)
+	e.depth--
+	return err
+}
+
+func readDynamic(d *decoder, v reflect.Value) error {
+	if d.isNil() {
+		return nil
+	}
+	t := d.untaggedType()
+	if rest, tagged := bytes.CutPrefix(d.data, dynamicTag); tagged {
+		if int(rest[0]) >= len(dynamicTypes) {
+			return mismatch("of an unknown type", v.Type())
+		}
+		t = dynamicTypes[rest[0]]
+		d.data = rest[1:]
+	}
+	if err := d.take(1, int(t.Size())); err != nil {
+		return err
+	}
+
+	value := reflect.New(t).Elem()
+	if err := planOf(t).read(d, value); err != nil {
+		return err
+	}
+	v.Set(value)
+	return nil
+}
+
+// untaggedType returns the type that the first byte of the next value stands for.
+func (d *decoder) untaggedType() reflect.Type {
+	switch form := d.data[0]; {
+	case form == 0xc2, form == 0xc3:
+		return reflect.TypeFor[bool]()
+	case form == 0xca, form == 0xcb:
+		return reflect.TypeFor[float64]()
+	case d.isText():
+		return reflect.TypeFor[string]()
+	case headers[form].values == inList:
+		return reflect.TypeFor[[]any]()
+	case headers[form].values == inMap:
+		return reflect.TypeFor[map[string]any]()
+	}
+	return reflect.TypeFor[int]()
+}

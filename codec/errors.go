@@ -1,0 +1,37 @@
+package codec
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+)
+
+// fieldError says which part of a type or a value cannot be stored. It wraps [ErrUnsupportedType].
+type fieldError struct {
+	path    string       // such as "shop.Order.Lines[].Price"; it grows as the error is passed outwards
+	typ     reflect.Type // of the part; may be nil
+	instead string       // what to do
+}
+
+func (e *fieldError) Error() string {
+	if e.typ == nil || e.typ.String() == e.path {
+		return fmt.Sprintf("%v: %s cannot be stored: %s", ErrUnsupportedType, e.path, e.instead)
+	}
+	return fmt.Sprintf("%v: %s is a %v, which cannot be stored: %s", ErrUnsupportedType, e.path, e.typ, e.instead)
+}
+
+func (e *fieldError) Unwrap() error { return ErrUnsupportedType }
+
+func refuse(t reflect.Type, instead string) error { return &fieldError{typ: t, instead: instead} }
+
+// within puts outer before the path of err, if err has one.
+func within(outer string, err error) error {
+	if err == nil {
+		return nil
+	}
+	var field *fieldError
+	if errors.As(err, &field) {
+		field.path = outer + field.path
+	}
+	return err
+}

@@ -1,0 +1,63 @@
+package codec
+
+import (
+	"bytes"
+	"slices"
+)
+
+// guardedReader is the input of a type that decodes itself with vmihailenco/msgpack.
+//
+// When that package expects a map but finds an extension, it reads the extension's payload as the
+// map, and allocates space for the declared number of entries. The payload of a timestamp may begin
+// with any byte, so the data alone does not show the mistake. But the package reads a header with
+// ReadByte and a payload with Read.
+type guardedReader struct {
+	bytes.Reader
+
+	falseMaps []int // the offsets of payloads that begin like a map and are none, in ascending order
+}
+
+// reset sets the input to data, which scan has checked.
+func (r *guardedReader) reset(data []byte) {
+	r.Reset(data)
+	r.falseMaps = nil
+
+	for d := (decoder{data: data}); len(d.data) > 0; {
+		h := headers[d.data[0]]
+		if h.values > 0 {
+			d.length(h.values)
+			continue
+		}
+		body := d.body()
+		if !h.ext || !beginsLikeMap(body[1:]) {
+			continue
+		}
+
+		payload := body[1:]
+		offset := len(data) - len(d.data) - len(payload)
+		if rest, err := scan(payload, 0); err == nil && len(rest) == 0 {
+			d.data = data[offset:] // the map may contain further extensions
+		} else {
+			r.falseMaps = append(r.falseMaps, offset)
+		}
+	}
+}
+
+func beginsLikeMap(payload []byte) bool {
+	if len(payload) == 0 {
+		return false
+	}
+	h := headers[payload[0]]
+	if len(payload) == 1 && h.width == 0 { // it declares at most 15 entries, and checked data follows
+		return false
+	}
+	return h.values == inMap || payload[0] == formNil
+}
+
+// ReadByte implements [io.ByteReader].
+func (r *guardedReader) ReadByte() (byte, error) {
+	if _, found := slices.BinarySearch(r.falseMaps, int(r.Size())-r.Len()); found {
+		return 0, errMalformed
+	}
+	return r.Reader.ReadByte()
+}

@@ -1,0 +1,166 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+
+	"github.com/idem-go/idem/internal/shape"
+)
+
+// supplement is a pair of methods that keeps the data of a struct which its stored fields lack, such
+// as an unexported amount. The result of the first method is stored after the fields, as one more
+// member. Releases that do not know the member skip it.
+type supplement struct {
+	form
+
+	member string // no field has this name, because a comma ends the name in a tag
+}
+
+var supplements = []supplement{
+	{form{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.Unmarshaler]()}, ",json"},
+	{form{reflect.TypeFor[interface{ GobEncode() ([]byte, error) }](), reflect.TypeFor[interface{ GobDecode(data []byte) error }]()}, ",gob"},
+}
+
+// supplementOf returns the supplement with which the struct t encodes itself, or nil. decodes
+// reports whether t has the method for decoding too.
+func supplementOf(t reflect.Type) (found *supplement, decodes bool) {
+	pointer := reflect.PointerTo(t)
+	for i, s := range supplements {
+		if !pointer.Implements(s.writer) {
+			continue
+		}
+		found = &supplements[i]
+		if pointer.Implements(s.reader) {
+			return found, true
+		}
+	}
+	return found, false
+}
+
+// keepsItself reports whether the supplement of the struct t covers all its fields, including those
+// of types that cannot be stored.
+func keepsItself(t reflect.Type) bool {
+	s, decodes := supplementOf(t)
+	return decodes && (t.NumField() == 1 || !shape.Promoted(t, s.writer.Method(0).Name))
+}
+
+func (s *supplement) encode(v reflect.Value) ([]byte, error) {
+	results, err := callMethod(shape.Addressable(v), s.writer)
+	if err != nil {
+		return nil, err
+	}
+	return results[0].Bytes(), nil
+}
+
+func (s *supplement) decode(data []byte, t reflect.Type) (reflect.Value, error) {
+	v := reflect.New(t).Elem()
+	_, err := callMethod(v, s.reader, reflect.ValueOf(bytes.Clone(data)))
+	return v, err
+}
+
+// callMethod calls the only method of the interface on v. Its last result is an error.
+func callMethod(v reflect.Value, of reflect.Type, args ...reflect.Value) (results []reflect.Value, err error) {
+	defer func() {
+		if p := recover(); p != nil { // the method may belong to an embedded pointer that is nil
+			err = fmt.Errorf("codec: %v.%s panicked: %v", v.Type(), of.Method(0).Name, p)
+		}
+	}()
+	results = v.Addr().Convert(of).Method(0).Call(args)
+	err, _ = results[len(results)-1].Interface().(error)
+	return results, err
+}
+
+var msgpackComparison = shape.Comparison{Tag: "msgpack"}
+
+// writeSupplemented writes the fields of v, and its supplement if they lack some of its data.
+func (r *structPlan) writeSupplemented(e *encoder, v reflect.Value) error {
+	start := len(e.out)
+	if err := r.write(e, v); err != nil || !v.CanInterface() {
+		return err
+	}
+	fromFields := reflect.New(r.typ).Elem()
+	if err := decodeValue(e.out[start:], fromFields, math.MaxInt); err != nil {
+		return err
+	}
+	path, lost := msgpackComparison.Loss(v, fromFields)
+	if !lost {
+		return nil
+	}
+
+	v = withoutExcluded(v)
+	data, err := r.supplement.encode(v)
+	if err != nil {
+		return &fieldError{path: path, instead: "the method that would keep it has failed: " + err.Error()}
+	}
+	if r.decodes && !r.array {
+		if _, err := r.supplement.decode(data, r.typ); err == nil {
+			e.cost += r.size
+			return e.addMember(start, r.supplement.member, data)
+		}
+	}
+	if same, _ := r.supplement.encode(fromFields); bytes.Equal(data, same) {
+		return nil // the type itself does not count the field as a part of its value
+	}
+	return &fieldError{path: path, instead: fmt.Sprintf("export it, or give %v a method %s that reads what %s writes",
+		r.typ, r.supplement.reader.Method(0).Name, r.supplement.writer.Method(0).Name)}
+}
+
+// withoutExcluded returns the struct v, or a copy of it, without the exported fields that have the
+// tag "-".
+func withoutExcluded(v reflect.Value) reflect.Value {
+	for _, f := range shape.DataFields(v.Type()) {
+		if f.IsExported() && f.Tag.Get("msgpack") == "-" {
+			copied := reflect.New(v.Type()).Elem()
+			copied.Set(v)
+			copied.FieldByIndex(f.Index).SetZero()
+			v = copied
+		}
+	}
+	return v
+}
+
+// addMember adds a member to the map that begins at start and ends the output.
+func (e *encoder) addMember(start int, name string, data []byte) error {
+	members := decoder{data: slices.Clone(e.out[start:])}
+	n, _ := members.length(inMap)
+
+	e.out = e.out[:start]
+	if err := e.length(n+1, ofMap); err != nil {
+		return err
+	}
+	e.out = append(e.out, members.data...)
+	if err := writeString(e, reflect.ValueOf(name)); err != nil {
+		return err
+	}
+	return writeString(e, reflect.ValueOf(string(data)))
+}
+
+// readSupplement completes v, whose fields have been read. A field keeps its value unless the
+// supplement has the same value and more.
+func (r *structPlan) readSupplement(d *decoder, v reflect.Value, member string) error {
+	i := slices.IndexFunc(supplements, func(s supplement) bool { return s.member == member })
+	if i < 0 || !d.isText() || !v.CanSet() || !v.Addr().Type().Implements(supplements[i].reader) {
+		return mismatch("the result of a method", r.typ)
+	}
+	if err := d.take(1, r.size); err != nil {
+		return err
+	}
+	whole, err := supplements[i].decode(d.body(), r.typ)
+	if err != nil {
+		return err
+	}
+
+	for _, f := range r.fields {
+		stored := shape.Field(v, f.index)
+		_, differs := msgpackComparison.Loss(stored, shape.Field(whole, f.index))
+		if (differs || !shape.MayLose(stored.Type())) && f.of(whole).CanSet() {
+			f.of(whole).Set(stored)
+		}
+	}
+	v.Set(whole)
+	return nil
+}

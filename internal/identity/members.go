@@ -1,0 +1,147 @@
+package identity
+
+import (
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/idem-go/idem/internal/shape"
+)
+
+// This file says what encoding/json makes of a type.
+
+var (
+	timeType     = reflect.TypeFor[time.Time]()
+	locationType = reflect.TypeFor[time.Location]()
+)
+
+// member is a field of a struct, or of a struct that it embeds.
+type member struct {
+	reflect.StructField // Index and Name include the embedded structs
+
+	key      string       // its name in JSON; empty: it is not exported
+	tagged   bool         // key comes from a tag
+	shadowed bool         // JSON leaves it out, because another field has the same key
+	indirect bool         // it belongs to an embedded pointer
+	isData   bool         // see [shape.DataFields]
+	owner    reflect.Type // the struct that declares it
+}
+
+// inJSON reports whether encoding/json sees the member.
+func (m *member) inJSON() bool { return m.key != "" && !m.shadowed }
+
+// membersOf returns the fields of a struct, without those that have the tag `json:"-"`.
+var membersOf = shape.Cached(func(t reflect.Type) []member {
+	members := flatten(t, nil)
+	for i := range members {
+		m := &members[i]
+		m.shadowed = m.key != "" && slices.ContainsFunc(members, func(rival member) bool {
+			wins := len(m.Index) < len(rival.Index) || len(m.Index) == len(rival.Index) && m.tagged && !rival.tagged
+			return rival.key == m.key && rival.Name != m.Name && !wins
+		})
+	}
+	return members
+})
+
+// flatten returns the members of t, which is embedded in the structs outer.
+func flatten(t reflect.Type, outer []reflect.Type) []member {
+	if slices.Contains(outer, t) {
+		return nil
+	}
+	var members []member
+	for _, f := range shape.Fields(t) {
+		if f.Tag.Get("json") == "-" {
+			continue
+		}
+		name := tagName(f)
+		m := member{StructField: f, tagged: name != "", owner: t}
+		m.isData = slices.ContainsFunc(shape.DataFields(t), func(data reflect.StructField) bool { return data.Name == f.Name })
+
+		switch embedded := shape.Deref(f.Type); {
+		case shape.Hidden(f):
+		case !f.Anonymous || name != "" || embedded.Kind() != reflect.Struct:
+			m.key = cmp.Or(name, f.Name)
+		case !shape.Opaque(embedded):
+			for _, inner := range flatten(embedded, append(slices.Clip(outer), t)) {
+				inner.Index = slices.Concat(f.Index, inner.Index)
+				inner.Name = f.Name + "." + inner.Name
+				inner.indirect = inner.indirect || f.Type != embedded
+				members = append(members, inner)
+			}
+			continue
+		}
+		members = append(members, m)
+	}
+	return members
+}
+
+// tagName returns the name in the JSON tag of f, or "" if encoding/json does not accept it.
+func tagName(f reflect.StructField) string {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	for _, r := range name {
+		if strings.ContainsRune("\"'`\\", r) || r > unicode.MaxASCII && !unicode.IsLetter(r) && !unicode.IsDigit(r) {
+			return ""
+		}
+	}
+	return name
+}
+
+// marshalMethod returns the name of the method with which encoding/json encodes a value of t, or
+// "". It finds a method with a pointer receiver only if the value is addressable.
+func marshalMethod(t reflect.Type, addressable bool) string {
+	if addressable {
+		t = reflect.PointerTo(t)
+	}
+	switch {
+	case t.Implements(reflect.TypeFor[json.Marshaler]()):
+		return "MarshalJSON"
+	case t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+		return "MarshalText"
+	}
+	return ""
+}
+
+// needsCorrection reports whether the JSON of some value of a type may need a [correction].
+var needsCorrection = shape.Cached(func(t reflect.Type) bool {
+	return shape.Contains(t, func(t reflect.Type) bool {
+		if t.Kind() != reflect.Struct {
+			return t.Kind() == reflect.Interface
+		}
+		return isProtobufAny(t) || marshalMethod(t, true) != "" ||
+			slices.ContainsFunc(membersOf(t), func(m member) bool { return m.isData && !m.inJSON() })
+	}, func(t reflect.Type) bool {
+		if t == timeType || t.Kind() == reflect.Pointer || t.Kind() == reflect.Interface {
+			return false
+		}
+		method := marshalMethod(t, false)
+		return method != "" && !shape.Promoted(t, method)
+	})
+})
+
+// isLive reports whether a type contains locks, channels or functions, as a connection does. Other
+// goroutines may change the unexported fields of such a value, so they must not be read.
+var isLive = shape.Cached(func(t reflect.Type) bool {
+	return shape.Contains(t, func(t reflect.Type) bool {
+		if t.Kind() == reflect.Struct {
+			return slices.ContainsFunc(shape.Fields(t), func(f reflect.StructField) bool { return shape.Deref(f.Type).PkgPath() == "sync" })
+		}
+		return t.Kind() == reflect.Func || t.Kind() == reflect.Chan || t.Kind() == reflect.UnsafePointer
+	}, func(t reflect.Type) bool { return marshalMethod(t, true) != "" })
+})
+
+// isValue reports whether the unexported fields of a struct hold only data, as those of a price do,
+// and do not refer to other objects, such as a parent or a client.
+var isValue = shape.Cached(func(t reflect.Type) bool {
+	refers := func(t reflect.Type) bool {
+		return t.Kind() == reflect.Interface || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct
+	}
+	marshals := func(t reflect.Type) bool { return marshalMethod(shape.Deref(t), true) != "" }
+	return !isLive(t) && !slices.ContainsFunc(shape.DataFields(t), func(f reflect.StructField) bool {
+		return shape.Hidden(f) && shape.Contains(f.Type, refers, marshals)
+	})
+})

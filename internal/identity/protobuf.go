@@ -1,0 +1,65 @@
+package identity
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/idem-go/idem/internal/shape"
+)
+
+func isProtobufAny(t reflect.Type) bool {
+	return t.PkgPath() == "google.golang.org/protobuf/types/known/anypb" && t.Name() == "Any"
+}
+
+// isProtobufChoice reports whether t is a choice of a oneof. Its only field names the choice.
+func isProtobufChoice(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && t.NumField() == 1 && strings.Contains(t.Field(0).Tag.Get("protobuf"), ",oneof")
+}
+
+// protobufAny corrects the JSON of an Any. If its message contains a map, the order of its bytes is
+// random, so the message itself is compared. The bytes of an unknown message stay as they are.
+func (c *correction) protobufAny(v reflect.Value, doc node, at place) (node, error) {
+	message := unpack(v)
+	if !containsMap(message, 0) {
+		return doc, nil
+	}
+	object := map[string]node{}
+	return object, c.add(object, v.FieldByName("TypeUrl").String(), message, at)
+}
+
+// unpack returns the message in an Any, or the zero Value.
+func unpack(v reflect.Value) reflect.Value {
+	results := v.Addr().MethodByName("UnmarshalNew").Call(nil)
+	if !results[1].IsNil() {
+		return reflect.Value{}
+	}
+	return results[0].Elem()
+}
+
+// containsMap reports whether a part of a message contains a map with several entries. v is inside
+// the given number of Any messages.
+func containsMap(v reflect.Value, packed int) bool {
+	switch v.Kind() { //nolint:exhaustive // values of other kinds have no parts
+	case reflect.Pointer, reflect.Interface:
+		return containsMap(v.Elem(), packed)
+	case reflect.Map, reflect.Slice:
+		if v.Kind() == reflect.Map && v.Len() > 1 {
+			return true
+		}
+		for _, element := range v.Seq2() {
+			if containsMap(element, packed) {
+				return true
+			}
+		}
+	case reflect.Struct:
+		if isProtobufAny(v.Type()) {
+			return packed < maxHidden && containsMap(unpack(v), packed+1)
+		}
+		return slices.ContainsFunc(shape.DataFields(v.Type()), func(f reflect.StructField) bool {
+			isContent := f.Tag.Get("protobuf") != "" || f.Tag.Get("protobuf_oneof") != ""
+			return isContent && containsMap(shape.Field(v, f.Index), packed)
+		})
+	}
+	return false
+}

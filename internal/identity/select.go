@@ -1,0 +1,138 @@
+package identity
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/idem-go/idem/internal/shape"
+)
+
+// selectFields returns a document that contains only the named fields. A field that is absent
+// is left out, so it differs from a field that is null.
+func selectFields(doc []byte, fields []string) ([]byte, error) {
+	chosen := make(map[string]json.RawMessage, len(fields))
+	for _, field := range fields {
+		current, found := json.RawMessage(doc), true
+		for name := range strings.SplitSeq(field, ".") {
+			var members map[string]json.RawMessage
+			if err := json.Unmarshal(current, &members); err != nil {
+				return nil, fmt.Errorf("the field %q of the fingerprint is not inside an object", field)
+			}
+			current, found = members[name]
+			if !found {
+				if err := checkSpelling(name, members, fields); err != nil {
+					return nil, err
+				}
+				break
+			}
+		}
+		if found {
+			chosen[field] = current
+		}
+	}
+	if len(chosen) == 0 {
+		return nil, fmt.Errorf("the value for the fingerprint has none of the fields %q", fields)
+	}
+	return json.Marshal(chosen)
+}
+
+var withoutSeparators = strings.NewReplacer("_", "", "-", "", " ", "")
+
+// checkSpelling returns an error if an object has the absent member name in another spelling, and
+// that spelling is not selected too.
+func checkSpelling(name string, members map[string]json.RawMessage, fields []string) error {
+	selected := "." + strings.Join(fields, ".") + "."
+	for other := range members {
+		if strings.EqualFold(withoutSeparators.Replace(other), withoutSeparators.Replace(name)) && !strings.Contains(selected, "."+other+".") {
+			return fmt.Errorf("the fingerprint selects the field %q, but the request calls it %.64q: use that name", name, other)
+		}
+	}
+	return nil
+}
+
+// checkField returns an error if no value of the type t has the selected field. certain is false if
+// the type does not tell, as with a map.
+func checkField(t reflect.Type, field string) (certain bool, err error) {
+	for name := range strings.SplitSeq(field, ".") {
+		t = shape.Deref(t)
+		if t.Kind() != reflect.Struct || marshalMethod(t, true) != "" {
+			return false, nil
+		}
+
+		m := findMember(t, name)
+		if m == nil {
+			return false, fmt.Errorf("the fingerprint selects the field %q, but the JSON of %v has no member %q: use one of %q", field, t, name, keysOf(t))
+		}
+		t = m.Type
+	}
+	return true, nil
+}
+
+func findMember(t reflect.Type, key string) *member {
+	for _, m := range membersOf(t) {
+		if m.inJSON() && m.key == key {
+			return &m
+		}
+	}
+	return nil
+}
+
+func keysOf(t reflect.Type) (keys []string) {
+	for _, m := range membersOf(t) {
+		if m.inJSON() {
+			keys = append(keys, m.key)
+		}
+	}
+	return keys
+}
+
+// selected corrects doc, the result of [selectFields] for the request v.
+func (c *correction) selected(v reflect.Value, doc map[string]node, fields []string, at place) error {
+	for _, field := range fields {
+		certain, err := checkField(v.Type(), field)
+		if err != nil {
+			return err
+		}
+		if _, present := doc[field]; !present && !certain {
+			c.ignored = append(c.ignored, fmt.Sprintf("a request has no field %q for its fingerprint: check the name, unless the field is optional", field))
+		}
+	}
+
+	for field, part := range doc {
+		value, inner := v, at
+		for name := range strings.SplitSeq(field, ".") {
+			value, inner = descend(value, name, inner)
+		}
+		corrected, err := c.value(value, part, inner)
+		if err != nil {
+			return err
+		}
+		doc[field] = corrected
+	}
+	return nil
+}
+
+// descend returns the part of v that has the given name in JSON. It returns the zero Value if a
+// method has written that part.
+func descend(v reflect.Value, name string, at place) (reflect.Value, place) {
+	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+		at.addressable = v.Kind() == reflect.Pointer
+		v = v.Elem()
+	}
+	switch {
+	case !v.IsValid() || marshalMethod(v.Type(), at.addressable) != "":
+	case v.Kind() == reflect.Struct:
+		if m := findMember(v.Type(), name); m != nil {
+			return shape.Field(v, m.Index), at.inside("."+m.Name, at.addressable || m.indirect)
+		}
+	case v.Kind() == reflect.Map:
+		for key, element := range v.Seq2() {
+			if keyText(key) == name {
+				return element, at.inside("."+name, false)
+			}
+		}
+	}
+	return reflect.Value{}, at
+}

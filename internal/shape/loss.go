@@ -1,0 +1,155 @@
+package shape
+
+import (
+	"math"
+	"reflect"
+	"slices"
+	"time"
+)
+
+// MayLose reports whether an encoding of exported fields may lose data of a value of t: whether t
+// contains unexported fields, fields that are no plain data, or types that encode themselves.
+func MayLose(t reflect.Type) bool { return mayLose(t) }
+
+var mayLose = Cached(func(t reflect.Type) bool {
+	return Contains(t, func(t reflect.Type) bool {
+		for _, name := range [...]string{"MarshalJSON", "MarshalText", "MarshalBinary", "MarshalMsgpack", "EncodeMsgpack", "UnmarshalJSON", "GobEncode"} {
+			if _, ok := reflect.PointerTo(t).MethodByName(name); ok {
+				return true
+			}
+		}
+		return t.Kind() == reflect.Struct && slices.ContainsFunc(DataFields(t), func(f reflect.StructField) bool {
+			return Hidden(f) || f.Anonymous && f.Type.Kind() == reflect.Pointer || f.Tag.Get("json") == "-"
+		})
+	}, func(t reflect.Type) bool { return t == reflect.TypeFor[time.Time]() })
+})
+
+// maxDepth ends the comparison of values that contain themselves.
+const maxDepth = 3000
+
+// Comparison compares a value with the copy that encoding and decoding have made of it.
+type Comparison struct {
+	Tag          string // fields that have "-" in this tag are not compared
+	ExportedOnly bool   // unexported fields are not compared
+
+	depth int
+	seen  map[[2]reflect.Value]bool // the pairs of pointers that were compared
+}
+
+// Loss returns the path of the first part of original that decoded lacks or has changed, such as
+// ".Lines[].cents". The path contains no data. An empty slice or map equals a nil one, and
+// unexported fields that are zero in original are not compared.
+func (c Comparison) Loss(original, decoded reflect.Value) (path string, lost bool) {
+	if !original.IsValid() || !decoded.IsValid() {
+		return "", original.IsValid() != decoded.IsValid()
+	}
+	c.depth++
+	if original.Type() != decoded.Type() || c.depth > maxDepth {
+		return "", true
+	}
+
+	switch original.Kind() { //nolint:exhaustive // == compares the other kinds
+	case reflect.Pointer, reflect.Interface:
+		return c.lossBehind(original.Elem(), decoded.Elem())
+	case reflect.Struct:
+		return c.lossInStruct(Addressable(original), Addressable(decoded))
+	case reflect.Slice, reflect.Array, reflect.Map:
+		return c.lossInElements(original, decoded)
+	case reflect.Func, reflect.Chan:
+		return "", false
+	case reflect.Float32, reflect.Float64:
+		if math.IsNaN(original.Float()) {
+			return "", !math.IsNaN(decoded.Float())
+		}
+	}
+	return "", !original.Equal(decoded)
+}
+
+// lossBehind compares what two pointers or interfaces refer to, each pair once.
+func (c Comparison) lossBehind(original, decoded reflect.Value) (string, bool) {
+	pair := [2]reflect.Value{original, decoded}
+	shared := original.CanAddr() && decoded.CanAddr() && original.Addr().Equal(decoded.Addr())
+	if shared || c.seen[pair] {
+		return "", false
+	}
+	if c.seen == nil {
+		c.seen = map[[2]reflect.Value]bool{}
+	}
+	c.seen[pair] = true
+	return c.Loss(original, decoded)
+}
+
+func (c Comparison) lossInElements(original, decoded reflect.Value) (string, bool) {
+	if original.Len() != decoded.Len() {
+		return "", true
+	}
+	if original.Kind() == reflect.Map {
+		return c.lossInMap(original, decoded)
+	}
+	if original.Type().Elem().Kind() == reflect.Uint8 {
+		return "", !slices.Equal(Addressable(original).Bytes(), Addressable(decoded).Bytes())
+	}
+	for i := range original.Len() {
+		if path, lost := c.Loss(original.Index(i), decoded.Index(i)); lost {
+			return "[]" + path, true
+		}
+	}
+	return "", false
+}
+
+func (c Comparison) lossInMap(original, decoded reflect.Value) (string, bool) {
+	for entry := original.MapRange(); entry.Next(); {
+		if path, lost := c.Loss(entry.Value(), decoded.MapIndex(entry.Key())); lost {
+			return "[]" + path, true
+		}
+	}
+	return "", false
+}
+
+func (c Comparison) lossInStruct(original, decoded reflect.Value) (string, bool) {
+	if equal, known := equalByMethod(original, decoded); known {
+		return "", !equal
+	}
+
+	for _, f := range DataFields(original.Type()) {
+		field := Field(original, f.Index)
+		if f.Tag.Get(c.Tag) == "-" || Hidden(f) && (c.ExportedOnly || field.IsZero()) {
+			continue
+		}
+		inner := c
+		inner.ExportedOnly = c.ExportedOnly || f.Tag.Get("json") == "-" // SDKs keep the HTTP response in such a field
+		if path, lost := inner.Loss(field, Field(decoded, f.Index)); lost {
+			return "." + f.Name + path, true
+		}
+	}
+	return "", false
+}
+
+// equalByMethod compares two addressable structs with their method Equal or Cmp, because a time or
+// a number can have several representations. known is false if there is no such method.
+func equalByMethod(a, b reflect.Value) (equal, known bool) {
+	method := comparingMethod(a.Type())
+	if !method.IsValid() {
+		return false, false
+	}
+	defer func() { _ = recover() }() // the method may not accept a zero value
+
+	if method.Type().In(1).Kind() == reflect.Pointer {
+		b = b.Addr()
+	}
+	result := method.Call([]reflect.Value{a.Addr(), b})[0]
+	if result.Kind() == reflect.Bool {
+		return result.Bool(), true
+	}
+	return result.IsZero(), true
+}
+
+var comparingMethod = Cached(func(t reflect.Type) reflect.Value {
+	for _, name := range [...]string{"Equal", "Cmp"} {
+		m, ok := reflect.PointerTo(t).MethodByName(name)
+		if ok && Opaque(t) && m.Type.NumIn() == 2 && Deref(m.Type.In(1)) == t && m.Type.NumOut() == 1 {
+			return m.Func
+		}
+	}
+	return reflect.Value{}
+})

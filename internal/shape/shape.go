@@ -1,0 +1,164 @@
+// Package shape finds the data in a Go value that an encoding does not see, such as unexported
+// fields. Fingerprints use it to tell requests apart, and codecs to notice what a replay would lack.
+package shape
+
+import (
+	"context"
+	"reflect"
+	"runtime"
+	"slices"
+	"sync"
+)
+
+// Cached returns a function that remembers the result of f for each type.
+func Cached[T any](f func(reflect.Type) T) func(reflect.Type) T {
+	var results sync.Map
+	return func(t reflect.Type) T {
+		result, ok := results.Load(t)
+		if !ok {
+			result, _ = results.LoadOrStore(t, f(t))
+		}
+		return result.(T) //nolint:forcetypeassert // nothing else is stored
+	}
+}
+
+// Fields returns the fields of the struct t.
+func Fields(t reflect.Type) []reflect.StructField {
+	fields := make([]reflect.StructField, t.NumField())
+	for i := range fields {
+		fields[i] = t.Field(i)
+	}
+	return fields
+}
+
+// Addressable returns v, or a copy of v if v has no address.
+func Addressable(v reflect.Value) reflect.Value {
+	if v.CanAddr() {
+		return v
+	}
+	copied := reflect.New(v.Type()).Elem()
+	copied.Set(v)
+	return copied
+}
+
+// Field returns a field of the struct v, so that its methods can be called even if it is not
+// exported. It returns the zero Value if the field belongs to an embedded pointer that is nil. The
+// caller must not change the field.
+func Field(v reflect.Value, index []int) reflect.Value {
+	field, err := Addressable(v).FieldByIndexErr(index)
+	if err != nil || field.CanInterface() {
+		return field
+	}
+	return reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem()
+}
+
+// Deref returns the type that t points to, or t if it is no pointer.
+func Deref(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
+}
+
+// Hidden reports whether f is unexported, and is not an embedded struct, whose fields are promoted.
+func Hidden(f reflect.StructField) bool {
+	return !f.IsExported() && (!f.Anonymous || Deref(f.Type).Kind() != reflect.Struct)
+}
+
+// Opaque reports whether t is a struct that has content, but no exported field.
+func Opaque(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && t.Size() > 0 && !slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
+		return f.IsExported() && (!f.Anonymous || Deref(f.Type).Kind() != reflect.Struct)
+	})
+}
+
+// NoData reports whether the values of t say nothing about a request or a result: locks, loggers,
+// contexts, and the metadata that the AWS SDK adds to each response.
+func NoData(t reflect.Type) bool {
+	base := Deref(t)
+	switch base.PkgPath() {
+	case "sync":
+		return base.Name() != "Map"
+	case "log", "log/slog":
+		return base.Name() == "Logger"
+	case "context", "github.com/aws/smithy-go/middleware":
+		return true
+	}
+	return t.Kind() == reflect.Interface && t.Implements(reflect.TypeFor[context.Context]())
+}
+
+// DataFields returns the fields of the struct t that may hold data. It leaves out those of
+// [NoData], the bookkeeping of protobuf messages, and unexported fields with the tag "-".
+func DataFields(t reflect.Type) []reflect.StructField { return dataFields(t) }
+
+var dataFields = Cached(func(t reflect.Type) []reflect.StructField {
+	isMessage := t.NumField() > 0 && t.Field(0).Type.PkgPath() == "google.golang.org/protobuf/internal/impl"
+	return slices.DeleteFunc(Fields(t), func(f reflect.StructField) bool {
+		switch {
+		case f.Name == "_", f.Type.Size() == 0, NoData(f.Type):
+			return true
+		case !Hidden(f):
+			return false
+		case isMessage:
+			return f.Tag.Get("protobuf") == "" && f.Tag.Get("protobuf_oneof") == ""
+		}
+		return f.Tag.Get("json") == "-" || f.Tag.Get("msgpack") == "-"
+	})
+})
+
+// Contains reports whether t or a type inside it matches. It does not look at or into the types for
+// which skip returns true.
+func Contains(t reflect.Type, match, skip func(reflect.Type) bool) bool {
+	seen := map[reflect.Type]bool{}
+	for queue := []reflect.Type{t}; len(queue) > 0; queue = queue[1:] {
+		next := queue[0]
+		if seen[next] || skip(next) {
+			continue
+		}
+		if match(next) {
+			return true
+		}
+		seen[next] = true
+
+		switch next.Kind() { //nolint:exhaustive // other kinds contain no types
+		case reflect.Pointer, reflect.Slice, reflect.Array:
+			queue = append(queue, next.Elem())
+		case reflect.Map:
+			queue = append(queue, next.Key(), next.Elem())
+		case reflect.Struct:
+			for _, f := range DataFields(next) {
+				queue = append(queue, f.Type)
+			}
+		}
+	}
+	return false
+}
+
+// Promoted reports whether t is a struct whose named method is that of an embedded field. It
+// recognises such a method by its compiler-generated wrapper.
+func Promoted(t reflect.Type, method string) bool {
+	if t.Kind() != reflect.Struct || !slices.ContainsFunc(Fields(t), func(f reflect.StructField) bool { return Provides(f, method) }) {
+		return false
+	}
+	for _, t := range [...]reflect.Type{t, reflect.PointerTo(t)} {
+		m, ok := t.MethodByName(method)
+		if !ok {
+			continue
+		}
+		f := runtime.FuncForPC(m.Func.Pointer())
+		if f == nil {
+			return false
+		}
+		if file, _ := f.FileLine(f.Entry()); file != "<autogenerated>" {
+			return false
+		}
+	}
+	return true
+}
+
+// Provides reports whether f is an embedded field that has the named method.
+func Provides(f reflect.StructField, method string) bool {
+	_, ofValue := f.Type.MethodByName(method)
+	_, ofPointer := reflect.PointerTo(f.Type).MethodByName(method)
+	return f.Anonymous && (ofValue || ofPointer)
+}
