@@ -1,5 +1,5 @@
 // Package classification_test causes errors on real servers, and checks that idem recognises
-// their kinds. It is a separate package because it imports every driver.
+// their kinds. It also checks the requests and results of the same clients.
 package classification_test
 
 import (
@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rcrowley/go-metrics"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
@@ -23,7 +25,10 @@ import (
 	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
-func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	metrics.UseNilMetrics = true // the meters of sarama start a goroutine that never ends
+	leaks.VerifyTestMain(m)
+}
 
 const (
 	domain    = idem.KindDomain

@@ -13,6 +13,9 @@ func textKind(err error) Kind {
 	if kind, ok := wholeTexts[text]; ok {
 		return kind
 	}
+	if strings.HasPrefix(text, "memcache: ") && strings.Contains(text, "SERVER_ERROR out of memory") {
+		return Full
+	}
 	for _, prefix := range transientPrefixes {
 		if strings.HasPrefix(text, prefix) {
 			return Unavailable
@@ -100,7 +103,6 @@ var transientPrefixes = []string{
 	"redigo: connection ", "redigo: closed", "redigo: get on closed pool",
 
 	"memcache: server error", "memcache: no servers ", "memcache: connect timeout", "memcache: compare-and-swap conflict",
-	`memcache: unexpected response line from "set": "SERVER_ERROR out of memory`,
 
 	"gocql: no response received", "gocql: too many query timeouts", "gocql: connection closed", "gocql: no streams available",
 	"gocql: no hosts available", "gocql: unable to create session", "no connections were made when creating the session",
