@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/outcome/envelope"
@@ -48,6 +49,7 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	if c.typ, err = c.op.resultType(w.resultType(), c.settings); err != nil {
 		return c.info(), c.fail(ErrConfig, err)
 	}
+	c.reportIgnored(ctx, r.ignored)
 	c.former = r.former
 	stored, err := c.followFirstFormat(ctx, r.storedKey(c.op, key), &r, opts)
 	if err != nil {
@@ -203,16 +205,19 @@ func (c *call) decode(w work, f func(v any) error) error {
 
 // encode returns the bytes to store for an outcome: the failure if there is one, otherwise the
 // value. The result whole is true only if the bytes contain the value.
-func (c *call) encode(key driver.Key, value any, failure error, short bool) (stored []byte, whole bool) {
+func (c *call) encode(key driver.Key, value any, failed error, short bool) (stored []byte, whole bool) {
 	f := &c.op.format
 	var err error
 	switch {
-	case failure != nil:
-		stored, err = f.Failure(key, c.settings.codec, failure, short)
+	case failed != nil:
+		stored, err = f.Failure(key, c.settings.codec, failed, short)
 	case short:
 		return f.Omitted(key), false
 	default:
 		stored, whole, err = f.Result(key, c.settings.codec, c.typ, value)
+	}
+	if whole {
+		c.reportLoss(key, c.typ, value, stored)
 	}
 	if err != nil {
 		c.Notify(context.Background(), engine.Notice{
@@ -227,6 +232,9 @@ func (c *call) Reconcile(ctx context.Context, key driver.Key) engine.Finding {
 	o, err := c.settings.reconcile(ctx, c.key)
 	if err != nil {
 		return engine.Finding{Err: err}
+	}
+	if failure.Interrupted(ctx, o.err) {
+		return engine.Finding{Err: o.err}
 	}
 	if o.action == driver.ResolveNotRun {
 		return engine.Finding{NotRun: true}

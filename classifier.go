@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
@@ -83,7 +82,7 @@ func (c *call) IsDomain(ctx context.Context, err error) bool {
 		return false
 	}
 	if run, ok := FromContext(ctx); ok && c.storesFailures() {
-		run.reportUnclassified(ctx, err)
+		run.call().reportUnclassified(ctx, err)
 	}
 	return true
 }
@@ -91,20 +90,6 @@ func (c *call) IsDomain(ctx context.Context, err error) bool {
 // storesFailures reports whether the call stores a failure of KindDomain.
 func (c *call) storesFailures() bool {
 	return engine.Decide(c.op.guarantee, c.settings.Policy, engine.FailedDomain) == engine.Store
-}
-
-// reportUnclassified sends [NoticeUnclassified], unless the operation has sent it for the type of
-// err. The notice leaves out the text of err, which may contain personal data.
-func (a *Attempt) reportUnclassified(ctx context.Context, err error) {
-	c := a.call()
-	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
-	if _, reported := c.op.unclassified.LoadOrStore(name, true); reported {
-		return
-	}
-
-	remedy := fmt.Errorf("idem does not know this error of type %s, and stores it as a permanent failure: "+
-		"return idem.Transient(err) if a retry may succeed and idem.Permanent(err) if not, or use WithClassifier", name)
-	c.Notify(ctx, engine.Notice{Kind: engine.NoticeUnclassified, Fence: a.Fence(), Attempt: a.Number(), Err: remedy})
 }
 
 // classify returns the kind of the failure of a function that ran with ctx, or KindUnknown if nobody

@@ -98,6 +98,10 @@ const (
 	// NoticeUnclassified says that a failure is stored as permanent only because idem does not know
 	// its error. It is sent once for each operation and type of error; see [ClassifierFunc].
 	NoticeUnclassified = NoticeKind(engine.NoticeUnclassified)
+
+	// NoticeIgnoredField says that a field of a request is not compared, or that a field of a result
+	// is not stored. It is sent once for each operation and field.
+	NoticeIgnoredField = NoticeKind(engine.NoticeIgnoredField)
 )
 
 // String returns the kind as a short phrase.
@@ -121,6 +125,8 @@ func (k NoticeKind) String() string {
 		return "not resumed"
 	case NoticeUnclassified:
 		return "unclassified error"
+	case NoticeIgnoredField:
+		return "ignored field"
 	default:
 		return "notice"
 	}
@@ -145,7 +151,7 @@ func (c *call) Notify(ctx context.Context, n engine.Notice) {
 			c.op.log().LogAttrs(ctx, slog.LevelError, "idem: the function Observer.Notice panicked", slog.String("error", err.Error()))
 		}
 	}
-	if kind != NoticeLeaseLost && kind != NoticeNotRecorded && kind != NoticeFailedOpen && kind != NoticeNotResumed && kind != NoticeUnclassified {
+	if kind == NoticeWaiting || kind == NoticeTakeover || kind == NoticeRetry || kind == NoticeResumed {
 		return
 	}
 	attrs := []slog.Attr{

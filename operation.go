@@ -38,7 +38,7 @@ type Operation struct {
 	format         outcome.Format
 	typeNames      map[reflect.Type][]string // set by WithTypeName: the name that is stored, then the former ones
 	types          *sync.Map                 // from reflect.Type to *outcome.Type, for the codec of the operation
-	unclassified   *sync.Map                 // the names of the error types that NoticeUnclassified has reported
+	reported       *sync.Map                 // the texts that reportOnce has sent
 	logger         *slog.Logger              // nil: slog.Default()
 	cacheSize      int                       // of the local cache; 0: off
 
@@ -88,7 +88,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 	if err := op.checkDefaults(); err != nil {
 		return nil, configError(alias, "%w", err)
 	}
-	op.unclassified = new(sync.Map)
+	op.reported = new(sync.Map)
 	op.wrapped = new(sync.Map)
 	op.resetTypeCache()
 	op.scope, op.nestedScope = identity.JoinScope(op.space), identity.AppendPart("", op.space)

@@ -50,6 +50,7 @@ type request struct {
 	scope       string // the stored form of the nested scopes, before it is shortened; empty: none
 	fingerprint []byte
 	former      formerFingerprints
+	ignored     []string // see [identity.Fingerprints]
 	fence       int64
 	input       *inputOption // nil: the call cannot be resumed
 	generation  int64        // see [engine.Call]
@@ -79,6 +80,7 @@ func (r *request) add(o any, op *Operation) (err error) {
 		var found identity.Fingerprints
 		found, err = o(op.fingerprintKey)
 		r.fingerprint, r.former.ofLibrary = found.Current, found.Former
+		r.ignored = found.Ignored
 	case formerFingerprintOption:
 		r.former.ofProgram = append(r.former.ofProgram, o)
 		err = errIfNil("WithFormerFingerprint", o == nil)

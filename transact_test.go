@@ -155,6 +155,34 @@ func TestFunctionRunsAgainAfterADeadlock(t *testing.T) {
 	l.wantOnce(t, op)
 }
 
+func TestResultThatIsTooLargeInTheLastRunEndsTheCall(t *testing.T) {
+	t.Parallel()
+	const maxRuns = 10
+	synctest.Test(t, func(t *testing.T) {
+		store := &outgrown{undecided: undecided{Store: newMemory(t), again: true}, conflicts: maxRuns - 1}
+		err := idem.Do(t.Context(), "pay-42", endsWith(nil), idem.On(operationOn(t, store, idem.ExactlyOnce)))
+		wantError(t, err, idem.ErrStore)
+		if store.runs != maxRuns {
+			t.Errorf("got %d runs, want %d", store.runs, maxRuns)
+		}
+	})
+}
+
+// outgrown is a store whose first transactions conflict, and whose later ones are too large.
+type outgrown struct {
+	undecided
+
+	conflicts int
+}
+
+func (o *outgrown) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	res, _ := o.undecided.Transact(ctx, p, fn)
+	if o.runs <= o.conflicts {
+		return res, driver.ErrConflict
+	}
+	return res, driver.ErrTooLarge
+}
+
 func TestAttemptThatWasRolledBackKeepsItsFence(t *testing.T) {
 	t.Parallel()
 	l := newLedger(t)

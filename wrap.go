@@ -19,14 +19,14 @@ type KeyFunc[In any] func(in In) (string, error)
 //
 //	idem.KeyOf(func(o Order) int64 { return o.ID })
 //
-// If the key is empty or 0, the call returns [ErrInvalidKey]. Write the KeyFunc yourself if it can
-// fail, or if the key has several parts; see [JoinKey].
+// If the key is empty, 0 or an unset ID such as the nil UUID, the call returns [ErrInvalidKey].
+// Write the KeyFunc yourself if it can fail, or if the key has several parts; see [JoinKey].
 func KeyOf[In any, K ~string | ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64](
 	part func(in In) K,
 ) KeyFunc[In] {
 	return func(in In) (string, error) {
 		switch v := reflect.ValueOf(part(in)); {
-		case v.IsZero():
+		case v.IsZero(), v.Kind() == reflect.String && identity.Unset(v.String()):
 			return "", nil
 		case v.CanInt():
 			return strconv.FormatInt(v.Int(), 10), nil

@@ -11,7 +11,7 @@ import (
 // a value is stored as an extension of type extBigFloat, which holds the result of GobEncode.
 
 func writeBigFloat(e *encoder, v reflect.Value) error {
-	f, _ := shape.Addressable(v).Addr().Interface().(*big.Float)
+	f, _ := reflect.TypeAssert[*big.Float](shape.Addressable(v).Addr())
 	if parsed, ok := new(big.Float).SetString(f.Text('g', -1)); ok && parsed.Cmp(f) == 0 {
 		return writeItself(e, v)
 	}
@@ -34,6 +34,6 @@ func readBigFloat(d *decoder, v reflect.Value) error {
 	if body[0] != extBigFloat {
 		return mismatch("another extension", v.Type())
 	}
-	f, _ := v.Addr().Interface().(*big.Float)
+	f, _ := reflect.TypeAssert[*big.Float](v.Addr())
 	return f.GobDecode(body[1:])
 }

@@ -30,6 +30,16 @@ const untaggedTypes = 6
 // dynamicTag is what precedes the index of the type.
 var dynamicTag = []byte{0x92, formExt1, extDynamic}
 
+// dynamicCost returns about how many bytes of memory a value of t takes behind an interface, without
+// its elements.
+func dynamicCost(t reflect.Type) int {
+	const emptyContainer = 32
+	if t.Kind() == reflect.Map || t.Kind() == reflect.Slice {
+		return emptyContainer
+	}
+	return int(t.Size())
+}
+
 func writeDynamic(e *encoder, v reflect.Value) error {
 	if v.IsNil() {
 		e.out = append(e.out, formNil)
@@ -40,7 +50,7 @@ func writeDynamic(e *encoder, v reflect.Value) error {
 	if index < 0 {
 		return &fieldError{typ: v.Type(), instead: "in an interface, it would come back with another type: use a field of a concrete type"}
 	}
-	e.cost += int(v.Type().Size())
+	e.cost += dynamicCost(v.Type())
 
 	isNil := (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.IsNil()
 	if index < untaggedTypes && !isNil {
@@ -68,7 +78,7 @@ func readDynamic(d *decoder, v reflect.Value) error {
 		t = dynamicTypes[rest[0]]
 		d.data = rest[1:]
 	}
-	if err := d.take(1, int(t.Size())); err != nil {
+	if err := d.take(1, dynamicCost(t)); err != nil {
 		return err
 	}
 

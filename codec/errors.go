@@ -1,7 +1,6 @@
 package codec
 
 import (
-	"errors"
 	"fmt"
 	"reflect"
 )
@@ -26,11 +25,7 @@ func refuse(t reflect.Type, instead string) error { return &fieldError{typ: t, i
 
 // within puts outer before the path of err, if err has one.
 func within(outer string, err error) error {
-	if err == nil {
-		return nil
-	}
-	var field *fieldError
-	if errors.As(err, &field) {
+	if field, ok := err.(*fieldError); ok { //nolint:errorlint // the text of a wrapped error is already fixed
 		field.path = outer + field.path
 	}
 	return err

@@ -30,7 +30,7 @@ func targets() []any {
 	return []any{
 		new([]wide), new([]*wide), new([]string), new([][]byte), new([]float64), new(map[string]string), new(map[int]wide),
 		new(string), new([]byte), new(wide), new(big.Int), new(time.Time), new(struct{ A []wide }),
-		new([]map[string]wide), new(zoned), new([]time.Time), new(node), new(mapper), new([]any), new(map[string]any), new([]Fee), new([]*[]int),
+		new([]map[string]wide), new(zoned), new([]time.Time), new(node), new(mapper), new([]Fee), new([]*[]int),
 	}
 }
 

@@ -70,7 +70,7 @@ func callMethod(v reflect.Value, of reflect.Type, args ...reflect.Value) (result
 		}
 	}()
 	results = v.Addr().Convert(of).Method(0).Call(args)
-	err, _ = results[len(results)-1].Interface().(error)
+	err, _ = reflect.TypeAssert[error](results[len(results)-1])
 	return results, err
 }
 

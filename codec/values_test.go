@@ -154,7 +154,7 @@ func TestFieldThatTheTypeDoesNotShowIsLeftOut(t *testing.T) {
 
 type labels struct{ all map[string]any }
 
-func (l labels) EncodeMsgpack(e *msgpack.Encoder) error  { return e.Encode(l.all) }
+func (l *labels) EncodeMsgpack(e *msgpack.Encoder) error { return e.Encode(l.all) }
 func (l *labels) DecodeMsgpack(d *msgpack.Decoder) error { return d.Decode(&l.all) }
 
 func TestExtensionInPlaceOfAMapAllocatesLittle(t *testing.T) { //nolint:paralleltest // it measures allocations
@@ -183,5 +183,15 @@ func TestTimestampThatBeginsLikeAMapIsRead(t *testing.T) {
 	testenv.Must(t, codec.MessagePack().Decode(data, &got))
 	if at, _ := got.all["at"].(time.Time); !at.Equal(want) {
 		t.Errorf("got %v, want %v", at, want)
+	}
+}
+
+// A map with one entry has room for eight, so small maps take more than other values.
+func TestHostileDocumentAllocatesInProportion(t *testing.T) { //nolint:paralleltest // it measures allocations
+	for _, data := range hostileMessagePack() {
+		got := allocated(func() { _ = codec.MessagePack().Decode(data, new(any)) })
+		if want := 2 * allowed(len(data)); got > want {
+			t.Fatalf("%d bytes (% .20x …): got %d allocated bytes, want at most %d", len(data), data, got, want)
+		}
 	}
 }

@@ -112,3 +112,10 @@ func FuzzOpen(f *testing.F) {
 		}
 	})
 }
+
+func TestNilOptionIsAnError(t *testing.T) {
+	t.Parallel()
+	if _, err := zstd.New(nil); err == nil {
+		t.Error("got no error, want one")
+	}
+}

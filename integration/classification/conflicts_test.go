@@ -38,7 +38,9 @@ func TestErrorNumbersOfMySQLClustersAndLimitsAreTransient(t *testing.T) {
 func TestConflictOfGoRedisIsTransient(t *testing.T) {
 	t.Parallel()
 	ctx, key := t.Context(), testenv.UniqueName()
-	client := goredis.NewClient(&goredis.Options{Addr: testenv.Backend(t, testenv.Redis)})
+	options, err := goredis.ParseURL(testenv.Backend(t, testenv.Redis))
+	testenv.Must(t, err)
+	client := goredis.NewClient(options)
 	defer func() { _ = client.Close() }()
 
 	missing := client.Get(ctx, key).Err()
@@ -57,7 +59,7 @@ func TestConflictOfGoRedisIsTransient(t *testing.T) {
 func TestRedigoErrors(t *testing.T) {
 	t.Parallel()
 	address := testenv.Backend(t, testenv.Redis)
-	pool := redigo.Pool{MaxActive: 1, Dial: func() (redigo.Conn, error) { return redigo.Dial("tcp", address) }}
+	pool := redigo.Pool{MaxActive: 1, Dial: func() (redigo.Conn, error) { return redigo.DialURL(address) }}
 	c := pool.Get()
 	defer func() { _ = c.Close() }()
 

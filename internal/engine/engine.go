@@ -191,6 +191,7 @@ const (
 	NoticeResumed                            // an unfinished function runs again
 	NoticeNotResumed                         // an unfinished function cannot be resumed, or the input of a call was not stored
 	NoticeUnclassified                       // a failure is stored although nobody has classified it
+	NoticeIgnoredField                       // a part of a request is not compared, or a part of a result is not stored
 )
 
 // Notice is an event during a call.

@@ -16,12 +16,11 @@ var recognisers = [...]func(error) Kind{
 // Classify returns the [driver.FailureKind] of an error that a function has returned, or
 // KindUnknown. If any error inside err is transient, so is err: part of the work has no answer.
 func Classify(err error) driver.FailureKind {
-	if isNetworkOrSystem(err) {
-		return driver.KindInfrastructure
-	}
-
 	kind := driver.KindUnknown
 	for _, part := range parts(err) {
+		if isNetworkOrSystem(part) {
+			return driver.KindInfrastructure
+		}
 		for _, recognise := range recognisers {
 			switch recognise(part) {
 			case Refused, Full, Unavailable, Denied, Aborted, Lost:
@@ -72,7 +71,7 @@ func causes(err error) []error {
 	var inner []error
 	if list := reflect.ValueOf(err); list.Kind() == reflect.Slice { // the errors of a batch
 		for i := range list.Len() {
-			if one, ok := list.Index(i).Interface().(error); ok {
+			if one, ok := reflect.TypeAssert[error](list.Index(i)); ok {
 				inner = append(inner, one)
 			}
 		}

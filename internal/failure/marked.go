@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -85,7 +86,7 @@ func Interrupted(ctx context.Context, err error) bool {
 	if reflect.ValueOf(cause).Comparable() {
 		return errors.Is(err, cause)
 	}
-	// errors.Is does not find an error that contains a slice or a map.
-	_, found := find(err, func(err error) (struct{}, bool) { return struct{}{}, reflect.DeepEqual(err, cause) })
-	return found
+	return slices.ContainsFunc(parts(err), func(part error) bool {
+		return reflect.DeepEqual(part, cause) //nolint:govet // errors.Is does not find an error that contains a slice or a map
+	})
 }

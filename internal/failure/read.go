@@ -8,7 +8,7 @@ import (
 // read returns the values that err has at the given paths. A path consists of exported fields and
 // of methods without arguments, for example "GRPCStatus().Code()". A slice stands for its elements.
 func read(err error, paths ...string) []reflect.Value {
-	var found []reflect.Value
+	var found []reflect.Value //nolint:prealloc // most errors have none of the paths
 	for _, path := range paths {
 		found = append(found, follow(reflect.ValueOf(err), path)...)
 	}

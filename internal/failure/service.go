@@ -77,7 +77,7 @@ func asksForRetry(err error) bool {
 		if !v.CanConvert(reflect.TypeOf(header)) {
 			continue
 		}
-		header, _ = v.Convert(reflect.TypeOf(header)).Interface().(textproto.MIMEHeader)
+		header, _ = reflect.TypeAssert[textproto.MIMEHeader](v.Convert(reflect.TypeOf(header)))
 		if header.Get("Retry-After") != "" || header.Get("Stripe-Should-Retry") == "true" {
 			return true
 		}

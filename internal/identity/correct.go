@@ -117,7 +117,7 @@ func (c *correction) entries(v reflect.Value, object map[string]node, at place) 
 
 // keyText returns the name that encoding/json has given to the key of a map.
 func keyText(key reflect.Value) string {
-	marshaler, ok := key.Interface().(encoding.TextMarshaler)
+	marshaler, ok := reflect.TypeAssert[encoding.TextMarshaler](key)
 	switch {
 	case key.Kind() == reflect.String:
 		return key.String()
@@ -156,7 +156,7 @@ func (c *correction) structure(v reflect.Value, doc node, at place) (node, error
 	method := marshalMethod(t, at.addressable)
 	switch {
 	case t == timeType, method == "" && t.ConvertibleTo(timeType):
-		instant, _ := v.Convert(timeType).Interface().(time.Time)
+		instant, _ := reflect.TypeAssert[time.Time](v.Convert(timeType))
 		return c.replace(doc, instant.UTC().Format(time.RFC3339Nano)), nil
 	case t == locationType:
 		return c.replace(doc, fmt.Sprint(v.Addr().Interface())), nil

@@ -134,10 +134,10 @@ func TestRightFingerprintStaysThatOfItsJSON(t *testing.T) {
 	t.Parallel()
 	type excluded struct {
 		Cents int64
-		cache int64 `json:"-"` //nolint:govet,revive // idem reads the tag
+		cache int64 `json:"-"` //nolint:revive // idem reads the tag
 	}
 	type guarded struct {
-		sync.Mutex
+		sync.Mutex //nolint:embeddedstructfieldcheck // programs do this
 
 		Cents int64
 	}
@@ -209,12 +209,12 @@ func TestUnselectedAndOmittedFieldsAreNoError(t *testing.T) {
 	t.Parallel()
 	request := struct {
 		To     string
-		Coupon string `json:",omitempty"`
+		Coupon string `json:"coupon,omitempty"`
 		Hook   struct{ call func() }
 	}{To: "ann"}
 	request.Hook.call = func() {}
 
-	got := fingerprints(t, request, "To", "Coupon")
+	got := fingerprints(t, request, "To", "coupon")
 	if want := ofJSON(t, request, "To"); !bytes.Equal(got.Current, want) || got.Ignored != nil {
 		t.Errorf("got %x and %q, want %x and no report", got.Current, got.Ignored, want)
 	}

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -68,3 +69,9 @@ func UUID(parts ...string) string {
 
 // Blank reports whether s is empty or contains only white space.
 func Blank(s string) bool { return strings.TrimSpace(s) == "" }
+
+// unsetID matches the zero value of a UUID, an xid, an ObjectID, a ULID and a KSUID.
+var unsetID = regexp.MustCompile(`^(?:urn:uuid:|\{|ObjectID\(")?(?:0{8}(?:-0{4}){3}-0{12}|0{20}|0{24}|0{26}|0{27}|0{32})(?:\}|"\))?$`)
+
+// Unset reports whether key is the text of an ID that nobody has set, such as the nil UUID.
+func Unset(key string) bool { return strings.Contains(key, "00000000") && unsetID.MatchString(key) }

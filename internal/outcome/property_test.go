@@ -91,7 +91,7 @@ var leaves = []reflect.Type{
 
 // bad lists types that cannot be stored.
 var bad = []reflect.Type{
-	reflect.TypeFor[any](), reflect.TypeFor[chan int](), reflect.TypeFor[func()](), reflect.TypeFor[error](), reflect.TypeFor[complex128](),
+	reflect.TypeFor[chan int](), reflect.TypeFor[func()](), reflect.TypeFor[error](), reflect.TypeFor[complex128](),
 }
 
 func (g maker) typ(depth int) reflect.Type {
@@ -164,6 +164,9 @@ func (g maker) fill(v reflect.Value, depth int) {
 		if g.one(4) > 0 {
 			v.Set(reflect.New(v.Type().Elem()))
 			g.fill(v.Elem(), depth)
+			if kind := v.Elem().Kind(); g.json && (kind == reflect.Slice || kind == reflect.Map) && v.Elem().IsNil() {
+				v.SetZero() // JSON has only one null
+			}
 		}
 	case reflect.Struct:
 		for _, f := range v.Fields() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/outcome/envelope"
+	"github.com/idem-go/idem/internal/shape"
 )
 
 // Type describes how a codec stores the results of a type.
@@ -16,7 +17,8 @@ type Type struct {
 	Name   string   // stored with each result
 	Former []string // other names under which its results may be stored
 
-	head []byte // the first bytes of each stored result
+	head  []byte      // the first bytes of each stored result
+	lossy codec.Codec // the codec, if it may lose a part of a result; see [Format.Loss]
 }
 
 // NewType returns the Type of t, which is stored under the given name. It returns an
@@ -27,7 +29,11 @@ func NewType(c codec.Codec, t reflect.Type, name string, former ...string) (*Typ
 			return nil, err
 		}
 	}
-	return &Type{Name: name, Former: former, head: envelope.AppendHeader(nil, envelope.Value, c.Name(), name, "")}, nil
+	known := &Type{Name: name, Former: former, head: envelope.AppendHeader(nil, envelope.Value, c.Name(), name, "")}
+	if (c == codec.MessagePack() || c == codec.JSON()) && shape.MayLose(t) {
+		known.lossy = c
+	}
+	return known, nil
 }
 
 // Cut strips the header from an encoded outcome and returns the payload. ok is false if the outcome

@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"google.golang.org/genproto/googleapis/rpc/code"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/transports/internal/handler"
@@ -50,20 +49,8 @@ func (i *Interceptor[Req, Res]) Call(
 	if err != nil {
 		return res, i.fail(ctx, fmt.Errorf("the request of %s has no fingerprint: %w", name, err))
 	}
-	opts = append(opts, idem.WithFingerprintBytes(fingerprint), firstFormatFingerprint(fingerprint))
+	opts = append(opts, fingerprint...)
 	return i.run(ctx, m.operation, keys[0], func(ctx context.Context) (Res, error) { return handle(ctx, req) }, opts)
-}
-
-// fingerprint returns the fingerprint of the request. It includes the types of the messages,
-// because methods can share keys, and messages of two types can have the same bytes.
-func (i *Interceptor[Req, Res]) fingerprint(ctx context.Context, m method, req Req) ([]byte, error) {
-	message, ok := i.protocol.Message(req).(proto.Message)
-	if !ok {
-		return nil, fmt.Errorf("%T is not a message", i.protocol.Message(req))
-	}
-	request, err := i.Fingerprint(ctx, message)
-	types := fmt.Sprintf("%s\x00%s\x00", message.ProtoReflect().Descriptor().FullName(), m.response)
-	return append([]byte(types), request...), err
 }
 
 // run runs the handler, unless the key already has an outcome.

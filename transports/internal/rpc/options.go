@@ -18,10 +18,10 @@ const KeyEntry = "idempotency-key"
 type Config[Req any] struct {
 	KeyEntry      string
 	OptionalKey   bool
-	Principal     func(context.Context, Req) (string, error) // nil: all clients share their keys
-	SharedKeys    bool                                       // WithoutPrincipal was given: log no warning
-	Fingerprint   func(context.Context, proto.Message) ([]byte, error)
-	Final, Failed func(code uint32) bool // not called for the code OK
+	Principal     func(context.Context, Req) (string, error)           // nil: all clients share their keys
+	SharedKeys    bool                                                 // WithoutPrincipal was given: log no warning
+	Fingerprint   func(context.Context, proto.Message) ([]byte, error) // nil: the whole message
+	Final, Failed func(code uint32) bool                               // not called for the code OK
 	Scopes        []Scope
 	Undescribed   map[string]bool // the methods of WithServices; true: the method streams
 	Logger        *slog.Logger
@@ -35,7 +35,7 @@ type Scope struct {
 
 func newConfig[Req any](opts []Option[Req]) (Config[Req], error) {
 	c := Config[Req]{
-		KeyEntry: KeyEntry, Fingerprint: encode, Final: isFinal, Failed: func(uint32) bool { return true }, Undescribed: map[string]bool{},
+		KeyEntry: KeyEntry, Final: isFinal, Failed: func(uint32) bool { return true }, Undescribed: map[string]bool{},
 		Logger: slog.Default(),
 	}
 	for _, o := range opts {
@@ -50,11 +50,6 @@ func newConfig[Req any](opts []Option[Req]) (Config[Req], error) {
 }
 
 var errNilOption = errors.New("an option must not be nil")
-
-// encode is the default of WithFingerprint.
-func encode(_ context.Context, req proto.Message) ([]byte, error) {
-	return proto.MarshalOptions{Deterministic: true}.Marshal(req)
-}
 
 // Option configures an interceptor for servers.
 type Option[Req any] interface{ apply(c *Config[Req]) error }

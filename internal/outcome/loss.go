@@ -1,0 +1,50 @@
+package outcome
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/shape"
+)
+
+// Loss decodes stored, which [Format.Result] has made of *v, and returns the path of a part that
+// differs from *v. It returns "" if there is none, and does no work if the type shows that.
+func (f *Format) Loss(key driver.Key, t *Type, v any, stored []byte) string {
+	if t.lossy == nil {
+		return ""
+	}
+	original := reflect.ValueOf(v).Elem()
+
+	path, lost := "", true // a value that cannot be decoded is lost as a whole
+	_ = Guard(func() error {
+		plain, err := f.Open(key, stored)
+		if err != nil {
+			return err
+		}
+		payload, _ := t.Cut(plain)
+		decoded := reflect.New(original.Type())
+		if err := t.lossy.Decode(payload, decoded.Interface()); err != nil {
+			return err
+		}
+		path, lost = shape.Comparison{Tag: t.lossy.Name()}.Loss(original, decoded.Elem())
+		return nil
+	})
+	if !lost {
+		return ""
+	}
+	return BaseType(original.Type()).String() + withoutLoops(path)
+}
+
+// withoutLoops shortens a path through a type that contains itself, so that a type has few paths.
+func withoutLoops(path string) string {
+	var names []string
+	for name := range strings.SplitSeq(path, ".") {
+		if i := slices.Index(names, name); i >= 0 {
+			names = names[:i]
+		}
+		names = append(names, name)
+	}
+	return strings.Join(names, ".")
+}

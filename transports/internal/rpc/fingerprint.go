@@ -1,0 +1,93 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	"github.com/idem-go/idem"
+)
+
+// fingerprint returns the options that compare the request. They include the types of the messages,
+// because methods can share keys, and messages of two types can have the same bytes.
+func (i *Interceptor[Req, Res]) fingerprint(ctx context.Context, m method, req Req) ([]idem.ExecuteOption, error) {
+	message, ok := i.protocol.Message(req).(proto.Message)
+	if !ok {
+		return nil, fmt.Errorf("%T is not a message", i.protocol.Message(req))
+	}
+	types := fmt.Sprintf("%s\x00%s\x00", message.ProtoReflect().Descriptor().FullName(), m.response)
+
+	compute := i.Fingerprint
+	if compute == nil {
+		compute = func(_ context.Context, m proto.Message) ([]byte, error) { return encode(m) }
+	}
+	request, err := compute(ctx, message)
+	if err != nil {
+		return nil, err
+	}
+	asSent := append([]byte(types), request...)
+	if i.Fingerprint != nil || len(packedIn(message.ProtoReflect())) == 0 {
+		return []idem.ExecuteOption{idem.WithFingerprintBytes(asSent), firstFormatFingerprint(asSent)}, nil
+	}
+
+	request, err = encodeRepacked(proto.Clone(message), maxPacked)
+	return []idem.ExecuteOption{
+		idem.WithFingerprintBytes(append([]byte(types), request...)),
+		idem.WithFormerFingerprint(func() idem.ExecuteOption { return idem.WithFingerprintBytes(asSent) }),
+		firstFormatFingerprint(asSent),
+	}, err
+}
+
+func encode(m proto.Message) ([]byte, error) {
+	return proto.MarshalOptions{Deterministic: true}.Marshal(m)
+}
+
+// maxPacked is how many levels of Any are unpacked. Each level copies the bytes inside it.
+const maxPacked = 8
+
+// encodeRepacked is like encode, but first encodes the content of each Any in m again, because a
+// client writes the entries of a map in random order. Content of an unknown type stays as it is.
+func encodeRepacked(m proto.Message, levels int) ([]byte, error) {
+	if levels == 0 {
+		return encode(m)
+	}
+	for _, packed := range packedIn(m.ProtoReflect()) {
+		content, err := packed.UnmarshalNew()
+		if err != nil {
+			continue
+		}
+		packed.Value, err = encodeRepacked(content, levels-1)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return encode(m)
+}
+
+// packedIn returns the outermost Any messages in m.
+func packedIn(m protoreflect.Message) []*anypb.Any {
+	if packed, ok := m.Interface().(*anypb.Any); ok {
+		return []*anypb.Any{packed}
+	}
+
+	var found []*anypb.Any
+	for field, value := range m.Range {
+		switch {
+		case field.Message() == nil, field.IsMap() && field.MapValue().Message() == nil:
+		case field.IsMap():
+			for _, element := range value.Map().Range {
+				found = append(found, packedIn(element.Message())...)
+			}
+		case field.IsList():
+			for i := range value.List().Len() {
+				found = append(found, packedIn(value.List().Get(i).Message())...)
+			}
+		default:
+			found = append(found, packedIn(value.Message())...)
+		}
+	}
+	return found
+}
