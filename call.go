@@ -24,6 +24,7 @@ type call struct {
 	key      string    // as passed by the caller
 	typ      *outcome.Type
 	former   formerFingerprints
+	input    *inputOption // nil: the call cannot be resumed
 	steps    steps
 	timed    bool          // runTime is measured, because there is an Observer.End
 	runTime  time.Duration // how long the function ran
@@ -51,6 +52,7 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	}
 	c.reportIgnored(ctx, r.ignored)
 	c.former = r.former
+	c.input = r.input
 	stored, err := c.followFirstFormat(ctx, r.storedKey(c.op, key), &r, opts)
 	if err != nil {
 		return c.info(), err
@@ -59,7 +61,8 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 		return c.info(), c.fail(ErrConfig, err)
 	}
 	return c.observe(ctx, w, engine.Call{
-		Key: stored, Fingerprint: r.fingerprint, Settings: &c.settings.Settings, Task: w, Input: c.encodeInput(stored, r.input), Generation: r.generation,
+		Key: stored, Fingerprint: r.fingerprint, Settings: &c.settings.Settings, Task: w,
+		Resumable: r.input != nil, Input: c.encodeInput(stored, &r), Generation: r.generation,
 	})
 }
 

@@ -182,7 +182,7 @@ func (op *Operation) FailurePolicy() FailurePolicy { return FailurePolicy(op.def
 func (op *Operation) Driver() driver.Driver { return op.driver }
 
 // Drain waits until the store has confirmed all outcomes that the operation is still storing in the
-// background, and until all functions running with [WithoutCancel] have returned. Call it before
+// background, and until all resumed functions and those with [WithoutCancel] have returned. Call it before
 // the process ends, when no more calls are made: outcomes that the store has not confirmed by then
 // can be lost. If the store fails for too long, idem gives up and logs "outcome not recorded";
 // Drain does not return an error for that. If ctx ends first, Drain returns [ErrStore].

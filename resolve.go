@@ -106,7 +106,7 @@ func (op *Operation) Resolve(ctx context.Context, key string, o Outcome, opts ..
 	}
 	p := driver.ResolveParams{Action: o.action, Retention: op.defaults.Retention, Tombstone: op.defaults.Tombstone}
 	if o.action == driver.ResolveNotRun {
-		p.Retention = StepRetention
+		p.Retention = op.defaults.HalfDoneRetention()
 		return t.resolve(ctx, p)
 	}
 	if o.err != nil && op.defaults.FailureRetention > 0 {

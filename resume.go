@@ -14,7 +14,6 @@ import (
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
-	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // MaxResumableInput is the largest encoded input of a call that can be resumed: 64 KiB.
@@ -29,8 +28,12 @@ func (resumableOption) wrapOption() {}
 // because the client disconnected. The input of each call is stored until the call has an outcome. [Operation.Resume]
 // runs the functions of unfinished calls again. It does not repeat finished steps.
 //
-// Resumable needs a SQL store. Operations with [WithFailOpen] refuse it. So do ExactlyOnce operations, which leave
-// nothing unfinished. Under AtMostOnce or [PolicyHold], Resumable needs [WithReconcile]: Resume runs the function again
+// An unfinished call keeps its first input: a call with the same key and another input returns [ErrMismatch]. If both
+// have the same fingerprint (see [WithInputFingerprint]), the function continues with the first input instead.
+//
+// Resumable needs a [driver.Resumer]. Operations with [WithFailOpen] refuse it. So do ExactlyOnce operations,
+// which leave nothing unfinished.
+// Under AtMostOnce or [PolicyHold], Resumable needs [WithReconcile]: Resume runs the function again
 // only if the [ReconcileFunc] returns [NotRun]. A call whose encoded input is larger than [MaxResumableInput] runs, but
 // cannot be resumed. Default: an unfinished call runs again only if somebody repeats it.
 func Resumable() WrapOption { return resumableOption{} }
@@ -38,7 +41,8 @@ func Resumable() WrapOption { return resumableOption{} }
 // Resume finishes the unfinished calls of [Resumable] functions, until ctx ends. Then it waits for the functions that
 // it has called, and returns nil. Call it in a goroutine, in any process that has wrapped the functions; several
 // processes share the work. The functions get the values of ctx, not those of the original call's context. If no
-// function of the operation is Resumable, Resume returns [ErrConfig] at once.
+// function of the operation is Resumable, Resume returns [ErrConfig] at once. [Operation.Drain] also waits for the
+// resumed functions.
 //
 // Resume pauses between runs of the same call. The pause starts at half a lease (see [WithLeaseTTL]), doubles with each
 // run up to the tenth, and never exceeds an hour. The outcome of a key becomes unknown if its process dies in the tenth
@@ -91,7 +95,7 @@ func (w *wrapped[In, Out]) register(r *request) error {
 		return configError(op.alias, "Resumable: %w", err)
 	}
 	f := resume.Function{
-		Scope: r.storedKey(op, "any").Scope, Lease: op.defaults.LeaseTTL, Prepare: w.prepare,
+		Scope: r.storedKey(op, "any").Scope, Lease: op.defaults.LeaseTTL, Prepare: w.prepare, Track: op.engine.Track,
 		GiveUp: func(ctx context.Context, k *driver.UnfinishedKey, reason error) error {
 			done, err := op.engine.GiveUp(ctx, k)
 			if done {
@@ -120,7 +124,7 @@ func (op *Operation) checkResumable(input reflect.Type) error {
 	case s.FailOpen:
 		return errors.New("WithFailOpen does not store the steps of a function that runs without protection: leave one of the options out")
 	case !stores:
-		return fmt.Errorf("the driver %s cannot find unfinished keys: use drivers/sql", op.caps.Name)
+		return fmt.Errorf("the driver %s cannot find unfinished keys: use a driver that implements driver.Resumer", op.caps.Name)
 	}
 	if _, err := op.resultType(input, &op.defaults); err != nil {
 		return fmt.Errorf("the input cannot be stored: %w", err)
@@ -132,7 +136,7 @@ func (op *Operation) checkResumable(input reflect.Type) error {
 // this version of the program cannot read the input, or if its key function now returns a different key.
 func (w *wrapped[In, Out]) read(k *driver.UnfinishedKey) (in In, key string, err error) {
 	err = outcome.Guard(func() (err error) {
-		if err = w.op.decodeInput(k, &in); err != nil {
+		if err = w.op.decodeInput(k.Key, k.Input, &in); err != nil {
 			return fmt.Errorf("the input cannot be read: %w", err)
 		}
 		if key, err = w.key(in); err != nil {
@@ -185,68 +189,4 @@ func (resumedOption) executeOption() {}
 func (op *Operation) notifyOf(ctx context.Context, k *driver.UnfinishedKey, key string, kind engine.NoticeKind, err error) {
 	c := call{op: op, settings: &op.defaults, key: key}
 	c.Notify(ctx, engine.Notice{Kind: kind, Fence: k.Fence, Attempt: k.Attempt, Owner: k.Owner, Err: err})
-}
-
-// inputOption makes a call resumable: its input is stored with the key.
-type inputOption struct {
-	input     any   // a pointer to the input
-	notStored error // why the input could not be stored
-}
-
-func (*inputOption) wrapOption()    {}
-func (*inputOption) executeOption() {}
-
-// report notifies the observer if the input of the running call could not be stored.
-func (o *inputOption) report(ctx context.Context) {
-	if a, ok := FromContext(ctx); ok && o.notStored != nil {
-		a.call().Notify(ctx, engine.Notice{Kind: engine.NoticeNotResumed, Fence: a.Fence(), Attempt: a.Number(), Err: o.notStored})
-	}
-}
-
-// encodeInput returns the stored form of the input, or nil if the call has no input or if it cannot be stored.
-func (c *call) encodeInput(key driver.Key, o *inputOption) []byte {
-	if o == nil {
-		return nil
-	}
-	t, err := c.op.resultType(reflect.TypeOf(o.input).Elem(), &c.op.defaults)
-	if err == nil {
-		var stored []byte
-		var whole bool
-		stored, whole, err = c.op.format.Result(inputKey(key), c.op.defaults.codec, t, o.input)
-		if whole && len(stored) <= MaxResumableInput {
-			return stored
-		}
-	}
-	if err == nil {
-		err = fmt.Errorf("it is larger than %d bytes, or than WithMaxResultSize allows", MaxResumableInput)
-	}
-	o.notStored = fmt.Errorf("the input of the call is not stored, so Resume cannot finish the call if the process dies: %w", err)
-	return nil
-}
-
-// decodeInput decodes an input that encodeInput has returned.
-func (op *Operation) decodeInput(k *driver.UnfinishedKey, in any) error {
-	t, err := op.resultType(reflect.TypeOf(in).Elem(), &op.defaults)
-	if err != nil {
-		return err
-	}
-	plain, err := op.format.Open(inputKey(k.Key), k.Input)
-	if err != nil {
-		return err
-	}
-	o, err := envelope.Parse(plain)
-	if err != nil {
-		return err
-	}
-	codec, err := op.defaults.readerOf(&o, t)
-	if err != nil {
-		return err
-	}
-	return codec.Decode(o.Payload, in)
-}
-
-// inputKey returns the key that transforms get for an input. It differs from the key that they get for the outcome, so
-// that an encrypted input cannot be passed off as an outcome.
-func inputKey(k driver.Key) driver.Key {
-	return driver.Key{Scope: identity.JoinScope(k.Scope, "input"), ID: k.ID}
 }

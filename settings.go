@@ -53,6 +53,7 @@ type request struct {
 	ignored     []string // see [identity.Fingerprints]
 	fence       int64
 	input       *inputOption // nil: the call cannot be resumed
+	storedInput []byte       // the input of the unfinished call that is resumed
 	generation  int64        // see [engine.Call]
 	firstFormat firstformat.Option
 }
@@ -76,6 +77,7 @@ func (r *request) add(o any, op *Operation) (err error) {
 		r.input = o
 	case resumedOption:
 		r.fingerprint, r.generation = o.key.Fingerprint, o.key.Generation
+		r.storedInput = o.key.Input
 	case fingerprintOption:
 		var found identity.Fingerprints
 		found, err = o(op.fingerprintKey)

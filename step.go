@@ -1,6 +1,7 @@
 package idem
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,9 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// StepRetention is the minimum time for which a finished step is remembered while its key has no
-// outcome: 24 hours after the end of the last run that reached the step. A run that begins within
-// this time does not repeat the step.
+// StepRetention is the minimum time for which a key without an outcome is kept after its last run,
+// together with its finished steps: 24 hours.
 const StepRetention = engine.StepRetention
 
 // Step runs fn as a named step of an operation's function, stores its value, and returns it. If the
@@ -29,11 +29,13 @@ const StepRetention = engine.StepRetention
 //
 // If fn fails, Step returns its error and stores nothing, so the step can be tried again in the
 // same run. The next run repeats a step if the process died after fn had its effect and before its
-// value was stored, or if the value could not be stored, for example because it is too large. Under
-// ExactlyOnce, Step only calls fn, because the transaction rolls back all steps together.
+// value was stored, or if the value could not be stored, for example because it is too large; the
+// latter is reported as [NoticeNotRecorded]. Under ExactlyOnce, Step only calls fn, because the
+// transaction rolls back all steps together.
 //
-// When the outcome of a key has expired, its steps are forgotten too, and the next run repeats
-// them.
+// A finished step is kept for as long as its key can run again. When the key has expired or was
+// forgotten, the next run repeats all steps. If the store cannot tell whether a step has finished
+// (see [driver.StepKeeper]), Step returns [ErrOutcomeUnknown] and does not run fn.
 func Step[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	t := task[T]{fn: fn}
 	err := runStep(ctx, name, &t)
@@ -102,9 +104,11 @@ func runStep(ctx context.Context, name string, w work) (err error) {
 	case !parent.steps.add(step):
 		return c.fail(ErrConfig, fmt.Errorf("the step %q runs twice in this run: give each its own name", name))
 	}
-	finished, end := false, run.BeginStep()
+	finished := false
+	end := run.BeginStep()
 	defer func() {
-		if end(finished); !finished { // runs even after a panic, which the function may recover
+		end(finished) // runs even after a panic, which the function may recover
+		if !finished {
 			parent.steps.remove(step)
 		}
 	}()
@@ -126,11 +130,16 @@ func storeStep(ctx context.Context, run *engine.Run, parent *call, w work, path 
 		return c.fail(ErrConfig, fmt.Errorf("steps need a driver that supports AtLeastOnce, and %s does not: use another driver", c.op.caps.Name))
 	}
 	s := *parent.settings
-	s.Policy, s.FailOpen, s.Reconcile, s.observer = engine.PolicyRelease, false, false, Observer{}
+	s.Policy = engine.PolicyRelease
+	s.FailOpen = false
+	s.Reconcile = false
+	s.observer = Observer{}
 	s.WithoutCancel = false // a time limit inside the function also applies to its steps
 	// The record must outlast the next run, which begins within StepRetention and may take up to
 	// MaxLease.
-	s.Retention, s.FailureRetention, s.Tombstone = engine.Sum(2*StepRetention, s.MaxLease), 0, 0
+	s.Retention = engine.Sum(engine.StepLife, s.MaxLease)
+	s.FailureRetention = 0
+	s.Tombstone = 0
 	s.Wait = 2 * s.LeaseTTL // the process of an earlier run may have died in the step, and its lease must expire first
 	c.settings = &s
 	c.former = parent.former
@@ -141,8 +150,10 @@ func storeStep(ctx context.Context, run *engine.Run, parent *call, w work, path 
 		Scope: identity.JoinScope(run.Key.Scope, ""), // the scopes of calls have no empty part, so they cannot collide with this one
 		ID:    identity.Shorten(JoinKey(run.Key.ID, strconv.FormatInt(run.Generation, 10), path)),
 	}
+	names, _ := identity.SplitParts(path)
+	of := &driver.StepOf{Key: run.Key, Generation: run.Generation, Name: identity.Shorten(strings.Join(names, " / "))}
 	_, a, err := c.run(ctx, c.op.stepEngine, w, &engine.Call{
-		Key: key, Fingerprint: run.Fingerprint, Owner: run.Owner, Settings: &s.Settings, Task: stepTask{w, run}, IsStep: true,
+		Key: key, Fingerprint: run.Fingerprint, Owner: run.Owner, Settings: &s.Settings, Task: stepTask{w, run, of.Name}, Step: of,
 	})
 	if e, ok := err.(*Error); ok && !a.Ran && errors.Is(e.Reason, ErrMismatch) { //nolint:errorlint // a wrapped error belongs to another call
 		e.Err = errStepOfAnother
@@ -159,7 +170,8 @@ func storeStep(ctx context.Context, run *engine.Run, parent *call, w work, path 
 var errStepOfAnother = errors.New("another request with this key has finished the step, and can still be repeated and finished")
 
 // retainStep extends the retention of a finished step, so that its record is still there for the
-// next run. It ignores errors, because the next run calls it again.
+// next run if the driver is not a [driver.StepKeeper]. It ignores errors, because the next run calls
+// it again.
 func (c *call) retainStep(ctx context.Context, key driver.Key, fence int64) {
 	if r, ok := driver.As[driver.Resolver](c.op.driver); ok {
 		_, _ = r.Resolve(ctx, driver.ResolveParams{
@@ -173,18 +185,35 @@ type stepTask struct {
 	work
 
 	outer *engine.Run
+	name  string
 }
 
 // Run implements [engine.Task]. In the context of the step, [FromContext] returns the run that the
 // step is part of.
 func (s stepTask) Run(ctx context.Context) error { return s.work.Run(engine.WithRun(ctx, s.outer)) }
 
-// Encode implements [engine.Task]. If the result cannot be stored, it returns nil, and the next run
-// repeats the step.
-func (s stepTask) Encode(key driver.Key, failure error, short bool) []byte {
-	stored, whole := s.common().encode(key, s.result(), failure, short)
-	if !whole {
-		return nil
+// Notify implements [engine.Task]. The observer of the call learns of a step that was not stored.
+func (s stepTask) Notify(ctx context.Context, n engine.Notice) {
+	if n.Kind != engine.NoticeNotRecorded {
+		s.work.Notify(ctx, n)
+		return
 	}
-	return stored
+	n.Fence = s.outer.Fence
+	n.Attempt = s.outer.Attempt
+	n.Err = fmt.Errorf("the step %q is not stored, so another run of the function would repeat it: %w", s.name, n.Err)
+	s.outer.Task.Notify(ctx, n)
+}
+
+var errStepTooLarge = errors.New("its result is too large for WithMaxResultSize or for the store: return less, for example an ID")
+
+// Encode implements [engine.Task]. If the result cannot be stored, it reports that and returns nil.
+// The failure of a step is never stored.
+func (s stepTask) Encode(key driver.Key, _ error, short bool) []byte {
+	c := s.common()
+	stored, whole, err := c.op.format.Result(key, c.settings.codec, c.typ, s.result())
+	if whole && !short {
+		return stored
+	}
+	s.Notify(s.outer, engine.Notice{Kind: engine.NoticeNotRecorded, Err: cmp.Or(err, errStepTooLarge)})
+	return nil
 }

@@ -160,10 +160,7 @@ func TestUnfinishedKeyKeepsItsStepsWhileItIsRetried(t *testing.T) {
 	}
 }
 
-// This is a known fault. A step is kept for two days after it has finished or was replayed.
-// If all runs during those two days fail before they reach the step, its record expires and
-// the step runs again.
-func TestKnownFaultStepThatRetriesDoNotReachForDaysRunsAgain(t *testing.T) {
+func TestStepThatRetriesDoNotReachForDaysIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		op, charges := newOperation(t, idem.AtLeastOnce), 0
@@ -177,8 +174,8 @@ func TestKnownFaultStepThatRetriesDoNotReachForDaysRunsAgain(t *testing.T) {
 			}, idem.On(op))
 			time.Sleep(23 * time.Hour)
 		}
-		if charges == 1 {
-			t.Error("the fault is corrected: change this test to want one charge, and correct docs/steps.md")
+		if charges != 1 {
+			t.Errorf("got %d charges, want 1", charges)
 		}
 	})
 }

@@ -95,7 +95,8 @@ func allCases() []testCase {
 		transactionCases, rollbackCases, nestingCases, expiryCases, purgingCases,
 		keyCases, outcomeCases, cancellationCases, goroutineCases, clockCases, waitingCases,
 		contentionCases, latecomerCases, formatCases,
-		inspectingCases, resumingCases, ownerCases, abilityCases, wrapperCases,
+		inspectingCases, resumingCases,
+		stepCases, correctingCases, ownerCases, abilityCases, wrapperCases,
 		executeCases, executeDeadCases, executeInboxCases,
 	} {
 		all = append(all, group...)

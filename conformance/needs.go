@@ -46,12 +46,16 @@ var (
 	lacksExactlyOnce    = not(declaresExactlyOnce)
 	tombstones          = feature(driver.FeatureTombstone, "FeatureTombstone")
 	reconciling         = feature(driver.FeatureReconcile, "FeatureReconcile")
+	correcting          = feature(driver.FeatureCorrect, "FeatureCorrect")
+	uncounting          = feature(driver.FeatureNotBegun, "FeatureNotBegun")
+	firstInput          = feature(driver.FeatureFirstInput, "FeatureFirstInput")
 
 	inspector  = ability[driver.Inspector]("an Inspector")
 	lister     = ability[driver.Lister]("a Lister")
 	resolver   = ability[driver.Resolver]("a Resolver")
 	purger     = ability[driver.Purger]("a Purger")
 	resumer    = ability[driver.Resumer]("a Resumer")
+	stepKeeper = ability[driver.StepKeeper]("a StepKeeper")
 	overlapper = ability[driver.Overlapper]("an Overlapper")
 
 	declaresLeases = need{"AtLeastOnce or AtMostOnce", func(s *suite) bool {

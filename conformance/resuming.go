@@ -51,6 +51,26 @@ var resumingCases = []testCase{
 		"An uncertain key whose claim had an input is unfinished after it was resolved as not run.",
 		needs{declaresAtLeastOnce, declaresAtMostOnce, resumer, resolver}, notRunMakesUnfinished,
 	},
+	{
+		"resuming/keeps-the-first-input",
+		"A claim with SameInput and another input, or none, is not granted, and returns the stored input.",
+		needs{declaresAtLeastOnce, resumer, firstInput}, keepsTheFirstInput,
+	},
+	{
+		"resuming/tells-a-death-from-a-failure",
+		"Lapsed is true for an uncertain key if its lease has expired, and false if its owner has completed it.",
+		needs{declaresAtMostOnce, resumer, firstInput}, tellsDeathFromFailure,
+	},
+	{
+		"resuming/counts-only-runs-that-began",
+		"A claim that ends with NotBegun does not count as an attempt.",
+		needs{declaresAtMostOnce, reconciling, uncounting}, countsRunsThatBegan,
+	},
+	{
+		"resuming/survives-a-claim-that-did-not-begin",
+		"After a release with NotBegun, a key is unfinished and resolved only if it was before the claim.",
+		needs{declaresAtLeastOnce, declaresAtMostOnce, resumer, resolver, uncounting}, survivesUnbegunClaim,
+	},
 }
 
 // unfinished returns the unfinished keys of the scope that the cases use.
@@ -249,5 +269,95 @@ func notRunMakesUnfinished(s *suite) {
 	s.wantUnfinished("after it was resolved as not run", "given up")
 	if k := s.unfinished(); len(k) != 1 || !k[0].Resolved {
 		s.Errorf("Unfinished returned %+v, want one key with Resolved", k)
+	}
+}
+
+func keepsTheFirstInput(s *suite) {
+	for _, state := range []driver.State{driver.StateClaimed, driver.StateReleased} {
+		p, _ := s.leftUnfinished(state)
+		p.SameInput = true
+		for _, in := range []string{"another input", ""} {
+			other := again(p)
+			other.Input = []byte(in)
+			if res := s.expect(driver.DecisionInFlight, other); !bytes.Equal(res.Input, p.Input) || res.LeaseLeft != 0 {
+				s.Errorf("%v: the claim returned the input %q and a lease of %v, want %q and none", state, res.Input, res.LeaseLeft, p.Input)
+			}
+		}
+		if res := s.grant(again(p)); !bytes.Equal(res.Input, p.Input) {
+			s.Errorf("%v: the granted claim returned the input %q, want %q", state, res.Input, p.Input)
+		}
+	}
+}
+
+func tellsDeathFromFailure(s *suite) {
+	for _, id := range []string{"died", "failed"} {
+		p := atMostOnce(time.Millisecond)
+		p.Key = key(id)
+		p.Input = []byte("input of " + id)
+		s.grant(p)
+		if id == "failed" {
+			c := toUncertain(p)
+			c.Unfinished = true
+			s.complete(c)
+		}
+	}
+
+	s.pass(time.Millisecond)
+	s.wantUnfinished("after the lease", "died", "failed")
+	for _, k := range s.unfinished() {
+		if want := k.Key.ID == "died"; k.Lapsed != want {
+			s.Errorf("%s: Lapsed is %v, want %v", k.Key.ID, k.Lapsed, want)
+		}
+	}
+}
+
+// releaseNotBegun sends the release twice, as after a lost reply.
+func (s *suite) releaseNotBegun(p driver.ClaimParams) {
+	for range 2 {
+		if _, err := s.d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: time.Hour, NotBegun: true}); err != nil {
+			s.Fatalf("Release returned %v", err)
+		}
+	}
+}
+
+func countsRunsThatBegan(s *suite) {
+	p := atMostOnce(long)
+	s.grant(p)
+	s.releaseNotBegun(p)
+
+	for i, want := range []int{1, 2, 2} {
+		p = again(p)
+		res := s.grant(p)
+		if res.Attempt != want {
+			s.Errorf("claim %d has the attempt %d, want %d", i+2, res.Attempt, want)
+		}
+		c := toUncertain(p)
+		c.NotBegun = i > 0
+		s.complete(c)
+		p.Over = res.Fence
+	}
+}
+
+func survivesUnbegunClaim(s *suite) {
+	fresh := input("fresh", long)
+	s.grant(fresh)
+	s.releaseNotBegun(fresh)
+
+	p := input("resolved", long)
+	won := s.grant(p)
+	s.complete(toUncertain(p))
+	s.resolved(p, won.Fence, driver.ResolveNotRun)
+	for _, began := range []bool{false, true} {
+		p = again(p)
+		s.grant(p)
+		if began {
+			s.releaseAs(p, true)
+		} else {
+			s.releaseNotBegun(p)
+		}
+		s.pass(0)
+		if k := s.unfinished(); len(k) != 1 || k[0].Key != p.Key || k[0].Resolved == began {
+			s.Errorf("after a run that began (%v), Unfinished returned %+v; want %q with Resolved %v", began, k, p.Key.ID, !began)
+		}
 	}
 }

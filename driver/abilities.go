@@ -144,6 +144,9 @@ type ListParams struct {
 	State State  // zero: all states
 	After string // Next of the previous page; empty: the first page
 	Limit int    // the maximum number of records in the page; below 1, List returns ErrInvalid
+
+	// MaxOutcome allows the driver to return only that many bytes from the beginning of each outcome. 0: whole outcomes.
+	MaxOutcome int
 }
 
 // ListResult is the result of [Lister.List].
@@ -178,11 +181,18 @@ const (
 	ResolveForget ResolveAction = 3
 	// ResolveRetain keeps a completed record for at least Retention from now on. It never shortens a retention.
 	ResolveRetain ResolveAction = 4
+	// ResolveGiveUp makes a record uncertain for ever. [Resumer.Unfinished] no longer returns it. The record keeps its
+	// input, its attempt and the time of its last claim. The action needs [FeatureCorrect], and a From other than
+	// StateCompleted.
+	ResolveGiveUp ResolveAction = 5
+	// ResolveDiscard deletes a record for which other calls return [ErrCorrupt], whatever its fence is. It applies to
+	// no other record. It needs [FeatureCorrect].
+	ResolveDiscard ResolveAction = 6
 )
 
 // String returns the action's name.
 func (a ResolveAction) String() string {
-	return name("ResolveAction", uint8(a), "", "Completed", "NotRun", "Forget", "Retain")
+	return name("ResolveAction", uint8(a), "", "Completed", "NotRun", "Forget", "Retain", "GiveUp", "Discard")
 }
 
 // ResolveParams are the parameters of [Resolver.Resolve].
@@ -194,6 +204,25 @@ type ResolveParams struct {
 	Retention time.Duration // for ResolveCompleted and ResolveRetain; for ResolveNotRun, see [ReleaseParams.Keep]
 	Tombstone time.Duration // for ResolveCompleted
 	Format    int
+
+	// From is the state that the record must have, instead of those that the action usually applies to. It needs
+	// [FeatureCorrect]. If ResolveCompleted or ResolveNotRun replaces an outcome, the fence rises by one, so that only
+	// one of two concurrent corrections is applied. 0: the usual states.
+	From State
+}
+
+// AppliesTo reports whether the action applies to a readable record in the given state, provided that the record has
+// the right fence and no lease that lasts.
+func (p ResolveParams) AppliesTo(state State) bool {
+	switch {
+	case state == 0, p.Action == ResolveDiscard:
+		return false
+	case p.Action == ResolveRetain:
+		return state == StateCompleted
+	case p.From != 0:
+		return state == p.From
+	}
+	return p.Action == ResolveForget || state == StateUncertain
 }
 
 // ResolveResult is the result of [Resolver.Resolve].

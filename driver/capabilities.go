@@ -42,6 +42,14 @@ const (
 	FeatureTombstone Features = 1 << iota
 	// FeatureReconcile means that a claim with ClaimParams.Over can take over an uncertain record.
 	FeatureReconcile
+	// FeatureCorrect means that a [Resolver] supports ResolveParams.From, [ResolveGiveUp] and [ResolveDiscard], and
+	// that [ResolveRetain] keeps the time of the completion.
+	FeatureCorrect
+	// FeatureNotBegun means that the driver supports ReleaseParams.NotBegun and CompleteParams.NotBegun.
+	FeatureNotBegun
+	// FeatureFirstInput means that a [Resumer] supports ClaimParams.SameInput, and sets ClaimResult.Input and
+	// UnfinishedKey.Lapsed.
+	FeatureFirstInput
 )
 
 // Has reports whether the set contains all features of f.

@@ -125,6 +125,13 @@ type ClaimParams struct {
 	// Input is what the function needs to run again in another process. It is stored until the key has an outcome.
 	// It is empty if the driver is not a [Resumer].
 	Input []byte
+	// SameInput means that the claim is not granted if the record has an input other than Input. Claim then answers
+	// as it does for another fingerprint, or with DecisionUncertain. See [FeatureFirstInput].
+	SameInput bool
+
+	// KeepSteps means that the owner completes all its steps with [CompleteParams.Step]; see [StepKeeper]. It is
+	// only set if Tombstone is 0.
+	KeepSteps bool
 
 	Format int // the engine's format of records, 1 or higher
 }
@@ -137,6 +144,8 @@ type ClaimResult struct {
 	TookOver bool // the previous run of this generation did not finish: for example, its lease expired; see also [Resumer]
 	Joined   bool // set by Transact: the claim was made inside a transaction that the caller had begun
 
+	StepsKept bool // Claimed: no finished step of this generation has expired; see [StepKeeper]
+
 	Fence      int64
 	Generation int64
 	Attempt    int // counts the runs of a generation, from 1
@@ -144,6 +153,7 @@ type ClaimResult struct {
 	Owner       string  // InFlight, Uncertain, Completed: of the last claim; empty if it is not known
 	Fingerprint []byte  // the record's fingerprint before this claim; empty if there was none
 	Outcome     []byte  // Completed
+	Input       []byte  // Claimed, InFlight, Uncertain: the input that the record has now; see [FeatureFirstInput]
 	OnLapse     OnLapse // as stored in the record
 	Format      int     // of the record
 
@@ -167,6 +177,12 @@ type CompleteParams struct {
 	Retention  time.Duration // from now on, by the store's clock
 	Tombstone  time.Duration // from the end of the retention on; 0: none
 	Format     int
+
+	// NotBegun means that the claim does not count as an attempt, as in [ReleaseParams]. It is only allowed for
+	// StateUncertain.
+	NotBegun bool
+	// Step is set if the record is that of a finished step; see [StepKeeper]. It is only allowed for StateCompleted.
+	Step *StepOf
 }
 
 // CompleteResult is the result of [Driver.Complete].
@@ -186,6 +202,9 @@ type ReleaseParams struct {
 	// Unfinished means that the function has had only part of its effect. A record that has an Input then keeps the
 	// Input and never expires; see [Resumer]. If Unfinished is false, the driver deletes the Input.
 	Unfinished bool
+	// NotBegun means that the function was not called; see [FeatureNotBegun]. The record's Attempt becomes one lower.
+	// If the claim took the key over, Unfinished is implied, and [UnfinishedKey.Resolved] is as before the claim.
+	NotBegun bool
 }
 
 // ReleaseResult is the result of [Driver.Release].

@@ -44,6 +44,7 @@ type UnfinishedKey struct {
 	Age   time.Duration // since the generation began
 
 	Resolved bool // [ResolveNotRun] was applied, and the key has not been claimed since
+	Lapsed   bool // the last lease expired, so its owner has probably died; see [FeatureFirstInput]
 }
 
 // PostponeParams are the parameters of [Resumer.Postpone].

@@ -36,6 +36,10 @@ func (p CompleteParams) Validate() error {
 		return invalid("a claim cannot be completed to %v, only to Completed or Uncertain", p.To)
 	case (p.To == StateCompleted) != (len(p.Outcome) > 0):
 		return invalid("the outcome has %d bytes: it must be empty for Uncertain, and only for that", len(p.Outcome))
+	case p.NotBegun && p.To != StateUncertain:
+		return invalid("NotBegun is set for %v, but is only allowed for Uncertain", p.To)
+	case p.Step != nil && p.To != StateCompleted:
+		return invalid("Step is set for %v, but is only allowed for Completed", p.To)
 	case p.Unfinished && p.To != StateUncertain:
 		return invalid("Unfinished is set for %v, but is only allowed for Uncertain", p.To)
 	case p.Format < 1:
@@ -77,7 +81,11 @@ func (p ResolveParams) Validate() error {
 		if err := validLife(p.Retention, 0); err != nil {
 			return err
 		}
-	case ResolveNotRun, ResolveForget:
+	case ResolveGiveUp:
+		if p.From != StateClaimed && p.From != StateUncertain && p.From != StateReleased {
+			return invalid("ResolveGiveUp needs a From of Claimed, Uncertain or Released, not %v", p.From)
+		}
+	case ResolveNotRun, ResolveForget, ResolveDiscard:
 	default:
 		return invalid("the action is %v, which is unknown", p.Action)
 	}

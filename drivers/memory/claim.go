@@ -1,6 +1,7 @@
 package idemmemory
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 
@@ -25,7 +26,7 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (res driver.Cla
 		}
 		r = s.add(p.Key)
 	}
-	if r.format > p.Format {
+	if int(r.format) > p.Format {
 		return res, driver.ErrNewerFormat
 	}
 	own := r.token == p.Token
@@ -38,7 +39,11 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (res driver.Cla
 	case !r.free(now, state, p):
 		return r.answer(now, decisions[state], own), nil
 	}
+	if state == 0 {
+		s.dropSteps(r)
+	}
 	before := r.grant(now, state, p)
+	s.schedule(r, true)
 	s.enqueue(now, r)
 	res = r.answer(now, driver.DecisionClaimed, false)
 	res.Fingerprint = before
@@ -57,10 +62,13 @@ var decisions = [...]driver.Decision{
 
 // free reports whether the claim may be granted, given the record's current state.
 func (r *record) free(now instant, state driver.State, p driver.ClaimParams) bool {
+	if state != 0 && p.SameInput && r.input() != nil && !bytes.Equal(r.input(), p.Input) {
+		return false
+	}
 	switch state {
 	case driver.StateClaimed, driver.StateReleased:
 		return (now >= r.end || state == driver.StateReleased) &&
-			(driver.SameFingerprint(r.fingerprint, p.Fingerprint) || now >= r.end.after(driver.FenceMemory))
+			(driver.SameFingerprint(r.fingerprint, p.Fingerprint) || !r.halfDone() && now >= r.end.after(driver.FenceMemory))
 	case driver.StateUncertain:
 		return p.Over == r.fence
 	case driver.StateCompleted, driver.StateExpired:
@@ -76,15 +84,23 @@ func (r *record) grant(now instant, state driver.State, p driver.ClaimParams) []
 	r.fence = max(r.fence+1, int64(now)/1000)
 	if state == 0 {
 		r.generation, r.attempt, r.fingerprint = r.fence, 0, nil
+		r.outcome = nil
+		r.stepsKept = true
 	}
+	r.stepsKept = r.stepsKept && p.KeepSteps
+	r.resolved = r.resolved && state == driver.StateReleased
 	r.attempt++
-	r.tookOver = state == driver.StateClaimed || state == driver.StateUncertain
+	r.tookOver = state == driver.StateClaimed || state == driver.StateUncertain || r.input() != nil
 	before := r.fingerprint
 	if len(p.Fingerprint) > 0 {
 		r.fingerprint = p.Fingerprint
 	}
-	r.state, r.token, r.owner, r.outcome = driver.StateClaimed, p.Token, p.Owner, nil
-	r.onLapse, r.guarantee, r.format = p.OnLapse, p.Guarantee, p.Format
+	if len(p.Input) > 0 {
+		r.outcome = p.Input
+	}
+	r.state, r.token, r.owner = driver.StateClaimed, p.Token, p.Owner
+	r.onLapse, r.guarantee = p.OnLapse, p.Guarantee
+	r.setFormat(p.Format)
 	r.retention, r.tombstone = p.Retention, p.Tombstone
 	r.claimedAt, r.end = now, now.after(p.Lease)
 	return before
@@ -94,10 +110,12 @@ func (r *record) grant(now instant, state driver.State, p driver.ClaimParams) []
 func (r *record) answer(now instant, d driver.Decision, own bool) (res driver.ClaimResult) {
 	res.Decision, res.Own = d, own
 	res.Fence, res.Generation, res.Attempt = r.fence, r.generation, int(r.attempt)
-	res.Fingerprint, res.OnLapse, res.Format = r.fingerprint, r.onLapse, r.format
+	res.Fingerprint, res.OnLapse, res.Format = r.fingerprint, r.onLapse, int(r.format)
+	res.Input = r.input()
 	res.ClaimedAt, res.DecidedAt = r.claimedAt.date(), now.date()
 	switch d {
 	case driver.DecisionClaimed:
+		res.StepsKept = r.stepsKept
 		res.TookOver, res.LeaseLeft = r.tookOver, r.end.left(now)
 		return res
 	case driver.DecisionInFlight:

@@ -20,6 +20,8 @@ const (
 
 func (r *record) rank() rank {
 	switch {
+	case r.pinned, r.halfDone():
+		return protected
 	case r.state == driver.StateReleased:
 		return released
 	case r.state == driver.StateCompleted && r.guarantee == driver.AtLeastOnce:
@@ -63,7 +65,7 @@ func (r *record) leave() {
 // queue returns the queue for records of a rank that are kept for the given time. It rounds keep up, by at most
 // 12.5%, so that similar retentions share a queue. Otherwise there could be as many queues as different retentions.
 func (s *Store) queue(k rank, keep time.Duration) *queue {
-	keep = driver.RoundUp(keep, 1<<(bits.Len64(uint64(keep))-4)) //nolint:gosec // keep is above 0
+	keep = driver.RoundUp(keep, 1<<max(bits.Len64(uint64(keep))-4, 0)) //nolint:gosec // keep is not below 0
 	for _, q := range s.queues {
 		if q.keep == keep && q.rank == k {
 			return q

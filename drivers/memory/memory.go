@@ -32,9 +32,9 @@ func (f optionFunc) apply(s *Store) error { return f(s) }
 // released one, otherwise the completed record of an AtLeastOnce operation that would expire first. If that
 // operation is called again with the deleted key, its function runs again.
 //
-// The store keeps all other records until they expire: those of claimed keys, those with an unknown outcome, and the
-// completed records of AtMostOnce operations. If such records fill the store, the claim of a new key returns
-// [driver.ErrBusy].
+// The store keeps all other records until they expire: those of claimed and unfinished keys, those with an unknown
+// outcome, the finished steps of keys without an outcome and these keys, and the completed records of AtMostOnce
+// operations. If such records fill the store, the claim of a new key returns [driver.ErrBusy].
 func WithMaxRecords(n int) Option {
 	return optionFunc(func(s *Store) error {
 		if n < 1 {
@@ -58,14 +58,19 @@ type Store struct {
 	queues  []*queue
 	fence   int64   // the highest fence of all deleted records
 	spare   *record // a deleted record, which the next new key uses
+
+	steps    map[*record][]step  // the finished steps of the keys that have any
+	resumeAt map[*record]instant // when the keys that can be resumed become unfinished
 }
 
 var (
-	_ driver.Driver    = (*Store)(nil)
-	_ driver.Inspector = (*Store)(nil)
-	_ driver.Lister    = (*Store)(nil)
-	_ driver.Resolver  = (*Store)(nil)
-	_ driver.Purger    = (*Store)(nil)
+	_ driver.Driver     = (*Store)(nil)
+	_ driver.Inspector  = (*Store)(nil)
+	_ driver.Lister     = (*Store)(nil)
+	_ driver.StepKeeper = (*Store)(nil)
+	_ driver.Resumer    = (*Store)(nil)
+	_ driver.Resolver   = (*Store)(nil)
+	_ driver.Purger     = (*Store)(nil)
 )
 
 // New returns an empty store.
@@ -76,6 +81,8 @@ func New(opts ...Option) (*Store, error) {
 		start:      now,
 		epoch:      instant(now.UnixNano()),
 		records:    make(map[string]map[string]*record),
+		steps:      make(map[*record][]step),
+		resumeAt:   make(map[*record]instant),
 	}
 	for _, o := range opts {
 		if o == nil {
@@ -97,7 +104,8 @@ func (s *Store) Capabilities() driver.Capabilities {
 		Ephemeral:       true,
 		InFlightVisible: true,
 		ClockPrecision:  time.Nanosecond,
-		Features:        driver.FeatureTombstone | driver.FeatureReconcile,
+		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
+			driver.FeatureFirstInput,
 	}
 }
 
@@ -123,6 +131,8 @@ func (s *Store) add(k driver.Key) *record {
 
 // remove deletes the record. The store remembers the highest fence, so that later claims get higher fences.
 func (s *Store) remove(r *record) {
+	s.dropSteps(r)
+	delete(s.resumeAt, r)
 	r.leave()
 	s.fence = max(s.fence, r.fence)
 	ids := s.records[r.key.Scope]

@@ -24,15 +24,36 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	}
 	already := r.state != driver.StateClaimed
 	if !already {
-		r.state, r.outcome, r.format = p.To, p.Outcome, p.Format
-		r.end, r.retention, r.tombstone = now, p.Retention, p.Tombstone
-		s.enqueue(now, r)
+		s.complete(now, r, &p)
 	}
 	return driver.CompleteResult{
 		CompletedAt: r.end.date(),
 		LifeLeft:    r.end.after(r.retention).left(now),
 		Already:     already,
 	}, nil
+}
+
+// complete makes the record completed or uncertain.
+func (s *Store) complete(now instant, r *record, p *driver.CompleteParams) {
+	r.state = p.To
+	r.end = now
+	r.retention = p.Retention
+	r.tombstone = p.Tombstone
+	r.setFormat(p.Format)
+	if p.NotBegun {
+		r.attempt--
+	}
+
+	if p.To == driver.StateCompleted {
+		r.outcome = p.Outcome
+		r.stepsKept = false
+		s.unpinSteps(r)
+	}
+	if p.Step != nil {
+		s.addStep(now, r, p.Step)
+	}
+	s.schedule(r, p.Unfinished)
+	s.enqueue(now, r)
 }
 
 // Release implements [driver.Driver].
@@ -54,15 +75,29 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 	case r.state != driver.StateClaimed:
 		return driver.ReleaseResult{}, driver.ErrLost
 	}
-	s.release(s.now(), r, p.Keep)
+
+	if p.NotBegun {
+		r.attempt--
+	}
+	r.resolved = r.resolved && p.NotBegun
+	s.release(s.now(), r, p.Keep, p.Unfinished || p.NotBegun && r.tookOver)
 	return driver.ReleaseResult{}, nil
 }
 
-// release ends the claim without an outcome, and removes the owner and the outcome.
-func (s *Store) release(now instant, r *record, keep time.Duration) {
-	r.state, r.end = driver.StateReleased, now
-	r.outcome, r.owner = nil, ""
-	r.retention, r.tombstone = max(keep, driver.FenceMemory), 0
+// release ends the claim without an outcome. If unfinished is true, a record with an input keeps it, and does not expire.
+func (s *Store) release(now instant, r *record, keep time.Duration, unfinished bool) {
+	if unfinished && r.input() != nil {
+		keep = driver.RetainForever
+	} else {
+		r.outcome = nil
+	}
+
+	r.state = driver.StateReleased
+	r.end = now
+	r.owner = ""
+	r.retention = max(keep, driver.FenceMemory)
+	r.tombstone = 0
+	s.schedule(r, true)
 	s.enqueue(now, r)
 }
 
@@ -83,6 +118,7 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	}
 	if end := now.after(p.Lease); end > r.end {
 		r.end = end
+		s.schedule(r, true)
 		s.enqueue(now, r)
 	}
 	return driver.RenewResult{LeaseLeft: r.end.left(now)}, nil

@@ -1,6 +1,7 @@
 package idemmemory
 
 import (
+	"math"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -15,8 +16,13 @@ type record struct {
 	generation  int64
 	owner       string
 	fingerprint []byte
-	outcome     []byte
-	format      int
+	outcome     []byte // until there is one, the input of a function that can be resumed
+	format      int32
+
+	stepsKept bool // see [driver.ClaimResult]
+	hasSteps  bool // Store.steps has the record
+	pinned    bool // the record is a step of an open generation, and does not expire
+	resolved  bool // see [driver.UnfinishedKey]
 
 	attempt   int32
 	state     driver.State // as last written; at returns the state at a given time
@@ -38,6 +44,9 @@ type record struct {
 // the tombstone have both expired.
 func (r *record) at(now instant) (state driver.State, until instant) {
 	state = r.state
+	if r.pinned {
+		return state, never
+	}
 	if state == driver.StateClaimed {
 		if now < r.end || r.onLapse == driver.TakeOver {
 			return state, r.end
@@ -57,5 +66,13 @@ func (r *record) at(now instant) (state driver.State, until instant) {
 
 // gone returns when the record may be deleted.
 func (r *record) gone() instant {
+	if r.pinned || r.state == driver.StateClaimed && r.onLapse == driver.TakeOver && r.input() != nil {
+		return never
+	}
 	return max(r.end.after(r.retention).after(r.tombstone), r.end.after(driver.FenceMemory))
+}
+
+// setFormat sets the format of the record.
+func (r *record) setFormat(format int) {
+	r.format = int32(min(format, math.MaxInt32)) //nolint:gosec // the parameters were validated, so it is above 0
 }

@@ -38,7 +38,8 @@ func (r *record) show(now instant) (driver.Record, bool) {
 		Attempt:     int(r.attempt),
 		Owner:       r.owner,
 		Fingerprint: r.fingerprint,
-		Format:      r.format,
+		Format:      int(r.format),
+		Unfinished:  r.input() != nil && (state == driver.StateReleased || state == driver.StateClaimed && now >= r.end),
 		ClaimedAt:   r.claimedAt.date(),
 	}
 	if state == driver.StateClaimed {
@@ -74,9 +75,9 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	switch {
 	case state == 0:
 		return driver.ResolveResult{}, nil
-	case r.format > p.Format:
+	case int(r.format) > p.Format:
 		return driver.ResolveResult{}, driver.ErrNewerFormat
-	case r.fence != p.Fence || !resolvable(p.Action, state, now, until):
+	case r.fence != p.Fence, !p.AppliesTo(state), state == driver.StateClaimed && now < until:
 		res := driver.ResolveResult{State: state, Fence: r.fence}
 		if state == driver.StateClaimed {
 			res.LeaseLeft = until.left(now)
@@ -87,36 +88,29 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	return driver.ResolveResult{Applied: true}, nil
 }
 
-// resolvable reports whether the action applies to a record in the given state. The parameter until is the time when
-// that state ends.
-func resolvable(a driver.ResolveAction, state driver.State, now, until instant) bool {
-	switch a {
-	case driver.ResolveForget:
-		return state != driver.StateClaimed || now >= until
-	case driver.ResolveRetain:
-		return state == driver.StateCompleted
-	default:
-		return state == driver.StateUncertain
-	}
-}
-
 func (s *Store) resolve(now instant, r *record, p driver.ResolveParams) {
 	if p.Action != driver.ResolveRetain {
 		r.token = driver.Token{}
+		if p.From == driver.StateCompleted {
+			r.fence++
+		}
 	}
+
 	switch p.Action {
 	case driver.ResolveRetain:
-		if now.after(p.Retention) > r.end.after(r.retention) {
-			r.end, r.retention = now, p.Retention
-			s.enqueue(now, r)
-		}
-	case driver.ResolveCompleted:
-		r.state, r.outcome, r.format = driver.StateCompleted, p.Outcome, p.Format
-		r.end, r.retention, r.tombstone = now, p.Retention, p.Tombstone
+		r.retention = max(r.retention, now.after(p.Retention).left(r.end))
 		s.enqueue(now, r)
+	case driver.ResolveCompleted:
+		s.complete(now, r, &driver.CompleteParams{
+			To: driver.StateCompleted, Outcome: p.Outcome, Retention: p.Retention, Tombstone: p.Tombstone, Format: p.Format,
+		})
+	case driver.ResolveGiveUp:
+		s.complete(now, r, &driver.CompleteParams{To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format})
 	case driver.ResolveNotRun:
-		s.release(now, r, p.Retention)
+		r.resolved = true
+		s.release(now, r, p.Retention, true)
 	case driver.ResolveForget:
 		s.remove(r)
+	case driver.ResolveDiscard: // no record in memory is damaged
 	}
 }

@@ -33,18 +33,25 @@ func checkClaim(p *driver.ClaimParams) error {
 
 func (s *Store) claim(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	a, err := claimScript.run(ctx, s.client, s.physical(p.Key), claimArgs(make([]string, 0, maxClaimArgs), p, false))
-	return claimed(a, err, p)
+	res, err := claimed(a, err, p)
+	if err != nil || res.Decision != driver.DecisionClaimed || len(p.Input) == 0 {
+		return res, err
+	}
+	if err := s.watch(ctx, p.Key, &res); err != nil {
+		return driver.ClaimResult{}, err
+	}
+	return res, nil
 }
 
-const maxClaimArgs = 6
+const maxClaimArgs = 7
 
 // claimArgs appends the arguments of claim.lua. If touch is true, the script writes to the record even if the key is
 // already claimed with this token, because WAIT needs a write to wait for.
 func claimArgs(args []string, p *driver.ClaimParams, touch bool) []string {
 	before, behind := pack(p)
 	args = append(args, before, behind, micros(p.Lease), keep(p))
-	if p.Over != 0 || touch {
-		args = append(args, strconv.FormatInt(p.Over, 10), flag(touch))
+	if p.Over != 0 || touch || p.SameInput {
+		args = append(args, strconv.FormatInt(p.Over, 10), flag(touch), flag(p.SameInput))
 	}
 	return args
 }
@@ -53,7 +60,8 @@ func claimArgs(args []string, p *driver.ClaimParams, touch bool) []string {
 // is kept for ever. write.lua calculates the same for existing records.
 func keep(p *driver.ClaimParams) string {
 	switch {
-	case p.Retention == driver.RetainForever, p.Tombstone == driver.RetainForever, p.Retention+p.Tombstone < 0:
+	case p.Retention == driver.RetainForever, p.Tombstone == driver.RetainForever, p.Retention+p.Tombstone < 0,
+		len(p.Input) > 0 && p.OnLapse == driver.TakeOver:
 		return ""
 	}
 	return micros(max(driver.FenceMemory, p.Retention+p.Tombstone))
@@ -85,7 +93,8 @@ func claimed(a answer, err error, p *driver.ClaimParams) (driver.ClaimResult, er
 		res.Own, res.Fingerprint = false, a.bytes(3)
 	}
 	if res.Decision == driver.DecisionClaimed || res.Decision == driver.DecisionInFlight {
-		res.TookOver = r.tookOver && res.Decision == driver.DecisionClaimed
+		res.StepsKept = r.has(flagStepsKept) && res.Decision == driver.DecisionClaimed
+		res.TookOver = r.has(flagTookOver) && res.Decision == driver.DecisionClaimed
 		res.LeaseLeft = left(now, until)
 		return res, nil
 	}
@@ -102,6 +111,8 @@ func granted(now int64, p *driver.ClaimParams) driver.ClaimResult {
 		Fence:      now,
 		Generation: now,
 		Attempt:    1,
+		Input:      p.Input,
+		StepsKept:  p.KeepSteps,
 		OnLapse:    p.OnLapse,
 		Format:     p.Format,
 		LeaseLeft:  driver.RoundUp(p.Lease, precision),
@@ -119,6 +130,7 @@ func (r *record) answer(d driver.Decision, p *driver.ClaimParams) driver.ClaimRe
 		Generation:  r.generation,
 		Attempt:     r.attempt,
 		Fingerprint: r.fingerprint,
+		Input:       r.input,
 		OnLapse:     r.onLapse,
 		Format:      r.format,
 		ClaimedAt:   clock(r.claimedAt),

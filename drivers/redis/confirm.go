@@ -33,11 +33,13 @@ func (s *Store) claimConfirmed(ctx context.Context, p *driver.ClaimParams) (driv
 	again, err := s.confirm(ctx, p)
 	switch {
 	case err != nil:
-		return driver.ClaimResult{}, s.undo(ctx, p, err)
+		return driver.ClaimResult{}, s.undo(ctx, p, &first, err)
 	case again.Own && again.Fence == first.Fence:
 		return first, nil
+	case again.Decision == driver.DecisionClaimed && len(p.Input) > 0:
+		err = s.watch(ctx, p.Key, &again)
 	}
-	return again, nil // the first claim was lost in a failover
+	return again, err // the first claim was lost in a failover
 }
 
 // confirm sends the claim again, and waits until the replicas or the disk have it.
@@ -105,15 +107,19 @@ func (s *Store) checkConfirmed(replies []Reply) error {
 
 // undo undoes a claim that was not confirmed, and returns the error for the caller. The error wraps [driver.ErrBusy]
 // only if the claim was undone, because ErrBusy promises that nothing has changed.
-func (s *Store) undo(ctx context.Context, p *driver.ClaimParams, cause error) error {
+func (s *Store) undo(ctx context.Context, p *driver.ClaimParams, granted *driver.ClaimResult, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTime)
 	defer cancel()
 	var err error
 	if p.Over == 0 {
-		_, err = s.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: keepUndone})
+		keep := keepUndone
+		if granted.Attempt > 1 {
+			keep = max(keep, p.Retention)
+		}
+		_, err = s.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: keep, NotBegun: true})
 	} else { // the record was uncertain before, and must be so again
 		_, err = s.Complete(ctx, driver.CompleteParams{
-			Key: p.Key, Token: p.Token, To: driver.StateUncertain,
+			Key: p.Key, Token: p.Token, To: driver.StateUncertain, NotBegun: true, Unfinished: len(granted.Input) > 0,
 			Retention: p.Retention, Tombstone: p.Tombstone, Format: p.Format,
 		})
 	}

@@ -143,7 +143,7 @@ func TestUnconfirmedClaimThatCannotBeReleasedIsAnUnknownFailure(t *testing.T) {
 	client, p := through(t, spawn(t).options())
 	s := setupOn(t, client, idemredis.WithWaitReplicas(1, 10*time.Millisecond))
 	p.on(func(command []string) action {
-		return action{before: command[0] == "EVALSHA" && len(command) == 6} // a release
+		return action{before: command[0] == "EVALSHA" && len(command) == 8 && len(command[4]) == len(driver.Token{})} // a release
 	})
 	claim := atMostOnceOf("key")
 	if _, err := s.Claim(t.Context(), claim); err == nil || errors.Is(err, driver.ErrBusy) || errors.Is(err, driver.ErrConflict) {

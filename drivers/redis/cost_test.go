@@ -90,7 +90,7 @@ func TestApplicationClockIsNotSent(t *testing.T) {
 				continue // the text of a script that the server has not seen yet
 			}
 			n, err := strconv.ParseInt(arg, 10, 64)
-			fence := i == 4 && len(command) == 10 // resolve.lua gets a fence, which is a time of the server
+			fence := i == 4 && len(command) == 11 // resolve.lua gets a fence, which is a time of the server
 			for _, at := range []time.Time{time.Unix(n, 0), time.UnixMilli(n), time.UnixMicro(n), time.Unix(0, n)} {
 				if err == nil && !fence && at.Sub(now).Abs() < 10*365*24*time.Hour {
 					t.Errorf("%q has the time %v", command, at)

@@ -14,7 +14,8 @@
 // be lost, and how to prevent it.
 //
 // Each claim, renewal, completion or release is one script on one key, and uses the clock of the server. A call that
-// runs a function normally takes two round trips. A replay takes one, and writes nothing.
+// runs a function normally takes two round trips. A replay takes one, and writes nothing. Steps and resumable calls also
+// use indexes; see docs/redis.md.
 //
 // # Known limits
 //

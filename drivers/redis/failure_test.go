@@ -58,9 +58,11 @@ func TestFunctionDoesNotRunIfTheServerRefusesTheClaim(t *testing.T) {
 					t.Errorf("the claim returned %v, want %v", err, want)
 				}
 			}
+			var ops []*idem.Operation
 			for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 				op, err := idem.NewOperation("payments", s.Store, g)
 				testenv.Must(t, err)
+				ops = append(ops, op)
 				_, err = idem.Execute(t.Context(), "key", func(context.Context) (int, error) {
 					t.Error("the function ran")
 					return 0, nil
@@ -70,6 +72,9 @@ func TestFunctionDoesNotRunIfTheServerRefusesTheClaim(t *testing.T) {
 				}
 			}
 			p.on(nil)
+			for _, op := range ops {
+				testenv.Must(t, op.Drain(t.Context())) // revoking a claim holds the key for a moment
+			}
 			s.mustClaim(claimOf("key"), driver.DecisionClaimed)
 		})
 	}

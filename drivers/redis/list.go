@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -125,17 +124,22 @@ func scanned(r Reply) (next uint64, keys []string, err error) {
 
 // look reads the records of the keys. It uses the client of the store, which knows on which node each key is.
 func (l *listing) look(ctx context.Context, physical []string) error {
-	var keys []string
+	var args []string
+	if l.p.MaxOutcome > 0 {
+		args = []string{strconv.Itoa(min(l.p.MaxOutcome, 1<<30))}
+	}
+	var requests []request
 	var names []driver.Key
 	for _, name := range physical {
 		if k, ok := parseKey(strings.TrimPrefix(name, l.prefix)); ok {
-			keys, names = append(keys, name), append(names, k)
+			requests = append(requests, lookScript.on(name, args...))
+			names = append(names, k)
 		}
 	}
-	for i, reply := range lookScript.runAll(ctx, l.client, keys) {
+	for i, reply := range sendAll(ctx, l.client, requests) {
 		a, err := parse(reply)
 		switch {
-		case errors.Is(err, driver.ErrCorrupt), errors.Is(err, driver.ErrNewerFormat):
+		case isUnreadable(err):
 			continue
 		case err != nil:
 			return err

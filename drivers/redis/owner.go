@@ -1,6 +1,7 @@
 package idemredis
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"math"
@@ -13,7 +14,13 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	if err := s.checkCompletion(&p); err != nil {
 		return driver.CompleteResult{}, err
 	}
+	if p.Step != nil {
+		return s.completeStep(ctx, p)
+	}
 	a, err := completeScript.run(ctx, s.client, s.physical(p.Key), completeArgs(make([]string, 0, 2), &p))
+	if err == nil && !a.alone {
+		s.updateIndexes(ctx, p.Key, a, p.To == driver.StateCompleted)
+	}
 	return completed(a, err, &p)
 }
 
@@ -42,15 +49,19 @@ func completeArgs(args []string, p *driver.CompleteParams) []string {
 	b = binary.BigEndian.AppendUint32(b, uint32(p.Format)) //nolint:gosec // checkOutcome limits it
 	b = appendMicros(b, p.Retention)
 	b = appendMicros(b, p.Tombstone)
-	return append(args, string(b), string(p.Outcome))
+	args = append(args, string(b), string(p.Outcome))
+	if p.To == driver.StateUncertain {
+		args = append(args, flag(p.Unfinished), flag(p.NotBegun))
+	}
+	return args
 }
 
 func completed(a answer, err error, p *driver.CompleteParams) (driver.CompleteResult, error) {
 	if err != nil {
 		return driver.CompleteResult{}, failed("complete", err)
 	}
-	if a.alone {
-		return driver.CompleteResult{CompletedAt: clock(a.number), LifeLeft: driver.RoundUp(p.Retention, precision)}, nil
+	if a.verdict == verdictOK {
+		return driver.CompleteResult{CompletedAt: clock(cmp.Or(a.number, a.int(0))), LifeLeft: driver.RoundUp(p.Retention, precision)}, nil
 	}
 	return driver.CompleteResult{
 		CompletedAt: clock(a.int(2)),
@@ -64,10 +75,12 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 	if err := p.Validate(); err != nil {
 		return driver.ReleaseResult{}, err
 	}
-	args := []string{string(p.Token[:]), micros(p.Keep)}
-	if _, err := releaseScript.run(ctx, s.client, s.physical(p.Key), args); err != nil {
+	args := []string{string(p.Token[:]), micros(p.Keep), flag(p.Unfinished), flag(p.NotBegun)}
+	a, err := releaseScript.run(ctx, s.client, s.physical(p.Key), args)
+	if err != nil {
 		return driver.ReleaseResult{}, failed("release", err)
 	}
+	s.updateIndexes(ctx, p.Key, a, false)
 	return driver.ReleaseResult{}, nil
 }
 

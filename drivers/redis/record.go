@@ -12,21 +12,34 @@ import (
 // A record is one string: a head with the fields below, followed by the fingerprint, the owner and the outcome. It
 // needs a third of the memory of a hash with the same fields (docs/redis.md). All numbers are big-endian. The 8-byte
 // numbers are signed, because -1 means for ever. Times are in µs since 1970, and durations in µs. The scripts use the
-// same layout (LAYOUT in state.lua). They do not change a record with a higher version.
+// same layout (LAYOUT in state.lua). They do not change a record with a higher version. A record that has
+// an input in the place of the outcome has the version 2.
 //
 //	 0  "idem"                   19  token
-//	 4  version, 1               35  fence
+//	 4  version                  35  fence
 //	 5  state                    43  generation
 //	 6  OnLapse                  51  time of the claim
 //	 7  guarantee                59  end of the lease, or time of the last change of state
-//	 8  took over                67  retention; of a released record: how long it is kept
+//	 8  flags                    67  retention; of a released record: how long it is kept
 //	 9  fingerprint, its length  75  tombstone
 //	11  attempt                  83  owner, its length
 //	15  format
 const (
-	magic    = "idem"
-	layout   = 1
-	headSize = 84
+	magic           = "idem"
+	layout          = 1
+	layoutWithInput = 2
+	headSize        = 84
+)
+
+// The flags of a record; the same numbers are in state.lua. A version that knows only the first one removes the others
+// when it claims the key.
+const (
+	flagTookOver  byte = 1 << iota
+	flagStepsKept      // see [driver.ClaimResult.StepsKept]
+	flagHasSteps       // a step has finished
+	flagResolved       // no run has begun since the key was resolved as not run
+	flagNoAttempt      // the attempt is 0, although 1 is stored
+	flagReconcile      // the record was completed with [driver.CompleteParams.Unfinished]
 )
 
 // The scripts use these values for a time or a duration that has no limit.
@@ -40,7 +53,7 @@ type record struct {
 	state       driver.State // as stored; the script returns the current state separately
 	onLapse     driver.OnLapse
 	guarantee   driver.Guarantee
-	tookOver    bool
+	flags       byte
 	attempt     int
 	format      int
 	token       driver.Token
@@ -53,6 +66,7 @@ type record struct {
 	fingerprint []byte
 	owner       []byte
 	outcome     []byte
+	input       []byte
 }
 
 // decode decodes a record. ok is false if b is too short to be one.
@@ -69,7 +83,7 @@ func decode(b []byte) (r record, ok bool) {
 		state:       driver.State(b[5]),
 		onLapse:     driver.OnLapse(b[6]),
 		guarantee:   driver.Guarantee(b[7]),
-		tookOver:    b[8] != 0,
+		flags:       b[8],
 		attempt:     int(binary.BigEndian.Uint32(b[11:])),
 		format:      int(binary.BigEndian.Uint32(b[15:])),
 		token:       driver.Token(b[19:35]),
@@ -83,16 +97,49 @@ func decode(b []byte) (r record, ok bool) {
 		owner:       b[ownerAt:outcomeAt],
 		outcome:     b[outcomeAt:],
 	}
+	if r.has(flagNoAttempt) {
+		r.attempt = 0
+	}
+	if b[4] == layoutWithInput {
+		r.input = r.outcome
+		r.outcome = nil
+	}
 	return r, true
+}
+
+func (r *record) has(flag byte) bool { return r.flags&flag != 0 }
+
+// head is what the first headSize bytes of a record say about its entries in indexes.
+type head struct {
+	generation int64
+	hasInput   bool
+	hasSteps   bool
+}
+
+// decodeHead returns the zero head if b is too short.
+func decodeHead(b []byte) head {
+	if len(b) < headSize {
+		return head{}
+	}
+	return head{generation: number(b[43:]), hasInput: b[4] == layoutWithInput, hasSteps: b[8]&flagHasSteps != 0}
 }
 
 // pack returns the record of a newly claimed key in two parts. The script adds the fields between them, which depend on
 // the server's clock: the fence, the generation, the time of the claim and the end of the lease.
 func pack(p *driver.ClaimParams) (before, behind string) {
 	const at = 35
-	b := make([]byte, 0, headSize-32+len(p.Fingerprint)+len(p.Owner))
+	version := byte(layout)
+	if len(p.Input) > 0 {
+		version = layoutWithInput
+	}
+	var flags byte
+	if p.KeepSteps {
+		flags = flagStepsKept
+	}
+
+	b := make([]byte, 0, headSize-32+len(p.Fingerprint)+len(p.Owner)+len(p.Input))
 	b = append(b, magic...)
-	b = append(b, layout, byte(driver.StateClaimed), byte(p.OnLapse), byte(p.Guarantee), 0)
+	b = append(b, version, byte(driver.StateClaimed), byte(p.OnLapse), byte(p.Guarantee), flags)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(p.Fingerprint))) //nolint:gosec // checkClaim limits it
 	b = binary.BigEndian.AppendUint32(b, 1)
 	b = binary.BigEndian.AppendUint32(b, uint32(p.Format)) //nolint:gosec // checkClaim limits it
@@ -102,6 +149,7 @@ func pack(p *driver.ClaimParams) (before, behind string) {
 	b = append(b, byte(len(p.Owner))) //nolint:gosec // at most driver.MaxOwner
 	b = append(b, p.Fingerprint...)
 	b = append(b, p.Owner...)
+	b = append(b, p.Input...)
 	s := string(b)
 	return s[:at], s[at:]
 }

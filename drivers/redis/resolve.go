@@ -37,6 +37,7 @@ func show(k driver.Key, a answer) (driver.Record, bool) {
 		Format:      r.format,
 		ClaimedAt:   clock(r.claimedAt),
 	}
+	rec.Unfinished = len(r.input) > 0 && (rec.State == driver.StateReleased || rec.State == driver.StateClaimed && now >= until)
 	if rec.State == driver.StateClaimed {
 		rec.LeaseLeft = left(now, until)
 		return rec, true
@@ -59,18 +60,24 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	if err := s.checkOutcome("resolve", p.Outcome, p.Format); err != nil {
 		return driver.ResolveResult{}, err
 	}
-	a, err := resolveScript.run(ctx, s.client, s.physical(p.Key), []string{
+	script := resolveScript
+	if p.Action == driver.ResolveDiscard {
+		script = discardScript
+	}
+	a, err := script.run(ctx, s.client, s.physical(p.Key), []string{
 		strconv.FormatInt(p.Fence, 10),
 		strconv.Itoa(int(p.Action)),
 		string(p.Outcome),
 		micros(p.Retention),
 		micros(p.Tombstone),
 		strconv.Itoa(p.Format),
+		strconv.Itoa(int(p.From)),
 	})
 	if err != nil {
 		return driver.ResolveResult{}, failed("resolve", err)
 	}
 	if a.verdict == verdictOK {
+		s.updateIndexes(ctx, p.Key, a, p.Action == driver.ResolveCompleted || p.Action == driver.ResolveForget)
 		return driver.ResolveResult{Applied: true}, nil
 	}
 	res := driver.ResolveResult{State: driver.State(a.int(2)), Fence: a.int(3)} //nolint:gosec // the numbers of states are small

@@ -21,6 +21,10 @@ var (
 	renewScript    = newScript("read.lua", "state.lua", "renew.lua")
 	resolveScript  = newScript("read.lua", "state.lua", "resolve.lua")
 	lookScript     = newScript("read.lua", "state.lua", "look.lua")
+	markScript     = newScript("read.lua", "state.lua", "mark.lua")
+	discardScript  = newScript("read.lua", "discard.lua")
+	indexScript    = newScript("index.lua")
+	stepsScript    = newScript("steps.lua")
 )
 
 // script is a Lua script that uses one key.
@@ -77,14 +81,37 @@ func (s script) run(ctx context.Context, c Client, key string, args []string) (a
 	return parse(reply)
 }
 
-// runAll runs the script on each key, without arguments. It sends all commands together.
-func (s script) runAll(ctx context.Context, c Client, keys []string) []Reply {
-	if len(keys) == 0 {
+// request is one run of a script.
+type request struct {
+	script script
+	key    string
+	args   []string
+}
+
+func (s script) on(key string, args ...string) request {
+	return request{script: s, key: key, args: args}
+}
+
+// askAll is like sendAll, but parses the replies. It returns the first error.
+func (s *Store) askAll(ctx context.Context, requests ...request) ([]answer, error) {
+	answers := make([]answer, len(requests))
+	for i, reply := range sendAll(ctx, s.client, requests) {
+		var err error
+		if answers[i], err = parse(reply); err != nil {
+			return nil, err
+		}
+	}
+	return answers, nil
+}
+
+// sendAll sends the requests together. They may take effect in any order.
+func sendAll(ctx context.Context, c Client, requests []request) []Reply {
+	if len(requests) == 0 {
 		return nil
 	}
-	commands := make([]Command, len(keys))
-	for i, key := range keys {
-		commands[i] = s.command(key, nil)
+	commands := make([]Command, len(requests))
+	for i, r := range requests {
+		commands[i] = r.script.command(r.key, r.args)
 	}
 	replies := c.Do(ctx, commands...)
 	var unknown []int // the commands whose script the server does not know
@@ -92,7 +119,8 @@ func (s script) runAll(ctx context.Context, c Client, keys []string) []Reply {
 	for i, reply := range replies {
 		if noScript(reply) {
 			unknown = append(unknown, i)
-			again = append(again, s.full(keys[i], nil))
+			r := requests[i]
+			again = append(again, r.script.full(r.key, r.args))
 		}
 	}
 	if len(again) > 0 {
@@ -176,4 +204,15 @@ func (a answer) bytes(i int) []byte {
 		return nil
 	}
 	return []byte(asText(a.rest[i]))
+}
+
+// pairs returns the value after the verdict, which is a list of names and values.
+func (a answer) pairs() (pairs [][2]string) {
+	if len(a.rest) == 0 {
+		return nil
+	}
+	for list := asList(a.rest[0]); len(list) >= 2; list = list[2:] {
+		pairs = append(pairs, [2]string{asText(list[0]), asText(list[1])})
+	}
+	return pairs
 }

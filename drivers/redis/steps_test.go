@@ -52,7 +52,8 @@ func TestUnfinishedKeyAndItsStepsAreKeptForADay(t *testing.T) {
 		records := 0
 		testenv.Must(t, s.list(driver.ListParams{Limit: 10}, func(r driver.Record) {
 			records++
-			if left := s.life(r.Key); left < idem.StepRetention-time.Minute {
+			left := s.life(r.Key) // 0: no expiry
+			if isStep := r.State == driver.StateCompleted; isStep && left != 0 || !isStep && left < idem.StepRetention-time.Minute {
 				t.Errorf("if the process dies (%v), the server deletes %v in %v", dies, r.Key, left)
 			}
 		}))

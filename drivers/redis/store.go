@@ -25,6 +25,8 @@ var (
 	_ driver.Driver     = (*Store)(nil)
 	_ driver.Inspector  = (*Store)(nil)
 	_ driver.Lister     = (*Store)(nil)
+	_ driver.StepKeeper = (*Store)(nil)
+	_ driver.Resumer    = (*Store)(nil)
 	_ driver.Resolver   = (*Store)(nil)
 	_ driver.Verifier   = (*Store)(nil)
 	_ driver.Overlapper = (*Store)(nil)
@@ -62,7 +64,8 @@ func (s *Store) Capabilities() driver.Capabilities {
 		MaxOutcome:      s.maxOutcome,
 		ObeysContext:    s.obeysContext(),
 		ClockPrecision:  precision,
-		Features:        driver.FeatureTombstone | driver.FeatureReconcile,
+		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
+			driver.FeatureFirstInput,
 	}
 }
 

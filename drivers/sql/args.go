@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 )
@@ -14,17 +15,17 @@ func (s *Store) claimArgs(p *driver.ClaimParams) *args {
 	a[pFormat], a[pGuarantee], a[pOnLapse] = int64(p.Format), int64(p.Guarantee), int64(p.OnLapse)
 	a[pFingerprint], a[pOwner] = blob(p.Fingerprint), blob([]byte(p.Owner))
 	a[pLease] = s.dialect.us(p.Lease)
-	a[pKeep], a[pSign] = s.dialect.keep(p.Retention, p.Tombstone), int64(1)
-	if p.OnLapse == driver.Uncertain {
-		a[pRetention], a[pTombstone] = s.dialect.micros(p.Retention), s.dialect.micros(p.Tombstone)
-	} else {
+	a.setLife(s.dialect, p.Retention, p.Tombstone)
+	if p.OnLapse == driver.TakeOver {
 		// A lease that may be taken over leaves no outcome, so its retention is 0. purge_at already allows for the
 		// retention of the future outcome, so that Complete need not update the index on purge_at.
-		a[pRetention], a[pTombstone] = int64(0), int64(0)
-		if a[pKeep] == nil {
-			a[pKeep] = fenceMemory
+		a[pRetention] = int64(0)
+		a[pTombstone] = int64(0)
+		if p.Retention == driver.RetainForever || p.Tombstone == driver.RetainForever {
+			a.purgeAfter(s.dialect, 0, 0)
 		}
 	}
+	a.setMarks(marksAfter(p, nil, true))
 	a.setUnfinished(p.Input)
 	return a
 }
@@ -42,12 +43,62 @@ func (s *Store) lockingArgs(p *driver.ClaimParams) *args {
 func (s *Store) completeArgs(p *driver.CompleteParams) *args {
 	a := ownerArgs(p.Key, p.Token)
 	a[pTo], a[pFormat], a[pOutcome] = int64(p.To), int64(p.Format), blob(p.Outcome)
-	a[pRetention], a[pTombstone] = s.dialect.micros(p.Retention), s.dialect.micros(p.Tombstone)
-	a[pKeep], a[pSign] = s.dialect.keep(p.Retention, p.Tombstone), int64(1)
-	if p.Unfinished {
-		a[pKeep], a[pSign] = int64(0), int64(-1)
-	}
+	a.setLife(s.dialect, p.Retention, p.Tombstone)
 	return a
+}
+
+// rewriteArgs returns arguments of stResolve that replace the record r, unless it has changed. The caller adds the new
+// state.
+func rewriteArgs(k driver.Key, t driver.Token, r *record) *args {
+	a := ownerArgs(k, t)
+	a[pFormat] = r.format
+	a[pUncounted] = flag(false)
+	a[pRaise] = flag(false)
+	a.ifUnchanged(r, 0, forever)
+	return a
+}
+
+// ifUnchanged makes a statement take effect only if the record is still r, and from < now <= until.
+func (a *args) ifUnchanged(r *record, from, until int64) {
+	a[pFence] = r.fence
+	a[pState] = int64(r.state)
+	a[pBase] = r.base()
+	a[pFrom] = from
+	a[pUntil] = until
+}
+
+// setLife sets the retention and the tombstone, after which the row may be purged.
+func (a *args) setLife(d *dialect, retention, tombstone time.Duration) {
+	a[pRetention] = d.micros(retention)
+	a[pTombstone] = d.micros(tombstone)
+	a.purgeAfter(d, retention, tombstone)
+}
+
+// setReleased releases the key. With an input, the key is unfinished and does not expire.
+func (a *args) setReleased(d *dialect, keep time.Duration, input []byte) {
+	if len(input) > 0 {
+		keep = driver.RetainForever
+	}
+	a[pTo] = int64(driver.StateReleased)
+	a.setLife(d, max(keep, driver.FenceMemory), 0)
+	a.setUnfinished(input)
+}
+
+// setUncertain makes the record r uncertain. It keeps its input and its steps.
+func (a *args) setUncertain(d *dialect, r *record, retention, tombstone time.Duration) {
+	a[pTo] = int64(driver.StateUncertain)
+	a.setLife(d, retention, tombstone)
+	a.setInput(r.input())
+	a.setMarks(r.marks & markStepsKept)
+}
+
+// setUnfinished makes the key unfinished when its lease ends, or immediately if the statement sets no lease. If there
+// is no input, it does nothing.
+func (a *args) setUnfinished(input []byte) {
+	if len(input) > 0 {
+		a.setInput(input)
+		a.resumeAfter(0)
+	}
 }
 
 // keyArgs returns the arguments that name a key. They are bytes, because SQLite never treats a TEXT value as equal to a

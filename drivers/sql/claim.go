@@ -142,12 +142,20 @@ func (s session) take(ctx context.Context, p *driver.ClaimParams, a *args, seen 
 	if err != nil || v.answer.Decision != 0 {
 		return nil, v.answer, err
 	}
-	b := *a
-	b[pFence], b[pState], b[pBase], b[pFrom], b[pUntil] = seen.fence, int64(seen.state), seen.base(), v.from, v.until
-	b[pFresh], b[pTookOver], b[pFingerprint] = flag(v.fresh), flag(v.tookOver), blob(v.fingerprint)
-	if len(p.Input) == 0 && !v.fresh { // a claim without an input keeps the stored one
-		b.setUnfinished(seen.input())
+	if v.otherRequest {
+		steps, err := s.finishedSteps(ctx, p.Key, seen.generation)
+		if err != nil || len(steps) > 0 {
+			return nil, seen.answer(driver.DecisionInFlight, false), err
+		}
 	}
+
+	b := *a
+	b.ifUnchanged(seen, v.from, v.until)
+	b[pFresh] = flag(v.fresh)
+	b[pTookOver] = flag(v.tookOver)
+	b[pFingerprint] = blob(v.fingerprint)
+	b.setMarks(marksAfter(p, seen, v.fresh))
+	b.setUnfinished(inputAfter(p, seen, v.fresh))
 	now, done, err := s.write(ctx, stTake, &b)
 	switch {
 	case err != nil:
@@ -165,7 +173,7 @@ func (s *Store) granted(p *driver.ClaimParams, now int64, seen *record, v verdic
 	r := &record{
 		format: int64(p.Format), state: driver.StateClaimed, onLapse: p.OnLapse, fence: now,
 		claimedAt: now, leaseEnd: sql.NullInt64{Int64: now + s.dialect.us(p.Lease), Valid: true},
-		now: now, unit: s.dialect.unit, tookOver: v.tookOver,
+		now: now, unit: s.dialect.unit, tookOver: v.tookOver, marks: marksAfter(p, seen, v.fresh),
 	}
 	if seen != nil {
 		r.fence, r.generation, r.attempt = max(seen.fence+1, now), seen.generation, seen.attempt+1
@@ -174,5 +182,26 @@ func (s *Store) granted(p *driver.ClaimParams, now int64, seen *record, v verdic
 	if v.fresh {
 		r.generation, r.attempt, r.fingerprint = r.fence, 1, nil
 	}
-	return r.answer(driver.DecisionClaimed, false)
+	res := r.answer(driver.DecisionClaimed, false)
+	res.Input = inputAfter(p, seen, v.fresh)
+	return res
+}
+
+// inputAfter returns the input that the record seen has after the claim. fresh means that a new generation begins.
+func inputAfter(p *driver.ClaimParams, seen *record, fresh bool) []byte {
+	if fresh || len(p.Input) > 0 {
+		return p.Input
+	}
+	return seen.input()
+}
+
+// marksAfter is like inputAfter, for the marks.
+func marksAfter(p *driver.ClaimParams, seen *record, fresh bool) (m marks) {
+	if p.KeepSteps && (fresh || seen.marks&markStepsKept != 0) {
+		m |= markStepsKept
+	}
+	if !fresh && seen.resolvedAsNotRun() {
+		m |= markResolved
+	}
+	return m
 }

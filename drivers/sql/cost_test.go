@@ -36,7 +36,7 @@ func TestNumberOfStatementsPerCallOnSQLite(t *testing.T) {
 			_, err := s.Release(t.Context(), releaseOf(q))
 			testenv.Must(t, err)
 		})
-		check("purging", "DELETE", func() {
+		check("purging", "DELETE SELECT", func() {
 			_, err := s.Purge(t.Context(), driver.PurgeParams{Limit: 10})
 			testenv.Must(t, err)
 		})

@@ -48,7 +48,8 @@ const (
 	stClaim
 	// stTake claims a key whose record was read, if the record has not changed since.
 	stTake
-	// stComplete, stRelease and stRenew change a record that is claimed with :token.
+	// stComplete, stRelease and stRenew change a record that is claimed with :token. stComplete stores an outcome.
+	// stRelease leaves a record with an input alone.
 	stComplete
 	stRelease
 	stRenew
@@ -62,6 +63,13 @@ const (
 	stUnfinished
 	// stPostpone postpones a record returned by stUnfinished, if it has not changed since it was read.
 	stPostpone
+	// stDiscard deletes a damaged record, unless its token and its fence have changed since it was read.
+	stDiscard
+	// stLink inserts a link that is reviewed after :keep, unless it exists; see steps.go.
+	stLink
+	// stLinks returns the links with IDs between :id and :before. stLinksToReview returns up to :limit links that are due.
+	stLinks
+	stLinksToReview
 
 	// stClaimInside replaces stClaim in a transaction. It locks the key without waiting. If it
 	// creates no record, stReadInside returns recordExists and the committed record, or
@@ -70,6 +78,20 @@ const (
 	stReadInside
 	statementCount
 )
+
+// insertLink is the beginning of stLink. To every other statement, a link is a completed record that never expires.
+const insertLink = `
+INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	claimed_at, ended_at, tombstone, purge_at, outcome)
+VALUES (:scope, :id, :format, 2, 1, 1, :token, {started}, {started}, 1, FALSE, {started}, {started}, 0, ` + reviewAfterKeep + `, :outcome)
+`
+
+// portable holds the statements that are the same in all dialects.
+var portable = [statementCount]string{
+	stDiscard:       `DELETE FROM {table} WHERE scope = :scope AND id = :id AND (token = :token OR fence = :fence)`,
+	stLinks:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before`,
+	stLinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + isToReview + ` ORDER BY purge_at LIMIT :limit`,
+}
 
 // A claim statement that creates a record returns the time of the claim. Otherwise it returns one of these numbers.
 const (

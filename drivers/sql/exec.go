@@ -5,6 +5,8 @@ import (
 	"database/sql"
 
 	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/driver"
 )
 
 // session is where statements run: on a pool, or in a transaction.
@@ -132,6 +134,19 @@ func (s session) query(ctx context.Context, id statementID, a *args, f func(scan
 		return err
 	}
 	return rows.Close()
+}
+
+// each calls f for each key and record that the statement returns.
+func (s session) each(ctx context.Context, id statementID, a *args, f func(driver.Key, *record)) error {
+	return s.query(ctx, id, a, func(scan func(...any) error) error {
+		var k driver.Key
+		r := &record{unit: s.dialect.unit}
+		err := scan(append([]any{&k.Scope, &k.ID}, r.columns()...)...)
+		if err == nil {
+			f(k, r)
+		}
+		return err
+	})
 }
 
 // queryRow runs a statement that returns at most one row.

@@ -88,6 +88,9 @@ func (s session) savepoint(
 	}
 	res.Claim.Joined = true
 	if res.Claim.Decision == driver.DecisionClaimed {
+		if err := s.sweepJoined(ctx); err != nil {
+			return driver.TransactResult{}, s.failed("join", s.conflict(err))
+		}
 		c, err := fn(inner.into(ctx), res.Claim)
 		if err != nil {
 			return res, s.conflict(err)

@@ -11,10 +11,11 @@ import (
 type verdict struct {
 	answer driver.ClaimResult // if the Decision is 0, the claim may take over the key
 
-	fresh       bool // a new generation begins
-	tookOver    bool
-	fingerprint []byte // the fingerprint that the record gets
-	from, until int64  // the claim may take over the key while from < now <= until
+	fresh        bool // a new generation begins
+	tookOver     bool
+	otherRequest bool   // the claim has another fingerprint, so it gets the key only if no step has finished
+	fingerprint  []byte // the fingerprint that the record gets
+	from, until  int64  // the claim may take over the key while from < now <= until
 }
 
 // judge evaluates a claim of a key that has a record. It does not grant the claim: the statement that takes over the
@@ -37,6 +38,8 @@ func judge(r *record, p *driver.ClaimParams) (verdict, error) {
 		return verdict{answer: r.answer(driver.DecisionCompleted, own)}, nil
 	case state == 0:
 		return verdict{fresh: true, fingerprint: p.Fingerprint, from: r.free(), until: forever}, nil
+	case p.SameInput && r.input() != nil && !bytes.Equal(r.input(), p.Input):
+		return verdict{answer: r.answer(decisions[state], own)}, nil
 	case r.unfinished():
 		return r.judgeUnfinished(p), nil
 	case state == driver.StateReleased:
@@ -61,6 +64,7 @@ var decisions = [...]driver.Decision{
 	driver.StateCompleted: driver.DecisionCompleted,
 	driver.StateUncertain: driver.DecisionUncertain,
 	driver.StateExpired:   driver.DecisionExpired,
+	driver.StateReleased:  driver.DecisionInFlight,
 }
 
 // judgeFree evaluates a claim of a key that was released, or whose [driver.TakeOver] lease has expired. A retry of the
@@ -71,7 +75,9 @@ func (r *record) judgeFree(p *driver.ClaimParams, from, end int64) verdict {
 	case driver.SameFingerprint(r.fingerprint, p.Fingerprint):
 		return r.takeOver(p, from)
 	case r.now > end+fenceMemory:
-		return r.takeOver(p, end+fenceMemory)
+		v := r.takeOver(p, end+fenceMemory)
+		v.otherRequest = true
+		return v
 	}
 	return verdict{answer: r.answer(driver.DecisionInFlight, false)}
 }
@@ -112,6 +118,7 @@ func (r *record) answer(d driver.Decision, own bool) driver.ClaimResult {
 		Generation:  r.generation,
 		Attempt:     r.attempt,
 		Fingerprint: r.fingerprint,
+		Input:       r.input(),
 		OnLapse:     r.onLapse,
 		Format:      int(r.format),
 		ClaimedAt:   clock(r.claimedAt),
@@ -123,6 +130,7 @@ func (r *record) answer(d driver.Decision, own bool) driver.ClaimResult {
 	switch d {
 	case driver.DecisionClaimed, driver.DecisionInFlight:
 		res.TookOver = r.tookOver && d == driver.DecisionClaimed
+		res.StepsKept = r.marks&markStepsKept != 0 && d == driver.DecisionClaimed
 		res.LeaseLeft = r.left(r.leaseEnd.Int64)
 		return res
 	case driver.DecisionCompleted:

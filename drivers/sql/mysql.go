@@ -61,49 +61,52 @@ UPDATE {table} SET claimed_at = LAST_INSERT_ID({now}), lease_end = claimed_at + 
 	format = :format, state = 1, guarantee = :guarantee, on_lapse = :on_lapse, token = :token,
 	fence = GREATEST(fence + 1, claimed_at), generation = IF(:fresh = 1, fence, generation),
 	attempt = IF(:fresh = 1, 1, attempt + 1), took_over = :took_over, fingerprint = :fingerprint, owner = :owner,
-	retention = :retention, tombstone = :tombstone, purge_at = :sign * (lease_end + :keep), outcome = :outcome
+	retention = :retention, tombstone = :tombstone, purge_at = ` + purgeAt(`lease_end`) + `, outcome = :outcome
 WHERE ` + mysqlUnchanged,
 
 		// To avoid an index update, purge_at is left unchanged if that delays the purge by at most an eighth of :keep.
 		stComplete: `
 UPDATE {table} SET ended_at = LAST_INSERT_ID({now}),
-	purge_at = IF(purge_at - ended_at - :keep BETWEEN 0 AND :keep DIV 8, purge_at, :sign * (ended_at + :keep)),
-	state = :to, format = :format, outcome = IF(:to = 3, outcome, :outcome), lease_end = NULL,
+	purge_at = IF(purge_at - ended_at - :keep BETWEEN 0 AND :keep DIV 8, purge_at, ` + purgeAt(`ended_at`) + `),
+	state = :to, format = :format, outcome = :outcome, lease_end = NULL,
 	retention = :retention, tombstone = :tombstone
 WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format`,
 
 		stRelease: `
 UPDATE {table} SET ended_at = LAST_INSERT_ID({now}), purge_at = ended_at + :keep,
-	state = 5, lease_end = NULL, retention = :retention, tombstone = 0
-WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND outcome IS NULL`,
+	state = 5, lease_end = NULL, retention = :retention, attempt = attempt - :uncounted, ` + keepOnlyMarks + `
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND ` + hasNoInput,
 
 		// attempt does not change: its expression only returns what is left of the lease.
 		stRenew: `
 UPDATE {table} SET lease_end = GREATEST(lease_end, {now} + :lease),
-	purge_at = IF(purge_at < 0, -lease_end, purge_at + GREATEST(0, lease_end + GREATEST(retention + tombstone, {memory}) - purge_at)),
+	purge_at = ` + renewedPurgeAt(`lease_end`, `GREATEST`) + `,
 	attempt = attempt + 0 * LAST_INSERT_ID(GREATEST(lease_end - {now}, 1))
 WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND lease_end IS NOT NULL`,
 
 		stResolve: `
-UPDATE {table} SET ended_at = LAST_INSERT_ID({now}), purge_at = :sign * (ended_at + :keep),
+UPDATE {table} SET ended_at = LAST_INSERT_ID(coalesce(:ended, {now})), purge_at = ` + purgeAt(`ended_at`) + `,
 	format = :format, token = :token, outcome = :outcome,
-	retention = :retention, tombstone = :tombstone, state = :to, lease_end = NULL
+	retention = :retention, tombstone = :tombstone, state = :to, lease_end = NULL,
+	attempt = attempt - :uncounted, fence = fence + :raise
 WHERE ` + mysqlUnchanged,
 
 		// SKIP LOCKED, because a purge must not wait for transactions that have claimed a record. STRAIGHT_JOIN, because
 		// otherwise the server may read the whole table.
 		stPurge: `
-DELETE t FROM (SELECT scope, id FROM {table} WHERE purge_at BETWEEN 0 AND {started} ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED) AS d
+DELETE t FROM (SELECT scope, id FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED) AS d
 STRAIGHT_JOIN {table} AS t ON t.scope = d.scope AND t.id = d.id`,
 
-		stList: `SELECT scope, id, {record} FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`,
+		stLink: insertLink + `ON DUPLICATE KEY UPDATE fence = fence`,
 
-		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE purge_at BETWEEN -{started} AND -1 AND scope = :scope
-ORDER BY purge_at DESC LIMIT :limit`,
+		stList: `SELECT scope, id, {head} FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`,
+
+		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE ` + isUnfinished + ` AND scope = :scope
+ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
 
 		stPostpone: `
-UPDATE {table} SET purge_at = -(LAST_INSERT_ID({now}) + :keep)
-WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND purge_at BETWEEN -{now} AND -1`,
+UPDATE {table} SET purge_at = ` + purgeAt(`CAST(LAST_INSERT_ID({now}) AS SIGNED)`) + `
+WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND ` + isUnfinished,
 	},
 }
 
@@ -115,7 +118,7 @@ var mariadb = func() dialect {
 	d.templates[stClaim] = `
 INSERT INTO {table} (` + mysqlColumns + `)
 VALUES (:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {started}, {started}, 1, 0,
-	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, :sign * ({started} + :lease + :keep), :outcome)
+	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + purgeAt(`{started} + :lease`) + `, :outcome)
 ON DUPLICATE KEY UPDATE fence = {table}.fence
 RETURNING IF(claimed_at = {started} AND token = :token, claimed_at, 0), {record}`
 	return d
@@ -127,14 +130,14 @@ const (
 	mysqlColumns   = `scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
 	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome`
 
-	mysqlInsert = `
-INSERT INTO {table} (` + mysqlColumns + `)
-SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n), n, 1, 0,
-	:fingerprint, :owner, n, n + :lease, :retention, :tombstone, :sign * (n + :lease + :keep), :outcome
-FROM (SELECT {now} AS n) AS c
-`
-
 	// mysqlUnchanged is true if the record has not changed since it was read.
 	mysqlUnchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND COALESCE(lease_end, ended_at) = :base
 	AND {now} > :from AND {now} <= :until`
 )
+
+var mysqlInsert = `
+INSERT INTO {table} (` + mysqlColumns + `)
+SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n), n, 1, 0,
+	:fingerprint, :owner, n, n + :lease, :retention, :tombstone, ` + purgeAt(`n + :lease`) + `, :outcome
+FROM (SELECT {now} AS n) AS c
+`

@@ -38,7 +38,8 @@ func (n numbers) Scan(src any) error {
 	r.tookOver = f.number() != 0
 	r.claimedAt = f.number()
 	r.leaseEnd, r.endedAt = f.nullable(), f.nullable()
-	r.retention, r.tombstone = f.nullable(), f.nullable()
+	r.retention = f.nullable()
+	r.tombstone, r.marks = splitMarks(f.nullable())
 	r.now = f.number()
 	r.garbled = f.bad || f.rest != ""
 	return nil

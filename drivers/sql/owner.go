@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Complete implements [driver.Driver] with one statement. If the key is not claimed with the token, a second
-// statement reads the record to find out why.
+// Complete implements [driver.Driver]. It stores an outcome with one statement, and that of a step with two. If the
+// key is not claimed with the token, another statement reads the record to find out why.
 func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
 	return change(ctx, s, "complete", p, newPatience(), func() (driver.CompleteResult, error) {
 		return session{Store: s}.complete(ctx, &p)
@@ -40,15 +40,14 @@ func (s session) complete(ctx context.Context, p *driver.CompleteParams) (driver
 	if len(p.Outcome) > s.maxOutcome {
 		return driver.CompleteResult{}, fmt.Errorf("%w: %d bytes", driver.ErrTooLarge, len(p.Outcome))
 	}
-	a := s.completeArgs(p)
-	now, done, err := s.write(ctx, stComplete, a)
+	now, done, err := s.writeCompletion(ctx, p)
 	if err != nil {
 		return driver.CompleteResult{}, err
 	}
 	if done {
 		return driver.CompleteResult{CompletedAt: clock(now), LifeLeft: driver.RoundUp(p.Retention, s.dialect.unit)}, nil
 	}
-	r, err := s.readOwn(ctx, a, p.Token)
+	r, err := s.readOwn(ctx, keyArgs(p.Key), p.Token)
 	switch {
 	case err != nil:
 		return driver.CompleteResult{}, err
@@ -63,6 +62,49 @@ func (s session) complete(ctx context.Context, p *driver.CompleteParams) (driver
 		Already:     true,
 	}, nil
 }
+
+// writeCompletion ends the claim, and returns the time. done is false if the key is not claimed with the token.
+func (s session) writeCompletion(ctx context.Context, p *driver.CompleteParams) (now int64, done bool, err error) {
+	if p.To == driver.StateUncertain {
+		return s.writeUncertain(ctx, p)
+	}
+
+	a := s.completeArgs(p)
+	if p.Step != nil {
+		if err := s.addLink(ctx, p); err != nil {
+			return 0, false, err
+		}
+		a.setLife(s.dialect, driver.RetainForever, 0)
+	}
+	return s.write(ctx, stComplete, a)
+}
+
+// writeUncertain is writeCompletion for an unknown outcome. It reads the record first, because most of it is kept.
+func (s session) writeUncertain(ctx context.Context, p *driver.CompleteParams) (now int64, done bool, err error) {
+	for range claimTries {
+		r, err := s.readOwn(ctx, keyArgs(p.Key), p.Token)
+		if err != nil || r.state != driver.StateClaimed || r.format > int64(p.Format) {
+			return 0, false, err
+		}
+		if err := r.check(); err != nil {
+			return 0, false, err
+		}
+
+		a := rewriteArgs(p.Key, p.Token, r)
+		a[pFormat] = int64(p.Format)
+		a[pUncounted] = flag(p.NotBegun)
+		a.setUncertain(s.dialect, r, p.Retention, p.Tombstone)
+		if p.Unfinished {
+			a.setUnfinished(r.input())
+		}
+		if now, done, err := s.write(ctx, stResolve, a); err != nil || done {
+			return now, done, err
+		}
+	}
+	return 0, false, errKeepsChanging
+}
+
+var errKeepsChanging = fmt.Errorf("%w: the record changed %d times in the meantime", driver.ErrConflict, claimTries)
 
 // readOwn returns the record, or [driver.ErrLost] if the record is missing or has a different token.
 func (s session) readOwn(ctx context.Context, a *args, token driver.Token) (*record, error) {
@@ -79,8 +121,8 @@ func (s session) readOwn(ctx context.Context, a *args, token driver.Token) (*rec
 // Release implements [driver.Driver].
 func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
 	a := ownerArgs(p.Key, p.Token)
-	kept := max(p.Keep, driver.FenceMemory)
-	a[pRetention], a[pKeep] = s.dialect.micros(kept), s.dialect.keep(kept, 0)
+	a.setReleased(s.dialect, p.Keep, nil)
+	a[pUncounted] = flag(p.NotBegun)
 	return change(ctx, s, "release", p, newPatience(), func() (res driver.ReleaseResult, err error) {
 		in := session{Store: s}
 		_, done, err := in.write(ctx, stRelease, a)
@@ -99,20 +141,28 @@ func (s session) releaseInput(ctx context.Context, a *args, p *driver.ReleasePar
 		if err != nil || r.state == driver.StateReleased {
 			return err
 		}
-		if r.state != driver.StateClaimed || len(r.outcome) == 0 {
+		if r.state != driver.StateClaimed || r.input() == nil {
 			return driver.ErrLost
 		}
-		b := *a
-		b[pTo], b[pFormat], b[pTombstone], b[pSign] = int64(driver.StateReleased), r.format, int64(0), int64(1)
-		b[pFence], b[pState], b[pBase], b[pFrom], b[pUntil] = r.fence, int64(r.state), r.base(), int64(0), forever
-		if p.Unfinished {
-			b.releaseUnfinished(r.input())
+
+		var input []byte
+		if p.Unfinished || p.NotBegun && r.tookOver {
+			input = r.input()
 		}
-		if _, done, err := s.write(ctx, stResolve, &b); err != nil || done {
+		kept := r.marks
+		if !p.NotBegun {
+			kept &^= markResolved
+		}
+
+		b := rewriteArgs(p.Key, p.Token, r)
+		b[pUncounted] = flag(p.NotBegun)
+		b.setReleased(s.dialect, p.Keep, input)
+		b.setMarks(kept)
+		if _, done, err := s.write(ctx, stResolve, b); err != nil || done {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: the record changed %d times during the release", driver.ErrConflict, claimTries)
+	return errKeepsChanging
 }
 
 // Renew implements [driver.Driver].

@@ -1,6 +1,7 @@
 package idemsql
 
 import (
+	"strings"
 	"time"
 
 	"github.com/idem-go/idem/internal/failure"
@@ -67,63 +68,56 @@ UPDATE {table} AS t SET format = CAST(:format AS smallint), state = 1, guarantee
 	attempt = CASE WHEN CAST(:fresh AS bigint) = 1 THEN 1 ELSE attempt + 1 END,
 	took_over = CAST(:took_over AS bigint) = 1, fingerprint = :fingerprint, owner = :owner,
 	claimed_at = n, lease_end = n + :lease, ended_at = NULL,
-	retention = :retention, tombstone = :tombstone, purge_at = CAST(:sign AS bigint) * (n + :lease + :keep), outcome = :outcome
+	retention = :retention, tombstone = :tombstone, purge_at = ` + postgresPurgeAt(`n + :lease`) + `, outcome = :outcome
 FROM c WHERE t.scope = c.scope AND t.id = c.id AND n > :from AND n <= :until
 RETURNING claimed_at`,
 
 		// To avoid an index update, purge_at is left unchanged if that delays the purge by at most an eighth of :keep.
 		stComplete: `
 UPDATE {table} SET state = CAST(:to AS smallint), format = :format, lease_end = NULL, ended_at = {now},
-	outcome = CASE WHEN CAST(:to AS smallint) = 3 THEN outcome ELSE :outcome END,
+	outcome = :outcome,
 	retention = :retention, tombstone = :tombstone,
-	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND CAST(:keep AS bigint) / 8 THEN purge_at ELSE CAST(:sign AS bigint) * ({now} + :keep) END
+	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND CAST(:keep AS bigint) / 8 THEN purge_at ELSE ` + postgresPurgeAt(`{now}`) + ` END
 WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format
 RETURNING ended_at`,
 
 		stRelease: `
 UPDATE {table} SET state = 5, lease_end = NULL, ended_at = {now},
-	retention = :retention, tombstone = 0, purge_at = {now} + :keep
-WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND outcome IS NULL
+	retention = :retention, attempt = attempt - :uncounted, ` + keepOnlyMarks + `, purge_at = {now} + :keep
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND ` + hasNoInput + `
 RETURNING ended_at`,
 
 		stRenew: `
-UPDATE {table} SET lease_end = greatest(lease_end, {now} + :lease), purge_at = CASE WHEN purge_at < 0
-	THEN -greatest(lease_end, {now} + :lease)
-	ELSE purge_at + greatest(0, greatest(lease_end, {now} + :lease) + greatest(retention + tombstone, {memory}) - purge_at) END
+UPDATE {table} SET lease_end = greatest(lease_end, {now} + :lease), purge_at = ` + renewedPurgeAt(`greatest(lease_end, {now} + :lease)`, `greatest`) + `
 WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND lease_end IS NOT NULL
 RETURNING lease_end - {now}`,
 
 		stResolve: `
-UPDATE {table} SET state = CAST(:to AS smallint), format = :format, token = :token, outcome = :outcome, lease_end = NULL, ended_at = {now},
-	retention = :retention, tombstone = :tombstone, purge_at = CAST(:sign AS bigint) * ({now} + :keep)
+UPDATE {table} SET state = CAST(:to AS smallint), format = :format, token = :token, outcome = :outcome, lease_end = NULL, ended_at = coalesce(:ended, {now}),
+	retention = :retention, tombstone = :tombstone, purge_at = ` + postgresPurgeAt(`coalesce(:ended, {now})`) + `,
+	attempt = attempt - :uncounted, fence = fence + :raise
 WHERE ` + postgresUnchanged + ` AND {now} > :from AND {now} <= :until
 RETURNING ended_at`,
 
 		stPurge: `
 DELETE FROM {table} WHERE ctid = ANY (ARRAY(
-	SELECT ctid FROM {table} WHERE purge_at BETWEEN 0 AND {started} ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED))`,
+	SELECT ctid FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED))`,
 
-		stList: `SELECT scope, id, {record} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
+		stLink: insertLink + `ON CONFLICT (scope, id) DO NOTHING`,
 
-		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE purge_at BETWEEN -{started} AND -1 AND scope = :scope
-ORDER BY purge_at DESC LIMIT :limit`,
+		stList: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
+
+		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE ` + isUnfinished + ` AND scope = :scope
+ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
 
 		stPostpone: `
-UPDATE {table} SET purge_at = -({now} + :keep)
-WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND purge_at BETWEEN -{now} AND -1
+UPDATE {table} SET purge_at = ` + postgresPurgeAt(`{now}`) + `
+WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND ` + isUnfinished + `
 RETURNING claimed_at`,
 	},
 }
 
 const (
-	postgresInsert = `
-INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
-	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome)
-SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 1, CAST(:guarantee AS smallint),
-	CAST(:on_lapse AS smallint), CAST(:token AS bytea), n AS fence, n AS generation, 1, false, CAST(:fingerprint AS bytea), CAST(:owner AS bytea),
-	n, n + CAST(:lease AS bigint), CAST(:retention AS bigint), CAST(:tombstone AS bigint),
-	CAST(:sign AS bigint) * (n + CAST(:lease AS bigint) + CAST(:keep AS bigint)), CAST(:outcome AS bytea)`
-
 	// postgresIdle sets how long the transaction may be idle, unless the server already has a limit. Without a limit, the
 	// transaction of a client that has disappeared would lock its key until the server notices.
 	postgresIdle = `CASE WHEN CAST(:idle AS text) IS NOT NULL AND current_setting('idle_in_transaction_session_timeout') = '0'
@@ -138,3 +132,16 @@ SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 1, 
 	// postgresUnchanged is true if the record has not changed since it was read.
 	postgresUnchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base`
 )
+
+var postgresInsert = `
+INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome)
+SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 1, CAST(:guarantee AS smallint),
+	CAST(:on_lapse AS smallint), CAST(:token AS bytea), n AS fence, n AS generation, 1, false, CAST(:fingerprint AS bytea), CAST(:owner AS bytea),
+	n, n + CAST(:lease AS bigint), CAST(:retention AS bigint), CAST(:tombstone AS bigint),
+	` + postgresPurgeAt(`n + CAST(:lease AS bigint)`) + `, CAST(:outcome AS bytea)`
+
+// postgresPurgeAt is [purgeAt] with the types of the parameters, which the server cannot always infer.
+func postgresPurgeAt(end string) string {
+	return strings.NewReplacer(":sign", "CAST(:sign AS bigint)", ":keep", "CAST(:keep AS bigint)").Replace(purgeAt(end))
+}

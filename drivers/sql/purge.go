@@ -14,7 +14,7 @@ const (
 	sweepWait = 50 * time.Millisecond // the same on SQLite, where a sweep waits for other processes
 )
 
-// Purge implements [driver.Purger] with one statement, which uses an index. It leaves out records that other calls are
+// Purge implements [driver.Purger]. It finds records and steps by an index, and leaves out records that other calls are
 // changing. Other writers may have to wait for it, so choose a small Limit: deleting 1,000 records takes about 10 ms.
 func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeResult, error) {
 	if p.Limit <= 0 {
@@ -23,38 +23,82 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	if err := s.refuseNested(ctx); err != nil {
 		return driver.PurgeResult{}, err
 	}
-	var n int64
-	err := s.writing(ctx, newPatience(), func() (err error) {
-		n, err = s.purge(ctx, p.Limit)
+	var n int
+	err := s.writing(ctx, newPatience(), func() error {
+		more, err := session{Store: s}.purge(ctx, p.Limit-n)
+		n += more
 		return err
 	})
 	if err != nil {
 		return driver.PurgeResult{}, s.failed("purge", err)
 	}
-	return driver.PurgeResult{Purged: int(n)}, nil
+	return driver.PurgeResult{Purged: n}, nil
 }
 
-func (s *Store) purge(ctx context.Context, limit int) (int64, error) {
-	res, err := session{Store: s}.exec(ctx, stPurge, &args{pLimit: int64(limit)})
+// purge deletes up to limit records. Steps come last, because their keys have to be deleted first.
+func (s session) purge(ctx context.Context, limit int) (int, error) {
+	n, err := s.purgeRecords(ctx, limit)
 	if err != nil {
 		return 0, err
 	}
-	return res.RowsAffected()
+	steps, err := s.purgeSteps(ctx, limit-n)
+	return n + steps, err
 }
 
-// sweep deletes up to 2*n expired records with probability 1/n, where n is set by [WithSweep]. It ignores errors, so
-// that they have no effect on the claim.
+func (s session) purgeRecords(ctx context.Context, limit int) (int, error) {
+	res, err := s.exec(ctx, stPurge, &args{pLimit: int64(limit)})
+	if err != nil {
+		return 0, err
+	}
+	n, err := res.RowsAffected()
+	return int(n), err
+}
+
+// sweepIsDue returns true with probability 1/n, where n is set by [WithSweep].
+func (s *Store) sweepIsDue() bool {
+	return s.config.sweep > 0 && rand.IntN(s.config.sweep) == 0 //nolint:gosec // nobody gains by knowing when
+}
+
+// sweep is called after a granted claim, and sometimes deletes expired records.
 func (s *Store) sweep(ctx context.Context) {
-	n := s.config.sweep
-	if n == 0 || rand.IntN(n) != 0 || !s.tryEnter() { //nolint:gosec // nobody gains by knowing when
+	if s.sweepIsDue() {
+		s.sweepNow(ctx)
+	}
+}
+
+// sweepNow deletes twice as many expired records as claims add between two sweeps. It ignores errors, so that they
+// have no effect on the claim.
+func (s *Store) sweepNow(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	defer cancel()
+	if s.enter(ctx) != nil {
 		return
 	}
 	defer s.leave()
-	limit := sweepTime
+
 	if s.dialect.singleWriter {
-		limit = sweepWait
+		ctx, cancel = context.WithTimeout(ctx, sweepWait)
+		defer cancel()
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	_, _ = s.purge(ctx, 2*n)
+	_, _ = session{Store: s}.purge(ctx, 2*s.config.sweep)
+}
+
+// sweepJoined is sweep for a claim in a joined transaction. That transaction must not fail or hold locks because of a
+// sweep, and its connection may be the only one of the pool. So the sweep runs in the background, for at most sweepTime.
+//
+// With a single writer, the transaction has the only lock already, and other connections may never get their turn. The
+// sweep is then a part of the transaction, and its error is returned, because it may have caused a rollback.
+func (s session) sweepJoined(ctx context.Context) error {
+	switch {
+	case !s.sweepIsDue():
+	case s.dialect.singleWriter:
+		_, err := s.purge(context.WithoutCancel(ctx), 2*s.config.sweep)
+		return err
+	case s.sweeping.CompareAndSwap(false, true):
+		go func() { //nolint:contextcheck,gosec // ctx carries the transaction
+			defer s.sweeping.Store(false)
+			s.sweepNow(context.Background())
+		}()
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package idemsql
 import (
 	"context"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
@@ -84,6 +85,10 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 	}
 	in, a := s.txSession(ctx), keyArgs(after)
 	a[pLimit] = int64(p.Limit)
+	a[pCut] = int64(math.MaxInt32 - 1)
+	if p.MaxOutcome > 0 {
+		a[pCut] = int64(min(p.MaxOutcome, math.MaxInt32-1))
+	}
 	err = s.reading(ctx, func() (err error) {
 		res, err = in.page(ctx, a, &p)
 		return err
@@ -97,20 +102,16 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 func (s session) page(ctx context.Context, a *args, p *driver.ListParams) (res driver.ListResult, err error) {
 	var last driver.Key
 	rows := 0
-	err = s.query(ctx, stList, a, func(scan func(...any) error) error {
-		r := &record{unit: s.dialect.unit}
-		if err := scan(append([]any{&last.Scope, &last.ID}, r.columns()...)...); err != nil {
-			return err
-		}
+	err = s.each(ctx, stList, a, func(k driver.Key, r *record) {
+		last = k
 		rows++
 		rec, found := r.show(last)
 		if r.check() != nil {
 			rec, found = driver.Record{Key: last, Fence: r.fence, Format: int(r.format)}, true
 		}
-		if found && (p.State == 0 || p.State == rec.State) && (p.Scope == "" || p.Scope == last.Scope) {
+		if found && k.Scope != linkScope && (p.State == 0 || p.State == rec.State) && (p.Scope == "" || p.Scope == last.Scope) {
 			res.Records = append(res.Records, rec)
 		}
-		return nil
 	})
 	if rows == p.Limit && (p.Scope == "" || p.Scope == last.Scope) {
 		res.Next = last.String()

@@ -30,6 +30,7 @@ type record struct {
 	claimedAt            int64
 	leaseEnd, endedAt    sql.NullInt64
 	retention, tombstone sql.NullInt64 // NULL: for ever
+	marks                marks
 	outcome              []byte
 	now                  int64
 	garbled              bool // a number could not be read
@@ -129,14 +130,6 @@ func (d *dialect) micros(t time.Duration) any {
 		return nil
 	}
 	return d.us(t)
-}
-
-// keep returns how long a record is kept, in µs: at least [driver.FenceMemory], or nil if it is kept for ever.
-func (d *dialect) keep(retention, tombstone time.Duration) any {
-	if retention == driver.RetainForever || tombstone == driver.RetainForever {
-		return nil
-	}
-	return max(d.us(retention)+d.us(tombstone), fenceMemory)
 }
 
 // us returns a duration in µs, rounded up to the unit of the clock.

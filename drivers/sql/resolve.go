@@ -32,9 +32,8 @@ func (s session) resolve(ctx context.Context, p *driver.ResolveParams) (driver.R
 	if len(p.Outcome) > s.maxOutcome {
 		return driver.ResolveResult{}, fmt.Errorf("%w: %d bytes", driver.ErrTooLarge, len(p.Outcome))
 	}
-	a := s.resolveArgs(p)
 	for range claimTries {
-		r, err := s.read(ctx, a)
+		r, err := s.read(ctx, keyArgs(p.Key))
 		if err != nil || r == nil {
 			return driver.ResolveResult{}, err
 		}
@@ -42,41 +41,53 @@ func (s session) resolve(ctx context.Context, p *driver.ResolveParams) (driver.R
 			return driver.ResolveResult{}, driver.ErrNewerFormat
 		}
 		if err := r.check(); err != nil {
+			if p.Action == driver.ResolveDiscard {
+				return s.discard(ctx, p.Key, r)
+			}
 			return driver.ResolveResult{}, err
 		}
 		from, until, applies := r.applies(p)
 		if !applies {
 			return r.notApplied(), nil
 		}
-		switch p.Action {
-		case driver.ResolveRetain:
-			if r.left(until) >= p.Retention {
-				return driver.ResolveResult{Applied: true}, nil
-			}
-			a[pToken], a[pFormat], a[pOutcome], a[pTombstone] = r.token, r.format, r.outcome, r.tombstone
-		case driver.ResolveNotRun:
-			a.releaseUnfinished(r.input())
-		case driver.ResolveCompleted, driver.ResolveForget:
+		if p.Action == driver.ResolveRetain && r.left(until) >= p.Retention {
+			return driver.ResolveResult{Applied: true}, nil
 		}
-		a[pFence], a[pState], a[pBase], a[pFrom], a[pUntil] = r.fence, int64(r.state), r.base(), from, until
+
+		a := s.resolveArgs(p, r)
+		a.ifUnchanged(r, from, until)
 		if _, done, err := s.write(ctx, stResolve, a); err != nil || done {
 			return driver.ResolveResult{Applied: done}, err
 		}
 	}
-	return driver.ResolveResult{}, fmt.Errorf("%w: the record changed %d times in the meantime", driver.ErrConflict, claimTries)
+	return driver.ResolveResult{}, errKeepsChanging
+}
+
+// discard deletes the damaged record r.
+func (s session) discard(ctx context.Context, k driver.Key, r *record) (driver.ResolveResult, error) {
+	a := keyArgs(k)
+	a[pToken] = r.token
+	a[pFence] = r.fence
+	res, err := s.exec(ctx, stDiscard, a)
+	if err != nil {
+		return driver.ResolveResult{}, err
+	}
+
+	deleted, err := res.RowsAffected()
+	if err == nil && deleted == 0 {
+		err = fmt.Errorf("%w: the damaged record has changed in the meantime", driver.ErrConflict)
+	}
+	return driver.ResolveResult{Applied: err == nil}, err
 }
 
 // applies reports whether the action applies to the record. If it does, it applies while from < now <= until.
 func (r *record) applies(p *driver.ResolveParams) (from, until int64, ok bool) {
 	state, end := r.at()
-	if r.fence != p.Fence || state == 0 {
+	if r.fence != p.Fence || !p.AppliesTo(state) {
 		return 0, 0, false
 	}
 	until = forever
-	if p.Action != driver.ResolveForget {
-		if state != applicable(p.Action) {
-			return 0, 0, false
-		}
+	if p.Action != driver.ResolveForget && state != driver.StateClaimed {
 		until = end
 	}
 	if r.state == driver.StateClaimed {
@@ -86,14 +97,6 @@ func (r *record) applies(p *driver.ResolveParams) (from, until int64, ok bool) {
 		from = r.leaseEnd.Int64
 	}
 	return from, until, true
-}
-
-// applicable returns the state that an action other than [driver.ResolveForget] applies to.
-func applicable(a driver.ResolveAction) driver.State {
-	if a == driver.ResolveRetain {
-		return driver.StateCompleted
-	}
-	return driver.StateUncertain
 }
 
 // notApplied returns the result of an action that does not apply to the record.
@@ -109,21 +112,46 @@ func (r *record) notApplied() driver.ResolveResult {
 	return res
 }
 
-// resolveArgs returns the new values of the record. Its token is zero, so it has no owner any more.
-// [driver.ResolveForget] marks the record as released and already expired. The row stays only to preserve the fence.
-func (s *Store) resolveArgs(p *driver.ResolveParams) *args {
-	a := ownerArgs(p.Key, driver.Token{})
-	a[pFormat], a[pSign] = int64(p.Format), int64(1)
-	kept := max(p.Retention, driver.FenceMemory)
-	a[pTo], a[pRetention], a[pTombstone], a[pKeep] = int64(driver.StateReleased), s.dialect.micros(kept), int64(0), s.dialect.keep(kept, 0)
-	switch p.Action {
-	case driver.ResolveCompleted, driver.ResolveRetain:
-		a[pTo], a[pOutcome] = int64(driver.StateCompleted), blob(p.Outcome)
-		a[pRetention], a[pTombstone] = s.dialect.micros(p.Retention), s.dialect.micros(p.Tombstone)
-		a[pKeep] = s.dialect.keep(p.Retention, p.Tombstone)
-	case driver.ResolveForget:
-		a[pRetention], a[pKeep] = int64(-1), fenceMemory
-	case driver.ResolveNotRun:
+// resolveArgs returns the values that the action gives the record r.
+func (s *Store) resolveArgs(p *driver.ResolveParams, r *record) *args {
+	if p.Action == driver.ResolveRetain {
+		return s.retainArgs(p, r)
 	}
+
+	a := rewriteArgs(p.Key, noOwner, r)
+	a[pFormat] = int64(p.Format)
+	a[pRaise] = flag(p.From == driver.StateCompleted)
+	switch p.Action {
+	case driver.ResolveCompleted:
+		a[pTo] = int64(driver.StateCompleted)
+		a[pOutcome] = p.Outcome
+		a.setLife(s.dialect, p.Retention, p.Tombstone)
+	case driver.ResolveNotRun:
+		a.setReleased(s.dialect, p.Retention, r.input())
+		a.setMarks(r.marks)
+	case driver.ResolveGiveUp:
+		a.setUncertain(s.dialect, r, driver.RetainForever, 0)
+	default:
+		a.setForgotten(s.dialect)
+	}
+	return a
+}
+
+// retainArgs returns the values of the completed record r with a longer retention.
+func (s *Store) retainArgs(p *driver.ResolveParams, r *record) *args {
+	retention := driver.RetainForever
+	if age := duration(max(r.now-r.base(), 0)); p.Retention < retention-age {
+		retention = age + p.Retention
+	}
+	tombstone := driver.RetainForever
+	if r.tombstone.Valid {
+		tombstone = duration(r.tombstone.Int64)
+	}
+
+	a := rewriteArgs(p.Key, driver.Token(r.token), r)
+	a[pTo] = int64(driver.StateCompleted)
+	a[pOutcome] = r.outcome
+	a[pEnded] = r.base()
+	a.setLife(s.dialect, retention, tombstone)
 	return a
 }

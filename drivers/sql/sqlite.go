@@ -11,14 +11,6 @@ const (
 	// the statement has got its locks (https://www.sqlite.org/lang_datefunc.html).
 	sqliteNow = `(CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)`
 
-	sqliteClaim = `
-INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
-	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome)
-VALUES (:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {now}, {now}, 1, 0,
-	:fingerprint, :owner, {now}, {now} + :lease, :retention, :tombstone, :sign * ({now} + :lease + :keep), :outcome)
-ON CONFLICT (scope, id) DO NOTHING
-RETURNING claimed_at`
-
 	// sqliteUnchanged is true if the record has not changed since it was read.
 	sqliteUnchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base
 	AND {now} > :from AND {now} <= :until`
@@ -63,48 +55,57 @@ UPDATE {table} SET format = :format, state = 1, guarantee = :guarantee, on_lapse
 	attempt = CASE WHEN :fresh = 1 THEN 1 ELSE attempt + 1 END,
 	took_over = :took_over, fingerprint = :fingerprint, owner = :owner,
 	claimed_at = {now}, lease_end = {now} + :lease, ended_at = NULL,
-	retention = :retention, tombstone = :tombstone, purge_at = :sign * ({now} + :lease + :keep), outcome = :outcome
+	retention = :retention, tombstone = :tombstone, purge_at = ` + purgeAt(`{now} + :lease`) + `, outcome = :outcome
 WHERE ` + sqliteUnchanged + `
 RETURNING claimed_at`,
 
 		// To avoid an index update, purge_at is left unchanged if that delays the purge by at most an eighth of :keep.
 		stComplete: `
 UPDATE {table} SET state = :to, format = :format, lease_end = NULL, ended_at = {now},
-	outcome = CASE WHEN :to = 3 THEN outcome ELSE :outcome END,
+	outcome = :outcome,
 	retention = :retention, tombstone = :tombstone,
-	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND :keep / 8 THEN purge_at ELSE :sign * ({now} + :keep) END
+	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND :keep / 8 THEN purge_at ELSE ` + purgeAt(`{now}`) + ` END
 WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format
 RETURNING ended_at`,
 
 		stRelease: `
 UPDATE {table} SET state = 5, lease_end = NULL, ended_at = {now},
-	retention = :retention, tombstone = 0, purge_at = {now} + :keep
-WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND outcome IS NULL
+	retention = :retention, attempt = attempt - :uncounted, ` + keepOnlyMarks + `, purge_at = {now} + :keep
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND ` + hasNoInput + `
 RETURNING ended_at`,
 
 		stRenew: `
-UPDATE {table} SET lease_end = max(lease_end, {now} + :lease), purge_at = CASE WHEN purge_at < 0
-	THEN -max(lease_end, {now} + :lease)
-	ELSE purge_at + max(0, max(lease_end, {now} + :lease) + max(retention + tombstone, {memory}) - purge_at) END
+UPDATE {table} SET lease_end = max(lease_end, {now} + :lease), purge_at = ` + renewedPurgeAt(`max(lease_end, {now} + :lease)`, `max`) + `
 WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND lease_end IS NOT NULL
 RETURNING lease_end - {now}`,
 
 		stResolve: `
-UPDATE {table} SET state = :to, format = :format, token = :token, outcome = :outcome, lease_end = NULL, ended_at = {now},
-	retention = :retention, tombstone = :tombstone, purge_at = :sign * ({now} + :keep)
+UPDATE {table} SET state = :to, format = :format, token = :token, outcome = :outcome, lease_end = NULL, ended_at = coalesce(:ended, {now}),
+	retention = :retention, tombstone = :tombstone, purge_at = ` + purgeAt(`coalesce(:ended, {now})`) + `,
+	attempt = attempt - :uncounted, fence = fence + :raise
 WHERE ` + sqliteUnchanged + `
 RETURNING ended_at`,
 
-		stPurge: `DELETE FROM {table} WHERE rowid IN (SELECT rowid FROM {table} WHERE purge_at BETWEEN 0 AND {now} ORDER BY purge_at LIMIT :limit)`,
+		stPurge: `DELETE FROM {table} WHERE rowid IN (SELECT rowid FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit)`,
 
-		stList: `SELECT scope, id, {record} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
+		stLink: insertLink + `ON CONFLICT (scope, id) DO NOTHING`,
 
-		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE purge_at BETWEEN -{now} AND -1 AND +scope = :scope
-ORDER BY purge_at DESC LIMIT :limit`, // the plus makes SQLite use the index on purge_at instead of that on scope
+		stList: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
+
+		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE ` + isUnfinished + ` AND +scope = :scope
+ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`, // the plus makes SQLite use the index on purge_at instead of that on scope
 
 		stPostpone: `
-UPDATE {table} SET purge_at = -({now} + :keep)
-WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND purge_at BETWEEN -{now} AND -1
+UPDATE {table} SET purge_at = ` + purgeAt(`{now}`) + `
+WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND ` + isUnfinished + `
 RETURNING claimed_at`,
 	},
 }
+
+var sqliteClaim = `
+INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome)
+VALUES (:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {now}, {now}, 1, 0,
+	:fingerprint, :owner, {now}, {now} + :lease, :retention, :tombstone, ` + purgeAt(`{now} + :lease`) + `, :outcome)
+ON CONFLICT (scope, id) DO NOTHING
+RETURNING claimed_at`

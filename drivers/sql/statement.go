@@ -1,6 +1,7 @@
 package idemsql
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -24,12 +25,15 @@ const (
 	pLease
 	pRetention
 	pTombstone
-	pKeep // from the end of the lease, or from now, until the record may be purged
-	pSign // the sign of purge_at: 1, or -1 if the key becomes unfinished at that time instead of being purged
+	pKeep // see purgeAt, also for pSign
+	pSign
 	pOutcome
-	pTo       // the new state
-	pTookOver // 1 or 0
-	pFresh    // 1: a new generation begins
+	pTo        // the new state
+	pTookOver  // 1 or 0
+	pFresh     // 1: a new generation begins
+	pUncounted // 1: the claim does not count as an attempt
+	pRaise     // 1: the fence rises
+	pEnded     // the new ended_at; nil: now
 
 	// A change takes effect only if the record still has these values, and from < now <= until.
 	pFence
@@ -41,12 +45,42 @@ const (
 	pLock // see dialect.lockOf; nil: the key is not locked
 	pIdle // how long the transaction may be idle, in ms as a text; nil: the limit is not changed
 	pLimit
+	pCut    // how many bytes of an outcome {head} returns
+	pBefore // the ID at which a range ends
 	paramCount
 )
 
 var paramNames = [paramCount]string{
-	"scope", "id", "token", "fingerprint", "owner", "format", "guarantee", "on_lapse", "lease", "retention", "tombstone",
-	"keep", "sign", "outcome", "to", "took_over", "fresh", "fence", "state", "base", "from", "until", "lock", "idle", "limit",
+	pScope:       "scope",
+	pID:          "id",
+	pToken:       "token",
+	pFingerprint: "fingerprint",
+	pOwner:       "owner",
+	pFormat:      "format",
+	pGuarantee:   "guarantee",
+	pOnLapse:     "on_lapse",
+	pLease:       "lease",
+	pRetention:   "retention",
+	pTombstone:   "tombstone",
+	pKeep:        "keep",
+	pSign:        "sign",
+	pOutcome:     "outcome",
+	pTo:          "to",
+	pTookOver:    "took_over",
+	pFresh:       "fresh",
+	pUncounted:   "uncounted",
+	pRaise:       "raise",
+	pEnded:       "ended",
+	pFence:       "fence",
+	pState:       "state",
+	pBase:        "base",
+	pFrom:        "from",
+	pUntil:       "until",
+	pLock:        "lock",
+	pIdle:        "idle",
+	pLimit:       "limit",
+	pCut:         "cut",
+	pBefore:      "before",
 }
 
 // args are the values of the parameters.
@@ -69,7 +103,7 @@ func (s *statement) bind(a *args) []any {
 // statements returns all statements of the dialect.
 func (d *dialect) statements(c *config) (all [statementCount]statement) {
 	for id, template := range d.templates {
-		all[id] = d.compile(template, c)
+		all[id] = d.compile(cmp.Or(template, portable[id]), c)
 	}
 	return all
 }
@@ -83,14 +117,17 @@ var placeholder = regexp.MustCompile(`:([a-z_]+)`)
 //	{started}  the time when the statement began
 //	{record}   the columns that [record.columns] reads, with the time when the statement began.
 //	           With {now}, a lease renewed during the statement could look expired
+//	{numbers}  the first column of {record}
+//	{head}     {record} with only the first :cut bytes of the outcome
 //	{memory}   driver.FenceMemory in µs
 //
 // It replaces each :name by the dialect's placeholder. If placeholders have numbers, a
 // parameter that occurs twice is sent once.
 func (d *dialect) compile(template string, c *config) statement {
 	var st statement
-	record := strings.Replace(d.numbers, "{time}", d.started, 1) + ", token, fingerprint, owner, outcome"
-	text := strings.ReplaceAll(template, "{record}", record)
+	numbers := strings.Replace(d.numbers, "{time}", d.started, 1)
+	record := numbers + ", token, fingerprint, owner, "
+	text := strings.NewReplacer("{numbers}", numbers, "{record}", record+"outcome", "{head}", record+"substr(outcome, 1, :cut)").Replace(template)
 	text = strings.NewReplacer("{table}", c.table, "{now}", d.now, "{started}", d.started,
 		"{memory}", strconv.FormatInt(fenceMemory, 10)).Replace(text)
 	st.sql = placeholder.ReplaceAllStringFunc(text, func(name string) string {

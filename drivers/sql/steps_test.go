@@ -54,7 +54,7 @@ func TestUnfinishedKeyAndItsStepsAreKeptForADay(t *testing.T) {
 			var records int
 			var first int64
 			testenv.Must(t, b.db.QueryRow("SELECT count(*), min(purge_at) FROM "+cmp.Or(b.table, "idem_records")).Scan(&records, &first))
-			if left := time.Until(time.UnixMicro(first)); records != 2 || left < idem.StepRetention-time.Minute {
+			if left := time.Until(time.UnixMicro(first)); records != 3 || left < idem.StepRetention-time.Minute { // the key, the step and its link
 				t.Errorf("if the process dies (%v), there are %d records, and the first may be purged in %v", dies, records, left)
 			}
 		}

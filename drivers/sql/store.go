@@ -31,6 +31,7 @@ type Store struct {
 
 	statements [statementCount]statement
 	runs       runs
+	sweeping   atomic.Bool   // a sweep runs in the background
 	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 }
 
@@ -46,6 +47,7 @@ var (
 	_ driver.Inspector  = (*Store)(nil)
 	_ driver.Lister     = (*Store)(nil)
 	_ driver.Resumer    = (*Store)(nil)
+	_ driver.StepKeeper = (*Store)(nil)
 	_ driver.Resolver   = (*Store)(nil)
 	_ driver.Purger     = (*Store)(nil)
 	_ driver.Verifier   = (*Store)(nil)
@@ -124,7 +126,8 @@ func (s *Store) Capabilities() driver.Capabilities {
 		InFlightVisible: false, // other transactions cannot see what is not committed
 		ObeysContext:    obeysContext(s.db) && obeysContext(s.second.db),
 		ClockPrecision:  s.dialect.unit,
-		Features:        driver.FeatureTombstone | driver.FeatureReconcile,
+		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
+			driver.FeatureFirstInput,
 	}
 }
 

@@ -23,7 +23,7 @@ const (
 	Unrecorded                 // it returned no error, and has called DoNotRecord
 	FailedDomain               // it failed, and another run would fail in the same way
 	Failed                     // it failed in any other way, including a panic or runtime.Goexit
-	NotResolved                // WithReconcile could not find out how an earlier run ended
+	NotResolved                // it is not known how an earlier run, or one of its steps, ended
 	Resolved                   // WithReconcile found out how an earlier run ended
 )
 

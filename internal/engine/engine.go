@@ -44,11 +44,12 @@ type Settings struct {
 // Call is one call of a function for a key.
 type Call struct {
 	Key         driver.Key
-	Fingerprint []byte // a hash of the request; empty: none
-	Owner       string // see [driver.ClaimParams]
-	Input       []byte // see [driver.ClaimParams]
-	Generation  int64  // the function runs only if the key still has this generation, see [driver.ClaimResult]; 0: always
-	IsStep      bool   // the call is a step of a function, whose next run needs the outcome
+	Fingerprint []byte         // a hash of the request; empty: none
+	Owner       string         // see [driver.ClaimParams]
+	Input       []byte         // see [driver.ClaimParams]
+	Generation  int64          // the function runs only if the key still has this generation, see [driver.ClaimResult]; 0: always
+	Step        *driver.StepOf // set if the call is a step of a function, whose next run needs the outcome
+	Resumable   bool           // the call must not continue a call with another input, even if its own input is not stored
 	Settings    *Settings
 	Task        Task
 }
@@ -67,6 +68,10 @@ type Task interface {
 	Encode(key driver.Key, failure error, short bool) []byte
 	// Reconcile finds out what happened to a key with an unknown outcome.
 	Reconcile(ctx context.Context, key driver.Key) Finding
+	// AdoptInput is called if the record has an input with other bytes than that of the call. It
+	// returns an error unless the call can continue with the stored input. sameRequest reports
+	// whether fingerprints show that both belong to one request.
+	AdoptInput(key driver.Key, stored []byte, sameRequest bool) error
 	// Notify reports an event. It may be called in any goroutine.
 	Notify(ctx context.Context, n Notice)
 	// Error returns the error that the caller of the function gets for the problem.
@@ -94,10 +99,12 @@ type Answer struct {
 // Engine runs the calls of one operation. It may be used concurrently.
 type Engine struct {
 	driver     driver.Driver
+	given      driver.Driver // the driver with its optional interfaces
 	base       driver.Driver // the driver without its wrappers; see Base
 	caps       driver.Capabilities
 	guarantee  driver.Guarantee
 	tx         driver.Transactor // nil unless the guarantee is ExactlyOnce
+	keepsSteps bool              // the driver is a [driver.StepKeeper]
 	calls      group
 	cache      *cache.Cache[driver.Key, driver.ClaimResult] // nil: no cache
 	background background
@@ -112,7 +119,8 @@ type group = inflight.Group[driver.Key, progress]
 // the maximum number of outcomes kept in memory; 0 disables the cache. For ExactlyOnce, d must be a
 // [driver.Transactor].
 func New(d driver.Driver, g driver.Guarantee, cached int) *Engine {
-	e := &Engine{driver: d, base: Base(d), caps: d.Capabilities(), guarantee: g}
+	e := &Engine{driver: d, given: d, base: Base(d), caps: d.Capabilities(), guarantee: g}
+	_, e.keepsSteps = driver.As[driver.StepKeeper](d)
 	if g == driver.ExactlyOnce {
 		e.tx, _ = driver.As[driver.Transactor](d)
 	}
@@ -148,6 +156,12 @@ func (e *Engine) Forget(key driver.Key) {
 // Drain waits until all background jobs have finished; see [background]. If ctx ends first, Drain
 // returns how many are left.
 func (e *Engine) Drain(ctx context.Context) (left int) { return e.background.wait(ctx) }
+
+// Track makes Drain wait until done is called.
+func (e *Engine) Track() (done func()) {
+	e.background.begin()
+	return e.background.end
+}
 
 // Reason says why a call has no result to return.
 type Reason uint8

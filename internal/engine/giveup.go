@@ -13,9 +13,24 @@ import (
 func (e *Engine) GiveUp(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+
+	r, ok := driver.As[driver.Resolver](e.given)
+	if !ok || !e.caps.Features.Has(driver.FeatureCorrect) || k.State == 0 {
+		return e.giveUpByClaim(ctx, k)
+	}
+	res, err := within(ctx, func() (driver.ResolveResult, error) {
+		return r.Resolve(ctx, driver.ResolveParams{Key: k.Key, Fence: k.Fence, From: k.State, Action: driver.ResolveGiveUp, Format: RecordFormat})
+	})
+	return res.Applied, err
+}
+
+// giveUpByClaim works with every driver, and with a record that has expired. The claim looks like
+// another run of the function.
+func (e *Engine) giveUpByClaim(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	claim := driver.ClaimParams{
 		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: requestTimeout,
 		OnLapse: driver.Uncertain, Guarantee: e.guarantee, Retention: driver.RetainForever, Format: RecordFormat,
+		KeepSteps: e.keepsSteps,
 	}
 	if k.State == driver.StateUncertain {
 		claim.Over = k.Fence
@@ -25,7 +40,8 @@ func (e *Engine) GiveUp(ctx context.Context, k *driver.UnfinishedKey) (done bool
 	case err != nil, res.Decision != driver.DecisionClaimed:
 		return false, err
 	case res.Generation != k.Generation: // the old record was deleted, and the claim has made a new one
-		return false, e.release(ctx, &claim, false)
+		_, err = e.driver.Release(ctx, driver.ReleaseParams{Key: k.Key, Token: claim.Token})
+		return false, err
 	}
 	_, err = e.driver.Complete(ctx, driver.CompleteParams{
 		Key: k.Key, Token: claim.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: RecordFormat,

@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -14,6 +16,11 @@ const (
 	// StepRetention is the minimum time for which the store keeps the finished steps and the record of a key that
 	// has no outcome.
 	StepRetention = 24 * time.Hour
+
+	// StepLife is the minimum time for which every driver, and every earlier version, keeps a finished step.
+	StepLife = 2 * StepRetention
+
+	century = 100 * 365 * 24 * time.Hour // stands for "for ever" where a driver needs a limit
 
 	claimTries = 3 // the maximum number of times that a claim is sent after lost replies or conflicts
 
@@ -41,6 +48,15 @@ func (e *Engine) leased(ctx context.Context, c *Call, own *inflight.Work[progres
 	if problem != nil && c.Settings.FailOpen && problem.Reason == StoreFailed && ctx.Err() == nil {
 		return e.unprotected(ctx, c, own, problem)
 	}
+	if problem == nil && e.blockedByInput(c, &record) {
+		sameRequest := len(c.Fingerprint) > 0 && bytes.Equal(c.Fingerprint, record.Fingerprint)
+		if err := c.Task.AdoptInput(c.Key, record.Input, sameRequest); err != nil {
+			return Answer{}, err
+		}
+		c.Input = record.Input
+		claim, sent = e.claimParams(c, 0), time.Now()
+		record, problem = e.claim(asking, c, &claim)
+	}
 	if problem == nil && e.reconciles(c, &record) {
 		claim, sent = e.claimParams(c, record.Fence), time.Now()
 		record, problem = e.claim(asking, c, &claim)
@@ -53,6 +69,16 @@ func (e *Engine) leased(ctx context.Context, c *Call, own *inflight.Work[progres
 	}
 	e.remember(c.Key, &record, asked)
 	return Answer{Record: record, Recorded: record.Decision == driver.DecisionCompleted}, nil
+}
+
+// blockedByInput reports whether the call could continue the key if it had the stored input. Equal inputs can have
+// different bytes, for example if they are encrypted, so the task has to compare them.
+func (e *Engine) blockedByInput(c *Call, record *driver.ClaimResult) bool {
+	if !c.Resumable || len(record.Input) == 0 || bytes.Equal(record.Input, c.Input) {
+		return false
+	}
+	idle := record.Decision == driver.DecisionInFlight && record.LeaseLeft == 0
+	return idle && driver.SameFingerprint(record.Fingerprint, c.Fingerprint) || e.reconciles(c, record)
 }
 
 // claimParams returns the claim of the call. When the call reconciles an unknown outcome, unknownFence is the fence of
@@ -70,13 +96,15 @@ func (e *Engine) claimParams(c *Call, unknownFence int64) driver.ClaimParams {
 		Retention:   s.abandoned(),
 		Over:        unknownFence,
 		Input:       c.Input,
+		SameInput:   c.Resumable && e.caps.Features.Has(driver.FeatureFirstInput),
+		KeepSteps:   e.keepsSteps && c.Step == nil && e.tx == nil,
 		Format:      RecordFormat,
 	}
 	switch {
 	case e.guarantee == driver.ExactlyOnce: // the claim is visible without an outcome only if the function itself has committed the transaction
 		p.OnLapse = driver.Uncertain
 	case e.guarantee == driver.AtMostOnce, s.Policy == PolicyHold, unknownFence != 0:
-		p.OnLapse, p.Retention = driver.Uncertain, e.unknownRetention(s)
+		p.OnLapse, p.Retention = driver.Uncertain, e.unknownRetention(s, c.Input)
 	}
 	return p
 }
@@ -93,24 +121,28 @@ func (e *Engine) leaseTTL(s *Settings) time.Duration {
 
 // unknownRetention returns how long an unknown outcome is kept. It is at least StepRetention: if somebody finds out
 // that the function has not run, the next run needs the finished steps. An unknown outcome leaves no tombstone, because
-// a tombstone means that the function has run.
-func (e *Engine) unknownRetention(s *Settings) time.Duration {
-	if e.guarantee != driver.AtMostOnce || s.Retention == driver.RetainForever || s.Tombstone == driver.RetainForever {
+// a tombstone means that the function has run. A key with an input waits for Resume, and does not expire.
+func (e *Engine) unknownRetention(s *Settings, input []byte) time.Duration {
+	if e.guarantee != driver.AtMostOnce || len(input) > 0 {
+		return driver.RetainForever
+	}
+	return s.HalfDoneRetention()
+}
+
+// HalfDoneRetention returns how long a key without an outcome is kept if it may have finished steps. A retry that
+// would get a stored outcome must also find those steps.
+func (s *Settings) HalfDoneRetention() time.Duration {
+	if s.Retention == driver.RetainForever || s.Tombstone == driver.RetainForever {
 		return driver.RetainForever
 	}
 	return max(Sum(s.Retention, s.Tombstone), StepRetention)
 }
 
 // abandoned returns how long the store keeps the record of a process that has died, after its lease has expired. The
-// next run needs the record to find the finished steps. Unless outcomes are kept for ever, the duration also covers the
-// retention and the tombstone. That way, a SQL store need not update the row's entry in the purge index when it stores
-// the outcome.
+// next run needs the record to find the finished steps. The duration covers the retention and the tombstone, so a SQL
+// store need not update the row's entry in the purge index when it stores the outcome.
 func (s *Settings) abandoned() time.Duration {
-	least := Sum(StepRetention, s.MaxLease)
-	if s.Retention == driver.RetainForever || s.Tombstone == driver.RetainForever {
-		return least
-	}
-	return max(least, Sum(s.Retention, s.Tombstone))
+	return max(Sum(StepRetention, s.MaxLease), min(s.HalfDoneRetention(), century))
 }
 
 // Sum adds two durations. If the sum is too large for a duration, Sum returns the longest one that is not
@@ -195,6 +227,9 @@ func (e *Engine) runClaimed(
 			return a, &Problem{Reason: StoreFailed, Detail: "the lease or the context ended before the function ran", Err: context.Cause(run)}
 		}
 	}
+	if c.Step != nil && !FromContext(ctx).mayBeginStep(granted.ClaimedAt) {
+		return a, &Problem{Reason: OutcomeUnknown, Final: true, Detail: fmt.Sprintf(stepExpired, c.Step.Name)}
+	}
 	a.Ran, end.ending = true, Failed
 	if err = c.Task.Run(run); err == nil {
 		end.ending = Succeeded
@@ -203,6 +238,9 @@ func (e *Engine) runClaimed(
 	}
 	return a, err
 }
+
+const stepExpired = "the step %q may have finished more than two days ago, and the store did not keep the steps of this key: " +
+	"finish the request by hand and call Operation.Resolve, or call Operation.Forget to run all steps again"
 
 // renewIfShort renews the lease if the reply to the claim was so slow that less than half of the lease is left. It
 // returns the end of the lease.

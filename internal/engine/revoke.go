@@ -15,16 +15,23 @@ import (
 // have granted those that were sent during the outage.
 const maxRevocations = 1000
 
+// revocation is a claim that is being revoked.
+type revocation struct {
+	call    Call
+	claim   driver.ClaimParams
+	granted driver.ClaimResult // zero until the store has confirmed the claim
+}
+
 // revoke releases the key of a claim whose reply was lost. The store may have granted
 // the claim, but the function does not run. revoke tries for the grace period, and then continues in the
 // background.
 func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams) {
-	call, p := *c, *claim
+	r := &revocation{call: *c, claim: *claim}
 	ctx = context.WithoutCancel(ctx)
 	soon, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
 	for try := 1; ; try++ {
-		err := e.revokeOnce(soon, &p)
+		err := e.revokeOnce(soon, r)
 		if err == nil || isFinal(err) {
 			return
 		}
@@ -33,9 +40,9 @@ func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams)
 		}
 	}
 	end := func(err error) {
-		if err != nil && !errors.Is(err, driver.ErrLost) && p.OnLapse == driver.Uncertain {
+		if err != nil && !errors.Is(err, driver.ErrLost) && r.claim.OnLapse == driver.Uncertain {
 			err = fmt.Errorf("the function did not run, but the key may be blocked until somebody records that with Operation.Resolve: %w", err)
-			call.Task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Err: err})
+			r.call.Task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Err: err})
 		}
 	}
 	if e.revocations.Add(1) > maxRevocations {
@@ -45,8 +52,8 @@ func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams)
 	}
 	now := time.Now()
 	late := now.Add(c.Settings.LeaseTTL) // by then, the original claim is assumed to be no longer in transit
-	e.background.repeat(ctx, now.Add(longestOutage(&call, &p)), func(ctx context.Context) error {
-		err := e.revokeOnce(ctx, &p)
+	e.background.repeat(ctx, now.Add(longestOutage(c, claim)), func(ctx context.Context) error {
+		err := e.revokeOnce(ctx, r)
 		if err == errTaken && time.Now().After(late) { //nolint:errorlint // never wrapped
 			return nil
 		}
@@ -64,37 +71,37 @@ var errTaken = errors.New("another call is running the key")
 // same token and releases it, because the store refuses a token that was released. This extra claim is
 // skipped if the late claim would block the key only until its lease expires.
 //
-// For a claim with an input, revokeOnce always claims the key again, to learn whether an earlier run left
-// the key unfinished. Such a key must stay unfinished after the release.
-func (e *Engine) revokeOnce(ctx context.Context, p *driver.ClaimParams) error {
-	if len(p.Input) == 0 {
-		err := e.release(ctx, p, false)
-		if p.Over != 0 || p.OnLapse != driver.Uncertain || !errors.Is(err, driver.ErrLost) {
-			return err
-		}
+// revokeOnce also claims the key again if it has to know what earlier runs have left: an unfinished key must stay
+// unfinished, and a key with finished steps must not expire earlier.
+func (e *Engine) revokeOnce(ctx context.Context, r *revocation) error {
+	c := &r.call
+	p := &r.claim
+	if r.granted.Decision != 0 || !outlastsLease(p) && (c.Step != nil || c.Settings.HalfDoneRetention() == StepRetention) {
+		return e.undo(ctx, c, p, &r.granted)
 	}
+
 	again := *p
-	again.Input = nil       // if the first claim never arrives, there is nothing to resume
+	again.Input = nil // if the first claim never arrives, there is nothing to resume
+	again.SameInput = false
 	again.Fingerprint = nil // the key may belong to another request
 	res, err := e.driver.Claim(ctx, again)
-	if err == nil && res.Decision == driver.DecisionInFlight {
+	if err == nil && res.Decision == driver.DecisionInFlight && outlastsLease(p) {
 		return errTaken // try again: when the other call has released the key, the late claim could be granted
 	}
 	if err != nil || res.Decision != driver.DecisionClaimed {
 		return err
 	}
-	return e.release(ctx, p, res.TookOver)
+	r.granted = res
+	return e.undo(ctx, c, p, &res)
 }
 
-// release restores the state that the key had before the claim: free, unfinished, or with an
+// undo restores the state that the key had before the claim: free, unfinished, or with an
 // unknown outcome.
-func (e *Engine) release(ctx context.Context, p *driver.ClaimParams, unfinished bool) (err error) {
-	if p.Over == 0 {
-		_, err = e.driver.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: StepRetention, Unfinished: unfinished})
-		return err
+func (e *Engine) undo(ctx context.Context, c *Call, p *driver.ClaimParams, granted *driver.ClaimResult) (err error) {
+	if p.Over != 0 && granted.TookOver {
+		_, err = e.driver.Complete(ctx, e.holdParams(c, p, granted, false))
+	} else {
+		_, err = e.driver.Release(ctx, e.releaseParams(c, p, granted, granted.TookOver, false))
 	}
-	_, err = e.driver.Complete(ctx, driver.CompleteParams{
-		Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: p.Retention, Tombstone: p.Tombstone, Format: RecordFormat,
-	})
 	return err
 }

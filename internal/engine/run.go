@@ -22,10 +22,11 @@ type Run struct {
 	Attempt    int
 	ClaimedAt  time.Time
 
-	engine   *Engine
-	deadline time.Time // when the other calls of the key stop waiting for the run; zero: never
-	token    driver.Token
-	leaseEnd time.Time // when the lease ends if it is not renewed; zero: there is no lease
+	engine    *Engine
+	deadline  time.Time // when the other calls of the key stop waiting for the run; zero: never
+	stepsKept bool      // see [driver.ClaimResult]
+	token     driver.Token
+	leaseEnd  time.Time // when the lease ends if it is not renewed; zero: there is no lease
 
 	mu     sync.Mutex
 	keeper *lease.Keeper
@@ -36,10 +37,11 @@ type Run struct {
 
 // runNotes is what a function has told its run, besides its result.
 type runNotes struct {
-	retention  time.Duration // the argument of Retain; 0: use the settings
-	unrecorded bool          // the function has called DoNotRecord
-	noEffect   bool          // the function has called NoEffect
-	halfDone   bool          // a step has finished, in this run or possibly in an earlier one
+	retention   time.Duration // the argument of Retain; 0: use the settings
+	unrecorded  bool          // the function has called DoNotRecord
+	noEffect    bool          // the function has called NoEffect
+	halfDone    bool          // a step has finished, in this run or possibly in an earlier one
+	stepUnknown bool          // a step was refused, because it may have finished before
 }
 
 type runKey struct{}
@@ -62,7 +64,7 @@ func (e *Engine) newRun(ctx context.Context, c *Call, claim *driver.ClaimResult)
 	r := &Run{
 		Context: lazyctx.Context{Parent: ctx}, Call: *c, engine: e,
 		Fence: claim.Fence, Generation: claim.Generation, Attempt: claim.Attempt, ClaimedAt: claim.ClaimedAt,
-		notes: runNotes{halfDone: claim.TookOver},
+		notes: runNotes{halfDone: claim.TookOver}, stepsKept: claim.StepsKept,
 	}
 	if e.tx == nil {
 		r.deadline = time.Now().Add(c.Settings.MaxLease)
@@ -189,6 +191,19 @@ func (r *Run) BeginStep() (end func(finished bool)) {
 		r.steps--
 		r.notes.halfDone = r.notes.halfDone || finished
 	}
+}
+
+// mayBeginStep reports whether a step that has no outcome at the given time, by the store's clock,
+// has certainly not finished. Otherwise a failure of the run leaves the outcome of its key unknown.
+func (r *Run) mayBeginStep(now time.Time) bool {
+	if r.stepsKept || r.Fence == r.Generation || now.Sub(time.UnixMicro(r.Generation)) < StepLife {
+		return true
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.notes.stepUnknown = true
+	return false
 }
 
 // Ended reports whether the function has returned.

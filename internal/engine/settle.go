@@ -34,6 +34,8 @@ type runEnd struct {
 func (c *runEnd) apply(notes runNotes) {
 	c.retention, c.halfDone = notes.retention, notes.halfDone
 	switch {
+	case notes.stepUnknown && (c.ending != Succeeded || notes.unrecorded):
+		c.ending = NotResolved
 	case notes.noEffect:
 		c.ending = NotStarted
 	case notes.unrecorded && c.ending == Succeeded:
@@ -47,11 +49,11 @@ func (c *runEnd) apply(notes runNotes) {
 type keyUpdate struct {
 	driver.CompleteParams
 
-	failure    error         // the failure in Outcome; nil: Outcome holds a result
-	unfinished bool          // see [driver.ReleaseParams]
-	fence      int64         // the fence of the run
-	attempt    int           // the number of the run
-	giveUp     time.Duration // how long the engine tries if the store fails
+	failure error                // the failure in Outcome; nil: Outcome holds a result
+	release driver.ReleaseParams // the request if To is zero
+	fence   int64                // the fence of the run
+	attempt int                  // the number of the run
+	giveUp  time.Duration        // how long the engine tries if the store fails
 }
 
 // settle ends a claim. It decides whether the outcome is stored, the key is released, or the outcome becomes unknown,
@@ -59,6 +61,10 @@ type keyUpdate struct {
 func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams, end runEnd, a Answer) Answer {
 	s := keyUpdate{failure: end.failure, fence: a.Record.Fence, attempt: a.Record.Attempt, giveUp: longestOutage(c, claim)}
 	s.Key, s.Token, s.Format = c.Key, claim.Token, RecordFormat
+	s.release = e.releaseParams(c, claim, &a.Record, end.halfDone, a.Ran)
+	if end.ending == Unrecorded { // the function has finished, so there is nothing to resume
+		s.release.Unfinished = false
+	}
 	switch Decide(e.guarantee, c.Settings.Policy, end.ending) {
 	case Store:
 		s.Outcome = end.outcome
@@ -69,11 +75,12 @@ func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams,
 			s.To, s.Retention = driver.StateCompleted, cmp.Or(end.retention, c.Settings.retention(end.failure != nil))
 			s.Tombstone = c.Settings.Tombstone
 		}
+		if e.keepsSteps {
+			s.Step = c.Step
+		}
 	case Hold:
-		s.To, s.Retention = driver.StateUncertain, e.unknownRetention(c.Settings)
-		s.Unfinished = len(c.Input) > 0 && c.Settings.Reconcile
+		s.CompleteParams = e.holdParams(c, claim, &a.Record, a.Ran)
 	case Release, Rollback:
-		s.unfinished = end.halfDone && end.ending != Unrecorded
 	}
 	asked := e.markCache()
 	res, done := e.send(ctx, c, &s)
@@ -86,6 +93,38 @@ func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams,
 		e.remember(c.Key, &a.Record, asked)
 	}
 	return a
+}
+
+// releaseParams returns the request that releases a granted claim. halfDone is explained at [runNotes]. ran reports
+// whether the function was called.
+func (e *Engine) releaseParams(c *Call, claim *driver.ClaimParams, granted *driver.ClaimResult, halfDone, ran bool) driver.ReleaseParams {
+	p := driver.ReleaseParams{Key: c.Key, Token: claim.Token, Keep: StepRetention, Unfinished: halfDone, NotBegun: e.uncounted(ran)}
+	if halfDone || granted.Attempt > 1 {
+		p.Keep = c.Settings.HalfDoneRetention()
+	}
+	return p
+}
+
+// holdParams returns the request that ends a granted claim with an unknown outcome.
+func (e *Engine) holdParams(c *Call, claim *driver.ClaimParams, granted *driver.ClaimResult, ran bool) driver.CompleteParams {
+	input := c.Input
+	if len(input) == 0 {
+		input = granted.Input
+	}
+	return driver.CompleteParams{
+		Key:        c.Key,
+		Token:      claim.Token,
+		To:         driver.StateUncertain,
+		Unfinished: len(input) > 0 && claim.OnLapse == driver.Uncertain,
+		NotBegun:   e.uncounted(ran),
+		Retention:  e.unknownRetention(c.Settings, input),
+		Format:     RecordFormat,
+	}
+}
+
+// uncounted reports whether the store is told not to count a claim as an attempt.
+func (e *Engine) uncounted(ran bool) bool {
+	return !ran && e.caps.Features.Has(driver.FeatureNotBegun)
 }
 
 // retention returns how long an outcome is kept.
@@ -117,7 +156,7 @@ func outlastsLease(claim *driver.ClaimParams) bool {
 // longestOutage returns how long the engine keeps trying to end a claim while the store does not answer. The limit
 // is an hour for a step or if [outlastsLease] is true, and LeaseTTL otherwise.
 func longestOutage(c *Call, claim *driver.ClaimParams) time.Duration {
-	if c.IsStep || outlastsLease(claim) {
+	if c.Step != nil || outlastsLease(claim) {
 		return time.Hour
 	}
 	return c.Settings.LeaseTTL
@@ -174,9 +213,7 @@ func (e *Engine) sendOnce(ctx context.Context, c *Call, s *keyUpdate) (res drive
 		}
 		s.To = 0
 	}
-	_, err = e.driver.Release(ctx, driver.ReleaseParams{
-		Key: s.Key, Token: s.Token, Keep: StepRetention, Unfinished: s.unfinished,
-	})
+	_, err = e.driver.Release(ctx, s.release)
 	return res, err
 }
 

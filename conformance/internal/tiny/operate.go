@@ -84,7 +84,7 @@ func (s *Store) Resolve(_ context.Context, p driver.ResolveParams) (driver.Resol
 		return driver.ResolveResult{}, nil
 	case r.Format > p.Format:
 		return driver.ResolveResult{}, driver.ErrNewerFormat
-	case r.Fence != p.Fence || live || !applies(p.Action, state):
+	case r.Fence != p.Fence || live || !p.AppliesTo(state):
 		res := driver.ResolveResult{State: state, Fence: r.Fence}
 		if live {
 			res.LeaseLeft = end.Sub(now)
@@ -95,33 +95,30 @@ func (s *Store) Resolve(_ context.Context, p driver.ResolveParams) (driver.Resol
 	return driver.ResolveResult{Applied: true}, nil
 }
 
-// applies reports whether the action can change a record in this state. The caller has checked that no lease is
-// valid.
-func applies(a driver.ResolveAction, state driver.State) bool {
-	switch a {
-	case driver.ResolveForget:
-		return true
-	case driver.ResolveRetain:
-		return state == driver.StateCompleted
-	default:
-		return state == driver.StateUncertain
-	}
-}
-
 func (r Record) resolved(now time.Time, p driver.ResolveParams) Record {
 	if p.Action == driver.ResolveRetain {
-		if after(now, p.Retention).After(after(r.EndedAt, r.Retention)) {
-			r.EndedAt, r.Retention = now, p.Retention
-		}
+		r.Retention = max(r.Retention, left(r.EndedAt, after(now, p.Retention)))
 		return r
 	}
 	r.Token = driver.Token{}
+	if p.From == driver.StateCompleted {
+		r.Fence++
+	}
 	switch p.Action {
 	case driver.ResolveNotRun:
-		return r.stub(now, p.Retention).keepInput(r)
+		r = r.stub(now, p.Retention).keepInput(r)
+		r.Resolved = true
+		return r
+	case driver.ResolveGiveUp:
+		r.State = driver.StateUncertain
+		r.EndedAt = now
+		r.Retention = driver.RetainForever
+		r.Unfinished = false
+		return r
 	case driver.ResolveForget:
 		return Record{Fence: r.Fence}
 	default:
+		r.StepsKept = false
 		r.State, r.Outcome, r.EndedAt, r.Format, r.Input = driver.StateCompleted, p.Outcome, now, p.Format, nil
 		r.Retention, r.Tombstone = p.Retention, p.Tombstone
 		return r
@@ -137,7 +134,7 @@ func (s *Store) Purge(_ context.Context, p driver.PurgeParams) (driver.PurgeResu
 	defer s.Mu.Unlock()
 	var res driver.PurgeResult
 	for k, r := range s.Records {
-		if res.Purged < p.Limit && r.over(s.Now()) {
+		if res.Purged < p.Limit && s.pinned(r).over(s.Now()) {
 			delete(s.Records, k)
 			res.Purged++
 		}

@@ -36,7 +36,7 @@ func (s *Store) Unfinished(_ context.Context, p driver.UnfinishedParams) (res dr
 		if since, ok := r.unfinished(now); ok && k.Scope == p.Scope && !now.Before(r.Postponed) {
 			res.Keys = append(res.Keys, driver.UnfinishedKey{
 				Record: r.show(k, now), Input: r.Input, Idle: now.Sub(since), Age: now.Sub(time.UnixMicro(r.Generation)),
-				Resolved: r.State == driver.StateReleased && r.Token == driver.Token{},
+				Resolved: r.State == driver.StateReleased && r.Resolved, Lapsed: r.State == driver.StateClaimed,
 			})
 		}
 	}

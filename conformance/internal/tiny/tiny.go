@@ -4,6 +4,7 @@
 package tiny
 
 import (
+	"bytes"
 	"context"
 	"sync"
 	"time"
@@ -27,10 +28,13 @@ type Record struct {
 	Owner       string // the Owner of the claim
 	Fingerprint []byte
 	Outcome     []byte
-	Input       []byte    // nil once there is an outcome
-	Unfinished  bool      // as in [driver.CompleteParams]
-	TookOver    bool      // as in [driver.ClaimResult]
-	Postponed   time.Time // until when [Store.Unfinished] leaves the key out
+	Input       []byte         // nil once there is an outcome
+	Unfinished  bool           // as in [driver.CompleteParams]
+	TookOver    bool           // as in [driver.ClaimResult]
+	StepsKept   bool           // as in [driver.ClaimResult]
+	Resolved    bool           // as in [driver.UnfinishedKey]
+	Step        *driver.StepOf // as in [driver.CompleteParams]
+	Postponed   time.Time      // until when [Store.Unfinished] leaves the key out
 	ClaimedAt   time.Time
 	LeaseEnd    time.Time
 	EndedAt     time.Time // when the record was completed or released
@@ -59,6 +63,7 @@ var (
 	_ driver.Lister     = (*Store)(nil)
 	_ driver.Resumer    = (*Store)(nil)
 	_ driver.Resolver   = (*Store)(nil)
+	_ driver.StepKeeper = (*Store)(nil)
 	_ driver.Purger     = (*Store)(nil)
 )
 
@@ -79,7 +84,8 @@ func (s *Store) Capabilities() driver.Capabilities {
 		InFlightVisible: true,
 		MaxOutcome:      s.MaxOutcome,
 		ClockPrecision:  Precision,
-		Features:        driver.FeatureTombstone | driver.FeatureReconcile,
+		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
+			driver.FeatureFirstInput,
 	}
 }
 
@@ -104,7 +110,7 @@ func (s *Store) ClaimAt(now time.Time, p driver.ClaimParams) (driver.ClaimResult
 }
 
 func (s *Store) claim(now time.Time, p driver.ClaimParams) (driver.ClaimResult, error) {
-	r := s.Records[p.Key]
+	r := s.pinned(s.Records[p.Key])
 	state, end := r.At(now)
 	own := r.Token == p.Token
 	switch {
@@ -122,9 +128,10 @@ func (s *Store) claim(now time.Time, p driver.ClaimParams) (driver.ClaimResult, 
 		state = driver.StateCompleted // even if the outcome has expired
 	case state == 0:
 		return s.grant(now, p, Record{Fence: r.Fence}), nil
-	case state == driver.StateReleased && r.takeable(now.Sub(r.EndedAt), p),
+	case p.SameInput && len(r.Input) > 0 && !bytes.Equal(r.Input, p.Input):
+	case state == driver.StateReleased && s.takeable(r, now.Sub(r.EndedAt), p),
 		state == driver.StateUncertain && p.Over == r.Fence,
-		state == driver.StateClaimed && !now.Before(end) && r.takeable(now.Sub(end), p):
+		state == driver.StateClaimed && !now.Before(end) && s.takeable(r, now.Sub(end), p):
 		return s.grant(now, p, r), nil
 	}
 	res := r.answer(now, decisions[state])
@@ -141,8 +148,9 @@ var decisions = map[driver.State]driver.Decision{
 }
 
 // takeable reports whether a claim may take over a key that has been free for the given duration.
-func (r Record) takeable(free time.Duration, p driver.ClaimParams) bool {
-	return driver.SameFingerprint(r.Fingerprint, p.Fingerprint) || len(r.Input) == 0 && free > driver.FenceMemory
+func (s *Store) takeable(r Record, free time.Duration, p driver.ClaimParams) bool {
+	return driver.SameFingerprint(r.Fingerprint, p.Fingerprint) ||
+		len(r.Input) == 0 && free > driver.FenceMemory && len(s.steps(p.Key, r.Generation)) == 0
 }
 
 // grant stores the claim. before is the previous record of the key.
@@ -154,7 +162,9 @@ func (s *Store) grant(now time.Time, p driver.ClaimParams, before Record) driver
 		Format: p.Format, Owner: p.Owner, Fingerprint: p.Fingerprint,
 		ClaimedAt: now, LeaseEnd: now.Add(driver.RoundUp(p.Lease, Precision)),
 		Retention: p.Retention, Tombstone: p.Tombstone, Input: p.Input,
-		TookOver: before.State != 0 && (before.State != driver.StateReleased || len(before.Input) > 0),
+		TookOver:  before.State != 0 && (before.State != driver.StateReleased || len(before.Input) > 0),
+		StepsKept: p.KeepSteps && (before.State == 0 || before.StepsKept),
+		Resolved:  before.Resolved && before.State == driver.StateReleased,
 	}
 	if before.State == 0 {
 		r.Generation = r.Fence
@@ -175,7 +185,7 @@ func (s *Store) grant(now time.Time, p driver.ClaimParams, before Record) driver
 func (r Record) answer(now time.Time, d driver.Decision) driver.ClaimResult {
 	res := driver.ClaimResult{
 		Decision: d, Fence: r.Fence, Generation: r.Generation, Attempt: r.Attempt, Fingerprint: r.Fingerprint,
-		OnLapse: r.OnLapse, Format: r.Format, ClaimedAt: r.ClaimedAt, DecidedAt: now,
+		OnLapse: r.OnLapse, Format: r.Format, ClaimedAt: r.ClaimedAt, DecidedAt: now, Input: r.Input, StepsKept: r.StepsKept,
 	}
 	if d == driver.DecisionInFlight || d == driver.DecisionUncertain || d == driver.DecisionCompleted {
 		res.Owner = r.Owner
@@ -218,7 +228,13 @@ func (s *Store) complete(now time.Time, p driver.CompleteParams) (driver.Complet
 	if !already {
 		r.State, r.Outcome, r.EndedAt, r.Format = p.To, p.Outcome, now, p.Format
 		r.Retention, r.Tombstone = p.Retention, p.Tombstone
-		if r.Unfinished = p.Unfinished; p.To == driver.StateCompleted {
+		r.Unfinished = p.Unfinished
+		r.Step = p.Step
+		if p.NotBegun {
+			r.Attempt--
+		}
+		if p.To == driver.StateCompleted {
+			r.StepsKept = false
 			r.Input = nil
 		}
 		s.Records[p.Key] = r
@@ -244,7 +260,11 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 		return driver.ReleaseResult{}, driver.ErrLost
 	case r.State == driver.StateClaimed:
 		stub := r.stub(s.Now(), p.Keep)
-		if p.Unfinished {
+		if p.NotBegun {
+			stub.Attempt--
+			stub.Resolved = r.Resolved
+		}
+		if p.Unfinished || p.NotBegun && r.TookOver {
 			stub = stub.keepInput(r)
 		}
 		s.Records[p.Key] = stub
@@ -256,7 +276,7 @@ func (r Record) stub(now time.Time, keep time.Duration) Record {
 	return Record{
 		Token: r.Token, State: driver.StateReleased, Guarantee: r.Guarantee, OnLapse: r.OnLapse,
 		Fence: r.Fence, Generation: r.Generation, Attempt: r.Attempt, Format: r.Format, Fingerprint: r.Fingerprint,
-		ClaimedAt: r.ClaimedAt, EndedAt: now, Retention: max(keep, driver.FenceMemory),
+		ClaimedAt: r.ClaimedAt, EndedAt: now, Retention: max(keep, driver.FenceMemory), StepsKept: r.StepsKept,
 	}
 }
 

@@ -1,12 +1,23 @@
--- ARGV: token, how long the released record is kept.
+-- ARGV: token, how long the released record is kept, 1 if the function is unfinished, 1 if it has not begun.
+-- Returns OK, the time, and the head of the record before the change.
 
 if not raw or token ~= ARGV[1] or (state ~= CLAIMED and state ~= RELEASED) then
   return {LOST}
 elseif state == RELEASED then
-  return {OK}
+  return {OK, now, string.sub(raw, 1, HEAD)}
+end
+local unfinished = ARGV[3] == '1'
+if ARGV[4] == '1' then
+  unfinished = unfinished or bit.band(flags, TOOK_OVER) ~= 0
+  -- include uncount.lua
+else
+  flags = bit.band(flags, bit.bnot(RESOLVED))
+end
+if not unfinished then
+  input = ''
 end
 local keep, rest = ARGV[2] + 0
 -- include released.lua
 -- include write.lua
 -- include write_despite_oom.lua
-return {OK}
+return {OK, now, string.sub(raw, 1, HEAD)}

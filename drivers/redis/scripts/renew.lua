@@ -8,7 +8,7 @@ if prolonged <= end_at then
   return {OK, now, end_at}
 end
 end_at = prolonged
-local rest = string.sub(raw, HEAD + 1)
+local rest = string.sub(raw, HEAD + 1, HEAD + fingerprint_length + owner_length)
 -- include write.lua
 -- include write_despite_oom.lua
 return {OK, now, end_at}

@@ -1,22 +1,23 @@
--- ARGV: fence, action, outcome, retention, tombstone, format.
--- Returns OK if the action was applied. Otherwise returns REFUSED, the time, the end of the state, the state
--- and the fence.
+-- ARGV: fence, action, outcome, retention, tombstone, format, the state that the record must have (0: the
+-- usual ones).
+-- Returns OK, the time and the head of the record before the change if the action was applied. Otherwise
+-- returns REFUSED, the time, the end of the state, the state and the fence.
 
-local RESOLVE_COMPLETED, RESOLVE_NOT_RUN, RESOLVE_FORGET, RESOLVE_RETAIN = 1, 2, 3, 4
+local RESOLVE_COMPLETED, RESOLVE_FORGET, RESOLVE_RETAIN, RESOLVE_GIVE_UP = 1, 3, 4, 5
 
 if is == 0 then
   return {REFUSED, now, NEVER, 0, 0}
 elseif format > ARGV[6] + 0 then
   return {NEWER}
 end
-local action = ARGV[2] + 0
-local applies = is == UNCERTAIN
-if action == RESOLVE_FORGET then
-  applies = is ~= CLAIMED or now >= till
-elseif action == RESOLVE_RETAIN then
+local action, from = ARGV[2] + 0, ARGV[7] + 0
+local applies = action == RESOLVE_FORGET or is == UNCERTAIN
+if action == RESOLVE_RETAIN then
   applies = is == COMPLETED
+elseif from ~= 0 then
+  applies = is == from
 end
-if fence ~= ARGV[1] + 0 or not applies then
+if fence ~= ARGV[1] + 0 or not applies or is == CLAIMED and now < till then
   return {REFUSED, now, till, is, fence}
 end
 
@@ -25,17 +26,29 @@ if action == RESOLVE_RETAIN then
   if keep ~= FOREVER and till >= now + keep then
     return {OK}
   end
-  end_at, retention, rest = now, keep, string.sub(raw, HEAD + 1)
+  retention, rest = keep == FOREVER and FOREVER or now - end_at + keep, string.sub(raw, HEAD + 1)
   -- include write.lua
   -- include write_despite_oom.lua
   return {OK}
 end
 token = string.rep('\0', 16) -- no claim has this token, so the former owner cannot change the record
+if from == COMPLETED then
+  fence, flags = fence + 1, 0
+end
+if action == RESOLVE_COMPLETED or action == RESOLVE_FORGET then
+  flags, input = bit.band(flags, TOOK_OVER), ''
+end
 if action == RESOLVE_COMPLETED then
   state, end_at = COMPLETED, now
   retention, tombstone, format = ARGV[4] + 0, ARGV[5] + 0, ARGV[6] + 0
   rest = string.sub(raw, HEAD + 1, HEAD + fingerprint_length + owner_length) .. ARGV[3]
+elseif action == RESOLVE_GIVE_UP then
+  state, end_at = UNCERTAIN, now
+  retention, tombstone = FOREVER, 0
+  flags = bit.band(flags, bit.bnot(RECONCILE))
+  rest = string.sub(raw, HEAD + 1, HEAD + fingerprint_length + owner_length)
 else
+  flags = bit.bor(flags, RESOLVED)
   -- include released.lua
   if action == RESOLVE_FORGET then
     retention = 0 -- the record expires at once; the next claim uses only its fence
@@ -43,4 +56,4 @@ else
 end
 -- include write.lua
 -- include write_despite_oom.lua
-return {OK}
+return {OK, now, string.sub(raw, 1, HEAD)}

@@ -34,8 +34,7 @@ const (
 	requestTimeout = 10 * time.Second
 )
 
-// MaxAge is how long after its first run a key can still be resumed. Its finished steps are remembered for longer than
-// that.
+// MaxAge is how long after its first run a key is still resumed.
 const MaxAge = 24 * time.Hour
 
 // Function is a function whose unfinished keys are resumed.
@@ -45,6 +44,8 @@ type Function struct {
 	// Prepare returns a function that runs the key again. It returns an error if this version of the program cannot do
 	// that.
 	Prepare func(k *driver.UnfinishedKey) (run func(context.Context), err error)
+	// Track is called before a key is resumed, and done when its function has returned.
+	Track func() (done func())
 	// GiveUp makes the outcome of the key unknown.
 	GiveUp func(ctx context.Context, k *driver.UnfinishedKey, reason error) error
 	// Incompatible is called if this process cannot run the key. reason says why.
@@ -114,7 +115,7 @@ func (r *resumer) page(ctx context.Context, f *Function) (full bool, err error) 
 // resume runs the function for a key in a goroutine. It postpones the key if the next attempt is not due yet, and
 // does nothing if another process took the key first.
 func (r *resumer) resume(ctx context.Context, f *Function, k *driver.UnfinishedKey) error {
-	died := k.State == driver.StateClaimed
+	died := k.Lapsed || k.State == driver.StateClaimed
 	if reason := reasonToGiveUp(k, died); reason != nil {
 		err := f.GiveUp(ctx, k, reason)
 		if err == nil {
@@ -122,7 +123,7 @@ func (r *resumer) resume(ctx context.Context, f *Function, k *driver.UnfinishedK
 		}
 		return r.leaveToOthers(ctx, f, k, err) // continue with the other keys, even if this record is damaged
 	}
-	if wait := retryPause(f.Lease, k.Attempt) - k.Idle; wait > 0 && !k.Resolved {
+	if wait := pauseOf(k, f.Lease) - k.Idle; wait > 0 && !k.Resolved {
 		_, err := r.postpone(ctx, k, wait)
 		return err
 	}
@@ -138,12 +139,15 @@ func (r *resumer) resume(ctx context.Context, f *Function, k *driver.UnfinishedK
 		_, err := r.postpone(ctx, k, f.Lease)
 		return err
 	}
+	done := f.Track()
 	postponed, err := r.postpone(ctx, k, f.Lease) // keeps other processes from resuming the key until the function has claimed it
 	if !postponed {
+		done()
 		r.release(slots)
 		return err
 	}
 	r.running.Go(func() {
+		defer done()
 		defer r.release(slots)
 		run(context.WithoutCancel(ctx)) // a function that has begun is not interrupted when ctx ends
 	})
@@ -223,6 +227,16 @@ func request[R any](ctx context.Context, send func(context.Context) (R, error)) 
 	case <-ctx.Done():
 		return res, ctx.Err()
 	}
+}
+
+// pauseOf returns the pause after the last claim of a key. Asking in vain about an unknown outcome is not an attempt, so
+// that pause also grows with the age of the key.
+func pauseOf(k *driver.UnfinishedKey, lease time.Duration) time.Duration {
+	pause := retryPause(lease, k.Attempt)
+	if k.State == driver.StateUncertain && !k.Lapsed {
+		pause = max(pause, min((k.Age-k.Idle)/2, maxRetryPause))
+	}
+	return pause
 }
 
 // retryPause returns the pause after an attempt. It starts at half a lease, doubles with each attempt up to

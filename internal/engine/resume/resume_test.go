@@ -93,6 +93,7 @@ func watch(t *testing.T, s *store, n int, d time.Duration, run func(id string)) 
 				s.finish(k.Key.ID)
 			}, nil
 		},
+		Track: untracked,
 		GiveUp: func(_ context.Context, k *driver.UnfinishedKey, reason error) error {
 			note("give up %s: %v", k.Key.ID, reason)
 			s.finish(k.Key.ID)
@@ -215,7 +216,7 @@ func TestFunctionsTakeTurns(t *testing.T) {
 		stores := map[string]*store{"many": many, "one": one}
 		var order []string
 		f := func(scope string) Function {
-			return Function{Scope: scope, Lease: time.Millisecond, Prepare: func(k *driver.UnfinishedKey) (func(context.Context), error) {
+			return Function{Scope: scope, Lease: time.Millisecond, Track: untracked, Prepare: func(k *driver.UnfinishedKey) (func(context.Context), error) {
 				order = append(order, k.Key.ID) // no lock is needed: Prepare is not called concurrently
 				return func(context.Context) { stores[scope].finish(k.Key.ID) }, nil
 			}}
@@ -253,3 +254,5 @@ func TestFailingStoreIsAskedLessOften(t *testing.T) {
 		}
 	})
 }
+
+func untracked() (done func()) { return func() {} }

@@ -1,0 +1,153 @@
+package conformance
+
+import (
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+var correctingCases = []testCase{
+	{
+		"correcting/replaces-an-outcome-once",
+		"ResolveCompleted from StateCompleted replaces the outcome and raises the fence, so that a second correction is refused.",
+		needs{declaresLeases, resolver, correcting}, replacesOnce,
+	},
+	{
+		"correcting/reopens-a-key",
+		"ResolveNotRun from StateCompleted releases the key in its generation, and StepsKept is false from then on.",
+		needs{declaresLeases, resolver, correcting}, reopensAKey,
+	},
+	{
+		"correcting/compares-the-state",
+		"With From, Resolve leaves a record alone that has another state or a lease that lasts.",
+		needs{declaresLeases, resolver, correcting}, comparesTheState,
+	},
+	{
+		"correcting/ends-an-unfinished-key",
+		"ResolveCompleted with From gives an unfinished key an outcome, and Unfinished no longer returns it.",
+		needs{declaresAtLeastOnce, resolver, resumer, correcting}, endsUnfinished,
+	},
+	{
+		"correcting/giving-up-is-no-run",
+		"ResolveGiveUp makes an unfinished key uncertain, and keeps its input, its attempt and the time of its claim.",
+		needs{declaresAtLeastOnce, resolver, resumer, correcting}, givingUpIsNoRun,
+	},
+	{
+		"correcting/discards-no-readable-record",
+		"ResolveDiscard does not apply to a record that can be read.",
+		needs{declaresLeases, resolver, correcting}, discardsNoReadableRecord,
+	},
+	{
+		"correcting/retain-keeps-the-time",
+		"ResolveRetain does not change the time of the completion.",
+		needs{declaresLeases, resolver, correcting}, retainKeepsTheTime,
+	},
+}
+
+func correction(p driver.ClaimParams, fence int64, from driver.State, a driver.ResolveAction) driver.ResolveParams {
+	r := resolution(p, fence, a)
+	r.From = from
+	return r
+}
+
+// corrected calls Resolve, and checks that the action is applied.
+func (s *suite) corrected(p driver.ResolveParams) {
+	if res := s.resolve(p); !res.Applied {
+		s.Fatalf("%v from %v was not applied to the record in %v with fence %d", p.Action, p.From, res.State, res.Fence)
+	}
+}
+
+func replacesOnce(s *suite) {
+	p := s.caller()
+	won := s.grant(p)
+	s.complete(completion(p))
+
+	replace := correction(p, won.Fence, driver.StateCompleted, driver.ResolveCompleted)
+	s.corrected(replace)
+	replace.Outcome = []byte("too late")
+	s.refused(replace, driver.StateCompleted, won.Fence+1)
+	if res := s.expect(driver.DecisionCompleted, again(p)); string(res.Outcome) != "resolved" {
+		s.Errorf("the outcome is %q, want that of the first correction", res.Outcome)
+	}
+}
+
+func reopensAKey(s *suite) {
+	p := s.caller()
+	p.KeepSteps = stepKeeper.met(s)
+	won := s.grant(p)
+	s.complete(completion(p))
+
+	s.corrected(correction(p, won.Fence, driver.StateCompleted, driver.ResolveNotRun))
+	if res := s.grant(again(p)); res.Generation != won.Generation || res.StepsKept || len(res.Input) > 0 {
+		s.Errorf("the next claim returned %+v, want the generation %d without StepsKept or an input", res, won.Generation)
+	}
+}
+
+func comparesTheState(s *suite) {
+	p := s.caller()
+	won := s.grant(p)
+	for _, a := range allActions {
+		s.refused(correction(p, won.Fence, driver.StateClaimed, a), driver.StateClaimed, won.Fence)
+	}
+
+	s.complete(completion(p))
+	for _, a := range allActions {
+		s.refused(correction(p, won.Fence, driver.StateUncertain, a), driver.StateCompleted, won.Fence)
+	}
+}
+
+// leftUnfinished returns the claim of a key that is unfinished in StateClaimed or StateReleased.
+func (s *suite) leftUnfinished(state driver.State) (driver.ClaimParams, driver.ClaimResult) {
+	p := input(state.String(), time.Millisecond)
+	won := s.grant(p)
+	if state == driver.StateReleased {
+		s.releaseAs(p, true)
+	}
+	s.pass(s.short())
+	return p, won
+}
+
+func endsUnfinished(s *suite) {
+	for _, state := range []driver.State{driver.StateClaimed, driver.StateReleased} {
+		p, won := s.leftUnfinished(state)
+		s.corrected(correction(p, won.Fence, state, driver.ResolveCompleted))
+		s.wantUnfinished("after it was resolved")
+		s.expect(driver.DecisionCompleted, again(p))
+	}
+}
+
+func givingUpIsNoRun(s *suite) {
+	p, won := s.leftUnfinished(driver.StateReleased)
+	s.corrected(correction(p, won.Fence, driver.StateReleased, driver.ResolveGiveUp))
+	s.pass(0)
+	s.wantUnfinished("after giving up")
+
+	res := s.expect(driver.DecisionUncertain, again(p))
+	s.sameTime("ClaimedAt", res.ClaimedAt, won.ClaimedAt)
+	if res.Attempt != 1 || res.LifeLeft != driver.RetainForever {
+		s.Errorf("attempt %d, kept for %v; want 1, for ever", res.Attempt, res.LifeLeft)
+	}
+
+	s.resolved(p, res.Fence, driver.ResolveNotRun)
+	s.pass(0)
+	s.wantUnfinished("after it was resolved as not run", p.Key.ID)
+}
+
+func discardsNoReadableRecord(s *suite) {
+	p := s.caller()
+	s.refused(resolution(p, 0, driver.ResolveDiscard), 0, 0)
+	won := s.grant(p)
+	s.complete(completion(p))
+	s.unchanged(p, func() {
+		s.refused(resolution(p, won.Fence, driver.ResolveDiscard), driver.StateCompleted, won.Fence)
+	})
+}
+
+func retainKeepsTheTime(s *suite) {
+	p := s.caller()
+	retain := resolution(p, s.grant(p).Fence, driver.ResolveRetain)
+	retain.Retention = 3 * long
+	s.complete(completion(p))
+	s.pass(0)
+	s.unchanged(p, func() { s.corrected(retain) })
+}

@@ -1,0 +1,34 @@
+package tiny
+
+import (
+	"context"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// pinned returns r with an endless retention if it is a step of a generation that has no outcome.
+func (s *Store) pinned(r Record) Record {
+	if r.Step == nil {
+		return r
+	}
+	if of := s.Records[r.Step.Key]; of.Generation == r.Step.Generation && of.State != driver.StateCompleted {
+		r.Retention = driver.RetainForever
+	}
+	return r
+}
+
+// Steps implements [driver.StepKeeper].
+func (s *Store) Steps(_ context.Context, p driver.StepsParams) (driver.StepsResult, error) {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	return driver.StepsResult{Steps: s.steps(p.Key, p.Generation)}, nil
+}
+
+func (s *Store) steps(k driver.Key, generation int64) (steps []driver.Step) {
+	for _, r := range s.Records {
+		if r.Step != nil && r.Step.Key == k && r.Step.Generation == generation {
+			steps = append(steps, driver.Step{Name: r.Step.Name, CompletedAt: r.EndedAt})
+		}
+	}
+	return steps
+}

@@ -1,0 +1,179 @@
+package conformance
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+var stepCases = []testCase{
+	{
+		"steps/live-as-long-as-their-key",
+		"A finished step outlives its retention, and every purge, while its key has no outcome.",
+		needs{declaresAtLeastOnce, declaresAtMostOnce, stepKeeper}, stepsOutliveTheirRetention,
+	},
+	{
+		"steps/go-away-after-their-key",
+		"Purge deletes the steps of a key that was completed, has expired or was forgotten.",
+		needs{declaresAtLeastOnce, stepKeeper, resolver, purger, freeTime}, stepsGoAway,
+	},
+	{
+		"steps/are-listed",
+		"Steps returns the finished steps of one generation of one key, each of them once.",
+		needs{declaresAtLeastOnce, stepKeeper}, stepsAreListed,
+	},
+	{
+		"steps/reserve-the-key-for-their-request",
+		"A key with a finished step is never granted to a claim with another fingerprint.",
+		needs{declaresAtLeastOnce, stepKeeper, freeTime}, stepsReserveTheKey,
+	},
+	{
+		"steps/are-kept-only-if-every-claim-says-so",
+		"StepsKept survives every ending without an outcome, and is false from the first claim without KeepSteps on.",
+		needs{declaresAtLeastOnce, declaresAtMostOnce, stepKeeper, resolver}, stepsKeptByAllClaims,
+	},
+}
+
+const weeks = 1000 * time.Hour
+
+// finishStep stores a step with a short retention, and returns the claim of the step.
+func (s *suite) finishStep(of driver.Key, generation int64, name string) driver.ClaimParams {
+	p := atLeastOnce(long)
+	p.Key = driver.Key{Scope: "steps", ID: newID()}
+	s.grant(p)
+
+	c := completion(p)
+	c.Retention = s.short()
+	c.Step = &driver.StepOf{Key: of, Generation: generation, Name: name}
+	s.complete(c)
+	s.complete(c) // sent again
+	return p
+}
+
+// withSteps returns p with a key, as the engine sends it to a StepKeeper.
+func withSteps(p driver.ClaimParams, id string) driver.ClaimParams {
+	p.Key = key(id)
+	p.KeepSteps = true
+	return p
+}
+
+func stepsOutliveTheirRetention(s *suite) {
+	p := withSteps(atMostOnce(long), "unknown")
+	step := s.finishStep(p.Key, s.grant(p).Generation, "charge")
+	s.complete(toUncertain(p))
+
+	s.pass(s.short())
+	s.expect(driver.DecisionCompleted, again(step))
+	if s.h.timeIsFree() && purger.met(s) {
+		s.pass(weeks)
+		s.purge(100)
+		s.expect(driver.DecisionCompleted, again(step))
+	}
+}
+
+func stepsGoAway(s *suite) {
+	var steps []driver.ClaimParams
+	for _, ending := range []string{"completed", "expired", "forgotten"} {
+		p := withSteps(atLeastOnce(long), ending)
+		won := s.grant(p)
+		steps = append(steps, s.finishStep(p.Key, won.Generation, "charge"))
+		if ending == "completed" {
+			c := completion(p)
+			c.Retention = driver.RetainForever
+			s.complete(c)
+			continue
+		}
+		s.release(p)
+		if ending == "forgotten" {
+			s.resolved(p, won.Fence, driver.ResolveForget)
+		}
+	}
+
+	for range 2 { // a driver may have to delete the key first
+		s.pass(weeks)
+		s.purge(100)
+	}
+	for _, step := range steps {
+		s.grant(again(step))
+	}
+}
+
+func stepsAreListed(s *suite) {
+	prefix := strings.Repeat("k", driver.MaxKeyPart-1)
+	p := withSteps(atLeastOnce(long), prefix+"1")
+	other := withSteps(atLeastOnce(long), prefix+"2")
+	won := s.grant(p)
+	want := []string{"7:charge,", strings.Repeat("\xff", driver.MaxKeyPart)}
+	for _, name := range want {
+		s.finishStep(p.Key, won.Generation, name)
+	}
+	s.finishStep(p.Key, won.Generation-1, "of an earlier generation")
+	s.finishStep(other.Key, s.grant(other).Generation, "of another key")
+
+	keeper, _ := driver.As[driver.StepKeeper](s.d)
+	res, err := keeper.Steps(s.ctx, driver.StepsParams{Key: p.Key, Generation: won.Generation})
+	var got []string
+	for _, step := range res.Steps {
+		got = append(got, step.Name)
+		if step.CompletedAt.IsZero() {
+			s.Errorf("the step %q has no time", step.Name)
+		}
+	}
+	slices.Sort(got)
+	if err != nil || !slices.Equal(got, want) {
+		s.Errorf("Steps returned %q, %v; want %q", got, err, want)
+	}
+}
+
+func stepsReserveTheKey(s *suite) {
+	for _, ending := range []string{"released", "lapsed"} {
+		p := withSteps(atLeastOnce(long), ending)
+		p.Fingerprint = fingerprint("first")
+		p.Retention = time.Hour
+		s.finishStep(p.Key, s.grant(p).Generation, "charge")
+		if ending == "released" {
+			s.releaseAs(p, false)
+		}
+
+		s.pass(2 * driver.FenceMemory)
+		other := again(p)
+		other.Fingerprint = fingerprint("second")
+		s.expect(driver.DecisionInFlight, other)
+		s.grant(again(p))
+	}
+}
+
+func stepsKeptByAllClaims(s *suite) {
+	claim := func(p driver.ClaimParams, when string, want bool) int64 {
+		res := s.grant(p)
+		if res.StepsKept != want {
+			s.Errorf("%s, StepsKept is %v, want %v", when, res.StepsKept, want)
+		}
+		return res.Fence
+	}
+
+	p := withSteps(atLeastOnce(time.Millisecond), "key")
+	claim(p, "in the first claim", true)
+	s.pass(p.Lease)
+
+	p = withSteps(atMostOnce(long), "key")
+	claim(p, "after an expired lease", true)
+	s.renew(p, 2*long)
+	s.release(p)
+
+	p = again(p)
+	fence := claim(p, "after a release", true)
+	s.complete(toUncertain(p))
+	s.resolved(p, fence, driver.ResolveNotRun)
+
+	p = again(p)
+	claim(p, "after an unknown outcome", true)
+	s.release(p)
+
+	earlier := atMostOnce(long)
+	claim(earlier, "in a claim without KeepSteps", false)
+	s.release(earlier)
+	claim(again(p), "after a claim without KeepSteps", false)
+}

@@ -1,0 +1,139 @@
+package idemredis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// lookAgain is the pause between two looks at a key that somebody has to resolve, or whose record cannot be read.
+const lookAgain = time.Hour
+
+// unfinishedIndex returns the index of the keys of a scope that have an input. An entry is due when its key may have
+// become unfinished.
+func (s *Store) unfinishedIndex(scope string) index {
+	return index(s.prefix + "~unfinished:" + scope + ":")
+}
+
+// watch adds a key that was claimed with an input to its index. The function does not begin before that has succeeded.
+func (s *Store) watch(ctx context.Context, k driver.Key, granted *driver.ClaimResult) error {
+	leaseEnd := granted.DecidedAt.Add(granted.LeaseLeft).UnixMicro()
+	if _, err := s.askAll(ctx, s.unfinishedIndex(k.Scope).setAt(generation{k, granted.Generation}, leaseEnd)); err != nil {
+		return opaque("idemredis: claim: the key cannot be indexed for resuming (docs/redis.md lists the permissions): %v", err)
+	}
+	return nil
+}
+
+// Unfinished implements [driver.Resumer]. It takes one round trip if no key is due.
+func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
+	if p.Limit < 1 {
+		return driver.UnfinishedResult{}, invalid("Limit is %d, but must be above 0", p.Limit)
+	}
+	for {
+		keys, corrected, err := s.readDue(ctx, p)
+		if err != nil {
+			return driver.UnfinishedResult{}, failed("list unfinished keys", err)
+		}
+		if corrected == 0 || len(keys)+corrected < p.Limit {
+			return driver.UnfinishedResult{Keys: keys}, nil
+		}
+	}
+}
+
+// readDue reads the records of up to p.Limit entries that are due. It returns the keys that are unfinished, and corrects
+// the other entries.
+func (s *Store) readDue(ctx context.Context, p driver.UnfinishedParams) (keys []driver.UnfinishedKey, corrected int, err error) {
+	x := s.unfinishedIndex(p.Scope)
+	requests := make([]request, indexShards)
+	for shard := range requests {
+		requests[shard] = x.due(shard, p.Limit)
+	}
+	answers, err := s.askAll(ctx, requests...)
+	if err != nil {
+		return nil, 0, err
+	}
+	due := entries(answers...)
+	slices.SortFunc(due, func(a, b entry) int { return cmp.Compare(a.at, b.at) })
+	due = due[:min(len(due), p.Limit)]
+
+	looks := make([]request, len(due))
+	for i, e := range due {
+		looks[i] = lookScript.on(s.physical(e.key))
+	}
+	var corrections []request
+	for i, reply := range sendAll(ctx, s.client, looks) {
+		a, err := parse(reply)
+		if err != nil && !isUnreadable(err) {
+			return nil, 0, err
+		}
+		if k, ok := unfinishedKey(due[i].key, a); ok && k.Generation == due[i].number {
+			keys = append(keys, k)
+		} else {
+			corrections = append(corrections, x.correction(due[i], a))
+		}
+	}
+
+	_, err = s.askAll(ctx, corrections...)
+	return keys, len(corrections), err
+}
+
+func isUnreadable(err error) bool {
+	return errors.Is(err, driver.ErrCorrupt) || errors.Is(err, driver.ErrNewerFormat)
+}
+
+// correction moves or removes the entry of a key that is not unfinished. a is the answer of look.lua. A claim changes
+// the entry after the record, so the condition protects the entry of a claim that came after the look.
+func (x index) correction(e entry, a answer) request {
+	r, readable := decode(a.bytes(2))
+	switch {
+	case a.verdict == 0, readable && (r.generation != e.number || len(r.input) == 0):
+		return x.remove(e.generation, e.ifUnchanged())
+	case r.state == driver.StateClaimed:
+		return x.setAfter(e.generation, left(a.int(0), r.end), e.ifUnchanged())
+	}
+	return x.setAfter(e.generation, lookAgain, e.ifUnchanged())
+}
+
+// unfinishedKey returns the key in an answer of look.lua. ok is false if it is not unfinished.
+func unfinishedKey(key driver.Key, a answer) (k driver.UnfinishedKey, ok bool) {
+	rec, found := show(key, a)
+	r, _ := decode(a.bytes(2))
+	if !found || len(r.input) == 0 || rec.LeaseLeft > 0 || r.state == driver.StateUncertain && !r.has(flagReconcile) {
+		return k, false
+	}
+
+	now := a.int(0)
+	return driver.UnfinishedKey{
+		Record:   rec,
+		Input:    r.input,
+		Idle:     left(r.end, now),
+		Age:      left(r.generation, now),
+		Resolved: r.state == driver.StateReleased && r.has(flagResolved),
+		Lapsed:   r.state == driver.StateClaimed,
+	}, true
+}
+
+// Postpone implements [driver.Resumer]. It reads the record, and then moves its entry in the index.
+func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (res driver.PostponeResult, err error) {
+	if err := p.Validate(); err != nil {
+		return res, err
+	}
+	a, err := lookScript.run(ctx, s.client, s.physical(p.Key), []string{"1"})
+	if err != nil && !isUnreadable(err) {
+		return res, failed("postpone", err)
+	}
+	k, ok := unfinishedKey(p.Key, a)
+	if !ok || k.Fence != p.Fence || k.Format > p.Format {
+		return res, nil
+	}
+
+	answers, err := s.askAll(ctx, s.unfinishedIndex(p.Key.Scope).setAfter(generation{p.Key, k.Generation}, p.For, ifDue))
+	if err != nil {
+		return res, failed("postpone", err)
+	}
+	return driver.PostponeResult{Postponed: answers[0].verdict == verdictOK}, nil
+}

@@ -1,0 +1,164 @@
+package idemsql
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/identity"
+)
+
+// The record of a finished step never expires. A second row, the link, names the step and the key that it belongs to.
+// When the retention of the step is over, a purge reviews the link: it deletes both rows if the generation of the key
+// has ended, and otherwise looks again a day later. So no crash, and no process of an earlier version, can make a key
+// outlive its steps.
+
+const (
+	// linkScope is the scope of all links. No operation has it.
+	linkScope = "0:,0:,"
+
+	// keysAtOnce limits how many steps one statement reads or deletes.
+	keysAtOnce = 200
+)
+
+// link connects the record of a step with its key.
+type link struct {
+	driver.StepOf
+
+	row  driver.Key // of the link itself
+	step driver.Key
+}
+
+// linkPrefix returns what the IDs of all links of a generation begin with.
+func linkPrefix(k driver.Key, generation int64) string {
+	return digest(strconv.FormatInt(generation, 10) + ":" + k.String())
+}
+
+func digest(s string) string {
+	sum := sha256.Sum256([]byte(s))
+	return hex.EncodeToString(sum[:16])
+}
+
+// addLink inserts the link of the step that p completes, unless it exists.
+func (s session) addLink(ctx context.Context, p *driver.CompleteParams) error {
+	of := p.Step
+	a := ownerArgs(driver.Key{Scope: linkScope, ID: linkPrefix(of.Key, of.Generation) + digest(p.Key.String())}, p.Token)
+	a[pFormat] = int64(p.Format)
+	a[pOutcome] = []byte(identity.JoinParts(of.Key.Scope, of.Key.ID, strconv.FormatInt(of.Generation, 10), of.Name, p.Key.Scope, p.Key.ID))
+	a[pKeep] = s.dialect.us(max(p.Retention, driver.FenceMemory))
+	_, err := s.exec(ctx, stLink, a)
+	return err
+}
+
+// links returns the links that a statement finds. A damaged link names no step and no key.
+func (s session) links(ctx context.Context, id statementID, a *args) (links []link, err error) {
+	err = s.each(ctx, id, a, func(k driver.Key, r *record) {
+		if k.Scope != linkScope {
+			return
+		}
+		l := link{row: k}
+		if parts, _ := identity.SplitParts(string(r.outcome)); len(parts) == 6 {
+			l.Key = driver.Key{Scope: parts[0], ID: parts[1]}
+			l.Generation, _ = strconv.ParseInt(parts[2], 10, 64)
+			l.Name = parts[3]
+			l.step = driver.Key{Scope: parts[4], ID: parts[5]}
+		}
+		if !strings.HasPrefix(k.ID, linkPrefix(l.Key, l.Generation)) {
+			l = link{row: k}
+		}
+		links = append(links, l)
+	})
+	return links, err
+}
+
+// Steps implements [driver.StepKeeper]. It reads the links, and then the records of the steps without their results.
+func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
+	err = s.reading(ctx, func() (err error) {
+		res.Steps, err = s.txSession(ctx).finishedSteps(ctx, p.Key, p.Generation)
+		return err
+	})
+	if err != nil {
+		return driver.StepsResult{}, s.failed("list steps", err)
+	}
+	return res, nil
+}
+
+func (s session) finishedSteps(ctx context.Context, k driver.Key, generation int64) (steps []driver.Step, err error) {
+	prefix := linkPrefix(k, generation)
+	a := keyArgs(driver.Key{Scope: linkScope, ID: prefix})
+	a[pBefore] = []byte(prefix + "~")
+	links, err := s.links(ctx, stLinks, a)
+	if err != nil {
+		return nil, err
+	}
+
+	for some := range slices.Chunk(links, keysAtOnce) {
+		keys := make([]driver.Key, len(some))
+		for i, l := range some {
+			keys[i] = l.step
+		}
+		records, err := s.readKeys(ctx, keys)
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range some {
+			if r := records[l.step]; r != nil && r.state == driver.StateCompleted {
+				steps = append(steps, driver.Step{Name: l.Name, CompletedAt: clock(r.base())})
+			}
+		}
+	}
+	return steps, nil
+}
+
+// purgeSteps reviews links until it has deleted limit steps, or no link is due. It returns how many it has deleted.
+func (s session) purgeSteps(ctx context.Context, limit int) (purged int, err error) {
+	for purged < limit {
+		asked := min(limit-purged, keysAtOnce)
+		links, err := s.links(ctx, stLinksToReview, &args{pLimit: int64(asked)})
+		if err != nil || len(links) == 0 {
+			return purged, err
+		}
+
+		n, err := s.review(ctx, links)
+		purged += n
+		if err != nil || len(links) < asked {
+			return purged, err
+		}
+	}
+	return purged, nil
+}
+
+// review deletes the steps whose generations have ended, and postpones the other links.
+func (s session) review(ctx context.Context, links []link) (purged int, err error) {
+	keys := make([]driver.Key, len(links))
+	for i, l := range links {
+		keys[i] = l.Key
+	}
+	records, err := s.readKeys(ctx, keys)
+	if err != nil {
+		return 0, err
+	}
+
+	var open, ended []driver.Key
+	for _, l := range links {
+		if r := records[l.Key]; r != nil && r.mayRunAgain(l.Generation) {
+			open = append(open, l.row)
+		} else {
+			ended = append(ended, l.row, l.step)
+		}
+	}
+	if err := s.changeKeys(ctx, `DELETE FROM {table}`, ended); err != nil {
+		return 0, err
+	}
+	return len(links) - len(open), s.changeKeys(ctx, `UPDATE {table} SET `+reviewTomorrow, open)
+}
+
+// mayRunAgain reports whether the generation may still be open. An expired record counts until it is purged, and a
+// damaged one until it is forgotten.
+func (r *record) mayRunAgain(generation int64) bool {
+	return r.garbled || r.generation == generation && r.state != driver.StateCompleted
+}

@@ -1,0 +1,136 @@
+package idem
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/engine/resume"
+	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/outcome/envelope"
+)
+
+// inputOption makes a call resumable: its input is stored with the key.
+type inputOption struct {
+	input     any   // a pointer to the input
+	notStored error // why the input could not be stored
+}
+
+func (*inputOption) wrapOption()    {}
+func (*inputOption) executeOption() {}
+
+// report notifies the observer if the input of the running call could not be stored.
+func (o *inputOption) report(ctx context.Context) {
+	if a, ok := FromContext(ctx); ok && o.notStored != nil {
+		a.call().Notify(ctx, engine.Notice{Kind: engine.NoticeNotResumed, Fence: a.Fence(), Attempt: a.Number(), Err: o.notStored})
+	}
+}
+
+// encodeInput returns the stored form of the input, or nil if the call has no input or if it cannot be stored.
+func (c *call) encodeInput(key driver.Key, r *request) []byte {
+	o := r.input
+	if o == nil || r.storedInput != nil {
+		return r.storedInput
+	}
+	t, err := c.op.resultType(reflect.TypeOf(o.input).Elem(), &c.op.defaults)
+	if err == nil {
+		var stored []byte
+		var whole bool
+		stored, whole, err = c.op.format.Result(inputKey(key), c.op.defaults.codec, t, o.input)
+		if whole && len(stored) <= MaxResumableInput {
+			return stored
+		}
+	}
+	if err == nil {
+		err = fmt.Errorf("it is larger than %d bytes, or than WithMaxResultSize allows", MaxResumableInput)
+	}
+	o.notStored = fmt.Errorf("the input of the call is not stored, so Resume cannot finish the call if the process dies: %w", err)
+	return nil
+}
+
+// AdoptInput implements [engine.Task].
+func (c *call) AdoptInput(key driver.Key, stored []byte, sameRequest bool) error {
+	own := reflect.ValueOf(c.input.input).Elem()
+	first := reflect.New(own.Type())
+	if err := outcome.Guard(func() error { return c.op.decodeInput(key, stored, first.Interface()) }); err != nil {
+		e := c.fail(ErrInProgress, err)
+		e.Detail = "the key has an unfinished call, which is left to a process that can read its input"
+		return e
+	}
+
+	switch differs := outcome.Guard(func() error { return c.op.compareInputs(first.Interface(), c.input.input) }); {
+	case differs == nil:
+	case sameRequest:
+		own.Set(first.Elem())
+	default:
+		e := c.mismatch()
+		e.Detail = "the key has an unfinished call with another input: " + e.Detail
+		return e
+	}
+	c.input.notStored = nil
+	return nil
+}
+
+var errInputsDiffer = errors.New("the inputs differ")
+
+// compareInputs returns nil if own would equal first, a decoded input, after it was stored. Both are pointers.
+func (op *Operation) compareInputs(first, own any) error {
+	codec := op.defaults.codec
+	encoded, err := codec.Append(nil, own)
+	if err != nil {
+		return err
+	}
+	if other, err := codec.Append(nil, first); err == nil && bytes.Equal(encoded, other) {
+		return nil
+	}
+
+	// A codec need not write the entries of a map in the same order each time.
+	decoded := reflect.New(reflect.TypeOf(own).Elem()).Interface()
+	if err := codec.Decode(encoded, decoded); err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(first, decoded) {
+		return errInputsDiffer
+	}
+	return nil
+}
+
+// decodeInput decodes an input that encodeInput has returned. It returns an error if the type of in cannot hold all of it.
+func (op *Operation) decodeInput(key driver.Key, stored []byte, in any) error {
+	t, err := op.resultType(reflect.TypeOf(in).Elem(), &op.defaults)
+	if err != nil {
+		return err
+	}
+	plain, err := op.format.Open(inputKey(key), stored)
+	if err != nil {
+		return err
+	}
+	o, err := envelope.Parse(plain)
+	if err != nil {
+		return err
+	}
+	codec, err := op.defaults.readerOf(&o, t)
+	if err != nil {
+		return err
+	}
+	if err := codec.Decode(o.Payload, in); err != nil {
+		return err
+	}
+
+	again, err := codec.Append(nil, in)
+	if err != nil {
+		return err
+	}
+	return resume.CheckWhole(o.Codec, o.Payload, again)
+}
+
+// inputKey returns the key that transforms get for an input. It differs from the key that they get for the outcome, so
+// that an encrypted input cannot be passed off as an outcome.
+func inputKey(k driver.Key) driver.Key {
+	return driver.Key{Scope: identity.JoinScope(k.Scope, "input"), ID: k.ID}
+}

@@ -1,0 +1,131 @@
+package resume
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+
+	"github.com/idem-go/idem/codec"
+)
+
+// CheckWhole returns an error if decoding has dropped a part of a stored input, as happens to a field that a newer
+// version of the program has added. again is the decoded input, encoded again with the named codec. A field with a zero
+// value may be dropped. With a codec other than JSON and MessagePack, only the lengths can be compared.
+func CheckWhole(codecName string, stored, again []byte) error {
+	var parse func([]byte) value
+	switch {
+	case bytes.Equal(stored, again):
+		return nil
+	case codecName == codec.JSON().Name():
+		parse = parseJSON
+	case codecName == codec.MessagePack().Name():
+		parse = parseMessagePack
+	case len(again) < len(stored):
+		return errors.New("it has data that this version of the program does not know")
+	default:
+		return nil
+	}
+
+	if path, found := parse(stored).missingFrom(parse(again)); found {
+		return fmt.Errorf("it has the field %q, which this version of the program does not know", path[1:])
+	}
+	return nil
+}
+
+// value is the structure of an encoded value.
+type value struct {
+	parts map[string]value // the members of an object or the elements of a list; nil: the value is neither
+	set   bool             // the value, or one of its parts, is not zero
+}
+
+func (v *value) add(name string, part value) {
+	v.parts[name] = part
+	v.set = v.set || part.set
+}
+
+// missingFrom returns the path of a part of v that is set, and that other lacks.
+func (v value) missingFrom(other value) (path string, found bool) {
+	if other.parts == nil && other.set { // the type has another encoding now, and has read the old one
+		return "", false
+	}
+	for _, name := range slices.Sorted(maps.Keys(v.parts)) {
+		kept, ok := other.parts[name]
+		if !ok && v.parts[name].set {
+			return "." + name, true
+		}
+		if path, found := v.parts[name].missingFrom(kept); found {
+			return "." + name + path, true
+		}
+	}
+	return "", false
+}
+
+func scalar(v any) value {
+	return value{set: v != nil && !reflect.ValueOf(v).IsZero()}
+}
+
+// parseJSON and parseMessagePack get data that the codec has accepted.
+func parseJSON(data []byte) value {
+	var decoded any
+	_ = json.Unmarshal(data, &decoded)
+	return ofJSON(decoded)
+}
+
+func ofJSON(decoded any) value {
+	v := value{parts: map[string]value{}}
+	switch decoded := decoded.(type) {
+	case map[string]any:
+		for name, part := range decoded {
+			v.add(name, ofJSON(part))
+		}
+	case []any:
+		for i, part := range decoded {
+			v.add(strconv.Itoa(i), ofJSON(part))
+		}
+	default:
+		return scalar(decoded)
+	}
+	return v
+}
+
+func parseMessagePack(data []byte) value {
+	return nextValue(msgpack.NewDecoder(bytes.NewReader(data)))
+}
+
+func nextValue(d *msgpack.Decoder) value {
+	v := value{parts: map[string]value{}}
+	switch code, _ := d.PeekCode(); {
+	case msgpcode.IsFixedMap(code), code == msgpcode.Map16, code == msgpcode.Map32:
+		n, _ := d.DecodeMapLen()
+		for range n {
+			raw, _ := d.DecodeRaw()
+			var name string
+			if msgpack.Unmarshal(raw, &name) != nil {
+				name = string(raw)
+			}
+			v.add(name, nextValue(d))
+		}
+	case msgpcode.IsFixedArray(code), code == msgpcode.Array16, code == msgpcode.Array32:
+		n, _ := d.DecodeArrayLen()
+		for i := range n {
+			v.add(strconv.Itoa(i), nextValue(d))
+		}
+	case msgpcode.IsExt(code):
+		raw, _ := d.DecodeRaw()
+		var t time.Time
+		return value{set: codec.MessagePack().Decode(raw, &t) != nil || !t.IsZero()}
+	default:
+		decoded, _ := d.DecodeInterface()
+		return scalar(decoded)
+	}
+	return v
+}
