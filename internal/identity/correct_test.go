@@ -219,3 +219,20 @@ func TestUnselectedAndOmittedFieldsAreNoError(t *testing.T) {
 		t.Errorf("got %x and %q, want %x and no report", got.Current, got.Ignored, want)
 	}
 }
+
+func BenchmarkFingerprint(b *testing.B) {
+	for name, request := range map[string]any{
+		"plain":     of(500),
+		"checked":   of(time.Unix(7, 0).UTC()),
+		"corrected": of(Amount{500}),
+	} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				_, err := identity.Fingerprint(nil, request)
+				if err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
