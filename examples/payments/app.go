@@ -16,6 +16,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
@@ -76,7 +77,7 @@ func open(ctx context.Context, database string) (*app, error) {
 
 // middleware returns the operation for a guarantee, and the middleware that makes payments safe
 // to retry. After a double-click, the second request waits for the response to the first one.
-func middleware(store *idemsql.Store, g idem.Guarantee) (*idem.Operation, func(http.Handler) http.Handler, error) {
+func middleware(store driver.Driver, g idem.Guarantee) (*idem.Operation, func(http.Handler) http.Handler, error) {
 	opts := []idem.OperationOption{idem.WithWait(5 * time.Second)}
 	if g != idem.ExactlyOnce { // an ExactlyOnce operation has no lease
 		opts = append(opts, idem.WithLeaseTTL(lease))

@@ -32,6 +32,7 @@ type Order struct {
 
 // server is one of the two payment servers.
 type server struct {
+	send     func(ctx context.Context, service, key, request string) (id string, err error)
 	name     string
 	payments *idem.Operation
 	payOnce  func(context.Context, Order) (string, error)
@@ -94,6 +95,7 @@ func newServer(ctx context.Context, name, file string) (*server, error) {
 		return nil, err
 	}
 	s := &server{name: name, finished: make(chan struct{}, 1)}
+	s.send = s.printRequest
 	s.payments, err = idem.NewOperation("payments", store, idem.AtLeastOnce, idem.WithLeaseTTL(2*time.Second),
 		idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) { s.finished <- struct{}{} }}))
 	if err != nil {
@@ -105,26 +107,34 @@ func newServer(ctx context.Context, name, file string) (*server, error) {
 
 // pay has three steps. If it runs again, idem does not repeat the steps that have finished.
 func (s *server) pay(ctx context.Context, o Order) (string, error) {
-	charge, err := idem.Step(ctx, "charge", func(context.Context) (string, error) {
-		s.sayf("charges %d cents for %s", o.Cents, o.ID)
-		return "ch_1", nil
-	})
+	charge, err := s.step(ctx, "charge", fmt.Sprintf("charges %d cents for %s", o.Cents, o.ID))
 	if err != nil {
 		return "", err
 	}
 	if s.name == "server 1" {
 		die()
 	}
-	if _, err := idem.Step(ctx, "order", func(context.Context) (int, error) {
-		s.sayf("creates %s, which was paid with %s", o.ID, charge)
-		return 0, nil
-	}); err != nil {
+	if _, err := s.step(ctx, "order", fmt.Sprintf("creates %s, which was paid with %s", o.ID, charge)); err != nil {
 		return "", err
 	}
-	return idem.Step(ctx, "mail", func(context.Context) (string, error) {
-		s.sayf("mails the receipt")
-		return "paid with " + charge, nil
+	if _, err := s.step(ctx, "mail", "mails the receipt"); err != nil {
+		return "", err
+	}
+	return "paid with " + charge, nil
+}
+
+// step sends a request to a service. It passes a key on, because a step runs again if the process dies inside it.
+func (s *server) step(ctx context.Context, service, request string) (string, error) {
+	return idem.Step(ctx, service, func(ctx context.Context) (string, error) {
+		run, _ := idem.FromContext(ctx)
+		return s.send(ctx, service, run.DownstreamKey(service), request)
 	})
+}
+
+// printRequest stands for the other services.
+func (s *server) printRequest(_ context.Context, service, _, request string) (string, error) {
+	s.sayf("%s", request)
+	return service[:2] + "_1", nil
 }
 
 // die kills this process.

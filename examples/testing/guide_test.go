@@ -4,13 +4,15 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestGuideShowsTheCodeOfThisPackage(t *testing.T) {
 	t.Parallel()
 	read := func(path string) string {
 		text, err := os.ReadFile(path)
-		wantError(t, err, nil)
+		testenv.Must(t, err)
 		return string(text)
 	}
 	source := read("shop.go") + read("shop_test.go")

@@ -3,19 +3,29 @@ package shop
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/idem-go/idem"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-// Provider charges cards. It recognises a repeated charge by its key.
-type Provider interface {
-	Charge(ctx context.Context, key string, cents int) error
+// Service calls another service, which recognises a repeated request by its key.
+type Service func(ctx context.Context, key string) (id string, err error)
+
+// Pay charges the customer for an order, and ships it.
+func Pay(ctx context.Context, payments *idem.Operation, charge, ship Service, order string) (parcel string, err error) {
+	return idem.Execute(ctx, order, func(ctx context.Context) (string, error) {
+		run, _ := idem.FromContext(ctx)
+		if _, err := charge(ctx, run.DownstreamKey("charge")); err != nil {
+			return "", err
+		}
+		return ship(ctx, run.DownstreamKey("ship"))
+	}, idem.On(payments))
 }
 
-// Pay charges the customer for an order.
-func Pay(ctx context.Context, payments *idem.Operation, provider Provider, order string, cents int) error {
-	return idem.Do(ctx, order, func(ctx context.Context) error {
-		run, _ := idem.FromContext(ctx)
-		return provider.Charge(ctx, run.DownstreamKey("charge"), cents)
-	}, idem.On(payments), idem.WithFingerprint(cents))
+// Deposit books a deposit in the transaction of its request.
+func Deposit(_ http.ResponseWriter, r *http.Request) error {
+	tx, _ := idemsql.Tx(r.Context())
+	_, err := tx.ExecContext(r.Context(), "INSERT INTO deposits VALUES (?)", r.URL.Query().Get("cents"))
+	return err
 }

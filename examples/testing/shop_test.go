@@ -2,97 +2,64 @@ package shop
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
 	"testing"
-	"testing/synctest"
-	"time"
+
+	"github.com/jmoiron/sqlx"
+	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/conformance/faults"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/idemtest"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-type fakeProvider struct {
-	keys  []string      // the key of each charge
-	err   error         // what Charge returns
-	delay time.Duration // how long a charge takes
-}
-
-func (p *fakeProvider) Charge(_ context.Context, key string, _ int) error {
-	p.keys = append(p.keys, key)
-	time.Sleep(p.delay)
-	return p.err
-}
-
-func newPayments(t *testing.T, guarantee idem.Guarantee) *idem.Operation {
-	t.Helper()
-	store, err := idemmemory.New()
-	wantError(t, err, nil)
-	payments, err := idem.NewOperation("payments", store, guarantee)
-	wantError(t, err, nil)
-	return payments
-}
-
-func wantError(t *testing.T, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Fatalf("got the error %v, want %v", got, want)
-	}
-}
-
-func TestDuplicateIsNotCharged(t *testing.T) {
+func TestPaymentSurvivesEveryFault(t *testing.T) {
 	t.Parallel()
-	payments, provider := newPayments(t, idem.AtLeastOnce), &fakeProvider{}
-	wantError(t, Pay(t.Context(), payments, provider, "order-7", 500), nil)
-	wantError(t, Pay(t.Context(), payments, provider, "order-7", 500), nil)
-	wantError(t, Pay(t.Context(), payments, provider, "order-7", 900), idem.ErrMismatch)
-	if len(provider.keys) != 1 {
-		t.Errorf("got %d charges, want 1", len(provider.keys))
-	}
-}
+	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+		payments := p.Operation("payments", idem.AtLeastOnce)
+		charge := p.Effect("charge", idemtest.Keyed())
+		ship := p.Effect("ship", idemtest.Keyed())
 
-func TestDuplicateOfARunningPaymentIsRefused(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		payments, provider := newPayments(t, idem.AtLeastOnce), &fakeProvider{delay: time.Minute}
-		first := make(chan error)
-		go func() { first <- Pay(t.Context(), payments, provider, "order-7", 500) }()
-		synctest.Wait() // returns when the first call is waiting for the provider
-		wantError(t, Pay(t.Context(), payments, provider, "order-7", 500), idem.ErrInProgress)
-		wantError(t, <-first, nil)
+		return idemtest.Func(func(ctx context.Context) (string, error) {
+			return Pay(ctx, payments, charge.Do, ship.Do, "order-7")
+		})
 	})
 }
 
-func TestRetrySendsTheSameKeyToTheProvider(t *testing.T) {
+func TestDepositIsBookedOnce(t *testing.T) {
 	t.Parallel()
-	payments, provider := newPayments(t, idem.AtLeastOnce), &fakeProvider{err: context.DeadlineExceeded}
-	wantError(t, Pay(t.Context(), payments, provider, "order-7", 500), context.DeadlineExceeded)
-	provider.err = nil
-	wantError(t, Pay(t.Context(), payments, provider, "order-7", 500), nil)
-	if len(provider.keys) != 2 || provider.keys[0] != provider.keys[1] {
-		t.Errorf("got the keys %q, want the same key twice", provider.keys)
-	}
-}
+	var db *sqlx.DB
 
-func TestOutcomeIsUnknownAfterATimeout(t *testing.T) {
-	t.Parallel()
-	payments, provider := newPayments(t, idem.AtMostOnce), &fakeProvider{err: context.DeadlineExceeded}
-	wantError(t, Pay(t.Context(), payments, provider, "order-7", 500), context.DeadlineExceeded)
-	wantError(t, Pay(t.Context(), payments, provider, "order-7", 500), idem.ErrOutcomeUnknown)
-}
-
-func TestNothingIsChargedIfTheStoreFails(t *testing.T) {
-	t.Parallel()
-	store, err := idemmemory.New()
-	wantError(t, err, nil)
-	broken := faults.Inject(store, func(call faults.Call) faults.CallFault {
-		return faults.CallFault{Before: call.Method == "Claim"} // each claim fails before it reaches the store
+	emptyStore := idemtest.WithStore(func(tb testing.TB) driver.Driver {
+		tb.Helper()
+		db = sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(filepath.Join(tb.TempDir(), "shop.db")))
+		closeAtEnd := db.Close
+		tb.Cleanup(func() { _ = closeAtEnd() })
+		db.MustExec("CREATE TABLE deposits (cents INTEGER)")
+		store, err := idemsql.Open(tb.Context(), db)
+		if err != nil {
+			tb.Fatal(err)
+		}
+		return store
 	})
-	payments, err := idem.NewOperation("payments", broken, idem.AtLeastOnce)
-	wantError(t, err, nil)
-	provider := &fakeProvider{}
-	wantError(t, Pay(t.Context(), payments, provider, "order-7", 500), idem.ErrStore)
-	if len(provider.keys) != 0 {
-		t.Errorf("got %d charges, want none", len(provider.keys))
-	}
+	oneRow := idemtest.WithCheck(func(idemtest.End) error {
+		var rows int
+		if err := db.Get(&rows, "SELECT count(*) FROM deposits"); err != nil || rows == 1 {
+			return err
+		}
+		return fmt.Errorf("got %d deposits, want 1", rows)
+	})
+
+	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+		protect, err := idemhttp.New(p.Operation("deposits", idem.ExactlyOnce), idemhttp.WithoutPrincipal())
+		p.Must(err)
+		request := httptest.NewRequest(http.MethodPost, "/deposits?cents=500", http.NoBody)
+		request.Header.Set("Idempotency-Key", "deposit-7")
+		return idemtest.HTTP(protect(idemhttp.HandlerFunc(Deposit)), request)
+	}, emptyStore, oneRow)
 }

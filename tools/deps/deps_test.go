@@ -50,6 +50,10 @@ var rules = map[string]rule{
 		own:     []string{".", "codec", "driver", "internal"},
 		modules: append([]string{"github.com/dustin/go-humanize"}, msgpack...), std: []string{"net/http"},
 	},
+	"idemtest": {
+		own:     []string{".", "codec", "conformance/faults", "driver", "drivers/memory", "internal", "transports"},
+		modules: msgpack, std: []string{"net/http", "testing"},
+	},
 	"conformance": {own: []string{".", "codec", "driver", "internal"}, modules: msgpack, std: []string{"testing"}},
 	"examples":    {own: []string{".", "codec", "driver", "drivers", "transports", "internal"}, modules: []string{""}, std: forbidden},
 

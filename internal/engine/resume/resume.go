@@ -62,6 +62,14 @@ var (
 func Run(ctx context.Context, store driver.Resumer, functions func() []Function, failed func(error)) {
 	r := resumer{store: store, slots: make(chan struct{}, maxRuns)}
 	defer r.running.Wait()
+	if ctx.Value(oneRoundKey{}) != nil {
+		r.withoutPauses = true
+		if err := r.round(ctx, functions()); err != nil {
+			failed(err)
+		}
+		return
+	}
+
 	for pause := pollInterval; ; {
 		select {
 		case <-ctx.Done():
@@ -79,10 +87,19 @@ func Run(ctx context.Context, store driver.Resumer, functions func() []Function,
 	}
 }
 
+type oneRoundKey struct{}
+
+// OneRound returns a context with which [Run] resumes each unfinished key at once, and returns. It is for package idemtest.
+func OneRound(ctx context.Context) context.Context {
+	return context.WithValue(ctx, oneRoundKey{}, true)
+}
+
 type resumer struct {
 	store   driver.Resumer
 	slots   chan struct{} // has one element for each running function, and is full if a function runs alone
 	running sync.WaitGroup
+
+	withoutPauses bool
 }
 
 // round resumes the unfinished keys of all functions. It handles one page of keys of each function in turn, until no
@@ -123,7 +140,7 @@ func (r *resumer) resume(ctx context.Context, f *Function, k *driver.UnfinishedK
 		}
 		return r.leaveToOthers(ctx, f, k, err) // continue with the other keys, even if this record is damaged
 	}
-	if wait := pauseOf(k, f.Lease) - k.Idle; wait > 0 && !k.Resolved {
+	if wait := pauseOf(k, f.Lease) - k.Idle; wait > 0 && !k.Resolved && !r.withoutPauses {
 		_, err := r.postpone(ctx, k, wait)
 		return err
 	}

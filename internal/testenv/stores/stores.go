@@ -2,7 +2,9 @@
 package stores
 
 import (
+	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 
 	"github.com/jmoiron/sqlx"
@@ -85,4 +87,14 @@ func Operation(tb testing.TB, alias idem.Alias, store driver.Driver, g idem.Guar
 	testenv.Must(tb, err)
 
 	return op
+}
+
+// WantRows returns an error unless the table has one of the given numbers of rows.
+func WantRows(db *sqlx.DB, table string, want ...int) error {
+	var got int
+	if err := db.Get(&got, "SELECT count(*) FROM "+table); err != nil || slices.Contains(want, got) {
+		return err
+	}
+
+	return fmt.Errorf("got %d rows in %s, want %v", got, table, want)
 }

@@ -4,12 +4,19 @@ package guide
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
 	"testing"
-	"testing/synctest"
-	"time"
+
+	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/conformance/faults"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/idemtest"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
+
+var Deposit func(http.ResponseWriter, *http.Request) error

@@ -1,0 +1,129 @@
+package idemtest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/idemhttp"
+	"github.com/idem-go/idem/transports/idemqueue"
+)
+
+// Call is the call that a client makes and repeats. [Func], [Do], [HTTP] and [Message] return one.
+type Call struct {
+	send func(context.Context) answer
+}
+
+// answer is what the client gets.
+type answer struct {
+	status status
+	text   string
+}
+
+type status int
+
+const (
+	retry status = iota // the client tries again
+	succeeded
+	failed // for good
+	unknown
+)
+
+// Func returns a call of a function. The client retries until it gets a result or a stored failure. Results are compared
+// as JSON.
+func Func[T any](f func(context.Context) (T, error)) Call {
+	return Call{func(ctx context.Context) answer {
+		result, err := f(ctx)
+		if err != nil {
+			return answerOf(err)
+		}
+
+		text, err := json.Marshal(result)
+		if err != nil {
+			text = fmt.Appendf(nil, "%+v", result)
+		}
+		return answer{succeeded, string(text)}
+	}}
+}
+
+// Do is like [Func], for a function that returns only an error.
+func Do(f func(context.Context) error) Call {
+	return Func(func(ctx context.Context) (string, error) { return "done", f(ctx) })
+}
+
+func answerOf(err error) answer {
+	var problem *idem.Error
+	switch {
+	case errors.As(err, new(*idem.ReplayedError)):
+		return answer{failed, "the stored failure: " + err.Error()}
+	case errors.As(err, &problem) && (errors.Is(err, idem.ErrInProgress) || errors.Is(err, idem.ErrOutcomeUnknown)):
+		err = problem.Reason // the whole text has times and process numbers, which differ in each run
+	}
+	return answer{retry, "the error: " + err.Error()}
+}
+
+// HTTP returns a call of a handler, which includes its middleware. Create the request in the function that builds the
+// service, with its key and its body. The client retries after 408, 409, 425, 429 and 5xx, unless the response is a
+// replay. Statuses and bodies are compared.
+func HTTP(h http.Handler, r *http.Request) Call {
+	transient := []int{http.StatusRequestTimeout, http.StatusConflict, http.StatusTooEarly, http.StatusTooManyRequests}
+
+	return Call{func(ctx context.Context) answer {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, r.WithContext(withValuesOf{ctx, r.Context().Value}))
+
+		text := fmt.Sprintf("%d %s", w.Code, strings.TrimSpace(w.Body.String()))
+		mayPass := w.Code >= http.StatusInternalServerError || slices.Contains(transient, w.Code)
+		switch {
+		case w.Code < http.StatusBadRequest:
+			return answer{succeeded, text}
+		case mayPass && w.Header().Get(idemhttp.DefaultReplayed) == "":
+			return answer{retry, text}
+		}
+		return answer{failed, text}
+	}}
+}
+
+// withValuesOf is a context that also has the values of another one.
+type withValuesOf struct {
+	context.Context //nolint:containedctx // it is a context
+
+	other func(key any) any
+}
+
+func (c withValuesOf) Value(key any) any {
+	if value := c.Context.Value(key); value != nil {
+		return value
+	}
+	return c.other(key)
+}
+
+// Message returns the delivery of a message to a handler of package idemqueue. The broker delivers it again until it is
+// acknowledged or a dead letter.
+func Message[M any](handle func(context.Context, M) idemqueue.Decision, message M) Call {
+	return Call{func(ctx context.Context) answer {
+		d := handle(ctx, message)
+		text := d.Action.String()
+
+		switch {
+		case d.Action == idemqueue.Retry:
+		case errors.Is(d.Err, idem.ErrOutcomeUnknown):
+			return answer{unknown, text + ", with an unknown outcome"}
+		case d.Action == idemqueue.Ack:
+			return answer{succeeded, text}
+		}
+		if d.Err != nil {
+			text += " for " + answerOf(d.Err).text
+		}
+		if d.Action == idemqueue.DeadLetter {
+			return answer{failed, text}
+		}
+		return answer{retry, text}
+	}}
+}

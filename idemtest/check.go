@@ -1,0 +1,180 @@
+package idemtest
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// problem is a finding, with its usual remedy.
+type problem struct{ what, remedy string }
+
+var hanging = problem{
+	"the call has not returned within a minute",
+	"Look for a lock that a frozen process still holds. Create mutexes in the function that builds the service.",
+}
+
+func (w *world) complain(p problem) {
+	w.update(func() {
+		if !w.over && !slices.Contains(w.problems, p) {
+			w.problems = append(w.problems, p)
+		}
+	})
+}
+
+// checkWithoutFault keeps a test from passing because it tests nothing.
+func (w *world) checkWithoutFault(a answer) {
+	switch {
+	case len(w.problems) > 0:
+	case a.status != succeeded && !w.fails:
+		w.complain(problem{"the call fails with " + printable(a.text), "If it is meant to fail, pass idemtest.WantFailure."})
+	case a.status == succeeded && w.fails:
+		w.complain(problem{"the call succeeds", "Leave out idemtest.WantFailure."})
+	case !w.claimed:
+		w.complain(problem{"the call has claimed no key", "Create the operation on Process.Store, and return an empty store from WithStore."})
+	}
+}
+
+// checkAnswer checks an answer at the moment when the client gets it.
+func (w *world) checkAnswer(a answer) {
+	for _, e := range w.declared() {
+		if n := w.remaining(e); n > 1 && !e.mayRepeat && e.undoes == "" {
+			w.complain(problem{fmt.Sprintf("%s happened %d times", e.name, n), w.remedyForRepeated(e)})
+			return
+		}
+	}
+
+	if w.firstResult != "" && a.text != w.firstResult {
+		w.complain(problem{
+			"a replay differs from the first result",
+			"Compute the whole result inside the function, keep it in fields that the codec stores, and fingerprint only what a retry repeats.",
+		})
+	}
+	if a.status != succeeded {
+		return
+	}
+	w.firstResult = a.text
+
+	for _, e := range w.declared() {
+		switch {
+		case e.optional || e.undoes != "" || w.remaining(e) > 0:
+		case w.count(e.name) > 0:
+			w.complain(problem{
+				"the call succeeded, but " + e.name + " was undone",
+				"Undo only after a permanent failure. After a transient one, the retry takes the effect for done.",
+			})
+		default:
+			w.complain(problem{
+				"the call succeeded without " + e.name,
+				"Call the effect inside the function, wait for it, and return its error. ErrInProgress and ErrOutcomeUnknown are not successes.",
+			})
+		}
+	}
+}
+
+func (w *world) remedyForRepeated(e *Effect) string {
+	switch {
+	case e.transactional && w.transacted:
+		return "Write in the transaction of the call: pass on the context that the function got, and use idemsql.Tx."
+	case e.keyed:
+		return "Send the same key in each run: use Attempt.DownstreamKey, and take the key of the call from the request."
+	case w.transacted:
+		return "A rollback does not undo a call of another service. Send it Attempt.DownstreamKey, or write to an outbox in the transaction."
+	case w.schedule.first.fault == Pause || w.schedule.second.fault == Pause:
+		return "Only the other service can refuse the late request of a paused process: send it Attempt.DownstreamKey or Attempt.Fence."
+	}
+	return "A function or step runs again if it ends between its effect and its record. " +
+		"Send Attempt.DownstreamKey to a service that recognises it, or use AtMostOnce and repeat nothing yourself."
+}
+
+// checkEnd checks the state after the last answer. withoutClient is the number of effects before the client's first retry.
+func (w *world) checkEnd(last answer, withoutClient int) {
+	if len(w.problems) > 0 {
+		return
+	}
+	if last.status == retry && !w.fails {
+		w.complain(problem{
+			fmt.Sprintf("the key is stuck: %d retries have not ended the call", maxRetries),
+			"Let the function continue after what an earlier run has done, and fingerprint only what a retry repeats.",
+		})
+		return
+	}
+	if w.schedule.resume && withoutClient > 0 && len(w.happened) > withoutClient {
+		w.complain(problem{"Resume has not finished the call", "Put all that the function needs into its input: Resume has none of the caller's context."})
+	}
+
+	end := End{Succeeded: last.status == succeeded, Unknown: last.status == unknown, Effects: map[string]int{}}
+	for _, e := range w.declared() {
+		end.Effects[e.name] = w.count(e.name)
+		switch n := w.remaining(e); {
+		case n < 0:
+			w.complain(problem{e.name + " was undone more often than it happened", "Undo only what has happened, and send Attempt.DownstreamKey."})
+		case n > 0 && !end.Succeeded && !end.Unknown && !e.mayRepeat && e.undoes == "":
+			w.complain(problem{
+				"the call failed for good, but " + e.name + " has happened",
+				"Return transient errors as they are, or wrap them with %w; in an HTTP handler, use idemhttp.HandlerFunc. " +
+					"Before a permanent failure, undo the effect.",
+			})
+		}
+	}
+
+	for _, check := range w.checks {
+		if err := check(end); err != nil {
+			w.complain(problem{what: err.Error()})
+		}
+	}
+}
+
+func (w *world) declared() []*Effect {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.SortedFunc(maps.Values(w.effects), func(a, b *Effect) int { return strings.Compare(a.name, b.name) })
+}
+
+// count returns how often an effect has happened. The caller holds the mutex, or no process can act.
+func (w *world) count(name string) (n int) {
+	for _, o := range w.happened {
+		if o.Name == name {
+			n++
+		}
+	}
+	return n
+}
+
+// remaining returns how often an effect has happened without being undone.
+func (w *world) remaining(e *Effect) int {
+	n := w.count(e.name)
+	for _, other := range w.declared() {
+		if other.undoes == e.name {
+			n -= w.count(other.name)
+		}
+	}
+	return n
+}
+
+// report returns the first problem with the timeline, or "". Later problems are mostly its consequences.
+func (w *world) report() string {
+	if len(w.problems) == 0 {
+		return ""
+	}
+	first := w.problems[0]
+	return strings.TrimSpace(first.what + "\n  " + strings.Join(w.timeline, "\n  ") + "\n" + first.remedy)
+}
+
+func excerpt(text string) string {
+	const longest = 200
+	if len(text) > longest {
+		text = strings.ToValidUTF8(text[:longest], "") + "..."
+	}
+	return printable(text)
+}
+
+func printable(text string) string {
+	if strings.ContainsFunc(text, unicode.IsControl) {
+		return strconv.Quote(text)
+	}
+	return text
+}

@@ -1,0 +1,22 @@
+// Package idemtest crashes your code at every point, in an ordinary test, and checks that nothing happens twice.
+//
+// You say how a process builds your service, and which call a client makes:
+//
+//	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+//		payments := p.Operation("payments", idem.AtLeastOnce)
+//		charge := p.Effect("charge", idemtest.Keyed())
+//		return idemtest.Func(func(ctx context.Context) (string, error) {
+//			return Pay(ctx, payments, charge.Do, "order-7")
+//		})
+//	})
+//
+// [Explore] makes the call once to find its points: before and after each effect and each request to the store. Then it
+// tries each [Fault] at each point, lets the client retry on a new process, and checks the end.
+//
+// # What a simulated crash cannot stop
+//
+// A crashed process is frozen: each of its goroutines stops at its next effect or request to the store, so its deferred
+// functions and its handling of errors do not run, and its transaction is rolled back. Go cannot stop a goroutine
+// between such points, so a parallel goroutine can still reach what is not an [Effect]. Variables and locks outside the
+// function that builds the service survive. After the checks, the frozen goroutines get errors, so that they end.
+package idemtest

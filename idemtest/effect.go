@@ -1,0 +1,146 @@
+package idemtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/idem-go/idem"
+)
+
+// ErrOutage is the error of an effect whose service is down. The effect has not happened. idem takes it for transient.
+var ErrOutage = idem.Transient(errors.New("the service is unavailable"))
+
+// Effect stands for something that your code does to the world, such as charging a card. All processes of a schedule
+// share what has happened. Its methods may be called concurrently.
+type Effect struct {
+	process *Process
+	name    string
+
+	keyed         bool
+	mayRepeat     bool
+	optional      bool
+	transactional bool
+	undoes        string
+}
+
+// EffectOption is an option of [Process.Effect].
+type EffectOption func(*Effect)
+
+// Keyed makes an effect recognise a repeated key, as payment providers do: it returns the first ID, and does not happen
+// again. An empty key is never recognised.
+func Keyed() EffectOption { return func(e *Effect) { e.keyed = true } }
+
+// MayRepeat allows an effect to happen more than once, and to remain after a failure.
+func MayRepeat() EffectOption { return func(e *Effect) { e.mayRepeat = true } }
+
+// Optional allows a success without the effect.
+func Optional() EffectOption { return func(e *Effect) { e.optional = true } }
+
+// Transactional makes an effect a write to the store's database. If its context carries the transaction of an ExactlyOnce
+// call, it happens only when that is committed. For a transaction that you begin yourself, count rows in [WithCheck].
+func Transactional() EffectOption { return func(e *Effect) { e.transactional = true } }
+
+// Undoes says that an effect takes back the named one, as a refund takes back a charge.
+func Undoes(name string) EffectOption { return func(e *Effect) { e.undoes = name } }
+
+// Effect declares an effect. By default it happens each time it is called, and a success needs it exactly once. So give
+// each item of a loop its own name.
+func (p *Process) Effect(name string, opts ...EffectOption) *Effect {
+	e := &Effect{process: p, name: name}
+	for _, apply := range opts {
+		if apply == nil {
+			p.Must(errors.New("an option of an effect must not be nil"))
+			continue
+		}
+		apply(e)
+	}
+
+	p.world.mu.Lock()
+	defer p.world.mu.Unlock()
+	p.world.effects[name] = e
+	return e
+}
+
+// occurrence is an effect that has happened.
+type occurrence struct{ Name, Key, ID string }
+
+// Do makes the effect happen, and returns an ID such as "charge-1". Like a real client, it does nothing if ctx has
+// already ended. It returns the errors of [Timeout] and [Outage].
+func (e *Effect) Do(ctx context.Context, key string) (id string, err error) {
+	p := e.process
+	if err := p.proceed(ctx); err != nil {
+		return "", err
+	}
+	if ctx.Err() != nil {
+		return "", ctx.Err()
+	}
+
+	name := p.numbered(e.name)
+	fault, err := p.reach(ctx, "before "+name, Outage)
+	switch {
+	case err != nil:
+		return "", err
+	case fault == Outage:
+		return "", ErrOutage
+	case fault == Cancel && ctx.Err() != nil:
+		return "", ctx.Err()
+	}
+
+	if id, err = e.happen(ctx, key); err != nil {
+		return "", err
+	}
+
+	fault, err = p.reach(ctx, "after "+name, Timeout)
+	switch {
+	case err != nil:
+		return "", err
+	case fault == Timeout:
+		return "", context.DeadlineExceeded
+	case fault == Cancel && ctx.Err() != nil:
+		return "", ctx.Err()
+	}
+	return id, nil
+}
+
+func (e *Effect) happen(ctx context.Context, key string) (string, error) {
+	p := e.process
+	w := p.world
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := p.awaitTurn(); err != nil {
+		return "", err
+	}
+
+	if id := e.idOf(key); e.keyed && key != "" && id != "" {
+		p.logf("%s: the key is recognised", e.name)
+		return id, nil
+	}
+
+	o := occurrence{Name: e.name, Key: key, ID: fmt.Sprintf("%s-%d", e.name, w.count(e.name)+1)}
+	if tx := transactionOf(ctx); tx != nil && e.transactional {
+		p.logf("%s is written in the transaction", e.name)
+		tx.pending = append(tx.pending, o)
+	} else {
+		p.logf("%s happens", e.name)
+		w.happened = append(w.happened, o)
+	}
+	return o.ID, nil
+}
+
+// Find returns the ID of the effect with this key, or "" if it has not happened. Use it in the function of
+// [idem.WithReconcile].
+func (e *Effect) Find(key string) string {
+	e.process.world.mu.Lock()
+	defer e.process.world.mu.Unlock()
+	return e.idOf(key)
+}
+
+func (e *Effect) idOf(key string) string {
+	happened := e.process.world.happened
+	if i := slices.IndexFunc(happened, func(o occurrence) bool { return o.Name == e.name && o.Key == key }); i >= 0 {
+		return happened[i].ID
+	}
+	return ""
+}

@@ -1,0 +1,232 @@
+package idemtest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/idemhttp"
+	"github.com/idem-go/idem/transports/idemqueue"
+)
+
+// mistake is a handler in a faulty and a corrected form.
+type mistake struct {
+	schedule string // one that finds it
+	finding  string
+	build    func(p *Process, faulty bool) Call
+}
+
+// send makes an effect happen with its downstream key.
+func send(ctx context.Context, e *Effect) (string, error) {
+	run, _ := idem.FromContext(ctx)
+	return e.Do(ctx, run.DownstreamKey(e.name))
+}
+
+func step(ctx context.Context, e *Effect) (string, error) {
+	return idem.Step(ctx, e.name, func(ctx context.Context) (string, error) { return send(ctx, e) })
+}
+
+func execute(p *Process, g idem.Guarantee, fn func(context.Context) (string, error), opts ...idem.OperationOption) Call {
+	op := p.Operation("payments", g, opts...)
+	return Func(func(ctx context.Context) (string, error) { return idem.Execute(ctx, "order-7", fn, idem.On(op)) })
+}
+
+func keyedUnless(faulty bool) []EffectOption {
+	if faulty {
+		return nil
+	}
+	return []EffectOption{Keyed()}
+}
+
+func orderKey(order string) (string, error) { return order, nil }
+
+var mistakes = map[string]mistake{
+	"new key in each run": {"crash after charge", "charge happened 2 times", func(p *Process, faulty bool) Call {
+		charge := p.Effect("charge", Keyed())
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			if faulty {
+				return charge.Do(ctx, rand.Text())
+			}
+			return send(ctx, charge)
+		}, idem.WithWait(patience))
+	}},
+	"step alone": {"crash before record of step charge", "charge happened 2 times", func(p *Process, faulty bool) Call {
+		charge := p.Effect("charge", keyedUnless(faulty)...)
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) { return step(ctx, charge) })
+	}},
+	"service in a transaction": {"crash before commit", "charge happened 2 times", func(p *Process, faulty bool) Call {
+		charge := p.Effect("charge", keyedUnless(faulty)...)
+		return execute(p, idem.ExactlyOnce, func(ctx context.Context) (string, error) { return send(ctx, charge) })
+	}},
+	"write outside the transaction": {"crash after debit", "debit happened 2 times", func(p *Process, faulty bool) Call {
+		debit := p.Effect("debit", Transactional())
+		return execute(p, idem.ExactlyOnce, func(ctx context.Context) (string, error) {
+			if faulty {
+				return debit.Do(context.Background(), "")
+			}
+			return debit.Do(ctx, "")
+		})
+	}},
+	"undo after any error": {"timeout after ship", "charge was undone", func(p *Process, faulty bool) Call {
+		charge, ship := p.Effect("charge", Keyed()), p.Effect("ship", Keyed())
+		refund := p.Effect("refund", Keyed(), Undoes("charge"))
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (parcel string, err error) {
+			if _, err := step(ctx, charge); err != nil {
+				return "", err
+			}
+			defer func() {
+				if parcel == "" && faulty {
+					_, _ = send(context.WithoutCancel(ctx), refund)
+				}
+			}()
+			return step(ctx, ship)
+		})
+	}},
+	"parallel steps lose an error": {"outage before hotel", "succeeded without hotel", func(p *Process, faulty bool) Call {
+		flight, hotel := p.Effect("flight", Keyed()), p.Effect("hotel", Keyed())
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			var booking sync.WaitGroup
+			var ofFlight, ofHotel error
+			booking.Go(func() { _, ofFlight = step(ctx, flight) })
+			booking.Go(func() { _, ofHotel = step(ctx, hotel) })
+			booking.Wait()
+			if faulty {
+				return "booked", ofFlight
+			}
+			return "booked", errors.Join(ofFlight, ofHotel)
+		})
+	}},
+	"timeout turned into text": {"timeout after charge", "failed for good, but charge", func(p *Process, faulty bool) Call {
+		charge := p.Effect("charge", Keyed())
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			id, err := send(ctx, charge)
+			if err != nil && faulty {
+				return "", errors.New("the payment has failed")
+			}
+			return id, err
+		})
+	}},
+	"own retry under AtMostOnce": {"timeout after wire", "wire happened 2 times", func(p *Process, faulty bool) Call {
+		wire := p.Effect("wire")
+		return execute(p, idem.AtMostOnce, func(ctx context.Context) (string, error) {
+			id, err := send(ctx, wire)
+			if err != nil && faulty {
+				return send(ctx, wire)
+			}
+			return id, err
+		})
+	}},
+	"reconciler that guesses": {"crash before wire", "succeeded without wire", func(p *Process, faulty bool) Call {
+		wire := p.Effect("wire", Keyed())
+		return execute(p, idem.AtMostOnce, func(ctx context.Context) (string, error) { return wire.Do(ctx, "order-7") },
+			idem.WithReconcile(func(_ context.Context, key string) (idem.Outcome, error) {
+				if id := wire.Find(key); id != "" || faulty {
+					return idem.Succeeded(id), nil
+				}
+				return idem.NotRun(), nil
+			}))
+	}},
+	"look before acting": {"pause before charge", "charge happened 2 times", func(p *Process, faulty bool) Call {
+		charge := p.Effect("charge", keyedUnless(faulty)...)
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			if id := charge.Find("order-7"); id != "" {
+				return id, nil
+			}
+			return charge.Do(ctx, "order-7")
+		})
+	}},
+	"own reservation blocks the retry": {"crash after reserve", "the key is stuck", func(p *Process, faulty bool) Call {
+		reserve := p.Effect("reserve", Keyed())
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			if faulty && reserve.Find("seat-1") != "" {
+				return "", idem.Transient(errors.New("the seat is reserved"))
+			}
+			return reserve.Do(ctx, "seat-1")
+		})
+	}},
+	"effect after the call": {"crash after record", "succeeded without mail", func(p *Process, faulty bool) Call {
+		op, mail := p.Operation("orders", idem.AtLeastOnce), p.Effect("mail", Keyed())
+		return Do(func(ctx context.Context) error {
+			res, err := idem.ExecuteResult(ctx, "order-7", func(context.Context) (int, error) { return 7, nil }, idem.On(op))
+			if err == nil && (res.Ran || !faulty) {
+				_, err = mail.Do(ctx, "order-7")
+			}
+			return err
+		})
+	}},
+	"result in a captured variable": {"crash before claim", "a replay differs", func(p *Process, faulty bool) Call {
+		op, charge := p.Operation("payments", idem.AtLeastOnce), p.Effect("charge", Keyed())
+		return Func(func(ctx context.Context) (captured string, err error) {
+			returned, err := idem.Execute(ctx, "order-7", func(ctx context.Context) (_ string, err error) {
+				captured, err = send(ctx, charge)
+				return captured, err
+			}, idem.On(op))
+			if faulty {
+				return captured, err
+			}
+			return returned, err
+		})
+	}},
+	"HTTP 400 for a timeout": {"timeout after charge", "failed for good, but charge", func(p *Process, faulty bool) Call {
+		charge := p.Effect("charge", Keyed())
+		protect, err := idemhttp.New(p.Operation("payments", idem.AtLeastOnce), idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler)))
+		p.Must(err)
+		r := httptest.NewRequest(http.MethodPost, "/payments", http.NoBody)
+		r.Header.Set("Idempotency-Key", "order-7")
+		return HTTP(protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch id, err := send(r.Context(), charge); {
+			case err == nil:
+				_, _ = fmt.Fprint(w, id)
+			case faulty:
+				w.WriteHeader(http.StatusBadRequest)
+			default:
+				w.WriteHeader(http.StatusBadGateway)
+			}
+		})), r)
+	}},
+	"message in progress is acknowledged": {"duplicate before debit", "succeeded without debit", func(p *Process, faulty bool) Call {
+		debit := p.Effect("debit", Transactional())
+		op := p.Operation("orders", idem.ExactlyOnce)
+		book := func(ctx context.Context, _ string) error {
+			_, err := send(ctx, debit)
+			return err
+		}
+		handle, err := idemqueue.Handler(op, "book", orderKey, book)
+		p.Must(err)
+		if faulty {
+			handle = func(ctx context.Context, order string) idemqueue.Decision {
+				err := idem.Do(ctx, order, func(ctx context.Context) error { return book(ctx, order) }, idem.On(op))
+				if err == nil || errors.Is(err, idem.ErrInProgress) {
+					return idemqueue.Decision{Action: idemqueue.Ack}
+				}
+				return idemqueue.Decision{Action: idemqueue.Retry}
+			}
+		}
+		return Message(handle, "order-7")
+	}},
+	"resumed function needs its caller": {"crash after charge and resume", "Resume has not finished", func(p *Process, faulty bool) Call {
+		type sessionKey struct{}
+		op := p.Operation("payments", idem.AtLeastOnce)
+		charge, ship := p.Effect("charge", Keyed()), p.Effect("ship", Keyed())
+		pay, err := idem.Wrap(op, "pay", orderKey, func(ctx context.Context, _ string) (string, error) {
+			if faulty && ctx.Value(sessionKey{}) == nil {
+				return "", idem.Transient(errors.New("nobody is logged in"))
+			}
+			if _, err := step(ctx, charge); err != nil {
+				return "", err
+			}
+			return step(ctx, ship)
+		}, idem.Resumable())
+		p.Must(err)
+		p.Resume(op)
+		return Func(func(ctx context.Context) (string, error) {
+			return pay(context.WithValue(ctx, sessionKey{}, "ann"), "order-7")
+		})
+	}},
+}

@@ -1,0 +1,98 @@
+package idemtest
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// Option is an option of [Explore].
+type Option func(*config) error
+
+type config struct {
+	build       func(*Process) Call
+	open        func(testing.TB) driver.Driver
+	checks      []func(End) error
+	without     []Fault
+	secondLimit int
+	fails       bool
+}
+
+func configure(build func(*Process) Call, opts []Option) (*config, error) {
+	if build == nil {
+		return nil, errors.New("the function that builds the service must not be nil")
+	}
+
+	c := &config{build: build, open: openMemory}
+	for _, apply := range opts {
+		if apply == nil {
+			return nil, errors.New("an option must not be nil")
+		}
+		if err := apply(c); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// WithStore sets the store. open is called at the start of each schedule, and must return an empty store. It is also the
+// place to empty your own tables. Default: a store in memory, which simulates transactions for [Transactional] effects,
+// but has no database for idemsql.Tx.
+func WithStore(open func(testing.TB) driver.Driver) Option {
+	return func(c *config) error {
+		if open == nil {
+			return errors.New("WithStore: the function must not be nil")
+		}
+		c.open = open
+		return nil
+	}
+}
+
+// End is the state after the client has stopped retrying.
+type End struct {
+	Succeeded bool           // the client's last answer was a success
+	Unknown   bool           // the outcome is unknown, as AtMostOnce and PolicyHold allow
+	Effects   map[string]int // how often each effect has happened
+}
+
+// WithCheck adds a check of the end of each schedule, for example of the rows in your tables. Default: none.
+func WithCheck(check func(End) error) Option {
+	return func(c *config) error {
+		if check == nil {
+			return errors.New("WithCheck: the function must not be nil")
+		}
+		c.checks = append(c.checks, check)
+		return nil
+	}
+}
+
+// WithSecondFault also tries faults during the recovery: for each first fault at most limit, spread evenly over the
+// possible ones. Default: one fault in each schedule.
+func WithSecondFault(limit int) Option {
+	return func(c *config) error {
+		if limit < 1 {
+			return fmt.Errorf("WithSecondFault(%d): pass at least 1, or leave the option out", limit)
+		}
+		c.secondLimit = limit
+		return nil
+	}
+}
+
+// Without leaves out faults whose risk you accept. Default: all faults are tried.
+func Without(faults ...Fault) Option {
+	return func(c *config) error {
+		c.without = append(c.without, faults...)
+		return nil
+	}
+}
+
+// WantFailure says that the call fails even without a fault, for example because the card is declined. Default: it must
+// succeed, so that a test cannot pass without reaching its effects.
+func WantFailure() Option {
+	return func(c *config) error {
+		c.fails = true
+		return nil
+	}
+}

@@ -1,0 +1,189 @@
+package idemtest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+)
+
+// Process is a simulated process of your service. It handles one call. Use its methods while you build the service.
+type Process struct {
+	world     *world
+	number    int
+	store     driver.Driver
+	injection injection
+	duplicate bool // it runs while another process stands still
+	resumers  []*idem.Operation
+	cancel    context.CancelFunc
+	died      chan struct{}
+
+	// The mutex of the world guards the other fields.
+	possible     []injection
+	seen         map[string]int // how often each request and effect has begun
+	suspended    bool
+	dead         bool
+	unheard      bool         // its client does not get the answer
+	requests     int          // on their way to the store
+	transactions int          // open ones
+	lost         []driver.Key // whose leases have expired
+	refusals     int          // claims that found their key in progress
+	uncertain    bool         // the last claim found an unknown outcome
+}
+
+// Store returns the store as this process reaches it. Create all operations on it.
+func (p *Process) Store() driver.Driver { return p.store }
+
+// Operation returns an operation on [Process.Store] that logs nothing. An invalid option fails the test.
+func (p *Process) Operation(alias idem.Alias, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
+	quiet := []idem.OperationOption{idem.WithLogger(slog.New(slog.DiscardHandler))}
+	op, err := idem.NewOperation(alias, p.store, g, slices.Concat(quiet, opts)...)
+	p.Must(err)
+	return op
+}
+
+// Resume says that the process runs [idem.Operation.Resume] for op. Each crash is then tried a second time, in which
+// Resume must finish the call without its client.
+func (p *Process) Resume(op *idem.Operation) { p.resumers = append(p.resumers, op) }
+
+// Must fails the test and ends the process if err is not nil. Use it instead of t.Fatal, because processes run in their
+// own goroutines.
+func (p *Process) Must(err error) {
+	if err != nil {
+		p.world.complain(problem{what: "the service cannot be built: " + err.Error()})
+		runtime.Goexit()
+	}
+}
+
+// errDead is final for the engine, so that it does not retry in the background.
+var errDead = fmt.Errorf("idemtest: the process is dead: %w", driver.ErrInvalid)
+
+// awaitTurn blocks while the process stands still, and until the end of the schedule if it is dead. The caller holds the
+// mutex of the world.
+func (p *Process) awaitTurn() error {
+	for (p.suspended || p.dead) && !p.world.over {
+		p.world.changed.Wait()
+	}
+	if p.world.over {
+		return errDead
+	}
+	return nil
+}
+
+// proceed returns when the process may act. If the run of ctx has lost its lease, it cancels the run, as the engine would.
+func (p *Process) proceed(ctx context.Context) error {
+	run := engine.FromContext(ctx)
+
+	p.world.mu.Lock()
+	err := p.awaitTurn()
+	lost := run != nil && slices.Contains(p.lost, run.Key)
+	p.world.mu.Unlock()
+
+	if lost {
+		run.Cancel(&idem.Error{Reason: idem.ErrLeaseLost})
+	}
+	return err
+}
+
+// numbered returns the name of a request or an effect, with a number from its second use on.
+func (p *Process) numbered(name string) string {
+	p.world.mu.Lock()
+	defer p.world.mu.Unlock()
+
+	p.seen[name]++
+	if n := p.seen[name]; n > 1 {
+		return fmt.Sprint(name, " ", n)
+	}
+	return name
+}
+
+// reach passes a point, and returns the fault that happens there. The caller carries out the faults that it lists in own.
+func (p *Process) reach(ctx context.Context, point string, own ...Fault) (Fault, error) {
+	faults := append([]Fault{Crash, Cancel, Duplicate}, own...)
+	if p.holdsOnlyLeases() {
+		faults = append(faults, Pause)
+	}
+
+	fault := p.meet(point, faults...)
+	switch fault {
+	case Crash:
+		p.crash(ctx)
+	case Cancel:
+		p.world.update(func() { p.unheard = true })
+		p.cancel()
+	case Duplicate, Pause:
+		p.standStill(fault == Pause)
+	default:
+	}
+	return fault, p.proceed(ctx)
+}
+
+// meet notes which faults are possible at a point, and returns the one that the schedule has there, or "".
+func (p *Process) meet(point string, faults ...Fault) Fault {
+	p.world.mu.Lock()
+	defer p.world.mu.Unlock()
+	if p.awaitTurn() != nil {
+		return ""
+	}
+
+	for _, fault := range faults {
+		p.possible = append(p.possible, injection{fault, point})
+	}
+	if p.injection.point != point || !slices.Contains(faults, p.injection.fault) {
+		return ""
+	}
+	p.logf("** %s", p.injection)
+	return p.injection.fault
+}
+
+// crash kills the process. It cancels its contexts, which rolls back the transactions that the service has begun itself.
+// In an ExactlyOnce call, that would wake the engine; there the store rolls back instead.
+func (p *Process) crash(ctx context.Context) {
+	if p.world.onCrash != nil {
+		p.world.onCrash()
+	}
+	p.die()
+	if tx, ok := ctx.Value(transactionKey{}).(*transaction); ok && !tx.joined {
+		return
+	}
+
+	p.cancel()
+	if run := engine.FromContext(ctx); run != nil {
+		run.Cancel(errDead)
+	}
+}
+
+func (p *Process) die() {
+	p.world.update(func() {
+		if !p.dead {
+			p.dead = true
+			close(p.died)
+		}
+	})
+}
+
+// standStill stops the process while another one gets the same call.
+func (p *Process) standStill(beyondLease bool) {
+	w := p.world
+	w.update(func() { p.suspended = true })
+	defer w.update(func() { p.suspended = false })
+	w.await(func() bool { return p.requests == 0 })
+
+	if beyondLease {
+		w.update(func() { p.unheard = true })
+		p.loseLeases()
+	}
+	other := w.newProcess(injection{})
+	other.duplicate = true
+	w.call(other)
+}
+
+// logf adds a line to the timeline. The caller holds the mutex of the world.
+func (p *Process) logf(format string, args ...any) {
+	p.world.timeline = append(p.world.timeline, fmt.Sprintf("process %d  ", p.number)+fmt.Sprintf(format, args...))
+}

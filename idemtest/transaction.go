@@ -1,0 +1,132 @@
+package idemtest
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// transaction has the effects that happen when an ExactlyOnce call commits.
+type transaction struct {
+	outer   *transaction // the call that this one is nested in
+	joined  bool         // the service has begun the transaction itself
+	pending []occurrence
+}
+
+type transactionKey struct{}
+
+// transactionOf returns the transaction that a function with this context can write in, or nil.
+func transactionOf(ctx context.Context) *transaction {
+	if ctx.Value(driver.TransactionKey{}) == nil {
+		return nil
+	}
+	tx, _ := ctx.Value(transactionKey{}).(*transaction)
+	return tx
+}
+
+func (s *store) Transact(ctx context.Context, params driver.TransactParams, fn driver.TransactFunc) (none driver.TransactResult, _ error) {
+	p := s.process
+	tx := &transaction{outer: transactionOf(ctx), joined: ctx.Value(driver.TransactionKey{}) != nil}
+	if tx.outer != nil {
+		tx.joined = tx.outer.joined
+	}
+	ctx = context.WithValue(ctx, transactionKey{}, tx)
+
+	claim, commit := p.numbered("claim"), p.numbered("commit")
+	if _, err := p.reach(ctx, "before "+claim); err != nil {
+		return none, err
+	}
+
+	below := s.Driver
+	if tx.outer == nil && !tx.joined { // otherwise the call does not commit
+		below = s.route(commit)
+	}
+	transactor, _ := driver.As[driver.Transactor](below)
+	res, err := transactor.Transact(ctx, params, func(ctx context.Context, granted driver.ClaimResult) (driver.CompleteParams, error) {
+		outcome, err := fn(ctx, granted)
+		if err == nil {
+			_, err = p.reach(ctx, "before "+commit)
+		}
+		return outcome, err
+	})
+
+	if _, err := p.reach(ctx, "after "+commit); err != nil {
+		return none, err
+	}
+	return res, err
+}
+
+func (l *leases) Transact(ctx context.Context, params driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+	p := l.process
+	w := p.world
+	transactor, ok := driver.As[driver.Transactor](l.Driver)
+	if !ok {
+		return res, errors.ErrUnsupported
+	}
+	if claim, running := p.findOwner(params.Claim); running {
+		return driver.TransactResult{Claim: claim}, nil
+	}
+
+	w.update(func() {
+		if err = errors.Join(p.awaitTurn(), ctx.Err()); err == nil {
+			p.transactions++
+			w.transacted = true
+		}
+	})
+	if err != nil {
+		return res, err
+	}
+	defer w.update(func() { p.transactions-- })
+
+	granted := false
+	for {
+		res, err = transactor.Transact(ctx, params, func(ctx context.Context, claim driver.ClaimResult) (driver.CompleteParams, error) {
+			granted = true
+			p.noteClaim(params.Claim, claim)
+			return p.untilDeath(ctx, claim, fn)
+		})
+		if err != nil || res.Claim.Decision != driver.DecisionInFlight || p.duplicate {
+			break
+		}
+		time.Sleep(time.Millisecond) // the server has not yet rolled back the transaction of a dead process
+	}
+
+	switch tx, _ := ctx.Value(transactionKey{}).(*transaction); {
+	case !granted:
+		p.noteClaim(params.Claim, res.Claim)
+	case err != nil:
+		p.noteEnd(params.Claim.Key, "the transaction is rolled back", nil)
+	case tx.outer != nil:
+		w.update(func() { tx.outer.pending = append(tx.outer.pending, tx.pending...) })
+		p.noteEnd(params.Claim.Key, "ends the nested call", nil)
+	default:
+		w.update(func() { w.happened = append(w.happened, tx.pending...) })
+		p.noteEnd(params.Claim.Key, "commits", nil)
+	}
+	return res, err
+}
+
+// untilDeath calls fn. If the process dies, fn stays frozen, and the returned error rolls the transaction back.
+func (p *Process) untilDeath(ctx context.Context, claim driver.ClaimResult, fn driver.TransactFunc) (driver.CompleteParams, error) {
+	type result struct {
+		outcome driver.CompleteParams
+		err     error
+	}
+	results := make(chan result, 1)
+	go func() {
+		outcome, err := fn(ctx, claim)
+		if err == nil {
+			err = ctx.Err() // a commit would race with the rollback
+		}
+		results <- result{outcome, err}
+	}()
+
+	select {
+	case r := <-results:
+		return r.outcome, r.err
+	case <-p.died:
+		return driver.CompleteParams{}, errDead
+	}
+}
