@@ -61,7 +61,7 @@ linters:
       min-occurrences: 4
       ignore-calls: true
     gomoddirectives:
-      replace-local: true # the nested modules, until the first tag
+      replace-local: true # go mod tidy ignores go.work
     govet:
       enable-all: true
       disable:
@@ -109,10 +109,13 @@ linters:
           - prealloc
           - unparam
       # The suite is test code that others run.
-      - path: ^(conformance|internal/testenv)/
+      - path: ^(conformance|internal/testenv|integration/compat)/
         linters: [containedctx, dupl, funlen, gocognit, goconst, gosec, prealloc, thelper, unparam]
+      # Deprecated API is made of deprecated API.
+      - path: deprecated(_test)?\.go$
+        text: SA1019
       # Programs and examples print.
-      - path: ^(cmd|examples|integration/benchmarks)/|example_test\.go$
+      - path: ^(cmd|examples|integration/benchmarks|tools)/|example_test\.go$
         linters: [forbidigo]
 
 formatters:

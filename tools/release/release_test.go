@@ -1,107 +1,99 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
-	"math/rand/v2"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-
-	"golang.org/x/mod/sumdb/dirhash"
 
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// releaseOfHead makes a release of HEAD in a clone of the repository, and returns it with the folder of the clone.
-func releaseOfHead(t *testing.T) (r *release, repo string) {
+const rootPath = "github.com/idem-go/idem"
+
+// clone returns a clone of HEAD, and its empty origin.
+func clone(t *testing.T) (dir, origin string) {
 	t.Helper()
-	if os.Getenv("IDEM_TEST_ALL") == "" {
-		t.Skip("only in `make test-all`: a release is made and installed")
+	if _, err := os.Stat("../../.git"); err != nil {
+		t.Skip("this copy of the source is not a git repository")
 	}
-	repo = t.TempDir()
-	run(t, "../..", nil, "git", "clone", ".", repo)
-	// The go command keeps downloaded modules, so each test needs a new version.
-	r, err := build(t.Context(), repo, t.TempDir(), fmt.Sprintf("v0.0.1-test.%d", rand.Uint32()))
-	testenv.Must(t, err)
-	t.Cleanup(func() { testenv.Must(t, r.forget(context.WithoutCancel(t.Context()))) })
-	return r, repo
+	dir = t.TempDir()
+	origin = t.TempDir()
+	shell(t, origin, nil, "git init --bare --initial-branch=main && git config receive.shallowUpdate true")
+	shell(t, "../..", nil, "git clone . "+dir)
+	shell(t, dir, nil, "git checkout -B main && git config user.name test && git config user.email test@example.com && "+
+		"git config commit.gpgSign false && git config tag.gpgSign false && git remote set-url origin "+origin)
+	return dir, origin
 }
 
-// The go.sum files of a release contain the checksums of the modules in the local proxy. Users get the modules that
-// the go command makes from the tags. If the two differ, the go command refuses to build the release.
-func TestPublishedTagsHaveTheChecksumsOfTheRelease(t *testing.T) {
+func TestCheckFailsOnlyAfterAChangeOfTheProduct(t *testing.T) {
 	t.Parallel()
-	r, repo := releaseOfHead(t)
-	origin := t.TempDir()
-	run(t, origin, nil, "git", "init", "--bare")
-	run(t, origin, nil, "git", "config", "receive.shallowUpdate", "true") // the checkout may be shallow
-	for name, value := range map[string]string{
-		"remote.origin.url": origin, "user.name": "test", "user.email": "test@example.com", "tag.gpgSign": "false",
-	} {
-		run(t, repo, nil, "git", "config", name, value)
-	}
-	testenv.Must(t, r.tag(t.Context(), repo))
-	for _, command := range r.pushCommands() {
-		run(t, repo, nil, "sh", "-c", command)
-	}
-
-	fromOrigin := []string{
-		"GOPROXY=direct", "GOSUMDB=off", "GOMODCACHE=" + t.TempDir(), "GOFLAGS=-modcacherw",
-		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + origin + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + rootPath,
-	}
-	for _, m := range r.modules {
-		var got map[string]any
-		testenv.Must(t, json.Unmarshal([]byte(run(t, origin, fromOrigin, "go", "mod", "download", "-json", m.path+"@latest")), &got))
-		want, err := dirhash.HashZip(filepath.Join(r.proxy, m.path, "@v", r.version+".zip"), dirhash.DefaultHash)
-		testenv.Must(t, err)
-		if got["Version"] != r.version || got["Sum"] != want {
-			t.Errorf("%s@latest is %s %s, want %s %s", m.path, got["Version"], got["Sum"], r.version, want)
+	dir, _ := clone(t)
+	for file, outdates := range map[string]bool{"wrap_test.go": false, "drivers/redis/scripts/claim.lua": true} {
+		testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
+		shell(t, dir, nil, "echo >>"+file+" && git commit --all --message change")
+		if err := run(t.Context(), dir, "check", io.Discard); (err != nil) != outdates {
+			t.Errorf("after a change of %s: got %v, want an error: %v", file, err, outdates)
 		}
 	}
 }
 
-func TestTagThatStartsTheWorkflowIsPushedLastAndAlone(t *testing.T) {
+func TestTagThatStartsTheWorkflowIsPushedAlone(t *testing.T) {
 	t.Parallel()
-	r := release{version: "v1.2.3", modules: []released{{path: rootPath, dir: "."}, {path: rootPath + "/cmd/idem", dir: "cmd/idem"}}}
-	want := []string{"git push --atomic origin cmd/idem/v1.2.3", "git push origin v1.2.3"}
-	if got := r.pushCommands(); !slices.Equal(got, want) {
-		t.Errorf("got the commands %q, want %q", got, want)
+	dir, _ := clone(t)
+	var commands strings.Builder
+	testenv.Must(t, run(t.Context(), dir, "v1.99.0", &commands))
+	testenv.Must(t, run(t.Context(), dir, "check", io.Discard))
+	if want := "\ngit push origin v1.99.0\n"; !strings.Contains(commands.String(), want) {
+		t.Errorf("got %q, want a line %q", &commands, want)
 	}
 }
 
 // Each module is installed as a user would do it: a library in a new program, and the command with `go install`.
-func TestEachModuleCanBeInstalledByItself(t *testing.T) {
+func TestEachModuleCanBeInstalledFromMainAfterARelease(t *testing.T) {
 	t.Parallel()
-	r, repo := releaseOfHead(t)
-	environ, err := r.environ(t.Context())
+	testenv.SkipUnlessAll(t, "a release is made and installed")
+	dir, origin := clone(t)
+	var commands strings.Builder
+	testenv.Must(t, run(t.Context(), dir, "v1.99.0", &commands))
+	shell(t, dir, nil, commands.String()+"echo >>idem.go && git commit --all --message change")
+	testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
+	shell(t, dir, nil, "git push origin main")
+
+	user := []string{
+		"GOPROXY=" + shell(t, origin, nil, `echo "file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)"`),
+		"GOPRIVATE=" + rootPath, "GOMODCACHE=" + t.TempDir(), "GOFLAGS=-modcacherw", "GOBIN=" + origin, "GIT_ALLOW_PROTOCOL=file",
+		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + origin + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + rootPath,
+	}
+	r, err := open(t.Context(), dir)
 	testenv.Must(t, err)
 	for _, m := range r.modules {
-		if strings.Contains(m.path, "/internal/") {
-			continue // installed only as a dependency of other modules
-		}
-		if m.dir == "cmd/idem" {
-			bin := t.TempDir()
-			run(t, repo, append(environ, "GOBIN="+bin, "GOFLAGS="), "go", "install", m.path+"@latest")
-			if out := run(t, bin, nil, filepath.Join(bin, "idem"), "--version"); !strings.Contains(out, r.version) {
-				t.Errorf("idem --version prints %q", out)
-			}
+		if !m.released() || strings.Contains(m.dir, "internal") {
 			continue
 		}
-		dir := t.TempDir()
-		run(t, dir, environ, "go", "mod", "init", "example.com/user")
-		testenv.Must(t, os.WriteFile(filepath.Join(dir, "main.go"), fmt.Appendf(nil, "package main\n\nimport _ %q\n\nfunc main() {}\n", m.path), 0o600))
-		run(t, dir, environ, "go", "get", m.path+"@"+r.version)
-		run(t, dir, environ, "go", "build", "-o", os.DevNull, ".")
+		program, path := t.TempDir(), m.file.Module.Mod.Path
+		testenv.Must(t, os.WriteFile(filepath.Join(program, "user.go"), fmt.Appendf(nil, "package user\n\nimport _ %q\n", path), 0o600))
+
+		script := "go mod init example.com/user && go get MODULE@latest && go get MODULE@main && go build . && go list -m MODULE"
+		if m.dir == "cmd/idem" {
+			script = `go install MODULE@main && "$GOBIN/idem" --version`
+		}
+		if got := shell(t, program, user, strings.ReplaceAll(script, "MODULE", path)); !strings.Contains(got, "v1.99.1-0.") {
+			t.Errorf("%s@main is %q, want a version after the release", path, got)
+		}
 	}
 }
 
-func run(t *testing.T, dir string, env []string, name string, args ...string) string {
+func shell(t *testing.T, dir string, env []string, script string) string {
 	t.Helper()
-	out, err := output(t.Context(), dir, env, name, args...)
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), env...)
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
 	testenv.Must(t, err)
-	return out
+	return strings.TrimSpace(string(out))
 }

@@ -1,6 +1,4 @@
-//go:build ignore
-
-// Skipped reads the events of `go test -json` and prints why tests were skipped: one line for each reason, with the
+// Command skipped reads the events of `go test -json` and prints why tests were skipped: one line for each reason, with the
 // number of tests.
 package main
 
