@@ -16,7 +16,7 @@ func TestStalePlanOfPostgreSQLIsTransient(t *testing.T) {
 	t.Parallel()
 	for _, client := range []string{"pgx", "postgres"} {
 		c := conn(t, open(t, client, testenv.Backend(t, testenv.Postgres)))
-		run(t, c, "CREATE TEMPORARY TABLE orders (id int)", "PREPARE all_orders AS SELECT * FROM orders", "ALTER TABLE orders ADD COLUMN note text")
+		run(t, c, "CREATE TEMPORARY TABLE orders (id int)", "PREPARE all_orders AS TABLE orders", "ALTER TABLE orders ADD COLUMN note text")
 		table{
 			client + ": stale plan":          {fails(t, c, "EXECUTE all_orders"), transient},
 			client + ": unsupported feature": {fails(t, c, "SELECT count(*) FROM orders FOR UPDATE"), bug},

@@ -26,7 +26,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	metrics.UseNilMetrics = true // the meters of sarama start a goroutine that never ends
+	metrics.UseNilMetrics = true //nolint:reassign // the meters of sarama start a goroutine that never ends
 	leaks.VerifyTestMain(m)
 }
 

@@ -48,12 +48,12 @@ func TestResultOfStripeIsReplayed(t *testing.T) {
 	}
 	got.LastResponse = nil // it has an unexported duration
 	want.LastResponse = nil
-	if !reflect.DeepEqual(got, want) {
+	if !reflect.DeepEqual(got, want) { //nolint:govet // the errors inside are data
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 
 	want.LastPaymentError = nil
-	if got := replay(t, want, idem.WithCodec(codec.JSON())); !reflect.DeepEqual(got, want) {
+	if got := replay(t, want, idem.WithCodec(codec.JSON())); !reflect.DeepEqual(got, want) { //nolint:govet // the errors inside are data
 		t.Errorf("JSON: got %+v, want %+v", got, want)
 	}
 }

@@ -134,7 +134,7 @@ func TestRightFingerprintStaysThatOfItsJSON(t *testing.T) {
 	t.Parallel()
 	type excluded struct {
 		Cents int64
-		cache int64 `json:"-"` //nolint:revive // idem reads the tag
+		cache int64 `json:"-"`
 	}
 	type guarded struct {
 		sync.Mutex //nolint:embeddedstructfieldcheck // programs do this
