@@ -3,14 +3,13 @@ package idem
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/outcome/envelope"
@@ -24,7 +23,8 @@ type call struct {
 	key      string    // as passed by the caller
 	typ      *outcome.Type
 	former   formerFingerprints
-	input    *inputOption // nil: the call cannot be resumed
+	input    *inputOption   // nil: the call cannot be resumed
+	adapter  OutcomeAdapter // set by WithOutcomeAdapter
 	steps    steps
 	timed    bool          // runTime is measured, because there is an Observer.End
 	runTime  time.Duration // how long the function ran
@@ -53,6 +53,7 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	c.reportIgnored(ctx, r.ignored)
 	c.former = r.former
 	c.input = r.input
+	c.adapter = r.adapter
 	stored, err := c.followFirstFormat(ctx, r.storedKey(c.op, key), &r, opts)
 	if err != nil {
 		return c.info(), err
@@ -83,7 +84,10 @@ func (c *call) observe(ctx context.Context, w work, ec engine.Call) (info Info, 
 		}()
 	}
 	ec.Owner = c.settings.describeOwner(ctx) // ctx may carry a span that Begin started
-	info, _, err = c.run(ctx, c.op.engine, w, &ec)
+	info, a, err := c.run(ctx, c.op.engine, w, &ec)
+	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
+		c.op.expectations.resultTypes.put(runID{ec.Key, a.Record.Fence}, c.typ)
+	}
 	return info, err
 }
 
@@ -184,9 +188,11 @@ func (c *call) replay(w work, key driver.Key, record *driver.ClaimResult) error 
 			if codec, ok = c.settings.reader(o.Codec); ok {
 				replayed.Err = c.op.format.DecodeErrors(codec, o.Payload)
 			}
-			return replayed
+			return c.replayAdapted(w, key, Failed(replayed), func() error { return replayed })
 		case outcome.IsFromOperator(&o):
-			return c.decode(w, func(v any) error { return outcome.DecodeFromOperator(o.Payload, v) })
+			return c.replayAdapted(w, key, Succeeded(json.RawMessage(o.Payload)), func() error {
+				return c.decode(w, func(v any) error { return outcome.DecodeFromOperator(o.Payload, v) })
+			})
 		}
 		if codec, err = c.settings.readerOf(&o, c.typ); err != nil {
 			return c.fail(ErrUnreadable, err)
@@ -207,15 +213,16 @@ func (c *call) decode(w work, f func(v any) error) error {
 }
 
 // encode returns the bytes to store for an outcome: the failure if there is one, otherwise the
-// value. The result whole is true only if the bytes contain the value.
-func (c *call) encode(key driver.Key, value any, failed error, short bool) (stored []byte, whole bool) {
+// value.
+func (c *call) encode(key driver.Key, value any, failed error, short bool) (stored []byte) {
 	f := &c.op.format
+	var whole bool
 	var err error
 	switch {
 	case failed != nil:
 		stored, err = f.Failure(key, c.settings.codec, failed, short)
 	case short:
-		return f.Omitted(key), false
+		return f.Omitted(key)
 	default:
 		stored, whole, err = f.Result(key, c.settings.codec, c.typ, value)
 	}
@@ -224,52 +231,8 @@ func (c *call) encode(key driver.Key, value any, failed error, short bool) (stor
 	}
 	if err != nil {
 		c.Notify(context.Background(), engine.Notice{
-			Kind: engine.NoticeNotRecorded, Err: fmt.Errorf("the outcome cannot be encoded, so only the success is stored, or nothing for a step: %w", err),
+			Kind: engine.NoticeNotRecorded, Err: fmt.Errorf("the outcome cannot be encoded, so only the success is stored: %w", err),
 		})
 	}
-	return stored, whole
-}
-
-// Reconcile implements [engine.Task].
-func (c *call) Reconcile(ctx context.Context, key driver.Key) engine.Finding {
-	o, err := c.settings.reconcile(ctx, c.key)
-	if err != nil {
-		return engine.Finding{Err: err}
-	}
-	if failure.Interrupted(ctx, o.err) {
-		return engine.Finding{Err: o.err}
-	}
-	if o.action == driver.ResolveNotRun {
-		return engine.Finding{NotRun: true}
-	}
-	stored, typ, err := c.encodeOutcome(key, o)
-	if err == nil && typ != "" && typ != c.typ.Name {
-		err = fmt.Errorf("WithReconcile returned Succeeded with a value of type %s, but the call returns a %s", typ, c.typ.Name)
-	}
-	return engine.Finding{Outcome: stored, Failure: o.err, Err: err}
-}
-
-// encodeOutcome returns the stored form of o and the type name of its value. o comes from
-// [Operation.Resolve] or [WithReconcile].
-func (c *call) encodeOutcome(key driver.Key, o Outcome) (stored []byte, typ string, err error) {
-	switch {
-	case o.action != driver.ResolveCompleted:
-		return nil, "", errors.New("the outcome is empty: use Succeeded, Failed or NotRun")
-	case o.err != nil && classifyNested(o.err) != KindUnknown:
-		return nil, "", fmt.Errorf("Failed: this error of idem says nothing about how the function ended: find that out, and record it: %w", o.err)
-	case o.err != nil:
-		stored, _ = c.encode(key, nil, o.err, false)
-		return stored, "", nil //nolint:nilerr // the failure is what is stored
-	case o.value == nil:
-		return nil, "", errors.New("Failed(nil): pass the error of the function, or use Succeeded")
-	}
-	t := reflect.TypeOf(o.value)
-	found, err := c.op.resultType(t, c.settings)
-	if err != nil {
-		return nil, "", err
-	}
-	value := reflect.New(t)
-	value.Elem().Set(reflect.ValueOf(o.value))
-	stored, _, err = c.op.format.Result(key, c.settings.codec, found, value.Interface())
-	return stored, found.Name, err
+	return stored
 }

@@ -153,8 +153,7 @@ func (t *task[T]) Run(ctx context.Context) (err error) {
 
 // Encode implements [engine.Task].
 func (t *task[T]) Encode(key driver.Key, failure error, short bool) []byte {
-	stored, _ := t.encode(key, &t.value, failure, short)
-	return stored
+	return t.encode(key, &t.value, failure, short)
 }
 
 func (t *task[T]) common() *call            { return &t.call }

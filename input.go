@@ -43,6 +43,7 @@ func (c *call) encodeInput(key driver.Key, r *request) []byte {
 		var whole bool
 		stored, whole, err = c.op.format.Result(inputKey(key), c.op.defaults.codec, t, o.input)
 		if whole && len(stored) <= MaxResumableInput {
+			c.reportLoss(inputKey(key), t, o.input, stored)
 			return stored
 		}
 	}

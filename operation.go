@@ -42,10 +42,11 @@ type Operation struct {
 	logger         *slog.Logger              // nil: slog.Default()
 	cacheSize      int                       // of the local cache; 0: off
 
-	engine     *engine.Engine
-	stepEngine *engine.Engine // see Step
-	resumables *resumables    // see Resume
-	wrapped    *sync.Map      // from the name of each wrapped function to whether reportNameless has logged it
+	engine       *engine.Engine
+	stepEngine   *engine.Engine // see Step
+	resumables   *resumables    // see Resume
+	expectations *expectations  // see Resolve
+	wrapped      *sync.Map      // from the name of each wrapped function to whether reportNameless has logged it
 }
 
 // NewOperation returns an operation with the name alias and the guarantee g that keeps its records
@@ -95,6 +96,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 	op.engine = engine.New(d, g, op.cacheSize)
 	op.stepEngine = engine.New(d, AtLeastOnce, 0)
 	op.resumables = new(resumables)
+	op.expectations = new(expectations)
 	return op, nil
 }
 

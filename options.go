@@ -72,6 +72,9 @@ func WithScope(s string) KeyOption { return scopeOption(s) }
 // the fence n. Take n from [Operation.Inspect]: this keeps you from overwriting a run that began
 // after you inspected the record. [Execute] refuses this option. Default: the fence that the record
 // has now.
+//
+// A run keeps its fence when it stores its outcome. Forget notices such an outcome only if this
+// operation has recently inspected the record; [IfUnchanged] always does.
 func IfFence(n int64) KeyOption { return fenceOption(n) }
 
 // WithLeaseTTL sets how long a lease lasts unless it is renewed, at least 1 ms. While the function

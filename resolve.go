@@ -1,6 +1,7 @@
 package idem
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,58 +22,19 @@ type Record struct {
 	LifeLeft  time.Duration // how long the outcome, or its tombstone, is kept; RetainForever: for ever
 }
 
-// Outcome says what you found out about a key with an unknown outcome. [Succeeded], [Failed] and
-// [NotRun] return one. Pass it to [Operation.Resolve], or return it from a [ReconcileFunc].
-type Outcome struct {
-	action driver.ResolveAction
-	value  any
-	err    error
+type unchangedOption struct {
+	fence int64
+	state driver.State
 }
 
-// Succeeded says that the function ran and returned v. Duplicates get v, so it must have the type
-// that the calls of [Execute] return. If the key is used with [Do], pass nil.
-func Succeeded(v any) Outcome {
-	if v == nil {
-		v = struct{}{}
-	}
-	return Outcome{action: driver.ResolveCompleted, value: v}
-}
+func (unchangedOption) wrapOption()    {}
+func (unchangedOption) executeOption() {}
+func (unchangedOption) keyOption()     {}
 
-// Failed says that the function ran and failed with err. Duplicates get the failure as a
-// [*ReplayedError].
-func Failed(err error) Outcome { return Outcome{action: driver.ResolveCompleted, err: err} }
-
-// NotRun says that the function did not run, or that it had no effect. The next call runs it.
-func NotRun() Outcome { return Outcome{action: driver.ResolveNotRun} }
-
-// ReconcileFunc finds out what happened to a key with an unknown outcome, for example by asking the
-// payment provider. It returns [Succeeded], [Failed] or [NotRun]. If it cannot find out, it returns
-// an error. ctx carries the [Attempt] (see [FromContext]), whose DownstreamKey method returns the
-// same keys as in the original run.
-type ReconcileFunc func(ctx context.Context, key string) (Outcome, error)
-
-// WithReconcile sets a function that finds out what happened to a key with an unknown outcome. A
-// call with such a key runs f instead of returning [ErrOutcomeUnknown]. If f returns Succeeded or
-// Failed, the outcome is stored, and the call returns it. If f returns NotRun, the call runs its
-// function. If f fails or panics, or its process dies, the outcome stays unknown.
-//
-// For each key, only one call at a time calls f. That call holds a lease, which is renewed while f
-// runs. Calls with different keys may call f concurrently. Other calls with the same key behave as
-// if the function were running: they return an error, or wait if they have [WithWait]. ExactlyOnce
-// operations refuse this option. By default, an outcome stays unknown until you call
-// [Operation.Resolve] or [Operation.Forget], or its record expires.
-func WithReconcile(f ReconcileFunc) Option {
-	return settingOption(func(s *settings, op *Operation) error {
-		switch {
-		case op.guarantee == ExactlyOnce:
-			return errors.New("WithReconcile: the database knows what happened to an ExactlyOnce call: leave the option out")
-		case !op.caps.Features.Has(driver.FeatureReconcile):
-			return fmt.Errorf("WithReconcile needs a driver with driver.FeatureReconcile, unlike %s: leave it out or use another driver", op.caps.Name)
-		}
-		s.reconcile, s.Reconcile = f, true
-		return errIfNil("WithReconcile", f == nil)
-	})
-}
+// IfUnchanged makes [Operation.Resolve], [Operation.Correct] and [Operation.Forget] change a record
+// only if it still has the Fence and the State of seen, a result of [Operation.Inspect]. So they
+// leave alone a run that began later, and an outcome that arrived later. Default: see [IfFence].
+func IfUnchanged(seen Record) KeyOption { return unchangedOption{fence: seen.Fence, state: seen.State} }
 
 // Inspect returns the record of a key, and does not change it. ok is false if the store has no
 // record of the key.
@@ -85,6 +47,8 @@ func (op *Operation) Inspect(ctx context.Context, key string, opts ...KeyOption)
 	if err != nil || !ok {
 		return Record{}, false, err
 	}
+	op.expectations.inspected.put(runID{t.stored, r.Fence}, r.State)
+
 	info := Info{
 		Operation: op.alias, Guarantee: r.Guarantee, Key: key, Fence: r.Fence, Attempt: r.Attempt, Owner: r.Owner,
 		Recorded: r.State == driver.StateCompleted, CompletedAt: r.CompletedAt,
@@ -92,10 +56,12 @@ func (op *Operation) Inspect(ctx context.Context, key string, opts ...KeyOption)
 	return Record{Info: info, State: r.State, ClaimedAt: r.ClaimedAt, LeaseLeft: r.LeaseLeft, LifeLeft: r.LifeLeft}, true, nil
 }
 
-// Resolve records what you found out about a key with an unknown outcome. It returns
-// [ErrInProgress] if a call is running the key. It returns [ErrConfig] if the key has no record, if
-// its outcome is known, or if the record no longer has the fence passed to [IfFence]. After Resolve
-// succeeds, the earlier run can no longer change the record, even if its process is still alive.
+// Resolve records what you found out about a key with an unknown outcome. With [Succeeded] or
+// [Failed], it also ends an unfinished call (see [Resumable]). It returns [ErrInProgress] if a call
+// is running the key. It returns [ErrConfig] if the key has no record, if its outcome is known (see
+// [Operation.Correct]), if the record has changed (see [IfUnchanged]), or if this process knows that
+// calls of the key return another type. After Resolve succeeds, the earlier run can no longer change
+// the record, even if its process is still alive.
 //
 // Operations with [WithLocalCache] in other processes may return an earlier outcome for up to
 // [LocalCacheAge].
@@ -104,26 +70,34 @@ func (op *Operation) Resolve(ctx context.Context, key string, o Outcome, opts ..
 	if err != nil {
 		return err
 	}
-	p := driver.ResolveParams{Action: o.action, Retention: op.defaults.Retention, Tombstone: op.defaults.Tombstone}
-	if o.action == driver.ResolveNotRun {
-		p.Retention = op.defaults.HalfDoneRetention()
-		return t.resolve(ctx, p)
-	}
-	if o.err != nil && op.defaults.FailureRetention > 0 {
-		p.Retention = op.defaults.FailureRetention
-	}
-	if p.Outcome, _, err = t.encodeOutcome(t.stored, o); err != nil {
-		return t.fail(ErrConfig, err)
-	}
-	return t.resolve(ctx, p)
+	return t.record(ctx, o, false)
 }
 
-// Forget deletes the record of a key, whatever its outcome is. The next call runs the function as
+// Correct replaces the outcome of a key, for example one that was resolved wrongly, or a stored
+// failure that was transient. The key is never free in between. With [NotRun], the next call runs
+// the function, but not its finished steps. Correct also accepts a key without an outcome, unless a
+// call is running it. It needs the option [IfUnchanged], and a driver with [driver.FeatureCorrect].
+// In other respects it is like [Operation.Resolve].
+func (op *Operation) Correct(ctx context.Context, key string, o Outcome, opts ...KeyOption) error {
+	t, err := op.target(ctx, key, opts)
+	switch {
+	case err != nil:
+		return err
+	case !t.corrects():
+		return t.unsupported("driver.FeatureCorrect")
+	case t.state == 0:
+		return t.fail(ErrConfig, errors.New("Correct has to know what it replaces: pass the result of Inspect to IfUnchanged"))
+	}
+	return t.record(ctx, o, true)
+}
+
+// Forget deletes the record of a key, even a damaged one. The next call runs the function as
 // if the key were new, which may move money a second time. Forget returns [ErrInProgress] if a call
 // is running the key. It returns nil if there is no record.
 //
 // To repeat a function whose outcome is unknown, use [Operation.Resolve] with [NotRun] instead. A
-// slow owner may store its outcome at the last moment. Resolve keeps that outcome; Forget deletes it.
+// slow owner may store its outcome at the last moment. Resolve keeps that outcome; Forget deletes it,
+// unless you pass [IfUnchanged].
 //
 // Forget cannot see a running ExactlyOnce call, because its record is not committed yet. Forget
 // then returns nil, and the call stores its outcome afterwards. If ctx carries a transaction of the
@@ -139,7 +113,7 @@ func (op *Operation) Forget(ctx context.Context, key string, opts ...KeyOption) 
 	if t.doubtful {
 		return t.fail(ErrConfig, errDoubtful)
 	}
-	return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveForget})
+	return t.forget(ctx)
 }
 
 // target is the record that [Operation.Inspect], Resolve or Forget reads or changes.
@@ -147,7 +121,8 @@ type target struct {
 	call
 
 	stored driver.Key
-	fence  int64 // the fence that the record must have; 0: any
+	fence  int64        // the fence that the record must have; 0: any
+	state  driver.State // the same for its state
 
 	doubtful bool // see errDoubtful
 }
@@ -170,6 +145,8 @@ func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (
 		}
 	}
 	t.stored, t.fence = r.storedKey(op, key), r.fence
+	t.state = r.state
+	t.adapter = r.adapter
 	return t, t.followFirstFormat(ctx, &r, opts)
 }
 
@@ -185,6 +162,84 @@ func (t *target) inspect(ctx context.Context) (driver.Record, bool, error) {
 	return res.Record, res.Found, nil
 }
 
+func (t *target) corrects() bool { return t.op.caps.Features.Has(driver.FeatureCorrect) }
+
+// look returns the record that is about to be changed, with the fence that it must have. The state
+// is 0 if there is no record, or if the driver cannot tell.
+func (t *target) look(ctx context.Context) (driver.Record, error) {
+	if _, ok := driver.As[driver.Inspector](t.op.driver); !ok && t.fence != 0 {
+		return driver.Record{Fence: t.fence, State: t.state}, nil
+	}
+
+	rec, found, err := t.inspect(ctx)
+	if err != nil || !found {
+		return driver.Record{}, err
+	}
+	if t.state != 0 && t.state != rec.State && t.fence == rec.Fence {
+		return rec, t.changed(t.state, rec.State)
+	}
+	rec.Fence = cmp.Or(t.fence, rec.Fence)
+	return rec, nil
+}
+
+func (t *target) changed(was, is driver.State) error {
+	return t.fail(ErrConfig, fmt.Errorf("the record was %v, and is %v now: look at it again", was, is))
+}
+
+// record stores an outcome. If replace is true, the record may be in any state.
+func (t *target) record(ctx context.Context, o Outcome, replace bool) (err error) {
+	expected := t.op.expectations.of(t.stored)
+	if expected.given == t.op { // use the codec and the retention of the wrapped function
+		t.op = expected.used
+		t.settings = &t.op.defaults
+	}
+	if o.action != driver.ResolveNotRun {
+		if o, err = t.checkOutcome(t.stored, o); err != nil {
+			return t.fail(ErrConfig, err)
+		}
+	}
+
+	rec, err := t.look(ctx)
+	if err != nil {
+		return err
+	}
+	p := driver.ResolveParams{Action: o.action, Fence: rec.Fence, Retention: t.settings.HalfDoneRetention()}
+	if replace || rec.Unfinished && o.action == driver.ResolveCompleted && t.corrects() {
+		p.From = rec.State
+	}
+	if o.action == driver.ResolveNotRun {
+		return t.resolve(ctx, p)
+	}
+
+	want := cmp.Or(t.op.expectations.resultTypes.get(runID{t.stored, rec.Fence}), expected.result)
+	if p.Outcome, err = t.encodeOutcome(t.stored, o, want); err != nil {
+		return t.fail(ErrConfig, err)
+	}
+	p.Retention = t.settings.RetentionOf(o.err)
+	p.Tombstone = t.settings.Tombstone
+	return t.resolve(ctx, p)
+}
+
+func (t *target) forget(ctx context.Context) error {
+	rec, err := t.look(ctx)
+	if errors.Is(err, driver.ErrCorrupt) && t.corrects() && t.fence == 0 {
+		return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveDiscard})
+	}
+	if err != nil {
+		return err
+	}
+
+	seen := cmp.Or(t.state, t.op.expectations.inspected.get(runID{t.stored, t.fence}), rec.State)
+	if rec.State == driver.StateCompleted && seen != rec.State {
+		return t.changed(seen, rec.State)
+	}
+	p := driver.ResolveParams{Action: driver.ResolveForget, Fence: rec.Fence}
+	if t.fence != 0 && t.corrects() {
+		p.From = rec.State
+	}
+	return t.resolve(ctx, p)
+}
+
 // resolve changes the record as p says.
 func (t *target) resolve(ctx context.Context, p driver.ResolveParams) error {
 	r, ok := driver.As[driver.Resolver](t.op.driver)
@@ -192,22 +247,18 @@ func (t *target) resolve(ctx context.Context, p driver.ResolveParams) error {
 		return t.unsupported("driver.Resolver")
 	}
 	defer t.op.engine.Forget(t.stored)
-	p.Key, p.Fence, p.Format = t.stored, t.fence, engine.RecordFormat
-	if p.Fence == 0 {
-		rec, found, err := t.inspect(ctx)
-		if err != nil {
-			return err
-		}
-		if !found {
-			return t.notResolved(p, driver.ResolveResult{})
-		}
-		p.Fence = rec.Fence
+	if p.Fence == 0 && p.Action != driver.ResolveDiscard {
+		return t.notResolved(p, driver.ResolveResult{})
 	}
+
+	p.Key = t.stored
+	p.Format = engine.RecordFormat
 	res, err := r.Resolve(ctx, p)
 	if err != nil {
 		return t.Error(engine.StoreProblem(ctx, err))
 	}
 	if res.Applied {
+		t.op.expectations.inspected.put(runID{t.stored, p.Fence}, 0) // the caller knows of this change
 		return nil
 	}
 	return t.notResolved(p, res)
@@ -217,7 +268,7 @@ func (t *target) resolve(ctx context.Context, p driver.ResolveParams) error {
 // was no record to forget. The ResolveResult describes the record's current state.
 func (t *target) notResolved(p driver.ResolveParams, now driver.ResolveResult) error {
 	switch {
-	case now.State == 0 && p.Action == driver.ResolveForget:
+	case now.State == 0 && (p.Action == driver.ResolveForget || p.Action == driver.ResolveDiscard):
 		return nil
 	case now.State == 0:
 		return t.fail(ErrConfig, errors.New("there is no record to resolve: the key has not run, or it has expired"))
@@ -227,8 +278,10 @@ func (t *target) notResolved(p driver.ResolveParams, now driver.ResolveResult) e
 		return e
 	case now.Fence != p.Fence:
 		return t.fail(ErrConfig, fmt.Errorf("the record has the fence %d now, not %d: look at it again", now.Fence, p.Fence))
+	case p.From != 0:
+		return t.changed(p.From, now.State)
 	}
-	return t.fail(ErrConfig, fmt.Errorf("the record is %v: only an unknown outcome can be resolved: use Forget to delete a record", now.State))
+	return t.fail(ErrConfig, fmt.Errorf("the record is %v: only an unknown outcome can be resolved: use Correct to replace an outcome", now.State))
 }
 
 func (t *target) unsupported(ability string) error {

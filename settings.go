@@ -52,6 +52,8 @@ type request struct {
 	former      formerFingerprints
 	ignored     []string // see [identity.Fingerprints]
 	fence       int64
+	state       driver.State // set by IfUnchanged
+	adapter     OutcomeAdapter
 	input       *inputOption // nil: the call cannot be resumed
 	storedInput []byte       // the input of the unfinished call that is resumed
 	generation  int64        // see [engine.Call]
@@ -73,6 +75,15 @@ func (r *request) add(o any, op *Operation) (err error) {
 		r.fence = int64(o)
 	case firstformat.Option:
 		r.firstFormat = o
+	case unchangedOption:
+		if o.fence <= 0 || o.state == 0 {
+			return errors.New("IfUnchanged: the record is empty: pass one that Inspect has found")
+		}
+		r.fence = o.fence
+		r.state = o.state
+	case adapterOption:
+		r.adapter = OutcomeAdapter(o)
+		err = errIfNil("WithOutcomeAdapter", o == nil)
 	case *inputOption:
 		r.input = o
 	case resumedOption:

@@ -212,6 +212,7 @@ func (s stepTask) Encode(key driver.Key, _ error, short bool) []byte {
 	c := s.common()
 	stored, whole, err := c.op.format.Result(key, c.settings.codec, c.typ, s.result())
 	if whole && !short {
+		(&Attempt{s.outer}).call().reportLoss(key, c.typ, s.result(), stored)
 		return stored
 	}
 	s.Notify(s.outer, engine.Notice{Kind: engine.NoticeNotRecorded, Err: cmp.Or(err, errStepTooLarge)})

@@ -153,9 +153,11 @@ func newWrapped[In, Out any](
 	if err != nil {
 		return nil, configError(op.alias, "Wrap: %w", err)
 	}
-	if _, err := w.op.resultType(reflect.TypeFor[Out](), &w.op.defaults); err != nil {
+	result, err := w.op.resultType(reflect.TypeFor[Out](), &w.op.defaults)
+	if err != nil {
 		return nil, configError(op.alias, "Wrap: %w", err)
 	}
+	op.expect(name, expectation{result: result, given: op, used: w.op})
 	if w.resumable {
 		err = w.register(&r)
 	}

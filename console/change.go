@@ -14,18 +14,21 @@ import (
 const (
 	succeeded = "succeeded"
 	failed    = "failed"
+	answered  = "response"
 	notRun    = "not-run"
 	forget    = "forget"
 )
 
 // form is what a user fills in to change a record.
 type form struct {
-	Action  string
-	Result  string // JSON, if the action is succeeded
-	Failure string // if the action is failed
-	Why     string
-	Fence   int64 // the fence of the record when the user saw it
-	Status  admin.Status
+	Action              string
+	Result              string // JSON, if the action is succeeded
+	Failure             string // if the action is failed
+	Code, Headers, Body string // of the HTTP response, if the action is answered
+	Why                 string
+	Fence               int64 // the fence of the record when the user saw it
+	Status              admin.Status
+	Replace             bool // the user corrects an outcome
 }
 
 func readForm(r *http.Request) form {
@@ -35,7 +38,8 @@ func readForm(r *http.Request) form {
 	fence, _ := strconv.ParseInt(text("fence"), 10, 64) // a malformed fence becomes 0, which matches no record
 	return form{
 		Action: text("action"), Result: text("result"), Failure: text("failure"), Why: text("why"),
-		Fence: fence, Status: admin.Status(text("status")),
+		Code: text("code"), Headers: text("headers"), Body: strings.ReplaceAll(r.PostForm.Get("body"), "\r\n", "\n"),
+		Fence: fence, Status: admin.Status(text("status")), Replace: text("replace") != "",
 	}
 }
 
@@ -48,6 +52,12 @@ func (f form) finding() (admin.Finding, error) {
 		return admin.Finding{}, errors.New("write the text that callers get")
 	case f.Action == failed:
 		return admin.FoundFailure(f.Failure), nil
+	case f.Action == answered:
+		status, err := strconv.Atoi(f.Code)
+		if err != nil {
+			return admin.Finding{}, errors.New("write the status as a number, for example 201")
+		}
+		return admin.FoundResponse(status, strings.Split(f.Headers, "\n"), []byte(f.Body))
 	case f.Action == notRun:
 		return admin.FoundNotRun(), nil
 	}
@@ -58,6 +68,7 @@ func (f form) finding() (admin.Finding, error) {
 var done = map[string]string{
 	succeeded: "The result is recorded. Callers get it from now on.",
 	failed:    "The failure is recorded. Callers get it from now on.",
+	answered:  "The response is recorded. Clients get it from now on.",
 	notRun:    "It is recorded that the function has not run. The next call runs it.",
 	forget: "The record is deleted. The next call runs the function. Programs with a local cache may return the old outcome for up to " +
 		idem.LocalCacheAge.String() + ".",
@@ -75,6 +86,9 @@ func (h *handler) change(r *http.Request) (response, error) {
 	if f.Action == forget {
 		err = nil
 	}
+	if err == nil {
+		err = h.store.Check(r.Context(), key, finding)
+	}
 	if err == nil && f.Why == "" {
 		err = errors.New("write the reason, for the audit log")
 	}
@@ -84,13 +98,23 @@ func (h *handler) change(r *http.Request) (response, error) {
 	if r.PostForm.Get("confirmed") == "" {
 		return h.confirm(r, f, user)
 	}
+	return h.apply(r, f, finding.Unchecked(), user)
+}
+
+// apply makes a change that the user has confirmed.
+func (h *handler) apply(r *http.Request, f form, finding admin.Finding, user string) (res response, err error) {
+	key := keyOf(r.URL.Query())
 	shown := admin.Record{Stored: key, Fence: f.Fence, Status: f.Status}
 	reason := admin.Reason{Who: user, Why: f.Why}
-	if f.Action == forget {
+	switch {
+	case f.Action == forget:
 		err = h.store.Forget(r.Context(), shown, reason)
-	} else {
+	case f.Replace:
+		err = h.store.Correct(r.Context(), shown, finding, reason)
+	default:
 		err = h.store.Resolve(r.Context(), shown, finding, reason)
 	}
+
 	switch {
 	case errors.Is(err, admin.ErrChanged), errors.Is(err, admin.ErrRunning), errors.Is(err, admin.ErrNotUnknown):
 		return h.refuse(r, f, http.StatusConflict, err)

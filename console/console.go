@@ -21,7 +21,7 @@ import (
 // An Option changes what a console shows and allows.
 type Option func(*handler) error
 
-// WithActions lets users record what happened to a key whose outcome is unknown, and delete records.
+// WithActions lets users record what happened to a key without an outcome, correct outcomes, and delete records.
 //
 // The given function is called for each request that shows a single record or changes one. It returns the name of the
 // user, for the audit log, or an error if this user may not change records. The user sees the text of the error, and

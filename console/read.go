@@ -21,13 +21,15 @@ func (h *handler) overview(r *http.Request) (response, error) {
 	}
 	return response{template: "overview", title: "Overview", data: struct {
 		Urgent, Running, MoreUrgent, MoreRunning []admin.Record
+		Counts                                   map[string]map[admin.Status]int
+		Statuses                                 []admin.Status
 		Scanned                                  int
 		Partial                                  bool
 		Done                                     string
 	}{
 		o.Urgent[:min(shownFirst, len(o.Urgent))], o.Running[:min(shownFirst, len(o.Running))],
 		o.Urgent[min(shownFirst, len(o.Urgent)):], o.Running[min(shownFirst, len(o.Running)):],
-		o.Scanned, o.Partial, done[query.Get("done")],
+		o.Counts, admin.Statuses(), o.Scanned, o.Partial, done[query.Get("done")],
 	}}, nil
 }
 
@@ -75,14 +77,15 @@ func (h *handler) list(r *http.Request) (response, error) {
 
 // recordData contains the data for the template of a record.
 type recordData struct {
-	Record  admin.Record
-	Now     time.Time
-	Results bool
-	User    string // the name of the user; empty: the user may not change the record, and Refusal says why
-	Refusal string
-	Done    string // the message after a change
-	Form    form   // the form that the user has just sent
-	Problem string // why the form was not accepted
+	Record   admin.Record
+	Now      time.Time
+	Results  bool
+	Corrects bool   // see [admin.Store.Corrects]
+	User     string // the name of the user; empty: the user may not change the record, and Refusal says why
+	Refusal  string
+	Done     string // the message after a change
+	Form     form   // the form that the user has just sent
+	Problem  string // why the form was not accepted
 }
 
 func (h *handler) record(r *http.Request) (response, error) {
@@ -99,7 +102,7 @@ func (h *handler) showRecord(r *http.Request, f form, problem string) (response,
 	user, refusal := h.user(r)
 	return response{template: "record", title: admin.Printable(record.Key), data: recordData{
 		Record: record, Now: time.Now(), Results: h.results, User: user, Refusal: refusal, Form: f, Problem: problem,
-		Done: done[r.URL.Query().Get("done")],
+		Corrects: h.store.Corrects(), Done: done[r.URL.Query().Get("done")],
 	}}, nil
 }
 

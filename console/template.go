@@ -22,7 +22,8 @@ var templates = parseTemplates("overview", "records", "record", "confirm", "mess
 func parseTemplates(names ...string) map[string]*template.Template {
 	funcs := template.FuncMap{
 		"ago": humanize.Time, "comma": func(n int) string { return humanize.Comma(int64(n)) }, "link": linkTo,
-		"meaning": func(s admin.Status) string { return meaning[s] }, "text": admin.Printable, "lines": lines, "json": indent,
+		"meaning": func(s admin.Status) string { return meaning[s] }, "text": admin.Printable, "lines": admin.PrintableLines,
+		"json":     indent,
 		"timeline": timeline, "utc": func(t time.Time) string { return t.UTC().Format(time.DateTime) },
 		"iso": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}
@@ -42,7 +43,7 @@ var meaning = map[admin.Status]string{
 	admin.Damaged:    "The record cannot be read.",
 	admin.Running:    "A call runs the function now.",
 	admin.Succeeded:  "Duplicates get the result.",
-	admin.Failed:     "Duplicates get the failure.",
+	admin.Failed:     "Duplicates get the failure, or a response that reports one.",
 	admin.Completed:  "Duplicates get the outcome. Only the program can read whether it is a result or a failure.",
 	admin.Expired:    "The function has run. Its outcome is no longer kept, and the function does not run again.",
 	admin.Released:   "The last run has no stored outcome, and may have had its effect. The next call runs the function.",
@@ -52,16 +53,7 @@ var meaning = map[admin.Status]string{
 func indent(text string) string {
 	var b bytes.Buffer
 	if err := json.Indent(&b, []byte(text), "", "  "); err != nil {
-		return lines(text)
+		return admin.PrintableLines(text)
 	}
-	return lines(b.String())
-}
-
-// lines makes invisible characters in a text visible, except line breaks.
-func lines(text string) string {
-	all := strings.Split(text, "\n")
-	for i, line := range all {
-		all[i] = admin.Printable(strings.TrimSuffix(line, "\r"))
-	}
-	return strings.Join(all, "\n")
+	return admin.PrintableJSON(strings.TrimSpace(b.String()))
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os/user"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +16,7 @@ import (
 type changeFlags struct {
 	record *recordFlags
 	fence  int64
+	status string
 	yes    bool
 	audit  string
 	reason admin.Reason
@@ -27,6 +29,7 @@ func addChangeFlags(cmd *cobra.Command) *changeFlags {
 	flags.StringVar(&f.reason.Who, "who", userName(), "your name, for the audit log")
 	flags.StringVar(&f.audit, "audit-log", "", "also append the audit log to this file")
 	flags.Int64Var(&f.fence, "fence", 0, "change the record only if it has this fence, which idem show prints")
+	flags.StringVar(&f.status, "if-status", "", "change the record only if it has this status; a run keeps its fence when it ends")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	_ = cmd.MarkFlagRequired("why")
 	return f
@@ -42,12 +45,9 @@ func userName() string {
 
 // change finds the record, asks for confirmation, and calls apply.
 func (f *changeFlags) change(cmd *cobra.Command, s *admin.Store, key, question string, apply func(admin.Record) error) error {
-	r, err := f.record.find(cmd, s, key)
+	r, err := f.find(cmd, s, key)
 	if err != nil {
 		return err
-	}
-	if f.fence != 0 && f.fence != r.Fence {
-		return fmt.Errorf("%w: its fence is %d now, not %d", admin.ErrChanged, r.Fence, f.fence)
 	}
 	if !f.yes {
 		showRecord(cmd, &r)
@@ -63,52 +63,28 @@ func (f *changeFlags) change(cmd *cobra.Command, s *admin.Store, key, question s
 	return err
 }
 
-func resolveCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "resolve KEY",
-		Short: "Record what happened to a key with an unknown outcome",
-		Long: `resolve records what you have found out about a key whose outcome is unknown. Duplicates then get this outcome,
-which is kept for ever.
-
-Write the result in the JSON that encoding/json makes of what the function returns. Each program reads it into its own
-type. If that fails, for example because a field has another name, calls return idem.ErrUnreadable, and the function
-does not run again. For a function that returns no result, write null.
-
-The result of a request behind idemhttp or idem serve is its response: {"Status":201,"Header":{},"Body":"..."}, with the
-body in base64. After --failed, its clients get the status 500.
-
-` + findHelp,
-		Example: `  idem resolve pay-42 --succeeded '{"id":"ch_7","cents":500}' --why "found in the bank's list"
-  idem resolve pay-42 --failed "card declined" --why "ticket 7"
-  idem resolve pay-42 --not-run --why "the bank does not know it"`,
-		Args: takesKey,
+// find returns the record to change. It returns an error if that is not the one that the flags describe.
+func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admin.Record, error) {
+	given := cmd.Flags().Changed
+	switch {
+	case given("operation") && f.record.operation == "":
+		return admin.Record{}, errors.New("--operation is empty: write the name of the operation")
+	case given("if-status") && !admin.Status(f.status).Known():
+		return admin.Record{}, fmt.Errorf("--if-status: %q is no status: use %s", f.status, strings.Join(statuses(), ", "))
 	}
-	succeeded := cmd.Flags().String("succeeded", "", "the function succeeded with this result, in JSON")
-	failed := cmd.Flags().String("failed", "", "the function failed with this text")
-	notRun := cmd.Flags().Bool("not-run", false, "the function had no effect; the next call runs it")
-	cmd.MarkFlagsMutuallyExclusive("succeeded", "failed", "not-run")
-	cmd.MarkFlagsOneRequired("succeeded", "failed", "not-run")
-	f := addChangeFlags(cmd)
-	withStore(cmd, &f.audit, func(cmd *cobra.Command, args []string, s *admin.Store) (err error) {
-		finding, question := admin.FoundNotRun(), "Let the next call run the function?"
-		switch {
-		case cmd.Flags().Changed("succeeded"):
-			question = "Record that the function succeeded with " + admin.Printable(*succeeded) + "?"
-			if finding, err = admin.FoundSuccess([]byte(*succeeded)); err != nil {
-				return fmt.Errorf("--succeeded: %w", err)
-			}
-		case cmd.Flags().Changed("failed") && *failed == "":
-			return errors.New("--failed: write the text that callers get")
-		case cmd.Flags().Changed("failed"):
-			question, finding = fmt.Sprintf("Record that the function failed with %q?", *failed), admin.FoundFailure(*failed)
-		case !*notRun:
-			return errors.New("--not-run=false is not allowed: use --not-run, --succeeded or --failed")
-		}
-		return f.change(cmd, s, args[0], question, func(r admin.Record) error {
-			return s.Resolve(cmd.Context(), r, finding, f.reason)
-		})
-	})
-	return cmd
+
+	r, err := f.record.find(cmd, s, key)
+	switch {
+	case err != nil:
+		return r, err
+	case given("fence") && f.fence != r.Fence:
+		return r, fmt.Errorf("%w: its fence is %d now, not %d", admin.ErrChanged, r.Fence, f.fence)
+	case given("if-status") && f.status != string(r.Status):
+		return r, fmt.Errorf("%w: it is %s now, not %s", admin.ErrChanged, r.Status, f.status)
+	case f.yes && !given("fence") && f.record.namesAnother(&r):
+		return r, fmt.Errorf("%w; a scope has the same key, and these flags select it: %s", admin.ErrNotFound, flagsOf(&r))
+	}
+	return r, nil
 }
 
 func forgetCommand() *cobra.Command {

@@ -125,7 +125,7 @@ func TestErrorsAboutTheConfigurationSayWhatToWrite(t *testing.T) {
 		"idem serve --help":          {"serve", "--upstraem", up},
 		`required flag(s) "why" not`: {"forget", "pay-42"},
 		"give one key":               {"show"},
-		"[succeeded failed not-run]": {"resolve", "pay-42", "--why", "x"},
+		"[succeeded failed not-run http-status]": {"resolve", "pay-42", "--why", "x"},
 	} {
 		if got := command(t, args...); got.status != 2 || !strings.Contains(got.stderr, want) {
 			t.Errorf("%q: got %+v; want the status 2 and %q", args, got, want)

@@ -44,6 +44,7 @@ It also claims and releases a test key. Its exit status is 1 if something has to
 		h.Guarantees = slices.DeleteFunc(h.Guarantees, func(f admin.Fitness) bool {
 			return len(*only) > 0 && !slices.Contains(*only, guaranteeName(f.Guarantee))
 		})
+		addUnsupported(&h, *only)
 		if *asJSON {
 			err = printJSON(cmd.OutOrStdout(), forDoctorJSON(&h))
 		} else {
@@ -55,6 +56,17 @@ It also claims and releases a test key. Its exit status is 1 if something has to
 		return err
 	})
 	return cmd
+}
+
+// addUnsupported adds a problem for each of the named guarantees that the store does not have.
+func addUnsupported(h *admin.Health, names []string) {
+	for _, g := range []driver.Guarantee{driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce} {
+		supported := slices.ContainsFunc(h.Guarantees, func(f admin.Fitness) bool { return f.Guarantee == g })
+		if !supported && slices.Contains(names, guaranteeName(g)) {
+			problem := fmt.Sprintf("The store %s does not support %s. Use another guarantee or another store.", h.Driver, guaranteeName(g))
+			h.Guarantees = append(h.Guarantees, admin.Fitness{Guarantee: g, Problem: problem})
+		}
+	}
 }
 
 // health is the result of doctor in the form that --json prints.
@@ -123,7 +135,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 	}
 	t.Render()
 	for _, text := range advice {
-		_, _ = fmt.Fprintf(out, "\n%s\n", text)
+		_, _ = fmt.Fprintf(out, "\n%s\n", admin.PrintableLines(text))
 	}
 }
 

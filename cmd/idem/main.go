@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -43,7 +44,8 @@ func run(ctx context.Context, args []string, in io.Reader, out, stderr io.Writer
 	if err == nil {
 		return exitDone
 	}
-	_, _ = fmt.Fprintf(stderr, "%s: %v\n", cmd.CommandPath(), err)
+	text := admin.PrintableLines(strings.ReplaceAll(err.Error(), "\t", "  ")) // it may quote a store or a server
+	_, _ = fmt.Fprintf(stderr, "%s: %s\n", cmd.CommandPath(), text)
 	status := exitStatus(err)
 	if status == exitUsage {
 		_, _ = fmt.Fprintf(stderr, "%s --help shows how to use it.\n", cmd.CommandPath())

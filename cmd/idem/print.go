@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -13,10 +14,15 @@ import (
 
 // printJSON prints v as indented JSON.
 func printJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
+	var text strings.Builder
+	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
-	return e.Encode(v)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, admin.PrintableJSON(text.String()))
+	return err
 }
 
 // newTable returns a table whose columns are separated by spaces.
@@ -46,6 +52,13 @@ type record struct {
 	KeptSeconds  float64    `json:"keptSeconds,omitempty"`
 	KeptForever  bool       `json:"keptForever,omitempty"`
 	Outcome      *outcome   `json:"outcome,omitempty"`
+	Steps        []step     `json:"steps,omitempty"`
+	Note         string     `json:"note,omitempty"`
+}
+
+type step struct {
+	Name    string    `json:"name"`
+	EndedAt time.Time `json:"endedAt"`
 }
 
 type outcome struct {
@@ -59,7 +72,10 @@ type outcome struct {
 func forPrograms(r *admin.Record) record {
 	v := record{
 		Operation: r.Operation, Scopes: r.Scopes, Key: r.Key, Status: string(r.Status), Guarantee: guaranteeName(r.Guarantee),
-		Fence: r.Fence, Attempt: r.Attempt, Owner: r.Owner, ClaimedAt: r.ClaimedAt, LeaseSeconds: r.LeaseLeft.Seconds(),
+		Fence: r.Fence, Attempt: r.Attempt, Owner: r.Owner, ClaimedAt: r.ClaimedAt, LeaseSeconds: r.LeaseLeft.Seconds(), Note: r.Note,
+	}
+	for _, s := range r.Steps {
+		v.Steps = append(v.Steps, step{s.Name, s.CompletedAt})
 	}
 	if !r.CompletedAt.IsZero() {
 		v.EndedAt = &r.CompletedAt

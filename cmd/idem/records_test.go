@@ -140,7 +140,7 @@ func TestExitStatusSaysWhyNothingWasChanged(t *testing.T) {
 		{2, "unknown flag", []string{"list", "--stauts", "unknown"}},
 		{3, "there is no record", []string{"show", "pay-43", "--store", address}},
 		{3, "there is no record", []string{"show", "pay-42", "--operation", "refunds", "--store", address}},
-		{4, "only a record whose status is unknown", []string{"resolve", "pay-42", "--not-run", "--why", "x", "--yes", "--store", address}},
+		{4, "only a record without an outcome", []string{"resolve", "pay-42", "--not-run", "--why", "x", "--yes", "--store", address}},
 		{4, "its fence is", []string{"forget", "pay-42", "--why", "x", "--yes", "--fence", "1", "--store", address}},
 	} {
 		if got := command(t, row.args...); got.status != row.status || !strings.Contains(got.stdout+got.stderr, row.says) {

@@ -55,7 +55,7 @@ func takesKey(_ *cobra.Command, args []string) error {
 
 const findHelp = `Without --operation, idem searches the whole store for the key. It also does that if you leave out --scope and the
 operation has the key only in a scope. If there is one such record, idem uses it. The search takes some seconds if the
-store has a million records.`
+store has a million records. A change with --operation and --yes needs the scopes of the record, or its fence.`
 
 // recordFlags are the flags that select the record of a key.
 type recordFlags struct {
@@ -97,7 +97,12 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	for i := range page.Records {
 		names.WriteString("\n  " + flagsOf(&page.Records[i]))
 	}
-	return admin.Record{}, fmt.Errorf("%d records have this key: select one of them with its flags%s", len(page.Records), names.String())
+	return admin.Record{}, fmt.Errorf("%d records have this key: select one of them with its flags%s", page.Found, names.String())
+}
+
+// namesAnother reports whether the flags are the full name of a record other than r.
+func (f *recordFlags) namesAnother(r *admin.Record) bool {
+	return f.operation != "" && r.Stored != admin.KeyOf(admin.Name{Operation: f.operation, Scopes: f.scopes, Key: r.Key})
 }
 
 // flagsOf returns the flags that select the record.
@@ -124,6 +129,11 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 	}
 	row("key", r.Key)
 	row("status", fmt.Sprintf("%s: %s", r.Status, meaning[r.Status]))
+	row("note", r.Note)
+	if r.Status == admin.Damaged {
+		t.Render()
+		return
+	}
 	row("guarantee", guaranteeName(r.Guarantee))
 	row("began", when(r.ClaimedAt))
 	row("ended", when(r.CompletedAt))
@@ -138,10 +148,13 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 	} else if r.LifeLeft > 0 {
 		row("kept", "until "+time.Now().Add(r.LifeLeft).UTC().Format(time.DateTime))
 	}
+	for _, step := range r.Steps {
+		row("step", step.Name+": finished "+when(step.CompletedAt))
+	}
 	if o := r.Outcome; o != nil {
 		row("type", o.Type)
 		row("failure", o.Failure)
-		row("result", string(o.Result))
+		row("result", admin.PrintableJSON(string(o.Result)))
 		for _, text := range o.Texts {
 			row(strings.TrimSpace("text "+text.Field), text.Text)
 		}

@@ -4,10 +4,12 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -43,6 +45,11 @@ type Record struct {
 	LeaseLeft   time.Duration
 	LifeLeft    time.Duration // until the record expires; [driver.RetainForever]: never
 	Outcome     *Outcome      // set by [Store.Show] if the key has one
+
+	// These fields are set by [Store.Show].
+	State driver.State
+	Steps []driver.Step // the finished steps that the store can list, the oldest first
+	Note  string        // what is wrong with the record, or why its steps cannot be listed
 }
 
 // ErrUnsupported is returned if the driver does not support what an operator
@@ -59,6 +66,9 @@ func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 		return Record{}, err
 	}
 	res, err := i.Inspect(ctx, driver.InspectParams{Key: key})
+	if errors.Is(err, driver.ErrCorrupt) {
+		return Record{Name: nameOf(key), Stored: key, Status: Damaged, Note: err.Error()}, nil
+	}
 	if err != nil {
 		return Record{}, err
 	}
@@ -69,7 +79,24 @@ func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 	if res.Record.State == driver.StateCompleted {
 		r.Outcome = readOutcome(res.Record.Outcome)
 	}
+	r.State = res.Record.State
+	if r.Steps, err = s.steps(ctx, &res.Record); err != nil {
+		r.Note = "The store did not list the finished steps. Check the permissions of its user."
+	}
 	return r, nil
+}
+
+// steps returns the finished steps of a record, the oldest first.
+func (s *Store) steps(ctx context.Context, r *driver.Record) ([]driver.Step, error) {
+	keeper, ok := driver.As[driver.StepKeeper](s.driver)
+	if !ok {
+		return nil, nil
+	}
+	res, err := keeper.Steps(ctx, driver.StepsParams{Key: r.Key, Generation: r.Generation})
+	slices.SortFunc(res.Steps, func(a, b driver.Step) int {
+		return cmp.Or(a.CompletedAt.Compare(b.CompletedAt), cmp.Compare(a.Name, b.Name))
+	})
+	return res.Steps, err
 }
 
 // newRecord returns the record without its outcome.

@@ -11,13 +11,14 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/syntax"
 )
 
 // The reasons why a record is not changed.
 var (
 	ErrChanged    = errors.New("the record has changed since it was shown: look at it again")
 	ErrRunning    = errors.New("a call runs this key now: wait until it has ended")
-	ErrNotUnknown = errors.New("only a record whose status is unknown can be resolved")
+	ErrNotUnknown = errors.New("only a record without an outcome can be resolved")
 )
 
 // Reason says who changes a record, and why. Both are required.
@@ -29,16 +30,26 @@ type Finding struct {
 	what    string
 	action  driver.ResolveAction
 	outcome []byte
+
+	result     []byte // the JSON in outcome; nil: the finding is not a result
+	isResponse bool
+	unchecked  bool
+}
+
+// Unchecked returns a finding that [Store.Check] always accepts.
+func (f Finding) Unchecked() Finding {
+	f.unchecked = true
+	return f
 }
 
 // FoundSuccess says that the function succeeded. Duplicates get the result, which each program reads
 // into its own type. FoundSuccess returns an error if result is not a single JSON value.
 func FoundSuccess(result []byte) (Finding, error) {
 	var value json.RawMessage
-	if err := json.Unmarshal(result, &value); err != nil {
+	if err := json.Unmarshal(syntax.Text(result), &value); err != nil {
 		return Finding{}, fmt.Errorf("the result is not JSON: %w", err)
 	}
-	return Finding{what: "succeeded", action: driver.ResolveCompleted, outcome: outcome.FromOperator(value)}, nil
+	return Finding{what: "succeeded", action: driver.ResolveCompleted, outcome: outcome.FromOperator(value), result: value}, nil
 }
 
 // FoundFailure says that the function failed. Duplicates get an *idem.ReplayedError with the text.
@@ -49,26 +60,47 @@ func FoundFailure(text string) Finding {
 // FoundNotRun says that the function had no effect. The next call runs it.
 func FoundNotRun() Finding { return Finding{what: "not run", action: driver.ResolveNotRun} }
 
-// Resolve records what an operator has found out about a key whose status is unknown. The outcome never
-// expires. The parameter shown is the record that the operator saw; only its Stored, Fence and Status
-// fields are used. If the record's state does not allow the change, Resolve returns [ErrNotFound],
-// [ErrChanged], [ErrRunning] or [ErrNotUnknown].
+// Resolve records what an operator has found out about a key without an outcome. The record never expires.
+// The parameter shown is the record that the operator saw; only its Stored, Fence and Status fields are used.
+// If the record does not allow the change, Resolve returns [ErrNotFound], [ErrChanged], [ErrRunning],
+// [ErrNotUnknown] or [ErrWrongKind].
 func (s *Store) Resolve(ctx context.Context, shown Record, f Finding, why Reason) error {
-	if shown.Status != Unknown {
+	if !shown.Status.Open() {
 		return fmt.Errorf("%w: this one is %s", ErrNotUnknown, shown.Status)
 	}
-	p := driver.ResolveParams{Action: f.action, Outcome: f.outcome, Retention: driver.RetainForever}
-	if f.action == driver.ResolveNotRun {
-		p.Retention = engine.StepRetention
+	return s.record(ctx, "resolve as ", shown, f, why)
+}
+
+// Correct is like [Store.Resolve], but also replaces an outcome. The key is never free in between.
+func (s *Store) Correct(ctx context.Context, shown Record, f Finding, why Reason) error {
+	if !shown.Status.Ended() {
+		return s.Resolve(ctx, shown, f, why)
 	}
-	return s.change(ctx, "resolve as "+f.what, shown, p, why)
+	return s.record(ctx, "correct to ", shown, f, why)
+}
+
+// Corrects reports whether the driver can give an outcome to records whose status is not unknown.
+func (s *Store) Corrects() bool { return s.driver.Capabilities().Features.Has(driver.FeatureCorrect) }
+
+func (s *Store) record(ctx context.Context, verb string, shown Record, f Finding, why Reason) error {
+	if shown.Status != Unknown && !s.Corrects() {
+		return fmt.Errorf("the driver %s can resolve only records whose status is unknown: %w", s.driver.Capabilities().Name, ErrUnsupported)
+	}
+	if err := s.Check(ctx, shown.Stored, f); err != nil {
+		return err
+	}
+	return s.change(ctx, verb+f.what, shown, driver.ResolveParams{Action: f.action, Outcome: f.outcome, Retention: driver.RetainForever}, why)
 }
 
 // Forget deletes a record, so that the next call runs the function as if the key were new. The parameter
 // shown has the same meaning as in [Store.Resolve]. If the record's state does not allow the deletion,
 // Forget returns [ErrNotFound], [ErrChanged] or [ErrRunning].
 func (s *Store) Forget(ctx context.Context, shown Record, why Reason) error {
-	return s.change(ctx, "forget", shown, driver.ResolveParams{Action: driver.ResolveForget}, why)
+	p := driver.ResolveParams{Action: driver.ResolveForget}
+	if shown.Status == Damaged && s.Corrects() {
+		p.Action = driver.ResolveDiscard
+	}
+	return s.change(ctx, "forget", shown, p, why)
 }
 
 // change changes the record if it still matches what the operator saw, and writes an audit entry.
@@ -87,6 +119,9 @@ func (s *Store) change(ctx context.Context, action string, shown Record, p drive
 	now, err := s.Show(ctx, shown.Stored)
 	if err == nil && (now.Fence != shown.Fence || now.Status != shown.Status) {
 		err = fmt.Errorf("%w: it was %s (fence %d), and is %s (fence %d) now", ErrChanged, shown.Status, shown.Fence, now.Status, now.Fence)
+	}
+	if s.Corrects() {
+		p.From = now.State
 	}
 	if err == nil {
 		err = resolve(ctx, r, p)
@@ -112,7 +147,7 @@ func resolve(ctx context.Context, r driver.Resolver, p driver.ResolveParams) err
 type Change struct {
 	Reason
 
-	Action string // "forget", "resolve as succeeded", "resolve as failed" or "resolve as not run"
+	Action string // for example "forget", "resolve as not run" or "correct to HTTP 201"
 	Record Record // as it was shown to the operator
 	Err    error  // why the change has failed; nil: it was made
 }

@@ -87,7 +87,7 @@ func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
 // store.
 func scan(ctx context.Context, l driver.Lister, after string, size int, see func([]driver.Record)) (next string, err error) {
 	for next = after; ; size -= scanSize {
-		res, err := l.List(ctx, driver.ListParams{After: next, Limit: scanSize})
+		res, err := l.List(ctx, driver.ListParams{After: next, Limit: scanSize, MaxOutcome: headSize})
 		if err != nil {
 			return "", err
 		}
@@ -103,7 +103,7 @@ func (page *Page) add(records []driver.Record, p *ListParams, last *place) {
 	for i := range records {
 		r := &records[i]
 		page.Scanned++
-		if p.Operation != "" && !isOf(r.Key.Scope, p.Operation) || isStep(r.Key.Scope) {
+		if p.Operation != "" && !isOf(r.Key.Scope, p.Operation) || isStep(r.Key) {
 			continue
 		}
 		if p.Key != "" && r.Key.ID != storedID(p.Key) {

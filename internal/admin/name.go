@@ -37,7 +37,7 @@ func storedID(key string) string {
 // nameOf returns the name of a stored key.
 func nameOf(k driver.Key) Name {
 	n := Name{Operation: k.Scope, Key: k.ID}
-	if parts, ok := splitScope(k.Scope); ok {
+	if parts, ok := identity.SplitParts(k.Scope); ok {
 		n.Operation, n.Scopes = parts[0], parts[1:]
 	}
 	return n
@@ -47,29 +47,35 @@ var hashAtEnd = regexp.MustCompile(`~[0-9a-f]{64}$`)
 
 func isShortened(s string) bool { return len(s) == driver.MaxKeyPart && hashAtEnd.MatchString(s) }
 
-// splitScope returns the parts that [identity.JoinScope] has joined. ok is false if the
-// scope is a key space without nested scopes, or if it was shortened.
-func splitScope(scope string) (parts []string, ok bool) {
-	for rest := scope; rest != ""; {
-		length, behind, found := strings.Cut(rest, ":")
-		n, err := strconv.Atoi(length)
-		if !found || err != nil || n < 0 || n >= len(behind) || behind[n] != ',' {
-			return nil, false
-		}
-		parts, rest = append(parts, behind[:n]), behind[n+1:]
-	}
-	return parts, len(parts) > 0
-}
+// generationPart matches a generation between the key and the path in the ID of a step.
+var generationPart = regexp.MustCompile(`,1\d:\d{15,},\d+:\d+:`)
 
-// isStep reports whether the scope belongs to a step. The last part of such a scope is empty.
-// Scopes of calls have no empty part.
-func isStep(scope string) bool {
-	parts, ok := splitScope(scope)
-	return ok && len(parts) > 1 && parts[len(parts)-1] == ""
+// isStep reports whether the key is that of a step. Its scope consists of the scope of the call and an
+// empty part. Scopes of calls have no empty part.
+func isStep(k driver.Key) bool {
+	if !isShortened(k.Scope) {
+		parts, ok := identity.SplitParts(k.Scope)
+		return ok && len(parts) > 1 && parts[len(parts)-1] == ""
+	}
+
+	// The empty part was cut off, which happens only after a first part of about the maximum length.
+	length, _, _ := strings.Cut(k.Scope, ":")
+	n, _ := strconv.Atoi(length)
+	nearlyFull := n+len("256:,0:,") >= driver.MaxKeyPart && n <= driver.MaxKeyPart
+	return nearlyFull && (isShortened(k.ID) || generationPart.MatchString(k.ID))
 }
 
 // isOf reports whether the scope belongs to the operation.
 func isOf(scope, operation string) bool {
 	return scope == operation && isShortened(operation) || scope == identity.JoinScope(operation) ||
 		strings.HasPrefix(scope, identity.AppendPart("", operation))
+}
+
+// operationOf returns the operation of a key, even if its scope was shortened after the operation.
+func operationOf(k driver.Key) string {
+	length, rest, _ := strings.Cut(k.Scope, ":")
+	if n, err := strconv.Atoi(length); err == nil && n > 0 && n < len(rest) && rest[n] == ',' {
+		return rest[:n]
+	}
+	return k.Scope
 }

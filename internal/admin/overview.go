@@ -8,20 +8,21 @@ import (
 
 // Overview holds the records of a store that an operator looks at first.
 type Overview struct {
-	Urgent  []Record // unknown ones, then stuck, unfinished and damaged ones; the oldest first
-	Running []Record // the oldest first
-	Scanned int      // how many records were read
-	Partial bool     // the store has more records, so there may be older ones
+	Counts  map[string]map[Status]int // by operation, of the records that were read
+	Urgent  []Record                  // unknown ones, then stuck, unfinished and damaged ones; the oldest first
+	Running []Record                  // the oldest first
+	Scanned int                       // how many records were read
+	Partial bool                      // the store has more records, so there may be older ones
 }
 
-// Overview returns the records that are unknown, stuck, unfinished, damaged or running, without their outcomes.
+// Overview counts the records, and returns those that are unknown, stuck, unfinished, damaged or running.
 // The parameter size is roughly how many records it reads; [ScanAll] reads them all.
 func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 	l, err := ability[driver.Lister](s, "list")
 	if err != nil {
 		return Overview{}, err
 	}
-	var o Overview
+	o := Overview{Counts: make(map[string]map[Status]int)}
 	next, err := scan(ctx, l, "", size, o.add)
 	if err != nil {
 		return Overview{}, err
@@ -34,10 +35,17 @@ func (o *Overview) add(records []driver.Record) {
 	o.Scanned += len(records)
 	for i := range records {
 		r := &records[i]
-		if r.State == driver.StateCompleted || isStep(r.Key.Scope) {
+		if isStep(r.Key) {
 			continue
 		}
-		switch found := newRecord(r); found.Status {
+		found := newRecord(r)
+		operation := operationOf(r.Key)
+		if o.Counts[operation] == nil {
+			o.Counts[operation] = make(map[Status]int)
+		}
+		o.Counts[operation][found.Status]++
+
+		switch found.Status {
 		case Unknown, Stuck, Unfinished, Damaged:
 			o.Urgent = append(o.Urgent, found)
 		case Running:

@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf16"
 )
 
 // Printable returns s with escape sequences instead of the characters that cannot be seen, such as those that
@@ -27,3 +29,27 @@ func Printable(s string) string {
 }
 
 func isHidden(r rune) bool { return !unicode.IsPrint(r) }
+
+// PrintableLines is like [Printable], but keeps line breaks.
+func PrintableLines(text string) string {
+	all := strings.Split(text, "\n")
+	for i, line := range all {
+		all[i] = Printable(strings.TrimSuffix(line, "\r"))
+	}
+	return strings.Join(all, "\n")
+}
+
+// PrintableJSON is like [PrintableLines] for JSON. It uses the escape sequences of JSON, so the value stays the same.
+func PrintableJSON(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if r == '\n' || !isHidden(r) {
+			b.WriteRune(r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			fmt.Fprintf(&b, `\u%04x`, unit)
+		}
+	}
+	return b.String()
+}

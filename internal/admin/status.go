@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/idem-go/idem/driver"
@@ -18,7 +19,7 @@ const (
 	Damaged    Status = "damaged"    // the record cannot be read
 	Running    Status = "running"    // a call has the lease
 	Succeeded  Status = "succeeded"  // duplicates get the result
-	Failed     Status = "failed"     // duplicates get the failure
+	Failed     Status = "failed"     // duplicates get the failure, or a response that reports one
 	Completed  Status = "completed"  // the function has ended, but its outcome is encrypted or cannot be read
 	Expired    Status = "expired"    // the function has ended, and its outcome has expired
 	Released   Status = "released"   // the function has ended without an outcome; the next call runs it again
@@ -49,22 +50,42 @@ func statusOf(r *driver.Record) Status {
 	case driver.StateReleased:
 		return Released
 	case driver.StateCompleted:
-		return statusOfOutcome(r.Outcome)
+		return statusOfOutcome(r)
 	default:
 		return Damaged
 	}
 }
 
-func statusOfOutcome(stored []byte) Status {
-	o, err := parseOutcome(stored)
+// headSize is how many bytes of an outcome a list reads.
+const headSize = 1024
+
+// parseHead parses an outcome that a list may have cut off. Then the checksum cannot be verified.
+func parseHead(stored []byte) (envelope.Outcome, error) {
+	if len(stored) != headSize {
+		return parseOutcome(stored)
+	}
+	if bytes.HasPrefix(stored, []byte{envelope.Format, 0, byte(envelope.Failure)}) { // its text may be cut off too
+		return envelope.Outcome{Kind: envelope.Failure}, nil
+	}
+	return envelope.Parse(stored)
+}
+
+func statusOfOutcome(r *driver.Record) Status {
+	o, err := parseHead(r.Outcome)
 	switch {
 	case err != nil, o.Transforms != nil:
 		return Completed
 	case o.Kind == envelope.Failure:
 		return Failed
 	}
-	return Succeeded
+	return statusOfAnswer(r, &o)
 }
+
+// Open reports whether a key with this status has no outcome, and no call is running it.
+func (s Status) Open() bool { return s == Unknown || s == Stuck || s == Unfinished || s == Released }
+
+// Ended reports whether a key with this status has an outcome, or had one.
+func (s Status) Ended() bool { return s == Succeeded || s == Failed || s == Completed || s == Expired }
 
 // rank returns the place of the status in a list: unknown records come first, then stuck,
 // unfinished and damaged ones, then running ones, then all others.

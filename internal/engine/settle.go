@@ -72,7 +72,7 @@ func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams,
 			s.Outcome = c.Task.Encode(c.Key, end.failure, false)
 		}
 		if s.Outcome != nil {
-			s.To, s.Retention = driver.StateCompleted, cmp.Or(end.retention, c.Settings.retention(end.failure != nil))
+			s.To, s.Retention = driver.StateCompleted, cmp.Or(end.retention, c.Settings.RetentionOf(end.failure))
 			s.Tombstone = c.Settings.Tombstone
 		}
 		if e.keepsSteps {
@@ -127,9 +127,9 @@ func (e *Engine) uncounted(ran bool) bool {
 	return !ran && e.caps.Features.Has(driver.FeatureNotBegun)
 }
 
-// retention returns how long an outcome is kept.
-func (s *Settings) retention(failure bool) time.Duration {
-	if failure && s.FailureRetention > 0 {
+// RetentionOf returns how long a failure is kept, or a result if failure is nil.
+func (s *Settings) RetentionOf(failure error) time.Duration {
+	if failure != nil && s.FailureRetention > 0 {
 		return s.FailureRetention
 	}
 	return s.Retention

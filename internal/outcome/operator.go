@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"reflect"
 
 	"github.com/idem-go/idem/internal/outcome/envelope"
 )
@@ -31,11 +32,20 @@ func IsFromOperator(o *envelope.Outcome) bool {
 // DecodeFromOperator decodes a result that an operator has recorded into v, a pointer. It
 // returns an error if the result has a field that the type of v does not have, because the
 // operator may have misspelt it. If v points to an empty struct, as in a call of idem.Do,
-// any result is accepted.
+// any result is accepted. The result has the form of encoding/json, or the form in which
+// operators are shown results.
 func DecodeFromOperator(result []byte, v any) error {
 	if _, none := v.(*struct{}); none {
 		return nil
 	}
+	err := decodeStrictly(result, v)
+	if err != nil && decodeShown(result, reflect.ValueOf(v).Elem()) {
+		return nil
+	}
+	return err
+}
+
+func decodeStrictly(result []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(result))
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {

@@ -150,10 +150,13 @@ func (m *middleware) run(w http.ResponseWriter, r *http.Request, key string, opt
 		panic(http.ErrAbortHandler) // the client has only a part of the response
 	case x != nil && answered:
 		x.rec.finish()
-	case err != nil:
+	case err != nil && !m.rendersStored(err):
 		m.fail(w, r, err)
 	case m.authorize != nil && m.authorize(r) != nil:
 		m.refuse(w, r, &refusal{status: http.StatusForbidden, code: "forbidden"})
+	case err != nil:
+		w.Header().Set(m.replayed, "true")
+		m.renderer(w, r, err)
 	default:
 		m.replay(w, r, stored)
 	}

@@ -61,6 +61,10 @@ func (c *config) replay(w http.ResponseWriter, r *http.Request, res Response) {
 		c.refuse(w, r, &refusal{status: http.StatusConflict, code: "response_omitted"})
 		return
 	}
+	if res.Status > maxStatus { // it was recorded by hand
+		c.refuse(w, r, &refusal{status: http.StatusInternalServerError, code: "response_unreadable"})
+		return
+	}
 	if c.beforeReplay != nil {
 		adapted := Response{Status: res.Status, Header: http.Header{}, Body: slices.Clone(res.Body), Omitted: res.Omitted}
 		maps.Copy(adapted.Header, res.Header.Clone())

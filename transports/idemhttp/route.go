@@ -20,7 +20,7 @@ func KeyOptions(method, path, principal string) []idem.KeyOption {
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
-	return append(opts, firstFormatRoute{method: method, paths: []string{path}})
+	return append(opts, idem.WithOutcomeAdapter(checkOutcome), firstFormatRoute{method: method, paths: []string{path}})
 }
 
 func scopeOf(method, path string) string { return method + " " + path }

@@ -52,6 +52,9 @@ func AddTool[In, Out any](
 	if err != nil {
 		return configError("the tool %q: %v", tool.Name, err)
 	}
+	if err := idem.AdaptOutcomes(op, tool.Name, adaptOutcome[Out]); err != nil {
+		return err
+	}
 	p := &protected{config: c, name: tool.Name, op: op, keyDescription: keyDescription}
 	mcp.AddTool(server, listed, func(ctx context.Context, req *mcp.CallToolRequest, in In) (*mcp.CallToolResult, any, error) {
 		return p.call(ctx, req, in, func(ctx context.Context) answer { return newAnswer(fn(ctx, req, in)) }).values()
@@ -62,8 +65,9 @@ func AddTool[In, Out any](
 // KeyOptions returns the options to pass to [idem.Operation.Inspect], Resolve or Forget to select
 // the record of a tool call. principal is what the function of [WithPrincipal] returned. Without
 // that option it is the user's ID, or "" if there is none. With [WithoutPrincipal] it is "".
+// [idem.Succeeded] takes the output of the tool, or an [*mcp.CallToolResult].
 func KeyOptions(tool, principal string) []idem.KeyOption {
-	opts := []idem.KeyOption{idem.WithScope(tool)}
+	opts := []idem.KeyOption{idem.WithScope(tool), idem.WithOutcomeAdapter(adaptOutcome[any])}
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}

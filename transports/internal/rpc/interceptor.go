@@ -71,6 +71,9 @@ func New[Req, Res any](
 	if err := i.setScopes(); err != nil {
 		return nil, ConfigError(pkg, err)
 	}
+	if err := i.adaptOutcomes(); err != nil {
+		return nil, ConfigError(pkg, err)
+	}
 	if c.Principal == nil && !c.SharedKeys {
 		c.Logger.Warn(pkg + ": no principal is configured, so all clients share their keys: a client that guesses the key of another one " +
 			"gets its answer; use WithPrincipal, or WithoutPrincipal if clients may share keys")
@@ -82,9 +85,7 @@ func New[Req, Res any](
 func (c *Config[Req]) method(name string, op *idem.Operation) (method, error) {
 	streams, found := c.Undescribed[name]
 	m := method{operation: op, scope: name}
-	full := strings.ReplaceAll(strings.TrimPrefix(name, "/"), "/", ".")
-	d, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(full)) // nil if there is none
-	if d, ok := d.(protoreflect.MethodDescriptor); ok && name == MethodName(d) {
+	if d := findMethod(name); d != nil {
 		streams, found, m.response = d.IsStreamingClient() || d.IsStreamingServer(), true, d.Output().FullName()
 	}
 	switch {
@@ -100,6 +101,16 @@ func (c *Config[Req]) method(name string, op *idem.Operation) (method, error) {
 	var err error
 	m.operation, err = handler.Prepare[Response](op)
 	return m, err
+}
+
+// findMethod returns the method with this name, or nil if no imported proto file has it.
+func findMethod(name string) protoreflect.MethodDescriptor {
+	full := strings.ReplaceAll(strings.TrimPrefix(name, "/"), "/", ".")
+	d, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(full)) // nil if there is none
+	if d, ok := d.(protoreflect.MethodDescriptor); ok && name == MethodName(d) {
+		return d
+	}
+	return nil
 }
 
 // MethodName returns the name of a method as gRPC and Connect write it.

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/idem-go/idem/internal/admin"
+)
+
+func resolveCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "resolve KEY",
+		Short: "Record or correct the outcome of a key",
+		Long: `resolve records what you have found out about a key whose outcome is unknown, or ends an unfinished call. Duplicates
+then get this outcome, which is kept for ever. With --replace, it corrects an outcome.
+
+For a request behind idemhttp or idem serve, give the response with --http-status, --http-header and --http-body, also if
+it reports a failure.
+
+For any other key, write the result as idem show prints one, or as encoding/json would (protojson for gRPC and Connect).
+For a function that returns no result, write null. If a program cannot read the result, its calls return
+idem.ErrUnreadable until you replace it. The function does not run again.
+
+` + findHelp,
+		Example: `  idem resolve pay-42 --http-status 201 --http-body '{"id":"ch_7"}' --why "found in the bank's list"
+  idem resolve pay-42 --succeeded '{"id":"ch_7","cents":500}' --why "found in the bank's list"
+  idem resolve pay-42 --not-run --why "the bank does not know it"
+  idem resolve pay-42 --replace --failed "card declined" --why "ticket 7"`,
+		Args: takesKey,
+	}
+	found := addFindingFlags(cmd)
+	replace := cmd.Flags().Bool("replace", false, "replace the outcome that the key has; with --yes, this needs --fence")
+	unchecked := cmd.Flags().Bool("no-check", false, "do not check whether the key is that of an HTTP request")
+	f := addChangeFlags(cmd)
+
+	withStore(cmd, &f.audit, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+		finding, question, err := found.finding(cmd)
+		if err != nil {
+			return err
+		}
+		if *unchecked {
+			finding = finding.Unchecked()
+		}
+		if *replace && f.yes && f.fence == 0 {
+			return errors.New("--replace with --yes needs --fence, which idem show prints, so that only the outcome that you saw is replaced")
+		}
+
+		record := s.Resolve
+		if *replace {
+			record = s.Correct
+			question = "This replaces the outcome above. " + question
+		}
+		return f.change(cmd, s, args[0], question, func(r admin.Record) error {
+			return withAdvice(record(cmd.Context(), r, finding, f.reason), &r)
+		})
+	})
+	return cmd
+}
+
+// withAdvice adds the flags that help to an error of resolving r.
+func withAdvice(err error, r *admin.Record) error {
+	switch {
+	case errors.Is(err, admin.ErrNotUnknown) && r.Status.Ended():
+		return fmt.Errorf("%w; to correct it, add --replace --fence %d", err, r.Fence)
+	case errors.Is(err, admin.ErrWrongKind):
+		return fmt.Errorf("%w; use --http-status for a request, and --succeeded for a function", err)
+	}
+	return err
+}
+
+// findingFlags are the flags that say what happened.
+type findingFlags struct {
+	succeeded string
+	failed    string
+	notRun    bool
+
+	status   int
+	headers  []string
+	body     string
+	bodyFile string
+}
+
+func addFindingFlags(cmd *cobra.Command) *findingFlags {
+	f := new(findingFlags)
+	flags := cmd.Flags()
+	flags.StringVar(&f.succeeded, "succeeded", "", "the function succeeded with this result, in JSON")
+	flags.StringVar(&f.failed, "failed", "", "the function failed with this text")
+	flags.BoolVar(&f.notRun, "not-run", false, "the function had no effect; the next call runs it")
+	flags.IntVar(&f.status, "http-status", 0, "the HTTP request has a response with this status")
+	flags.StringArrayVar(&f.headers, "http-header", nil, `a header of that response, as "Name: value"; give the flag again for more`)
+	flags.StringVar(&f.body, "http-body", "", "the body of that response")
+	flags.StringVar(&f.bodyFile, "http-body-file", "", "a file with the body of that response")
+
+	cmd.MarkFlagsOneRequired("succeeded", "failed", "not-run", "http-status")
+	cmd.MarkFlagsMutuallyExclusive("succeeded", "failed", "not-run", "http-status")
+	cmd.MarkFlagsMutuallyExclusive("http-body", "http-body-file")
+	return f
+}
+
+// finding returns what the flags say, and the question that confirms it.
+func (f *findingFlags) finding(cmd *cobra.Command) (finding admin.Finding, question string, err error) {
+	switch given := cmd.Flags().Changed; {
+	case given("http-status"):
+		return f.response()
+	case given("http-header"), given("http-body"), given("http-body-file"):
+		return finding, "", errors.New("the headers and the body of a response need --http-status")
+	case given("succeeded"):
+		if finding, err = admin.FoundSuccess([]byte(f.succeeded)); err != nil {
+			return finding, "", fmt.Errorf("--succeeded: %w", err)
+		}
+		return finding, "Record that the function succeeded with " + admin.Printable(f.succeeded) + "?", nil
+	case given("failed") && f.failed == "":
+		return finding, "", errors.New("--failed: write the text that callers get")
+	case given("failed"):
+		return admin.FoundFailure(f.failed), fmt.Sprintf("Record that the function failed with %q?", f.failed), nil
+	case !f.notRun:
+		return finding, "", errors.New("--not-run=false is not allowed: use --not-run, --succeeded or --failed")
+	}
+	return admin.FoundNotRun(), "Let the next call run the function?", nil
+}
+
+func (f *findingFlags) response() (finding admin.Finding, question string, err error) {
+	body := []byte(f.body)
+	if f.bodyFile != "" {
+		if body, err = os.ReadFile(f.bodyFile); err != nil {
+			return finding, "", fmt.Errorf("--http-body-file: %w", err)
+		}
+	}
+	finding, err = admin.FoundResponse(f.status, f.headers, body)
+	return finding, fmt.Sprintf("Record a response with the status %d and the body %.200q?", f.status, body), err
+}

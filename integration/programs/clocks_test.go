@@ -1,0 +1,134 @@
+package programs
+
+import (
+	"context"
+	"crypto/sha1"
+	"database/sql"
+	sqldriver "database/sql/driver"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/rueidis"
+
+	"github.com/idem-go/idem/driver"
+	idemredis "github.com/idem-go/idem/drivers/redis"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// jumpFunc moves the clock of a store ahead. It returns the driver to use from then on.
+type jumpFunc func(time.Duration) driver.Driver
+
+// newJumpingStore opens an empty store. A server's clock cannot be set, so the statements and scripts that read it are
+// rewritten. The memory store needs a bubble of package synctest.
+func newJumpingStore(t *testing.T, name testenv.Name) jumpFunc {
+	t.Helper()
+	if name == stores.InMemory {
+		memory := stores.Memory(t)
+		return func(d time.Duration) driver.Driver {
+			time.Sleep(d)
+			return memory
+		}
+	}
+
+	place := stores.NewPlace(t, name)
+	opened := place.Open(t)
+	var seconds int64
+	closePool := func() {}
+	t.Cleanup(func() { closePool() })
+	return func(d time.Duration) driver.Driver {
+		seconds += int64(d / time.Second)
+		if opened.DB == nil {
+			store, err := idemredis.NewWithClient(&redisAhead{client: opened.Redis, rewrite: clockAhead(seconds)}, idemredis.WithPrefix(place.Table+":"))
+			testenv.Must(t, err)
+			return store
+		}
+
+		closePool()
+		db := sql.OpenDB(sqlAhead{opened.DB.Driver(), place.DSN, clockAhead(seconds)})
+		db.SetMaxOpenConns(8)
+		db.SetMaxIdleConns(8)
+		closePool = func() { _ = db.Close() }
+		store, err := idemsql.New(t.Context(), db, idemsql.WithTable(place.Table))
+		testenv.Must(t, err)
+		return store
+	}
+}
+
+func clockAhead(seconds int64) *strings.Replacer {
+	var pairs []string
+	for clock, format := range map[string]string{
+		"clock_timestamp()":     "(%s + interval '%d seconds')",
+		"statement_timestamp()": "(%s + interval '%d seconds')",
+		"UTC_TIMESTAMP(6)":      "(%s + INTERVAL %d SECOND)",
+		"unixepoch('subsec')":   "(%s + %d)",
+		"clock[1]":              "(%s + %d)",
+	} {
+		pairs = append(pairs, clock, fmt.Sprintf(format, clock, seconds))
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+// sqlAhead makes connections that rewrite their statements.
+type sqlAhead struct {
+	driver  sqldriver.Driver
+	dsn     string
+	rewrite *strings.Replacer
+}
+
+func (s sqlAhead) Driver() sqldriver.Driver { return s.driver }
+
+func (s sqlAhead) Connect(context.Context) (sqldriver.Conn, error) {
+	conn, err := s.driver.Open(s.dsn)
+	return connAhead{conn, s.rewrite}, err
+}
+
+type connAhead struct {
+	sqldriver.Conn
+
+	rewrite *strings.Replacer
+}
+
+func (c connAhead) Prepare(query string) (sqldriver.Stmt, error) {
+	return c.Conn.Prepare(c.rewrite.Replace(query))
+}
+
+// redisAhead is a client that rewrites its scripts. It has only the method Do.
+type redisAhead struct {
+	idemredis.Client
+
+	client  rueidis.Client
+	rewrite *strings.Replacer
+	names   sync.Map // from the SHA-1 of a script to that of the rewritten one
+}
+
+func (r *redisAhead) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+	replies := make([]idemredis.Reply, len(commands))
+	for i, c := range commands {
+		replies[i].Value, replies[i].Err = r.do(ctx, slices.Clone(c))
+	}
+	return replies
+}
+
+func (r *redisAhead) do(ctx context.Context, c idemredis.Command) (any, error) {
+	nameOf := func(script string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(script))) }
+	switch c[0] {
+	case "EVAL":
+		rewritten := r.rewrite.Replace(c[1])
+		r.names.Store(nameOf(c[1]), nameOf(rewritten))
+		c[1] = rewritten
+	case "EVALSHA":
+		name, ok := r.names.Load(c[1])
+		if !ok {
+			return nil, errors.New("NOSCRIPT send the text")
+		}
+		c[1] = name.(string)
+	}
+	return r.client.Do(ctx, r.client.B().Arbitrary(c...).Build()).ToAny()
+}

@@ -1,0 +1,190 @@
+package programs
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+)
+
+// order is the input of a payment.
+type order struct {
+	ID    string
+	Cents int
+}
+
+// payment is a recovery program: one key with two steps, and what clients and operators do with it in each round.
+type payment struct {
+	id     string
+	setup  int // an index of setups
+	random *rand.Rand
+
+	mu      sync.Mutex
+	story   []string
+	broken  string // the first rule that was broken
+	trouble verb   // how runs end in this round; empty: they succeed
+	after   int    // how many steps they finish before that
+	dead    bool   // the store gets no end of the current run
+	runs    int
+	effects [2][]int // the amounts of the runs of each step
+
+	givenUp   bool // Resume has said so
+	reopened  bool // an operator has removed an outcome, and the input with it
+	corrected bool // an operator has recorded correctedResult
+}
+
+const correctedResult = -1
+
+var stepNames = [...]string{"charge", "order"}
+
+func (p *payment) notef(format string, args ...any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.story = append(p.story, fmt.Sprintf(format, args...))
+}
+
+func (p *payment) breaks(rule string) {
+	if p.broken == "" {
+		p.broken = rule
+	}
+}
+
+func (p *payment) String() string {
+	return fmt.Sprintf("%s, %+v:\n  %s", p.id, setups[p.setup], strings.Join(p.story, "\n  "))
+}
+
+// run is the function of the payment.
+func (p *payment) run(ctx context.Context, o order) (int, error) {
+	attempt, _ := idem.FromContext(ctx)
+	p.notef("  attempt %d runs with %d cents", attempt.Number(), o.Cents)
+	p.mu.Lock()
+	p.runs++
+	if attempt.Number() > p.runs {
+		p.breaks("a claim that ran nothing counts as an attempt")
+	}
+	p.mu.Unlock()
+
+	for i, name := range stepNames {
+		if err := p.meetTrouble(i); err != nil {
+			return 0, err
+		}
+		_, err := idem.Step(ctx, name, func(context.Context) (int, error) {
+			p.notef("    %s", name)
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.effects[i] = append(p.effects[i], o.Cents)
+			return o.Cents, nil
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return o.Cents, p.meetTrouble(len(stepNames))
+}
+
+func (p *payment) meetTrouble(finished int) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.trouble == "" || finished != p.after:
+		return nil
+	case p.trouble == fail:
+		return errDeclined
+	}
+	p.dead = p.trouble == die
+	return errTimeout
+}
+
+// hasDied reports, once, that the process of the current run has died.
+func (p *payment) hasDied() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	dead := p.dead
+	p.dead = false
+	return dead
+}
+
+// playRound draws the trouble of the round, and what somebody does.
+func (p *payment) playRound(ctx context.Context, s *service, first bool) {
+	p.trouble = []verb{timeout, timeout, timeout, die, die, fail, ""}[p.random.IntN(7)]
+	p.after = []int{0, 1, 1, 2}[p.random.IntN(4)]
+	p.notef("runs end with %q after %d steps", p.trouble, p.after)
+
+	switch n := p.random.IntN(10); {
+	case first, n < 3:
+		p.call(ctx, s, 500)
+	case n < 5 && (!p.reopened || !setups[p.setup].resumable):
+		p.call(ctx, s, 90_000)
+	case n < 7:
+		ctx, leave := context.WithCancel(ctx)
+		defer leave()
+		client := &leavingClient{leave: leave, claims: 1 + p.random.IntN(2), arrives: p.random.IntN(2) == 0}
+		p.notef("the next client leaves during claim %d, which arrives: %v", client.claims, client.arrives)
+		p.call(context.WithValue(ctx, leavingKey{}, client), s, 500)
+	case n < 9:
+		p.resolveAsNotRun(ctx, s)
+	default:
+		p.correct(ctx, s)
+	}
+}
+
+func (p *payment) call(ctx context.Context, s *service, cents int) {
+	if p.reopened && setups[p.setup].resumable && len(p.effects[0]) > 0 {
+		cents = p.effects[0][0] // without an input or a fingerprint, idem cannot compare requests
+	}
+	got, err := s.pay(ctx, order{p.id, cents})
+	p.notef("a call with %d cents returned %d, %v", cents, got, err)
+	if p.corrected && err == nil && got != correctedResult {
+		p.breaks("a caller did not get the corrected result")
+	}
+}
+
+func (p *payment) resolveAsNotRun(ctx context.Context, s *service) {
+	err := s.Resolve(ctx, p.id, idem.NotRun(), payScope)
+	p.notef("resolving as not run returned %v", err)
+	p.givenUp = p.givenUp && err != nil
+}
+
+// correct records a wrong result if it can, and then replaces the outcome.
+func (p *payment) correct(ctx context.Context, s *service) {
+	_ = s.Resolve(ctx, p.id, idem.Succeeded(0), payScope)
+	seen, _, _ := s.Inspect(ctx, p.id, payScope)
+	if seen.State != driver.StateCompleted {
+		return
+	}
+
+	p.corrected = p.random.IntN(2) == 0
+	right := idem.Succeeded(correctedResult)
+	if !p.corrected {
+		right = idem.NotRun()
+		p.reopened = true
+	}
+	err := s.Correct(ctx, p.id, right, payScope, idem.IfUnchanged(seen))
+	p.notef("correcting (to a result: %v) returned %v", p.corrected, err)
+	if err != nil {
+		p.breaks("an outcome could not be corrected")
+	}
+}
+
+// check returns the rules that the payment has broken.
+func (p *payment) check(ctx context.Context, s *service) (broken []string) {
+	charges, orders := p.effects[0], p.effects[1]
+	record, _, _ := s.Inspect(ctx, p.id, payScope)
+	mustEnd := setups[p.setup].resumable && len(charges) > 0 && !p.reopened
+
+	for rule, isBroken := range map[string]bool{
+		p.broken:                            p.broken != "",
+		"a finished step ran again":         len(charges) > 1 || len(orders) > 1,
+		"the steps had different inputs":    len(charges) == 1 && len(orders) == 1 && charges[0] != orders[0],
+		"Resume has lost a charged payment": mustEnd && record.State != driver.StateCompleted,
+	} {
+		if isBroken {
+			broken = append(broken, rule)
+		}
+	}
+	return broken
+}

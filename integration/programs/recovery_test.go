@@ -1,0 +1,266 @@
+package programs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+const (
+	day        = 24 * time.Hour
+	rounds     = 5
+	cohortSize = 250 // how many payments share a store, and so its clock
+)
+
+// setups are the operations of payments. Those that cannot be resumed have fingerprints instead.
+var setups = [...]struct {
+	guarantee                    idem.Guarantee
+	resumable, reconciles, holds bool
+}{
+	{guarantee: idem.AtLeastOnce},
+	{guarantee: idem.AtMostOnce},
+	{guarantee: idem.AtMostOnce, reconciles: true},
+	{guarantee: idem.AtLeastOnce, resumable: true},
+	{guarantee: idem.AtMostOnce, resumable: true, reconciles: true},
+	{guarantee: idem.AtLeastOnce, resumable: true, reconciles: true, holds: true},
+}
+
+var payScope = idem.WithScope("pay")
+
+func TestRecoveryPrograms(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		seed := cmp.Or(*seedFlag, 1)
+		for left := cmp.Or(*countFlag, testenv.Size(120, 2_000)); left > 0 && !t.Failed(); left -= cohortSize {
+			play := func(t *testing.T) {
+				t.Helper()
+				newCohort(t, name, seed, min(left, cohortSize)).play(seed)
+			}
+			if name == stores.InMemory {
+				synctest.Test(t, play)
+			} else {
+				t.Run(fmt.Sprint("seed ", seed), play)
+			}
+			seed++
+		}
+	})
+}
+
+// cohort is a group of payments that go through the same rounds. Between two rounds, minutes or days pass.
+type cohort struct {
+	t        *testing.T
+	jump     jumpFunc
+	payments map[string]*payment
+	services [len(setups)]*service
+}
+
+// service is an operation with its wrapped function.
+type service struct {
+	*idem.Operation
+
+	pay func(context.Context, order) (int, error)
+}
+
+func newCohort(t *testing.T, name testenv.Name, seed uint64, size int) *cohort {
+	t.Helper()
+	c := &cohort{t: t, jump: newJumpingStore(t, name), payments: map[string]*payment{}}
+	for i := range size {
+		p := &payment{id: fmt.Sprint("order-", i), setup: i % len(setups), random: rand.New(rand.NewPCG(seed, uint64(i)+1))}
+		c.payments[p.id] = p
+	}
+	return c
+}
+
+func (c *cohort) play(seed uint64) {
+	ctx := c.t.Context()
+	random := rand.New(rand.NewPCG(seed, 0))
+	pauses := [rounds]time.Duration{20 * time.Minute, 2 * time.Hour, 2 * time.Hour, 23 * time.Hour, 3 * day}
+
+	c.pass(0)
+	for round, pause := range random.Perm(rounds) {
+		c.each(func(p *payment, s *service) { p.playRound(ctx, s, round == 0) })
+		c.pass(pauses[pause])
+		if random.IntN(3) == 0 {
+			c.resume()
+		}
+	}
+
+	// The trouble ends, and an operator acts on the alerts.
+	c.each(func(p *payment, _ *service) { p.trouble = "" })
+	c.pass(2 * time.Hour)
+	c.resume()
+	c.each(func(p *payment, s *service) {
+		if p.givenUp {
+			p.resolveAsNotRun(ctx, s)
+		}
+	})
+	c.resume()
+
+	var reported sync.Map
+	c.each(func(p *payment, s *service) {
+		for _, rule := range p.check(ctx, s) {
+			if _, again := reported.LoadOrStore(rule, true); !again {
+				c.t.Errorf("%s\nseed %d, %v", rule, seed, p)
+			}
+		}
+	})
+}
+
+// each calls f for all payments, and waits for what continues in the background.
+func (c *cohort) each(f func(*payment, *service)) {
+	var all sync.WaitGroup
+	for i, s := range c.services {
+		all.Go(func() {
+			for _, p := range c.payments {
+				if p.setup == i {
+					f(p, s)
+				}
+			}
+			_ = s.Drain(c.t.Context()) // it fails only when the test has ended
+		})
+	}
+	all.Wait()
+}
+
+// pass lets time pass, purges the store, and starts new processes.
+func (c *cohort) pass(d time.Duration) {
+	store := c.jump(d)
+	if purger, ok := driver.As[driver.Purger](store); ok {
+		_, err := purger.Purge(c.t.Context(), driver.PurgeParams{Limit: 10 * cohortSize})
+		testenv.Must(c.t, err)
+	}
+	for i := range setups {
+		c.services[i] = c.newService(i, &unreliable{store, c.payments})
+	}
+	c.each(func(p *payment, _ *service) { p.notef("%v pass", d) })
+}
+
+func (c *cohort) newService(i int, store driver.Driver) *service {
+	setup := setups[i]
+	opts := []idem.OperationOption{
+		idem.WithLeaseTTL(10 * time.Minute), idem.WithMaxLease(10 * time.Minute), idem.WithRetention(30 * day),
+		idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
+			if p := c.payments[n.Info.Key]; n.Kind == idem.NoticeNotResumed {
+				p.notef("Resume gives up: %v", n.Err)
+				p.givenUp = true
+			}
+		}}),
+	}
+	if setup.reconciles {
+		opts = append(opts, idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.NotRun(), nil }))
+	}
+	if setup.holds {
+		opts = append(opts, idem.WithFailurePolicy(idem.PolicyHold))
+	}
+	op := stores.Operation(c.t, idem.Alias(fmt.Sprint("payments-", i)), store, setup.guarantee, opts...)
+
+	protection := idem.WithInputFingerprint()
+	if setup.resumable {
+		protection = idem.Resumable()
+	}
+	run := func(ctx context.Context, o order) (int, error) { return c.payments[o.ID].run(ctx, o) }
+	pay, err := idem.Wrap(op, "pay", idem.KeyOf(func(o order) string { return o.ID }), run, protection)
+	testenv.Must(c.t, err)
+	return &service{op, pay}
+}
+
+// resume runs Resume until it has seen all keys that are due.
+func (c *cohort) resume() {
+	var all sync.WaitGroup
+	for i, s := range c.services {
+		if setups[i].resumable {
+			ctx, stop := context.WithCancel(c.t.Context())
+			all.Go(func() {
+				defer stop()
+				if err := s.Resume(context.WithValue(ctx, stopKey{}, stop)); err != nil {
+					c.t.Error(err)
+				}
+			})
+		}
+	}
+	all.Wait()
+}
+
+type (
+	stopKey    struct{} // the value ends Resume
+	leavingKey struct{} // the value is a *leavingClient
+)
+
+// leavingClient cancels its call during one of the claims of its key.
+type leavingClient struct {
+	leave   context.CancelFunc
+	claims  int  // counts down to that claim
+	arrives bool // the store gets the claim
+}
+
+// unreliable is the store as processes that die and clients that leave use it.
+type unreliable struct {
+	driver.Driver
+
+	payments map[string]*payment
+}
+
+func (u *unreliable) Unwrap() driver.Driver { return u.Driver }
+
+// Capabilities makes the engine wait for each request, so that none arrives in a later round.
+func (u *unreliable) Capabilities() driver.Capabilities {
+	caps := u.Driver.Capabilities()
+	caps.ObeysContext = true
+	return caps
+}
+
+func (u *unreliable) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	ctx = context.WithoutCancel(ctx)
+	client, ok := ctx.Value(leavingKey{}).(*leavingClient)
+	if !ok || u.payments[p.Key.ID] == nil {
+		return u.Driver.Claim(ctx, p)
+	}
+	client.claims--
+	if client.claims != 0 {
+		return u.Driver.Claim(ctx, p)
+	}
+
+	if client.arrives {
+		_, _ = u.Driver.Claim(ctx, p)
+	}
+	client.leave()
+	return driver.ClaimResult{}, context.Canceled
+}
+
+func (u *unreliable) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+	if of := u.payments[p.Key.ID]; of != nil && of.hasDied() {
+		return driver.CompleteResult{}, driver.ErrLost
+	}
+	return u.Driver.Complete(context.WithoutCancel(ctx), p)
+}
+
+func (u *unreliable) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
+	if of := u.payments[p.Key.ID]; of != nil && of.hasDied() {
+		return driver.ReleaseResult{}, driver.ErrLost
+	}
+	return u.Driver.Release(context.WithoutCancel(ctx), p)
+}
+
+// Unfinished ends Resume when no key is due.
+func (u *unreliable) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
+	res, err := u.Driver.(driver.Resumer).Unfinished(ctx, p)
+	if err == nil && len(res.Keys) == 0 {
+		ctx.Value(stopKey{}).(context.CancelFunc)()
+	}
+	return res, err
+}
+
+func (u *unreliable) Postpone(ctx context.Context, p driver.PostponeParams) (driver.PostponeResult, error) {
+	return u.Driver.(driver.Resumer).Postpone(ctx, p)
+}

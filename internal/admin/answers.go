@@ -1,0 +1,90 @@
+package admin
+
+import (
+	"bytes"
+	"regexp"
+	"strconv"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/outcome/envelope"
+)
+
+// The stored names of the types in which the transports keep the answers of handlers.
+const (
+	httpType = "github.com/idem-go/idem/transports/idemhttp.Response"
+	rpcType  = "github.com/idem-go/idem/transports/internal/rpc.Response"
+	toolType = "[]uint8"
+)
+
+var (
+	routeScope   = regexp.MustCompile(`^\d+:[^,]*,\d+:[A-Z]+ /`)
+	jsonStatus   = regexp.MustCompile(`(?i)"Status":\s*(\d+)`)
+	jsonResponse = regexp.MustCompile(`^\{"Status":\d+,"Header":`)
+)
+
+// IsRoute reports whether the first scope of the record is that of an HTTP route, such as "POST /payments".
+func (r Record) IsRoute() bool { return routeScope.MatchString(r.Stored.Scope) }
+
+// statusOfAnswer returns the status of a result. The transports store a declined payment as a result too.
+func statusOfAnswer(r *driver.Record, o *envelope.Outcome) Status {
+	route := routeScope.MatchString(r.Key.Scope)
+	entered := outcome.IsFromOperator(o) && (route && jsonStatus.Match(o.Payload) || jsonResponse.Match(o.Payload))
+	switch {
+	case o.Name == httpType, entered, route && o.Kind == envelope.Omitted:
+		return statusOfResponse(o)
+	case o.Name == rpcType:
+		var messageType string
+		if bytes.HasPrefix(o.Payload, []byte(`{"Type":""`)) || readField(o, "Type", &messageType) && messageType == "" {
+			return Failed
+		}
+	case o.Name == toolType:
+		return statusOfTool(o.Payload, len(r.Outcome) == headSize)
+	}
+	return Succeeded
+}
+
+func statusOfResponse(o *envelope.Outcome) Status {
+	var status int
+	if match := jsonStatus.FindSubmatch(o.Payload); !readField(o, "Status", &status) && o.Codec == "json" && match != nil {
+		status, _ = strconv.Atoi(string(match[1]))
+	}
+	switch {
+	case status < minStatus:
+		return Completed
+	case status >= minFailure:
+		return Failed
+	}
+	return Succeeded
+}
+
+// statusOfTool returns the status of bytes that may be the answer of an MCP tool. cut means that their end is missing.
+func statusOfTool(payload []byte, cut bool) Status {
+	start := payload[:min(len(payload), 32)]
+	switch {
+	case bytes.Contains(start, []byte(`{"error":{"code":`)):
+		return Failed
+	case !bytes.Contains(start, []byte(`{"result":{"`)), bytes.Contains(payload, []byte(`},"output":`)):
+		return Succeeded
+	case bytes.Contains(payload, []byte(`"isError":true`)):
+		return Failed
+	case cut:
+		return Completed
+	}
+	return Succeeded
+}
+
+// readField decodes a field of a struct in MessagePack, and reports whether it could. What follows the field may be missing.
+func readField[T any](o *envelope.Outcome, name string, into *T) bool {
+	d := msgpack.NewDecoder(bytes.NewReader(o.Payload))
+	n, err := d.DecodeMapLen()
+	for ; o.Codec == "msgpack" && err == nil && n > 0; n-- {
+		if field, _ := d.DecodeString(); field == name {
+			return d.Decode(into) == nil
+		}
+		err = d.Skip()
+	}
+	return false
+}

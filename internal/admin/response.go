@@ -1,0 +1,152 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/textproto"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/outcome/envelope"
+	"github.com/idem-go/idem/internal/syntax"
+)
+
+// The ranges of HTTP statuses.
+const (
+	minStatus  = 200
+	minFailure = 400
+	maxStatus  = 599
+)
+
+// ErrWrongKind is returned if the callers of a key could not use what an operator has entered.
+var ErrWrongKind = errors.New("callers could not read this outcome")
+
+// response has the fields of idemhttp.Response.
+//
+//nolint:tagliatelle // the names are stored
+type response struct {
+	Status  int                  `json:"Status"`
+	Header  textproto.MIMEHeader `json:"Header"`
+	Body    []byte               `json:"Body"`
+	Omitted bool                 `json:"Omitted"`
+}
+
+// FoundResponse says that an HTTP request was answered with this response. Each header is a line such as "Location:
+// /payments/7". If there is no Content-Type, a body that begins like JSON gets that type.
+func FoundResponse(status int, headers []string, body []byte) (Finding, error) {
+	if text := syntax.Text(body); startOfJSON.Match(text) { // JSON has no byte-order mark; other bodies stay as they are
+		body = text
+	}
+	res := response{Status: status, Header: textproto.MIMEHeader{}, Body: body}
+	for _, line := range headers {
+		name, value, ok := strings.Cut(line, ":")
+		switch {
+		case ok:
+			res.Header.Add(strings.TrimSpace(name), strings.TrimSpace(value))
+		case strings.TrimSpace(line) != "":
+			return Finding{}, fmt.Errorf("the header %q has no colon: write \"Name: value\"", line)
+		}
+	}
+	if res.Header.Get("Content-Type") == "" && startOfJSON.Match(body) {
+		res.Header.Set("Content-Type", "application/json")
+	}
+
+	if err := res.check(); err != nil {
+		return Finding{}, err
+	}
+	if jsonType.MatchString(res.Header.Get("Content-Type")) && res.Header.Get("Content-Encoding") == "" && len(body) > 0 {
+		if err := json.Unmarshal(body, new(json.RawMessage)); err != nil {
+			return Finding{}, fmt.Errorf("the body is not JSON: correct it, or set another Content-Type: %w", err)
+		}
+	}
+
+	result, err := json.Marshal(res)
+	return Finding{
+		what: fmt.Sprint("HTTP ", status), action: driver.ResolveCompleted, outcome: outcome.FromOperator(result), result: result, isResponse: true,
+	}, err
+}
+
+var (
+	startOfJSON = regexp.MustCompile(`^\s*[{\[]`)
+	jsonType    = regexp.MustCompile(`(?i)[/+]json\s*(;|$)`)
+	headerName  = regexp.MustCompile("^[-!#$%&'*+.^_`|~0-9A-Za-z]+$")
+	control     = regexp.MustCompile(`[\x00-\x08\x0a-\x1f\x7f]`)
+	ofTransfer  = regexp.MustCompile(`(?i)^(connection|content-length|keep-alive|set-cookie|trailer|transfer-encoding|upgrade)$`)
+)
+
+func (r *response) check() error {
+	const noContent, notModified = 204, 304
+	switch {
+	case r.Status < minStatus || r.Status > maxStatus:
+		return fmt.Errorf("%d is not the status of a response: use one from %d to %d", r.Status, minStatus, maxStatus)
+	case len(r.Body) > 0 && (r.Status == noContent || r.Status == notModified):
+		return fmt.Errorf("a response with the status %d has no body: leave it out", r.Status)
+	}
+
+	for name, values := range r.Header {
+		switch {
+		case !headerName.MatchString(name):
+			return fmt.Errorf("%q is not the name of a header: use letters, digits and hyphens", name)
+		case ofTransfer.MatchString(name):
+			return fmt.Errorf("the header %s cannot be replayed: leave it out", name)
+		case control.MatchString(strings.Join(values, "")):
+			return fmt.Errorf("the header %s contains a control character: remove it", name)
+		}
+	}
+	return nil
+}
+
+// Check returns an error that wraps [ErrWrongKind] if the key is that of an HTTP request and the result is no
+// response, or the other way round. A record without an outcome does not say what its callers expect. So Check
+// goes by the results in the same scope, or else by the name of the scope.
+func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
+	if f.result == nil || f.unchecked {
+		return nil
+	}
+
+	var types []string
+	scoped := len(nameOf(key).Scopes) > 0 || isShortened(key.Scope)
+	if scoped {
+		types = s.typesIn(ctx, key)
+	}
+	isRequest := slices.Contains(types, httpType) || len(types) == 0 && routeScope.MatchString(key.Scope)
+
+	switch {
+	case f.isResponse && !isRequest && (len(types) > 0 || !scoped):
+		return fmt.Errorf("%w: the key is not that of an HTTP request: enter the result of the function", ErrWrongKind)
+	case !isRequest:
+		return nil
+	}
+
+	var res response
+	err := outcome.DecodeFromOperator(f.result, &res)
+	if err == nil {
+		err = res.check()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: the key is that of an HTTP request, so enter the status, the headers and the body: %w", ErrWrongKind, err)
+	}
+	return nil
+}
+
+// typesIn returns the types of some results that programs have stored in the scope of the key, as far as the store tells.
+func (s *Store) typesIn(ctx context.Context, key driver.Key) (types []string) {
+	l, ok := driver.As[driver.Lister](s.driver)
+	if !ok {
+		return nil
+	}
+	res, _ := l.List(ctx, driver.ListParams{Scope: key.Scope, Limit: DefaultLimit, MaxOutcome: headSize})
+	for i := range res.Records {
+		o, err := parseHead(res.Records[i].Outcome)
+		mayBeTheMistake := res.Records[i].Key == key && o.Name != httpType
+		if err == nil && o.Kind == envelope.Value && o.Name != "" && !mayBeTheMistake {
+			types = append(types, o.Name)
+		}
+	}
+	return types
+}

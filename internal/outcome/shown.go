@@ -1,0 +1,121 @@
+package outcome
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"math"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/idem-go/idem/codec"
+)
+
+// decodeShown sets v from the JSON that package admin makes of MessagePack, and reports whether it
+// could. That JSON differs from encoding/json's: it ignores json tags, has base64 for all bytes and
+// for types that encode themselves, and has JSON in the keys of maps.
+func decodeShown(data []byte, v reflect.Value) bool {
+	if !v.CanSet() {
+		return false
+	}
+	v.SetZero()
+	if decodeStrictly(data, v.Addr().Interface()) == nil {
+		return true
+	}
+	v.SetZero()
+
+	var members map[string]json.RawMessage
+	var elements []json.RawMessage
+	switch kind := v.Kind(); {
+	case kind == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		return decodeShown(data, v.Elem())
+	case json.Unmarshal(data, &members) == nil:
+		return kind == reflect.Struct && shownStruct(members, v) || kind == reflect.Map && shownMap(members, v)
+	case json.Unmarshal(data, &elements) == nil:
+		return (kind == reflect.Slice || kind == reflect.Array) && shownList(elements, v)
+	}
+	return shownScalar(data, v)
+}
+
+func shownStruct(members map[string]json.RawMessage, v reflect.Value) bool {
+	for _, f := range reflect.VisibleFields(v.Type()) {
+		tagged, _, _ := strings.Cut(f.Tag.Get("msgpack"), ",")
+		name := cmp.Or(tagged, f.Name)
+		data, ok := members[name]
+		if !ok {
+			continue
+		}
+
+		field, err := v.FieldByIndexErr(f.Index)
+		if err != nil || !decodeShown(data, field) {
+			return false
+		}
+		delete(members, name)
+	}
+	return len(members) == 0
+}
+
+func shownMap(members map[string]json.RawMessage, v reflect.Value) bool {
+	v.Set(reflect.MakeMap(v.Type()))
+	for name, data := range members {
+		key := reflect.New(v.Type().Key()).Elem()
+		quoted, err := json.Marshal(name)
+		if err != nil || !decodeShown(quoted, key) && !decodeShown([]byte(name), key) {
+			return false
+		}
+
+		value := reflect.New(v.Type().Elem()).Elem()
+		if !decodeShown(data, value) {
+			return false
+		}
+		v.SetMapIndex(key, value)
+	}
+	return true
+}
+
+func shownList(elements []json.RawMessage, v reflect.Value) bool {
+	if v.Kind() == reflect.Slice {
+		v.Set(reflect.MakeSlice(v.Type(), len(elements), len(elements)))
+	}
+	if v.Len() != len(elements) {
+		return false
+	}
+	for i, data := range elements {
+		if !decodeShown(data, v.Index(i)) {
+			return false
+		}
+	}
+	return true
+}
+
+// shownScalar lets the codec decode each MessagePack value that would be shown as data.
+func shownScalar(data []byte, v reflect.Value) bool {
+	var candidates []any
+	var text string
+	if n, err := strconv.ParseInt(string(data), 10, 64); err == nil {
+		candidates = append(candidates, n)
+	}
+	if json.Unmarshal(data, &text) == nil {
+		if f, err := strconv.ParseFloat(text, 64); err == nil && (math.IsInf(f, 0) || math.IsNaN(f)) {
+			candidates = append(candidates, f)
+		}
+		if b, err := base64.StdEncoding.DecodeString(text); err == nil && v.Kind() != reflect.String {
+			candidates = append(candidates, b)
+		}
+		if v.Kind() != reflect.Slice && v.Kind() != reflect.Array { // bytes are always shown in base64
+			candidates = append(candidates, text)
+		}
+	}
+
+	for _, c := range candidates {
+		encoded, err := msgpack.Marshal(c)
+		if err == nil && codec.MessagePack().Decode(encoded, v.Addr().Interface()) == nil {
+			return true
+		}
+	}
+	return false
+}

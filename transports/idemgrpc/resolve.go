@@ -1,0 +1,14 @@
+package idemgrpc
+
+import (
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/internal/rpc"
+)
+
+// KeyOptions returns the options to pass to [idem.Operation.Inspect], Resolve, Correct or Forget to
+// select the record of a call. Pass the full name of the method, or the name given to [WithScope],
+// and the principal, or "" if there is none. [idem.Succeeded] and [idem.Failed] take what the handler
+// returns.
+func KeyOptions(method, principal string) []idem.KeyOption {
+	return rpc.KeyOptions[any, any](protocol{}, method, principal)
+}

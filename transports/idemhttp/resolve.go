@@ -1,0 +1,33 @@
+package idemhttp
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/idem-go/idem"
+)
+
+// maxStatus is the highest status that net/http can send.
+const maxStatus = 999
+
+// checkOutcome is the [idem.OutcomeAdapter] of requests. It refuses a result that no client could get.
+func checkOutcome(value any, failure error) (result any, err error) {
+	if p, ok := value.(*Response); ok && p != nil {
+		value = *p
+	}
+	switch res, ok := value.(Response); {
+	case failure != nil:
+	case !ok:
+		err = fmt.Errorf("the result is a %T: pass an idemhttp.Response", value)
+	case res.Status < http.StatusOK || res.Status > maxStatus:
+		err = fmt.Errorf("the response has the status %d: set one such as 201", res.Status)
+	}
+	return nil, err
+}
+
+// rendersStored reports whether err is a failure that was recorded by hand, and is answered like a
+// failure of the handler.
+func (c *config) rendersStored(err error) bool {
+	_, stored := err.(*idem.ReplayedError) //nolint:errorlint // a wrapped one belongs to another call
+	return stored && c.renderer != nil
+}

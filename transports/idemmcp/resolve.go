@@ -1,0 +1,54 @@
+package idemmcp
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/idem-go/idem/internal/outcome"
+)
+
+// adaptOutcome is the [idem.OutcomeAdapter] of a tool whose output has the type Out.
+func adaptOutcome[Out any](value any, failure error) (any, error) {
+	var out Out
+	if failure != nil {
+		return json.Marshal(newAnswer(nil, out, failure))
+	}
+
+	switch v := value.(type) {
+	case struct{}: // Succeeded(nil)
+		return json.Marshal(newAnswer(nil, out, nil))
+	case *mcp.CallToolResult:
+		return json.Marshal(newAnswer(v, out, nil))
+	case []byte:
+		if isAnswer(v) {
+			return v, nil
+		}
+	case json.RawMessage:
+		var shown []byte
+		if json.Unmarshal(v, &shown) == nil && isAnswer(shown) {
+			return shown, nil
+		}
+		if err := outcome.DecodeFromOperator(v, &out); err != nil {
+			return nil, err
+		}
+		return json.Marshal(newAnswer(nil, out, nil))
+	}
+
+	want := outcome.BaseType(reflect.TypeFor[Out]())
+	if want.Kind() != reflect.Interface && want != outcome.BaseType(reflect.TypeOf(value)) {
+		return nil, fmt.Errorf("the result is a %T, but the tool returns a %v", value, want)
+	}
+	if _, err := json.Marshal(value); err != nil {
+		return nil, err
+	}
+	return json.Marshal(newAnswer(nil, value, nil))
+}
+
+// isAnswer reports whether data is the stored form of an answer.
+func isAnswer(data []byte) bool {
+	var a answer
+	return json.Unmarshal(data, &a) == nil && (a.Result != nil || a.Error != nil)
+}

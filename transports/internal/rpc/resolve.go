@@ -1,0 +1,106 @@
+package rpc
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/idem-go/idem"
+)
+
+// KeyOptions returns the options that select the record of a call, in any process. scope is the name
+// of the method, or of its scope.
+func KeyOptions[Req, Res any](p Protocol[Req, Res], scope, principal string) []idem.KeyOption {
+	var response protoreflect.FullName
+	if d := findMethod(scope); d != nil {
+		response = d.Output().FullName()
+	}
+
+	opts := []idem.KeyOption{idem.WithScope(scope)}
+	if principal != "" {
+		opts = append(opts, idem.WithScope(principal))
+	}
+	i := &Interceptor[Req, Res]{protocol: p}
+	return append(opts, idem.WithOutcomeAdapter(i.adapter(responseTypes{response})))
+}
+
+// adaptOutcomes lets the operations accept the messages and the errors of handlers as outcomes.
+func (i *Interceptor[Req, Res]) adaptOutcomes() error {
+	types := map[string]responseTypes{}
+	for _, m := range i.methods {
+		if !slices.Contains(types[m.scope], m.response) {
+			types[m.scope] = append(types[m.scope], m.response)
+		}
+	}
+	for _, m := range i.methods {
+		if err := idem.AdaptOutcomes(m.operation, m.scope, i.adapter(types[m.scope])); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// responseTypes are the types that the methods of a scope return. "" stands for any type.
+type responseTypes []protoreflect.FullName
+
+func (i *Interceptor[Req, Res]) adapter(types responseTypes) idem.OutcomeAdapter {
+	return func(value any, failure error) (any, error) {
+		if failure != nil {
+			var none Res
+			return i.answerOf(none, failure).stored()
+		}
+
+		if entered, ok := value.(json.RawMessage); ok {
+			if shown, ok := parseShown(entered); ok {
+				return shown, nil
+			}
+		}
+		m, err := types.message(value)
+		if err != nil {
+			return nil, err
+		}
+		return answer[Res]{message: m}.stored()
+	}
+}
+
+// parseShown reads a response in the form that the command shows.
+func parseShown(entered []byte) (r Response, ok bool) {
+	var members map[string]json.RawMessage
+	if json.Unmarshal(entered, &members) != nil || members["Type"] == nil && members["Status"] == nil {
+		return r, false
+	}
+	if json.Unmarshal(entered, &r) != nil { //nolint:musttag // the names of the fields are stored
+		return r, false
+	}
+	_, _, err := r.decode()
+	return r, err == nil
+}
+
+// message returns the message in the argument of [idem.Succeeded].
+func (types responseTypes) message(value any) (proto.Message, error) {
+	switch v := value.(type) {
+	case json.RawMessage:
+		t, err := protoregistry.GlobalTypes.FindMessageByName(types[0])
+		if err != nil || len(types) > 1 {
+			return nil, fmt.Errorf("JSON does not say which of the types %q it is: pass the message to Operation.Correct", types)
+		}
+		m := t.New().Interface()
+		return m, protojson.Unmarshal(v, m)
+	case interface{ Any() any }: // a connect.Response
+		value = v.Any()
+	}
+
+	m, ok := value.(proto.Message)
+	if !ok || !m.ProtoReflect().IsValid() {
+		return nil, fmt.Errorf("the result is a %T: pass a pointer to the message that the handler returns", value)
+	}
+	if name := m.ProtoReflect().Descriptor().FullName(); !slices.Contains(types, name) && !slices.Contains(types, "") {
+		return nil, fmt.Errorf("the result is a %s, but the handler returns %s", name, types)
+	}
+	return m, nil
+}
