@@ -11,7 +11,7 @@ import (
 // WithFingerprint stores a hash of the request v with the key. If a later call has the same key but
 // a different request, it returns [ErrMismatch]. A call without a fingerprint is not compared. If
 // the first call has failed and its failure is not stored, a different request can use the key
-// after 10 minutes (immediately under ExactlyOnce).
+// after 10 minutes (immediately under ExactlyOnce), unless a [Step] has finished.
 //
 // v is encoded as JSON, and the order of an object's members does not matter. To pass a document
 // that is already JSON, use [encoding/json.RawMessage]. If fields are given, only these members are

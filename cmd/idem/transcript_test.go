@@ -22,14 +22,13 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// TestTranscriptsInTheGuidesAreTrue runs the commands of docs/command.md and docs/probe.md.
+// TestTranscriptsInTheGuidesAreTrue runs the commands of docs/command.md.
 func TestTranscriptsInTheGuidesAreTrue(t *testing.T) {
 	t.Parallel()
-	runTranscripts(t, "../../docs/command.md", storeVariable+"="+guideStore(t))
-	runTranscripts(t, "../../docs/probe.md", "URL="+guideAPI(t))
+	runTranscripts(t, "../../docs/command.md", storeVariable+"="+guideStore(t), "URL="+guideAPI(t))
 }
 
-// TestOperatorResolvesAPaymentAfterTheGatewayWasKilled runs the commands of docs/operations.md.
+// TestOperatorResolvesAPaymentAfterTheGatewayWasKilled runs the commands of docs/unknown-outcomes.md.
 // The gateway was killed while the service was working on the payment pay-42.
 func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 	t.Parallel()
@@ -49,7 +48,7 @@ func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 	testenv.Must(t, err)
 	p.endLeases()
 	p.restart()
-	runTranscripts(t, "../../docs/operations.md", storeVariable+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
+	runTranscripts(t, "../../docs/unknown-outcomes.md", storeVariable+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
 	if n := arrived(t, service, "/slow"); n != "1" {
 		t.Errorf("the service got the payment %s times, want once", n)
 	}

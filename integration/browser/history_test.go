@@ -40,14 +40,16 @@ func pay(t *testing.T, op *idem.Operation, key string, err error, opts ...idem.E
 // succeeded, failed, running and unknown calls.
 func history(t *testing.T) (*idem.Operation, driver.Driver) {
 	t.Helper()
-	d := stores.Open(t, testenv.SQLite)
+	place := stores.NewPlace(t, testenv.SQLite)
+	store := place.Open(t)
+	d := store.Driver
 	on := func(name idem.Alias, g idem.Guarantee, owner string) *idem.Operation {
 		op, err := idem.NewOperation(name, d, g, idem.WithOwner(func(context.Context) string { return owner }))
 		testenv.Must(t, err)
 		return op
 	}
 	later := func(d time.Duration) {
-		_, err := db.ExecContext(t.Context(), "UPDATE idem_records SET claimed_at = claimed_at - ?1, ended_at = ended_at - ?1", d.Microseconds())
+		_, err := store.DB.ExecContext(t.Context(), "UPDATE "+place.Table+" SET claimed_at = claimed_at - ?1, ended_at = ended_at - ?1", d.Microseconds())
 		testenv.Must(t, err)
 	}
 	payments, refunds := on("payments", idem.AtMostOnce, "api-7"), on("refunds", idem.AtLeastOnce, "api-3")

@@ -1,5 +1,5 @@
-// Package browser_test uses the console in a real browser. It is a separate module, so that users
-// of idem do not depend on chromedp. To create the pictures of docs/console.md again, run
+// Package browser_test uses the console in a real browser. To create the pictures of
+// docs/command.md again, run
 //
 //	go test . -screenshots=../../docs/images
 package browser_test

@@ -8,10 +8,15 @@ import (
 	"github.com/idem-go/idem"
 )
 
+type Order struct{ ID string }
+
 var (
-	ctx    context.Context
-	orders *idem.Operation
-	bank   struct {
+	order    Order
+	payments *idem.Operation
+	pay      func(context.Context, Order) (string, error)
+	ctx      context.Context
+	orders   *idem.Operation
+	bank     struct {
 		Charge func(context.Context, string, int) (string, error)
 	}
 	mail struct {
