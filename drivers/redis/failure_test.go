@@ -222,7 +222,7 @@ func TestRedisErrorsAreClassified(t *testing.T) {
 		}
 	}
 	for err, want := range map[error]driver.FailureKind{
-		nil: driver.KindUnknown, io.EOF: driver.KindInfrastructure, context.Canceled: driver.KindUnknown,
+		nil: driver.KindUnknown, io.EOF: driver.KindInfrastructure, context.Canceled: driver.KindInfrastructure,
 		rueidis.ErrClosing: driver.KindInfrastructure, rueidis.ErrNoSlot: driver.KindInfrastructure,
 	} {
 		if got := failure.Classify(err); got != want {

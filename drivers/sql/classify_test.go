@@ -72,7 +72,7 @@ func TestSQLiteErrorsAreClassifiedByTheirCode(t *testing.T) {
 		"an absent table":         {exec("SELECT x FROM absent"), driver.KindBug},
 		"an ended transaction":    {txDone, driver.KindBug},
 		"no rows":                 {sql.ErrNoRows, driver.KindUnknown},
-		"a cancelled statement":   {interruptErr, driver.KindUnknown}, // the engine handles it
+		"a cancelled statement":   {interruptErr, driver.KindInfrastructure},
 		"an application error":    {applicationError{}, driver.KindUnknown},
 		"any other":               {errEffect, driver.KindUnknown},
 		"nil":                     {nil, driver.KindUnknown},

@@ -50,10 +50,10 @@ var numbers = func() map[uint64]Kind {
 		Unavailable: {
 			1040, 1203, // too many connections: a statement that was sent before on another connection may have taken effect
 			1030, 1180, 1290, 1317, 1792, 1836, 1969, 3024,
-			1047, 3098, 3100, 3796, 3797, 3798, 3032, // a member of a cluster is not ready, or the server is offline
-			1129, 1135, 1206, 1226, 1461, 1637, 1197, 3170, // limits of connections, threads, locks, statements and memory
+			1047, 3100, 3781, 3782, 3796, 3797, 3798, 3032, 3989, // a member of a cluster is not ready, or the server is offline or read-only
+			1129, 1135, 1206, 1226, 1461, 1637, 1197, 1705, 3015, 3019, 3170, 3950, // limits of connections, threads, locks, statements and memory
 			1015, 1016, 1024, 1026, 1028, 1034, 1181, 1194, 1195, 1598, 1874, 1878, 3675, // files, crashed tables, the binary log
-			1223, 1402, 1613, 1614, 1689, 3058, // other locks, and XA transactions that were rolled back
+			1223, 1402, 1613, 1614, 1689, 3058, 3132, 3133, 3197, // other locks, and XA transactions that were rolled back
 			1218, 1297, 1429, 1430, // another server has failed
 			8022, 8027, 8028, 9001, 9002, 9003, 9005, 9007, // TiDB and ProxySQL
 		},
