@@ -25,6 +25,14 @@ type Client interface {
 	Addrs() []string
 }
 
+// Redirector is an optional interface for the [Client] of a cluster. Without it, claims that wait for replicas or for the
+// disk fail while their slot moves.
+type Redirector interface {
+	// DoOnNode is like [Client.DoOnOneConn], for the node that a reply ASK or MOVED has named. That node may have no
+	// slots yet. DoOnNode returns an error if it has sent nothing.
+	DoOnNode(ctx context.Context, addr string, commands ...Command) ([]Reply, error)
+}
+
 // Command is the name of a command, followed by its arguments.
 type Command []string
 

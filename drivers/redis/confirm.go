@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -47,9 +48,9 @@ func (s *Store) confirm(ctx context.Context, p *driver.ClaimParams) (driver.Clai
 	ctx, cancel := s.confirming(ctx)
 	defer cancel()
 	key, args := s.physical(p.Key), claimArgs(nil, p, true)
-	replies := s.client.DoOnOneConn(ctx, s.confirmed(claimScript.command(key, args))...)
+	replies := s.doOnOwner(ctx, s.confirmed(claimScript.command(key, args)))
 	if noScript(replies[0]) {
-		replies = s.client.DoOnOneConn(ctx, s.confirmed(claimScript.full(key, args))...)
+		replies = s.doOnOwner(ctx, s.confirmed(claimScript.full(key, args)))
 	}
 	a, err := parse(replies[0])
 	res, err := claimed(a, err, p)
@@ -59,10 +60,37 @@ func (s *Store) confirm(ctx context.Context, p *driver.ClaimParams) (driver.Clai
 	return res, s.checkConfirmed(replies[1:])
 }
 
+// doOnOwner sends the commands over one connection to the node that has the key. If the slot of the key is moving or has
+// moved, the first node names another one, and all commands are sent again.
+func (s *Store) doOnOwner(ctx context.Context, commands []Command) []Reply {
+	replies := s.client.DoOnOneConn(ctx, commands...)
+	client, ok := s.client.(Redirector)
+	for range maxRedirections {
+		if !ok || replies[0].Err == nil {
+			break
+		}
+		words := strings.Fields(replies[0].Err.Error()) // ASK or MOVED, the slot, and the address
+		if len(words) != 3 || words[0] != "ASK" && words[0] != "MOVED" {
+			break
+		}
+		again, err := client.DoOnNode(ctx, words[2], append([]Command{{"ASKING"}}, commands...)...)
+		if err != nil {
+			return []Reply{{Err: err}}
+		}
+		replies = again[1:]
+	}
+	return replies
+}
+
+const maxRedirections = 3
+
 // confirming returns the context for a confirmation. It always has a deadline, because without one rueidis may need
 // another round trip. It respects the deadline of ctx, but is not cancelled when ctx is.
 func (s *Store) confirming(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline := time.Now().Add(s.waitTimeout + replyTime)
+	if s.replicas > 0 && s.aof { // WAITAOF begins when WAIT has ended
+		deadline = deadline.Add(s.waitTimeout)
+	}
 	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
 		deadline = d
 	}

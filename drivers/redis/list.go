@@ -27,7 +27,7 @@ type cursor struct {
 }
 
 // List implements [driver.Lister]. It sends SCAN to every master, and returns the records in no particular order. A
-// record may be listed twice. If a master of a cluster is down, List leaves out its records and returns no error.
+// record may be listed twice. If a master of a cluster is down, List returns an error.
 //
 // SCAN reads all keys of the database, so a page takes many round trips if few of the keys are records of the store. If a
 // master restarts or is replaced during a listing, the listing begins again. A record that moves to another node of a

@@ -4,8 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"net"
 	"slices"
 	"strings"
+
+	"github.com/idem-go/idem/internal/failure"
 )
 
 // node is one server.
@@ -13,40 +18,78 @@ type node struct {
 	addr   string
 	client Client
 	info   map[string]string // the fields of INFO
+	noInfo error             // why the server refuses INFO, or nil
 }
 
-// masters returns the servers that accept writes, sorted by their addresses. It leaves out nodes that do not answer.
+// errMasterDown means that a part of a cluster's records cannot be read.
+var errMasterDown = errors.New("a master of the cluster does not answer")
+
+// masters returns the servers that accept writes, sorted by their addresses. If some masters of a cluster do not answer,
+// it returns the others, and errMasterDown.
 func (s *Store) masters(ctx context.Context) ([]node, error) {
-	nodes, err := s.client.Nodes(ctx)
+	clients, err := s.client.Nodes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if len(nodes) == 0 { // no cluster
-		info, err := readInfo(ctx, s.client)
-		return []node{{client: s.client, info: info}}, err
+	if len(clients) == 0 { // no cluster
+		n, err := describe(ctx, "", s.client)
+		return []node{n}, err
 	}
-	var masters []node
-	var failures []error
-	for addr, c := range nodes {
-		info, err := readInfo(ctx, c)
-		if err != nil {
-			failures = append(failures, err)
-		} else if info["role"] == "master" {
-			masters = append(masters, node{addr: addr, client: c, info: info})
+
+	var nodes []node
+	failures := map[string]error{}
+	for _, addr := range slices.Sorted(maps.Keys(clients)) {
+		if n, err := describe(ctx, addr, clients[addr]); err != nil {
+			failures[addr] = err
+		} else {
+			nodes = append(nodes, n)
 		}
 	}
-	if len(masters) == 0 {
-		return nil, errors.Join(append(failures, errors.New("no node is a master"))...)
+	causes := errors.Join(slices.Collect(maps.Values(failures))...)
+	if len(nodes) == 0 {
+		return nil, causes
 	}
-	slices.SortFunc(masters, func(a, b node) int { return cmp.Compare(a.addr, b.addr) })
-	return masters, nil
+
+	// A node that is down may be a replica, or may have been replaced. Only the slots say whether it is needed.
+	owners, known := slotOwners(ctx, nodes[0].client)
+	nodes = slices.DeleteFunc(nodes, func(n node) bool {
+		return n.info["role"] != "master" && (n.noInfo == nil || !slices.Contains(owners, n.addr))
+	})
+	ownerFailed := slices.ContainsFunc(owners, func(addr string) bool { return failures[addr] != nil })
+	if ownerFailed || len(nodes) < max(len(owners), 1) || !known && causes != nil {
+		return nodes, errors.Join(errMasterDown, causes)
+	}
+	return nodes, nil
+}
+
+// describe asks a server about itself. It is no error if the server forbids that.
+func describe(ctx context.Context, addr string, c Client) (node, error) {
+	info, err := readInfo(ctx, c)
+	if isKind(err, failure.Denied) || isKind(err, failure.Wrong) {
+		return node{addr: addr, client: c, noInfo: err}, nil
+	}
+	return node{addr: addr, client: c, info: info}, err
+}
+
+// slotOwners returns the addresses of the masters that have slots, as the cluster announces them. known is false if the
+// node does not tell.
+func slotOwners(ctx context.Context, c Client) (addrs []string, known bool) {
+	reply := c.Do(ctx, Command{"CLUSTER", "SLOTS"})[0]
+	for _, slots := range asList(reply.Value) { // the first slot, the last one, the master, and its replicas
+		if fields := asList(slots); len(fields) > 2 && len(asList(fields[2])) > 1 {
+			master := asList(fields[2])
+			addrs = append(addrs, net.JoinHostPort(asText(master[0]), fmt.Sprint(master[1])))
+		}
+	}
+	slices.Sort(addrs)
+	return slices.Compact(addrs), reply.Err == nil
 }
 
 // identity returns a string that changes when a master is replaced or restarted.
 func identity(masters []node) string {
 	var b strings.Builder
 	for _, m := range masters {
-		b.WriteString(m.info["run_id"])
+		b.WriteString(cmp.Or(m.info["run_id"], m.addr))
 	}
 	return b.String()
 }

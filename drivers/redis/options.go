@@ -103,7 +103,8 @@ func WithWaitReplicas(n int, timeout time.Duration) Option {
 // timeout must be at least 1 ms. If [WithWaitReplicas] is also set, the longer timeout applies to both. Default: claims
 // do not wait for the disk.
 //
-// The option is for servers with appendfsync everysec, which can lose the writes of the last second.
+// The option is for servers with appendfsync everysec, which can lose the writes of the last second. Each function then
+// starts up to a second later, so allow a few seconds. With appendfsync no, every claim times out.
 func WithWaitAOF(timeout time.Duration) Option {
 	return optionFunc(func(c *config) error {
 		c.aof = true

@@ -2,6 +2,7 @@ package idemredis
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -24,6 +25,20 @@ func (c rueidisClient) DoOnOneConn(ctx context.Context, commands ...Command) []R
 	conn, release := c.client.Dedicate()
 	defer release()
 	return repliesOf(conn.DoMulti(ctx, buildAll(conn.B(), commands)...))
+}
+
+func (c rueidisClient) DoOnNode(ctx context.Context, addr string, commands ...Command) ([]Reply, error) {
+	for _, command := range commands {
+		// rueidis keeps forgetting a node that has no slots. It learns the node again when it follows a redirection.
+		if key := command.Key(); key > 0 && c.client.Nodes()[addr] == nil {
+			c.Do(ctx, onKey("EVAL", "return 0", command[key], nil))
+		}
+	}
+	node, ok := c.client.Nodes()[addr]
+	if !ok {
+		return nil, fmt.Errorf("the key has moved to %s, which the client does not know yet", addr)
+	}
+	return rueidisClient{node}.DoOnOneConn(ctx, commands...), nil
 }
 
 func (c rueidisClient) Nodes(context.Context) (map[string]Client, error) {

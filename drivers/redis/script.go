@@ -20,6 +20,7 @@ var (
 	releaseScript  = newScript("read.lua", "state.lua", "release.lua")
 	renewScript    = newScript("read.lua", "state.lua", "renew.lua")
 	resolveScript  = newScript("read.lua", "state.lua", "resolve.lua")
+	verifyScript   = newScript("verify.lua")
 	lookScript     = newScript("read.lua", "state.lua", "look.lua")
 	markScript     = newScript("read.lua", "state.lua", "mark.lua")
 	discardScript  = newScript("read.lua", "discard.lua")

@@ -6,16 +6,17 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/failure"
 )
 
 // Verify implements [driver.Verifier]. It checks that the client's Redis user may run the scripts, and that the
-// settings of every master can uphold the guarantees. docs/redis.md explains the settings. In a cluster, Verify skips
-// nodes that do not answer INFO, so give all nodes the same settings.
+// settings of every master can uphold the guarantees. docs/redis.md explains the settings. A master that does not
+// answer is an error for AtMostOnce, and otherwise a warning. Replicas are not checked, so give them the same settings.
 //
-// Verify sends EVALSHA, INFO and CONFIG GET. If the server forbids INFO or CONFIG GET, Verify cannot check the
+// Verify sends scripts, INFO and CONFIG GET. If the server forbids INFO or CONFIG GET, Verify cannot check the
 // settings. For AtMostOnce, that is an error unless [RiskLostWrites] is accepted. With [WithWaitAOF], CONFIG GET is not
 // required.
 func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
@@ -70,11 +71,11 @@ func (v *verification) run(ctx context.Context) error {
 	case err != nil && !errors.Is(err, driver.ErrCorrupt) && !errors.Is(err, driver.ErrNewerFormat):
 		return err
 	}
+	v.tryWrites(ctx)
 	masters, err := v.masters(ctx)
 	switch {
-	case isKind(err, failure.Denied), isKind(err, failure.Wrong):
-		v.doubtf(RiskLostWrites, "The server forbids INFO (%v), so its version and settings cannot be checked. Allow INFO.", err)
-		return nil
+	case errors.Is(err, errMasterDown) && (!v.atMostOnce || v.risks[RiskLostWrites]):
+		v.warnf("Not all settings were checked, and calls with some keys fail: %v.", err)
 	case err != nil:
 		return err
 	}
@@ -90,9 +91,20 @@ func (v *verification) run(ctx context.Context) error {
 	return nil
 }
 
+// tryWrites runs the writing commands of a call on a key that is no record, and warns if the server refuses one.
+func (v *verification) tryWrites(ctx context.Context) {
+	if err := v.client.Do(ctx, verifyScript.full(v.prefix+"verify", nil))[0].Err; err != nil {
+		v.warnf("The server refuses a write (%v), so calls fail or lose their outcomes. docs/redis.md lists the permissions.", err)
+	}
+}
+
 func isKind(err error, k failure.Kind) bool { return failure.Redis(err) == k }
 
 func (v *verification) check(ctx context.Context, m node) error {
+	if m.noInfo != nil {
+		v.doubtf(RiskLostWrites, "The server forbids INFO (%v), so its version and settings cannot be checked. Allow INFO.", m.noInfo)
+		return nil
+	}
 	if role := m.info["role"]; role != "" && role != "master" {
 		v.faultf("The server is a replica, which accepts no writes. Connect to its master.")
 		return nil
@@ -150,8 +162,7 @@ func (v *verification) memory(m node) {
 	}
 }
 
-// recordSize is the memory that the server needs for a record without its outcome, in bytes. It was measured with Redis
-// 7.0, see docs/redis.md.
+// recordSize is the memory that the server needs for a record without its outcome, in bytes.
 const recordSize = 300
 
 // replication checks whether a failover can lose claims. See
@@ -192,18 +203,35 @@ func (v *verification) persistence(ctx context.Context, m node) error {
 	case err != nil:
 		return err
 	}
+	v.syncing(fsync)
+
+	if pauses, _ := configGet(ctx, m.client, "no-appendfsync-on-rewrite"); pauses == "yes" { // errors are reported above
+		v.warnf("With no-appendfsync-on-rewrite yes, nothing is synced during a rewrite or a snapshot. A power failure may then " +
+			"lose claims and outcomes, and their functions run again; with WithWaitAOF, claims time out. Set it to no.")
+	}
+	return nil
+}
+
+// syncing checks the setting appendfsync. WAITAOF does not start a sync; it waits for the next one.
+func (v *verification) syncing(fsync string) {
+	const everySecond = "everysec"
 	switch {
 	case fsync == "always":
+	case v.aof && fsync == "no":
+		v.faultf("With appendfsync no, the server never syncs, so every claim with WithWaitAOF times out. Set appendfsync always.")
+	case v.aof && fsync == everySecond && v.waitTimeout < time.Second:
+		v.faultf("With appendfsync everysec, claims wait up to a second, but WithWaitAOF allows %v. Allow 3s, or set appendfsync always.", v.waitTimeout)
+	case v.aof && fsync == everySecond:
+		v.warnf("With appendfsync everysec, WithWaitAOF delays each function by up to a second. Set appendfsync always to avoid that.")
 	case v.aof:
-		// Each claim waits until it is on the disk.
-	case v.replicas > 0 && fsync == "everysec":
+		v.warnf("appendfsync is %s. If it is no, every claim with WithWaitAOF times out.", fsync)
+	case v.replicas > 0 && fsync == everySecond:
 		v.warnf("appendfsync is %s. If the master loses power and restarts before a replica is promoted, "+
 			"the writes of the last second may be lost.", fsync)
 	default:
 		v.doubtf(RiskLostWrites, "appendfsync is %s. A power failure may lose the latest claims and outcomes. "+
-			"Set appendfsync always, or use WithWaitAOF.", fsync)
+			"Set appendfsync always, or use WithWaitAOF with everysec.", fsync)
 	}
-	return nil
 }
 
 func field(m node, name string) float64 {

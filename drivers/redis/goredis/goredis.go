@@ -87,6 +87,22 @@ func (c cluster) DoOnOneConn(ctx context.Context, commands ...idemredis.Command)
 	return single{node}.DoOnOneConn(ctx, commands...)
 }
 
+// DoOnNode opens a connection with the options of another node, because go-redis gives no access to a node without slots.
+func (c cluster) DoOnNode(ctx context.Context, addr string, commands ...idemredis.Command) ([]idemredis.Reply, error) {
+	other, err := c.client.MasterForKey(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	options := *other.Options()
+	options.Addr = addr
+	options.MinIdleConns = 0
+	options.Protocol = 2 // the two clients must not share handlers for push messages
+
+	node := c.client.Options().NewClient(&options)
+	defer node.Close()
+	return single{node}.DoOnOneConn(ctx, commands...), nil
+}
+
 func (c cluster) Nodes(ctx context.Context) (map[string]idemredis.Client, error) {
 	var mu sync.Mutex
 	nodes := make(map[string]idemredis.Client)
