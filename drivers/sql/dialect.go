@@ -76,6 +76,8 @@ const (
 	// lockedElsewhere.
 	stClaimInside
 	stReadInside
+	// stLocate is like stRead, but notices a changed search_path; see findHome. Only PostgreSQL has it.
+	stLocate
 	statementCount
 )
 

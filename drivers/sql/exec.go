@@ -48,12 +48,14 @@ func (s *Store) prepareInside(ctx context.Context, p *pool) error {
 	if s.config.unprepared {
 		return nil
 	}
-	for _, id := range [...]statementID{stClaimInside, stReadInside, stTake, stComplete} {
+	for _, id := range [...]statementID{stClaimInside, stReadInside, stTake} {
 		if _, err := s.prepare(ctx, p, id); err != nil {
 			return err
 		}
 	}
-	return nil
+	home, _ := session{Store: s, on: p}.atHome()
+	_, err := home.prepare(ctx, home.on, stComplete)
+	return err
 }
 
 // executor runs one statement, either as a prepared statement or by sending its text.
@@ -63,10 +65,14 @@ type executor struct {
 		QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 		ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	}
-	conn *sqlx.Conn // is closed after the statement; nil: there is nothing to close
+	conn    *sqlx.Conn // is closed after the statement; nil: there is nothing to close
+	restore func()     // is called before that; may be nil
 }
 
 func (e executor) close() {
+	if e.restore != nil {
+		e.restore()
+	}
 	if e.conn != nil {
 		_ = e.conn.Close()
 	}
@@ -82,6 +88,9 @@ func (s session) executor(ctx context.Context, id statementID) (executor, error)
 			return executor{stmt: s.tx.StmtContext(ctx, st)}, nil // it is closed with the transaction
 		}
 		return executor{text: s.tx}, nil
+	}
+	if s.catchUp != nil {
+		return s.caughtUp(ctx, p)
 	}
 	if c, err := s.secondConn(ctx); c != nil || err != nil {
 		return executor{text: c, conn: c}, err

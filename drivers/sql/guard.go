@@ -2,6 +2,7 @@ package idemsql
 
 import (
 	"context"
+	sqldriver "database/sql/driver"
 	"reflect"
 	"sync/atomic"
 
@@ -14,6 +15,8 @@ import (
 type commitGuard interface {
 	// start is called before the transaction begins.
 	start(ctx context.Context, c *sqlx.Conn) error
+	// holds reports whether start was able to protect the connection.
+	holds() bool
 	// allow is called before the commit.
 	allow()
 	// stop makes the connection ready for its next user.
@@ -29,6 +32,8 @@ func (mysqlGuard) start(ctx context.Context, c *sqlx.Conn) error {
 	return err
 }
 
+func (mysqlGuard) holds() bool { return true }
+
 func (mysqlGuard) allow() {}
 
 func (mysqlGuard) stop(ctx context.Context, c *sqlx.Conn) error {
@@ -38,33 +43,84 @@ func (mysqlGuard) stop(ctx context.Context, c *sqlx.Conn) error {
 
 // sqliteGuard uses SQLite's commit hook to reject every commit until allow is called
 // (https://www.sqlite.org/c3ref/commit_hook.html).
-type sqliteGuard struct{ allowed atomic.Bool }
+type sqliteGuard struct {
+	hooked  bool
+	allowed atomic.Bool
+}
 
 func (g *sqliteGuard) start(_ context.Context, c *sqlx.Conn) error {
-	return setCommitHook(c, func() int32 {
-		if g.allowed.Load() {
-			return 0
+	return c.Raw(func(conn any) error {
+		register, ok := commitHookOf(conn)
+		if ok {
+			hook := reflect.ValueOf(g.veto)
+			if !hook.CanConvert(register.Type().In(0)) {
+				hook = reflect.ValueOf(func() int { return int(g.veto()) })
+			}
+			register.Call([]reflect.Value{hook})
 		}
-		return 1
+		g.hooked = ok
+		return nil
 	})
 }
 
+// veto is the commit hook. A result other than 0 turns the commit into a rollback.
+func (g *sqliteGuard) veto() int32 {
+	if g.allowed.Load() {
+		return 0
+	}
+	return 1
+}
+
+func (g *sqliteGuard) holds() bool { return g.hooked }
+
 func (g *sqliteGuard) allow() { g.allowed.Store(true) }
 
-func (g *sqliteGuard) stop(_ context.Context, c *sqlx.Conn) error { return setCommitHook(c, nil) }
-
-// setCommitHook calls the method RegisterCommitHook of the Go driver. It uses reflection, because this package does not
-// import the Go driver. If the SQLite driver is wrapped by another driver, there is no such method, and the connection
-// is not protected.
-func setCommitHook(c *sqlx.Conn, hook func() int32) error {
+func (g *sqliteGuard) stop(_ context.Context, c *sqlx.Conn) error {
 	return c.Raw(func(conn any) error {
-		register := reflect.ValueOf(conn).MethodByName("RegisterCommitHook")
-		if !register.IsValid() {
-			return nil
-		}
-		if t := register.Type(); t.NumIn() == 1 && reflect.TypeOf(hook).ConvertibleTo(t.In(0)) {
-			register.Call([]reflect.Value{reflect.ValueOf(hook).Convert(t.In(0))})
+		if register, ok := commitHookOf(conn); ok {
+			register.Call([]reflect.Value{reflect.Zero(register.Type().In(0))})
 		}
 		return nil
 	})
+}
+
+// commitHookOf returns the method RegisterCommitHook of a connection, or of one that it wraps. The hook is a func() int32
+// for modernc.org/sqlite, and a func() int for mattn/go-sqlite3. This package imports neither, so it uses reflection.
+func commitHookOf(conn any) (register reflect.Value, ok bool) {
+	const maxWrappers = 8
+	for range maxWrappers {
+		if conn == nil {
+			break
+		}
+		register = reflect.ValueOf(conn).MethodByName("RegisterCommitHook")
+		if register.IsValid() && register.Type().NumIn() == 1 {
+			hook := register.Type().In(0)
+			return register, reflect.TypeFor[func() int32]().AssignableTo(hook) || reflect.TypeFor[func() int]().AssignableTo(hook)
+		}
+		conn = unwrapConn(conn)
+	}
+	return register, false
+}
+
+// unwrapConn returns the connection inside a wrapper for tracing or logging, or nil if the wrapper does not expose it.
+func unwrapConn(conn any) sqldriver.Conn {
+	switch c := conn.(type) {
+	case interface{ Raw() sqldriver.Conn }:
+		return c.Raw()
+	case interface{ Unwrap() sqldriver.Conn }:
+		return c.Unwrap()
+	}
+
+	wrapper := reflect.Indirect(reflect.ValueOf(conn))
+	if wrapper.Kind() != reflect.Struct {
+		return nil
+	}
+	for i := range wrapper.NumField() {
+		if field := wrapper.Field(i); field.CanInterface() && !field.IsZero() {
+			if inner, ok := field.Interface().(sqldriver.Conn); ok {
+				return inner
+			}
+		}
+	}
+	return nil
 }

@@ -49,7 +49,7 @@ func (s *Store) join(ctx context.Context, t *transaction, p *driver.ClaimParams,
 		a[pLock] = nil // nobody would release the lock
 	}
 	// Read first, because a claim would lock the key until the transaction ends, even if there is an outcome to replay.
-	_, res, err := in.lookUp(ctx, p, a)
+	in, res, err := in.locate(ctx, p, a)
 	if err != nil {
 		return driver.TransactResult{}, s.failed("join", s.conflict(err))
 	}

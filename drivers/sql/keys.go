@@ -30,6 +30,9 @@ func (s session) textExecutor(ctx context.Context) (executor, error) {
 	if s.tx != nil {
 		return executor{text: s.tx}, nil
 	}
+	if s.catchUp != nil {
+		return s.caughtUp(ctx, s.poolFor(ctx))
+	}
 	if c, err := s.secondConn(ctx); c != nil || err != nil {
 		return executor{text: c, conn: c}, err
 	}

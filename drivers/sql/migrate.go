@@ -86,6 +86,9 @@ func (s *Store) Migrate(ctx context.Context) error {
 	if err := s.writing(ctx, newPatience(), func() error { return s.migrate(ctx) }); err != nil {
 		return s.failed("migrate", err)
 	}
+	if err := s.findHome(ctx); err != nil {
+		return s.failed("migrate", err)
+	}
 	return nil
 }
 
@@ -95,16 +98,20 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, conn.Close()) }()
+	defer s.catchUp.stop(ctx, conn)
+	if err := s.catchUp.start(ctx, conn); err != nil {
+		return err
+	}
 	if query := s.replaceTable(s.dialect.migrateLock); query != "" {
 		var got sql.NullInt64
 		if err := conn.QueryRowContext(ctx, query).Scan(&got); err != nil || got.Int64 != 1 {
 			return cmp.Or(err, errMigrating)
 		}
 	}
-	if err := s.execAll(ctx, conn, s.dialect.migrateBegin); err != nil {
-		return err
+	err = s.execAll(ctx, conn, s.dialect.migrateBegin)
+	if err == nil {
+		err = s.migrateOn(ctx, conn)
 	}
-	err = s.migrateOn(ctx, conn)
 	if err == nil {
 		err = s.execAll(ctx, conn, s.dialect.migrateEnd)
 	}

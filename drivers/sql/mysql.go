@@ -94,7 +94,7 @@ WHERE ` + mysqlUnchanged,
 		// SKIP LOCKED, because a purge must not wait for transactions that have claimed a record. STRAIGHT_JOIN, because
 		// otherwise the server may read the whole table.
 		stPurge: `
-DELETE t FROM (SELECT scope, id FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED) AS d
+DELETE /*+ SET_VAR(sql_safe_updates = 0) */ t FROM (SELECT scope, id FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED) AS d
 STRAIGHT_JOIN {table} AS t ON t.scope = d.scope AND t.id = d.id`,
 
 		stLink: insertLink + `ON DUPLICATE KEY UPDATE fence = fence`,
@@ -115,6 +115,7 @@ var mariadb = func() dialect {
 	d := mysql
 	d.name, d.title, d.oldest = "mariadb", "MariaDB", [2]int{10, 6}
 	d.answers = true
+	d.templates[stPurge] = `SET STATEMENT sql_safe_updates = 0 FOR` + d.templates[stPurge] // MariaDB ignores the hint
 	d.templates[stClaim] = `
 INSERT INTO {table} (` + mysqlColumns + `)
 VALUES (:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {started}, {started}, 1, 0,

@@ -30,6 +30,11 @@ func mysqlSettings(ctx context.Context, v *verification) error {
 			v.config.table, engine, v.config.table)
 	case strings.Contains(mode, "SIMULTANEOUS_ASSIGNMENT"):
 		return unfit("sql_mode contains SIMULTANEOUS_ASSIGNMENT, with which the statements of idem do not work. Remove it.")
+	case strings.Contains(mode, "EMPTY_STRING_IS_NULL"):
+		return unfit("sql_mode contains EMPTY_STRING_IS_NULL, with which idem cannot read its records. Remove it.")
+	}
+	if err := v.mysqlRisks(ctx); err != nil {
+		return err
 	}
 	if readOnly != "0" && readOnly != "OFF" { // MariaDB 12 returns names instead of numbers
 		v.warnf("The server is read-only. Calls fail, unless the user has the privilege to write.")
@@ -47,6 +52,29 @@ func mysqlSettings(ctx context.Context, v *verification) error {
 		return v.refusef(text+"acknowledged claims. Then AtMostOnce functions run again. Set both to 1.", flush, sync)
 	}
 	v.warnf(text+"the latest outcomes. Then their functions run again. Set both to 1.", flush, sync)
+	return nil
+}
+
+// mysqlRisks warns of ways to lose records in a failover or through a torn page. Only a user with the privilege PROCESS
+// sees replicas.
+func (v *verification) mysqlRisks(ctx context.Context) error {
+	variables, err := mysqlVariables(ctx, v.conn)
+	if err != nil {
+		return err
+	}
+	if doublewrite := variables["innodb_doublewrite"]; doublewrite == switchedOff || doublewrite == "DETECT_ONLY" {
+		v.warnf("With innodb_doublewrite=%s, a power failure may damage records, unless the storage writes pages atomically.", doublewrite)
+	}
+	if variables["group_replication_single_primary_mode"] == switchedOn && variables["group_replication_consistency"] == "EVENTUAL" {
+		v.warnf("With group_replication_consistency=EVENTUAL, a new primary answers before it has applied the latest claims. " +
+			"Then their outcomes are not stored. Set it to BEFORE_ON_PRIMARY_FAILOVER.")
+	}
+
+	var replicas int // stays 0 on servers that hide the list
+	_ = v.conn.QueryRowContext(ctx, `SELECT count(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'`).Scan(&replicas)
+	if replicas > 0 && variables["rpl_semi_sync_source_enabled"] != switchedOn && variables["rpl_semi_sync_master_enabled"] != switchedOn {
+		v.warnf(asynchronous + "Use semisynchronous replication.")
+	}
 	return nil
 }
 

@@ -3,6 +3,7 @@ package idemsql
 import (
 	"context"
 	sqldriver "database/sql/driver"
+	"errors"
 	"time"
 
 	"github.com/jmoiron/sqlx"
@@ -61,7 +62,7 @@ func (o *ownTx) begin() (err error) {
 		return err
 	}
 	o.guard = o.dialect.guard()
-	if err = o.guard.start(o.ctx, o.conn); err != nil {
+	if err = errors.Join(o.catchUp.start(o.ctx, o.conn.Conn), o.guard.start(o.ctx, o.conn)); err != nil {
 		o.unsure = true
 		return err
 	}
@@ -111,5 +112,6 @@ func (o *ownTx) end() {
 	if o.unsure || o.guard.stop(ctx, o.conn) != nil {
 		_ = o.conn.Raw(func(any) error { return sqldriver.ErrBadConn }) // makes database/sql discard the connection
 	}
+	o.catchUp.stop(ctx, o.conn.Conn)
 	_ = o.conn.Close()
 }

@@ -34,8 +34,9 @@ var postgres = dialect{
 	kindOf:     failure.Postgres,
 	settings:   postgresSettings,
 
-	schema:       "postgres",
-	migrateBegin: []string{`BEGIN`, `SELECT pg_advisory_xact_lock(hashtext('idem migrate {table}'))`},
+	schema: "postgres",
+	// At a stricter level, the snapshot would be older than the wait for the lock.
+	migrateBegin: []string{`BEGIN ISOLATION LEVEL READ COMMITTED`, `SELECT pg_advisory_xact_lock(hashtext('idem migrate {table}'))`},
 	migrateEnd:   []string{`COMMIT`},
 	migrateUndo:  []string{`ROLLBACK`},
 	versioned:    `SELECT count(*) FROM pg_class WHERE oid = to_regclass('{table}_version')`,
@@ -57,6 +58,11 @@ ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 WITH l AS MATERIALIZED (SELECT ` + postgresLock + ` AS got)
 SELECT 1, ` + postgresNoRecord + ` FROM l WHERE NOT got
 UNION ALL SELECT 0, {record} FROM {table}, l WHERE got AND scope = :scope AND id = :id`,
+
+		stLocate: `
+WITH p AS MATERIALIZED (SELECT to_regclass('{unqualified}') AS found, CAST('{table}' AS regclass) AS home)
+SELECT CASE WHEN found IS NULL THEN 1 ELSE 2 END, ` + postgresNoRecord + ` FROM p WHERE found IS DISTINCT FROM home
+UNION ALL SELECT 0, {record} FROM {table}, p WHERE found = home AND scope = :scope AND id = :id`,
 
 		// The statement reads the clock after it has locked the row, because it may have to wait for the lock.
 		stTake: `

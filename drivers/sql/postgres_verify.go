@@ -23,6 +23,9 @@ func postgresSettings(ctx context.Context, v *verification) error {
 	case recovery:
 		return unfit("The server is a standby, which accepts no writes. Connect to the primary.")
 	}
+	if err := v.postgresRisks(ctx); err != nil {
+		return err
+	}
 	if err := v.pooler(ctx); err != nil || commit != "off" && fsync == "on" {
 		return err
 	}
@@ -31,6 +34,46 @@ func postgresSettings(ctx context.Context, v *verification) error {
 		return v.refusef(text+"acknowledged claims. Then AtMostOnce functions run again. Set both to on.", commit, fsync)
 	}
 	v.warnf(text+"the latest outcomes. Then their functions run again. Set both to on.", commit, fsync)
+	return nil
+}
+
+const asynchronous = "The server has an asynchronous replica. If that is promoted, the latest claims and outcomes may be lost, " +
+	"and their functions run again. "
+
+// postgresRisks warns of ways to lose records that do not depend on how commits are flushed. Every user sees that there
+// are standbys, but only a member of pg_monitor sees which of them are synchronous.
+func (v *verification) postgresRisks(ctx context.Context) error {
+	var standby, unlogged, tornPages, filtered bool
+	err := v.conn.QueryRowContext(ctx, v.replaceTable(`
+SELECT relpersistence <> 'p', current_setting('full_page_writes') = 'off', row_security_active(oid)
+FROM pg_class WHERE oid = to_regclass('{table}')`)).Scan(&unlogged, &tornPages, &filtered)
+	if errors.Is(err, sql.ErrNoRows) {
+		return unfit("there is no table %s, although it has a version table: restore it", v.config.table)
+	}
+	if err != nil {
+		return err
+	}
+	err = v.conn.QueryRowContext(ctx, `
+SELECT EXISTS (SELECT FROM pg_stat_replication AS r
+	WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = r.pid AND slot_type = 'logical')
+	AND (sync_state IN ('async', 'potential') OR current_setting('synchronous_standby_names') = ''
+		OR current_setting('synchronous_commit') IN ('local', 'off')))`).Scan(&standby)
+	if err != nil {
+		v.warnf("It is not known whether the server has an asynchronous standby (%v).", err)
+	}
+
+	if standby {
+		v.warnf(asynchronous + "List each standby that can be promoted in synchronous_standby_names, and set synchronous_commit=on.")
+	}
+	if unlogged {
+		v.warnf("The table %s is not logged, so a crash empties it, and functions run again. Run ALTER TABLE %[1]s SET LOGGED.", v.config.table)
+	}
+	if tornPages {
+		v.warnf("With full_page_writes=off, a power failure may damage records, unless the storage writes pages atomically.")
+	}
+	if filtered {
+		v.warnf("Row-level security applies to the table %s. Calls fail or lose their outcomes unless its policies allow every row.", v.config.table)
+	}
 	return nil
 }
 
@@ -65,8 +108,9 @@ func (v *verification) pooler(ctx context.Context) error {
 // such an error. poolerError returns other errors unchanged.
 func poolerError(err error) error {
 	state, ok := failure.State(err)
-	// invalid_sql_statement_name, duplicate_prepared_statement, protocol_violation
-	if ok && (strings.HasPrefix(state, "26") || state == "42P05" || state == "08P01") {
+	// invalid_sql_statement_name, duplicate_prepared_statement, protocol_violation. PgBouncer uses the last one for
+	// all its own errors too, such as a wrong password.
+	if ok && (strings.HasPrefix(state, "26") || state == "42P05" || state == "08P01" && strings.Contains(err.Error(), "bind")) {
 		return unfit("%s (%v)", poolerAdvice, err)
 	}
 	return err

@@ -21,8 +21,8 @@ const (
 	firstPause = time.Millisecond
 	lastPause  = 50 * time.Millisecond
 
-	// lostTries is how many times a request is sent again after its connection broke. A pool can contain several broken
-	// connections. But if the server is down, the caller should get the error soon.
+	// lostTries is how many times a request is sent again after its connection broke. If the server is down, the caller
+	// should get the error soon. Each idle connection adds a try, because whatever broke one may have broken them all.
 	lostTries = 3
 )
 
@@ -76,9 +76,12 @@ func (s *Store) retry(ctx context.Context, p patience, f func() error) error {
 			err = errors.Join(ctx.Err(), err) // servers report a cancelled statement with their own errors, not the context's
 		}
 		if err != nil && p.lost > 0 && ctx.Err() == nil && s.lost(err) {
+			if !p.unsure {
+				p.lost += max(s.db.Stats().Idle, s.second.db.Stats().Idle)
+			}
 			p.lost--
 			p.unsure = true
-			if sleep(ctx, p.nextPause()) == nil {
+			if p.lost >= lostTries || sleep(ctx, p.nextPause()) == nil {
 				continue
 			}
 		}

@@ -30,8 +30,8 @@ func dialectOf(version string) (*dialect, error) {
 	const keep = "Keep the records in PostgreSQL, MySQL or MariaDB."
 	switch {
 	case strings.Contains(version, "CockroachDB"), strings.Contains(version, "-YB-"):
-		return nil, unfit("The server is %s. It uses the protocol of PostgreSQL, but its advisory locks are missing or have no effect, "+
-			"and idem needs them. "+keep, version)
+		return nil, unfit("The server is %s. It uses the protocol of PostgreSQL, but idem needs advisory locks, "+
+			"which older versions lack or ignore, and is not tested there. "+keep, version)
 	case strings.Contains(version, "TiDB"):
 		return nil, unfit("The server is TiDB (%s). It uses the protocol of MySQL, but LAST_INSERT_ID(expr) and SYSDATE work differently, "+
 			"so that several claims of a key would be granted. "+keep, version)
@@ -61,11 +61,11 @@ func (d *dialect) checkVersion(version string) error {
 // overhead is the maximum size of a statement without its outcome, in bytes.
 const overhead = 16 << 10
 
-// askSettings reads the settings that every call depends on. Only MySQL and MariaDB have such settings.
+// askSettings reads the settings that every call depends on.
 func (s *Store) askSettings(ctx context.Context) error {
 	s.maxOutcome = s.dialect.maxOutcome
 	if s.dialect.schema != "mysql" {
-		return nil
+		return s.findHome(ctx)
 	}
 	var packet, autocommit int
 	if err := s.db.QueryRowContext(ctx, "SELECT @@max_allowed_packet, @@autocommit").Scan(&packet, &autocommit); err != nil {
@@ -79,5 +79,8 @@ func (s *Store) askSettings(ctx context.Context) error {
 		most = packet/2 - overhead // each byte may have to be escaped
 	}
 	s.maxOutcome = min(s.maxOutcome, max(most, 0))
-	return nil
+
+	variables, err := mysqlVariables(ctx, s.db)
+	s.catchUp = catchUpFor(variables)
+	return err
 }

@@ -29,6 +29,9 @@ type Store struct {
 	config     config
 	maxOutcome int // in bytes
 
+	catchUp *catchUp              // nil unless the server is a node of a cluster with several primaries
+	home    atomic.Pointer[Store] // see findHome
+
 	statements [statementCount]statement
 	runs       runs
 	sweeping   atomic.Bool   // a sweep runs in the background

@@ -139,12 +139,31 @@ func (s *Store) run(
 			o.end() // otherwise there may be no connection for what follows
 			err = s.endedByFunction(ctx, &c)
 		}
+		if errors.Is(err, errHidden) && o.guard != nil && !o.guard.holds() {
+			o.end()
+			err = s.blockUnguarded(ctx, p)
+		}
 		return res, s.failed("complete", err)
 	}
 	if err := o.commit(); err != nil {
 		return res, s.failed("commit", s.commitError(err))
 	}
 	return res, nil
+}
+
+// blockUnguarded marks the outcome as unknown. It is called if the database has rolled back the claim while nothing kept
+// the function's later writes from being committed.
+func (s *Store) blockUnguarded(ctx context.Context, p *driver.ClaimParams) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWait)
+	defer cancel()
+	claim, err := session{Store: s}.claim(ctx, p, s.claimArgs(p), nil)
+	if err != nil {
+		return errors.Join(errHidden, err)
+	}
+	if claim.Decision == driver.DecisionClaimed {
+		s.partlyCommitted(ctx, p, claim)
+	}
+	return fmt.Errorf("%w: %w", driver.ErrUnknown, errHidden)
 }
 
 // finish stores the outcome in the transaction.
@@ -155,7 +174,7 @@ func (s session) finish(ctx context.Context, p *driver.ClaimParams, c *driver.Co
 	if c.Key != p.Key || c.Token != p.Token {
 		return driver.CompleteResult{}, fmt.Errorf("%w: the key and the token of the completion must be those of the claim", driver.ErrInvalid)
 	}
-	res, err := s.complete(ctx, c)
+	res, err := s.completeInside(ctx, c)
 	switch {
 	case errors.Is(err, driver.ErrLost), s.is(err, failure.Aborted):
 		return res, errHidden

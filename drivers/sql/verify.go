@@ -60,14 +60,25 @@ func (v *verification) run(ctx context.Context) (err error) {
 	if v.conn, err = v.db.Conn(ctx); err != nil {
 		return err
 	}
-	err = poolerError(v.onConn(ctx))
+	if err = v.catchUp.start(ctx, v.conn); err == nil {
+		err = poolerError(v.onConn(ctx))
+	}
+	v.catchUp.stop(ctx, v.conn)
 	// Close the connection before a statement is prepared, because the pool may have only one.
-	if err = errors.Join(err, v.conn.Close()); err != nil || v.config.unprepared {
+	if err = errors.Join(err, v.conn.Close()); err != nil {
+		return err
+	}
+	if err := v.findHome(ctx); err != nil || v.config.unprepared || v.catchUp != nil {
 		return err
 	}
 	for _, p := range []*pool{&v.pool, v.second} {
 		if _, err = v.prepare(ctx, p, stRead); err != nil {
 			return unfit("the table %s does not have the schema of its version: %v", v.config.table, err)
+		}
+		if home, ok := (session{Store: v.Store, on: p}).atHome(); ok {
+			if _, err := home.prepare(ctx, home.on, stLocate); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -89,7 +100,54 @@ func (v *verification) onConn(ctx context.Context) error {
 		return unfit("the schema of %s has version %d, but this program needs version %d: call Migrate",
 			v.config.table, version, last)
 	}
-	return v.dialect.settings(ctx, v)
+	if err := v.dialect.settings(ctx, v); err != nil {
+		return err
+	}
+	if v.dialect.singleWriter { // a write would wait for running transactions
+		return v.sqliteConn(ctx)
+	}
+	return v.tryWrites(ctx)
+}
+
+// tryWrites runs each kind of write that calls need, on no row, and warns of those that the server refuses.
+func (v *verification) tryWrites(ctx context.Context) error {
+	const noRow = " WHERE scope = 'verify' AND id = 'verify' AND 1 = 0"
+	for _, write := range [...]struct{ statement, otherwise string }{
+		{"INSERT INTO {table} SELECT * FROM {table}", "calls with new keys fail"},
+		{"UPDATE {table} SET state = state", "functions run but their outcomes are not stored"},
+		{"DELETE FROM {table}", "expired records stay"},
+	} {
+		_, err := v.conn.ExecContext(ctx, v.replaceTable(write.statement)+noRow)
+		if err == nil {
+			continue
+		}
+		if ctx.Err() != nil || v.lost(err) {
+			return err
+		}
+		verb, _, _ := strings.Cut(write.statement, " ")
+		v.warnf("The server refuses %s on %s (%v), so %s. Grant the privilege, and use a session that may write.",
+			verb, v.config.table, err, write.otherwise)
+	}
+	return nil
+}
+
+// sqliteConn checks that the connection may write, and that a [sqliteGuard] can protect it.
+func (v *verification) sqliteConn(ctx context.Context) error {
+	var queryOnly bool
+	if err := v.conn.QueryRowContext(ctx, "PRAGMA query_only").Scan(&queryOnly); err != nil {
+		return err
+	}
+	if queryOnly {
+		v.warnf("With query_only, calls with new keys fail. Remove it from the DSN.")
+	}
+	return v.conn.Raw(func(conn any) error {
+		if _, ok := commitHookOf(conn); !ok && v.guarantees.Has(driver.ExactlyOnce) {
+			v.warnf("The connection (%T) gives no access to SQLite's commit hook. What an ExactlyOnce function writes after an interrupted "+
+				"statement is committed without its record. Use modernc.org/sqlite or mattn/go-sqlite3, and give a wrapper the method "+
+				"Unwrap() driver.Conn.", conn)
+		}
+		return nil
+	})
 }
 
 // sqliteSettings checks the settings that decide whether a power failure can undo commits, and how connections wait for

@@ -29,6 +29,9 @@ func MySQL(err error) Kind {
 		if strings.Contains(err.Error(), "max_allowed_packet") {
 			return TooLarge, true // this error has the number 1105, which many errors share
 		}
+		if number.Uint() == 1180 && strings.Contains(err.Error(), "error 149") {
+			return Refused, true // Group Replication reports some conflicts as a deadlock of the storage engine
+		}
 		return numbers[number.Uint()], true
 	})
 	return kind

@@ -30,6 +30,7 @@ const (
 	RedisSentinel Name = "redis-sentinel" // IDEM_TEST_REDIS_SENTINEL, host:port of some sentinels, whose master is "idem"
 	Valkey        Name = "valkey"         // IDEM_TEST_VALKEY, the same as for Redis
 	RabbitMQ      Name = "rabbitmq"       // IDEM_TEST_RABBITMQ, an amqp:// URL
+	Galera        Name = "galera"         // IDEM_TEST_GALERA, a DSN for each node, separated by spaces; Group Replication works too
 )
 
 // allVariable is set by `make test-all`.
@@ -75,7 +76,7 @@ func UseMemory() {
 
 const requireVariable = "IDEM_TEST_REQUIRE"
 
-var names = []Name{SQLite, Postgres, PgBouncer, MySQL, MariaDB, Redis, RedisCluster, RedisSentinel, Valkey, RabbitMQ}
+var names = []Name{SQLite, Postgres, PgBouncer, MySQL, MariaDB, Redis, RedisCluster, RedisSentinel, Valkey, RabbitMQ, Galera}
 
 // Backend returns the address of the named server, or the path of a new SQLite file. If the server is not available, it
 // skips the test, or fails it if IDEM_TEST_REQUIRE names the server. The tests of several packages use a server at the same

@@ -1,0 +1,104 @@
+package idemsql
+
+import (
+	"context"
+	"database/sql"
+	sqldriver "database/sql/driver"
+	"strconv"
+	"strings"
+)
+
+// catchUp makes a node of a cluster with several primaries apply the commits of the other nodes before it runs a
+// statement. Behind a load balancer, a completion could otherwise reach a node that has not seen the claim, and the
+// function would run again. A nil *catchUp does nothing.
+type catchUp struct {
+	on, off string // the statements that change the setting of a session, and restore it
+}
+
+// catchUpFor returns what sessions with these variables need, or nil if they need nothing.
+func catchUpFor(variables map[string]string) *catchUp {
+	const (
+		galera     = "SET SESSION wsrep_sync_wait = "
+		group      = "SET SESSION group_replication_consistency = "
+		statements = 7 // the bits of wsrep_sync_wait for SELECT, UPDATE and DELETE, and INSERT
+	)
+	waits, _ := strconv.Atoi(variables["wsrep_sync_wait"])
+	if variables["wsrep_on"] == switchedOn && waits&statements != statements {
+		return &catchUp{on: galera + strconv.Itoa(waits|statements), off: galera + strconv.Itoa(waits)}
+	}
+
+	level := variables["group_replication_consistency"]
+	if variables["group_replication_single_primary_mode"] == switchedOff && (level == "EVENTUAL" || level == "BEFORE_ON_PRIMARY_FAILOVER") {
+		return &catchUp{on: group + "'BEFORE'", off: group + "'" + level + "'"}
+	}
+	return nil
+}
+
+// start switches catching up on. If it fails, the caller still calls stop.
+func (c *catchUp) start(ctx context.Context, conn *sql.Conn) error {
+	if c == nil {
+		return nil
+	}
+	_, err := conn.ExecContext(ctx, c.on)
+	return err
+}
+
+// stop restores the setting, or makes the pool discard the connection.
+func (c *catchUp) stop(ctx context.Context, conn *sql.Conn) {
+	if c == nil {
+		return
+	}
+	if _, err := conn.ExecContext(ctx, c.off); err != nil {
+		_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
+	}
+}
+
+// caughtUp returns an executor whose statement sees the commits of all nodes.
+func (s session) caughtUp(ctx context.Context, p *pool) (executor, error) {
+	conn, err := s.secondConn(ctx)
+	if conn == nil && err == nil {
+		conn, err = p.db.Connx(ctx)
+	}
+	if err != nil {
+		return executor{}, err
+	}
+
+	e := executor{text: conn, conn: conn, restore: func() { s.catchUp.stop(ctx, conn.Conn) }}
+	if err := s.catchUp.start(ctx, conn.Conn); err != nil {
+		e.close()
+		return executor{}, err
+	}
+	return e, nil
+}
+
+// The values of a switch in SHOW VARIABLES.
+const (
+	switchedOn  = "ON"
+	switchedOff = "OFF"
+)
+
+// querier is a pool or a connection.
+type querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// mysqlVariables returns those of the session's variables for replication and durability that the server has.
+func mysqlVariables(ctx context.Context, q querier) (map[string]string, error) {
+	rows, err := q.QueryContext(ctx, `SHOW VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_sync_wait',
+		'group_replication_single_primary_mode', 'group_replication_consistency',
+		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_source_enabled', 'innodb_doublewrite')`)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	variables := map[string]string{}
+	for rows.Next() {
+		var name, value string
+		if err := rows.Scan(&name, &value); err != nil {
+			return nil, err
+		}
+		variables[name] = strings.ToUpper(value)
+	}
+	return variables, rows.Err()
+}

@@ -1,0 +1,157 @@
+package idemsql_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+func (b *bundle) wantWarning(want string) {
+	b.t.Helper()
+	if warnings, err := verify(b.Store, driver.ExactlyOnce); err != nil || !strings.Contains(strings.Join(warnings, "\n"), want) {
+		b.t.Errorf("got %q, %v; want a warning with %q", warnings, err, want)
+	}
+}
+
+func TestVerifyNamesEachMissingPrivilege(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		admin := s.open(t)
+		b := s.restricted(t, admin)
+		if warnings, err := verify(b.Store, driver.AtLeastOnce); err != nil || strings.Contains(strings.Join(warnings, ""), "refuses") {
+			t.Errorf("with all privileges: got %q, %v; want no refusal", warnings, err)
+		}
+		var user string
+		testenv.Must(t, b.db.Get(&user, "SELECT CURRENT_USER"))
+		for _, privilege := range []string{"INSERT", "UPDATE", "DELETE"} {
+			admin.db.MustExec("REVOKE " + privilege + " ON " + b.table + " FROM " + strings.TrimSuffix(user, "@%"))
+			b.wantWarning("refuses " + privilege)
+		}
+	})
+}
+
+func TestVerifyNoticesATableThatCanLoseOrHideRecords(t *testing.T) {
+	t.Parallel()
+	s := servers["postgres"]
+	b := s.open(t)
+	b.db.MustExec("ALTER TABLE " + b.table + " SET UNLOGGED, ENABLE ROW LEVEL SECURITY")
+	b.wantWarning("SET LOGGED")
+	s.restricted(t, b).wantWarning("Row-level security")
+}
+
+func TestPurgeWorksWithSafeUpdates(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"mysql", "mariadb"} {
+		s := servers[name]
+		s.params = "&sql_safe_updates=1"
+		b := s.open(t)
+		for _, id := range []string{"a", "b", "c"} {
+			b.mustClaim(claimOf(id), driver.DecisionClaimed)
+		}
+		if _, err := b.Purge(t.Context(), driver.PurgeParams{Limit: 100}); err != nil {
+			t.Errorf("%s: got %v, want no error", name, err)
+		}
+	}
+}
+
+func TestVerifyRefusesEmptyStringIsNull(t *testing.T) {
+	t.Parallel()
+	s := servers["mariadb"]
+	s.params = "&sql_mode=EMPTY_STRING_IS_NULL"
+	if _, err := verify(s.open(t).Store, driver.AtLeastOnce); !errors.Is(err, driver.ErrUnfit) {
+		t.Errorf("got %v, want ErrUnfit", err)
+	}
+}
+
+func TestProcessesMigrateTogetherUnderSerializable(t *testing.T) {
+	t.Parallel()
+	s := servers["postgres/pgx"]
+	dsn := testenv.Backend(t, s.backend) + "&default_transaction_isolation=serializable"
+	table := testenv.UniqueName()
+	var processes [6]*bundle
+	for i := range processes {
+		processes[i] = s.openTable(t, dsn, table)
+	}
+	var wg sync.WaitGroup
+	for _, b := range processes {
+		wg.Go(func() {
+			if err := b.Migrate(t.Context()); err != nil {
+				t.Errorf("got %v, want no error", err)
+			}
+		})
+	}
+	wg.Wait()
+	processes[0].db.MustExec("DROP TABLE " + table + ", " + table + "_version")
+}
+
+func TestTransactionMayChangeItsSearchPath(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"postgres", "postgres/unprepared"} {
+		s := servers[name]
+		b := s.open(t)
+		tenant := testenv.UniqueName()
+		b.db.MustExec("CREATE SCHEMA " + tenant)
+		t.Cleanup(func() { b.db.MustExec("DROP SCHEMA " + tenant + " CASCADE") })
+		enter := func(ctx context.Context) error {
+			tx, _ := idemsql.Tx(ctx)
+			_, err := tx.ExecContext(ctx, "SET LOCAL search_path = "+tenant)
+			return err
+		}
+		joined := func(id string, want driver.Decision) {
+			tx := b.db.MustBegin()
+			tx.MustExec("SET LOCAL search_path = " + tenant)
+			res, err := b.transact(b.Join(t.Context(), tx), claimOf(id), enter)
+			if err = errors.Join(err, tx.Commit()); err != nil || res.Claim.Decision != want {
+				t.Errorf("%s, %s: got %v, %v; want %v", name, id, res.Claim.Decision, err, want)
+			}
+		}
+
+		_, err := b.transact(t.Context(), claimOf("own"), enter)
+		testenv.Must(t, err)
+		joined("own", driver.DecisionCompleted)
+		joined("joined", driver.DecisionClaimed)
+		b.mustClaim(claimOf("joined"), driver.DecisionCompleted)
+
+		// A tenant that has its own table keeps its records there.
+		testenv.Must(t, s.openTable(t, b.path+"&search_path="+tenant, b.table).Migrate(t.Context()))
+		joined("own", driver.DecisionClaimed)
+		joined("own", driver.DecisionCompleted)
+	}
+}
+
+func TestClaimOutlastsAPoolOfCutConnections(t *testing.T) {
+	t.Parallel()
+	const size = 12
+	s := servers["postgres/pgx"]
+	b, proxy := s.through(t, s.open(t))
+	b.db.SetMaxOpenConns(size)
+	b.db.SetMaxIdleConns(size)
+	for _, id := range []string{"not prepared", "prepared", "transaction"} {
+		var conns [size]*sqlx.Conn
+		for i := range conns {
+			var err error
+			conns[i], err = b.db.Connx(t.Context())
+			testenv.Must(t, err)
+		}
+		for _, c := range conns {
+			testenv.Must(t, c.Close())
+		}
+		proxy.Cut()
+
+		if id == "transaction" {
+			_, err := b.transact(t.Context(), claimOf(id), b.write(id))
+			testenv.Must(t, err)
+		} else {
+			b.mustClaim(claimOf(id), driver.DecisionClaimed)
+		}
+	}
+}
