@@ -51,10 +51,10 @@ func agent(ctx context.Context) (err error) {
 	for _, guarantee := range []string{"at-least-once", "at-most-once", "exactly-once"} {
 		fmt.Println(guarantee)
 		database := filepath.Join(dir, guarantee+".db")
-		if err := call(ctx, []string{"pay"}, "-serve", database, "-guarantee", guarantee, "-crash"); err != nil {
+		if err := call(ctx, []string{payTool}, "-serve", database, "-guarantee", guarantee, "-crash"); err != nil {
 			return err
 		}
-		if err := call(ctx, []string{"pay", "payment_status"}, "-serve", database, "-guarantee", guarantee); err != nil {
+		if err := call(ctx, []string{payTool, "payment_status"}, "-serve", database, "-guarantee", guarantee); err != nil {
 			return err
 		}
 	}
@@ -73,7 +73,7 @@ func call(ctx context.Context, tools []string, flags ...string) error {
 	defer session.Close()
 	for _, tool := range tools {
 		arguments := map[string]string{"invoice": "A-7"}
-		if tool == "pay" {
+		if tool == payTool {
 			arguments["idempotency_key"] = "5e0c"
 		}
 		res, err := session.CallTool(ctx, &mcp.CallToolParams{Name: tool, Arguments: arguments})

@@ -17,6 +17,8 @@ import (
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
+const payTool = "pay"
+
 // bank makes the charges.
 type bank struct {
 	db    *sqlx.DB
@@ -52,7 +54,7 @@ func serve(ctx context.Context, database string, g idem.Guarantee, crash bool) e
 
 	b := &bank{db, crash}
 	server := mcp.NewServer(&mcp.Implementation{Name: "payments"}, nil)
-	pay := &mcp.Tool{Name: "pay", Description: "Pays an invoice."}
+	pay := &mcp.Tool{Name: payTool, Description: "Pays an invoice."}
 	if err := idemmcp.AddTool(server, pay, payments, b.pay, idemmcp.WithStatusTool("payment_status")); err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-var errDeclined = errors.New("card declined")
+var errDeclined = idem.Permanent(errors.New("card declined"))
 
 // charges makes the charges, and counts them afterwards. Under ExactlyOnce, a charge is a row in
 // the database, and is committed together with the record of its key. Under the other guarantees,

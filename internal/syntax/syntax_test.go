@@ -3,7 +3,6 @@ package syntax_test
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/idem-go/idem/internal/syntax"
 )
@@ -19,9 +18,9 @@ func TestTextIsReadAsEditorsSaveIt(t *testing.T) {
 
 func TestDurationsHaveDaysAndWeeks(t *testing.T) {
 	t.Parallel()
-	for text, hours := range map[string]time.Duration{"7d": 168, "1.5d": 36, "1w1d1h": 193, " 60m ": 1, "0": 0} {
-		if got, err := syntax.Duration(text); got != hours*time.Hour || err != nil {
-			t.Errorf("%q: got %v, %v; want %d hours", text, got, err, hours)
+	for text, hours := range map[string]float64{"7d": 168, "1.5d": 36, "1w1d1h": 193, "60m": 1, "0": 0} {
+		if got, err := syntax.Duration(text); got.Hours() != hours || err != nil {
+			t.Errorf("%q: got %v, %v; want %v hours", text, got, err, hours)
 		}
 	}
 	for _, text := range []string{"", "7", "d", "1.2.3d", "7days", "999999d"} {

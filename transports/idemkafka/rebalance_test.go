@@ -34,7 +34,7 @@ func TestRevokedRecordsAreNeitherHandledNorCommitted(t *testing.T) {
 	var commits atomic.Int32
 	g.cluster.ControlKey(int16(kmsg.OffsetCommit), func(kmsg.Request) (kmsg.Response, error, bool) {
 		commits.Add(1)
-		return nil, nil, false
+		return nil, nil, false //nolint:nilnil // the cluster answers
 	})
 	client, assigned := g.joinEagerly(t)
 

@@ -63,7 +63,7 @@ func Run(
 		}
 		err := h.all(ctx, fetches)
 		if ctx.Err() != nil || errors.Is(err, kgo.ErrClientClosed) {
-			return nil //nolint:nilerr // the caller has stopped Run, so this is no failure
+			return nil // the caller has stopped Run, so this is no failure
 		}
 		if err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 
 const (
 	allowOrigin      = "Access-Control-Allow-Origin"
-	allowCredentials = "Access-Control-Allow-Credentials" //nolint:gosec // the name of a header
+	allowCredentials = "Access-Control-Allow-Credentials"
 	allowHeaders     = "Access-Control-Allow-Headers"
 	exposeHeaders    = "Access-Control-Expose-Headers"
 	requestHeaders   = "Access-Control-Request-Headers"
