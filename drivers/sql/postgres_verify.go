@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/idem-go/idem/driver"
@@ -110,11 +111,13 @@ func poolerError(err error) error {
 	state, ok := failure.State(err)
 	// invalid_sql_statement_name, duplicate_prepared_statement, protocol_violation. PgBouncer uses the last one for
 	// all its own errors too, such as a wrong password.
-	if ok && (strings.HasPrefix(state, "26") || state == "42P05" || state == "08P01" && strings.Contains(err.Error(), "bind")) {
+	if ok && (strings.HasPrefix(state, "26") || state == "42P05" || state == "08P01" && aboutStatement.MatchString(err.Error())) {
 		return unfit("%s (%v)", poolerAdvice, err)
 	}
 	return err
 }
+
+var aboutStatement = regexp.MustCompile("bind message|prepared statement")
 
 // poolerProbe is a test statement on the first connection.
 type poolerProbe struct {
