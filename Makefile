@@ -18,7 +18,10 @@ GOTESTSUM := $(CURDIR)/bin/gotestsum-$(GOTESTSUM_VERSION)
 
 # The servers for `make test`. The other ones are only needed for `make test-all` and for long runs.
 SERVERS := postgres mysql mariadb redis rabbitmq
-ALL_SERVERS := $(SERVERS) pgbouncer redis-cluster redis-sentinel valkey
+ALL_SERVERS := $(SERVERS) pgbouncer redis-cluster redis-sentinel valkey galera
+
+# In CI, a server that cannot be started is a failure. Elsewhere its tests are left out, and listed at the end.
+WITH_SERVERS := scripts/services $(if $(CI),run,try)
 
 .PHONY: help
 help: ## List the targets
@@ -26,11 +29,37 @@ help: ## List the targets
 
 .PHONY: test
 test: $(GOTESTSUM) ## Test every module, with one version of each server; takes some minutes
-	@scripts/services run $(SERVERS) -- scripts/test $(GOTESTSUM) -timeout=15m $(ARGS)
+	@$(WITH_SERVERS) $(SERVERS) -- scripts/test $(GOTESTSUM) -timeout=25m $(ARGS)
 
 .PHONY: test-all
 test-all: $(GOTESTSUM) ## Test everything, with all servers, killed processes, failovers and long runs of the brokers
-	@IDEM_TEST_ALL=1 scripts/services run $(ALL_SERVERS) -- scripts/test $(GOTESTSUM) -timeout=60m $(ARGS)
+	@IDEM_TEST_ALL=1 $(WITH_SERVERS) $(ALL_SERVERS) -- scripts/test $(GOTESTSUM) -timeout=60m $(ARGS)
+	@go -C examples/metrics test ./... # outside the workspace: Prometheus takes minutes to compile
+
+.PHONY: compat
+compat: ## Check that the programs and records of released commits still work, and that all modules can be installed
+	@$(WITH_SERVERS) postgres mysql mariadb redis -- go test -vet=off -count=1 -timeout=20m ./integration/compat $(ARGS)
+	@scripts/release check
+
+# The workspace selects the newest version of each library, because integration/go.mod requires it.
+.PHONY: test-oldest
+test-oldest: ## Test the released modules with the oldest versions of libraries that they allow
+	@GOWORK=off RELEASED=1 $(WITH_SERVERS) $(SERVERS) -- scripts/each-module go test -count=1 -parallel=16 -timeout=25m $(ARGS) ./...
+
+.PHONY: platforms
+platforms: ## Compile the released modules for 32 bits, Windows and macOS
+	@packages=$$(go list -find -f '{{if .GoFiles}}{{.ImportPath}}{{end}}' work | grep -vE '/(examples|integration|tools|testenv)(/|$$)'); \
+	for target in linux/386 windows/amd64 darwin/arm64; do \
+		CGO_ENABLED=0 GOOS=$${target%/*} GOARCH=$${target#*/} go build $$packages; \
+	done
+
+.PHONY: pin
+pin: ## Commit that the modules require each other's latest code
+	@scripts/release pin
+
+.PHONY: tidy
+tidy: ## Tidy all module files
+	@scripts/each-module $(CURDIR)/scripts/tidy
 
 # The packages are tested one after the other (-p=1), because they write to the same file.
 .PHONY: conformance
@@ -67,19 +96,18 @@ lint: lint-go lint-mod lint-scripts lint-docs ## Check the Go code, the module f
 
 .PHONY: lint-go
 lint-go: $(GOLANGCI_LINT)
-	@scripts/each-module $(GOLANGCI_LINT) run --config=$(CURDIR)/.golangci.yml --timeout=15m
+	@$(GOLANGCI_LINT) run --timeout=40m $$(go list -m -f '{{.Dir}}/...')
 
 # go mod tidy -diff prints what it would change, and fails if there is anything to change.
 .PHONY: lint-mod
 lint-mod:
-	@scripts/each-module go mod tidy -diff
-	@scripts/each-module go mod verify
+	@scripts/each-module $(CURDIR)/scripts/tidy -diff
 
 # On Debian and Ubuntu: apt-get install shellcheck
 .PHONY: lint-scripts
 lint-scripts:
 	@if command -v shellcheck >/dev/null; then \
-		shellcheck --external-sources --check-sourced scripts/services scripts/services.d/rabbitmq scripts/test scripts/test-events scripts/each-module scripts/release model/run.sh .ci/run; \
+		shellcheck --external-sources --check-sourced scripts/services scripts/services.d/rabbitmq scripts/test scripts/tidy integration/compat/unpack.sh scripts/each-module scripts/release model/run.sh .ci/run; \
 	else \
 		echo "shellcheck is not installed: the scripts are not checked" >&2; \
 	fi

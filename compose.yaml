@@ -54,3 +54,25 @@ services:
       test: ["CMD", "redis-cli", "ping"]
       interval: 1s
       retries: 60
+
+  valkey:
+    image: valkey/valkey:8.1.1
+    command: ["valkey-server", "--maxmemory-policy", "noeviction", "--save", "", "--appendonly", "yes", "--appendfsync", "always"]
+    tmpfs: [/data]
+    ports: ["127.0.0.1:${IDEM_COMPOSE_VALKEY_PORT:-26380}:6379"]
+    healthcheck:
+      test: ["CMD", "valkey-cli", "ping"]
+      interval: 1s
+      retries: 60
+
+  rabbitmq:
+    image: rabbitmq:4.1.0
+    user: rabbitmq # otherwise the health check may create the cookie file as root
+    environment:
+      RABBITMQ_DEFAULT_USER: idem
+      RABBITMQ_DEFAULT_PASS: idem
+    ports: ["127.0.0.1:${IDEM_COMPOSE_RABBITMQ_PORT:-25672}:5672"]
+    healthcheck:
+      test: ["CMD", "rabbitmq-diagnostics", "--quiet", "check_port_listener", "5672"]
+      interval: 2s
+      retries: 60

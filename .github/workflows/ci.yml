@@ -13,26 +13,28 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  test:
+  check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {target: test, go: stable}
+          - {target: compat, go: stable}
+          - {target: lint, go: stable}
+          - {target: platforms, go: stable}
+          - {target: test-oldest, go: "1.25"}
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # make compat builds released commits
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: ${{ matrix.go }}
           cache-dependency-path: "**/go.sum"
-      - run: make test
+      # The shared servers run in Docker. Some tests start a Redis of their own.
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server
+      - run: make ${{ matrix.target }}
       - run: make services-down
         if: always()
-
-  lint:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: go.mod
-          cache-dependency-path: "**/go.sum"
-      - run: make lint

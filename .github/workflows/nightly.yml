@@ -12,12 +12,15 @@ jobs:
   test-all:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
+    # These tests kill their servers, so scripts/services must start them from packages, which it installs as root on Debian.
+    container:
+      image: golang:1.26-bookworm
+      options: --init --shm-size=6g
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
-          cache-dependency-path: "**/go.sum"
+          fetch-depth: 0
+      - run: git config --global --add safe.directory '*'
       - run: make test-all
       - run: make services-down
         if: always()

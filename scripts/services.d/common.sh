@@ -46,7 +46,7 @@ give() { # PATH...: makes the user of the servers the owner
 # on the disk.
 choose_folders() {
   choose_user
-  project=idem-services-$(printf '%s %s' "$checkout" "${IDEM_SERVICES_SET:-}" | cksum | cut -d' ' -f1)
+  project=idem-services-$(printf '%s %s %s' "$(id -u)" "$checkout" "${IDEM_SERVICES_SET:-}" | cksum | cut -d' ' -f1)
   programs=/var/tmp/idem-services-programs-$(id -u)
   state=/dev/shm/$project
   if [ ! -d "$state" ] && { [ -d "/var/tmp/$project" ] || ! memory_has_room; }; then state=/var/tmp/$project; fi
