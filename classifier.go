@@ -125,7 +125,7 @@ func (c *call) askClassifiers(ctx context.Context, err error) FailureKind {
 	if c.op.format.Knows(err) {
 		return KindDomain
 	}
-	kind := failure.Classify(err)
+	kind := cmp.Or(failure.Classify(err), classifyByDriver(c.op.driver, err))
 	if kind == KindUnknown && errors.As(err, new(*ReplayedError)) { // the stored failure of a nested call
 		return KindDomain
 	}

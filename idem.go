@@ -147,6 +147,9 @@ func (t *task[T]) Run(ctx context.Context) (err error) {
 		began := time.Now()
 		defer func() { t.runTime += time.Since(began) }()
 	}
+	if t.op.withoutOutcomes {
+		dropOutcome(ctx)
+	}
 	t.value, err = t.fn(ctx)
 	return err
 }

@@ -42,6 +42,8 @@ type Operation struct {
 	logger         *slog.Logger              // nil: slog.Default()
 	cacheSize      int                       // of the local cache; 0: off
 
+	withoutOutcomes bool // see WithoutOutcomes
+
 	engine       *engine.Engine
 	stepEngine   *engine.Engine // see Step
 	resumables   *resumables    // see Resume

@@ -189,8 +189,8 @@ func (op *Operation) resultType(t reflect.Type, s *settings) (*outcome.Type, err
 	}
 	names := op.typeNames[outcome.BaseType(t)]
 	if names == nil {
-		names = []string{outcome.TypeName(t)}
-		names = append(names, firstformat.TypeNames(names[0])...)
+		name := outcome.TypeName(t)
+		names = append([]string{name}, firstformat.TypeNames(name)...)
 	}
 	known, err := outcome.NewType(s.codec, t, names[0], names[1:]...)
 	if err == nil && s.ownCodec {

@@ -36,7 +36,7 @@ const (
 // run runs a command and returns the exit status.
 func run(ctx context.Context, args []string, in io.Reader, out, stderr io.Writer) int {
 	root := rootCommand()
-	root.SetArgs(args)
+	root.SetArgs(withTwoDashes(args))
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(stderr)

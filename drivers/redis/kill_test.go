@@ -14,6 +14,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -96,7 +97,7 @@ func (l load) callUntilFinal(t *testing.T, book *ledger, key string) {
 			return book.effect(key), nil
 		}, idem.On(l.op))
 		cancel()
-		e, typed := errors.AsType[*idem.Error](err)
+		e, typed := errs.As[*idem.Error](err)
 		switch {
 		case err == nil:
 			book.answer(key, value)

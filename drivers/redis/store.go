@@ -18,7 +18,8 @@ const precision = time.Microsecond
 type Store struct {
 	config
 
-	client Client
+	client      Client
+	firstFormat firstFormatSearch
 }
 
 var (

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/failure"
 )
 
@@ -41,12 +42,12 @@ func (s *Store) lost(err error) bool {
 		}
 	}
 	// pgx marks an error as SafeToRetry if the connection broke before the statement was sent.
-	if safe, ok := errors.AsType[interface {
+	if safe, ok := errs.As[interface {
 		error
 		SafeToRetry() bool
 	}](err); ok && safe.SafeToRetry() {
 		return true
 	}
-	op, ok := errors.AsType[*net.OpError](err)
+	op, ok := errs.As[*net.OpError](err)
 	return ok && op.Op != "dial"
 }

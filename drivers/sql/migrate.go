@@ -132,6 +132,9 @@ func (s *Store) migrateOn(ctx context.Context, conn *sql.Conn) error {
 	if err := s.checkNotNewer(version, steps); err != nil {
 		return err
 	}
+	if err := s.migrateFirstFormat(ctx, conn); err != nil {
+		return err
+	}
 	for _, step := range steps {
 		if step.Version > version {
 			if err := s.execAll(ctx, conn, step.Up); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -207,7 +208,7 @@ func (o *outage) work(ctx context.Context) {
 	for i := int(o.next.Add(1)) - 1; i < o.n; i = int(o.next.Add(1)) - 1 {
 		for ctx.Err() == nil {
 			_, err := idem.Execute(ctx, o.key(i), o.effect(o.key(i)), idem.On(o.op))
-			e, ok := errors.AsType[*idem.Error](err)
+			e, ok := errs.As[*idem.Error](err)
 			if err == nil || ok && errors.Is(e, idem.ErrOutcomeUnknown) && e.Final {
 				o.succeeded[i].Store(err == nil)
 				break

@@ -29,6 +29,8 @@ type Store struct {
 	config     config
 	maxOutcome int // in bytes
 
+	withoutFirstFormat atomic.Bool
+
 	catchUp *catchUp              // nil unless the server is a node of a cluster with several primaries
 	home    atomic.Pointer[Store] // see findHome
 
@@ -105,6 +107,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	if err := s.askSettings(ctx); err != nil {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
+	s.detectFirstFormat(ctx)
 	return s, nil
 }
 

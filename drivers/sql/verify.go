@@ -93,6 +93,9 @@ func (v *verification) onConn(ctx context.Context) error {
 	if err := v.checkNotNewer(version, steps); err != nil {
 		return err
 	}
+	if err := v.verifyFirstFormat(ctx, v.conn); err != nil {
+		return err
+	}
 	switch last := steps[len(steps)-1].Version; {
 	case version == 0:
 		return unfit("there is no table %s: call Migrate, or run what Steps returns", v.config.table)

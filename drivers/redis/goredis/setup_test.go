@@ -1,13 +1,13 @@
 package idemgoredis_test
 
 import (
+	"context"
 	"crypto/rand"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
@@ -17,7 +17,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	logging.Disable() // otherwise the client logs the name of the master that Sentinel returns
+	redis.SetLogger(silent{}) // otherwise the client logs the name of the master that Sentinel returns
 	leaks.VerifyTestMain(m)
 }
 
@@ -70,3 +70,7 @@ func claimOf(id string) driver.ClaimParams {
 		OnLapse: driver.Uncertain, Guarantee: driver.AtMostOnce, Retention: time.Hour, Format: 1,
 	}
 }
+
+type silent struct{}
+
+func (silent) Printf(context.Context, string, ...any) {}

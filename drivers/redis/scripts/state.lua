@@ -26,6 +26,7 @@ local kept -- the retention; NEVER if it does not end
 local input = '' -- of a function that can be resumed
 
 if raw then
+  -- include firstformat.lua
   if #raw < HEAD then
     -- A newer layout may be shorter.
     if #raw > 4 and string.sub(raw, 1, 4) == 'idem' and string.byte(raw, 5) > 1 then

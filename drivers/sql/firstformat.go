@@ -1,0 +1,87 @@
+package idemsql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+)
+
+// A table of the first format has the schema version 1, but no column owner. Migrate adds that column at the end. In a
+// table that was created with it, owner comes before outcome. So the order of the columns tells whether a table was
+// used with the first format, even if another tool has added the column.
+
+var ownerTypes = map[string]string{"sqlite": "BLOB", "postgres": "bytea", "mysql": "VARBINARY(128)"}
+
+// MayHaveFirstFormat reports whether the table may have records of the first format; see idem.WithFirstFormat. It sends
+// no request.
+func (s *Store) MayHaveFirstFormat(context.Context) bool { return !s.withoutFirstFormat.Load() }
+
+// detectFirstFormat looks at the table. If it cannot, calls look for records of the first format, which is always safe.
+func (s *Store) detectFirstFormat(ctx context.Context) {
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+
+	columns, err := s.columns(ctx, conn)
+	s.withoutFirstFormat.Store(err == nil && !beganAsFirstFormat(columns))
+}
+
+// migrateFirstFormat adds the column owner if the table exists without it.
+func (s *Store) migrateFirstFormat(ctx context.Context, conn *sql.Conn) error {
+	columns, err := s.columns(ctx, conn)
+	if err != nil {
+		return err
+	}
+	s.withoutFirstFormat.Store(!beganAsFirstFormat(columns))
+	if !lacksOwner(columns) {
+		return nil
+	}
+	return s.execAll(ctx, conn, []string{s.addOwner()})
+}
+
+// verifyFirstFormat refuses a table of the first format that was not migrated.
+func (s *Store) verifyFirstFormat(ctx context.Context, conn *sql.Conn) error {
+	if columns, err := s.columns(ctx, conn); err == nil && lacksOwner(columns) { // other checks explain a table that cannot be read
+		return unfit("the table %s has the first format: call Migrate, or run %s", s.config.table, s.addOwner())
+	}
+	return nil
+}
+
+func (s *Store) addOwner() string {
+	return "ALTER TABLE " + s.config.table + " ADD COLUMN owner " + ownerTypes[s.dialect.schema]
+}
+
+func lacksOwner(columns []string) bool { return len(columns) > 0 && !slices.Contains(columns, "owner") }
+
+func beganAsFirstFormat(columns []string) bool {
+	return lacksOwner(columns) || slices.Index(columns, "owner") > slices.Index(columns, "outcome")
+}
+
+// columnQueries ask the catalog, which needs no lock on the table.
+var columnQueries = map[string]string{
+	"sqlite":   `SELECT name FROM pragma_table_info('{table}') ORDER BY cid`,
+	"postgres": `SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass('{table}') AND attnum > 0 ORDER BY attnum`,
+	"mysql": `SELECT column_name FROM information_schema.columns
+		WHERE table_schema = DATABASE() AND table_name = '{table}' ORDER BY ordinal_position`,
+}
+
+// columns returns the names of the table's columns in their order, or none if there is no table.
+func (s *Store) columns(ctx context.Context, conn *sql.Conn) (names []string, err error) {
+	rows, err := conn.QueryContext(ctx, s.replaceTable(columnQueries[s.dialect.schema]))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+
+	for rows.Next() {
+		var name string
+		if err := rows.Scan(&name); err != nil {
+			return nil, err
+		}
+		names = append(names, name)
+	}
+	return names, rows.Err()
+}
