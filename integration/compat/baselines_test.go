@@ -1,0 +1,93 @@
+package compat_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// baselines are the released commits, oldest first.
+var baselines = []*version{
+	{commit: "2965fef", format: 1},
+	{commit: "e636b79", format: 2},
+}
+
+// checkout is the code under test.
+var checkout = &version{}
+
+// version is a state of the repository.
+type version struct {
+	commit string
+	format int // of its records
+
+	unpack, build sync.Once
+}
+
+func TestMain(m *testing.M) {
+	testenv.UseMemory()
+	m.Run()
+}
+
+// eachBaseline runs a subtest for each baseline with at least this format.
+func eachBaseline(t *testing.T, format int, test func(*testing.T, *version)) {
+	t.Helper()
+	for _, v := range baselines {
+		if v.format >= format {
+			t.Run(v.commit, func(t *testing.T) {
+				t.Parallel()
+				test(t, v)
+			})
+		}
+	}
+}
+
+// folder returns a folder for the version. It is the same in each run, so that the build cache applies.
+func (v *version) folder(t *testing.T, name string) string {
+	t.Helper()
+	return filepath.Join(checkout.source(t), "bin", "_compat", v.commit, name)
+}
+
+// source returns the folder with the files of the version. A baseline gets the caller of the checkout, and a workspace
+// with the same libraries.
+func (v *version) source(t *testing.T) string {
+	t.Helper()
+	root, err := filepath.Abs("../..")
+	testenv.Must(t, err)
+	if v == checkout {
+		return root
+	}
+
+	dir := v.folder(t, "source")
+	v.unpack.Do(func() { run(t, root, "bash", "integration/compat/unpack.sh", v.commit, dir) })
+	return dir
+}
+
+// program returns the path of "caller" or "idem", built from the version.
+func (v *version) program(t *testing.T, name string) string {
+	t.Helper()
+	dir := v.folder(t, "programs")
+	v.build.Do(func() {
+		testenv.Must(t, os.RemoveAll(dir))
+		run(t, v.source(t), "go", "build", "-buildvcs=false", "-ldflags=-w", fmt.Sprint("-tags=format", v.format), "-o", dir+"/",
+			"./integration/compat/caller", "./cmd/idem")
+	})
+	return filepath.Join(dir, name)
+}
+
+// run runs a command in dir, and returns its output.
+func run(t *testing.T, dir, name string, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), name, args...)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}

@@ -1,0 +1,92 @@
+//go:build !format1
+
+package main
+
+import (
+	"context"
+
+	"github.com/jmoiron/sqlx"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/idem-go/idem"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/transports/idemmcp"
+	"github.com/idem-go/idem/transports/idemqueue"
+)
+
+var (
+	ofThisVersion  = map[string]scenario{"mcp": overMCP, "resumed": resumed, "resumable": resumable}
+	scopeOfWrapped = []idem.KeyOption{idem.WithScope("pay")}
+)
+
+func newSQL(ctx context.Context, db *sqlx.DB, table idemsql.Option) *idemsql.Store {
+	return value(idemsql.New(ctx, db, table))
+}
+
+func schema(d idemsql.Dialect, table idemsql.Option) (statements []string) {
+	for _, step := range value(idemsql.Steps(d, table)) {
+		statements = append(statements, step.Up...)
+	}
+	return statements
+}
+
+func wrap(op *idem.Operation, pay payFunc) payFunc {
+	return value(idem.Wrap(op, "pay", keyOf, pay, idem.WithInputFingerprint()))
+}
+
+func batchHandler(op *idem.Operation, handle func(context.Context, string) error) func(context.Context, []string) []idemqueue.Decision {
+	return value(idemqueue.BatchHandler(op, "pay", keyOf, handle, idem.WithInputFingerprint()))
+}
+
+// resumed leaves a call unfinished, and lets Resume finish it after the upgrade.
+func resumed(ctx context.Context, p *play) string {
+	if p.place.sqlDriver == "" {
+		return notApplicable
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+
+	var answer string
+	op := p.operation(idem.AtLeastOnce, shortLease)
+	pay := value(idem.Wrap(op, "pay", keyOf, func(ctx context.Context, order string) (string, error) {
+		defer stop()
+		run, _ := idem.FromContext(ctx)
+		answer = order + " " + run.DownstreamKey("fee") + " " + describe(idem.Step(ctx, "charge", p.charge))
+		p.hang()
+		return answer, nil
+	}, idem.Resumable()))
+
+	if p.first {
+		return describe(pay(ctx, p.key))
+	}
+	check(op.Resume(ctx))
+	return answer
+}
+
+// resumable leaves a call unfinished, which a retry finishes.
+func resumable(ctx context.Context, p *play) string {
+	if _, ok := p.store.(*idemsql.Store); !ok {
+		return notApplicable
+	}
+	pay := value(idem.Wrap(p.operation(idem.AtLeastOnce), "pay", keyOf, p.failOnceAfterAStep, idem.Resumable()))
+	return describe(pay(ctx, p.key))
+}
+
+func overMCP(ctx context.Context, p *play) string {
+	type payment struct {
+		Order string `json:"order"`
+	}
+	server := mcp.NewServer(&mcp.Implementation{Name: "billing"}, nil)
+	check(idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, p.operation(idem.AtMostOnce),
+		func(ctx context.Context, _ *mcp.CallToolRequest, _ payment) (*mcp.CallToolResult, payment, error) {
+			return nil, payment{Order: value(p.charge(ctx))}, nil
+		}))
+
+	near, far := mcp.NewInMemoryTransports()
+	value(server.Connect(ctx, far, nil))
+	agent := value(mcp.NewClient(&mcp.Implementation{Name: "agent"}, nil).Connect(ctx, near, nil))
+	defer agent.Close()
+
+	result := value(agent.CallTool(ctx, &mcp.CallToolParams{Name: "pay", Arguments: map[string]string{"order": "7", "idempotency_key": p.key}}))
+	return describe(result.Content, nil)
+}

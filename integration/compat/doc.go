@@ -1,0 +1,9 @@
+// Package compat checks the promises of docs/compatibility.md against the released commits. `make compat` runs it. It
+// needs the history of the repository.
+//
+// To add a baseline, add a line to the variable baselines, and let that commit write its fixtures:
+//
+//	make compat ARGS=-record
+//
+// Recording never changes a fixture that exists.
+package compat

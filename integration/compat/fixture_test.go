@@ -1,0 +1,136 @@
+package compat_test
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// fixture is the content of a store.
+type fixture struct {
+	Format  int               `json:"format"`
+	Written time.Time         `json:"written"`
+	Schema  []string          `json:"schema,omitempty"`
+	Columns []string          `json:"columns,omitempty"`
+	Rows    []string          `json:"rows,omitempty"`   // the values of the columns: NULL, a number, a boolean, or x and hexadecimal bytes
+	Values  map[string]string `json:"values,omitempty"` // of Redis; keys and values are hexadecimal
+	Answers map[string]report `json:"answers"`
+}
+
+// age is how old the records of a fixture are when they have been restored.
+const age = time.Minute
+
+var (
+	timeColumns = []string{"claimed_at", "lease_end", "ended_at", "purge_at"}
+	timeOffsets = map[int][]int{1: {52, 60}, 2: {51, 59}} // in a value of Redis, by format
+)
+
+func dial(t *testing.T, place stores.Place) stores.Store {
+	t.Helper()
+	server, err := place.Dial()
+	testenv.Must(t, err)
+	t.Cleanup(server.Close)
+	return server
+}
+
+func dump(t *testing.T, v *version, place stores.Place) *fixture {
+	t.Helper()
+	f := &fixture{Format: v.format, Written: time.Now().UTC(), Values: map[string]string{}}
+	server := dial(t, place)
+
+	if redis := server.Redis; redis != nil {
+		keys, err := redis.Do(t.Context(), redis.B().Keys().Pattern(place.Table+":[1-9]*").Build()).AsStrSlice()
+		testenv.Must(t, err)
+		for _, key := range keys {
+			value, err := redis.Do(t.Context(), redis.B().Get().Key(key).Build()).AsBytes()
+			testenv.Must(t, err)
+			f.Values[hex.EncodeToString([]byte(strings.TrimPrefix(key, place.Table)))] = hex.EncodeToString(value)
+		}
+		return f
+	}
+
+	for _, statement := range call[[]string](t, v, "schema", place) {
+		f.Schema = append(f.Schema, strings.ReplaceAll(statement, place.Table, "{table}"))
+	}
+	rows, err := server.DB.Queryx("SELECT * FROM " + place.Table)
+	testenv.Must(t, err)
+	defer rows.Close()
+	f.Columns, err = rows.Columns()
+	testenv.Must(t, err)
+
+	for rows.Next() {
+		values, err := rows.SliceScan()
+		testenv.Must(t, err)
+		var row []string
+		for _, value := range values {
+			switch value := value.(type) {
+			case nil:
+				row = append(row, "NULL")
+			case []byte:
+				row = append(row, "x"+hex.EncodeToString(value))
+			default:
+				row = append(row, fmt.Sprint(value))
+			}
+		}
+		f.Rows = append(f.Rows, strings.Join(row, " "))
+	}
+	testenv.Must(t, rows.Err())
+	return f
+}
+
+// restore fills an empty store. It changes only the times of the records, so that they have the same age in each run.
+func (f *fixture) restore(t *testing.T, place stores.Place) {
+	t.Helper()
+	server := dial(t, place)
+	shift := (time.Since(f.Written) - age).Microseconds()
+
+	for key, text := range f.Values {
+		value := unhex(t, text)
+		for _, offset := range timeOffsets[f.Format] {
+			binary.BigEndian.PutUint64(value[offset:], binary.BigEndian.Uint64(value[offset:])+uint64(shift))
+		}
+		set := server.Redis.B().Set().Key(place.Table + string(unhex(t, key))).Value(string(value)).Ex(time.Hour).Build()
+		testenv.Must(t, server.Redis.Do(t.Context(), set).Error())
+	}
+
+	for _, statement := range f.Schema {
+		server.DB.MustExec(strings.ReplaceAll(statement, "{table}", place.Table))
+	}
+	for _, row := range f.Rows {
+		var blobs []any
+		values := strings.Fields(row)
+		for i, value := range values {
+			if text, ok := strings.CutPrefix(value, "x"); ok {
+				values[i] = "?"
+				blobs = append(blobs, unhex(t, text))
+			} else if at, err := strconv.ParseInt(value, 10, 64); err == nil && slices.Contains(timeColumns, f.Columns[i]) {
+				values[i] = strconv.FormatInt(later(at, shift), 10)
+			}
+		}
+		insert := fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s)", place.Table, strings.Join(f.Columns, ", "), strings.Join(values, ", "))
+		server.DB.MustExec(server.DB.Rebind(insert), blobs...)
+	}
+}
+
+// later moves a stored time, which is negated if it says when a call is resumed.
+func later(at, shift int64) int64 {
+	if at < 0 {
+		return at - shift
+	}
+	return at + shift
+}
+
+func unhex(t *testing.T, text string) []byte {
+	t.Helper()
+	b, err := hex.DecodeString(text)
+	testenv.Must(t, err)
+	return b
+}

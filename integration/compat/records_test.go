@@ -1,0 +1,179 @@
+package compat_test
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+var record = flag.Bool("record", false, "let the baselines write the fixtures that are missing")
+
+// report is what the caller prints for a scenario.
+type report struct {
+	Answer  string `json:"answer"`
+	Effects int    `json:"effects"`
+}
+
+// A fixture has the records that a baseline wrote, and its own answers when the calls were repeated.
+func TestRecordsOfReleasesGiveTheSameAnswers(t *testing.T) {
+	t.Parallel()
+	eachBaseline(t, 1, func(t *testing.T, v *version) {
+		t.Helper()
+		stores.Each(t, stores.Durable, func(t *testing.T, store testenv.Name) {
+			t.Helper()
+			path := filepath.Join("testdata", fmt.Sprintf("v%d-%s", v.format, v.commit), string(store)+".json")
+			if _, err := os.Stat(path); err != nil && *record {
+				recordFixture(t, v, store, path)
+			}
+
+			var f fixture
+			text, err := os.ReadFile(path)
+			testenv.Must(t, err)
+			testenv.Must(t, json.Unmarshal(text, &f))
+
+			got := f.answersOf(t, checkout, store)
+			for name, want := range f.Answers {
+				if got[name] != want || want.Effects != 0 {
+					t.Errorf("%s:\n got %+v\nwant %+v", name, got[name], want)
+				}
+			}
+		})
+	})
+}
+
+func TestFixturesAreNeverEdited(t *testing.T) {
+	t.Parallel()
+	for _, command := range [][]string{{"log", "--format="}, {"diff", "HEAD"}} {
+		if edited := run(t, ".", "git", append(command, "--name-only", "--diff-filter=MD", "--", "testdata")...); edited != "" {
+			t.Errorf("these fixtures were changed after they were recorded:\n%s", edited)
+		}
+	}
+}
+
+func recordFixture(t *testing.T, v *version, store testenv.Name, path string) {
+	t.Helper()
+	place := newPlace(t, store)
+	for name, first := range call[map[string]report](t, v, "first", place) {
+		if first.Effects != 1 {
+			t.Fatalf("%s: got %+v, want one effect", name, first)
+		}
+	}
+
+	f := dump(t, v, place)
+	f.Answers = f.answersOf(t, v, store)
+	text, err := json.MarshalIndent(f, "", " ")
+	testenv.Must(t, err)
+	testenv.Must(t, os.MkdirAll(filepath.Dir(path), 0o750))
+	testenv.Must(t, os.WriteFile(path, append(text, '\n'), 0o600))
+}
+
+// answersOf repeats the calls with a version, on a new store with the records of f.
+func (f *fixture) answersOf(t *testing.T, v *version, store testenv.Name) map[string]report {
+	t.Helper()
+	v.program(t, "caller") // the records must not age while it is built
+	place := newPlace(t, store)
+	f.restore(t, place)
+	return call[map[string]report](t, v, "again", place, slices.Collect(maps.Keys(f.Answers))...)
+}
+
+// A process of a baseline and one of the checkout share a store, as in a rolling deployment.
+func TestNothingRunsTwiceBesideARelease(t *testing.T) {
+	t.Parallel()
+	eachBaseline(t, 2, func(t *testing.T, v *version) {
+		t.Helper()
+		stores.Each(t, stores.Durable, func(t *testing.T, store testenv.Name) {
+			t.Helper()
+			place := newPlace(t, store)
+			effects := map[string]int{}
+			old := startLoad(t, v, place, effects)
+			old("old")() // the baseline creates the tables
+			current := startLoad(t, checkout, place, effects)
+			current("new")()
+
+			for round := range testenv.Size(3, 50) {
+				keys := "old new" + strings.ReplaceAll(" a# b# c# d# e# f# g# h#", "#", fmt.Sprint(round))
+				var ofOld, ofCurrent map[string]report
+				for range 3 { // a step fails in the first race, the call finishes in the second, and the third has only replays
+					awaitOld := old(keys)
+					ofCurrent = current(keys)()
+					ofOld = awaitOld()
+				}
+
+				for name := range ofCurrent {
+					if effects[name] != 1 || ofCurrent[name] != ofOld[name] && !refusesCanonicalForm(name, ofOld[name], ofCurrent[name]) {
+						t.Errorf("%s: got %d effects and %+v, want one effect and the release's %+v", name, effects[name], ofCurrent[name], ofOld[name])
+					}
+				}
+			}
+		})
+	})
+}
+
+// refusesCanonicalForm reports the one difference that docs/compatibility.md allows: e636b79 compares forms, uploads and
+// unsorted queries byte by byte, so it cannot match a record that has the fingerprint of their canonical form.
+func refusesCanonicalForm(name string, old, current report) bool {
+	scenario, _, _ := strings.Cut(name, ",")
+	return slices.Contains([]string{"http form", "http upload", "http pattern"}, scenario) &&
+		strings.HasPrefix(old.Answer, "422 ") && strings.HasPrefix(current.Answer, "202 ")
+}
+
+// startLoad starts a caller. The returned function makes it play keys, and returns a function that waits for the
+// reports and counts their effects.
+func startLoad(t *testing.T, v *version, place stores.Place, effects map[string]int) func(keys string) func() map[string]report {
+	t.Helper()
+	cmd := caller(t, v, "load", place)
+	in, err := cmd.StdinPipe()
+	testenv.Must(t, err)
+	out, err := cmd.StdoutPipe()
+	testenv.Must(t, err)
+	testenv.Must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() })
+
+	decoder := json.NewDecoder(out)
+	return func(keys string) func() map[string]report {
+		_, err := fmt.Fprintln(in, keys)
+		testenv.Must(t, err)
+		return func() (reports map[string]report) {
+			testenv.Must(t, decoder.Decode(&reports))
+			for name, r := range reports {
+				effects[name] += r.Effects
+			}
+			return reports
+		}
+	}
+}
+
+func newPlace(t *testing.T, store testenv.Name) stores.Place {
+	t.Helper()
+	place := stores.NewPlace(t, store)
+	if store == testenv.SQLite {
+		place.Table = "idem_records" // the table of the gateway
+	}
+	return place
+}
+
+func caller(t *testing.T, v *version, verb string, place stores.Place, scenarios ...string) *exec.Cmd {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), v.program(t, "caller"), append([]string{verb, place.Driver, place.DSN, place.Table}, scenarios...)...)
+	cmd.Env = append(os.Environ(), "IDEM_TEST_GATEWAY="+testenv.Address(t))
+	cmd.Stderr = t.Output()
+	return cmd
+}
+
+func call[T any](t *testing.T, v *version, verb string, place stores.Place, scenarios ...string) (printed T) {
+	t.Helper()
+	out, err := caller(t, v, verb, place, scenarios...).Output()
+	testenv.Must(t, err)
+	testenv.Must(t, json.Unmarshal(out, &printed))
+	return printed
+}
