@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // The reasons why a call has no result to return. A call returns an [*Error] that wraps one of
@@ -92,7 +93,7 @@ func (e *Error) Error() string {
 	if e.Operation != "" || e.Key != "" {
 		text += ": "
 	}
-	if r, ok := errors.AsType[reason](e.Reason); ok {
+	if r, ok := errs.As[reason](e.Reason); ok {
 		text += string(r)
 	} else {
 		text += fmt.Sprint(e.Reason)

@@ -21,7 +21,7 @@ func Example_failures() {
 				fmt.Println("charging", key)
 				return failure
 			}, idem.On(payments))
-			_, replayed := errors.AsType[*idem.ReplayedError](err)
+			replayed := errors.As(err, new(*idem.ReplayedError))
 			fmt.Printf("  %v, replayed: %v\n", err, replayed)
 		}
 	}

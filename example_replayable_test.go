@@ -16,7 +16,7 @@ func (e *DeclinedError) Error() string {
 	return fmt.Sprintf("a payment of %d cents was declined", e.Cents)
 }
 
-// The first payment is declined. The duplicate gets the stored error, and errors.AsType still finds a *DeclinedError
+// The first payment is declined. The duplicate gets the stored error, and errors.As still finds a *DeclinedError
 // in it. Without Replayable, the duplicate would get only the text of the error.
 func ExampleReplayable() {
 	store, _ := idemmemory.New()
@@ -27,7 +27,8 @@ func ExampleReplayable() {
 			fmt.Println("charging the card")
 			return fmt.Errorf("order-7: %w", &DeclinedError{Cents: 500})
 		}, idem.On(payments))
-		declined, found := errors.AsType[*DeclinedError](err)
+		var declined *DeclinedError
+		found := errors.As(err, &declined)
 		fmt.Println(found, declined.Cents, err)
 	}
 	// Output:

@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -58,11 +59,11 @@ func manyFailures() error {
 // hasManyFailures returns an error if err does not contain all errors of
 // manyFailures, or has a different text.
 func hasManyFailures(err error) error {
-	declined, ok := errors.AsType[*declinedError](err)
+	declined, ok := errs.As[*declinedError](err)
 	if !ok || *declined != (declinedError{"limit", 500}) {
 		return fmt.Errorf("no *declinedError in: %w", err)
 	}
-	if stock, ok := errors.AsType[stockError](err); !ok || stock.item != "book" {
+	if stock, ok := errs.As[stockError](err); !ok || stock.item != "book" {
 		return fmt.Errorf("no stockError in: %w", err)
 	}
 	if !errors.Is(err, errFrozen) {
@@ -103,14 +104,14 @@ func TestOtherFailuresAreReplayedAsText(t *testing.T) {
 	} {
 		_ = idem.Do(t.Context(), key, func(context.Context) error { return failure }, idem.On(first))
 		err := idem.Do(t.Context(), key, func(context.Context) error { return nil }, idem.On(first))
-		if replayed, ok := errors.AsType[*idem.ReplayedError](err); !ok || replayed.Err != nil || err.Error() != failure.Error() {
+		if replayed, ok := errs.As[*idem.ReplayedError](err); !ok || replayed.Err != nil || err.Error() != failure.Error() {
 			t.Errorf("%s: %#v", key, err)
 		}
 	}
 	_ = idem.Do(t.Context(), "renamed", func(context.Context) error { return manyFailures() }, idem.On(first))
 	renamed := operationOn(t, store, idem.AtLeastOnce, idem.Replayable[*declinedError]("declined_v2"))
 	err := idem.Do(t.Context(), "renamed", func(context.Context) error { return nil }, idem.On(renamed))
-	replayed, ok := errors.AsType[*idem.ReplayedError](err)
+	replayed, ok := errs.As[*idem.ReplayedError](err)
 	if !ok || replayed.Err != nil || replayed.Name != "payment_declined" || err.Error() != manyFailures().Error() {
 		t.Errorf("renamed: %#v", err)
 	}
@@ -156,7 +157,7 @@ func TestWithoutErrorTextStoresNoTexts(t *testing.T) {
 		}
 	}
 	err := idem.Do(t.Context(), "named", func(context.Context) error { return nil }, idem.On(op))
-	if e, ok := errors.AsType[*declinedError](err); !ok || err.Error() != e.Error() {
+	if e, ok := errs.As[*declinedError](err); !ok || err.Error() != e.Error() {
 		t.Errorf("%#v", err)
 	}
 	if err := idem.Do(t.Context(), "plain", func(context.Context) error { return nil }, idem.On(op)); err == nil || err.Error() != "idem: an earlier run failed" {

@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem/codec/aead"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -56,7 +57,7 @@ func TestEncryptionHidesResultsFailuresAndSteps(t *testing.T) {
 		err = idem.Do(t.Context(), "failure", func(context.Context) error {
 			return errors.Join(errors.New("card 4111"), &declinedError{Code: "4111", Limit: 500})
 		}, idem.On(op))
-		if _, ok := errors.AsType[*declinedError](err); !ok || !strings.Contains(err.Error(), "card 4111") {
+		if _, ok := errs.As[*declinedError](err); !ok || !strings.Contains(err.Error(), "card 4111") {
 			t.Fatal(err)
 		}
 	}

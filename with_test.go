@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -79,7 +80,7 @@ func TestReplayedFailureNamesTheTypeOfTheOriginalError(t *testing.T) {
 		fails := func(context.Context) error { return failure }
 		_ = idem.Do(t.Context(), "k"+want, fails, idem.On(op))
 		err := idem.Do(t.Context(), "k"+want, fails, idem.On(op))
-		if replayed, ok := errors.AsType[*idem.ReplayedError](err); !ok || replayed.Name != want {
+		if replayed, ok := errs.As[*idem.ReplayedError](err); !ok || replayed.Name != want {
 			t.Errorf("%#v, want the name %q", err, want)
 		}
 	}

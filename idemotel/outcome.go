@@ -4,9 +4,9 @@ import (
 	"errors"
 
 	"go.opentelemetry.io/otel/attribute"
-	semconv "go.opentelemetry.io/otel/semconv/v1.45.0"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // refusals maps each reason why a call has no result to the value of the attribute idem.outcome.
@@ -28,25 +28,25 @@ func outcomeOf(info idem.Info, err error) (outcome string, failure attribute.Key
 	if info.Ran {
 		return ran(err)
 	}
-	if replayed, ok := errors.AsType[*idem.ReplayedError](err); ok {
-		return "replayed", semconv.ErrorTypeKey.String(replayed.Name)
+	if replayed, ok := errs.As[*idem.ReplayedError](err); ok {
+		return "replayed", errorTypeKey.String(replayed.Name)
 	}
-	if refused, ok := errors.AsType[*idem.Error](err); ok {
+	if refused, ok := errs.As[*idem.Error](err); ok {
 		name := refusalOf(refused)
-		return name, semconv.ErrorTypeKey.String(name)
+		return name, errorTypeKey.String(name)
 	}
 	switch {
 	case info.Replayed:
 		return "replayed", failure
 	case err == nil: // the call did not return
-		return "panicked", semconv.ErrorTypeKey.String("panicked")
+		return "panicked", errorTypeKey.String("panicked")
 	}
 	return ran(err) // the database refused what the function wrote
 }
 
 func ran(err error) (outcome string, failure attribute.KeyValue) {
 	if err != nil {
-		failure = semconv.ErrorType(err)
+		failure = errorTypeOf(err)
 	}
 	return "ran", failure
 }

@@ -7,7 +7,6 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	semconv "go.opentelemetry.io/otel/semconv/v1.45.0"
 
 	"github.com/idem-go/idem/driver"
 )
@@ -119,8 +118,8 @@ var storeFailures = []struct {
 func storeFailure(err error) attribute.KeyValue {
 	for _, f := range storeFailures {
 		if errors.Is(err, f.err) {
-			return semconv.ErrorTypeKey.String(f.name)
+			return errorTypeKey.String(f.name)
 		}
 	}
-	return semconv.ErrorType(err)
+	return errorTypeOf(err)
 }

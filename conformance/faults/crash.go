@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"strconv"
 	"sync"
+
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // crashEnv is the environment variable with the number of the point at which a child process is killed.
@@ -82,7 +84,7 @@ func Crash(ctx context.Context, cmd *exec.Cmd, n int) (points []string, killed b
 		points = append(points, lines.Text())
 	}
 	err = cmd.Wait()
-	if _, ok := errors.AsType[*exec.ExitError](err); ok && n > 0 && len(points) == n && cmd.ProcessState.ExitCode() == -1 {
+	if _, ok := errs.As[*exec.ExitError](err); ok && n > 0 && len(points) == n && cmd.ProcessState.ExitCode() == -1 {
 		return points, true, nil
 	}
 	return points, false, errors.Join(err, ctx.Err())

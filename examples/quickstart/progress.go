@@ -53,7 +53,7 @@ func (p *progress) end(o order, res idem.Result[receipt], err error) {
 
 // outcome says what happened to an order: in one word, and in detail.
 func outcome(res idem.Result[receipt], err error) (what, detail string) {
-	_, replayed := errors.AsType[*idem.ReplayedError](err)
+	replayed := errors.As(err, new(*idem.ReplayedError))
 	switch {
 	case err == nil && res.Replayed:
 		return "replayed", res.Value.Charge

@@ -33,6 +33,7 @@ import (
 	"github.com/hibiken/asynq"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/internal/delivery"
 )
@@ -131,7 +132,7 @@ func (e *delayedError) Unwrap() error { return e.error }
 // IsFailure reports whether err counts as one of the task's retries. It returns false for a task
 // that was only delayed. Set it as asynq.Config.IsFailure.
 func IsFailure(err error) bool {
-	_, putOff := errors.AsType[*delayedError](err)
+	_, putOff := errs.As[*delayedError](err)
 	return err != nil && !putOff
 }
 
@@ -139,7 +140,7 @@ func IsFailure(err error) bool {
 // that the middleware chose for a delayed task. For a failed task, it returns other(n, err, task).
 func RetryDelay(other asynq.RetryDelayFunc) asynq.RetryDelayFunc {
 	return func(n int, err error, t *asynq.Task) time.Duration {
-		if e, ok := errors.AsType[*delayedError](err); ok {
+		if e, ok := errs.As[*delayedError](err); ok {
 			return e.delay
 		}
 		return other(n, err, t)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
 
@@ -59,7 +60,7 @@ func (protocol) Message(reqOrRes any) any {
 }
 
 func (protocol) Status(err error) *statuspb.Status {
-	e, ok := errors.AsType[*connect.Error](err)
+	e, ok := errs.As[*connect.Error](err)
 	if !ok {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // FailureRenderer writes the response for a permanent failure of the handler. It runs inside the
@@ -124,6 +125,6 @@ func (x *exchange) answer(w http.ResponseWriter, r *http.Request, err error) {
 // Other errors of package idem do not concern the client: ErrMismatch, for example, is about the
 // key of the inner call.
 func isNested(err error) bool {
-	e, ok := errors.AsType[*idem.Error](err)
+	e, ok := errs.As[*idem.Error](err)
 	return ok && (e.Retryable() || errors.Is(e.Reason, idem.ErrOutcomeUnknown))
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // Problem is the body of a response that the middleware sends instead of a response from the
@@ -116,7 +117,7 @@ func (c *config) fail(w http.ResponseWriter, r *http.Request, err error) {
 
 // refusalFor returns the refusal for the error of a call, and logs errors on the server's side.
 func (c *config) refusalFor(r *http.Request, err error) *refusal {
-	e, ok := errors.AsType[*idem.Error](err)
+	e, ok := errs.As[*idem.Error](err)
 	if !ok {
 		c.log(r, err)
 		return &refusal{status: http.StatusInternalServerError, code: "failed"}

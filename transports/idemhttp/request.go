@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/idem-go/idem/internal/errs"
 )
 
 var bodyTooLarge = &refusal{status: http.StatusRequestEntityTooLarge, code: "body_too_large"}
@@ -64,7 +66,7 @@ func (m *middleware) readBody(r *http.Request) *refusal {
 		return bodyTooLarge
 	}
 	all, err := readAll(r.Body, int(min(max(r.ContentLength, 0), 64<<10)), m.maxBody) // the announced length may be false
-	if _, outer := errors.AsType[*http.MaxBytesError](err); outer || int64(len(all)) > m.maxBody {
+	if _, outer := errs.As[*http.MaxBytesError](err); outer || int64(len(all)) > m.maxBody {
 		return bodyTooLarge
 	}
 	if err != nil { // the client has left, or another middleware cannot decode what it sent

@@ -2,7 +2,6 @@ package idemmcp_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
@@ -112,7 +112,7 @@ func TestErrorOfTheProtocolIsReplayed(t *testing.T) {
 	client := serve(t, server)
 	for range 2 {
 		_, err := tryCall(t, client, "pay", request)
-		if e, ok := errors.AsType[*jsonrpc.Error](err); !ok || e.Code != 42 || runs.Load() != 1 {
+		if e, ok := errs.As[*jsonrpc.Error](err); !ok || e.Code != 42 || runs.Load() != 1 {
 			t.Errorf("%v after %d runs", err, runs.Load())
 		}
 	}

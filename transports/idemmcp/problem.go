@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // The answers in this file tell a model what has happened, and what to do.
@@ -26,7 +27,7 @@ func forbidden() answer {
 
 // noAnswer explains to the model why a call got neither the handler's answer nor a stored one.
 func (p *protected) noAnswer(ctx context.Context, err error) answer {
-	e, ok := errors.AsType[*idem.Error](err)
+	e, ok := errs.As[*idem.Error](err)
 	if !ok {
 		return p.fault(ctx, err)
 	}
@@ -63,7 +64,7 @@ func (p *protected) unfinished(ctx context.Context, e *idem.Error) answer {
 // withoutInternals replaces the answer if the handler failed with an error of package idem, which
 // came from a call inside the handler. The client must not see the text of that error.
 func (p *protected) withoutInternals(ctx context.Context, a answer) answer {
-	if e, nested := errors.AsType[*idem.Error](a.failure); nested {
+	if e, nested := errs.As[*idem.Error](a.failure); nested {
 		a.Result, a.Error = p.unfinished(ctx, e).Result, nil
 	}
 	return a

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/internal/delivery"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
@@ -182,7 +183,7 @@ func isReplayed(err error) bool {
 // delay returns when to deliver a message again, or 0 if err does not say. err may come from the
 // call itself or from a call that the handler made.
 func delay(err error) time.Duration {
-	e, ok := errors.AsType[*idem.Error](err)
+	e, ok := errs.As[*idem.Error](err)
 	switch {
 	case !ok:
 		return 0

@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/transports/idemriver"
@@ -91,7 +92,7 @@ func TestJobWhoseNestedCallIsInProgressIsSnoozed(t *testing.T) {
 		err := once.Work(t.Context(), job("charge", "k"), func(ctx context.Context) error {
 			return idem.Do(ctx, "pay-1", func(context.Context) error { t.Error("the payment ran twice"); return nil }, idem.On(payments))
 		})
-		if snoozed, ok := errors.AsType[*rivertype.JobSnoozeError](err); !ok || snoozed.Duration <= 0 {
+		if snoozed, ok := errs.As[*rivertype.JobSnoozeError](err); !ok || snoozed.Duration <= 0 {
 			t.Errorf("got %v, want the job snoozed", err)
 		}
 		return nil
@@ -114,7 +115,7 @@ func TestOutageOfTheStoreUsesUpNoAttempts(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), river.JobTimeoutDefault)
 			err := once.Work(ctx, job("charge", "k"), func(context.Context) error { runs++; return nil })
 			cancel()
-			if _, snoozed := errors.AsType[*rivertype.JobSnoozeError](err); err != nil && !snoozed {
+			if _, snoozed := errs.As[*rivertype.JobSnoozeError](err); err != nil && !snoozed {
 				t.Fatalf("the outage used up an attempt: %v", err)
 			}
 		}
@@ -126,7 +127,7 @@ func TestFailedJobIsCancelledUnderAtMostOnce(t *testing.T) {
 	once, err := idemriver.Middleware(operation(t, idem.AtMostOnce), idemriver.Metadata("key"))
 	testenv.Must(t, err)
 	err = once.Work(t.Context(), job("charge", "k"), func(context.Context) error { return context.DeadlineExceeded })
-	if _, cancelled := errors.AsType[*rivertype.JobCancelError](err); !cancelled {
+	if _, cancelled := errs.As[*rivertype.JobCancelError](err); !cancelled {
 		t.Errorf("got %v, want the job cancelled", err)
 	}
 	testenv.Must(t, once.Work(t.Context(), job("charge", "k"), func(context.Context) error { t.Error("the job ran again"); return nil }))

@@ -8,6 +8,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
@@ -132,6 +133,6 @@ func (e *deadLetterError) Unwrap() error { return e.error }
 // IsDeadLetter reports whether err means that redelivering the message would not help. Use it with
 // middleware.PoisonQueueWithFilter, and add that middleware before [Middleware].
 func IsDeadLetter(err error) bool {
-	_, ok := errors.AsType[*deadLetterError](err)
+	_, ok := errs.As[*deadLetterError](err)
 	return ok
 }

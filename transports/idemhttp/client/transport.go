@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/cenkalti/backoff/v5"
+
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // Transport is an [http.RoundTripper] that adds an idempotency key to POST, PUT, PATCH and DELETE
@@ -77,7 +79,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if res != nil { // after the last try, this is the response even if a retry might get another one
 		return res, nil
 	}
-	if permanent, ok := errors.AsType[*backoff.PermanentError](err); ok {
+	if permanent, ok := errs.As[*backoff.PermanentError](err); ok {
 		err = permanent.Err
 	}
 	return nil, err

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
@@ -45,7 +46,7 @@ func (i *Interceptor[Req, Res]) answerOf(res Res, err error) answer[Res] {
 	case s != nil:
 		return answer[Res]{err: err, status: s}
 	default:
-		nested, _ = errors.AsType[*idem.Error](err)
+		nested, _ = errs.As[*idem.Error](err)
 	}
 	if nested != nil {
 		s = nestedStatus(nested)

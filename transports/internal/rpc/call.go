@@ -3,12 +3,12 @@ package rpc
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"google.golang.org/genproto/googleapis/rpc/code"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -85,7 +85,7 @@ func (i *Interceptor[Req, Res]) run(
 // cause is on the server's side.
 func (i *Interceptor[Req, Res]) fail(ctx context.Context, err error) error {
 	s := newStatus(Misconfigured, "")
-	if e, ok := errors.AsType[*idem.Error](err); ok {
+	if e, ok := errs.As[*idem.Error](err); ok {
 		s = statusOf(e)
 	}
 	if c := code.Code(s.GetCode()); c == code.Code_INTERNAL || c == code.Code_UNAVAILABLE {

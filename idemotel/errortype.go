@@ -1,0 +1,39 @@
+package idemotel
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+
+	"go.opentelemetry.io/otel/attribute"
+)
+
+// errorTypeKey is the attribute of the semantic conventions. Their package would require a recent OpenTelemetry.
+const errorTypeKey = attribute.Key("error.type")
+
+// errorTypeOf returns the attribute for an error that is not nil: the result of its method ErrorType, or its Go type.
+func errorTypeOf(err error) attribute.KeyValue {
+	var named interface{ ErrorType() string }
+	if errors.As(err, &named) && named.ErrorType() != "" {
+		return errorTypeKey.String(named.ErrorType())
+	}
+	if cause := onlyCause(err); cause != nil {
+		return errorTypeOf(cause)
+	}
+	if t := reflect.TypeOf(err); t.PkgPath() != "" {
+		return errorTypeKey.String(t.PkgPath() + "." + t.Name())
+	}
+	return errorTypeKey.String(fmt.Sprintf("%T", err))
+}
+
+// onlyCause returns the single error that fmt.Errorf or errors.Join has wrapped, or nil.
+func onlyCause(err error) error {
+	name := fmt.Sprintf("%T", err)
+	if name == "*fmt.wrapError" {
+		return errors.Unwrap(err)
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && name == "*errors.joinError" && len(joined.Unwrap()) == 1 {
+		return joined.Unwrap()[0]
+	}
+	return nil
+}
