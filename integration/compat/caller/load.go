@@ -20,6 +20,7 @@ var underLoad = []string{
 // load reads lines with keys. For each line, it plays the scenarios with all of its keys at the same time, and prints
 // the reports by scenario and key.
 func load(ctx context.Context, store driver.Driver, out *json.Encoder) {
+	request.Due = request.Due.UTC() // e636b79 refuses the fingerprint that other time zones get today; see docs/compatibility.md
 	all := scenarios()
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var mu sync.Mutex
