@@ -63,10 +63,10 @@ tidy: ## Tidy all module files
 
 # The packages are tested one after the other (-p=1), because they write to the same file.
 .PHONY: conformance
-conformance: ## Run the conformance suite against all drivers, and write docs/conformance.md
-	@rm -f docs/conformance.md
+conformance: ## Run the conformance suite against all drivers, and write conformance/REPORT.md
+	@rm -f conformance/REPORT.md
 	@IDEM_TEST_ALL=1 scripts/services run $(ALL_SERVERS) -- go test -race -count=1 -p=1 -timeout=40m -run='^(TestMemory|TestConformance.*)$$' $(ARGS) \
-		./conformance ./drivers/sql ./drivers/redis -conformance.report=$(CURDIR)/docs/conformance.md
+		./conformance ./drivers/sql ./drivers/redis -conformance.report=$(CURDIR)/conformance/REPORT.md
 
 # To choose the number and more: make histories HISTORIES=1000 ARGS='-run=TestRedis -histories.seed=7'
 HISTORIES ?= 10000

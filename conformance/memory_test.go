@@ -24,7 +24,7 @@ func TestMemory(t *testing.T) {
 	t.Parallel()
 	t.Run("in a bubble", func(t *testing.T) {
 		t.Parallel()
-		Run(t, Harness{Open: openMemory, Bubble: true, Name: "Memory", Report: "../docs/conformance.md"})
+		Run(t, Harness{Open: openMemory, Bubble: true, Name: "Memory", Report: "../conformance/REPORT.md"})
 	})
 	t.Run("in real time", func(t *testing.T) {
 		t.Parallel()

@@ -42,7 +42,7 @@ func conform(t *testing.T, o rueidis.ClientOption) {
 	t.Helper()
 	h := &harness{option: o, first: dial(t, o), second: dial(t, o)}
 	conformance.Run(t, conformance.Harness{
-		Open: h.open, Peer: h.peer, Skewed: h.skewed, Name: "Redis", Report: "../../docs/conformance.md",
+		Open: h.open, Peer: h.peer, Skewed: h.skewed, Name: "Redis", Report: "../../conformance/REPORT.md",
 	})
 }
 

@@ -12,7 +12,7 @@
 // It supports all three guarantees. Under ExactlyOnce, the claim, the effect and the outcome are committed in one
 // transaction. The function gets this transaction from its context; see [Tx], [InTx] and [Store.Join].
 //
-// docs/sql.md describes the settings and the privileges for each database. docs/sql-performance.md says how many
+// docs/sql.md describes the settings and the privileges for each database. docs/performance.md says how many
 // statements a call takes.
 //
 // # Known limits

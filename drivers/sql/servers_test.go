@@ -56,7 +56,7 @@ var servers = map[string]server{
 	"mariadb/found rows": {backend: testenv.MariaDB, driver: "mysql", params: "&clientFoundRows=true"},
 }
 
-// column returns the name of the server in docs/conformance.md.
+// column returns the name of the server in conformance/REPORT.md.
 func (s server) column() string {
 	return map[string]string{
 		"postgres postgres": "PostgreSQL (pq)", "postgres pgx": "PostgreSQL (pgx)",

@@ -11,7 +11,7 @@ import (
 )
 
 // matrix is the file with the expected results of the conformance suite.
-const matrix = "../../docs/conformance.md"
+const matrix = "../../conformance/REPORT.md"
 
 func TestConformance(t *testing.T) {
 	t.Parallel()

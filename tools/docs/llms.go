@@ -60,7 +60,7 @@ func llms(docs map[string]*document) ([]byte, error) {
 	}
 	b.WriteString("\n## Guides\n\n")
 	for _, path := range slices.Sorted(maps.Keys(docs)) {
-		if filepath.Dir(path) == "docs" && path != "docs/conformance.md" {
+		if filepath.Dir(path) == "docs" {
 			fmt.Fprintf(&b, "- [%s](%s%s)\n", docs[path].title, guides, path)
 		}
 	}

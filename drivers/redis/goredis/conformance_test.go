@@ -58,6 +58,6 @@ func conform(t *testing.T, o *redis.UniversalOptions) {
 			prefix, _ := prefixes.Load(d)
 			return store(t, dial(t, o), prefix)
 		},
-		Name: "Redis", Report: "../../../docs/conformance.md",
+		Name: "Redis", Report: "../../../conformance/REPORT.md",
 	})
 }

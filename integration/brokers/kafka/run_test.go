@@ -1,4 +1,4 @@
-package idemkafka_test
+package kafka_test
 
 import (
 	"context"

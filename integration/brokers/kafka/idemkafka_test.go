@@ -1,4 +1,4 @@
-package idemkafka_test
+package kafka_test
 
 import (
 	"context"
@@ -110,7 +110,7 @@ func TestKeysOfRecords(t *testing.T) {
 	}
 }
 
-func ExampleRun() {
+func Example() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	address, shut, err := open(ctx, "order-7", "order-7", "the last") // the producer sends the first order twice
