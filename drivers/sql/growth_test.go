@@ -44,14 +44,15 @@ func TestJoinedCallsSweep(t *testing.T) {
 		store := b.sweeping(t)
 		op := stores.Operation(t, "orders", store, idem.ExactlyOnce)
 
-		for calls := 0; b.allRows(t) > calls; calls++ { // on a server, the sweep runs in the background
-			if calls == 1000 {
-				t.Fatal("the expired record is still there after 1000 calls, want it deleted")
+		for calls := range 1000 { // on a server, the sweep runs in the background
+			if b.allRows(t) == calls {
+				return
 			}
 			tx := b.db.MustBegin()
 			testenv.Must(t, idem.Do(store.Join(t.Context(), tx), strconv.Itoa(calls), func(context.Context) error { return nil }, idem.On(op)))
 			testenv.Must(t, tx.Commit())
 		}
+		t.Error("the expired record is still there after 1000 calls, want it deleted")
 	})
 }
 

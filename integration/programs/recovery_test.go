@@ -93,6 +93,7 @@ func (c *cohort) play(seed uint64) {
 		c.pass(pauses[pause])
 		if random.IntN(3) == 0 {
 			c.resume()
+			c.pass(20 * time.Minute) // revoking a claim would otherwise wait for the lease of a dead run
 		}
 	}
 

@@ -24,12 +24,12 @@ import (
 var because = admin.Reason{Who: "ann", Why: "ticket 7"}
 
 type Audited struct {
-	At time.Time `json:"created_at"`
+	At time.Time `json:"createdAt"`
 }
 
 type line struct {
 	Cents int64  `json:"amount,string"`
-	Note  string `json:"-" msgpack:"n"`
+	Note  string `json:"-"             msgpack:"n"`
 }
 
 type bill struct {

@@ -35,7 +35,7 @@ func CheckWhole(codecName string, stored, again []byte) error {
 		return nil
 	}
 
-	if path, found := parse(stored).missingFrom(parse(again)); found {
+	if path, found := missing(parse(stored), parse(again)); found {
 		return fmt.Errorf("it has the field %q, which this version of the program does not know", path[1:])
 	}
 	return nil
@@ -52,8 +52,8 @@ func (v *value) add(name string, part value) {
 	v.set = v.set || part.set
 }
 
-// missingFrom returns the path of a part of v that is set, and that other lacks.
-func (v value) missingFrom(other value) (path string, found bool) {
+// missing returns the path of a part of v that is set, and that other lacks.
+func missing(v, other value) (path string, found bool) {
 	if other.parts == nil && other.set { // the type has another encoding now, and has read the old one
 		return "", false
 	}
@@ -62,7 +62,7 @@ func (v value) missingFrom(other value) (path string, found bool) {
 		if !ok && v.parts[name].set {
 			return "." + name, true
 		}
-		if path, found := v.parts[name].missingFrom(kept); found {
+		if path, found := missing(v.parts[name], kept); found {
 			return "." + name + path, true
 		}
 	}
