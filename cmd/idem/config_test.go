@@ -120,11 +120,11 @@ func TestErrorsAboutTheConfigurationSayWhatToWrite(t *testing.T) {
 		}
 	}
 	for want, args := range map[string][]string{
-		"unexpected argument":        {"serve", "--upstream", up, "now"},
-		`unknown command "sevre"`:    {"sevre"},
-		"idem serve --help":          {"serve", "--upstraem", up},
-		`required flag(s) "why" not`: {"forget", "pay-42"},
-		"give one key":               {"show"},
+		"unexpected argument":                    {"serve", "--upstream", up, "now"},
+		`unknown command "sevre"`:                {"sevre"},
+		"idem serve --help":                      {"serve", "--upstraem", up},
+		`required flag(s) "why" not`:             {"forget", "pay-42"},
+		"give one key":                           {"show"},
 		"[succeeded failed not-run http-status]": {"resolve", "pay-42", "--why", "x"},
 	} {
 		if got := command(t, args...); got.status != 2 || !strings.Contains(got.stderr, want) {

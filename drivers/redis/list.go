@@ -31,7 +31,8 @@ type cursor struct {
 //
 // SCAN reads all keys of the database, so a page takes many round trips if few of the keys are records of the store. If a
 // master restarts or is replaced during a listing, the listing begins again. A record that moves to another node of a
-// cluster during a listing may be missing. List leaves out keys whose value is not a readable record.
+// cluster during a listing may be missing. For a damaged record, List returns only the key. It leaves out records of a
+// newer version, and values that are not records.
 func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResult, error) {
 	if p.Limit < 1 {
 		return driver.ListResult{}, invalid("Limit is %d, but must be above 0", p.Limit)
@@ -139,6 +140,9 @@ func (l *listing) look(ctx context.Context, physical []string) error {
 	for i, reply := range sendAll(ctx, l.client, requests) {
 		a, err := parse(reply)
 		switch {
+		case a.verdict == verdictCorrupt && string(a.bytes(0)) == magic && l.p.State == 0:
+			l.records = append(l.records, driver.Record{Key: names[i]})
+			continue
 		case isUnreadable(err):
 			continue
 		case err != nil:

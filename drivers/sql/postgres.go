@@ -94,12 +94,14 @@ WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND ` + hasNo
 RETURNING ended_at`,
 
 		stRenew: `
-UPDATE {table} SET lease_end = greatest(lease_end, {now} + :lease), purge_at = ` + renewedPurgeAt(`greatest(lease_end, {now} + :lease)`, `greatest`) + `
+UPDATE {table} SET lease_end = greatest(lease_end, {now} + :lease),
+	purge_at = ` + renewedPurgeAt(`greatest(lease_end, {now} + :lease)`, `greatest`) + `
 WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND lease_end IS NOT NULL
 RETURNING lease_end - {now}`,
 
 		stResolve: `
-UPDATE {table} SET state = CAST(:to AS smallint), format = :format, token = :token, outcome = :outcome, lease_end = NULL, ended_at = coalesce(:ended, {now}),
+UPDATE {table} SET state = CAST(:to AS smallint), format = :format, token = :token, outcome = :outcome, lease_end = NULL,
+	ended_at = coalesce(:ended, {now}),
 	retention = :retention, tombstone = :tombstone, purge_at = ` + postgresPurgeAt(`coalesce(:ended, {now})`) + `,
 	attempt = attempt - :uncounted, fence = fence + :raise
 WHERE ` + postgresUnchanged + ` AND {now} > :from AND {now} <= :until

@@ -22,7 +22,7 @@ const (
 	linkScope = "0:,0:,"
 
 	// keysAtOnce limits how many steps one statement reads or deletes.
-	keysAtOnce = 200
+	keysAtOnce = 64
 )
 
 // link connects the record of a step with its key.

@@ -145,6 +145,9 @@ func TestDamagedRecordCanBeForgotten(t *testing.T) {
 				testenv.Must(t, store.Redis.Do(t.Context(), store.Redis.B().Set().Key(place.Table+":8:payments:k").Value("idem").Build()).Error())
 			}
 
+			if page, err := s.List(t.Context(), admin.ListParams{Status: admin.Damaged, Scan: admin.ScanAll}); len(page.Records) != 1 {
+				t.Errorf("the list has %d damaged records (%v), want 1", len(page.Records), err)
+			}
 			r := show(t, s, "k")
 			testenv.Must(t, forget(r))
 			if _, err := s.Show(t.Context(), r.Stored); r.Status != admin.Damaged || !errors.Is(err, admin.ErrNotFound) {

@@ -18,7 +18,7 @@ func adaptOutcome[Out any](value any, failure error) (any, error) {
 	}
 
 	switch v := value.(type) {
-	case struct{}: // Succeeded(nil)
+	case struct{}: // there is no output
 		return json.Marshal(newAnswer(nil, out, nil))
 	case *mcp.CallToolResult:
 		return json.Marshal(newAnswer(v, out, nil))

@@ -32,7 +32,7 @@ if raw then
     if #raw > 4 and string.sub(raw, 1, 4) == 'idem' and string.byte(raw, 5) > 1 then
       return {NEWER}
     end
-    return {CORRUPT}
+    return {CORRUPT, string.sub(raw, 1, 4)}
   end
   magic, layout, state, on_lapse, guarantee, flags, fingerprint_length, attempt, format,
     token, fence, generation, claimed_at, end_at, retention, tombstone, owner_length = struct.unpack(LAYOUT, raw)
@@ -49,7 +49,7 @@ if raw then
     or generation < 1 or fence < generation or claimed_at < 1 or end_at < 1
     or retention < FOREVER or tombstone < FOREVER
     or rest < 0 or (rest > 0) ~= (state == COMPLETED) then
-    return {CORRUPT}
+    return {CORRUPT, magic}
   end
   is, till, kept = state, end_at, retention == FOREVER and NEVER or retention
   if state == RELEASED then
