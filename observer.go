@@ -102,6 +102,11 @@ const (
 	// NoticeIgnoredField says that a field of a request is not compared, or that a field of a result
 	// is not stored. It is sent once for each operation and field.
 	NoticeIgnoredField = NoticeKind(engine.NoticeIgnoredField)
+
+	// NoticeTransaction says that an ExactlyOnce function has succeeded, but its effect and its
+	// outcome were not in one transaction. Either the function has never asked for its transaction,
+	// which is reported once for each operation, or it has committed the transaction.
+	NoticeTransaction = NoticeKind(engine.NoticeTransaction)
 )
 
 // String returns the kind as a short phrase.
@@ -127,6 +132,8 @@ func (k NoticeKind) String() string {
 		return "unclassified error"
 	case NoticeIgnoredField:
 		return "ignored field"
+	case NoticeTransaction:
+		return "misused transaction"
 	default:
 		return "notice"
 	}

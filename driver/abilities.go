@@ -75,6 +75,15 @@ type Transactor interface {
 // another operation.
 type TransactionKey struct{}
 
+// WatchedTransaction may be implemented by the value of [TransactionKey]. idem then reports a function that succeeds
+// without its transaction, because the effect of that function is not protected.
+type WatchedTransaction interface {
+	// Used reports whether the function has asked for the transaction, or may have got it in another way.
+	Used() bool
+	// MarkUsed makes Used return true. Test doubles call it for writes that they only pretend to make.
+	MarkUsed()
+}
+
 // TransactFunc is the function that [Transactor.Transact] calls inside the transaction, after it has claimed the key.
 // It returns the parameters with which Transact then completes the record.
 type TransactFunc func(ctx context.Context, claim ClaimResult) (CompleteParams, error)

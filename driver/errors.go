@@ -30,3 +30,8 @@ var (
 	// ErrInvalid means that the parameters break a rule of this package. The driver has sent nothing.
 	ErrInvalid = errors.New("idem driver: invalid parameters")
 )
+
+// ErrCommitted may be wrapped by an error of [Transactor.Transact] if the function has committed the transaction.
+// Together with [ErrUnknown], it means that the driver has stored the outcome afterwards. Otherwise the record is
+// uncertain.
+var ErrCommitted = errors.New("the function has committed its transaction (do not call Commit, because idem does that)")

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 )
 
 // ErrOutage is the error of an effect whose service is down. The effect has not happened. idem takes it for transient.
@@ -113,6 +114,9 @@ func (e *Effect) happen(ctx context.Context, key string) (string, error) {
 		return "", err
 	}
 
+	if tx, watched := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction); watched && e.transactional {
+		tx.MarkUsed()
+	}
 	if id := e.idOf(key); e.keyed && key != "" && id != "" {
 		p.logf("%s: the key is recognised", e.name)
 		return id, nil

@@ -14,7 +14,7 @@ type session struct {
 	*Store
 
 	on *pool    // nil means the store's main pool
-	tx *sqlx.Tx // nil outside a transaction
+	tx NativeTx // nil outside a transaction
 }
 
 // prepare returns the prepared statement, which database/sql prepares again on each connection that it uses. A caller
@@ -45,7 +45,7 @@ func (s *Store) poolFor(ctx context.Context) *pool {
 
 // prepareInside prepares the statements of a transaction before it begins.
 func (s *Store) prepareInside(ctx context.Context, p *pool) error {
-	if s.config.unprepared {
+	if s.config.unprepared || s.config.pgx {
 		return nil
 	}
 	for _, id := range [...]statementID{stClaimInside, stReadInside, stTake} {
@@ -61,6 +61,7 @@ func (s *Store) prepareInside(ctx context.Context, p *pool) error {
 // executor runs one statement, either as a prepared statement or by sending its text.
 type executor struct {
 	stmt *sql.Stmt // nil: the text is sent
+	tx   NativeTx  // if it is set, it gets the text
 	text interface {
 		QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 		ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
@@ -78,16 +79,54 @@ func (e executor) close() {
 	}
 }
 
+func (e executor) exec(ctx context.Context, text string, values []any) (sql.Result, error) {
+	switch {
+	case e.tx != nil:
+		return e.tx.Exec(ctx, text, values...)
+	case e.stmt != nil:
+		return e.stmt.ExecContext(ctx, values...)
+	}
+	return e.text.ExecContext(ctx, text, values...)
+}
+
+// query calls f for each row. It reads to the end, because SQLite commits an UPDATE … RETURNING only after the last row.
+func (e executor) query(ctx context.Context, text string, values []any, f func(scan func(...any) error) error) (err error) {
+	var rows *sql.Rows
+	switch {
+	case e.tx != nil:
+		return e.tx.Query(ctx, text, values, f)
+	case e.stmt != nil:
+		rows, err = e.stmt.QueryContext(ctx, values...)
+	default:
+		rows, err = e.text.QueryContext(ctx, text, values...)
+	}
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		if err := f(rows.Scan); err != nil {
+			return err
+		}
+	}
+	if err := rows.Err(); err != nil {
+		return err
+	}
+	return rows.Close()
+}
+
 func (s session) executor(ctx context.Context, id statementID) (executor, error) {
 	p := s.on
 	if p == nil {
 		p = s.poolFor(ctx)
 	}
 	if s.tx != nil {
-		if st := p.prepared[id].Load(); st != nil {
-			return executor{stmt: s.tx.StmtContext(ctx, st)}, nil // it is closed with the transaction
+		standard, ok := s.tx.(standardTx)
+		if st := p.prepared[id].Load(); st != nil && ok && !s.config.pgx {
+			return executor{stmt: standard.tx.StmtContext(ctx, st)}, nil // it is closed with the transaction
 		}
-		return executor{text: s.tx}, nil
+		return executor{tx: s.tx}, nil
 	}
 	if s.catchUp != nil {
 		return s.caughtUp(ctx, p)
@@ -95,7 +134,7 @@ func (s session) executor(ctx context.Context, id statementID) (executor, error)
 	if c, err := s.secondConn(ctx); c != nil || err != nil {
 		return executor{text: c, conn: c}, err
 	}
-	if s.config.unprepared {
+	if s.config.unprepared || s.config.pgx {
 		return executor{text: p.db}, nil
 	}
 	st, err := s.prepare(ctx, p, id)
@@ -110,39 +149,18 @@ func (s session) exec(ctx context.Context, id statementID, a *args) (sql.Result,
 	}
 	defer e.close()
 	st := &s.statements[id]
-	if e.stmt != nil {
-		return e.stmt.ExecContext(ctx, st.bind(a)...)
-	}
-	return e.text.ExecContext(ctx, st.sql, st.bind(a)...)
+	return e.exec(ctx, st.sql, st.bind(a))
 }
 
-// query calls f for each row that the statement returns. It reads to the end, because SQLite commits an UPDATE …
-// RETURNING only after the last row.
+// query calls f for each row that the statement returns.
 func (s session) query(ctx context.Context, id statementID, a *args, f func(scan func(...any) error) error) error {
 	e, err := s.executor(ctx, id)
 	if err != nil {
 		return err
 	}
 	defer e.close()
-	var rows *sql.Rows
-	if st := &s.statements[id]; e.stmt != nil {
-		rows, err = e.stmt.QueryContext(ctx, st.bind(a)...)
-	} else {
-		rows, err = e.text.QueryContext(ctx, st.sql, st.bind(a)...)
-	}
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := f(rows.Scan); err != nil {
-			return err
-		}
-	}
-	if err := rows.Err(); err != nil {
-		return err
-	}
-	return rows.Close()
+	st := &s.statements[id]
+	return e.query(ctx, st.sql, st.bind(a), f)
 }
 
 // each calls f for each key and record that the statement returns.

@@ -2,6 +2,7 @@ package idemsql
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strconv"
@@ -15,7 +16,7 @@ import (
 // calls must not be rolled back with an outer transaction.
 func (s *Store) joinable(ctx context.Context) *transaction {
 	for t := transactionIn(ctx, driver.TransactionKey{}); t != nil; t = transactionIn(t.Context, driver.TransactionKey{}) {
-		if t.pool == s.db.DB {
+		if t.pool == s.origin() {
 			return t
 		}
 		if t.inRun {
@@ -31,7 +32,7 @@ func (s *Store) refuseNested(ctx context.Context) error {
 		return nil
 	}
 	for t := transactionIn(ctx, openKey{}); t != nil; t = transactionIn(t.Context, openKey{}) {
-		if t.pool == s.db.DB {
+		if t.pool == s.origin() {
 			return fmt.Errorf("idemsql: %s allows one writer at a time: %w", s.dialect.title, driver.ErrNested)
 		}
 	}
@@ -44,6 +45,7 @@ func (s *Store) join(ctx context.Context, t *transaction, p *driver.ClaimParams,
 		return driver.TransactResult{}, s.failed("join", err)
 	}
 	defer t.leave()
+	t.joined.Store(true)
 	in, a := s.inside(t), s.lockingArgs(p)
 	if !s.dialect.lockEndsWithTx && !t.guarded {
 		a[pLock] = nil // nobody would release the lock
@@ -65,11 +67,12 @@ func (s session) savepoint(
 ) (res driver.TransactResult, err error) {
 	// Savepoints are numbered, because on some databases a savepoint ends an earlier one with the same name.
 	name := "idem_" + strconv.Itoa(t.depth)
-	if _, err := s.tx.ExecContext(ctx, "SAVEPOINT "+name); err != nil {
+	if _, err := s.tx.Exec(ctx, "SAVEPOINT "+name); err != nil {
 		return res, s.failed("join", s.conflict(err))
 	}
 	detached := context.WithoutCancel(ctx)
-	inner := &transaction{tx: t.tx, pool: s.db.DB, on: t.on, depth: t.depth + 1, inRun: true, guarded: t.guarded, turn: make(chan struct{}, 1)}
+	inner := &transaction{tx: t.tx, pool: t.pool, on: t.on, depth: t.depth + 1, inRun: true, guarded: t.guarded, turn: make(chan struct{}, 1)}
+	inner.used.Store(t.used.Load()) // fn may have got the transaction from its caller
 	kept, closed := false, false
 	defer func() {
 		if kept {
@@ -78,9 +81,8 @@ func (s session) savepoint(
 		if !closed {
 			_ = inner.close()
 		}
-		// Errors are ignored: they mean that the whole transaction is broken, so its commit will fail.
-		if _, err := s.tx.ExecContext(detached, "ROLLBACK TO SAVEPOINT "+name); err == nil {
-			_, _ = s.tx.ExecContext(detached, "RELEASE SAVEPOINT "+name)
+		if errors.Is(s.rollbackTo(detached, name), sql.ErrTxDone) {
+			err = s.blockIfCommitted(ctx, p, err)
 		}
 	}()
 	if res.Claim, err = s.claim(ctx, p, a, nil); err != nil {
@@ -103,11 +105,20 @@ func (s session) savepoint(
 			return res, s.failed("complete", s.hiddenError(t, err))
 		}
 	}
-	if _, err := s.tx.ExecContext(detached, "RELEASE SAVEPOINT "+name); err != nil {
+	if _, err := s.tx.Exec(detached, "RELEASE SAVEPOINT "+name); err != nil {
 		return res, s.failed("join", err)
 	}
 	kept = true
 	return res, nil
+}
+
+// rollbackTo undoes and ends a savepoint. After an error, the whole transaction is broken, so its commit will fail.
+func (s session) rollbackTo(ctx context.Context, name string) error {
+	if _, err := s.tx.Exec(ctx, "ROLLBACK TO SAVEPOINT "+name); err != nil {
+		return err
+	}
+	_, err := s.tx.Exec(ctx, "RELEASE SAVEPOINT "+name)
+	return err
 }
 
 // hiddenError replaces errHidden with errPartly if the transaction needs a commitGuard but has none, as when the user

@@ -28,7 +28,7 @@ func (s *Store) forKeys(template string, keys []driver.Key) (text string, values
 // textExecutor returns an executor for a statement that is not prepared.
 func (s session) textExecutor(ctx context.Context) (executor, error) {
 	if s.tx != nil {
-		return executor{text: s.tx}, nil
+		return executor{tx: s.tx}, nil
 	}
 	if s.catchUp != nil {
 		return s.caughtUp(ctx, s.poolFor(ctx))
@@ -48,22 +48,17 @@ func (s session) readKeys(ctx context.Context, keys []driver.Key) (map[driver.Ke
 	defer e.close()
 
 	text, values := s.forKeys(`SELECT scope, id, {numbers} FROM {table}`, keys)
-	rows, err := e.text.QueryContext(ctx, text, values...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
 	records := make(map[driver.Key]*record)
-	for rows.Next() {
+	err = e.query(ctx, text, values, func(scan func(...any) error) error {
 		var k driver.Key
 		r := new(record)
-		if err := rows.Scan(&k.Scope, &k.ID, numbers{r}); err != nil {
-			return nil, err
+		if err := scan(&k.Scope, &k.ID, numbers{r}); err != nil {
+			return err
 		}
 		records[k] = r
-	}
-	return records, rows.Err()
+		return nil
+	})
+	return records, err
 }
 
 // changeKeys applies an UPDATE or a DELETE to the rows of the keys.
@@ -78,6 +73,6 @@ func (s session) changeKeys(ctx context.Context, template string, keys []driver.
 	defer e.close()
 
 	text, values := s.forKeys(template, keys)
-	_, err = e.text.ExecContext(ctx, text, values...)
+	_, err = e.exec(ctx, text, values)
 	return err
 }

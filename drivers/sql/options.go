@@ -27,6 +27,11 @@ type config struct {
 	risks      map[Risk]bool
 	txOptions  *sql.TxOptions
 	second     *sqlx.DB
+	native     NativePool
+
+	// pgx is true if the Go driver is pgx. It prepares and caches statements itself. It may also borrow its connections
+	// from a pgxpool, whose limit database/sql does not know.
+	pgx bool
 }
 
 type optionFunc func(c *config) error

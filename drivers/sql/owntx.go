@@ -2,6 +2,7 @@ package idemsql
 
 import (
 	"context"
+	"database/sql"
 	sqldriver "database/sql/driver"
 	"errors"
 	"time"
@@ -25,7 +26,7 @@ type ownTx struct {
 	on     *pool
 	ctx    context.Context //nolint:containedctx // the transaction ends with it
 	cancel context.CancelFunc
-	tx     *sqlx.Tx
+	tx     NativeTx
 	ended  bool
 
 	// These are only set if the dialect has a commitGuard.
@@ -54,9 +55,12 @@ func (s *Store) beginTx(ctx context.Context, p *pool) (*ownTx, error) {
 }
 
 func (o *ownTx) begin() (err error) {
-	if o.dialect.guard == nil {
-		o.tx, err = o.on.db.BeginTxx(o.ctx, o.config.txOptions)
+	if o.config.native != nil {
+		o.tx, err = o.config.native.Begin(o.ctx, o.config.txOptions)
 		return err
+	}
+	if o.dialect.guard == nil {
+		return o.beginWith(o.on.db.BeginTxx)
 	}
 	if o.conn, err = o.on.db.Connx(o.ctx); err != nil {
 		return err
@@ -66,7 +70,14 @@ func (o *ownTx) begin() (err error) {
 		o.unsure = true
 		return err
 	}
-	o.tx, err = o.conn.BeginTxx(o.ctx, o.config.txOptions)
+	return o.beginWith(o.conn.BeginTxx)
+}
+
+func (o *ownTx) beginWith(begin func(context.Context, *sql.TxOptions) (*sqlx.Tx, error)) error {
+	tx, err := begin(o.ctx, o.config.txOptions)
+	if err == nil {
+		o.tx = standardTx{tx}
+	}
 	return err
 }
 
@@ -85,9 +96,23 @@ func (o *ownTx) commit() error {
 	if o.guard != nil {
 		o.guard.allow()
 	}
-	err := o.tx.Commit()
+	err := o.tx.Commit(o.ctx)
+	o.tx = nil
 	o.unsure = err != nil
 	return err
+}
+
+// rollback rolls back the transaction, unless the store has ended it. It returns [sql.ErrTxDone] if the function has.
+func (o *ownTx) rollback() error {
+	tx := o.tx
+	if tx == nil {
+		return nil
+	}
+	o.tx = nil
+
+	ctx, cancel := context.WithTimeout(context.Background(), stopWait)
+	defer cancel()
+	return tx.Rollback(ctx)
 }
 
 // end rolls back what is not committed, and returns the connection to the pool. A connection
@@ -100,9 +125,7 @@ func (o *ownTx) end() {
 	if o.ctx.Err() != nil {
 		o.unsure = true // database/sql rolls back in the background, perhaps after guard.stop
 	}
-	if o.tx != nil {
-		_ = o.tx.Rollback() // has no effect after a commit
-	}
+	_ = o.rollback()
 	o.cancel()
 	if o.conn == nil {
 		return

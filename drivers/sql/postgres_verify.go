@@ -6,6 +6,7 @@ import (
 	"errors"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/failure"
@@ -86,7 +87,7 @@ const poolerAdvice = "There is a connection pooler in transaction mode, such as 
 // pooler if two connections get the same session. Prepared statements may work nevertheless, because some poolers
 // prepare them again in each session.
 func (v *verification) pooler(ctx context.Context) error {
-	if stats := v.db.Stats(); stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections {
+	if stats := v.stats(); stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections {
 		return nil // there is no second connection
 	}
 	probe, err := v.probeFirst(ctx)
@@ -156,11 +157,26 @@ func (p *poolerProbe) close() {
 	}
 }
 
+// otherWait limits the wait for a second connection, because a pool may have a limit that database/sql does not know.
+const otherWait = 3 * time.Second
+
 // withOther begins a transaction on a second connection. If both connections get the same server session, there is a
 // pooler. In that case, withOther returns true. It also repeats the test statement, which the pooler must now send to a
 // different session.
 func (p *poolerProbe) withOther(ctx context.Context) (shared bool, err error) {
-	tx, err := p.db.BeginTx(ctx, nil)
+	waiting, cancel := context.WithTimeout(ctx, otherWait)
+	defer cancel()
+	other, err := p.db.Conn(waiting)
+	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		p.warnf("The pool gave no second connection within %v, so idem could not look for a connection pooler.", otherWait)
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	defer other.Close()
+
+	tx, err := other.BeginTx(ctx, nil)
 	if err != nil {
 		return false, err
 	}

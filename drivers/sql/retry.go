@@ -77,7 +77,7 @@ func (s *Store) retry(ctx context.Context, p patience, f func() error) error {
 		}
 		if err != nil && p.lost > 0 && ctx.Err() == nil && s.lost(err) {
 			if !p.unsure {
-				p.lost += max(s.db.Stats().Idle, s.second.db.Stats().Idle)
+				p.lost += max(s.stats().Idle, s.second.db.Stats().Idle)
 			}
 			p.lost--
 			p.unsure = true

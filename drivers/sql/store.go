@@ -96,6 +96,10 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	if pooled.DriverName() == "" {
 		pooled = sqlx.NewDb(pooled.DB, d.name) // sqlx needs the name for the placeholders of named queries
 	}
+	if c.native != nil && d != &postgres {
+		return nil, fmt.Errorf("idemsql: WithNativePool needs PostgreSQL, but the database is %s", d.title)
+	}
+	c.pgx = failure.DeclaredIn(pooled.Driver(), "github.com/jackc/pgx")
 	s := &Store{pool: pool{db: pooled}, dialect: d, config: c, statements: d.statements(&c)}
 	s.second = &s.pool
 	if c.second != nil {
@@ -120,6 +124,9 @@ func wrap[T DB](db T) *sqlx.DB {
 	}
 	return nil
 }
+
+// DB returns the pool of the store. A program needs it for its own statements if the store was opened by its URL.
+func (s *Store) DB() *sqlx.DB { return s.db }
 
 // Capabilities implements [driver.Driver].
 func (s *Store) Capabilities() driver.Capabilities {

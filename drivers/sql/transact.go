@@ -111,10 +111,7 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *args
 // claim without an outcome. That happens if the function commits its transaction, or sends a statement that does so. A
 // part of the effect was committed too, so the function must not run again.
 func (s *Store) partlyCommitted(ctx context.Context, p *driver.ClaimParams, claim driver.ClaimResult) driver.ClaimResult {
-	// If this fails, the outcome becomes unknown when the lease expires.
-	_, _ = session{Store: s}.complete(ctx, &driver.CompleteParams{
-		Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format,
-	})
+	_ = s.markUnknown(ctx, p)
 	claim.Decision, claim.Owner = driver.DecisionUncertain, p.Owner
 	return claim
 }
@@ -125,10 +122,10 @@ func (s *Store) run(
 ) (driver.TransactResult, error) {
 	defer o.end()
 	res := driver.TransactResult{Claim: claim}
-	t := &transaction{tx: o.tx, pool: s.db.DB, on: o.on, inRun: true, guarded: true, turn: make(chan struct{}, 1)}
-	c, err := fn(t.into(ctx), claim)
+	t := &transaction{tx: o.tx, pool: s.origin(), on: o.on, inRun: true, guarded: true, turn: make(chan struct{}, 1)}
+	c, err := o.call(ctx, t, claim, p, fn)
 	if err != nil {
-		return res, s.conflict(err)
+		return res, err
 	}
 	if err := t.close(); err != nil {
 		return res, s.failed("complete", err)
@@ -149,6 +146,51 @@ func (s *Store) run(
 		return res, s.failed("commit", s.commitError(err))
 	}
 	return res, nil
+}
+
+// call calls fn. If fn fails or panics, call ends the transaction.
+func (o *ownTx) call(
+	ctx context.Context, t *transaction, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
+) (c driver.CompleteParams, err error) {
+	succeeded := false
+	defer func() {
+		if succeeded {
+			return
+		}
+		if o.config.native != nil {
+			_ = t.close() // only database/sql allows a rollback during a statement of another goroutine
+		}
+		if errors.Is(o.rollback(), sql.ErrTxDone) {
+			o.end() // otherwise there may be no connection for what follows
+			err = o.blockIfCommitted(ctx, p, err)
+		}
+	}()
+
+	if c, err = fn(t.into(ctx), claim); err != nil {
+		return c, o.conflict(err)
+	}
+	succeeded = true
+	return c, nil
+}
+
+// blockIfCommitted is called if a function has ended its transaction, and the call has failed with cause. If the claim
+// was committed, a part of the effect may be too. Then blockIfCommitted marks the outcome as unknown, and adds
+// [driver.ErrCommitted] to cause.
+func (s *Store) blockIfCommitted(ctx context.Context, p *driver.ClaimParams, cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWait)
+	defer cancel()
+	if s.markUnknown(ctx, p) != nil {
+		return cause
+	}
+	return fmt.Errorf("%w: %w", driver.ErrCommitted, cause)
+}
+
+// markUnknown marks the outcome of a committed claim as unknown. If it fails, that happens when the lease expires.
+func (s *Store) markUnknown(ctx context.Context, p *driver.ClaimParams) error {
+	_, err := session{Store: s}.complete(ctx, &driver.CompleteParams{
+		Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format,
+	})
+	return err
 }
 
 // blockUnguarded marks the outcome as unknown. It is called if the database has rolled back the claim while nothing kept
@@ -200,7 +242,7 @@ func (s *Store) endedByFunction(ctx context.Context, c *driver.CompleteParams) e
 	defer cancel()
 	switch _, err := (session{Store: s}).complete(ctx, c); {
 	case err == nil:
-		return fmt.Errorf("%w: %w", driver.ErrUnknown, errEnded)
+		return fmt.Errorf("%w: %w", driver.ErrUnknown, driver.ErrCommitted)
 	case errors.Is(err, driver.ErrLost):
 		return errEnded
 	default:

@@ -2,9 +2,9 @@ package idemsql
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/jmoiron/sqlx"
@@ -16,12 +16,15 @@ import (
 type transaction struct {
 	context.Context //nolint:containedctx // transaction implements context.Context
 
-	tx      *sqlx.Tx
-	pool    *sql.DB // stores on this pool can join
-	on      *pool   // the pool on which the transaction began: the store's first or second pool
-	depth   int     // the number of open savepoints
-	inRun   bool    // the context belongs to an ExactlyOnce function, and was not returned by Join
-	guarded bool    // see [commitGuard]
+	tx      NativeTx
+	pool    origin // stores on this pool can join
+	on      *pool  // the pool on which the transaction began: the store's first or second pool
+	depth   int    // the number of open savepoints
+	inRun   bool   // the context belongs to an ExactlyOnce function, and was not returned by Join
+	guarded bool   // see [commitGuard]
+
+	used   atomic.Bool // the application has the transaction
+	joined atomic.Bool // a nested call has joined it
 
 	// turn is a semaphore that a call holds while it runs in the transaction. Only one can run at a time, because
 	// otherwise the savepoint of one call could roll back the writes of another.
@@ -40,6 +43,12 @@ func (t *transaction) Value(key any) any {
 	return t.Context.Value(key)
 }
 
+// MarkUsed implements [driver.WatchedTransaction].
+func (t *transaction) MarkUsed() { t.used.Store(true) }
+
+// Used implements [driver.WatchedTransaction].
+func (t *transaction) Used() bool { return t.used.Load() || t.joined.Load() }
+
 // transactionIn returns the transaction that ctx carries under the key, or nil.
 func transactionIn(ctx context.Context, key any) *transaction {
 	t, _ := ctx.Value(key).(*transaction)
@@ -57,12 +66,17 @@ func (t *transaction) into(ctx context.Context) context.Context {
 //
 // Tx returns false in the functions of AtLeastOnce and AtMostOnce operations, even if they were called inside an
 // ExactlyOnce function. Their outcome is stored even if that transaction is rolled back, so they must not write in
-// it.
+// it. It also returns false on a store of package idempgx, which has its own function Tx.
 func Tx(ctx context.Context) (*sqlx.Tx, bool) {
-	if t := transactionIn(ctx, driver.TransactionKey{}); t != nil {
-		return t.tx, true
+	t := transactionIn(ctx, driver.TransactionKey{})
+	if t == nil {
+		return nil, false
 	}
-	return nil, false
+	standard, ok := t.tx.(standardTx)
+	if ok {
+		t.MarkUsed()
+	}
+	return standard.tx, ok
 }
 
 // errNoTransaction is a mistake in the program, so it is never stored as an outcome.
@@ -104,10 +118,7 @@ func (s *Store) Join(ctx context.Context, tx *sqlx.Tx) context.Context {
 	if tx == nil || tx.Tx == nil {
 		panic("idemsql: Join: the transaction must not be nil")
 	}
-	if t := transactionIn(ctx, driver.TransactionKey{}); t != nil && t.tx.Tx == tx.Tx {
-		return ctx
-	}
-	return (&transaction{tx: tx, pool: s.db.DB, on: &s.pool, turn: make(chan struct{}, 1)}).into(ctx)
+	return s.JoinNative(ctx, standardTx{tx})
 }
 
 // enter waits until no other call runs in the transaction.
@@ -143,7 +154,7 @@ func (t *transaction) close() error {
 const waitInside = 10 * time.Second
 
 var errNoSecond = errors.New("a call inside a transaction needs a second connection, but all connections of the pool are in use: " +
-	"raise SetMaxOpenConns, or use WithSecondPool")
+	"raise SetMaxOpenConns or pool_max_conns, or use WithSecondPool")
 
 // limitWaitInside returns the context for waiting for a connection. Inside a transaction, it ends after waitInside.
 func limitWaitInside(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -164,7 +175,7 @@ func explainWaitInside(ctx context.Context, err error) error {
 // secondConn returns a connection for a statement that is not a part of the transaction in ctx. It returns nil if ctx
 // carries no transaction, or if the number of connections is not limited.
 func (s *Store) secondConn(ctx context.Context) (*sqlx.Conn, error) {
-	if transactionIn(ctx, openKey{}) == nil || s.second.db.Stats().MaxOpenConnections == 0 {
+	if transactionIn(ctx, openKey{}) == nil || !s.config.pgx && s.second.db.Stats().MaxOpenConnections == 0 {
 		return nil, nil //nolint:nilnil // no connection is needed
 	}
 	waiting, cancel := limitWaitInside(ctx)

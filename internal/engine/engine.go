@@ -110,6 +110,8 @@ type Engine struct {
 	background background
 
 	revocations atomic.Int64 // how many claims are being revoked in the background
+
+	unusedReported atomic.Bool // see reportUnused
 }
 
 // group lets the calls of one key in this process share the answers of the store.
@@ -206,6 +208,7 @@ const (
 	NoticeNotResumed                         // an unfinished function cannot be resumed, or the input of a call was not stored
 	NoticeUnclassified                       // a failure is stored although nobody has classified it
 	NoticeIgnoredField                       // a part of a request is not compared, or a part of a result is not stored
+	NoticeTransaction                        // an ExactlyOnce function has not used its transaction, or has committed it
 )
 
 // Notice is an event during a call.

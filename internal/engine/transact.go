@@ -45,10 +45,16 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 		asked := e.markCache()
 		t := e.runInTransaction(ctx, c, own, claim, short)
 		if t.ran && t.failure == nil && !t.joined && errors.Is(t.err, driver.ErrUnknown) {
+			if errors.Is(t.err, driver.ErrCommitted) {
+				c.Task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: driver.ErrCommitted})
+			}
 			t.res, t.err = e.findCommit(ctx, claim, t.err)
 		}
 		if t.err == nil {
 			return e.answerOf(c, &t, own, asked), nil
+		}
+		if errors.Is(t.err, driver.ErrCommitted) && !errors.Is(t.err, driver.ErrUnknown) {
+			return Answer{Record: t.res.Claim}, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
 		again, err := t.retryOrError(ctx, c, short, runs >= maxRuns || ctx.Err() != nil)
 		if !again {
@@ -128,6 +134,7 @@ func (e *Engine) runInTransaction(
 		if Decide(e.guarantee, c.Settings.Policy, ending) == Rollback {
 			return driver.CompleteParams{}, t.failure
 		}
+		e.reportUnused(tx, c.Task)
 		retention := run.stop().retention
 		t.outcome = c.Task.Encode(c.Key, nil, short)
 		return driver.CompleteParams{
@@ -136,6 +143,17 @@ func (e *Engine) runInTransaction(
 		}, nil
 	})
 	return t
+}
+
+var errUnused = errors.New("the ExactlyOnce function has succeeded without asking for its transaction, " +
+	"so what it has written can be written twice: write with idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool")
+
+// reportUnused reports the first function that has succeeded without asking for the transaction in ctx.
+func (e *Engine) reportUnused(ctx context.Context, task Task) {
+	tx, watched := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction)
+	if watched && !tx.Used() && !e.unusedReported.Swap(true) {
+		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: errUnused})
+	}
 }
 
 // answerOf returns the answer of a call whose transaction has ended without an error. If the reply

@@ -1,0 +1,88 @@
+package idempgx
+
+import (
+	"context"
+	"database/sql"
+	sqldriver "database/sql/driver"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+)
+
+// nativePool implements [idemsql.NativePool].
+type nativePool struct{ pool *pgxpool.Pool }
+
+var isolationLevels = map[sql.IsolationLevel]pgx.TxIsoLevel{
+	sql.LevelDefault:         "",
+	sql.LevelReadUncommitted: pgx.ReadUncommitted,
+	sql.LevelReadCommitted:   pgx.ReadCommitted,
+	sql.LevelRepeatableRead:  pgx.RepeatableRead,
+	sql.LevelSnapshot:        pgx.RepeatableRead,
+	sql.LevelSerializable:    pgx.Serializable,
+}
+
+func (p nativePool) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.NativeTx, error) {
+	var options pgx.TxOptions
+	if o != nil {
+		level, known := isolationLevels[o.Isolation]
+		if !known {
+			return nil, fmt.Errorf("%w: PostgreSQL does not have the isolation level %v", driver.ErrInvalid, o.Isolation)
+		}
+		options.IsoLevel = level
+	}
+
+	tx, err := p.pool.BeginTx(ctx, options)
+	if err != nil {
+		return nil, err
+	}
+	return nativeTx{tx}, nil
+}
+
+func (p nativePool) Stats() sql.DBStats {
+	stat := p.pool.Stat()
+	return sql.DBStats{MaxOpenConnections: int(stat.MaxConns()), InUse: int(stat.AcquiredConns()), Idle: int(stat.IdleConns())}
+}
+
+// nativeTx implements [idemsql.NativeTx].
+type nativeTx struct{ tx pgx.Tx }
+
+func (t nativeTx) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	tag, err := t.tx.Exec(ctx, text, args...)
+	return sqldriver.RowsAffected(tag.RowsAffected()), translate(err)
+}
+
+func (t nativeTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	rows, err := t.tx.Query(ctx, text, args...)
+	if err != nil {
+		return translate(err)
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		if err := row(rows.Scan); err != nil {
+			return err
+		}
+	}
+	return translate(rows.Err())
+}
+
+func (t nativeTx) Commit(ctx context.Context) error { return translate(t.tx.Commit(ctx)) }
+
+func (t nativeTx) Rollback(ctx context.Context) error { return translate(t.tx.Rollback(ctx)) }
+
+// translate returns the error that package idemsql expects for an error of pgx.
+func translate(err error) error {
+	switch {
+	case errors.Is(err, pgx.ErrTxClosed):
+		return sql.ErrTxDone
+	case err != nil && strings.HasSuffix(err.Error(), "conn busy"): // pgx calls it safe to retry, but it would recur
+		return errBusy
+	}
+	return err
+}

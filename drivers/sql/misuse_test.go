@@ -1,0 +1,86 @@
+package idemsql_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// watched returns an ExactlyOnce operation, and the number of its notices about transactions.
+func watched(t *testing.T, b *bundle) (op *idem.Operation, reports *int) {
+	t.Helper()
+	reports = new(int)
+	observer := idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
+		if n.Kind == idem.NoticeTransaction {
+			*reports++
+		}
+	}}
+	return exactlyOnceOn(t, b.Store, idem.WithObserver(observer), idem.WithLogger(slog.New(slog.DiscardHandler))), reports
+}
+
+func TestOnlySuccessWithoutTheTransactionIsReportedAndOnlyOnce(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	op, reports := watched(t, b)
+	idle := func(context.Context) error { return nil }
+	nested := func(key string, fn func(context.Context) error) func(context.Context) error {
+		return func(ctx context.Context) error { return idem.Do(ctx, key, fn, idem.On(op)) }
+	}
+
+	testenv.Must(t, nested("uses", effect("x"))(t.Context()))
+	testenv.Must(t, nested("delegates", nested("inner", effect("y")))(t.Context()))
+	_ = nested("fails", func(context.Context) error { return errEffect })(t.Context())
+	tx := b.db.MustBegin()
+	testenv.Must(t, nested("joins", idle)(b.Join(t.Context(), tx)))
+	testenv.Must(t, tx.Commit())
+	if *reports != 0 {
+		t.Fatalf("got %d reports of correct functions, want 0", *reports)
+	}
+
+	testenv.Must(t, nested("first", idle)(t.Context()))
+	testenv.Must(t, nested("second", idle)(t.Context()))
+	if *reports != 1 {
+		t.Errorf("got %d reports, want 1", *reports)
+	}
+}
+
+func TestFunctionThatEndsItsTransactionIsTold(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		b := s.one(t, s.open(t))
+		op, reports := watched(t, b)
+		call := func(ctx context.Context, key string, end func(*sqlx.Tx) error, result error) error {
+			return idem.Do(ctx, key, func(ctx context.Context) error {
+				tx, _ := idemsql.Tx(ctx)
+				return errors.Join(b.write(key)(ctx), end(tx), result)
+			}, idem.On(op))
+		}
+
+		if err := call(t.Context(), "succeeds", (*sqlx.Tx).Commit, nil); err != nil || *reports != 1 {
+			t.Errorf("after a success, got %v and %d reports, want nil and 1", err, *reports)
+		}
+
+		if err := call(t.Context(), "undone", (*sqlx.Tx).Rollback, errEffect); !errors.Is(err, errEffect) || errors.Is(err, driver.ErrCommitted) {
+			t.Errorf("after a rollback, got %v, want %v", err, errEffect)
+		}
+
+		for key, err := range map[string]error{
+			"fails":  call(t.Context(), "fails", (*sqlx.Tx).Commit, errEffect),
+			"joined": call(b.Join(t.Context(), b.db.MustBegin()), "joined", (*sqlx.Tx).Commit, nil),
+		} {
+			retry := idem.Do(t.Context(), key, b.write(key), idem.On(op))
+			if !errors.Is(err, driver.ErrCommitted) || !errors.Is(retry, idem.ErrOutcomeUnknown) {
+				t.Errorf("%s: got %v, then %v; want ErrCommitted, then ErrOutcomeUnknown", key, err, retry)
+			}
+		}
+	})
+}

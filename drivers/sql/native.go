@@ -1,0 +1,111 @@
+package idemsql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// NativePool begins transactions with a PostgreSQL client other than database/sql. Package idempgx implements it, and
+// applications do not need it. Values must be comparable: stores with equal pools join each other's transactions.
+type NativePool interface {
+	// Begin begins a transaction. o may be nil.
+	Begin(ctx context.Context, o *sql.TxOptions) (NativeTx, error)
+	// Stats returns MaxOpenConnections, InUse and Idle.
+	Stats() sql.DBStats
+}
+
+// NativeTx is a transaction of a [NativePool]. Values must be comparable. After the transaction has ended, its methods
+// return [sql.ErrTxDone].
+type NativeTx interface {
+	// Exec runs a statement that returns no rows.
+	Exec(ctx context.Context, text string, args ...any) (sql.Result, error)
+	// Query calls row for each row that the statement returns.
+	Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error
+	Commit(ctx context.Context) error
+	Rollback(ctx context.Context) error
+}
+
+// WithNativePool makes the store begin its transactions on p, which must be open on the same database as the store's
+// pool. Functions get their transaction from [Native] instead of [Tx]. Default: the store uses database/sql.
+func WithNativePool(p NativePool) Option {
+	return optionFunc(func(c *config) error {
+		if p == nil {
+			return errors.New("WithNativePool: the pool must not be nil")
+		}
+		c.native = p
+		return nil
+	})
+}
+
+// Native is [Tx] for a store with a [NativePool].
+func Native(ctx context.Context) (NativeTx, bool) {
+	t := transactionIn(ctx, driver.TransactionKey{})
+	if t == nil {
+		return nil, false
+	}
+	if _, standard := t.tx.(standardTx); standard {
+		return nil, false
+	}
+	t.MarkUsed()
+	return t.tx, true
+}
+
+// JoinNative is [Store.Join] for a store with a [NativePool].
+func (s *Store) JoinNative(ctx context.Context, tx NativeTx) context.Context {
+	if tx == nil {
+		panic("idemsql: JoinNative: the transaction must not be nil")
+	}
+	if t := transactionIn(ctx, driver.TransactionKey{}); t != nil && sameTx(t.tx, tx) {
+		return ctx
+	}
+	t := &transaction{tx: tx, pool: s.origin(), on: &s.pool, turn: make(chan struct{}, 1)}
+	t.MarkUsed() // the caller has it already
+	return t.into(ctx)
+}
+
+func sameTx(a, b NativeTx) bool {
+	first, firstIsStandard := a.(standardTx)
+	second, secondIsStandard := b.(standardTx)
+	return a == b || firstIsStandard && secondIsStandard && first.tx.Tx == second.tx.Tx
+}
+
+// origin identifies the pool of a store. Only one field is set.
+type origin struct {
+	db     *sql.DB
+	native NativePool
+}
+
+func (s *Store) origin() origin {
+	if s.config.native != nil {
+		return origin{native: s.config.native}
+	}
+	return origin{db: s.db.DB}
+}
+
+// stats describes the connections of the first pool.
+func (s *Store) stats() sql.DBStats {
+	if s.config.native != nil {
+		return s.config.native.Stats()
+	}
+	return s.db.Stats()
+}
+
+// standardTx makes a transaction of database/sql a [NativeTx].
+type standardTx struct{ tx *sqlx.Tx }
+
+func (t standardTx) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	return executor{text: t.tx}.exec(ctx, text, args)
+}
+
+func (t standardTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	return executor{text: t.tx}.query(ctx, text, args, row)
+}
+
+func (t standardTx) Commit(context.Context) error { return t.tx.Commit() }
+
+func (t standardTx) Rollback(context.Context) error { return t.tx.Rollback() }
