@@ -57,8 +57,25 @@ var rules = map[string]rule{
 	"conformance": {own: []string{".", "codec", "driver", "internal"}, modules: msgpack, std: []string{"testing"}},
 	"examples":    {own: []string{".", "codec", "driver", "drivers", "transports", "internal"}, modules: []string{""}, std: forbidden},
 
+	// A program links only the clients of the stores whose packages it imports.
+	"idemconfig":      {own: []string{".", "codec", "driver", "internal", "stores"}, modules: msgpack},
+	"stores":          {own: []string{"driver", "drivers/memory", "internal"}},
+	"stores/redis":    {own: []string{"driver", "drivers/redis", "internal", "stores"}, modules: []string{"github.com/redis/rueidis", "golang.org/x/sys"}},
+	"stores/internal": sqlOpener(),
+	"stores/postgres": sqlOpener("github.com/lib/pq"),
+	"stores/mysql":    sqlOpener("github.com/go-sql-driver/mysql", "filippo.io/edwards25519"),
+	"stores/sqlite":   sqlOpener(""),
+
 	// Package faults is also used outside of tests.
 	"conformance/faults": {own: []string{"driver", "internal"}},
+}
+
+// sqlOpener returns the rule of a package that opens a SQL store with the given modules.
+func sqlOpener(modules ...string) rule {
+	return rule{
+		own:     []string{"driver", "drivers/sql", "internal", "stores"},
+		modules: append(modules, "github.com/jmoiron/sqlx"), std: []string{"database/sql"},
+	}
 }
 
 // forbidden lists the standard library packages that a rule must allow explicitly: database/sql belongs in drivers,

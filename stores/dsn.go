@@ -1,0 +1,50 @@
+package stores
+
+import (
+	"errors"
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+var (
+	// https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING-KEYWORD-VALUE
+	keyword = regexp.MustCompile(`^(\w[\w.]*)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s\\]|\\.)*))\s*`)
+	escaped = regexp.MustCompile(`\\(.)`)
+
+	// https://github.com/go-sql-driver/mysql#dsn-data-source-name
+	mysqlDSN = regexp.MustCompile(`^(?:mysql://)?(?:([^:]*)(?::(.*))?@)?(tcp[46]?|unix)\(([^)]*)\)(/[^?#]*)\??(.*)$`)
+)
+
+// dsnToURL returns the URL for the DSN of a database. It returns other addresses unchanged.
+func dsnToURL(address string) (string, error) {
+	if keyword.MatchString(address) {
+		return keywordsToURL(address)
+	}
+
+	part := mysqlDSN.FindStringSubmatch(address)
+	if part == nil {
+		return address, nil
+	}
+	credentials := url.UserPassword(part[1], part[2]).String()
+	network, server := part[3], part[4]
+	database, parameters := part[5], part[6]
+	if network == "unix" {
+		parameters = "socket=" + url.QueryEscape(server) + "&" + parameters
+		server = "localhost"
+	}
+	return "mysql://" + credentials + "@" + server + database + "?" + parameters, nil
+}
+
+func keywordsToURL(rest string) (string, error) {
+	parameters := url.Values{}
+	for rest != "" {
+		pair := keyword.FindStringSubmatch(rest)
+		if pair == nil || strings.HasPrefix(pair[3], "'") || strings.Contains(strings.ToLower(pair[0]), ";password=") {
+			return "", errors.New("the keywords of the store are invalid: write host=HOST user=USER password='PASSWORD' dbname=DATABASE")
+		}
+		parameters.Set(pair[1], escaped.ReplaceAllString(pair[2]+pair[3], "$1"))
+		rest = rest[len(pair[0]):]
+	}
+	return "postgres:///?" + parameters.Encode(), nil
+}

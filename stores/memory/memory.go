@@ -1,0 +1,21 @@
+// Package memory registers the URL "memory:" with package stores. Each call of [stores.Open] returns an empty store.
+package memory
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/stores"
+)
+
+func init() { stores.Register("memory", open) }
+
+func open(_ context.Context, u stores.URL, _ stores.Options) (stores.Store, error) {
+	if strings.TrimRight(u.Address, "/") != "memory:" {
+		return stores.Store{}, errors.New(`the memory store has no address or parameters: write "memory:"`)
+	}
+	store, err := idemmemory.New()
+	return stores.Store{Driver: store}, err
+}

@@ -1,0 +1,60 @@
+package stores
+
+import (
+	"errors"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	userAndPassword = regexp.MustCompile(`^[^:]*:/*([^:/]*):(.*?)@`)
+	secretParameter = regexp.MustCompile(`(?i)[?&;][\w.-]*(?:password|passwd|pwd|secret|token)[\w.-]*=([^&]*)`)
+)
+
+// secrets returns the passwords in the URL, both encoded and decoded. The longest is the first.
+func (u URL) secrets() []string {
+	var found []string
+	// Errors name the user, so hiding a password that equals the name would reveal it.
+	if match := userAndPassword.FindStringSubmatch(u.Address + "#" + u.Name); match != nil && match[1] != match[2] {
+		found = append(strings.Split(match[2], "#"), unescape(match[2]))
+	}
+	for _, match := range secretParameter.FindAllStringSubmatch(u.Address, -1) {
+		plain, _ := url.QueryUnescape(match[1])
+		found = append(found, match[1], plain)
+	}
+
+	slices.SortFunc(found, func(a, b string) int { return len(b) - len(a) })
+	return slices.DeleteFunc(found, func(secret string) bool { return secret == "" })
+}
+
+// redact returns err without the address and its passwords.
+func (u URL) redact(err error) error {
+	text := err.Error()
+	if strings.Contains(u.Address, "@") {
+		text = strings.ReplaceAll(text, u.Address, u.String())
+	}
+	for _, secret := range u.secrets() {
+		// A short password must not be found inside other words.
+		word := regexp.MustCompile(`(^|\W)` + regexp.QuoteMeta(strings.ToValidUTF8(secret, "\uFFFD")) + `(\W|$)`)
+		for range 2 { // two neighbours share the character between them
+			text = word.ReplaceAllString(text, "${1}xxxxx${2}")
+		}
+	}
+
+	if text == err.Error() {
+		return err
+	}
+	return &redactedError{text: text, is: func(target error) bool { return errors.Is(err, target) }}
+}
+
+// redactedError has no method Unwrap, because some loggers print all wrapped errors.
+type redactedError struct {
+	text string
+	is   func(target error) bool
+}
+
+func (e *redactedError) Error() string { return e.text }
+
+func (e *redactedError) Is(target error) bool { return e.is(target) }

@@ -1,0 +1,105 @@
+// Package redis registers the URLs redis://USER:PASSWORD@HOST:PORT/NUMBER, rediss://…, valkey://…, valkeys://… and
+// unix:///PATH with package stores. They take the parameters of [rueidis.ParseURL], such as addr for the nodes of a
+// cluster and master_set for Sentinel. As in redis-cli, redis://PASSWORD@HOST has no user.
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/redis/rueidis"
+
+	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/stores"
+)
+
+func init() {
+	for _, scheme := range []string{"redis", "rediss", "valkey", "valkeys", "unix"} {
+		stores.Register(scheme, open)
+	}
+}
+
+func open(_ context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
+	options, err := optionsOf(u.Address)
+	if err != nil {
+		return stores.Store{}, errors.New("the URL of the store is invalid: write redis://USER:PASSWORD@HOST:PORT/NUMBER")
+	}
+	client, err := logIn(options)
+	if err != nil {
+		return stores.Store{}, fmt.Errorf("the store cannot be reached: %w", err)
+	}
+
+	opts := []idemredis.Option{idemredis.WithPrefix(cmp.Or(u.Name, idemredis.DefaultPrefix))}
+	if o.AcceptLostWrites {
+		opts = append(opts, idemredis.WithAcceptedRisk(idemredis.RiskLostWrites))
+	}
+	if o.AcceptFailover {
+		opts = append(opts, idemredis.WithAcceptedRisk(idemredis.RiskFailover))
+	}
+	store, err := idemredis.New(client, opts...)
+	if err != nil {
+		client.Close()
+		return stores.Store{}, err
+	}
+
+	return stores.Store{Driver: store, Close: func() error {
+		client.Close()
+		return nil
+	}}, nil
+}
+
+func optionsOf(address string) (rueidis.ClientOption, error) {
+	u, err := url.Parse(address)
+	if err != nil || u.Opaque != "" {
+		return rueidis.ClientOption{}, errors.New("not the URL of a server")
+	}
+	u.Scheme = strings.Replace(u.Scheme, "valkey", "redis", 1)
+	u.Path = strings.TrimSuffix(u.Path, "/")
+
+	parameters := u.Query()
+	for _, name := range []string{"dial_timeout", "write_timeout"} { // go-redis reads a plain number as seconds
+		if seconds, err := strconv.Atoi(parameters.Get(name)); err == nil {
+			parameters.Set(name, strconv.Itoa(max(seconds, 0))+"s")
+		}
+	}
+	u.RawQuery = parameters.Encode()
+
+	options, err := rueidis.ParseURL(u.String())
+	options.Password = cmp.Or(options.Password, parameters.Get("password"))
+	options.Sentinel.MasterSet = cmp.Or(options.Sentinel.MasterSet, parameters.Get("master_name"))
+	options.DisableCache = true // the store does not use it, and it needs RESP3 and CLIENT TRACKING
+	return options, err
+}
+
+// logIn connects to the server. A single word before the @ is a password for redis-cli, but a user for the Go clients.
+func logIn(options rueidis.ClientOption) (rueidis.Client, error) {
+	if options.Username != "" && options.Password == "" {
+		asPassword := options
+		asPassword.Username, asPassword.Password = "", options.Username
+		if client, err := connect(asPassword); !refused(err) {
+			return client, err
+		}
+	}
+	return connect(options)
+}
+
+// connect returns a client for a cluster, or for a single server if that refuses the command CLUSTER.
+func connect(options rueidis.ClientOption) (rueidis.Client, error) {
+	client, err := rueidis.NewClient(options)
+	if refused(err) && len(options.InitAddress) == 1 && strings.Contains(strings.ToLower(err.Error()), "cluster") {
+		options.ForceSingleClient = true
+		return rueidis.NewClient(options)
+	}
+	return client, err
+}
+
+func refused(err error) bool {
+	_, ok := errs.As[*rueidis.RedisError](err)
+	return ok
+}

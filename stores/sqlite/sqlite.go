@@ -1,0 +1,45 @@
+// Package sqlite registers the URLs sqlite:PATH and sqlite3:PATH with package stores. They may end in parameters of
+// modernc.org/sqlite, such as ?_pragma=foreign_keys(1), which are added to those of [idemsql.SQLiteDSN].
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	_ "modernc.org/sqlite" // registers "sqlite" with database/sql
+
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/stores"
+	"github.com/idem-go/idem/stores/internal/sqlpool"
+)
+
+func init() {
+	stores.Register("sqlite", open)
+	stores.Register("sqlite3", open)
+}
+
+func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
+	path, parameters := cutParameters(strings.TrimPrefix(u.Address[len(u.Scheme+":"):], "//"))
+	if path == "" {
+		return stores.Store{}, errors.New("the store sqlite: has no file name: write sqlite:idem.db")
+	}
+	if _, err := os.Stat(path); err != nil && o.Existing {
+		return stores.Store{}, fmt.Errorf("the store cannot be opened: %w", err)
+	}
+
+	dsn := idemsql.SQLiteDSN(path) + "&" + parameters
+	return sqlpool.Source{Table: u.Name, NewPool: func() (*sql.DB, error) { return sql.Open("sqlite", dsn) }}.Open(ctx, o)
+}
+
+// cutParameters splits name at its question mark, unless a file has the whole name.
+func cutParameters(name string) (path, parameters string) {
+	path, parameters, _ = strings.Cut(name, "?")
+	if _, err := os.Stat(name); err == nil || !strings.Contains(parameters, "=") {
+		return name, ""
+	}
+	return path, parameters
+}

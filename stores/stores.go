@@ -1,0 +1,113 @@
+// Package stores opens stores by their URLs. A program imports the package of each kind of store that it may use:
+//
+//	import _ "github.com/idem-go/idem/stores/postgres"
+//
+// The packages memory, sqlite, postgres, mysql and redis describe their URLs. Other drivers call [Register].
+package stores
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// The defaults of [Options].
+const (
+	DefaultMaxConnections = 20
+	DefaultTimeout        = time.Minute
+)
+
+// Options are the settings that all kinds of stores have. The zero value is valid.
+type Options struct {
+	// Existing leaves the store as it is: no file or table is created or upgraded.
+	Existing bool
+	// MaxConnections bounds the pool, if the store has one. Default: [DefaultMaxConnections].
+	MaxConnections int
+	// Timeout is how long a server may be silent, if its client does not obey contexts. Default: [DefaultTimeout].
+	Timeout time.Duration
+	// AcceptLostWrites allows AtMostOnce although the store may lose acknowledged writes after a crash.
+	AcceptLostWrites bool
+	// AcceptFailover allows AtMostOnce although a replica that lacks writes may become the primary.
+	AcceptFailover bool
+}
+
+// Store is an open store.
+type Store struct {
+	Driver driver.Driver
+	Close  func() error // closes the connections; an [Opener] may leave it nil
+}
+
+// Opener opens one kind of store. The defaults of o are filled in. If it fails, it must leave nothing open.
+type Opener func(ctx context.Context, u URL, o Options) (Store, error)
+
+// ErrUnknownScheme means that no [Opener] is registered for a URL.
+var ErrUnknownScheme = errors.New("unknown kind of store")
+
+var registry = struct {
+	sync.Mutex
+
+	openers map[string]Opener
+}{openers: map[string]Opener{}}
+
+// Register makes [Open] use open for URLs with the scheme. Call it in an init function. It panics if the scheme is
+// invalid or registered already, or if open is nil.
+func Register(scheme string, open Opener) {
+	registry.Lock()
+	defer registry.Unlock()
+
+	scheme = strings.ToLower(scheme)
+	switch {
+	case open == nil || !validScheme.MatchString(scheme):
+		panic(fmt.Sprintf("stores: Register(%q) needs a scheme such as \"redis\", and an opener", scheme))
+	case registry.openers[scheme] != nil:
+		panic(fmt.Sprintf("stores: the scheme %q is registered twice", scheme))
+	}
+	registry.openers[scheme] = open
+}
+
+// Open opens the store at an address that [Parse] accepts. The caller closes it. Errors do not contain the password,
+// even if those of the opener do.
+func Open(ctx context.Context, address string, o Options) (Store, error) {
+	if o.MaxConnections < 0 || o.Timeout < 0 {
+		return Store{}, errors.New("the number of connections and the timeout of a store must not be negative")
+	}
+	o.MaxConnections = cmp.Or(o.MaxConnections, DefaultMaxConnections)
+	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
+
+	u, err := Parse(address)
+	if err != nil {
+		return Store{}, err
+	}
+	open, err := openerOf(u.Scheme)
+	if err != nil {
+		return Store{}, err
+	}
+
+	store, err := open(ctx, u, o)
+	if err != nil {
+		return Store{}, u.redact(err)
+	}
+	if store.Close == nil {
+		store.Close = func() error { return nil }
+	}
+	return store, nil
+}
+
+func openerOf(scheme string) (Opener, error) {
+	registry.Lock()
+	defer registry.Unlock()
+
+	if open := registry.openers[scheme]; open != nil {
+		return open, nil
+	}
+	return nil, fmt.Errorf("%w %q: this program has only %q; import the package that registers it, "+
+		"such as github.com/idem-go/idem/stores/postgres", ErrUnknownScheme, scheme, slices.Sorted(maps.Keys(registry.openers)))
+}

@@ -1,0 +1,124 @@
+package stores
+
+import (
+	"errors"
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+// URL is the address of a store. Printing it shows no password.
+type URL struct {
+	Scheme  string // in lower case
+	Address string // the URL without #Name, with its user and password percent-encoded
+	Name    string // the table or the prefix of keys; empty: the default
+}
+
+// String returns only the scheme.
+func (u URL) String() string { return u.Scheme + ":…" }
+
+// GoString returns only the scheme.
+func (u URL) GoString() string { return u.String() }
+
+var (
+	validScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*$`)
+	validHosts  = regexp.MustCompile(`^((\[[^\]]*\]|[^:,]*)(:\d+)?(,|$))*$`)
+	inParameter = regexp.MustCompile(`^[^#?]*\?[\w.-]+=[^#]*$`)
+
+	errNoURL     = errors.New("the store is not a URL: write one such as postgres://USER:PASSWORD@HOST/DATABASE or sqlite:idem.db")
+	errAmbiguous = errors.New("it is not clear where the password ends in the URL of the store: " +
+		"in passwords and names, write %2F for /, %3F for ?, %23 for # and %40 for @")
+)
+
+// Parse reads the address of a store as people paste it:
+//
+//   - a URL, which may end in #NAME for a table or a prefix of keys. Its password needs no percent-encoding, unless
+//     the URL could be read in two ways. Then Parse returns an error;
+//   - the keywords of libpq, such as "host=db user=app";
+//   - a DSN of go-sql-driver/mysql, such as "app:secret@tcp(db)/shop".
+//
+// It ignores white space and quotes around the address. Errors contain no part of the address.
+func Parse(address string) (URL, error) {
+	address = strings.TrimSpace(address)
+	if n := len(address); n > 1 && address[0] == address[n-1] && strings.Contains(`"'`, address[:1]) {
+		address = address[1 : n-1]
+	}
+	address, err := dsnToURL(address)
+	if err != nil {
+		return URL{}, err
+	}
+
+	scheme, rest, found := strings.Cut(address, ":")
+	if !validScheme.MatchString(scheme) || !found && scheme != "memory" {
+		return URL{}, errNoURL
+	}
+	u := URL{Scheme: strings.ToLower(scheme)}
+	if server, ok := strings.CutPrefix(rest, "//"); ok {
+		if server, err = u.encodeCredentials(server); err != nil {
+			return URL{}, err
+		}
+		rest = "//" + server
+	}
+
+	if before, name, _ := strings.Cut(rest, "#"); u.namesPrefix() || !strings.ContainsAny(name, "@/") {
+		rest = before
+		u.Name = name
+	}
+	u.Address = u.Scheme + ":" + rest
+	return u, nil
+}
+
+// namesPrefix reports whether the name is a prefix of keys. Unlike the name of a table, it may contain any character.
+func (u URL) namesPrefix() bool {
+	return strings.HasPrefix(u.Scheme, "redis") || strings.HasPrefix(u.Scheme, "valkey")
+}
+
+// encodeCredentials percent-encodes the user and the password in rest, the part of a URL after the two slashes.
+func (u URL) encodeCredentials(rest string) (string, error) {
+	if strings.HasPrefix(rest, "/") || strings.HasPrefix(u.Scheme, "sqlite") { // a path
+		return rest, nil
+	}
+	host, err := u.findHost(rest)
+	if host == 0 || err != nil {
+		return rest, err
+	}
+
+	user, password, hasPassword := strings.Cut(rest[:host-1], ":")
+	credentials := url.User(unescape(user))
+	if hasPassword {
+		credentials = url.UserPassword(unescape(user), unescape(password))
+	}
+	return credentials.String() + "@" + rest[host:], nil
+}
+
+// findHost returns the index of the host in rest. It does not guess, because the password is sent to that host.
+func (u URL) findHost(rest string) (int, error) {
+	for from := 0; ; {
+		end := from + strings.IndexAny(rest[from:]+"/", "/?#")
+		start := strings.LastIndex(rest[:end], "@") + 1
+		host := rest[start:end]
+		between, _, anotherAt := strings.Cut(rest[end:], "@")
+		valid := validHosts.MatchString(host)
+
+		switch {
+		case !valid && !anotherAt:
+			return 0, errors.New("the URL of the store has an invalid host or port: write SCHEME://USER:PASSWORD@HOST:PORT")
+		case !valid: // so it is a part of the password
+			from = end + len(between)
+		case !anotherAt, inParameter.MatchString(between):
+			return start, nil
+		case u.namesPrefix() && strings.Contains(between, "#") && !strings.HasPrefix(host, ":"):
+			return start, nil
+		default:
+			return 0, errAmbiguous
+		}
+	}
+}
+
+// unescape decodes text. If it is not valid percent-encoding, it was not encoded.
+func unescape(text string) string {
+	if plain, err := url.PathUnescape(text); err == nil {
+		return plain
+	}
+	return text
+}
