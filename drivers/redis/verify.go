@@ -103,7 +103,7 @@ func isKind(err error, k failure.Kind) bool { return failure.Redis(err) == k }
 func (v *verification) check(ctx context.Context, m node) error {
 	if m.noInfo != nil {
 		v.doubtf(RiskLostWrites, "The server forbids INFO (%v), so its version and settings cannot be checked. Allow INFO.", m.noInfo)
-		return nil
+		return nil //nolint:nilerr // doubtf has reported it
 	}
 	if role := m.info["role"]; role != "" && role != "master" {
 		v.faultf("The server is a replica, which accepts no writes. Connect to its master.")

@@ -117,7 +117,7 @@ func unwrapConn(conn any) sqldriver.Conn {
 	}
 	for i := range wrapper.NumField() {
 		if field := wrapper.Field(i); field.CanInterface() && !field.IsZero() {
-			if inner, ok := field.Interface().(sqldriver.Conn); ok {
+			if inner, ok := reflect.TypeAssert[sqldriver.Conn](field); ok {
 				return inner
 			}
 		}

@@ -94,7 +94,8 @@ WHERE ` + mysqlUnchanged,
 		// SKIP LOCKED, because a purge must not wait for transactions that have claimed a record. STRAIGHT_JOIN, because
 		// otherwise the server may read the whole table.
 		stPurge: `
-DELETE /*+ SET_VAR(sql_safe_updates = 0) */ t FROM (SELECT scope, id FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED) AS d
+DELETE /*+ SET_VAR(sql_safe_updates = 0) */ t
+FROM (SELECT scope, id FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED) AS d
 STRAIGHT_JOIN {table} AS t ON t.scope = d.scope AND t.id = d.id`,
 
 		stLink: insertLink + `ON DUPLICATE KEY UPDATE fence = fence`,

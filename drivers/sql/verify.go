@@ -65,7 +65,7 @@ func (v *verification) run(ctx context.Context) (err error) {
 	}
 	v.catchUp.stop(ctx, v.conn)
 	// Close the connection before a statement is prepared, because the pool may have only one.
-	if err = errors.Join(err, v.conn.Close()); err != nil {
+	if err := errors.Join(err, v.conn.Close()); err != nil {
 		return err
 	}
 	if err := v.findHome(ctx); err != nil || v.config.unprepared || v.catchUp != nil {
