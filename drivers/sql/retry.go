@@ -51,6 +51,19 @@ func (p *patience) wait(ctx context.Context, cause error) error {
 	return nil
 }
 
+// reconnect reports whether to try again after a connection broke. idle is the number of idle connections in the pool.
+func (p *patience) reconnect(ctx context.Context, idle int) bool {
+	if p.lost == 0 || ctx.Err() != nil {
+		return false
+	}
+	if !p.unsure {
+		p.lost += idle
+	}
+	p.lost--
+	p.unsure = true
+	return p.lost >= lostTries || sleep(ctx, p.nextPause()) == nil
+}
+
 func (p *patience) nextPause() time.Duration {
 	d := p.pause/2 + rand.N(p.pause/2+1) //nolint:gosec // jitter is no secret
 	p.pause = min(2*p.pause, lastPause)
@@ -75,15 +88,8 @@ func (s *Store) retry(ctx context.Context, p patience, f func() error) error {
 		if err != nil && ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 			err = errors.Join(ctx.Err(), err) // servers report a cancelled statement with their own errors, not the context's
 		}
-		if err != nil && p.lost > 0 && ctx.Err() == nil && s.lost(err) {
-			if !p.unsure {
-				p.lost += max(s.stats().Idle, s.second.db.Stats().Idle)
-			}
-			p.lost--
-			p.unsure = true
-			if p.lost >= lostTries || sleep(ctx, p.nextPause()) == nil {
-				continue
-			}
+		if err != nil && s.lost(err) && p.reconnect(ctx, max(s.stats().Idle, s.second.db.Stats().Idle)) {
+			continue
 		}
 		if err != nil && s.is(err, failure.Refused) {
 			if err = p.wait(ctx, err); err == nil {
