@@ -119,7 +119,8 @@ func checkReplayable(c codec.Codec, t reflect.Type) error {
 }
 
 func hasExported(t reflect.Type) bool {
-	for f := range t.Fields() {
+	for i := range t.NumField() {
+		f := t.Field(i)
 		if f.IsExported() {
 			return true
 		}

@@ -169,7 +169,8 @@ func (g maker) fill(v reflect.Value, depth int) {
 			}
 		}
 	case reflect.Struct:
-		for _, f := range v.Fields() {
+		for i := range v.NumField() {
+			f := v.Field(i)
 			g.fill(f, depth)
 		}
 	default:

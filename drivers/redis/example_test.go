@@ -1,0 +1,34 @@
+package idemredis_test
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/redis/rueidis"
+
+	"github.com/idem-go/idem"
+	idemredis "github.com/idem-go/idem/drivers/redis"
+)
+
+func Example() { //nolint:testableexamples // it needs a server
+	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{"127.0.0.1:6379"}})
+	if err != nil {
+		panic(err)
+	}
+	defer client.Close()
+	store, err := idemredis.New(client)
+	if err != nil {
+		panic(err)
+	}
+	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
+	if err != nil {
+		panic(err)
+	}
+
+	for range 2 { // the client retries
+		fmt.Println(idem.Execute(context.Background(), "order-7", func(context.Context) (string, error) {
+			fmt.Println("charging")
+			return "receipt 1", nil
+		}, idem.On(payments)))
+	}
+}

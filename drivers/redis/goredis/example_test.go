@@ -1,0 +1,31 @@
+package idemgoredis_test
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/idem-go/idem"
+	idemgoredis "github.com/idem-go/idem/drivers/redis/goredis"
+)
+
+func Example() { //nolint:testableexamples // it needs a server
+	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379", ContextTimeoutEnabled: true})
+	defer client.Close()
+	store, err := idemgoredis.New(client)
+	if err != nil {
+		panic(err)
+	}
+	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
+	if err != nil {
+		panic(err)
+	}
+
+	for range 2 { // the client retries
+		fmt.Println(idem.Execute(context.Background(), "order-7", func(context.Context) (string, error) {
+			fmt.Println("charging")
+			return "receipt 1", nil
+		}, idem.On(payments)))
+	}
+}
