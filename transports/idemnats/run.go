@@ -97,10 +97,18 @@ func (r *runner) work(ctx, taking context.Context) error {
 
 // process handles a message, and tells the server the decision.
 func (r *runner) process(ctx context.Context, m jetstream.Msg) error {
+	return Handle(ctx, m, func(ctx context.Context, given jetstream.Msg) idemqueue.Decision {
+		release := hold(m, ackWait(r.config)/3)
+		defer release()
+		return r.handle(ctx, given)
+	})
+}
+
+// Handle calls handle with the message, and then [Settle]. Use it if you fetch messages yourself. A
+// handler that has called Nak has failed, even if it returns nil; Settle alone cannot see that.
+func Handle(ctx context.Context, m jetstream.Msg, handle func(context.Context, jetstream.Msg) idemqueue.Decision) error {
 	given := &message{Msg: m}
-	release := hold(m, ackWait(r.config)/3)
-	d := r.handle(delivery.WithNacked(ctx, given.nacked), given)
-	release()
+	d := handle(delivery.WithNacked(ctx, given.nacked), given)
 
 	if delay := given.nakDelay.Load(); delay != nil && d.Action != idemqueue.DeadLetter {
 		d = idemqueue.Decision{Action: idemqueue.Retry, Delay: *delay}

@@ -3,15 +3,15 @@
 //
 //	handle, err := idemqueue.Handler(orders, "charge", idemrabbitmq.Header("idempotency-key"), charge)
 //	for d := range deliveries {
-//		go func() { err := idemrabbitmq.Settle(ctx, d, handle(ctx, d)) }()
+//		go func() { err := idemrabbitmq.Handle(ctx, d, handle) }()
 //	}
 //
 // The channel must consume without automatic acknowledgement. Set its prefetch count
 // (Channel.Qos), which limits how many handlers run at the same time. A dead letter is rejected:
 // RabbitMQ drops it, unless the queue has a dead-letter exchange (x-dead-letter-exchange).
 //
-// The handler must not acknowledge or reject the message itself. While another consumer runs the
-// key, handle waits, because quorum queues drop a message that is requeued too often.
+// While another consumer runs the key, handle waits, because quorum queues drop a message that is
+// requeued too often.
 package idemrabbitmq
 
 import (
@@ -39,7 +39,8 @@ func MessageID(d amqp.Delivery) (string, error) { return d.MessageId, nil }
 
 // Settle tells the broker what the handler decided about a message. RabbitMQ redelivers a requeued
 // message at once, so Settle waits before requeuing: for d.Delay, or for [idemqueue.Pause] if
-// d.Delay is 0. It stops waiting when ctx ends.
+// d.Delay is 0. It stops waiting when ctx ends. Settle cannot see whether the handler has
+// acknowledged or rejected the message itself; [Handle] can.
 func Settle(ctx context.Context, m amqp.Delivery, d idemqueue.Decision) error {
 	switch d.Action {
 	case idemqueue.Ack:

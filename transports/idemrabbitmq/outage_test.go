@@ -85,3 +85,25 @@ func TestFailuresCountTowardsTheDeliveryLimit(t *testing.T) {
 		t.Error("got no dead letter, want one after two failures")
 	}
 }
+
+func TestMessageThatItsHandlerRequeuesIsHandledAgain(t *testing.T) {
+	t.Parallel()
+	ch, orders, dead := queues(t, amqp.Table{})
+	testenv.Must(t, ch.PublishWithContext(t.Context(), "", orders, false, false, amqp.Publishing{MessageId: "order-7"}))
+	memory, err := idemmemory.New()
+	testenv.Must(t, err)
+	op, err := idem.NewOperation("orders", memory, idem.AtLeastOnce)
+	testenv.Must(t, err)
+	handle, err := idemqueue.Handler(op, "charge", idemrabbitmq.MessageID, func(_ context.Context, m amqp.Delivery) error {
+		return m.Nack(false, !m.Redelivered)
+	})
+	testenv.Must(t, err)
+
+	for range 2 {
+		m, _ := get(t, ch, orders, time.Minute)
+		testenv.Must(t, idemrabbitmq.Handle(t.Context(), m, handle))
+	}
+	if _, ok := get(t, ch, dead, time.Minute); !ok {
+		t.Error("got no dead letter, want the one that the second run has rejected")
+	}
+}

@@ -45,3 +45,8 @@ var (
 	mux       *http.ServeMux
 	url       string
 )
+
+var (
+	authenticate grpc.UnaryServerInterceptor
+	tenantOf     func(context.Context) (string, error)
+)
