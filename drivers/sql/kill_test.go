@@ -17,7 +17,6 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/jmoiron/sqlx"
 	"github.com/lib/pq"
-	"modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
@@ -70,7 +69,7 @@ func (k killSpec) connector() (sqldriver.Connector, error) {
 	case "mysql":
 		return mysql.MySQLDriver{}.OpenConnector(k.DSN)
 	}
-	return sqlite.NewConnector(idemsql.SQLiteDSN(k.Path))
+	return sqliteFile(k.Path), nil
 }
 
 func (k killSpec) operation(db *sqlx.DB, c *faults.Crasher) (*idem.Operation, error) {

@@ -10,10 +10,8 @@ import (
 	"testing"
 
 	"github.com/jmoiron/sqlx"
-	"modernc.org/sqlite"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/testenv"
 )
 
 // recorder is a connector that records the statements that are sent. A test can make the reply to a statement get lost.
@@ -30,9 +28,7 @@ type recorder struct {
 func record(t testing.TB, opts ...idemsql.Option) (*bundle, *recorder) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "records.db")
-	c, err := sqlite.NewConnector(idemsql.SQLiteDSN(path))
-	testenv.Must(t, err)
-	r := &recorder{Connector: c}
+	r := &recorder{Connector: sqliteFile(path)}
 	db := sqlx.NewDb(sql.OpenDB(r), "sqlite")
 	t.Cleanup(func() { _ = db.Close() })
 	return setupPool(t, path, db, opts...), r
@@ -165,4 +161,18 @@ func kept(rows sqldriver.Rows, err error) (sqldriver.Rows, error) {
 		return nil, err
 	}
 	return rows, err
+}
+
+// sqliteFile is a connector for the database at this path.
+type sqliteFile string
+
+func (f sqliteFile) Connect(context.Context) (sqldriver.Conn, error) {
+	return f.Driver().Open(idemsql.SQLiteDSN(string(f)))
+}
+
+// Driver returns the registered driver, which has the functions that tests add.
+func (sqliteFile) Driver() sqldriver.Driver {
+	db := sqlx.MustOpen("sqlite", "")
+	defer db.Close()
+	return db.Driver()
 }

@@ -3,6 +3,7 @@ package idemsql_test
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
 	"strings"
@@ -115,8 +116,29 @@ func (s server) pool(t testing.TB, dsn string) *sqlx.DB {
 	}
 	config, err := pgx.ParseConfig(dsn)
 	testenv.Must(t, err)
-	never := func(context.Context, stdlib.ShouldPingParams) bool { return false }
-	return sqlx.NewDb(stdlib.OpenDB(*config, stdlib.OptionShouldPing(never)), s.driver)
+	return sqlx.NewDb(sql.OpenDB(withoutPings{stdlib.GetConnector(*config)}), s.driver)
+}
+
+type withoutPings struct{ sqldriver.Connector }
+
+func (c withoutPings) Connect(ctx context.Context) (sqldriver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return unpingedConn{conn.(*pgxConn)}, nil
+}
+
+type (
+	pgxConn      = stdlib.Conn
+	unpingedConn struct{ *pgxConn }
+)
+
+func (c unpingedConn) ResetSession(context.Context) error {
+	if c.Conn().IsClosed() {
+		return sqldriver.ErrBadConn
+	}
+	return nil
 }
 
 func (s server) options(table string) []idemsql.Option {
