@@ -22,7 +22,7 @@ func (u URL) secrets() []string {
 	}
 	for _, match := range secretParameter.FindAllStringSubmatch(u.Address, -1) {
 		plain, _ := url.QueryUnescape(match[1])
-		found = append(found, match[1], plain)
+		found = append(found, match[1], unescape(match[1]), plain)
 	}
 
 	slices.SortFunc(found, func(a, b string) int { return len(b) - len(a) })

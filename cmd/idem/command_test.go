@@ -75,10 +75,10 @@ func newFile(t *testing.T) string {
 // open opens a store, and creates its tables.
 func open(t *testing.T, address string) driver.Driver {
 	t.Helper()
-	s, err := stores.Open(t.Context(), address)
+	s, err := stores.Open(t.Context(), address, stores.Options{})
 	testenv.Must(t, err)
-	t.Cleanup(s.Close)
-	return s
+	t.Cleanup(func() { _ = s.Close() })
+	return s.Driver
 }
 
 func operation(t *testing.T, d driver.Driver, name idem.Alias, g idem.Guarantee) *idem.Operation {

@@ -101,7 +101,7 @@ func TestErrorsAboutTheConfigurationSayWhatToWrite(t *testing.T) {
 	for want, args := range map[string][]string{
 		"--upstream http:":                         {},
 		"write http://127.0.0.1:9000":              {"--upstream", "localhost:9000", "--store", sqlite},
-		"has an unknown kind: write sqlite:PATH":   {"--upstream", up, "--store", "mongodb://root:secret@x"},
+		"has an unknown kind: write sqlite:PATH":   {"--upstream", up, "--store", "oracle://root:secret@x"},
 		"has no file name":                         {"--upstream", up, "--store", "sqlite:"},
 		"use at-least-once or at-most-once":        {"--upstream", up, "--store", sqlite, "--guarantee", "twice"},
 		"the library inside the service":           {"--upstream", up, "--store", sqlite, "--guarantee", "exactly-once"},
@@ -110,6 +110,8 @@ func TestErrorsAboutTheConfigurationSayWhatToWrite(t *testing.T) {
 		"WithLeaseTTL":                             {"--upstream", up, "--store", sqlite, "--lease", "30ns"},
 		"mysql://USER:PASSWORD@HOST:PORT/DATABASE": {"--upstream", up, "--store", "mysql://root:secret@"},
 		"unknown field \"upstraem\"":               {"--config", file("upstraem: x")},
+		"[2:1] unknown field":                      {"--config", file("store: postgres://u:secret@127.0.0.1:1/d\ntimeuot: 5m")},
+		"xxxxx@127.0.0.1":                          {"--config", file("drain: postgres://u:secret@127.0.0.1:1/d")},
 		"give it with its unit":                    {"--upstream", up, "--store", sqlite, "--timeout", "30ns"},
 		"invalid duration \"soon\"":                {"--config", file("drain: soon")},
 		"a pattern such as":                        {"--upstream", up, "--store", sqlite, "--config", file("routes:\n  - match: POST payments\n")},

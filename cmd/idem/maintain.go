@@ -48,11 +48,11 @@ date, and programs may use the store while it runs. With --print it does not con
 			}
 			return nil
 		}
-		store, err := stores.Open(cmd.Context(), url)
+		store, err := stores.Open(cmd.Context(), url, stores.Options{})
 		if err != nil {
 			return err
 		}
-		store.Close()
+		_ = store.Close()
 		_, err = fmt.Fprintf(out, "The tables are up to date (version %d).\n", steps[len(steps)-1].Version)
 		return err
 	})

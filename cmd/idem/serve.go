@@ -44,16 +44,15 @@ requests. docs/gateway.md describes it.`,
 // serve runs a gateway until ctx ends.
 func serve(ctx context.Context, c gateway.Config, stderr io.Writer) error {
 	logger := slog.New(slog.NewTextHandler(stderr, nil))
-	store, err := stores.Open(ctx, c.Store)
+	store, err := stores.Open(ctx, c.Store, stores.Options{MaxConnections: c.StoreConnections, Timeout: max(2*c.StoreTimeout, time.Second)})
 	if err != nil {
 		return err
 	}
-	defer store.Close()
-	g, err := gateway.New(c, store, logger)
+	defer func() { _ = store.Close() }()
+	g, err := gateway.New(c, store.Driver, logger)
 	if err != nil {
 		return err
 	}
-	store.Limit(c.StoreConnections, 2*c.StoreTimeout)
 	if err := g.Verify(ctx); err != nil {
 		return err
 	}

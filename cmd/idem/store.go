@@ -57,11 +57,11 @@ func withDriver(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Command,
 			defer func() { _ = file.Close() }() // writes are not buffered, so Close loses nothing
 			log = io.MultiWriter(log, file)
 		}
-		store, err := stores.Connect(cmd.Context(), url)
+		store, err := stores.Open(cmd.Context(), url, stores.Options{Existing: true})
 		if err != nil {
 			return err
 		}
-		defer store.Close()
-		return f(cmd, args, store, slog.New(slog.NewTextHandler(log, nil)))
+		defer func() { _ = store.Close() }()
+		return f(cmd, args, store.Driver, slog.New(slog.NewTextHandler(log, nil)))
 	})
 }

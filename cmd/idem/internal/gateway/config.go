@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -94,9 +95,16 @@ func Parse(file []byte) (Config, error) {
 		return c, nil
 	}
 	if err := yaml.UnmarshalWithOptions(file, &c, yaml.Strict(), yaml.CustomUnmarshaler(unmarshalDuration)); err != nil {
-		return c, errors.New(yaml.FormatError(err, false, true))
+		return c, errors.New(withoutSecrets(yaml.FormatError(err, false, false))) // the source may have passwords
 	}
 	return c, nil
+}
+
+var secret = regexp.MustCompile(`(?i)([a-z]\w*:(?://)?)\S.*(@)|(password\s*=).*`)
+
+// withoutSecrets hides the credentials of URLs and DSNs in a message. After a typo, any value may end up in one.
+func withoutSecrets(message string) string {
+	return secret.ReplaceAllString(message, "${1}${3}xxxxx${2}")
 }
 
 func unmarshalDuration(d *time.Duration, node []byte) (err error) {
@@ -181,7 +189,7 @@ func (c Config) checkLimits() error {
 func (c Config) upstream() (*url.URL, error) {
 	u, err := url.Parse(c.Upstream)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, fmt.Errorf("the upstream %q is not the address of a service: write http://127.0.0.1:9000", c.Upstream)
+		return nil, fmt.Errorf("the upstream %q is not the address of a service: write http://127.0.0.1:9000", withoutSecrets(c.Upstream))
 	}
 	return u, nil
 }

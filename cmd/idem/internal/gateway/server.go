@@ -30,7 +30,7 @@ func (g *Gateway) Serve(ctx context.Context, c Config, logger *slog.Logger) erro
 	failed := make(chan error, 2)
 	go func() { failed <- service.Serve(front) }()
 	go func() { failed <- admin.Serve(back) }()
-	logger.Info("listening", "address", front.Addr().String(), "admin", back.Addr().String(), "upstream", c.Upstream)
+	logger.Info("listening", "address", front.Addr().String(), "admin", back.Addr().String(), "upstream", withoutSecrets(c.Upstream))
 	select {
 	case err = <-failed:
 	case <-ctx.Done():

@@ -1,0 +1,166 @@
+// Package idemconfig builds an [idem.Registry] from configuration. Business code names only an alias, and a file or
+// the environment says which store and which guarantee it has:
+//
+//	operations:
+//	  payments: {store: "${DATABASE_URL}", guarantee: exactly-once, retention: 7d}
+//	  emails: {store: "redis://cache", guarantee: at-least-once}
+//
+// The program imports the kinds of stores that it may use; see package stores.
+package idemconfig
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/syntax"
+)
+
+// Config describes the operations of a program. Any library for JSON or YAML can fill it. Tell that library to refuse
+// unknown fields.
+type Config struct {
+	// Operations maps each alias to its operation.
+	Operations map[string]Operation `json:"operations" yaml:"operations"`
+	// Default is the alias for calls that name none. Default: such calls fail.
+	Default string `json:"default" yaml:"default"`
+	// Store is the store of operations that name none.
+	Store string `json:"store" yaml:"store"`
+
+	// StoreConnections bounds the pool of each store. Default: 20.
+	StoreConnections int `json:"storeConnections" yaml:"storeConnections"`
+	// StoreTimeout is how long a statement on PostgreSQL may take, yours too. Default: 1m.
+	StoreTimeout string `json:"storeTimeout" yaml:"storeTimeout"`
+	// SkipMigration leaves the tables as they are. Default: they are created or upgraded.
+	SkipMigration bool `json:"skipMigration" yaml:"skipMigration"`
+	// AcceptLostWrites allows at-most-once on a store that may lose acknowledged writes after a crash.
+	AcceptLostWrites bool `json:"acceptLostWrites" yaml:"acceptLostWrites"`
+	// AcceptFailover allows at-most-once on a store whose replica may become the primary without all writes.
+	AcceptFailover bool `json:"acceptFailover" yaml:"acceptFailover"`
+}
+
+// Operation describes an operation. Durations have a unit, as in 30s, 24h or 7d, and retentions may be "forever".
+// Empty fields have the defaults of package idem.
+type Operation struct {
+	// Store is an address that stores.Open accepts, ${NAME} for the address in an environment variable, or a name
+	// given to [WithStore]. Operations with the same address share their connections.
+	Store string `json:"store" yaml:"store"`
+	// Guarantee is at-least-once, at-most-once or exactly-once. It is required.
+	Guarantee string `json:"guarantee" yaml:"guarantee"`
+
+	Retention        string `json:"retention"        yaml:"retention"`        // see [idem.WithRetention]
+	FailureRetention string `json:"failureRetention" yaml:"failureRetention"` // see [idem.WithFailureRetention]
+	Tombstone        string `json:"tombstone"        yaml:"tombstone"`        // see [idem.WithTombstone]
+	Lease            string `json:"lease"            yaml:"lease"`            // see [idem.WithLeaseTTL]
+	MaxLease         string `json:"maxLease"         yaml:"maxLease"`         // see [idem.WithMaxLease]
+	Wait             string `json:"wait"             yaml:"wait"`             // see [idem.WithWait]
+	KeySpace         string `json:"keySpace"         yaml:"keySpace"`         // see [idem.WithKeySpace]
+}
+
+var (
+	notInName = regexp.MustCompile(`\W`)
+	variable  = regexp.MustCompile(`^\$(?:\{(\w+)\}|(\w+))$`)
+)
+
+// FromEnv reads the operations with the aliases from the environment. For "payments" it reads IDEM_PAYMENTS_STORE,
+// IDEM_PAYMENTS_GUARANTEE, IDEM_PAYMENTS_MAX_LEASE and so on. IDEM_STORE is the store of operations that name none.
+func FromEnv(aliases ...idem.Alias) Config {
+	c := Config{Store: os.Getenv("IDEM_STORE"), Operations: map[string]Operation{}}
+	for _, alias := range aliases {
+		prefix := "IDEM_" + strings.ToUpper(notInName.ReplaceAllString(string(alias), "_")) + "_"
+		c.Operations[string(alias)] = Operation{
+			Store:            os.Getenv(prefix + "STORE"),
+			Guarantee:        os.Getenv(prefix + "GUARANTEE"),
+			Retention:        os.Getenv(prefix + "RETENTION"),
+			FailureRetention: os.Getenv(prefix + "FAILURE_RETENTION"),
+			Tombstone:        os.Getenv(prefix + "TOMBSTONE"),
+			Lease:            os.Getenv(prefix + "LEASE"),
+			MaxLease:         os.Getenv(prefix + "MAX_LEASE"),
+			Wait:             os.Getenv(prefix + "WAIT"),
+			KeySpace:         os.Getenv(prefix + "KEY_SPACE"),
+		}
+	}
+	return c
+}
+
+// addressOf returns the address for the value of a field Store. Only a whole value can be a variable, because a
+// password may contain a dollar sign.
+func addressOf(store string) (string, error) {
+	store = strings.TrimSpace(store)
+	if store == "" {
+		return "", errors.New("it has no store: give it a URL, such as sqlite:idem.db")
+	}
+	match := variable.FindStringSubmatch(store)
+	if match == nil {
+		if strings.Contains(store, "${") {
+			return "", errors.New("a variable must stand for the whole store, as in ${DATABASE_URL}; in a password, write %24 for $")
+		}
+		return store, nil
+	}
+
+	name := match[1] + match[2]
+	if address := strings.TrimSpace(os.Getenv(name)); address != "" {
+		return address, nil
+	}
+	return "", fmt.Errorf("the environment variable %s is not set: set it to the URL of the store", name)
+}
+
+func (o *Operation) guarantee() (idem.Guarantee, error) {
+	name := strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.TrimSpace(o.Guarantee))
+	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
+		if strings.EqualFold(name, g.String()) {
+			return g, nil
+		}
+	}
+	return 0, errors.New("the guarantee must be at-least-once, at-most-once or exactly-once")
+}
+
+func (o *Operation) options() ([]idem.OperationOption, error) {
+	var opts []idem.OperationOption
+	if o.KeySpace != "" {
+		opts = append(opts, idem.WithKeySpace(o.KeySpace))
+	}
+
+	for _, field := range []struct {
+		name, text string
+		option     durationOption
+	}{
+		{"retention", o.Retention, forOperation(idem.WithRetention)},
+		{"failureRetention", o.FailureRetention, forOperation(idem.WithFailureRetention)},
+		{"tombstone", o.Tombstone, idem.WithTombstone},
+		{"lease", o.Lease, forOperation(idem.WithLeaseTTL)},
+		{"maxLease", o.MaxLease, forOperation(idem.WithMaxLease)},
+		{"wait", o.Wait, forOperation(idem.WithWait)},
+	} {
+		if field.text == "" {
+			continue
+		}
+		d, err := duration(field.name, field.text)
+		if err != nil {
+			return nil, err
+		}
+		opts = append(opts, field.option(d))
+	}
+	return opts, nil
+}
+
+type durationOption func(time.Duration) idem.OperationOption
+
+func forOperation(option func(time.Duration) idem.Option) durationOption {
+	return func(d time.Duration) idem.OperationOption { return option(d) }
+}
+
+// duration reads a field. Its error does not quote the text, which after a typo may be the URL of the next line.
+func duration(name, text string) (time.Duration, error) {
+	if strings.EqualFold(strings.TrimSpace(text), "forever") {
+		return idem.RetainForever, nil
+	}
+	d, err := syntax.Duration(text)
+	if err != nil || d < 0 {
+		return 0, fmt.Errorf("%s must be a number with a unit, such as 30s, 24h or 7d", name)
+	}
+	return d, nil
+}

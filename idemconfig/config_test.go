@@ -1,0 +1,141 @@
+package idemconfig_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/idemconfig"
+	"github.com/idem-go/idem/internal/testenv"
+	fixtures "github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/stores"
+	_ "github.com/idem-go/idem/stores/memory"
+	_ "github.com/idem-go/idem/stores/postgres"
+	_ "github.com/idem-go/idem/stores/redis"
+	_ "github.com/idem-go/idem/stores/sqlite"
+)
+
+func Example() {
+	const file = `{"operations": {"payments": {"store": "memory:", "guarantee": "at-least-once", "retention": "7d"}}}`
+	var config idemconfig.Config
+	if err := json.Unmarshal([]byte(file), &config); err != nil {
+		panic(err)
+	}
+
+	registry, err := idemconfig.Open(context.Background(), config)
+	if err != nil {
+		panic(err)
+	}
+	ctx := registry.Context(context.Background())
+
+	fmt.Println(pay(ctx, "first"))
+	fmt.Println(pay(ctx, "second"))
+	fmt.Println(registry.Close(ctx))
+	// Output:
+	// first <nil>
+	// first <nil>
+	// <nil>
+}
+
+func pay(ctx context.Context, receipt string) (string, error) {
+	return idem.Execute(ctx, "pay-42", func(context.Context) (string, error) { return receipt, nil }, idem.Alias("payments"))
+}
+
+func wantReceipt(t *testing.T, r *idemconfig.Registry, offered, want string) {
+	t.Helper()
+	if got, err := pay(r.Context(t.Context()), offered); got != want || err != nil {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+type operations = map[string]idemconfig.Operation
+
+func TestOnlyTheEnvironmentChoosesTheStore(t *testing.T) {
+	for _, name := range []testenv.Name{fixtures.InMemory, testenv.SQLite, testenv.Postgres, testenv.Redis} {
+		t.Run(string(name), func(t *testing.T) {
+			address := "memory:"
+			if name == testenv.SQLite {
+				address = "sqlite:" + testenv.Backend(t, name)
+			} else if name != fixtures.InMemory {
+				place := fixtures.NewPlace(t, name)
+				address = place.DSN + "#" + place.Table
+			}
+			t.Setenv("DATABASE_URL", address+"\n")
+			t.Setenv("IDEM_PAYMENTS_STORE", "${DATABASE_URL}")
+			t.Setenv("IDEM_PAYMENTS_GUARANTEE", "AT_LEAST_ONCE")
+
+			registry, err := idemconfig.Open(t.Context(), idemconfig.FromEnv("payments"))
+			testenv.Must(t, err)
+			wantReceipt(t, registry, "first", "first")
+			wantReceipt(t, registry, "second", "first")
+			op, err := registry.Operation("payments")
+			testenv.Must(t, errors.Join(err, registry.Close(t.Context())))
+			if got := op.Driver().Capabilities().Name; got != string(name) {
+				t.Errorf("got the store %s, want %s", got, name)
+			}
+		})
+	}
+}
+
+func TestConfiguredRetentionTakesPrecedence(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		config := idemconfig.Config{Store: "own", Operations: operations{"payments": {Guarantee: "AtLeastOnce", Retention: "7d"}}}
+		registry, err := idemconfig.Open(t.Context(), config,
+			idemconfig.WithStore("own", fixtures.Memory(t)), idemconfig.WithOptions(idem.WithRetention(time.Hour)))
+		testenv.Must(t, err)
+
+		wantReceipt(t, registry, "first", "first")
+		time.Sleep(167 * time.Hour)
+		wantReceipt(t, registry, "second", "first")
+		time.Sleep(2 * time.Hour)
+		wantReceipt(t, registry, "third", "third")
+	})
+}
+
+func TestSharedStoreIsOpenedOnceAndClosedAfterAFailure(t *testing.T) {
+	t.Parallel()
+	events := ""
+	scheme := strings.ReplaceAll(testenv.UniqueName(), "_", "-")
+	stores.Register(scheme, func(context.Context, stores.URL, stores.Options) (stores.Store, error) {
+		events += "open "
+		store, err := idemmemory.New()
+		return stores.Store{Driver: store, Close: func() error { events += "close"; return nil }}, err
+	})
+
+	_, err := idemconfig.Open(t.Context(), idemconfig.Config{
+		Store: scheme + ":", Operations: operations{"a": {Guarantee: "at-least-once"}, "b": {Guarantee: "exactly-once"}},
+	})
+	if !errors.Is(err, idem.ErrConfig) || events != "open close" {
+		t.Errorf("got %v after %q, want ErrConfig after open and close", err, events)
+	}
+}
+
+func TestMistakeIsExplainedWithoutThePassword(t *testing.T) {
+	t.Parallel()
+	const url = "oracle://u:hunter2@" + testenv.Nobody
+	const least = "at-least-once"
+	for want, ops := range map[string]operations{
+		`below "operations"`:     nil,
+		`only ["paymnets"]`:      {"paymnets": {}},
+		"must be at-least-once":  {"payments": {Guarantee: url}},
+		"retention must be":      {"payments": {Guarantee: least, Retention: url}},
+		"it has no store":        {"payments": {Guarantee: least}},
+		"NO_SUCH_URL is not set": {"payments": {Guarantee: least, Store: "$NO_SUCH_URL"}},
+		"the whole store":        {"payments": {Guarantee: least, Store: url + "/${NAME}"}},
+		"import the package":     {"payments": {Guarantee: least, Store: url}},
+		"RiskLostWrites":         {"payments": {Guarantee: "at-most-once", Store: "sqlite::memory:"}},
+	} {
+		_, err := idemconfig.Open(t.Context(), idemconfig.Config{Operations: ops}, idemconfig.WithOperation("payments"))
+		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+			t.Errorf("got %s, want %q and no password", got, want)
+		}
+	}
+}

@@ -1,0 +1,147 @@
+package idemconfig
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/stores"
+)
+
+// Registry is an [idem.Registry] that owns its stores. It may be used concurrently.
+type Registry struct {
+	*idem.Registry
+
+	closeStores func() error
+}
+
+// Open opens the stores, builds the operations, and verifies that each store can uphold its guarantees. The error for
+// an invalid field wraps [idem.ErrConfig]. No error contains a password.
+func Open(ctx context.Context, c Config, opts ...Option) (*Registry, error) {
+	b := &builder{config: c, drivers: map[string]driver.Driver{}, own: map[string][]idem.OperationOption{}}
+	for _, apply := range opts {
+		if apply == nil {
+			return nil, invalid("", errors.New("an option must not be nil"))
+		}
+		apply(b)
+	}
+
+	registry, err := b.build(ctx)
+	if err == nil {
+		err = registry.Verify(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, b.closeStores())
+	}
+	return &Registry{Registry: registry, closeStores: sync.OnceValue(b.closeStores)}, nil
+}
+
+// Context returns a copy of ctx in which calls find their operations by alias; see [idem.ContextWithRegistry].
+func (r *Registry) Context(ctx context.Context) context.Context {
+	return idem.ContextWithRegistry(ctx, r.Registry)
+}
+
+// Close drains the operations (see [idem.Registry.Drain]), and then closes the stores, even if ctx has ended. Call it
+// when no more calls are made.
+func (r *Registry) Close(ctx context.Context) error {
+	return errors.Join(r.Drain(ctx), r.closeStores())
+}
+
+type builder struct {
+	config  Config
+	common  []idem.OperationOption
+	own     map[string][]idem.OperationOption // by alias
+	drivers map[string]driver.Driver          // by address, or by the name given to WithStore
+	opened  []stores.Store
+}
+
+func invalid(alias string, err error) error {
+	return &idem.Error{Reason: idem.ErrConfig, Operation: idem.Alias(alias), Err: err}
+}
+
+func (b *builder) build(ctx context.Context) (*idem.Registry, error) {
+	aliases := slices.Sorted(maps.Keys(b.config.Operations))
+	if len(aliases) == 0 {
+		return nil, invalid("", errors.New(`the configuration is empty: list the aliases below "operations"`))
+	}
+	for _, needed := range append(slices.Sorted(maps.Keys(b.own)), b.config.Default) {
+		if needed != "" && !slices.Contains(aliases, needed) {
+			return nil, invalid(needed, fmt.Errorf("the configuration has no such operation, only %q", aliases))
+		}
+	}
+
+	var def *idem.Operation
+	var others []*idem.Operation
+	for _, alias := range aliases {
+		switch op, err := b.operation(ctx, alias); {
+		case err != nil:
+			return nil, err
+		case alias == b.config.Default:
+			def = op
+		default:
+			others = append(others, op)
+		}
+	}
+	return idem.NewRegistry(def, others...)
+}
+
+func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation, error) {
+	o := b.config.Operations[alias]
+	guarantee, err := o.guarantee()
+	if err != nil {
+		return nil, invalid(alias, err)
+	}
+	opts, err := o.options()
+	if err != nil {
+		return nil, invalid(alias, err)
+	}
+	address, err := addressOf(cmp.Or(o.Store, b.config.Store))
+	if err != nil {
+		return nil, invalid(alias, err)
+	}
+
+	store, err := b.store(ctx, address)
+	if err != nil {
+		return nil, fmt.Errorf("idemconfig: %s: %w", alias, err)
+	}
+	return idem.NewOperation(idem.Alias(alias), store, guarantee, slices.Concat(b.common, b.own[alias], opts)...)
+}
+
+// store opens each address once, so that nested ExactlyOnce calls share a transaction.
+func (b *builder) store(ctx context.Context, address string) (driver.Driver, error) {
+	if d, known := b.drivers[address]; known {
+		return d, nil
+	}
+
+	timeout, err := duration("storeTimeout", cmp.Or(b.config.StoreTimeout, "0s"))
+	if err != nil {
+		return nil, invalid("", err)
+	}
+	store, err := stores.Open(ctx, address, stores.Options{
+		Existing:         b.config.SkipMigration,
+		MaxConnections:   b.config.StoreConnections,
+		Timeout:          timeout,
+		AcceptLostWrites: b.config.AcceptLostWrites,
+		AcceptFailover:   b.config.AcceptFailover,
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	b.opened = append(b.opened, store)
+	b.drivers[address] = store.Driver
+	return store.Driver, nil
+}
+
+func (b *builder) closeStores() (err error) {
+	for _, store := range b.opened {
+		err = errors.Join(err, store.Close())
+	}
+	return err
+}
