@@ -1,14 +1,14 @@
 module github.com/idem-go/idem/codec/zstd
 
-go 1.26.0
+go 1.25.0
 
 require (
 	github.com/idem-go/idem v0.0.0
-	github.com/klauspost/compress v1.20.4
+	github.com/klauspost/compress v1.16.0
 )
 
 require (
-	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
+	github.com/vmihailenco/msgpack/v5 v5.4.0 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 	go.uber.org/goleak v1.3.0 // indirect
 )

@@ -19,7 +19,8 @@ const keyDescription = "Always send this. For each new request, make up a new te
 // describe returns the tool as clients see it, and the description of the argument that contains
 // the key.
 func describe[In, Out any](tool *mcp.Tool, c config) (listed *mcp.Tool, ofKey string, err error) {
-	listed = new(*tool)
+	copied := *tool
+	listed = &copied
 	input, err := schemaOf(tool.InputSchema, reflect.TypeFor[In]())
 	if err != nil {
 		return nil, "", fmt.Errorf("the input schema: %w", err)

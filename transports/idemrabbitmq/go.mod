@@ -1,12 +1,13 @@
 module github.com/idem-go/idem/transports/idemrabbitmq
 
-go 1.26.0
+go 1.25.0
 
 require github.com/idem-go/idem v0.0.0
 
+require github.com/rabbitmq/amqp091-go v1.10.0
+
 require (
-	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
+	github.com/vmihailenco/msgpack/v5 v5.4.0 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 )
 
