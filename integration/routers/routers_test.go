@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/gin-gonic/gin"
@@ -17,13 +18,27 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	gin.SetMode(gin.ReleaseMode)
+	testenv.UseMemory()
+	leaks.VerifyTestMain(m)
+}
+
+type builder = func(protect rules.Middleware, fn http.Handler) http.Handler
 
 // routers builds a server for each router, with the middleware around its routes. The tests of
 // package idemhttp use the standard mux with the middleware inside it, around each handler.
-var routers = map[string]func(protect rules.Middleware, fn http.Handler) http.Handler{
+var routers = map[string]builder{
+	"huma":       inHuma,
+	"idemgin":    through("idemgin", nil),
+	"idemecho4":  through("idemecho4", nil),
+	"idemecho5":  through("idemecho5", nil),
+	"idemfiber2": through("idemfiber2", nil),
+	"idemfiber3": through("idemfiber3", nil),
+
 	"net/http, outside": func(protect rules.Middleware, fn http.Handler) http.Handler {
 		mux := http.NewServeMux()
 		mux.Handle("/payments", fn)
@@ -45,7 +60,6 @@ var routers = map[string]func(protect rules.Middleware, fn http.Handler) http.Ha
 		return e
 	},
 	"gin": func(protect rules.Middleware, fn http.Handler) http.Handler {
-		gin.SetMode(gin.ReleaseMode)
 		g := gin.New()
 		g.Any("/payments", gin.WrapH(protect(fn)))
 		g.Any("/refunds", gin.WrapH(protect(fn)))
@@ -56,15 +70,27 @@ var routers = map[string]func(protect rules.Middleware, fn http.Handler) http.Ha
 func TestRulesHoldUnderEveryRouter(t *testing.T) {
 	t.Parallel()
 	for name, build := range routers {
-		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
+		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
 			for _, http2 := range []bool{false, true} {
+				if http2 && !testenv.All() {
+					continue
+				}
 				t.Run(fmt.Sprintf("%s/%v/http2=%v", name, g, http2), func(t *testing.T) {
 					t.Parallel()
-					rules.Setup{Open: memory, Guarantee: g, HTTP2: http2, Build: build}.Run(t)
+					setup := rules.Setup{Open: memory, Guarantee: g, HTTP2: http2, Build: build, Buffered: strings.HasPrefix(name, "idemfiber")}
+					if g == idem.ExactlyOnce {
+						setup.Open = sqlite
+					}
+					setup.Run(t)
 				})
 			}
 		}
 	}
+}
+
+func sqlite(t *testing.T) driver.Driver {
+	t.Helper()
+	return stores.Open(t, testenv.SQLite)
 }
 
 func memory(t *testing.T) driver.Driver {

@@ -190,7 +190,12 @@ var keyRules = map[string]rule{
 	"an optional key lets calls without a key run": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
 		s := p.serve(t, operation(t, d, g), withOptionalKey())
-		s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) { return response("done"), nil }
+		s.handle = func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			if got, want := ctx.Value(driver.TransactionKey{}) != nil, g == idem.ExactlyOnce; got != want {
+				t.Errorf("has a transaction: got %v, want %v", got, want)
+			}
+			return response("done"), nil
+		}
 		for range 2 {
 			s.call("", "500")
 		}

@@ -48,8 +48,8 @@ func WithoutPrincipal() Option {
 	return rpc.NewOption("WithoutPrincipal", false, func(c *config) { c.SharedKeys = true })
 }
 
-// WithOptionalKey lets calls without a key run, without protection. Default: a client that sends
-// no key gets invalid_argument.
+// WithOptionalKey lets calls without a key run each time they arrive. Under ExactlyOnce, they have a
+// transaction too. Default: a client that sends no key gets invalid_argument.
 func WithOptionalKey() Option {
 	return rpc.NewOption("WithOptionalKey", false, func(c *config) { c.OptionalKey = true })
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/errs"
@@ -43,11 +44,17 @@ type exchange struct {
 	context.Context //nolint:containedctx // the exchange is a context itself
 
 	uri      string   // the request URI, as the client sent it
-	recorded bool     // the request has a key, and rec records the response
+	recorded bool     // rec records the response
 	rec      recorder // only used if recorded is true
 	failure  error    // what the handler returned
 	rendered bool     // the response was written for the failure, so its status says whether it is final
 	cut      bool     // the response is incomplete, so the connection must break
+	keyless  bool     // the request runs in a transaction, but has no key
+	silent   bool     // the handler has written nothing to rec
+
+	reported error                     // see [ReportError]
+	once     bool                      // see [DoNotRepeat]
+	route    atomic.Pointer[routeMark] // see watchRoute
 }
 
 // Value implements [context.Context].
@@ -55,7 +62,11 @@ func (x *exchange) Value(key any) any {
 	if key == (exchangeKey{}) {
 		return x
 	}
-	return x.Context.Value(key)
+	value := x.Context.Value(key)
+	if x.rec.hold {
+		x.watchRoute(value)
+	}
+	return value
 }
 
 // String keeps the response out of logs that print the context.

@@ -24,7 +24,7 @@ import (
 //     runs the handler.
 //   - AtMostOnce: every response is stored, except after a transient error or a bug in a
 //     [HandlerFunc]. If no response is stored, a retry gets 409 outcome_unknown.
-//   - ExactlyOnce: the handler gets its transaction from idemsql.Tx(r.Context()). A status of 400
+//   - ExactlyOnce: the handler gets its transaction from idemsql.Tx or idempgx.Tx. A status of 400
 //     or above rolls the transaction back; see [WithRollback].
 //
 // To set options such as [idem.WithRetention] for one route, pass the operation that
@@ -38,7 +38,9 @@ func New(op *idem.Operation, opts ...Option) (func(http.Handler) http.Handler, e
 		m.logger.Warn("idemhttp: no principal is configured, so all callers of a route share their keys: a caller who guesses " +
 			"another's key gets the other's response; use WithPrincipal, or WithoutPrincipal if callers may share keys")
 	}
-	return func(next http.Handler) http.Handler { return &middleware{config: m.config, op: m.op, next: next} }, nil
+	return func(next http.Handler) http.Handler {
+		return &middleware{config: m.config, op: m.op, next: next, shim: shimOf(next)}
+	}, nil
 }
 
 type middleware struct {
@@ -46,6 +48,7 @@ type middleware struct {
 
 	op        *idem.Operation
 	next      http.Handler
+	shim      shim
 	lastScope atomic.Pointer[pathScope]
 }
 
@@ -81,8 +84,12 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case refused != nil:
 		m.refuse(w, r, refused)
-	case key == "":
+	case key == "" && m.op.Guarantee() != idem.ExactlyOnce:
 		m.pass(w, r)
+	case m.shim == fiberShim:
+		m.refuse(w, r, m.misconfigured(r, errFiberAdaptor))
+	case key == "":
+		m.runWithoutKey(w, r)
 	default:
 		m.run(w, r, key, opts)
 	}
@@ -138,19 +145,9 @@ func (m *middleware) run(w http.ResponseWriter, r *http.Request, key string, opt
 	if sent := r.Header[m.keyHeader]; len(sent) > 0 {
 		w.Header()[m.keyHeader] = sent
 	}
-	var x *exchange // nil until the handler runs
-	defer breakOff(w, &x)
-	stored, answered, err := handler.Run(r.Context(), key, func(ctx context.Context) (Response, error) {
-		x = &exchange{middleware: m, Context: ctx, uri: r.RequestURI, recorded: true}
-		x.rec = newRecorder(w, m.maxResponse, m.op.Guarantee() == idem.ExactlyOnce)
-		return x.serve(r)
-	}, opts...)
-	switch {
-	case x != nil && (x.cut || x.rec.streaming && !answered):
-		panic(http.ErrAbortHandler) // the client has only a part of the response
-	case x != nil && answered:
-		x.rec.finish()
-	case err != nil && !m.rendersStored(err):
+	switch stored, answered, err := m.call(w, r, key, opts); {
+	case answered:
+	case err != nil && (errors.Is(err, errNotRepeated) || !m.rendersStored(err)):
 		m.fail(w, r, err)
 	case m.authorize != nil && m.authorize(r) != nil:
 		m.refuse(w, r, &refusal{status: http.StatusForbidden, code: "forbidden"})
@@ -162,31 +159,86 @@ func (m *middleware) run(w http.ResponseWriter, r *http.Request, key string, opt
 	}
 }
 
+// runWithoutKey runs an ExactlyOnce handler in a transaction, although the request has no key.
+func (m *middleware) runWithoutKey(w http.ResponseWriter, r *http.Request) {
+	_, answered, err := m.call(w, r, "", nil)
+	if answered {
+		return
+	}
+	why := m.refusalFor(r, err)
+	if errors.Is(err, idem.ErrOutcomeUnknown) {
+		why.retry = 0 // a retry would not be recognised
+	}
+	m.refuse(w, r, why)
+}
+
+// call runs the handler, unless the key has an outcome. answered is true if the client has got its response.
+func (m *middleware) call(w http.ResponseWriter, r *http.Request, key string, opts []idem.ExecuteOption) (stored Response, answered bool, err error) {
+	keyless := key == ""
+	if keyless {
+		key, opts = handler.WithoutKey(m.op)
+	}
+
+	var x *exchange // nil until the handler runs
+	defer breakOff(r, &x)
+	stored, answered, err = handler.Run(r.Context(), key, func(ctx context.Context) (Response, error) {
+		previous := x
+		if previous != nil && (keyless || !previous.repeatable()) { // without a key, the body is not kept
+			return Response{}, errNotRepeated
+		}
+		x = &exchange{middleware: m, Context: ctx, uri: r.RequestURI, recorded: true, keyless: keyless}
+		x.rec = newRecorder(w, m.maxResponse, m.op.Guarantee() == idem.ExactlyOnce)
+		return x.serve(r, previous)
+	}, opts...)
+
+	switch {
+	case x == nil:
+		return stored, false, err
+	case x.cut || x.rec.streaming && !answered:
+		panic(http.ErrAbortHandler) // the client has only a part of the response
+	case answered:
+		x.rec.finish()
+	}
+	return stored, answered, err
+}
+
 // breakOff propagates a panic. First it breaks the connection if the client could mistake a partial
 // or empty response for a complete one. net/http does that for [http.ErrAbortHandler], but not if
 // an outer middleware, such as gin's, recovers the panic.
-func breakOff(w http.ResponseWriter, x **exchange) {
+func breakOff(r *http.Request, last **exchange) {
 	p := recover()
 	if p == nil {
 		return
 	}
 	aborts := p == http.ErrAbortHandler //nolint:errorlint // the value that net/http defines
-	if *x != nil && (aborts || (*x).rec.streaming) && !(*x).rec.complete() {
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0))
+	switch x := *last; {
+	case x == nil || x.rec.complete():
+	case aborts || x.rec.streaming:
+		_ = http.NewResponseController(x.rec.w).SetWriteDeadline(time.Unix(1, 0))
+	default:
+		x.leaveToRecovery(r)
 	}
 	panic(p)
 }
 
 // serve runs the handler and returns the response to store, or an error if the response is not the
-// outcome of the key.
-func (x *exchange) serve(r *http.Request) (Response, error) {
+// outcome of the key. previous is the run that was rolled back before this one, or nil.
+func (x *exchange) serve(r *http.Request, previous *exchange) (Response, error) {
 	if x.op.Guarantee() == idem.ExactlyOnce {
 		r = r.Clone(x) // the handler may run again, and must not see its own changes to the request
 	} else {
 		r = r.WithContext(x)
 	}
 	rewind(r)
+	before, _ := statusOf(x.rec.w)
 	x.next.ServeHTTP(&x.rec, r)
+
+	x.silent = x.rec.status == 0
+	if x.silent {
+		if err := x.checkSilence(r, before); err != nil {
+			return Response{}, handler.NotStored(x, x.op, err)
+		}
+	}
 	if x.Err() != nil { // the handler may have stopped in the middle
 		return Response{}, handler.NotStored(x, x.op, errInterrupted)
 	}
@@ -194,8 +246,14 @@ func (x *exchange) serve(r *http.Request) (Response, error) {
 	if n, _ := x.rec.missing(); n > 0 {
 		x.rec.omitted, x.cut = true, true // duplicates get the status without a body
 	}
-	if !x.isOutcome() {
-		return Response{}, handler.NotStored(x, x.op, cmp.Or(x.failure, errNotFinal))
+
+	switch {
+	case !x.isOutcome() || x.overruled():
+		return Response{}, handler.NotStored(x, x.op, cmp.Or(x.failure, x.reported, errNotFinal))
+	case previous != nil && x.didLessThan(previous):
+		return Response{}, errNotRepeated
+	case x.keyless:
+		return Response{}, nil // nobody can ask for it
 	}
 	return x.stored(&x.rec), nil
 }

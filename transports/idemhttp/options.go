@@ -47,8 +47,8 @@ func WithMethods(methods ...string) Option {
 	})
 }
 
-// WithOptionalKey lets requests without a key run, without protection. Default: a request without a
-// key is answered with 400.
+// WithOptionalKey lets requests without a key run each time they arrive. Under ExactlyOnce, they have a
+// transaction too. Default: a request without a key is answered with 400.
 func WithOptionalKey() Option {
 	return optionFunc(func(c *config) error { c.optional = true; return nil })
 }

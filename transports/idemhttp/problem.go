@@ -32,7 +32,7 @@ import (
 //	failed              500     the handler failed, and no renderer turned its error into a response
 //	response_unreadable 500     this version of the program cannot read the stored response
 //	misconfigured       500     the program uses the middleware incorrectly; its log says how
-//	interrupted         503     the handler was cancelled because its lease was lost; retry after Retry-After
+//	interrupted         503     the handler lost its lease, or its transaction met a conflict; retry after Retry-After
 //	store_unavailable   503     the store failed; retry after Retry-After with the same key
 type Problem struct {
 	Type   string `json:"type"`
@@ -117,6 +117,9 @@ func (c *config) fail(w http.ResponseWriter, r *http.Request, err error) {
 
 // refusalFor returns the refusal for the error of a call, and logs errors on the server's side.
 func (c *config) refusalFor(r *http.Request, err error) *refusal {
+	if errors.Is(err, errNotRepeated) {
+		return &refusal{status: http.StatusServiceUnavailable, code: "interrupted", retry: time.Second}
+	}
 	e, ok := errs.As[*idem.Error](err)
 	if !ok {
 		c.log(r, err)

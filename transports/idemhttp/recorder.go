@@ -29,6 +29,7 @@ type recorder struct {
 	omitted   bool // the body cannot be stored
 	streaming bool // the status was sent to the client
 	hijacked  bool
+	through   bool  // the handler has ended, and the router answers: writes go to w
 	gone      bool  // the client has left
 	written   int64 // the length of the body
 	closed    bool  // the response is complete: later writes are ignored
@@ -42,15 +43,20 @@ func newRecorder(w http.ResponseWriter, limit int, hold bool) recorder {
 func (r *recorder) Unwrap() http.ResponseWriter { return r.w }
 
 // Header implements [http.ResponseWriter].
-func (r *recorder) Header() http.Header { return r.header }
+func (r *recorder) Header() http.Header {
+	if r.through {
+		return r.w.Header()
+	}
+	return r.header
+}
 
 // WriteHeader implements [http.ResponseWriter]. It sends informational responses (1xx) at once.
 func (r *recorder) WriteHeader(status int) {
 	switch {
 	case status < 100 || status > 999:
 		panic(fmt.Sprintf("idemhttp: the handler has written the invalid status %d", status)) // net/http panics too
-	case r.hijacked:
-		r.w.WriteHeader(status) // net/http logs this mistake
+	case r.through, r.hijacked: // net/http logs the second as a mistake
+		r.w.WriteHeader(status)
 	case r.closed:
 	case status < 200 && status != http.StatusSwitchingProtocols:
 		r.keepOuter()
@@ -68,6 +74,8 @@ func (r *recorder) Write(p []byte) (int, error) {
 	switch {
 	case r.hijacked:
 		return 0, http.ErrHijacked
+	case r.through:
+		return r.w.Write(p)
 	case r.closed:
 		return len(p), nil
 	}
@@ -112,7 +120,7 @@ func (r *recorder) Flush() { _ = r.FlushError() }
 // FlushError sends the response so far. [http.ResponseController] calls it. Under ExactlyOnce,
 // FlushError has no effect, because the response must wait for the transaction to end.
 func (r *recorder) FlushError() error {
-	if r.hold {
+	if r.hold || r.through {
 		return nil
 	}
 	r.implyStatus()
@@ -208,7 +216,7 @@ func (r *recorder) complete() bool {
 
 // finish sends the rest of the response, and its trailers.
 func (r *recorder) finish() {
-	if r.hijacked {
+	if r.hijacked || r.through {
 		return
 	}
 	if !r.streaming {

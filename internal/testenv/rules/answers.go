@@ -115,10 +115,11 @@ var Answers = []Row{
 	},
 	{Situation: "the request body ends early, or cannot be decoded", Status: 400, Code: "body_unreadable", do: func(t *testing.T, s Setup) Answer {
 		t.Helper()
+		router := s.router
 		s.Build = func(protect Middleware, fn http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				r.Body = io.NopCloser(iotest.ErrReader(errors.New("damaged")))
-				protect(fn).ServeHTTP(w, r)
+				router(protect, fn).ServeHTTP(w, r)
 			})
 		}
 		return s.pay(t).Send(Request{Key: "k"})

@@ -86,6 +86,9 @@ var departures = map[string]func(t *testing.T, s Setup){
 	},
 	"a response whose handler fails after a flush is not stored, and its client notices that": func(t *testing.T, s Setup) {
 		t.Helper()
+		if s.Buffered {
+			t.Skip("the router cannot flush")
+		}
 		for _, failure := range []error{io.ErrUnexpectedEOF, errors.New("declined")} {
 			s.wantSecondRun(t, s.Serve(t), failure.Error(), idemhttp.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) error {
 				_, _ = io.WriteString(w, "a part")
@@ -96,6 +99,9 @@ var departures = map[string]func(t *testing.T, s Setup){
 	},
 	"a body that is shorter than announced is not replayed as a whole one": func(t *testing.T, s Setup) {
 		t.Helper()
+		if s.Buffered {
+			t.Skip("the router sets the length")
+		}
 		v := s.Serve(t)
 		v.Handler = func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", "10")
@@ -185,8 +191,9 @@ func (s Setup) depart(
 	ctx, cancel := context.WithCancel(t.Context())
 	noticed := make(chan struct{})
 	notice := sync.OnceFunc(func() { close(noticed) })
+	router := s.router
 	s.Build = func(protect Middleware, fn http.Handler) http.Handler {
-		protected := protect(fn)
+		protected := router(protect, fn)
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			context.AfterFunc(r.Context(), notice)
 			protected.ServeHTTP(w, r)

@@ -34,6 +34,9 @@ type Setup struct {
 	// nil: the standard mux.
 	Build func(protect Middleware, fn http.Handler) http.Handler
 
+	// Buffered says that the router sends a response only when it is complete, and sets its length itself.
+	Buffered bool
+
 	// Options are additional options of the operation.
 	Options []idem.OperationOption
 }
@@ -43,7 +46,10 @@ func (s Setup) with(opts ...idem.OperationOption) Setup {
 	return s
 }
 
-func inStandardMux(protect Middleware, fn http.Handler) http.Handler {
+func (s Setup) router(protect Middleware, fn http.Handler) http.Handler {
+	if s.Build != nil {
+		return s.Build(protect, fn)
+	}
 	mux := http.NewServeMux()
 	mux.Handle("/payments", protect(fn))
 	mux.Handle("/refunds", protect(fn))
@@ -79,11 +85,7 @@ func (s Setup) Serve(t *testing.T, opts ...idemhttp.Option) *Service {
 	service := &Service{t: t, http2: s.HTTP2, Op: op}
 	protect, err := idemhttp.New(op, opts...)
 	testenv.Must(t, err)
-	build := s.Build
-	if build == nil {
-		build = inStandardMux
-	}
-	server := httptest.NewUnstartedServer(recoverer(build(protect, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewUnstartedServer(recoverer(s.router(protect, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		service.Runs.Add(1)
 		service.Handler(w, r)
 	}))))

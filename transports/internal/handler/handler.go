@@ -4,8 +4,10 @@ package handler
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/idem-go/idem"
 )
@@ -58,6 +60,12 @@ func Run[R any](
 		return stored, e.interrupted == nil, e.interrupted
 	}
 	return res.Value, err == nil && !res.Replayed, err
+}
+
+// WithoutKey returns the arguments of [Run] for a request that has no key, but needs the transaction
+// of an ExactlyOnce operation. Its record only tells whether a commit without a reply has succeeded.
+func WithoutKey(op *idem.Operation) (key string, opts []idem.ExecuteOption) {
+	return rand.Text(), []idem.ExecuteOption{idem.On(op), idem.WithScope("without a key"), idem.WithRetention(time.Minute)}
 }
 
 // NotStored returns the error that a handler returns if its response is not the outcome of the key.

@@ -14,15 +14,18 @@ import (
 
 // Call runs handle as a call of the method's operation. It returns the answer of the handler, or
 // the stored answer, or an error whose status says why there is no answer. If the method is not
-// protected, or an optional key is missing, Call just calls handle.
+// protected, or an optional key is missing, Call calls handle each time.
 func (i *Interceptor[Req, Res]) Call(
 	ctx context.Context, name string, req Req, handle func(context.Context, Req) (Res, error),
 ) (res Res, err error) {
 	m, protected := i.methods[name]
 	keys := i.protocol.Entry(ctx, req, i.KeyEntry)
 	switch {
-	case !protected, len(keys) == 0 && i.OptionalKey:
+	case !protected, len(keys) == 0 && i.OptionalKey && m.operation.Guarantee() != idem.ExactlyOnce:
 		return handle(ctx, req)
+	case len(keys) == 0 && i.OptionalKey:
+		key, opts := handler.WithoutKey(m.operation)
+		return i.run(ctx, m.operation, key, func(ctx context.Context) (Res, error) { return handle(ctx, req) }, opts)
 	case len(keys) == 0:
 		return res, i.protocol.Error(newStatus(KeyMissing, "send it as "+i.KeyEntry))
 	case len(keys) > 1:

@@ -8,8 +8,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/labstack/echo/v4"
-
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/transports/idemhttp"
 	idemclient "github.com/idem-go/idem/transports/idemhttp/client"
@@ -25,7 +23,6 @@ var (
 	pay          http.HandlerFunc
 	tenantOf     func(*http.Request) (string, error)
 	userOf       func(context.Context) (string, error)
-	e            *echo.Echo
 	url          string
 	body         io.Reader
 )

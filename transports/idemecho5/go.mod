@@ -1,0 +1,15 @@
+module github.com/idem-go/idem/transports/idemecho5
+
+go 1.25.0
+
+require (
+	github.com/idem-go/idem v0.0.0
+	github.com/labstack/echo/v5 v5.0.0
+)
+
+require (
+	github.com/vmihailenco/msgpack/v5 v5.4.0 // indirect
+	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+)
+
+replace github.com/idem-go/idem => ../..

@@ -1,0 +1,72 @@
+package idemgin
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"net/http"
+)
+
+// writer implements gin.ResponseWriter. Like gin's own, it keeps the status until the body begins.
+type writer struct {
+	http.ResponseWriter
+
+	status int
+	size   int
+}
+
+// unwritten is the size before the status is written.
+const unwritten = -1
+
+func (w *writer) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *writer) Status() int { return w.status }
+
+func (w *writer) Size() int { return w.size }
+
+func (w *writer) Written() bool { return w.size != unwritten }
+
+func (w *writer) WriteHeader(status int) {
+	if status > 0 && !w.Written() {
+		w.status = status
+	}
+}
+
+func (w *writer) WriteHeaderNow() {
+	if !w.Written() {
+		w.size = 0
+		w.ResponseWriter.WriteHeader(w.status)
+	}
+}
+
+func (w *writer) Write(p []byte) (int, error) {
+	w.WriteHeaderNow()
+	n, err := w.ResponseWriter.Write(p)
+	w.size += n
+	return n, err
+}
+
+func (w *writer) WriteString(s string) (int, error) {
+	w.WriteHeaderNow()
+	n, err := io.WriteString(w.ResponseWriter, s)
+	w.size += n
+	return n, err
+}
+
+func (w *writer) Flush() {
+	w.WriteHeaderNow()
+	_ = http.NewResponseController(w.ResponseWriter).Flush()
+}
+
+func (w *writer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, buffered, err := http.NewResponseController(w.ResponseWriter).Hijack()
+	if err == nil {
+		w.size = max(w.size, 0)
+	}
+	return conn, buffered, err
+}
+
+// CloseNotify never reports that the client has left, because the handler continues.
+func (*writer) CloseNotify() <-chan bool { return nil }
+
+func (*writer) Pusher() http.Pusher { return nil }
