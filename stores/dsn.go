@@ -40,7 +40,7 @@ func keywordsToURL(rest string) (string, error) {
 	parameters := url.Values{}
 	for rest != "" {
 		pair := keyword.FindStringSubmatch(rest)
-		if pair == nil || strings.HasPrefix(pair[3], "'") || strings.Contains(strings.ToLower(pair[0]), ";password=") {
+		if len(pair) == 0 || strings.HasPrefix(pair[3], "'") || strings.Contains(strings.ToLower(pair[0]), ";password=") {
 			return "", errors.New("the keywords of the store are invalid: write host=HOST user=USER password='PASSWORD' dbname=DATABASE")
 		}
 		parameters.Set(pair[1], escaped.ReplaceAllString(pair[2]+pair[3], "$1"))

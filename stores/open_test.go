@@ -1,12 +1,15 @@
 package stores_test
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
 	"os"
+	"os/exec"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -123,4 +126,26 @@ func TestSilentServerDoesNotKeepAConnectionOfThePool(t *testing.T) {
 	if got := db.Stats().MaxOpenConnections; got != 1 {
 		t.Errorf("got a limit of %d connections, want 1", got)
 	}
+}
+
+func TestRedisNeedsNoOptionalCommandsAndTakesPasswordsAsPasted(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("redis-server"); err != nil {
+		t.Skip(err)
+	}
+	port := strconv.Itoa(testenv.Port(t))
+	server := exec.CommandContext(t.Context(), "redis-server", "-")
+	server.Dir = t.TempDir()
+	server.Stdin = strings.NewReader("bind 127.0.0.1\nport " + port + "\nuser default on >plain >a/b#c% ~* +@all -cluster -client")
+	log, err := server.StdoutPipe()
+	testenv.Must(t, errors.Join(err, server.Start()))
+	t.Cleanup(func() { _ = server.Wait() })
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		if strings.Contains(lines.Text(), "Ready to accept") {
+			break
+		}
+	}
+
+	host := "@127.0.0.1:" + port
+	wantSameStore(t, "redis://plain"+host, "redis://:a/b#c%"+host, "redis://default:a%2Fb%23c%25"+host+"/0?protocol=2")
 }

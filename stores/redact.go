@@ -17,7 +17,7 @@ var (
 func (u URL) secrets() []string {
 	var found []string
 	// Errors name the user, so hiding a password that equals the name would reveal it.
-	if match := userAndPassword.FindStringSubmatch(u.Address + "#" + u.Name); match != nil && match[1] != match[2] {
+	if match := userAndPassword.FindStringSubmatch(u.Address + "#" + u.Name); len(match) > 0 && match[1] != match[2] {
 		found = append(strings.Split(match[2], "#"), unescape(match[2]))
 	}
 	for _, match := range secretParameter.FindAllStringSubmatch(u.Address, -1) {

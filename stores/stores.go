@@ -52,16 +52,15 @@ type Opener func(ctx context.Context, u URL, o Options) (Store, error)
 var ErrUnknownScheme = errors.New("unknown kind of store")
 
 var registry = struct {
-	sync.Mutex
-
+	mu      sync.Mutex
 	openers map[string]Opener
 }{openers: map[string]Opener{}}
 
 // Register makes [Open] use open for URLs with the scheme. Call it in an init function. It panics if the scheme is
 // invalid or registered already, or if open is nil.
 func Register(scheme string, open Opener) {
-	registry.Lock()
-	defer registry.Unlock()
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
 
 	scheme = strings.ToLower(scheme)
 	switch {
@@ -102,8 +101,8 @@ func Open(ctx context.Context, address string, o Options) (Store, error) {
 }
 
 func openerOf(scheme string) (Opener, error) {
-	registry.Lock()
-	defer registry.Unlock()
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
 
 	if open := registry.openers[scheme]; open != nil {
 		return open, nil

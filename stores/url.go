@@ -40,7 +40,7 @@ var (
 // It ignores white space and quotes around the address. Errors contain no part of the address.
 func Parse(address string) (URL, error) {
 	address = strings.TrimSpace(address)
-	if n := len(address); n > 1 && address[0] == address[n-1] && strings.Contains(`"'`, address[:1]) {
+	if n := len(address); n > 1 && address[0] == address[n-1] && strings.ContainsAny(address[:1], `"'`) {
 		address = address[1 : n-1]
 	}
 	address, err := dsnToURL(address)

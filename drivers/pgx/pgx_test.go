@@ -135,7 +135,7 @@ func TestMisusedTransactionIsExplainedAndRolledBack(t *testing.T) {
 		"must not commit": pgx.Tx.Commit,
 		"rolled it back":  pgx.Tx.Rollback,
 		"close all rows": func(tx pgx.Tx, ctx context.Context) error {
-			_, err := tx.Query(ctx, "SELECT 1") //nolint:sqlclosecheck // the mistake under test
+			_, err := tx.Query(ctx, "SELECT 1") //nolint:gocritic,sqlclosecheck // the mistake under test
 			return err
 		},
 		"return the errors of your statements": func(tx pgx.Tx, ctx context.Context) error {

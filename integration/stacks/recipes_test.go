@@ -55,6 +55,11 @@ type entTx struct{ dialect.Driver }
 
 func (d entTx) Tx(context.Context) (dialect.Tx, error) { return dialect.NopTx(d), nil }
 
+type Manager struct {
+	pool  *pgxpool.Pool
+	store *idempgx.Store
+}
+
 func (m Manager) Conn(ctx context.Context) Conn {
 	if tx, ok := idempgx.Tx(ctx); ok {
 		return tx
@@ -64,11 +69,6 @@ func (m Manager) Conn(ctx context.Context) Conn {
 
 func (m Manager) Do(ctx context.Context, fn func(context.Context) error) error {
 	return pgx.BeginFunc(ctx, m.Conn(ctx), func(tx pgx.Tx) error { return fn(m.store.Join(ctx, tx)) })
-}
-
-type Manager struct {
-	pool  *pgxpool.Pool
-	store *idempgx.Store
 }
 
 type Conn interface {

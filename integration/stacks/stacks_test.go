@@ -73,7 +73,9 @@ func (d database) check(t *testing.T, store driver.Driver, write work, transact 
 		return idem.Do(t.Context(), "own", func(ctx context.Context) error { return errors.Join(write(ctx), result) }, idem.On(op))
 	}
 	joined := func(result error) error {
-		return transact(t.Context(), func(ctx context.Context) error { return errors.Join(idem.Do(ctx, "joined", write, idem.On(op)), result) })
+		return transact(t.Context(), func(ctx context.Context) error {
+			return errors.Join(idem.Do(ctx, "joined", write, idem.On(op)), result)
+		})
 	}
 
 	for before, call := range []func(error) error{own, joined} {

@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem/stores"
 )
 
+//nolint:gochecknoinits // a program imports the package for this
 func init() { stores.Register("memory", open) }
 
 func open(_ context.Context, u stores.URL, _ stores.Options) (stores.Store, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem/stores/internal/sqlpool"
 )
 
+//nolint:gochecknoinits // a program imports the package for this
 func init() {
 	stores.Register("mysql", open)
 	stores.Register("mariadb", open)

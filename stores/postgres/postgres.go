@@ -19,6 +19,7 @@ import (
 	"github.com/idem-go/idem/stores/internal/sqlpool"
 )
 
+//nolint:gochecknoinits // a program imports the package for this
 func init() {
 	stores.Register("postgres", open)
 	stores.Register("postgresql", open)

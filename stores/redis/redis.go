@@ -19,6 +19,7 @@ import (
 	"github.com/idem-go/idem/stores"
 )
 
+//nolint:gochecknoinits // a program imports the package for this
 func init() {
 	for _, scheme := range []string{"redis", "rediss", "valkey", "valkeys", "unix"} {
 		stores.Register(scheme, open)

@@ -17,6 +17,7 @@ import (
 	"github.com/idem-go/idem/stores/internal/sqlpool"
 )
 
+//nolint:gochecknoinits // a program imports the package for this
 func init() {
 	stores.Register("sqlite", open)
 	stores.Register("sqlite3", open)

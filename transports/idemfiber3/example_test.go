@@ -37,7 +37,10 @@ func Example() {
 		r := httptest.NewRequest(http.MethodPost, "/payments", http.NoBody)
 		r.Header.Set("User", user)
 		r.Header.Set("Idempotency-Key", "pay-42")
-		res := must(app.Test(r, fiber.TestConfig{}))
+		res, err := app.Test(r, fiber.TestConfig{})
+		if err != nil {
+			panic(err)
+		}
 		fmt.Println(user, res.StatusCode, string(must(io.ReadAll(res.Body))))
 		_ = res.Body.Close()
 	}

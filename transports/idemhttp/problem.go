@@ -79,6 +79,10 @@ type refusal struct {
 	retry  time.Duration // 0: no Retry-After
 }
 
+func failedRequest() *refusal {
+	return &refusal{status: http.StatusInternalServerError, code: "failed"}
+}
+
 // refuse sends a problem document instead of a response from the handler.
 func (c *config) refuse(w http.ResponseWriter, r *http.Request, why *refusal) {
 	h := w.Header()
@@ -123,7 +127,7 @@ func (c *config) refusalFor(r *http.Request, err error) *refusal {
 	e, ok := errs.As[*idem.Error](err)
 	if !ok {
 		c.log(r, err)
-		return &refusal{status: http.StatusInternalServerError, code: "failed"}
+		return failedRequest()
 	}
 	a := answers[len(answers)-1]
 	if i := slices.IndexFunc(answers, func(a answer) bool { return errors.Is(e.Reason, a.reason) }); i >= 0 {
@@ -143,7 +147,7 @@ func (c *config) refusalFor(r *http.Request, err error) *refusal {
 // details.
 func (c *config) internalError(w http.ResponseWriter, r *http.Request, err error) {
 	c.log(r, err)
-	c.refuse(w, r, &refusal{status: http.StatusInternalServerError, code: "failed"})
+	c.refuse(w, r, failedRequest())
 }
 
 // misconfigured logs a mistake in the program, and returns a refusal that tells the client no

@@ -118,7 +118,7 @@ func (x *exchange) checkSilence(r *http.Request, before int) error {
 // leaveToRecovery lets an outer middleware answer a panic, even if its router has kept the recorder.
 func (x *exchange) leaveToRecovery(r *http.Request) {
 	if x.shim == echoShim && x.rec.status != 0 { // echo takes the response for sent, and would end it as an empty 200
-		x.refuse(x.rec.w, r, &refusal{status: http.StatusInternalServerError, code: "failed"})
+		x.refuse(x.rec.w, r, failedRequest())
 		return
 	}
 	x.rec.through = true

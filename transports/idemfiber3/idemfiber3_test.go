@@ -1,0 +1,46 @@
+package idemfiber3_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"mime/multipart"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/gofiber/fiber/v3"
+
+	"github.com/idem-go/idem"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/transports/idemfiber3"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+// fasthttp parses a multipart body before any handler runs, and encodes it again in a random order.
+func TestFiberComparesUploadsByTheirParts(t *testing.T) {
+	t.Parallel()
+	for _, stream := range []bool{false, true} {
+		protect, err := idemhttp.New(must(idem.NewOperation("uploads", must(idemmemory.New()), idem.AtLeastOnce)), idemhttp.WithoutPrincipal())
+		testenv.Must(t, err)
+		app := fiber.New(fiber.Config{StreamRequestBody: stream})
+		app.Post("/", idemfiber3.Middleware(protect), func(c fiber.Ctx) error { return c.Redirect().To("/" + c.FormValue("a")) })
+
+		for _, value := range []string{"1", "1", "1", "2"} {
+			var body bytes.Buffer
+			form := multipart.NewWriter(&body)
+			testenv.Must(t, errors.Join(form.WriteField("a", value), form.WriteField("b", ""), form.WriteField("c", ""), form.Close()))
+			r := httptest.NewRequest(http.MethodPost, "/", &body)
+			r.Header = http.Header{"Content-Type": {form.FormDataContentType()}, "Idempotency-Key": {"k"}}
+			res, err := app.Test(r, fiber.TestConfig{})
+			testenv.Must(t, err)
+			testenv.Must(t, res.Body.Close())
+
+			got := fmt.Sprint(res.StatusCode, res.Header.Get("Location"))
+			if want := map[string]string{"1": "303/1", "2": "422"}[value]; got != want {
+				t.Errorf("stream=%v: got %s, want %s", stream, got, want)
+			}
+		}
+	}
+}
