@@ -1,6 +1,7 @@
 package idemsql
 
 import (
+	"math"
 	"time"
 
 	"github.com/idem-go/idem/internal/failure"
@@ -31,7 +32,7 @@ var mysql = dialect{
 	lockOf:    lockName,
 	guard:     func() commitGuard { return mysqlGuard{} },
 
-	maxOutcome: 1<<32 - 1, // the limit of a LONGBLOB; max_allowed_packet is lower
+	maxOutcome: min(1<<32-1, math.MaxInt), // the limit of a LONGBLOB; max_allowed_packet is lower
 	kindOf:     failure.MySQL,
 	settings:   mysqlSettings,
 
