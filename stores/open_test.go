@@ -107,10 +107,12 @@ func TestOpenGivesUpASilentServer(t *testing.T) {
 	testenv.Must(t, err)
 	defer silent.Close()
 
-	var timeout net.Error
-	_, err = stores.Open(t.Context(), "postgres://idem@"+silent.Addr().String()+"/idem", stores.Options{Timeout: 10 * time.Millisecond})
-	if !errors.As(err, &timeout) || !timeout.Timeout() {
-		t.Errorf("got %v, want a timeout", err)
+	for _, scheme := range []string{"postgres", "mysql"} {
+		var timeout net.Error
+		_, err = stores.Open(t.Context(), scheme+"://idem@"+silent.Addr().String()+"/idem", stores.Options{Timeout: 10 * time.Millisecond})
+		if !errors.As(err, &timeout) || !timeout.Timeout() {
+			t.Errorf("%s: got %v, want a timeout", scheme, err)
+		}
 	}
 }
 

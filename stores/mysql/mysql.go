@@ -30,7 +30,12 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 	if err != nil {
 		return stores.Store{}, err
 	}
-	return sqlpool.Source{Table: u.Name, NewPool: func() (*sql.DB, error) { return sql.OpenDB(connector), nil }}.Open(ctx, o)
+
+	source := sqlpool.Source{Table: u.Name, NewPool: func() (*sql.DB, error) { return sql.OpenDB(connector), nil }}
+	if err := source.Greet(ctx, min(sqlpool.GreetWait, o.Timeout)+config.Timeout); err != nil {
+		return stores.Store{}, err
+	}
+	return source.Open(ctx, o)
 }
 
 // tlsModes maps the values of ssl-mode to those of the parameter tls.

@@ -9,11 +9,11 @@ package postgres
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/idem-go/idem/stores"
 	"github.com/idem-go/idem/stores/internal/sqlpool"
@@ -36,12 +36,17 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 		}
 	}
 	source := sqlpool.Source{Table: u.Name, Unprepared: s.behindPooler()}
+	connectTimeout, _ := time.ParseDuration(s["connect_timeout"] + "s") // the client reports an invalid one
+	wait := sqlpool.GreetWait + connectTimeout
 
 	if name := s.needsPgx(); name != "" {
 		if !slices.Contains(sql.Drivers(), "pgx/v5") {
 			return stores.Store{}, fmt.Errorf(`the parameter %s needs pgx: add import _ "github.com/jackc/pgx/v5/stdlib"`, name)
 		}
 		source.NewPool = func() (*sql.DB, error) { return sql.Open("pgx/v5", s.forPgx().dsn()) }
+		if err := source.Greet(ctx, wait); err != nil {
+			return stores.Store{}, err
+		}
 		return source.Open(ctx, o)
 	}
 
@@ -53,30 +58,11 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 	source.NewPool = func() (*sql.DB, error) { return sql.OpenDB(connector), nil }
 
 	// A migration may take long, so first find out whether the server answers at all.
-	if err := greet(ctx, connector); err != nil {
-		return stores.Store{}, fmt.Errorf("the store cannot be reached: connect: %w", err)
+	if err := source.Greet(ctx, wait); err != nil {
+		return stores.Store{}, err
 	}
 
 	d.patient.Store(true)
 	defer d.patient.Store(false)
 	return source.Open(ctx, o)
-}
-
-// greet connects once. Unlike lib/pq, it returns when ctx ends. The dialer's timeout then ends the attempt.
-func greet(ctx context.Context, connector driver.Connector) error {
-	done := make(chan error, 1)
-	go func() {
-		conn, err := connector.Connect(ctx)
-		if err == nil {
-			_ = conn.Close()
-		}
-		done <- err
-	}()
-
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"time"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
@@ -19,6 +20,31 @@ type Source struct {
 	NewPool    func() (*sql.DB, error)
 	Table      string // empty: the default
 	Unprepared bool
+}
+
+// GreetWait is the usual limit of [Source.Greet].
+const GreetWait = 10 * time.Second
+
+// Greet returns an error unless the server answers within wait. A server of another kind may never answer.
+func (s Source) Greet(ctx context.Context, wait time.Duration) error {
+	db, err := s.NewPool()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+
+	done := make(chan error, 1)
+	go func() { done <- errors.Join(db.PingContext(ctx), db.Close()) }() // lib/pq ignores ctx, until its dialer gives up
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("the store cannot be reached; check its URL: connect: %w", err)
+	}
+	return nil
 }
 
 // Open opens the store. Together, its pools have at most o.MaxConnections connections.
