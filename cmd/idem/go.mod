@@ -66,8 +66,3 @@ require (
 	modernc.org/memory v1.12.1 // indirect
 	modernc.org/sqlite v1.62.0 // indirect
 )
-
-replace (
-	github.com/idem-go/idem => ../..
-	github.com/idem-go/idem/idemotel => ../../idemotel
-)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -58,6 +59,11 @@ func TestJoinedCallsSweep(t *testing.T) {
 
 func TestConcurrentCallsSweepOnSQLite(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, sweepConcurrently) // a sweep has a time limit, which a slow machine must not reach
+}
+
+func sweepConcurrently(t *testing.T) {
+	t.Helper()
 	b := setup(t)
 	ids := make([]string, 64)
 	for i := range ids {

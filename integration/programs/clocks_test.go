@@ -99,7 +99,7 @@ func (c connAhead) Prepare(query string) (sqldriver.Stmt, error) {
 	return c.Conn.Prepare(c.rewrite.Replace(query))
 }
 
-// redisAhead is a client that rewrites its scripts. It has only the method Do.
+// redisAhead is a client that rewrites its scripts. It has only the methods Do and Nodes.
 type redisAhead struct {
 	idemredis.Client
 
@@ -114,6 +114,10 @@ func (r *redisAhead) Do(ctx context.Context, commands ...idemredis.Command) []id
 		replies[i].Value, replies[i].Err = r.do(ctx, slices.Clone(c))
 	}
 	return replies
+}
+
+func (*redisAhead) Nodes(context.Context) (map[string]idemredis.Client, error) {
+	return map[string]idemredis.Client{}, nil
 }
 
 func (r *redisAhead) do(ctx context.Context, c idemredis.Command) (any, error) {

@@ -45,6 +45,7 @@ Rules for programs that use idem:
 // referenced lists the directories of the packages that llms.txt covers.
 var referenced = []string{
 	".", "drivers/sql", "drivers/redis", "drivers/memory", "transports/idemhttp", "transports/idemqueue", "transports/idemevent",
+	"drivers/pgx", "idemconfig", "idemtest",
 }
 
 // llms returns a reference of the API for coding assistants, in the form of https://llmstxt.org. It
