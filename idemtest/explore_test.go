@@ -145,7 +145,7 @@ func TestRowOutsideTheTransactionIsFound(t *testing.T) {
 	}
 }
 
-func TestDeadProcessRunsNoDeferredFunction(t *testing.T) {
+func TestDeadProcessRunsNoDeferredFunction(t *testing.T) { //nolint:tparallel // schedules run one after the other
 	t.Parallel()
 	Explore(t, mistakes["undo after any error"].as(true), Without(Timeout, Outage, Cancel, Pause))
 }

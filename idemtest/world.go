@@ -127,7 +127,7 @@ func (w *world) resume(p *Process) {
 
 // run builds the service in a process, and lets it work. Afterwards the process is dead, and its keys are free.
 func (w *world) run(p *Process, work func(context.Context, Call) answer) (a answer, answered bool) {
-	ctx, cancel := context.WithCancel(context.Background()) //nolint:gosec // end calls it
+	ctx, cancel := context.WithCancel(context.Background()) // end calls it
 	p.cancel = cancel
 
 	answers := make(chan answer, 1)

@@ -11,7 +11,14 @@ import (
 // table that was created with it, owner comes before outcome. So the order of the columns tells whether a table was
 // used with the first format, even if another tool has added the column.
 
-var ownerTypes = map[string]string{"sqlite": "BLOB", "postgres": "bytea", "mysql": "VARBINARY(128)"}
+// firstFormatSQL has, for each schema, the type of the column owner, and a query for the names of all columns. The query
+// asks the catalog, which needs no lock on the table.
+var firstFormatSQL = map[string]struct{ ownerType, columns string }{
+	"sqlite":   {"BLOB", `SELECT name FROM pragma_table_info('{table}') ORDER BY cid`},
+	"postgres": {"bytea", `SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass('{table}') AND attnum > 0 ORDER BY attnum`},
+	mysqlSchema: {"VARBINARY(128)", `SELECT column_name FROM information_schema.columns
+		WHERE table_schema = DATABASE() AND table_name = '{table}' ORDER BY ordinal_position`},
+}
 
 // MayHaveFirstFormat reports whether the table may have records of the first format; see idem.WithFirstFormat. It sends
 // no request.
@@ -51,7 +58,7 @@ func (s *Store) verifyFirstFormat(ctx context.Context, conn *sql.Conn) error {
 }
 
 func (s *Store) addOwner() string {
-	return "ALTER TABLE " + s.config.table + " ADD COLUMN owner " + ownerTypes[s.dialect.schema]
+	return "ALTER TABLE " + s.config.table + " ADD COLUMN owner " + firstFormatSQL[s.dialect.schema].ownerType
 }
 
 func lacksOwner(columns []string) bool { return len(columns) > 0 && !slices.Contains(columns, "owner") }
@@ -60,17 +67,9 @@ func beganAsFirstFormat(columns []string) bool {
 	return lacksOwner(columns) || slices.Index(columns, "owner") > slices.Index(columns, "outcome")
 }
 
-// columnQueries ask the catalog, which needs no lock on the table.
-var columnQueries = map[string]string{
-	"sqlite":   `SELECT name FROM pragma_table_info('{table}') ORDER BY cid`,
-	"postgres": `SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass('{table}') AND attnum > 0 ORDER BY attnum`,
-	"mysql": `SELECT column_name FROM information_schema.columns
-		WHERE table_schema = DATABASE() AND table_name = '{table}' ORDER BY ordinal_position`,
-}
-
 // columns returns the names of the table's columns in their order, or none if there is no table.
 func (s *Store) columns(ctx context.Context, conn *sql.Conn) (names []string, err error) {
-	rows, err := conn.QueryContext(ctx, s.replaceTable(columnQueries[s.dialect.schema]))
+	rows, err := conn.QueryContext(ctx, s.replaceTable(firstFormatSQL[s.dialect.schema].columns))
 	if err != nil {
 		return nil, err
 	}

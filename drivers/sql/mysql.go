@@ -7,6 +7,9 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
+// mysqlSchema names the schema that MySQL and MariaDB share.
+const mysqlSchema = "mysql"
+
 // mysql is MySQL 8.0 or later.
 //
 // MySQL has no RETURNING. A write can return only one number, which it sets with LAST_INSERT_ID(expr). The number is 0
@@ -36,7 +39,7 @@ var mysql = dialect{
 	kindOf:     failure.MySQL,
 	settings:   mysqlSettings,
 
-	schema:      "mysql",
+	schema:      mysqlSchema,
 	migrateLock: `SELECT GET_LOCK(` + mysqlMigration + `, 60)`,
 	migrateEnd:  []string{`DO RELEASE_LOCK(` + mysqlMigration + `)`},
 	migrateUndo: []string{`DO RELEASE_LOCK(` + mysqlMigration + `)`},

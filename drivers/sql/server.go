@@ -64,7 +64,7 @@ const overhead = 16 << 10
 // askSettings reads the settings that every call depends on.
 func (s *Store) askSettings(ctx context.Context) error {
 	s.maxOutcome = s.dialect.maxOutcome
-	if s.dialect.schema != "mysql" {
+	if s.dialect.schema != mysqlSchema {
 		return s.findHome(ctx)
 	}
 	var packet, autocommit int

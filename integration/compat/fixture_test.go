@@ -60,7 +60,7 @@ func dump(t *testing.T, v *version, place stores.Place) *fixture {
 	for _, statement := range call[[]string](t, v, "schema", place) {
 		f.Schema = append(f.Schema, strings.ReplaceAll(statement, place.Table, "{table}"))
 	}
-	rows, err := server.DB.Queryx("SELECT * FROM " + place.Table)
+	rows, err := server.DB.Queryx("SELECT * FROM " + place.Table) //nolint:unqueryvet // the columns differ between formats
 	testenv.Must(t, err)
 	defer rows.Close()
 	f.Columns, err = rows.Columns()

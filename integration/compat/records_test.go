@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -101,7 +102,7 @@ func TestNothingRunsTwiceBesideARelease(t *testing.T) {
 			current("new")()
 
 			for round := range testenv.Size(3, 50) {
-				keys := "old new" + strings.ReplaceAll(" a# b# c# d# e# f# g# h#", "#", fmt.Sprint(round))
+				keys := "old new" + strings.ReplaceAll(" a# b# c# d# e# f# g# h#", "#", strconv.Itoa(round))
 				var ofOld, ofCurrent map[string]report
 				for range 3 { // a step fails in the first race, the call finishes in the second, and the third has only replays
 					awaitOld := old(keys)

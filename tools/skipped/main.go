@@ -25,7 +25,7 @@ func main() {
 			test
 			Action, Output string
 		}
-		if err := events.Decode(&e); err != nil {
+		if err := events.Decode(&e); err != nil { //nolint:musttag // the fields have the names that go test uses
 			log.Fatal("the events of go test cannot be read: ", err)
 		}
 		if m := reason.FindStringSubmatch(e.Output); m != nil {

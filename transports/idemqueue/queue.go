@@ -48,15 +48,15 @@ type Decision struct {
 // all deliveries of a message, but not if the producer sends the message twice.
 func FirstKey[M any](keys ...idem.KeyFunc[M]) idem.KeyFunc[M] {
 	return func(m M) (string, error) {
-		var errs []error
+		var failures []error
 		for _, key := range keys {
 			k, err := key(m)
 			if err == nil && k != "" {
 				return k, nil
 			}
-			errs = append(errs, err)
+			failures = append(failures, err)
 		}
-		return "", errors.Join(errs...)
+		return "", errors.Join(failures...)
 	}
 }
 

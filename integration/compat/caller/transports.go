@@ -75,7 +75,7 @@ func (p *play) handle(ctx context.Context, _ string) error {
 
 // ServeHTTP is the protected handler.
 func (p *play) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Etag", `"1"`)
+	w.Header().Set("ETag", `"1"`)
 	w.WriteHeader(http.StatusAccepted)
 	value(io.WriteString(w, value(p.charge(r.Context()))))
 }
@@ -88,7 +88,7 @@ func (p *play) post(ctx context.Context, handler http.Handler, target, contentTy
 
 	w := httptest.NewRecorder()
 	handler.ServeHTTP(w, r)
-	return fmt.Sprintf("%d %s %s", w.Code, w.Header().Get("Etag"), w.Body)
+	return fmt.Sprintf("%d %s %s", w.Code, w.Header().Get("ETag"), w.Body)
 }
 
 func overHTTP(pattern, target, contentType, body string, opts ...idemhttp.Option) scenario {
