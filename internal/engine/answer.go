@@ -183,7 +183,10 @@ func (e *Engine) lead(ctx context.Context, c *Call, own *inflight.Work[progress]
 			w.notify(ctx, c, &a.Record)
 			record := a.Record
 			e.calls.Report(own, progress{record: &record})
-			if !sleep(ctx, nextPause(pause, &a.Record, w.until)) {
+			shortest, leave := e.joinWaiters()
+			awake := sleep(ctx, nextPause(max(pause, shortest), &a.Record, w.until))
+			leave()
+			if !awake {
 				return a, endedWaiting(ctx, &a.Record)
 			}
 			pause = min(pause*3/2, longestPause)
