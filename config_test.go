@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // declares is a driver with the given capabilities. It panics if a request is
@@ -52,10 +53,10 @@ type holder struct {
 
 func TestDriversThatCannotBeComparedAreRefused(t *testing.T) {
 	t.Parallel()
-	if _, err := idem.NewOperation("payments", wrapper{newMemory(t)}, idem.AtLeastOnce); err != nil {
+	if _, err := idem.NewOperation("payments", wrapper{stores.Memory(t)}, idem.AtLeastOnce); err != nil {
 		t.Error(err)
 	}
-	_, err := idem.NewOperation("payments", holder{newMemory(t), []int{}}, idem.AtLeastOnce)
+	_, err := idem.NewOperation("payments", holder{stores.Memory(t), []int{}}, idem.AtLeastOnce)
 	wantError(t, err, idem.ErrConfig)
 }
 
@@ -74,7 +75,7 @@ func TestOptionsOfACallMayComeInAnyOrder(t *testing.T) {
 
 func TestErrorsOfNewOperationSayWhatToChange(t *testing.T) {
 	t.Parallel()
-	memory := newMemory(t)
+	memory := stores.Memory(t)
 	caps := memory.Capabilities()
 	with := func(change func(*driver.Capabilities)) driver.Driver {
 		c := caps
@@ -199,10 +200,9 @@ func refuses[T any](t *testing.T, op *idem.Operation, opts ...idem.ExecuteOption
 
 func TestRegistryFindsOperationsByAlias(t *testing.T) {
 	t.Parallel()
-	store := newMemory(t)
+	store := stores.Memory(t)
 	build := func(alias idem.Alias, opts ...idem.OperationOption) *idem.Operation {
-		op, err := idem.NewOperation(alias, store, idem.AtLeastOnce, opts...)
-		testenv.Must(t, err)
+		op := stores.Operation(t, alias, store, idem.AtLeastOnce, opts...)
 		return op
 	}
 	orders, mails := build("orders"), build("mails")
@@ -249,7 +249,7 @@ func second[T any](_ T, err error) error { return err }
 
 func TestEqualKeysInDifferentScopesAreDifferentKeys(t *testing.T) {
 	t.Parallel()
-	store, pay := newMemory(t), new(charge)
+	store, pay := stores.Memory(t), new(charge)
 	op := operationOn(t, store, idem.AtLeastOnce)
 	scopes := [][]idem.ExecuteOption{
 		nil,

@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/outcome/envelope"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func FuzzJoinKey(f *testing.F) {
@@ -62,7 +63,7 @@ func (h *holds) Claim(context.Context, driver.ClaimParams) (driver.ClaimResult, 
 // replayer returns a function that replays a stored outcome.
 func replayer(tb testing.TB) func(stored []byte) error {
 	tb.Helper()
-	store := &holds{Driver: newMemory(tb)}
+	store := &holds{Driver: stores.Memory(tb)}
 	op := operationOn(tb, store, idem.AtLeastOnce, idem.Replayable[*declined]("d"), idem.ReplayableSentinel("c", context.Canceled))
 	return func(stored []byte) error {
 		store.outcome = stored

@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestLeaseIsRenewedWhileTheFunctionRuns(t *testing.T) {
@@ -153,13 +154,13 @@ func resolveNotRun(t *testing.T, op *idem.Operation) error {
 // no renewal.
 var leased = map[string]func(testing.TB) driver.Driver{
 	"leased":    func(t testing.TB) driver.Driver { t.Helper(); return newSpy(t) },
-	"ephemeral": func(t testing.TB) driver.Driver { t.Helper(); return newMemory(t) },
+	"ephemeral": func(t testing.TB) driver.Driver { t.Helper(); return stores.Memory(t) },
 }
 
 func TestFunctionThatHangsDoesNotBlockItsKeyForEver(t *testing.T) {
 	t.Parallel()
 	for name, store := range map[string]func() driver.Driver{
-		"ephemeral": func() driver.Driver { return newMemory(t) },
+		"ephemeral": func() driver.Driver { return stores.Memory(t) },
 		"other":     func() driver.Driver { return newSpy(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -292,7 +293,7 @@ func TestFunctionThatFirstChecksItsContextAfterMaxLeaseFindsItCancelled(t *testi
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			op := operationOn(t, newMemory(t), idem.AtLeastOnce, idem.WithMaxLease(time.Minute))
+			op := operationOn(t, stores.Memory(t), idem.AtLeastOnce, idem.WithMaxLease(time.Minute))
 			err := idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
 				time.Sleep(2 * time.Minute)
 				if !cancelled(ctx) {

@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // kindsOf returns the kinds of the notices that a call causes.
@@ -79,7 +80,7 @@ func nothing(context.Context) error { return nil }
 
 func TestErrorsAndInspectNameTheOwnerOfAKey(t *testing.T) {
 	t.Parallel()
-	store := newMemory(t)
+	store := stores.Memory(t)
 	owner := func(name string) idem.Option { return idem.WithOwner(func(context.Context) string { return name }) }
 	lease := operationOn(t, store, idem.AtLeastOnce, owner("api-1"))
 	err := idem.Do(t.Context(), "pay-42", func(context.Context) error {
@@ -107,7 +108,7 @@ func TestErrorsAndInspectNameTheOwnerOfAKey(t *testing.T) {
 func TestReplayNamesTheOwnerOfTheRun(t *testing.T) {
 	t.Parallel()
 	name := func(o string) idem.Option { return idem.WithOwner(func(context.Context) string { return o }) }
-	store := newMemory(t)
+	store := stores.Memory(t)
 	for where, op := range map[string]*idem.Operation{
 		"from the store": operationOn(t, store, idem.AtLeastOnce),
 		"from the cache": operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10)),

@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // asks returns a WithReconcile option whose function counts its calls in n, and
@@ -175,9 +176,9 @@ func TestReconcileIsRefusedIfItCannotWork(t *testing.T) {
 	opt := asks(new(atomic.Int64), idem.NotRun(), nil)
 	_, err := idem.NewOperation("p", newLedger(t), idem.ExactlyOnce, opt)
 	wantError(t, err, idem.ErrConfig)
-	_, err = idem.NewOperation("p", newMemory(t), idem.AtMostOnce, idem.WithReconcile(nil))
+	_, err = idem.NewOperation("p", stores.Memory(t), idem.AtMostOnce, idem.WithReconcile(nil))
 	wantError(t, err, idem.ErrConfig)
-	caps := newMemory(t).Capabilities()
+	caps := stores.Memory(t).Capabilities()
 	caps.Features = 0
 	_, err = idem.NewOperation("p", &declares{caps: caps}, idem.AtMostOnce, opt)
 	wantError(t, err, idem.ErrConfig)

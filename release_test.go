@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestKeyIsReleasedWhenTheStoreAnswersAgain(t *testing.T) {
@@ -58,7 +59,7 @@ func (unreleasing) Release(context.Context, driver.ReleaseParams) (driver.Releas
 func TestCallerWaitsForTheStoreForOneLeaseAtMost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, began := operationOn(t, unreleasing{newMemory(t)}, idem.AtLeastOnce), time.Now()
+		op, began := operationOn(t, unreleasing{stores.Memory(t)}, idem.AtLeastOnce), time.Now()
 		_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.DeadlineExceeded }, idem.On(op))
 		if took := time.Since(began); took > idem.DefaultLeaseTTL+time.Second {
 			t.Error("the caller waited for", took)
@@ -100,7 +101,7 @@ func (b *belated) Claim(ctx context.Context, p driver.ClaimParams) (driver.Claim
 func TestClaimThatArrivesAfterItsReleaseDoesNotBlockTheKey(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := operationOn(t, &belated{Store: newMemory(t)}, idem.AtMostOnce)
+		op := operationOn(t, &belated{Store: stores.Memory(t)}, idem.AtMostOnce)
 		run := func(context.Context) error { return nil }
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // declinedError is stored with its exported fields.
@@ -96,7 +97,7 @@ func TestReplayedFailureContainsTheNamedErrors(t *testing.T) {
 
 func TestOtherFailuresAreReplayedAsText(t *testing.T) {
 	t.Parallel()
-	store := newMemory(t)
+	store := stores.Memory(t)
 	first := operationOn(t, store, idem.AtLeastOnce, replayables()...)
 	for key, failure := range map[string]error{
 		"another text":     moodyError{"shown", "hidden"},
@@ -145,7 +146,7 @@ func TestNamedFailuresAreDomainFailures(t *testing.T) {
 
 func TestWithoutErrorTextStoresNoTexts(t *testing.T) {
 	t.Parallel()
-	store := newMemory(t)
+	store := stores.Memory(t)
 	op := operationOn(t, store, idem.AtLeastOnce, append(replayables(), idem.WithoutErrorText())...)
 	secret := fmt.Errorf("card 4111: %w", &declinedError{"limit", 500})
 	_ = idem.Do(t.Context(), "named", func(context.Context) error { return secret }, idem.On(op))
@@ -182,7 +183,7 @@ func TestWrongReplayablesAreRefused(t *testing.T) {
 	type secretive struct{ error }
 	refused := func(says string, opts ...idem.OperationOption) {
 		t.Helper()
-		_, err := idem.NewOperation("payments", newMemory(t), idem.AtLeastOnce, opts...)
+		_, err := idem.NewOperation("payments", stores.Memory(t), idem.AtLeastOnce, opts...)
 		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), says) {
 			t.Errorf("%v\n\tdoes not say %q", err, says)
 		}
@@ -214,7 +215,7 @@ func TestRenamedTypeReadsResultsOfItsFormerName(t *testing.T) {
 		Amount int
 		Note   string
 	}
-	store := newMemory(t)
+	store := stores.Memory(t)
 	before := operationOn(t, store, idem.AtLeastOnce, idem.WithTypeName[oldReceipt]("receipt.v1"))
 	_, err := idem.Execute(t.Context(), "k", func(context.Context) (oldReceipt, error) { return oldReceipt{5}, nil }, idem.On(before))
 	testenv.Must(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // journey is a function with three steps. It counts the runs of each step. fail
@@ -294,7 +295,7 @@ func TestWrongStepsAreRefused(t *testing.T) {
 func TestFailedStepCanBeTriedAgainInTheSameRun(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
-		var store driver.Driver = newMemory(t)
+		var store driver.Driver = stores.Memory(t)
 		if g == idem.ExactlyOnce {
 			store = newLedger(t)
 		}

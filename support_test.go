@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
@@ -21,21 +21,12 @@ var errDeclined = errors.New("declined")
 // newOperation returns an operation with its own memory store.
 func newOperation(tb testing.TB, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	tb.Helper()
-	return operationOn(tb, newMemory(tb), g, opts...)
+	return operationOn(tb, stores.Memory(tb), g, opts...)
 }
 
 func operationOn(tb testing.TB, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	tb.Helper()
-	op, err := idem.NewOperation("payments", d, g, opts...)
-	testenv.Must(tb, err)
-	return op
-}
-
-func newMemory(tb testing.TB) *idemmemory.Store {
-	tb.Helper()
-	store, err := idemmemory.New()
-	testenv.Must(tb, err)
-	return store
+	return stores.Operation(tb, "payments", d, g, opts...)
 }
 
 // spy is a memory store that behaves like a server: a process can die and leave
@@ -54,7 +45,7 @@ type spy struct {
 // hook intercepts a request to the store. Calling do sends the request.
 type hook func(ctx context.Context, do func() error) error
 
-func newSpy(tb testing.TB) *spy { tb.Helper(); return &spy{Store: newMemory(tb)} }
+func newSpy(tb testing.TB) *spy { tb.Helper(); return &spy{Store: stores.Memory(tb)} }
 
 func (s *spy) Capabilities() driver.Capabilities {
 	caps := s.Store.Capabilities()

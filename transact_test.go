@@ -18,6 +18,7 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // ledger is a SQLite store with a table in which functions record their
@@ -159,7 +160,7 @@ func TestResultThatIsTooLargeInTheLastRunEndsTheCall(t *testing.T) {
 	t.Parallel()
 	const maxRuns = 10
 	synctest.Test(t, func(t *testing.T) {
-		store := &outgrown{undecided: undecided{Store: newMemory(t), again: true}, conflicts: maxRuns - 1}
+		store := &outgrown{undecided: undecided{Store: stores.Memory(t), again: true}, conflicts: maxRuns - 1}
 		err := idem.Do(t.Context(), "pay-42", endsWith(nil), idem.On(operationOn(t, store, idem.ExactlyOnce)))
 		wantError(t, err, idem.ErrStore)
 		if store.runs != maxRuns {
@@ -251,8 +252,7 @@ func TestNestedExactlyOnceCallJoinsTheOuterTransaction(t *testing.T) {
 	t.Parallel()
 	l := newLedger(t)
 	outer := operationOn(t, l, idem.ExactlyOnce)
-	inner, err := idem.NewOperation("lines", l, idem.ExactlyOnce)
-	testenv.Must(t, err)
+	inner := stores.Operation(t, "lines", l, idem.ExactlyOnce)
 	call := func(fail error) error {
 		return idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
 			res, err := idem.ExecuteResult(ctx, "line-1", book, idem.On(inner))
@@ -359,7 +359,7 @@ func TestResultOfATransactionThatWasRolledBackIsNotReturned(t *testing.T) {
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
-		u := &undecided{Store: newMemory(t)}
+		u := &undecided{Store: stores.Memory(t)}
 		got, err := idem.Execute(t.Context(), "pay-42", ran, idem.On(operationOn(t, u, idem.ExactlyOnce)))
 		if wantError(t, err, idem.ErrOutcomeUnknown); got != (receipt{}) || len(u.asked) < 3 || u.runs != 1 {
 			t.Errorf("%v, and the value %+v, asked %d times, %d runs", err, got, len(u.asked), u.runs)
@@ -375,7 +375,7 @@ func TestResultOfATransactionThatWasRolledBackIsNotReturned(t *testing.T) {
 func TestCallEndsAlthoughAllCommitsAreLost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		u := &undecided{Store: newMemory(t), again: true}
+		u := &undecided{Store: stores.Memory(t), again: true}
 		err := idem.Do(t.Context(), "pay-42", func(context.Context) error { return nil }, idem.On(operationOn(t, u, idem.ExactlyOnce)))
 		if wantError(t, err, idem.ErrStore); u.runs > 20 {
 			t.Error(u.runs, "runs")

@@ -14,6 +14,7 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func ring(t *testing.T, write byte, read ...byte) codec.Transform {
@@ -45,7 +46,7 @@ func dump(t *testing.T, store *idemmemory.Store) string {
 
 func TestEncryptionHidesResultsFailuresAndSteps(t *testing.T) {
 	t.Parallel()
-	store := newMemory(t)
+	store := stores.Memory(t)
 	op := operationOn(t, store, idem.AtLeastOnce, append(replayables(), idem.WithTransforms(ring(t, 1)))...)
 	for range 2 {
 		got, err := idem.Execute(t.Context(), "value", func(ctx context.Context) (string, error) {
@@ -89,7 +90,7 @@ func TestObserverIsToldIfAResolvedOutcomeCannotBeEncrypted(t *testing.T) {
 
 func TestEncryptedOutcomeCanBeReadAfterAChangeOfTheKey(t *testing.T) {
 	t.Parallel()
-	store, pay := newMemory(t), new(charge)
+	store, pay := stores.Memory(t), new(charge)
 	call := func(transforms ...codec.Transform) error {
 		var opts []idem.OperationOption
 		if len(transforms) > 0 {
@@ -116,7 +117,7 @@ func TestEncryptedOutcomeCanBeReadAfterAChangeOfTheKey(t *testing.T) {
 
 func TestEncryptedOutcomeCannotBeCopiedToAnotherKey(t *testing.T) {
 	t.Parallel()
-	store, pay := newMemory(t), new(charge)
+	store, pay := stores.Memory(t), new(charge)
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithTransforms(ring(t, 1)))
 	if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)); err != nil {
 		t.Fatal(err)
@@ -150,7 +151,7 @@ func (broken) Seal([]byte, []byte, []byte) ([]byte, error) { return nil, errCut 
 
 func TestOutcomeThatCannotBeEncryptedIsNotStored(t *testing.T) {
 	t.Parallel()
-	store := newMemory(t)
+	store := stores.Memory(t)
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithTransforms(broken{}))
 	value := func(context.Context) (string, error) { return "card 4111", nil }
 	if got, err := idem.Execute(t.Context(), "value", value, idem.On(op)); err != nil || got != "card 4111" {
@@ -176,7 +177,7 @@ func TestWrongTransformsAreRefused(t *testing.T) {
 		"too many":  idem.WithTransforms(make([]codec.Transform, 9)...),
 		"short key": idem.WithFingerprintKey([]byte("short")),
 	} {
-		if _, err := idem.NewOperation("p", newMemory(t), idem.AtLeastOnce, opt); !errors.Is(err, idem.ErrConfig) {
+		if _, err := idem.NewOperation("p", stores.Memory(t), idem.AtLeastOnce, opt); !errors.Is(err, idem.ErrConfig) {
 			t.Error(name, err)
 		}
 	}
@@ -184,7 +185,7 @@ func TestWrongTransformsAreRefused(t *testing.T) {
 
 func TestFingerprintsOfDifferentSecretsAreNotCompared(t *testing.T) {
 	t.Parallel()
-	store, pay := newMemory(t), new(charge)
+	store, pay := stores.Memory(t), new(charge)
 	call := func(secret string, request int) error {
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithFingerprintKey([]byte(secret)))
 		_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op), idem.WithFingerprint(request))

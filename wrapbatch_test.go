@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func numbers(n int) (ins []int) {
@@ -31,8 +32,7 @@ type batchFunc = func(context.Context, []int) ([]int, []error)
 
 func wrapBatch(t *testing.T, d driver.Driver, g idem.Guarantee, fn func(context.Context, int) (int, error), opts ...idem.WrapOption) batchFunc {
 	t.Helper()
-	op, err := idem.NewOperation("orders", d, g)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", d, g)
 	run, err := idem.WrapBatch(op, "charge", intKey, fn, opts...)
 	testenv.Must(t, err)
 	return run
@@ -89,8 +89,7 @@ func TestEmptyBatchReturnsNothing(t *testing.T) {
 
 func TestEachInputOfABatchHasItsOwnOutcome(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", newSpy(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", newSpy(t), idem.AtLeastOnce)
 	type order struct {
 		ID    string
 		Cents int
@@ -132,8 +131,7 @@ var errTest = errors.New("test")
 func TestInputThatWaitsDoesNotBlockTheRestOfTheBatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, err := idem.NewOperation("orders", newSpy(t), idem.AtLeastOnce, idem.WithWait(time.Hour))
-		testenv.Must(t, err)
+		op := stores.Operation(t, "orders", newSpy(t), idem.AtLeastOnce, idem.WithWait(time.Hour))
 		leave := make(chan struct{})
 		held := make(chan error, 1)
 		go func() {
@@ -159,8 +157,7 @@ func TestInputThatWaitsDoesNotBlockTheRestOfTheBatch(t *testing.T) {
 func TestSlowInputDoesNotDelayTheOutcomesOfOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, err := idem.NewOperation("orders", newSpy(t), idem.AtLeastOnce)
-		testenv.Must(t, err)
+		op := stores.Operation(t, "orders", newSpy(t), idem.AtLeastOnce)
 		run, err := idem.WrapBatch(op, "charge", intKey, func(_ context.Context, i int) (int, error) {
 			if i == 5 {
 				time.Sleep(time.Minute) // longer than the lease
@@ -244,8 +241,7 @@ func TestBatchDoesNotRunIfItsContextHasEnded(t *testing.T) {
 
 func TestWrongBatchIsRefused(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", newSpy(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", newSpy(t), idem.AtLeastOnce)
 	fn := func(_ context.Context, i int) (int, error) { return i, nil }
 	for says, err := range map[string]error{
 		"the operation is nil":    onlyErr(idem.WrapBatch(nil, "charge", intKey, fn)),

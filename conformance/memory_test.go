@@ -5,6 +5,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
@@ -12,9 +13,7 @@ func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
 
 func openMemory(t testing.TB) driver.Driver {
 	d, err := idemmemory.New()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	return d
 }
 

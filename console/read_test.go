@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestOldestUnknownPaymentIsFirst(t *testing.T) {
@@ -95,8 +96,7 @@ func TestResultsAreHiddenByDefault(t *testing.T) {
 func TestListCanBeFilteredAndHasPages(t *testing.T) {
 	t.Parallel()
 	op, d := payments(t)
-	refunds, err := idem.NewOperation("refunds", d, idem.AtLeastOnce)
-	testenv.Must(t, err)
+	refunds := stores.Operation(t, "refunds", d, idem.AtLeastOnce)
 	for i := range 60 {
 		pay(t, op, fmt.Sprintf("pay-%02d", i), nil)
 	}

@@ -16,9 +16,9 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
@@ -26,10 +26,8 @@ func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
 // payments returns an operation with a new store.
 func payments(t *testing.T) (*idem.Operation, driver.Driver) {
 	t.Helper()
-	d, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("payments", d, idem.AtMostOnce)
-	testenv.Must(t, err)
+	d := stores.Memory(t)
+	op := stores.Operation(t, "payments", d, idem.AtMostOnce)
 	return op, d
 }
 

@@ -105,8 +105,7 @@ func TestReplayOfARunWithoutATraceHasNoLink(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(t)
 	store := stores.Memory(t)
-	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", store, idem.AtLeastOnce)
 	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(op)))
 	testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, idem.On(r.operation(t, store, idem.AtLeastOnce))))
 	if links := r.last(t).Links(); len(links) > 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem/idemotel"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
@@ -42,9 +43,8 @@ func newRecorder(tb testing.TB) *recorder {
 // operation returns the operation "payments", with telemetry as in docs/observability.md.
 func (r *recorder) operation(tb testing.TB, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	tb.Helper()
-	op, err := idem.NewOperation("payments", r.Store(d), g,
+	op := stores.Operation(tb, "payments", r.Store(d), g,
 		append(opts, idem.WithObserver(r.Observer()), idem.WithOwner(idemotel.Owner), idem.WithLogger(slog.New(slog.DiscardHandler)))...)
-	testenv.Must(tb, err)
 	return op
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 const childEnv = "IDEM_FAULTS_TEST_CHILD"
@@ -79,8 +79,7 @@ func TestFailedChildProcessIsAnError(t *testing.T) {
 
 func TestProcessWithoutACrasherHasNoPoints(t *testing.T) {
 	t.Parallel()
-	store, err := idemmemory.New()
-	testenv.Must(t, err)
+	store := stores.Memory(t)
 	faults.CrasherFromEnv().Point("ignored")
 	if d := faults.WithPoints(store, nil); d != driver.Driver(store) {
 		t.Error("a driver without a crasher was wrapped")

@@ -14,9 +14,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 var ways = []faults.CallFault{{Before: true}, {After: true}, {Twice: true}, {Delay: 50 * time.Millisecond}}
@@ -28,15 +27,13 @@ func TestGuaranteesHoldUnderFaults(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
 			for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-				store, err := idemmemory.New()
-				testenv.Must(t, err)
+				store := stores.Memory(t)
 				var runs [5]atomic.Int64
 				var wg sync.WaitGroup
 				var ops []*idem.Operation
 				for process := range 4 {
 					d := leased{faults.Inject(store, faults.Seeded(seed*4+uint64(process), 0.3, ways...))}
-					op, err := idem.NewOperation("payments", &d, g, idem.WithLeaseTTL(time.Second), idem.WithMaxLease(time.Minute))
-					testenv.Must(t, err)
+					op := stores.Operation(t, "payments", &d, g, idem.WithLeaseTTL(time.Second), idem.WithMaxLease(time.Minute))
 					ops = append(ops, op)
 					for i := range 25 {
 						wg.Go(func() {
@@ -92,8 +89,7 @@ func TestSameSeedCausesTheSameFaults(t *testing.T) {
 
 func TestFaultHappensToTheSelectedCall(t *testing.T) {
 	t.Parallel()
-	store, err := idemmemory.New()
-	testenv.Must(t, err)
+	store := stores.Memory(t)
 	d := faults.Inject(store, func(c faults.Call) faults.CallFault {
 		return faults.CallFault{Before: c == faults.Call{Method: "Claim", N: 2}, After: c.Method == "Release"}
 	})

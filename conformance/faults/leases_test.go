@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func claimOf(token byte) driver.ClaimParams {
@@ -23,8 +23,7 @@ func claimOf(token byte) driver.ClaimParams {
 func TestKeyOfADeadProcessIsFreeAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, err := idemmemory.New()
-		testenv.Must(t, err)
+		store := stores.Memory(t)
 		dying := faults.WithLapsedLeases(store)
 		if res, err := dying.Claim(t.Context(), claimOf(1)); err != nil || res.LeaseLeft != time.Minute {
 			t.Errorf("the claim returned %+v, %v; want a lease of a minute", res, err)
@@ -42,8 +41,7 @@ func TestKeyOfADeadProcessIsFreeAtOnce(t *testing.T) {
 func TestLeaseIsRenewedEarlyAndKept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, err := idemmemory.New()
-		testenv.Must(t, err)
+		store := stores.Memory(t)
 		renewals := make(chan struct{}, 1000)
 		d := leased{faults.Inject(faults.WithEarlyRenewals(store), func(c faults.Call) faults.CallFault {
 			if c.Method == "Renew" {

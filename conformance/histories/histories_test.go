@@ -23,8 +23,7 @@ func TestMemory(t *testing.T) {
 	t.Parallel()
 	histories.Check(t, conformance.Harness{Open: func(t testing.TB) driver.Driver {
 		t.Helper()
-		d, err := idemmemory.New(idemmemory.WithMaxRecords(1 << 20))
-		testenv.Must(t, err)
+		d := stores.Memory(t, idemmemory.WithMaxRecords(1<<20))
 		return d
 	}}, histories.Options{})
 }

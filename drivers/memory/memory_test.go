@@ -11,8 +11,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
@@ -94,8 +94,7 @@ func newToken() (t driver.Token) {
 
 func setup(t testing.TB, maxRecords int) *store {
 	t.Helper()
-	s, err := idemmemory.New(idemmemory.WithMaxRecords(maxRecords))
-	testenv.Must(t, err)
+	s := stores.Memory(t, idemmemory.WithMaxRecords(maxRecords))
 	return &store{Store: s, t: t, tokens: make(map[string]driver.Token)}
 }
 

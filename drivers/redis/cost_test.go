@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestNumberOfCommandsPerCall(t *testing.T) {
@@ -22,10 +23,8 @@ func TestNumberOfCommandsPerCall(t *testing.T) {
 			t.Errorf("%s sends %q, want %q", what, got, want)
 		}
 	}
-	op, err := idem.NewOperation("payments", s.Store, idem.AtLeastOnce)
-	testenv.Must(t, err)
-	once, err := idem.NewOperation("transfers", s.Store, idem.AtMostOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", s.Store, idem.AtLeastOnce)
+	once := stores.Operation(t, "transfers", s.Store, idem.AtMostOnce)
 	pay := func(on *idem.Operation, key string) func() {
 		return func() {
 			_, err := idem.Execute(t.Context(), key, func(context.Context) (int, error) { return 500, nil }, idem.On(on))

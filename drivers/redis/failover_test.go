@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // TestCallsDuringAFailover kills a master while callers use it. A replica is promoted, and the old master returns as a
@@ -50,8 +51,7 @@ func failOver(t *testing.T, group *group, g idem.Guarantee, wait bool) {
 		limit = limitOf(g)
 	}
 	s := setupOn(t, dial(t, group.options), opts...)
-	op, err := idem.NewOperation("payments", s.Store, g, idem.WithLeaseTTL(2*time.Second), idem.WithWait(5*time.Second))
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", s.Store, g, idem.WithLeaseTTL(2*time.Second), idem.WithWait(5*time.Second))
 	callers := 8 * min(size(), 8)
 	load{callers: callers, op: op, disturb: func() {
 		for range (size() + 4) / 5 {

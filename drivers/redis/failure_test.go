@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // isScript reports whether the command runs a script. Such commands come from the driver, not from the client library
@@ -91,8 +92,7 @@ func TestFunctionRunsOnceAlthoughAConnectionBreaks(t *testing.T) {
 				t.Parallel()
 				client, p := through(t, standalone(t))
 				s := setupOn(t, client)
-				op, err := idem.NewOperation("payments", s.Store, g)
-				testenv.Must(t, err)
+				op := stores.Operation(t, "payments", s.Store, g)
 				for i := range 60 {
 					step, steps := i%3, 0 // the claim, the completion, the replay
 					p.on(func(command []string) action {
@@ -164,8 +164,7 @@ func TestCallsSucceedAlthoughTheServerForgetsItsScripts(t *testing.T) {
 	t.Parallel()
 	client := spawn(t).dial()
 	s := setupOn(t, client)
-	op, err := idem.NewOperation("payments", s.Store, idem.AtMostOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", s.Store, idem.AtMostOnce)
 	ctx, cancel := context.WithCancel(t.Context())
 	flushed := make(chan struct{})
 	go func() {

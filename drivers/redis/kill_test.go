@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // size returns the value of the environment variable IDEM_TEST_SIZE, or 1. It makes heavy tests longer; 10 is a long
@@ -154,8 +155,7 @@ func TestCallsWhileTheServerIsKilled(t *testing.T) {
 			testenv.Must(t, err)
 			t.Cleanup(client.Close)
 			s := setupOn(t, client)
-			op, err := idem.NewOperation("payments", s.Store, g, idem.WithLeaseTTL(2*time.Second), idem.WithWait(10*time.Second))
-			testenv.Must(t, err)
+			op := stores.Operation(t, "payments", s.Store, g, idem.WithLeaseTTL(2*time.Second), idem.WithWait(10*time.Second))
 			book := load{callers: 16, op: op, disturb: func() {
 				for range 3 * size() {
 					time.Sleep(100 * time.Millisecond)

@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // TestGuaranteesHoldWhenConnectionsBreak breaks the connection before, in the middle of and after each message of a
@@ -92,9 +93,7 @@ func (c *cutting) operation(t *testing.T, b *bundle) *idem.Operation {
 	if c.guarantee != idem.ExactlyOnce {
 		opts = append(opts, idem.WithLeaseTTL(5*time.Second))
 	}
-	op, err := idem.NewOperation("cuts", b.Store, c.guarantee, opts...)
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "cuts", b.Store, c.guarantee, opts...)
 }
 
 // effect returns a function that inserts an effect row: in the call's transaction under ExactlyOnce, and otherwise over

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // Wrappers of a connection, as libraries for tracing write them.
@@ -62,8 +63,7 @@ func TestWrappedSQLiteCommitsNoEffectTwice(t *testing.T) {
 		t.Cleanup(func() { _ = db.Close() })
 		b := setupPool(t, path, db)
 		db.MustExec("CREATE TABLE audits (id NOT NULL ON CONFLICT ROLLBACK)")
-		op, err := idem.NewOperation("payments", b.Store, idem.ExactlyOnce)
-		testenv.Must(t, err)
+		op := stores.Operation(t, "payments", b.Store, idem.ExactlyOnce)
 
 		first := idem.Do(t.Context(), "k", func(ctx context.Context) error {
 			tx, _ := idemsql.Tx(ctx)

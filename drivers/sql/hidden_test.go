@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // mishaps are ways in which a statement of a function fails. Each returns the error of the statement.
@@ -91,8 +92,7 @@ func TestFunctionRunsOncePerCallIfItWouldFailAgain(t *testing.T) {
 	b := servers["postgres"].open(t)
 	b.db.MustExec("CREATE TABLE " + b.table + "_rows (id TEXT PRIMARY KEY DEFERRABLE INITIALLY DEFERRED)")
 	t.Cleanup(func() { b.db.MustExec("DROP TABLE " + b.table + "_rows") })
-	op, err := idem.NewOperation("transfers", b.Store, idem.ExactlyOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "transfers", b.Store, idem.ExactlyOnce)
 	for mishap, fail := range map[string]func(context.Context, *sqlx.Tx){
 		"a hidden error":        func(ctx context.Context, tx *sqlx.Tx) { _, _ = tx.ExecContext(ctx, "NONSENSE") },
 		"a deferred constraint": func(_ context.Context, tx *sqlx.Tx) { tx.MustExec("INSERT INTO " + b.table + "_rows VALUES (1), (1)") },

@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // Many keys are claimed at the same time, and another transaction has locked one of them.
@@ -22,8 +23,7 @@ func TestLockedKeyDoesNotDelayOtherKeys(t *testing.T) {
 			b := servers[name].open(t)
 			b.db.SetMaxOpenConns(callers)
 			b.db.SetMaxIdleConns(callers)
-			op, err := idem.NewOperation("payments", b.Store, idem.AtMostOnce)
-			testenv.Must(t, err)
+			op := stores.Operation(t, "payments", b.Store, idem.AtMostOnce)
 			run := func(ctx context.Context, key string) error {
 				return idem.Do(ctx, key, func(context.Context) error { return nil }, idem.On(op))
 			}

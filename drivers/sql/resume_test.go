@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 type order struct {
@@ -358,10 +359,9 @@ func TestUnknownOutcomeIsReconciledWithoutAClient(t *testing.T) {
 			"failed-not-booked": {false, idem.NotRun(), 2, "run 2"},
 		} {
 			store, runs, answered := &dying{Store: b.Store}, atomic.Int64{}, make(chan struct{}, 10)
-			op, err := idem.NewOperation(idem.Alias(name), store, idem.AtMostOnce, idem.WithLeaseTTL(time.Minute),
+			op := stores.Operation(t, idem.Alias(name), store, idem.AtMostOnce, idem.WithLeaseTTL(time.Minute),
 				idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return row.outcome, nil }),
 				idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) { answered <- struct{}{} }}))
-			testenv.Must(t, err)
 			pay, err := idem.Wrap(op, "pay", orderID, func(context.Context, order) (string, error) {
 				if n := runs.Add(1); n > 1 {
 					return fmt.Sprint("run ", n), nil

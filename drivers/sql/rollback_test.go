@@ -8,16 +8,14 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func exactlyOnceOn(t *testing.T, d driver.Driver, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
-	op, err := idem.NewOperation("payments", d, idem.ExactlyOnce, opts...)
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "payments", d, idem.ExactlyOnce, opts...)
 }
 
 // pays returns a function that returns answer, and a counter of its runs.
@@ -137,8 +135,7 @@ func TestOnlyExactlyOnceFunctionsSeeTheTransaction(t *testing.T) {
 	t.Parallel()
 	everywhere(t, func(t *testing.T, b *bundle) {
 		t.Helper()
-		memory, err := idemmemory.New()
-		testenv.Must(t, err)
+		memory := stores.Memory(t)
 		sees := func(ctx context.Context) error {
 			if _, ok := idemsql.Tx(ctx); !ok {
 				return errors.New("there is no transaction")
@@ -147,8 +144,7 @@ func TestOnlyExactlyOnceFunctionsSeeTheTransaction(t *testing.T) {
 		}
 		inside := func(ctx context.Context) error {
 			for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-				op, err := idem.NewOperation("mails", memory, g, idem.WithKeySpace(g.String()))
-				testenv.Must(t, err)
+				op := stores.Operation(t, "mails", memory, g, idem.WithKeySpace(g.String()))
 				testenv.Must(t, idem.Do(ctx, "mail-42", func(ctx context.Context) error {
 					if sees(ctx) == nil {
 						t.Errorf("an %v function sees the transaction", g)
@@ -168,8 +164,7 @@ func TestAtLeastOnceCallInsideATransactionIsNotRolledBack(t *testing.T) {
 	t.Parallel()
 	everywhere(t, func(t *testing.T, b *bundle) {
 		t.Helper()
-		memory, err := idemmemory.New()
-		testenv.Must(t, err)
+		memory := stores.Memory(t)
 		mails, err := idem.NewOperation("mails", memory, idem.AtLeastOnce)
 		testenv.Must(t, err)
 		op := exactlyOnceOn(t, b)

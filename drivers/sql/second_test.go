@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // payAndMail runs as many ExactlyOnce functions as the pool has connections. Each makes an AtLeastOnce call while it
@@ -23,10 +24,8 @@ func payAndMail(t *testing.T, s server, opts ...idemsql.Option) []error {
 	const connections = 4
 	b := s.open(t, opts...)
 	b.db.SetMaxOpenConns(connections)
-	pay, err := idem.NewOperation("payments", b.Store, idem.ExactlyOnce)
-	testenv.Must(t, err)
-	mail, err := idem.NewOperation("mails", b.Store, idem.AtLeastOnce)
-	testenv.Must(t, err)
+	pay := stores.Operation(t, "payments", b.Store, idem.ExactlyOnce)
+	mail := stores.Operation(t, "mails", b.Store, idem.AtLeastOnce)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // only ends if a call hangs
 	defer cancel()
 	var entered, wg sync.WaitGroup

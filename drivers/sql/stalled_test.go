@@ -8,7 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
-	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // TestCallReturnsWhileItsConnectionIsStalled stalls the connection at each message of a call, and cancels the context
@@ -30,8 +30,7 @@ func TestCallReturnsWhileItsConnectionIsStalled(t *testing.T) {
 					t.Parallel()
 					c := &cutting{server: way, guarantee: g, shared: way.open(t)}
 					b, p := c.through(t, c.shared)
-					op, err := idem.NewOperation("stalls", b.Store, g)
-					testenv.Must(t, err)
+					op := stores.Operation(t, "stalls", b.Store, g)
 					for n, hit := 1, true; hit; n++ {
 						hit = stallAt(t, c, b, p, op, n)
 					}

@@ -29,13 +29,6 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // start starts the program with a new database, and returns its URL.
 func start(t *testing.T) string {
 	t.Helper()
@@ -44,11 +37,11 @@ func start(t *testing.T) string {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testenv.Must(t, err)
+	testenv.Must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
 	url, err := bufio.NewReader(out).ReadString('\n')
-	must(t, err)
+	testenv.Must(t, err)
 	return strings.TrimSpace(url)
 }
 
@@ -82,7 +75,7 @@ type visitor struct {
 func ask[T any](v visitor, action chromedp.Action[T]) T {
 	v.t.Helper()
 	got, err := chromedp.Run(v.ctx, action)
-	must(v.t, err)
+	testenv.Must(v.t, err)
 	return got
 }
 
@@ -124,7 +117,7 @@ func (v visitor) charges() int {
 func (v visitor) process() int {
 	v.t.Helper()
 	n, err := strconv.Atoi(ask(v, chromedp.Text(chromedp.CSS("#process"))))
-	must(v.t, err)
+	testenv.Must(v.t, err)
 	return n
 }
 
@@ -187,6 +180,6 @@ func TestPageShowsRetriesAndCrashesUnderEachGuarantee(t *testing.T) {
 		v.want(row.guarantee+", retried after the crash", &n, row.charges, row.answer)
 	}
 	if path := os.Getenv("IDEM_TEST_SCREENSHOT"); path != "" {
-		must(t, os.WriteFile(path, ask(v, chromedp.FullScreenshot(100)), 0o600))
+		testenv.Must(t, os.WriteFile(path, ask(v, chromedp.FullScreenshot(100)), 0o600))
 	}
 }

@@ -17,19 +17,12 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestGuideShowsThisProgram(t *testing.T) {
 	t.Parallel()
 	program, err := os.ReadFile("main.go")
-	must(t, err)
+	testenv.Must(t, err)
 	guide, err := os.ReadFile("../../docs/getting-started.md")
-	must(t, err)
+	testenv.Must(t, err)
 	_, source, _ := strings.Cut(string(program), "\n") // the guide leaves out the first line, which is the package comment
 	if !strings.Contains(string(guide), "```go\n"+source+"```\n") {
 		t.Error("docs/getting-started.md shows another program than main.go")
@@ -57,11 +50,11 @@ func TestPaymentIsBookedOnceThoughTheServiceIsKilled(t *testing.T) {
 		}
 	}()
 	line, err := out.ReadString('\n')
-	must(t, err)
+	testenv.Must(t, err)
 	if close(booked); line != "booked\n" {
 		t.Fatalf("the service printed %q, want \"booked\"", line)
 	}
-	must(t, service.Process.Kill())
+	testenv.Must(t, service.Process.Kill())
 	_ = service.Wait()
 
 	start(t, program, url)
@@ -76,7 +69,7 @@ func TestPaymentIsBookedOnceThoughTheServiceIsKilled(t *testing.T) {
 	}
 	again, replayed, err := send(address, "order-8")
 	var rows int
-	must(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM payments").Scan(&rows))
+	testenv.Must(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM payments").Scan(&rows))
 	if err != nil || again != first || replayed != "true" || rows != 1 {
 		t.Errorf("first %q, then %q (replayed: %q), %v; %d payments are booked", first, again, replayed, err, rows)
 	}
@@ -88,17 +81,17 @@ func database(t *testing.T) (url string, db *sql.DB) {
 	url = testenv.Backend(t, testenv.Postgres)
 	schema := fmt.Sprintf("start_%d", time.Now().UnixNano())
 	admin, err := sql.Open("pgx", url)
-	must(t, err)
+	testenv.Must(t, err)
 	_, err = admin.ExecContext(t.Context(), "CREATE SCHEMA "+schema)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() {
 		_, err := admin.Exec("DROP SCHEMA " + schema + " CASCADE")
-		must(t, err)
-		must(t, admin.Close())
+		testenv.Must(t, err)
+		testenv.Must(t, admin.Close())
 	})
 	url += "&search_path=" + schema
 	db, err = sql.Open("pgx", url)
-	must(t, err)
+	testenv.Must(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	return url, db
 }
@@ -108,19 +101,19 @@ func database(t *testing.T) (url string, db *sql.DB) {
 func build(t *testing.T, address, old, replacement string) (program string) {
 	t.Helper()
 	source, err := os.ReadFile("main.go")
-	must(t, err)
+	testenv.Must(t, err)
 	text := strings.ReplaceAll(string(source), "localhost:8080", address)
 	if old != "" {
 		text = strings.Replace(text, old, replacement, 1)
 	}
 	dir := t.TempDir()
 	changed := filepath.Join(dir, "main.go")
-	must(t, os.WriteFile(changed, []byte(text), 0o600))
+	testenv.Must(t, os.WriteFile(changed, []byte(text), 0o600))
 	original, err := filepath.Abs("main.go")
-	must(t, err)
+	testenv.Must(t, err)
 	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{original: changed}})
-	must(t, err)
-	must(t, os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
+	testenv.Must(t, err)
+	testenv.Must(t, os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
 	program = filepath.Join(dir, "shop")
 	out, err := exec.CommandContext(t.Context(), "go", "build", "-overlay", filepath.Join(dir, "overlay.json"), "-o", program, ".").CombinedOutput()
 	if err != nil {
@@ -135,8 +128,8 @@ func start(t *testing.T, program, url string) (*exec.Cmd, *bufio.Reader) {
 	cmd.Env = append(os.Environ(), "DATABASE_URL="+url)
 	cmd.Stderr = t.Output()
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testenv.Must(t, err)
+	testenv.Must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	return cmd, bufio.NewReader(out)
 }

@@ -2,13 +2,11 @@ package brokers_test
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	mathrand "math/rand/v2"
 	"os"
 	"os/exec"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -147,7 +145,7 @@ func (p *process) kill() {
 	<-p.over
 }
 
-func newName() string { return "idembrokers_" + strings.ToLower(rand.Text()[:10]) }
+func newName() string { return testenv.UniqueName() }
 
 // shuffled returns the keys of n messages in random order. One key in ten occurs twice.
 func shuffled(n int) (keys []string) {

@@ -16,8 +16,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // serveConsole serves a console in which the user "ann" may change records, and returns its address.
@@ -71,10 +71,8 @@ func TestOperatorResolvesTheOldestUnknownPaymentByKeyboard(t *testing.T) {
 // inMemory returns the operation "payments" and its in-memory store.
 func inMemory(t *testing.T) (*idem.Operation, driver.Driver) {
 	t.Helper()
-	d, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("payments", d, idem.AtMostOnce)
-	testenv.Must(t, err)
+	d := stores.Memory(t)
+	op := stores.Operation(t, "payments", d, idem.AtMostOnce)
 	return op, d
 }
 

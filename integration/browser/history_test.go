@@ -44,8 +44,7 @@ func history(t *testing.T) (*idem.Operation, driver.Driver) {
 	store := place.Open(t)
 	d := store.Driver
 	on := func(name idem.Alias, g idem.Guarantee, owner string) *idem.Operation {
-		op, err := idem.NewOperation(name, d, g, idem.WithOwner(func(context.Context) string { return owner }))
-		testenv.Must(t, err)
+		op := stores.Operation(t, name, d, g, idem.WithOwner(func(context.Context) string { return owner }))
 		return op
 	}
 	later := func(d time.Duration) {

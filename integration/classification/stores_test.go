@@ -13,16 +13,15 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestLostConnectionIsTransientForEveryStore(t *testing.T) {
 	t.Parallel()
-	memory, err := idemmemory.New()
-	testenv.Must(t, err)
+	memory := stores.Memory(t)
 	at, err := url.Parse(testenv.Backend(t, testenv.Redis))
 	testenv.Must(t, err)
 	redis, err := idemredis.New(dialRedis(t, at.Host))
@@ -32,8 +31,7 @@ func TestLostConnectionIsTransientForEveryStore(t *testing.T) {
 	closed := open(t, "sqlite", ":memory:")
 	testenv.Must(t, closed.Close())
 	for where, store := range map[string]driver.Driver{"memory": memory, "Redis": redis, "SQLite": sqlite} {
-		op, err := idem.NewOperation("broken", store, idem.AtLeastOnce)
-		testenv.Must(t, err)
+		op := stores.Operation(t, "broken", store, idem.AtLeastOnce)
 		for _, broken := range []error{
 			sqldriver.ErrBadConn, sql.ErrConnDone, closed.PingContext(t.Context()), mysql.ErrInvalidConn, io.EOF, rueidis.ErrClosing,
 		} {

@@ -4,7 +4,6 @@ package classification_test
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -19,10 +18,10 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMain(m *testing.M) {
@@ -47,10 +46,8 @@ type provoked struct {
 // check makes the function of an operation return each error: unchanged, wrapped and joined.
 func (rows table) check(t *testing.T) {
 	t.Helper()
-	store, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("classified", store, idem.AtLeastOnce)
-	testenv.Must(t, err)
+	store := stores.Memory(t)
+	op := stores.Operation(t, "classified", store, idem.AtLeastOnce)
 	for name, row := range rows {
 		if row.err == nil {
 			t.Errorf("%s: there was no error", name)
@@ -83,7 +80,7 @@ func isStored(t *testing.T, op *idem.Operation, key string, cause error) bool {
 }
 
 // name returns a new name for a table or key.
-func name() string { return "idem_classified_" + strings.ToLower(rand.Text()[:10]) }
+func name() string { return testenv.UniqueName() }
 
 // proxy forwards connections to a server.
 type proxy struct {

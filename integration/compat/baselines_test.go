@@ -50,7 +50,7 @@ func eachBaseline(t *testing.T, format int, test func(*testing.T, *version)) {
 // folder returns a folder for the version. It is the same in each run, so that the build cache applies.
 func (v *version) folder(t *testing.T, name string) string {
 	t.Helper()
-	return filepath.Join(checkout.source(t), "bin", "_compat", v.commit, name)
+	return filepath.Join(checkout.source(t), "bin", ".compat", v.commit, name)
 }
 
 // source returns the folder with the files of the version. A baseline gets the caller of the checkout, and a workspace

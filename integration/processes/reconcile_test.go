@@ -112,8 +112,7 @@ func TestNextProcessReconcilesIfTheFirstIsKilled(t *testing.T) {
 		t.Helper()
 		do := task{Name: "charge", Where: where, Key: "pay-42", Ledger: filepath.Join(t.TempDir(), "ledger")}
 		do.run(t, 4)
-		plain, err := idem.NewOperation("held", d, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold), idem.WithWait(time.Minute))
-		testenv.Must(t, err)
+		plain := stores.Operation(t, "held", d, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold), idem.WithWait(time.Minute))
 		if _, err := idem.Execute(t.Context(), do.Key, pay(do, nil), idem.On(plain)); !errors.Is(err, idem.ErrOutcomeUnknown) {
 			t.Fatal("the outcome of the dead process should be unknown:", err)
 		}

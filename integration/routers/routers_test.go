@@ -14,7 +14,6 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/rules"
@@ -95,9 +94,7 @@ func sqlite(t *testing.T) driver.Driver {
 
 func memory(t *testing.T) driver.Driver {
 	t.Helper()
-	store, err := idemmemory.New()
-	testenv.Must(t, err)
-	return store
+	return stores.Memory(t)
 }
 
 // Without the second middleware, the first one would store an empty response before echo writes the

@@ -151,8 +151,7 @@ func TestMethodsByOptionFindsMethods(t *testing.T) { //nolint:paralleltest // it
 	_, err = idemgrpc.UnaryServerInterceptor(methods, idemgrpc.WithoutPrincipal())
 	testenv.Must(t, err)
 
-	other, err := idem.NewOperation("other", stores.Memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	other := stores.Operation(t, "other", stores.Memory(t), idem.AtLeastOnce)
 	strangers, err := idem.NewRegistry(other)
 	testenv.Must(t, err)
 	for says, err := range map[string]error{

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/idem-go/idem"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -33,8 +33,7 @@ func packedMap(t *testing.T, names ...string) proto.Message {
 
 func TestOrderOfAMapInsideAnAnyDoesNotMatter(t *testing.T) {
 	t.Parallel()
-	store, err := idemmemory.New()
-	testenv.Must(t, err)
+	store := stores.Memory(t)
 	op, err := idem.NewOperation("checks", store, idem.AtLeastOnce)
 	testenv.Must(t, err)
 	send := func(key string, request proto.Message, opts ...idemgrpc.Option) error {

@@ -7,10 +7,10 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
@@ -20,16 +20,13 @@ func ignore(context.Context, admin.Change) {}
 // memory returns a memory driver, and an admin.Store that uses it.
 func memory(t *testing.T) (driver.Driver, *admin.Store) {
 	t.Helper()
-	d, err := idemmemory.New()
-	testenv.Must(t, err)
+	d := stores.Memory(t)
 	return d, admin.New(d, ignore)
 }
 
 func operation(t *testing.T, d driver.Driver, name idem.Alias, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
-	op, err := idem.NewOperation(name, d, g, opts...)
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, name, d, g, opts...)
 }
 
 var errDeclined = errors.New("card declined")

@@ -2,7 +2,6 @@ package idemasynq_test
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -81,7 +80,7 @@ func TestTaskOfAServerRunsOnce(t *testing.T) {
 	t.Parallel()
 	redis, err := asynq.ParseRedisURI(testenv.Backend(t, testenv.Redis))
 	testenv.Must(t, err)
-	queue := "idemasynq_" + strings.ToLower(rand.Text()[:10])
+	queue := testenv.UniqueName()
 	client := asynq.NewClient(redis)
 	inspector := asynq.NewInspector(redis)
 	t.Cleanup(func() {

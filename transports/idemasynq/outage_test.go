@@ -2,9 +2,7 @@ package idemasynq_test
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,7 +34,7 @@ func TestOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
 	t.Parallel()
 	redis, err := asynq.ParseRedisURI(testenv.Backend(t, testenv.Redis))
 	testenv.Must(t, err)
-	queue := "idemasynq_" + strings.ToLower(rand.Text()[:10])
+	queue := testenv.UniqueName()
 	client, inspector := asynq.NewClient(redis), asynq.NewInspector(redis)
 	t.Cleanup(func() {
 		testenv.Must(t, inspector.DeleteQueue(queue, true))

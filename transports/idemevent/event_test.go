@@ -27,9 +27,7 @@ type plain struct{ ID string }
 
 func operation(t *testing.T, d driver.Driver, g idem.Guarantee) *idem.Operation {
 	t.Helper()
-	op, err := idem.NewOperation("events", d, g)
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "events", d, g)
 }
 
 var errBroken = errors.New("broken")
@@ -104,8 +102,7 @@ var rules = map[string]func(*testing.T, *idem.Operation){
 	},
 	"an unknown outcome of a nested call is a failure": func(t *testing.T, op *idem.Operation) {
 		t.Helper()
-		payments, err := idem.NewOperation("payments", stores.Memory(t), idem.AtMostOnce)
-		testenv.Must(t, err)
+		payments := stores.Operation(t, "payments", stores.Memory(t), idem.AtMostOnce)
 		timeout := func(context.Context) error { return context.DeadlineExceeded }
 		_ = idem.Do(t.Context(), "pay-1", timeout, idem.On(payments)) // the outcome of this payment is unknown
 		d, err := idemevent.NewDispatcher[orderPaid](op)

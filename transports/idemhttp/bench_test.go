@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -27,10 +28,8 @@ func BenchmarkAddedCost(b *testing.B) {
 		w.WriteHeader(http.StatusCreated)
 		_, _ = io.WriteString(w, `{"id":"ch_1","amount":500}`)
 	})
-	store, err := idemmemory.New(idemmemory.WithMaxRecords(1 << 20))
-	testenv.Must(b, err)
-	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
-	testenv.Must(b, err)
+	store := stores.Memory(b, idemmemory.WithMaxRecords(1<<20))
+	op := stores.Operation(b, "payments", store, idem.AtLeastOnce)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
 	testenv.Must(b, err)
 	protected, n := protect(pay), 0

@@ -221,8 +221,7 @@ func TestClientIsToldToRetryIfTheHandlerLosesItsLease(t *testing.T) {
 		}),
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce, idem.WithMaxLease(time.Minute), idem.WithLogger(quiet))
-			testenv.Must(t, err)
+			op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce, idem.WithMaxLease(time.Minute), idem.WithLogger(quiet))
 			protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
 			testenv.Must(t, err)
 			req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/payments", nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -19,8 +20,7 @@ import (
 // request has exactly the given key headers.
 func local(t *testing.T, opts ...idemhttp.Option) (call func(lines ...string) *httptest.ResponseRecorder, runs *int) {
 	t.Helper()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	protect, err := idemhttp.New(op, append([]idemhttp.Option{idemhttp.WithoutPrincipal()}, opts...)...)
 	testenv.Must(t, err)
 	runs = new(int)
@@ -105,8 +105,7 @@ func TestKeyCanBeInTheQueryOrTheBody(t *testing.T) {
 		"function":      {func(*http.Request) (string, error) { return "", errors.New("secret") }, "/p", "", 400},
 		"too long":      {func(*http.Request) (string, error) { return strings.Repeat("k", 300), nil }, "/p", "", 400},
 	} {
-		op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-		testenv.Must(t, err)
+		op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 		protect, err := idemhttp.New(op, idemhttp.WithKey(row.f), idemhttp.WithoutPrincipal())
 		testenv.Must(t, err)
 		seen := ""
@@ -166,8 +165,7 @@ func TestWholeBodyIsCompared(t *testing.T) {
 
 func TestFormThatWasParsedBeforeIsCompared(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
 	testenv.Must(t, err)
 	h := protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.PostForm.Get("amount")) }))

@@ -17,6 +17,7 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -125,8 +126,7 @@ func TestApplicationWritesProblemsInItsOwnFormat(t *testing.T) {
 
 func TestRouteCanHaveItsOwnRetention(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	long, err := op.With(idem.WithRetention(48 * time.Hour))
 	testenv.Must(t, err)
 	mux := http.NewServeMux()
@@ -162,8 +162,7 @@ func TestWithFingerprintComparesOnlyAPartOfTheRequest(t *testing.T) {
 
 func TestMissingPrincipalIsLogged(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	tenant := func(*http.Request) (string, error) { return "a", nil }
 	for name, opts := range map[string][]idemhttp.Option{
 		"": nil, "a principal": {idemhttp.WithPrincipal(tenant)}, "none meant": {idemhttp.WithoutPrincipal()},
@@ -179,8 +178,7 @@ func TestMissingPrincipalIsLogged(t *testing.T) {
 
 func TestErrorOfThePrincipalFunctionIsLoggedAndNotSent(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	var log strings.Builder
 	protect, err := idemhttp.New(op, idemhttp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))),
 		idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "", errors.New("no session") }))
@@ -199,8 +197,7 @@ func TestErrorOfThePrincipalFunctionIsLoggedAndNotSent(t *testing.T) {
 
 func TestClientThatLeavesIsNotLogged(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	var log strings.Builder
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 	testenv.Must(t, err)
@@ -217,8 +214,7 @@ func TestClientThatLeavesIsNotLogged(t *testing.T) {
 
 func TestWrongOptionsSayWhatToWrite(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	for want, o := range map[string]idemhttp.Option{
 		"an option must not be nil":                         nil,
 		`WithMethods: "GET" needs no key`:                   idemhttp.WithMethods(http.MethodPost, http.MethodGet),

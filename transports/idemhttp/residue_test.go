@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -29,10 +30,8 @@ func TestRequestsLeakNeitherGoroutinesNorMemory(t *testing.T) { //nolint:paralle
 		testenv.Must(t, err)
 	}
 	const kept = 100 // the number of records in the store, before and after
-	store, err := idemmemory.New(idemmemory.WithMaxRecords(kept))
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
-	testenv.Must(t, err)
+	store := stores.Memory(t, idemmemory.WithMaxRecords(kept))
+	op := stores.Operation(t, "payments", store, idem.AtLeastOnce)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
 	testenv.Must(t, err)
 	server := httptest.NewServer(protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "paid") })))

@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -67,8 +68,7 @@ func TestRetryIsReplayedAfterARouterWasChanged(t *testing.T) {
 			return http.StripPrefix("/shop", pattern("/orders/{id}")(protect))
 		}},
 	} {
-		op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
-		testenv.Must(t, err)
+		op := stores.Operation(t, "payments", store, idem.AtLeastOnce)
 		protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
 		testenv.Must(t, err)
 		address := serve(t, deploy.build(protect))

@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -40,8 +41,7 @@ func wire(t *testing.T, address, bytes string) rules.Answer {
 // and the body of the request.
 func plain(t *testing.T) (address string, runs *atomic.Int64) {
 	t.Helper()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
 	testenv.Must(t, err)
 	runs = new(atomic.Int64)

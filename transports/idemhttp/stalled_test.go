@@ -12,6 +12,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -31,8 +32,7 @@ func (l pipeListener) Accept() (net.Conn, error) {
 func TestHandlerFinishesAfterWriteTimeoutIfItsClientStopsReading(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce, idem.WithWait(2*time.Minute))
-		testenv.Must(t, err)
+		op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce, idem.WithWait(2*time.Minute))
 		protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
 		testenv.Must(t, err)
 		var runs atomic.Int64

@@ -24,8 +24,7 @@ type shop struct {
 
 func openShop(t *testing.T, st testenv.Name, g idem.Guarantee, opts ...idemhttp.Option) *shop {
 	t.Helper()
-	op, err := idem.NewOperation("payments", stores.Open(t, st), g)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", stores.Open(t, st), g)
 	opts = append(opts, idemhttp.WithLogger(quiet), idemhttp.WithPrincipal(func(r *http.Request) (string, error) {
 		user, _, ok := r.BasicAuth()
 		if !ok {
@@ -121,8 +120,7 @@ func TestStatusHandlerTellsThatTheOutcomeIsUnknown(t *testing.T) {
 
 func TestWrongRouteOfAStatusHandlerIsRefused(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	for route, want := range map[string]string{
 		"/payments":             `write "POST /payments"`,
 		"POST payments":         "does not begin with a slash",

@@ -15,6 +15,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -56,8 +57,7 @@ func TestTranscriptsInTheGuideAreCorrect(t *testing.T) {
 
 func serveGuide(t *testing.T) string {
 	t.Helper()
-	op, err := idem.NewOperation("payments", memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
 	testenv.Must(t, err)
 	var id atomic.Int64

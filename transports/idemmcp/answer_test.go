@@ -12,8 +12,8 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
@@ -164,10 +164,8 @@ func (down) Claim(context.Context, driver.ClaimParams) (driver.ClaimResult, erro
 
 func TestOutageOfTheStoreIsExplained(t *testing.T) {
 	t.Parallel()
-	memory, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("payments", down{memory}, idem.AtLeastOnce, idem.WithLogger(quiet))
-	testenv.Must(t, err)
+	memory := stores.Memory(t)
+	op := stores.Operation(t, "payments", down{memory}, idem.AtLeastOnce, idem.WithLogger(quiet))
 	server, runs := newServer(), new(counter)
 	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, runs.pay, idemmcp.WithoutPrincipal(), idemmcp.WithLogger(quiet)))
 	call(t, serve(t, server), "pay", request).want(t, true, "Call again in a few seconds with the same idempotency_key and the same arguments.")

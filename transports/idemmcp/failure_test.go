@@ -15,6 +15,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
@@ -50,9 +51,7 @@ func sqlite(t *testing.T) *idem.Operation {
 	t.Cleanup(func() { _ = db.Close() })
 	store, err := idemsql.Open(t.Context(), db)
 	testenv.Must(t, err)
-	op, err := idem.NewOperation("payments", store, idem.ExactlyOnce, idem.WithLogger(quiet))
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "payments", store, idem.ExactlyOnce, idem.WithLogger(quiet))
 }
 
 func TestFailureOfATool(t *testing.T) {

@@ -11,19 +11,16 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
 
 func operation(t *testing.T, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
-	store, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("payments", store, g, append(opts, idem.WithLogger(quiet))...)
-	testenv.Must(t, err)
-	return op
+	store := stores.Memory(t)
+	return stores.Operation(t, "payments", store, g, append(opts, idem.WithLogger(quiet))...)
 }
 
 func newServer() *mcp.Server { return mcp.NewServer(&mcp.Implementation{Name: "test"}, nil) }

@@ -99,8 +99,7 @@ func TestMessageThatFailsBecauseOfABugIsADeadLetter(t *testing.T) {
 
 func TestHandlersOfOneOperationDoNotShareKeys(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", stores.Memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	ran := map[string]int{}
 	for _, name := range []string{"charge", "ship", "charge many", "ship many"} {
 		does := func(context.Context, message) error { ran[name]++; return nil }
@@ -170,8 +169,7 @@ func TestMessageWithAStoredFailureIsADeadLetter(t *testing.T) {
 
 func TestFailurePolicyOfTheOperationHasPrecedence(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", stores.Memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
 	runs := 0
 	handle, err := idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { runs++; return errBroken })
 	testenv.Must(t, err)
@@ -194,8 +192,7 @@ func TestMessageWithAnUnknownOutcomeIsADeadLetter(t *testing.T) {
 
 func TestProcessorReturnsTheStoredResultOfADuplicate(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", stores.Memory(t), idem.AtLeastOnce, idem.WithMaxResultSize(100))
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithMaxResultSize(100))
 	runs := 0
 	handle, err := idemqueue.Processor(op, "charge", keyOf, func(_ context.Context, m message) ([]string, error) {
 		runs++
@@ -220,8 +217,7 @@ func TestBatchHandlerReturnsADecisionForEachMessage(t *testing.T) {
 	t.Parallel()
 	for _, name := range []testenv.Name{stores.InMemory, testenv.SQLite} {
 		for _, g := range stores.Guarantees(name) {
-			op, err := idem.NewOperation("orders", stores.Open(t, name), g)
-			testenv.Must(t, err)
+			op := stores.Operation(t, "orders", stores.Open(t, name), g)
 			broken := true
 			var runs atomic.Int64
 			handle, err := idemqueue.BatchHandler(op, "charge", keyOf, func(_ context.Context, m message) error {
@@ -275,8 +271,7 @@ func TestFirstKeyPrefersTheFirstFunction(t *testing.T) {
 
 func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
-	op, err := idem.NewOperation("orders", stores.Memory(t), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	fn := func(context.Context, message) error { return nil }
 	for says, err := range map[string]error{
 		"the handler is nil":                 second(idemqueue.Handler[message](op, "charge", keyOf, nil)),

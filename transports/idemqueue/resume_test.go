@@ -17,8 +17,7 @@ import (
 func TestResumedHandlerDoesNotRunAgainAfterItHasSucceeded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, err := idem.NewOperation("orders", stores.Memory(t), idem.AtLeastOnce, idem.WithWait(time.Minute))
-		testenv.Must(t, err)
+		op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithWait(time.Minute))
 		var runs atomic.Int64
 		resumed := make(chan struct{}, 10)
 		ship := func(ctx context.Context, _ message) error {

@@ -2,7 +2,6 @@ package idemrabbitmq_test
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"testing"
@@ -26,7 +25,7 @@ func queues(t *testing.T, args amqp.Table) (ch *amqp.Channel, orders, dead strin
 	t.Cleanup(func() { _ = conn.Close() })
 	ch, err = conn.Channel()
 	testenv.Must(t, err)
-	orders = "idemrabbitmq_" + rand.Text()[:10]
+	orders = testenv.UniqueName()
 	dead = orders + "_dead"
 	_, err = ch.QueueDeclare(dead, false, false, true, false, nil)
 	testenv.Must(t, err)

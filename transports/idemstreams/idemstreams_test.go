@@ -3,7 +3,6 @@ package idemstreams_test
 import (
 	"bufio"
 	"context"
-	"crypto/rand"
 	"errors"
 	"os/exec"
 	"strconv"
@@ -28,7 +27,7 @@ func open(t *testing.T) idemstreams.Consumer {
 	o.ForceSingleClient, o.DisableCache = true, true
 	client, err := rueidis.NewClient(o)
 	testenv.Must(t, err)
-	c := idemstreams.Consumer{Client: client, Stream: "idemstreams_" + rand.Text()[:10], Group: "billing", Name: "one", Idle: 100 * time.Millisecond}
+	c := idemstreams.Consumer{Client: client, Stream: testenv.UniqueName(), Group: "billing", Name: "one", Idle: 100 * time.Millisecond}
 	c.Dead = c.Stream + "_dead"
 	t.Cleanup(func() {
 		testenv.Must(t, client.Do(context.Background(), client.B().Del().Key(c.Stream, c.Dead).Build()).Error())

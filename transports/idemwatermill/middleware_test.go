@@ -34,9 +34,7 @@ func TestMain(m *testing.M) {
 
 func operation(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	t.Helper()
-	op, err := idem.NewOperation("orders", d, g, opts...)
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "orders", d, g, opts...)
 }
 
 func orderMessage(key string) *message.Message {

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 	idemclient "github.com/idem-go/idem/transports/idemhttp/client"
 )
@@ -50,10 +50,8 @@ func serve(t *testing.T, h http.Handler) *server {
 // protected returns a handler behind the middleware, with a store in memory.
 func protected(t *testing.T, g idem.Guarantee, fn http.HandlerFunc) http.Handler {
 	t.Helper()
-	store, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("payments", store, g)
-	testenv.Must(t, err)
+	store := stores.Memory(t)
+	op := stores.Operation(t, "payments", store, g)
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler)))
 	testenv.Must(t, err)
 	return protect(fn)
