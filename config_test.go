@@ -228,12 +228,12 @@ func TestRegistryFindsOperationsByAlias(t *testing.T) {
 	without, err := idem.NewRegistry(nil, mails)
 	testenv.Must(t, err)
 	for says, err := range map[string]error{
-		`only "mails", "orders"`:            second(call(full, idem.Alias("letters"))),
-		"has no default operation":          second(call(without)),
-		"idem.ContextWithRegistry":          second(call(nil)),
-		"rename one":                        second(idem.NewRegistry(orders, build("orders", idem.WithKeySpace("o")))),
-		"give one of them WithKeySpace":     second(idem.NewRegistry(orders, build("other", idem.WithKeySpace("orders")))),
-		"an operation of the registry is n": second(idem.NewRegistry(nil, nil)),
+		`only "mails", "orders"`:            testenv.ErrorOf(call(full, idem.Alias("letters"))),
+		"has no default operation":          testenv.ErrorOf(call(without)),
+		"idem.ContextWithRegistry":          testenv.ErrorOf(call(nil)),
+		"rename one":                        testenv.ErrorOf(idem.NewRegistry(orders, build("orders", idem.WithKeySpace("o")))),
+		"give one of them WithKeySpace":     testenv.ErrorOf(idem.NewRegistry(orders, build("other", idem.WithKeySpace("orders")))),
+		"an operation of the registry is n": testenv.ErrorOf(idem.NewRegistry(nil, nil)),
 	} {
 		wantError(t, err, idem.ErrConfig)
 		if !strings.Contains(err.Error(), says) {
@@ -244,8 +244,6 @@ func TestRegistryFindsOperationsByAlias(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-func second[T any](_ T, err error) error { return err }
 
 func TestEqualKeysInDifferentScopesAreDifferentKeys(t *testing.T) {
 	t.Parallel()

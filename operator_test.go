@@ -72,7 +72,7 @@ func TestResolveRefusesAKeyWithoutAnUnknownOutcome(t *testing.T) {
 		"the outcome is empty":        op.Resolve(t.Context(), "pay-42", idem.Outcome{}),
 		"a fence is above 0":          op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfFence(0)),
 		"cannot be stored":            op.Resolve(t.Context(), "pay-42", idem.Succeeded(make(chan int))),
-		"only an unknown outcome can": second(false, resolveTwice(t, op)),
+		"only an unknown outcome can": testenv.ErrorOf(false, resolveTwice(t, op)),
 	} {
 		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), says) {
 			t.Errorf("%v\n\tdoes not say %q", err, says)

@@ -205,11 +205,11 @@ func TestMistakesOfTheProgramAreNeverStoredAsOutcome(t *testing.T) {
 		"an unknown alias":         func(ctx context.Context) error { return idem.Do(ctx, "mail-42", nothing, idem.Alias("mials")) },
 		"a blank key":              func(ctx context.Context) error { return idem.Do(ctx, " ", nothing, idem.On(transfers)) },
 		"a key inside its own run": nil,
-		"InTx in a lease":          func(ctx context.Context) error { return second(useTx(ctx)) },
-		"a blank step":             func(ctx context.Context) error { return second(idem.Step(ctx, "", useTx)) },
+		"InTx in a lease":          func(ctx context.Context) error { return testenv.ErrorOf(useTx(ctx)) },
+		"a blank step":             func(ctx context.Context) error { return testenv.ErrorOf(idem.Step(ctx, "", useTx)) },
 		"a nested unknown outcome": func(ctx context.Context) error { return idem.Do(ctx, "unknown", nothing, idem.On(transfers)) },
 		"a value that is no result": func(ctx context.Context) error {
-			return second(idem.Execute(ctx, "mail-42", func(context.Context) (func(), error) { return nil, nil }, idem.On(transfers)))
+			return testenv.ErrorOf(idem.Execute(ctx, "mail-42", func(context.Context) (func(), error) { return nil, nil }, idem.On(transfers)))
 		},
 	}
 	for name, mistake := range mistakes {

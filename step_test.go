@@ -276,10 +276,10 @@ func TestWrongStepsAreRefused(t *testing.T) {
 	err := idem.Do(t.Context(), "trip", func(ctx context.Context) error {
 		leaked = ctx //nolint:fatcontext // the test uses the context after the run
 		_, err := idem.Step(ctx, "a", one)
-		says["runs twice in this run"] = second(idem.Step(ctx, "a", one))
-		says["say what the step does"] = second(idem.Step(ctx, " ", one))
-		says[`the function of the step "b" must not be nil`] = second(idem.Step[int](ctx, "b", nil))
-		says["cannot be stored"] = second(idem.Step(ctx, "c", func(context.Context) (func(), error) { return func() {}, nil }))
+		says["runs twice in this run"] = testenv.ErrorOf(idem.Step(ctx, "a", one))
+		says["say what the step does"] = testenv.ErrorOf(idem.Step(ctx, " ", one))
+		says[`the function of the step "b" must not be nil`] = testenv.ErrorOf(idem.Step[int](ctx, "b", nil))
+		says["cannot be stored"] = testenv.ErrorOf(idem.Step(ctx, "c", func(context.Context) (func(), error) { return func() {}, nil }))
 		return err
 	}, idem.On(op))
 	testenv.Must(t, err)
@@ -310,7 +310,7 @@ func TestFailedStepCanBeTriedAgainInTheSameRun(t *testing.T) {
 					return tries, err
 				})
 				if err == nil {
-					return n, second(idem.Step(ctx, "charge", func(context.Context) (int, error) { return 0, nil }))
+					return n, testenv.ErrorOf(idem.Step(ctx, "charge", func(context.Context) (int, error) { return 0, nil }))
 				}
 			}
 			return n, err

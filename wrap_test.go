@@ -71,15 +71,15 @@ func TestWrapRefusesWrongArguments(t *testing.T) {
 	key := idem.KeyFunc[command](func(c command) (string, error) { return c.OrderID, nil })
 	fn := func(context.Context, command) (int, error) { return 0, nil }
 	for says, err := range map[string]error{
-		"the operation is nil":      second(idem.Wrap(nil, "pay", key, fn)),
-		"the name is blank":         second(idem.Wrap(op, " ", key, fn)),
-		"use KeyOf":                 second(idem.Wrap(op, "pay", nil, fn)),
-		"the function is nil":       second(idem.Wrap[command, int](op, "pay", key, nil)),
-		"leave out On and":          second(idem.Wrap(op, "pay", key, fn, idem.On(op))),
-		"leave out On and the":      second(idem.Wrap(op, "pay", key, fn, idem.Alias("payments"))),
-		"was the unit forgot":       second(idem.Wrap(op, "pay", key, fn, idem.WithLeaseTTL(30))),
-		"an option must not be nil": second(idem.Wrap(op, "pay", key, fn, nil)),
-		"chan int cannot be st":     second(idem.Wrap(op, "pay", key, func(context.Context, command) (chan int, error) { return make(chan int), nil })),
+		"the operation is nil":      testenv.ErrorOf(idem.Wrap(nil, "pay", key, fn)),
+		"the name is blank":         testenv.ErrorOf(idem.Wrap(op, " ", key, fn)),
+		"use KeyOf":                 testenv.ErrorOf(idem.Wrap(op, "pay", nil, fn)),
+		"the function is nil":       testenv.ErrorOf(idem.Wrap[command, int](op, "pay", key, nil)),
+		"leave out On and":          testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, idem.On(op))),
+		"leave out On and the":      testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, idem.Alias("payments"))),
+		"was the unit forgot":       testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, idem.WithLeaseTTL(30))),
+		"an option must not be nil": testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, nil)),
+		"chan int cannot be st":     testenv.ErrorOf(idem.Wrap(op, "pay", key, func(context.Context, command) (chan int, error) { return make(chan int), nil })),
 	} {
 		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), says) {
 			t.Errorf("%v\n\tdoes not say %q", err, says)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/codec/zstd"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 )
 
@@ -57,14 +58,10 @@ func TestOutcomeThatWouldUnpackToGigabytesIsRefused(t *testing.T) {
 		t.Errorf("Seal returned %v, want zstd.ErrTooLarge", err)
 	}
 	whole, err := compress.NewWriter(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	var streamed bytes.Buffer // its header does not contain the size
 	stream, err := compress.NewWriter(&streamed)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	if _, err := stream.Write(bomb); err != nil {
 		t.Fatal(err)
 	}
@@ -102,9 +99,7 @@ func TestDamagedOutcomeIsAnError(t *testing.T) {
 func FuzzOpen(f *testing.F) {
 	z := transform(f, zstd.WithMaxSize(1<<16))
 	sealed, err := z.Seal(nil, bytes.Repeat([]byte("abc"), 1000), nil)
-	if err != nil {
-		f.Fatal(err)
-	}
+	testenv.Must(f, err)
 	f.Add(sealed)
 	f.Fuzz(func(t *testing.T, stored []byte) {
 		if got, err := z.Open(nil, stored, nil); err == nil && len(got) > max(len(stored), 1<<16) {

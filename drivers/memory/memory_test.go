@@ -1,10 +1,8 @@
 package idemmemory_test
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,13 +83,6 @@ type store struct {
 	tokens map[string]driver.Token
 }
 
-var tokens atomic.Uint64
-
-func newToken() (t driver.Token) {
-	binary.BigEndian.PutUint64(t[:], tokens.Add(1))
-	return t
-}
-
 func setup(t testing.TB, maxRecords int) *store {
 	t.Helper()
 	s := stores.Memory(t, idemmemory.WithMaxRecords(maxRecords))
@@ -102,7 +93,7 @@ func key(id string) driver.Key { return driver.Key{Scope: "scope", ID: id} }
 
 func params(id string) driver.ClaimParams {
 	return driver.ClaimParams{
-		Key: key(id), Token: newToken(), Lease: lease, OnLapse: driver.TakeOver,
+		Key: key(id), Token: stores.NewToken(), Lease: lease, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Format: 1,
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestRedisKeyContainsScopeAndID(t *testing.T) {
@@ -57,7 +58,7 @@ func checkBraces(t *testing.T, s *idemredis.Store) {
 		testenv.Must(t, err)
 	}
 	for i, p := range claims {
-		p.Token = newToken()
+		p.Token = stores.NewToken()
 		if res, err := s.Claim(t.Context(), p); err != nil || string(res.Outcome) != strconv.Itoa(i) {
 			t.Errorf("%q: outcome %q, %v; want %d", p.Key, res.Outcome, err, i)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // write stores a value in the Redis key of a record.
@@ -223,7 +224,7 @@ func TestNewKeyIsClaimedLikeAReleasedOne(t *testing.T) {
 		res, record, life := claim()
 		_, err := s.Release(t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: time.Hour})
 		testenv.Must(t, err)
-		p.Token = newToken()
+		p.Token = stores.NewToken()
 		resAgain, recordAgain, lifeAgain := claim()
 		if !reflect.DeepEqual(res, resAgain) {
 			t.Errorf("%s: %+v, then %+v", name, res, resAgain)

@@ -1,7 +1,6 @@
 package idemredis_test
 
 import (
-	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m, left) }
@@ -47,7 +47,7 @@ func setupOn(t testing.TB, client rueidis.Client, opts ...idemredis.Option) *bun
 }
 
 func newPrefix() string {
-	t := newToken()
+	t := stores.NewToken()
 	return "test-" + hex.EncodeToString(t[:6]) + ":"
 }
 
@@ -102,17 +102,12 @@ func dial(t testing.TB, o rueidis.ClientOption) rueidis.Client {
 	return c
 }
 
-func newToken() (tok driver.Token) {
-	_, _ = rand.Read(tok[:])
-	return tok
-}
-
 func key(id string) driver.Key { return driver.Key{Scope: "payments", ID: id} }
 
 // claimOf returns the parameters for a claim of an AtLeastOnce operation, with a new token.
 func claimOf(id string) driver.ClaimParams {
 	return driver.ClaimParams{
-		Key: key(id), Token: newToken(), Lease: time.Minute, OnLapse: driver.TakeOver,
+		Key: key(id), Token: stores.NewToken(), Lease: time.Minute, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Retention: time.Hour, Format: 1,
 	}
 }

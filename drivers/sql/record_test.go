@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestCorruptRecordIsNotChanged(t *testing.T) {
@@ -112,7 +113,7 @@ func TestOutcomesAreReturnedUnchanged(t *testing.T) {
 				s.mustClaim(p, driver.DecisionClaimed)
 				s.mustComplete(p, string(outcome))
 			}
-			p.Token = newToken()
+			p.Token = stores.NewToken()
 			if res := s.mustClaim(p, driver.DecisionCompleted); !bytes.Equal(res.Outcome, outcome) {
 				t.Errorf("%s: another outcome of %d bytes was returned", name, len(res.Outcome))
 			}

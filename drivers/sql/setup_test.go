@@ -2,7 +2,6 @@ package idemsql_test
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"errors"
 	"flag"
@@ -19,6 +18,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // If one of these environment variables is set, the test binary runs migrateProcess or crashProcess, and exits. The
@@ -82,17 +82,12 @@ func setupPool(t testing.TB, path string, db *sqlx.DB, opts ...idemsql.Option) *
 	return &bundle{Store: s, t: t, db: db, path: path}
 }
 
-func newToken() (tok driver.Token) {
-	_, _ = rand.Read(tok[:])
-	return tok
-}
-
 func key(id string) driver.Key { return driver.Key{Scope: "payments", ID: id} }
 
 // claimOf returns the parameters for a claim of an AtLeastOnce operation, with a new token.
 func claimOf(id string) driver.ClaimParams {
 	return driver.ClaimParams{
-		Key: key(id), Token: newToken(), Lease: time.Minute, OnLapse: driver.TakeOver,
+		Key: key(id), Token: stores.NewToken(), Lease: time.Minute, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Retention: time.Hour, Format: 1,
 	}
 }

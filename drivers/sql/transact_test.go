@@ -17,6 +17,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 var errEffect = errors.New("the effect failed")
@@ -276,7 +277,7 @@ func TestTransactionCanOnlyCompleteItsOwnClaim(t *testing.T) {
 	s := setup(t)
 	for what, change := range map[string]func(c *driver.CompleteParams){
 		"another key":   func(c *driver.CompleteParams) { c.Key.ID = "other" },
-		"another token": func(c *driver.CompleteParams) { c.Token = newToken() },
+		"another token": func(c *driver.CompleteParams) { c.Token = stores.NewToken() },
 		"no outcome":    func(c *driver.CompleteParams) { c.Outcome = nil },
 	} {
 		p := claimOf("x")
@@ -334,7 +335,7 @@ func TestRepeatedStatementsTakeEffectOnce(t *testing.T) {
 	r.lose("UPDATE", sqldriver.ErrBadConn)
 	_, err = s.Release(t.Context(), releaseOf(q))
 	testenv.Must(t, err)
-	q.Token = newToken()
+	q.Token = stores.NewToken()
 	r.lose("UPDATE", sqldriver.ErrBadConn) // claims the released key
 	if res := s.mustClaim(q, driver.DecisionClaimed); !res.Own || res.Attempt != 2 {
 		t.Errorf("the repeated claim got %+v", res)
@@ -348,4 +349,4 @@ func completeWith(p driver.ClaimParams, outcome []byte) driver.TransactFunc {
 	}
 }
 
-func newID() string { return fmt.Sprintf("%x", newToken()) }
+func newID() string { return fmt.Sprintf("%x", stores.NewToken()) }

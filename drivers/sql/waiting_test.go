@@ -17,6 +17,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // TestDuplicatesOfALongTransactionDoNotWaitInTheServer makes 50 duplicate calls, each with WithWait(200 ms), while
@@ -132,7 +133,7 @@ func TestPurgeDoesNotWaitForALongTransaction(t *testing.T) {
 		b := s.open(t)
 		b.expired(s, 10)
 		_, err := b.transact(t.Context(), driver.ClaimParams{
-			Key: driver.Key{Scope: "purged", ID: "3"}, Token: newToken(), Lease: time.Minute, OnLapse: driver.TakeOver,
+			Key: driver.Key{Scope: "purged", ID: "3"}, Token: stores.NewToken(), Lease: time.Minute, OnLapse: driver.TakeOver,
 			Guarantee: driver.ExactlyOnce, Format: 1,
 		}, func(ctx context.Context) error {
 			res, err := b.Purge(context.WithoutCancel(ctx), driver.PurgeParams{Limit: 100})

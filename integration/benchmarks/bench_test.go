@@ -11,9 +11,10 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
-	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 type receipt struct {
@@ -24,15 +25,6 @@ type receipt struct {
 var want = receipt{Amount: 500, ID: "ch_1"}
 
 func charge(context.Context) (receipt, error) { return want, nil }
-
-func operation(b *testing.B, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
-	b.Helper()
-	op, err := idem.NewOperation("payments", d, g, opts...)
-	if err != nil {
-		b.Fatal(err)
-	}
-	return op
-}
 
 // keys returns a key for each iteration. The keys are created before the benchmark starts its
 // timer.
@@ -70,9 +62,7 @@ func replay(b *testing.B, op *idem.Operation) {
 
 func BenchmarkCodec(b *testing.B) {
 	data, err := codec.MessagePack().Append(nil, &want)
-	if err != nil {
-		b.Fatal(err)
-	}
+	testenv.Must(b, err)
 	b.Run("encode", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
@@ -99,7 +89,7 @@ func BenchmarkMemory(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		return operation(b, store, idem.AtLeastOnce, opts...)
+		return stores.Operation(b, "payments", store, idem.AtLeastOnce, opts...)
 	}
 	b.Run("first", func(b *testing.B) { first(b, open(b), charge) })
 	b.Run("replay", func(b *testing.B) { replay(b, open(b)) })
@@ -109,7 +99,9 @@ func BenchmarkMemory(b *testing.B) {
 // BenchmarkSQLite compares each kind of call with the statements that an engineer would write
 // instead.
 func BenchmarkSQLite(b *testing.B) {
-	b.Run("first", func(b *testing.B) { first(b, operation(b, openSQLite(b).store, idem.AtLeastOnce), charge) })
+	b.Run("first", func(b *testing.B) {
+		first(b, stores.Operation(b, "payments", openSQLite(b).store, idem.AtLeastOnce), charge)
+	})
 	b.Run("first/raw", func(b *testing.B) {
 		db := openSQLite(b)
 		for _, key := range keys(b) {
@@ -117,7 +109,7 @@ func BenchmarkSQLite(b *testing.B) {
 			db.exec(b, db.update, []byte("outcome"), key)
 		}
 	})
-	b.Run("replay", func(b *testing.B) { replay(b, operation(b, openSQLite(b).store, idem.AtLeastOnce)) })
+	b.Run("replay", func(b *testing.B) { replay(b, stores.Operation(b, "payments", openSQLite(b).store, idem.AtLeastOnce)) })
 	b.Run("replay/raw", func(b *testing.B) {
 		db := openSQLite(b)
 		db.exec(b, db.insert, "pay-42")
@@ -131,7 +123,7 @@ func BenchmarkSQLite(b *testing.B) {
 	})
 	b.Run("exactly-once", func(b *testing.B) {
 		db := openSQLite(b)
-		first(b, operation(b, db.store, idem.ExactlyOnce), func(ctx context.Context) (receipt, error) {
+		first(b, stores.Operation(b, "payments", db.store, idem.ExactlyOnce), func(ctx context.Context) (receipt, error) {
 			tx, _ := idemsql.Tx(ctx)
 			_, err := tx.ExecContext(ctx, "INSERT INTO effects (cents) VALUES (?)", want.Amount)
 			return want, err
@@ -165,9 +157,7 @@ func openSQLite(b *testing.B) *sqlite {
 	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(filepath.Join(b.TempDir(), "bench.db")))
 	b.Cleanup(func() { _ = db.Close() })
 	store, err := idemsql.Open(b.Context(), db)
-	if err != nil {
-		b.Fatal(err)
-	}
+	testenv.Must(b, err)
 	db.MustExecContext(b.Context(), "CREATE TABLE raw (id TEXT PRIMARY KEY, outcome BLOB) WITHOUT ROWID")
 	db.MustExecContext(b.Context(), "CREATE TABLE effects (cents INTEGER NOT NULL)")
 	prepare := func(query string) *sqlx.Stmt {

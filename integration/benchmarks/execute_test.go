@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // BenchmarkExecute compares Execute on the memory driver with the code that an engineer would write
@@ -41,7 +42,7 @@ func compare(b *testing.B, keys []string) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		op := operation(b, store, idem.AtLeastOnce)
+		op := stores.Operation(b, "payments", store, idem.AtLeastOnce)
 		hand := byHand{records: map[string]handRecord{}}
 		for some := range slices.Chunk(keys, memoryTurn) {
 			ours.run(b, some, func(key string) (receipt, error) {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/idem-go/idem"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // These two scripts are the minimum for a first call. They store a marker with the token of the
@@ -42,19 +44,15 @@ func openRedis(b *testing.B, g idem.Guarantee, delay time.Duration) *redis {
 		b.Skip("IDEM_TEST_REDIS is not set: run `make bench`")
 	}
 	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{delayed(b, addr, delay)}})
-	if err != nil {
-		b.Fatal(err)
-	}
+	testenv.Must(b, err)
 	b.Cleanup(client.Close)
 	var id [6]byte
 	_, _ = rand.Read(id[:]) // never fails
 	r := &redis{client: client, run: "bench-" + hex.EncodeToString(id[:]) + ":"}
 	b.Cleanup(func() { r.clean(b) })
 	store, err := idemredis.New(client, idemredis.WithPrefix(r.run))
-	if err != nil {
-		b.Fatal(err)
-	}
-	r.op = operation(b, store, g)
+	testenv.Must(b, err)
+	r.op = stores.Operation(b, "payments", store, g)
 	return r
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // recordsEnv is the environment variable that sets how many records the store has before the
@@ -86,9 +87,7 @@ func openServer(b *testing.B, driver, dsn string) *serverDB {
 	db.SetMaxIdleConns(64)
 	s := &serverDB{DB: db, table: fmt.Sprintf("bench_%d_%d", os.Getpid(), benchTables.Add(1))}
 	store, err := idemsql.Open(b.Context(), db, idemsql.WithTable(s.table), idemsql.WithSweep(0))
-	if err != nil {
-		b.Fatal(err)
-	}
+	testenv.Must(b, err)
 	blob := "bytea"
 	if driver == "mysql" {
 		blob = "LONGBLOB"
@@ -100,8 +99,8 @@ func openServer(b *testing.B, driver, dsn string) *serverDB {
 			db.MustExec("DROP TABLE " + s.table + suffix)
 		}
 	})
-	s.lease = operation(b, store, idem.AtLeastOnce)
-	s.exactlyOnce = operation(b, store, idem.ExactlyOnce)
+	s.lease = stores.Operation(b, "payments", store, idem.AtLeastOnce)
+	s.exactlyOnce = stores.Operation(b, "payments", store, idem.ExactlyOnce)
 	duplicate := "ON CONFLICT DO NOTHING"
 	if driver == "mysql" {
 		duplicate = "ON DUPLICATE KEY UPDATE id = id"

@@ -52,7 +52,7 @@ func TestKilledConsumersKeepTheGuarantee(t *testing.T) {
 
 func prove(t *testing.T, name string, g idem.Guarantee, n int) {
 	t.Helper()
-	do := task{Broker: name, Topic: newName(), Table: newName(), Guarantee: g, DSN: testenv.Backend(t, testenv.Postgres)}
+	do := task{Broker: name, Topic: testenv.UniqueName(), Table: testenv.UniqueName(), Guarantee: g, DSN: testenv.Backend(t, testenv.Postgres)}
 	db := prepare(t, do)
 	b := brokers[name]
 	do.Address = b.start(t, do.Topic)

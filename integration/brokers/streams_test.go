@@ -9,6 +9,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemstreams"
 )
@@ -83,15 +84,10 @@ var streamsBroker = broker{
 }
 
 func onRedis(address string, f func(c rueidis.Client) error) error {
-	o, err := rueidis.ParseURL(address)
+	server, err := stores.Place{DSN: address}.Dial()
 	if err != nil {
 		return err
 	}
-	o.ForceSingleClient, o.DisableCache = true, true
-	c, err := rueidis.NewClient(o)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	return f(c)
+	defer server.Close()
+	return f(server.Redis)
 }

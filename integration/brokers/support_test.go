@@ -145,8 +145,6 @@ func (p *process) kill() {
 	<-p.over
 }
 
-func newName() string { return testenv.UniqueName() }
-
 // shuffled returns the keys of n messages in random order. One key in ten occurs twice.
 func shuffled(n int) (keys []string) {
 	for i := range n {

@@ -11,9 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jmoiron/sqlx"
-	"github.com/redis/rueidis"
-
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec/aead"
 	"github.com/idem-go/idem/driver"
@@ -42,24 +39,23 @@ func encrypted(t *testing.T, d driver.Driver, keys ...byte) *idem.Operation {
 func dump(t *testing.T, p stores.Place) string {
 	t.Helper()
 	var all strings.Builder
-	if p.Driver == "" {
-		testenv.Must(t, withKeys(t.Context(), p, func(c rueidis.Client, keys []string) error {
-			for _, key := range keys {
-				data, err := c.Do(t.Context(), c.B().Dump().Key(key).Build()).ToString() // the value as it appears in a backup
-				fields, hashErr := c.Do(t.Context(), c.B().Hgetall().Key(key).Build()).AsStrMap()
-				text, textErr := c.Do(t.Context(), c.B().Get().Key(key).Build()).ToString()
-				if err != nil || hashErr != nil && textErr != nil {
-					return errors.Join(err, hashErr, textErr)
-				}
-				_, _ = fmt.Fprint(&all, key, data, fields, text)
+	server := p.Open(t)
+	if c := server.Redis; c != nil {
+		keys, err := c.Do(t.Context(), c.B().Keys().Pattern(p.Table+"*").Build()).AsStrSlice()
+		testenv.Must(t, err)
+		for _, key := range keys {
+			data, err := c.Do(t.Context(), c.B().Dump().Key(key).Build()).ToString() // the value as it appears in a backup
+			testenv.Must(t, err)
+			fields, hashErr := c.Do(t.Context(), c.B().Hgetall().Key(key).Build()).AsStrMap()
+			text, textErr := c.Do(t.Context(), c.B().Get().Key(key).Build()).ToString()
+			if hashErr != nil {
+				testenv.Must(t, textErr)
 			}
-			return nil
-		}))
+			_, _ = fmt.Fprint(&all, key, data, fields, text)
+		}
 		return all.String()
 	}
-	db := sqlx.MustOpen(p.Driver, p.DSN)
-	defer func() { _ = db.Close() }()
-	rows, err := db.QueryxContext(t.Context(), "SELECT * FROM "+p.Table) //nolint:unqueryvet // all columns, also future ones
+	rows, err := server.DB.QueryxContext(t.Context(), "SELECT * FROM "+p.Table) //nolint:unqueryvet // all columns, also future ones
 	testenv.Must(t, err)
 	defer func() { _ = rows.Close() }()
 	for rows.Next() {

@@ -14,8 +14,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redis/rueidis"
-
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
@@ -108,31 +106,6 @@ func everyStore(t *testing.T, test func(t *testing.T, where stores.Place, d driv
 		where := stores.NewPlace(t, name)
 		test(t, where, where.Open(t, idemsql.WithSweep(0)).Driver)
 	})
-}
-
-// withKeys calls f with a client and all Redis keys of the store.
-func withKeys(ctx context.Context, p stores.Place, f func(c rueidis.Client, keys []string) error) error {
-	o, err := rueidis.ParseURL(p.DSN)
-	if err != nil {
-		return err
-	}
-	o.ForceSingleClient, o.DisableCache, o.PipelineMultiplex = true, true, -1
-	c, err := rueidis.NewClient(o)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	var all []string
-	for cursor := uint64(0); ; {
-		page, err := c.Do(ctx, c.B().Scan().Cursor(cursor).Match(p.Table+"*").Count(1000).Build()).AsScanEntry()
-		if err != nil {
-			return err
-		}
-		all = append(all, page.Elements...)
-		if cursor = page.Cursor; cursor == 0 {
-			return f(c, all)
-		}
-	}
 }
 
 // effect writes a line to the ledger, and then reaches a point at which the

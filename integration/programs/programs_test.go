@@ -16,14 +16,13 @@ import (
 	"github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/jmoiron/sqlx"
-	"github.com/redis/rueidis"
 	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 var (
@@ -183,13 +182,7 @@ func openMemory(t testing.TB) *store {
 
 func openRedis(t testing.TB) *store {
 	t.Helper()
-	option, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
-	testenv.Must(t, err)
-	client, err := rueidis.NewClient(option)
-	testenv.Must(t, err)
-	t.Cleanup(client.Close)
-	d, err := idemredis.New(client, idemredis.WithPrefix("programs:"))
-	testenv.Must(t, err)
+	d := stores.Open(t, testenv.Redis)
 	return &store{drivers: [2]driver.Driver{d, d}}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
@@ -106,7 +107,7 @@ func TestClientFindsTheReasonInTheError(t *testing.T) {
 	if _, err = s.client.UnaryCall(bad, request("500")); !errors.Is(err, idem.ErrInvalidKey) {
 		t.Errorf("got %v, want idem.ErrInvalidKey", err)
 	}
-	broken := serveTo(t, operation(t, &down{stores.Memory(t)}, idem.AtLeastOnce), dialOptions()[1:2])
+	broken := serveTo(t, operation(t, outage.Down{Driver: stores.Memory(t)}, idem.AtLeastOnce), dialOptions()[1:2])
 	if _, err = broken.client.UnaryCall(ctx, request("500")); !errors.Is(err, idem.ErrStore) || status.Code(err) != codes.Unavailable {
 		t.Errorf("got %v, want idem.ErrStore and the code Unavailable", err)
 	}

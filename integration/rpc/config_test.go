@@ -155,17 +155,15 @@ func TestMethodsByOptionFindsMethods(t *testing.T) { //nolint:paralleltest // it
 	strangers, err := idem.NewRegistry(other)
 	testenv.Must(t, err)
 	for says, err := range map[string]error{
-		"is nil":                            second(idemgrpc.MethodsByOption(nil, r)),
-		"has no such operation":             second(idemgrpc.MethodsByOption(ext, strangers)),
-		"is not a string option of methods": second(idemgrpc.MethodsByOption(dynamicpb.NewExtensionType(descriptorExtension(t)), r)),
+		"is nil":                            testenv.ErrorOf(idemgrpc.MethodsByOption(nil, r)),
+		"has no such operation":             testenv.ErrorOf(idemgrpc.MethodsByOption(ext, strangers)),
+		"is not a string option of methods": testenv.ErrorOf(idemgrpc.MethodsByOption(dynamicpb.NewExtensionType(descriptorExtension(t)), r)),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)
 		}
 	}
 }
-
-func second[T any](_ T, err error) error { return err }
 
 // descriptorExtension returns an extension of MessageOptions, which is not a method option.
 func descriptorExtension(t *testing.T) protoreflect.ExtensionDescriptor {

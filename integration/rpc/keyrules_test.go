@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -164,7 +165,7 @@ var keyRules = map[string]rule{
 	},
 	"the handler does not run while the store is down": func(t *testing.T, d driver.Driver, _ idem.Guarantee, p protocol) {
 		t.Helper()
-		s := p.serve(t, operation(t, &down{d}, idem.AtLeastOnce))
+		s := p.serve(t, operation(t, outage.Down{Driver: d}, idem.AtLeastOnce))
 		s.call("k", "500").wantProblem(t, codes.Unavailable, idemgrpc.StoreUnavailable, true)
 		if s.runs.Load() != 0 {
 			t.Errorf("got %d runs, want 0", s.runs.Load())

@@ -2,7 +2,6 @@ package rpc_test
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 
@@ -13,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
@@ -41,12 +40,6 @@ func tenant(ctx context.Context) (string, error) {
 	default:
 		return got[0], nil
 	}
-}
-
-type down struct{ driver.Driver }
-
-func (down) Claim(context.Context, driver.ClaimParams) (driver.ClaimResult, error) {
-	return driver.ClaimResult{}, errors.New("secret host is down")
 }
 
 func TestRequestThatIsNotAMessageDoesNotRun(t *testing.T) {
@@ -78,28 +71,6 @@ func TestOutcomeIsUnknownAfterATransientCodeUnderPolicyHold(t *testing.T) {
 	s.call("k", "500").wantProblem(t, codes.FailedPrecondition, idemgrpc.OutcomeUnknown, false)
 }
 
-// conflicting is a driver that rolls back the first transaction, as after a serialization
-// failure, and lets another call run first.
-type conflicting struct {
-	driver.Driver
-
-	meanwhile func()
-}
-
-func (c *conflicting) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
-	tx, _ := driver.As[driver.Transactor](c.Driver)
-	if c.meanwhile == nil {
-		return tx.Transact(ctx, p, fn)
-	}
-	_, err := tx.Transact(ctx, p, func(ctx context.Context, r driver.ClaimResult) (driver.CompleteParams, error) {
-		_, err := fn(ctx, r)
-		return driver.CompleteParams{}, errors.Join(err, errors.New("rolled back"))
-	})
-	c.meanwhile()
-	c.meanwhile = nil
-	return driver.TransactResult{}, errors.Join(driver.ErrConflict, err)
-}
-
 func TestAnswerOfARunThatWasRolledBackIsNotSent(t *testing.T) {
 	t.Parallel()
 	sqlite := stores.Open(t, testenv.SQLite)
@@ -107,7 +78,7 @@ func TestAnswerOfARunThatWasRolledBackIsNotSent(t *testing.T) {
 	other.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		return response("the other's"), nil
 	}
-	s := serve(t, operation(t, &conflicting{sqlite, func() { other.call("k", "500") }}, idem.ExactlyOnce))
+	s := serve(t, operation(t, outage.Conflicting(sqlite, func() { other.call("k", "500") }), idem.ExactlyOnce))
 	s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		return response("rolled back"), nil
 	}

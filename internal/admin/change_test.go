@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 var why = admin.Reason{Who: "ann", Why: "the bank says so"}
@@ -35,7 +36,7 @@ func TestNextCallGetsWhatAnOperatorHasFoundOut(t *testing.T) {
 		At    time.Time `json:"at"`
 	}
 	d, s := memory(t)
-	op := operation(t, d, "payments", idem.AtMostOnce)
+	op := stores.Operation(t, "payments", d, idem.AtMostOnce)
 	next := func(key string, f admin.Finding) (paid, int, error) {
 		run(t, op, key, context.DeadlineExceeded)
 		testenv.Must(t, s.Resolve(t.Context(), show(t, s, key), f, why))
@@ -117,7 +118,7 @@ func TestEachChangeIsInTheAuditLog(t *testing.T) {
 	d, _ := memory(t)
 	var log bytes.Buffer
 	s := admin.New(d, admin.LogTo(slog.New(slog.NewTextHandler(&log, nil))))
-	run(t, operation(t, d, "payments", idem.AtMostOnce), "pay-42", context.DeadlineExceeded)
+	run(t, stores.Operation(t, "payments", d, idem.AtMostOnce), "pay-42", context.DeadlineExceeded)
 	seen := show(t, s, "pay-42")
 	shown := admin.Record{Stored: seen.Stored, Fence: seen.Fence, Status: seen.Status} // what a web page sends back
 	if err := s.Forget(t.Context(), shown, admin.Reason{Who: "ann", Why: " "}); err == nil || log.Len() > 0 {
@@ -144,8 +145,8 @@ func TestPurgeDeletesExpiredRecords(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, s := memory(t)
-		run(t, operation(t, d, "payments", idem.AtLeastOnce, idem.WithRetention(time.Minute)), "old", nil)
-		run(t, operation(t, d, "payments", idem.AtMostOnce), "kept", nil)
+		run(t, stores.Operation(t, "payments", d, idem.AtLeastOnce, idem.WithRetention(time.Minute)), "old", nil)
+		run(t, stores.Operation(t, "payments", d, idem.AtMostOnce), "kept", nil)
 		time.Sleep(time.Hour)
 		told := 0
 		n, err := s.Purge(t.Context(), func(deleted int) { told += deleted })

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func keysOf(records []admin.Record) (keys []string) {
@@ -26,7 +27,7 @@ func TestUnknownAndStuckRecordsAreListedFirstAndTheOldestOfThemFirst(t *testing.
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d, s := memory(t)
-		op := operation(t, d, "payments", idem.AtMostOnce)
+		op := stores.Operation(t, "payments", d, idem.AtMostOnce)
 		for _, key := range []string{"succeeded", "z unknown", "a stuck", "unknown", "running"} {
 			switch key {
 			case "succeeded":
@@ -56,7 +57,7 @@ func TestUnknownAndStuckRecordsAreListedFirstAndTheOldestOfThemFirst(t *testing.
 func TestPagesHaveEachRecordOnceAndSayIfMoreUrgentOnesMayFollow(t *testing.T) {
 	t.Parallel()
 	d, s := memory(t)
-	op := operation(t, d, "payments", idem.AtLeastOnce)
+	op := stores.Operation(t, "payments", d, idem.AtLeastOnce)
 	for i := range 1203 {
 		run(t, op, fmt.Sprint("pay-", i), nil)
 	}
@@ -94,8 +95,8 @@ func TestPagesHaveEachRecordOnceAndSayIfMoreUrgentOnesMayFollow(t *testing.T) {
 func TestRecordsAreFoundByOperationStatusAndKey(t *testing.T) {
 	t.Parallel()
 	d, s := memory(t)
-	payments, refunds := operation(t, d, "payments", idem.AtLeastOnce), operation(t, d, "refunds", idem.AtLeastOnce)
-	digits := operation(t, d, "1:a,", idem.AtLeastOnce)
+	payments, refunds := stores.Operation(t, "payments", d, idem.AtLeastOnce), stores.Operation(t, "refunds", d, idem.AtLeastOnce)
+	digits := stores.Operation(t, "1:a,", d, idem.AtLeastOnce)
 	long := strings.Repeat("é", 200)
 	run(t, payments, "a", nil)
 	run(t, payments, "b", errDeclined, idem.WithScope("tenant 7"), idem.WithScope("POST /pay"))

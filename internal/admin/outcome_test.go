@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 type receipt struct {
@@ -33,7 +34,7 @@ func TestResultIsShownAsJSON(t *testing.T) {
 	const fullJSON = `{"ID":"<r-1>","Cents":-9223372036854775808,"Body":"eyJpZCI6MX0=","Paid":"2026-03-01T09:00:00+01:00","Lines":{"7":0.5},"Note":null}`
 	d, s := memory(t)
 	for name, c := range map[string]codec.Codec{"msgpack": codec.MessagePack(), "json": codec.JSON()} {
-		op := operation(t, d, "payments", idem.AtLeastOnce, idem.WithCodec(c))
+		op := stores.Operation(t, "payments", d, idem.AtLeastOnce, idem.WithCodec(c))
 		_, err := idem.Execute(t.Context(), name, returns(full), idem.On(op))
 		testenv.Must(t, err)
 		r := show(t, s, name)
@@ -45,13 +46,13 @@ func TestResultIsShownAsJSON(t *testing.T) {
 			t.Errorf("%+v", texts)
 		}
 	}
-	raw := operation(t, d, "payments", idem.AtLeastOnce, idem.WithCodec(codec.Raw()))
+	raw := stores.Operation(t, "payments", d, idem.AtLeastOnce, idem.WithCodec(codec.Raw()))
 	_, err := idem.Execute(t.Context(), "raw", returns("héllo"), idem.On(raw))
 	testenv.Must(t, err)
 	if o := show(t, s, "raw").Outcome; string(o.Result) != `"héllo"` {
 		t.Errorf("%+v", o)
 	}
-	run(t, operation(t, d, "payments", idem.AtLeastOnce), "declined", errDeclined)
+	run(t, stores.Operation(t, "payments", d, idem.AtLeastOnce), "declined", errDeclined)
 	if r := show(t, s, "declined"); r.Status != admin.Failed || r.Outcome.Failure != "card declined" || r.Outcome.Result != nil {
 		t.Errorf("%+v", r.Outcome)
 	}
@@ -78,14 +79,14 @@ func TestOutcomeThatCannotBeShownSaysWhy(t *testing.T) {
 		"it was too large":                             idem.WithMaxResultSize(1),
 		"":                                             idem.WithoutErrorText(),
 	} {
-		op := operation(t, d, "payments", idem.AtLeastOnce, o)
+		op := stores.Operation(t, "payments", d, idem.AtLeastOnce, o)
 		_, err := idem.Execute(t.Context(), says+"!", returns("long enough"), idem.On(op))
 		testenv.Must(t, err)
 		if o := show(t, s, says+"!").Outcome; !strings.Contains(o.Problem, says) || (o.Result == nil) != (says != "") {
 			t.Errorf("%+v does not say %q", o, says)
 		}
 	}
-	op := operation(t, d, "payments", idem.AtLeastOnce, idem.WithoutErrorText())
+	op := stores.Operation(t, "payments", d, idem.AtLeastOnce, idem.WithoutErrorText())
 	run(t, op, "declined", errDeclined)
 	if o := show(t, s, "declined").Outcome; !strings.Contains(o.Problem, "was not stored") {
 		t.Errorf("%+v", o)

@@ -11,12 +11,13 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestOverviewSaysWhetherAllRecordsWereRead(t *testing.T) {
 	t.Parallel()
 	d, s := memory(t)
-	op := operation(t, d, "payments", idem.AtMostOnce)
+	op := stores.Operation(t, "payments", d, idem.AtMostOnce)
 	for i := range 1000 {
 		run(t, op, fmt.Sprint("pay-", i), nil)
 	}

@@ -24,11 +24,6 @@ func memory(t *testing.T) (driver.Driver, *admin.Store) {
 	return d, admin.New(d, ignore)
 }
 
-func operation(t *testing.T, d driver.Driver, name idem.Alias, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
-	t.Helper()
-	return stores.Operation(t, name, d, g, opts...)
-}
-
 var errDeclined = errors.New("card declined")
 
 // run calls op with the key and a function that returns err.

@@ -46,7 +46,7 @@ type bill struct {
 func TestResultThatIsShownCanBeRecorded(t *testing.T) {
 	t.Parallel()
 	d, s := memory(t)
-	op := operation(t, d, "payments", idem.AtMostOnce)
+	op := stores.Operation(t, "payments", d, idem.AtMostOnce)
 	call := func(key string, failure error) (bill, error) {
 		return idem.Execute(t.Context(), key, func(context.Context) (bill, error) {
 			return bill{
@@ -113,7 +113,7 @@ func TestStepsAreShownWithTheirKeyAndNotListed(t *testing.T) {
 		testenv.Must(t, idem.Do(t.Context(), "k", func(ctx context.Context) error {
 			_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil })
 			return err
-		}, idem.On(operation(t, d, "payments", idem.AtLeastOnce)), idem.WithScope(strings.Repeat("s", length))))
+		}, idem.On(stores.Operation(t, "payments", d, idem.AtLeastOnce)), idem.WithScope(strings.Repeat("s", length))))
 
 		page, err := s.List(t.Context(), admin.ListParams{})
 		if err != nil || len(page.Records) != 1 {
@@ -131,7 +131,7 @@ func TestDamagedRecordCanBeForgotten(t *testing.T) {
 		t.Helper()
 		place := stores.NewPlace(t, name)
 		store := place.Open(t)
-		op := operation(t, store.Driver, "payments", idem.AtMostOnce)
+		op := stores.Operation(t, "payments", store.Driver, idem.AtMostOnce)
 		s := admin.New(store.Driver, ignore)
 
 		for _, forget := range []func(admin.Record) error{

@@ -10,3 +10,6 @@ func Must(tb testing.TB, err error) {
 		tb.Fatal(err)
 	}
 }
+
+// ErrorOf returns the error of a call with two results.
+func ErrorOf[T any](_ T, err error) error { return err }

@@ -14,16 +14,13 @@ import (
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemasynq"
 )
 
 func operation(t *testing.T, g idem.Guarantee) *idem.Operation {
 	t.Helper()
-	s, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("orders", s, g)
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "orders", stores.Memory(t), g)
 }
 
 func task(kind, key string) *asynq.Task {
@@ -138,8 +135,8 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
 	op := operation(t, idem.AtLeastOnce)
 	for says, err := range map[string]error{
-		"the key function is nil": second(idemasynq.Middleware(op, nil)),
-		"the operation is nil":    second(idemasynq.Middleware(nil, idemasynq.TaskID)),
+		"the key function is nil": testenv.ErrorOf(idemasynq.Middleware(op, nil)),
+		"the operation is nil":    testenv.ErrorOf(idemasynq.Middleware(nil, idemasynq.TaskID)),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)
@@ -149,8 +146,6 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 		t.Errorf("a task that comes from no queue has the key %q, %v, want an error", key, err)
 	}
 }
-
-func second[T any](_ T, err error) error { return err }
 
 func ExampleMiddleware() {
 	store, _ := idemmemory.New()

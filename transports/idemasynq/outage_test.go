@@ -11,19 +11,16 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/outage"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemasynq"
 )
 
 // behind returns a middleware whose store refuses the given number of claims before it answers.
 func behind(t *testing.T, claims int) asynq.MiddlewareFunc {
 	t.Helper()
-	memory, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("orders", outage.Of(memory, claims), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", outage.Of(stores.Memory(t), claims), idem.AtLeastOnce)
 	once, err := idemasynq.Middleware(op, idemasynq.Header("key"))
 	testenv.Must(t, err)
 	return once

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
@@ -25,11 +24,6 @@ func (o orderPaid) IdempotencyKey() string { return o.ID }
 
 type plain struct{ ID string }
 
-func operation(t *testing.T, d driver.Driver, g idem.Guarantee) *idem.Operation {
-	t.Helper()
-	return stores.Operation(t, "events", d, g)
-}
-
 var errBroken = errors.New("broken")
 
 // TestEvents runs the tests with each store and guarantee.
@@ -44,7 +38,7 @@ func TestEvents(t *testing.T) {
 					continue
 				}
 				for rule, check := range rules {
-					t.Run(g.String()+"/"+rule, func(t *testing.T) { check(t, operation(t, d, g)) })
+					t.Run(g.String()+"/"+rule, func(t *testing.T) { check(t, stores.Operation(t, "events", d, g)) })
 				}
 			}
 		})
@@ -130,7 +124,7 @@ var rules = map[string]func(*testing.T, *idem.Operation){
 
 func TestEventWithoutAKeyIsAnError(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
+	op := stores.Operation(t, "events", stores.Memory(t), idem.AtLeastOnce)
 	ran := func(context.Context, plain) error { t.Error("a listener ran for an event without a key"); return nil }
 	l, err := idemevent.Listener(op, "mail", ran)
 	testenv.Must(t, err)
@@ -151,7 +145,7 @@ func TestEventWithoutAKeyIsAnError(t *testing.T) {
 func TestAtMostOnceListenerRunsOnlyOnceEvenIfItFails(t *testing.T) {
 	t.Parallel()
 	runs := 0
-	l, err := idemevent.Listener(operation(t, stores.Memory(t), idem.AtMostOnce), "mail", func(context.Context, orderPaid) error {
+	l, err := idemevent.Listener(stores.Operation(t, "events", stores.Memory(t), idem.AtMostOnce), "mail", func(context.Context, orderPaid) error {
 		runs++
 		return context.DeadlineExceeded
 	})
@@ -166,7 +160,7 @@ func TestAtMostOnceListenerRunsOnlyOnceEvenIfItFails(t *testing.T) {
 
 func TestListenerCanHaveItsOwnOptions(t *testing.T) {
 	t.Parallel()
-	d, err := idemevent.NewDispatcher[orderPaid](operation(t, stores.Memory(t), idem.AtLeastOnce))
+	d, err := idemevent.NewDispatcher[orderPaid](stores.Operation(t, "events", stores.Memory(t), idem.AtLeastOnce))
 	testenv.Must(t, err)
 	runs := map[string]int{}
 	listener := func(name string) func(context.Context, orderPaid) error {
@@ -188,7 +182,7 @@ func TestListenerCanHaveItsOwnOptions(t *testing.T) {
 func TestListenerWithAnUnknownOutcomeIsNotDone(t *testing.T) {
 	t.Parallel()
 	runs := 0
-	l, err := idemevent.Listener(operation(t, stores.Memory(t), idem.AtLeastOnce), "mail", func(context.Context, orderPaid) error {
+	l, err := idemevent.Listener(stores.Operation(t, "events", stores.Memory(t), idem.AtLeastOnce), "mail", func(context.Context, orderPaid) error {
 		runs++
 		return errBroken
 	}, idemevent.With[orderPaid](idem.WithFailurePolicy(idem.PolicyHold)))
@@ -201,7 +195,7 @@ func TestListenerWithAnUnknownOutcomeIsNotDone(t *testing.T) {
 
 func TestWrongListenerIsRefused(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
+	op := stores.Operation(t, "events", stores.Memory(t), idem.AtLeastOnce)
 	fn := func(context.Context, orderPaid) error { return nil }
 	d, err := idemevent.NewDispatcher[orderPaid](op)
 	testenv.Must(t, err)
@@ -209,18 +203,16 @@ func TestWrongListenerIsRefused(t *testing.T) {
 	for says, err := range map[string]error{
 		"has no name":          d.Listen(" ", fn),
 		"is nil":               d.Listen("x", nil),
-		"must not be nil":      second(idemevent.Listener(op, "z", fn, nil)),
+		"must not be nil":      testenv.ErrorOf(idemevent.Listener(op, "z", fn, nil)),
 		"two listeners named":  d.Listen("mail", fn),
-		"the operation is nil": second(idemevent.NewDispatcher[orderPaid](nil)),
-		"was the unit":         second(idemevent.Listener(op, "y", fn, idemevent.With[orderPaid](idem.WithWait(5)))),
+		"the operation is nil": testenv.ErrorOf(idemevent.NewDispatcher[orderPaid](nil)),
+		"was the unit":         testenv.ErrorOf(idemevent.Listener(op, "y", fn, idemevent.With[orderPaid](idem.WithWait(5)))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)
 		}
 	}
 }
-
-func second[T any](_ T, err error) error { return err }
 
 func ExampleDispatcher() {
 	store, _ := idemmemory.New()

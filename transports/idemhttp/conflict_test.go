@@ -1,8 +1,6 @@
 package idemhttp_test
 
 import (
-	"context"
-	"errors"
 	"io"
 	"net/http"
 	"testing"
@@ -10,31 +8,10 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
-
-// conflicting is a driver that rolls back its first transaction after the function has run.
-// Before it reports the rollback, it calls c.meanwhile, in which another call can use the key.
-type conflicting struct {
-	driver.Driver
-
-	meanwhile func()
-}
-
-func (c *conflicting) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
-	tx, _ := driver.As[driver.Transactor](c.Driver)
-	if c.meanwhile == nil {
-		return tx.Transact(ctx, p, fn)
-	}
-	_, err := tx.Transact(ctx, p, func(ctx context.Context, r driver.ClaimResult) (driver.CompleteParams, error) {
-		_, err := fn(ctx, r)
-		return driver.CompleteParams{}, errors.Join(err, errors.New("rolled back"))
-	})
-	c.meanwhile()
-	c.meanwhile = nil
-	return driver.TransactResult{}, errors.Join(driver.ErrConflict, err)
-}
 
 func TestResponseOfARunThatWasRolledBackIsNotSent(t *testing.T) {
 	t.Parallel()
@@ -47,7 +24,7 @@ func TestResponseOfARunThatWasRolledBackIsNotSent(t *testing.T) {
 	}
 	other := on(sqlite).Serve(t)
 	other.Handler = answering("the other's")
-	v := on(&conflicting{sqlite, func() { other.Send(rules.Request{Key: "k"}) }}).Serve(t)
+	v := on(outage.Conflicting(sqlite, func() { other.Send(rules.Request{Key: "k"}) })).Serve(t)
 	v.Handler = answering("rolled back")
 	a := v.Send(rules.Request{Key: "k"})
 	if a.Body != "the other's" || a.Header.Get("Idempotency-Replayed") != "true" || v.Runs.Load() != 1 {

@@ -2,7 +2,6 @@ package idemmcp_test
 
 import (
 	"context"
-	"errors"
 	"math"
 	"sync"
 	"testing"
@@ -11,8 +10,8 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
@@ -155,17 +154,10 @@ func TestModelIsToldNotToRepeatARequestWhoseOutputCannotBeEncoded(t *testing.T) 
 	}
 }
 
-// down is a store that does not answer.
-type down struct{ driver.Driver }
-
-func (down) Claim(context.Context, driver.ClaimParams) (driver.ClaimResult, error) {
-	return driver.ClaimResult{}, errors.New("idem: dialing sql server")
-}
-
 func TestOutageOfTheStoreIsExplained(t *testing.T) {
 	t.Parallel()
 	memory := stores.Memory(t)
-	op := stores.Operation(t, "payments", down{memory}, idem.AtLeastOnce, idem.WithLogger(quiet))
+	op := stores.Operation(t, "payments", outage.Down{Driver: memory}, idem.AtLeastOnce, idem.WithLogger(quiet))
 	server, runs := newServer(), new(counter)
 	testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, op, runs.pay, idemmcp.WithoutPrincipal(), idemmcp.WithLogger(quiet)))
 	call(t, serve(t, server), "pay", request).want(t, true, "Call again in a few seconds with the same idempotency_key and the same arguments.")

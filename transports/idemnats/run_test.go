@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/idem-go/idem"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/outage"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemnats"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
@@ -28,10 +28,7 @@ func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 		Durable: "limited", AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Minute, MaxDeliver: 1,
 	})
 	testenv.Must(t, err)
-	memory, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("orders", outage.Of(memory, 3), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", outage.Of(stores.Memory(t), 3), idem.AtLeastOnce)
 	ctx, cancel := context.WithCancel(t.Context())
 	handle, err := idemqueue.Handler(op, "charge", idemnats.Header("key"), func(context.Context, jetstream.Msg) error {
 		cancel()
@@ -134,10 +131,7 @@ func TestMessageReachesItsHandlerAgain(t *testing.T) {
 		"after waiting for a key": {1, func(jetstream.Msg) error { return &idem.Error{Reason: idem.ErrInProgress, RetryAfter: time.Second} }},
 	} {
 		_, consumer := consumerOfOne(t, jetstream.ConsumerConfig{MaxDeliver: row.deliveries})
-		memory, err := idemmemory.New()
-		testenv.Must(t, err)
-		op, err := idem.NewOperation("orders", memory, idem.AtLeastOnce)
-		testenv.Must(t, err)
+		op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		runs := 0
 		handle, err := idemqueue.Handler(op, "charge", idemnats.MessageID, func(_ context.Context, m jetstream.Msg) error {

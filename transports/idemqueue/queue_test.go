@@ -274,24 +274,22 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	fn := func(context.Context, message) error { return nil }
 	for says, err := range map[string]error{
-		"the handler is nil":                 second(idemqueue.Handler[message](op, "charge", keyOf, nil)),
-		"idemqueue: the handler is nil":      second(idemqueue.BatchHandler[message](op, "charge", keyOf, nil)),
-		"handler is nil":                     second(idemqueue.Processor[message, int](op, "charge", keyOf, nil)),
-		"unsupported type":                   second(idemqueue.Processor(op, "charge", keyOf, func(context.Context, message) (chan int, error) { return make(chan int), nil })),
-		"the name is blank":                  second(idemqueue.Handler(op, "", keyOf, fn)),
-		"name is blank":                      second(idemqueue.BatchHandler(op, "", keyOf, fn)),
-		"the operation is nil":               second(idemqueue.Handler(nil, "charge", keyOf, fn)),
-		"idemqueue: the key function is nil": second(idemqueue.BatchHandler(op, "charge", nil, fn)),
-		"operation is nil":                   second(idemqueue.BatchHandler(nil, "charge", keyOf, fn)),
-		"use KeyOf":                          second(idemqueue.Handler(op, "charge", nil, fn)),
+		"the handler is nil":                 testenv.ErrorOf(idemqueue.Handler[message](op, "charge", keyOf, nil)),
+		"idemqueue: the handler is nil":      testenv.ErrorOf(idemqueue.BatchHandler[message](op, "charge", keyOf, nil)),
+		"handler is nil":                     testenv.ErrorOf(idemqueue.Processor[message, int](op, "charge", keyOf, nil)),
+		"unsupported type":                   testenv.ErrorOf(idemqueue.Processor(op, "charge", keyOf, func(context.Context, message) (chan int, error) { return make(chan int), nil })),
+		"the name is blank":                  testenv.ErrorOf(idemqueue.Handler(op, "", keyOf, fn)),
+		"name is blank":                      testenv.ErrorOf(idemqueue.BatchHandler(op, "", keyOf, fn)),
+		"the operation is nil":               testenv.ErrorOf(idemqueue.Handler(nil, "charge", keyOf, fn)),
+		"idemqueue: the key function is nil": testenv.ErrorOf(idemqueue.BatchHandler(op, "charge", nil, fn)),
+		"operation is nil":                   testenv.ErrorOf(idemqueue.BatchHandler(nil, "charge", keyOf, fn)),
+		"use KeyOf":                          testenv.ErrorOf(idemqueue.Handler(op, "charge", nil, fn)),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)
 		}
 	}
 }
-
-func second[T any](_ T, err error) error { return err }
 
 // A broker delivers a message twice.
 func ExampleHandler() {

@@ -10,9 +10,9 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/idem-go/idem"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/outage"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemrabbitmq"
 )
@@ -22,10 +22,7 @@ import (
 func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 	t.Parallel()
 	ch, orders, dead := queues(t, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
-	memory, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("orders", outage.Of(memory, 4), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", outage.Of(stores.Memory(t), 4), idem.AtLeastOnce)
 	handled := make(chan struct{}, 1)
 	handle, err := idemqueue.Handler(op, "charge", idemrabbitmq.Header("key"), func(context.Context, amqp.Delivery) error {
 		handled <- struct{}{}
@@ -52,10 +49,7 @@ func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 func TestMessageIsKeptWhileAnotherConsumerRunsItsKey(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		memory, err := idemmemory.New()
-		testenv.Must(t, err)
-		op, err := idem.NewOperation("orders", memory, idem.AtLeastOnce)
-		testenv.Must(t, err)
+		op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 		handle, err := idemqueue.Handler(op, "charge", idemrabbitmq.MessageID, func(_ context.Context, m amqp.Delivery) error {
 			if m.Redelivered {
 				return nil
@@ -90,10 +84,7 @@ func TestMessageThatItsHandlerRequeuesIsHandledAgain(t *testing.T) {
 	t.Parallel()
 	ch, orders, dead := queues(t, amqp.Table{})
 	testenv.Must(t, ch.PublishWithContext(t.Context(), "", orders, false, false, amqp.Publishing{MessageId: "order-7"}))
-	memory, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("orders", memory, idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	handle, err := idemqueue.Handler(op, "charge", idemrabbitmq.MessageID, func(_ context.Context, m amqp.Delivery) error {
 		return m.Nack(false, !m.Redelivered)
 	})

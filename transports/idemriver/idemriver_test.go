@@ -17,16 +17,13 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/outage"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemriver"
 )
 
 func operation(t *testing.T, g idem.Guarantee) *idem.Operation {
 	t.Helper()
-	s, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("orders", s, g)
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "orders", stores.Memory(t), g)
 }
 
 func job(kind, key string) *rivertype.JobRow {
@@ -104,10 +101,7 @@ func TestJobWhoseNestedCallIsInProgressIsSnoozed(t *testing.T) {
 func TestOutageOfTheStoreUsesUpNoAttempts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		memory, err := idemmemory.New()
-		testenv.Must(t, err)
-		op, err := idem.NewOperation("orders", outage.Of(memory, 100), idem.AtLeastOnce)
-		testenv.Must(t, err)
+		op := stores.Operation(t, "orders", outage.Of(stores.Memory(t), 100), idem.AtLeastOnce)
 		once, err := idemriver.Middleware(op, idemriver.Metadata("key"))
 		testenv.Must(t, err)
 		runs := 0
@@ -137,17 +131,15 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
 	op := operation(t, idem.AtLeastOnce)
 	for says, err := range map[string]error{
-		"the key function is nil": second(idemriver.Middleware(op, nil)),
-		"the operation is nil":    second(idemriver.Middleware(nil, idemriver.Arg("id"))),
-		"was the unit":            second(idemriver.Middleware(op, idemriver.Arg("id"), idem.WithWait(time.Duration(5)))),
+		"the key function is nil": testenv.ErrorOf(idemriver.Middleware(op, nil)),
+		"the operation is nil":    testenv.ErrorOf(idemriver.Middleware(nil, idemriver.Arg("id"))),
+		"was the unit":            testenv.ErrorOf(idemriver.Middleware(op, idemriver.Arg("id"), idem.WithWait(time.Duration(5)))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)
 		}
 	}
 }
-
-func second[T any](_ T, err error) error { return err }
 
 func ExampleMiddleware() {
 	store, _ := idemmemory.New()

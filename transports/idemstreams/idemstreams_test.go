@@ -13,9 +13,9 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/outage"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemstreams"
 )
@@ -115,10 +115,7 @@ func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 	c := open(t)
 	c.Idle = time.Millisecond
 	send(t, c, "order-7")
-	memory, err := idemmemory.New()
-	testenv.Must(t, err)
-	op, err := idem.NewOperation("orders", outage.Of(memory, 3), idem.AtLeastOnce)
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", outage.Of(stores.Memory(t), 3), idem.AtLeastOnce)
 	ctx, cancel := context.WithCancel(t.Context())
 	handle, err := idemqueue.Handler(op, "charge", idemstreams.Field("key"), func(context.Context, idemstreams.Entry) error {
 		defer cancel()

@@ -17,7 +17,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
@@ -30,11 +29,6 @@ import (
 // By default, Watermill's Deduplicator starts a goroutine that cannot be stopped.
 func TestMain(m *testing.M) {
 	leaks.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/ThreeDotsLabs/watermill/message/router/middleware.(*mapExpiringKeyRepository).cleanOutLoop"))
-}
-
-func operation(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
-	t.Helper()
-	return stores.Operation(t, "orders", d, g, opts...)
 }
 
 func orderMessage(key string) *message.Message {
@@ -96,7 +90,7 @@ func (h *handler) wants(t *testing.T, m *message.Message, failure error, runs in
 
 func TestFailedMessageRunsAgainAndFinishedMessageDoesNot(t *testing.T) {
 	t.Parallel()
-	h := protect(t, operation(t, stores.Memory(t), idem.AtLeastOnce))
+	h := protect(t, stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce))
 	h.end = func(*message.Message) ([]*message.Message, error) { return nil, errBroken }
 	h.wants(t, orderMessage("k"), errBroken, 1)
 	h.wants(t, orderMessage("k"), errBroken, 2)
@@ -107,7 +101,7 @@ func TestFailedMessageRunsAgainAndFinishedMessageDoesNot(t *testing.T) {
 
 func TestDuplicateReturnsTheSameMessages(t *testing.T) {
 	t.Parallel()
-	h := protect(t, operation(t, stores.Memory(t), idem.AtLeastOnce))
+	h := protect(t, stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce))
 	h.end = func(m *message.Message) ([]*message.Message, error) {
 		one, two := message.NewMessage("receipt-1", append([]byte("of "), m.Payload...)), message.NewMessage("empty", nil)
 		one.Metadata.Set("key", "receipt")
@@ -124,7 +118,7 @@ func TestDuplicateReturnsTheSameMessages(t *testing.T) {
 
 func TestMessageWithoutAKeyOrWithAReusedKeyIsADeadLetter(t *testing.T) {
 	t.Parallel()
-	h := protect(t, operation(t, stores.Memory(t), idem.AtLeastOnce), idem.WithInputFingerprint("Payload"))
+	h := protect(t, stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idem.WithInputFingerprint("Payload"))
 	h.wants(t, orderMessage("k"), nil, 1)
 	h.wants(t, orderMessage("k"), nil, 1)
 	other := orderMessage("k")
@@ -141,7 +135,7 @@ func TestMessageWithoutAKeyOrWithAReusedKeyIsADeadLetter(t *testing.T) {
 
 func TestFailedMessageIsADeadLetterUnderAtMostOnce(t *testing.T) {
 	t.Parallel()
-	h := protect(t, operation(t, stores.Memory(t), idem.AtMostOnce))
+	h := protect(t, stores.Operation(t, "orders", stores.Memory(t), idem.AtMostOnce))
 	h.end = func(*message.Message) ([]*message.Message, error) { return nil, context.DeadlineExceeded }
 	if _, err := h.handle(orderMessage("k")); !idemwatermill.IsDeadLetter(err) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want a dead letter with the handler's error", err)
@@ -151,7 +145,7 @@ func TestFailedMessageIsADeadLetterUnderAtMostOnce(t *testing.T) {
 
 func TestDuplicateWaitsForAMessageInProgress(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	slow, patient, hasty := protect(t, op), protect(t, op), protect(t, op, idem.WithWait(0))
 	entered, leave := make(chan struct{}), make(chan struct{})
 	slow.end = func(*message.Message) ([]*message.Message, error) { close(entered); <-leave; return nil, nil }
@@ -166,14 +160,14 @@ func TestDuplicateWaitsForAMessageInProgress(t *testing.T) {
 
 func TestMessageIsKeptUntilTheStoreAnswers(t *testing.T) {
 	t.Parallel()
-	protect(t, operation(t, outage.Of(stores.Memory(t), 2), idem.AtLeastOnce)).wants(t, orderMessage("k"), nil, 1)
+	protect(t, stores.Operation(t, "orders", outage.Of(stores.Memory(t), 2), idem.AtLeastOnce)).wants(t, orderMessage("k"), nil, 1)
 }
 
 func TestHandlerGetsItsTransactionFromTheMessage(t *testing.T) {
 	t.Parallel()
 	store, db := stores.SQL(t, testenv.SQLite)
 	db.MustExec("CREATE TABLE effects (id TEXT)")
-	h := protect(t, operation(t, store, idem.ExactlyOnce))
+	h := protect(t, stores.Operation(t, "orders", store, idem.ExactlyOnce))
 	h.end = func(m *message.Message) ([]*message.Message, error) {
 		tx, ok := idemsql.Tx(m.Context())
 		if !ok {
@@ -200,7 +194,7 @@ func TestHandlerGetsItsTransactionFromTheMessage(t *testing.T) {
 
 func TestTwoHandlersOfOneTopicDoNotShareKeys(t *testing.T) {
 	t.Parallel()
-	once, err := idemwatermill.Middleware(operation(t, stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
 	testenv.Must(t, err)
 	for _, name := range []string{"charge", "ship"} {
 		runs := 0
@@ -218,7 +212,7 @@ func TestTwoHandlersOfOneTopicDoNotShareKeys(t *testing.T) {
 
 func TestMessageWithoutARouterIsRefused(t *testing.T) {
 	t.Parallel()
-	once, err := idemwatermill.Middleware(operation(t, stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
 	testenv.Must(t, err)
 	handle := once(func(*message.Message) ([]*message.Message, error) { t.Error("the handler ran"); return nil, nil })
 	if _, err := handle(orderMessage("k")); !errors.Is(err, idem.ErrInvalidKey) || !strings.Contains(err.Error(), "add it to a message.Router") {
@@ -228,19 +222,17 @@ func TestMessageWithoutARouterIsRefused(t *testing.T) {
 
 func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	for says, err := range map[string]error{
-		"the key function is nil": second(idemwatermill.Middleware(op, nil)),
-		"the operation is nil":    second(idemwatermill.Middleware(nil, idemwatermill.UUID)),
-		"was the unit":            second(idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithWait(5))),
+		"the key function is nil": testenv.ErrorOf(idemwatermill.Middleware(op, nil)),
+		"the operation is nil":    testenv.ErrorOf(idemwatermill.Middleware(nil, idemwatermill.UUID)),
+		"was the unit":            testenv.ErrorOf(idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithWait(5))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)
 		}
 	}
 }
-
-func second[T any](_ T, err error) error { return err }
 
 func TestUUIDIsOnlyUsedWithoutAKeyInTheMetadata(t *testing.T) {
 	t.Parallel()
@@ -265,7 +257,7 @@ func TestDeduplicatorLosesFailedMessagesAndIdemDoesNot(t *testing.T) {
 	dedup := &middleware.Deduplicator{
 		KeyFactory: func(m *message.Message) (string, error) { return m.UUID, nil }, Repository: keys, Timeout: time.Minute,
 	}
-	once, err := idemwatermill.Middleware(operation(t, stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
 	testenv.Must(t, err)
 	with := consume(router, bus, "idem", once)
 	beside := consume(router, bus, "deduplicator", dedup.Middleware)

@@ -23,7 +23,7 @@ func TestOwnAcknowledgementsWorkAsWithoutTheMiddleware(t *testing.T) {
 		router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
 		testenv.Must(t, err)
 		if g != 0 {
-			once, err := idemwatermill.Middleware(operation(t, stores.Open(t, testenv.SQLite), g), idemwatermill.UUID)
+			once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Open(t, testenv.SQLite), g), idemwatermill.UUID)
 			testenv.Must(t, err)
 			router.AddMiddleware(once)
 		}
@@ -49,7 +49,7 @@ func TestOwnAcknowledgementsWorkAsWithoutTheMiddleware(t *testing.T) {
 
 func TestAckWaitsForTheCommit(t *testing.T) {
 	t.Parallel()
-	h := protect(t, operation(t, stores.Open(t, testenv.SQLite), idem.ExactlyOnce))
+	h := protect(t, stores.Operation(t, "orders", stores.Open(t, testenv.SQLite), idem.ExactlyOnce))
 	consumed := orderMessage("k")
 	h.end = func(m *message.Message) ([]*message.Message, error) {
 		m.Ack()
@@ -64,7 +64,7 @@ func TestAckWaitsForTheCommit(t *testing.T) {
 func TestProducedMessageKeepsItsContext(t *testing.T) {
 	t.Parallel()
 	type traceKey struct{}
-	h := protect(t, operation(t, stores.Memory(t), idem.AtLeastOnce))
+	h := protect(t, stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce))
 	h.end = func(*message.Message) ([]*message.Message, error) {
 		receipt := message.NewMessage("receipt", nil)
 		receipt.SetContext(context.WithValue(t.Context(), traceKey{}, "trace"))

@@ -2,6 +2,7 @@
 package stores
 
 import (
+	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -98,3 +99,6 @@ func WantRows(db *sqlx.DB, table string, want ...int) error {
 
 	return fmt.Errorf("got %d rows in %s, want %v", got, table, want)
 }
+
+// NewToken returns a random token for a claim.
+func NewToken() driver.Token { return driver.Token([]byte(rand.Text())) }
