@@ -3,6 +3,7 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"google.golang.org/genproto/googleapis/rpc/code"
@@ -24,8 +25,7 @@ func (i *Interceptor[Req, Res]) Call(
 	case !protected, len(keys) == 0 && i.OptionalKey && m.operation.Guarantee() != idem.ExactlyOnce:
 		return handle(ctx, req)
 	case len(keys) == 0 && i.OptionalKey:
-		key, opts := handler.WithoutKey(m.operation)
-		return i.run(ctx, m.operation, key, func(ctx context.Context) (Res, error) { return handle(ctx, req) }, opts)
+		return i.runWithoutKey(ctx, m.operation, func(ctx context.Context) (Res, error) { return handle(ctx, req) })
 	case len(keys) == 0:
 		return res, i.protocol.Error(newStatus(KeyMissing, "send it as "+i.KeyEntry))
 	case len(keys) > 1:
@@ -54,6 +54,17 @@ func (i *Interceptor[Req, Res]) Call(
 	}
 	opts = append(opts, fingerprint...)
 	return i.run(ctx, m.operation, keys[0], func(ctx context.Context) (Res, error) { return handle(ctx, req) }, opts)
+}
+
+// runWithoutKey runs an ExactlyOnce handler in a transaction. If nobody knows whether that was
+// committed, the client is not told to retry, because a retry would not be recognised.
+func (i *Interceptor[Req, Res]) runWithoutKey(ctx context.Context, op *idem.Operation, handle func(context.Context) (Res, error)) (Res, error) {
+	key, opts := handler.WithoutKey(op)
+	res, err := i.run(ctx, op, key, handle, opts)
+	if e := ReasonOf(i.protocol.Status(err)); e != nil && errors.Is(e, idem.ErrOutcomeUnknown) {
+		return res, i.protocol.Error(newStatus(OutcomeUnknown, ""))
+	}
+	return res, err
 }
 
 // run runs the handler, unless the key already has an outcome.
