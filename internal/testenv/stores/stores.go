@@ -2,9 +2,10 @@
 package stores
 
 import (
-	"crypto/rand"
+	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -100,5 +101,10 @@ func WantRows(db *sqlx.DB, table string, want ...int) error {
 	return fmt.Errorf("got %d rows in %s, want %v", got, table, want)
 }
 
-// NewToken returns a random token for a claim.
-func NewToken() driver.Token { return driver.Token([]byte(rand.Text())) }
+// NewToken returns a random token for a claim. It does not allocate.
+func NewToken() (token driver.Token) {
+	binary.BigEndian.PutUint64(token[:8], rand.Uint64())
+	binary.BigEndian.PutUint64(token[8:], rand.Uint64())
+
+	return token
+}
