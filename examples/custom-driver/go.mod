@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225082059-76fbb08787f2
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261225082059-76fbb08787f2
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261225082100-6be0da43177a
 	go.etcd.io/bbolt v1.5.0
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225082059-76fbb08787f2
-	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225082059-76fbb08787f2
+	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225082100-6be0da43177a
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1
 	modernc.org/sqlite v1.62.0
