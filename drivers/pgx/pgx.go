@@ -9,6 +9,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -45,12 +46,26 @@ func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, constr
 
 	// The pool's default_query_exec_mode decides whether statements are prepared.
 	own := []idemsql.Option{idemsql.WithNativePool(nativePool{pool}), idemsql.WithoutPreparedStatements()}
+	if readsContext(pool.Config()) {
+		own = append(own, idemsql.WithoutBatches())
+	}
 	db := stdlib.OpenDBFromPool(pool)
 	store, err := construct(ctx, db, append(own, opts...)...)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return &Store{Store: store, db: db}, nil
+}
+
+// readsContext reports whether the pool has a hook that may prepare a connection for the context of a call, for example
+// with the schema of a tenant. It uses reflection because older versions of pgx lack PrepareConn.
+func readsContext(config *pgxpool.Config) bool {
+	for _, name := range []string{"BeforeAcquire", "PrepareConn"} {
+		if hook := reflect.ValueOf(config).Elem().FieldByName(name); hook.IsValid() && !hook.IsNil() {
+			return true
+		}
+	}
+	return false
 }
 
 // Unwrap returns the underlying store; see [driver.As].

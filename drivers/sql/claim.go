@@ -46,9 +46,20 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 		return res, nil
 	}
 	var res driver.ClaimResult
-	err := s.writing(ctx, newPatience(), func() (err error) {
-		res, err = in.claim(ctx, p, a, seen)
-		return err
+	r := &request{id: stClaim, key: p.Key, args: a, existing: seen}
+	claims := s.claims
+	if seen != nil {
+		claims = nil // a batch takes over no key
+	}
+	err := s.share(ctx, claims, r, func() error {
+		if r.at != 0 {
+			res = s.granted(p, r.at, nil, verdict{fresh: true})
+			return nil
+		}
+		return s.writing(ctx, newPatience(), func() (err error) {
+			res, err = in.claim(ctx, p, a, r.existing)
+			return err
+		})
 	})
 	return res, err
 }

@@ -123,8 +123,7 @@ var mariadb = func() dialect {
 	d.templates[stPurge] = `SET STATEMENT sql_safe_updates = 0 FOR` + d.templates[stPurge] // MariaDB ignores the hint
 	d.templates[stClaim] = `
 INSERT INTO {table} (` + mysqlColumns + `)
-VALUES (:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {started}, {started}, 1, 0,
-	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + purgeAt(`{started} + :lease`) + `, :outcome)
+VALUES ` + mariadbValues + `
 ON DUPLICATE KEY UPDATE fence = {table}.fence
 RETURNING IF(claimed_at = {started} AND token = :token, claimed_at, 0), {record}`
 	return d
@@ -147,3 +146,6 @@ SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n)
 	:fingerprint, :owner, n, n + :lease, :retention, :tombstone, ` + purgeAt(`n + :lease`) + `, :outcome
 FROM (SELECT {now} AS n) AS c
 `
+
+var mariadbValues = `(:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {started}, {started}, 1, 0,
+	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + purgeAt(`{started} + :lease`) + `, :outcome)`

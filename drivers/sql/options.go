@@ -23,6 +23,7 @@ type config struct {
 	table      string
 	readFirst  bool
 	sweep      int
+	unbatched  bool
 	unprepared bool
 	risks      map[Risk]bool
 	txOptions  *sql.TxOptions
@@ -98,6 +99,15 @@ func WithSweep(n int) Option {
 func WithoutPreparedStatements() Option {
 	return optionFunc(func(c *config) error {
 		c.unprepared = true
+		return nil
+	})
+}
+
+// WithoutBatches sends the statements of each call with that call's context. By default, concurrent calls share
+// statements, whose context has no values. Use it if hooks of your pool choose a schema or a role by the context.
+func WithoutBatches() Option {
+	return optionFunc(func(c *config) error {
+		c.unbatched = true
 		return nil
 	})
 }

@@ -12,9 +12,38 @@ import (
 // Complete implements [driver.Driver]. It stores an outcome with one statement, and that of a step with two. If the
 // key is not claimed with the token, another statement reads the record to find out why.
 func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
-	return change(ctx, s, "complete", p, newPatience(), func() (driver.CompleteResult, error) {
-		return session{Store: s}.complete(ctx, &p)
+	var res driver.CompleteResult
+	if err := p.Validate(); err != nil {
+		return res, err
+	}
+	if err := s.refuseNested(ctx); err != nil {
+		return res, err
+	}
+
+	r := &request{id: stComplete, key: p.Key, args: s.completeArgs(&p)}
+	completions := s.completions
+	if p.To != driver.StateCompleted || p.Step != nil {
+		completions = nil // these need several statements
+	}
+	err := s.share(ctx, completions, r, func() error {
+		if r.at != 0 {
+			res = s.completed(&p, r.at)
+			return nil
+		}
+		return s.writing(ctx, newPatience(), func() (err error) {
+			res, err = session{Store: s}.complete(ctx, &p)
+			return err
+		})
 	})
+	if err != nil {
+		return driver.CompleteResult{}, s.failed("complete", err)
+	}
+	return res, nil
+}
+
+// completed returns the answer to a completion that was written at the time now.
+func (s *Store) completed(p *driver.CompleteParams, now int64) driver.CompleteResult {
+	return driver.CompleteResult{CompletedAt: clock(now), LifeLeft: driver.RoundUp(p.Retention, s.dialect.unit)}
 }
 
 // change validates the parameters and runs f, which changes a record outside of any other transaction.
@@ -45,7 +74,7 @@ func (s session) complete(ctx context.Context, p *driver.CompleteParams) (driver
 		return driver.CompleteResult{}, err
 	}
 	if done {
-		return driver.CompleteResult{CompletedAt: clock(now), LifeLeft: driver.RoundUp(p.Retention, s.dialect.unit)}, nil
+		return s.completed(p, now), nil
 	}
 	r, err := s.readOwn(ctx, keyArgs(p.Key), p.Token)
 	switch {

@@ -38,6 +38,8 @@ type Store struct {
 	runs       runs
 	sweeping   atomic.Bool   // a sweep runs in the background
 	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
+
+	claims, completions *batcher // nil: each is sent alone
 }
 
 // pool is a connection pool and its prepared statements.
@@ -112,6 +114,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
 	s.detectFirstFormat(ctx)
+	s.startBatches(lanes)
 	return s, nil
 }
 

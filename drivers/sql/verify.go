@@ -109,6 +109,10 @@ func (v *verification) onConn(ctx context.Context) error {
 	if v.dialect.singleWriter { // a write would wait for running transactions
 		return v.sqliteConn(ctx)
 	}
+	if v.stats().MaxOpenConnections == 0 {
+		v.warnf("The pool has no limit, so a burst of calls can use up the connections of the server. " +
+			"Call SetMaxOpenConns and SetMaxIdleConns with the same number, such as 20.")
+	}
 	return v.tryWrites(ctx)
 }
 

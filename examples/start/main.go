@@ -22,6 +22,8 @@ func main() {
 	ctx := context.Background()
 	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
 	check(err)
+	db.SetMaxOpenConns(20)
+	db.SetMaxIdleConns(20)
 	_, err = db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS payments (id SERIAL PRIMARY KEY, cents INTEGER NOT NULL)")
 	check(err)
 

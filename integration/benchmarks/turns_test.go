@@ -25,18 +25,22 @@ func compareTurns(b *testing.B, callers int, ours, theirs func(context.Context) 
 	b.Helper()
 	ctx, cancel := context.WithCancel(b.Context()) // a context that can be cancelled, as in a request
 	defer cancel()
+	var latencies []time.Duration // of the latest turn
 	run := func(f func(context.Context) error, n int) time.Duration {
+		latencies = make([]time.Duration, n)
 		began := time.Now()
 		var left atomic.Int64
 		left.Store(int64(n))
 		var all sync.WaitGroup
 		for range callers {
 			all.Go(func() {
-				for left.Add(-1) >= 0 {
+				for i := left.Add(-1); i >= 0; i = left.Add(-1) {
+					called := time.Now()
 					if err := f(ctx); err != nil {
 						b.Error(err)
 						return
 					}
+					latencies[i] = time.Since(called)
 				}
 			})
 		}
@@ -48,10 +52,13 @@ func compareTurns(b *testing.B, callers int, ours, theirs func(context.Context) 
 	run(theirs, n)
 	n = max(n, int(float64(n)*turnTime.Seconds()/run(ours, n).Seconds()))
 	ratios, rates := make([]float64, turns), make([]float64, turns)
+	var ourLatencies, theirLatencies []time.Duration
 	for b.Loop() {
 		for i := range turns {
 			took := run(ours, n)
+			ourLatencies = append(ourLatencies, latencies...)
 			ratios[i] = run(theirs, n).Seconds() / took.Seconds()
+			theirLatencies = append(theirLatencies, latencies...)
 			rates[i] = float64(n) / took.Seconds()
 		}
 	}
@@ -62,6 +69,14 @@ func compareTurns(b *testing.B, callers int, ours, theirs func(context.Context) 
 	b.ReportMetric(ratios[turns/10], "ratio-p10")
 	b.ReportMetric(ratios[turns-1-turns/10], "ratio-p90")
 	b.ReportMetric(rates[turns/2], "calls/s")
+	b.ReportMetric(p99(ourLatencies), "p99-ms")
+	b.ReportMetric(p99(theirLatencies), "their-p99-ms")
+}
+
+// p99 returns the 99th percentile in milliseconds.
+func p99(all []time.Duration) float64 {
+	slices.Sort(all)
+	return all[len(all)*99/100].Seconds() * 1000
 }
 
 // delayed returns an address (or data source name) that leads to the same server, through a

@@ -40,10 +40,13 @@ func pipeline(ctx context.Context, client redis.UniversalClient, commands []idem
 		sent[i] = newCommand(ctx, c)
 		_ = pipe.Process(ctx, sent[i]) // nothing is sent before Exec
 	}
-	_, _ = pipe.Exec(ctx) // each command has its own error
+	_, err := pipe.Exec(ctx)
 	replies := make([]idemredis.Reply, len(sent))
 	for i, command := range sent {
 		replies[i] = replyOf(command)
+		if replies[i].Value == nil && replies[i].Err == nil {
+			replies[i].Err = err // the server has refused the connection, for example its password
+		}
 	}
 	return replies
 }

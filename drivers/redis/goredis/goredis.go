@@ -29,7 +29,7 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 	switch c := client.(type) {
 	case *redis.Client:
 		if c != nil {
-			return idemredis.NewWithClient(single{c}, opts...)
+			return idemredis.NewWithClient(newPipelined(c), opts...)
 		}
 	case *redis.ClusterClient:
 		if c != nil {

@@ -1,0 +1,66 @@
+package idemgoredis
+
+import (
+	"context"
+
+	"github.com/redis/go-redis/v9"
+
+	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/batch"
+)
+
+const (
+	lanes      = 2
+	maxBatched = 16 << 10 // the largest command that shares a pipeline, in bytes
+)
+
+// pipelined is a client of one server that sends the commands of concurrent calls in one pipeline. A cluster has no
+// such client, because a pipeline would wait for its slowest node.
+type pipelined struct {
+	single
+
+	batcher *batch.Batcher[*request]
+}
+
+type request struct {
+	command idemredis.Command
+	replies []idemredis.Reply // nil: the command was not sent
+}
+
+func newPipelined(client *redis.Client) pipelined {
+	send := func(ctx context.Context, take func() []*request) {
+		requests := take()
+		commands := make([]idemredis.Command, len(requests))
+		for i, r := range requests {
+			commands[i] = r.command
+		}
+		for i, reply := range pipeline(ctx, client, commands) {
+			requests[i].replies = []idemredis.Reply{reply}
+		}
+	}
+	return pipelined{single{client}, batch.New(lanes, send)}
+}
+
+func (p pipelined) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+	if len(commands) != 1 || commands[0].Key() == 0 || size(commands[0]) > maxBatched {
+		return p.single.Do(ctx, commands...)
+	}
+
+	r := &request{command: commands[0]}
+	err := p.batcher.Do(ctx, r, func() {
+		if r.replies == nil {
+			r.replies = p.single.Do(ctx, commands...)
+		}
+	})
+	if err != nil {
+		return []idemredis.Reply{{Err: err}}
+	}
+	return r.replies
+}
+
+func size(command idemredis.Command) (bytes int) {
+	for _, word := range command {
+		bytes += len(word)
+	}
+	return bytes
+}

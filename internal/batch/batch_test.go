@@ -1,0 +1,67 @@
+package batch_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+func TestASingleCallerIsNeverBatched(t *testing.T) {
+	t.Parallel()
+	b := batch.New(1, func(_ context.Context, take func() []int) { t.Errorf("got the batch %v, want none", take()) })
+	for i := range 3 {
+		testenv.Must(t, b.Do(t.Context(), i, func() {}))
+	}
+}
+
+func TestRequestsPassAStalledLaneWithoutThoseThatGaveUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var got []int
+		b := batch.New(1, func(_ context.Context, take func() []int) { got = take() })
+		go func() { _ = b.Do(t.Context(), 0, func() { <-t.Context().Done() }) }()
+		synctest.Wait()
+		go func() { _ = b.Do(t.Context(), 1, func() {}) }()
+		synctest.Wait()
+
+		began := time.Now()
+		short, cancel := context.WithTimeout(t.Context(), batch.Stall/2)
+		defer cancel()
+		testenv.Must(t, b.Do(short, 2, func() {}))
+		testenv.Must(t, b.Do(t.Context(), 3, func() {}))
+		if want := []int{1, 3}; !slices.Equal(got, want) || time.Since(began) != batch.Stall {
+			t.Errorf("got %v after %v, want %v after %v", got, time.Since(began), want, batch.Stall)
+		}
+	})
+}
+
+func TestABatchIsCancelledOnlyWithItsLastCaller(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		ended := make(chan time.Duration)
+		b := batch.New(0, func(ctx context.Context, take func() []int) {
+			take()
+			<-ctx.Done()
+			ended <- time.Since(began)
+		})
+		for i := range batch.Size {
+			go func() {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i+1)*time.Second)
+				defer cancel()
+				if err := b.Do(ctx, i, func() {}); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("got %v, want DeadlineExceeded", err)
+				}
+			}()
+		}
+		if got, want := <-ended, batch.Size*time.Second; got != want {
+			t.Errorf("the batch ended after %v, want %v", got, want)
+		}
+	})
+}
