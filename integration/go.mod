@@ -138,6 +138,7 @@ require (
 	github.com/google/go-tpm v0.9.8 // indirect
 	github.com/google/uuid v1.6.0 // indirect
 	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225082100-6be0da43177a
+	github.com/idem-go/idem/drivers/redis/goredis v0.0.0-20261225082059-76fbb08787f2
 	github.com/idem-go/idem/transports/idemecho4 v0.0.0-20261225082100-6be0da43177a
 	github.com/idem-go/idem/transports/idemecho5 v0.0.0-20261225082100-6be0da43177a
 	github.com/idem-go/idem/transports/idemfiber2 v0.0.0-20261225082100-6be0da43177a

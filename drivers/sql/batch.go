@@ -18,46 +18,48 @@ import (
 // because claims and completions recognise their token.
 
 const (
-	lanes      = 2       // for claims, and as many for completions
+	lanes      = 2 // for claims, and as many for completions
+	fewCallers = 32
 	maxBatched = 4 << 10 // the largest outcome or input in a batch, in bytes
 )
 
-// request is a claim or a completion that may join a batch.
+// request is a statement that may join a batch.
 type request struct {
-	id   statementID // stClaim or stComplete
+	id   statementID // stClaim, stComplete or stRead
 	key  driver.Key
 	args *args
 
 	at       int64   // the time of the committed write; 0: none
 	existing *record // what a claim has found
+	ran      bool    // the shared statement succeeded
 	unsure   bool    // the batch failed, but may have been committed
 }
 
 type batcher = batch.Batcher[*request]
 
 // startBatches sets the batchers that the database supports.
-func (s *Store) startBatches(lanes int) {
+func (s *Store) startBatches(limits batch.Limits) {
 	if s.config.unbatched || s.catchUp != nil {
 		return
 	}
 	switch s.dialect {
 	case &sqlite:
-		s.claims = batch.New(min(lanes, 1), s.commitTogether)
+		s.claims = batch.New(batch.Limits{Lanes: min(limits.Lanes, 1)}, s.commitTogether)
 		s.completions = s.claims
 	case &postgres:
-		s.claims = batch.New(lanes, s.onConn(s.withArrays(postgresClaims)))
-		s.completions = batch.New(lanes, s.onConn(s.withArrays(postgresCompletions)))
+		s.claims = batch.New(limits, s.onConn(s.withArrays(postgresClaims)))
+		s.completions = batch.New(limits, s.onConn(s.withArrays(postgresCompletions)))
 	case &mariadb:
-		s.claims = batch.New(lanes, s.onConn(s.withList(mariadbClaims)))
+		s.claims = batch.New(limits, s.onConn(s.withList(mariadbClaims)))
 	case &mysql:
-		s.claims = batch.New(lanes, s.onConn(s.withList(mysqlReads)))
+		s.lookUps = batch.New(limits, s.onConn(s.withList(mysqlReads)))
 	}
 }
 
 // share offers r to b, which may be nil, and then calls finish to do what no batch has done.
 func (s *Store) share(ctx context.Context, b *batcher, r *request, finish func() error) error {
 	outcome, _ := r.args[pOutcome].([]byte)
-	if b == nil || len(outcome) > maxBatched || transactionIn(ctx, openKey{}) != nil {
+	if b == nil || len(outcome) > min(maxBatched, s.maxOutcome) || transactionIn(ctx, openKey{}) != nil {
 		return finish()
 	}
 
@@ -92,6 +94,10 @@ func (s *Store) onConn(run sharedStatement) batch.Send[*request] {
 
 		if err := run(ctx, conn, requests); err != nil {
 			discardAnswers(requests, !s.is(err, failure.Refused))
+			return
+		}
+		for _, r := range requests {
+			r.ran = true
 		}
 	}
 }

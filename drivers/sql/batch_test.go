@@ -109,7 +109,7 @@ func TestABatchTakesOneStatement(t *testing.T) {
 	for name, s := range servers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, proxy := s.through(t, s.open(t))
+			b, proxy := s.through(t, s.open(t), idemsql.WithReadFirst())
 			idemsql.OnlyFullBatches(b.Store)
 			claims := members("k")
 			shared := []bool{s.backend != testenv.MySQL, !s.family(), true}
@@ -128,7 +128,7 @@ func TestABatchGrantsAKeyOnce(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		b := s.open(t)
+		b := s.open(t, idemsql.WithReadFirst())
 		idemsql.OnlyFullBatches(b.Store)
 		var granted atomic.Int64
 		atOnce(members("k"), func(driver.ClaimParams) {
@@ -146,7 +146,7 @@ func TestALockedMemberDoesNotStallItsBatch(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		b := s.open(t)
+		b := s.open(t, idemsql.WithReadFirst())
 		idemsql.OnlyFullBatches(b.Store)
 		claims := members("k")
 		locked := claims[batch.Size-1]
@@ -175,7 +175,7 @@ func TestMembersGetTheirAnswersIfTheReplyToABatchIsLost(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		b, proxy := s.through(t, s.open(t))
+		b, proxy := s.through(t, s.open(t), idemsql.WithReadFirst())
 		idemsql.OnlyFullBatches(b.Store)
 		for reply := range 2 { // the first is that to the preparation
 			claims := members(fmt.Sprint("cut", reply))

@@ -38,7 +38,7 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 	if s.dialect.singleWriter || s.config.readFirst && !s.dialect.answers {
 		var res driver.ClaimResult
 		var err error
-		if seen, res, err = in.lookUp(ctx, p, a); err != nil || res.Decision != 0 {
+		if seen, res, err = s.lookUpShared(ctx, p, a); err != nil || res.Decision != 0 {
 			return res, err
 		}
 	}
@@ -62,6 +62,23 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 		})
 	})
 	return res, err
+}
+
+// lookUpShared is [session.lookUp] outside a transaction, in a batch if there is one.
+func (s *Store) lookUpShared(ctx context.Context, p *driver.ClaimParams, a *args) (seen *record, res driver.ClaimResult, err error) {
+	r := &request{id: stRead, key: p.Key, args: a}
+	err = s.share(ctx, s.lookUps, r, func() (err error) {
+		switch {
+		case !r.ran:
+			seen, res, err = session{Store: s}.lookUp(ctx, p, a)
+		case r.existing != nil:
+			var v verdict
+			v, err = judge(r.existing, p)
+			seen, res = r.existing, v.answer
+		}
+		return err
+	})
+	return seen, res, err
 }
 
 // lookUp reads the record of the key. If the record alone determines the result of the claim, lookUp returns that

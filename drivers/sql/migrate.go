@@ -18,7 +18,7 @@ import (
 //go:embed schema
 var schema embed.FS
 
-// Step is a change of the schema. A step never changes after its release.
+// Step is a change of the schema. Its columns and indexes never change after its release.
 type Step struct {
 	Version int
 	Name    string

@@ -24,7 +24,8 @@ var (
 		after:   ` ON DUPLICATE KEY UPDATE fence = {table}.fence RETURNING scope, id, {record}`,
 	}
 
-	// mysqlReads only finds records. An INSERT of MySQL cannot refuse to wait, so one locked row would stall all members.
+	// mysqlReads is for [WithReadFirst]. Claims are sent alone on MySQL: its INSERT cannot refuse to wait, so
+	// one locked row would stall all members.
 	mysqlReads = listTemplate{
 		before:  `SELECT scope, id, {record} FROM {table} WHERE @@transaction_isolation <> 'READ-UNCOMMITTED' AND (`,
 		member:  `scope = :scope AND id = :id`,

@@ -16,6 +16,8 @@ const postgresMembers = ` WHERE (SELECT set_config('lock_timeout', '50ms', true)
 
 // postgresClaims and postgresCompletions are stClaim and stComplete with an array for each parameter. A row begins with
 // the place of its member, counted from 1.
+//
+//nolint:unqueryvet // the columns are named where the arrays are unnested
 var (
 	postgresClaims = `
 WITH b AS MATERIALIZED (

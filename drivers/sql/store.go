@@ -11,6 +11,7 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/failure"
 )
 
@@ -39,7 +40,7 @@ type Store struct {
 	sweeping   atomic.Bool   // a sweep runs in the background
 	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 
-	claims, completions *batcher // nil: each is sent alone
+	claims, completions, lookUps *batcher // nil: each is sent alone
 }
 
 // pool is a connection pool and its prepared statements.
@@ -114,7 +115,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
 	s.detectFirstFormat(ctx)
-	s.startBatches(lanes)
+	s.startBatches(batch.Limits{Lanes: lanes, Few: fewCallers})
 	return s, nil
 }
 

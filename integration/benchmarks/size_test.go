@@ -1,27 +1,51 @@
 package benchmarks_test
 
 import (
+	"context"
 	"crypto/rand"
+	"fmt"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
 // BenchmarkRecordSize reports by how much a first call grows the table and its indexes on
-// PostgreSQL. The keys are random, as those of clients are.
+// PostgreSQL, for several fill factors. The keys are random, as those of clients are.
 func BenchmarkRecordSize(b *testing.B) {
+	for _, fill := range []int{70, 100} {
+		b.Run(fmt.Sprint(fill, "/quick"), func(b *testing.B) { recordSize(b, fill, 1, 0) })
+		b.Run(fmt.Sprint(fill, "/slow"), func(b *testing.B) { recordSize(b, fill, 200, 50*time.Millisecond) })
+	}
+}
+
+func recordSize(b *testing.B, fill, callers int, work time.Duration) {
+	b.Helper()
+	const records = 6000
 	db := openServer(b, "pgx", testenv.Backend(b, testenv.Postgres))
-	size := func() float64 {
-		var bytes float64
-		testenv.Must(b, db.GetContext(b.Context(), &bytes, "SELECT pg_total_relation_size($1::text)", db.table))
-		return bytes
+	db.MustExec(fmt.Sprintf("TRUNCATE %s; ALTER TABLE %[1]s SET (fillfactor = %d)", db.table, fill))
+	fn := func(ctx context.Context) (receipt, error) {
+		time.Sleep(work)
+		return charge(ctx)
 	}
 
-	before := size()
 	for b.Loop() {
-		_, err := idem.Execute(b.Context(), rand.Text(), charge, idem.On(db.lease))
-		testenv.Must(b, err)
+		var all sync.WaitGroup
+		for range callers {
+			all.Go(func() {
+				for range records / callers {
+					if _, err := idem.Execute(b.Context(), rand.Text(), fn, idem.On(db.lease)); err != nil {
+						b.Error(err)
+					}
+				}
+			})
+		}
+		all.Wait()
 	}
-	b.ReportMetric((size()-before)/float64(b.N), "bytes/record")
+
+	var bytes float64
+	testenv.Must(b, db.GetContext(b.Context(), &bytes, "SELECT pg_total_relation_size($1::text)", db.table))
+	b.ReportMetric(bytes/float64(b.N*records), "bytes/record")
 }

@@ -1,7 +1,7 @@
 // Package batch lets concurrent requests to a store share a round trip.
 //
-// A [Batcher] has a few lanes. While one is free, a request is sent at once by its own goroutine. Requests that find
-// no free lane wait, and leave together in the next one.
+// A [Batcher] has a few lanes. While one is free, or there are few callers, a request is sent at once by its own
+// goroutine. Other requests wait, and leave together in the next free lane.
 package batch
 
 import (
@@ -17,6 +17,9 @@ const (
 
 	// Stall is the time after which a lane is free again, although its request has not returned.
 	Stall = 50 * time.Millisecond
+
+	// crowdMemory bridges the moments in which the callers of a busy store have just been answered.
+	crowdMemory = 100 * time.Millisecond
 )
 
 // Send sends a batch, and writes the answers into its requests. It calls take once, as late as it can, to get the
@@ -25,11 +28,15 @@ type Send[T any] func(ctx context.Context, take func() []T)
 
 // Batcher forms batches. It may be used concurrently.
 type Batcher[T any] struct {
-	send Send[T]
+	send    Send[T]
+	few     int64
+	callers atomic.Int64
 
 	mu   sync.Mutex
-	free int       // lanes
+	free int       // lanes; below 0 if callers have not waited for one
 	next *group[T] // nil: no request waits for a lane
+
+	crowded time.Time // when there last were more than a few callers
 }
 
 // group is a batch. Its members do not change after it has left the Batcher.
@@ -46,9 +53,15 @@ type member[T any] struct {
 	decided atomic.Bool // set by take or by the caller that gives up, whichever is first
 }
 
-// New returns a Batcher with the given number of lanes.
-func New[T any](lanes int, send Send[T]) *Batcher[T] {
-	return &Batcher[T]{send: send, free: lanes}
+// Limits say when requests wait for a batch. With the zero value, they wait until they fill one.
+type Limits struct {
+	Lanes int
+	Few   int64 // so many concurrent callers do not wait: over a network, that would cost more than it saves
+}
+
+// New returns a Batcher.
+func New[T any](limits Limits, send Send[T]) *Batcher[T] {
+	return &Batcher[T]{send: send, free: limits.Lanes, few: limits.Few}
 }
 
 // Do calls finish after the request has been in a batch, or instead of that. If the request has no answer, finish is to
@@ -59,9 +72,11 @@ func New[T any](lanes int, send Send[T]) *Batcher[T] {
 func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
 	if ctx.Err() != nil {
 		finish()
-		return nil //nolint:nilerr // nothing was sent, and finish reports the error
+		return nil // nothing was sent, and finish reports the error
 	}
 
+	b.callers.Add(1)
+	defer b.callers.Add(-1)
 	g, m := b.join(request)
 	if g == nil {
 		b.inLane(finish)
@@ -85,7 +100,10 @@ func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
 func (b *Batcher[T]) join(request T) (*group[T], *member[T]) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.free > 0 {
+	if b.callers.Load() > b.few {
+		b.crowded = time.Now()
+	}
+	if b.free > 0 || b.next == nil && time.Since(b.crowded) > crowdMemory {
 		b.free--
 		return nil, nil
 	}
@@ -130,7 +148,7 @@ func (b *Batcher[T]) inLane(f func()) {
 func (b *Batcher[T]) passLane() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.next == nil {
+	if b.next == nil || b.free < 0 {
 		b.free++
 		return
 	}

@@ -14,7 +14,7 @@ import (
 
 func TestASingleCallerIsNeverBatched(t *testing.T) {
 	t.Parallel()
-	b := batch.New(1, func(_ context.Context, take func() []int) { t.Errorf("got the batch %v, want none", take()) })
+	b := batch.New(batch.Limits{Lanes: 1}, func(_ context.Context, take func() []int) { t.Errorf("got the batch %v, want none", take()) })
 	for i := range 3 {
 		testenv.Must(t, b.Do(t.Context(), i, func() {}))
 	}
@@ -24,7 +24,7 @@ func TestRequestsPassAStalledLaneWithoutThoseThatGaveUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var got []int
-		b := batch.New(1, func(_ context.Context, take func() []int) { got = take() })
+		b := batch.New(batch.Limits{Lanes: 1}, func(_ context.Context, take func() []int) { got = take() })
 		go func() { _ = b.Do(t.Context(), 0, func() { <-t.Context().Done() }) }()
 		synctest.Wait()
 		go func() { _ = b.Do(t.Context(), 1, func() {}) }()
@@ -46,7 +46,7 @@ func TestABatchIsCancelledOnlyWithItsLastCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		ended := make(chan time.Duration)
-		b := batch.New(0, func(ctx context.Context, take func() []int) {
+		b := batch.New(batch.Limits{}, func(ctx context.Context, take func() []int) {
 			take()
 			<-ctx.Done()
 			ended <- time.Since(began)
@@ -62,6 +62,22 @@ func TestABatchIsCancelledOnlyWithItsLastCaller(t *testing.T) {
 		}
 		if got, want := <-ended, batch.Size*time.Second; got != want {
 			t.Errorf("the batch ended after %v, want %v", got, want)
+		}
+	})
+}
+
+func TestFewCallersDoNotWaitForALane(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var got []int
+		b := batch.New(batch.Limits{Lanes: 1, Few: 3}, func(_ context.Context, take func() []int) { got = take() })
+		for i := range 3 {
+			go func() { _ = b.Do(t.Context(), i, func() { <-t.Context().Done() }) }()
+		}
+		synctest.Wait()
+		testenv.Must(t, b.Do(t.Context(), 3, func() {}))
+		if want := []int{3}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
 		}
 	})
 }

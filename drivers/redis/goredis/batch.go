@@ -11,6 +11,7 @@ import (
 
 const (
 	lanes      = 2
+	fewCallers = 32
 	maxBatched = 16 << 10 // the largest command that shares a pipeline, in bytes
 )
 
@@ -38,7 +39,7 @@ func newPipelined(client *redis.Client) pipelined {
 			requests[i].replies = []idemredis.Reply{reply}
 		}
 	}
-	return pipelined{single{client}, batch.New(lanes, send)}
+	return pipelined{single{client}, batch.New(batch.Limits{Lanes: lanes, Few: fewCallers}, send)}
 }
 
 func (p pipelined) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {

@@ -1,6 +1,5 @@
 CREATE TABLE IF NOT EXISTS {table}_version (version INTEGER NOT NULL PRIMARY KEY);
 
--- Each row is written twice. With free space in its page, the second version needs no new entry in an index.
 CREATE TABLE {table} (
     scope       bytea    NOT NULL,
     id          bytea    NOT NULL,
@@ -23,7 +22,7 @@ CREATE TABLE {table} (
     owner       bytea,             -- describes who has claimed the key last
     outcome     bytea,             -- the outcome; before that, the input of a function that can be resumed
     PRIMARY KEY (scope, id)
-) WITH (fillfactor = 70);
+);
 
 CREATE INDEX {table}_purge ON {table} (purge_at) WHERE purge_at IS NOT NULL;
 
