@@ -28,7 +28,8 @@ func (s *Store) prepare(ctx context.Context, p *pool, id statementID) (*sql.Stmt
 		return nil, err
 	}
 	if !p.prepared[id].CompareAndSwap(nil, st) {
-		_ = st.Close() // another call was faster
+		// Another call was faster. Close waits for whatever its connection runs by now, which may wait for a lock.
+		go func() { _ = st.Close() }()
 		return p.prepared[id].Load(), nil
 	}
 	return st, nil
