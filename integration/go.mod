@@ -20,7 +20,7 @@ require (
 	github.com/gomodule/redigo v1.9.3
 	github.com/govalues/money v0.2.4
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20261225082059-76fbb08787f2
+	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225082100-6be0da43177a
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225082100-6be0da43177a
 	github.com/idem-go/idem/transports/idemasynq v0.0.0-20261225082100-6be0da43177a
@@ -137,8 +137,8 @@ require (
 	github.com/gofiber/utils/v2 v2.0.2 // indirect
 	github.com/google/go-tpm v0.9.8 // indirect
 	github.com/google/uuid v1.6.0 // indirect
-	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225082100-6be0da43177a
-	github.com/idem-go/idem/drivers/redis/goredis v0.0.0-20261225082059-76fbb08787f2
+	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225082901-86be7e097d49
+	github.com/idem-go/idem/drivers/redis/goredis v0.0.0-20261225082901-86be7e097d49
 	github.com/idem-go/idem/transports/idemecho4 v0.0.0-20261225082100-6be0da43177a
 	github.com/idem-go/idem/transports/idemecho5 v0.0.0-20261225082100-6be0da43177a
 	github.com/idem-go/idem/transports/idemfiber2 v0.0.0-20261225082100-6be0da43177a

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/metrics
 go 1.26.7
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225082059-76fbb08787f2
+	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
 	github.com/idem-go/idem/idemotel v0.0.0-20261225082100-6be0da43177a
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0

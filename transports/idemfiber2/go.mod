@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v2 v2.52.0
-	github.com/idem-go/idem v0.0.0-20261225082059-76fbb08787f2
+	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
 )
 
 require (

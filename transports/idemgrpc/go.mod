@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemgrpc
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225082059-76fbb08787f2
+	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
 	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261225082100-6be0da43177a
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20240318140521-94a12d6c2237
 	google.golang.org/grpc v1.64.0
