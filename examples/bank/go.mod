@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	github.com/gin-gonic/gin v1.12.0
 	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
-	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225082901-86be7e097d49
-	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225082100-6be0da43177a
+	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225083046-6feda8439eb8
+	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225083046-6feda8439eb8
 	github.com/jackc/pgx/v5 v5.12.0
 )
 
