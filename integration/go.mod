@@ -24,8 +24,8 @@ require (
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225083046-6feda8439eb8
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225083046-6feda8439eb8
 	github.com/idem-go/idem/transports/idemasynq v0.0.0-20261225083046-6feda8439eb8
-	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225083046-6feda8439eb8
-	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225083046-6feda8439eb8
+	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225083049-71030d17ad2f
+	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225083049-71030d17ad2f
 	github.com/idem-go/idem/transports/idemkafka v0.0.0-20261225083046-6feda8439eb8
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225083046-6feda8439eb8
 	github.com/idem-go/idem/transports/idemnats v0.0.0-20261225083046-6feda8439eb8
