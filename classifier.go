@@ -81,8 +81,8 @@ func (c *call) IsDomain(ctx context.Context, err error) bool {
 	if failure.Ended(ctx) { // the error may be the interruption in other words
 		return false
 	}
-	if run, ok := FromContext(ctx); ok && c.storesFailures() {
-		run.call().reportUnclassified(ctx, err)
+	if attempt, ok := FromContext(ctx); ok && c.storesFailures() && !attempt.run.StoresNothing() {
+		attempt.call().reportUnclassified(ctx, err)
 	}
 	return true
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -133,4 +134,27 @@ func TestWithRefusesACodecThatCannotStoreANamedError(t *testing.T) {
 	op, _ := reporting(t, 0, idem.Replayable[invalidFieldsError]("invalid"))
 	_, err := op.With(idem.WithCodec(codec.Raw()))
 	wantError(t, err, idem.ErrConfig)
+}
+
+func TestFailureThatIsNotStoredDoesNotUseUpTheWarning(t *testing.T) {
+	t.Parallel()
+	var reported []string
+	var key string
+	op := stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce,
+		idem.WithObserver(idem.Observer{Notice: func(context.Context, idem.Notice) { reported = append(reported, key) }}))
+
+	for _, key = range []string{"no effect", "not recorded", "stored"} {
+		_ = idem.Do(t.Context(), key, func(ctx context.Context) error {
+			switch run, _ := idem.FromContext(ctx); key {
+			case "no effect":
+				testenv.Must(t, run.NoEffect())
+			case "not recorded":
+				testenv.Must(t, run.DoNotRecord())
+			}
+			return errors.New("declined")
+		}, idem.On(op))
+	}
+	if want := []string{"stored"}; !slices.Equal(reported, want) {
+		t.Errorf("got notices for %q, want %q", reported, want)
+	}
 }

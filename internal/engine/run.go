@@ -221,6 +221,13 @@ func (r *Run) DoNotRecord() error { return r.set(func() { r.notes.unrecorded = t
 // released, even under AtMostOnce. NoEffect returns an error if the function has returned.
 func (r *Run) NoEffect() error { return r.set(func() { r.notes.noEffect = true }) }
 
+// StoresNothing reports whether the function has called NoEffect or DoNotRecord.
+func (r *Run) StoresNothing() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.notes.noEffect || r.notes.unrecorded
+}
+
 // Retain sets how long the outcome of the run is kept. It returns an error if the function has
 // returned.
 func (r *Run) Retain(d time.Duration) error { return r.set(func() { r.notes.retention = d }) }
