@@ -28,12 +28,13 @@ type Process struct {
 	seen         map[string]int // how often each request and effect has begun
 	suspended    bool
 	dead         bool
-	unheard      bool         // its client does not get the answer
-	requests     int          // on their way to the store
-	transactions int          // open ones
-	lost         []driver.Key // whose leases have expired
-	refusals     int          // claims that found their key in progress
-	uncertain    bool         // the last claim found an unknown outcome
+	unheard      bool           // its client does not get the answer
+	requests     int            // on their way to the store
+	transactions int            // open ones
+	lost         []driver.Key   // whose leases have expired
+	tokens       []driver.Token // of its transactions
+	refusals     int            // claims that found their key in progress
+	uncertain    bool           // the last claim found an unknown outcome
 }
 
 // Store returns the store as this process reaches it. Create all operations on it.

@@ -3,6 +3,7 @@ package idemtest
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -28,6 +29,10 @@ func transactionOf(ctx context.Context) *transaction {
 
 func (s *store) Transact(ctx context.Context, params driver.TransactParams, fn driver.TransactFunc) (none driver.TransactResult, _ error) {
 	p := s.process
+	if p.asksAgainForNobody(params.Claim.Token) {
+		return none, driver.ErrUnknown
+	}
+
 	tx := &transaction{outer: transactionOf(ctx), joined: ctx.Value(driver.TransactionKey{}) != nil}
 	if tx.outer != nil {
 		tx.joined = tx.outer.joined
@@ -56,6 +61,17 @@ func (s *store) Transact(ctx context.Context, params driver.TransactParams, fn d
 		return none, err
 	}
 	return res, err
+}
+
+// asksAgainForNobody reports whether the engine asks how a transaction has ended, although the caller has left. It does
+// that only if the store was slow, so answering would make the timeline depend on the machine.
+func (p *Process) asksAgainForNobody(token driver.Token) bool {
+	p.world.mu.Lock()
+	defer p.world.mu.Unlock()
+
+	again := slices.Contains(p.tokens, token)
+	p.tokens = append(p.tokens, token)
+	return again && p.unheard
 }
 
 func (l *leases) Transact(ctx context.Context, params driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
