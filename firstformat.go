@@ -1,7 +1,6 @@
 package idem
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -75,10 +74,6 @@ func (c *call) followFirstFormat(ctx context.Context, present driver.Key, r *req
 	}
 
 	if _, nameless := r.firstFormat.(namelessOption); nameless {
-		// A released record has no owner in any format, but the first format also dropped its fingerprint.
-		if record.State == driver.StateReleased && len(record.Fingerprint) > 0 && !bytes.Equal(record.Fingerprint, r.fingerprint) {
-			return present, nil
-		}
 		c.reportNameless(ctx, addressOf(c.key, opts).Scopes[0])
 	}
 

@@ -1,9 +1,11 @@
 package idem_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -71,5 +73,29 @@ func TestForgetDoesNotGuessThatAScopeIsTheNameOfAFunction(t *testing.T) {
 	testenv.Must(t, op.Forget(t.Context(), "k", idem.WithScope("ann"), idem.IfFence(res.Fence)))
 	if _, found, err := op.Inspect(t.Context(), "k"); found || err != nil {
 		t.Errorf("got a record: %v, %v, want none", found, err)
+	}
+}
+
+func TestStepOfAReleasedRecordOfTheFirstFormatIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	op := stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce, idem.WithFirstFormat(true))
+	charges := 0
+	chargeAndTimeOut := func(ctx context.Context, _ time.Time) (int, error) {
+		_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) {
+			charges++
+			return charges, nil
+		})
+		return 0, cmp.Or(err, context.DeadlineExceeded)
+	}
+	due := time.Date(2026, time.March, 1, 9, 30, 0, 0, time.FixedZone("", 3600))
+	_, _ = idem.Execute(t.Context(), "k", func(ctx context.Context) (int, error) { return chargeAndTimeOut(ctx, due) },
+		idem.On(op), withoutOwner, idem.WithFingerprint(due.Format(time.RFC3339))) // the first format kept the zone
+
+	pay, err := idem.Wrap(op, "pay", func(time.Time) (string, error) { return "k", nil }, chargeAndTimeOut, idem.WithInputFingerprint())
+	testenv.Must(t, err)
+	for input, want := range map[time.Time]error{due: context.DeadlineExceeded, due.Add(time.Hour): idem.ErrMismatch} {
+		if _, err := pay(t.Context(), input); !errors.Is(err, want) || charges != 1 {
+			t.Errorf("%v: got %v after %d charges, want %v after one", input, err, charges, want)
+		}
 	}
 }
