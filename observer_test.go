@@ -2,8 +2,10 @@ package idem_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -162,4 +164,29 @@ func TestObserverGetsTheRunTimeOfTheFunction(t *testing.T) {
 			}
 		}
 	})
+}
+
+// strictDate cannot decode its own zero value, like the dates of some libraries.
+type strictDate struct{ Year int }
+
+func (d *strictDate) MarshalText() ([]byte, error) {
+	return fmt.Appendf(nil, "%04d-00-00", d.Year), nil
+}
+
+func (*strictDate) UnmarshalText(text []byte) error {
+	return testenv.ErrorOf(time.Parse(time.DateOnly, string(text)))
+}
+
+func TestFieldThatCannotBeDecodedIsNamed(t *testing.T) {
+	t.Parallel()
+	type bill struct{ Terms struct{ Due strictDate } }
+	var reported string
+	op := stores.Operation(t, "bills", stores.Memory(t), idem.AtLeastOnce,
+		idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) { reported = n.Err.Error() }}))
+
+	_, err := idem.Execute(t.Context(), "k", func(context.Context) (bill, error) { return bill{}, nil }, idem.On(op))
+	testenv.Must(t, err)
+	if want := "bill.Terms.Due"; !strings.Contains(reported, want) {
+		t.Errorf("got the notice %q, want one that names %s", reported, want)
+	}
 }

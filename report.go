@@ -35,7 +35,7 @@ func (c *call) reportIgnored(ctx context.Context, ignored []string) {
 // reportLoss reports a part of the value that stored, its stored form, does not keep.
 func (c *call) reportLoss(key driver.Key, t *outcome.Type, value any, stored []byte) {
 	if path := c.op.format.Loss(key, t, value, stored); path != "" {
-		c.reportOnce(context.Background(), engine.NoticeIgnoredField, "the stored value does not keep "+path+", so a replay differs: "+
+		c.reportOnce(context.Background(), engine.NoticeIgnoredField, "the stored value does not keep "+path+", so a replay differs or fails: "+
 			"export the field, give its type methods that encode and decode all of it, or give the field the tags `json:\"-\" msgpack:\"-\"`")
 	}
 }

@@ -58,6 +58,8 @@ func outermost(err error, kindOf func(error) driver.FailureKind) driver.FailureK
 // wrapped returns the errors that err wraps directly.
 func wrapped(err error) []error {
 	switch err := err.(type) { //nolint:errorlint // this function unwraps one level
+	case interface{ WrappedErrors() []error }: // the Unwrap of hashicorp/go-multierror hides the errors
+		return err.WrappedErrors()
 	case interface{ Unwrap() error }:
 		return []error{err.Unwrap()}
 	case interface{ Unwrap() []error }:

@@ -16,6 +16,9 @@ func textKind(err error) Kind {
 	if strings.HasPrefix(text, "memcache: ") && strings.Contains(text, "SERVER_ERROR out of memory") {
 		return Full
 	}
+	if strings.Contains(text, " giving up after ") && strings.HasSuffix(text, " attempt(s)") { // retryablehttp, after 429 or 5xx
+		return Unavailable
+	}
 	for _, prefix := range transientPrefixes {
 		if strings.HasPrefix(text, prefix) {
 			return Unavailable
@@ -96,6 +99,10 @@ var transientPrefixes = []string{
 	"http2: client conn", "http2: server sent GOAWAY", "http2: Transport received",
 	"rate: Wait(n=1) would exceed context deadline",
 	"commands out of sync.",
+
+	// fasthttp
+	"the server closed connection before returning", "no free connections available to host", "dialing to the given TCP address timed out",
+	"fasthttp: the server closed connection", "fasthttp: no free connections", "fasthttp: dialing to the given tcp address timed out",
 
 	"rueidis client is closing", "valkey client is closing", "failed to fetch the cache because EXEC was aborted",
 	"redis: client is closed", "redis: connection pool ", "redis: transaction failed", "redis: timed out ",

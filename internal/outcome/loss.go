@@ -26,6 +26,7 @@ func (f *Format) Loss(key driver.Key, t *Type, v any, stored []byte) string {
 		payload, _ := t.Cut(plain)
 		decoded := reflect.New(original.Type())
 		if err := t.lossy.Decode(payload, decoded.Interface()); err != nil {
+			path = t.undecodable(original)
 			return err
 		}
 		path, lost = shape.Comparison{Tag: t.lossy.Name()}.Loss(original, decoded.Elem())
@@ -35,6 +36,25 @@ func (f *Format) Loss(key driver.Key, t *Type, v any, stored []byte) string {
 		return ""
 	}
 	return BaseType(original.Type()).String() + withoutLoops(path)
+}
+
+// undecodable returns the path of the innermost field of v that can be encoded but not decoded, or "".
+func (t *Type) undecodable(v reflect.Value) string {
+	v = reflect.Indirect(v)
+	if v.Kind() != reflect.Struct {
+		return ""
+	}
+	for i := range v.NumField() {
+		field := v.Field(i)
+		if !field.CanSet() {
+			continue
+		}
+		encoded, err := t.lossy.Append(nil, field.Addr().Interface())
+		if err == nil && t.lossy.Decode(encoded, reflect.New(field.Type()).Interface()) != nil {
+			return "." + v.Type().Field(i).Name + t.undecodable(field)
+		}
+	}
+	return ""
 }
 
 // withoutLoops shortens a path through a type that contains itself, so that a type has few paths.

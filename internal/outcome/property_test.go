@@ -2,6 +2,7 @@ package outcome_test
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"math"
 	"math/big"
@@ -35,6 +36,21 @@ func decode(c codec.Codec, typ reflect.Type, stored []byte) (reflect.Value, erro
 	return got.Elem(), c.Decode(payload, got.Interface())
 }
 
+// TestMain makes each run draw the same values. The flags of rapid select others.
+func TestMain(m *testing.M) {
+	_ = flag.Set("rapid.seed", "1")
+	_ = flag.Set("rapid.checks", "1000")
+	m.Run()
+}
+
+func TestMapWithTimesAsKeysIsStored(t *testing.T) {
+	t.Parallel()
+	byDay := map[time.Time]any{time.Unix(1e9, 0).In(time.FixedZone("IST", 19800)): "paid"}
+	if _, err := codec.JSON().Append(nil, &byDay); err != nil {
+		t.Errorf("got %v, want no error", err)
+	}
+}
+
 func TestResultIsDecodedUnchangedOrItsTypeIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, c := range []codec.Codec{codec.MessagePack(), codec.JSON()} {
@@ -63,9 +79,7 @@ func TestResultIsDecodedUnchangedOrItsTypeIsRefused(t *testing.T) {
 				t.Fatalf("%v: %+v came back as %+v: %v", typ, value, got, err)
 			}
 		}
-		for range 10 { // each has its own seed
-			rapid.Check(t, property)
-		}
+		rapid.Check(t, property)
 		t.Logf("%s: %d values, %d types refused", c.Name(), n, refused)
 		if refused*3 > n*2 {
 			t.Errorf("%s: %d of %d types were refused", c.Name(), refused, n)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -98,12 +99,38 @@ func (c Comparison) lossInElements(original, decoded reflect.Value) (string, boo
 }
 
 func (c Comparison) lossInMap(original, decoded reflect.Value) (string, bool) {
+	byText := sync.OnceValue(func() map[string]reflect.Value { return entriesByText(decoded) })
 	for entry := original.MapRange(); entry.Next(); {
-		if path, lost := c.Loss(entry.Value(), decoded.MapIndex(entry.Key())); lost {
+		found := decoded.MapIndex(entry.Key())
+		if !found.IsValid() { // equal keys may differ for ==, as times do
+			if text, ok := textOfKey(entry.Key()); ok {
+				found = byText()[text]
+			}
+		}
+		if path, lost := c.Loss(entry.Value(), found); lost {
 			return "[]" + path, true
 		}
 	}
 	return "", false
+}
+
+func entriesByText(m reflect.Value) map[string]reflect.Value {
+	entries := make(map[string]reflect.Value, m.Len())
+	for entry := m.MapRange(); entry.Next(); {
+		if text, ok := textOfKey(entry.Key()); ok {
+			entries[text] = entry.Value()
+		}
+	}
+	return entries
+}
+
+// textOfKey returns the instant and the offset of a key that is a time.
+func textOfKey(key reflect.Value) (string, bool) {
+	if !key.CanInterface() {
+		return "", false
+	}
+	t, ok := reflect.TypeAssert[time.Time](key)
+	return t.Format(time.RFC3339Nano), ok
 }
 
 func (c Comparison) lossInStruct(original, decoded reflect.Value) (string, bool) {
