@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	connectrpc.com/connect v1.21.1
 	github.com/golangci/misspell v0.8.0
-	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
+	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225083046-6feda8439eb8
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225083046-6feda8439eb8
 	github.com/idem-go/idem/idemotel v0.0.0-20261225083046-6feda8439eb8

@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
+require github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
 
 require google.golang.org/protobuf v1.33.0
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/zstd
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
+	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
 	github.com/klauspost/compress v1.16.0
 )
 

@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/pgx
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
+require github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
 
 require github.com/jackc/pgx/v5 v5.5.4
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/mcp
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
+	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225083046-6feda8439eb8
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1

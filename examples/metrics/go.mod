@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/metrics
 go 1.26.7
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
+	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
 	github.com/idem-go/idem/idemotel v0.0.0-20261225083046-6feda8439eb8
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0

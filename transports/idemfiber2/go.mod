@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v2 v2.52.0
-	github.com/idem-go/idem v0.0.0-20261225082901-86be7e097d49
+	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
 )
 
 require (
