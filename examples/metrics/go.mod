@@ -4,7 +4,7 @@ go 1.26.7
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
-	github.com/idem-go/idem/idemotel v0.0.0-20261225083046-6feda8439eb8
+	github.com/idem-go/idem/idemotel v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0
 	github.com/prometheus/prometheus v0.316.0
