@@ -26,8 +26,8 @@ require (
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/transports/idemasynq v0.0.0-20261225083426-ee6ac39b59b6
-	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225083426-ee6ac39b59b6
-	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225083426-ee6ac39b59b6
+	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225083428-ba16d10bda4b
+	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225083428-ba16d10bda4b
 	github.com/idem-go/idem/transports/idemkafka v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/transports/idemnats v0.0.0-20261225083426-ee6ac39b59b6

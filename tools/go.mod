@@ -9,8 +9,8 @@ require (
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/idemotel v0.0.0-20261225083426-ee6ac39b59b6
-	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225083426-ee6ac39b59b6
-	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225083426-ee6ac39b59b6
+	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225083428-ba16d10bda4b
+	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225083428-ba16d10bda4b
 	github.com/idem-go/idem/transports/idemhttp/client v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/transports/idemnats v0.0.0-20261225083426-ee6ac39b59b6
