@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	connectrpc.com/connect v1.21.1
 	github.com/golangci/misspell v0.8.0
-	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
+	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/idem-go/idem/idemotel v0.0.0-20261225083426-ee6ac39b59b6

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
+	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225083426-ee6ac39b59b6
 	go.etcd.io/bbolt v1.5.0
 )

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/mcp
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
+	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225083426-ee6ac39b59b6
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1

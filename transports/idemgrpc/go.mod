@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemgrpc
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225083425-bdbdb8b612cf
+	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
 	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261225083426-ee6ac39b59b6
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20240318140521-94a12d6c2237
 	google.golang.org/grpc v1.64.0
