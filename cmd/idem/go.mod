@@ -8,7 +8,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0
 	github.com/goccy/go-yaml v1.19.2
 	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
-	github.com/idem-go/idem/idemotel v0.0.0-20261225083426-ee6ac39b59b6
+	github.com/idem-go/idem/idemotel v0.0.0-20261225083814-40b3bcdebd53
 	github.com/jackc/pgx/v5 v5.12.0
 	github.com/jedib0t/go-pretty/v6 v6.9.6
 	github.com/jmoiron/sqlx v1.4.0

@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	github.com/gin-gonic/gin v1.12.0
 	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
-	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225083426-ee6ac39b59b6
-	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225083426-ee6ac39b59b6
+	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225083814-40b3bcdebd53
+	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225083814-40b3bcdebd53
 	github.com/jackc/pgx/v5 v5.12.0
 )
 

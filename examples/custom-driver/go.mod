@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261225083426-ee6ac39b59b6
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261225083814-40b3bcdebd53
 	go.etcd.io/bbolt v1.5.0
 )
 

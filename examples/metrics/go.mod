@@ -4,7 +4,7 @@ go 1.26.7
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
-	github.com/idem-go/idem/idemotel v0.0.0-20261225083426-ee6ac39b59b6
+	github.com/idem-go/idem/idemotel v0.0.0-20261225083814-40b3bcdebd53
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0
 	github.com/prometheus/prometheus v0.316.0
