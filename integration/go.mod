@@ -26,8 +26,8 @@ require (
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225083814-40b3bcdebd53
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225083814-40b3bcdebd53
 	github.com/idem-go/idem/transports/idemasynq v0.0.0-20261225083814-40b3bcdebd53
-	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225083814-40b3bcdebd53
-	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225083814-40b3bcdebd53
+	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225083814-80c898c729e5
+	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225083814-80c898c729e5
 	github.com/idem-go/idem/transports/idemkafka v0.0.0-20261225083814-40b3bcdebd53
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225083814-40b3bcdebd53
 	github.com/idem-go/idem/transports/idemnats v0.0.0-20261225083814-40b3bcdebd53
