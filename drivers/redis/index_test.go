@@ -14,13 +14,14 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// withoutExpiry returns the Redis keys of the store that the server would keep for ever.
+// withoutExpiry returns the Redis keys of calls that the server would keep for ever.
+// The note about the first format is not among them: a store has one, whatever its calls do.
 func (b *bundle) withoutExpiry() (keys []string) {
 	b.t.Helper()
 	all, err := do(b.t, b.client, "KEYS", b.prefix+"*").AsStrSlice()
 	testenv.Must(b.t, err)
 	for _, k := range all {
-		if ttl, _ := do(b.t, b.client, "PTTL", k).ToInt64(); ttl == -1 {
+		if ttl, _ := do(b.t, b.client, "PTTL", k).ToInt64(); ttl == -1 && k != b.prefix+"first-format" {
 			keys = append(keys, k)
 		}
 	}
