@@ -102,7 +102,7 @@ func commitHookOf(conn any) (register reflect.Value, ok bool) {
 	return register, false
 }
 
-// unwrapConn returns the connection inside a wrapper for tracing or logging, or nil if the wrapper does not expose it.
+// unwrapConn returns the connection inside a wrapper for tracing or logging, or nil if no method or field has it.
 func unwrapConn(conn any) sqldriver.Conn {
 	switch c := conn.(type) {
 	case interface{ Raw() sqldriver.Conn }:
@@ -115,11 +115,21 @@ func unwrapConn(conn any) sqldriver.Conn {
 	if wrapper.Kind() != reflect.Struct {
 		return nil
 	}
+	if !wrapper.CanAddr() {
+		copied := reflect.New(wrapper.Type()).Elem()
+		copied.Set(wrapper)
+		wrapper = copied
+	}
 	for i := range wrapper.NumField() {
-		if field := wrapper.Field(i); field.CanInterface() && !field.IsZero() {
-			if inner, ok := reflect.TypeAssert[sqldriver.Conn](field); ok {
-				return inner
-			}
+		field := wrapper.Field(i)
+		canHold := field.Kind() == reflect.Interface || field.Type().Implements(reflect.TypeFor[sqldriver.Conn]())
+		if !canHold || field.IsZero() {
+			continue
+		}
+		// An unexported field can only be read through its address. Users cannot add Unwrap to a library's wrapper.
+		readable := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem()
+		if inner, ok := reflect.TypeAssert[sqldriver.Conn](readable); ok {
+			return inner
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	sqldriver "database/sql/driver"
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/jmoiron/sqlx"
@@ -23,7 +24,16 @@ type (
 	embeddingConn struct{ sqldriver.Conn }
 	rawConn       struct{ privateConn }
 	intHookConn   struct{ privateConn } // has the hook of mattn/go-sqlite3, which needs cgo
+	closureConn   func() sqldriver.Conn
 )
+
+func (c closureConn) Prepare(query string) (sqldriver.Stmt, error) { return c().Prepare(query) }
+
+func (c closureConn) Close() error { return c().Close() }
+
+func (c closureConn) Begin() (sqldriver.Tx, error) {
+	return c().(sqldriver.ConnBeginTx).BeginTx(context.Background(), sqldriver.TxOptions{})
+}
 
 func (c rawConn) Raw() sqldriver.Conn { return c.privateConn }
 
@@ -53,29 +63,41 @@ func TestWrappedSQLiteCommitsNoEffectTwice(t *testing.T) {
 		wrap  func(sqldriver.Conn) sqldriver.Conn
 		retry error
 	}{
-		"embedded":  {func(c sqldriver.Conn) sqldriver.Conn { return &embeddingConn{c} }, nil},
-		"two deep":  {func(c sqldriver.Conn) sqldriver.Conn { return rawConn{embeddingConn{c}} }, nil},
-		"int hook":  {func(c sqldriver.Conn) sqldriver.Conn { return intHookConn{c} }, nil},
-		"no access": {func(c sqldriver.Conn) sqldriver.Conn { return opaqueConn{c} }, idem.ErrOutcomeUnknown},
+		"embedded":   {func(c sqldriver.Conn) sqldriver.Conn { return &embeddingConn{c} }, nil},
+		"two deep":   {func(c sqldriver.Conn) sqldriver.Conn { return rawConn{embeddingConn{c}} }, nil},
+		"int hook":   {func(c sqldriver.Conn) sqldriver.Conn { return intHookConn{c} }, nil},
+		"unexported": {func(c sqldriver.Conn) sqldriver.Conn { return &opaqueConn{opaqueConn{c}} }, nil},
+		"no access":  {func(c sqldriver.Conn) sqldriver.Conn { return closureConn(func() sqldriver.Conn { return c }) }, idem.ErrOutcomeUnknown},
 	} {
-		path := testenv.Backend(t, testenv.SQLite)
-		db := sqlx.NewDb(sql.OpenDB(wrappingConnector{idemsql.SQLiteDSN(path), row.wrap}), "sqlite")
-		t.Cleanup(func() { _ = db.Close() })
-		b := setupPool(t, path, db)
-		db.MustExec("CREATE TABLE audits (id NOT NULL ON CONFLICT ROLLBACK)")
-		op := stores.Operation(t, "payments", b.Store, idem.ExactlyOnce)
+		for _, returned := range []error{nil, errEffect} {
+			t.Run(fmt.Sprint(name, ", the function returns ", returned), func(t *testing.T) {
+				t.Parallel()
+				checkWriteAfterRollback(t, row.wrap, returned, row.retry)
+			})
+		}
+	}
+}
 
-		first := idem.Do(t.Context(), "k", func(ctx context.Context) error {
-			tx, _ := idemsql.Tx(ctx)
-			_, _ = tx.ExecContext(ctx, "INSERT INTO audits VALUES (NULL)")
-			return effect("k")(ctx)
-		}, idem.On(op))
-		retry := idem.Do(t.Context(), "k", effect("k"), idem.On(op))
-		if first == nil || !errors.Is(retry, row.retry) || b.effects("k") != 1 {
-			t.Errorf("%s: got %v, then %v, and %d effects; want an error, then %v, and one effect", name, first, retry, b.effects("k"), row.retry)
-		}
-		if row.retry != nil {
-			b.wantWarning("commit hook")
-		}
+// checkWriteAfterRollback calls a function that writes after SQLite has rolled its transaction back, and retries it.
+func checkWriteAfterRollback(t *testing.T, wrap func(sqldriver.Conn) sqldriver.Conn, returned, wantRetry error) {
+	t.Helper()
+	path := testenv.Backend(t, testenv.SQLite)
+	db := sqlx.NewDb(sql.OpenDB(wrappingConnector{idemsql.SQLiteDSN(path), wrap}), "sqlite")
+	t.Cleanup(func() { _ = db.Close() })
+	b := setupPool(t, path, db)
+	db.MustExec("CREATE TABLE audits (id NOT NULL ON CONFLICT ROLLBACK)")
+	op := stores.Operation(t, "payments", b.Store, idem.ExactlyOnce)
+
+	first := idem.Do(t.Context(), "k", func(ctx context.Context) error {
+		tx, _ := idemsql.Tx(ctx)
+		_, _ = tx.ExecContext(ctx, "INSERT INTO audits VALUES (NULL)")
+		return errors.Join(effect("k")(ctx), returned)
+	}, idem.On(op))
+	retry := idem.Do(t.Context(), "k", effect("k"), idem.On(op))
+	if first == nil || !errors.Is(retry, wantRetry) || b.effects("k") != 1 {
+		t.Errorf("got %v, then %v, and %d effects; want an error, then %v, and one effect", first, retry, b.effects("k"), wantRetry)
+	}
+	if wantRetry != nil {
+		b.wantWarning("commit hook")
 	}
 }

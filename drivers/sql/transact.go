@@ -136,9 +136,9 @@ func (s *Store) run(
 			o.end() // otherwise there may be no connection for what follows
 			err = s.endedByFunction(ctx, &c)
 		}
-		if errors.Is(err, errHidden) && o.guard != nil && !o.guard.holds() {
+		if errors.Is(err, errHidden) && o.unguarded() {
 			o.end()
-			err = s.blockUnguarded(ctx, p)
+			err = s.blockUnguarded(ctx, p, err)
 		}
 		return res, s.failed("complete", err)
 	}
@@ -160,9 +160,13 @@ func (o *ownTx) call(
 		if o.config.native != nil {
 			_ = t.close() // only database/sql allows a rollback during a statement of another goroutine
 		}
-		if errors.Is(o.rollback(), sql.ErrTxDone) {
+		switch ended := o.rollback(); {
+		case errors.Is(ended, sql.ErrTxDone):
 			o.end() // otherwise there may be no connection for what follows
 			err = o.blockIfCommitted(ctx, p, err)
+		case ended != nil && o.unguarded(): // SQLite refuses a rollback after its own
+			o.end()
+			err = o.blockUnguarded(ctx, p, err)
 		}
 	}()
 
@@ -193,19 +197,22 @@ func (s *Store) markUnknown(ctx context.Context, p *driver.ClaimParams) error {
 	return err
 }
 
+// unguarded reports whether the connection needs a commitGuard that could not be installed.
+func (o *ownTx) unguarded() bool { return o.guard != nil && !o.guard.holds() }
+
 // blockUnguarded marks the outcome as unknown. It is called if the database has rolled back the claim while nothing kept
 // the function's later writes from being committed.
-func (s *Store) blockUnguarded(ctx context.Context, p *driver.ClaimParams) error {
+func (s *Store) blockUnguarded(ctx context.Context, p *driver.ClaimParams, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWait)
 	defer cancel()
 	claim, err := session{Store: s}.claim(ctx, p, s.claimArgs(p), nil)
 	if err != nil {
-		return errors.Join(errHidden, err)
+		return errors.Join(cause, err)
 	}
 	if claim.Decision == driver.DecisionClaimed {
 		s.partlyCommitted(ctx, p, claim)
 	}
-	return fmt.Errorf("%w: %w", driver.ErrUnknown, errHidden)
+	return fmt.Errorf("%w: %w", driver.ErrUnknown, cause)
 }
 
 // finish stores the outcome in the transaction.
