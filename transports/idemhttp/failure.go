@@ -131,6 +131,13 @@ func (x *exchange) answer(w http.ResponseWriter, r *http.Request, err error) {
 	}
 }
 
+// answeredTooLate reports whether the answer to a failure was appended to a success that the handler had begun.
+// That happens behind a writer with a buffer of its own, such as Fiber's, where answer cannot see the beginning.
+func (x *exchange) answeredTooLate() bool {
+	return x.failure != nil && !x.rendered && x.rec.status < http.StatusBadRequest &&
+		x.rec.sent.Get("Content-Type") == "application/problem+json"
+}
+
 // isNested reports whether err is an [*idem.Error] that is retryable or reports an unknown outcome.
 // Such an error comes from a call inside the handler, but applies to the client's request too.
 // Other errors of package idem do not concern the client: ErrMismatch, for example, is about the

@@ -232,6 +232,9 @@ func (x *exchange) serve(r *http.Request, previous *exchange) (Response, error) 
 	rewind(r)
 	before, _ := statusOf(x.rec.w)
 	x.next.ServeHTTP(&x.rec, r)
+	if x.answeredTooLate() {
+		x.answer(&x.rec, r, x.failure)
+	}
 
 	x.silent = x.rec.status == 0
 	if x.silent {

@@ -86,10 +86,11 @@ var departures = map[string]func(t *testing.T, s Setup){
 	},
 	"a response whose handler fails after a flush is not stored, and its client notices that": func(t *testing.T, s Setup) {
 		t.Helper()
-		if s.Buffered {
-			t.Skip("the router cannot flush")
+		failures := []error{io.ErrUnexpectedEOF}
+		if !s.Buffered { // otherwise nothing has been sent, and a permanent failure is an ordinary outcome
+			failures = append(failures, errors.New("declined"))
 		}
-		for _, failure := range []error{io.ErrUnexpectedEOF, errors.New("declined")} {
+		for _, failure := range failures {
 			s.wantSecondRun(t, s.Serve(t), failure.Error(), idemhttp.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) error {
 				_, _ = io.WriteString(w, "a part")
 				_ = http.NewResponseController(w).Flush()
@@ -99,13 +100,17 @@ var departures = map[string]func(t *testing.T, s Setup){
 	},
 	"a body that is shorter than announced is not replayed as a whole one": func(t *testing.T, s Setup) {
 		t.Helper()
-		if s.Buffered {
-			t.Skip("the router sets the length")
-		}
 		v := s.Serve(t)
 		v.Handler = func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", "10")
 			_, _ = io.WriteString(w, "a part")
+		}
+		if s.Buffered { // the router corrects the length, so the body is whole
+			first, second := v.Send(Request{Key: "k"}), v.Send(Request{Key: "k"})
+			if first.Body != "a part" || second.Body != first.Body || v.Runs.Load() != 1 {
+				t.Errorf("got %+v and %+v after %d runs, want the same body after one", first, second, v.Runs.Load())
+			}
+			return
 		}
 		if a, err := v.Try(t.Context(), Request{Key: "k"}); err == nil {
 			t.Errorf("got %+v, want a broken response", a)
