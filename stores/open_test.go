@@ -132,9 +132,7 @@ func TestSilentServerDoesNotKeepAConnectionOfThePool(t *testing.T) {
 
 func TestRedisNeedsNoOptionalCommandsAndTakesPasswordsAsPasted(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip(err)
-	}
+	testenv.NeedProgram(t, "redis-server")
 	port := strconv.Itoa(testenv.Port(t))
 	server := exec.CommandContext(t.Context(), "redis-server", "-")
 	server.Dir = t.TempDir()

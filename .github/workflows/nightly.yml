@@ -21,6 +21,7 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
+      - run: apt-get update && apt-get install --yes --no-install-recommends nodejs chromium
       - run: make test-all
       - run: make services-down
         if: always()

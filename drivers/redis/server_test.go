@@ -33,9 +33,7 @@ var durable = []string{"--appendonly", "yes", "--appendfsync", "always"}
 // spawn starts a server and stops it when the test ends.
 func spawn(t testing.TB, args ...string) *server {
 	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("this test starts Redis servers, but there is no redis-server in the path")
-	}
+	testenv.NeedProgram(t, "redis-server")
 	s := &server{t: t, dir: t.TempDir(), port: testenv.Port(t), args: args}
 	t.Cleanup(s.kill)
 	s.start()

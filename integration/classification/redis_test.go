@@ -94,9 +94,7 @@ func TestRedisErrors(t *testing.T) {
 
 func TestRedisServerErrors(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("redis-server is not in the path: this test starts servers of its own")
-	}
+	testenv.NeedProgram(t, "redis-server")
 	ctx := t.Context()
 	full := dialRedis(t, spawnRedis(t))
 	testenv.Must(t, do(ctx, full, "CONFIG", "SET", "maxmemory-policy", "noeviction"))

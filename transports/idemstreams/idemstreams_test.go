@@ -164,9 +164,7 @@ func TestConsumerNeedsAStreamForDeadLetters(t *testing.T) {
 // private returns a consumer on a server of its own, whose settings the test may change.
 func private(t *testing.T) idemstreams.Consumer {
 	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("redis-server is not installed")
-	}
+	testenv.NeedProgram(t, "redis-server")
 	port := strconv.Itoa(testenv.Port(t))
 	server := exec.CommandContext(t.Context(), "redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", t.TempDir())
 	log, err := server.StdoutPipe()

@@ -21,9 +21,7 @@ func TestRealClientRepeatsAnUploadAfterACutConnection(t *testing.T) {
 	for _, program := range []string{"node", "chromium"} {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()
-			if _, err := exec.LookPath(program); err != nil {
-				t.Skip(program, "is not installed")
-			}
+			testenv.NeedProgram(t, program)
 
 			var payments atomic.Int32
 			g := before(t, "", func(w http.ResponseWriter, r *http.Request) { // it knows nothing of keys
