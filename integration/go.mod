@@ -22,7 +22,7 @@ require (
 	github.com/hashicorp/go-multierror v1.1.1
 	github.com/hashicorp/go-retryablehttp v0.7.8
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
+	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225083814-40b3bcdebd53
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225083814-40b3bcdebd53
 	github.com/idem-go/idem/transports/idemasynq v0.0.0-20261225083814-40b3bcdebd53

@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	connectrpc.com/connect v1.21.1
 	github.com/golangci/misspell v0.8.0
-	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
+	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225083814-40b3bcdebd53
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225083814-40b3bcdebd53
 	github.com/idem-go/idem/idemotel v0.0.0-20261225083814-40b3bcdebd53

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/zstd
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
+	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
 	github.com/klauspost/compress v1.16.0
 )
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/mcp
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
+	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225083814-40b3bcdebd53
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v3 v3.0.0
-	github.com/idem-go/idem v0.0.0-20261225083812-65ef0f1a90d0
+	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
 )
 
 require (
