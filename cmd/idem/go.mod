@@ -8,7 +8,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0
 	github.com/goccy/go-yaml v1.19.2
 	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
-	github.com/idem-go/idem/idemotel v0.0.0-20261225083814-40b3bcdebd53
+	github.com/idem-go/idem/idemotel v0.0.0-20261225091911-a771dc84dc7d
 	github.com/jackc/pgx/v5 v5.12.0
 	github.com/jedib0t/go-pretty/v6 v6.9.6
 	github.com/jmoiron/sqlx v1.4.0

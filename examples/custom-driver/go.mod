@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261225083814-40b3bcdebd53
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261225091911-a771dc84dc7d
 	go.etcd.io/bbolt v1.5.0
 )
 
