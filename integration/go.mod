@@ -26,8 +26,8 @@ require (
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/transports/idemasynq v0.0.0-20261225091911-a771dc84dc7d
-	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225091911-a771dc84dc7d
-	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225091911-a771dc84dc7d
+	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225091912-55e505ec98f0
+	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225091912-55e505ec98f0
 	github.com/idem-go/idem/transports/idemkafka v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/transports/idemnats v0.0.0-20261225091911-a771dc84dc7d
