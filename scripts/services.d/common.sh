@@ -49,7 +49,7 @@ choose_folders() {
   project=idem-services-$(printf '%s %s %s' "$(id -u)" "$checkout" "${IDEM_SERVICES_SET:-}" | cksum | cut -d' ' -f1)
   programs=/var/tmp/idem-services-programs-$(id -u)
   state=/dev/shm/$project
-  if [ ! -d "$state" ] && { [ -d "/var/tmp/$project" ] || ! memory_has_room; }; then state=/var/tmp/$project; fi
+  if [ ! -d "$state" ] && { [ -d "/var/tmp/$project" ] || [ "${IDEM_SERVICES_SET:-}" = disk ] || ! memory_has_room; }; then state=/var/tmp/$project; fi
   own_folder "$programs"
   own_folder "$state"
 }
