@@ -61,7 +61,8 @@ type Transactor interface {
 	// transaction before fn returned, and that later writes of fn may be committed. The engine does not call Transact
 	// again. The methods of [Driver] never join a transaction. If ctx carries one, they act outside of it, or return
 	// [ErrNested] at once if the driver declares [Capabilities.SingleWriter]. Transact behaves like these methods if
-	// the engine has hidden the transaction by setting the value of [TransactionKey] to nil.
+	// the engine has hidden the transaction by setting the value of [TransactionKey] to nil. For a store without
+	// savepoints, see [Capabilities.NoSavepoints].
 	//
 	// If the driver does not declare ExactlyOnce in its [Capabilities], Transact returns [errors.ErrUnsupported].
 	Transact(ctx context.Context, p TransactParams, fn TransactFunc) (TransactResult, error)
@@ -72,7 +73,7 @@ type Transactor interface {
 // The engine reads the value to tell whether a call is inside a transaction. Calls inside a transaction do not share
 // results with calls outside of it, because the transaction may still be rolled back. The engine also sets the value to
 // nil for the functions of AtLeastOnce and AtMostOnce operations, which must not write in a transaction that belongs to
-// another operation.
+// another operation. If the client of the store finds the transaction under another key, see [WithHider].
 type TransactionKey struct{}
 
 // WatchedTransaction may be implemented by the value of [TransactionKey]. idem then reports a function that succeeds

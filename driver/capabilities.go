@@ -27,6 +27,11 @@ type Capabilities struct {
 	// InFlightVisible means that other claims can read the fingerprint and the lease of a record while
 	// [Transactor.Transact] runs the function of its key.
 	InFlightVisible bool
+	// NoSavepoints means that the store cannot roll back a part of a transaction. If a joined call of
+	// [Transactor.Transact] fails or panics after its claim, the whole transaction fails: nothing of it is committed,
+	// even if the outer function ignores the error and goes on writing. The same may happen if another transaction
+	// holds the key of the joined call. Both the joined and the outer call then return [ErrConflict].
+	NoSavepoints bool
 
 	MaxOutcome     int           // the maximum size of an outcome in bytes; 0: no limit is declared
 	ClockPrecision time.Duration // the unit of leases and retentions; above 0

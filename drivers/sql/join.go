@@ -93,7 +93,7 @@ func (s session) savepoint(
 		if err := s.sweepJoined(ctx); err != nil {
 			return driver.TransactResult{}, s.failed("join", s.conflict(err))
 		}
-		c, err := fn(inner.into(ctx), res.Claim)
+		c, err := fn(inner.into(driver.HideTransactions(ctx)), res.Claim)
 		if err != nil {
 			return res, s.conflict(err)
 		}

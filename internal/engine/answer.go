@@ -63,6 +63,9 @@ func (p progress) waitUntil(end time.Time) time.Time {
 
 // Execute runs the task for the key, or returns the outcome that the key has already.
 func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
+	if e.finder != nil {
+		ctx = e.finder.FindTransaction(ctx)
+	}
 	a, err := e.execute(ctx, c)
 	if p, ok := err.(*Problem); ok { //nolint:errorlint // a wrapped problem belongs to another call
 		err = c.Task.Error(p)

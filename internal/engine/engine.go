@@ -103,8 +103,9 @@ type Engine struct {
 	base       driver.Driver // the driver without its wrappers; see Base
 	caps       driver.Capabilities
 	guarantee  driver.Guarantee
-	tx         driver.Transactor // nil unless the guarantee is ExactlyOnce
-	keepsSteps bool              // the driver is a [driver.StepKeeper]
+	tx         driver.Transactor        // nil unless the guarantee is ExactlyOnce
+	keepsSteps bool                     // the driver is a [driver.StepKeeper]
+	finder     driver.TransactionFinder // nil: the driver is none
 	calls      group
 	cache      *cache.Cache[driver.Key, driver.ClaimResult] // nil: no cache
 	background background
@@ -123,6 +124,7 @@ type group = inflight.Group[driver.Key, progress]
 func New(d driver.Driver, g driver.Guarantee, cached int) *Engine {
 	e := &Engine{driver: d, given: d, base: Base(d), caps: d.Capabilities(), guarantee: g}
 	_, e.keepsSteps = driver.As[driver.StepKeeper](d)
+	e.finder, _ = driver.As[driver.TransactionFinder](d)
 	if g == driver.ExactlyOnce {
 		e.tx, _ = driver.As[driver.Transactor](d)
 	}

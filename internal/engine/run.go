@@ -61,6 +61,11 @@ func (e *Engine) newRun(ctx context.Context, c *Call, claim *driver.ClaimResult)
 	if c.Settings.WithoutCancel {
 		ctx = context.WithoutCancel(ctx)
 	}
+	if e.tx == nil {
+		// The outcome is stored outside any open transaction. If the function could write in one, a
+		// rollback would undo its writes but keep its outcome.
+		ctx = driver.HideTransactions(ctx)
+	}
 	r := &Run{
 		Context: lazyctx.Context{Parent: ctx}, Call: *c, engine: e,
 		Fence: claim.Fence, Generation: claim.Generation, Attempt: claim.Attempt, ClaimedAt: claim.ClaimedAt,
@@ -75,15 +80,10 @@ func (e *Engine) newRun(ctx context.Context, c *Call, claim *driver.ClaimResult)
 	return r
 }
 
-// Value implements [context.Context]. For AtLeastOnce and AtMostOnce functions, it hides an open
-// transaction. Their outcomes are stored outside that transaction. If such a function could write
-// in the transaction, a rollback would undo its writes but keep its outcome.
+// Value implements [context.Context].
 func (r *Run) Value(key any) any {
 	if key == (runKey{}) {
 		return r
-	}
-	if key == (driver.TransactionKey{}) && r.engine.guarantee != driver.ExactlyOnce {
-		return nil
 	}
 	return r.Context.Value(key)
 }

@@ -123,6 +123,9 @@ func (e *Engine) runInTransaction(
 		if ctx.Err() != nil {
 			return driver.CompleteParams{}, ctx.Err()
 		}
+		if !granted.Joined {
+			tx = driver.HideOuterTransactions(tx, ctx)
+		}
 		run := e.newRun(tx, &c, &granted)
 		defer run.stop()
 		e.calls.Report(own, progress{run: run})
