@@ -17,8 +17,8 @@ GOTESTSUM_VERSION := v1.13.0
 GOTESTSUM := $(CURDIR)/bin/gotestsum-$(GOTESTSUM_VERSION)
 
 # The servers for `make test`. The other ones are only needed for `make test-all` and for long runs.
-SERVERS := postgres mysql mariadb redis rabbitmq
-ALL_SERVERS := $(SERVERS) pgbouncer redis-cluster redis-sentinel valkey galera
+SERVERS := postgres mysql mariadb redis rabbitmq mongo
+ALL_SERVERS := $(SERVERS) pgbouncer redis-cluster redis-sentinel valkey galera mongo-replicas mongo-sharded
 
 # In CI, a server that cannot be started is a failure. Elsewhere its tests are left out, and listed at the end.
 WITH_SERVERS := scripts/services $(if $(CI),run,try)

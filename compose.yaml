@@ -76,3 +76,47 @@ services:
       test: ["CMD", "rabbitmq-diagnostics", "--quiet", "check_port_listener", "5672"]
       interval: 2s
       retries: 60
+
+  mongo:
+    image: mongo:${IDEM_MONGO_VERSION:-8.0}
+    command: ["--replSet=idem", "--wiredTigerCacheSizeGB=1", "--oplogSize=200", "--setParameter=enableTestCommands=1"]
+    tmpfs: [/data/db]
+    ports: ["127.0.0.1:${IDEM_COMPOSE_MONGO_PORT:-27117}:27017"]
+    healthcheck:
+      # The first check creates the replica set.
+      test:
+        - CMD
+        - mongosh
+        - --quiet
+        - --eval
+        - "if (!db.hello().setName) rs.initiate({_id: 'idem', members: [{_id: 0, host: '127.0.0.1:27017'}]}); quit(db.hello().isWritablePrimary ? 0 : 1)"
+      interval: 5s
+      retries: 30
+
+  # Each group runs in one container. Start them with scripts/services, which builds bin/mongocluster. Members tell clients
+  # their addresses, so the ports are the same inside and outside.
+  mongo-replicas:
+    image: mongo:${IDEM_MONGO_VERSION:-8.0}
+    profiles: [groups]
+    user: mongodb
+    entrypoint: ["/mongocluster", "-dir=/cluster", "-bind=0.0.0.0", "-members=3", "-port=${IDEM_COMPOSE_MONGO_REPLICAS_PORT:-27120}"]
+    volumes: ["./bin/mongocluster:/mongocluster:ro"]
+    tmpfs: ["/cluster:mode=1777"]
+    ports: ["127.0.0.1:${IDEM_COMPOSE_MONGO_REPLICAS_PORTS:-27120-27122}:${IDEM_COMPOSE_MONGO_REPLICAS_PORTS:-27120-27122}"]
+    healthcheck:
+      test: ["CMD", "test", "-e", "/cluster/ready"]
+      interval: 1s
+      retries: 180
+
+  mongo-sharded:
+    image: mongo:${IDEM_MONGO_VERSION:-8.0}
+    profiles: [groups]
+    user: mongodb
+    entrypoint: ["/mongocluster", "-dir=/cluster", "-bind=0.0.0.0", "-shards=2", "-port=${IDEM_COMPOSE_MONGO_SHARDED_PORT:-27130}"]
+    volumes: ["./bin/mongocluster:/mongocluster:ro"]
+    tmpfs: ["/cluster:mode=1777"]
+    ports: ["127.0.0.1:${IDEM_COMPOSE_MONGO_SHARDED_PORTS:-27130-27132}:${IDEM_COMPOSE_MONGO_SHARDED_PORTS:-27130-27132}"]
+    healthcheck:
+      test: ["CMD", "test", "-e", "/cluster/ready"]
+      interval: 1s
+      retries: 180

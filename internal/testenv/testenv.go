@@ -31,6 +31,11 @@ const (
 	Valkey        Name = "valkey"         // IDEM_TEST_VALKEY, the same as for Redis
 	RabbitMQ      Name = "rabbitmq"       // IDEM_TEST_RABBITMQ, an amqp:// URL
 	Galera        Name = "galera"         // IDEM_TEST_GALERA, a DSN for each node, separated by spaces; Group Replication works too
+
+	Mongo         Name = "mongo"          // IDEM_TEST_MONGO, a mongodb:// URL with a database; one member, with enableTestCommands
+	MongoReplicas Name = "mongo-replicas" // IDEM_TEST_MONGO_REPLICAS, the same for a replica set of three members
+	MongoSharded  Name = "mongo-sharded"  // IDEM_TEST_MONGO_SHARDED, the same for the routers of two shards
+	Mongod        Name = "mongod"         // IDEM_TEST_MONGOD, the path of mongod, for tests that start servers; mongos is beside it
 )
 
 // allVariable is set by `make test-all`.
@@ -76,7 +81,10 @@ func UseMemory() {
 
 const requireVariable = "IDEM_TEST_REQUIRE"
 
-var names = []Name{SQLite, Postgres, PgBouncer, MySQL, MariaDB, Redis, RedisCluster, RedisSentinel, Valkey, RabbitMQ, Galera}
+var names = []Name{
+	SQLite, Postgres, PgBouncer, MySQL, MariaDB, Redis, RedisCluster, RedisSentinel, Valkey, RabbitMQ, Galera,
+	Mongo, MongoReplicas, MongoSharded, Mongod,
+}
 
 // Backend returns the address of the named server, or the path of a new SQLite file. If the server is not available, it
 // skips the test, or fails it if IDEM_TEST_REQUIRE names the server. The tests of several packages use a server at the same
@@ -132,6 +140,10 @@ func variable(name Name) string {
 }
 
 func remedy(name Name) string {
+	if name == Mongod {
+		return "set it to the path of mongod, or put mongod on the PATH of `make test`"
+	}
+
 	return "run `make test-all`, or start a server with `scripts/services up " + string(name) +
 		"` and set what `scripts/services env` prints"
 }

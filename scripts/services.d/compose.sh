@@ -21,17 +21,20 @@ not_composed() {
 
 compose_has() { [ -e "$state/$1/compose" ]; } # NAME
 
-# compose_up NAME...: starts containers. compose.yaml reads their ports from the environment.
+# compose_up NAME...: starts containers. compose.yaml reads their ports from the environment: one, or a range of three.
 compose_up() {
-  local name variable
+  local name variable port
   for name in "$@"; do
     ! alive "$state/$name" || return 1 # it was started from a package when Docker did not run
   done
   for name in "$@"; do
     mkdir -p "$state/$name"
     compose_has "$name" || choose_port "$state/$name"
-    variable=IDEM_COMPOSE_${name^^}_PORT
-    export "$variable=$(<"$state/$name/port")"
+    port=$(<"$state/$name/port")
+    variable=$(variable_of "$name")
+    variable=${variable/TEST/COMPOSE}
+    export "${variable}_PORT=$port" "${variable}_PORTS=$port-$((port + 2))"
+    if declare -F "${name}_compose" >/dev/null; then "${name}_compose" || return 1; fi
   done
   compose up --detach --wait "$@" >&2 || return 1
   for name in "$@"; do touch "$state/$name/compose"; done

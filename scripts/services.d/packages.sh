@@ -85,3 +85,21 @@ debian_mirror() {
   { cat /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources 2>/dev/null || true; } |
     awk '/^(deb |URIs:)/ { for (i = 2; i <= NF && !found; i++) if ($i ~ /:.*\/debian(\.list)?\/?$/) found = $i } END { print found }'
 }
+
+# conda_forge NAME PACKAGE VERSION: installs a package of conda-forge below $programs/PACKAGE-VERSION. Such a folder cannot be
+# moved, so a file marks it as complete. The files are copied, because links might lead into the home folder of root.
+conda_forge() {
+  local name=$1 prefix=$programs/$2-$3 conda_log=$state/$1/micromamba.log
+  (
+    flock 8
+    [ ! -e "$prefix/complete" ] || exit 0
+    command -v micromamba >/dev/null || cannot "$name" "put the programs of $2 on the PATH, or install micromamba, which gets them from conda-forge"
+    log "$name: installing $2 $3 from conda-forge"
+    rm -rf "$prefix"
+    micromamba create --yes --always-copy --prefix "$prefix" --override-channels --channel conda-forge "$2=$3" </dev/null >"$conda_log" 2>&1 || {
+      tail -n 5 "$conda_log" >&2
+      cannot "$name" "micromamba cannot install $2 $3, see $conda_log"
+    }
+    touch "$prefix/complete"
+  ) 8>"$prefix.lock" || exit
+}

@@ -6,6 +6,7 @@
 #   NAME_start DIR PORT   starts the server with start_process
 #   NAME_ready DIR PORT   reports whether the server on PORT answers and uses DIR/data, so that it is not another server
 #   NAME_signal           the signal that ends the server cleanly (a variable, with _ instead of -)
+#   NAME_compose          prepares what its container needs (optional)
 
 server_up() { # NAME
   local name=$1 dir=$state/$1 began=$SECONDS
@@ -47,9 +48,9 @@ init_server() { # NAME
   mv "$dir/data.new" "$dir/data"
 }
 
-await_ready() { # NAME: waits until the server answers, for up to a minute
+await_ready() { # NAME: waits until the server answers, for up to three minutes
   local dir=$state/$1
-  wait_until 60 ready_or_gone "$1" "$dir" && alive "$dir"
+  wait_until 180 ready_or_gone "$1" "$dir" && alive "$dir"
 }
 ready_or_gone() { ! alive "$2" || "${1}_ready" "$2" "$(<"$2/port")" >/dev/null 2>&1; }
 
@@ -68,7 +69,7 @@ server_kill() { # NAME
   alive "$dir" || die "$1 does not run"
   read -r pid _ <"$dir/pid"
   # shellcheck disable=SC2046 # the output is one word for each process
-  kill -KILL "$pid" $(cat "/proc/$pid/task/$pid/children")
+  kill -KILL "$pid" $(cat "/proc/$pid/task/"*/children 2>/dev/null)
   wait_until 30 not listening "$(<"$dir/port")" # so that the server can use the same port again
 }
 
