@@ -149,3 +149,16 @@ func TestRedisNeedsNoOptionalCommandsAndTakesPasswordsAsPasted(t *testing.T) {
 	host := "@127.0.0.1:" + port
 	wantSameStore(t, "redis://plain"+host, "redis://:a/b#c%"+host, "redis://default:a%2Fb%23c%25"+host+"/0?protocol=2")
 }
+
+func TestErrorNamesTheMissingImport(t *testing.T) {
+	t.Parallel()
+
+	const want = "import the package github.com/idem-go/idem/drivers/mongo/mongourl"
+
+	for _, scheme := range []string{"mongodb", "mongodb+srv"} {
+		_, err := stores.Open(t.Context(), scheme+"://"+testenv.Nobody+"/shop", stores.Options{})
+		if !errors.Is(err, stores.ErrUnknownScheme) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want ErrUnknownScheme with %q", scheme, err, want)
+		}
+	}
+}

@@ -2,7 +2,8 @@
 //
 //	import _ "github.com/idem-go/idem/stores/postgres"
 //
-// The packages memory, sqlite, postgres, mysql and redis describe their URLs. Other drivers call [Register].
+// The packages memory, sqlite, postgres, mysql and redis describe their URLs. So does drivers/mongo/mongourl, in the
+// module of the MongoDB driver. Other drivers call [Register].
 package stores
 
 import (
@@ -107,6 +108,28 @@ func openerOf(scheme string) (Opener, error) {
 	if open := registry.openers[scheme]; open != nil {
 		return open, nil
 	}
-	return nil, fmt.Errorf("%w %q: this program has only %q; import the package that registers it, "+
-		"such as github.com/idem-go/idem/stores/postgres", ErrUnknownScheme, scheme, slices.Sorted(maps.Keys(registry.openers)))
+	return nil, fmt.Errorf("%w %q: this program has only %q; import the package %s",
+		ErrUnknownScheme, scheme, slices.Sorted(maps.Keys(registry.openers)), packageOf(scheme))
+}
+
+// packageOf names the package that registers a scheme.
+func packageOf(scheme string) string {
+	const module = "github.com/idem-go/idem/"
+
+	switch scheme {
+	case "memory":
+		return module + "stores/memory"
+	case "sqlite", "sqlite3":
+		return module + "stores/sqlite"
+	case "postgres", "postgresql":
+		return module + "stores/postgres"
+	case "mysql", "mariadb":
+		return module + "stores/mysql"
+	case "redis", "rediss", "valkey", "valkeys", "unix":
+		return module + "stores/redis"
+	case "mongodb", "mongodb+srv":
+		return module + "drivers/mongo/mongourl"
+	default:
+		return "that registers it, such as " + module + "stores/postgres"
+	}
 }

@@ -11,7 +11,7 @@ import (
 type URL struct {
 	Scheme  string // in lower case
 	Address string // the URL without #Name, with its user and password percent-encoded
-	Name    string // the table or the prefix of keys; empty: the default
+	Name    string // the table, the collection or the prefix of keys; empty: the default
 }
 
 // String returns only the scheme.
@@ -32,8 +32,8 @@ var (
 
 // Parse reads the address of a store as people paste it:
 //
-//   - a URL, which may end in #NAME for a table or a prefix of keys. Its password needs no percent-encoding, unless
-//     the URL could be read in two ways. Then Parse returns an error;
+//   - a URL, which may end in #NAME for a table, a collection or a prefix of keys. Its password needs no
+//     percent-encoding, unless the URL could be read in two ways. Then Parse returns an error;
 //   - the keywords of libpq, such as "host=db user=app";
 //   - a DSN of go-sql-driver/mysql, such as "app:secret@tcp(db)/shop".
 //
