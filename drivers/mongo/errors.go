@@ -1,0 +1,102 @@
+package idemmongo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// See https://www.mongodb.com/docs/manual/reference/error-codes/.
+const (
+	codeUnauthorized         = 13
+	codeAlreadyInitialized   = 23
+	codeCommandNotFound      = 59
+	codeWriteConflict        = 112
+	codeConflictingOperation = 117
+	codeNoSuchTransaction    = 251
+	codeAPIStrict            = 323
+	codeAtlas                = 8000
+)
+
+// failed adds the name of the method to err.
+func failed(ctx context.Context, method string, err error) error {
+	if ended := ctx.Err(); ended != nil && !errors.Is(err, ended) {
+		err = fmt.Errorf("%w: %w", ended, err)
+	}
+	return fmt.Errorf("idemmongo: %s: %w", method, err)
+}
+
+func checkLimit(limit int) error {
+	if limit < 1 {
+		return fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, limit)
+	}
+	return nil
+}
+
+func checkSize(data []byte) error {
+	if len(data) > maxBytes {
+		return fmt.Errorf("%w: %d bytes, but a document has room for %d", driver.ErrTooLarge, len(data), maxBytes)
+	}
+	return nil
+}
+
+func hasCode(err error, codes ...int) bool {
+	var answer mongo.ServerError
+	return errors.As(err, &answer) && slices.ContainsFunc(codes, answer.HasErrorCode)
+}
+
+func hasLabel(err error, label string) bool {
+	var labelled mongo.LabeledError
+	return errors.As(err, &labelled) && labelled.HasErrorLabel(label)
+}
+
+// isInterruption reports whether a connection broke, or the primary has changed.
+func isInterruption(err error) bool {
+	return mongo.IsNetworkError(err) || hasCode(err,
+		6, 7, 89, 9001, // between a router and a shard
+		91, 11600, // a shutdown
+		133, 134, 189, 262, 10107, 11602, 13435, 13436, // an election
+	)
+}
+
+// isUnknownExpression reports whether the server does not have an expression, or may not use it.
+func isUnknownExpression(err error) bool { return hasCode(err, 168, 224, 31325, codeAPIStrict) }
+
+// isForbidden reports whether the server does not let this client run a command.
+func isForbidden(err error) bool {
+	return hasCode(err, codeUnauthorized, codeCommandNotFound, codeAPIStrict, codeAtlas)
+}
+
+// wasAborted reports whether the server knows the transaction, and has aborted it before this command. After an
+// election, the code and the label are the same, but the new primary does not know the transaction.
+func wasAborted(err error) bool {
+	var answer mongo.ServerError
+	return errors.As(err, &answer) && answer.HasErrorCodeWithMessage(codeNoSuchTransaction, "has been aborted")
+}
+
+var errAborted = errors.New("the server has aborted the transaction: return the errors of your commands from the function, " +
+	"and finish within transactionLifetimeLimitSeconds (60 by default)")
+
+// explain adds [driver.ErrConflict] to an error in a transaction, if another run of the function may succeed. The label
+// of the error is not enough, because timeouts and the commands after an ignored error have it too.
+func explain(err error) error {
+	switch {
+	case errors.Is(err, driver.ErrConflict), errors.Is(err, errAborted):
+		return err
+	case wasAborted(err):
+		return fmt.Errorf("%w: %w", errAborted, err)
+	case mongo.IsTimeout(err), errors.Is(err, context.Canceled):
+		return err
+	case hasLabel(err, labelTransient):
+		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
+	}
+	return err
+}
+
+// labelTransient marks an error after which the transaction is certainly not committed.
+const labelTransient = "TransientTransactionError"

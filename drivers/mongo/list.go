@@ -1,0 +1,125 @@
+package idemmongo
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"fmt"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// Inspect implements [driver.Inspector].
+func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
+	return do(ctx, s, "inspect", func(ctx context.Context, q request) (driver.InspectResult, error) {
+		r, err := q.read(ctx, q.latest, p.Key)
+		shown, found := r.show()
+		return driver.InspectResult{Found: found, Record: shown}, err
+	})
+}
+
+// show converts r to a [driver.Record]. It returns false if there is no record, or its tombstone is over.
+func (r *record) show() (driver.Record, bool) {
+	if r == nil {
+		return driver.Record{}, false
+	}
+
+	state, until := r.current()
+	shown := driver.Record{
+		Key:         r.ID.key(),
+		State:       state,
+		Guarantee:   r.Guarantee,
+		OnLapse:     r.OnLapse,
+		Fence:       r.Fence,
+		Generation:  r.Generation,
+		Attempt:     r.Attempt,
+		Owner:       string(r.Owner),
+		Fingerprint: r.Fingerprint,
+		Format:      r.Format,
+		ClaimedAt:   r.ClaimedAt.Time(),
+	}
+
+	switch state {
+	case driver.StateClaimed:
+		shown.LeaseLeft = between(r.now, until)
+		shown.Unfinished = len(r.Input) > 0 && shown.LeaseLeft == 0
+	case driver.StateReleased:
+		shown.LifeLeft = between(r.now, until)
+		shown.Unfinished = len(r.Input) > 0
+	case driver.StateCompleted, driver.StateUncertain, driver.StateExpired:
+		shown.LifeLeft = between(r.now, until)
+		shown.CompletedAt = r.End.Time()
+	default:
+		return driver.Record{}, false
+	}
+	if state == driver.StateCompleted {
+		shown.Outcome = r.Outcome
+	}
+	return shown, true
+}
+
+// List implements [driver.Lister]. A page is a range of the index of _id, so it reads at most Limit records. Those in
+// another state are left out, and a page can be empty although more follow. For a record that cannot be read, List
+// returns only the key.
+func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResult, error) {
+	if err := checkLimit(p.Limit); err != nil {
+		return driver.ListResult{}, err
+	}
+	ids, err := idsOfPage(p)
+	if err != nil {
+		return driver.ListResult{}, err
+	}
+
+	return do(ctx, s, "list", func(ctx context.Context, q request) (res driver.ListResult, err error) {
+		page := options.Find().SetProjection(q.withClock()).SetSort(doc(fieldID, 1)).SetLimit(int64(p.Limit))
+		read := 0
+		for reading, err := range q.find(ctx, doc(fieldID, ids), page) {
+			if err != nil {
+				return res, err
+			}
+			read++
+			if read == p.Limit {
+				res.Next = base64.RawURLEncoding.EncodeToString(reading.Lookup(readingRecord, fieldID).Value)
+			}
+			if shown, wanted := listed(reading, p); wanted {
+				res.Records = append(res.Records, shown)
+			}
+		}
+		return res, nil
+	})
+}
+
+// idsOfPage returns the condition for the _id of the records that follow p.After in p.Scope.
+func idsOfPage(p driver.ListParams) (bson.D, error) {
+	from := idOf(driver.Key{Scope: p.Scope})
+	if p.After != "" {
+		document, err := base64.RawURLEncoding.DecodeString(p.After)
+		if err != nil || bson.Raw(document).Validate() != nil || bson.Unmarshal(document, &from) != nil {
+			return nil, fmt.Errorf("%w: After must be empty or the Next of another page", driver.ErrInvalid)
+		}
+	}
+
+	ids := doc("$gt", from)
+	if p.Scope != "" {
+		ids = append(ids, field("$lt", bson.D{field("scope", []byte(p.Scope)), field("id", bson.MaxKey{})}))
+	}
+	return ids, nil
+}
+
+func listed(reading bson.Raw, p driver.ListParams) (driver.Record, bool) {
+	r, err := decode(reading)
+	if err != nil {
+		var id recordID
+		named := reading.Lookup(readingRecord, fieldID).Unmarshal(&id) == nil
+		return driver.Record{Key: id.key()}, named && p.State == 0
+	}
+
+	shown, found := r.show()
+	if p.MaxOutcome > 0 && len(shown.Outcome) > p.MaxOutcome {
+		shown.Outcome = bytes.Clone(shown.Outcome[:p.MaxOutcome])
+	}
+	return shown, found && (p.State == 0 || p.State == shown.State)
+}

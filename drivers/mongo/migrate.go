@@ -1,0 +1,99 @@
+package idemmongo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+)
+
+// index is an index of the records that have a field. It is named after that field.
+type index struct {
+	field string
+	keys  bson.D
+}
+
+var indexes = []index{
+	{fieldDeleteAt, doc(fieldDeleteAt, 1)},
+	{fieldResumeAt, bson.D{field(fieldScope, 1), field(fieldResumeAt, 1)}},
+	{fieldReviewAt, doc(fieldReviewAt, 1)},
+	{fieldStepOf, doc(fieldStepOf, 1)},
+}
+
+// Migrate creates the collection and its indexes. Behind a router, it also shards an empty collection by the hash of
+// _id, if the user may do that; [Store.Verify] warns of a collection that is not sharded. Migrate may be called at each
+// start, and by several processes at once.
+func (s *Store) Migrate(ctx context.Context) error {
+	ctx = withoutSession(ctx)
+	for try := 1; ; try++ {
+		err := s.migrate(ctx)
+		if err == nil {
+			return nil
+		}
+		if !isInterruption(err) && !hasCode(err, codeConflictingOperation) || !pauseAfter(ctx, try) {
+			return failed(ctx, "migrate", err)
+		}
+	}
+}
+
+func (s *Store) migrate(ctx context.Context) error {
+	found, err := s.describeServer(ctx)
+	if err != nil {
+		return err
+	}
+	s.server.Store(found)
+
+	present, err := s.records.Indexes().ListSpecifications(ctx)
+	if err != nil {
+		return err
+	}
+	missing := missingIndexes(present)
+	if len(missing) == 0 {
+		return nil
+	}
+
+	empty, err := s.isEmpty(ctx)
+	if err != nil {
+		return err
+	}
+	if empty && found.isRouter() {
+		err := s.admin(ctx, bson.D{field("shardCollection", s.namespace()), field("key", doc(fieldID, "hashed"))}).Err()
+		if err != nil && !isForbidden(err) && !hasCode(err, codeAlreadyInitialized) {
+			return err
+		}
+	}
+
+	_, err = s.records.Indexes().CreateMany(ctx, missing)
+	return err
+}
+
+// isEmpty reports whether the collection has no documents. It returns an error if the first one is not a record,
+// because the TTL index could delete documents of the application.
+func (s *Store) isEmpty(ctx context.Context) (bool, error) {
+	first, err := s.records.FindOne(ctx, bson.D{}, options.FindOne().SetProjection(doc(fieldID, 1))).Raw()
+	if errors.Is(err, mongo.ErrNoDocuments) {
+		return true, nil
+	}
+	if err == nil && first.Lookup(fieldID, "scope").Type != bson.TypeBinary {
+		err = fmt.Errorf("the collection %q has documents that are not records of idem: choose another with WithCollection", s.namespace())
+	}
+	return false, err
+}
+
+func missingIndexes(present []mongo.IndexSpecification) (missing []mongo.IndexModel) {
+	for _, wanted := range indexes {
+		if slices.ContainsFunc(present, func(i mongo.IndexSpecification) bool { return i.Name == wanted.field }) {
+			continue
+		}
+		opts := options.Index().SetName(wanted.field).SetPartialFilterExpression(doc(wanted.field, exists))
+		if wanted.field == fieldDeleteAt {
+			opts.SetExpireAfterSeconds(0)
+		}
+		missing = append(missing, mongo.IndexModel{Keys: wanted.keys, Options: opts})
+	}
+	return missing
+}

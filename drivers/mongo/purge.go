@@ -1,0 +1,176 @@
+package idemmongo
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/idem-go/idem/driver"
+)
+
+const (
+	purgeAtOnce = 500 // the most records that one command names
+
+	stepsPerSweep = 50 // one in so many finished steps looks for old ones
+	sweepTime     = time.Second
+	reviewEvery   = 24 * time.Hour // how often a step is looked at while its key can run again
+)
+
+// Purge implements [driver.Purger]. Programs need not call it: the server deletes expired records by a TTL index, and
+// calls that finish a step delete old steps.
+func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeResult, error) {
+	if err := checkLimit(p.Limit); err != nil {
+		return driver.PurgeResult{}, err
+	}
+
+	return do(ctx, s, "purge", func(ctx context.Context, q request) (res driver.PurgeResult, err error) {
+		// Steps come last, because their keys have to be deleted first.
+		for _, purge := range []func(context.Context, int) (int, bool, error){q.purgeRecords, q.purgeSteps} {
+			for more := true; more && res.Purged < p.Limit; {
+				var purged int
+				purged, more, err = purge(ctx, min(p.Limit-res.Purged, purgeAtOnce))
+				if err != nil {
+					return res, err
+				}
+				res.Purged += purged
+			}
+		}
+		return res, nil
+	})
+}
+
+// sweepSteps sometimes looks at twice as many old steps as are added between two sweeps. It ignores errors, because the
+// step of its caller is stored.
+func (q request) sweepSteps(ctx context.Context) {
+	if rand.IntN(stepsPerSweep) != 0 { //nolint:gosec // nobody gains by knowing when
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	defer cancel()
+	_, _, _ = q.purgeSteps(ctx, 2*stepsPerSweep)
+}
+
+// purgeRecords deletes up to limit expired records, and reports whether there may be more.
+func (q request) purgeRecords(ctx context.Context, limit int) (purged int, more bool, err error) {
+	expired, err := q.findDue(ctx, fieldDeleteAt, limit)
+	if err != nil {
+		return 0, false, err
+	}
+	purged, err = q.deleteDue(ctx, fieldDeleteAt, expired)
+	return purged, len(expired) == limit, err
+}
+
+// purgeSteps looks at up to limit steps whose retention is over. It deletes those whose generation has ended, and
+// postpones the others.
+func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bool, err error) {
+	steps, err := q.findDue(ctx, fieldReviewAt, limit)
+	if err != nil || len(steps) == 0 {
+		return 0, false, err
+	}
+	generations, err := q.openGenerations(ctx, steps)
+	if err != nil {
+		return 0, false, err
+	}
+
+	var needed, ended []due
+	for _, d := range steps {
+		if generation, open := generations[d.Step.Of.key()]; open && (generation == d.Step.Generation || generation == unreadable) {
+			needed = append(needed, d)
+		} else {
+			ended = append(ended, d)
+		}
+	}
+
+	if len(needed) > 0 {
+		later := bson.D{field(fieldReviewAt, after(needed[0].Now, toMillis(reviewEvery))), field(fieldRevision, newRevision())}
+		if _, err := q.records.UpdateMany(ctx, stillDue(fieldReviewAt, needed), doc("$set", later)); err != nil {
+			return 0, false, err
+		}
+	}
+	purged, err = q.deleteDue(ctx, fieldReviewAt, ended)
+	return purged, len(steps) == limit, err
+}
+
+// unreadable stands for the generation of a record that cannot be read. Its steps are kept.
+const unreadable = -1
+
+// openGenerations returns the generations of those keys of the steps that have no outcome. An expired record counts
+// until it is deleted.
+func (q request) openGenerations(ctx context.Context, steps []due) (map[driver.Key]int64, error) {
+	ids := make([]recordID, len(steps))
+	for i, d := range steps {
+		ids[i] = d.Step.Of
+	}
+	filter := bson.D{field(fieldID, doc("$in", ids)), field(fieldState, doc("$ne", driver.StateCompleted))}
+
+	generations := make(map[driver.Key]int64)
+	for document, err := range q.find(ctx, filter, options.Find().SetProjection(doc(fieldGeneration, 1))) {
+		if err != nil {
+			return nil, err
+		}
+		var id recordID
+		if err := document.Lookup(fieldID).Unmarshal(&id); err != nil {
+			return nil, err
+		}
+		generation, ok := document.Lookup(fieldGeneration).AsInt64OK()
+		if !ok {
+			generation = unreadable
+		}
+		generations[id.key()] = generation
+	}
+	return generations, nil
+}
+
+// due is a record whose time has come.
+type due struct {
+	ID   recordID `bson:"_id"`
+	Step step     `bson:"step"`
+	At   instant  `bson:"at"`
+	Now  instant  `bson:"now"`
+}
+
+// findDue returns up to limit records in which the named time has passed, the earliest first.
+func (q request) findDue(ctx context.Context, name string, limit int) (records []due, err error) {
+	earliest := options.Find().
+		SetProjection(bson.D{field("step", 1), field("at", "$"+name), field(readingNow, q.now)}).
+		SetSort(doc(name, 1)).
+		SetLimit(int64(limit))
+
+	for document, err := range q.find(ctx, doc(name, doc("$gt", instant(0))), earliest) {
+		if err != nil {
+			return nil, err
+		}
+		var d due
+		if bson.Unmarshal(document, &d) != nil {
+			continue // see [driver.ResolveDiscard]
+		}
+		if d.At > d.Now {
+			break
+		}
+		records = append(records, d)
+	}
+	return records, nil
+}
+
+// stillDue returns the filter for those of the records that have not been claimed since they were found.
+func stillDue(name string, records []due) bson.D {
+	ids := make([]recordID, len(records))
+	for i, d := range records {
+		ids[i] = d.ID
+	}
+	return bson.D{field(fieldID, doc("$in", ids)), field(name, doc("$lte", records[len(records)-1].At))}
+}
+
+func (q request) deleteDue(ctx context.Context, name string, records []due) (int, error) {
+	if len(records) == 0 {
+		return 0, nil
+	}
+	res, err := q.records.DeleteMany(ctx, stillDue(name, records))
+	if err != nil {
+		return 0, err
+	}
+	return min(int(res.DeletedCount), len(records)), nil // two shards can count a record whose chunk is moving
+}

@@ -1,0 +1,52 @@
+package idemmongo
+
+import (
+	"context"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// step says which key a finished step belongs to. The two records can be on different shards, and cannot be changed
+// together. So the step does not expire: [request.purgeSteps] deletes it after the generation of its key has ended.
+type step struct {
+	Of         recordID `bson:"of"`
+	Generation int64    `bson:"generation"`
+	Name       []byte   `bson:"name"`
+}
+
+func (r *record) becomeStep(of *driver.StepOf) {
+	r.Step = &step{Of: idOf(of.Key), Generation: of.Generation, Name: []byte(of.Name)}
+	if r.Retention != forever {
+		r.ReviewAt = after(r.End, max(r.Retention, fenceMemory))
+	}
+}
+
+// announceStep reserves a key for its request, before one of its steps is stored.
+func (q request) announceStep(ctx context.Context, of *driver.StepOf) error {
+	const hasSteps = "hasSteps"
+	_, err := q.records.UpdateOne(ctx,
+		bson.D{field(fieldID, idOf(of.Key)), field(fieldGeneration, of.Generation), field(hasSteps, doc("$ne", true))},
+		doc("$set", bson.D{field(hasSteps, true), field(fieldRevision, newRevision())}),
+	)
+	return err
+}
+
+// Steps implements [driver.StepKeeper]. It reads an index that contains only steps.
+func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (driver.StepsResult, error) {
+	return do(ctx, s, "list steps", func(ctx context.Context, q request) (res driver.StepsResult, err error) {
+		filter := bson.D{field(fieldStepOf, idOf(p.Key)), field("step.generation", p.Generation)}
+		names := options.Find().SetProjection(bson.D{field("step.name", 1), field(fieldEnd, 1)})
+
+		for document, err := range q.find(ctx, filter, names) {
+			if err != nil {
+				return res, err
+			}
+			_, name, _ := document.Lookup("step", "name").BinaryOK()
+			res.Steps = append(res.Steps, driver.Step{Name: string(name), CompletedAt: instantIn(document, fieldEnd).Time()})
+		}
+		return res, nil
+	})
+}

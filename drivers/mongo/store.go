@@ -1,0 +1,164 @@
+// Package idemmongo keeps the records of idem in MongoDB: in a replica set, or spread over the shards of a cluster. It
+// supports all three guarantees.
+//
+// An ExactlyOnce function writes in the transaction by passing its context to the client that the store uses. If the
+// context of the call already carries a transaction of that client, as it does in [mongo.Session.WithTransaction], the
+// call joins it. MongoDB has no savepoints, so a joined call that fails makes the whole transaction fail.
+//
+// The store reads from the primary and waits for a majority of the members, whatever the options of the client are.
+package idemmongo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
+	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// DefaultCollection is the name of the collection of records, unless [WithCollection] sets another.
+const DefaultCollection = "idem_records"
+
+// maxBytes limits an outcome or an input. A document has up to 16 MiB, and never contains both.
+const maxBytes = 15 << 20
+
+// Store is a [driver.Driver] on a collection of MongoDB. Its methods may be called concurrently. It starts no
+// goroutines, and never disconnects its client.
+type Store struct {
+	given   *mongo.Database   // with the application's options
+	records *mongo.Collection // reads what a majority has
+	latest  *mongo.Collection // the same, but a read also proves that the server is still the primary
+
+	server atomic.Pointer[server] // nil until the first request
+	ahead  func() time.Duration   // tests add this to the clock of the server
+}
+
+var (
+	_ driver.Driver            = (*Store)(nil)
+	_ driver.Transactor        = (*Store)(nil)
+	_ driver.TransactionFinder = (*Store)(nil)
+	_ driver.Inspector         = (*Store)(nil)
+	_ driver.Lister            = (*Store)(nil)
+	_ driver.Resolver          = (*Store)(nil)
+	_ driver.Resumer           = (*Store)(nil)
+	_ driver.StepKeeper        = (*Store)(nil)
+	_ driver.Purger            = (*Store)(nil)
+	_ driver.Verifier          = (*Store)(nil)
+	_ driver.Overlapper        = (*Store)(nil)
+)
+
+// Option configures a [Store].
+type Option interface {
+	apply(c *config)
+}
+
+type config struct {
+	collection string
+}
+
+type optionFunc func(c *config)
+
+func (f optionFunc) apply(c *config) { f(c) }
+
+// WithCollection sets the name of the collection, which must contain nothing but records of idem. The default is
+// [DefaultCollection].
+func WithCollection(name string) Option {
+	return optionFunc(func(c *config) { c.collection = name })
+}
+
+// Open calls [New] and [Store.Migrate].
+func Open(ctx context.Context, db *mongo.Database, opts ...Option) (*Store, error) {
+	s, err := New(db, opts...)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.Migrate(ctx); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// New returns a store in the database. It sends no request. Use it instead of [Open] if another program calls
+// [Store.Migrate].
+func New(db *mongo.Database, opts ...Option) (*Store, error) {
+	if db == nil {
+		return nil, errors.New(`idemmongo: the database must not be nil: pass client.Database("NAME")`)
+	}
+	c := config{collection: DefaultCollection}
+	for _, o := range opts {
+		if o == nil {
+			return nil, errors.New("idemmongo: an option must not be nil")
+		}
+		o.apply(&c)
+	}
+	if err := checkNames(db.Name(), c.collection); err != nil {
+		return nil, err
+	}
+
+	own := db.Client().Database(db.Name(), ownOptions())
+	return &Store{
+		given:   db,
+		records: own.Collection(c.collection),
+		latest:  own.Collection(c.collection, options.Collection().SetReadConcern(readconcern.Linearizable())),
+	}, nil
+}
+
+func checkNames(database, collection string) error {
+	switch database {
+	case "", "admin", "config", "local":
+		return fmt.Errorf("idemmongo: the database %q cannot have transactions: use the database of your application", database)
+	}
+	if collection == "" || strings.ContainsAny(collection, "$\x00") || strings.HasPrefix(collection, "system.") {
+		return fmt.Errorf(`idemmongo: WithCollection: %q is not valid: write a name such as %q, without "$" or "system."`,
+			collection, DefaultCollection)
+	}
+	return nil
+}
+
+// ownOptions replaces all options that a database inherits from the application's client.
+func ownOptions() *options.DatabaseOptionsBuilder {
+	return options.Database().
+		SetReadPreference(readpref.Primary()).
+		SetReadConcern(readconcern.Majority()).
+		SetWriteConcern(writeconcern.Majority()).
+		SetRegistry(registry).
+		SetBSONOptions(&options.BSONOptions{})
+}
+
+var registry = bson.NewRegistry()
+
+// Capabilities implements [driver.Driver].
+func (s *Store) Capabilities() driver.Capabilities {
+	return driver.Capabilities{
+		Contract:       driver.ContractVersion,
+		Name:           "mongodb",
+		Guarantees:     driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce),
+		Shared:         true,
+		NoSavepoints:   true,
+		MaxOutcome:     maxBytes,
+		ClockPrecision: time.Millisecond,
+		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect |
+			driver.FeatureNotBegun | driver.FeatureFirstInput,
+	}
+}
+
+// Overlaps implements [driver.Overlapper]. It cannot tell whether two clients are connected to the same servers.
+func (s *Store) Overlaps(p driver.OverlapParams) driver.OverlapResult {
+	other, ok := p.Other.(*Store)
+	same := ok && other.client() == s.client() && other.namespace() == s.namespace()
+	return driver.OverlapResult{Overlap: same && p.Scope == p.OtherScope}
+}
+
+func (s *Store) client() *mongo.Client { return s.given.Client() }
+
+func (s *Store) namespace() string { return s.given.Name() + "." + s.records.Name() }

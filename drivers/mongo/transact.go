@@ -1,0 +1,225 @@
+package idemmongo
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
+	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
+
+	"github.com/idem-go/idem/driver"
+)
+
+const (
+	commitWait = 30 * time.Second // longer than an election
+	abortWait  = 5 * time.Second
+	claimGrace = time.Second // see [request.begin]
+)
+
+var transactionOptions = options.Transaction().
+	SetReadPreference(readpref.Primary()).
+	SetReadConcern(readconcern.Snapshot()).
+	SetWriteConcern(writeconcern.Majority())
+
+// Transact implements [driver.Transactor]. A replay is one read. A first call then claims the key in a transaction,
+// calls fn, completes the record and commits: four round trips, and those of fn. After fn has succeeded, Transact
+// commits even if ctx has ended.
+func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	if err := p.Claim.Validate(); err != nil {
+		return driver.TransactResult{}, err
+	}
+	q, err := s.newRequest(ctx)
+	if err != nil {
+		return driver.TransactResult{}, failed(ctx, "transact", err)
+	}
+	if outer, ok := ctx.Value(driver.TransactionKey{}).(*txContext); ok && outer.tx.session.Client() == s.client() {
+		return q.join(ctx, outer, &p.Claim, fn)
+	}
+
+	ctx = withoutSession(ctx)
+	for try := 1; ; try++ {
+		tx, claim, err := q.answerOrBegin(ctx, &p.Claim)
+		if tx != nil {
+			return q.run(ctx, tx, claim, &p.Claim, fn)
+		}
+		if err == nil {
+			return driver.TransactResult{Claim: withoutOwnClaim(claim)}, nil
+		}
+		if !hasLabel(err, labelTransient) && !isInterruption(err) || !pauseAfter(ctx, try) {
+			return driver.TransactResult{}, failed(ctx, "transact", explain(err))
+		}
+	}
+}
+
+// withoutOwnClaim changes the answer if an earlier transaction of the call has committed its claim without an outcome.
+// A part of the effect was committed too, so the function must not run again.
+func withoutOwnClaim(claim driver.ClaimResult) driver.ClaimResult {
+	if claim.Decision == driver.DecisionClaimed && claim.Own {
+		claim.Decision = driver.DecisionUncertain
+	}
+	return claim
+}
+
+// answerOrBegin returns a transaction if it was granted the key, and otherwise only the answer to the claim.
+func (q request) answerOrBegin(ctx context.Context, p *driver.ClaimParams) (*transaction, driver.ClaimResult, error) {
+	r, err := q.read(ctx, q.records, p.Key)
+	if err != nil {
+		return nil, driver.ClaimResult{}, err
+	}
+	if r != nil {
+		if claim, err := r.answer(p); err != nil || claim.Decision != 0 {
+			return nil, claim, err
+		}
+	}
+
+	session, err := q.client().StartSession()
+	if err != nil {
+		return nil, driver.ClaimResult{}, err
+	}
+	tx := &transaction{session: session, own: true}
+	claim, err := q.begin(ctx, tx, p)
+	if err == nil && claim.Decision == driver.DecisionClaimed && !claim.Own {
+		return tx, claim, nil
+	}
+
+	if err == nil { // a transaction can read what no majority has yet, and its commit waits for that
+		err = session.CommitTransaction(ctx)
+	}
+	q.end(ctx, tx, err)
+	if hasCode(err, codeWriteConflict) || mongo.IsDuplicateKeyError(err) {
+		return nil, driver.ClaimResult{Decision: driver.DecisionInFlight}, nil
+	}
+	return nil, claim, err
+}
+
+// begin starts the transaction with the claim. If ctx ends, it waits a little longer for the reply. An abort that
+// overtakes the claim has no effect, and the key would be held until the server's time limit.
+func (q request) begin(ctx context.Context, tx *transaction, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	if err := tx.session.StartTransaction(transactionOptions); err != nil {
+		return driver.ClaimResult{}, err
+	}
+
+	patient, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(claimGrace, cancel) })
+	defer stop()
+
+	claim, _, err := q.claim(mongo.NewSessionContext(patient, tx.session), p)
+	return claim, cmp.Or(err, ctx.Err())
+}
+
+// run calls fn, stores the outcome and commits. The transaction has ended when run returns or panics.
+func (q request) run(
+	ctx context.Context, tx *transaction, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
+) (res driver.TransactResult, err error) {
+	defer func() { q.end(ctx, tx, err) }()
+	res.Claim = claim
+
+	completed, err := q.callAndComplete(q.newTxContext(ctx, tx, 1), claim, p, fn)
+	if err != nil {
+		return res, err
+	}
+
+	committing, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitWait)
+	defer cancel()
+	if err := tx.commit(committing); err != nil {
+		return res, failed(committing, "commit", err)
+	}
+	res.Complete = completed
+	return res, nil
+}
+
+// callAndComplete calls fn, and stores its outcome if the transaction can still be committed.
+func (q request) callAndComplete(
+	c *txContext, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
+) (driver.CompleteResult, error) {
+	completion, err := c.call(fn, claim)
+	err = c.tx.withFailure(err)
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), commitWait)
+	defer cancel()
+	if !c.tx.session.TransactionRunning() {
+		return driver.CompleteResult{}, q.endedByFunction(ctx, p, &completion, err)
+	}
+	if err != nil {
+		return driver.CompleteResult{}, explain(err)
+	}
+	return q.finish(ctx, c.tx, p, &completion)
+}
+
+// finish stores the outcome in the transaction.
+func (q request) finish(ctx context.Context, tx *transaction, p *driver.ClaimParams, c *driver.CompleteParams) (driver.CompleteResult, error) {
+	if err := cmp.Or(c.Validate(), checkSize(c.Outcome)); err != nil {
+		return driver.CompleteResult{}, err
+	}
+	if c.Key != p.Key || c.Token != p.Token {
+		return driver.CompleteResult{}, fmt.Errorf("%w: the key and the token of the completion must be those of the claim", driver.ErrInvalid)
+	}
+
+	res, err := q.complete(mongo.NewSessionContext(ctx, tx.session), c)
+	if errors.Is(err, driver.ErrLost) { // the function has aborted the transaction, and begun another
+		return res, errEnded
+	}
+	if err != nil {
+		return res, failed(ctx, "complete", explain(err))
+	}
+	return res, nil
+}
+
+// commit commits the transaction. A broken connection does not end a transaction, so it repeats the request.
+func (tx *transaction) commit(ctx context.Context) error {
+	for try := 1; ; try++ {
+		err := tx.session.CommitTransaction(ctx)
+		switch {
+		case err == nil:
+			return nil
+		case hasLabel(err, "UnknownTransactionCommitResult"):
+			if pauseAfter(ctx, try) {
+				continue
+			}
+		case hasLabel(err, labelTransient) && !mongo.IsTimeout(err):
+			return fmt.Errorf("%w: %w", driver.ErrConflict, err)
+		}
+		return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
+	}
+}
+
+// end aborts the transaction unless it was committed, and ends its session. cause is the error that the call returns.
+func (q request) end(ctx context.Context, tx *transaction, cause error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortWait)
+	defer cancel()
+
+	// Only the router of a transaction knows its shards. If that router is gone, they keep the documents locked until
+	// their time limit. Every router sends killSessions to all shards.
+	commitFailed := cause != nil && !tx.session.TransactionRunning()
+	if commitFailed || mongo.IsNetworkError(cause) || mongo.IsTimeout(cause) {
+		_ = q.admin(ctx, doc("killSessions", bson.A{tx.session.ID()})).Err()
+	}
+	tx.session.EndSession(ctx)
+}
+
+var errEnded = fmt.Errorf("%w: the function has committed or aborted its transaction: leave that to idem", driver.ErrInvalid)
+
+// endedByFunction is called if the function has committed or aborted the transaction, and has returned failure. After a
+// commit, it stores the outcome, or that the outcome is unknown; see [driver.ErrCommitted].
+func (q request) endedByFunction(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams, failure error) error {
+	if failure != nil {
+		c = &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}
+	}
+
+	_, err := q.Complete(ctx, *c)
+	switch {
+	case errors.Is(err, driver.ErrLost):
+		return cmp.Or(failure, errEnded)
+	case err != nil: // a committed claim becomes uncertain when its lease expires
+		return errors.Join(failure, errEnded, err)
+	}
+	return fmt.Errorf("%w: %w", driver.ErrCommitted, cmp.Or(failure, driver.ErrUnknown))
+}

@@ -1,0 +1,157 @@
+package idemmongo
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// transaction is an open transaction.
+type transaction struct {
+	session *mongo.Session
+	own     bool                          // a store has begun it, and not the application
+	failure atomic.Pointer[error]         // of the first joined call that failed
+	ended   atomic.Pointer[mongo.Session] // see endedSession
+}
+
+// txContext is a context that carries a transaction. Each function that runs in the transaction has one.
+type txContext struct {
+	context.Context //nolint:containedctx // txContext implements context.Context
+
+	tx    *transaction
+	db    *mongo.Database
+	depth int // how many ExactlyOnce functions of the transaction it is in
+
+	used  atomic.Bool // somebody has asked for the session
+	ended atomic.Bool // the function has returned
+}
+
+// innermostKey is the context key of the innermost txContext. Other drivers replace the value of
+// [driver.TransactionKey].
+type innermostKey struct{}
+
+func (s *Store) newTxContext(ctx context.Context, tx *transaction, depth int) *txContext {
+	ctx = driver.WithHider(mongo.NewSessionContext(ctx, tx.session), tx.hide)
+	return &txContext{Context: ctx, tx: tx, db: s.given, depth: depth}
+}
+
+// Value implements [context.Context]. After the end of the transaction, it returns a session that the client refuses.
+// With the real one, the client would commit each further write separately.
+func (c *txContext) Value(key any) any {
+	if key == (driver.TransactionKey{}) || key == (innermostKey{}) {
+		return c
+	}
+
+	value := c.Context.Value(key)
+	if session, ok := value.(*mongo.Session); ok && session == c.tx.session {
+		c.MarkUsed()
+		if !c.isOpen() {
+			return c.tx.endedSession()
+		}
+	}
+	return value
+}
+
+func (c *txContext) isOpen() bool { return !c.ended.Load() && c.tx.session.TransactionRunning() }
+
+// MarkUsed implements [driver.WatchedTransaction].
+func (c *txContext) MarkUsed() { c.used.Store(true) }
+
+// Used implements [driver.WatchedTransaction].
+func (c *txContext) Used() bool { return c.used.Load() }
+
+// endedSession returns a session with which every command fails.
+func (tx *transaction) endedSession() *mongo.Session {
+	if ended := tx.ended.Load(); ended != nil {
+		return ended
+	}
+
+	ended, err := tx.session.Client().StartSession()
+	if err != nil { // the client is disconnected, and sends no command
+		return tx.session
+	}
+	ended.EndSession(context.Background())
+	tx.ended.CompareAndSwap(nil, ended)
+	return tx.ended.Load()
+}
+
+// hide removes the transaction from ctx.
+func (tx *transaction) hide(ctx context.Context) context.Context {
+	if session := mongo.SessionFromContext(ctx); session == tx.session || session == tx.ended.Load() {
+		return withoutSession(ctx)
+	}
+	return ctx
+}
+
+func withoutSession(ctx context.Context) context.Context { return mongo.NewSessionContext(ctx, nil) }
+
+// FindTransaction implements [driver.TransactionFinder]. It tells idem about a transaction that the application has
+// begun in ctx. Operations on this store call it themselves. Call it before an operation on another store, so that the
+// function of that operation does not write in the transaction.
+func (s *Store) FindTransaction(ctx context.Context) context.Context {
+	session := mongo.SessionFromContext(ctx)
+	if session == nil || !session.TransactionRunning() {
+		return ctx
+	}
+	if known, ok := ctx.Value(innermostKey{}).(*txContext); ok && known.tx.session == session {
+		return context.WithValue(ctx, driver.TransactionKey{}, known)
+	}
+	return s.newTxContext(ctx, &transaction{session: session}, 0)
+}
+
+// Database returns the database of the store in an ExactlyOnce function, and false in other functions. It is for
+// programs that open their store by a URL, because only the store's own client can write in the transaction.
+func Database(ctx context.Context) (*mongo.Database, bool) {
+	c, ok := ctx.Value(driver.TransactionKey{}).(*txContext)
+	if !ok {
+		return nil, false
+	}
+	return c.db, true
+}
+
+// turns has a channel for each [turn] that a call has taken. The channel is closed when the call ends. It is not a part
+// of the context, because calls in a transaction of the application have only the session in common.
+var turns sync.Map
+
+// turn is the right to use a session, which must not be used concurrently. A call passes it on to the calls of its
+// function, which have the next depth.
+type turn struct {
+	session *mongo.Session
+	depth   int
+}
+
+// takeTurn waits until no other call runs in c.
+func (c *txContext) takeTurn(ctx context.Context) (leave func(), err error) {
+	t := turn{c.tx.session, c.depth}
+	mine := make(chan struct{})
+	for {
+		stored, taken := turns.LoadOrStore(t, mine)
+		if !taken {
+			return func() {
+				turns.Delete(t)
+				close(mine)
+			}, nil
+		}
+
+		other, _ := stored.(chan struct{})
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// call calls fn with c, and waits for a joined call that fn has left running. c cannot be used afterwards.
+func (c *txContext) call(fn driver.TransactFunc, claim driver.ClaimResult) (driver.CompleteParams, error) {
+	defer func() {
+		leave, _ := c.takeTurn(context.Background())
+		c.ended.Store(true)
+		leave()
+	}()
+	return fn(c, claim)
+}

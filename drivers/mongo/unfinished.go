@@ -1,0 +1,68 @@
+package idemmongo
+
+import (
+	"context"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// Unfinished implements [driver.Resumer]. It reads an index that contains only the records with an input.
+func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
+	if err := checkLimit(p.Limit); err != nil {
+		return driver.UnfinishedResult{}, err
+	}
+
+	return do(ctx, s, "list unfinished keys", func(ctx context.Context, q request) (res driver.UnfinishedResult, err error) {
+		filter := bson.D{field(fieldScope, []byte(p.Scope)), field(fieldResumeAt, exists)}
+		earliest := options.Find().SetProjection(q.withClock()).SetSort(doc(fieldResumeAt, 1)).SetBatchSize(inputsAtOnce)
+
+		for reading, err := range q.find(ctx, filter, earliest) {
+			if err != nil {
+				return res, err
+			}
+			r, _ := decode(reading) // one damaged record must not hold up the others
+			shown, found := r.show()
+			if !found {
+				continue
+			}
+			if r.ResumeAt > r.now || len(res.Keys) == p.Limit {
+				break
+			}
+
+			res.Keys = append(res.Keys, driver.UnfinishedKey{
+				Record:   shown,
+				Input:    r.Input,
+				Idle:     between(r.End, r.now),
+				Age:      between(instant(r.Generation/fencesPerMilli), r.now),
+				Resolved: r.Resolved && r.State == driver.StateReleased,
+				Lapsed:   r.State == driver.StateClaimed,
+			})
+		}
+		return res, nil
+	})
+}
+
+// inputsAtOnce limits how many inputs Unfinished reads in vain, because their functions are still running.
+const inputsAtOnce = 32
+
+// Postpone implements [driver.Resumer].
+func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (driver.PostponeResult, error) {
+	if err := p.Validate(); err != nil {
+		return driver.PostponeResult{}, err
+	}
+
+	return do(ctx, s, "postpone", func(ctx context.Context, q request) (res driver.PostponeResult, err error) {
+		err = q.change(ctx, p.Key, func(r *record) (bool, error) {
+			due := r != nil && r.ResumeAt != 0 && r.ResumeAt <= r.now
+			res.Postponed = due && r.Fence == p.Fence && r.Format <= p.Format
+			if res.Postponed {
+				r.ResumeAt = after(r.now, toMillis(p.For))
+			}
+			return res.Postponed, nil
+		})
+		return res, err
+	})
+}

@@ -1,0 +1,174 @@
+package idemmongo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// findings is the result of a check.
+type findings struct {
+	faults   []string
+	warnings []string
+}
+
+func fault(text string) findings   { return findings{faults: []string{text}} }
+func warning(text string) findings { return findings{warnings: []string{text}} }
+
+// Verify implements [driver.Verifier]. It returns an error that wraps [driver.ErrUnfit] if:
+//
+//   - the server is not the primary of a replica set, or a router;
+//   - the replica set acknowledges writes that are not in the journal;
+//   - the collection lacks an index, is capped, has another TTL index, or has a shard key other than _id.
+//
+// It warns of a weak write concern for the application's own writes, of arbiters, of a collection that is not sharded,
+// of routers whose clocks decide about leases, and of each setting that the user may not read.
+func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.VerifyResult, err error) {
+	ctx = withoutSession(ctx)
+	found, err := s.describeServer(ctx)
+	if err != nil {
+		return res, failed(ctx, "verify", err)
+	}
+
+	all := found.check()
+	for _, c := range []struct {
+		subject string
+		applies bool
+		check   func(context.Context) (findings, error)
+	}{
+		{"the collection", true, s.checkCollection},
+		{"the indexes", true, s.checkIndexes},
+		{"the shard key", found.isRouter(), s.checkShardKey},
+		{"writeConcernMajorityJournalDefault", !found.isRouter(), s.checkJournal},
+		{"the default write concern", true, s.checkWriteConcern},
+	} {
+		if !c.applies {
+			continue
+		}
+		f, err := c.check(ctx)
+		if isForbidden(err) {
+			f = warning("This client may not read " + c.subject + ". Verify once as a user with the roles read and clusterMonitor.")
+		} else if err != nil {
+			return res, failed(ctx, "verify "+c.subject, err)
+		}
+		all.faults = append(all.faults, f.faults...)
+		all.warnings = append(all.warnings, f.warnings...)
+	}
+
+	res.Warnings = all.warnings
+	if len(all.faults) > 0 {
+		return res, fmt.Errorf("idemmongo: %q: %w: %s", s.namespace(), driver.ErrUnfit, strings.Join(all.faults, "; "))
+	}
+	return res, nil
+}
+
+func (s *server) check() findings {
+	switch {
+	case !s.Writable:
+		return fault("the server is not the primary: remove directConnection from the URL")
+	case s.isRouter() && !s.liveClock:
+		return warning("The clocks of the routers decide when leases and outcomes expire, so a router that is ahead ends them early. " +
+			"Keep the clocks synchronised, or use MongoDB 8.3 without apiStrict, where the shard's clock decides.")
+	case len(s.Arbiters) > 0:
+		return warning("The replica set has an arbiter, so no call may find a majority while one member is down. " +
+			"Replace the arbiter with a member that has data.")
+	}
+	return findings{}
+}
+
+func (s *Store) checkCollection(ctx context.Context) (findings, error) {
+	collections, err := s.records.Database().ListCollectionSpecifications(ctx, doc("name", s.records.Name()))
+	if err != nil || len(collections) == 0 {
+		return findings{}, err
+	}
+	if capped, _ := collections[0].Options.Lookup("capped").BooleanOK(); capped || collections[0].Type != "collection" {
+		return fault("the collection is capped or a time series, so it can lose or repeat records: let Migrate create another"), nil
+	}
+	return findings{}, nil
+}
+
+func (s *Store) checkIndexes(ctx context.Context) (findings, error) {
+	present, err := s.records.Indexes().ListSpecifications(ctx)
+	if err != nil {
+		return findings{}, err
+	}
+	for _, i := range present {
+		if i.ExpireAfterSeconds != nil && i.KeysDocument.Lookup(fieldDeleteAt).IsZero() {
+			return fault(fmt.Sprintf("the TTL index %q deletes records that are still needed: drop it, and use WithRetention", i.Name)), nil
+		}
+	}
+	if len(missingIndexes(present)) > 0 {
+		return fault("the collection or one of its indexes is missing: call Migrate, or run `idem migrate`"), nil
+	}
+	return findings{}, nil
+}
+
+func (s *Store) checkShardKey(ctx context.Context) (findings, error) {
+	var sharding struct {
+		Key          bson.D `bson:"key"`
+		Unsplittable bool   `bson:"unsplittable"`
+	}
+	collections := s.client().Database("config", ownOptions()).Collection("collections")
+	err := collections.FindOne(ctx, doc(fieldID, s.namespace())).Decode(&sharding)
+	arguments := fmt.Sprintf(`(%q, {_id: "hashed"})`, s.namespace())
+
+	switch {
+	case errors.Is(err, mongo.ErrNoDocuments), sharding.Unsplittable:
+		return warning(`All records are on one shard. Create the index {_id: "hashed"}, and run sh.shardCollection` + arguments + "."), nil
+	case err != nil:
+		return findings{}, err
+	case len(sharding.Key) != 1 || sharding.Key[0].Key != fieldID:
+		return fault("the shard key is not _id, so two shards can each grant a key: run sh.reshardCollection" + arguments), nil
+	}
+	return findings{}, nil
+}
+
+func (s *Store) checkJournal(ctx context.Context) (findings, error) {
+	reply, err := s.admin(ctx, doc("replSetGetConfig", 1)).Raw()
+	if err != nil {
+		return findings{}, err
+	}
+	if journaled, set := reply.Lookup("config", "writeConcernMajorityJournalDefault").BooleanOK(); set && !journaled {
+		return fault("a power failure can undo acknowledged writes: set writeConcernMajorityJournalDefault to true"), nil
+	}
+	return findings{}, nil
+}
+
+// checkWriteConcern checks what applies to the writes of AtLeastOnce and AtMostOnce functions, and to the commit of a
+// transaction that a call has joined.
+func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
+	const danger = " is not majority, so a failover can undo the application's own writes after a call has succeeded. Add w=majority to the URL."
+
+	if w := writeConcernOf(s.given); w.IsValid() {
+		if w.String() != majority {
+			return warning("The write concern of the client" + danger), nil
+		}
+		return findings{}, nil
+	}
+
+	reply, err := s.admin(ctx, doc("getDefaultRWConcern", 1)).Raw()
+	if err != nil {
+		return findings{}, err
+	}
+	if w, _ := reply.Lookup("defaultWriteConcern", "w").StringValueOK(); w != majority {
+		return warning("The default write concern" + danger), nil
+	}
+	return findings{}, nil
+}
+
+// writeConcernOf returns the option w of a database, or the zero Value if it has none. The client has no method for it.
+func writeConcernOf(db *mongo.Database) reflect.Value {
+	concern := reflect.ValueOf(db).Elem().FieldByName("writeConcern")
+	if !concern.IsValid() || concern.Type() != reflect.TypeFor[*writeconcern.WriteConcern]() || concern.IsNil() {
+		return reflect.Value{}
+	}
+	return concern.Elem().FieldByName("W").Elem()
+}
