@@ -68,6 +68,9 @@ func (s *suite) behind(f func(b *suite)) {
 		if r.Failed() {
 			s.Fatalf("in an application whose clock is decades behind:\n%s", r.text())
 		}
+		if r.Skipped() {
+			s.Skip(r.text())
+		}
 	case <-time.After(long):
 		s.Fatal("the handle that Skewed opened still has goroutines after its cleanups")
 	}

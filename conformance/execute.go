@@ -75,7 +75,7 @@ func (n notices) Write(p []byte) (int, error) {
 
 // call calls idem.ExecuteResult for a fixed key.
 func (s *suite) call(op *idem.Operation, fn func(context.Context) (string, error), opts ...idem.ExecuteOption) (idem.Result[string], error) {
-	return idem.ExecuteResult(s.ctx, number, fn, append(opts, idem.On(op))...)
+	return idem.ExecuteResult(withHandle(s.ctx, op.Driver()), number, fn, append(opts, idem.On(op))...)
 }
 
 func returns(v string) func(context.Context) (string, error) {

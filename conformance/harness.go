@@ -22,13 +22,17 @@ type Harness struct {
 	// in a bubble of [testing/synctest], which provides that clock. Skewed must open everything that the handle uses, such
 	// as pools, clients and connections, and close it when t ends. If the handle uses something from outside of the
 	// bubble, the Go runtime ends the program. If Peer meets these requirements, Skewed can be the same function.
-	// Optional.
+	// Without Skewed, the report shows the clocks of a Shared driver as unproven.
 	Skewed func(t testing.TB, d driver.Driver) driver.Driver
 
 	// Effect writes one effect with this ID in the transaction that ctx carries. Effects returns the number of committed
 	// effects with this ID. Both are required if the driver declares ExactlyOnce. They get the driver with [DriverFrom].
+	// If ctx carries no transaction, Effect either fails or writes without one, as the store's client would.
 	Effect  func(ctx context.Context, id string) error
 	Effects func(ctx context.Context, id string) (int, error)
+	// InTransaction begins a transaction with the client of the driver, as an application would, and calls fn in it. It
+	// commits if fn returns nil. Otherwise it rolls back, and returns the error. It is for a [driver.TransactionFinder].
+	InTransaction func(ctx context.Context, fn func(context.Context) error) error
 
 	// Advance moves the store's clock forward by d. Default: the suite sleeps, and outside of a bubble it skips cases that
 	// would take minutes.
@@ -53,11 +57,29 @@ type Harness struct {
 
 type driverKey struct{}
 
-// DriverFrom returns the tested driver. ctx must be the context that was passed to [Harness.Effect] or
-// [Harness.Effects].
+// DriverFrom returns the tested driver. ctx must be the context that was passed to [Harness.Effect],
+// [Harness.Effects] or [Harness.InTransaction].
 func DriverFrom(ctx context.Context) (driver.Driver, bool) {
 	d, ok := ctx.Value(driverKey{}).(driver.Driver)
 	return d, ok
+}
+
+type handleKey struct{}
+
+// HandleFrom is like [DriverFrom], but returns the handle that runs the transaction in ctx, which may be one from
+// [Harness.Peer]. Use it if only the client that has begun a transaction can write in it.
+func HandleFrom(ctx context.Context) (driver.Driver, bool) {
+	if d, ok := ctx.Value(handleKey{}).(driver.Driver); ok {
+		return d, true
+	}
+	return DriverFrom(ctx)
+}
+
+func withHandle(ctx context.Context, d driver.Driver) context.Context {
+	if w, ok := d.(prefixed); ok {
+		d = w.d
+	}
+	return context.WithValue(ctx, handleKey{}, d)
 }
 
 // timeIsFree reports whether a case can advance the clock without waiting in real time.
@@ -92,7 +114,7 @@ func allCases() []testCase {
 	for _, group := range [][]testCase{
 		capabilityCases, claimCases, settlingCases, leaseCases, takeoverCases,
 		fencingCases, guardCases, uncertaintyCases, resolvingCases, resolvingRaceCases,
-		transactionCases, rollbackCases, nestingCases, expiryCases, purgingCases,
+		transactionCases, rollbackCases, nestingCases, hidingCases, expiryCases, purgingCases,
 		keyCases, outcomeCases, cancellationCases, goroutineCases, clockCases, waitingCases,
 		contentionCases, latecomerCases, formatCases,
 		inspectingCases, resumingCases,

@@ -12,6 +12,7 @@ const (
 	kept         = "✓"
 	broken       = "**fails**"
 	knownFailure = "known failure: "
+	unproven     = "**unproven**: "
 	needsWord    = "needs "
 )
 
@@ -26,8 +27,10 @@ type column map[string]string
 func severity(cell string) int {
 	switch {
 	case cell == broken:
-		return 3
+		return 4
 	case strings.HasPrefix(cell, knownFailure):
+		return 3
+	case strings.HasPrefix(cell, unproven):
 		return 2
 	case cell == kept:
 		return 1
@@ -49,7 +52,8 @@ const matrixHead = `# Conformance
 
 Each row is a test case of [package conformance](https://pkg.go.dev/github.com/idem-go/idem/conformance) and the rule that it
 checks. ` + kept + ` means that the driver keeps the rule. "needs" means that the case does not apply, because the driver or its test
-does not have what the cell names. ` + "`go test -conformance.report=FILE`" + ` writes this file.
+does not have what the cell names. "unproven" means that the rule applies, but was not tested.
+` + "`go test -conformance.report=FILE`" + ` writes this file.
 `
 
 // String returns the report. The same results always give the same text.
@@ -62,7 +66,7 @@ func (m matrix) String() string {
 	for _, sum := range []struct {
 		title    string
 		severity int
-	}{{"rules kept", 1}, {"not applicable", 0}, {"known failures", 2}, {"failures", 3}} {
+	}{{"rules kept", 1}, {"not applicable", 0}, {"unproven", 2}, {"known failures", 3}, {"failures", 4}} {
 		row(&b, sum.title, each(drivers, func(d string) string { return strconv.Itoa(m[d].count(sum.severity)) }))
 	}
 	group := ""

@@ -30,6 +30,7 @@ type fault struct {
 	key      func(k driver.Key) driver.Key                      // changes the key in every method
 	transact func(m *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error)
 	effect   func(m *mutant, ctx context.Context, id string) error
+	find     func(ctx context.Context) context.Context
 
 	now      func() time.Time // the clock; nil: the clock of the backend
 	leak     string           // the name of a method that leaves a goroutine behind
@@ -255,6 +256,13 @@ func (m *mutant) Transact(ctx context.Context, p driver.TransactParams, fn drive
 		return m.Store.Transact(ctx, p, run)
 	}
 	return m.transact(m, ctx, p, run, m.Store.Transact)
+}
+
+func (m *mutant) FindTransaction(ctx context.Context) context.Context {
+	if m.find == nil {
+		return ctx
+	}
+	return m.find(ctx)
 }
 
 func (m *mutant) Overlaps(p driver.OverlapParams) driver.OverlapResult {

@@ -57,6 +57,11 @@ var (
 	resumer    = ability[driver.Resumer]("a Resumer")
 	stepKeeper = ability[driver.StepKeeper]("a StepKeeper")
 	overlapper = ability[driver.Overlapper]("an Overlapper")
+	finder     = ability[driver.TransactionFinder]("a TransactionFinder")
+
+	savepoints      = need{"savepoints", func(s *suite) bool { return !s.caps.NoSavepoints }}
+	singleWriter    = need{"SingleWriter", func(s *suite) bool { return s.caps.SingleWriter }}
+	ownTransactions = need{"InTransaction", func(s *suite) bool { return s.h.InTransaction != nil }}
 
 	declaresLeases = need{"AtLeastOnce or AtMostOnce", func(s *suite) bool {
 		return declaresAtLeastOnce.met(s) || declaresAtMostOnce.met(s)

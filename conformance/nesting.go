@@ -17,7 +17,19 @@ var nestingCases = []testCase{
 		"nesting/inner-failure-rolls-back-the-inner",
 		"If the fn of a joined transaction fails, only its own effect and claim are rolled back, its error is returned " +
 			"unchanged, and the outer transaction continues.",
-		needs{declaresExactlyOnce}, innerFailure,
+		needs{declaresExactlyOnce, savepoints}, innerFailure,
+	},
+	{
+		"nesting/inner-failure-fails-the-whole",
+		"With NoSavepoints, nothing is committed after the fn of a joined transaction has failed or panicked, even if the " +
+			"outer fn ignores that and goes on writing.",
+		needs{declaresExactlyOnce, not(savepoints)}, innerFailsTheWhole,
+	},
+	{
+		"nesting/held-inner-key-commits-all-or-nothing",
+		"With NoSavepoints, a joined transaction whose key another one holds is DecisionInFlight, or else it and the outer " +
+			"one return ErrConflict and commit nothing.",
+		needs{declaresExactlyOnce, not(savepoints), not(singleWriter)}, innerKeyIsHeld,
 	},
 	{
 		"nesting/outer-failure-takes-the-inner-with-it",
@@ -43,16 +55,6 @@ var nestingCases = []testCase{
 	},
 }
 
-// hiding is a context that hides its transaction, as the engine does.
-type hiding struct{ context.Context }
-
-func (h hiding) Value(key any) any {
-	if key == (driver.TransactionKey{}) {
-		return nil
-	}
-	return h.Context.Value(key)
-}
-
 func hiddenTransaction(s *suite) {
 	outer, inner := newID(), newID()
 	failure := errors.New("outer fn failed")
@@ -63,7 +65,7 @@ func hiddenTransaction(s *suite) {
 		ctx, cancel := context.WithTimeout(ctx, s.patience())
 		defer cancel()
 		q := exactlyOnce(inner)
-		res, err := s.transactOn(s.d, hiding{ctx}, q, s.effect(q, inner))
+		res, err := s.transactOn(s.d, driver.HideTransactions(ctx), q, s.effect(q, inner))
 		switch {
 		case s.caps.SingleWriter && !errors.Is(err, driver.ErrNested):
 			s.Errorf("the transaction inside returned %v, want ErrNested", err)
@@ -120,6 +122,65 @@ func innerFailure(s *suite) {
 	s.rolledBack(exactlyOnce(inner), inner)
 }
 
+// around runs a transaction that writes the effect id before and after it calls inner. It ignores a panic of inner, and
+// an error of the second write.
+func (s *suite) around(id string, inner func(ctx context.Context)) error {
+	p := exactlyOnce(id)
+	_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
+		if err := s.h.Effect(ctx, id); err != nil {
+			s.Errorf("Effect returned %v", err)
+		}
+		func() {
+			defer func() { _ = recover() }()
+			inner(ctx)
+		}()
+		_ = s.h.Effect(ctx, id)
+		return completion(p), nil
+	})
+	return err
+}
+
+func innerFailsTheWhole(s *suite) {
+	for how, end := range map[string]func() error{
+		"failed":   func() error { return errRollBack },
+		"panicked": func() error { panic(errRollBack) },
+	} {
+		outer, inner := newID(), newID()
+		err := s.around(outer, func(ctx context.Context) {
+			_, err := s.transactOn(s.d, ctx, exactlyOnce(inner), s.failing(inner, end))
+			s.wantRollback(err)
+		})
+
+		if err == nil || isTransient(err) {
+			s.Errorf("after the inner fn %s, the outer Transact returned %v; want an error that is not retried", how, err)
+		}
+		s.rolledBack(exactlyOnce(inner), inner)
+		s.rolledBack(exactlyOnce(outer), outer)
+	}
+}
+
+func innerKeyIsHeld(s *suite) {
+	outer, inner := newID(), newID()
+	s.during(exactlyOnce(inner), inner, func() {
+		var res driver.TransactResult
+		var innerErr error
+		err := s.around(outer, func(ctx context.Context) {
+			res, innerErr = s.transactOn(s.d, ctx, exactlyOnce(inner), s.notCalled)
+		})
+
+		switch {
+		case innerErr == nil && err == nil && res.Claim.Decision == driver.DecisionInFlight:
+			s.effects(outer, 2)
+		case errors.Is(innerErr, driver.ErrConflict) && errors.Is(err, driver.ErrConflict):
+			s.rolledBack(exactlyOnce(outer), outer)
+		default:
+			s.Errorf("the inner Transact returned %v, %v, and the outer one %v; want InFlight and a commit, or ErrConflict twice",
+				res.Claim.Decision, innerErr, err)
+		}
+	})
+	s.effects(inner, 1)
+}
+
 func outerFailure(s *suite) {
 	outer, inner := newID(), newID()
 	failure := errors.New("outer fn failed")
@@ -168,7 +229,7 @@ func claimInside(s *suite) {
 		case !s.caps.SingleWriter:
 			s.expect(driver.DecisionInFlight, again(inside))
 		}
-		return driver.CompleteParams{}, errors.New("roll back")
+		return driver.CompleteParams{}, errRollBack
 	})
 	if err == nil {
 		s.Errorf("Transact returned no error")

@@ -41,7 +41,7 @@ func (f *findings) add(name, cell string) {
 }
 
 // cell returns the result of the case for the table. It is empty if the case was skipped for a reason other than an
-// unmet need.
+// unmet need, unless it is a case on clocks.
 func (c testCase) cell(knownFailures map[string]string, r *recorder) string {
 	reason, known := knownFailures[c.name]
 	switch {
@@ -49,6 +49,8 @@ func (c testCase) cell(knownFailures map[string]string, r *recorder) string {
 		return knownFailure + reason
 	case r.Failed() || known:
 		return broken
+	case r.Skipped() && c.needs.has(skewed):
+		return unproven + "skipped"
 	case r.Skipped() && !strings.Contains(r.text(), needsWord):
 		return ""
 	case r.Skipped():
@@ -57,6 +59,16 @@ func (c testCase) cell(knownFailures map[string]string, r *recorder) string {
 	default:
 		return kept
 	}
+}
+
+// cellWithout returns the result of a case that was left out. It is unproven if the rule applies to the driver, and only
+// the harness lacks something.
+func (s *suite) cellWithout(what string) string {
+	hasOwnClock := s.caps.Shared && !s.h.Bubble
+	if what == skewed.what && hasOwnClock || what == ownTransactions.what {
+		return unproven + needsWord + what
+	}
+	return needsWord + what
 }
 
 // publish writes the results to the file named by -conformance.report, or compares them with those in [Harness].Report.

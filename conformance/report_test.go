@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -91,5 +92,33 @@ func TestOutdatedReportFailsTheTest(t *testing.T) {
 		if v.failed != e.failed {
 			t.Errorf("%s: the test failed: %v, with %q", what, v.failed, v.text)
 		}
+	}
+}
+
+func TestSharedDriverWithoutTheCasesOnClocksIsUnproven(t *testing.T) {
+	t.Parallel()
+	for shared, want := range map[bool]string{true: "**unproven**: needs Skewed", false: "needs Skewed"} {
+		h := fault{caps: func(c *driver.Capabilities) { c.Shared = shared }}.harnessFor(false)
+		h.Skewed = nil
+		found := &findings{cells: make(column)}
+		h.applicable(t, found)
+
+		if got := found.cells["clocks/lease-is-the-backends"]; got != want {
+			t.Errorf("Shared is %v: got the cell %q, want %q", shared, got, want)
+		}
+	}
+}
+
+func TestSkippedCaseOnClocksIsUnproven(t *testing.T) {
+	t.Parallel()
+	h := fault{}.harnessFor(false)
+	h.Skewed = func(t testing.TB, d driver.Driver) driver.Driver {
+		t.Skip("the client does not work in a bubble")
+		return d
+	}
+
+	c := clockCases[0]
+	if got, want := c.cell(nil, c.execute(t, h)), "**unproven**: skipped"; got != want {
+		t.Errorf("got the cell %q, want %q", got, want)
 	}
 }

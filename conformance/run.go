@@ -37,7 +37,7 @@ func (h Harness) applicable(t *testing.T, found *findings) (cases []testCase) {
 		for _, c := range allCases() {
 			if what := c.needs.missing(s); what != "" {
 				leftOut[what]++
-				found.add(c.name, needsWord+what)
+				found.add(c.name, s.cellWithout(what))
 				continue
 			}
 			cases = append(cases, c)

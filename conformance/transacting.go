@@ -47,7 +47,7 @@ func (s *suite) transactOn(d driver.Driver, ctx context.Context, p driver.ClaimP
 	if !ok {
 		s.Fatal("the driver has no Transactor")
 	}
-	return tx.Transact(ctx, driver.TransactParams{Claim: p}, fn)
+	return tx.Transact(withHandle(ctx, d), driver.TransactParams{Claim: p}, fn)
 }
 
 // transact calls Transact, and fails the case if it returns an error.

@@ -83,6 +83,13 @@ func (w prefixed) Transact(ctx context.Context, p driver.TransactParams, fn driv
 	})
 }
 
+func (w prefixed) FindTransaction(ctx context.Context) context.Context {
+	if f, ok := driver.As[driver.TransactionFinder](w.d); ok {
+		return f.FindTransaction(ctx)
+	}
+	return ctx
+}
+
 // wrapped returns the suite with a wrapper that adds a prefix to all keys.
 func (s *suite) wrapped() *suite {
 	w := *s

@@ -1,0 +1,133 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+
+	"github.com/idem-go/idem/driver"
+)
+
+var hidingCases = []testCase{
+	{
+		"hiding/rollback-loses-no-hidden-effect",
+		"After driver.HideTransactions, the client does not write in the transaction, so a rollback cannot lose the effect " +
+			"of a nested AtLeastOnce or AtMostOnce function.",
+		needs{declaresExactlyOnce}, hiddenEffect,
+	},
+	{
+		"hiding/other-transactions-stay",
+		"Hiding an outer transaction does not hide one that has begun inside it.",
+		needs{declaresExactlyOnce, not(singleWriter)}, otherTransactionsStay,
+	},
+	{
+		"hiding/found-transaction-is-joined",
+		"FindTransaction sets driver.TransactionKey only in a transaction of the application, and Transact joins that transaction.",
+		needs{declaresExactlyOnce, finder, ownTransactions}, foundIsJoined,
+	},
+	{
+		"hiding/found-transaction-is-hidden",
+		"After FindTransaction and driver.HideTransactions, the transaction of the application is neither found nor written in.",
+		needs{declaresExactlyOnce, finder, ownTransactions}, foundIsHidden,
+	},
+}
+
+var errRollBack = errors.New("roll back")
+
+// writesHidden tries to write an effect as an AtLeastOnce function would, and reports whether that has succeeded.
+func (s *suite) writesHidden(ctx context.Context, id string) bool {
+	defer func() { _ = recover() }() // a harness may take the transaction for granted
+
+	ctx, cancel := context.WithTimeout(ctx, s.patience())
+	defer cancel()
+	return s.h.Effect(driver.HideTransactions(ctx), id) == nil
+}
+
+// wantRollback checks that a transaction has returned errRollBack.
+func (s *suite) wantRollback(err error) {
+	if !errors.Is(err, errRollBack) {
+		s.Errorf("the transaction returned %v, want the error of its function", err)
+	}
+}
+
+func hiddenEffect(s *suite) {
+	id := newID()
+	written := false
+	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(newID()), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
+		written = s.writesHidden(ctx, id)
+		return driver.CompleteParams{}, errRollBack
+	})
+
+	s.wantRollback(err)
+	if written {
+		s.effects(id, 1)
+	}
+}
+
+func otherTransactionsStay(s *suite) {
+	id := newID()
+	write := s.failing(id, func() error { return errRollBack })
+	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(newID()), func(outer context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
+		apart, cancel := context.WithTimeout(driver.HideTransactions(outer), s.patience())
+		defer cancel()
+		_, err := s.transactOn(s.d, apart, exactlyOnce(id), func(inner context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+			return write(driver.HideOuterTransactions(inner, outer), c)
+		})
+		return driver.CompleteParams{}, err
+	})
+
+	s.wantRollback(err)
+	s.effects(id, 0)
+}
+
+// find calls FindTransaction, and checks whether the result carries a transaction.
+func (s *suite) find(ctx context.Context, want bool) context.Context {
+	f, _ := driver.As[driver.TransactionFinder](s.d)
+	ctx = f.FindTransaction(ctx)
+	if got := ctx.Value(driver.TransactionKey{}) != nil; got != want {
+		s.Errorf("after FindTransaction, driver.TransactionKey has a value: %v, want %v", got, want)
+	}
+	return ctx
+}
+
+func foundIsJoined(s *suite) {
+	s.find(s.ctx, false)
+
+	id := newID()
+	joinAndReturn := func(end error) error {
+		return s.h.InTransaction(s.ctx, func(ctx context.Context) error {
+			p := exactlyOnce(id)
+			res, err := s.transactOn(s.d, s.find(ctx, true), p, s.effect(p, id))
+			if err != nil {
+				return err
+			}
+			if res.Claim.Decision != driver.DecisionClaimed || !res.Claim.Joined {
+				s.Errorf("the claim returned %v, Joined %v; want Claimed, Joined", res.Claim.Decision, res.Claim.Joined)
+			}
+			return end
+		})
+	}
+
+	s.wantRollback(joinAndReturn(errRollBack))
+	s.effects(id, 0)
+
+	if err := joinAndReturn(nil); err != nil {
+		s.Errorf("InTransaction returned %v", err)
+	}
+	s.effects(id, 1)
+}
+
+func foundIsHidden(s *suite) {
+	id := newID()
+	written := false
+	err := s.h.InTransaction(s.ctx, func(ctx context.Context) error {
+		ctx = s.find(ctx, true)
+		s.find(driver.HideTransactions(ctx), false)
+		written = s.writesHidden(ctx, id)
+		return errRollBack
+	})
+
+	s.wantRollback(err)
+	if written {
+		s.effects(id, 1)
+	}
+}
