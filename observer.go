@@ -105,7 +105,8 @@ const (
 
 	// NoticeTransaction says that an ExactlyOnce function has succeeded, but its effect and its
 	// outcome were not in one transaction. Either the function has never asked for its transaction,
-	// which is reported once for each operation, or it has committed the transaction.
+	// which is reported once for each operation, or it has committed the transaction. It is also sent
+	// once if an AtLeastOnce or AtMostOnce function uses a MongoDB transaction of its caller.
 	NoticeTransaction = NoticeKind(engine.NoticeTransaction)
 )
 

@@ -1,6 +1,7 @@
 package idem
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -29,9 +30,11 @@ const StepRetention = engine.StepRetention
 //
 // If fn fails, Step returns its error and stores nothing, so the step can be tried again in the
 // same run. The next run repeats a step if the process died after fn had its effect and before its
-// value was stored, or if the value could not be stored, for example because it is too large; the
-// latter is reported as [NoticeNotRecorded]. Under ExactlyOnce, Step only calls fn, because the
-// transaction rolls back all steps together.
+// value was stored. Under ExactlyOnce, Step only calls fn, because the transaction rolls back all
+// steps together.
+//
+// If the value is too large or cannot be encoded, Step returns it and reports [NoticeNotRecorded].
+// In a later run, Step then returns [ErrOutcomeUnknown] and does not run fn.
 //
 // A finished step is kept for as long as its key can run again. When the key has expired or was
 // forgotten, the next run repeats all steps. If the store cannot tell whether a step has finished
@@ -161,8 +164,20 @@ func storeStep(ctx context.Context, run *engine.Run, parent *call, w work, path 
 	if !a.Ran && a.Record.Decision == driver.DecisionCompleted && a.Record.LifeLeft < engine.Sum(StepRetention, s.MaxLease) {
 		c.retainStep(ctx, key, a.Record.Fence)
 	}
+	if !a.Ran && errors.Is(err, ErrUnreadable) && bytes.Equal(a.Record.Outcome, stepWithoutResult) {
+		run.RefuseStep()
+		return c.Error(&engine.Problem{Reason: engine.OutcomeUnknown, Final: true, Detail: fmt.Sprintf(stepResultLost, of.Name)})
+	}
 	return err
 }
+
+// stepWithoutResult is the outcome of a finished step whose result cannot be stored. It never
+// changes. It is no envelope, so that earlier versions return [ErrUnreadable] for it.
+// [ErrResultOmitted] would tell their callers that the whole request is done.
+var stepWithoutResult = []byte("step without result")
+
+const stepResultLost = "the step %q has finished, but its result could not be stored: " +
+	"finish the request by hand and call Operation.Resolve, or call Operation.Forget to run all steps again"
 
 // errStepOfAnother is the cause of a step's [ErrMismatch]: a request with a different fingerprint
 // has already finished the step. The error is not stored as the outcome of the key, so that a retry
@@ -200,14 +215,14 @@ func (s stepTask) Notify(ctx context.Context, n engine.Notice) {
 	}
 	n.Fence = s.outer.Fence
 	n.Attempt = s.outer.Attempt
-	n.Err = fmt.Errorf("the step %q is not stored, so another run of the function would repeat it: %w", s.name, n.Err)
+	n.Err = fmt.Errorf("the step %q is not stored, so another run of the function cannot replay it: %w", s.name, n.Err)
 	s.outer.Task.Notify(ctx, n)
 }
 
 var errStepTooLarge = errors.New("its result is too large for WithMaxResultSize or for the store: return less, for example an ID")
 
-// Encode implements [engine.Task]. If the result cannot be stored, it reports that and returns nil.
-// The failure of a step is never stored.
+// Encode implements [engine.Task]. If the result cannot be stored, it reports that and returns
+// stepWithoutResult. The failure of a step is never stored.
 func (s stepTask) Encode(key driver.Key, _ error, short bool) []byte {
 	c := s.common()
 	stored, whole, err := c.op.format.Result(key, c.settings.codec, c.typ, s.result())
@@ -216,5 +231,5 @@ func (s stepTask) Encode(key driver.Key, _ error, short bool) []byte {
 		return stored
 	}
 	s.Notify(s.outer, engine.Notice{Kind: engine.NoticeNotRecorded, Err: cmp.Or(err, errStepTooLarge)})
-	return nil
+	return stepWithoutResult
 }

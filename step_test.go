@@ -385,22 +385,41 @@ func TestStepsUnderExactlyOnceRunEachTime(t *testing.T) {
 	}
 }
 
-func TestStepRunsAgainIfItsResultIsTooLargeToStore(t *testing.T) {
+func TestStepWhoseResultCannotBeStoredDoesNotRunAgain(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce, idem.WithMaxResultSize(100))
-	runs := 0
-	fn := func(fail error) func(context.Context) (int, error) {
-		return func(ctx context.Context) (int, error) {
-			text, err := idem.Step(ctx, "large", func(context.Context) (string, error) { runs++; return strings.Repeat("x", 1000), nil })
-			if err != nil || len(text) != 1000 {
-				t.Error(len(text), err)
-			}
-			return 0, fail
+	narrow := newSpy(t)
+	narrow.completes = func(_ context.Context, do func() error) error {
+		if narrow.completed.Load() == 1 {
+			return driver.ErrTooLarge
 		}
+		return do()
 	}
-	_, _ = idem.Execute(t.Context(), "trip", fn(context.Canceled), idem.On(op))
-	if _, err := idem.Execute(t.Context(), "trip", fn(nil), idem.On(op)); err != nil || runs != 2 {
-		t.Fatal(err, runs)
+
+	for limit, op := range map[string]*idem.Operation{
+		"of the operation": newOperation(t, idem.AtLeastOnce, idem.WithMaxResultSize(100)),
+		"of the store":     operationOn(t, narrow, idem.AtLeastOnce),
+	} {
+		runs := 0
+		call := func() error {
+			return idem.Do(t.Context(), "trip", func(ctx context.Context) error {
+				_, err := idem.Step(ctx, "large", func(context.Context) (string, error) {
+					runs++
+					return strings.Repeat("x", 1000), nil
+				})
+				if err != nil {
+					return err
+				}
+				return idem.Transient(errCut)
+			}, idem.On(op))
+		}
+
+		if err := call(); !errors.Is(err, errCut) {
+			t.Errorf("limit %s: the first call returned %v, want %v", limit, err, errCut)
+		}
+		if e := idemError(t, call(), idem.ErrOutcomeUnknown); !e.Final || runs != 1 {
+			t.Errorf("limit %s: got %v after %d runs of the step, want a final error after one", limit, e, runs)
+		}
+		testenv.Must(t, op.Resolve(t.Context(), "trip", idem.Failed(errDeclined)))
 	}
 }
 

@@ -409,3 +409,16 @@ func (u *undecided) Transact(ctx context.Context, _ driver.TransactParams, fn dr
 	}
 	return driver.TransactResult{}, driver.ErrUnknown
 }
+
+func TestConflictInEveryRunIsARetryableError(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := &outgrown{undecided: undecided{Store: stores.Memory(t), again: true}, conflicts: 1000}
+		errDeadlock := errors.New("deadlock")
+
+		err := idem.Do(t.Context(), "pay-42", endsWith(errDeadlock), idem.On(operationOn(t, store, idem.ExactlyOnce)))
+		if e := idemError(t, err, idem.ErrStore); !e.Retryable() || !errors.Is(err, errDeadlock) {
+			t.Errorf("got %v, want a retryable error that wraps %v", err, errDeadlock)
+		}
+	})
+}

@@ -64,7 +64,6 @@ type Task interface {
 	IsDomain(ctx context.Context, failure error) bool
 	// Encode returns the stored form of the failure, or of the result of Run if failure is nil. If
 	// short is true, the full form was too large for the store, and Encode returns a shorter one.
-	// If Encode returns nil, the engine stores nothing and releases the key.
 	Encode(key driver.Key, failure error, short bool) []byte
 	// Reconcile finds out what happened to a key with an unknown outcome.
 	Reconcile(ctx context.Context, key driver.Key) Finding
@@ -105,14 +104,14 @@ type Engine struct {
 	guarantee  driver.Guarantee
 	tx         driver.Transactor        // nil unless the guarantee is ExactlyOnce
 	keepsSteps bool                     // the driver is a [driver.StepKeeper]
-	finder     driver.TransactionFinder // nil: the driver is none
+	finder     driver.TransactionFinder // nil if the driver does not implement it
 	calls      group
 	cache      *cache.Cache[driver.Key, driver.ClaimResult] // nil: no cache
 	background background
 
 	revocations atomic.Int64 // how many claims are being revoked in the background
 
-	unusedReported atomic.Bool // see reportUnused
+	misuseReported atomic.Bool // see reportUnused and reportForeign
 }
 
 // group lets the calls of one key in this process share the answers of the store.
@@ -210,7 +209,7 @@ const (
 	NoticeNotResumed                         // an unfinished function cannot be resumed, or the input of a call was not stored
 	NoticeUnclassified                       // a failure is stored although nobody has classified it
 	NoticeIgnoredField                       // a part of a request is not compared, or a part of a result is not stored
-	NoticeTransaction                        // an ExactlyOnce function has not used its transaction, or has committed it
+	NoticeTransaction                        // a function has not used its transaction, has committed it, or has used another one
 )
 
 // Notice is an event during a call.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync"
 	"time"
 
@@ -85,7 +86,25 @@ func (r *Run) Value(key any) any {
 	if key == (runKey{}) {
 		return r
 	}
-	return r.Context.Value(key)
+	value := r.Context.Value(key)
+	if s, ok := value.(session); ok && r.engine.tx == nil {
+		r.reportForeign(s)
+	}
+	return value
+}
+
+// session is what the client of MongoDB keeps in a context.
+type session interface{ TransactionRunning() bool }
+
+var errForeign = errors.New("the function uses a MongoDB transaction of its caller, whose rollback would undo the effect " +
+	"but keep the outcome: call idem outside the transaction, or use ExactlyOnce on a MongoDB store")
+
+// reportForeign reports the first function that finds a transaction which no driver has hidden.
+func (r *Run) reportForeign(s session) {
+	hidden := reflect.ValueOf(s).IsZero()
+	if !hidden && s.TransactionRunning() && !r.engine.misuseReported.Swap(true) {
+		r.Task.Notify(r.Parent, Notice{Kind: NoticeTransaction, Fence: r.Fence, Attempt: r.Attempt, Err: errForeign})
+	}
 }
 
 // Done implements [context.Context].
@@ -199,11 +218,16 @@ func (r *Run) mayBeginStep(now time.Time) bool {
 	if r.stepsKept || r.Fence == r.Generation || now.Sub(time.UnixMicro(r.Generation)) < StepLife {
 		return true
 	}
+	r.RefuseStep()
+	return false
+}
 
+// RefuseStep tells the run that a step can neither be replayed nor run again. If the function then
+// fails, the outcome of its key is unknown.
+func (r *Run) RefuseStep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.notes.stepUnknown = true
-	return false
 }
 
 // Ended reports whether the function has returned.

@@ -71,10 +71,9 @@ func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams,
 		if s.Outcome == nil {
 			s.Outcome = c.Task.Encode(c.Key, end.failure, false)
 		}
-		if s.Outcome != nil {
-			s.To, s.Retention = driver.StateCompleted, cmp.Or(end.retention, c.Settings.RetentionOf(end.failure))
-			s.Tombstone = c.Settings.Tombstone
-		}
+		s.To = driver.StateCompleted
+		s.Retention = cmp.Or(end.retention, c.Settings.RetentionOf(end.failure))
+		s.Tombstone = c.Settings.Tombstone
 		if e.keepsSteps {
 			s.Step = c.Step
 		}
@@ -201,17 +200,15 @@ func (e *Engine) sendLater(ctx context.Context, c Call, s keyUpdate, until time.
 }
 
 // sendOnce sends the update once. If the outcome is too large for the store, sendOnce sends a second request: a
-// success without its result, or a shortened failure. For a step, it releases the key instead.
+// success without its result, or a shortened failure.
 func (e *Engine) sendOnce(ctx context.Context, c *Call, s *keyUpdate) (res driver.CompleteResult, err error) {
 	if s.To != 0 {
 		res, err = e.driver.Complete(ctx, s.CompleteParams)
 		if s.To != driver.StateCompleted || !errors.Is(err, driver.ErrTooLarge) {
 			return res, err
 		}
-		if s.Outcome = c.Task.Encode(c.Key, s.failure, true); s.Outcome != nil {
-			return e.driver.Complete(ctx, s.CompleteParams)
-		}
-		s.To = 0
+		s.Outcome = c.Task.Encode(c.Key, s.failure, true)
+		return e.driver.Complete(ctx, s.CompleteParams)
 	}
 	_, err = e.driver.Release(ctx, s.release)
 	return res, err

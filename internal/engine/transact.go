@@ -57,6 +57,10 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 			return Answer{Record: t.res.Claim}, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
 		again, err := t.retryOrError(ctx, c, short, runs >= maxRuns || ctx.Err() != nil)
+		if !again && t.failure != nil && !t.joined && errors.Is(t.err, driver.ErrConflict) {
+			detail := fmt.Sprintf("the transaction was rolled back by a conflict in run %d, the last of this call", runs)
+			return Answer{Record: t.res.Claim}, &Problem{Reason: StoreFailed, RetryAfter: retryAfter, Detail: detail, Err: t.failure}
+		}
 		if !again {
 			return Answer{Ran: t.failure != nil, Record: t.res.Claim}, err
 		}
@@ -149,12 +153,13 @@ func (e *Engine) runInTransaction(
 }
 
 var errUnused = errors.New("the ExactlyOnce function has succeeded without asking for its transaction, " +
-	"so what it has written can be written twice: write with idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool")
+	"so what it has written can be written twice: write with idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool, " +
+	"or on MongoDB with the context of the function")
 
 // reportUnused reports the first function that has succeeded without asking for the transaction in ctx.
 func (e *Engine) reportUnused(ctx context.Context, task Task) {
 	tx, watched := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction)
-	if watched && !tx.Used() && !e.unusedReported.Swap(true) {
+	if watched && !tx.Used() && !e.misuseReported.Swap(true) {
 		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: errUnused})
 	}
 }
