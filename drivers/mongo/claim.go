@@ -12,12 +12,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// A claim waits in the server while a transaction has its key, and the server has read its clock before. The lease is
-// renewed if the claim may have waited for longer than this.
-const (
-	longWait = 20 * time.Millisecond  // by the server's clock
-	longTrip = 150 * time.Millisecond // for the whole request, if the server cannot tell
-)
+// longWait is the wait after which a granted claim is renewed at once. A claim waits in the server while a transaction
+// has its key, and the server has read its clock before.
+const longWait = 100 * time.Millisecond
 
 // Claim implements [driver.Driver]. It takes one round trip, and writes nothing unless the claim is granted. Claiming a
 // key that was released, or whose lease has expired, takes two.
@@ -27,8 +24,8 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	}
 
 	return do(ctx, s, "claim", func(ctx context.Context, q request) (driver.ClaimResult, error) {
-		res, late, err := q.claim(ctx, &p)
-		if err != nil || !late {
+		res, waited, err := q.claim(ctx, &p)
+		if err != nil || waited <= s.longWait {
 			return res, err
 		}
 
@@ -42,30 +39,30 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	})
 }
 
-// claim claims the key. late reports whether it was granted after a wait; see [longWait].
-func (q request) claim(ctx context.Context, p *driver.ClaimParams) (res driver.ClaimResult, late bool, err error) {
+// claim claims the key. If it is granted, waited is how long it may have waited; see [longWait].
+func (q request) claim(ctx context.Context, p *driver.ClaimParams) (res driver.ClaimResult, waited time.Duration, err error) {
 	for {
 		sent := time.Now()
 		r, inserted, err := q.insertOrRead(ctx, p)
 		if err != nil {
-			return res, false, err
+			return res, 0, err
 		}
 		if inserted && q.liveClock {
-			return r.granted(nil), between(r.ClaimedAt, r.now) > longWait, nil
+			return r.granted(nil), between(r.ClaimedAt, r.now), nil
 		}
 		if inserted {
-			return r.granted(nil), time.Since(sent) > longTrip, nil
+			return r.granted(nil), time.Since(sent), nil
 		}
 
 		res, err = r.answer(p)
 		if err != nil || res.Decision != 0 {
-			return res, false, err
+			return res, 0, err
 		}
 
 		before := r.grant(p)
 		replaced, err := q.replace(ctx, r)
 		if err != nil || replaced {
-			return r.granted(before), time.Since(sent) > longTrip, err
+			return r.granted(before), time.Since(sent), err
 		}
 	}
 }

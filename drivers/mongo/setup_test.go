@@ -90,7 +90,7 @@ type app struct {
 	leased  idem.ExecuteOption
 
 	mu       sync.Mutex
-	commands []*event.CommandStartedEvent
+	commands []string
 }
 
 func newApp(t *testing.T, opts *options.ClientOptions) *app {
@@ -99,7 +99,7 @@ func newApp(t *testing.T, opts *options.ClientOptions) *app {
 	opts.SetMonitor(&event.CommandMonitor{Started: func(_ context.Context, e *event.CommandStartedEvent) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.commands = append(a.commands, e)
+		a.commands = append(a.commands, e.CommandName)
 	}})
 	a.db = newDatabase(t, connect(t, opts))
 	testenv.Must(t, a.db.CreateCollection(t.Context(), "effects"))
@@ -120,8 +120,8 @@ func on(t *testing.T, alias idem.Alias, store driver.Driver, g idem.Guarantee) i
 	return idem.On(op)
 }
 
-// sentBy returns the commands that the client sends during f.
-func (a *app) sentBy(f func()) []*event.CommandStartedEvent {
+// sentBy returns the names of the commands that the client sends during f.
+func (a *app) sentBy(f func()) []string {
 	a.mu.Lock()
 	a.commands = nil
 	a.mu.Unlock()

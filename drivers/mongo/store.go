@@ -40,7 +40,9 @@ type Store struct {
 	latest  *mongo.Collection // the same, but a read also proves that the server is still the primary
 
 	server atomic.Pointer[server] // nil until the first request
-	ahead  func() time.Duration   // tests add this to the clock of the server
+
+	longWait time.Duration        // see [longWait]
+	ahead    func() time.Duration // tests add this to the clock of the server
 }
 
 var (
@@ -107,9 +109,10 @@ func New(db *mongo.Database, opts ...Option) (*Store, error) {
 
 	own := db.Client().Database(db.Name(), ownOptions())
 	return &Store{
-		given:   db,
-		records: own.Collection(c.collection),
-		latest:  own.Collection(c.collection, options.Collection().SetReadConcern(readconcern.Linearizable())),
+		given:    db,
+		records:  own.Collection(c.collection),
+		latest:   own.Collection(c.collection, options.Collection().SetReadConcern(readconcern.Linearizable())),
+		longWait: longWait,
 	}, nil
 }
 
@@ -152,11 +155,12 @@ func (s *Store) Capabilities() driver.Capabilities {
 	}
 }
 
-// Overlaps implements [driver.Overlapper]. It cannot tell whether two clients are connected to the same servers.
+// Overlaps implements [driver.Overlapper]. It returns true if the names of the database and the collection, and the
+// scopes, are the same. It cannot tell whether two clients are connected to the same servers. If they are not, give one
+// of the operations another key space (idem.WithKeySpace).
 func (s *Store) Overlaps(p driver.OverlapParams) driver.OverlapResult {
 	other, ok := p.Other.(*Store)
-	same := ok && other.client() == s.client() && other.namespace() == s.namespace()
-	return driver.OverlapResult{Overlap: same && p.Scope == p.OtherScope}
+	return driver.OverlapResult{Overlap: ok && other.namespace() == s.namespace() && p.Scope == p.OtherScope}
 }
 
 func (s *Store) client() *mongo.Client { return s.given.Client() }
