@@ -15,6 +15,8 @@ import (
 type commitGuard interface {
 	// start is called before the transaction begins.
 	start(ctx context.Context, c *sqlx.Conn) error
+	// begun is called before the first statement of the transaction.
+	begun(ctx context.Context, tx NativeTx) error
 	// holds reports whether start was able to protect the connection.
 	holds() bool
 	// allow is called before the commit.
@@ -32,6 +34,8 @@ func (mysqlGuard) start(ctx context.Context, c *sqlx.Conn) error {
 	return err
 }
 
+func (mysqlGuard) begun(context.Context, NativeTx) error { return nil }
+
 func (mysqlGuard) holds() bool { return true }
 
 func (mysqlGuard) allow() {}
@@ -42,14 +46,15 @@ func (mysqlGuard) stop(ctx context.Context, c *sqlx.Conn) error {
 }
 
 // sqliteGuard uses SQLite's commit hook to reject every commit until allow is called
-// (https://www.sqlite.org/c3ref/commit_hook.html).
+// (https://www.sqlite.org/c3ref/commit_hook.html). Without the hook, it uses [guardTriggers].
 type sqliteGuard struct {
-	hooked  bool
-	allowed atomic.Bool
+	protected bool
+	triggers  guardTriggers
+	allowed   atomic.Bool
 }
 
-func (g *sqliteGuard) start(_ context.Context, c *sqlx.Conn) error {
-	return c.Raw(func(conn any) error {
+func (g *sqliteGuard) start(ctx context.Context, c *sqlx.Conn) error {
+	err := c.Raw(func(conn any) error {
 		register, ok := commitHookOf(conn)
 		if ok {
 			hook := reflect.ValueOf(g.veto)
@@ -58,10 +63,16 @@ func (g *sqliteGuard) start(_ context.Context, c *sqlx.Conn) error {
 			}
 			register.Call([]reflect.Value{hook})
 		}
-		g.hooked = ok
+		g.protected = ok
 		return nil
 	})
+	if err == nil && !g.protected {
+		g.protected = g.triggers.create(ctx, c)
+	}
+	return err
 }
+
+func (g *sqliteGuard) begun(ctx context.Context, tx NativeTx) error { return g.triggers.open(ctx, tx) }
 
 // veto is the commit hook. A result other than 0 turns the commit into a rollback.
 func (g *sqliteGuard) veto() int32 {
@@ -71,11 +82,14 @@ func (g *sqliteGuard) veto() int32 {
 	return 1
 }
 
-func (g *sqliteGuard) holds() bool { return g.hooked }
+func (g *sqliteGuard) holds() bool { return g.protected }
 
 func (g *sqliteGuard) allow() { g.allowed.Store(true) }
 
-func (g *sqliteGuard) stop(_ context.Context, c *sqlx.Conn) error {
+func (g *sqliteGuard) stop(ctx context.Context, c *sqlx.Conn) error {
+	if err := g.triggers.drop(ctx, c); err != nil {
+		return err
+	}
 	return c.Raw(func(conn any) error {
 		if register, ok := commitHookOf(conn); ok {
 			register.Call([]reflect.Value{reflect.Zero(register.Type().In(0))})

@@ -35,6 +35,16 @@ func (c closureConn) Begin() (sqldriver.Tx, error) {
 	return c().(sqldriver.ConnBeginTx).BeginTx(context.Background(), sqldriver.TxOptions{})
 }
 
+func inClosure(c sqldriver.Conn) sqldriver.Conn {
+	return closureConn(func() sqldriver.Conn { return c })
+}
+
+// withVirtualTable is like inClosure, for a database in which triggers cannot protect every table.
+func withVirtualTable(c sqldriver.Conn) sqldriver.Conn {
+	_, _ = c.(sqldriver.ExecerContext).ExecContext(context.Background(), "CREATE VIRTUAL TABLE IF NOT EXISTS texts USING fts5(body)", nil)
+	return inClosure(c)
+}
+
 func (c rawConn) Raw() sqldriver.Conn { return c.privateConn }
 
 func (c intHookConn) RegisterCommitHook(hook func() int) {
@@ -63,11 +73,12 @@ func TestWrappedSQLiteCommitsNoEffectTwice(t *testing.T) {
 		wrap  func(sqldriver.Conn) sqldriver.Conn
 		retry error
 	}{
-		"embedded":   {func(c sqldriver.Conn) sqldriver.Conn { return &embeddingConn{c} }, nil},
-		"two deep":   {func(c sqldriver.Conn) sqldriver.Conn { return rawConn{embeddingConn{c}} }, nil},
-		"int hook":   {func(c sqldriver.Conn) sqldriver.Conn { return intHookConn{c} }, nil},
-		"unexported": {func(c sqldriver.Conn) sqldriver.Conn { return &opaqueConn{opaqueConn{c}} }, nil},
-		"no access":  {func(c sqldriver.Conn) sqldriver.Conn { return closureConn(func() sqldriver.Conn { return c }) }, idem.ErrOutcomeUnknown},
+		"embedded":                       {func(c sqldriver.Conn) sqldriver.Conn { return &embeddingConn{c} }, nil},
+		"two deep":                       {func(c sqldriver.Conn) sqldriver.Conn { return rawConn{embeddingConn{c}} }, nil},
+		"int hook":                       {func(c sqldriver.Conn) sqldriver.Conn { return intHookConn{c} }, nil},
+		"unexported":                     {func(c sqldriver.Conn) sqldriver.Conn { return &opaqueConn{opaqueConn{c}} }, nil},
+		"no access":                      {inClosure, nil},
+		"no access, and a virtual table": {withVirtualTable, idem.ErrOutcomeUnknown},
 	} {
 		for _, returned := range []error{nil, errEffect} {
 			t.Run(fmt.Sprint(name, ", the function returns ", returned), func(t *testing.T) {
@@ -91,13 +102,44 @@ func checkWriteAfterRollback(t *testing.T, wrap func(sqldriver.Conn) sqldriver.C
 	first := idem.Do(t.Context(), "k", func(ctx context.Context) error {
 		tx, _ := idemsql.Tx(ctx)
 		_, _ = tx.ExecContext(ctx, "INSERT INTO audits VALUES (NULL)")
-		return errors.Join(effect("k")(ctx), returned)
+		_ = effect("k")(ctx)
+		if got := b.effects("k"); got != 0 {
+			t.Errorf("a crash now would leave %d effects without a record, want 0", got)
+		}
+		return returned
 	}, idem.On(op))
 	retry := idem.Do(t.Context(), "k", effect("k"), idem.On(op))
-	if first == nil || !errors.Is(retry, wantRetry) || b.effects("k") != 1 {
-		t.Errorf("got %v, then %v, and %d effects; want an error, then %v, and one effect", first, retry, b.effects("k"), wantRetry)
+	if first == nil || !errors.Is(retry, wantRetry) {
+		t.Errorf("got %v, then %v; want an error, then %v", first, retry, wantRetry)
 	}
 	if wantRetry != nil {
 		b.wantWarning("commit hook")
+		if !errors.Is(first, wantRetry) {
+			t.Errorf("the first call returned %v, want %v", first, wantRetry)
+		}
+	} else if got := b.effects("k"); got != 1 {
+		t.Errorf("got %d effects, want 1", got)
+	}
+	db.MustExec("INSERT INTO audits VALUES ('the pool can still write')")
+}
+
+func BenchmarkSQLiteGuard(b *testing.B) {
+	for name, wrap := range map[string]func(sqldriver.Conn) sqldriver.Conn{
+		"hook":     func(c sqldriver.Conn) sqldriver.Conn { return embeddingConn{c} },
+		"triggers": inClosure,
+	} {
+		b.Run(name, func(b *testing.B) {
+			path := testenv.Backend(b, testenv.SQLite)
+			db := sqlx.NewDb(sql.OpenDB(wrappingConnector{idemsql.SQLiteDSN(path), wrap}), "sqlite")
+			b.Cleanup(func() { _ = db.Close() })
+			op := stores.Operation(b, "payments", setupPool(b, path, db).Store, idem.ExactlyOnce)
+			for i := range 20 {
+				db.MustExec(fmt.Sprintf("CREATE TABLE other%d (id)", i))
+			}
+
+			for b.Loop() {
+				testenv.Must(b, idem.Do(b.Context(), newID(), effect("k"), idem.On(op)))
+			}
+		})
 	}
 }

@@ -73,17 +73,19 @@ func (s session) savepoint(
 	detached := context.WithoutCancel(ctx)
 	inner := &transaction{tx: t.tx, pool: t.pool, on: t.on, depth: t.depth + 1, inRun: true, guarded: t.guarded, turn: make(chan struct{}, 1)}
 	inner.used.Store(t.used.Load()) // fn may have got the transaction from its caller
-	kept, closed := false, false
+	var ran, closed, kept bool
 	defer func() {
 		if kept {
+			return
+		}
+		if !ran {
+			_ = s.rollbackTo(detached, name)
 			return
 		}
 		if !closed {
 			_ = inner.close()
 		}
-		if errors.Is(s.rollbackTo(detached, name), sql.ErrTxDone) {
-			err = s.blockIfCommitted(ctx, p, err)
-		}
+		err = s.undo(detached, inner, name, p, err)
 	}()
 	if res.Claim, err = s.claim(ctx, p, a, nil); err != nil {
 		return driver.TransactResult{}, s.failed("join", s.conflict(err))
@@ -93,6 +95,7 @@ func (s session) savepoint(
 		if err := s.sweepJoined(ctx); err != nil {
 			return driver.TransactResult{}, s.failed("join", s.conflict(err))
 		}
+		ran = true
 		c, err := fn(inner.into(driver.HideTransactions(ctx)), res.Claim)
 		if err != nil {
 			return res, s.conflict(err)
@@ -102,7 +105,7 @@ func (s session) savepoint(
 			return res, s.failed("complete", err)
 		}
 		if res.Complete, err = s.finish(detached, p, &c); err != nil {
-			return res, s.failed("complete", s.hiddenError(t, err))
+			return res, s.failed("complete", err)
 		}
 	}
 	if _, err := s.tx.Exec(detached, "RELEASE SAVEPOINT "+name); err != nil {
@@ -121,17 +124,19 @@ func (s session) rollbackTo(ctx context.Context, name string) error {
 	return err
 }
 
-// hiddenError replaces errHidden with errPartly if the transaction needs a commitGuard but has none, as when the user
-// began it. In that case, whatever the function wrote after the failed statement may have been committed.
-func (s session) hiddenError(t *transaction, err error) error {
-	if errors.Is(err, errHidden) && s.dialect.guard != nil && !t.guarded {
-		return errPartly
-	}
-	return err
-}
+// undo rolls back the savepoint of a function that ran in t, and has failed with cause or panicked. If that is too late
+// for some of its writes, undo blocks the key. It returns the error for the call.
+func (s session) undo(ctx context.Context, t *transaction, name string, p *driver.ClaimParams, cause error) error {
+	wentOn := s.wentOn(ctx, t, cause) // ask first, because the rollback is a statement too
 
-var errPartly = fmt.Errorf("%w: a statement failed and the database rolled back the joined transaction, but the function returned no error, "+
-	"and its later writes may be committed: return the errors of your statements", driver.ErrUnknown)
+	switch err := s.rollbackTo(ctx, name); {
+	case errors.Is(err, sql.ErrTxDone):
+		return s.blockIfCommitted(ctx, p, cause)
+	case err != nil && wentOn:
+		return s.blockEscaped(ctx, p, cause)
+	}
+	return cause
+}
 
 // conflict adds [driver.ErrConflict] to an error after which the transaction can be repeated.
 func (s *Store) conflict(err error) error {

@@ -70,7 +70,10 @@ func (o *ownTx) begin() (err error) {
 		o.unsure = true
 		return err
 	}
-	return o.beginWith(o.conn.BeginTxx)
+	if err := o.beginWith(o.conn.BeginTxx); err != nil {
+		return err
+	}
+	return o.guard.begun(o.ctx, o.tx)
 }
 
 func (o *ownTx) beginWith(begin func(context.Context, *sql.TxOptions) (*sqlx.Tx, error)) error {

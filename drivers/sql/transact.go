@@ -122,7 +122,7 @@ func (s *Store) run(
 ) (driver.TransactResult, error) {
 	defer o.end()
 	res := driver.TransactResult{Claim: claim}
-	t := &transaction{tx: o.tx, pool: s.origin(), on: o.on, inRun: true, guarded: true, turn: make(chan struct{}, 1)}
+	t := &transaction{tx: o.tx, pool: s.origin(), on: o.on, inRun: true, guarded: !o.unguarded(), turn: make(chan struct{}, 1)}
 	c, err := o.call(ctx, t, claim, p, fn)
 	if err != nil {
 		return res, err
@@ -138,7 +138,7 @@ func (s *Store) run(
 		}
 		if errors.Is(err, errHidden) && o.unguarded() {
 			o.end()
-			err = s.blockUnguarded(ctx, p, err)
+			err = session{Store: s}.blockEscaped(ctx, p, err)
 		}
 		return res, s.failed("complete", err)
 	}
@@ -166,7 +166,7 @@ func (o *ownTx) call(
 			err = o.blockIfCommitted(ctx, p, err)
 		case ended != nil && o.unguarded(): // SQLite refuses a rollback after its own
 			o.end()
-			err = o.blockUnguarded(ctx, p, err)
+			err = session{Store: o.Store}.blockEscaped(ctx, p, err)
 		}
 	}()
 
@@ -191,29 +191,16 @@ func (s *Store) blockIfCommitted(ctx context.Context, p *driver.ClaimParams, cau
 
 // markUnknown marks the outcome of a committed claim as unknown. If it fails, that happens when the lease expires.
 func (s *Store) markUnknown(ctx context.Context, p *driver.ClaimParams) error {
-	_, err := session{Store: s}.complete(ctx, &driver.CompleteParams{
-		Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format,
-	})
+	_, err := session{Store: s}.complete(ctx, unknownOutcome(p))
 	return err
+}
+
+func unknownOutcome(p *driver.ClaimParams) *driver.CompleteParams {
+	return &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}
 }
 
 // unguarded reports whether the connection needs a commitGuard that could not be installed.
 func (o *ownTx) unguarded() bool { return o.guard != nil && !o.guard.holds() }
-
-// blockUnguarded marks the outcome as unknown. It is called if the database has rolled back the claim while nothing kept
-// the function's later writes from being committed.
-func (s *Store) blockUnguarded(ctx context.Context, p *driver.ClaimParams, cause error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWait)
-	defer cancel()
-	claim, err := session{Store: s}.claim(ctx, p, s.claimArgs(p), nil)
-	if err != nil {
-		return errors.Join(cause, err)
-	}
-	if claim.Decision == driver.DecisionClaimed {
-		s.partlyCommitted(ctx, p, claim)
-	}
-	return fmt.Errorf("%w: %w", driver.ErrUnknown, cause)
-}
 
 // finish stores the outcome in the transaction.
 func (s session) finish(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams) (driver.CompleteResult, error) {

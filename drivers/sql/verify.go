@@ -149,8 +149,9 @@ func (v *verification) sqliteConn(ctx context.Context) error {
 	}
 	return v.conn.Raw(func(conn any) error {
 		if _, ok := commitHookOf(conn); !ok && v.guarantees.Has(driver.ExactlyOnce) {
-			v.warnf("The connection (%T) gives no access to SQLite's commit hook. What an ExactlyOnce function writes after an interrupted "+
-				"statement is committed without its record. Use modernc.org/sqlite or mattn/go-sqlite3, and give a wrapper the method "+
+			v.warnf("The connection (%T) gives no access to SQLite's commit hook. So each ExactlyOnce call creates triggers on all tables, which is slow, "+
+				"needs SQLite 3.37, and does not keep a write to a virtual table from being committed after a rollback. "+
+				"Use modernc.org/sqlite or mattn/go-sqlite3, and give a wrapper the method "+
 				"Unwrap() driver.Conn.", conn)
 		}
 		return nil

@@ -1,0 +1,77 @@
+package idemsql
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jmoiron/sqlx"
+)
+
+// guardTriggers protect a connection to SQLite whose commit hook is out of reach. They refuse every write unless the
+// table temp.idem_open has a row. The transaction inserts that row, so its rollback removes it.
+//
+// They last for one transaction, because another connection may drop or rename their tables.
+type guardTriggers struct {
+	hasTable bool // temp.idem_open exists
+	count    int  // the number of triggers
+}
+
+// create creates as many triggers as it can, and reports whether they cover all tables. A virtual table cannot have any.
+func (g *guardTriggers) create(ctx context.Context, c *sqlx.Conn) bool {
+	var tables []struct {
+		Name    string `db:"name"`
+		Virtual bool   `db:"is_virtual"`
+	}
+	err := c.SelectContext(ctx, &tables, `SELECT printf('"%w"."%w"', schema, name) AS name, type = 'virtual' AS is_virtual
+		FROM pragma_table_list WHERE type IN ('table', 'virtual') AND schema <> 'temp' AND name NOT GLOB 'sqlite_*'`)
+	if err != nil {
+		return false
+	}
+	if _, err := c.ExecContext(ctx, "CREATE TEMP TABLE idem_open (open)"); err != nil {
+		return false
+	}
+	g.hasTable = true
+
+	complete := true
+	for _, table := range tables {
+		if table.Virtual || g.protect(ctx, c, table.Name) != nil {
+			complete = false
+		}
+	}
+	return complete
+}
+
+func (g *guardTriggers) protect(ctx context.Context, c *sqlx.Conn, table string) error {
+	const trigger = `CREATE TEMP TRIGGER idem_guard_%d BEFORE %s ON %s WHEN NOT EXISTS (SELECT 1 FROM temp.idem_open)
+		BEGIN SELECT RAISE(ABORT, 'idemsql: the transaction was rolled back'); END`
+
+	for _, verb := range []string{"INSERT", "UPDATE", "DELETE"} {
+		if _, err := c.ExecContext(ctx, fmt.Sprintf(trigger, g.count, verb, table)); err != nil {
+			return err
+		}
+		g.count++
+	}
+	return nil
+}
+
+// open allows writes for as long as tx lasts.
+func (g *guardTriggers) open(ctx context.Context, tx NativeTx) error {
+	if !g.hasTable {
+		return nil
+	}
+	_, err := tx.Exec(ctx, "INSERT INTO temp.idem_open VALUES (1)")
+	return err
+}
+
+func (g *guardTriggers) drop(ctx context.Context, c *sqlx.Conn) error {
+	if !g.hasTable {
+		return nil
+	}
+	for i := range g.count {
+		if _, err := c.ExecContext(ctx, fmt.Sprintf("DROP TRIGGER IF EXISTS temp.idem_guard_%d", i)); err != nil {
+			return err
+		}
+	}
+	_, err := c.ExecContext(ctx, "DROP TABLE temp.idem_open")
+	return err
+}
