@@ -29,11 +29,13 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 			return res, err
 		}
 
-		renewed, err := q.renew(ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: p.Lease})
+		renewed, now, err := q.renew(ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: p.Lease})
 		if errors.Is(err, driver.ErrLost) { // the claim was granted, and is over already
+			res.DecidedAt = res.DecidedAt.Add(res.LeaseLeft)
 			res.LeaseLeft = 0
 			return res, nil
 		}
+		res.DecidedAt = now.Time()
 		res.LeaseLeft = renewed.LeaseLeft
 		return res, err
 	})

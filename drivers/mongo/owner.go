@@ -157,11 +157,13 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 		return driver.RenewResult{}, err
 	}
 	return do(ctx, s, "renew", func(ctx context.Context, q request) (driver.RenewResult, error) {
-		return q.renew(ctx, p)
+		res, _, err := q.renew(ctx, p)
+		return res, err
 	})
 }
 
-func (q request) renew(ctx context.Context, p driver.RenewParams) (res driver.RenewResult, err error) {
+// renew also returns the time from which the rest of the lease is counted.
+func (q request) renew(ctx context.Context, p driver.RenewParams) (res driver.RenewResult, now instant, err error) {
 	err = q.change(ctx, p.Key, func(r *record) (bool, error) {
 		if !r.ownedBy(p.Token) || r.State != driver.StateClaimed {
 			return false, driver.ErrLost
@@ -169,7 +171,8 @@ func (q request) renew(ctx context.Context, p driver.RenewParams) (res driver.Re
 		r.End = max(r.End, leaseEnd(r.now, p.Lease))
 		r.setUnfinished(true)
 		res.LeaseLeft = between(r.now, r.End)
+		now = r.now
 		return true, nil
 	})
-	return res, err
+	return res, now, err
 }
