@@ -25,6 +25,7 @@ require (
 	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225091911-a771dc84dc7d
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/transports/idemasynq v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225091912-55e505ec98f0
 	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225091912-55e505ec98f0
@@ -67,6 +68,7 @@ require (
 
 require (
 	github.com/Azure/azure-sdk-for-go/sdk/internal v1.13.1 // indirect
+	github.com/anishathalye/porcupine v1.3.1 // indirect
 	github.com/aws/aws-sdk-go-v2/internal/configsources v1.5.19 // indirect
 	github.com/aws/aws-sdk-go-v2/internal/endpoints/v2 v2.8.19 // indirect
 	github.com/aws/smithy-go v1.31.2 // indirect
@@ -114,6 +116,7 @@ require (
 	golang.org/x/mod v0.44.0 // indirect
 	golang.org/x/oauth2 v0.38.0 // indirect
 	gopkg.in/inf.v0 v0.9.1 // indirect
+	pgregory.net/rapid v1.3.0 // indirect
 )
 
 require (
@@ -140,6 +143,7 @@ require (
 	github.com/gofiber/utils/v2 v2.0.2 // indirect
 	github.com/google/go-tpm v0.9.8 // indirect
 	github.com/google/uuid v1.6.0 // indirect
+	github.com/idem-go/idem/drivers/mongo v0.0.0-20261225095511-079a275828ce
 	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/drivers/redis/goredis v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/transports/idemecho4 v0.0.0-20261225091911-a771dc84dc7d
@@ -233,3 +237,5 @@ replace github.com/idem-go/idem/transports/idemecho5 => ../transports/idemecho5
 replace github.com/idem-go/idem/transports/idemfiber2 => ../transports/idemfiber2
 
 replace github.com/idem-go/idem/transports/idemfiber3 => ../transports/idemfiber3
+
+replace github.com/idem-go/idem/drivers/mongo => ../drivers/mongo

@@ -58,6 +58,7 @@ func everyStore(t *testing.T, test func(t *testing.T, address string, operation 
 	for name, own := range map[testenv.Name]func(t *testing.T, where string) string{
 		testenv.SQLite:   func(_ *testing.T, path string) string { return "sqlite:" + path },
 		testenv.Postgres: ownSchema, testenv.MySQL: ownDatabase, testenv.MariaDB: ownDatabase,
+		testenv.Mongo: ownMongoDatabase, testenv.MongoReplicas: ownMongoDatabase, testenv.MongoSharded: ownMongoDatabase,
 		testenv.Redis: func(_ *testing.T, where string) string { return where },
 	} {
 		t.Run(string(name), func(t *testing.T) {

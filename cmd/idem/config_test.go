@@ -72,6 +72,7 @@ func TestEveryStoreServesTheGateway(t *testing.T) {
 	t.Parallel()
 	for name, store := range map[testenv.Name]func(t *testing.T, where string) string{
 		testenv.Postgres: ownSchema, testenv.MySQL: ownDatabase, testenv.MariaDB: ownDatabase,
+		testenv.Mongo: ownMongoDatabase, testenv.MongoReplicas: ownMongoDatabase, testenv.MongoSharded: ownMongoDatabase,
 		testenv.Redis: func(_ *testing.T, where string) string { return where },
 	} {
 		t.Run(string(name), func(t *testing.T) {
@@ -102,6 +103,8 @@ func TestErrorsAboutTheConfigurationSayWhatToWrite(t *testing.T) {
 		"--upstream http:":                         {},
 		"write http://127.0.0.1:9000":              {"--upstream", "localhost:9000", "--store", sqlite},
 		"has an unknown kind: write sqlite:PATH":   {"--upstream", up, "--store", "oracle://root:secret@x"},
+		"line 1 has a no-break space":              {"--config", file("store:\u00a0" + sqlite + "\ndrain: 1s")},
+		"line 2 is indented with a tab":            {"--config", file("policy:\n\tkey: optional")},
 		"has no file name":                         {"--upstream", up, "--store", "sqlite:"},
 		"use at-least-once or at-most-once":        {"--upstream", up, "--store", sqlite, "--guarantee", "twice"},
 		"the library inside the service":           {"--upstream", up, "--store", sqlite, "--guarantee", "exactly-once"},

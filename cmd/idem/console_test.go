@@ -38,7 +38,13 @@ func startConsole(t *testing.T, args ...string) string {
 
 func TestConsoleCanChangeRecordsOnlyWithAFlag(t *testing.T) {
 	t.Parallel()
-	store, log := newFile(t), filepath.Join(t.TempDir(), "audit.log")
+	changeInConsole(t, newFile(t))
+}
+
+// changeInConsole tries to resolve a payment without --actions, and then with it.
+func changeInConsole(t *testing.T, store string) {
+	t.Helper()
+	log := filepath.Join(t.TempDir(), "audit.log")
 	op := operation(t, open(t, store), "payments", idem.AtMostOnce)
 	if _, _, err := pay(t, op, "pay-42", context.DeadlineExceeded); err == nil {
 		t.Fatal("the payment has succeeded, but the test needs an unknown outcome")

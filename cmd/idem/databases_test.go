@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"crypto/rand"
 	"strings"
 	"testing"
 
 	"github.com/jmoiron/sqlx"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -25,6 +28,21 @@ func ownDatabase(t *testing.T, dsn string) string {
 	account, rest, _ := strings.Cut(dsn, "@tcp(")
 	host, _, _ := strings.Cut(rest, ")")
 	return "mysql://" + account + "@" + host + "/" + name
+}
+
+// ownMongoDatabase returns the URL of a store in a new database of MongoDB, which is dropped after the test.
+func ownMongoDatabase(t *testing.T, url string) string {
+	t.Helper()
+	name := testenv.UniqueName()
+	client, err := mongo.Connect(options.Client().ApplyURI(url))
+	testenv.Must(t, err)
+	t.Cleanup(func() {
+		testenv.Must(t, client.Database(name).Drop(context.Background()))
+		testenv.Must(t, client.Disconnect(context.Background()))
+	})
+
+	path, parameters, _ := strings.Cut(url, "?")
+	return path[:strings.LastIndex(path, "/")+1] + name + "?" + parameters
 }
 
 // made creates a schema or a database with a unique name, and drops it after the test.

@@ -123,7 +123,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 		t.AppendRow(table.Row{guaranteeName(f.Guarantee), answer})
 		add(f.Problem)
 		if f.Problem != "" && f.Guarantee == driver.AtLeastOnce {
-			add("If a table is missing or has an old version, run idem migrate.")
+			add("If a table or an index is missing or has an old version, run idem migrate.")
 		}
 		for _, w := range f.Warnings {
 			add(w)

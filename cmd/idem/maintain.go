@@ -20,7 +20,8 @@ func migrateCommand() *cobra.Command {
 		Use:   "migrate",
 		Short: "Create or upgrade the tables of a store",
 		Long: `migrate creates the tables of a store, or upgrades them to what this version needs. It does nothing if they are up to
-date, and programs may use the store while it runs. With --print it does not connect to the store.`,
+date, and programs may use the store while it runs. With --print it does not connect to the store.
+On MongoDB it creates the collection and its indexes, and behind a router it shards a new collection.`,
 		Example: "  idem migrate --store postgres://idem@db/idem --print > idem.sql",
 		Args:    takesNone,
 	}
@@ -30,6 +31,9 @@ date, and programs may use the store while it runs. With --print it does not con
 		url, err := address()
 		if err != nil {
 			return err
+		}
+		if stores.IsMongoDB(url) {
+			return migrateMongoDB(cmd, url, *printOnly)
 		}
 		steps, err := stores.Steps(url)
 		if err != nil {
@@ -57,6 +61,19 @@ date, and programs may use the store while it runs. With --print it does not con
 		return err
 	})
 	return cmd
+}
+
+func migrateMongoDB(cmd *cobra.Command, url string, printOnly bool) error {
+	if printOnly {
+		return errors.New("there is no SQL for MongoDB: run idem migrate without --print to create the collection and its indexes")
+	}
+	store, err := stores.Open(cmd.Context(), url, stores.Options{})
+	if err != nil {
+		return err
+	}
+	_ = store.Close()
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), "The collection and its indexes are up to date.")
+	return err
 }
 
 func purgeCommand() *cobra.Command {

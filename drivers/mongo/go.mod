@@ -4,6 +4,19 @@ go 1.25.0
 
 require github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
 
-require go.mongodb.org/mongo-driver/v2 v2.5.0
+require go.mongodb.org/mongo-driver/v2 v2.6.0
+
+require (
+	github.com/klauspost/compress v1.17.6 // indirect
+	github.com/vmihailenco/msgpack/v5 v5.4.0 // indirect
+	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+	github.com/xdg-go/pbkdf2 v1.0.0 // indirect
+	github.com/xdg-go/scram v1.2.0 // indirect
+	github.com/xdg-go/stringprep v1.0.4 // indirect
+	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78 // indirect
+	golang.org/x/crypto v0.33.0 // indirect
+	golang.org/x/sync v0.12.0 // indirect
+	golang.org/x/text v0.23.0 // indirect
+)
 
 replace github.com/idem-go/idem => ../..

@@ -116,6 +116,8 @@ func TestSeparateModulesKeepToTheirLayer(t *testing.T) {
 		"cmd":        {"testing", "internal/testenv", "conformance"},
 		"codec":      {"testing", "internal/testenv"},
 		"idemotel":   {"testing", "internal/testenv"},
+
+		"drivers/mongo": {"internal"}, // it shows that the public packages are enough for a driver
 	}
 
 	for folder, packages := range refused {

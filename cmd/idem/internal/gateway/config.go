@@ -30,7 +30,7 @@ type Config struct {
 	Policy   Policy        `yaml:"policy"`   // for all routes; a route can override its fields
 	Routes   []Route       `yaml:"routes"`   // the protected requests; empty: all POST, PUT, PATCH and DELETE requests
 
-	StoreConnections int           `yaml:"storeConnections"` // the size of a SQL store's pool; default [DefaultStoreConnections]
+	StoreConnections int           `yaml:"storeConnections"` // the size of the store's pool; default [DefaultStoreConnections]
 	StoreTimeout     time.Duration `yaml:"storeTimeout"`     // how long a request waits for the store; default [DefaultStoreTimeout]
 	TrustedProxies   []string      `yaml:"trustedProxies"`   // addresses and networks whose forwarding headers are passed on
 	NoCORS           bool          `yaml:"noCors"`           // add no CORS headers
@@ -95,9 +95,23 @@ func Parse(file []byte) (Config, error) {
 		return c, nil
 	}
 	if err := yaml.UnmarshalWithOptions(file, &c, yaml.Strict(), yaml.CustomUnmarshaler(unmarshalDuration)); err != nil {
-		return c, errors.New(withoutSecrets(yaml.FormatError(err, false, false))) // the source may have passwords
+		return c, errors.New(withoutSecrets(yaml.FormatError(err, false, false)) + invisibleCause(file)) // the source may have passwords
 	}
 	return c, nil
+}
+
+// invisibleCause returns advice for an invalid file, if it has characters that look like spaces.
+func invisibleCause(file []byte) string {
+	for i, line := range strings.Split(string(file), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		switch {
+		case strings.Contains(line, "\u00a0"):
+			return fmt.Sprintf("; line %d has a no-break space: replace it with a plain space", i+1)
+		case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
+			return fmt.Sprintf("; line %d is indented with a tab: use spaces", i+1)
+		}
+	}
+	return ""
 }
 
 var secret = regexp.MustCompile(`(?i)([a-z]\w*:(?://)?)\S.*(@)|(password\s*=).*`)
@@ -236,7 +250,7 @@ func (p Policy) keyOptions() ([]idemhttp.Option, error) {
 	default:
 		return nil, fmt.Errorf("the key is %q: use required, optional or ignored", p.Key)
 	}
-	if strings.ContainsAny(p.Principal, " :\t") {
+	if strings.ContainsAny(p.Principal, " :\t\u00a0") {
 		return nil, fmt.Errorf("the principal %q is not the name of a header: write, for example, Authorization, or none", p.Principal)
 	}
 	for _, status := range p.NoEffect {

@@ -8,6 +8,7 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib" // for URLs with channel_binding=require
 
+	_ "github.com/idem-go/idem/drivers/mongo/mongourl"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/stores"
 	_ "github.com/idem-go/idem/stores/mysql"
@@ -19,7 +20,8 @@ import (
 // Forms lists the forms of a store's URL, for error messages and help texts. If the program does
 // not use the default table (for Redis, the default key prefix), append # and the name to the URL,
 // as in postgres://idem@db/shop#my_records.
-const Forms = "sqlite:PATH, postgres://USER@HOST/DB, mysql://USER@HOST/DB or redis://HOST; add #NAME for another table or prefix"
+const Forms = "sqlite:PATH, postgres://USER@HOST/DB, mysql://USER@HOST/DB, mongodb://USER@HOST/DB or redis://HOST; " +
+	"add #NAME for another table, collection or prefix"
 
 // Options are the options of [Open].
 type Options = stores.Options
@@ -34,8 +36,14 @@ func Open(ctx context.Context, address string, o Options) (stores.Store, error) 
 	return store, err
 }
 
+// IsMongoDB reports whether a URL is one of MongoDB.
+func IsMongoDB(address string) bool {
+	u, _ := stores.Parse(address)
+	return u.Scheme == "mongodb" || u.Scheme == "mongodb+srv"
+}
+
 // Steps returns the steps that create the tables of the store at a URL. It does not connect to
-// the store. For Redis it returns none.
+// the store. For Redis it returns none. It does not know MongoDB.
 func Steps(address string) ([]idemsql.Step, error) {
 	u, err := stores.Parse(address)
 	if err != nil {

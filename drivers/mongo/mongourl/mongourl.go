@@ -1,0 +1,189 @@
+// Package mongourl registers the URLs mongodb://USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE and mongodb+srv://… with package
+// stores:
+//
+//	import _ "github.com/idem-go/idem/drivers/mongo/mongourl"
+//
+// The URLs take the parameters of the official client. The database is required, and #NAME at the end selects the
+// collection. The store has a client of its own, so an ExactlyOnce function writes through [idemmongo.Database].
+package mongourl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
+
+	idemmongo "github.com/idem-go/idem/drivers/mongo"
+	"github.com/idem-go/idem/stores"
+)
+
+const (
+	form     = "mongodb://USER:PASSWORD@HOST:PORT/DATABASE"
+	fullForm = form + "?PARAMETERS#COLLECTION"
+
+	greetWait = 15 * time.Second // longer than an election
+	closeWait = 2 * time.Second  // closing tells the server to end the sessions, which also expire
+)
+
+// parts splits a URL into the servers, the database and the parameters. Package url refuses some lists of hosts.
+var parts = regexp.MustCompile(`^([^:]+://[^/?]*)/?([^?]*?)/?(\?.*)?$`)
+
+//nolint:gochecknoinits // a program imports the package for this
+func init() {
+	stores.Register("mongodb", open)
+	stores.Register("mongodb+srv", open)
+}
+
+func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
+	settings, database, err := parse(u, o)
+	if err != nil {
+		return stores.Store{}, err
+	}
+
+	client, err := mongo.Connect(settings)
+	if err != nil {
+		return stores.Store{}, fmt.Errorf("the URL of the store cannot be used: %w", err)
+	}
+
+	disconnect := func() error {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeWait)
+		defer cancel()
+
+		return client.Disconnect(ctx)
+	}
+
+	store, err := newStore(ctx, client.Database(database), cmp.Or(u.Name, idemmongo.DefaultCollection), settings, o)
+	if err != nil {
+		return stores.Store{}, errors.Join(err, disconnect())
+	}
+
+	return stores.Store{Driver: store, Close: disconnect}, nil
+}
+
+func newStore(ctx context.Context, db *mongo.Database, name string, settings *options.ClientOptions, o stores.Options) (*idemmongo.Store, error) {
+	store, err := idemmongo.New(db, idemmongo.WithCollection(name))
+	if err != nil {
+		return nil, err
+	}
+
+	if err := greet(ctx, db.Client(), settings); err != nil {
+		return nil, err
+	}
+
+	if o.Existing {
+		return store, checkExists(ctx, db, name)
+	}
+
+	return store, store.Migrate(ctx)
+}
+
+// checkExists returns an error if the collection is missing. After a typo, the store would otherwise seem to be empty.
+func checkExists(ctx context.Context, db *mongo.Database, name string) error {
+	found, err := db.ListCollectionNames(ctx, bson.M{"name": name}, options.ListCollections().SetAuthorizedCollections(true))
+	if err != nil {
+		return fmt.Errorf("the collections of the store cannot be listed: %w", err)
+	}
+
+	if len(found) == 0 {
+		return fmt.Errorf("the database %q has no collection %q: check the URL, or run idem migrate", db.Name(), name)
+	}
+
+	return nil
+}
+
+// parse returns the settings of the client, and the name of the database. For mongodb+srv it asks the DNS.
+func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, error) {
+	part := parts.FindStringSubmatch(u.Address)
+	if part == nil || strings.Contains(u.Address, "#") || strings.ContainsAny(u.Name, "?&") {
+		return nil, "", errors.New("the URL of the store is invalid: write " + fullForm)
+	}
+
+	servers, path, parameters := part[1], part[2], part[3]
+
+	database, err := databaseOf(path)
+	if err != nil {
+		return nil, "", err
+	}
+
+	// The client would take an @ in a parameter for the end of a password, and what follows for the host.
+	parameters = strings.ReplaceAll(parameters, "@", "%40")
+
+	settings := options.Client().ApplyURI(servers + "/" + path + parameters)
+	if err := settings.Validate(); err != nil {
+		return nil, "", fmt.Errorf("the URL of the store cannot be used; check %s: %w", suspect(u.Scheme, parameters, err), err)
+	}
+
+	if settings.MaxPoolSize == nil {
+		size := uint64(o.MaxConnections)
+		if settings.MinPoolSize != nil {
+			size = max(size, *settings.MinPoolSize)
+		}
+
+		settings.SetMaxPoolSize(size)
+	}
+
+	return settings, database, nil
+}
+
+// suspect names the part of a URL that has caused err. Recent clients do not tell, even if the DNS has failed.
+func suspect(scheme, parameters string, err error) string {
+	for parameter := range strings.FieldsFuncSeq(parameters, func(r rune) bool { return strings.ContainsRune("?&;", r) }) {
+		name, _, hasValue := strings.Cut(parameter, "=")
+
+		alone := options.Client().ApplyURI("mongodb://localhost/?" + parameter).Validate()
+		if hasValue && alone != nil && alone.Error() == err.Error() {
+			return "the parameter " + name
+		}
+	}
+
+	if scheme == "mongodb+srv" {
+		return "the parameters, and that it names one host without a port, for which the DNS has an SRV record"
+	}
+
+	return "the hosts and the parameters"
+}
+
+func databaseOf(path string) (string, error) {
+	const advice = "write " + form + ", with ?authSource=admin if the user is defined in the database admin"
+
+	switch name, err := url.PathUnescape(path); {
+	case err != nil || strings.ContainsAny(name, "/\\. \"$&=\x00"):
+		return "", errors.New("the URL of the store has an invalid database name: write " + fullForm)
+	case name == "":
+		return "", errors.New("the URL of the store names no database: " + advice)
+	case name == "admin" || name == "config" || name == "local":
+		return "", fmt.Errorf("the database %s belongs to MongoDB itself: %s", name, advice)
+	default:
+		return name, nil
+	}
+}
+
+// greet returns an error unless a primary answers and accepts the user. A server of another kind may never answer.
+func greet(ctx context.Context, client *mongo.Client, settings *options.ClientOptions) error {
+	wait := greetWait
+	if settings.ServerSelectionTimeout != nil {
+		wait += *settings.ServerSelectionTimeout
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+
+	switch err := client.Ping(ctx, readpref.Primary()); {
+	case err == nil:
+		return nil
+	case settings.Auth != nil && strings.Contains(err.Error(), "auth error"): // the client has no public type for it
+		return fmt.Errorf("the store refuses the user of the database %q: check the password, "+
+			"and set authSource in the URL to the database in which the user is defined: %w", settings.Auth.AuthSource, err)
+	default:
+		return fmt.Errorf("the store cannot be reached; check its URL: %w", err)
+	}
+}
