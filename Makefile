@@ -17,8 +17,9 @@ GOTESTSUM_VERSION := v1.13.0
 GOTESTSUM := $(CURDIR)/bin/gotestsum-$(GOTESTSUM_VERSION)
 
 # The servers for `make test`. The other ones are only needed for `make test-all` and for long runs.
-SERVERS := postgres mysql mariadb redis rabbitmq mongo
-ALL_SERVERS := $(SERVERS) pgbouncer redis-cluster redis-sentinel valkey galera mongo-replicas mongo-sharded
+MONGO_SERVERS := mongo mongo-replicas mongo-sharded
+SERVERS := postgres mysql mariadb redis rabbitmq $(firstword $(MONGO_SERVERS))
+ALL_SERVERS := $(SERVERS) pgbouncer redis-cluster redis-sentinel valkey galera $(filter mongo-%,$(MONGO_SERVERS))
 
 # In CI, a server that cannot be started is a failure. Elsewhere its tests are left out, and listed at the end.
 WITH_SERVERS := scripts/services $(if $(CI),run,try)
@@ -35,6 +36,11 @@ test: $(GOTESTSUM) ## Test every module, with one version of each server; takes 
 test-all: $(GOTESTSUM) ## Test everything, with all servers, killed processes, failovers and long runs of the brokers
 	@IDEM_TEST_ALL=1 $(WITH_SERVERS) $(ALL_SERVERS) -- scripts/test $(GOTESTSUM) -timeout=60m $(ARGS)
 	@go -C examples/metrics test ./... # outside the workspace: Prometheus takes minutes to compile
+
+.PHONY: test-mongo
+test-mongo: ## Run the part of test-all that uses MongoDB
+	@IDEM_TEST_ALL=1 scripts/services run $(MONGO_SERVERS) -- go test -race -count=1 -p=1 -parallel=16 -timeout=60m $(ARGS) \
+		./drivers/mongo/... ./integration/mongodb ./integration/programs ./integration/processes ./cmd/idem
 
 .PHONY: compat
 compat: ## Check that the programs and records of released commits still work, and that all modules can be installed
@@ -66,13 +72,15 @@ tidy: ## Tidy all module files
 conformance: ## Run the conformance suite against all drivers, and write conformance/REPORT.md
 	@rm -f conformance/REPORT.md
 	@IDEM_TEST_ALL=1 scripts/services run $(ALL_SERVERS) -- go test -race -count=1 -p=1 -timeout=40m -run='^(TestMemory|TestConformance.*)$$' $(ARGS) \
-		./conformance ./drivers/sql ./drivers/redis -conformance.report=$(CURDIR)/conformance/REPORT.md
+		./conformance ./drivers/sql ./drivers/redis ./drivers/mongo -conformance.report=$(CURDIR)/conformance/REPORT.md
 
 # To choose the number and more: make histories HISTORIES=1000 ARGS='-run=TestRedis -histories.seed=7'
 HISTORIES ?= 10000
 .PHONY: histories
 histories: ## Check ten thousand random histories of every driver (HISTORIES=1000)
 	@scripts/services run $(ALL_SERVERS) -- go -C conformance/histories test -count=1 -v -parallel=1 -timeout=60m -skip='TestMutants|TestBroken' $(ARGS) . \
+		-histories.count=$(HISTORIES)
+	@scripts/services run $(MONGO_SERVERS) -- go -C integration test -count=1 -v -parallel=1 -timeout=60m -run=TestHistories ./mongodb $(ARGS) \
 		-histories.count=$(HISTORIES)
 
 # To choose the number and more: make programs PROGRAMS=1000 ARGS='-run=TestPrograms/redis -seed=7'

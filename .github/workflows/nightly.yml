@@ -22,6 +22,24 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
       - run: apt-get update && apt-get install --yes --no-install-recommends nodejs chromium
-      - run: make test-all
+      - run: make test-all MONGO_SERVERS= # Debian has no MongoDB
+      - run: make services-down
+        if: always()
+
+  test-mongo:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache-dependency-path: "**/go.sum"
+      # The shared servers run in Docker. Tests that kill servers start their own, with the programs of the image.
+      - run: |
+          docker create --name programs mongo:8.0-noble
+          sudo docker cp programs:/usr/bin/mongod /usr/local/bin
+          sudo docker cp programs:/usr/bin/mongos /usr/local/bin
+      - run: make test-mongo
       - run: make services-down
         if: always()

@@ -11,9 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec/aead"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -38,6 +41,9 @@ func encrypted(t *testing.T, d driver.Driver, keys ...byte) *idem.Operation {
 // disk.
 func dump(t *testing.T, p stores.Place) string {
 	t.Helper()
+	if p.Driver == mongoDriver {
+		return dumpMongo(t, p)
+	}
 	var all strings.Builder
 	server := p.Open(t)
 	if c := server.Redis; c != nil {
@@ -83,6 +89,18 @@ func dump(t *testing.T, p stores.Place) string {
 		}
 	}
 	return all.String()
+}
+
+func dumpMongo(t *testing.T, p stores.Place) string {
+	t.Helper()
+	cursor, err := mongotest.Connect(t, p.DSN).Collection(p.Table).Find(t.Context(), bson.M{})
+	testenv.Must(t, err)
+	var all []byte
+	for cursor.Next(t.Context()) {
+		all = append(all, cursor.Current...)
+	}
+	testenv.Must(t, cursor.Err())
+	return string(all)
 }
 
 func TestDumpOfAnEncryptedStoreHidesTheSecret(t *testing.T) {

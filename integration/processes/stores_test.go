@@ -16,10 +16,13 @@ import (
 
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
+	_ "github.com/idem-go/idem/drivers/mongo/mongourl"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/stores"
+	urls "github.com/idem-go/idem/stores"
 )
 
 // childProcess is the variable that makes the test binary perform a task in a new
@@ -48,16 +51,27 @@ func TestMain(m *testing.M) {
 
 func child(do task) error {
 	ctx, c := context.Background(), faults.CrasherFromEnv()
-	opened, err := do.Where.Connect(ctx, idemsql.WithSweep(0))
+	store, closeStore, err := connect(ctx, do.Where)
 	if err != nil {
 		return err
 	}
-	defer opened.Close()
-	store := opened.Driver
+	defer closeStore()
 	if do.Dies {
 		store = faults.WithLapsedLeases(store)
 	}
 	return tasks[do.Name](ctx, do, faults.WithPoints(store, c), c)
+}
+
+// mongoDriver marks a place on MongoDB, which package stores cannot open.
+const mongoDriver = "mongodb"
+
+func connect(ctx context.Context, where stores.Place) (driver.Driver, func(), error) {
+	if where.Driver == mongoDriver {
+		opened, err := urls.Open(ctx, where.DSN+"#"+where.Table, urls.Options{Existing: true})
+		return opened.Driver, func() { _ = opened.Close() }, err
+	}
+	opened, err := where.Connect(ctx, idemsql.WithSweep(0))
+	return opened.Driver, opened.Close, err
 }
 
 // run performs the task in a child process, which is killed at its n-th crash point. If n is 0, the
@@ -105,6 +119,13 @@ func everyStore(t *testing.T, test func(t *testing.T, where stores.Place, d driv
 		t.Helper()
 		where := stores.NewPlace(t, name)
 		test(t, where, where.Open(t, idemsql.WithSweep(0)).Driver)
+	})
+	stores.Each(t, mongotest.Servers, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		url := testenv.Backend(t, name)
+		db := mongotest.Connect(t, url)
+		where := stores.Place{Driver: mongoDriver, DSN: url, Table: mongotest.Name(t, db)}
+		test(t, where, mongotest.Store(t, db, where.Table))
 	})
 }
 

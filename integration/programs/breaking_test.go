@@ -20,6 +20,12 @@ const breaks = 0.002
 func breaking(t testing.TB, dsn string) string {
 	t.Helper()
 	addr, with := addressed(t, dsn)
+	return with(breakingProxy(t, addr))
+}
+
+// breakingProxy returns the address of such a proxy.
+func breakingProxy(t testing.TB, addr string) string {
+	t.Helper()
 	p, err := faults.NewProxy(addr)
 	testenv.Must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
@@ -29,7 +35,7 @@ func breaking(t testing.TB, dsn string) string {
 		}
 		return []faults.Fault{faults.CutBefore, faults.CutWithin, faults.CutAfter}[rand.IntN(3)]
 	})
-	return with(p.Addr())
+	return p.Addr()
 }
 
 // addressed returns the address in a DSN, and a function that returns the DSN

@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -35,6 +36,10 @@ func newJumpingStore(t *testing.T, name testenv.Name) jumpFunc {
 			time.Sleep(d)
 			return memory
 		}
+	}
+
+	if slices.Contains(mongotest.Servers, name) {
+		return newJumpingMongo(t, name)
 	}
 
 	place := stores.NewPlace(t, name)

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/jmoiron/sqlx"
-
 	"github.com/idem-go/idem"
-	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
 // play runs the program, and returns a description of the rule that it broke, or "". The WaitGroup tracks
@@ -156,18 +154,16 @@ func (a action) limited(ctx context.Context) (context.Context, context.CancelFun
 
 // transaction calls operations inside a transaction of the caller.
 func (f frame) transaction(ctx context.Context, a action) {
-	tx, err := f.db.BeginTxx(ctx, nil)
-	if err != nil {
-		return
-	}
-	defer func() { _ = tx.Rollback() }()
 	inner := frame{world: f.world, process: f.process, within: new(transaction), callers: true}
-	for _, b := range a.body {
-		if err := inner.call(f.drivers[0].(*idemsql.Store).Join(ctx, tx), b); err != nil {
-			return
+	committed := f.db.transact(ctx, func(ctx context.Context) bool {
+		for _, b := range a.body {
+			if err := inner.call(ctx, b); err != nil {
+				return false
+			}
 		}
-	}
-	if a.do == commit && tx.Commit() == nil {
+		return a.do == commit
+	})
+	if committed {
 		f.tell(inner.within.told...)
 	}
 }
@@ -229,26 +225,30 @@ func (f frame) do(ctx context.Context, a action, s subject, id string) error {
 	case outlive:
 		f.outlive(ctx, s)
 	case hide:
-		if tx, ok := idemsql.Tx(ctx); ok && f.mayHide() {
-			f.spoil(ctx, tx)
+		if f.inTransaction(ctx) && f.mayHide() {
+			f.db.spoil(ctx, f.id)
 		}
 	}
 	return nil
 }
 
 // mayHide reports whether a function may continue after an error. If the function continues in a caller's
-// transaction, the database may autocommit the later statements; see docs/sql.md. PostgreSQL does not do that.
-func (f frame) mayHide() bool { return !f.callers || f.name == "postgres" }
+// transaction, the database may autocommit the later statements; see docs/sql.md. PostgreSQL and MongoDB do not.
+func (f frame) mayHide() bool {
+	return !f.callers || f.name == "postgres" || strings.HasPrefix(f.name, "mongo")
+}
+
+func (f frame) inTransaction(ctx context.Context) bool { return f.db != nil && f.db.inTransaction(ctx) }
 
 // effect writes the effect of a run to the transaction in ctx, or to the ledger if ctx has no
 // transaction.
 func (f frame) effect(ctx context.Context, id string) error {
-	if tx, ok := idemsql.Tx(ctx); ok {
-		err := f.write(ctx, tx, id)
-		if err == nil {
-			f.promise(id)
+	if f.inTransaction(ctx) {
+		if err := f.db.write(ctx, f.id, id); err != nil {
+			return fmt.Errorf("writing the effect: %w", err)
 		}
-		return err
+		f.promise(id)
+		return nil
 	}
 	return f.happens(id, func() error {
 		if f.process.dead() {
@@ -285,49 +285,4 @@ func (f frame) outlive(ctx context.Context, s subject) {
 	case <-ctx.Done():
 	case <-time.After(2*lease + 2*patience):
 	}
-}
-
-// spoil runs a statement after which the database rolls back the transaction,
-// and ignores the error.
-func (f frame) spoil(ctx context.Context, tx *sqlx.Tx) {
-	switch f.db.DriverName() {
-	case "mysql":
-		f.deadlock(ctx, tx)
-	case "sqlite": // SQLite rolls back if a write is interrupted
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
-		defer cancel()
-		_, _ = tx.ExecContext(ctx, "INSERT INTO "+f.table+" (program, run) "+
-			"WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT 'interrupted', i FROM n")
-	default:
-		_, _ = tx.ExecContext(ctx, "SELECT 1 / 0")
-	}
-}
-
-// deadlock causes a deadlock between tx and another transaction. The database
-// rolls back tx, because the other transaction has written more.
-func (f frame) deadlock(ctx context.Context, tx *sqlx.Tx) {
-	id := f.begin(subject{-1, "deadlock"}, new(action))
-	lock := "UPDATE " + f.table + " SET run = run WHERE program = ? AND run = ?"
-	for _, row := range []string{"a", "b"} {
-		if _, err := f.db.ExecContext(ctx, "INSERT INTO "+f.table+" (program, run) VALUES (?, ?)", f.id+id, row); err != nil {
-			return
-		}
-	}
-	other, err := f.db.BeginTxx(ctx, nil)
-	if err != nil {
-		return
-	}
-	defer func() { _ = other.Rollback() }()
-	for i := range 30 {
-		_ = f.write(ctx, other, "rolled back "+strconv.Itoa(i))
-	}
-	_, _ = other.ExecContext(ctx, lock, f.id+id, "b")
-	_, _ = tx.ExecContext(ctx, lock, f.id+id, "a")
-	waits := make(chan struct{})
-	go func() {
-		defer close(waits)
-		_, _ = other.ExecContext(ctx, lock, f.id+id, "a")
-	}()
-	_, _ = tx.ExecContext(ctx, lock, f.id+id, "b")
-	<-waits
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log"
 	"math/rand/v2"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
-	"github.com/jmoiron/sqlx"
 	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem/driver"
@@ -58,6 +56,10 @@ func TestPrograms(t *testing.T) {
 		"postgres": openSQL("pgx", testenv.Postgres, func(dsn string) string { return dsn }),
 		"mysql":    openSQL("mysql", testenv.MySQL, impatient),
 		"mariadb":  openSQL("mysql", testenv.MariaDB, impatient),
+
+		"mongo":          openMongo(testenv.Mongo),
+		"mongo-replicas": openMongo(testenv.MongoReplicas),
+		"mongo-sharded":  openMongo(testenv.MongoSharded),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -184,44 +186,4 @@ func openRedis(t testing.TB) *store {
 	t.Helper()
 	d := stores.Open(t, testenv.Redis)
 	return &store{drivers: [2]driver.Driver{d, d}}
-}
-
-// openSQL returns a function that opens a database of a backend. name is the
-// driver of database/sql.
-func openSQL(name string, backend testenv.Name, dsn func(string) string) func(testing.TB) *store {
-	return func(t testing.TB) *store {
-		t.Helper()
-		return newTables(t, name, dsn(testenv.Backend(t, backend)))
-	}
-}
-
-func newTables(t testing.TB, name, dsn string) *store {
-	t.Helper()
-	direct := sqlx.MustOpen(name, dsn)
-	t.Cleanup(func() { _ = direct.Close() })
-	if name != "sqlite" {
-		dsn = breaking(t, dsn)
-	}
-	db, err := sqlx.Open(name, dsn)
-	testenv.Must(t, err)
-	t.Cleanup(func() { _ = db.Close() })
-	db.SetMaxOpenConns(4 * atOnce)
-	db.SetMaxIdleConns(4 * atOnce)
-	s := &store{db: db, direct: direct, table: "programs_" + strconv.FormatUint(rand.Uint64(), 36)}
-	for i := range s.drivers {
-		table := idemsql.WithTable(fmt.Sprintf("%s_%d", s.table, i))
-		_, err := idemsql.Open(t.Context(), direct, table)
-		testenv.Must(t, err)
-		d, err := idemsql.New(t.Context(), db, table)
-		testenv.Must(t, err)
-		s.drivers[i] = d
-	}
-	direct.MustExec("CREATE TABLE " + s.table + " (program VARCHAR(40) NOT NULL, run VARCHAR(40) NOT NULL)")
-	direct.MustExec("CREATE INDEX " + s.table + "_program ON " + s.table + " (program, run)")
-	t.Cleanup(func() {
-		for _, suffix := range []string{"", "_0", "_0_version", "_1", "_1_version"} {
-			direct.MustExec("DROP TABLE " + s.table + suffix)
-		}
-	})
-	return s
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -39,7 +41,7 @@ var payScope = idem.WithScope("pay")
 
 func TestRecoveryPrograms(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+	stores.Each(t, slices.Concat(stores.All, mongotest.Servers), func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		seed := cmp.Or(*seedFlag, 1)
 		for left := cmp.Or(*countFlag, testenv.Size(120, 2_000)); left > 0 && !t.Failed(); left -= cohortSize {

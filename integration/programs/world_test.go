@@ -3,15 +3,12 @@ package programs
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
@@ -30,10 +27,22 @@ const (
 type store struct {
 	name    string
 	drivers [2]driver.Driver // in a database, each has its own table
-	db      *sqlx.DB         // nil: the store has no transactions
-	direct  *sqlx.DB         // the same database, with connections that do not break
-	table   string           // the table of effects that are written in transactions
+	db      database         // nil: the store has no transactions
 	stalled stalled
+}
+
+// database has the effects that are written in transactions.
+type database interface {
+	// transact runs body in a transaction of the caller, and commits if body returns true. It reports whether it has committed.
+	transact(ctx context.Context, body func(context.Context) bool) bool
+	// inTransaction reports whether ctx carries a transaction, which write and spoil need.
+	inTransaction(ctx context.Context) bool
+	// write writes the effect of a run.
+	write(ctx context.Context, program, run string) error
+	// spoil runs a statement after which the database rolls back the transaction, and ignores the error.
+	spoil(ctx context.Context, program string)
+	// committed returns the run of each effect that was committed.
+	committed(ctx context.Context, program string) ([]string, error)
 }
 
 func (s *store) guarantees() []idem.Guarantee {
@@ -185,20 +194,10 @@ func (w *world) committed(ctx context.Context) (map[string]int, error) {
 	if w.db == nil {
 		return map[string]int{}, nil
 	}
-	var runs []string
-	err := w.direct.SelectContext(ctx, &runs, w.db.Rebind("SELECT run FROM "+w.table+" WHERE program = ?"), w.id)
+	runs, err := w.db.committed(ctx, w.id)
 	counts := make(map[string]int)
 	for _, run := range runs {
 		counts[run]++
 	}
 	return counts, err
-}
-
-// write writes the effect of a run in a transaction.
-func (w *world) write(ctx context.Context, tx *sqlx.Tx, run string) error {
-	_, err := tx.ExecContext(ctx, tx.Rebind("INSERT INTO "+w.table+" (program, run) VALUES (?, ?)"), w.id, run)
-	if err != nil {
-		return fmt.Errorf("writing the effect: %w", err)
-	}
-	return nil
 }

@@ -1,0 +1,82 @@
+package mongodb
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/conformance/faults"
+	"github.com/idem-go/idem/integration/mongotest"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/stores"
+)
+
+const payer testenv.Child[payment] = "IDEM_TEST_PAYMENT"
+
+type payment struct {
+	URL string `json:"url"`
+	Key string `json:"key"`
+}
+
+func payInChild(p payment) error { return p.pay(context.Background(), faults.CrasherFromEnv()) }
+
+func (p payment) pay(ctx context.Context, crasher *faults.Crasher) error {
+	store, err := stores.Open(ctx, p.URL, stores.Options{Existing: true})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = store.Close() }()
+
+	op, err := idem.NewOperation("payments", faults.WithPoints(store.Driver, crasher), idem.ExactlyOnce, idem.WithWait(patience))
+	if err != nil {
+		return err
+	}
+
+	return idem.Do(ctx, p.Key, func(ctx context.Context) error {
+		if err := insert(ctx, "debits", p.Key); err != nil {
+			return err
+		}
+
+		crasher.Point("between the writes")
+
+		return insert(ctx, "credits", p.Key)
+	}, idem.On(op))
+}
+
+func TestRetryAfterAKilledProcessLeavesOneEffect(t *testing.T) {
+	t.Parallel()
+
+	url := startCluster(t, testenv.Size(0, 2), 1, shortTransactions).URL()
+	db := mongotest.Connect(t, url)
+	mongotest.Store(t, db, "records")
+	mongotest.Create(t, db, "debits")
+	mongotest.Create(t, db, "credits")
+
+	url += "#records"
+
+	points, _, err := faults.Crash(t.Context(), payer.Command(t, payment{url, "rehearsal"}), 0)
+	if err != nil || !slices.Contains(points, "between the writes") {
+		t.Fatalf("got the points %q, %v, want one between the writes", points, err)
+	}
+
+	for i, point := range points {
+		if _, killed, err := faults.Crash(t.Context(), payer.Command(t, payment{url, point}), i+1); err != nil || !killed {
+			t.Fatalf("%s: got killed = %v, %v, want a killed process", point, killed, err)
+		}
+	}
+
+	for _, point := range points {
+		testenv.Must(t, payment{url, point}.pay(t.Context(), nil))
+
+		for _, collection := range []string{"debits", "credits"} {
+			if got, err := db.Collection(collection).CountDocuments(t.Context(), bson.M{"key": point}); err != nil || got != 1 {
+				t.Errorf("killed %s: got %d %s, %v, want 1", point, got, collection, err)
+			}
+		}
+	}
+
+	t.Logf("killed at %q", points)
+}
