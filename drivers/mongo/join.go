@@ -66,22 +66,11 @@ func (q request) spoil(ctx context.Context, tx *transaction, cause error) error 
 	if !first || tx.own || !tx.session.TransactionRunning() {
 		return cause
 	}
-
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortWait)
-	defer cancel()
-
-	// Only the server is told. After Session.AbortTransaction, the client would commit each further write of the
-	// application separately, and Session.WithTransaction would report success.
-	for try := 1; ; try++ {
-		err := q.admin(mongo.NewSessionContext(ctx, tx.session), doc("abortTransaction", 1)).Err()
-		if err == nil || hasCode(err, codeNoSuchTransaction) {
-			return cause
-		}
-		if !isInterruption(err) || !pauseAfter(ctx, try) {
-			// If the application commits, the claim has no outcome, and the key becomes uncertain.
-			return errors.Join(cause, failed(ctx, "abort", err))
-		}
+	if err := q.abort(ctx, tx, cause); err != nil {
+		// If the application commits, the claim has no outcome, and the key becomes uncertain.
+		return errors.Join(cause, failed(ctx, "abort", err))
 	}
+	return cause
 }
 
 // withFailure returns the error for a function that has returned err, in view of the calls that have joined the

@@ -3,7 +3,9 @@ package idemmongo_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -63,6 +65,12 @@ func TestCallSucceedsWithOneEffectWhicheverCommandIsCut(t *testing.T) {
 func TestKeyIsFreeAtOnceWhenTheRouterOfItsTransactionIsGone(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessAll(t, "it needs two routers")
+	loseRouterInFunction(t, nil)
+	loseRouterInFunction(t, errDeclined)
+}
+
+func loseRouterInFunction(t *testing.T, returns error) {
+	t.Helper()
 	opts := at(t, testenv.MongoSharded)
 	proxies := throughProxies(t, opts)
 	a := newApp(t, opts)
@@ -77,13 +85,12 @@ func TestKeyIsFreeAtOnceWhenTheRouterOfItsTransactionIsGone(t *testing.T) {
 		})
 	}
 
-	runs := 0
-	testenv.Must(t, call(t.Context(), "key", func(ctx context.Context) error {
-		runs++
-		if runs == 1 {
-			defer router.Load().Close()
-		}
-		return a.write("effect")(ctx)
-	}, a.exactly, idem.WithWait(0)))
+	loseRouter := sync.OnceFunc(func() { _ = router.Load().Close() })
+	wantError(t, call(t.Context(), "key", func(ctx context.Context) error {
+		defer loseRouter()
+		return errors.Join(a.write("effect")(ctx), returns)
+	}, a.exactly), returns)
+
+	testenv.Must(t, call(t.Context(), "key", a.write("effect"), a.exactly))
 	a.wantEffects("effect")
 }

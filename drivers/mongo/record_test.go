@@ -11,7 +11,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
-	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmongo "github.com/idem-go/idem/drivers/mongo"
 	"github.com/idem-go/idem/internal/testenv"
@@ -117,7 +116,7 @@ func TestOptionsOfTheClientDoNotApplyToRecords(t *testing.T) {
 	a.finish(claimOf("$key"), nil)
 
 	for range 2 {
-		testenv.Must(t, call(t.Context(), "$key", a.write("effect"), a.exactly, idem.WithWait(0)))
+		testenv.Must(t, call(t.Context(), "$key", a.write("effect"), a.exactly))
 	}
 	a.wantEffects("effect")
 }

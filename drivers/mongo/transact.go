@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
@@ -19,8 +18,7 @@ import (
 
 const (
 	commitWait = 30 * time.Second // longer than an election
-	abortWait  = 5 * time.Second
-	claimGrace = time.Second // see [request.begin]
+	claimGrace = time.Second      // see [request.begin]
 )
 
 var transactionOptions = options.Transaction().
@@ -189,20 +187,6 @@ func (tx *transaction) commit(ctx context.Context) error {
 		}
 		return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 	}
-}
-
-// end aborts the transaction unless it was committed, and ends its session. cause is the error that the call returns.
-func (q request) end(ctx context.Context, tx *transaction, cause error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortWait)
-	defer cancel()
-
-	// Only the router of a transaction knows its shards. If that router is gone, they keep the documents locked until
-	// their time limit. Every router sends killSessions to all shards.
-	commitFailed := cause != nil && !tx.session.TransactionRunning()
-	if commitFailed || mongo.IsNetworkError(cause) || mongo.IsTimeout(cause) {
-		_ = q.admin(ctx, doc("killSessions", bson.A{tx.session.ID()})).Err()
-	}
-	tx.session.EndSession(ctx)
 }
 
 var errEnded = fmt.Errorf("%w: the function has committed or aborted its transaction: leave that to idem", driver.ErrInvalid)
