@@ -78,8 +78,8 @@ func (q request) insertOrRead(ctx context.Context, p *driver.ClaimParams) (r *re
 
 	fence := doc("$multiply", bson.A{doc("$toLong", "$$now"), fencesPerMilli})
 	byClock := append(first.times(), field("claimedAt", "$$now"), field("fence", fence), field(fieldGeneration, fence))
-	isNew := doc("$eq", bson.A{"$$ROOT", doc(fieldID, "$_id")})
-	document := doc("$cond", bson.A{isNew, q.merged(bson.A{doc("$literal", first), byClock}), "$$ROOT"})
+	isNew := doc("$eq", bson.A{wholeDocument, doc(fieldID, "$_id")})
+	document := doc("$cond", bson.A{isNew, q.merged(bson.A{doc("$literal", first), byClock}), wholeDocument})
 
 	reading, err := q.modify(ctx,
 		field("query", doc(fieldID, first.ID)),

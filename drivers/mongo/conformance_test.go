@@ -49,6 +49,7 @@ func harness(t *testing.T, server testenv.Name) conformance.Harness {
 		return h.(handle)
 	}
 	clockOf := func(tb testing.TB) *atomic.Int64 {
+		tb.Helper()
 		clock, _ := clocks.LoadOrStore(tb.Name(), new(atomic.Int64))
 		return clock.(*atomic.Int64)
 	}

@@ -74,7 +74,7 @@ func (q request) storeOutcome(ctx context.Context, p *driver.CompleteParams) (re
 		field("query", bson.D{field(fieldID, idOf(p.Key)), field("token", p.Token[:]), field(fieldState, driver.StateClaimed)}),
 		field("update", bson.A{
 			doc("$unset", bson.A{"input", "stepsKept", fieldDeleteAt, fieldResumeAt}),
-			doc("$replaceWith", q.merged(bson.A{"$$ROOT", doc("$literal", values), r.times()})),
+			doc("$replaceWith", q.merged(bson.A{wholeDocument, doc("$literal", values), r.times()})),
 		}),
 		field("fields", doc(fieldEnd, 1)),
 	)

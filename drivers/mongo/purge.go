@@ -50,7 +50,7 @@ func (q request) sweepSteps(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTime)
 	defer cancel()
-	_, _, _ = q.purgeSteps(ctx, 2*stepsPerSweep)
+	_, _, _ = q.purgeSteps(ctx, 2*stepsPerSweep) //nolint:dogsled // the next sweep continues
 }
 
 // purgeRecords deletes up to limit expired records, and reports whether there may be more.

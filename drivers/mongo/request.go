@@ -80,11 +80,14 @@ func field[V any](name string, value V) bson.E { return bson.E{Key: name, Value:
 
 var exists = doc("$exists", true)
 
-const majority = "majority"
+const (
+	majority      = "majority"
+	wholeDocument = "$$ROOT"
+)
 
 // withClock returns the projection that turns a record into a reading: the record, and the server's clock.
 func (q request) withClock() bson.D {
-	return bson.D{field(fieldID, 0), field(readingRecord, "$$ROOT"), field(readingNow, q.now)}
+	return bson.D{field(fieldID, 0), field(readingRecord, wholeDocument), field(readingNow, q.now)}
 }
 
 // read returns the record of a key, or nil if there is none.

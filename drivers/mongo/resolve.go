@@ -77,7 +77,7 @@ func (q request) discard(ctx context.Context, k driver.Key) (bool, error) {
 	}
 
 	// The revision may be what is damaged, so the whole document is compared.
-	unchanged := doc("$eq", bson.A{"$$ROOT", doc("$literal", reading.Lookup(readingRecord))})
+	unchanged := doc("$eq", bson.A{wholeDocument, doc("$literal", reading.Lookup(readingRecord))})
 	res, err := q.records.DeleteOne(ctx, bson.D{field(fieldID, idOf(k)), field("$expr", unchanged)})
 	if err != nil {
 		return false, err
