@@ -61,6 +61,11 @@ func (p *Process) findOwner(claim driver.ClaimParams) (res driver.ClaimResult, r
 
 	w.update(func() {
 		o, owned := w.owners[claim.Key]
+		for _, call := range w.joined { // its transaction still holds the key
+			if call.claim.Key == claim.Key && call.process != p {
+				o, owned = call.owner, true
+			}
+		}
 		running = owned && o.claim.Token != claim.Token
 		for _, other := range w.processes {
 			running = running || singleWriter && other != p && other.transactions > 0

@@ -174,6 +174,7 @@ func (p *Process) standStill(beyondLease bool) {
 	w.update(func() { p.suspended = true })
 	defer w.update(func() { p.suspended = false })
 	w.await(func() bool { return p.requests == 0 })
+	w.findCommits()
 
 	if beyondLease {
 		w.update(func() { p.unheard = true })

@@ -117,6 +117,9 @@ func (l *leases) Transact(ctx context.Context, params driver.TransactParams, fn 
 	case tx.outer != nil:
 		w.update(func() { tx.outer.pending = append(tx.outer.pending, tx.pending...) })
 		p.noteEnd(params.Claim.Key, "ends the nested call", nil)
+	case res.Claim.Joined:
+		w.noteJoined(&joinedCall{owner: owner{p, params.Claim}, fence: res.Claim.Fence, pending: tx.pending})
+		p.noteEnd(params.Claim.Key, "ends the joined call", nil)
 	default:
 		w.update(func() { w.happened = append(w.happened, tx.pending...) })
 		p.noteEnd(params.Claim.Key, "commits", nil)

@@ -35,8 +35,9 @@ type world struct {
 	owners      map[driver.Key]owner
 	effects     map[string]*Effect
 	happened    []occurrence
-	firstResult string // the text of the first success
-	claimed     bool   // a key was granted
+	joined      []*joinedCall // not known to be committed
+	firstResult string        // the text of the first success
+	claimed     bool          // a key was granted
 	transacted  bool
 	timeline    []string
 	problems    []problem
@@ -159,6 +160,7 @@ func (w *world) run(p *Process, work func(context.Context, Call) answer) (a answ
 	p.die()
 	w.await(func() bool { return p.requests == 0 && p.transactions == 0 })
 	p.loseLeases()
+	w.findCommits()
 	return a, answered
 }
 

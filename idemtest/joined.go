@@ -1,0 +1,61 @@
+package idemtest
+
+import (
+	"context"
+	"slices"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// joinedCall is a call that has succeeded in a transaction which the service has begun. The service commits without
+// this package, so only the record of the call tells whether its effects have happened.
+type joinedCall struct {
+	owner
+
+	fence   int64
+	pending []occurrence
+}
+
+// noteJoined adds a joined call. An earlier one with the same key was rolled back.
+func (w *world) noteJoined(call *joinedCall) {
+	w.update(func() {
+		w.joined = slices.DeleteFunc(w.joined, func(c *joinedCall) bool { return c.claim.Key == call.claim.Key })
+		w.joined = append(w.joined, call)
+	})
+}
+
+// findCommits lets the effects of the committed joined calls happen. It is called when a process has stopped.
+func (w *world) findCommits() {
+	var calls []*joinedCall
+	w.update(func() { calls, w.joined = w.joined, nil })
+
+	for _, call := range calls {
+		committed := w.isCommitted(call)
+		w.update(func() {
+			switch {
+			case committed:
+				w.happened = append(w.happened, call.pending...)
+			case call.process.dead:
+				call.process.logf("the joined call is rolled back")
+			default:
+				w.joined = append(w.joined, call)
+			}
+		})
+	}
+}
+
+// isCommitted reports whether others see the outcome of the call. With a store that cannot tell, it returns true.
+func (w *world) isCommitted(call *joinedCall) bool {
+	inspector, ok := driver.As[driver.Inspector](w.store)
+	if !ok {
+		return true
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	res, err := inspector.Inspect(ctx, driver.InspectParams{Key: call.claim.Key})
+	if err != nil {
+		w.complain(problem{what: "the record of a joined call cannot be read: " + err.Error()})
+	}
+	return res.Found && res.Record.Fence == call.fence
+}
