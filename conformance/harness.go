@@ -35,7 +35,7 @@ type Harness struct {
 	InTransaction func(ctx context.Context, fn func(context.Context) error) error
 
 	// Advance moves the store's clock forward by d. Default: the suite sleeps, and outside of a bubble it skips cases that
-	// would take minutes.
+	// would take minutes. Advance gets the same t as Open, and can find the store by it.
 	Advance func(t testing.TB, d time.Duration)
 	// Interrupt breaks the connections of d, as a failing network would do. Optional.
 	Interrupt func(t testing.TB, d driver.Driver)

@@ -97,7 +97,7 @@ func (r *Run) Value(key any) any {
 type session interface{ TransactionRunning() bool }
 
 var errForeign = errors.New("the function uses a MongoDB transaction of its caller, whose rollback would undo the effect " +
-	"but keep the outcome: call idem outside the transaction, or use ExactlyOnce on a MongoDB store")
+	"but keep the outcome: call idem outside the transaction, or pass its context through FindTransaction of a MongoDB store")
 
 // reportForeign reports the first function that finds a transaction which no driver has hidden.
 func (r *Run) reportForeign(s session) {
