@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"syscall"
 
 	"github.com/idem-go/idem/driver"
@@ -14,6 +15,9 @@ import (
 )
 
 func (s *Store) is(err error, k failure.Kind) bool { return s.dialect.kindOf(err) == k }
+
+// missingSchema matches the errors of all dialects for a table or a column that does not exist.
+var missingSchema = regexp.MustCompile(`no such (table|column)|has no column|Unknown column|(relation|column|Table) .* does(n't| not) exist`)
 
 // failed adds the name of the failed call to err. If package driver has an error for this kind of failure, the result
 // wraps it too.
@@ -24,6 +28,9 @@ func (s *Store) failed(what string, err error) error {
 	case failure.TooLarge:
 		err = fmt.Errorf("%w: %w", driver.ErrTooLarge, err)
 	default:
+		if what != "migrate" && missingSchema.MatchString(err.Error()) {
+			err = fmt.Errorf("%w (if the table is missing or old, call Migrate or run idem migrate)", err)
+		}
 	}
 	return fmt.Errorf("idemsql: %s: %w", what, err)
 }

@@ -1,0 +1,31 @@
+package idemsql_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+)
+
+func TestMissingTableOrColumnSaysToMigrate(t *testing.T) {
+	t.Parallel()
+	check := func(t *testing.T, b *bundle, table string) {
+		t.Helper()
+		for _, change := range []string{"ALTER TABLE " + table + " DROP COLUMN owner", "DROP TABLE " + table} {
+			b.db.MustExec(change)
+			_, err := b.Inspect(t.Context(), driver.InspectParams{Key: driver.Key{Scope: "payments", ID: "pay-42"}})
+			if err == nil || !strings.Contains(err.Error(), "idem migrate") {
+				t.Errorf("after %s: got %v, want an error that names idem migrate", change, err)
+			}
+		}
+		b.db.MustExec("CREATE TABLE " + table + " (id INTEGER PRIMARY KEY)") // the cleanup drops it
+	}
+
+	check(t, setup(t), idemsql.DefaultTable)
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		b := s.open(t)
+		check(t, b, b.table)
+	})
+}
