@@ -8,7 +8,7 @@ import (
 
 // recognisers return the kind of one error, or Other. They need not unwrap it.
 var recognisers = [...]func(error) Kind{
-	selfDescribed, standardKind, textKind, serviceKind,
+	selfDescribed, standardKind, textKind, serviceKind, webSocketKind,
 	SQLite, Postgres, MySQL, Redis, sqlServerKind, mongoKind, cassandraKind,
 	amqpKind, kafkaKind, natsKind,
 }

@@ -131,3 +131,20 @@ func rpcKind(err error) Kind {
 	}
 	return Other
 }
+
+// webSocketKind recognises the code with which a WebSocket was closed (RFC 6455, section 7.4).
+func webSocketKind(err error) Kind {
+	if typeName(err) != "CloseError" ||
+		!DeclaredIn(err, "github.com/gorilla/websocket", "github.com/fasthttp/websocket", "github.com/coder/websocket", "nhooyr.io/websocket") {
+		return Other
+	}
+	switch readNumber(err, "Code") {
+	case 1000, 1001, 1005, 1006, 1015: // closed before the reply, a shutdown, no code, a cut connection, TLS
+		return Lost
+	case 1011, 1012, 1013, 1014: // an internal error, a restart, overload, a bad gateway
+		return Unavailable
+	case 1003, 1007, 1009: // the type, the content or the size of the message
+		return Rejected
+	}
+	return Other
+}

@@ -90,6 +90,9 @@ var wholeTexts = map[string]Kind{
 	// franz-go
 	"client closed": Lost,
 
+	// gorilla/websocket
+	"websocket: close sent": Lost,
+
 	// sony/gobreaker
 	"circuit breaker is open": Unavailable,
 }
