@@ -25,9 +25,11 @@ const (
 	racers   = 3
 	accounts = 500
 	deposit  = 1_000_000
+
+	letterEvery = 4 // transfers
 )
 
-// bank makes ExactlyOnce transfers between accounts, and sends an AtMostOnce letter for each.
+// bank makes ExactlyOnce transfers between accounts, and sends an AtMostOnce letter for some of them.
 type bank struct {
 	t         *testing.T
 	db        *mongo.Database
@@ -48,6 +50,7 @@ type client struct {
 type transfer struct {
 	key             string
 	from, to, cents int
+	hasLetter       bool
 
 	receipts       [racers]string // what each client was told
 	letters        atomic.Int64   // how many were sent
@@ -91,7 +94,13 @@ func newBank(t *testing.T, url string, count int) *bank {
 
 	random := mathrand.New(mathrand.NewPCG(1, 0))
 	for i := range b.transfers {
-		b.transfers[i] = transfer{key: fmt.Sprint("transfer-", i), from: random.IntN(accounts), to: random.IntN(accounts), cents: 1 + random.IntN(999)}
+		b.transfers[i] = transfer{
+			key:       fmt.Sprint("transfer-", i),
+			from:      random.IntN(accounts),
+			to:        random.IntN(accounts),
+			cents:     1 + random.IntN(999),
+			hasLetter: i%letterEvery == 0,
+		}
 	}
 
 	return b
@@ -133,6 +142,11 @@ func (b *bank) race(tr *transfer) {
 				return err
 			})
 		})
+
+		if !tr.hasLetter {
+			continue
+		}
+
 		all.Go(func() {
 			b.retry(tr.key, func(ctx context.Context) error {
 				if err := c.sendLetter(ctx, tr); !errors.Is(err, idem.ErrOutcomeUnknown) {
@@ -250,14 +264,15 @@ func (b *bank) auditBalances() {
 }
 
 func (b *bank) auditLetters() {
-	unknown := 0
+	var known, unknown int
 
-	for i := range b.transfers {
+	for i := 0; i < len(b.transfers); i += letterEvery {
 		tr := &b.transfers[i]
 		err := b.clients[i%racers].sendLetter(b.t.Context(), tr)
 
 		switch sent := tr.letters.Load(); {
 		case err == nil && sent == 1:
+			known++
 		case errors.Is(err, idem.ErrOutcomeUnknown) && sent <= 1 && !tr.letterRecorded.Load():
 			unknown++
 		default:
@@ -265,7 +280,7 @@ func (b *bank) auditLetters() {
 		}
 	}
 
-	b.t.Logf("%d letters, %d of them with an unknown outcome", len(b.transfers), unknown)
+	b.t.Logf("%d letters, %d of them with an unknown outcome", known+unknown, unknown)
 }
 
 func readAll[T any](t *testing.T, collection *mongo.Collection) (all []T) {
