@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/jmoiron/sqlx"
 
@@ -58,4 +60,22 @@ func TestDatabaseInMemoryIsSharedByTheConnectionsOfAPool(t *testing.T) {
 	if n != 1 {
 		t.Errorf("another connection of the pool sees %d records, want 1", n)
 	}
+}
+
+// If two processes switch a new file to the write-ahead log at once, SQLite refuses one without its busy timeout.
+func TestNewWaitsWhileANewFileIsLocked(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "records.db")
+		other := sqlx.MustOpen("sqlite", path)
+		defer other.Close()
+		tx := other.MustBegin()
+		tx.MustExec("CREATE TABLE other (id TEXT)")
+		time.AfterFunc(time.Second, func() { _ = tx.Rollback() })
+
+		if _, err := idemsql.New(t.Context(), openFile(t, path)); err != nil {
+			t.Errorf("got %v, want a store", err)
+		}
+		_ = tx.Rollback()
+	})
 }

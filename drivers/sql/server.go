@@ -7,10 +7,25 @@ import (
 	"strings"
 
 	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/internal/failure"
 )
 
 // detect returns the dialect of the server that db is connected to. It returns an error if the server is not supported.
 func detect(ctx context.Context, db *sqlx.DB) (*dialect, error) {
+	// While another process switches a new SQLite file to its write-ahead log, connecting fails without waiting.
+	for p := newPatience(); ; {
+		d, err := askDialect(ctx, db)
+		if err == nil || sqlite.kindOf(err) != failure.Refused {
+			return d, err
+		}
+		if err := p.wait(ctx, err); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func askDialect(ctx context.Context, db *sqlx.DB) (*dialect, error) {
 	var version string
 	if err := db.QueryRowContext(ctx, "SELECT version()").Scan(&version); err != nil {
 		if db.QueryRowContext(ctx, "SELECT sqlite_version()").Scan(&version) != nil {
