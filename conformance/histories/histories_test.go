@@ -49,7 +49,7 @@ func TestMariaDB(t *testing.T) {
 }
 
 // checkSQL checks a database. first names the Go driver for the first handle; others names the Go driver for the
-// remaining handles.
+// remaining handles. One of those sends its requests in batches.
 func checkSQL(t *testing.T, place stores.Place, first, others string) {
 	t.Helper()
 	open := func(t testing.TB, name string) driver.Driver {
@@ -59,9 +59,18 @@ func checkSQL(t *testing.T, place stores.Place, first, others string) {
 		store.DB.SetMaxIdleConns(16)
 		return store.Driver
 	}
+	force := testenv.ForceBatches(t)
+	peers := 0
 	histories.Check(t, conformance.Harness{
 		Open: func(t testing.TB) driver.Driver { t.Helper(); return open(t, first) },
-		Peer: func(t testing.TB, _ driver.Driver) driver.Driver { t.Helper(); return open(t, others) },
+		Peer: func(t testing.TB, _ driver.Driver) driver.Driver {
+			t.Helper()
+			peers++
+			if peers == 1 {
+				t = force(t)
+			}
+			return open(t, others)
+		},
 	}, histories.Options{})
 }
 

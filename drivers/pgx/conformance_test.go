@@ -32,20 +32,30 @@ func openStandard(tb testing.TB, url, table string) driver.Driver {
 }
 
 func TestConformance(t *testing.T) { //nolint:paralleltest // the suite looks for leaked goroutines
-	conform(t, testenv.Backend(t, testenv.Postgres), openNative)
+	conform(t, testenv.Backend(t, testenv.Postgres), openNative, openNative)
 }
 
 func TestConformanceWithAPeerOnDatabaseSQL(t *testing.T) { //nolint:paralleltest // see TestConformance
 	testenv.SkipUnlessAll(t, "it repeats TestConformance")
-	conform(t, testenv.Backend(t, testenv.Postgres), openStandard)
+	conform(t, testenv.Backend(t, testenv.Postgres), openNative, openStandard)
 }
 
 func TestConformanceThroughPgBouncer(t *testing.T) { //nolint:paralleltest // see TestConformance
 	testenv.SkipUnlessAll(t, "it repeats TestConformance")
-	conform(t, testenv.Backend(t, testenv.PgBouncer)+"&default_query_exec_mode=exec", openNative)
+	conform(t, testenv.Backend(t, testenv.PgBouncer)+"&default_query_exec_mode=exec", openNative, openNative)
 }
 
-func conform(t *testing.T, url string, openPeer opener) {
+func TestConformanceInBatches(t *testing.T) { //nolint:paralleltest // see TestConformance
+	testenv.SkipUnlessAll(t, "it repeats TestConformance")
+	force := testenv.ForceBatches(t)
+	open := func(tb testing.TB, url, table string) driver.Driver {
+		tb.Helper()
+		return openNative(force(tb), url, table)
+	}
+	conform(t, testenv.Backend(t, testenv.Postgres), open, open)
+}
+
+func conform(t *testing.T, url string, open, openPeer opener) {
 	t.Helper()
 	admin := newPool(t, url)
 	var tables sync.Map
@@ -70,7 +80,7 @@ func conform(t *testing.T, url string, openPeer opener) {
 			table := testenv.UniqueName()
 			exec(tb, admin, "CREATE TABLE "+table+"_effects (id text)")
 			tb.Cleanup(func() { exec(tb, admin, "DROP TABLE IF EXISTS "+table+", "+table+"_version, "+table+"_effects") })
-			d := openNative(tb, url, table)
+			d := open(tb, url, table)
 			tables.Store(d, table)
 			return d
 		},

@@ -49,6 +49,15 @@ func (p nativePool) Stats() sql.DBStats {
 	return sql.DBStats{MaxOpenConnections: int(stat.MaxConns()), InUse: int(stat.AcquiredConns()), Idle: int(stat.IdleConns())}
 }
 
+func (p nativePool) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	tag, err := p.pool.Exec(ctx, text, args...)
+	return sqldriver.RowsAffected(tag.RowsAffected()), err
+}
+
+func (p nativePool) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	return query(ctx, p.pool, text, args, row)
+}
+
 // nativeTx implements [idemsql.NativeTx].
 type nativeTx struct{ tx pgx.Tx }
 
@@ -58,7 +67,20 @@ func (t nativeTx) Exec(ctx context.Context, text string, args ...any) (sql.Resul
 }
 
 func (t nativeTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
-	rows, err := t.tx.Query(ctx, text, args...)
+	return query(ctx, t.tx, text, args, row)
+}
+
+func (t nativeTx) Commit(ctx context.Context) error { return translate(t.tx.Commit(ctx)) }
+
+func (t nativeTx) Rollback(ctx context.Context) error { return translate(t.tx.Rollback(ctx)) }
+
+// querier is a pool or a transaction.
+type querier interface {
+	Query(ctx context.Context, text string, args ...any) (pgx.Rows, error)
+}
+
+func query(ctx context.Context, on querier, text string, args []any, row func(scan func(...any) error) error) error {
+	rows, err := on.Query(ctx, text, args...)
 	if err != nil {
 		return translate(err)
 	}
@@ -71,10 +93,6 @@ func (t nativeTx) Query(ctx context.Context, text string, args []any, row func(s
 	}
 	return translate(rows.Err())
 }
-
-func (t nativeTx) Commit(ctx context.Context) error { return translate(t.tx.Commit(ctx)) }
-
-func (t nativeTx) Rollback(ctx context.Context) error { return translate(t.tx.Rollback(ctx)) }
 
 // translate returns the error that package idemsql expects for an error of pgx.
 func translate(err error) error {

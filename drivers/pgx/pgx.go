@@ -23,7 +23,7 @@ import (
 type Store struct {
 	*idemsql.Store
 
-	db *sql.DB // borrows a connection of the pool for each statement outside a transaction
+	db *sql.DB // borrows connections of the pool, for batches, migrations and checks
 }
 
 // Open returns a store that is ready for use. Like [idemsql.Open], it creates or updates the tables, and checks them.

@@ -3,7 +3,6 @@ package idemsql
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,45 +20,60 @@ const (
 	lanes      = 2 // for claims, and as many for completions
 	fewCallers = 32
 	maxBatched = 4 << 10 // the largest outcome or input in a batch, in bytes
+
+	maxBatchedReplay = 64 << 10 // the largest outcome or input that a batch returns, in bytes
+	largestBatch     = 1 << 20  // more than the bytes of any batch
 )
 
 // request is a statement that may join a batch.
 type request struct {
-	id   statementID // stClaim, stComplete or stRead
+	id   statementID // stClaim or stComplete
 	key  driver.Key
 	args *args
 
 	at       int64   // the time of the committed write; 0: none
 	existing *record // what a claim has found
-	ran      bool    // the shared statement succeeded
 	unsure   bool    // the batch failed, but may have been committed
 }
 
+func (r *request) answered() bool { return r.at != 0 || r.existing != nil }
+
 type batcher = batch.Batcher[*request]
+
+func (s *Store) batchLimits() batch.Limits {
+	if s.dialect.singleWriter {
+		return batch.Limits{Lanes: 1, Few: 1}
+	}
+	return batch.Limits{Lanes: lanes, Few: fewCallers}
+}
 
 // startBatches sets the batchers that the database supports.
 func (s *Store) startBatches(limits batch.Limits) {
-	if s.config.unbatched || s.catchUp != nil {
+	if s.config.unbatched || s.catchUp != nil || s.maxOutcome < largestBatch {
 		return
 	}
+
+	s.spareConns = make(chan *batchConn)
 	switch s.dialect {
 	case &sqlite:
-		s.claims = batch.New(batch.Limits{Lanes: min(limits.Lanes, 1)}, s.commitTogether)
+		s.claims = batch.New(limits, s.commitTogether)
 		s.completions = s.claims
 	case &postgres:
 		s.claims = batch.New(limits, s.onConn(s.withArrays(postgresClaims)))
 		s.completions = batch.New(limits, s.onConn(s.withArrays(postgresCompletions)))
 	case &mariadb:
-		s.claims = batch.New(limits, s.onConn(s.withList(mariadbClaims)))
+		s.claims = batch.New(limits, s.onConn(s.insertReturning()))
+		s.completions = batch.New(limits, s.onConn(s.updateAndCount(mariadbCompletions)))
 	case &mysql:
-		s.lookUps = batch.New(limits, s.onConn(s.withList(mysqlReads)))
+		s.claims = batch.New(limits, s.onConn(s.readThenInsert()))
+		s.completions = batch.New(limits, s.onConn(s.updateAndCount(mysqlCompletions)))
 	}
 }
 
 // share offers r to b, which may be nil, and then calls finish to do what no batch has done.
 func (s *Store) share(ctx context.Context, b *batcher, r *request, finish func() error) error {
 	outcome, _ := r.args[pOutcome].([]byte)
-	if b == nil || len(outcome) > min(maxBatched, s.maxOutcome) || transactionIn(ctx, openKey{}) != nil {
+	if b == nil || len(outcome) > maxBatched || transactionIn(ctx, openKey{}) != nil {
 		return finish()
 	}
 
@@ -73,17 +87,17 @@ func (s *Store) share(ctx context.Context, b *batcher, r *request, finish func()
 	return err
 }
 
-// sharedStatement runs one statement for requests with distinct keys, sorted by byKey.
-type sharedStatement func(ctx context.Context, conn *sql.Conn, requests []*request) error
+// sharedStatement answers requests with distinct keys, sorted by byKey.
+type sharedStatement func(ctx context.Context, c *batchConn, requests []*request) error
 
 // onConn waits for a connection before it takes the requests, so that a call that ends meanwhile changes nothing.
 func (s *Store) onConn(run sharedStatement) batch.Send[*request] {
 	return func(ctx context.Context, take func() []*request) {
-		conn, err := s.db.Conn(ctx)
+		c, err := s.takeBatchConn(ctx)
 		if err != nil {
 			return
 		}
-		defer conn.Close()
+		defer func() { s.releaseBatchConn(c, err != nil || ctx.Err() != nil) }()
 
 		requests := take()
 		if len(requests) == 0 {
@@ -92,18 +106,55 @@ func (s *Store) onConn(run sharedStatement) batch.Send[*request] {
 		slices.SortFunc(requests, func(a, b *request) int { return byKey(a, b.key) }) // prevents deadlocks
 		requests = slices.CompactFunc(requests, func(a, b *request) bool { return a.key == b.key })
 
-		if err := run(ctx, conn, requests); err != nil {
+		if err = run(ctx, c, requests); err != nil {
 			discardAnswers(requests, !s.is(err, failure.Refused))
 			return
 		}
-		for _, r := range requests {
-			r.ran = true
-		}
+		s.keepAnswers(requests)
 	}
+}
+
+// queryAnswers runs a statement whose rows have the place of a member, counted from 1, then the time of its write or
+// recordExists, and then a record.
+func (s *Store) queryAnswers(ctx context.Context, c *batchConn, text string, values []any, requests []*request) error {
+	e, err := c.executor(ctx, text)
+	if err != nil {
+		return err
+	}
+
+	var place, at int64
+	row := record{unit: s.dialect.unit}
+	columns := append([]any{&place, &at}, row.columns()...)
+	return e.query(ctx, text, values, func(scan func(...any) error) error {
+		if err := scan(columns...); err != nil {
+			return err
+		}
+		r := requests[place-1]
+		r.at = at
+		if at == recordExists {
+			found := row
+			r.existing = &found
+		}
+		return nil
+	})
 }
 
 func byKey(r *request, k driver.Key) int {
 	return cmp.Or(cmp.Compare(r.key.Scope, k.Scope), cmp.Compare(r.key.ID, k.ID))
+}
+
+// keepAnswers is called after the commit. It drops the records whose outcomes were cut off.
+func (s *Store) keepAnswers(requests []*request) {
+	answered := 0
+	for _, r := range requests {
+		if r.existing != nil && len(r.existing.outcome) > maxBatchedReplay {
+			r.existing = nil
+		}
+		if r.answered() {
+			answered++
+		}
+	}
+	s.probe.Answered(answered)
 }
 
 // discardAnswers is called after an error, because rows arrive before their commit.
@@ -152,5 +203,7 @@ func (s *Store) commitTogether(ctx context.Context, take func() []*request) {
 	if err := tx.Commit(); err != nil {
 		_, _ = conn.ExecContext(ctx, "ROLLBACK") // a refused COMMIT leaves the transaction open
 		discardAnswers(requests, !s.is(err, failure.Refused))
+		return
 	}
+	s.keepAnswers(requests)
 }

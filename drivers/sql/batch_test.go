@@ -1,6 +1,7 @@
 package idemsql_test
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -9,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/idem-go/idem/conformance"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // members returns the claims of a full batch, with various parameters and awkward bytes.
@@ -99,25 +102,28 @@ func TestBatchesWriteTheSameRowsAsSingleStatements(t *testing.T) {
 	})
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		compare(t, s.open(t), s.open(t))
+		compare(t, s.open(testenv.ForceBatches(t)(t)), s.open(t))
 	})
 }
 
 // A batch that always failed would go unnoticed otherwise, because its members then send their own statements.
-func TestABatchTakesOneStatement(t *testing.T) {
+func TestABatchTakesFewRoundTrips(t *testing.T) {
 	t.Parallel()
 	for name, s := range servers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, proxy := s.through(t, s.open(t), idemsql.WithReadFirst())
+			b, proxy := s.through(t, s.open(t))
 			idemsql.OnlyFullBatches(b.Store)
 			claims := members("k")
-			shared := []bool{s.backend != testenv.MySQL, !s.family(), true}
+			most := 4
+			if s.backend == testenv.MySQL {
+				most = 8 // two statements, and a setting that is changed and restored
+			}
 			for i, f := range []func(driver.ClaimParams){b.claimNew, b.completeWithID, b.replayID} {
 				before := proxy.RoundTrips()
 				atOnce(claims, f)
-				if got := proxy.RoundTrips() - before; shared[i] && got > 4 {
-					t.Errorf("phase %d: got %d round trips, want at most 4", i, got)
+				if got := proxy.RoundTrips() - before; got > most {
+					t.Errorf("phase %d: got %d round trips, want at most %d", i, got, most)
 				}
 			}
 		})
@@ -128,7 +134,7 @@ func TestABatchGrantsAKeyOnce(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		b := s.open(t, idemsql.WithReadFirst())
+		b := s.open(t)
 		idemsql.OnlyFullBatches(b.Store)
 		var granted atomic.Int64
 		atOnce(members("k"), func(driver.ClaimParams) {
@@ -146,7 +152,7 @@ func TestALockedMemberDoesNotStallItsBatch(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		b := s.open(t, idemsql.WithReadFirst())
+		b := s.open(t)
 		idemsql.OnlyFullBatches(b.Store)
 		claims := members("k")
 		locked := claims[batch.Size-1]
@@ -175,7 +181,7 @@ func TestMembersGetTheirAnswersIfTheReplyToABatchIsLost(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		b, proxy := s.through(t, s.open(t), idemsql.WithReadFirst())
+		b, proxy := s.through(t, s.open(t))
 		idemsql.OnlyFullBatches(b.Store)
 		for reply := range 2 { // the first is that to the preparation
 			claims := members(fmt.Sprint("cut", reply))
@@ -189,6 +195,129 @@ func TestMembersGetTheirAnswersIfTheReplyToABatchIsLost(t *testing.T) {
 				atOnce(claims, f)
 			}
 		}
+	})
+}
+
+// InnoDB locks the gap between two rows if a transaction looks for a missing key. No read notices such a lock.
+func TestALockedGapDoesNotStallABatch(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"mysql", "mariadb"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := servers[name].open(t)
+			b.claimNew(claimOf("y"))
+			idemsql.OnlyFullBatches(b.Store)
+			tx := b.db.MustBegin()
+			tx.MustExec(`DELETE FROM ` + b.table + ` WHERE scope = 'payments' AND id = 'z'`)
+			watchdog := time.AfterFunc(40*time.Second, func() { _ = tx.Rollback() })
+
+			var last sync.WaitGroup
+			last.Go(func() { b.claimNew(claimOf("z")) })
+			atOnce(members("k")[1:], b.claimNew)
+			if !watchdog.Stop() {
+				t.Error("the others returned after the lock ended, want before")
+			}
+			_ = tx.Rollback()
+			last.Wait()
+		})
+	}
+}
+
+func TestABatchRestoresTheLockTimeoutOfItsConnection(t *testing.T) {
+	t.Parallel()
+	s := servers["mysql"]
+	s.params = "&innodb_lock_wait_timeout=17"
+	b := s.open(testenv.ForceBatches(t)(t))
+	b.db.SetMaxOpenConns(1)
+	idemsql.OnlyFullBatches(b.Store)
+	atOnce(members("k"), b.claimNew)
+
+	var got int
+	testenv.Must(t, b.db.Get(&got, "SELECT @@innodb_lock_wait_timeout"))
+	if got != 17 {
+		t.Errorf("got a timeout of %d s, want 17", got)
+	}
+}
+
+func TestEachCompletionOfABatchGetsItsOwnAnswer(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		b := s.open(t)
+		idemsql.OnlyFullBatches(b.Store)
+		claims := members("k")
+		atOnce(claims, b.claimNew)
+		repeated, lost := &claims[1], &claims[2]
+		s.openTable(t, b.path, b.table).completeWithID(*repeated)
+		lost.Token = stores.NewToken()
+
+		atOnce(claims, func(p driver.ClaimParams) {
+			var want error
+			if p.Key == lost.Key {
+				want = driver.ErrLost
+			}
+			already := p.Key == repeated.Key
+			res, err := b.Complete(t.Context(), completionOf(p, p.Key.ID))
+			if !errors.Is(err, want) || res.Already != already {
+				t.Errorf("%q: got %v, already: %v, want %v, already: %v", p.Key.ID, err, res.Already, want, already)
+			}
+		})
+	})
+}
+
+func TestBatchesKeepOutcomesOfEverySizeWhole(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		b := s.open(testenv.ForceBatches(t)(t))
+		sizes := []int{1, 4 << 10, 4<<10 + 1, 64 << 10, 64<<10 + 1, 64<<10 + 2}
+		var next atomic.Int64
+		atOnce(members(strings.Repeat("k", 240))[:3*len(sizes)], func(p driver.ClaimParams) {
+			want := strings.Repeat("\xfe", sizes[int(next.Add(1))%len(sizes)])
+			b.claimNew(p)
+			if _, err := b.Complete(t.Context(), completionOf(p, want)); err != nil {
+				t.Error(err)
+			}
+			if res, err := b.Claim(t.Context(), claimOf(p.Key.ID)); err != nil || string(res.Outcome) != want {
+				t.Errorf("got %d bytes, %v, want the %d that were stored", len(res.Outcome), err, len(want))
+			}
+		})
+	})
+}
+
+// withBatchingPeers makes the other processes of the suite send their requests in batches.
+func withBatchingPeers(t *testing.T, h conformance.Harness) conformance.Harness {
+	t.Helper()
+	force := testenv.ForceBatches(t)
+	peer := h.Peer
+	h.Peer = func(t testing.TB, d driver.Driver) driver.Driver {
+		t.Helper()
+		return peer(force(t), d)
+	}
+	return h
+}
+
+func TestBatchesConform(t *testing.T) {
+	t.Parallel()
+	testenv.SkipUnlessAll(t, "the suite with all requests in batches; those of its peers always are")
+	conform := func(t *testing.T, h conformance.Harness) {
+		t.Helper()
+		force := testenv.ForceBatches(t)
+		open := h.Open
+		h.Open = func(t testing.TB) driver.Driver {
+			t.Helper()
+			return open(force(t))
+		}
+		conformance.Run(t, withBatchingPeers(t, h))
+	}
+	t.Run("sqlite", func(t *testing.T) {
+		t.Parallel()
+		conform(t, sqliteHarness())
+	})
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		testenv.Backend(t, s.backend)
+		conform(t, s.harness())
 	})
 }
 

@@ -34,11 +34,10 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 	in := session{Store: s}
 	a := s.claimArgs(p)
 	var seen *record
-	// Reading first saves nothing if the claim statement itself returns the existing record (dialect.answers).
-	if s.dialect.singleWriter || s.config.readFirst && !s.dialect.answers {
+	if s.dialect.singleWriter { // a replay must not wait for the writer
 		var res driver.ClaimResult
 		var err error
-		if seen, res, err = s.lookUpShared(ctx, p, a); err != nil || res.Decision != 0 {
+		if seen, res, err = in.lookUp(ctx, p, a); err != nil || res.Decision != 0 {
 			return res, err
 		}
 	}
@@ -51,34 +50,31 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 	if seen != nil {
 		claims = nil // a batch takes over no key
 	}
-	err := s.share(ctx, claims, r, func() error {
+	err := s.share(ctx, claims, r, func() (err error) {
 		if r.at != 0 {
 			res = s.granted(p, r.at, nil, verdict{fresh: true})
 			return nil
 		}
-		return s.writing(ctx, newPatience(), func() (err error) {
-			res, err = in.claim(ctx, p, a, r.existing)
-			return err
-		})
+		res, err = in.claimAlone(ctx, p, a, r.existing)
+		return err
 	})
 	return res, err
 }
 
-// lookUpShared is [session.lookUp] outside a transaction, in a batch if there is one.
-func (s *Store) lookUpShared(ctx context.Context, p *driver.ClaimParams, a *args) (seen *record, res driver.ClaimResult, err error) {
-	r := &request{id: stRead, key: p.Key, args: a}
-	err = s.share(ctx, s.lookUps, r, func() (err error) {
-		switch {
-		case !r.ran:
-			seen, res, err = session{Store: s}.lookUp(ctx, p, a)
-		case r.existing != nil:
-			var v verdict
-			v, err = judge(r.existing, p)
-			seen, res = r.existing, v.answer
+// claimAlone does what no batch has done for a claim. seen is the record that was read before, or nil.
+func (s session) claimAlone(ctx context.Context, p *driver.ClaimParams, a *args, seen *record) (res driver.ClaimResult, err error) {
+	// Reading first saves nothing if the claim statement itself returns the existing record (dialect.answers).
+	if seen == nil && s.config.readFirst && !s.dialect.answers && !s.dialect.singleWriter {
+		if seen, res, err = s.lookUp(ctx, p, a); err != nil || res.Decision != 0 {
+			return res, err
 		}
+	}
+
+	err = s.writing(ctx, newPatience(), func() (err error) {
+		res, err = s.claim(ctx, p, a, seen)
 		return err
 	})
-	return seen, res, err
+	return res, err
 }
 
 // lookUp reads the record of the key. If the record alone determines the result of the claim, lookUp returns that

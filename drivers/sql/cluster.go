@@ -3,20 +3,14 @@ package idemsql
 import (
 	"context"
 	"database/sql"
-	sqldriver "database/sql/driver"
 	"strconv"
 	"strings"
 )
 
-// catchUp makes a node of a cluster with several primaries apply the commits of the other nodes before it runs a
-// statement. Behind a load balancer, a completion could otherwise reach a node that has not seen the claim, and the
-// function would run again. A nil *catchUp does nothing.
-type catchUp struct {
-	on, off string // the statements that change the setting of a session, and restore it
-}
-
-// catchUpFor returns what sessions with these variables need, or nil if they need nothing.
-func catchUpFor(variables map[string]string) *catchUp {
+// catchUpFor returns the setting that makes a node of a cluster with several primaries apply the commits of the other
+// nodes before it runs a statement. Behind a load balancer, a completion could otherwise reach a node that has not seen
+// the claim, and the function would run again. It returns nil if sessions with these variables need nothing.
+func catchUpFor(variables map[string]string) *sessionSetting {
 	const (
 		galera     = "SET SESSION wsrep_sync_wait = "
 		group      = "SET SESSION group_replication_consistency = "
@@ -24,33 +18,14 @@ func catchUpFor(variables map[string]string) *catchUp {
 	)
 	waits, _ := strconv.Atoi(variables["wsrep_sync_wait"])
 	if variables["wsrep_on"] == switchedOn && waits&statements != statements {
-		return &catchUp{on: galera + strconv.Itoa(waits|statements), off: galera + strconv.Itoa(waits)}
+		return &sessionSetting{on: galera + strconv.Itoa(waits|statements), off: galera + strconv.Itoa(waits)}
 	}
 
 	level := variables["group_replication_consistency"]
 	if variables["group_replication_single_primary_mode"] == switchedOff && (level == "EVENTUAL" || level == "BEFORE_ON_PRIMARY_FAILOVER") {
-		return &catchUp{on: group + "'BEFORE'", off: group + "'" + level + "'"}
+		return &sessionSetting{on: group + "'BEFORE'", off: group + "'" + level + "'"}
 	}
 	return nil
-}
-
-// start switches catching up on. If it fails, the caller still calls stop.
-func (c *catchUp) start(ctx context.Context, conn *sql.Conn) error {
-	if c == nil {
-		return nil
-	}
-	_, err := conn.ExecContext(ctx, c.on)
-	return err
-}
-
-// stop restores the setting, or makes the pool discard the connection.
-func (c *catchUp) stop(ctx context.Context, conn *sql.Conn) {
-	if c == nil {
-		return
-	}
-	if _, err := conn.ExecContext(ctx, c.off); err != nil {
-		_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
-	}
 }
 
 // caughtUp returns an executor whose statement sees the commits of all nodes.

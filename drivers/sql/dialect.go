@@ -121,6 +121,7 @@ type dialect struct {
 	lockOf         func(table string, k driver.Key) any // the value of :lock
 	lockEndsWithTx bool                                 // the end of the transaction releases the lock; otherwise the commitGuard does
 	guard          func() commitGuard                   // nil: the database never ends a transaction by itself
+	inBatches      *sessionSetting                      // what the connection of a batch needs; may be nil
 
 	maxOutcome int // in bytes
 	kindOf     func(error) failure.Kind

@@ -61,9 +61,9 @@ func (s *Store) prepareInside(ctx context.Context, p *pool) error {
 
 // executor runs one statement, either as a prepared statement or by sending its text.
 type executor struct {
-	stmt *sql.Stmt // nil: the text is sent
-	tx   NativeTx  // if it is set, it gets the text
-	text interface {
+	stmt   *sql.Stmt        // nil: the text is sent
+	native nativeStatements // if it is set, it gets the text
+	text   interface {
 		QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 		ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	}
@@ -82,8 +82,8 @@ func (e executor) close() {
 
 func (e executor) exec(ctx context.Context, text string, values []any) (sql.Result, error) {
 	switch {
-	case e.tx != nil:
-		return e.tx.Exec(ctx, text, values...)
+	case e.native != nil:
+		return e.native.Exec(ctx, text, values...)
 	case e.stmt != nil:
 		return e.stmt.ExecContext(ctx, values...)
 	}
@@ -94,8 +94,8 @@ func (e executor) exec(ctx context.Context, text string, values []any) (sql.Resu
 func (e executor) query(ctx context.Context, text string, values []any, f func(scan func(...any) error) error) (err error) {
 	var rows *sql.Rows
 	switch {
-	case e.tx != nil:
-		return e.tx.Query(ctx, text, values, f)
+	case e.native != nil:
+		return e.native.Query(ctx, text, values, f)
 	case e.stmt != nil:
 		rows, err = e.stmt.QueryContext(ctx, values...)
 	default:
@@ -127,13 +127,16 @@ func (s session) executor(ctx context.Context, id statementID) (executor, error)
 		if st := p.prepared[id].Load(); st != nil && ok && !s.config.pgx {
 			return executor{stmt: standard.tx.StmtContext(ctx, st)}, nil // it is closed with the transaction
 		}
-		return executor{tx: s.tx}, nil
+		return executor{native: s.tx}, nil
 	}
 	if s.catchUp != nil {
 		return s.caughtUp(ctx, p)
 	}
 	if c, err := s.secondConn(ctx); c != nil || err != nil {
 		return executor{text: c, conn: c}, err
+	}
+	if native, ok := s.config.native.(nativeStatements); ok && p == &s.pool {
+		return executor{native: native}, nil
 	}
 	if s.config.unprepared || s.config.pgx {
 		return executor{text: p.db}, nil
@@ -166,15 +169,20 @@ func (s session) query(ctx context.Context, id statementID, a *args, f func(scan
 
 // each calls f for each key and record that the statement returns.
 func (s session) each(ctx context.Context, id statementID, a *args, f func(driver.Key, *record)) error {
-	return s.query(ctx, id, a, func(scan func(...any) error) error {
-		var k driver.Key
+	return s.query(ctx, id, a, s.withKeys(f))
+}
+
+// withKeys returns a function that scans a key and its record, and passes them to f.
+func (s *Store) withKeys(f func(driver.Key, *record)) func(scan func(...any) error) error {
+	return func(scan func(...any) error) error {
+		var scope, id []byte // pgx cannot scan a bytea into a string
 		r := &record{unit: s.dialect.unit}
-		err := scan(append([]any{&k.Scope, &k.ID}, r.columns()...)...)
+		err := scan(append([]any{&scope, &id}, r.columns()...)...)
 		if err == nil {
-			f(k, r)
+			f(driver.Key{Scope: string(scope), ID: string(id)}, r)
 		}
 		return err
-	})
+	}
 }
 
 // queryRow runs a statement that returns at most one row.

@@ -28,7 +28,7 @@ func (s *Store) forKeys(template string, keys []driver.Key) (text string, values
 // textExecutor returns an executor for a statement that is not prepared.
 func (s session) textExecutor(ctx context.Context) (executor, error) {
 	if s.tx != nil {
-		return executor{tx: s.tx}, nil
+		return executor{native: s.tx}, nil
 	}
 	if s.catchUp != nil {
 		return s.caughtUp(ctx, s.poolFor(ctx))

@@ -34,6 +34,7 @@ var mysql = dialect{
 	insertIDs: true,
 	lockOf:    lockName,
 	guard:     func() commitGuard { return mysqlGuard{} },
+	inBatches: &mysqlShortWaits,
 
 	maxOutcome: min(1<<32-1, math.MaxInt), // the limit of a LONGBLOB; max_allowed_packet is lower
 	kindOf:     failure.MySQL,
@@ -120,6 +121,7 @@ var mariadb = func() dialect {
 	d := mysql
 	d.name, d.title, d.oldest = "mariadb", "MariaDB", [2]int{10, 6}
 	d.answers = true
+	d.inBatches = nil
 	d.templates[stPurge] = `SET STATEMENT sql_safe_updates = 0 FOR` + d.templates[stPurge] // MariaDB ignores the hint
 	d.templates[stClaim] = `
 INSERT INTO {table} (` + mysqlColumns + `)

@@ -12,6 +12,7 @@ import (
 
 // NativePool begins transactions with a PostgreSQL client other than database/sql. Package idempgx implements it, and
 // applications do not need it. Values must be comparable: stores with equal pools join each other's transactions.
+// If it also has the methods Exec and Query of [NativeTx], the store uses them for statements outside transactions.
 type NativePool interface {
 	// Begin begins a transaction. o may be nil.
 	Begin(ctx context.Context, o *sql.TxOptions) (NativeTx, error)
@@ -28,6 +29,12 @@ type NativeTx interface {
 	Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error
 	Commit(ctx context.Context) error
 	Rollback(ctx context.Context) error
+}
+
+// nativeStatements is a [NativeTx], or a [NativePool] that runs statements.
+type nativeStatements interface {
+	Exec(ctx context.Context, text string, args ...any) (sql.Result, error)
+	Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error
 }
 
 // WithNativePool makes the store begin its transactions on p, which must be open on the same database as the store's

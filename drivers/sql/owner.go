@@ -31,7 +31,7 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 			return nil
 		}
 		return s.writing(ctx, newPatience(), func() (err error) {
-			res, err = session{Store: s}.complete(ctx, &p)
+			res, err = session{Store: s}.completeWith(ctx, &p, r.args)
 			return err
 		})
 	})
@@ -66,10 +66,15 @@ func change[P interface{ Validate() error }, R any](ctx context.Context, s *Stor
 }
 
 func (s session) complete(ctx context.Context, p *driver.CompleteParams) (driver.CompleteResult, error) {
+	return s.completeWith(ctx, p, s.completeArgs(p))
+}
+
+// completeWith is complete for a caller that has the result of completeArgs already.
+func (s session) completeWith(ctx context.Context, p *driver.CompleteParams, a *args) (driver.CompleteResult, error) {
 	if len(p.Outcome) > s.maxOutcome {
 		return driver.CompleteResult{}, fmt.Errorf("%w: %d bytes", driver.ErrTooLarge, len(p.Outcome))
 	}
-	now, done, err := s.writeCompletion(ctx, p)
+	now, done, err := s.writeCompletion(ctx, p, a)
 	if err != nil {
 		return driver.CompleteResult{}, err
 	}
@@ -93,12 +98,11 @@ func (s session) complete(ctx context.Context, p *driver.CompleteParams) (driver
 }
 
 // writeCompletion ends the claim, and returns the time. done is false if the key is not claimed with the token.
-func (s session) writeCompletion(ctx context.Context, p *driver.CompleteParams) (now int64, done bool, err error) {
+func (s session) writeCompletion(ctx context.Context, p *driver.CompleteParams, a *args) (now int64, done bool, err error) {
 	if p.To == driver.StateUncertain {
 		return s.writeUncertain(ctx, p)
 	}
 
-	a := s.completeArgs(p)
 	if p.Step != nil {
 		if err := s.addLink(ctx, p); err != nil {
 			return 0, false, err

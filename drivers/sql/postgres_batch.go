@@ -2,7 +2,6 @@ package idemsql
 
 import (
 	"context"
-	"database/sql"
 	"encoding/hex"
 	"strconv"
 	"strings"
@@ -26,7 +25,8 @@ WITH b AS MATERIALIZED (
 		CAST(:guarantee AS smallint[]), CAST(:on_lapse AS smallint[]), CAST(:fingerprint AS bytea[]), CAST(:owner AS bytea[]),
 		CAST(:lease AS bigint[]), ` + postgresLifeArrays + `) WITH ORDINALITY
 		AS b (scope, id, token, format, guarantee, on_lapse, fingerprint, owner, lease, retention, tombstone, sign, keep, outcome, place)
-	LEFT JOIN LATERAL (SELECT {record} FROM {table} AS t WHERE t.scope = b.scope AND t.id = b.id LIMIT 1)
+	LEFT JOIN LATERAL (SELECT {record} FROM {table} AS t WHERE t.scope = b.scope AND t.id = b.id
+		AND coalesce(octet_length(t.outcome), 0) <= {replay} LIMIT 1)
 		AS r (numbers, old_token, old_fingerprint, old_owner, old_outcome) ON true` + postgresMembers + `),
 i AS (
 	INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
@@ -58,7 +58,7 @@ func memberPurgeAt(end string) string { return strings.ReplaceAll(purgeAt(end), 
 
 func (s *Store) withArrays(template string) sharedStatement {
 	st := s.dialect.compile(template, &s.config)
-	return func(ctx context.Context, conn *sql.Conn, requests []*request) error {
+	return func(ctx context.Context, c *batchConn, requests []*request) error {
 		values := make([]any, len(st.order))
 		var text []byte
 		for i, p := range st.order {
@@ -66,19 +66,7 @@ func (s *Store) withArrays(template string) sharedStatement {
 			values[i] = string(text)
 		}
 
-		return executor{text: conn}.query(ctx, st.sql, values, func(scan func(...any) error) error {
-			var place, at int64
-			found := &record{unit: s.dialect.unit}
-			if err := scan(append([]any{&place, &at}, found.columns()...)...); err != nil {
-				return err
-			}
-			r := requests[place-1]
-			r.at = at
-			if at == recordExists {
-				r.existing = found
-			}
-			return nil
-		})
+		return s.queryAnswers(ctx, c, st.sql, values, requests)
 	}
 }
 

@@ -154,65 +154,69 @@ func TestConformanceOnServers(t *testing.T) {
 				testenv.SkipUnlessAll(t, "the suite on "+name)
 			}
 			testenv.Backend(t, s.backend)
-			var bundles, directs, proxies sync.Map // by driver
-			of := func(d driver.Driver) *bundle {
-				b, _ := bundles.Load(d)
-				return b.(*bundle)
-			}
-			keep := func(b *bundle) driver.Driver {
-				bundles.Store(b.Store, b)
-				return b.Store
-			}
-			fromContext := func(ctx context.Context) (*bundle, error) {
-				d, ok := conformance.DriverFrom(ctx)
-				if !ok {
-					return nil, errors.New("the context carries no driver")
-				}
-				return of(d), nil
-			}
-			peer := func(t testing.TB, d driver.Driver) driver.Driver {
-				t.Helper()
-				return keep(s.openTable(t, of(d).path, of(d).table))
-			}
-			conformance.Run(t, conformance.Harness{
-				Name: s.column(), Report: matrix,
-				Open: func(t testing.TB) driver.Driver {
-					t.Helper()
-					direct := s.open(t)
-					b, p := s.through(t, direct)
-					b.db.SetMaxOpenConns(20)
-					directs.Store(b.Store, direct)
-					proxies.Store(b.Store, p)
-					return keep(b)
-				},
-				Interrupt: func(_ testing.TB, d driver.Driver) {
-					p, _ := proxies.Load(d)
-					p.(*faults.Proxy).Cut()
-				},
-				Peer: peer, Skewed: peer,
-				Effect: func(ctx context.Context, id string) error {
-					b, err := fromContext(ctx)
-					if err != nil {
-						return err
-					}
-					tx, ok := idemsql.Tx(ctx)
-					if !ok {
-						return errors.New("the context carries no transaction")
-					}
-					_, err = tx.ExecContext(ctx, tx.Rebind("INSERT INTO "+b.table+"_effects (id) VALUES (?)"), id)
-					return err
-				},
-				Effects: func(ctx context.Context, id string) (n int, err error) {
-					d, ok := conformance.DriverFrom(ctx)
-					if !ok {
-						return 0, errors.New("the context carries no driver")
-					}
-					direct, _ := directs.Load(d)
-					b := direct.(*bundle)
-					err = b.db.GetContext(ctx, &n, b.db.Rebind("SELECT count(*) FROM "+b.table+"_effects WHERE id = ?"), id)
-					return n, err
-				},
-			})
+			conformance.Run(t, withBatchingPeers(t, s.harness()))
 		})
+	}
+}
+
+func (s server) harness() conformance.Harness {
+	var bundles, directs, proxies sync.Map // by driver
+	of := func(d driver.Driver) *bundle {
+		b, _ := bundles.Load(d)
+		return b.(*bundle)
+	}
+	keep := func(b *bundle) driver.Driver {
+		bundles.Store(b.Store, b)
+		return b.Store
+	}
+	fromContext := func(ctx context.Context) (*bundle, error) {
+		d, ok := conformance.DriverFrom(ctx)
+		if !ok {
+			return nil, errors.New("the context carries no driver")
+		}
+		return of(d), nil
+	}
+	peer := func(t testing.TB, d driver.Driver) driver.Driver {
+		t.Helper()
+		return keep(s.openTable(t, of(d).path, of(d).table))
+	}
+	return conformance.Harness{
+		Name: s.column(), Report: matrix,
+		Open: func(t testing.TB) driver.Driver {
+			t.Helper()
+			direct := s.open(t)
+			b, p := s.through(t, direct)
+			b.db.SetMaxOpenConns(20)
+			directs.Store(b.Store, direct)
+			proxies.Store(b.Store, p)
+			return keep(b)
+		},
+		Interrupt: func(_ testing.TB, d driver.Driver) {
+			p, _ := proxies.Load(d)
+			p.(*faults.Proxy).Cut()
+		},
+		Peer: peer, Skewed: peer,
+		Effect: func(ctx context.Context, id string) error {
+			b, err := fromContext(ctx)
+			if err != nil {
+				return err
+			}
+			tx, ok := idemsql.Tx(ctx)
+			if !ok {
+				return errors.New("the context carries no transaction")
+			}
+			_, err = tx.ExecContext(ctx, tx.Rebind("INSERT INTO "+b.table+"_effects (id) VALUES (?)"), id)
+			return err
+		},
+		Effects: func(ctx context.Context, id string) (n int, err error) {
+			d, ok := conformance.DriverFrom(ctx)
+			if !ok {
+				return 0, errors.New("the context carries no driver")
+			}
+			direct, _ := directs.Load(d)
+			b := direct.(*bundle)
+			err = b.db.GetContext(ctx, &n, b.db.Rebind("SELECT count(*) FROM "+b.table+"_effects WHERE id = ?"), id)
+			return n, err
+		},
 	}
 }

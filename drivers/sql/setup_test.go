@@ -32,6 +32,7 @@ func TestMain(m *testing.M) {
 	migratingChild.Main(migrateProcess)
 	crashingChild.Main(crashProcess)
 	killedChild.Main(killProcess)
+	batchingChild.Main(batchProcess)
 	contender.Main(contendProcess)
 	resumingChild.Main(resumeProcess)
 	testenv.UseMemory()

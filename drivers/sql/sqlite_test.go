@@ -15,6 +15,10 @@ const matrix = "../../conformance/REPORT.md"
 
 func TestConformance(t *testing.T) {
 	t.Parallel()
+	conformance.Run(t, withBatchingPeers(t, sqliteHarness()))
+}
+
+func sqliteHarness() conformance.Harness {
 	var bundles sync.Map // by driver
 	open := func(b *bundle) driver.Driver {
 		bundles.Store(b.Store, b)
@@ -28,7 +32,7 @@ func TestConformance(t *testing.T) {
 		t.Helper()
 		return open(setupAt(t, of(d).path))
 	}
-	conformance.Run(t, conformance.Harness{
+	return conformance.Harness{
 		Name: "SQLite", Report: matrix,
 		Open: func(t testing.TB) driver.Driver {
 			t.Helper()
@@ -44,5 +48,5 @@ func TestConformance(t *testing.T) {
 			err = of(d).db.GetContext(ctx, &n, "SELECT count(*) FROM effects WHERE id = ?", id)
 			return n, err
 		},
-	})
+	}
 }

@@ -120,6 +120,7 @@ var placeholder = regexp.MustCompile(`:([a-z_]+)`)
 //	{numbers}  the first column of {record}
 //	{head}     {record} with only the first :cut bytes of the outcome
 //	{memory}   driver.FenceMemory in µs
+//	{replay}   maxBatchedReplay
 //
 // It replaces each :name by the dialect's placeholder. If placeholders have numbers, a
 // parameter that occurs twice is sent once.
@@ -129,7 +130,7 @@ func (d *dialect) compile(template string, c *config) statement {
 	record := numbers + ", token, fingerprint, owner, "
 	text := strings.NewReplacer("{numbers}", numbers, "{record}", record+"outcome", "{head}", record+"substr(outcome, 1, :cut)").Replace(template)
 	text = strings.NewReplacer("{table}", c.table, "{now}", d.now, "{started}", d.started,
-		"{memory}", strconv.FormatInt(fenceMemory, 10)).Replace(text)
+		"{memory}", strconv.FormatInt(fenceMemory, 10), "{replay}", strconv.Itoa(maxBatchedReplay)).Replace(text)
 	st.sql = placeholder.ReplaceAllStringFunc(text, func(name string) string {
 		p := param(slices.Index(paramNames[:], name[1:]))
 		if p < 0 {

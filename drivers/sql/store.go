@@ -32,7 +32,7 @@ type Store struct {
 
 	withoutFirstFormat atomic.Bool
 
-	catchUp *catchUp              // nil unless the server is a node of a cluster with several primaries
+	catchUp *sessionSetting       // nil unless the server is a node of a cluster with several primaries
 	home    atomic.Pointer[Store] // see findHome
 
 	statements [statementCount]statement
@@ -40,7 +40,9 @@ type Store struct {
 	sweeping   atomic.Bool   // a sweep runs in the background
 	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 
-	claims, completions, lookUps *batcher // nil: each is sent alone
+	claims, completions *batcher        // nil: each is sent alone
+	spareConns          chan *batchConn // see releaseBatchConn
+	probe               *batch.Probe
 }
 
 // pool is a connection pool and its prepared statements.
@@ -115,7 +117,8 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
 	s.detectFirstFormat(ctx)
-	s.startBatches(batch.Limits{Lanes: lanes, Few: fewCallers})
+	s.probe = batch.ProbeIn(ctx)
+	s.startBatches(s.probe.Force(s.batchLimits()))
 	return s, nil
 }
 

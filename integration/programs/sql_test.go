@@ -45,11 +45,12 @@ func newTables(t testing.TB, name, dsn string) *store {
 	db.SetMaxIdleConns(4 * atOnce)
 	effects := &sqlDatabase{db: db, direct: direct, table: "programs_" + strconv.FormatUint(rand.Uint64(), 36)}
 	s := &store{db: effects}
-	for i := range s.drivers {
+	contexts := []context.Context{t.Context(), testenv.ForceBatches(t)(t).Context()}
+	for i, ctx := range contexts {
 		table := idemsql.WithTable(fmt.Sprintf("%s_%d", effects.table, i))
 		_, err := idemsql.Open(t.Context(), direct, table)
 		testenv.Must(t, err)
-		d, err := idemsql.New(t.Context(), db, table)
+		d, err := idemsql.New(ctx, db, table)
 		testenv.Must(t, err)
 		s.drivers[i] = d
 	}

@@ -1,11 +1,12 @@
 // Package batch lets concurrent requests to a store share a round trip.
 //
-// A [Batcher] has a few lanes. While one is free, or there are few callers, a request is sent at once by its own
-// goroutine. Other requests wait, and leave together in the next free lane.
+// While a [Batcher] has few callers, each sends its own request. In a crowd, all requests join batches. Only a few
+// batches are under way at a time, each in a lane, and the next one grows until a lane is free.
 package batch
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,53 +16,53 @@ const (
 	// Size is the most requests in a batch. A full batch does not wait for a lane.
 	Size = 64
 
-	// Stall is the time after which a lane is free again, although its request has not returned.
+	// Stall is the time after which a lane is free again, although its batch has not returned.
 	Stall = 50 * time.Millisecond
 
-	// crowdMemory bridges the moments in which the callers of a busy store have just been answered.
-	crowdMemory = 100 * time.Millisecond
+	// crowdMemory bridges the pauses between bursts. Without it, the first callers of each would be sent alone.
+	crowdMemory = time.Second
 )
 
 // Send sends a batch, and writes the answers into its requests. It calls take once, as late as it can, to get the
 // requests whose callers still wait. ctx has no values, and ends when no caller waits any more.
 type Send[T any] func(ctx context.Context, take func() []T)
 
+// Limits say when requests wait for a batch. With the zero value, they wait until they fill one.
+type Limits struct {
+	Lanes  int
+	Few    int64         // so many concurrent callers do not wait: over a network, that would cost more than it saves
+	Linger time.Duration // how long a batch that has a lane waits for more members
+}
+
 // Batcher forms batches. It may be used concurrently.
 type Batcher[T any] struct {
 	send    Send[T]
-	few     int64
+	limits  Limits
 	callers atomic.Int64
 
-	mu   sync.Mutex
-	free int       // lanes; below 0 if callers have not waited for one
-	next *group[T] // nil: no request waits for a lane
-
+	mu      sync.Mutex
+	free    int       // lanes; below 0 if full batches have not waited for one
+	next    *group[T] // the batch that accepts members; may be nil
 	crowded time.Time // when there last were more than a few callers
 }
 
-// group is a batch. Its members do not change after it has left the Batcher.
+// group is a batch. Batcher.mu guards its fields.
 type group[T any] struct {
-	members []*member[T]
+	members []member[T]
+	waiting int                // the members that have not given up
+	cancel  context.CancelFunc // nil until the batch has started
+	taken   bool
 	done    chan struct{}
-
-	waiting int                // guarded by Batcher.mu
-	cancel  context.CancelFunc // likewise; nil until the batch has started
 }
 
 type member[T any] struct {
 	request T
-	decided atomic.Bool // set by take or by the caller that gives up, whichever is first
-}
-
-// Limits say when requests wait for a batch. With the zero value, they wait until they fill one.
-type Limits struct {
-	Lanes int
-	Few   int64 // so many concurrent callers do not wait: over a network, that would cost more than it saves
+	gaveUp  bool
 }
 
 // New returns a Batcher.
 func New[T any](limits Limits, send Send[T]) *Batcher[T] {
-	return &Batcher[T]{send: send, free: limits.Lanes, few: limits.Few}
+	return &Batcher[T]{send: send, limits: limits, free: limits.Lanes}
 }
 
 // Do calls finish after the request has been in a batch, or instead of that. If the request has no answer, finish is to
@@ -77,104 +78,119 @@ func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
 
 	b.callers.Add(1)
 	defer b.callers.Add(-1)
-	g, m := b.join(request)
-	if g == nil {
-		b.inLane(finish)
-		return nil
-	}
-
-	select {
-	case <-g.done:
-	case <-ctx.Done():
-		taken := m.decided.Swap(true)
-		b.giveUp(g)
-		if taken {
-			return ctx.Err()
+	if g, place := b.join(request); g != nil {
+		select {
+		case <-g.done:
+		case <-ctx.Done():
+			if taken := b.giveUp(g, place); taken {
+				return ctx.Err()
+			}
 		}
 	}
+
 	finish()
 	return nil
 }
 
-// join adds the request to the next batch, or takes a free lane and returns nil.
-func (b *Batcher[T]) join(request T) (*group[T], *member[T]) {
+// join adds the request to the next batch. It returns nil if there is no crowd.
+func (b *Batcher[T]) join(request T) (g *group[T], place int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.callers.Load() > b.few {
+	if callers := b.callers.Load(); callers > b.limits.Few {
 		b.crowded = time.Now()
-	}
-	if b.free > 0 || b.next == nil && time.Since(b.crowded) > crowdMemory {
-		b.free--
-		return nil, nil
+	} else if callers == 1 || time.Since(b.crowded) > crowdMemory {
+		return nil, 0
 	}
 
 	if b.next == nil {
 		b.next = &group[T]{done: make(chan struct{})}
 	}
-	g := b.next
-	m := &member[T]{request: request}
-	g.members = append(g.members, m)
+	g = b.next
+	g.members = append(g.members, member[T]{request: request})
 	g.waiting++
-	if len(g.members) == Size {
-		go b.detach()()
+
+	full := len(g.members) == Size
+	if full || b.free > 0 {
+		b.start(g)
 	}
-	return g, m
+	if full {
+		b.seal(g)
+	}
+	return g, len(g.members) - 1
 }
 
-func (b *Batcher[T]) giveUp(g *group[T]) {
+// giveUp removes a member from its batch, and reports whether its request was taken before.
+func (b *Batcher[T]) giveUp(g *group[T], place int) (taken bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	g.members[place].gaveUp = true
 	g.waiting--
-	switch {
-	case g.waiting > 0:
-	case g == b.next:
+	if g.waiting == 0 {
+		b.seal(g)
+		if g.cancel != nil {
+			g.cancel()
+		}
+	}
+	return g.taken
+}
+
+// seal closes g to new members. The caller holds b.mu.
+func (b *Batcher[T]) seal(g *group[T]) {
+	if b.next == g {
 		b.next = nil
-	default:
-		g.cancel()
 	}
 }
 
-// inLane runs f in a lane that the caller has taken, and passes the lane on.
-func (b *Batcher[T]) inLane(f func()) {
-	stalled := time.AfterFunc(Stall, b.passLane)
-	defer func() {
-		if stalled.Stop() {
-			b.passLane()
-		}
-	}()
-	f()
-}
-
-func (b *Batcher[T]) passLane() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.next == nil || b.free < 0 {
-		b.free++
+// start gives g a lane, unless it has one. The caller holds b.mu.
+func (b *Batcher[T]) start(g *group[T]) {
+	if g.cancel != nil {
 		return
 	}
-	go b.inLane(b.detach())
-}
 
-// detach closes the next batch to new members, and returns the function that sends it. The caller holds b.mu.
-func (b *Batcher[T]) detach() func() {
 	ctx, cancel := context.WithCancel(context.Background())
-	g := b.next
 	g.cancel = cancel
-	b.next = nil
-
-	return func() {
+	b.free--
+	go func() {
 		defer cancel()
-		b.send(ctx, g.take)
-		close(g.done)
-	}
+		b.run(ctx, g)
+	}()
 }
 
-func (g *group[T]) take() []T {
-	requests := make([]T, 0, len(g.members))
+func (b *Batcher[T]) run(ctx context.Context, g *group[T]) {
+	// Callers come in waves, because a batch answers many at once. The first of a wave must not leave alone.
+	runtime.Gosched()
+	time.Sleep(b.limits.Linger)
+
+	passLane := sync.OnceFunc(func() { b.passLane(g) })
+	stalled := time.AfterFunc(Stall, passLane)
+	b.send(ctx, func() []T { return b.take(g) })
+	stalled.Stop()
+	passLane()
+	close(g.done)
+}
+
+func (b *Batcher[T]) take(g *group[T]) []T {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.seal(g)
+	g.taken = true
+
+	requests := make([]T, 0, g.waiting)
 	for _, m := range g.members {
-		if !m.decided.Swap(true) {
+		if !m.gaveUp {
 			requests = append(requests, m.request)
 		}
 	}
 	return requests
+}
+
+// passLane gives the lane of g to the next batch.
+func (b *Batcher[T]) passLane(g *group[T]) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.seal(g)
+	b.free++
+	if b.free > 0 && b.next != nil {
+		b.start(b.next)
+	}
 }

@@ -14,7 +14,7 @@ import (
 
 func TestASingleCallerIsNeverBatched(t *testing.T) {
 	t.Parallel()
-	b := batch.New(batch.Limits{Lanes: 1}, func(_ context.Context, take func() []int) { t.Errorf("got the batch %v, want none", take()) })
+	b := batch.New(batch.Limits{Lanes: 1, Few: 1}, func(_ context.Context, take func() []int) { t.Errorf("got the batch %v, want none", take()) })
 	for i := range 3 {
 		testenv.Must(t, b.Do(t.Context(), i, func() {}))
 	}
@@ -24,8 +24,13 @@ func TestRequestsPassAStalledLaneWithoutThoseThatGaveUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var got []int
-		b := batch.New(batch.Limits{Lanes: 1}, func(_ context.Context, take func() []int) { got = take() })
-		go func() { _ = b.Do(t.Context(), 0, func() { <-t.Context().Done() }) }()
+		b := batch.New(batch.Limits{Lanes: 1}, func(ctx context.Context, take func() []int) {
+			got = take()
+			if got[0] == 0 {
+				<-ctx.Done()
+			}
+		})
+		go func() { _ = b.Do(t.Context(), 0, func() {}) }()
 		synctest.Wait()
 		go func() { _ = b.Do(t.Context(), 1, func() {}) }()
 		synctest.Wait()
@@ -78,6 +83,28 @@ func TestFewCallersDoNotWaitForALane(t *testing.T) {
 		testenv.Must(t, b.Do(t.Context(), 3, func() {}))
 		if want := []int{3}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
+
+func TestACrowdIsRememberedForASecondExceptByASingleCaller(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var got []int
+		b := batch.New(batch.Limits{Lanes: 1, Few: 2}, func(_ context.Context, take func() []int) { got = append(got, take()...) })
+		burst := func(requests ...int) {
+			for _, r := range requests {
+				go func() { _ = b.Do(t.Context(), r, func() { time.Sleep(time.Millisecond) }) }()
+				synctest.Wait()
+			}
+			time.Sleep(600 * time.Millisecond)
+		}
+
+		burst(1, 2, 3)
+		burst(4, 5)
+		burst(6, 7)
+		if want := []int{3, 5}; !slices.Equal(got, want) {
+			t.Errorf("got %v in batches, want %v", got, want)
 		}
 	})
 }

@@ -1,0 +1,44 @@
+package batch
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// Probe lets a test force the requests of a store into batches, and see that they were answered there. Stores outside
+// tests have a nil *Probe, which does nothing.
+type Probe struct {
+	shared atomic.Int64
+}
+
+type probeKey struct{}
+
+// Into returns a context that gives p to the stores that are opened with it.
+func (p *Probe) Into(ctx context.Context) context.Context {
+	return context.WithValue(ctx, probeKey{}, p)
+}
+
+// ProbeIn returns the probe of ctx, or nil.
+func ProbeIn(ctx context.Context) *Probe {
+	p, _ := ctx.Value(probeKey{}).(*Probe)
+	return p
+}
+
+// Force returns limits with which every request joins a batch.
+func (p *Probe) Force(usual Limits) Limits {
+	if p == nil {
+		return usual
+	}
+	return Limits{Lanes: usual.Lanes, Linger: time.Millisecond}
+}
+
+// Answered records that a batch has answered n requests.
+func (p *Probe) Answered(n int) {
+	if p != nil && n > 1 {
+		p.shared.Add(1)
+	}
+}
+
+// Shared returns the number of batches that have answered several requests.
+func (p *Probe) Shared() int64 { return p.shared.Load() }
