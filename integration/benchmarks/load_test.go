@@ -3,6 +3,8 @@ package benchmarks_test
 import (
 	"context"
 	"crypto/rand"
+	"runtime"
+	"runtime/metrics"
 	"strconv"
 	"testing"
 	"time"
@@ -17,22 +19,9 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// BenchmarkLoad measures the calls of many callers. SQL is compared with hand-written statements,
+// BenchmarkLoad measures the calls of many callers. SQLite is compared with hand-written statements,
 // and go-redis with rueidis. See compareTurns for the metrics.
 func BenchmarkLoad(b *testing.B) {
-	for _, callers := range []int{64, 640} {
-		b.Run("postgres/"+strconv.Itoa(callers), func(b *testing.B) {
-			db := openServer(b, "pgx", testenv.Backend(b, testenv.Postgres))
-			compareTurns(b, callers, db.numbered(db.idem("first")), db.numbered(db.raw("first")))
-		})
-	}
-	b.Run("mysql/read-first-replays/64", func(b *testing.B) {
-		db := openServer(b, "mysql", testenv.Backend(b, testenv.MySQL))
-		store, err := idemsql.New(b.Context(), db.DB, idemsql.WithTable(db.table), idemsql.WithReadFirst())
-		testenv.Must(b, err)
-		db.lease = stores.Operation(b, "payments", store, idem.AtLeastOnce)
-		compareTurns(b, 64, db.numbered(db.idem("replay")), db.numbered(db.raw("replay")))
-	})
 	b.Run("sqlite/64", func(b *testing.B) {
 		ours, raw := openSQLite(b), openSQLite(b)
 		ours.SetMaxOpenConns(4)
@@ -59,14 +48,66 @@ func BenchmarkLoad(b *testing.B) {
 	})
 }
 
+// BenchmarkCrowd shows what becomes of the rate and the memory with ten times the callers. "KiB/caller" is the live
+// heap and the stacks during the calls, beyond those before.
+func BenchmarkCrowd(b *testing.B) {
+	for _, callers := range []int{64, 640} {
+		b.Run(strconv.Itoa(callers), func(b *testing.B) {
+			db := openServer(b, "pgx", testenv.Backend(b, testenv.Postgres))
+			call := db.numbered(db.idem("first"))
+			compareTurns(b, callers, call, db.numbered(db.raw("first")))
+
+			idle := liveKiB()
+			busy := make(chan float64, 1)
+			time.AfterFunc(warmUp/2, func() { busy <- liveKiB() })
+			new(tally).turn(b, callers, warmUp, call)
+			b.ReportMetric((<-busy-idle)/float64(callers), "KiB/caller")
+		})
+	}
+}
+
+func liveKiB() float64 {
+	runtime.GC()
+	runtime.GC() // empties sync.Pools
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	metrics.Read(samples)
+	return float64(samples[0].Value.Uint64()+samples[1].Value.Uint64()) / 1024
+}
+
+// BenchmarkPurgeUnderLoad reports how many expired records a first call deletes while 8 callers keep SQLite busy.
+// Purging keeps up if that is more than 1.
+func BenchmarkPurgeUnderLoad(b *testing.B) {
+	db := openSQLite(b)
+	db.SetMaxIdleConns(connections)
+	call := withNewKey(stores.Operation(b, "payments", db.store, idem.AtLeastOnce))
+	expired := func() (n float64) {
+		testenv.Must(b, db.GetContext(b.Context(), &n, "SELECT count(*) FROM idem_records WHERE purge_at = 1"))
+		return n
+	}
+
+	var calls tally
+	var purged float64
+	for b.Loop() {
+		new(tally).turn(b, 64, 8*time.Second, call)
+		db.MustExecContext(b.Context(), "UPDATE idem_records SET ended_at = 1, purge_at = 1")
+		before := expired()
+		calls.turn(b, 8, 3*time.Second, call)
+		purged += before - expired()
+	}
+
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(purged/float64(len(calls.latencies)), "purged/call")
+	b.ReportMetric(p99(calls.latencies), "p99-ms")
+}
+
 // BenchmarkBatches compares first calls with and without batches, on a network with a round trip of 1 ms.
 func BenchmarkBatches(b *testing.B) {
-	for driver, backend := range map[string]testenv.Name{"pgx": testenv.Postgres, "postgres": testenv.Postgres, "mysql": testenv.MariaDB} {
-		b.Run(driver, func(b *testing.B) {
-			db := openServer(b, driver, delayed(b, testenv.Backend(b, backend), time.Millisecond))
-			alone, err := idemsql.New(b.Context(), db.DB, idemsql.WithTable(db.table), idemsql.WithSweep(0), idemsql.WithoutBatches())
+	for _, s := range sqlServers {
+		b.Run(s.name, func(b *testing.B) {
+			db := openServer(b, s.driver, delayed(b, testenv.Backend(b, s.backend), time.Millisecond))
+			alone, err := idemsql.New(b.Context(), db.DB, idemsql.WithTable(db.table), idemsql.WithoutBatches())
 			testenv.Must(b, err)
-			for _, callers := range []int{16, 64} {
+			for _, callers := range []int{16, 24, 40, 64} {
 				b.Run(strconv.Itoa(callers), func(b *testing.B) {
 					compareTurns(b, callers, withNewKey(db.lease), withNewKey(stores.Operation(b, "payments", alone, idem.AtLeastOnce)))
 				})

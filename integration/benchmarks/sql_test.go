@@ -11,11 +11,13 @@ import (
 	"time"
 
 	_ "github.com/go-sql-driver/mysql"
+	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/jmoiron/sqlx"
 	_ "github.com/lib/pq"
 
 	"github.com/idem-go/idem"
+	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -25,29 +27,45 @@ import (
 // benchmark.
 const recordsEnv = "IDEM_BENCH_RECORDS"
 
-// BenchmarkServers compares idem with the statements that an engineer would write instead. See
-// compareTurns for the metrics. The sub-benchmarks named "1ms" simulate a network with a round-trip
-// time of 1 ms.
-func BenchmarkServers(b *testing.B) {
-	for _, s := range []struct {
-		name    string
-		backend testenv.Name
-		driver  string
-	}{
+// connections is the size of a pool, as in docs/sql.md.
+const connections = 20
+
+type sqlServer struct {
+	name    string
+	backend testenv.Name
+	driver  string
+}
+
+var (
+	sqlServers = []sqlServer{
 		{"postgres", testenv.Postgres, "pgx"},
 		{"lib_pq", testenv.Postgres, "postgres"},
 		{"mysql", testenv.MySQL, "mysql"},
 		{"mariadb", testenv.MariaDB, "mysql"},
-	} {
+	}
+	pgxStore = sqlServer{"pgx_store", testenv.Postgres, "pgx"} // idem uses package idempgx
+)
+
+// BenchmarkServers compares idem with the statements that an engineer would write instead. See
+// compareTurns for the metrics. The sub-benchmarks named "1ms" simulate a network with a round-trip
+// time of 1 ms.
+func BenchmarkServers(b *testing.B) {
+	for _, s := range append([]sqlServer{pgxStore}, sqlServers...) {
 		for _, network := range []struct {
 			name    string
 			delay   time.Duration
 			callers []int
 		}{{"loopback", 0, []int{1, 64}}, {"1ms", time.Millisecond, []int{1}}} {
 			b.Run(s.name+"/"+network.name, func(b *testing.B) {
-				db := openServer(b, s.driver, delayed(b, testenv.Backend(b, s.backend), network.delay))
+				dsn := delayed(b, testenv.Backend(b, s.backend), network.delay)
+				db := openServer(b, s.driver, dsn)
+				kinds := []string{"first", "replay", "exactly-once"}
+				if s == pgxStore {
+					db.lease = stores.Operation(b, "payments", openPgxStore(b, dsn, db.table), idem.AtLeastOnce)
+					kinds = kinds[:2]
+				}
 				for _, callers := range network.callers {
-					for _, kind := range []string{"first", "replay", "exactly-once"} {
+					for _, kind := range kinds {
 						b.Run(fmt.Sprintf("%s/%d", kind, callers), func(b *testing.B) {
 							compareTurns(b, callers, db.numbered(db.idem(kind)), db.numbered(db.raw(kind)))
 						})
@@ -83,10 +101,10 @@ func openServer(b *testing.B, driver, dsn string) *serverDB {
 	b.Helper()
 	db := sqlx.MustOpen(driver, dsn)
 	b.Cleanup(func() { _ = db.Close() })
-	db.SetMaxOpenConns(64)
-	db.SetMaxIdleConns(64)
+	db.SetMaxOpenConns(connections)
+	db.SetMaxIdleConns(connections)
 	s := &serverDB{DB: db, table: fmt.Sprintf("bench_%d_%d", os.Getpid(), benchTables.Add(1))}
-	store, err := idemsql.Open(b.Context(), db, idemsql.WithTable(s.table), idemsql.WithSweep(0))
+	store, err := idemsql.Open(b.Context(), db, idemsql.WithTable(s.table))
 	testenv.Must(b, err)
 	blob := "bytea"
 	if driver == "mysql" {
@@ -119,6 +137,21 @@ func openServer(b *testing.B, driver, dsn string) *serverDB {
 	s.effect = prepare("INSERT INTO " + s.table + "_effects (cents) VALUES (?)")
 	s.fill(b)
 	return s
+}
+
+func openPgxStore(b *testing.B, dsn, table string) *idempgx.Store {
+	b.Helper()
+	config, err := pgxpool.ParseConfig(dsn)
+	testenv.Must(b, err)
+	config.MaxConns = connections
+	pool, err := pgxpool.NewWithConfig(b.Context(), config)
+	testenv.Must(b, err)
+	b.Cleanup(pool.Close)
+
+	store, err := idempgx.New(b.Context(), pool, idemsql.WithTable(table))
+	testenv.Must(b, err)
+	b.Cleanup(func() { _ = store.Close() })
+	return store
 }
 
 // sqlReplayed is the number of keys that are replayed.
@@ -174,7 +207,6 @@ func (db *serverDB) multiply(b *testing.B, n int) {
 			" FROM (SELECT scope, " + columns + " FROM " + db.table + more)
 		db.MustExec("INSERT INTO " + db.table + "_raw (id, outcome) SELECT " + raw + ", outcome FROM (SELECT outcome FROM " + db.table + "_raw" + more)
 	}
-	b.Logf("%d records", max(n, sqlReplayed))
 }
 
 func sqlKey(i int64) string { return "replay-" + strconv.FormatInt(i%sqlReplayed, 10) }

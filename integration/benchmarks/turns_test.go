@@ -4,9 +4,9 @@ import (
 	"context"
 	"net"
 	"regexp"
+	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +15,7 @@ import (
 
 const (
 	turns    = 30                     // for each side
+	warmUp   = time.Second            // opens the connections, and lets the server plan the statements on each
 	turnTime = 100 * time.Millisecond // the approximate duration of a turn
 )
 
@@ -23,54 +24,72 @@ const (
 // of all turns). "ratio-p10" and "ratio-p90" are its 10th and 90th percentiles.
 func compareTurns(b *testing.B, callers int, ours, theirs func(context.Context) error) {
 	b.Helper()
-	ctx, cancel := context.WithCancel(b.Context()) // a context that can be cancelled, as in a request
-	defer cancel()
-	var latencies []time.Duration // of the latest turn
-	run := func(f func(context.Context) error, n int) time.Duration {
-		latencies = make([]time.Duration, n)
-		began := time.Now()
-		var left atomic.Int64
-		left.Store(int64(n))
-		var all sync.WaitGroup
-		for range callers {
-			all.Go(func() {
-				for i := left.Add(-1); i >= 0; i = left.Add(-1) {
-					called := time.Now()
-					if err := f(ctx); err != nil {
-						b.Error(err)
-						return
-					}
-					latencies[i] = time.Since(called)
-				}
-			})
-		}
-		all.Wait()
-		return time.Since(began)
-	}
-	n := 4 * callers
-	run(ours, n) // opens the connections and prepares the statements
-	run(theirs, n)
-	n = max(n, int(float64(n)*turnTime.Seconds()/run(ours, n).Seconds()))
-	ratios, rates := make([]float64, turns), make([]float64, turns)
-	var ourLatencies, theirLatencies []time.Duration
+	new(tally).turn(b, callers, warmUp, ours)
+	new(tally).turn(b, callers, warmUp, theirs)
+
+	length := max(turnTime, time.Duration(callers)*time.Millisecond/2) // each caller makes several calls
+	var our, their tally
+	var ratios []float64
 	for b.Loop() {
-		for i := range turns {
-			took := run(ours, n)
-			ourLatencies = append(ourLatencies, latencies...)
-			ratios[i] = run(theirs, n).Seconds() / took.Seconds()
-			theirLatencies = append(theirLatencies, latencies...)
-			rates[i] = float64(n) / took.Seconds()
+		for range turns {
+			ratios = append(ratios, our.turn(b, callers, length, ours)/their.turn(b, callers, length, theirs))
 		}
 	}
+
 	slices.Sort(ratios)
-	slices.Sort(rates)
 	b.ReportMetric(0, "ns/op") // hide the time of all turns, which means nothing here
-	b.ReportMetric(ratios[turns/2], "ratio")
-	b.ReportMetric(ratios[turns/10], "ratio-p10")
-	b.ReportMetric(ratios[turns-1-turns/10], "ratio-p90")
-	b.ReportMetric(rates[turns/2], "calls/s")
-	b.ReportMetric(p99(ourLatencies), "p99-ms")
-	b.ReportMetric(p99(theirLatencies), "their-p99-ms")
+	b.ReportMetric(median(ratios), "ratio")
+	b.ReportMetric(ratios[len(ratios)/10], "ratio-p10")
+	b.ReportMetric(ratios[len(ratios)-1-len(ratios)/10], "ratio-p90")
+	b.ReportMetric(median(our.rates), "calls/s")
+	b.ReportMetric(float64(our.allocs)/float64(len(our.latencies)), "allocs/call")
+	b.ReportMetric(p99(our.latencies), "p99-ms")
+	b.ReportMetric(p99(their.latencies), "their-p99-ms")
+}
+
+// tally contains the measurements of one side.
+type tally struct {
+	rates     []float64 // calls a second, by turn
+	latencies []time.Duration
+	allocs    uint64
+}
+
+// turn lets the callers call f for the given time, and returns their calls a second.
+func (t *tally) turn(b *testing.B, callers int, length time.Duration, f func(context.Context) error) float64 {
+	b.Helper()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+
+	began := time.Now()
+	byCaller := make([][]time.Duration, callers)
+	var all sync.WaitGroup
+	for i := range callers {
+		all.Go(func() {
+			ctx, cancel := context.WithCancel(b.Context()) // as in a request
+			defer cancel()
+			for time.Since(began) < length {
+				called := time.Now()
+				if err := f(ctx); err != nil {
+					b.Error(err)
+					return
+				}
+				byCaller[i] = append(byCaller[i], time.Since(called))
+			}
+		})
+	}
+	all.Wait()
+	took := time.Since(began)
+	if b.Failed() {
+		b.FailNow()
+	}
+
+	runtime.ReadMemStats(&after)
+	latencies := slices.Concat(byCaller...)
+	rate := float64(len(latencies)) / took.Seconds()
+	t.rates = append(t.rates, rate)
+	t.latencies = append(t.latencies, latencies...)
+	t.allocs += after.Mallocs - before.Mallocs
+	return rate
 }
 
 // p99 returns the 99th percentile in milliseconds.
