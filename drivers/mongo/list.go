@@ -15,7 +15,7 @@ import (
 // Inspect implements [driver.Inspector].
 func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
 	return do(ctx, s, "inspect", func(ctx context.Context, q request) (driver.InspectResult, error) {
-		r, err := q.read(ctx, q.latest, p.Key)
+		r, err := q.read(ctx, q.records, p.Key)
 		shown, found := r.show()
 		return driver.InspectResult{Found: found, Record: shown}, err
 	})

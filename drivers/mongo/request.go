@@ -137,21 +137,24 @@ func (q request) find(ctx context.Context, filter bson.D, opts *options.FindOpti
 // change reads the record of a key, and writes it back if decide has changed it. It begins again if another call has
 // written the record in between. decide gets nil if the key has no record.
 //
-// The read is linearizable. A former primary that has not noticed the election yet may not have the claim, and its
-// owner would be told that it has lost the key.
+// Only a write or a linearizable read proves that the record was the latest. A former primary that has not noticed the
+// election yet may not have the claim, and its owner would be told that it has lost the key. The first read is an
+// ordinary one all the same, because a linearizable one can wait 100 ms for the journal.
 func (q request) change(ctx context.Context, k driver.Key, decide func(r *record) (changed bool, err error)) error {
-	for {
-		r, err := q.read(ctx, q.latest, k)
+	for from := q.records; ; from = q.latest {
+		r, err := q.read(ctx, from, k)
 		if err != nil {
 			return err
 		}
-		changed, err := decide(r)
-		if err != nil || !changed {
-			return err
-		}
-		replaced, err := q.replace(ctx, r)
-		if err != nil || replaced {
-			return err
+
+		changed, refusal := decide(r)
+		if changed {
+			replaced, err := q.replace(ctx, r)
+			if err != nil || replaced {
+				return err
+			}
+		} else if from == q.latest {
+			return refusal
 		}
 	}
 }
