@@ -80,7 +80,7 @@ func (s *Server) spawn(ctx context.Context) error {
 	}
 	defer log.Close()
 
-	command := exec.CommandContext(context.WithoutCancel(ctx), s.program, s.arguments...)
+	command := exec.CommandContext(context.WithoutCancel(ctx), s.program, s.arguments...) //nolint:gosec // the developer chooses the program
 	command.Stdout = log
 	command.Stderr = log
 	endWithParent(command)

@@ -197,9 +197,11 @@ func (b *bank) count(err error, took time.Duration) {
 	b.slowest = max(b.slowest, took)
 
 	var known *idem.Error
-	if errors.As(err, &known) {
+
+	switch {
+	case errors.As(err, &known):
 		b.retries[known.Reason.Error()]++
-	} else if err != nil {
+	case err != nil:
 		b.retries["the function's error"]++
 	}
 }
