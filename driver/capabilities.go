@@ -30,7 +30,8 @@ type Capabilities struct {
 	// NoSavepoints means that the store cannot roll back a part of a transaction. If a joined call of
 	// [Transactor.Transact] fails or panics after its claim, the whole transaction fails: nothing of it is committed,
 	// even if the outer function ignores the error and goes on writing. The same may happen if another transaction
-	// holds the key of the joined call. Both the joined and the outer call then return [ErrConflict].
+	// holds the key of the joined call. Both the joined and the outer call then return [ErrConflict]. The engine waits
+	// for a joined call even after its context has ended, so the driver must limit the requests that it sends then.
 	NoSavepoints bool
 
 	MaxOutcome     int           // the maximum size of an outcome in bytes; 0: no limit is declared

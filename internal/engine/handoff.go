@@ -27,6 +27,11 @@ var errAborted = errors.New("the function did not return")
 // not answer. fn runs in the goroutine of the caller, so that the caller can recover its
 // panics.
 func (e *Engine) tryTransaction(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	// A joined call must have failed the outer transaction before its caller can commit that.
+	if e.caps.NoSavepoints && ctx.Value(driver.TransactionKey{}) != nil {
+		return e.tx.Transact(ctx, driver.TransactParams{Claim: claim}, fn)
+	}
+
 	grants := make(chan grant)
 	waiting, leave := context.WithCancel(context.Background()) // cancelled once the caller is no longer waiting to run fn
 	defer leave()
