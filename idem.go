@@ -89,6 +89,7 @@ import (
 // by then, Execute returns the result of fn, and continues to store the outcome in the background;
 // see [Operation.Drain]. Under ExactlyOnce, it returns [ErrOutcomeUnknown] instead, and Error.Final
 // is false, because the database may or may not have committed the transaction.
+// An ExactlyOnce call inside a transaction waits until the store no longer uses that transaction.
 //
 // Execute may be called concurrently.
 func Execute[T any](ctx context.Context, key string, fn func(context.Context) (T, error), opts ...ExecuteOption) (T, error) {

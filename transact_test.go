@@ -422,3 +422,37 @@ func TestConflictInEveryRunIsARetryableError(t *testing.T) {
 		}
 	})
 }
+
+// slowJoiner is a store that uses the caller's transaction for a second before fn, and for a second after it.
+type slowJoiner struct {
+	undecided
+
+	returned chan struct{}
+}
+
+func (s *slowJoiner) Transact(ctx context.Context, _ driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	defer close(s.returned)
+	time.Sleep(time.Second)
+	claim := driver.ClaimResult{Decision: driver.DecisionClaimed, Joined: true}
+	_, err := fn(ctx, claim)
+	time.Sleep(time.Second)
+	return driver.TransactResult{Claim: claim}, err
+}
+
+func TestCancelledCallDoesNotReturnWhileItUsesTheTransactionOfItsCaller(t *testing.T) {
+	t.Parallel()
+	for _, timeout := range []time.Duration{500 * time.Millisecond, 1500 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &slowJoiner{undecided: undecided{Store: stores.Memory(t)}, returned: make(chan struct{})}
+			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), driver.TransactionKey{}, store), timeout)
+			defer cancel()
+
+			_ = idem.Do(ctx, "pay-42", endsWith(errDeclined), idem.On(operationOn(t, store, idem.ExactlyOnce)))
+			returned := time.Now()
+			<-store.returned
+			if got := time.Since(returned); got != 0 {
+				t.Errorf("with a timeout of %v, the driver went on for %v after the call, want 0", timeout, got)
+			}
+		})
+	}
+}

@@ -38,7 +38,32 @@ func (s *store) Transact(ctx context.Context, params driver.TransactParams, fn d
 		tx.joined = tx.outer.joined
 	}
 	ctx = context.WithValue(ctx, transactionKey{}, tx)
+	if !tx.joined {
+		return s.transact(ctx, tx, params, fn)
+	}
 
+	// A joined call returns after a crash, because only the service can roll its transaction back.
+	var res driver.TransactResult
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		res, err = s.transact(ctx, tx, params, fn)
+		ended <- err
+	}()
+	select {
+	case err := <-ended:
+		return res, err
+	case <-p.died:
+		p.world.await(func() bool { return p.transactions == 0 })
+		return none, errDead
+	}
+}
+
+// transact runs a transaction between its points.
+func (s *store) transact(
+	ctx context.Context, tx *transaction, params driver.TransactParams, fn driver.TransactFunc,
+) (none driver.TransactResult, _ error) {
+	p := s.process
 	claim, commit := p.numbered("claim"), p.numbered("commit")
 	if _, err := p.reach(ctx, "before "+claim); err != nil {
 		return none, err

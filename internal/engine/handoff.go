@@ -26,6 +26,9 @@ var errAborted = errors.New("the function did not return")
 // goroutine, so that the call returns soon after the end of ctx, even if the server does
 // not answer. fn runs in the goroutine of the caller, so that the caller can recover its
 // panics.
+//
+// A call that may have joined a transaction waits for the driver. Otherwise the caller could
+// commit half of the call, or use a session while the driver still does.
 func (e *Engine) tryTransaction(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
 	// A joined call must have failed the outer transaction before its caller can commit that.
 	if e.caps.NoSavepoints && ctx.Value(driver.TransactionKey{}) != nil {
@@ -51,20 +54,30 @@ func (e *Engine) tryTransaction(ctx context.Context, claim driver.ClaimParams, f
 		replies <- reply[driver.TransactResult]{res, err}
 	}()
 
+	joined := ctx.Value(driver.TransactionKey{}) != nil // until the driver has told
 	select {
 	case r := <-replies:
 		return r.result, r.err
 	case g := <-grants:
+		joined = g.claim.Joined
 		g.run(ctx, fn, replies)
 	case <-ctx.Done():
 		leave()
 	}
-	r, ok := receive(ctx, replies)
+	r, ok := receiveReply(ctx, replies, joined)
 	if !ok { // the transaction may be committing right now
 		await(&e.background, replies)
 		r.err = errors.Join(driver.ErrUnknown, ctx.Err())
 	}
 	return r.result, r.err
+}
+
+// receiveReply is like [receive], but ignores ctx if the call has joined a transaction.
+func receiveReply(ctx context.Context, replies <-chan reply[driver.TransactResult], joined bool) (reply[driver.TransactResult], bool) {
+	if joined {
+		return <-replies, true
+	}
+	return receive(ctx, replies)
 }
 
 // run runs the function. If it panics or calls runtime.Goexit, run waits until the
@@ -75,7 +88,7 @@ func (g *grant) run(ctx context.Context, fn driver.TransactFunc, replies <-chan 
 	defer func() {
 		g.ended <- end
 		if !returned {
-			_, _ = receive(ctx, replies)
+			_, _ = receiveReply(ctx, replies, g.claim.Joined)
 		}
 	}()
 	end.p, end.err = fn(g.tx, g.claim)
