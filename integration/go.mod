@@ -22,7 +22,7 @@ require (
 	github.com/hashicorp/go-multierror v1.1.1
 	github.com/hashicorp/go-retryablehttp v0.7.8
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
+	github.com/idem-go/idem v0.0.0-20261225103630-cd724f82f801
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225091911-a771dc84dc7d
@@ -144,8 +144,8 @@ require (
 	github.com/gofiber/utils/v2 v2.0.2 // indirect
 	github.com/google/go-tpm v0.9.8 // indirect
 	github.com/google/uuid v1.6.0 // indirect
-	github.com/idem-go/idem/drivers/mongo v0.0.0-20261225095511-079a275828ce
-	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225091911-a771dc84dc7d
+	github.com/idem-go/idem/drivers/mongo v0.0.0-20261225103630-cd724f82f801
+	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225103630-cd724f82f801
 	github.com/idem-go/idem/drivers/redis/goredis v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/transports/idemecho4 v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/transports/idemecho5 v0.0.0-20261225091911-a771dc84dc7d

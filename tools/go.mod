@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	connectrpc.com/connect v1.21.1
 	github.com/golangci/misspell v0.8.0
-	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
+	github.com/idem-go/idem v0.0.0-20261225103630-cd724f82f801
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/idemotel v0.0.0-20261225091911-a771dc84dc7d
@@ -66,7 +66,7 @@ require (
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/google/jsonschema-go v0.4.3 // indirect
 	github.com/google/uuid v1.6.0 // indirect
-	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225091911-a771dc84dc7d
+	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225103630-cd724f82f801
 	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225091911-a771dc84dc7d
 	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261225091911-a771dc84dc7d // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect

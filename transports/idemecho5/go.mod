@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho5
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
+	github.com/idem-go/idem v0.0.0-20261225103630-cd724f82f801
 	github.com/labstack/echo/v5 v5.0.0
 )
 

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v2 v2.52.0
-	github.com/idem-go/idem v0.0.0-20261225091910-4ea00df0c22a
+	github.com/idem-go/idem v0.0.0-20261225103630-cd724f82f801
 )
 
 require (
