@@ -4,7 +4,7 @@ go 1.26.7
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225103630-cd724f82f801
-	github.com/idem-go/idem/idemotel v0.0.0-20261225091911-a771dc84dc7d
+	github.com/idem-go/idem/idemotel v0.0.0-20261225103712-ff257bbdb41e
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0
 	github.com/prometheus/prometheus v0.316.0
