@@ -48,6 +48,24 @@ func WithFormerFingerprint(former func() ExecuteOption) ExecuteOption {
 	return formerFingerprintOption(former)
 }
 
+// fingerprintOfInput is [WithFingerprint], but also accepts the name of a message's method; see [WithInputFingerprint].
+func fingerprintOfInput(in any, fields []string) fingerprintOption {
+	return func(secret []byte) (identity.Fingerprints, error) {
+		found, err := identity.Fingerprint(secret, in, fields...)
+		if err == nil || len(fields) != 1 {
+			return found, err
+		}
+
+		if m, ok := in.(interface{ Data() []byte }); ok && fields[0] == "Data" {
+			return identity.Fingerprints{Current: identity.FingerprintBytes(secret, m.Data())}, nil
+		}
+		if m, ok := in.(interface{ Payload() []byte }); ok && fields[0] == "Payload" {
+			return identity.Fingerprints{Current: identity.FingerprintBytes(secret, m.Payload())}, nil
+		}
+		return found, err
+	}
+}
+
 type (
 	fingerprintOption       func(secret []byte) (identity.Fingerprints, error)
 	formerFingerprintOption func() ExecuteOption

@@ -48,6 +48,8 @@ func (inputFingerprintOption) wrapOption() {}
 // because other fields change when the message is delivered again. If you add a field to the type
 // of the input, give it the tag `json:",omitzero"`: otherwise requests that are repeated after the
 // deployment are refused. Default: no fingerprint.
+//
+// For a message that has no such field, "Data" or "Payload" names the method that returns its bytes.
 func WithInputFingerprint(fields ...string) WrapOption { return inputFingerprintOption{fields: fields} }
 
 // Wrap returns a function that is safe to retry. It calls fn as [Execute] does, using the operation
@@ -173,7 +175,7 @@ func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr e
 	}
 	opts := appendFirstFormatKey(w.opts, in)
 	if w.fingerprint != nil {
-		opts = append(slices.Clip(opts), WithFingerprint(in, w.fingerprint.fields...))
+		opts = append(slices.Clip(opts), fingerprintOfInput(in, w.fingerprint.fields))
 	}
 	if len(more) > 0 {
 		opts = append(slices.Clip(opts), more...)

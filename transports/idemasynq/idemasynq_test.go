@@ -52,6 +52,22 @@ func TestAsynqRetriesFailuresAndArchivesDeadLetters(t *testing.T) {
 	}
 }
 
+func TestTaskWithAUsedKeyAndAnotherPayloadIsArchived(t *testing.T) {
+	t.Parallel()
+	once, err := idemasynq.Middleware(operation(t, idem.AtLeastOnce), idemasynq.Header("key"), idem.WithInputFingerprint("Payload"))
+	testenv.Must(t, err)
+	h := once(asynq.HandlerFunc(func(context.Context, *asynq.Task) error { return nil }))
+	process := func(payload string) error {
+		return h.ProcessTask(t.Context(), asynq.NewTaskWithHeaders("charge", []byte(payload), map[string]string{"key": "k"}))
+	}
+
+	testenv.Must(t, process("500"))
+	testenv.Must(t, process("500"))
+	if err := process("900"); !errors.Is(err, idem.ErrMismatch) || !errors.Is(err, asynq.SkipRetry) {
+		t.Errorf("got %v, want ErrMismatch without a retry", err)
+	}
+}
+
 func TestTaskInProgressIsDelayedUntilTheLeaseExpires(t *testing.T) {
 	t.Parallel()
 	once, err := idemasynq.Middleware(operation(t, idem.AtLeastOnce), idemasynq.Header("key"))

@@ -98,6 +98,33 @@ func TestKeysOfMessages(t *testing.T) {
 	}
 }
 
+func TestMessageWithAUsedKeyAndOtherDataIsADeadLetter(t *testing.T) {
+	t.Parallel()
+	js, cons, shut, err := open(t.Context(), t.TempDir())
+	testenv.Must(t, err)
+	defer shut()
+	store, err := idemmemory.New()
+	testenv.Must(t, err)
+	orders, err := idem.NewOperation("orders", store, idem.AtLeastOnce)
+	testenv.Must(t, err)
+	handle, err := idemqueue.Handler(orders, "charge", idemnats.Header("key"),
+		func(context.Context, jetstream.Msg) error { return nil }, idem.WithInputFingerprint("Data"))
+	testenv.Must(t, err)
+
+	for _, row := range []struct {
+		data string
+		want idemqueue.Action
+	}{{"500", idemqueue.Ack}, {"500", idemqueue.Ack}, {"900", idemqueue.DeadLetter}, {"", idemqueue.DeadLetter}} {
+		_, err = js.PublishMsg(t.Context(), &nats.Msg{Subject: "orders", Header: nats.Header{"key": {"k"}}, Data: []byte(row.data)})
+		testenv.Must(t, err)
+		m, err := cons.Next()
+		testenv.Must(t, err)
+		if got := handle(t.Context(), m); got.Action != row.want {
+			t.Errorf("%q: got %v, want %v", row.data, got, row.want)
+		}
+	}
+}
+
 func Example() {
 	ctx := context.Background()
 	dir, _ := os.MkdirTemp("", "idemnats")
