@@ -107,7 +107,7 @@ func BenchmarkBatches(b *testing.B) {
 			db := openServer(b, s.driver, delayed(b, testenv.Backend(b, s.backend), time.Millisecond))
 			alone, err := idemsql.New(b.Context(), db.DB, idemsql.WithTable(db.table), idemsql.WithoutBatches())
 			testenv.Must(b, err)
-			for _, callers := range []int{16, 24, 40, 64} {
+			for _, callers := range []int{24, 40, 64} {
 				b.Run(strconv.Itoa(callers), func(b *testing.B) {
 					compareTurns(b, callers, withNewKey(db.lease), withNewKey(stores.Operation(b, "payments", alone, idem.AtLeastOnce)))
 				})

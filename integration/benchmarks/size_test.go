@@ -13,12 +13,14 @@ import (
 )
 
 // BenchmarkRecordSize reports by how much a first call grows the table and its indexes on
-// PostgreSQL, for several fill factors. The keys are random, as those of clients are.
+// PostgreSQL, for several fill factors, and the memory of Redis.
+// The keys are random, as those of clients are.
 func BenchmarkRecordSize(b *testing.B) {
 	for _, fill := range []int{70, 100} {
 		b.Run(fmt.Sprint(fill, "/quick"), func(b *testing.B) { recordSize(b, fill, 1, 0) })
 		b.Run(fmt.Sprint(fill, "/slow"), func(b *testing.B) { recordSize(b, fill, 200, 50*time.Millisecond) })
 	}
+	b.Run("redis", redisRecordSize)
 }
 
 func recordSize(b *testing.B, fill, callers int, work time.Duration) {
@@ -48,4 +50,18 @@ func recordSize(b *testing.B, fill, callers int, work time.Duration) {
 	var bytes float64
 	testenv.Must(b, db.GetContext(b.Context(), &bytes, "SELECT pg_total_relation_size($1::text)", db.table))
 	b.ReportMetric(bytes/float64(b.N*records), "bytes/record")
+}
+
+func redisRecordSize(b *testing.B) {
+	b.Helper()
+	r := openRedis(b, idem.AtLeastOnce, 0)
+	for b.Loop() {
+		testenv.Must(b, withNewKey(r.op)(b.Context()))
+	}
+
+	names, err := r.client.Do(b.Context(), r.client.B().Keys().Pattern(r.run+"*").Build()).AsStrSlice()
+	testenv.Must(b, err)
+	bytes, err := r.client.Do(b.Context(), r.client.B().MemoryUsage().Key(names[0]).Build()).AsInt64()
+	testenv.Must(b, err)
+	b.ReportMetric(float64(bytes), "bytes/record")
 }
