@@ -35,6 +35,7 @@ type bank struct {
 	db        *mongo.Database
 	clients   [racers]client
 	transfers []transfer
+	finished  atomic.Int64
 
 	mu      sync.Mutex
 	retries map[string]int // by reason

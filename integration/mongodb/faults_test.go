@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -114,12 +115,12 @@ func moveChunk(collection *mongo.Collection, from int64) fault {
 
 		busy()
 
-		err = client.Database("admin").RunCommand(ctx, bson.D{
+		err = untilUnlocked(ctx, client, bson.D{
 			{Key: "moveRange", Value: namespace},
 			{Key: "min", Value: bson.M{"_id": from}},
 			{Key: "max", Value: bson.M{"_id": from + quarter}},
 			{Key: "toShard", Value: other},
-		}).Err()
+		})
 		if err != nil {
 			return err
 		}
@@ -131,6 +132,24 @@ func moveChunk(collection *mongo.Collection, from int64) fault {
 
 		return err
 	}}
+}
+
+// untilUnlocked repeats a command that gives way to running transactions, as the balancer does.
+func untilUnlocked(ctx context.Context, client *mongo.Client, command bson.D) error {
+	const (
+		lockTimeout          = 24
+		conflictingOperation = 117 // the previous try is still being undone
+		exceededTimeLimit    = 262
+	)
+
+	for {
+		var refusal mongo.CommandError
+
+		err := client.Database("admin").RunCommand(ctx, command).Err()
+		if !errors.As(err, &refusal) || !slices.Contains([]int32{lockTimeout, conflictingOperation, exceededTimeLimit}, refusal.Code) {
+			return err
+		}
+	}
 }
 
 func shardOf(ctx context.Context, client *mongo.Client, namespace string, hash int64) (string, error) {

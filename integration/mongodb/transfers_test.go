@@ -39,7 +39,7 @@ func TestEveryTransferHappensOnceThroughFaultsOfShards(t *testing.T) {
 		testenv.SkipUnlessAll(t, "it starts nine servers")
 	}
 
-	cluster := startCluster(t, 2, 3, shortTransactions)
+	cluster := startCluster(t, 2, 3, shortTransactions, "--setParameter=migrationLockAcquisitionMaxWaitMS=10000")
 
 	_, err := cluster.Routers[0].Run(t.Context(), bson.D{{Key: "balancerStop", Value: 1}}) // only one chunk can move at a time
 	testenv.Must(t, err)
@@ -91,6 +91,7 @@ func (b *bank) runDuring(f fault, transfers []transfer) {
 	defer cancel()
 
 	began := time.Now()
+	before := b.finished.Load()
 
 	err := f.cause(ctx, func() {
 		busy := make(chan struct{})
@@ -101,7 +102,7 @@ func (b *bank) runDuring(f fault, transfers []transfer) {
 		b.t.Errorf("%s: %v", f.name, err)
 	}
 
-	b.t.Logf("%s: over after %v", f.name, time.Since(began).Round(time.Millisecond))
+	b.t.Logf("%s: over after %v and %d of %d transfers", f.name, time.Since(began).Round(time.Millisecond), b.finished.Load()-before, len(transfers))
 }
 
 // run lets all clients race for each of the transfers. It calls busy when the first ones have ended and others are running.
@@ -115,6 +116,7 @@ func (b *bank) run(transfers []transfer, busy func()) {
 
 		running.Go(func() {
 			b.race(&transfers[i])
+			b.finished.Add(1)
 			<-places
 		})
 
