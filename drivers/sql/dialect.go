@@ -91,7 +91,7 @@ VALUES (:scope, :id, :format, 2, 1, 1, :token, {started}, {started}, 1, FALSE, {
 // portable holds the statements that are the same in all dialects.
 var portable = [statementCount]string{
 	stDiscard:       `DELETE FROM {table} WHERE scope = :scope AND id = :id AND (token = :token OR fence = :fence)`,
-	stLinks:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before`,
+	stLinks:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + allRows,
 	stLinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + isToReview + ` ORDER BY purge_at LIMIT :limit`,
 }
 

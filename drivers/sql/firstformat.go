@@ -17,7 +17,7 @@ var firstFormatSQL = map[string]struct{ ownerType, columns string }{
 	"sqlite":   {"BLOB", `SELECT name FROM pragma_table_info('{table}') ORDER BY cid`},
 	"postgres": {"bytea", `SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass('{table}') AND attnum > 0 ORDER BY attnum`},
 	mysqlSchema: {"VARBINARY(128)", `SELECT column_name FROM information_schema.columns
-		WHERE table_schema = DATABASE() AND table_name = '{table}' ORDER BY ordinal_position`},
+		WHERE table_schema = DATABASE() AND table_name = '{table}' ORDER BY ordinal_position` + allRows},
 }
 
 // MayHaveFirstFormat reports whether the table may have records of the first format; see idem.WithFirstFormat. It sends

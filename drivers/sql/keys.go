@@ -8,6 +8,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
+// allRows ends a query whose missing rows would mean something. It overrides MySQL's sql_select_limit.
+const allRows = ` LIMIT 2147483647`
+
 // forKeys compiles a template that has no parameters, and adds a condition that selects the keys.
 func (s *Store) forKeys(template string, keys []driver.Key) (text string, values []any) {
 	bind := func(value string) string {
@@ -49,7 +52,7 @@ func (s session) readKeys(ctx context.Context, keys []driver.Key) (map[driver.Ke
 
 	text, values := s.forKeys(`SELECT scope, id, {numbers} FROM {table}`, keys)
 	records := make(map[driver.Key]*record)
-	err = e.query(ctx, text, values, func(scan func(...any) error) error {
+	err = e.query(ctx, text+allRows, values, func(scan func(...any) error) error {
 		var k driver.Key
 		r := new(record)
 		if err := scan(&k.Scope, &k.ID, numbers{r}); err != nil {

@@ -101,7 +101,7 @@ func (v *verification) pooler(ctx context.Context) error {
 	}
 	if shared && v.config.unprepared && failure.DeclaredIn(v.db.Driver(), "github.com/lib/pq") {
 		v.warnf("There is a connection pooler in transaction mode. " +
-			"Add binary_parameters=yes to the DSN of lib/pq. Without it, some statements fail.")
+			"Add binary_parameters=yes to the DSN of lib/pq, unless it is there; idem cannot see it. Without it, some statements fail.")
 	}
 	return nil
 }

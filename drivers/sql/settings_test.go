@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/jmoiron/sqlx"
 
@@ -59,6 +60,37 @@ func TestPurgeWorksWithSafeUpdates(t *testing.T) {
 		}
 		if _, err := b.Purge(t.Context(), driver.PurgeParams{Limit: 100}); err != nil {
 			t.Errorf("%s: got %v, want no error", name, err)
+		}
+	}
+}
+
+func TestSelectLimitOfTheSessionHidesNoStep(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"mysql", "mariadb"} {
+		s := servers[name]
+		s.params = "&sql_select_limit=1"
+		b := s.open(t)
+
+		var keys []driver.StepsParams
+		for _, id := range []string{"a", "b", "c"} {
+			key := claimOf(id)
+			generation := b.mustClaim(key, driver.DecisionClaimed).Generation
+			keys = append(keys, driver.StepsParams{Key: key.Key, Generation: generation})
+			for _, step := range []string{"charge", "ship"} {
+				p := claimOf(id + step)
+				b.mustClaim(p, driver.DecisionClaimed)
+				_, err := b.Complete(t.Context(), driver.CompleteParams{
+					Key: p.Key, Token: p.Token, To: driver.StateCompleted, Outcome: []byte("done"), Retention: time.Hour, Format: 1,
+					Step: &driver.StepOf{Key: key.Key, Generation: generation, Name: step},
+				})
+				testenv.Must(t, err)
+			}
+		}
+
+		for _, key := range keys {
+			if got, err := b.Steps(t.Context(), key); err != nil || len(got.Steps) != 2 {
+				t.Errorf("%s: got %v, %v, want two steps", name, got.Steps, err)
+			}
 		}
 	}
 }
