@@ -19,6 +19,7 @@ const (
 	codeWriteConflict        = 112
 	codeConflictingOperation = 117
 	codeNoSuchTransaction    = 251
+	codeNotInTransaction     = 263
 	codeAPIStrict            = 323
 	codeAtlas                = 8000
 )

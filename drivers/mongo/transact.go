@@ -178,6 +178,9 @@ func (tx *transaction) commit(ctx context.Context) error {
 		switch {
 		case err == nil:
 			return nil
+		case hasCode(err, codeNotInTransaction):
+			return fmt.Errorf("%w: a transaction across shards cannot create collections or indexes: call CreateCollection first: %w",
+				driver.ErrInvalid, err)
 		case hasLabel(err, "UnknownTransactionCommitResult"):
 			if pauseAfter(ctx, try) {
 				continue

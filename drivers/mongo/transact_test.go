@@ -173,6 +173,23 @@ func TestIgnoredErrorDoesNotRunTheFunctionAgain(t *testing.T) {
 	})
 }
 
+func TestMissingCollectionOnShardsIsAMistakeOfTheProgram(t *testing.T) {
+	t.Parallel()
+	testenv.SkipUnlessAll(t, "it needs shards")
+	a := newApp(t, at(t, testenv.MongoSharded))
+
+	for i := range 64 { // until the record is not on the shard of the new collection
+		a.effects = a.db.Collection(fmt.Sprint("new", i))
+		if err := call(t.Context(), fmt.Sprint("key", i), a.write("effect"), a.exactly); err != nil {
+			wantError(t, err, idem.ErrConfig)
+			wantText(t, err, "CreateCollection")
+			a.wantEffects()
+			return
+		}
+	}
+	t.Error("all calls have succeeded, want one that the server refuses")
+}
+
 func TestConflictThatUsesUpTheRunsCanBeRetried(t *testing.T) {
 	t.Parallel()
 	a := newApp(t, at(t, testenv.Mongo))
