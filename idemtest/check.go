@@ -75,10 +75,12 @@ func (w *world) checkAnswer(a answer) {
 	}
 }
 
+const writeInTransaction = "Write in the transaction of the call: pass on the context that the function got, and use idemsql.Tx or idempgx.Tx."
+
 func (w *world) remedyForRepeated(e *Effect) string {
 	switch {
 	case e.transactional && w.transacted:
-		return "Write in the transaction of the call: pass on the context that the function got, and use idemsql.Tx."
+		return writeInTransaction
 	case e.keyed:
 		return "Send the same key in each run: use Attempt.DownstreamKey, and take the key of the call from the request."
 	case w.transacted:
@@ -123,9 +125,16 @@ func (w *world) checkEnd(last answer, withoutClient int) {
 
 	for _, check := range w.checks {
 		if err := check(end); err != nil {
-			w.complain(problem{what: err.Error()})
+			w.complain(problem{err.Error(), w.remedyForCheck()})
 		}
 	}
+}
+
+func (w *world) remedyForCheck() string {
+	if w.transacted {
+		return "Has a write survived its rollback? " + writeInTransaction
+	}
+	return ""
 }
 
 func (w *world) declared() []*Effect {

@@ -142,6 +142,9 @@ func TestRowOutsideTheTransactionIsFound(t *testing.T) {
 		if !slices.Equal(slices.Sorted(maps.Keys(got)), want) {
 			t.Errorf("faulty: %v: got %v, want %q", faulty, got, want)
 		}
+		if report := got["crash before commit"]; faulty && !strings.Contains(report, "Write in the transaction") {
+			t.Errorf("got the report %q, want one with a remedy", report)
+		}
 	}
 }
 
