@@ -2,14 +2,15 @@ package idemmongo
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 )
 
-// abortWait limits each of the two ways to abort a transaction.
-const abortWait = 3 * time.Second
+// abortWait limits each request for the end of a transaction.
+const abortWait = 5 * time.Second
 
 // end aborts a transaction of the store unless it was committed, and ends its session. cause is the error that the call
 // returns. If no server can be reached, the transaction lasts until its time limit.
@@ -17,35 +18,64 @@ func (q request) end(ctx context.Context, tx *transaction, cause error) {
 	if cause != nil || tx.session.TransactionRunning() {
 		_ = q.abort(ctx, tx, cause)
 	}
+	tx.session.EndSession(silent(ctx))
+}
 
-	silent, cancel := context.WithCancel(ctx)
-	cancel() // otherwise the client sends another abort
-	tx.session.EndSession(silent)
+// silent returns a context with which the client changes the state of a session without sending anything.
+func silent(ctx context.Context) context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	cancel()
+	return ctx
 }
 
 // abort ends the transaction in the servers, even if ctx has ended. It does not use Session.AbortTransaction, which
 // hides its errors. After that method, the client would also commit each further write of the application separately,
 // and Session.WithTransaction would report success.
 func (q request) abort(ctx context.Context, tx *transaction, cause error) error {
-	ctx = withoutSession(context.WithoutCancel(ctx))
+	unanswered := ctx.Err() != nil || errors.Is(cause, context.Canceled) || mongo.IsTimeout(cause) || mongo.IsNetworkError(cause)
+	outside := withoutSession(context.WithoutCancel(ctx))
+	inside := mongo.NewSessionContext(outside, tx.session)
+
 	if tx.session.TransactionRunning() {
-		inside, cancel := context.WithTimeout(mongo.NewSessionContext(ctx, tx.session), abortWait)
+		ctx, cancel := context.WithTimeout(inside, abortWait)
 		defer cancel()
 
-		err := q.admin(inside, bson.D{field("abortTransaction", 1), field("writeConcern", doc("w", 1))}).Err()
-		abortedByConflict := hasCode(err, codeNoSuchTransaction) && hasCode(cause, codeWriteConflict)
-		if err == nil || abortedByConflict || wasAborted(err) {
+		err := q.admin(ctx, bson.D{field("abortTransaction", 1), field("writeConcern", doc("w", 1))}).Err()
+		byConflict := hasCode(err, codeNoSuchTransaction) && hasCode(cause, codeWriteConflict)
+		if (err == nil || byConflict || wasAborted(err)) && !unanswered {
 			return nil
 		}
 	}
 
+	if tx.own {
+		_ = insist(inside, q.supersede)
+	}
+
 	// Only the router of a transaction knows its shards, and the client leaves that router after an error. Every router
 	// sends killSessions to all shards. It spares a transaction whose commit has begun.
+	return insist(outside, func(ctx context.Context) error {
+		return q.admin(ctx, doc("killSessions", bson.A{tx.session.ID()})).Err()
+	})
+}
+
+// supersede begins the next transaction of the session in ctx, on all shards that have records. They then refuse the
+// previous one. Otherwise a command that arrives after the abort would begin it anew, and lock its documents.
+func (q request) supersede(ctx context.Context) error {
+	session := mongo.SessionFromContext(ctx)
+	_ = session.AbortTransaction(silent(ctx))
+	if err := session.StartTransaction(transactionOptions); err != nil {
+		return err
+	}
+	_, err := q.records.CountDocuments(ctx, doc(fieldStepOf, recordID{}))
+	return err
+}
+
+// insist repeats a request that was interrupted, within abortWait.
+func insist(ctx context.Context, send func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, abortWait)
 	defer cancel()
 	for try := 1; ; try++ {
-		err := q.admin(ctx, doc("killSessions", bson.A{tx.session.ID()})).Err()
-		if !isInterruption(err) || !pauseAfter(ctx, try) {
+		if err := send(ctx); !isInterruption(err) || !pauseAfter(ctx, try) {
 			return err
 		}
 	}

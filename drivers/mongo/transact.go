@@ -16,10 +16,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-const (
-	commitWait = 30 * time.Second // longer than an election
-	claimGrace = time.Second      // see [request.begin]
-)
+const commitWait = 30 * time.Second // longer than an election
 
 var transactionOptions = options.Transaction().
 	SetReadPreference(readpref.Primary()).
@@ -97,20 +94,13 @@ func (q request) answerOrBegin(ctx context.Context, p *driver.ClaimParams) (*tra
 	return nil, claim, err
 }
 
-// begin starts the transaction with the claim. If ctx ends, it waits a little longer for the reply. An abort that
-// overtakes the claim has no effect, and the key would be held until the server's time limit.
+// begin starts the transaction with the claim.
 func (q request) begin(ctx context.Context, tx *transaction, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	if err := tx.session.StartTransaction(transactionOptions); err != nil {
 		return driver.ClaimResult{}, err
 	}
-
-	patient, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(claimGrace, cancel) })
-	defer stop()
-
-	claim, _, err := q.claim(mongo.NewSessionContext(patient, tx.session), p)
-	return claim, cmp.Or(err, ctx.Err())
+	claim, _, err := q.claim(mongo.NewSessionContext(ctx, tx.session), p)
+	return claim, err
 }
 
 // run calls fn, stores the outcome and commits. The transaction has ended when run returns or panics.
