@@ -55,7 +55,7 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 		}
 		f, err := c.check(ctx)
 		if isForbidden(err) {
-			f = warning("This client may not read " + c.subject + ". Verify once as a user with the roles read and clusterMonitor.")
+			f = warning("This client may not read " + c.subject + ". Verify once as a user with the roles read and clusterMonitor, without apiStrict.")
 		} else if err != nil {
 			return res, failed(ctx, "verify "+c.subject, err)
 		}

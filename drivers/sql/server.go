@@ -45,8 +45,8 @@ func dialectOf(version string) (*dialect, error) {
 	const keep = "Keep the records in PostgreSQL, MySQL or MariaDB."
 	switch {
 	case strings.Contains(version, "CockroachDB"), strings.Contains(version, "-YB-"):
-		return nil, unfit("The server is %s. It uses the protocol of PostgreSQL, but idem needs advisory locks, "+
-			"which older versions lack or ignore, and is not tested there. "+keep, version)
+		return nil, unfit("The server is %s. It uses the protocol of PostgreSQL, but idem is not tested there, "+
+			"and needs advisory locks that work as in PostgreSQL. "+keep, version)
 	case strings.Contains(version, "TiDB"):
 		return nil, unfit("The server is TiDB (%s). It uses the protocol of MySQL, but LAST_INSERT_ID(expr) and SYSDATE work differently, "+
 			"so that several claims of a key would be granted. "+keep, version)
