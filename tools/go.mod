@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	connectrpc.com/connect v1.21.1
 	github.com/golangci/misspell v0.8.0
-	github.com/idem-go/idem v0.0.0-20261225103630-cd724f82f801
+	github.com/idem-go/idem v0.0.0-20261225105757-c8b01ebce48b
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225103712-ff257bbdb41e
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225103712-ff257bbdb41e
 	github.com/idem-go/idem/idemotel v0.0.0-20261225103712-ff257bbdb41e
