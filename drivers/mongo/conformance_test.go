@@ -70,7 +70,8 @@ func harness(t *testing.T, server testenv.Name) conformance.Harness {
 	}
 
 	return conformance.Harness{
-		Name: "MongoDB",
+		Name:   "MongoDB",
+		Report: "../../conformance/REPORT.md",
 		Open: func(tb testing.TB) driver.Driver {
 			tb.Helper()
 			collection := testenv.UniqueName()

@@ -123,7 +123,7 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 	}
 
 	if settings.MaxPoolSize == nil {
-		size := uint64(o.MaxConnections)
+		size := uint64(o.MaxConnections) //nolint:gosec // stores.Open refuses a negative number
 		if settings.MinPoolSize != nil {
 			size = max(size, *settings.MinPoolSize)
 		}

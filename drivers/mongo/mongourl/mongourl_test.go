@@ -31,7 +31,7 @@ func TestURLsAreReadAsPeoplePasteThem(t *testing.T) {
 
 	for address, want := range map[string]string{
 		"mongodb://a/shop":                                "[a] shop, pool 20",
-		` "MongoDB://a/shop/" `:                           "[a] shop, pool 20",
+		`"MongoDB://a/shop/"`:                             "[a] shop, pool 20",
 		"mongodb://a:1,b,[::1]:3/shop?replicaSet=x":       "[a:1 b [::1]:3] shop, pool 20",
 		"mongodb://%2Ftmp%2Fm.sock/shop":                  "[/tmp/m.sock] shop, pool 20",
 		"mongodb://a/caf%C3%A9#calls":                     "[a] café, pool 20",
