@@ -10,7 +10,7 @@ import (
 
 var (
 	userAndPassword = regexp.MustCompile(`^[^:]*:/*([^:/]*):(.*?)@`)
-	secretParameter = regexp.MustCompile(`(?i)[?&;][\w.-]*(?:password|passwd|pwd|secret|token)[\w.-]*=([^&]*)`)
+	secretParameter = regexp.MustCompile(`(?i)[?&;][\w.-]*(?:password|passwd|pwd|secret|token|authMechanismProperties)[\w.-]*=([^&]*)`)
 )
 
 // secrets returns the passwords in the URL, both encoded and decoded. The longest is the first.
@@ -21,8 +21,11 @@ func (u URL) secrets() []string {
 		found = append(strings.Split(match[2], "#"), unescape(match[2]))
 	}
 	for _, match := range secretParameter.FindAllStringSubmatch(u.Address, -1) {
-		plain, _ := url.QueryUnescape(match[1])
-		found = append(found, match[1], unescape(match[1]), plain)
+		short, _, _ := strings.Cut(match[1], ";") // for MongoDB, a semicolon ends a parameter too
+		for _, value := range []string{match[1], short} {
+			plain, _ := url.QueryUnescape(value)
+			found = append(found, value, unescape(value), plain)
+		}
 	}
 
 	slices.SortFunc(found, func(a, b string) int { return len(b) - len(a) })

@@ -92,7 +92,7 @@ func TestErrorsSayWhatIsWrongWithoutThePassword(t *testing.T) {
 		"mongodb+srv://app:hunter2@db.typo.test/shop":   "SRV record",
 		"mongodb+srv://app:hunter2@db.shop.test:1/shop": "port",
 
-		"mongodb://" + testenv.Nobody + "/shop?authMechanismProperties=AWS_SESSION_TOKEN=hunter2":       "cannot be used",
+		"mongodb://" + testenv.Nobody + "/shop?authMechanismProperties=AWS_SESSION_TOKEN:hunter2%":      "cannot be used",
 		"mongodb://" + testenv.Nobody + "/shop?tlsCertificateKeyFilePassword=hunter2%;tlsCAFile=ca.pem": "cannot be used",
 	} {
 		_, err := stores.Open(t.Context(), address, stores.Options{})
