@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/idem-go/idem"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -43,4 +46,41 @@ func TestAHookOfThePoolSeesTheContextOfEachCall(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+// strictTracer panics if the context has no ID of a request.
+type strictTracer struct{ panics *atomic.Int32 }
+
+func (s strictTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	if ctx.Value(s) == nil {
+		s.panics.Add(1)
+		panic("no request")
+	}
+	return ctx
+}
+
+func (strictTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+func TestTracerThatPanicsInABatchFailsNoCall(t *testing.T) {
+	t.Parallel()
+	tracer := strictTracer{new(atomic.Int32)}
+	ctx := context.WithValue(t.Context(), tracer, "request-7")
+	config := newShop(t).pool.Config()
+	config.ConnConfig.Tracer = tracer
+	config.MaxConns = 1
+	pool, err := pgxpool.NewWithConfig(ctx, config)
+	testenv.Must(t, err)
+	defer pool.Close()
+	store, err := idempgx.New(new(batch.Probe).Into(ctx), pool, idemsql.WithSweep(0))
+	testenv.Must(t, err)
+	defer func() { _ = store.Close() }()
+	op, err := idem.NewOperation("payments", store, idem.AtMostOnce)
+	testenv.Must(t, err)
+
+	for i := range 5 {
+		testenv.Must(t, idem.Do(ctx, strconv.Itoa(i), func(context.Context) error { return nil }, idem.On(op)))
+	}
+	if got := tracer.panics.Load(); got != 2 {
+		t.Errorf("got %d panics, want one for claims and one for outcomes", got)
+	}
 }

@@ -3,8 +3,10 @@ package idemsql
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/idem-go/idem/driver"
@@ -97,9 +99,9 @@ func (s *Store) onConn(run sharedStatement) batch.Send[*request] {
 		if err != nil {
 			return
 		}
-		defer func() { s.releaseBatchConn(c, err != nil || ctx.Err() != nil) }()
-
 		requests := take()
+		defer endBatch(c.conn, &requests, func() { s.releaseBatchConn(c, err != nil || ctx.Err() != nil) })
+
 		if len(requests) == 0 {
 			return
 		}
@@ -112,6 +114,26 @@ func (s *Store) onConn(run sharedStatement) batch.Send[*request] {
 		}
 		s.keepAnswers(requests)
 	}
+}
+
+// endBatch is deferred, and calls release. After a panic, for example of a tracer, it closes the driver's connection
+// instead: database/sql may still hold a lock of conn, for which release would wait for ever.
+func endBatch(conn *sql.Conn, requests *[]*request, release func()) {
+	cause := recover()
+	if cause == nil {
+		release()
+		return
+	}
+
+	discardAnswers(*requests, true)
+	_ = conn.Raw(func(inner any) error {
+		if closer, ok := inner.(io.Closer); ok {
+			_ = closer.Close()
+		}
+		return nil
+	})
+	go discard(conn)
+	panic(cause)
 }
 
 // queryAnswers runs a statement whose rows have the place of a member, counted from 1, then the time of its write or
@@ -179,7 +201,8 @@ func (s *Store) commitTogether(ctx context.Context, take func() []*request) {
 	if err != nil {
 		return
 	}
-	defer conn.Close()
+	var requests []*request
+	defer endBatch(conn.Conn, &requests, func() { _ = conn.Close() })
 
 	ctx = context.WithoutCancel(ctx) // an interruption would end the transaction
 	tx, err := conn.BeginTxx(ctx, nil)
@@ -188,7 +211,7 @@ func (s *Store) commitTogether(ctx context.Context, take func() []*request) {
 	}
 
 	in := session{Store: s, tx: standardTx{tx}}
-	requests := take()
+	requests = take()
 	for _, r := range requests {
 		id := r.id
 		if id == stClaim {

@@ -32,6 +32,8 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer endBatch(conn, new([]*request), func() {})
+
 	c := &batchConn{conn: conn, since: time.Now()}
 	if !s.config.unprepared && !s.config.pgx {
 		c.prepared = map[string]*sql.Stmt{}

@@ -6,7 +6,9 @@ package batch
 
 import (
 	"context"
+	"log/slog"
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +41,7 @@ type Batcher[T any] struct {
 	send    Send[T]
 	limits  Limits
 	callers atomic.Int64
+	stopped atomic.Bool // a batch has panicked
 
 	mu      sync.Mutex
 	free    int       // lanes; below 0 if full batches have not waited for one
@@ -71,9 +74,9 @@ func New[T any](limits Limits, send Send[T]) *Batcher[T] {
 // If ctx ends while the request is being sent, Do returns ctx.Err() and does not call finish. The request may still
 // take effect, and the caller must not touch it.
 func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || b.stopped.Load() {
 		finish()
-		return nil // nothing was sent, and finish reports the error
+		return nil // nothing was sent, and finish reports any error
 	}
 
 	b.callers.Add(1)
@@ -163,10 +166,23 @@ func (b *Batcher[T]) run(ctx context.Context, g *group[T]) {
 
 	passLane := sync.OnceFunc(func() { b.passLane(g) })
 	stalled := time.AfterFunc(Stall, passLane)
-	b.send(ctx, func() []T { return b.take(g) })
+	b.sendOrStop(ctx, g)
 	stalled.Stop()
 	passLane()
 	close(g.done)
+}
+
+// sendOrStop sends g. After a panic, which no caller could recover, all requests are sent alone.
+func (b *Batcher[T]) sendOrStop(ctx context.Context, g *group[T]) {
+	defer func() {
+		if cause := recover(); cause != nil && !b.stopped.Swap(true) {
+			slog.ErrorContext(ctx, "idem: a shared request has panicked, so calls now send their own: "+
+				"let the hooks of the client accept a context without values", "panic", cause, "stack", string(debug.Stack()))
+		}
+	}()
+	if !b.stopped.Load() {
+		b.send(ctx, func() []T { return b.take(g) })
+	}
 }
 
 func (b *Batcher[T]) take(g *group[T]) []T {
