@@ -45,7 +45,7 @@ func BatchHandler[M any](
 			var failed []int
 			for i, at := range open {
 				decisions[at] = decide(ctx, op, results[i].Info, errs[i])
-				if err := reasonToKeep(ctx, messages[at], decisions[at]); err != nil {
+				if err := reasonToKeep(ctx, messages[at], results[i].Info, decisions[at]); err != nil {
 					failed, outage = append(failed, at), err
 				}
 			}

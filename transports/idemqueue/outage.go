@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
@@ -65,8 +66,8 @@ func Keep(ctx context.Context) context.Context {
 
 // reasonToKeep returns d.Err if the consumer keeps the message and tries again, and nil otherwise.
 // The store or the key that it waits for may be that of a call inside the handler.
-func reasonToKeep[M any](ctx context.Context, message M, d Decision) error {
-	if d.Action != Retry {
+func reasonToKeep[M any](ctx context.Context, message M, info idem.Info, d Decision) error {
+	if d.Action != Retry || spoiledByHandler(info, d.Err) {
 		return nil
 	}
 	keeping := delivery.KeepingOf(ctx, message)
@@ -74,4 +75,11 @@ func reasonToKeep[M any](ctx context.Context, message M, d Decision) error {
 		return d.Err
 	}
 	return nil
+}
+
+// spoiledByHandler reports whether a transaction has failed after its handler ran, and not because of a conflict or a
+// lost connection. That happens each time if the handler ignores an error, so the broker has to count the delivery.
+func spoiledByHandler(info idem.Info, err error) bool {
+	afterRun := info.Guarantee == idem.ExactlyOnce && info.Attempt > 0 && !info.Ran
+	return afterRun && errors.Is(err, idem.ErrStore) && !isAny(err, driver.ErrConflict, driver.ErrBusy, driver.ErrUnknown)
 }

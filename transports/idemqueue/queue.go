@@ -136,7 +136,7 @@ func process[M, Out any](
 			if d.Action == Ack && errors.Is(err, idem.ErrResultOmitted) {
 				d.Action = omitted
 			}
-			return reasonToKeep(ctx, m, d)
+			return reasonToKeep(ctx, m, res.Info, d)
 		})
 		return out, d
 	}, nil
