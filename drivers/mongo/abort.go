@@ -15,7 +15,8 @@ const abortWait = 5 * time.Second
 // end aborts a transaction of the store unless it was committed, and ends its session. cause is the error that the call
 // returns. If no server can be reached, the transaction lasts until its time limit.
 func (q request) end(ctx context.Context, tx *transaction, cause error) {
-	if cause != nil || tx.session.TransactionRunning() {
+	// If the function has ended the session, somebody else may be using it by now.
+	if cause != nil && tx.committing || tx.session.TransactionRunning() {
 		_ = q.abort(ctx, tx, cause)
 	}
 	tx.session.EndSession(silent(ctx))
@@ -42,7 +43,7 @@ func (q request) abort(ctx context.Context, tx *transaction, cause error) error 
 
 		err := q.admin(ctx, bson.D{field("abortTransaction", 1), field("writeConcern", doc("w", 1))}).Err()
 		byConflict := hasCode(err, codeNoSuchTransaction) && hasCode(cause, codeWriteConflict)
-		if (err == nil || byConflict || wasAborted(err)) && !unanswered {
+		if (err == nil || byConflict || wasAborted(err)) && (!unanswered || !tx.own) {
 			return nil
 		}
 	}

@@ -4,13 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/idem-go/idem/driver"
 )
 
+// turnWait limits the wait for other calls in the transaction, one of which may be waiting for this call.
+const turnWait = 10 * time.Second
+
 var (
+	errNoTurn      = fmt.Errorf("%w: another call runs in the transaction: give a nested call the context of its own caller", driver.ErrBusy)
 	errOver        = fmt.Errorf("%w: the transaction of the context has ended: wait for all calls before you end it", driver.ErrInvalid)
 	errPanicked    = errors.New("the function has panicked")
 	errNoSavepoint = errors.New("a call that has joined the transaction has failed, and MongoDB cannot undo that call alone: return its error")
@@ -18,7 +23,9 @@ var (
 
 // join runs fn in the transaction of outer. If the call fails, so does the transaction.
 func (q request) join(ctx context.Context, outer *txContext, p *driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
-	leave, err := outer.takeTurn(ctx)
+	waiting, cancel := context.WithTimeoutCause(ctx, turnWait, errNoTurn)
+	defer cancel()
+	leave, err := outer.takeTurn(waiting)
 	if err != nil {
 		return res, failed(ctx, "join", err)
 	}

@@ -85,6 +85,7 @@ func (q request) answerOrBegin(ctx context.Context, p *driver.ClaimParams) (*tra
 	}
 
 	if err == nil { // a transaction can read what no majority has yet, and its commit waits for that
+		tx.committing = true
 		err = session.CommitTransaction(ctx)
 	}
 	q.end(ctx, tx, err)
@@ -163,6 +164,7 @@ func (q request) finish(ctx context.Context, tx *transaction, p *driver.ClaimPar
 
 // commit commits the transaction. A broken connection does not end a transaction, so it repeats the request.
 func (tx *transaction) commit(ctx context.Context) error {
+	tx.committing = true
 	for try := 1; ; try++ {
 		err := tx.session.CommitTransaction(ctx)
 		switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemmongo "github.com/idem-go/idem/drivers/mongo"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/transports/idemqueue"
 )
 
 var errDeclined = errors.New("declined")
@@ -173,6 +175,27 @@ func TestIgnoredErrorDoesNotRunTheFunctionAgain(t *testing.T) {
 	})
 }
 
+func TestConsumerDoesNotTakeAnIgnoredErrorForAnOutage(t *testing.T) {
+	t.Parallel()
+	a := newApp(t, at(t, testenv.Mongo))
+	op, err := idem.NewOperation("messages", a.store, idem.ExactlyOnce)
+	testenv.Must(t, err)
+
+	runs := 0
+	handle, err := idemqueue.Handler(op, "book", idem.KeyOf(strings.ToLower), func(ctx context.Context, _ string) error {
+		runs++
+		if runs < 3 {
+			_, _ = a.effects.InsertMany(ctx, []bson.M{{"_id": 1}, {"_id": 1}})
+		}
+		return nil
+	})
+	testenv.Must(t, err)
+
+	if got := handle(t.Context(), "message"); got.Action != idemqueue.Retry || runs != 1 {
+		t.Errorf("got %v after %d runs, want Retry after one", got, runs)
+	}
+}
+
 func TestMissingCollectionOnShardsIsAMistakeOfTheProgram(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessAll(t, "it needs shards")
@@ -235,7 +258,7 @@ func TestFunctionThatEndsItsTransactionHasAtMostOneEffect(t *testing.T) {
 				wantError(t, call(t.Context(), "key", func(ctx context.Context) error {
 					testenv.Must(t, a.write("before")(ctx))
 					testenv.Must(t, c.end(mongo.SessionFromContext(ctx), ctx))
-					wantText(t, a.write("after")(ctx), "ended session")
+					wantError(t, a.write("after")(ctx), mongo.ErrWrongClient)
 					return c.returns
 				}, a.exactly), c.want)
 			}
@@ -254,10 +277,48 @@ func TestContextOfAFunctionCannotWriteAfterItHasReturned(t *testing.T) {
 	}, a.exactly))
 
 	ctx := <-kept
-	wantText(t, a.write("late")(ctx), "ended session")
+	wantError(t, a.write("late")(ctx), mongo.ErrWrongClient)
 	wantError(t, call(ctx, "late", a.write("late"), a.exactly), idem.ErrConfig)
 	testenv.Must(t, call(ctx, "leased", a.write("leased"), a.leased))
 	a.wantEffects("in time", "leased")
+}
+
+func TestEndedCallLeavesTheNextUserOfItsSessionAlone(t *testing.T) {
+	t.Parallel()
+	a := newApp(t, at(t, testenv.Mongo))
+	kept := make(chan context.Context, 1)
+	testenv.Must(t, call(t.Context(), "late", func(ctx context.Context) error {
+		kept <- context.WithoutCancel(ctx)
+		return a.write("1")(ctx)
+	}, a.exactly))
+
+	late := <-kept
+	wantError(t, a.write("late")(late), mongo.ErrWrongClient)
+	other, session := a.begin() // the client reuses the session that has ended last
+	testenv.Must(t, a.write("2")(other))
+	wantError(t, a.write("late")(late), mongo.ErrWrongClient)
+	wantError(t, session.CommitTransaction(other), nil)
+
+	wantError(t, call(t.Context(), "ends", func(ctx context.Context) error {
+		mongo.SessionFromContext(ctx).EndSession(ctx)
+		other, next := a.begin()
+		session = next
+		return a.write("3")(other)
+	}, a.exactly), idem.ErrConfig)
+	wantError(t, session.CommitTransaction(t.Context()), nil)
+	a.wantEffects("1", "2", "3")
+}
+
+func TestTimeoutInAJoinedFunctionEndsOnlyTheTransaction(t *testing.T) {
+	t.Parallel()
+	a := newApp(t, at(t, testenv.Mongo))
+	ctx, _ := a.begin()
+	got := a.sentBy(func() {
+		wantError(t, call(ctx, "key", func(context.Context) error { return context.DeadlineExceeded }, a.exactly), context.DeadlineExceeded)
+	})
+	if want := []string{"findAndModify", "abortTransaction"}; !slices.Equal(got, want) {
+		t.Errorf("the call sent %q, want %q", got, want)
+	}
 }
 
 func TestOnlyExactlyOnceFunctionsGetTheDatabase(t *testing.T) {

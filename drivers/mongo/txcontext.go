@@ -12,10 +12,11 @@ import (
 
 // transaction is an open transaction.
 type transaction struct {
-	session *mongo.Session
-	own     bool                          // a store has begun it, and not the application
-	failure atomic.Pointer[error]         // of the first joined call that failed
-	ended   atomic.Pointer[mongo.Session] // see endedSession
+	session    *mongo.Session
+	own        bool                          // a store has begun it, and not the application
+	committing bool                          // the store has sent the commit
+	failure    atomic.Pointer[error]         // of the first joined call that failed
+	ended      atomic.Pointer[mongo.Session] // see endedSession
 }
 
 // txContext is a context that carries a transaction. Each function that runs in the transaction has one.
@@ -64,18 +65,11 @@ func (c *txContext) MarkUsed() { c.used.Store(true) }
 // Used implements [driver.WatchedTransaction].
 func (c *txContext) Used() bool { return c.used.Load() }
 
-// endedSession returns a session with which every command fails.
+// endedSession returns a session with which every command fails, with [mongo.ErrWrongClient].
 func (tx *transaction) endedSession() *mongo.Session {
-	if ended := tx.ended.Load(); ended != nil {
-		return ended
+	if tx.ended.Load() == nil {
+		tx.ended.CompareAndSwap(nil, newRefusedSession())
 	}
-
-	ended, err := tx.session.Client().StartSession()
-	if err != nil { // the client is disconnected, and sends no command
-		return tx.session
-	}
-	ended.EndSession(context.Background())
-	tx.ended.CompareAndSwap(nil, ended)
 	return tx.ended.Load()
 }
 
@@ -141,7 +135,7 @@ func (c *txContext) takeTurn(ctx context.Context) (leave func(), err error) {
 		select {
 		case <-other:
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return nil, context.Cause(ctx)
 		}
 	}
 }
