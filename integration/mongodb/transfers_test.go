@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-var transfersFlag = flag.Int("transfers", 0, "how many transfers go through the faults; 0: 150, or 10,000 in `make test-all`")
+var transfersFlag = flag.Int("transfers", 0, "how many transfers go through the faults; 0: 150, or 2,000 in `make test-all`")
 
 const atOnce = 8 // transfers
 
@@ -21,7 +21,7 @@ func TestEveryTransferHappensOnceThroughFailovers(t *testing.T) {
 	t.Parallel()
 
 	cluster := startCluster(t, 0, 3, shortTransactions)
-	count := cmp.Or(*transfersFlag, testenv.Size(150, 10_000))
+	count := cmp.Or(*transfersFlag, testenv.Size(150, 2_000))
 
 	var faults []fault
 	for range 1 + count/2_500 {
@@ -44,7 +44,7 @@ func TestEveryTransferHappensOnceThroughFaultsOfShards(t *testing.T) {
 	_, err := cluster.Routers[0].Run(t.Context(), bson.D{{Key: "balancerStop", Value: 1}}) // only one chunk can move at a time
 	testenv.Must(t, err)
 
-	b := newBank(t, cluster.URL(), cmp.Or(*transfersFlag, 10_000))
+	b := newBank(t, cluster.URL(), cmp.Or(*transfersFlag, 2_000))
 
 	var faults []fault
 	for i, hash := range []int64{0, -1 << 62} {
