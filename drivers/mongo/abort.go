@@ -24,7 +24,7 @@ func (q request) end(ctx context.Context, tx *transaction, cause error) {
 
 // silent returns a context with which the client changes the state of a session without sending anything.
 func silent(ctx context.Context) context.Context {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), time.Unix(0, 0))
 	cancel()
 	return ctx
 }
@@ -76,7 +76,8 @@ func insist(ctx context.Context, send func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, abortWait)
 	defer cancel()
 	for try := 1; ; try++ {
-		if err := send(ctx); !isInterruption(err) || !pauseAfter(ctx, try) {
+		err := send(ctx)
+		if !isInterruption(err) || !pauseAfter(ctx, try) {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -58,7 +59,13 @@ func hasLabel(err error, label string) bool {
 
 // isInterruption reports whether a connection broke, or the primary has changed.
 func isInterruption(err error) bool {
-	return mongo.IsNetworkError(err) || hasCode(err,
+	var pool interface{ Retryable() bool } // the client has cleared its pool, because another connection broke
+	if errors.As(err, &pool) && pool.Retryable() {
+		return true
+	}
+
+	var dial *net.OpError
+	return mongo.IsNetworkError(err) || errors.As(err, &dial) || hasCode(err,
 		6, 7, 89, 9001, // between a router and a shard
 		91, 11600, // a shutdown
 		133, 134, 189, 262, 10107, 11602, 13435, 13436, // an election
