@@ -20,6 +20,7 @@ require (
 	github.com/nats-io/nats.go v1.55.0
 	github.com/redis/rueidis v1.0.79
 	github.com/yuin/goldmark v1.8.7
+	go.mongodb.org/mongo-driver/v2 v2.6.0
 	golang.org/x/mod v0.44.0
 	golang.org/x/tools v0.54.0
 	google.golang.org/grpc v1.85.0
@@ -51,7 +52,10 @@ require (
 	github.com/tmthrgd/go-hex v0.0.0-20190904060850-447a3041c3bc // indirect
 	github.com/twitchyliquid64/golang-asm v0.15.1 // indirect
 	github.com/ugorji/go/codec v1.3.1 // indirect
-	go.mongodb.org/mongo-driver/v2 v2.5.0 // indirect
+	github.com/xdg-go/pbkdf2 v1.0.0 // indirect
+	github.com/xdg-go/scram v1.2.0 // indirect
+	github.com/xdg-go/stringprep v1.0.4 // indirect
+	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78 // indirect
 	golang.org/x/arch v0.22.0 // indirect
 )
 
@@ -66,6 +70,7 @@ require (
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/google/jsonschema-go v0.4.3 // indirect
 	github.com/google/uuid v1.6.0 // indirect
+	github.com/idem-go/idem/drivers/mongo v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261225110213-62ca0a962a93 // indirect
@@ -124,3 +129,5 @@ replace (
 replace github.com/idem-go/idem/drivers/pgx => ../drivers/pgx
 
 replace github.com/idem-go/idem/transports/idemgin => ../transports/idemgin
+
+replace github.com/idem-go/idem/drivers/mongo => ../drivers/mongo
