@@ -22,7 +22,7 @@ require (
 	github.com/hashicorp/go-multierror v1.1.1
 	github.com/hashicorp/go-retryablehttp v0.7.8
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20261225105757-c8b01ebce48b
+	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225110213-62ca0a962a93
@@ -144,7 +144,7 @@ require (
 	github.com/gofiber/utils/v2 v2.0.2 // indirect
 	github.com/google/go-tpm v0.9.8 // indirect
 	github.com/google/uuid v1.6.0 // indirect
-	github.com/idem-go/idem/drivers/mongo v0.0.0-20261225110213-62ca0a962a93
+	github.com/idem-go/idem/drivers/mongo v0.0.0-20261225113059-1266268efa9b
 	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/drivers/redis/goredis v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/transports/idemecho4 v0.0.0-20261225110213-62ca0a962a93

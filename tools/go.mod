@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	connectrpc.com/connect v1.21.1
 	github.com/golangci/misspell v0.8.0
-	github.com/idem-go/idem v0.0.0-20261225105757-c8b01ebce48b
+	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/idemotel v0.0.0-20261225110213-62ca0a962a93
@@ -70,7 +70,7 @@ require (
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/google/jsonschema-go v0.4.3 // indirect
 	github.com/google/uuid v1.6.0 // indirect
-	github.com/idem-go/idem/drivers/mongo v0.0.0-20261225110213-62ca0a962a93
+	github.com/idem-go/idem/drivers/mongo v0.0.0-20261225113059-1266268efa9b
 	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225110213-62ca0a962a93
 	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261225110213-62ca0a962a93 // indirect

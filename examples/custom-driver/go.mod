@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225105757-c8b01ebce48b
+	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225110213-62ca0a962a93
 	go.etcd.io/bbolt v1.5.0
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/idem-go/idem v0.0.0-20261225105757-c8b01ebce48b
+	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
 	go.uber.org/goleak v1.3.0
 )
 
