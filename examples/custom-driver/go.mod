@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261225110213-62ca0a962a93
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261225113101-8a0055b32072
 	go.etcd.io/bbolt v1.5.0
 )
 

@@ -4,7 +4,7 @@ go 1.26.7
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
-	github.com/idem-go/idem/idemotel v0.0.0-20261225110213-62ca0a962a93
+	github.com/idem-go/idem/idemotel v0.0.0-20261225113101-8a0055b32072
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0
 	github.com/prometheus/prometheus v0.316.0
