@@ -30,11 +30,6 @@ var errAborted = errors.New("the function did not return")
 // A call that may have joined a transaction waits for the driver. Otherwise the caller could
 // commit half of the call, or use a session while the driver still does.
 func (e *Engine) tryTransaction(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
-	// A joined call must have failed the outer transaction before its caller can commit that.
-	if e.caps.NoSavepoints && ctx.Value(driver.TransactionKey{}) != nil {
-		return e.tx.Transact(ctx, driver.TransactParams{Claim: claim}, fn)
-	}
-
 	grants := make(chan grant)
 	waiting, leave := context.WithCancel(context.Background()) // cancelled once the caller is no longer waiting to run fn
 	defer leave()
