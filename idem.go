@@ -31,7 +31,8 @@
 // # Packages
 //
 // The packages under drivers/ keep the records: drivers/memory in one process, drivers/sql in a
-// database, drivers/redis in Redis or Valkey. The packages under transports/ protect HTTP requests,
+// database, drivers/mongo in MongoDB, drivers/redis in Redis or Valkey.
+// The packages under transports/ protect HTTP requests,
 // gRPC and Connect calls, messages and events. To write a driver, see package driver; package
 // conformance tests it.
 //
