@@ -22,7 +22,7 @@ require (
 	github.com/hashicorp/go-multierror v1.1.1
 	github.com/hashicorp/go-retryablehttp v0.7.8
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
+	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261225113101-8a0055b32072
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225113101-8a0055b32072
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225113101-8a0055b32072

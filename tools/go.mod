@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	connectrpc.com/connect v1.21.1
 	github.com/golangci/misspell v0.8.0
-	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
+	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225113101-8a0055b32072
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225113101-8a0055b32072
 	github.com/idem-go/idem/idemotel v0.0.0-20261225113101-8a0055b32072

@@ -7,7 +7,7 @@ require (
 	github.com/creack/pty v1.1.24
 	github.com/dustin/go-humanize v1.1.0
 	github.com/goccy/go-yaml v1.19.2
-	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
+	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
 	github.com/idem-go/idem/idemotel v0.0.0-20261225113101-8a0055b32072
 	github.com/jackc/pgx/v5 v5.12.0
 	github.com/jedib0t/go-pretty/v6 v6.9.6

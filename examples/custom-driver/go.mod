@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
+	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225113101-8a0055b32072
 	go.etcd.io/bbolt v1.5.0
 )

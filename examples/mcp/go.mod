@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/mcp
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
+	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225113101-8a0055b32072
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/examples/metrics
 go 1.26.7
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
+	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
 	github.com/idem-go/idem/idemotel v0.0.0-20261225113101-8a0055b32072
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v2 v2.52.0
-	github.com/idem-go/idem v0.0.0-20261225113059-1266268efa9b
+	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
 )
 
 require (
