@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	github.com/gin-gonic/gin v1.12.0
 	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
-	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225113101-8a0055b32072
-	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225113101-8a0055b32072
+	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225122049-4ba319a1f583
+	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225122049-4ba319a1f583
 	github.com/jackc/pgx/v5 v5.12.0
 )
 

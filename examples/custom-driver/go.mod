@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261225113101-8a0055b32072
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261225122049-4ba319a1f583
 	go.etcd.io/bbolt v1.5.0
 )
 
