@@ -9,8 +9,8 @@ require (
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261225122049-4ba319a1f583
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261225122049-4ba319a1f583
 	github.com/idem-go/idem/idemotel v0.0.0-20261225122049-4ba319a1f583
-	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225122049-4ba319a1f583
-	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225122049-4ba319a1f583
+	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261225122050-73498bc03675
+	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261225122050-73498bc03675
 	github.com/idem-go/idem/transports/idemhttp/client v0.0.0-20261225122049-4ba319a1f583
 	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261225122049-4ba319a1f583
 	github.com/idem-go/idem/transports/idemnats v0.0.0-20261225122049-4ba319a1f583
