@@ -3,13 +3,10 @@ package engine
 import (
 	"bytes"
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/inflight"
-	"github.com/idem-go/idem/internal/engine/lease"
 )
 
 const (
@@ -21,8 +18,6 @@ const (
 	StepLife = 2 * StepRetention
 
 	century = 100 * 365 * 24 * time.Hour // stands for "for ever" where a driver needs a limit
-
-	claimTries = 3 // the maximum number of times that a claim is sent after lost replies or conflicts
 
 	// openAfter is how long a call with WithFailOpen waits for the store before it runs the function without
 	// protection.
@@ -152,126 +147,4 @@ func Sum(a, b time.Duration) time.Duration {
 		return driver.RetainForever - 1
 	}
 	return a + b
-}
-
-// claim claims the key. If the reply is lost, it sends the claim again with the same token. If no reply arrives at all,
-// the store may have granted the claim, so claim revokes it.
-func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (driver.ClaimResult, *Problem) {
-	maybeGranted := false
-	for try := 1; ; try++ {
-		res, err := e.driver.Claim(ctx, *p)
-		if err == nil {
-			if maybeGranted && res.Decision == driver.DecisionInFlight && outlastsLease(p) {
-				e.revoke(ctx, c, p) // an earlier request may still arrive, after the other call has released the key
-			}
-			return res, nil
-		}
-		unknown := errors.Is(err, driver.ErrUnknown) || !isFinal(err) && !isAny(err, driver.ErrBusy, driver.ErrConflict)
-		maybeGranted = maybeGranted || unknown
-		if (unknown || errors.Is(err, driver.ErrConflict)) && try < claimTries && ctx.Err() == nil {
-			c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: err})
-			if sleep(ctx, backoff(try)) {
-				continue
-			}
-		}
-		if maybeGranted {
-			e.revoke(ctx, c, p)
-		}
-		return res, StoreProblem(ctx, err)
-	}
-}
-
-// runClaimed runs the function, because the claim was granted. Then it stores the outcome or releases the key.
-func (e *Engine) runClaimed(
-	ctx context.Context, c *Call, own *inflight.Work[progress], claim *driver.ClaimParams, granted *driver.ClaimResult, leaseEnd time.Time,
-) (a Answer, err error) {
-	a.Record = *granted
-	run := e.newRun(ctx, c, granted)
-	end := runEnd{ending: NotStarted}
-	if claim.Over != 0 {
-		end.ending = NotResolved
-	}
-	defer func() { // runs even after a panic or runtime.Goexit
-		end.apply(run.stop())
-		a = e.settle(ctx, c, claim, end, a)
-		a.NoEffect = a.Ran && end.ending == NotStarted
-		run.wait()
-	}()
-
-	if c.Generation != 0 && granted.Generation != c.Generation {
-		return a, &Problem{Reason: StoreFailed, Detail: "the record was deleted or has expired since Resume found it"}
-	}
-	if granted.TookOver && claim.Over == 0 {
-		c.Task.Notify(ctx, Notice{Kind: NoticeTakeover, Fence: granted.Fence, Attempt: granted.Attempt})
-	}
-	if ctx.Err() != nil {
-		return a, contextEnded(ctx, StoreFailed, "the context ended before the function ran")
-	}
-	if leaseEnd, err = e.renewIfShort(ctx, claim, leaseEnd); err != nil {
-		return a, err
-	}
-	e.calls.Report(own, progress{run: run})
-	run.holds(claim.Token, leaseEnd)
-
-	if claim.Over != 0 {
-		found := c.Task.Reconcile(run, c.Key)
-		if found.Err != nil {
-			return a, &Problem{Reason: OutcomeUnknown, Detail: "WithReconcile could not find out what happened", Err: found.Err}
-		}
-		if !found.NotRun {
-			end = runEnd{ending: Resolved, outcome: found.Outcome, failure: found.Failure}
-			return a, nil
-		}
-		end.ending = NotStarted
-		if run.Err() != nil || run.leaseIsOver() { // another call may also have reconciled the key, and run the function
-			return a, &Problem{Reason: StoreFailed, Detail: "the lease or the context ended before the function ran", Err: context.Cause(run)}
-		}
-	}
-	if c.Step != nil && !FromContext(ctx).mayBeginStep(granted.ClaimedAt) {
-		return a, &Problem{Reason: OutcomeUnknown, Final: true, Detail: fmt.Sprintf(stepExpired, c.Step.Name)}
-	}
-	a.Ran, end.ending = true, Failed
-	if err = c.Task.Run(run); err == nil {
-		end.ending = Succeeded
-	} else if c.Task.IsDomain(run, err) {
-		end = runEnd{ending: FailedDomain, failure: err}
-	}
-	return a, err
-}
-
-const stepExpired = "the step %q may have finished more than two days ago, and the store did not keep the steps of this key: " +
-	"finish the request by hand and call Operation.Resolve, or call Operation.Forget to run all steps again"
-
-// renewIfShort renews the lease if the reply to the claim was so slow that less than half of the lease is left. It
-// returns the end of the lease.
-func (e *Engine) renewIfShort(ctx context.Context, claim *driver.ClaimParams, end time.Time) (time.Time, error) {
-	if e.caps.Ephemeral || time.Until(end) >= claim.Lease/2 {
-		return end, nil
-	}
-	if claim.OnLapse == driver.Uncertain && !time.Now().Before(end) {
-		// The expired lease made the outcome unknown, so somebody may already have resolved the key as not
-		// run.
-		return end, &Problem{Reason: StoreFailed, Detail: "the reply of the store came after the end of the lease: raise WithLeaseTTL"}
-	}
-	sent := time.Now()
-	res, err := e.driver.Renew(ctx, driver.RenewParams{Key: claim.Key, Token: claim.Token, Lease: claim.Lease})
-	if err != nil {
-		return end, StoreProblem(ctx, err)
-	}
-	if end = sent.Add(res.LeaseLeft); time.Until(end) < claim.Lease/2 {
-		return end, &Problem{Reason: StoreFailed, Detail: "the store takes longer than half a lease to reply: raise WithLeaseTTL"}
-	}
-	return end, nil
-}
-
-// unprotected runs the function without a claim, because the store has failed and the call has WithFailOpen. Duplicates
-// can run at the same time.
-func (e *Engine) unprotected(ctx context.Context, c *Call, own *inflight.Work[progress], problem *Problem) (Answer, error) {
-	c.Task.Notify(ctx, Notice{Kind: NoticeFailedOpen, Err: c.Task.Error(problem)})
-	run := e.newRun(ctx, c, &driver.ClaimResult{})
-	e.calls.Report(own, progress{run: run})
-	defer run.stop()
-	limit := time.AfterFunc(c.Settings.MaxLease, func() { run.lose(lease.ErrMaxLease) })
-	defer limit.Stop()
-	return Answer{Ran: true}, c.Task.Run(run)
 }

@@ -1,0 +1,84 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/inflight"
+	"github.com/idem-go/idem/internal/engine/lease"
+)
+
+// runClaimed runs the function, because the claim was granted. Then it stores the outcome or releases the key.
+func (e *Engine) runClaimed(
+	ctx context.Context, c *Call, own *inflight.Work[progress], claim *driver.ClaimParams, granted *driver.ClaimResult, leaseEnd time.Time,
+) (a Answer, err error) {
+	a.Record = *granted
+	run := e.newRun(ctx, c, granted)
+	end := runEnd{ending: NotStarted}
+	if claim.Over != 0 {
+		end.ending = NotResolved
+	}
+	defer func() { // runs even after a panic or runtime.Goexit
+		end.apply(run.stop())
+		a = e.settle(ctx, c, claim, end, a)
+		a.NoEffect = a.Ran && end.ending == NotStarted
+		run.wait()
+	}()
+
+	if c.Generation != 0 && granted.Generation != c.Generation {
+		return a, &Problem{Reason: StoreFailed, Detail: "the record was deleted or has expired since Resume found it"}
+	}
+	if granted.TookOver && claim.Over == 0 {
+		c.Task.Notify(ctx, Notice{Kind: NoticeTakeover, Fence: granted.Fence, Attempt: granted.Attempt})
+	}
+	if ctx.Err() != nil {
+		return a, contextEnded(ctx, StoreFailed, "the context ended before the function ran")
+	}
+	if leaseEnd, err = e.renewIfShort(ctx, claim, leaseEnd); err != nil {
+		return a, err
+	}
+	e.calls.Report(own, progress{run: run})
+	run.holds(claim.Token, leaseEnd)
+
+	if claim.Over != 0 {
+		found := c.Task.Reconcile(run, c.Key)
+		if found.Err != nil {
+			return a, &Problem{Reason: OutcomeUnknown, Detail: "WithReconcile could not find out what happened", Err: found.Err}
+		}
+		if !found.NotRun {
+			end = runEnd{ending: Resolved, outcome: found.Outcome, failure: found.Failure}
+			return a, nil
+		}
+		end.ending = NotStarted
+		if run.Err() != nil || run.leaseIsOver() { // another call may also have reconciled the key, and run the function
+			return a, &Problem{Reason: StoreFailed, Detail: "the lease or the context ended before the function ran", Err: context.Cause(run)}
+		}
+	}
+	if c.Step != nil && !FromContext(ctx).mayBeginStep(granted.ClaimedAt) {
+		return a, &Problem{Reason: OutcomeUnknown, Final: true, Detail: fmt.Sprintf(stepExpired, c.Step.Name)}
+	}
+	a.Ran, end.ending = true, Failed
+	if err = c.Task.Run(run); err == nil {
+		end.ending = Succeeded
+	} else if c.Task.IsDomain(run, err) {
+		end = runEnd{ending: FailedDomain, failure: err}
+	}
+	return a, err
+}
+
+const stepExpired = "the step %q may have finished more than two days ago, and the store did not keep the steps of this key: " +
+	"finish the request by hand and call Operation.Resolve, or call Operation.Forget to run all steps again"
+
+// unprotected runs the function without a claim, because the store has failed and the call has WithFailOpen. Duplicates
+// can run at the same time.
+func (e *Engine) unprotected(ctx context.Context, c *Call, own *inflight.Work[progress], problem *Problem) (Answer, error) {
+	c.Task.Notify(ctx, Notice{Kind: NoticeFailedOpen, Err: c.Task.Error(problem)})
+	run := e.newRun(ctx, c, &driver.ClaimResult{})
+	e.calls.Report(own, progress{run: run})
+	defer run.stop()
+	limit := time.AfterFunc(c.Settings.MaxLease, func() { run.lose(lease.ErrMaxLease) })
+	defer limit.Stop()
+	return Answer{Ran: true}, c.Task.Run(run)
+}

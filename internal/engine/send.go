@@ -1,0 +1,120 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// grace is how long a call waits for the store after its context has ended. Then the engine continues in the
+// background.
+const grace = 50 * time.Millisecond
+
+// withGrace returns a context that ends at the given deadline, or one grace period after ctx ends if that is earlier.
+func withGrace(ctx context.Context, until time.Time) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithDeadline(context.WithoutCancel(ctx), until)
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
+	return longer, func() { stop(); cancel() }
+}
+
+// keyUpdate is the request that ends a claim: [driver.Driver.Complete], or [driver.Driver.Release] if To is zero.
+type keyUpdate struct {
+	driver.CompleteParams
+
+	failure error                // the failure in Outcome; nil: Outcome holds a result
+	release driver.ReleaseParams // the request if To is zero
+	fence   int64                // the fence of the run
+	attempt int                  // the number of the run
+	giveUp  time.Duration        // how long the engine tries if the store fails
+}
+
+// outlastsLease reports whether a claim has consequences after its lease has expired: the outcome of the key becomes
+// unknown, or Resume runs its function again.
+func outlastsLease(claim *driver.ClaimParams) bool {
+	return claim.OnLapse == driver.Uncertain || len(claim.Input) > 0
+}
+
+// longestOutage returns how long the engine keeps trying to end a claim while the store does not answer. The limit
+// is an hour for a step or if [outlastsLease] is true, and LeaseTTL otherwise.
+func longestOutage(c *Call, claim *driver.ClaimParams) time.Duration {
+	if c.Step != nil || outlastsLease(claim) {
+		return time.Hour
+	}
+	return c.Settings.LeaseTTL
+}
+
+// send sends the update to the store, and repeats it while the store fails. It returns when the store has confirmed the
+// update, when LeaseTTL has passed, or one grace period after the end of ctx. done reports whether the store has
+// confirmed it. If send returns without a reply, the engine keeps retrying in the background until s.giveUp has passed.
+// It does not repeat a request after an error that would stay the same, such as [driver.ErrLost].
+func (e *Engine) send(ctx context.Context, c *Call, s *keyUpdate) (res driver.CompleteResult, done bool) {
+	if e.caps.Ephemeral { // such a driver replies at once, so a context with a deadline would only cost time
+		if res, err := e.sendOnce(context.WithoutCancel(ctx), c, s); err == nil {
+			return res, true
+		}
+	}
+	began := time.Now()
+	request, cancel := withGrace(ctx, began.Add(c.Settings.LeaseTTL))
+	defer cancel()
+	for try := 1; ; try++ {
+		once, stop := context.WithTimeout(request, requestTimeout)
+		res, err := e.sendOnce(once, c, s)
+		stop()
+		if err == nil || isFinal(err) {
+			return res, e.confirmed(ctx, c, s, err)
+		}
+		if !sleep(request, backoff(try)) {
+			if time.Since(began) >= s.giveUp {
+				return res, e.confirmed(ctx, c, s, err)
+			}
+			e.sendLater(ctx, *c, *s, began.Add(s.giveUp))
+			return res, false
+		}
+		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Fence: s.fence, Attempt: s.attempt, Err: err})
+	}
+}
+
+// sendLater repeats the update in the background until the given time.
+func (e *Engine) sendLater(ctx context.Context, c Call, s keyUpdate, until time.Time) {
+	e.background.repeat(ctx, until,
+		func(ctx context.Context) error { _, err := e.sendOnce(ctx, &c, &s); return err },
+		func(err error) { e.confirmed(ctx, &c, &s, err) })
+}
+
+// sendOnce sends the update once. If the outcome is too large for the store, sendOnce sends a second request: a
+// success without its result, or a shortened failure.
+func (e *Engine) sendOnce(ctx context.Context, c *Call, s *keyUpdate) (res driver.CompleteResult, err error) {
+	if s.To != 0 {
+		res, err = e.driver.Complete(ctx, s.CompleteParams)
+		if s.To != driver.StateCompleted || !errors.Is(err, driver.ErrTooLarge) {
+			return res, err
+		}
+		s.Outcome = c.Task.Encode(c.Key, s.failure, true)
+		return e.driver.Complete(ctx, s.CompleteParams)
+	}
+	_, err = e.driver.Release(ctx, s.release)
+	return res, err
+}
+
+// isFinal reports whether the store would return the same error if the request was repeated.
+func isFinal(err error) bool {
+	return isAny(err, driver.ErrLost, driver.ErrInvalid, driver.ErrCorrupt, driver.ErrNewerFormat, driver.ErrNested, driver.ErrTooLarge)
+}
+
+// confirmed reports whether the store has confirmed the update, that is whether err is nil. If not, confirmed notifies
+// the task.
+func (e *Engine) confirmed(ctx context.Context, c *Call, s *keyUpdate, err error) bool {
+	switch {
+	case err == nil:
+		return true
+	case errors.Is(err, driver.ErrLost):
+		err = c.Task.Error(&Problem{Reason: LeaseLost, Err: err})
+	case s.To == 0:
+		err = fmt.Errorf("the key could not be released, so it is blocked until its lease expires or until somebody records the outcome: %w", err)
+	}
+	c.Task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Fence: s.fence, Attempt: s.attempt, Err: err})
+	return false
+}
