@@ -146,9 +146,11 @@ func (v *verification) probeFirst(ctx context.Context) (p *poolerProbe, err erro
 
 func (p *poolerProbe) run(ctx context.Context) (pid int, err error) {
 	if p.stmt != nil {
-		return pid, p.stmt.QueryRowContext(ctx, 0).Scan(&pid)
+		err = p.stmt.QueryRowContext(ctx, 0).Scan(&pid)
+	} else {
+		err = p.conn.QueryRowContext(ctx, poolerStatement, 0).Scan(&pid)
 	}
-	return pid, p.conn.QueryRowContext(ctx, poolerStatement, 0).Scan(&pid)
+	return pid, err
 }
 
 func (p *poolerProbe) close() {

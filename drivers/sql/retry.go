@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/failure"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // BusyWait is how long a call keeps trying while other writers block it. After that, or when its context ends, the call
@@ -16,25 +16,22 @@ import (
 // and on SQLite a call first waits for up to a minute until no other call of the same Store is writing.
 const BusyWait = 10 * time.Second
 
-const (
-	// The pause between tries doubles from firstPause up to lastPause.
-	firstPause = time.Millisecond
-	lastPause  = 50 * time.Millisecond
+// backoff gives the pauses between tries.
+var backoff = wait.Backoff{First: 750 * time.Microsecond, Longest: 40 * time.Millisecond}
 
-	// lostTries is how many times a request is sent again after its connection broke. If the server is down, the caller
-	// should get the error soon. Each idle connection adds a try, because whatever broke one may have broken them all.
-	lostTries = 3
-)
+// lostTries is how many times a request is sent again after its connection broke. If the server is down, the caller
+// should get the error soon. Each idle connection adds a try, because whatever broke one may have broken them all.
+const lostTries = 3
 
 // patience says how long one call keeps trying.
 type patience struct {
 	until  time.Time // zero: no other writer has blocked the call yet
-	pause  time.Duration
-	lost   int  // how many more connections may break
-	unsure bool // a connection broke, so an earlier try may have changed something
+	pauses int       // how many pauses the call has made
+	lost   int       // how many more connections may break
+	unsure bool      // a connection broke, so an earlier try may have changed something
 }
 
-func newPatience() patience { return patience{pause: firstPause, lost: lostTries} }
+func newPatience() patience { return patience{lost: lostTries} }
 
 // wait pauses after a try that failed because of other writers.
 func (p *patience) wait(ctx context.Context, cause error) error {
@@ -45,8 +42,8 @@ func (p *patience) wait(ctx context.Context, cause error) error {
 	if time.Now().Add(d).After(p.until) {
 		return fmt.Errorf("%w for %v: %w", driver.ErrBusy, BusyWait, cause)
 	}
-	if err := sleep(ctx, d); err != nil {
-		return fmt.Errorf("%w: %w: %w", driver.ErrBusy, err, cause)
+	if !wait.Sleep(ctx, d) {
+		return fmt.Errorf("%w: %w: %w", driver.ErrBusy, ctx.Err(), cause)
 	}
 	return nil
 }
@@ -61,24 +58,12 @@ func (p *patience) reconnect(ctx context.Context, idle int) bool {
 	}
 	p.lost--
 	p.unsure = true
-	return p.lost >= lostTries || sleep(ctx, p.nextPause()) == nil
+	return p.lost >= lostTries || wait.Sleep(ctx, p.nextPause())
 }
 
 func (p *patience) nextPause() time.Duration {
-	d := p.pause/2 + rand.N(p.pause/2+1) //nolint:gosec // jitter is no secret
-	p.pause = min(2*p.pause, lastPause)
-	return d
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	p.pauses++
+	return backoff.Jittered(p.pauses)
 }
 
 // retry calls f again if it fails because of another writer or a broken connection.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/inflight"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 const (
@@ -133,12 +134,12 @@ func (e *Engine) follow(ctx context.Context, c *Call, leader *inflight.Work[prog
 		case finished:
 			return Answer{Record: *record}, false, nil
 		case record == nil:
-			if !wait(ctx, changed, time.Until(deadline)) && ctx.Err() == nil {
+			if !wait.For(ctx, changed, time.Until(deadline)) && ctx.Err() == nil {
 				return a, true, &Problem{Reason: InProgress, RetryAfter: retryAfter, Detail: "another call in this process is waiting for the store"}
 			}
 		default:
 			w.notify(ctx, c, record)
-			wait(ctx, changed, time.Until(state.waitUntil(w.until)))
+			wait.For(ctx, changed, time.Until(state.waitUntil(w.until)))
 		}
 		if ctx.Err() != nil {
 			return a, true, endedWaiting(ctx, record)
@@ -187,7 +188,7 @@ func (e *Engine) lead(ctx context.Context, c *Call, own *inflight.Work[progress]
 			record := a.Record
 			e.calls.Report(own, progress{record: &record})
 			shortest, leave := e.joinWaiters()
-			awake := sleep(ctx, nextPause(max(pause, shortest), &a.Record, w.until))
+			awake := wait.Sleep(ctx, nextPause(max(pause, shortest), &a.Record, w.until))
 			leave()
 			if !awake {
 				return a, endedWaiting(ctx, &a.Record)
@@ -208,7 +209,7 @@ func (e *Engine) lead(ctx context.Context, c *Call, own *inflight.Work[progress]
 // nextPause returns how long to wait before the store is asked again. The pause ends at the latest
 // when the wait of the call is over, or when the lease of the other call expires.
 func nextPause(pause time.Duration, record *driver.ClaimResult, deadline time.Time) time.Duration {
-	pause = min(jitter(pause), time.Until(deadline))
+	pause = min(wait.Jitter(pause), time.Until(deadline))
 	if record.LeaseLeft > 0 {
 		pause = min(pause, record.LeaseLeft+time.Millisecond)
 	}

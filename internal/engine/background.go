@@ -4,14 +4,18 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/idem-go/idem/internal/wait"
 )
 
-const (
-	longestRest = 10 * time.Second // the longest pause between two requests in the background
+// requestTimeout limits each request that completes or releases a claim. A request that times out
+// is sent again, perhaps on another connection.
+const requestTimeout = 10 * time.Second
 
-	// requestTimeout limits each request that completes or releases a claim. A request that times out
-	// is sent again, perhaps on another connection.
-	requestTimeout = 10 * time.Second
+// The pauses between two requests, during a call and after it has returned.
+var (
+	backoff           = wait.Backoff{First: 10 * time.Millisecond, Longest: time.Second}
+	backgroundBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: 10 * time.Second}
 )
 
 // background counts the jobs that can outlast the caller: functions run with
@@ -30,8 +34,7 @@ func (b *background) repeat(ctx context.Context, until time.Time, request func(c
 	ctx = context.WithoutCancel(ctx)
 	var later func(n int)
 	later = func(n int) {
-		pause := jitter(min(10*time.Millisecond<<min(n-1, 20), longestRest))
-		time.AfterFunc(pause, func() {
+		time.AfterFunc(backgroundBackoff.Jittered(n), func() {
 			limited, cancel := context.WithTimeout(ctx, requestTimeout)
 			defer cancel()
 			err := request(limited)

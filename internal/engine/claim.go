@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // claimTries is the maximum number of times that a claim is sent after lost replies or conflicts.
@@ -27,7 +28,7 @@ func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (dri
 		maybeGranted = maybeGranted || unknown
 		if (unknown || errors.Is(err, driver.ErrConflict)) && try < claimTries && ctx.Err() == nil {
 			c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: err})
-			if sleep(ctx, backoff(try)) {
+			if wait.Sleep(ctx, backoff.Jittered(try)) {
 				continue
 			}
 		}

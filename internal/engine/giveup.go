@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // GiveUp marks the outcome of an unfinished key as unknown. The store keeps the input, so Resume can
@@ -18,7 +19,7 @@ func (e *Engine) GiveUp(ctx context.Context, k *driver.UnfinishedKey) (done bool
 	if !ok || !e.caps.Features.Has(driver.FeatureCorrect) || k.State == 0 {
 		return e.giveUpByClaim(ctx, k)
 	}
-	res, err := within(ctx, func() (driver.ResolveResult, error) {
+	res, err := wait.Request(ctx, func() (driver.ResolveResult, error) {
 		return r.Resolve(ctx, driver.ResolveParams{Key: k.Key, Fence: k.Fence, From: k.State, Action: driver.ResolveGiveUp, Format: RecordFormat})
 	})
 	return res.Applied, err

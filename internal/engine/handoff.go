@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // grant is a claim that the store has granted in a transaction. The driver keeps the
@@ -33,7 +34,7 @@ func (e *Engine) tryTransaction(ctx context.Context, claim driver.ClaimParams, f
 	grants := make(chan grant)
 	waiting, leave := context.WithCancel(context.Background()) // cancelled once the caller is no longer waiting to run fn
 	defer leave()
-	replies := make(chan reply[driver.TransactResult], 1)
+	replies := make(chan wait.Reply[driver.TransactResult], 1)
 	go func() {
 		p := driver.TransactParams{Claim: claim}
 		res, err := e.tx.Transact(ctx, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
@@ -46,13 +47,13 @@ func (e *Engine) tryTransaction(ctx context.Context, claim driver.ClaimParams, f
 				return driver.CompleteParams{}, ctx.Err()
 			}
 		})
-		replies <- reply[driver.TransactResult]{res, err}
+		replies <- wait.Reply[driver.TransactResult]{Result: res, Err: err}
 	}()
 
 	joined := ctx.Value(driver.TransactionKey{}) != nil // until the driver has told
 	select {
 	case r := <-replies:
-		return r.result, r.err
+		return r.Result, r.Err
 	case g := <-grants:
 		joined = g.claim.Joined
 		g.run(ctx, fn, replies)
@@ -62,23 +63,23 @@ func (e *Engine) tryTransaction(ctx context.Context, claim driver.ClaimParams, f
 	r, ok := receiveReply(ctx, replies, joined)
 	if !ok { // the transaction may be committing right now
 		await(&e.background, replies)
-		r.err = errors.Join(driver.ErrUnknown, ctx.Err())
+		r.Err = errors.Join(driver.ErrUnknown, ctx.Err())
 	}
-	return r.result, r.err
+	return r.Result, r.Err
 }
 
-// receiveReply is like [receive], but ignores ctx if the call has joined a transaction.
-func receiveReply(ctx context.Context, replies <-chan reply[driver.TransactResult], joined bool) (reply[driver.TransactResult], bool) {
+// receiveReply is like [wait.Receive], but ignores ctx if the call has joined a transaction.
+func receiveReply(ctx context.Context, replies <-chan wait.Reply[driver.TransactResult], joined bool) (wait.Reply[driver.TransactResult], bool) {
 	if joined {
 		return <-replies, true
 	}
-	return receive(ctx, replies)
+	return wait.Receive(ctx, replies)
 }
 
 // run runs the function. If it panics or calls runtime.Goexit, run waits until the
 // driver has rolled back the transaction, and then lets the panic or the exit
 // continue.
-func (g *grant) run(ctx context.Context, fn driver.TransactFunc, replies <-chan reply[driver.TransactResult]) {
+func (g *grant) run(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
 	end, returned := functionEnd{err: errAborted}, false
 	defer func() {
 		g.ended <- end

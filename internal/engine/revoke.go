@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // maxRevocations limits how many claims are revoked in the background after an outage of
@@ -35,7 +36,7 @@ func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams)
 		if err == nil || isFinal(err) {
 			return
 		}
-		if !sleep(soon, backoff(try)) {
+		if !wait.Sleep(soon, backoff.Jittered(try)) {
 			break
 		}
 	}

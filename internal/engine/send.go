@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // grace is how long a call waits for the store after its context has ended. Then the engine continues in the
@@ -66,7 +67,7 @@ func (e *Engine) send(ctx context.Context, c *Call, s *keyUpdate) (res driver.Co
 		if err == nil || isFinal(err) {
 			return res, e.confirmed(ctx, c, s, err)
 		}
-		if !sleep(request, backoff(try)) {
+		if !wait.Sleep(request, backoff.Jittered(try)) {
 			if time.Since(began) >= s.giveUp {
 				return res, e.confirmed(ctx, c, s, err)
 			}

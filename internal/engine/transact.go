@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/inflight"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 const (
@@ -66,7 +67,7 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 		}
 		short = short || t.failure == nil && errors.Is(t.err, driver.ErrTooLarge)
 		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: t.err})
-		sleep(ctx, backoff(runs))
+		wait.Sleep(ctx, backoff.Jittered(runs))
 	}
 }
 
@@ -104,7 +105,7 @@ func (t *transaction) retryOrError(ctx context.Context, c *Call, short, last boo
 func (e *Engine) findCommit(ctx context.Context, claim driver.ClaimParams, lost error) (driver.TransactResult, error) {
 	request, cancel := withGrace(ctx, time.Now().Add(commitTime))
 	defer cancel()
-	for try := 1; sleep(request, backoff(try)); try++ {
+	for try := 1; wait.Sleep(request, backoff.Jittered(try)); try++ {
 		res, err := e.tryTransaction(request, claim, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
 			return driver.CompleteParams{}, errNotCommitted
 		})

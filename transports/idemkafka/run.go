@@ -6,13 +6,13 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/wait"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
@@ -178,12 +178,7 @@ func (h handler) settle(ctx context.Context, r, last *kgo.Record) bool {
 			return true
 		}
 		h.client.AllowRebalance() // retries have no limit, and must not block the group
-		timer := time.NewTimer(cmp.Or(d.Delay, idemqueue.Pause(try)))
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-		}
+		wait.Sleep(ctx, cmp.Or(d.Delay, idemqueue.Pause(try)))
 	}
 	return false
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
@@ -15,7 +16,7 @@ import (
 // failed tries: 100 ms after the first one, then twice as long each time, at most 5 s. Use it if
 // the Delay of a [Decision] is 0 and the broker has no delay for redeliveries.
 func Pause(failed int) time.Duration {
-	return min(firstPause<<min(max(failed, 1)-1, 10), longestPause)
+	return wait.Backoff{First: firstPause, Longest: longestPause}.After(failed)
 }
 
 const (
@@ -34,27 +35,17 @@ func outlast(ctx context.Context, try func() (outage error)) {
 			warned = true
 			slog.WarnContext(ctx, "idemqueue: the store does not answer; the consumer keeps the message and tries again", "error", err)
 		}
-		if err == nil || !sleep(ctx, Pause(n)) {
+		if err == nil || !hasTimeFor(ctx, Pause(n)) || !wait.Sleep(ctx, Pause(n)) {
 			return
 		}
 	}
 }
 
-// sleep waits for d and returns true, or returns false if ctx ends first. If the deadline of ctx is
-// less than 2*d away, sleep returns false at once, to leave time to return the message to the
-// broker.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if end, limited := ctx.Deadline(); limited && time.Until(end) < 2*d {
-		return false
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+// hasTimeFor reports whether the deadline of ctx is at least twice the pause away. That leaves time to return the
+// message to the broker.
+func hasTimeFor(ctx context.Context, pause time.Duration) bool {
+	end, limited := ctx.Deadline()
+	return !limited || time.Until(end) >= 2*pause
 }
 
 // Keep returns a context with which the functions of [Handler], [Processor] and [BatchHandler] wait

@@ -17,11 +17,11 @@ package idemrabbitmq
 import (
 	"cmp"
 	"context"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/wait"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
@@ -49,12 +49,7 @@ func Settle(ctx context.Context, m amqp.Delivery, d idemqueue.Decision) error {
 		return m.Reject(false)
 	case idemqueue.Retry:
 	}
-	timer := time.NewTimer(cmp.Or(d.Delay, idemqueue.Pause(deliveries(m))))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	wait.Sleep(ctx, cmp.Or(d.Delay, idemqueue.Pause(deliveries(m))))
 
 	if d.Err != nil && d.Delay == 0 && ctx.Err() == nil { // from RabbitMQ 4.3 on, only a rejection counts towards the delivery limit
 		return m.Reject(true)

@@ -5,11 +5,11 @@ package lease
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 const (
@@ -75,15 +75,13 @@ func (k *Keeper) final() bool { return k.p.LastEnd.Sub(k.end) < k.p.Renew.Lease/
 // renew renews the lease until ctx ends.
 func (k *Keeper) renew(ctx context.Context) {
 	lease := k.p.Renew.Lease
+	backoff := wait.Backoff{First: firstPause, Longest: min(longestPause, lease/cancelShare)}
 	for failures := 0; !k.final(); {
 		pause := max(time.Until(k.end.Add(-lease+lease/3)), min(lease, time.Second)/cancelShare)
 		if failures > 0 {
-			pause = min(firstPause<<min(failures-1, 10), longestPause, lease/cancelShare)
-			pause = pause/2 + rand.N(pause+1) //nolint:gosec // no secret
+			pause = backoff.Jittered(failures)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
 		sent := time.Now()

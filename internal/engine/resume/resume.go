@@ -5,12 +5,12 @@ package resume
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 const (
@@ -70,19 +70,15 @@ func Run(ctx context.Context, store driver.Resumer, functions func() []Function,
 		return
 	}
 
-	for pause := pollInterval; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause/2 + rand.N(pause)): //nolint:gosec // it need not be secret
-		}
+	polls := wait.Backoff{First: pollInterval, Longest: maxPollInterval}
+	for failures := 0; wait.Sleep(ctx, polls.Jittered(failures+1)); {
 		err := r.round(ctx, functions())
 		switch {
 		case err == nil:
-			pause = pollInterval
+			failures = 0
 		case ctx.Err() == nil:
 			failed(err)
-			pause = min(2*pause, maxPollInterval)
+			failures++
 		}
 	}
 }
@@ -228,22 +224,10 @@ func (r *resumer) postpone(ctx context.Context, k *driver.UnfinishedKey, d time.
 }
 
 // request calls send and waits at most requestTimeout for the reply, even if send ignores its context.
-func request[R any](ctx context.Context, send func(context.Context) (R, error)) (res R, err error) {
+func request[R any](ctx context.Context, send func(context.Context) (R, error)) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	replied := make(chan struct{})
-	var reply R
-	var failure error
-	go func() {
-		defer close(replied)
-		reply, failure = send(ctx)
-	}()
-	select {
-	case <-replied:
-		return reply, failure
-	case <-ctx.Done():
-		return res, ctx.Err()
-	}
+	return wait.Request(ctx, func() (R, error) { return send(ctx) })
 }
 
 // pauseOf returns the pause after the last claim of a key. Asking in vain about an unknown outcome is not an attempt, so
@@ -259,5 +243,5 @@ func pauseOf(k *driver.UnfinishedKey, lease time.Duration) time.Duration {
 // retryPause returns the pause after an attempt. It starts at half a lease, doubles with each attempt up to
 // maxAttempts, and never exceeds an hour.
 func retryPause(lease time.Duration, attempt int) time.Duration {
-	return min(lease/4<<min(attempt, maxAttempts), maxRetryPause)
+	return wait.Backoff{First: lease / 4, Longest: maxRetryPause}.After(min(attempt, maxAttempts) + 1)
 }

@@ -1,0 +1,51 @@
+package wait
+
+import (
+	"context"
+	"time"
+)
+
+// afterCancel is how long a request has to return after its context has ended. After the end of its context, a call
+// can wait for a claim (25 ms), for the grace period (50 ms) and for the last request (25 ms), 100 ms in total.
+const afterCancel = 25 * time.Millisecond
+
+// Reply holds the results of a request.
+type Reply[T any] struct {
+	Result T
+	Err    error
+}
+
+// Request calls send and returns its results. If send has not returned 25 ms after the end of ctx, Request abandons it
+// and returns the error of ctx. The request then continues, and may still take effect.
+func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
+	if ctx.Done() == nil {
+		return send()
+	}
+	replies := make(chan Reply[T], 1)
+	go func() {
+		result, err := send()
+		replies <- Reply[T]{result, err}
+	}()
+	r, ok := Receive(ctx, replies)
+	if !ok {
+		r.Err = ctx.Err()
+	}
+	return r.Result, r.Err
+}
+
+// Receive returns a value from c. ok is false if no value has arrived 25 ms after the end of ctx.
+func Receive[T any](ctx context.Context, c <-chan T) (value T, ok bool) {
+	select {
+	case value = <-c:
+		return value, true
+	case <-ctx.Done():
+	}
+	timer := time.NewTimer(afterCancel)
+	defer timer.Stop()
+	select {
+	case value = <-c:
+		return value, true
+	case <-timer.C:
+		return value, false
+	}
+}
