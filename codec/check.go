@@ -30,7 +30,7 @@ type checker struct {
 var (
 	msgpackChecker = &checker{forms: msgpackForms, tag: msgpackTag, nests: true, copies: true, supplements: true}
 	jsonChecker    = &checker{
-		forms: forms{{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.Unmarshaler]()}, textForm},
+		forms: forms{jsonForm, textForm},
 		tag:   jsonTag,
 		key: func(t reflect.Type) bool {
 			return t.Kind() == reflect.String || t.Kind() >= reflect.Int && t.Kind() <= reflect.Uintptr || t.Implements(textForm.writer)
@@ -173,9 +173,9 @@ func (w *walk) method(i int, writer bool) string {
 	case i < 0:
 		return "none to decode itself"
 	case writer:
-		return w.forms[i].writer.Method(0).Name
+		return w.forms[i].writerName
 	}
-	return w.forms[i].reader.Method(0).Name
+	return w.forms[i].readerName
 }
 
 // embedded checks the embedded fields of the struct t.

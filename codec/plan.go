@@ -2,6 +2,7 @@ package codec
 
 import (
 	"encoding"
+	"encoding/json"
 	"math/big"
 	"reflect"
 	"sync"
@@ -97,14 +98,23 @@ func newCompositePlan(t reflect.Type) *plan {
 // in which a codec looks for them.
 type forms []form
 
-type form struct{ writer, reader reflect.Type }
+// form is a pair of interfaces with one method each.
+type form struct {
+	writer, reader         reflect.Type
+	writerName, readerName string // of the methods
+}
+
+func formOf[Writer, Reader any](writerName, readerName string) form {
+	return form{writer: reflect.TypeFor[Writer](), reader: reflect.TypeFor[Reader](), writerName: writerName, readerName: readerName}
+}
 
 var (
-	textForm     = form{reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()}
+	jsonForm     = formOf[json.Marshaler, json.Unmarshaler]("MarshalJSON", "UnmarshalJSON")
+	textForm     = formOf[encoding.TextMarshaler, encoding.TextUnmarshaler]("MarshalText", "UnmarshalText")
 	msgpackForms = forms{
-		{reflect.TypeFor[msgpack.CustomEncoder](), reflect.TypeFor[msgpack.CustomDecoder]()},
-		{reflect.TypeFor[msgpack.Marshaler](), reflect.TypeFor[msgpack.Unmarshaler]()},
-		{reflect.TypeFor[encoding.BinaryMarshaler](), reflect.TypeFor[encoding.BinaryUnmarshaler]()},
+		formOf[msgpack.CustomEncoder, msgpack.CustomDecoder]("EncodeMsgpack", "DecodeMsgpack"),
+		formOf[msgpack.Marshaler, msgpack.Unmarshaler]("MarshalMsgpack", "UnmarshalMsgpack"),
+		formOf[encoding.BinaryMarshaler, encoding.BinaryUnmarshaler]("MarshalBinary", "UnmarshalBinary"),
 		textForm,
 	}
 )

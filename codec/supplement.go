@@ -18,11 +18,32 @@ type supplement struct {
 	form
 
 	member string // no field has this name, because a comma ends the name in a tag
+
+	// These call the methods. The pointer must implement the interface of the form.
+	write func(pointer any) ([]byte, error)
+	read  func(pointer any, data []byte) error
 }
 
+// The interfaces of encoding/gob, which programs need not link.
+type (
+	gobEncoder interface{ GobEncode() ([]byte, error) }
+	gobDecoder interface{ GobDecode(data []byte) error }
+)
+
+//nolint:forcetypeassert // see the fields
 var supplements = []supplement{
-	{form{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.Unmarshaler]()}, ",json"},
-	{form{reflect.TypeFor[interface{ GobEncode() ([]byte, error) }](), reflect.TypeFor[interface{ GobDecode(data []byte) error }]()}, ",gob"},
+	{
+		form:   jsonForm,
+		member: ",json",
+		write:  func(pointer any) ([]byte, error) { return pointer.(json.Marshaler).MarshalJSON() },
+		read:   func(pointer any, data []byte) error { return pointer.(json.Unmarshaler).UnmarshalJSON(data) },
+	},
+	{
+		form:   formOf[gobEncoder, gobDecoder]("GobEncode", "GobDecode"),
+		member: ",gob",
+		write:  func(pointer any) ([]byte, error) { return pointer.(gobEncoder).GobEncode() },
+		read:   func(pointer any, data []byte) error { return pointer.(gobDecoder).GobDecode(data) },
+	},
 }
 
 // supplementOf returns the supplement with which the struct t encodes itself, or nil. decodes
@@ -45,33 +66,34 @@ func supplementOf(t reflect.Type) (found *supplement, decodes bool) {
 // of types that cannot be stored.
 func keepsItself(t reflect.Type) bool {
 	s, decodes := supplementOf(t)
-	return decodes && (t.NumField() == 1 || !shape.Promoted(t, s.writer.Method(0).Name))
+	return decodes && (t.NumField() == 1 || !shape.Promoted(t, s.writerName))
 }
 
-func (s *supplement) encode(v reflect.Value) ([]byte, error) {
-	results, err := callMethod(shape.Addressable(v), s.writer)
+func (s *supplement) encode(v reflect.Value) (data []byte, err error) {
+	err = withoutPanic(v.Type(), s.writerName, func() error {
+		data, err = s.write(shape.Addressable(v).Addr().Interface())
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	return results[0].Bytes(), nil
+	return data, nil
 }
 
 func (s *supplement) decode(data []byte, t reflect.Type) (reflect.Value, error) {
-	v := reflect.New(t).Elem()
-	_, err := callMethod(v, s.reader, reflect.ValueOf(bytes.Clone(data)))
-	return v, err
+	pointer := reflect.New(t)
+	err := withoutPanic(t, s.readerName, func() error { return s.read(pointer.Interface(), bytes.Clone(data)) })
+	return pointer.Elem(), err
 }
 
-// callMethod calls the only method of the interface on v. Its last result is an error.
-func callMethod(v reflect.Value, of reflect.Type, args ...reflect.Value) (results []reflect.Value, err error) {
+// withoutPanic runs call, which calls the named method of t, and turns a panic into an error.
+func withoutPanic(t reflect.Type, method string, call func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil { // the method may belong to an embedded pointer that is nil
-			err = fmt.Errorf("codec: %v.%s panicked: %v", v.Type(), of.Method(0).Name, p)
+			err = fmt.Errorf("codec: %v.%s panicked: %v", t, method, p)
 		}
 	}()
-	results = v.Addr().Convert(of).Method(0).Call(args)
-	err, _ = reflect.TypeAssert[error](results[len(results)-1])
-	return results, err
+	return call()
 }
 
 var msgpackComparison = shape.Comparison{Tag: "msgpack"}
@@ -106,7 +128,7 @@ func (r *structPlan) writeSupplemented(e *encoder, v reflect.Value) error {
 		return nil // the type itself does not count the field as a part of its value
 	}
 	return &fieldError{path: path, instead: fmt.Sprintf("export it, or give %v a method %s that reads what %s writes",
-		r.typ, r.supplement.reader.Method(0).Name, r.supplement.writer.Method(0).Name)}
+		r.typ, r.supplement.readerName, r.supplement.writerName)}
 }
 
 // withoutExcluded returns the struct v, or a copy of it, without the exported fields that have the

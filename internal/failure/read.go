@@ -6,7 +6,7 @@ import (
 )
 
 // read returns the values that err has at the given paths. A path consists of exported fields and
-// of methods without arguments, for example "GRPCStatus().Code()". A slice stands for its elements.
+// of [methods] without arguments, for example "GRPCStatus().Code()". A slice stands for its elements.
 func read(err error, paths ...string) []reflect.Value {
 	var found []reflect.Value //nolint:prealloc // most errors have none of the paths
 	for _, path := range paths {
@@ -61,7 +61,7 @@ func member(v reflect.Value, name string) reflect.Value {
 	defer func() { _ = recover() }() // the member may belong to an embedded pointer that is nil
 
 	if name, ok := strings.CutSuffix(name, "()"); ok {
-		method := v.MethodByName(name)
+		method := methods[name](v)
 		if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 {
 			return reflect.Value{}
 		}

@@ -15,7 +15,7 @@ func MayLose(t reflect.Type) bool { return mayLose(t) }
 var mayLose = Cached(func(t reflect.Type) bool {
 	return Contains(t, func(t reflect.Type) bool {
 		for _, name := range [...]string{"MarshalJSON", "MarshalText", "MarshalBinary", "MarshalMsgpack", "EncodeMsgpack", "UnmarshalJSON", "GobEncode"} {
-			if _, ok := reflect.PointerTo(t).MethodByName(name); ok {
+			if _, ok := methods[name](reflect.PointerTo(t)); ok {
 				return true
 			}
 		}
@@ -173,7 +173,7 @@ func equalByMethod(a, b reflect.Value) (equal, known bool) {
 
 var comparingMethod = Cached(func(t reflect.Type) reflect.Value {
 	for _, name := range [...]string{"Equal", "Cmp"} {
-		m, ok := reflect.PointerTo(t).MethodByName(name)
+		m, ok := methods[name](reflect.PointerTo(t))
 		if ok && Opaque(t) && m.Type.NumIn() == 2 && Deref(m.Type.In(1)) == t && m.Type.NumOut() == 1 {
 			return m.Func
 		}

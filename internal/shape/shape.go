@@ -141,7 +141,7 @@ func Promoted(t reflect.Type, method string) bool {
 		return false
 	}
 	for _, t := range [...]reflect.Type{t, reflect.PointerTo(t)} {
-		m, ok := t.MethodByName(method)
+		m, ok := methods[method](t)
 		if !ok {
 			continue
 		}
@@ -158,7 +158,7 @@ func Promoted(t reflect.Type, method string) bool {
 
 // Provides reports whether f is an embedded field that has the named method.
 func Provides(f reflect.StructField, method string) bool {
-	_, ofValue := f.Type.MethodByName(method)
-	_, ofPointer := reflect.PointerTo(f.Type).MethodByName(method)
+	_, ofValue := methods[method](f.Type)
+	_, ofPointer := methods[method](reflect.PointerTo(f.Type))
 	return f.Anonymous && (ofValue || ofPointer)
 }
