@@ -7,6 +7,8 @@ MAKEFLAGS += --keep-going # run the other checks after one has failed
 
 # More flags for go test: make test ARGS='-run=TestClaim -v'
 ARGS ?=
+# To test with the race detector, which needs a C compiler: make test RACE=1
+RACE ?=
 # To run only some benchmarks: make bench BENCH=Replay
 BENCH ?= .
 
@@ -16,25 +18,40 @@ GOLANGCI_LINT := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 GOTESTSUM_VERSION := v1.13.0
 GOTESTSUM := $(CURDIR)/bin/gotestsum-$(GOTESTSUM_VERSION)
 
-# The servers for `make test`. The other ones are only needed for `make test-all` and for long runs.
+# The servers for `make test`, for `make test-more`, and for `make test-all` and the long runs.
 MONGO_SERVERS := mongo mongo-replicas mongo-sharded
-SERVERS := postgres mysql mariadb redis rabbitmq $(firstword $(MONGO_SERVERS))
-ALL_SERVERS := $(SERVERS) pgbouncer redis-cluster redis-sentinel valkey galera $(filter mongo-%,$(MONGO_SERVERS))
+SERVERS := postgres mysql redis
+MORE_SERVERS := $(SERVERS) mariadb rabbitmq $(firstword $(MONGO_SERVERS))
+ALL_SERVERS := $(MORE_SERVERS) pgbouncer redis-cluster redis-sentinel valkey galera $(filter mongo-%,$(MONGO_SERVERS))
+
+# The modules for `make test-more`: "all", or "others" to leave out the main module, which `make test` has tested.
+MODULES := all
 
 # In CI, a server that cannot be started is a failure. Elsewhere its tests are left out, and listed at the end.
 WITH_SERVERS := scripts/services $(if $(CI),run,try)
+TEST = GOTESTSUM=$(GOTESTSUM) RACE=$(RACE) scripts/test
+
+# GitHub calls a pull request NUMBER/merge. A checkout without a branch counts as main.
+BRANCH = $(or $(GITHUB_REF_NAME),$(shell git branch --show-current),main)
 
 .PHONY: help
 help: ## List the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
 
 .PHONY: test
-test: $(GOTESTSUM) ## Test every module, with one version of each server; takes some minutes
-	@$(WITH_SERVERS) $(SERVERS) -- scripts/test $(GOTESTSUM) -timeout=25m $(ARGS)
+test: $(GOTESTSUM) ## Test the library on SQLite, PostgreSQL, MySQL and Redis; takes a few minutes
+	@NEXT='`make test-more` adds the other modules, MariaDB, MongoDB and RabbitMQ.' \
+		$(TEST) main $(SERVERS) -- -timeout=25m $(ARGS)
+
+.PHONY: test-more
+test-more: $(GOTESTSUM) ## Test every module, with other people's libraries and one version of each server
+	@NEXT='`make test-all` adds clusters, killed servers and long runs.' \
+		$(TEST) $(MODULES) $(MORE_SERVERS) -- -timeout=25m $(ARGS)
 
 .PHONY: test-all
+test-all: RACE = 1
 test-all: $(GOTESTSUM) ## Test everything, with all servers, killed processes, failovers and long runs of the brokers
-	@IDEM_TEST_ALL=1 $(WITH_SERVERS) $(ALL_SERVERS) -- scripts/test $(GOTESTSUM) -timeout=60m $(ARGS)
+	@IDEM_TEST_ALL=1 $(TEST) all $(ALL_SERVERS) -- -timeout=60m $(ARGS)
 	@go -C examples/metrics test ./... # outside the workspace: Prometheus takes minutes to compile
 
 .PHONY: test-mongo
@@ -43,14 +60,14 @@ test-mongo: ## Run the part of test-all that uses MongoDB
 		./drivers/mongo/... ./integration/mongodb ./integration/programs ./integration/processes ./cmd/idem
 
 .PHONY: compat
-compat: ## Check that the programs and records of released commits still work, and that all modules can be installed
-	@$(WITH_SERVERS) postgres mysql mariadb redis -- go test -vet=off -count=1 -timeout=20m ./integration/compat $(ARGS)
-	@scripts/release check
+compat: ## Check that the programs and records of released commits still work, and on main that the modules are pinned
+	@$(WITH_SERVERS) $(filter-out rabbitmq,$(MORE_SERVERS)) -- go test -vet=off -count=1 -timeout=20m ./integration/compat $(ARGS)
+	@$(if $(filter main,$(BRANCH)),scripts/release check,echo "$(BRANCH) is not main, so its modules need not be pinned")
 
 # The workspace selects the newest version of each library, because integration/go.mod requires it.
 .PHONY: test-oldest
 test-oldest: ## Test the released modules with the oldest versions of libraries that they allow
-	@GOWORK=off RELEASED=1 $(WITH_SERVERS) $(SERVERS) -- scripts/each-module go test -count=1 -parallel=16 -timeout=25m $(ARGS) ./...
+	@GOWORK=off RELEASED=1 $(WITH_SERVERS) $(MORE_SERVERS) -- scripts/each-module go test -count=1 -parallel=16 -timeout=25m $(ARGS) ./...
 
 .PHONY: platforms
 platforms: ## Compile the released modules for 32 bits, Windows and macOS
@@ -60,7 +77,7 @@ platforms: ## Compile the released modules for 32 bits, Windows and macOS
 	done
 
 .PHONY: pin
-pin: ## Commit that the modules require each other's latest code
+pin: ## Make the modules require each other's latest code, in one commit; only for main
 	@scripts/release pin
 
 .PHONY: tidy
@@ -87,7 +104,7 @@ histories: ## Check ten thousand random histories of every driver (HISTORIES=100
 PROGRAMS ?= 10000
 .PHONY: programs
 programs: ## Run ten thousand random programs that combine the features on every store (PROGRAMS=1000)
-	@scripts/services run $(SERVERS) -- go -C integration test -count=1 -v -timeout=60m ./programs -programs=$(PROGRAMS) $(ARGS)
+	@scripts/services run $(MORE_SERVERS) -- go -C integration test -count=1 -v -timeout=60m ./programs -programs=$(PROGRAMS) $(ARGS)
 
 # To choose the duration and more: make soak SOAK=30m ARGS='-seed=7'
 SOAK ?= 10m

@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {target: test, go: stable}
+          - {target: test-more RACE=1, go: stable}
           - {target: compat, go: stable}
           - {target: lint, go: stable}
           - {target: platforms, go: stable}
@@ -28,7 +28,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # make compat builds released commits
+          fetch-depth: 0 # make compat builds released commits, and on main checks the pin
       - uses: actions/setup-go@v6
         with:
           go-version: ${{ matrix.go }}

@@ -1,0 +1,79 @@
+// Command summary reads the events of `go test -json`. It prints why tests were skipped, with one line for each reason,
+// and then how many tests passed, failed and were skipped.
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+func main() {
+	s, err := read(os.Stdin)
+	if err != nil {
+		log.Fatal("the events of go test cannot be read: ", err)
+	}
+	fmt.Print(s)
+}
+
+// summary counts tests and subtests.
+type summary struct {
+	passed, failed, skipped int
+
+	reasons map[string]int // how many tests were skipped for each reason
+}
+
+// reason matches a line that contains the reason, such as "    file_test.go:12: the reason".
+var reason = regexp.MustCompile(`^ +\w+\.go:\d+: (.*)`)
+
+// read counts the events. A package that fails without a failed test, for example because it does not compile, counts
+// as one failure.
+func read(from io.Reader) (summary, error) {
+	type test struct{ Package, Test string }
+	s := summary{reasons: map[string]int{}}
+	said := map[test]string{}
+	hasFailure := map[string]bool{}
+
+	for events := json.NewDecoder(from); events.More(); {
+		var e struct {
+			test
+			Action, Output string
+		}
+		if err := events.Decode(&e); err != nil { //nolint:musttag // the fields have the names that go test uses
+			return summary{}, err
+		}
+		if m := reason.FindStringSubmatch(e.Output); m != nil {
+			said[e.test] = m[1]
+		}
+
+		switch isTest := e.Test != ""; {
+		case e.Action == "fail" && (isTest || !hasFailure[e.Package]):
+			s.failed++
+			hasFailure[e.Package] = true
+		case e.Action == "pass" && isTest:
+			s.passed++
+		case e.Action == "skip" && isTest:
+			s.skipped++
+			s.reasons[said[e.test]]++
+		}
+	}
+	return s, nil
+}
+
+func (s summary) String() string {
+	var text strings.Builder
+	if s.skipped > 0 {
+		text.WriteString("\nSkipped tests, by reason:\n")
+	}
+	for _, why := range slices.Sorted(maps.Keys(s.reasons)) {
+		fmt.Fprintf(&text, "%5d  %s\n", s.reasons[why], why)
+	}
+	fmt.Fprintf(&text, "\n%d passed, %d failed, %d skipped\n", s.passed, s.failed, s.skipped)
+	return text.String()
+}

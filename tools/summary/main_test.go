@@ -1,0 +1,28 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+func TestEachFailureCountsOnceEvenIfNoTestHasRun(t *testing.T) {
+	t.Parallel()
+
+	s, err := read(strings.NewReader(`
+		{"Action":"pass","Package":"good","Test":"TestA"}
+		{"Action":"output","Package":"good","Test":"TestB","Output":"    b_test.go:7: no server\n"}
+		{"Action":"skip","Package":"good","Test":"TestB"}
+		{"Action":"pass","Package":"good"}
+		{"Action":"skip","Package":"empty"}
+		{"Action":"fail","Package":"bad","Test":"TestC"}
+		{"Action":"fail","Package":"bad"}
+		{"Action":"build-fail","ImportPath":"broken"}
+		{"Action":"fail","Package":"broken"}`))
+	testenv.Must(t, err)
+
+	if got, want := s.String(), "\nSkipped tests, by reason:\n    1  no server\n\n1 passed, 2 failed, 1 skipped\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
