@@ -3,7 +3,7 @@
 // In a checkout, the modules find each other through go.work. Users get the versions that the go.mod files require.
 //
 //	release check    fails if a module requires too old a commit of another
-//	release pin      commits requirements of the latest code
+//	release pin      commits that all modules require each other at HEAD
 //	release v1.2.3   commits requirements of that version, and tags the commit for each module
 package main
 

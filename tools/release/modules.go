@@ -69,14 +69,39 @@ type requirement struct {
 
 func (r *repository) requirements() (all []requirement) {
 	for _, by := range r.modules {
-		for _, required := range by.file.Require {
-			i := slices.IndexFunc(r.modules, func(m *goModule) bool { return m.file.Module.Mod.Path == required.Mod.Path })
-			if i >= 0 {
-				all = append(all, requirement{by: by, of: r.modules[i], version: required.Mod.Version})
-			}
+		all = append(all, r.requirementsOf(by)...)
+	}
+	return all
+}
+
+func (r *repository) requirementsOf(by *goModule) (all []requirement) {
+	for _, required := range by.file.Require {
+		if of := r.module(required.Mod.Path); of != nil {
+			all = append(all, requirement{by: by, of: of, version: required.Mod.Version})
 		}
 	}
 	return all
+}
+
+// module returns the module of the repository that has the path, or nil.
+func (r *repository) module(modulePath string) *goModule {
+	for _, m := range r.modules {
+		if m.file.Module.Mod.Path == modulePath {
+			return m
+		}
+	}
+	return nil
+}
+
+// moduleAt returns the module in dir as it was at a revision.
+func (r *repository) moduleAt(ctx context.Context, revision, dir string) (*goModule, error) {
+	name := path.Join(dir, "go.mod")
+	text, err := r.git(ctx, "show", revision+":"+name)
+	if err != nil {
+		return nil, err
+	}
+	file, err := modfile.Parse(name, []byte(text), nil)
+	return &goModule{dir: dir, file: file}, err
 }
 
 // require changes the version of a requirement in its go.mod.

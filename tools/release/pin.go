@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,22 +27,59 @@ func (r *repository) check(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
+// outdated reports whether the required version has other code than HEAD, or cannot be installed.
 func (r *repository) outdated(ctx context.Context, q requirement) bool {
-	revision, err := module.PseudoVersionRev(q.version)
-	if err != nil {
-		revision = q.of.tag(q.version)
-	}
-	if _, err := r.git(ctx, "merge-base", "--is-ancestor", revision, "HEAD"); err != nil {
+	revision := q.revision()
+	if !r.contains(ctx, revision) {
 		return true
 	}
-	_, err = r.git(ctx, append([]string{"diff", "--quiet", revision, "HEAD", "--"}, r.sources(q.of)...)...)
-	return err != nil
+	if _, err := r.git(ctx, append([]string{"diff", "--quiet", revision, "HEAD", "--"}, r.sources(q.of)...)...); err != nil {
+		return true
+	}
+
+	then, err := r.moduleAt(ctx, revision, q.of.dir)
+	if err != nil || !slices.Equal(r.needs(then), r.needs(q.of)) {
+		return true
+	}
+
+	// The go command takes the highest of the required versions. So the required module may itself require older
+	// commits, if they exist.
+	return slices.ContainsFunc(r.requirementsOf(then), func(older requirement) bool { return !r.contains(ctx, older.revision()) })
+}
+
+// revision returns the name that git has for the required version.
+func (q requirement) revision() string {
+	if commit, err := module.PseudoVersionRev(q.version); err == nil {
+		return commit
+	}
+	return q.of.tag(q.version)
+}
+
+// contains reports whether the revision is a part of the current branch.
+func (r *repository) contains(ctx context.Context, revision string) bool {
+	_, err := r.git(ctx, "merge-base", "--is-ancestor", revision, "HEAD")
+	return err == nil
+}
+
+// needs returns what the go.mod of m asks of its users, without the versions of the repository's own modules.
+func (r *repository) needs(m *goModule) (needs []module.Version) {
+	if m.file.Go != nil {
+		needs = append(needs, module.Version{Path: "go", Version: m.file.Go.Version})
+	}
+	for _, required := range m.file.Require {
+		need := required.Mod
+		if r.module(need.Path) != nil {
+			need.Version = ""
+		}
+		needs = append(needs, need)
+	}
+	return needs
 }
 
 // sources returns the pathspecs of the files of m that programs are built from.
 func (r *repository) sources(m *goModule) []string {
 	specs := []string{":!*_test.go", ":!*/testdata/*", ":!examples", ":!scripts", ":!internal/testenv"}
-	for _, name := range []string{"go.mod", "*.go", "*.sql", "*.lua", "*/assets/*"} {
+	for _, name := range []string{"*.go", "*.sql", "*.lua", "*/assets/*"} {
 		specs = append(specs, path.Join(m.dir, name))
 	}
 	for _, other := range r.modules {
@@ -52,27 +90,25 @@ func (r *repository) sources(m *goModule) []string {
 	return specs
 }
 
-// pin commits requirements of the latest code. That changes the go.mod of modules that others require in turn, so it
-// can take several commits.
+// pin commits that all modules require each other at HEAD, unless no requirement is outdated.
+//
+// A second commit follows only if a go.mod at HEAD names a version that does not exist, as that of a new module does.
+// Other modules cannot require such a file.
 func (r *repository) pin(ctx context.Context) error {
 	for range r.modules {
-		changed := false
-		for _, q := range r.requirements() {
-			if !r.outdated(ctx, q) {
-				continue
-			}
+		requirements := r.requirements()
+		if !slices.ContainsFunc(requirements, func(q requirement) bool { return r.outdated(ctx, q) }) {
+			return nil
+		}
+
+		for _, q := range requirements {
 			version, err := r.versionOfHead(ctx, q.of)
-			if err == nil {
-				err = r.require(q, version)
-			}
 			if err != nil {
 				return err
 			}
-			changed = true
-		}
-
-		if !changed {
-			return nil
+			if err := r.require(q, version); err != nil {
+				return err
+			}
 		}
 		if _, err := r.git(ctx, "commit", "--all", "--message", "Make the modules require each other's latest code"); err != nil {
 			return err

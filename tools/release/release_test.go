@@ -32,11 +32,35 @@ func clone(t *testing.T) (dir, origin string) {
 func TestCheckFailsOnlyAfterAChangeOfTheProduct(t *testing.T) {
 	t.Parallel()
 	dir, _ := clone(t)
-	for file, outdates := range map[string]bool{"wrap_test.go": false, "drivers/redis/scripts/claim.lua": true} {
+	for change, outdates := range map[string]bool{
+		"echo >>wrap_test.go":                                         false,
+		"echo >>drivers/redis/scripts/claim.lua":                      true,
+		"echo >>transports/internal/rpc/doc.go":                       true,
+		"go mod edit -require=example.com/new@v1.0.0 idemotel/go.mod": true,
+	} {
 		testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
-		shell(t, dir, nil, "echo >>"+file+" && git commit --all --message change")
+		shell(t, dir, nil, change+" && git add . && git commit --message change")
 		if err := run(t.Context(), dir, "check", io.Discard); (err != nil) != outdates {
-			t.Errorf("after a change of %s: got %v, want an error: %v", file, err, outdates)
+			t.Errorf("after %s: got %v, want an error: %v", change, err, outdates)
+		}
+	}
+}
+
+func TestPinIsOneCommitUnlessARequiredVersionDoesNotExist(t *testing.T) {
+	t.Parallel()
+	dir, _ := clone(t)
+	testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
+
+	for change, want := range map[string]string{
+		"echo >>README.md": "0",
+		"echo >>idem.go":   "1",
+		"go mod edit -require=" + rootPath + "@v0.0.0 transports/internal/rpc/go.mod": "2",
+	} {
+		before := shell(t, dir, nil, change+" && git commit --quiet --all --message change && git rev-parse HEAD")
+		testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
+		testenv.Must(t, run(t.Context(), dir, "check", io.Discard))
+		if got := shell(t, dir, nil, "git rev-list --count "+before+"..HEAD"); got != want {
+			t.Errorf("after %s: got %s commits, want %s", change, got, want)
 		}
 	}
 }
