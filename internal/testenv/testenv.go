@@ -141,7 +141,7 @@ func variable(name Name) string {
 
 func remedy(name Name) string {
 	if name == Mongod {
-		return "set it to the path of mongod, or put mongod on the PATH of `make test`"
+		return "set it to the path of mongod, or put mongod on the PATH of `make test-more`"
 	}
 
 	return "run `make test-all`, or start a server with `scripts/services up " + string(name) +
