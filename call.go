@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -21,10 +22,12 @@ type call struct {
 	op       *Operation
 	settings *settings // the operation's, or a copy that the call has changed
 	key      string    // as passed by the caller
+	scope    string    // see [request]
 	typ      *outcome.Type
 	former   formerFingerprints
-	input    *inputOption   // nil: the call cannot be resumed
+	wrap     *wrapCall      // nil unless a wrapped function makes the call
 	adapter  OutcomeAdapter // set by WithOutcomeAdapter
+	asked    engine.Call    // what the engine is asked; as a field, it needs no allocation
 	steps    steps
 	timed    bool          // runTime is measured, because there is an Observer.End
 	runTime  time.Duration // how long the function ran
@@ -33,18 +36,18 @@ type call struct {
 // execute checks the key, the function and the options, and then runs w for the key.
 func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Info, error) {
 	c := w.common()
-	c.key = key
+	c.key = strings.Clone(key) // some frameworks reuse the bytes of their strings
 	if err := c.findOperation(ctx, opts); err != nil {
 		return c.info(), err
 	}
-	r, err := c.apply(opts)
+	r, err := c.apply(ctx, opts)
 	if err != nil {
 		return c.info(), c.fail(ErrConfig, err)
 	}
 	if !w.callable() {
 		return c.info(), c.fail(ErrConfig, errors.New("the function must not be nil"))
 	}
-	if identity.Blank(key) {
+	if identity.Blank(c.key) {
 		return c.info(), c.fail(ErrInvalidKey, errors.New("the key is blank: use a key that names the request, for example the number of an order"))
 	}
 	if c.typ, err = c.op.resultType(w.resultType(), c.settings); err != nil {
@@ -52,23 +55,46 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	}
 	c.reportIgnored(ctx, r.ignored)
 	c.former = r.former
-	c.input = r.input
+	c.scope = r.scope
 	c.adapter = r.adapter
-	stored, err := c.followFirstFormat(ctx, r.storedKey(c.op, key), &r, opts)
-	if err != nil {
+	if c.asked, err = c.locate(ctx, &r); err != nil {
 		return c.info(), err
 	}
-	if err := c.op.engine.CheckNesting(ctx, stored); err != nil {
+	if err := c.op.engine.CheckNesting(ctx, c.asked.Key); err != nil {
 		return c.info(), c.fail(ErrConfig, err)
 	}
-	return c.observe(ctx, w, engine.Call{
-		Key: stored, Fingerprint: r.fingerprint, Settings: &c.settings.Settings, Task: w,
-		Resumable: r.input != nil, Input: c.encodeInput(stored, &r), Generation: r.generation,
-	})
+	c.asked.Settings = &c.settings.Settings
+	c.asked.Task = w
+	return c.observe(ctx, w, &c.asked)
+}
+
+// locate returns which record the call uses, and what the call stores in it.
+func (c *call) locate(ctx context.Context, r *request) (engine.Call, error) {
+	if c.wrap != nil && c.wrap.resumed != nil {
+		k := c.wrap.resumed // this version of the program may compute another fingerprint
+		return engine.Call{Key: k.Key, Fingerprint: k.Fingerprint, Generation: k.Generation, Input: k.Input, Resumable: true, Resumed: true}, nil
+	}
+
+	ec := engine.Call{Key: r.storedKey(c.op, c.key), Fingerprint: r.fingerprint}
+	record, found, err := c.followFirstFormat(ctx, ec.Key, r)
+	if err != nil && !c.settings.FailOpen {
+		return ec, err
+	}
+	if found { // it has no input, because Resume does not look in that scope
+		ec.Key = record.Key
+		ec.Generation = record.Generation // if the record expires now, duplicates use the present key
+		return ec, nil
+	}
+
+	if c.wrap != nil && c.wrap.input != nil {
+		ec.Resumable = true
+		ec.Input = c.encodeInput(ctx, ec.Key)
+	}
+	return ec, nil
 }
 
 // observe runs the call, and calls the Begin and End functions of its [Observer].
-func (c *call) observe(ctx context.Context, w work, ec engine.Call) (info Info, err error) {
+func (c *call) observe(ctx context.Context, w work, ec *engine.Call) (info Info, err error) {
 	info = c.info()
 	if begin := c.settings.observer.Begin; begin != nil {
 		if observed := begin(ctx, info); observed != nil {
@@ -84,7 +110,7 @@ func (c *call) observe(ctx context.Context, w work, ec engine.Call) (info Info, 
 		}()
 	}
 	ec.Owner = c.settings.describeOwner(ctx) // ctx may carry a span that Begin started
-	info, a, err := c.run(ctx, c.op.engine, w, &ec)
+	info, a, err := c.run(ctx, c.op.engine, w, ec)
 	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
 		c.op.expectations.resultTypes.put(runID{ec.Key, a.Record.Fence}, c.typ)
 	}
@@ -155,7 +181,13 @@ func (c *call) answer(w work, key driver.Key, record *driver.ClaimResult) error 
 		return c.inProgress(record)
 	case driver.DecisionUncertain:
 		e := c.fail(ErrOutcomeUnknown, nil)
-		e.Final, e.Since, e.Attempt, e.Owner = true, record.ClaimedAt, record.Attempt, record.Owner
+		e.Since, e.Attempt, e.Owner = record.ClaimedAt, record.Attempt, record.Owner
+		if c.settings.Reconcile && c.settings.ReconcileAfter > 0 {
+			e.RetryAfter = max(c.settings.UntilReconciling(record), time.Millisecond)
+			e.Detail = "the function may have run, and it is too early to ask what happened; see WithReconcileAfter"
+			return e
+		}
+		e.Final = true
 		e.Detail = "the function may have run; find out what happened, and call Operation.Resolve"
 		return e
 	case driver.DecisionExpired:

@@ -30,14 +30,23 @@ import (
 //   - KindDomain for a violated constraint, and for a request that a service has rejected.
 //
 // An error that nobody knows is KindDomain, and is reported with [NoticeUnclassified]. But if the
-// context of the function has ended, such an error is KindInfrastructure.
+// context of the function has ended, such an error is KindInfrastructure. The default learns no
+// further clients: for a function that moves money, use [ReplayableOnly] and name its errors.
+//
+// Under AtLeastOnce, a later run may fail because an earlier one has had its effect. So a failure of
+// a later run is stored only if the program has marked, classified or named it. If only the default
+// says KindDomain, the key is released.
 //
 // Some failures bypass the classifiers. If the context of the function has ended, an error that is
-// or wraps its [context.Cause] is always KindInfrastructure. Otherwise, an error from [Transient] or
+// or wraps its [context.Cause] is always KindInfrastructure. So is a provider's reply that it has
+// seen the idempotency key with other parameters. Otherwise, an error from [Transient] or
 // [Permanent] has the kind that it states. A panic is always KindBug, including a panic in a
-// classifier or in a method of the error. An [*Error] from a nested call is KindBug if the program
-// must be corrected ([ErrConfig], [ErrInvalidKey], [ErrUnreadable]), and KindInfrastructure if the
-// nested call may succeed later ([ErrInProgress], [ErrOutcomeUnknown], [ErrStore], [ErrLeaseLost]).
+// classifier or in a method of the error.
+//
+// An [*Error] from a nested call is always KindBug if the program must be corrected ([ErrConfig],
+// [ErrInvalidKey], [ErrUnreadable]), and always KindInfrastructure if the nested call may succeed
+// later ([ErrInProgress], [ErrOutcomeUnknown], [ErrStore], [ErrLeaseLost]). If the nested function
+// has run ([ErrResultOmitted], [ErrKeyExpired]), the default says KindInfrastructure.
 type ClassifierFunc func(error) FailureKind
 
 // WithClassifier sets a function that returns the kind of a failure. The classifier of the call is
@@ -73,63 +82,112 @@ func mark(err error, kind FailureKind) error {
 	return &failure.MarkedError{Err: err, Kind: kind}
 }
 
-// IsDomain implements [engine.Task].
-func (c *call) IsDomain(ctx context.Context, err error) bool {
-	if kind := c.classify(ctx, err); kind != KindUnknown {
-		return kind == KindDomain
+// Judge implements [engine.Task]. It reports a failure that the program should have classified.
+func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
+	kind, declared := c.classify(ctx, err)
+	verdict := verdictOf(ctx, kind, declared)
+	run := c.op.runIn(ctx)
+	if run == nil || run.StoresNothing() {
+		return verdict
 	}
-	if failure.Ended(ctx) { // the error may be the interruption in other words
-		return false
+
+	running := callOf(run)
+	switch {
+	case verdict != engine.NoAnswer && running.steps.strayed(run):
+		running.reportOnce(ctx, engine.NoticeHazard, strayedText)
+		return engine.NoAnswer
+	case verdict != engine.AssumedAnswer || !c.stores(engine.DeclaredAnswer, run):
+	case !c.stores(verdict, run):
+		running.reportDoubt(ctx, err)
+	case kind == KindUnknown:
+		running.reportUnclassified(ctx, err)
 	}
-	if attempt, ok := FromContext(ctx); ok && c.storesFailures() && !attempt.run.StoresNothing() {
-		attempt.call().reportUnclassified(ctx, err)
-	}
-	return true
+	return verdict
 }
 
-// storesFailures reports whether the call stores a failure of KindDomain.
-func (c *call) storesFailures() bool {
-	return engine.Decide(c.op.guarantee, c.settings.Policy, engine.FailedDomain) == engine.Store
+// verdictOf returns what a failure of a function that ran with ctx means. See [call.classify] for the
+// other arguments.
+func verdictOf(ctx context.Context, kind FailureKind, declared bool) engine.Verdict {
+	switch {
+	case kind == KindDomain && declared:
+		return engine.DeclaredAnswer
+	case kind == KindDomain:
+		return engine.AssumedAnswer
+	case kind == KindUnknown && !failure.Ended(ctx): // otherwise the error may be the interruption in other words
+		return engine.AssumedAnswer
+	}
+	return engine.NoAnswer
+}
+
+// runIn returns the innermost run that ctx belongs to, or nil if that is not a run of op.
+func (op *Operation) runIn(ctx context.Context) *engine.Run {
+	run := engine.FromContext(ctx)
+	if run == nil || callOf(run).op.engine != op.engine {
+		return nil
+	}
+	return run
+}
+
+// stores reports whether the call stores a failure with the verdict v. run is nil if it is not known
+// which run has failed.
+func (c *call) stores(v engine.Verdict, run *engine.Run) bool {
+	facts := engine.Facts{Verdict: v, FollowsRun: run != nil && run.FollowsRun()}
+	return engine.Decide(c.op.guarantee, c.settings.Policy, facts.Ending()) == engine.Store
 }
 
 // classify returns the kind of the failure of a function that ran with ctx, or KindUnknown if nobody
-// knows the error. If a classifier panics, the kind is KindBug.
-func (c *call) classify(ctx context.Context, err error) FailureKind {
-	kind := KindBug
+// knows the error. declared is true if the program has stated that kind. If a classifier panics, the
+// kind is KindBug.
+func (c *call) classify(ctx context.Context, err error) (kind FailureKind, declared bool) {
+	kind = KindBug
 	_ = outcome.Guard(func() error {
-		kind = c.askClassifiers(ctx, err)
+		kind, declared = c.askClassifiers(ctx, err)
 		return nil
 	})
-	return kind
+	return kind, declared
 }
 
-func (c *call) askClassifiers(ctx context.Context, err error) FailureKind {
-	if failure.Interrupted(ctx, err) {
-		return KindInfrastructure
+func (c *call) askClassifiers(ctx context.Context, err error) (kind FailureKind, declared bool) {
+	if failure.Interrupted(ctx, err) || failure.IsKeyConflict(err) {
+		return KindInfrastructure, false
 	}
-	if kind := cmp.Or(classifyNested(err), failure.Marked(err)); kind != KindUnknown {
+	if kind := classifyNested(err); kind != KindUnknown {
+		return kind, false
+	}
+	if kind := c.askProgram(err); kind != KindUnknown {
+		return kind, true
+	}
+	if errors.Is(err, ErrResultOmitted) || errors.Is(err, ErrKeyExpired) { // a nested call has run, so "failed" may be untrue
+		return KindInfrastructure, false
+	}
+
+	kind = cmp.Or(failure.Classify(err), classifyByDriver(c.op.driver, err))
+	if kind == KindUnknown && errors.As(err, new(*ReplayedError)) { // the stored failure of a nested call
+		return KindDomain, false
+	}
+	return kind, false
+}
+
+// askProgram returns the kind that the program has stated for err: by a mark, by a classifier, or by
+// naming the error. It returns KindUnknown if there is none.
+func (c *call) askProgram(err error) FailureKind {
+	if kind := failure.Marked(err); kind != KindUnknown {
 		return kind
 	}
+	kind := KindUnknown
 	if f := c.settings.classifier; f != nil {
-		switch kind := f(err); kind {
-		case kindReplayableOnly:
-			if c.op.format.Knows(err) {
-				return KindDomain
-			}
-			return KindInfrastructure
-		case KindDomain, KindInfrastructure, KindBug:
-			return kind
-		case KindUnknown:
-		}
+		kind = f(err)
 	}
-	if c.op.format.Knows(err) {
+
+	switch {
+	case kind == KindDomain, kind == KindInfrastructure, kind == KindBug:
+		return kind
+	case c.op.format.Knows(err):
 		return KindDomain
+	case kind == kindReplayableOnly:
+		return KindInfrastructure
 	}
-	kind := cmp.Or(failure.Classify(err), classifyByDriver(c.op.driver, err))
-	if kind == KindUnknown && errors.As(err, new(*ReplayedError)) { // the stored failure of a nested call
-		return KindDomain
-	}
-	return kind
+	return KindUnknown
 }
 
 // classifyNested classifies the idem errors that must never be stored as an outcome, such as
@@ -167,7 +225,8 @@ func ReplayableOnly(error) FailureKind { return kindReplayableOnly }
 // call.
 func (op *Operation) Classify(err error) FailureKind {
 	c := call{op: op, settings: &op.defaults}
-	return cmp.Or(c.classify(context.Background(), err), KindDomain)
+	kind, _ := c.classify(context.Background(), err)
+	return cmp.Or(kind, KindDomain)
 }
 
 // Records reports whether the operation stores err if a function returns it, and replays it to
@@ -176,9 +235,10 @@ func (op *Operation) Classify(err error) FailureKind {
 func (op *Operation) Records(err error) bool { return op.RecordsContext(context.Background(), err) }
 
 // RecordsContext is like [Operation.Records], for a function that runs with the context ctx. It
-// also returns false if the end of ctx may have caused the failure, and it sends
-// [NoticeUnclassified]. Transports call it to decide whether to store their response to a failure.
+// also returns false if the end of ctx or an earlier run of the key may have caused the failure, and
+// it sends [NoticeUnclassified]. Transports call it to decide whether to store their response to a
+// failure.
 func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
 	c := call{op: op, settings: &op.defaults}
-	return c.storesFailures() && c.IsDomain(ctx, err)
+	return c.stores(engine.DeclaredAnswer, nil) && c.stores(c.Judge(ctx, err), op.runIn(ctx))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
@@ -28,61 +27,54 @@ func WithFirstFormat(look bool) Option {
 	})
 }
 
-// namelessOption finds the record of a wrapped function, whose name was not part of the scope.
-type namelessOption struct {
+// nameless finds the record of a wrapped function, whose name was not part of the scope.
+type nameless struct {
 	input firstformat.Input // nil: the key was the same
 }
 
-func (namelessOption) wrapOption()    {}
-func (namelessOption) executeOption() {}
-
 // FirstFormatAddresses implements [firstformat.Option].
-func (o namelessOption) FirstFormatAddresses(present firstformat.Address) []firstformat.Address {
-	if len(present.Scopes) == 0 {
-		return nil
-	}
+func (n nameless) FirstFormatAddresses(present firstformat.Address) []firstformat.Address {
 	former := firstformat.Address{Key: present.Key, Scopes: present.Scopes[1:]}
-	if o.input != nil {
-		former.Key = o.input.FirstFormatKey(present.Key)
+	if n.input != nil {
+		former.Key = n.input.FirstFormatKey(present.Key)
 	}
 	return []firstformat.Address{former}
 }
 
-// appendFirstFormatKey appends an option if the input had another key in the first format.
-func appendFirstFormatKey[In any](opts []ExecuteOption, in In) []ExecuteOption {
+// firstFormatInput returns the input of a wrapped function if it had another key in the first format,
+// and otherwise nil.
+func firstFormatInput[In any](in In) firstformat.Input {
 	if _, ok := any((*In)(nil)).(firstformat.Input); !ok { // asking in itself would allocate
-		return opts
+		return nil
 	}
 	input, _ := any(in).(firstformat.Input)
-	return append(slices.Clip(opts), namelessOption{input})
+	return input
 }
 
-// followFirstFormat returns the key under which the call runs: present, unless the request has a
-// record of the first format under another key. Then it also adapts the call to that record.
-func (c *call) followFirstFormat(ctx context.Context, present driver.Key, r *request, opts []ExecuteOption) (driver.Key, error) {
-	resumed := r.generation != 0
-	if r.firstFormat == nil || resumed || !c.looksForFirstFormat(ctx) {
-		return present, nil
+// followFirstFormat returns the record of the first format that the request has under a key other
+// than present. If there is one, it adapts the call to that record.
+func (c *call) followFirstFormat(ctx context.Context, present driver.Key, r *request) (driver.Record, bool, error) {
+	if r.firstFormat == nil && c.wrap == nil || !c.looksForFirstFormat(ctx) {
+		return driver.Record{}, false, nil
+	}
+	source := r.firstFormat
+	if source == nil {
+		source = nameless{c.wrap.firstFormat}
 	}
 
-	record, found, err := c.findFirstFormat(ctx, present, r.firstFormat.FirstFormatAddresses(addressOf(c.key, opts)))
-	switch {
-	case err != nil && c.settings.FailOpen:
-		return present, nil
-	case err != nil || !found:
-		return present, err
+	address := r.address(c.key)
+	record, found, err := c.findFirstFormat(ctx, present, source.FirstFormatAddresses(address))
+	if err != nil || !found {
+		return driver.Record{}, false, err
 	}
-
-	if _, nameless := r.firstFormat.(namelessOption); nameless {
-		c.reportNameless(ctx, addressOf(c.key, opts).Scopes[0])
+	if r.firstFormat == nil {
+		c.reportNameless(ctx, address.Scopes[0])
 	}
 
 	settings := *c.settings
 	settings.owner = func(context.Context) string { return "" } // so that the record is still recognised after a takeover
 	c.settings = &settings
-	r.input = nil                    // Resume does not look in that scope
-	r.generation = record.Generation // if the record expires now, duplicates use the present key
-	return record.Key, nil
+	return record, true, nil
 }
 
 // reportNameless logs, once for each function, that idem cannot know whose record it has found.
@@ -95,14 +87,14 @@ func (c *call) reportNameless(ctx context.Context, name string) {
 }
 
 // followFirstFormat makes the record of the first format the target, if there is one.
-func (t *target) followFirstFormat(ctx context.Context, r *request, opts []KeyOption) error {
-	address := addressOf(t.key, opts)
+func (t *target) followFirstFormat(ctx context.Context, r *request) error {
+	address := r.address(t.key)
 	if len(address.Scopes) == 0 || !t.looksForFirstFormat(ctx) {
 		return nil
 	}
 	source := r.firstFormat
 	if source == nil {
-		source = namelessOption{}
+		source = nameless{}
 	}
 
 	record, found, err := t.findFirstFormat(ctx, t.stored, source.FirstFormatAddresses(address))
@@ -150,14 +142,4 @@ func (c *call) findFirstFormat(ctx context.Context, present driver.Key, addresse
 		return former.Record, !newer.Found, nil
 	}
 	return driver.Record{}, false, nil
-}
-
-func addressOf[O ExecuteOption](key string, opts []O) firstformat.Address {
-	address := firstformat.Address{Key: key}
-	for _, o := range opts {
-		if scope, ok := ExecuteOption(o).(scopeOption); ok {
-			address.Scopes = append(address.Scopes, string(scope))
-		}
-	}
-	return address
 }

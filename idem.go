@@ -186,7 +186,9 @@ func FromContext(ctx context.Context) (a *Attempt, ok bool) {
 }
 
 // call returns the call that the run belongs to.
-func (a *Attempt) call() *call { return a.run.Task.(work).common() } //nolint:forcetypeassert // this package runs nothing else
+func (a *Attempt) call() *call { return callOf(a.run) }
+
+func callOf(run *engine.Run) *call { return run.Task.(work).common() } //nolint:forcetypeassert // this package runs nothing else
 
 // Operation returns the alias of the operation.
 func (a *Attempt) Operation() Alias { return a.call().op.alias }
@@ -245,6 +247,8 @@ func (a *Attempt) DoNotRecord() error {
 // and the next call runs the function again, even under AtMostOnce. A timeout does not prove that
 // there was no effect. NoEffect returns [ErrConfig] if the function has already returned. Under
 // ExactlyOnce it always returns ErrConfig: return an error to roll the transaction back.
+//
+// In a [ReconcileFunc], NoEffect changes nothing, and neither does [Attempt.DoNotRecord].
 func (a *Attempt) NoEffect() error {
 	if a.call().op.guarantee == ExactlyOnce {
 		return a.call().fail(ErrConfig, errors.New("NoEffect cannot be used under ExactlyOnce: return an error to roll the transaction back"))

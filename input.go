@@ -15,56 +15,50 @@ import (
 	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
-// inputOption makes a call resumable: its input is stored with the key.
-type inputOption struct {
-	input     any   // a pointer to the input
-	notStored error // why the input could not be stored
-}
-
-func (*inputOption) wrapOption()    {}
-func (*inputOption) executeOption() {}
-
-// report notifies the observer if the input of the running call could not be stored.
-func (o *inputOption) report(ctx context.Context) {
-	if a, ok := FromContext(ctx); ok && o.notStored != nil {
-		a.call().Notify(ctx, engine.Notice{Kind: engine.NoticeNotResumed, Fence: a.Fence(), Attempt: a.Number(), Err: o.notStored})
+// reportLostInput notifies the observer if the input of the running call could not be stored.
+func (c *call) reportLostInput(ctx context.Context) {
+	if err := c.wrap.notStored; err != nil {
+		run := engine.FromContext(ctx)
+		c.Notify(ctx, engine.Notice{Kind: engine.NoticeNotResumed, Fence: run.Fence, Attempt: run.Attempt, Err: err})
 	}
 }
 
-// encodeInput returns the stored form of the input, or nil if the call has no input or if it cannot be stored.
-func (c *call) encodeInput(key driver.Key, r *request) []byte {
-	o := r.input
-	if o == nil || r.storedInput != nil {
-		return r.storedInput
-	}
-	t, err := c.op.resultType(reflect.TypeOf(o.input).Elem(), &c.op.defaults)
+// encodeInput returns the stored form of the input with the saved values of ctx, or nil if it cannot be stored.
+func (c *call) encodeInput(ctx context.Context, key driver.Key) []byte {
+	input := c.wrap.input
+	t, err := c.op.resultType(reflect.TypeOf(input).Elem(), &c.op.defaults)
 	if err == nil {
+		t = t.WithValues(c.settings.saved.saveFrom(ctx))
 		var stored []byte
 		var whole bool
-		stored, whole, err = c.op.format.Result(inputKey(key), c.op.defaults.codec, t, o.input)
+		stored, whole, err = c.op.format.Result(inputKey(key), c.op.defaults.codec, t, input)
 		if whole && len(stored) <= MaxResumableInput {
-			c.reportLoss(inputKey(key), t, o.input, stored)
+			c.reportLoss(inputKey(key), t, input, stored)
 			return stored
 		}
 	}
 	if err == nil {
 		err = fmt.Errorf("it is larger than %d bytes, or than WithMaxResultSize allows", MaxResumableInput)
 	}
-	o.notStored = fmt.Errorf("the input of the call is not stored, so Resume cannot finish the call if the process dies: %w", err)
+	c.wrap.notStored = fmt.Errorf("the input of the call is not stored, so Resume cannot finish the call if the process dies: %w", err)
 	return nil
 }
 
 // AdoptInput implements [engine.Task].
 func (c *call) AdoptInput(key driver.Key, stored []byte, sameRequest bool) error {
-	own := reflect.ValueOf(c.input.input).Elem()
+	own := reflect.ValueOf(c.wrap.input).Elem()
 	first := reflect.New(own.Type())
-	if err := outcome.Guard(func() error { return c.op.decodeInput(key, stored, first.Interface()) }); err != nil {
+	err := outcome.Guard(func() error {
+		_, err := c.op.decodeInput(key, stored, first.Interface()) // the call has the values of its own caller
+		return err
+	})
+	if err != nil {
 		e := c.fail(ErrInProgress, err)
 		e.Detail = "the key has an unfinished call, which is left to a process that can read its input"
 		return e
 	}
 
-	switch differs := outcome.Guard(func() error { return c.op.compareInputs(first.Interface(), c.input.input) }); {
+	switch differs := outcome.Guard(func() error { return c.op.compareInputs(first.Interface(), c.wrap.input) }); {
 	case differs == nil:
 	case sameRequest:
 		own.Set(first.Elem())
@@ -73,7 +67,7 @@ func (c *call) AdoptInput(key driver.Key, stored []byte, sameRequest bool) error
 		e.Detail = "the key has an unfinished call with another input: " + e.Detail
 		return e
 	}
-	c.input.notStored = nil
+	c.wrap.notStored = nil
 	return nil
 }
 
@@ -101,33 +95,41 @@ func (op *Operation) compareInputs(first, own any) error {
 	return nil
 }
 
-// decodeInput decodes an input that encodeInput has returned. It returns an error if the type of in cannot hold all of it.
-func (op *Operation) decodeInput(key driver.Key, stored []byte, in any) error {
+// decodeInput decodes an input that encodeInput has returned, and returns the values that were saved with it. It returns
+// an error if the type of in cannot hold all of the input, or if the operation cannot restore the values.
+func (op *Operation) decodeInput(key driver.Key, stored []byte, in any) (values map[string]string, err error) {
 	t, err := op.resultType(reflect.TypeOf(in).Elem(), &op.defaults)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	plain, err := op.format.Open(inputKey(key), stored)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	o, err := envelope.Parse(plain)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	codec, err := op.defaults.readerOf(&o, t)
+	o.Name, values, err = outcome.CutValues(&o)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := codec.Decode(o.Payload, in); err != nil {
-		return err
+	if len(values) > 0 && op.defaults.saved == nil {
+		return nil, errors.New("it has saved values of its caller's context: add WithResumeValues")
 	}
 
+	codec, err := op.defaults.readerOf(&o, t)
+	if err != nil {
+		return nil, err
+	}
+	if err := codec.Decode(o.Payload, in); err != nil {
+		return nil, err
+	}
 	again, err := codec.Append(nil, in)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return resume.CheckWhole(o.Codec, o.Payload, again)
+	return values, resume.CheckWhole(o.Codec, o.Payload, again)
 }
 
 // inputKey returns the key that transforms get for an input. It differs from the key that they get for the outcome, so

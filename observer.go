@@ -96,7 +96,8 @@ const (
 	NoticeNotResumed  = NoticeKind(engine.NoticeNotResumed)  // an unfinished function cannot be resumed, or the input of a call was not stored
 
 	// NoticeUnclassified says that a failure is stored as permanent only because idem does not know
-	// its error. It is sent once for each operation and type of error; see [ClassifierFunc].
+	// its error, or that the failure of a later run is not stored because the program has not
+	// classified it. Each is sent once for each operation and type of error; see [ClassifierFunc].
 	NoticeUnclassified = NoticeKind(engine.NoticeUnclassified)
 
 	// NoticeIgnoredField says that a field of a request is not compared, or that a field of a result
@@ -108,6 +109,11 @@ const (
 	// which is reported once for each operation, or it has committed the transaction. It is also sent
 	// once if an AtLeastOnce or AtMostOnce function uses a MongoDB transaction of its caller.
 	NoticeTransaction = NoticeKind(engine.NoticeTransaction)
+
+	// NoticeHazard says that the program uses a form that can repeat an effect, or give one caller
+	// the answer of another. Its error says what to write instead. Each form is reported once for
+	// each operation.
+	NoticeHazard = NoticeKind(engine.NoticeHazard)
 )
 
 // String returns the kind as a short phrase.
@@ -135,6 +141,8 @@ func (k NoticeKind) String() string {
 		return "ignored field"
 	case NoticeTransaction:
 		return "misused transaction"
+	case NoticeHazard:
+		return "hazard"
 	default:
 		return "notice"
 	}

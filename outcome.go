@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
@@ -41,6 +42,9 @@ func NotRun() Outcome { return Outcome{action: driver.ResolveNotRun} }
 // payment provider. It returns [Succeeded], [Failed] or [NotRun]. If it cannot find out, it returns
 // an error. ctx carries the [Attempt] (see [FromContext]), whose DownstreamKey method returns the
 // same keys as in the original run.
+//
+// A process that was only paused can still act after the function has returned NotRun; see
+// [WithReconcileAfter].
 type ReconcileFunc func(ctx context.Context, key string) (Outcome, error)
 
 // WithReconcile sets a function that finds out what happened to a key with an unknown outcome. A
@@ -64,6 +68,27 @@ func WithReconcile(f ReconcileFunc) Option {
 		s.reconcile, s.Reconcile = f, true
 		return errIfNil("WithReconcile", f == nil)
 	})
+}
+
+// WithReconcileAfter makes calls leave an unknown outcome alone until it has been unknown for d. Only
+// then do they run the function of [WithReconcile]. Until then they return [ErrOutcomeUnknown] with
+// Error.RetryAfter. The time begins again whenever that function fails to find out what happened.
+//
+// A request of the earlier run may still be on its way, or its process may only be paused. If it
+// arrives after the [ReconcileFunc] has said [NotRun], the effect happens twice. Choose d longer than
+// such a delay can be. Default: 0, so the next call asks at once.
+func WithReconcileAfter(d time.Duration) Option {
+	set := settingOption(func(s *settings, op *Operation) error {
+		if op.guarantee == ExactlyOnce {
+			return errors.New("WithReconcileAfter: the database knows what happened to an ExactlyOnce call: leave the option out")
+		}
+		s.ReconcileAfter = d
+		return nil
+	})
+	if d == 0 {
+		return set
+	}
+	return durationOption("WithReconcileAfter", d, set)
 }
 
 // Reconcile implements [engine.Task].

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -57,7 +58,8 @@ func (op *Operation) Inspect(ctx context.Context, key string, opts ...KeyOption)
 }
 
 // Resolve records what you found out about a key with an unknown outcome. With [Succeeded] or
-// [Failed], it also ends an unfinished call (see [Resumable]). It returns [ErrInProgress] if a call
+// [Failed], it also ends an unfinished call (see [Resumable]); with [NotRun], it lets
+// [Operation.Resume] continue that call at once. It returns [ErrInProgress] if a call
 // is running the key. It returns [ErrConfig] if the key has no record, if its outcome is known (see
 // [Operation.Correct]), if the record has changed (see [IfUnchanged]), or if this process knows that
 // calls of the key return another type. After Resolve succeeds, the earlier run can no longer change
@@ -131,7 +133,7 @@ func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (
 	if !op.built() {
 		return nil, configError("", "the operation is nil or was not made by NewOperation: make one")
 	}
-	t := &target{call: call{op: op, settings: &op.defaults, key: key}}
+	t := &target{call: call{op: op, settings: &op.defaults, key: strings.Clone(key)}}
 	if identity.Blank(key) {
 		return nil, t.fail(ErrInvalidKey, errors.New("the key is blank"))
 	}
@@ -144,10 +146,10 @@ func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (
 			return nil, t.fail(ErrConfig, err)
 		}
 	}
-	t.stored, t.fence = r.storedKey(op, key), r.fence
+	t.stored, t.fence = r.storedKey(op, t.key), r.fence
 	t.state = r.state
 	t.adapter = r.adapter
-	return t, t.followFirstFormat(ctx, &r, opts)
+	return t, t.followFirstFormat(ctx, &r)
 }
 
 func (t *target) inspect(ctx context.Context) (driver.Record, bool, error) {
@@ -204,7 +206,7 @@ func (t *target) record(ctx context.Context, o Outcome, replace bool) (err error
 		return err
 	}
 	p := driver.ResolveParams{Action: o.action, Fence: rec.Fence, Retention: t.settings.HalfDoneRetention()}
-	if replace || rec.Unfinished && o.action == driver.ResolveCompleted && t.corrects() {
+	if replace || rec.Unfinished && t.corrects() {
 		p.From = rec.State
 	}
 	if o.action == driver.ResolveNotRun {

@@ -40,7 +40,7 @@ func Resumable() WrapOption { return resumableOption{} }
 
 // Resume finishes the unfinished calls of [Resumable] functions, until ctx ends. Then it waits for the functions that
 // it has called, and returns nil. Call it in a goroutine, in any process that has wrapped the functions; several
-// processes share the work. The functions get the values of ctx, not those of the original call's context. If no
+// processes share the work. The functions get the values of ctx, and those that [WithResumeValues] has saved. If no
 // function of the operation is Resumable, Resume returns [ErrConfig] at once. [Operation.Drain] also waits for the
 // resumed functions.
 //
@@ -48,6 +48,9 @@ func Resumable() WrapOption { return resumableOption{} }
 // run up to the tenth, and never exceeds an hour. The outcome of a key becomes unknown if its process dies in the tenth
 // run or later, or if the function has not finished 24 hours after its first run. To run such a key again, record
 // [NotRun] with [Operation.Resolve].
+//
+// Resume leaves a call alone if its caller has received a failure that looks permanent but was not stored; see
+// [ClassifierFunc]. That caller may have paid in another way. A retry continues such a call, and so does NotRun.
 func (op *Operation) Resume(ctx context.Context) error {
 	if !op.built() {
 		return configError("", "Resume: the operation is nil or was not made by NewOperation: make one")
@@ -95,7 +98,8 @@ func (w *wrapped[In, Out]) register(r *request) error {
 		return configError(op.alias, "Resumable: %w", err)
 	}
 	f := resume.Function{
-		Scope: r.storedKey(op, "any").Scope, Lease: op.defaults.LeaseTTL, Prepare: w.prepare, Track: op.engine.Track,
+		Scope: r.storedKey(op, "any").Scope, Lease: op.defaults.LeaseTTL, ReconcileAfter: op.defaults.ReconcileAfter,
+		Prepare: w.prepare, Track: op.engine.Track,
 		GiveUp: func(ctx context.Context, k *driver.UnfinishedKey, reason error) error {
 			done, err := op.engine.GiveUp(ctx, k)
 			if done {
@@ -132,11 +136,12 @@ func (op *Operation) checkResumable(input reflect.Type) error {
 	return nil
 }
 
-// read returns the stored input of an unfinished key, and the key that was given to the call. It returns an error if
-// this version of the program cannot read the input, or if its key function now returns a different key.
-func (w *wrapped[In, Out]) read(k *driver.UnfinishedKey) (in In, key string, err error) {
+// read returns the stored input of an unfinished key, the key that was given to the call, and the saved values of its
+// context. It returns an error if this version of the program cannot read the input, or if its key function now returns
+// a different key.
+func (w *wrapped[In, Out]) read(k *driver.UnfinishedKey) (in In, key string, values map[string]string, err error) {
 	err = outcome.Guard(func() (err error) {
-		if err = w.op.decodeInput(k.Key, k.Input, &in); err != nil {
+		if values, err = w.op.decodeInput(k.Key, k.Input, &in); err != nil {
 			return fmt.Errorf("the input cannot be read: %w", err)
 		}
 		if key, err = w.key(in); err != nil {
@@ -147,19 +152,23 @@ func (w *wrapped[In, Out]) read(k *driver.UnfinishedKey) (in In, key string, err
 		}
 		return nil
 	})
-	return in, key, err
+	return in, key, values, err
 }
 
 // prepare returns a function that runs an unfinished key again, as an ordinary call.
 func (w *wrapped[In, Out]) prepare(k *driver.UnfinishedKey) (run func(context.Context), err error) {
-	in, key, err := w.read(k)
+	in, key, values, err := w.read(k)
 	if err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) {
 		w.op.notifyOf(ctx, k, key, engine.NoticeResumed, nil)
 		err := outcome.Guard(func() error { // otherwise a panic would end this process, and later every other process that resumes the key
-			_, err := w.call(ctx, in, key, nil, resumedOption{k})
+			ctx, err := w.op.defaults.saved.restoreTo(ctx, values)
+			if err != nil {
+				return err
+			}
+			_, err = w.call(ctx, in, key, nil, k)
 			return err
 		})
 		if err != nil {
@@ -172,18 +181,11 @@ func (w *wrapped[In, Out]) prepare(k *driver.UnfinishedKey) (run func(context.Co
 // keyOf returns the key that was given to the call. If the input cannot be read, it returns the stored form of the key,
 // which may be shortened.
 func (w *wrapped[In, Out]) keyOf(k *driver.UnfinishedKey) string {
-	if _, key, err := w.read(k); err == nil {
+	if _, key, _, err := w.read(k); err == nil {
 		return key
 	}
 	return k.Key.ID
 }
-
-// resumedOption marks a call that [Operation.Resume] makes to run an unfinished function again. The call uses the
-// stored fingerprint, because this version of the program may compute a different one.
-type resumedOption struct{ key *driver.UnfinishedKey }
-
-func (resumedOption) wrapOption()    {}
-func (resumedOption) executeOption() {}
 
 // notifyOf reports an event for an unfinished key.
 func (op *Operation) notifyOf(ctx context.Context, k *driver.UnfinishedKey, key string, kind engine.NoticeKind, err error) {

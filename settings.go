@@ -29,7 +29,8 @@ type settings struct {
 	reconcile  ReconcileFunc
 	owner      func(context.Context) string
 
-	firstFormat *bool // see WithFirstFormat; nil: ask the store
+	saved       *savedValues // see WithResumeValues; nil: none
+	firstFormat *bool        // see WithFirstFormat; nil: ask the store
 }
 
 // The defaults of the options.
@@ -54,9 +55,6 @@ type request struct {
 	fence       int64
 	state       driver.State // set by IfUnchanged
 	adapter     OutcomeAdapter
-	input       *inputOption // nil: the call cannot be resumed
-	storedInput []byte       // the input of the unfinished call that is resumed
-	generation  int64        // see [engine.Call]
 	firstFormat firstformat.Option
 }
 
@@ -84,11 +82,6 @@ func (r *request) add(o any, op *Operation) (err error) {
 	case adapterOption:
 		r.adapter = OutcomeAdapter(o)
 		err = errIfNil("WithOutcomeAdapter", o == nil)
-	case *inputOption:
-		r.input = o
-	case resumedOption:
-		r.fingerprint, r.generation = o.key.Fingerprint, o.key.Generation
-		r.storedInput = o.key.Input
 	case fingerprintOption:
 		var found identity.Fingerprints
 		found, err = o(op.fingerprintKey)
@@ -130,7 +123,7 @@ func (c *call) findOperation(ctx context.Context, opts []ExecuteOption) (err err
 
 // apply applies the options of the call. Options that change a setting work on a copy of the
 // settings of the operation.
-func (c *call) apply(opts []ExecuteOption) (r request, err error) {
+func (c *call) apply(_ context.Context, opts []ExecuteOption) (r request, err error) {
 	c.settings = &c.op.defaults
 	for _, o := range opts {
 		switch o := o.(type) {
@@ -225,6 +218,20 @@ func (s *settings) reader(name string) (codec.Codec, bool) {
 		}
 	}
 	return nil, false
+}
+
+// address returns the key with the scopes of the request.
+func (r *request) address(key string) firstformat.Address {
+	return firstformat.Address{Key: key, Scopes: scopesIn(r.scope)}
+}
+
+// scopesIn returns the scopes in the field scope of a [request], outermost first.
+func scopesIn(scope string) []string {
+	parts, ok := identity.SplitParts(scope)
+	if !ok {
+		return nil
+	}
+	return parts[1:] // the first part is the key space
 }
 
 // storedKey returns the stored form of the key, in the scope of the request.

@@ -1,16 +1,13 @@
 package idem
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
+	"maps"
 	"strings"
 	"sync"
 
-	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 )
@@ -33,6 +30,13 @@ const StepRetention = engine.StepRetention
 // value was stored. Under ExactlyOnce, Step only calls fn, because the transaction rolls back all
 // steps together.
 //
+// A function may go on to another step after a failure, for example to refund a charge or to try
+// another provider. If the program has marked, named or classified the failure as permanent, it is
+// stored before the other step begins. In later runs, Step returns it as a [*ReplayedError] and does
+// not run fn, so they take the same path. To recognise it there with [errors.Is] or [errors.As], name
+// it with [Replayable] or [ReplayableSentinel]. If the function goes on after any other failure, a
+// later run may take another path; see [NoticeHazard].
+//
 // If the value is too large or cannot be encoded, Step returns it and reports [NoticeNotRecorded].
 // In a later run, Step then returns [ErrOutcomeUnknown] and does not run fn.
 //
@@ -51,12 +55,32 @@ type stepPath struct {
 	path string      // the names of the surrounding steps and of the step itself
 }
 
+// contains reports whether other is the same step as p, or lies inside it.
+func (p stepPath) contains(other stepPath) bool {
+	return p.run == other.run && strings.HasPrefix(other.path, p.path)
+}
+
+// name returns the name of the step for people.
+func (p stepPath) name() string {
+	names, _ := identity.SplitParts(p.path)
+	return strings.Join(names, " / ")
+}
+
 type stepKey struct{}
 
-// steps are the steps of a call that are running or have succeeded.
+// stepIn returns the step of the run that ctx belongs to. Its path is empty outside of steps.
+func stepIn(ctx context.Context, run *engine.Run) stepPath {
+	if step, _ := ctx.Value(stepKey{}).(stepPath); step.run == run {
+		return step
+	}
+	return stepPath{run: run}
+}
+
+// steps is what a call knows about the steps of its runs.
 type steps struct {
-	mu    sync.Mutex
-	known map[stepPath]bool
+	mu       sync.Mutex
+	known    map[stepPath]bool // those that are running or have succeeded
+	failures []*stepFailure    // those that have failed, and have not been repeated
 }
 
 // add adds a step. It returns false if the step is running or has succeeded already.
@@ -77,11 +101,7 @@ func (s *steps) add(p stepPath) bool {
 func (s *steps) remove(p stepPath) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for known := range s.known {
-		if known.run == p.run && strings.HasPrefix(known.path, p.path) {
-			delete(s.known, known)
-		}
-	}
+	maps.DeleteFunc(s.known, func(known stepPath, _ bool) bool { return p.contains(known) })
 }
 
 // runStep runs w as a step of the run in ctx.
@@ -90,12 +110,9 @@ func runStep(ctx context.Context, name string, w work) (err error) {
 	if run == nil {
 		return configError("", "Step(%q) is called outside a run: call it in the function that Execute runs, and pass the context of that function", name)
 	}
-	parent, c := (&Attempt{run}).call(), w.common()
+	parent, c := callOf(run), w.common()
 	c.op, c.key = parent.op, parent.key
-	step := stepPath{run: run}
-	if outer, _ := ctx.Value(stepKey{}).(stepPath); outer.run == run {
-		step.path = outer.path
-	}
+	step := stepIn(ctx, run)
 	step.path = identity.AppendPart(step.path, name)
 	switch {
 	case identity.Blank(name):
@@ -119,117 +136,8 @@ func runStep(ctx context.Context, name string, w work) (err error) {
 	if parent.op.guarantee == ExactlyOnce || run.Fence == 0 { // 0: the function runs without protection, see WithFailOpen
 		err = w.Run(ctx)
 	} else {
-		err = storeStep(ctx, run, parent, w, step.path)
+		err = parent.keepPath(ctx, step, w)
 	}
 	finished = err == nil
 	return err
-}
-
-// storeStep runs w as a call with its own record. The key of that record consists of the key of the
-// run, the generation of that key and the path of the step.
-func storeStep(ctx context.Context, run *engine.Run, parent *call, w work, path string) (err error) {
-	c := w.common()
-	if !c.op.caps.Guarantees.Has(AtLeastOnce) {
-		return c.fail(ErrConfig, fmt.Errorf("steps need a driver that supports AtLeastOnce, and %s does not: use another driver", c.op.caps.Name))
-	}
-	s := *parent.settings
-	s.Policy = engine.PolicyRelease
-	s.FailOpen = false
-	s.Reconcile = false
-	s.observer = Observer{}
-	s.WithoutCancel = false // a time limit inside the function also applies to its steps
-	// The record must outlast the next run, which begins within StepRetention and may take up to
-	// MaxLease.
-	s.Retention = engine.Sum(engine.StepLife, s.MaxLease)
-	s.FailureRetention = 0
-	s.Tombstone = 0
-	s.Wait = 2 * s.LeaseTTL // the process of an earlier run may have died in the step, and its lease must expire first
-	c.settings = &s
-	c.former = parent.former
-	if c.typ, err = c.op.resultType(w.resultType(), &s); err != nil {
-		return c.fail(ErrConfig, err)
-	}
-	key := driver.Key{
-		Scope: identity.JoinScope(run.Key.Scope, ""), // the scopes of calls have no empty part, so they cannot collide with this one
-		ID:    identity.Shorten(JoinKey(run.Key.ID, strconv.FormatInt(run.Generation, 10), path)),
-	}
-	names, _ := identity.SplitParts(path)
-	of := &driver.StepOf{Key: run.Key, Generation: run.Generation, Name: identity.Shorten(strings.Join(names, " / "))}
-	_, a, err := c.run(ctx, c.op.stepEngine, w, &engine.Call{
-		Key: key, Fingerprint: run.Fingerprint, Owner: run.Owner, Settings: &s.Settings, Task: stepTask{w, run, of.Name}, Step: of,
-	})
-	if e, ok := err.(*Error); ok && !a.Ran && errors.Is(e.Reason, ErrMismatch) { //nolint:errorlint // a wrapped error belongs to another call
-		e.Err = errStepOfAnother
-	}
-	if !a.Ran && a.Record.Decision == driver.DecisionCompleted && a.Record.LifeLeft < engine.Sum(StepRetention, s.MaxLease) {
-		c.retainStep(ctx, key, a.Record.Fence)
-	}
-	if !a.Ran && errors.Is(err, ErrUnreadable) && bytes.Equal(a.Record.Outcome, stepWithoutResult) {
-		run.RefuseStep()
-		return c.Error(&engine.Problem{Reason: engine.OutcomeUnknown, Final: true, Detail: fmt.Sprintf(stepResultLost, of.Name)})
-	}
-	return err
-}
-
-// stepWithoutResult is the outcome of a finished step whose result cannot be stored. It never
-// changes. It is no envelope, so that earlier versions return [ErrUnreadable] for it.
-// [ErrResultOmitted] would tell their callers that the whole request is done.
-var stepWithoutResult = []byte("step without result")
-
-const stepResultLost = "the step %q has finished, but its result could not be stored: " +
-	"finish the request by hand and call Operation.Resolve, or call Operation.Forget to run all steps again"
-
-// errStepOfAnother is the cause of a step's [ErrMismatch]: a request with a different fingerprint
-// has already finished the step. The error is not stored as the outcome of the key, so that a retry
-// of the request that finished the step can still succeed.
-var errStepOfAnother = errors.New("another request with this key has finished the step, and can still be repeated and finished")
-
-// retainStep extends the retention of a finished step, so that its record is still there for the
-// next run if the driver is not a [driver.StepKeeper]. It ignores errors, because the next run calls
-// it again.
-func (c *call) retainStep(ctx context.Context, key driver.Key, fence int64) {
-	if r, ok := driver.As[driver.Resolver](c.op.driver); ok {
-		_, _ = r.Resolve(ctx, driver.ResolveParams{
-			Key: key, Fence: fence, Action: driver.ResolveRetain, Retention: c.settings.Retention, Format: engine.RecordFormat,
-		})
-	}
-}
-
-// stepTask is the [engine.Task] of a step.
-type stepTask struct {
-	work
-
-	outer *engine.Run
-	name  string
-}
-
-// Run implements [engine.Task]. In the context of the step, [FromContext] returns the run that the
-// step is part of.
-func (s stepTask) Run(ctx context.Context) error { return s.work.Run(engine.WithRun(ctx, s.outer)) }
-
-// Notify implements [engine.Task]. The observer of the call learns of a step that was not stored.
-func (s stepTask) Notify(ctx context.Context, n engine.Notice) {
-	if n.Kind != engine.NoticeNotRecorded {
-		s.work.Notify(ctx, n)
-		return
-	}
-	n.Fence = s.outer.Fence
-	n.Attempt = s.outer.Attempt
-	n.Err = fmt.Errorf("the step %q is not stored, so another run of the function cannot replay it: %w", s.name, n.Err)
-	s.outer.Task.Notify(ctx, n)
-}
-
-var errStepTooLarge = errors.New("its result is too large for WithMaxResultSize or for the store: return less, for example an ID")
-
-// Encode implements [engine.Task]. If the result cannot be stored, it reports that and returns
-// stepWithoutResult. The failure of a step is never stored.
-func (s stepTask) Encode(key driver.Key, _ error, short bool) []byte {
-	c := s.common()
-	stored, whole, err := c.op.format.Result(key, c.settings.codec, c.typ, s.result())
-	if whole && !short {
-		(&Attempt{s.outer}).call().reportLoss(key, c.typ, s.result(), stored)
-		return stored
-	}
-	s.Notify(s.outer, engine.Notice{Kind: engine.NoticeNotRecorded, Err: cmp.Or(err, errStepTooLarge)})
-	return stepWithoutResult
 }

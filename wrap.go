@@ -5,8 +5,11 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/parallel"
+	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 )
 
@@ -70,7 +73,7 @@ func Wrap[In, Out any](
 	}
 	return func(ctx context.Context, in In) (Out, error) {
 		k, err := key(in)
-		res, err := w.call(ctx, in, k, err)
+		res, err := w.call(ctx, in, k, err, nil)
 		return res.Value, err
 	}, nil
 }
@@ -87,7 +90,7 @@ func WrapResult[In, Out any](
 	}
 	return func(ctx context.Context, in In) (Result[Out], error) {
 		k, err := key(in)
-		return w.call(ctx, in, k, err)
+		return w.call(ctx, in, k, err, nil)
 	}, nil
 }
 
@@ -127,7 +130,8 @@ func newWrapped[In, Out any](
 	case fn == nil:
 		return nil, configError(op.alias, "Wrap: the function is nil")
 	}
-	w := &wrapped[In, Out]{op: op, key: key, fn: fn, opts: []ExecuteOption{WithScope(name), namelessOption{}}}
+	name = strings.Clone(name)
+	w := &wrapped[In, Out]{op: op, key: key, fn: fn, opts: []ExecuteOption{WithScope(name)}}
 	op.wrapped.LoadOrStore(name, false)
 	var defaults []Option
 	for _, o := range opts {
@@ -151,7 +155,7 @@ func newWrapped[In, Out any](
 		return nil, err
 	}
 	w.opts = append(w.opts, On(w.op))
-	r, err := (&call{op: w.op}).apply(w.opts)
+	r, err := (&call{op: w.op}).apply(context.Background(), w.opts)
 	if err != nil {
 		return nil, configError(op.alias, "Wrap: %w", err)
 	}
@@ -166,28 +170,38 @@ func newWrapped[In, Out any](
 	return w, err
 }
 
-// call runs the function for an input. key and keyErr are the results of the key function. The
-// options in more are appended to w.opts.
-func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr error, more ...ExecuteOption) (Result[Out], error) {
+// wrapCall is what a wrapped function tells its call, besides the options.
+type wrapCall struct {
+	input       any                   // a pointer to the input; nil: the function is not Resumable
+	resumed     *driver.UnfinishedKey // the key that Resume runs again; nil: the call has a caller
+	firstFormat firstformat.Input     // see [nameless]
+
+	notStored error // why the input could not be stored
+}
+
+// call runs the function for an input. key and keyErr are the results of the key function. resumed is
+// nil unless [Operation.Resume] makes the call.
+func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr error, resumed *driver.UnfinishedKey) (Result[Out], error) {
 	if keyErr != nil {
 		none := Result[Out]{Info: Info{Operation: w.op.alias, Guarantee: w.op.guarantee}}
 		return none, &Error{Reason: ErrInvalidKey, Operation: w.op.alias, Detail: "the key function has failed", Err: keyErr}
 	}
-	opts := appendFirstFormatKey(w.opts, in)
+	opts := w.opts
 	if w.fingerprint != nil {
 		opts = append(slices.Clip(opts), fingerprintOfInput(in, w.fingerprint.fields))
 	}
-	if len(more) > 0 {
-		opts = append(slices.Clip(opts), more...)
+
+	var t task[Out]
+	t.wrap = &wrapCall{resumed: resumed, firstFormat: firstFormatInput(in)}
+	if w.resumable {
+		t.wrap.input = &in // the call may replace it with the first input of the key
 	}
-	if !w.resumable {
-		return ExecuteResult(ctx, key, func(ctx context.Context) (Out, error) { return w.fn(ctx, in) }, opts...)
-	}
-	stored := &inputOption{input: &in}
-	return ExecuteResult(ctx, key, func(ctx context.Context) (Out, error) {
-		stored.report(ctx)
+	t.fn = func(ctx context.Context) (Out, error) {
+		t.reportLostInput(ctx)
 		return w.fn(ctx, in)
-	}, append(slices.Clip(opts), stored)...)
+	}
+	info, err := execute(ctx, key, &t, opts)
+	return Result[Out]{Value: t.value, Info: info}, err
 }
 
 // JoinKey joins several parts, such as a customer and an order, into one key. Different parts
@@ -250,7 +264,7 @@ func WrapBatchResult[In, Out any](
 		for i, in := range ins {
 			keys[i], keyErrs[i] = key(in)
 		}
-		handle := func(i int) { outs[i], errs[i] = w.call(ctx, ins[i], keys[i], keyErrs[i]) }
+		handle := func(i int) { outs[i], errs[i] = w.call(ctx, ins[i], keys[i], keyErrs[i], nil) }
 		if op.guarantee == ExactlyOnce {
 			for i := range ins {
 				handle(i)

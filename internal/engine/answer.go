@@ -236,12 +236,6 @@ func (w *waiting) notify(ctx context.Context, c *Call, record *driver.ClaimResul
 	}
 }
 
-// reconciles reports whether the call must run the WithReconcile callback to resolve an unknown
-// outcome.
-func (e *Engine) reconciles(c *Call, record *driver.ClaimResult) bool {
-	return record.Decision == driver.DecisionUncertain && c.Settings.Reconcile && driver.SameFingerprint(record.Fingerprint, c.Fingerprint)
-}
-
 // contextEnded returns the problem of a call whose context has ended.
 func contextEnded(ctx context.Context, reason Reason, detail string) *Problem {
 	err := ctx.Err()

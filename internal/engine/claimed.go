@@ -21,10 +21,12 @@ func (e *Engine) runClaimed(
 		end.ending = NotResolved
 	}
 	defer func() { // runs even after a panic or runtime.Goexit
-		end.apply(run.stop())
-		a = e.settle(ctx, c, claim, end, a)
+		a = e.settle(ctx, c, claim, end, run.stop().halfDone, a)
 		a.NoEffect = a.Ran && end.ending == NotStarted
 		run.wait()
+		if end.ending == FailedInDoubt {
+			a, err = e.leaveToCaller(ctx, c, a, err)
+		}
 	}()
 
 	if c.Generation != 0 && granted.Generation != c.Generation {
@@ -43,27 +45,22 @@ func (e *Engine) runClaimed(
 	run.holds(claim.Token, leaseEnd)
 
 	if claim.Over != 0 {
-		found := c.Task.Reconcile(run, c.Key)
-		if found.Err != nil {
-			return a, &Problem{Reason: OutcomeUnknown, Detail: "WithReconcile could not find out what happened", Err: found.Err}
-		}
-		if !found.NotRun {
-			end = runEnd{ending: Resolved, outcome: found.Outcome, failure: found.Failure}
-			return a, nil
-		}
-		end.ending = NotStarted
-		if run.Err() != nil || run.leaseIsOver() { // another call may also have reconciled the key, and run the function
-			return a, &Problem{Reason: StoreFailed, Detail: "the lease or the context ended before the function ran", Err: context.Cause(run)}
+		end, err = run.reconcile()
+		if err != nil || end.ending == Resolved {
+			return a, err
 		}
 	}
 	if c.Step != nil && !FromContext(ctx).mayBeginStep(granted.ClaimedAt) {
 		return a, &Problem{Reason: OutcomeUnknown, Final: true, Detail: fmt.Sprintf(stepExpired, c.Step.Name)}
 	}
-	a.Ran, end.ending = true, Failed
+
+	a.Ran = true
+	verdict := NoAnswer // unless the function returns
+	defer func() { end = run.end(verdict, err) }()
 	if err = c.Task.Run(run); err == nil {
-		end.ending = Succeeded
-	} else if c.Task.IsDomain(run, err) {
-		end = runEnd{ending: FailedDomain, failure: err}
+		verdict = Success
+	} else {
+		verdict = c.Task.Judge(run, err)
 	}
 	return a, err
 }

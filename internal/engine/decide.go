@@ -13,18 +13,58 @@ const (
 	PolicyHold    Policy = 3 // the outcome is unknown after any failure
 )
 
-// Ending is how a function ended.
+// Verdict says what the return values of a function mean.
+type Verdict uint8
+
+// The verdicts.
+const (
+	NoAnswer       Verdict = iota // a transient failure, a bug, a panic or runtime.Goexit
+	Success                       // the function returned no error
+	AssumedAnswer                 // a failure that only the default classifier takes for permanent
+	DeclaredAnswer                // a failure that the program has marked, named or classified as permanent
+)
+
+// Facts are all that is known about a run whose function has ended.
+type Facts struct {
+	Verdict     Verdict
+	FollowsRun  bool // an earlier run of the key may have had its effect
+	NoEffect    bool // the function has called Run.NoEffect
+	Unrecorded  bool // the function has called Run.DoNotRecord
+	StepUnknown bool // a step was refused, because it may have finished before
+}
+
+// Ending returns how the run has ended.
+func (f Facts) Ending() Ending {
+	switch {
+	case f.StepUnknown && (f.Verdict != Success || f.Unrecorded):
+		return NotResolved
+	case f.NoEffect:
+		return NotStarted
+	case f.Verdict == Success && f.Unrecorded:
+		return Unrecorded
+	case f.Verdict == Success:
+		return Succeeded
+	case f.Verdict == NoAnswer, f.Unrecorded:
+		return Failed
+	case f.Verdict == AssumedAnswer && f.FollowsRun:
+		return FailedInDoubt
+	}
+	return FailedDomain
+}
+
+// Ending is how a claim ended.
 type Ending uint8
 
 // The endings.
 const (
-	NotStarted   Ending = iota // the function was not called, or it called Run.NoEffect
-	Succeeded                  // it returned no error
-	Unrecorded                 // it returned no error, and has called DoNotRecord
-	FailedDomain               // it failed, and another run would fail in the same way
-	Failed                     // it failed in any other way, including a panic or runtime.Goexit
-	NotResolved                // it is not known how an earlier run, or one of its steps, ended
-	Resolved                   // WithReconcile found out how an earlier run ended
+	NotStarted    Ending = iota // the function was not called, or it called Run.NoEffect
+	Succeeded                   // it returned no error
+	Unrecorded                  // it returned no error, and has called DoNotRecord
+	FailedDomain                // it failed, and another run would fail in the same way
+	FailedInDoubt               // it seems to have failed in that way, but the effect of an earlier run may be the reason
+	Failed                      // it failed in any other way, including a panic or runtime.Goexit
+	NotResolved                 // it is not known how an earlier run, or one of its steps, ended
+	Resolved                    // WithReconcile found out how an earlier run ended
 )
 
 // Action is what happens to a key.
@@ -53,6 +93,8 @@ func Decide(g driver.Guarantee, p Policy, e Ending) Action {
 	case e == Resolved:
 		return Store
 	case e == Succeeded, e == FailedDomain && p == PolicyCache:
+		return Store
+	case e == FailedInDoubt && g == driver.AtMostOnce: // somebody has found that the earlier run had no effect
 		return Store
 	case g == driver.AtMostOnce, p == PolicyHold && e != Unrecorded:
 		return Hold

@@ -8,7 +8,8 @@
 //
 //   - answer.go returns an outcome from memory, or waits for another call of the key in this
 //     process.
-//   - leased.go, or transact.go for ExactlyOnce, claims the key and runs the function.
+//   - leased.go claims the key, and claimed.go runs the function. For ExactlyOnce, transact.go does
+//     both.
 //   - decide.go decides what happens to the key, given how the function has ended.
 //   - settle.go tells the store to do that.
 package engine
@@ -39,6 +40,8 @@ type Settings struct {
 	FailOpen         bool // run the function without protection if the store fails
 	WithoutCancel    bool // the end of the caller's context does not cancel the function
 	Reconcile        bool // call Task.Reconcile for a key with an unknown outcome
+
+	ReconcileAfter time.Duration // how long the outcome must have been unknown for that
 }
 
 // Call is one call of a function for a key.
@@ -50,6 +53,7 @@ type Call struct {
 	Generation  int64          // the function runs only if the key still has this generation, see [driver.ClaimResult]; 0: always
 	Step        *driver.StepOf // set if the call is a step of a function, whose next run needs the outcome
 	Resumable   bool           // the call must not continue a call with another input, even if its own input is not stored
+	Resumed     bool           // Resume makes the call, so no caller gets its answer
 	Settings    *Settings
 	Task        Task
 }
@@ -59,13 +63,13 @@ type Call struct {
 type Task interface {
 	// Run runs the function and keeps its result. ctx is a [*Run].
 	Run(ctx context.Context) error
-	// IsDomain reports whether a failure of the function is of [driver.KindDomain], so that another
-	// run would fail in the same way. ctx is the context that the function ran with.
-	IsDomain(ctx context.Context, failure error) bool
+	// Judge returns what a failure of the function means. ctx is the context that the function ran
+	// with.
+	Judge(ctx context.Context, failure error) Verdict
 	// Encode returns the stored form of the failure, or of the result of Run if failure is nil. If
 	// short is true, the full form was too large for the store, and Encode returns a shorter one.
 	Encode(key driver.Key, failure error, short bool) []byte
-	// Reconcile finds out what happened to a key with an unknown outcome.
+	// Reconcile finds out what happened to a key with an unknown outcome. ctx is a [*Run] of its own.
 	Reconcile(ctx context.Context, key driver.Key) Finding
 	// AdoptInput is called if the record has an input with other bytes than that of the call. It
 	// returns an error unless the call can continue with the stored input. sameRequest reports
@@ -210,6 +214,7 @@ const (
 	NoticeUnclassified                       // a failure is stored although nobody has classified it
 	NoticeIgnoredField                       // a part of a request is not compared, or a part of a result is not stored
 	NoticeTransaction                        // a function has not used its transaction, has committed it, or has used another one
+	NoticeHazard                             // the program uses a form that can repeat an effect, or give an answer to another caller
 )
 
 // Notice is an event during a call.

@@ -26,6 +26,7 @@ type Run struct {
 	engine    *Engine
 	deadline  time.Time // when the other calls of the key stop waiting for the run; zero: never
 	stepsKept bool      // see [driver.ClaimResult]
+	tookOver  bool      // see [driver.ClaimResult]
 	token     driver.Token
 	leaseEnd  time.Time // when the lease ends if it is not renewed; zero: there is no lease
 
@@ -70,7 +71,7 @@ func (e *Engine) newRun(ctx context.Context, c *Call, claim *driver.ClaimResult)
 	r := &Run{
 		Context: lazyctx.Context{Parent: ctx}, Call: *c, engine: e,
 		Fence: claim.Fence, Generation: claim.Generation, Attempt: claim.Attempt, ClaimedAt: claim.ClaimedAt,
-		notes: runNotes{halfDone: claim.TookOver}, stepsKept: claim.StepsKept,
+		notes: runNotes{halfDone: claim.TookOver}, tookOver: claim.TookOver, stepsKept: claim.StepsKept,
 	}
 	if e.tx == nil {
 		r.deadline = time.Now().Add(c.Settings.MaxLease)
@@ -191,6 +192,19 @@ func (r *Run) stop() runNotes {
 	r.Cancel(nil)
 	return notes
 }
+
+// end stops the run, and returns how it has ended. failure is the error of the function.
+func (r *Run) end(v Verdict, failure error) runEnd {
+	notes := r.stop()
+	facts := Facts{
+		Verdict: v, FollowsRun: r.FollowsRun(),
+		NoEffect: notes.noEffect, Unrecorded: notes.unrecorded, StepUnknown: notes.stepUnknown,
+	}
+	return runEnd{ending: facts.Ending(), failure: failure, retention: notes.retention}
+}
+
+// FollowsRun reports whether an earlier run of the key may have had its effect.
+func (r *Run) FollowsRun() bool { return r.Attempt > 1 || r.tookOver }
 
 // wait waits until the goroutine that renews the lease of a stopped run has ended.
 func (r *Run) wait() {

@@ -8,38 +8,26 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// runEnd describes how a run ended. [Engine.settle] uses it to update the store.
+// runEnd describes how a claim ended. [Engine.settle] uses it to update the store.
 type runEnd struct {
 	ending    Ending
-	failure   error         // the failure to store; nil: the result is stored, or nothing
+	failure   error         // what the function has returned, or WithReconcile has found
 	outcome   []byte        // Resolved: the stored form of the outcome
 	retention time.Duration // set by Run.Retain; 0: use the retention in Settings
-	halfDone  bool          // see [runNotes]
-}
-
-// apply updates c with the notes returned by [Run.stop].
-func (c *runEnd) apply(notes runNotes) {
-	c.retention, c.halfDone = notes.retention, notes.halfDone
-	switch {
-	case notes.stepUnknown && (c.ending != Succeeded || notes.unrecorded):
-		c.ending = NotResolved
-	case notes.noEffect:
-		c.ending = NotStarted
-	case notes.unrecorded && c.ending == Succeeded:
-		c.ending = Unrecorded
-	case notes.unrecorded && c.ending == FailedDomain:
-		c.ending = Failed
-	}
 }
 
 // settle ends a claim. It decides whether the outcome is stored, the key is released, or the outcome becomes unknown,
-// and tells the store. It returns the given Answer, updated with the store's reply.
-func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams, end runEnd, a Answer) Answer {
+// and tells the store. It returns the given Answer, updated with the store's reply. halfDone is explained at [runNotes].
+func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams, end runEnd, halfDone bool, a Answer) Answer {
 	s := keyUpdate{failure: end.failure, fence: a.Record.Fence, attempt: a.Record.Attempt, giveUp: longestOutage(c, claim)}
 	s.Key, s.Token, s.Format = c.Key, claim.Token, RecordFormat
-	s.release = e.releaseParams(c, claim, &a.Record, end.halfDone, a.Ran)
-	if end.ending == Unrecorded { // the function has finished, so there is nothing to resume
+	s.release = e.releaseParams(c, claim, &a.Record, halfDone, a.Ran)
+	switch end.ending {
+	case Unrecorded: // the function has finished, so there is nothing to resume
 		s.release.Unfinished = false
+	case FailedInDoubt: // an earlier run may have had its effect, even without a step
+		s.release.Unfinished = true
+	default:
 	}
 	switch Decide(e.guarantee, c.Settings.Policy, end.ending) {
 	case Store:

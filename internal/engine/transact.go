@@ -92,7 +92,7 @@ func (t *transaction) retryOrError(ctx context.Context, c *Call, short, last boo
 			return false, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
 		return false, &Problem{Reason: OutcomeUnknown, RetryAfter: retryAfter, Detail: "the reply to the commit was lost", Err: t.err}
-	case !isFinal(t.err) && c.Task.IsDomain(ctx, t.err): // what the function wrote violates a constraint
+	case !isFinal(t.err) && c.Task.Judge(ctx, t.err) != NoAnswer: // what the function wrote violates a constraint
 		return false, t.err
 	}
 	return false, StoreProblem(ctx, t.err)

@@ -17,6 +17,7 @@ type Type struct {
 	Name   string   // stored with each result
 	Former []string // other names under which its results may be stored
 
+	codec string      // the name of the codec
 	head  []byte      // the first bytes of each stored result
 	lossy codec.Codec // the codec, if it may lose a part of a result; see [Format.Loss]
 }
@@ -29,7 +30,7 @@ func NewType(c codec.Codec, t reflect.Type, name string, former ...string) (*Typ
 			return nil, err
 		}
 	}
-	known := &Type{Name: name, Former: former, head: envelope.AppendHeader(nil, envelope.Value, c.Name(), name, "")}
+	known := &Type{Name: name, Former: former, codec: c.Name(), head: envelope.AppendHeader(nil, envelope.Value, c.Name(), name, "")}
 	if (c == codec.MessagePack() || c == codec.JSON()) && shape.MayLose(t) {
 		known.lossy = c
 	}

@@ -41,6 +41,8 @@ const MaxAge = 24 * time.Hour
 type Function struct {
 	Scope string        // the scope of its keys
 	Lease time.Duration // how long a lease lasts
+	// ReconcileAfter is how long an outcome has to be unknown before a call reconciles it.
+	ReconcileAfter time.Duration
 	// Prepare returns a function that runs the key again. It returns an error if this version of the program cannot do
 	// that.
 	Prepare func(k *driver.UnfinishedKey) (run func(context.Context), err error)
@@ -136,7 +138,7 @@ func (r *resumer) resume(ctx context.Context, f *Function, k *driver.UnfinishedK
 		}
 		return r.leaveToOthers(ctx, f, k, err) // continue with the other keys, even if this record is damaged
 	}
-	if wait := pauseOf(k, f.Lease) - k.Idle; wait > 0 && !k.Resolved && !r.withoutPauses {
+	if wait := pauseOf(k, f) - k.Idle; wait > 0 && !k.Resolved && !r.withoutPauses {
 		_, err := r.postpone(ctx, k, wait)
 		return err
 	}
@@ -232,8 +234,11 @@ func request[R any](ctx context.Context, send func(context.Context) (R, error)) 
 
 // pauseOf returns the pause after the last claim of a key. Asking in vain about an unknown outcome is not an attempt, so
 // that pause also grows with the age of the key.
-func pauseOf(k *driver.UnfinishedKey, lease time.Duration) time.Duration {
-	pause := retryPause(lease, k.Attempt)
+func pauseOf(k *driver.UnfinishedKey, f *Function) time.Duration {
+	pause := retryPause(f.Lease, k.Attempt)
+	if k.State == driver.StateUncertain {
+		pause = max(pause, f.ReconcileAfter)
+	}
 	if k.State == driver.StateUncertain && !k.Lapsed {
 		pause = max(pause, min((k.Age-k.Idle)/2, maxRetryPause))
 	}

@@ -1,0 +1,45 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
+)
+
+// untilRetried is how long a key that waits for its caller is hidden from Resume.
+const untilRetried = century
+
+// leaveToCaller keeps Resume from finishing a call that has ended with [FailedInDoubt]. The caller
+// takes the failure for the answer, and may pay in another way. The key stays unfinished, so a retry
+// or an operator can continue it.
+//
+// leaveToCaller returns the answer and the error for the caller. The caller gets the failure only if
+// the store has confirmed that Resume leaves the key alone.
+func (e *Engine) leaveToCaller(ctx context.Context, c *Call, a Answer, failure error) (Answer, error) {
+	resumer, resumes := driver.As[driver.Resumer](e.given)
+	hasInput := len(c.Input) > 0 || len(a.Record.Input) > 0
+	if !resumes || !hasInput || c.Resumed || e.guarantee != driver.AtLeastOnce || c.Settings.Policy != PolicyCache {
+		return a, failure
+	}
+
+	request, cancel := withGrace(ctx, time.Now().Add(requestTimeout))
+	defer cancel()
+	res, err := wait.Request(request, func() (driver.PostponeResult, error) {
+		return resumer.Postpone(request, driver.PostponeParams{Key: c.Key, Fence: a.Record.Fence, For: untilRetried, Format: RecordFormat})
+	})
+	if err != nil || !res.Postponed {
+		a.Ran = false
+		detail := fmt.Sprintf("this run has failed (%v), but an earlier one may have had its effect, and Resume may still finish the call", failure)
+		return a, &Problem{Reason: OutcomeUnknown, RetryAfter: retryAfter, Detail: detail, Err: err}
+	}
+
+	c.Task.Notify(ctx, Notice{Kind: NoticeNotResumed, Fence: a.Record.Fence, Attempt: a.Record.Attempt, Err: errLeftToCaller})
+	return a, failure
+}
+
+var errLeftToCaller = errors.New("the caller has received a failure, although an earlier run may have had its effect: " +
+	"the call stays unfinished until it is retried or resolved")

@@ -1,0 +1,56 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/lazyctx"
+)
+
+// reconciles reports whether the call must run the WithReconcile callback to resolve an unknown
+// outcome.
+func (e *Engine) reconciles(c *Call, record *driver.ClaimResult) bool {
+	return record.Decision == driver.DecisionUncertain && c.Settings.Reconcile &&
+		driver.SameFingerprint(record.Fingerprint, c.Fingerprint) && c.Settings.UntilReconciling(record) == 0
+}
+
+// UntilReconciling returns how long the outcome of an uncertain record has to stay unknown before a
+// call may reconcile it.
+func (s *Settings) UntilReconciling(record *driver.ClaimResult) time.Duration {
+	if s.ReconcileAfter == 0 {
+		return 0
+	}
+	now := record.DecidedAt
+	if now.IsZero() { // the store cannot tell its time
+		now = time.Now()
+	}
+	return max(s.ReconcileAfter-max(now.Sub(record.CompletedAt), 0), 0)
+}
+
+// reconcile asks the task what the earlier runs of the key have done. The ending is NotStarted if the
+// function may run now. If the task cannot find out, the error says why.
+//
+// The task gets a Run of its own, which ends with r. So what it declares about its lookup, for
+// example that the lookup had no effect, says nothing about the key. Only a retention is passed on.
+func (r *Run) reconcile() (runEnd, error) {
+	lookup := &Run{
+		Context: lazyctx.Context{Parent: r}, Call: r.Call, engine: r.engine,
+		Fence: r.Fence, Generation: r.Generation, Attempt: r.Attempt, ClaimedAt: r.ClaimedAt,
+		stepsKept: r.stepsKept,
+	}
+	defer lookup.stop() // also after a panic
+	found := r.Task.Reconcile(lookup, r.Key)
+	retention := lookup.stop().retention
+
+	switch {
+	case found.Err != nil:
+		return runEnd{ending: NotResolved}, &Problem{Reason: OutcomeUnknown, Detail: "WithReconcile could not find out what happened", Err: found.Err}
+	case !found.NotRun:
+		return runEnd{ending: Resolved, outcome: found.Outcome, failure: found.Failure, retention: retention}, nil
+	case r.Err() != nil || r.leaseIsOver(): // another call may also have reconciled the key, and run the function
+		detail := "the lease or the context ended before the function ran"
+		return runEnd{ending: NotStarted}, &Problem{Reason: StoreFailed, Detail: detail, Err: context.Cause(r)}
+	}
+	return runEnd{ending: NotStarted}, r.Retain(retention)
+}

@@ -1,0 +1,175 @@
+package idem
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/errs"
+)
+
+// A function that goes on to another step after a failure takes a path that depends on that failure.
+// A later run takes the same path only if the step fails again. So the failure is stored in the record
+// of its step before the other step begins.
+
+// stepFailure is the failure of a step in the present run.
+type stepFailure struct {
+	step     stepPath
+	err      error
+	declared bool // the program has marked, named or classified err as permanent
+	replayed bool // an earlier run has stored it
+
+	mu     sync.Mutex // held while the failure is being stored
+	passed bool       // the function has gone on to another step
+	fence  int64      // of the record in which this run has stored the failure; 0: none
+}
+
+// keepPath runs w as the given step of c's function. Before that, it stores the failures of other
+// steps that the function has passed over.
+func (c *call) keepPath(ctx context.Context, step stepPath, w work) error {
+	for _, f := range c.steps.failuresOf(step.run) {
+		var err error
+		switch {
+		case f.step == step:
+			err = c.retryStep(ctx, f)
+		case step.contains(f.step), f.step.contains(step): // the function is repeating a step
+		default:
+			err = c.passOver(ctx, f)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	c.steps.dropFailures(step, false)
+
+	a, err := storeStep(ctx, step, w, engine.PolicyRelease)
+	if err == nil {
+		c.steps.dropFailures(step, true) // later runs do not enter this step
+		return nil
+	}
+
+	f := &stepFailure{step: step, err: err}
+	if _, replayed := err.(*ReplayedError); replayed && !a.Ran { //nolint:errorlint // a wrapped error belongs to another call
+		f.replayed = true
+		f.err = Permanent(err)
+	} else if a.Ran {
+		kind, declared := c.classify(ctx, err)
+		f.declared = verdictOf(ctx, kind, declared) == engine.DeclaredAnswer
+	}
+	c.steps.addFailure(f)
+	return f.err
+}
+
+const passedOverText = "the function has gone on to another step after a failure that is not declared as permanent, " +
+	"so a later run may take another path: go on only after an error that is named with idem.Replayable or idem.ReplayableSentinel, " +
+	"and return all others. Independent steps that run in parallel are safe"
+
+// passOver stores the failure f, because the function goes on to another step. If it returns an error,
+// that step must not begin.
+func (c *call) passOver(ctx context.Context, f *stepFailure) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case f.passed, f.replayed:
+	case !f.declared:
+		c.reportOnce(ctx, engine.NoticeHazard, passedOverText)
+	default:
+		fence, err := c.storeStepFailure(ctx, f)
+		if err != nil {
+			return err
+		}
+		f.fence = fence
+	}
+	f.passed = true
+	return nil
+}
+
+// storeStepFailure stores f in the record of its step, and returns the fence of that record.
+func (c *call) storeStepFailure(ctx context.Context, f *stepFailure) (fence int64, err error) {
+	t := task[struct{}]{fn: func(context.Context) (struct{}, error) { return struct{}{}, f.err }}
+	t.op, t.key = c.op, c.key
+	a, err := storeStep(ctx, f.step, &t, engine.PolicyCache)
+
+	_, storedBefore := err.(*ReplayedError) //nolint:errorlint // a wrapped error belongs to another call
+	if a.Recorded && (a.Ran || storedBefore) {
+		return a.Record.Fence, nil
+	}
+	e := c.fail(ErrStore, nil)
+	e.Detail = fmt.Sprintf("the failure of the step %q could not be stored, so no other step may begin", f.step.name())
+	if !a.Ran { // otherwise err is the failure itself
+		e.Err = err
+	}
+	return 0, e
+}
+
+// retryStep removes the failure f from the store if this run has stored it, because the function tries
+// the step again. The failure of an earlier run stays: that run has acted on it.
+func (c *call) retryStep(ctx context.Context, f *stepFailure) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.fence == 0 || !c.op.caps.Features.Has(driver.FeatureCorrect) {
+		f.passed = true // a parallel step must not store it any more
+		return nil
+	}
+
+	_, err := engine.Resolve(ctx, c.op.driver, driver.ResolveParams{
+		Key: f.step.recordKey(), Fence: f.fence, From: driver.StateCompleted, Action: driver.ResolveNotRun,
+		Retention: engine.StepLife, Format: engine.RecordFormat,
+	})
+	if err != nil {
+		return c.Error(engine.StoreProblem(ctx, err))
+	}
+	return nil
+}
+
+// failuresOf returns the failures of the steps of a run.
+func (s *steps) failuresOf(run *engine.Run) (failures []*stepFailure) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.failures {
+		if f.step.run == run {
+			failures = append(failures, f)
+		}
+	}
+	return failures
+}
+
+func (s *steps) addFailure(f *stepFailure) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failures = append(s.failures, f)
+}
+
+// dropFailures forgets the failure of the step p, and those of the steps inside it. Unless all is true,
+// it keeps inner failures that this run has stored, so that [call.retryStep] finds them.
+func (s *steps) dropFailures(p stepPath, all bool) {
+	for _, f := range s.failuresOf(p.run) {
+		f.mu.Lock()
+		keep := !all && f.step != p && f.fence != 0
+		f.mu.Unlock()
+		if !p.contains(f.step) || keep {
+			continue
+		}
+
+		s.mu.Lock()
+		s.failures = slices.DeleteFunc(s.failures, func(other *stepFailure) bool { return other == f })
+		s.mu.Unlock()
+	}
+}
+
+const strayedText = "an earlier run has gone on after the failure of a step, but this run has ended there, so its failure is not stored: " +
+	"a later run gets only the text of an error, unless you name it with idem.Replayable or idem.ReplayableSentinel"
+
+// strayed reports whether the run has got the stored failure of a step as mere text, and has not gone
+// on as the earlier run did. The function has then probably failed to recognise it.
+func (s *steps) strayed(run *engine.Run) bool {
+	return slices.ContainsFunc(s.failuresOf(run), func(f *stepFailure) bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		replayed, _ := errs.As[*ReplayedError](f.err)
+		return f.replayed && !f.passed && replayed.Err == nil
+	})
+}
