@@ -143,6 +143,12 @@ func (k NoticeKind) String() string {
 		return "misused transaction"
 	case NoticeHazard:
 		return "hazard"
+	case NoticeDeadLetter:
+		return "dead letter"
+	case NoticeUnknownAcknowledged:
+		return "unknown outcome acknowledged"
+	case NoticeRepeatedFailure:
+		return "repeated failure"
 	default:
 		return "notice"
 	}
@@ -160,13 +166,7 @@ func (c *call) Notify(ctx context.Context, n engine.Notice) {
 	info := c.info()
 	info.Fence, info.Attempt, info.Owner = n.Fence, n.Attempt, n.Owner
 	kind := NoticeKind(n.Kind)
-	if notice := c.settings.observer.Notice; notice != nil {
-		// Recover from a panic in the observer: the engine still has to store the outcome or
-		// release the key.
-		if err := outcome.Guard(func() error { notice(ctx, Notice{Kind: kind, Info: info, Err: n.Err}); return nil }); err != nil {
-			c.op.log().LogAttrs(ctx, slog.LevelError, "idem: the function Observer.Notice panicked", slog.String("error", err.Error()))
-		}
-	}
+	c.op.sendNotice(ctx, c.settings.observer, Notice{Kind: kind, Info: info, Err: n.Err})
 	if kind == NoticeWaiting || kind == NoticeTakeover || kind == NoticeRetry || kind == NoticeResumed {
 		return
 	}
@@ -179,6 +179,17 @@ func (c *call) Notify(ctx context.Context, n engine.Notice) {
 		attrs = append(attrs, slog.String("error", n.Err.Error()))
 	}
 	c.op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind.String(), attrs...)
+}
+
+// sendNotice sends n to the observer. It recovers from a panic there, because the engine still has to store the
+// outcome or release the key.
+func (op *Operation) sendNotice(ctx context.Context, to Observer, n Notice) {
+	if to.Notice == nil {
+		return
+	}
+	if err := outcome.Guard(func() error { to.Notice(ctx, n); return nil }); err != nil {
+		op.log().LogAttrs(ctx, slog.LevelError, "idem: the function Observer.Notice panicked", slog.String("error", err.Error()))
+	}
 }
 
 // info returns what is known of the call before the store has answered.

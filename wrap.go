@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/engine/parallel"
 	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/parallel"
 )
 
 // KeyFunc returns the key of an input. [Wrap] takes one, and so do packages idemqueue and
@@ -148,6 +148,8 @@ func newWrapped[In, Out any](
 			defaults = append(defaults, o)
 		case ExecuteOption:
 			w.opts = append(w.opts, o)
+		default:
+			return nil, configError(op.alias, "Wrap: the option %T belongs to another function: leave it out", o)
 		}
 	}
 	var err error

@@ -27,9 +27,8 @@ type chargeArgs struct {
 
 func (chargeArgs) Kind() string { return "charge" }
 
-// runJob runs one job in a River client, behind the operation unless it is nil. It returns the
-// events of the job.
-func runJob(t *testing.T, op *idem.Operation, work func(context.Context, *river.Job[chargeArgs]) error) <-chan *river.Event {
+// riverSchema creates River's tables in a new schema, and returns the configuration of a client for it.
+func riverSchema(t *testing.T) (*pgxpool.Pool, *river.Config) {
 	t.Helper()
 	ctx := context.WithoutCancel(t.Context())
 	pool, err := pgxpool.New(ctx, testenv.Backend(t, testenv.Postgres))
@@ -46,7 +45,15 @@ func runJob(t *testing.T, op *idem.Operation, work func(context.Context, *river.
 	testenv.Must(t, err)
 	_, err = migrator.Migrate(ctx, rivermigrate.DirectionUp, nil)
 	testenv.Must(t, err)
+	return pool, config
+}
 
+// runJob runs one job in a River client, behind the operation unless it is nil. It returns the
+// events of the job.
+func runJob(t *testing.T, op *idem.Operation, work func(context.Context, *river.Job[chargeArgs]) error) <-chan *river.Event {
+	t.Helper()
+	ctx := context.WithoutCancel(t.Context())
+	pool, config := riverSchema(t)
 	if op != nil {
 		once, err := idemriver.Middleware(op, idemriver.Arg("order"))
 		testenv.Must(t, err)

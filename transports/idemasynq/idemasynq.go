@@ -22,6 +22,8 @@
 // has not answered within half of the task's time. With [RetryDelay] and [IsFailure], a delay does
 // not use up a retry. asynq cannot delay a task that has no retries left, so such a task waits in
 // its worker, and is archived if its time runs out.
+//
+// A task without a key is archived, unless you pass [idemqueue.WithOptionalKey].
 package idemasynq
 
 import (
@@ -81,10 +83,16 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*asynq.Task], opts ...idem.
 	}
 	return func(next asynq.Handler) asynq.Handler {
 		return asynq.HandlerFunc(func(ctx context.Context, t *asynq.Task) error {
-			d := work{t, next}.decide(ctx, handle)
+			name := func() string {
+				id, _ := asynq.GetTaskID(ctx)
+				return fmt.Sprintf("the task %q of the type %q", id, t.Type())
+			}
+			d := work{t, next}.decide(delivery.WithMessage(ctx, delivery.Message{Name: name, Rejected: endsTask}), handle)
 			switch {
 			case d.Action == idemqueue.Ack:
 				return nil
+			case endsTask(d.Err):
+				return d.Err
 			case d.Action == idemqueue.DeadLetter:
 				return fmt.Errorf("%w: %w", d.Err, asynq.SkipRetry)
 			case d.Delay > 0:
@@ -93,6 +101,11 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*asynq.Task], opts ...idem.
 			return d.Err
 		})
 	}, nil
+}
+
+// endsTask reports whether err tells asynq not to retry the task.
+func endsTask(err error) bool {
+	return errors.Is(err, asynq.SkipRetry) || errors.Is(err, asynq.RevokeTask)
 }
 
 // decide calls handle, and ends a wait while the task can still be delayed: at the deadline, asynq

@@ -52,7 +52,8 @@ func With[E any](opts ...idem.WrapOption) Option[E] {
 // failure.
 //
 // Under AtMostOnce, nil does not always mean success: the returned function also returns nil if an
-// earlier run has ended with an unknown outcome, for example after a timeout or a crash.
+// earlier run has ended with an unknown outcome, for example after a timeout or a crash. That is
+// logged; see [idem.NoticeUnknownAcknowledged].
 func Listener[E any](
 	op *idem.Operation, name string, fn func(context.Context, E) error, opts ...Option[E],
 ) (func(context.Context, E) error, error) {
@@ -82,10 +83,13 @@ func Listener[E any](
 	}
 	return func(ctx context.Context, e E) error {
 		res, err := wrapped(ctx, e)
-		if !res.Ran && done(op.Guarantee(), err) {
-			return nil
+		if res.Ran || !done(op.Guarantee(), err) {
+			return err
 		}
-		return err
+		if errors.Is(err, idem.ErrOutcomeUnknown) {
+			handler.Notify(ctx, op, idem.NoticeUnknownAcknowledged, name, res.Info, err)
+		}
+		return nil
 	}, nil
 }
 

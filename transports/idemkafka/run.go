@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/wait"
 	"github.com/idem-go/idem/transports/idemqueue"
+	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
 // handler contains the arguments of [Run].
@@ -21,6 +23,8 @@ type handler struct {
 	client *kgo.Client
 	handle func(context.Context, *kgo.Record) idemqueue.Decision
 	dead   func(context.Context, *kgo.Record, error) error
+
+	handling context.Context //nolint:containedctx // for handle and dead; it outlasts the context of Run
 }
 
 // Run handles the records that the client fetches, and commits the offsets of those that are
@@ -34,6 +38,9 @@ type handler struct {
 // again. A rebalance or an expired session is not an error: Run leaves the partitions that it has
 // lost, and their next consumer resumes from the last committed offset. With
 // kgo.BlockRebalanceOnPoll, Run allows rebalances between polls, and once a record must be retried.
+//
+// When ctx ends, Run begins no more records. It waits for the running handlers, whose contexts end 20
+// seconds later (see [idemqueue.StopWithin]), and commits what is done.
 //
 // The client needs the option kgo.DisableAutoCommit. Otherwise it commits records that are not
 // done. Run returns [idem.ErrConfig] if that option is missing, or if handle or dead is nil.
@@ -53,7 +60,9 @@ func Run(
 			Detail: "idemkafka: handle or dead is nil: pass one function that handles records, and one that keeps dead letters",
 		}
 	}
-	h := handler{client, handle, dead}
+	handling, end := delivery.Finishing(ctx)
+	defer end()
+	h := handler{client, handle, dead, handling}
 	defer client.AllowRebalance()
 	for {
 		client.AllowRebalance()
@@ -169,13 +178,25 @@ func moved(err error) bool {
 
 // settle handles a record until it is done. It returns false if ctx ends or the partition is lost first.
 func (h handler) settle(ctx context.Context, r, last *kgo.Record) bool {
+	name := func() string {
+		return fmt.Sprintf("offset %d in partition %d of the topic %q", r.Offset, r.Partition, r.Topic)
+	}
+	handling := delivery.WithMessage(h.handling, delivery.Message{Name: name})
+
 	var d idemqueue.Decision
 	for try := 1; ctx.Err() == nil && h.owns(last); try++ {
 		if d.Action != idemqueue.DeadLetter { // do not run the handler again only because dead has failed
-			d = h.handle(ctx, r)
+			d = h.handle(handling, r)
 		}
-		if d.Action == idemqueue.Ack || d.Action == idemqueue.DeadLetter && h.dead(ctx, r, d.Err) == nil {
+		if d.Action == idemqueue.Ack {
 			return true
+		}
+		if d.Action == idemqueue.DeadLetter {
+			err := h.dead(delivery.ForHandler(handling), r, d.Err)
+			if err == nil {
+				return true
+			}
+			slog.ErrorContext(ctx, "idemkafka: a dead letter could not be set aside, so its partition waits", "record", name(), "error", err)
 		}
 		h.client.AllowRebalance() // retries have no limit, and must not block the group
 		wait.Sleep(ctx, cmp.Or(d.Delay, idemqueue.Pause(try)))

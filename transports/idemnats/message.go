@@ -2,6 +2,7 @@ package idemnats
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +15,8 @@ import (
 type message struct {
 	jetstream.Msg
 
-	nakDelay atomic.Pointer[time.Duration] // nil: the handler has not asked for another delivery
+	nakDelay   atomic.Pointer[time.Duration] // nil: the handler has not asked for another delivery
+	terminated atomic.Bool
 }
 
 func (*message) Ack() error                      { return nil }
@@ -26,4 +28,24 @@ func (m *message) NakWithDelay(delay time.Duration) error {
 	return nil
 }
 
-func (m *message) nacked() bool { return m.nakDelay.Load() != nil }
+func (m *message) Term() error {
+	m.terminated.Store(true)
+	return m.Msg.Term()
+}
+
+func (m *message) TermWithReason(reason string) error {
+	m.terminated.Store(true)
+	return m.Msg.TermWithReason(reason)
+}
+
+func (m *message) nacked() bool        { return m.nakDelay.Load() != nil }
+func (m *message) rejected(error) bool { return m.terminated.Load() }
+
+// name says where the message is.
+func (m *message) name() string {
+	meta, err := m.Metadata()
+	if err != nil {
+		return fmt.Sprintf("a message with the subject %q", m.Subject())
+	}
+	return fmt.Sprintf("message %d of the stream %q", meta.Sequence.Stream, meta.Stream)
+}

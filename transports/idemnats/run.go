@@ -24,6 +24,9 @@ import (
 // is in progress while the handler runs. So a long run, an outage of the store and waiting for a key
 // use up no deliveries (MaxDeliver). A handler that calls Nak has failed, even if it returns nil.
 // Calling Ack has no effect: Run acknowledges the message when the handler has succeeded.
+//
+// When ctx ends, Run takes no more messages, and waits for the running handlers. Their contexts end
+// 20 seconds later; see [idemqueue.StopWithin].
 func Run(
 	ctx context.Context, consumer jetstream.Consumer, workers int, handle func(context.Context, jetstream.Msg) idemqueue.Decision,
 ) error {
@@ -47,12 +50,14 @@ func Run(
 	r := &runner{consumer: consumer, config: config, handle: handle}
 	taking, stop := context.WithCancel(ctx) // if one worker fails, the others finish their messages and stop
 	defer stop()
+	handling, end := delivery.Finishing(ctx)
+	defer end()
 	errs := make([]error, workers)
 	var wg sync.WaitGroup
 	for i := range errs {
 		wg.Go(func() {
 			defer stop()
-			errs[i] = r.work(ctx, taking)
+			errs[i] = r.work(handling, taking)
 		})
 	}
 	wg.Wait()
@@ -97,7 +102,7 @@ func (r *runner) work(ctx, taking context.Context) error {
 
 // process handles a message, and tells the server the decision.
 func (r *runner) process(ctx context.Context, m jetstream.Msg) error {
-	return Handle(ctx, m, func(ctx context.Context, given jetstream.Msg) idemqueue.Decision {
+	return handleAndSettle(ctx, m, func(ctx context.Context, given jetstream.Msg) idemqueue.Decision {
 		release := hold(m, ackWait(r.config)/3)
 		defer release()
 		return r.handle(ctx, given)
@@ -106,9 +111,17 @@ func (r *runner) process(ctx context.Context, m jetstream.Msg) error {
 
 // Handle calls handle with the message, and then [Settle]. Use it if you fetch messages yourself. A
 // handler that has called Nak has failed, even if it returns nil; Settle alone cannot see that.
+//
+// If ctx is cancelled, a running handler has 20 seconds to finish; see [idemqueue.StopWithin].
 func Handle(ctx context.Context, m jetstream.Msg, handle func(context.Context, jetstream.Msg) idemqueue.Decision) error {
+	ctx, end := delivery.FinishingMessage(ctx)
+	defer end()
+	return handleAndSettle(ctx, m, handle)
+}
+
+func handleAndSettle(ctx context.Context, m jetstream.Msg, handle func(context.Context, jetstream.Msg) idemqueue.Decision) error {
 	given := &message{Msg: m}
-	d := handle(delivery.WithNacked(ctx, given.nacked), given)
+	d := handle(delivery.WithMessage(ctx, delivery.Message{Name: given.name, Nacked: given.nacked, Rejected: given.rejected}), given)
 
 	if delay := given.nakDelay.Load(); delay != nil && d.Action != idemqueue.DeadLetter {
 		d = idemqueue.Decision{Action: idemqueue.Retry, Delay: *delay}

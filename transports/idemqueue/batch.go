@@ -2,56 +2,125 @@ package idemqueue
 
 import (
 	"context"
+	"fmt"
+	"sync"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/transports/internal/handler"
+	"github.com/idem-go/idem/internal/parallel"
+	"github.com/idem-go/idem/transports/internal/delivery"
 )
+
+// maxConcurrent is how many messages of a batch are handled at the same time.
+const maxConcurrent = 32
 
 // BatchHandler is like [Handler], but for a consumer that gets many messages at once. The returned
 // function handles each message as [Handler] does, up to 32 of them at the same time, and returns a
 // decision for each message, in the same order. fn must be safe for concurrent use.
-// [idem.WrapBatch] says which messages are handled one after the other.
+//
+// Messages with the same key are handled one after the other, and under ExactlyOnce all are. A failure
+// does not hold up other messages, unless you pass [WithOrder]. A panic propagates as in [idem.WrapBatch].
 func BatchHandler[M any](
 	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) error, opts ...idem.WrapOption,
 ) (func(context.Context, []M) []Decision, error) {
-	if fn == nil {
-		return nil, errNoHandler
+	order, ordered, opts := takeOption[orderOption[M]](opts)
+	switch {
+	case key == nil:
+		return nil, configError("the key function is nil: use idem.KeyOf, or write one")
+	case ordered && order.group == nil:
+		return nil, configError("the function of WithOrder is nil: pass one that returns the group of a message")
+	case !ordered:
+		order.group = func(M) string { return "" }
 	}
-	if key == nil {
-		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemqueue: the key function is nil: use idem.KeyOf, or write one"}
-	}
-	op, opts, err := handler.ForRedelivery(op, opts)
+
+	key = oneAtATime(key)
+	handle, err := Handler(op, name, key, fn, opts...)
 	if err != nil {
 		return nil, err
 	}
-	wrapped, err := idem.WrapBatchResult(op, name, key, func(ctx context.Context, m M) (struct{}, error) {
-		return struct{}{}, fn(ctx, m)
-	}, opts...)
-	if err != nil {
-		return nil, err
+	b := batcher[M]{handle: handle, key: key, group: order.group, sequential: op.Guarantee() == idem.ExactlyOnce}
+	return b.handleAll, nil
+}
+
+// oneAtATime returns a key function that may be called concurrently, although key may not.
+func oneAtATime[M any](key idem.KeyFunc[M]) idem.KeyFunc[M] {
+	var mu sync.Mutex
+	return func(m M) (string, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		return key(m)
 	}
-	return func(ctx context.Context, messages []M) []Decision {
-		decisions := make([]Decision, len(messages))
-		open := make([]int, len(messages)) // the indexes of the messages that have no decision yet
-		for i := range open {
-			open[i] = i
+}
+
+// batcher implements [BatchHandler].
+type batcher[M any] struct {
+	handle     func(context.Context, M) Decision
+	key        idem.KeyFunc[M]
+	group      func(M) string
+	sequential bool
+}
+
+func (b batcher[M]) handleAll(ctx context.Context, messages []M) []Decision {
+	ctx, end := delivery.FinishingIfAsked(ctx)
+	defer end()
+
+	lanes, previous := b.plan(messages)
+	decisions := make([]Decision, len(messages))
+	handle := func(i int) {
+		if before, ok := previous[i]; ok && decisions[before].Action == Retry {
+			decisions[i] = behind(decisions[before])
+			return
 		}
-		outlast(ctx, func() (outage error) {
-			batch := make([]M, len(open))
-			for i, at := range open {
-				batch[i] = messages[at]
-			}
-			results, errs := wrapped(ctx, batch)
-			var failed []int
-			for i, at := range open {
-				decisions[at] = decide(ctx, op, results[i].Info, errs[i])
-				if err := reasonToKeep(ctx, messages[at], results[i].Info, decisions[at]); err != nil {
-					failed, outage = append(failed, at), err
-				}
-			}
-			open = failed
-			return outage
-		})
+		decisions[i] = b.handle(ctx, messages[i])
+	}
+
+	if !b.sequential {
+		parallel.Groups(lanes, maxConcurrent, handle)
 		return decisions
-	}, nil
+	}
+	for i := range messages {
+		handle(i)
+	}
+	return decisions
+}
+
+// plan returns the indexes of the messages, in lanes that may be handled at the same time. previous has, for each message
+// that is not the first of its group, the index of the one before it.
+func (b batcher[M]) plan(messages []M) (lanes [][]int, previous map[int]int) {
+	type laneName struct{ group, key string }
+	laneOf := map[laneName]int{}
+	previous = map[int]int{}
+
+	for i, m := range messages {
+		name := laneName{group: b.group(m)}
+		if name.group == "" {
+			name.key, _ = b.key(m) // handle reports the error
+		}
+
+		lane, known := laneOf[name]
+		switch {
+		case !known || name == laneName{}:
+			lane = len(lanes)
+			laneOf[name] = lane
+			lanes = append(lanes, nil)
+		case name.group != "":
+			previous[i] = lanes[lane][len(lanes[lane])-1]
+		}
+		lanes[lane] = append(lanes[lane], i)
+	}
+	return lanes, previous
+}
+
+// behind returns the decision for a message that has to wait for an earlier one, whose decision is Retry.
+func behind(earlier Decision) Decision {
+	if _, waits := earlier.Err.(behindError); !waits { //nolint:errorlint // it is never wrapped here
+		earlier.Err = behindError{earlier.Err}
+	}
+	return earlier
+}
+
+// behindError does not wrap the error of the earlier message, which says nothing about this one.
+type behindError struct{ earlier error }
+
+func (e behindError) Error() string {
+	return fmt.Sprintf("idemqueue: the message waits for an earlier one of its group: %v", e.earlier)
 }

@@ -17,7 +17,7 @@
 //
 //	what happened                                       decision
 //	the handler succeeded, now or earlier               Ack
-//	the handler failed                                  Retry; DeadLetter if the failure has idem.KindBug
+//	the handler failed                                  Retry; DeadLetter after idem.Permanent, or for idem.KindBug
 //	a stored failure is replayed                        DeadLetter
 //	another consumer is handling the message            Retry, when the lease of that consumer ends
 //	the store does not answer                           no decision yet: the consumer keeps the message, see [Handler]
@@ -27,6 +27,9 @@
 //	the outcome is unknown (idem.PolicyHold)            DeadLetter, because somebody has to call Operation.Resolve
 //	the outcome has expired                             Ack with idem.WithTombstone; otherwise the handler runs again
 //	the result was too large to store                   Ack; DeadLetter for a [Processor]
-//	the message has no key                              DeadLetter
+//	the message has no key                              DeadLetter; with [WithOptionalKey] it is handled
 //	the key was used for another message                DeadLetter with idem.WithInputFingerprint; otherwise Ack
+//
+// No message is dropped silently: dead letters, acknowledgements of unknown outcomes and repeated
+// failures are logged, and sent to the observer of the operation.
 package idemqueue

@@ -7,9 +7,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/transports/internal/delivery"
-	"github.com/idem-go/idem/transports/internal/handler"
 )
 
 // Action is what to do with a message.
@@ -67,7 +64,10 @@ func FirstKey[M any](keys ...idem.KeyFunc[M]) idem.KeyFunc[M] {
 // By default, a failure releases the key of an AtLeastOnce operation (idem.PolicyRelease), so that
 // fn runs again when the message is delivered again. To store failures, pass
 // idem.WithFailurePolicy(idem.PolicyCache) in opts; setting that policy on the operation has no
-// effect here.
+// effect here. An error that is marked with [idem.Permanent] makes the message a dead letter.
+//
+// Dead letters, acknowledgements of unknown outcomes and repeated failures are logged with the key
+// and the reason, and sent to the observer of op; see [idem.NoticeDeadLetter].
 //
 // While the store does not answer, the returned function keeps the message and tries again, with
 // pauses that grow from 100 ms to 5 s. It gives up shortly before the deadline of ctx, or when ctx
@@ -83,12 +83,12 @@ func Handler[M any](
 	if fn == nil {
 		return nil, errNoHandler
 	}
-	handle, err := process(op, name, key, func(ctx context.Context, m M) (struct{}, error) { return struct{}{}, fn(ctx, m) }, Ack, opts)
+	c, err := newConsumer(op, name, key, func(ctx context.Context, m M) (struct{}, error) { return struct{}{}, fn(ctx, m) }, Ack, opts)
 	if err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context, m M) Decision {
-		_, d := handle(ctx, m)
+		_, d := c.handle(ctx, m)
 		return d
 	}, nil
 }
@@ -104,100 +104,11 @@ func Processor[M, Out any](
 	if fn == nil {
 		return nil, errNoHandler
 	}
-	return process(op, name, key, fn, DeadLetter, opts)
-}
-
-var errNoHandler = &idem.Error{Reason: idem.ErrConfig, Detail: "idemqueue: the handler is nil"}
-
-// process implements [Handler] and [Processor]. omitted is the action if the function has succeeded
-// but its result was not stored.
-func process[M, Out any](
-	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) (Out, error), omitted Action, opts []idem.WrapOption,
-) (func(context.Context, M) (Out, Decision), error) {
-	op, opts, err := handler.ForRedelivery(op, opts)
+	c, err := newConsumer(op, name, key, fn, DeadLetter, opts)
 	if err != nil {
 		return nil, err
 	}
-	wrapped, err := idem.WrapResult(op, name, key, func(ctx context.Context, m M) (Out, error) {
-		out, err := fn(ctx, m)
-		if err == nil && delivery.Nacked(ctx) {
-			err = delivery.ErrNacked
-		}
-		return out, err
-	}, opts...)
-	if err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context, m M) (out Out, d Decision) {
-		outlast(ctx, func() error {
-			res, err := wrapped(ctx, m)
-			out = res.Value
-			d = decide(ctx, op, res.Info, err)
-			if d.Action == Ack && errors.Is(err, idem.ErrResultOmitted) {
-				d.Action = omitted
-			}
-			return reasonToKeep(ctx, m, res.Info, d)
-		})
-		return out, d
-	}, nil
+	return c.handle, nil
 }
 
-// decide returns the decision for a message whose call ended with err. If the handler ran, err is
-// its error, and may be the [*idem.Error] of a call that the handler made with another key.
-func decide(ctx context.Context, op *idem.Operation, info idem.Info, err error) Decision {
-	g := op.Guarantee()
-	e, ok := err.(*idem.Error) //nolint:errorlint // errors.As could find the error of another key
-	switch {
-	case err == nil:
-		return Decision{Action: Ack}
-	case info.Ran && g == idem.AtMostOnce && !info.NoEffect, // a redelivery would not run it
-		info.Ran && ctx.Err() == nil && isBug(op, err): // it would fail again
-		return Decision{Action: DeadLetter, Err: err}
-	case info.Ran:
-		return Decision{Action: Retry, Delay: delay(err), Err: err}
-	case isReplayed(err): // the failure is stored, so a redelivery would return it again
-		return Decision{Action: DeadLetter, Err: err}
-	case !ok: // the database refused to commit what the handler wrote
-		return Decision{Action: Retry, Err: err}
-	case isAny(e.Reason, idem.ErrKeyExpired, idem.ErrResultOmitted),
-		errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final && g == idem.AtMostOnce:
-		return Decision{Action: Ack, Err: err}
-	case isAny(e.Reason, idem.ErrMismatch, idem.ErrInvalidKey), errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final:
-		return Decision{Action: DeadLetter, Err: err}
-	}
-	return Decision{Action: Retry, Delay: delay(err), Err: err}
-}
-
-// isBug reports whether the handler will keep failing until somebody corrects the program.
-// [idem.ErrUnreadable] does not count, because another running version of the program may be able
-// to read the stored outcome.
-func isBug(op *idem.Operation, failure error) bool {
-	return op.Classify(failure) == idem.KindBug && !errors.Is(failure, idem.ErrUnreadable)
-}
-
-func isReplayed(err error) bool {
-	_, ok := err.(*idem.ReplayedError) //nolint:errorlint // errors.As could find the error of another key
-	return ok
-}
-
-// delay returns when to deliver a message again, or 0 if err does not say. err may come from the
-// call itself or from a call that the handler made.
-func delay(err error) time.Duration {
-	e, ok := errs.As[*idem.Error](err)
-	switch {
-	case !ok:
-		return 0
-	case errors.Is(e.Reason, idem.ErrStore):
-		return longestPause
-	}
-	return max(e.RetryAfter, e.LeaseLeft) // wait out the lease, because brokers limit the number of deliveries
-}
-
-func isAny(err error, targets ...error) bool {
-	for _, t := range targets {
-		if errors.Is(err, t) {
-			return true
-		}
-	}
-	return false
-}
+var errNoHandler = configError("the handler is nil")

@@ -2,6 +2,7 @@ package idemrabbitmq
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -13,13 +14,20 @@ import (
 // Handle calls handle with the message, and then [Settle]. It also works with a handler that calls
 // Ack, Nack or Reject itself: that takes effect when the outcome is stored, and only for this
 // message. A handler that has called Nack or Reject has failed, even if it returns nil.
+//
+// If ctx is cancelled, a running handler has 20 seconds to finish; see [idemqueue.StopWithin]. A message
+// whose handler has not begun is requeued. So wait for all calls of Handle before you close the channel.
 func Handle(ctx context.Context, m amqp.Delivery, handle func(context.Context, amqp.Delivery) idemqueue.Decision) error {
 	var own deferredAcknowledger
 	given := m
 	given.Acknowledger = &own
-	d := handle(delivery.WithNacked(ctx, func() bool { return own.requeue.Load() != nil }), given)
 
-	if requeue := own.requeue.Load(); requeue != nil && !*requeue {
+	handling, end := delivery.FinishingMessage(ctx)
+	defer end()
+	name := func() string { return fmt.Sprintf("the message %q with the routing key %q", m.MessageId, m.RoutingKey) }
+	d := handle(delivery.WithMessage(handling, delivery.Message{Name: name, Nacked: own.nacked, Rejected: own.rejected}), given)
+
+	if own.rejected(nil) {
 		d.Action = idemqueue.DeadLetter
 	}
 	return Settle(ctx, m, d)
@@ -37,4 +45,11 @@ func (a *deferredAcknowledger) Nack(tag uint64, _, requeue bool) error { return 
 func (a *deferredAcknowledger) Reject(_ uint64, requeue bool) error {
 	a.requeue.Store(&requeue)
 	return nil
+}
+
+func (a *deferredAcknowledger) nacked() bool { return a.requeue.Load() != nil }
+
+func (a *deferredAcknowledger) rejected(error) bool {
+	requeue := a.requeue.Load()
+	return requeue != nil && !*requeue
 }

@@ -18,6 +18,9 @@
 //
 // A worker that returns river.JobSnooze asks to run again, and does so under every guarantee. Under
 // ExactlyOnce, its transaction is rolled back.
+//
+// A job without a key is cancelled. If the client also has such jobs, for example periodic ones, pass
+// [idemqueue.WithOptionalKey].
 package idemriver
 
 import (
@@ -97,9 +100,21 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 		return nil, fmt.Errorf("idemriver: %w", err)
 	}
 	return river.WorkerMiddlewareFunc(func(ctx context.Context, job *rivertype.JobRow, inner func(context.Context) error) error {
+		ctx = delivery.WithMessage(delivery.WithKeeping(ctx, delivery.Never), delivery.Message{
+			Name:      func() string { return fmt.Sprintf("job %d of the kind %q", job.ID, job.Kind) },
+			Rejected:  cancels,
+			Postponed: snoozes,
+		})
 		// River begins the timeout of a job in inner, so ctx has no deadline.
-		ctx, limit := delivery.NewLimit(delivery.WithKeeping(ctx, delivery.Never), river.JobTimeoutDefault)
-		d := handle(ctx, work{job, func(ctx context.Context) error { return run(ctx, limit, inner) }})
+		ctx, limit := delivery.NewLimit(ctx, river.JobTimeoutDefault)
+		var returned error // by the worker
+		d := handle(ctx, work{job, func(ctx context.Context) error {
+			if err := limit.Begin(ctx); err != nil {
+				return err
+			}
+			returned = inner(ctx)
+			return releaseIfSnoozed(ctx, returned)
+		}})
 		if limit.End() {
 			d.Delay = max(d.Delay, time.Second)
 		}
@@ -107,6 +122,8 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 		switch {
 		case d.Action == idemqueue.Ack:
 			return nil
+		case cancels(returned), d.Action == idemqueue.Retry && snoozes(returned):
+			return returned
 		case d.Action == idemqueue.DeadLetter:
 			return river.JobCancel(d.Err)
 		case d.Delay > 0:
@@ -116,18 +133,16 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 	}), nil
 }
 
-// run runs the worker. If the worker snoozes the job, run releases the key.
-func run(ctx context.Context, limit delivery.Limit, worker func(context.Context) error) error {
-	if err := limit.Begin(ctx); err != nil {
-		return err
-	}
-	err := worker(ctx)
-
-	var snooze *rivertype.JobSnoozeError
-	if !errors.As(err, &snooze) {
+// releaseIfSnoozed returns the failure of a run whose worker has returned err. If the worker snoozes the job, it
+// releases the key.
+func releaseIfSnoozed(ctx context.Context, err error) error {
+	if !snoozes(err) {
 		return err
 	}
 	attempt, _ := idem.FromContext(ctx)
 	_ = attempt.NoEffect() // cannot fail during the run
 	return idem.Transient(err)
 }
+
+func snoozes(err error) bool { return errors.As(err, new(*rivertype.JobSnoozeError)) }
+func cancels(err error) bool { return errors.As(err, new(*rivertype.JobCancelError)) }

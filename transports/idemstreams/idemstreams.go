@@ -12,6 +12,7 @@ package idemstreams
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/transports/idemqueue"
+	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
 // The defaults of a Consumer.
@@ -62,6 +64,9 @@ type Consumer struct {
 
 // Run handles entries, one after the other, until ctx ends, and then returns nil. It returns an
 // error if a command to Redis fails.
+//
+// When ctx ends, Run waits for the running handler, whose context ends 20 seconds later; see
+// [idemqueue.StopWithin]. Entries that were read and not begun stay pending.
 func (c Consumer) Run(ctx context.Context, handle func(context.Context, Entry) idemqueue.Decision) error {
 	if c.Dead == "" {
 		return errors.New("idemstreams: Consumer.Dead is empty: name the stream for entries that nobody can handle, such as \"orders.dead\"")
@@ -72,6 +77,17 @@ func (c Consumer) Run(ctx context.Context, handle func(context.Context, Entry) i
 	if c.Count == 0 {
 		c.Count = DefaultCount
 	}
+	handling, end := delivery.Finishing(ctx)
+	defer end()
+	decide := func(e Entry) idemqueue.Decision {
+		name := func() string { return fmt.Sprintf("entry %s of the stream %q", e.ID, c.Stream) }
+		return handle(delivery.WithMessage(handling, delivery.Message{Name: name}), e)
+	}
+	return c.consume(ctx, decide)
+}
+
+// consume creates the group, and then reads new and pending entries until ctx ends.
+func (c Consumer) consume(ctx context.Context, handle func(Entry) idemqueue.Decision) error {
 	b := c.Client.B()
 	err := c.Client.Do(ctx, b.XgroupCreate().Key(c.Stream).Group(c.Group).Id("0").Mkstream().Build()).Error()
 	if err != nil && !strings.HasPrefix(err.Error(), "BUSYGROUP") && !isFull(err) { // a full server refuses even if the group exists
@@ -111,7 +127,7 @@ func (Consumer) ended(ctx context.Context, err error) error {
 // recover handles some of the entries that have been pending for longer than c.Idle, beginning
 // with the ID next. It returns the ID at which the next call continues, so that entries that fail
 // again and again do not block those behind them.
-func (c Consumer) recover(ctx context.Context, next string, handle func(context.Context, Entry) idemqueue.Decision) (string, error) {
+func (c Consumer) recover(ctx context.Context, next string, handle func(Entry) idemqueue.Decision) (string, error) {
 	answer, err := c.Client.Do(ctx, c.Client.B().Xautoclaim().Key(c.Stream).Group(c.Group).Consumer(c.Name).
 		MinIdleTime(strconv.FormatInt(max(c.Idle.Milliseconds(), 1), 10)).Start(next).Count(c.Count).Build()).ToArray()
 	if err != nil || len(answer) < 2 {
@@ -174,7 +190,7 @@ func (c Consumer) dropTrimmed(ctx context.Context) (ids []string, err error) {
 }
 
 // read waits for new entries and handles them.
-func (c Consumer) read(ctx context.Context, wait time.Duration, handle func(context.Context, Entry) idemqueue.Decision) error {
+func (c Consumer) read(ctx context.Context, wait time.Duration, handle func(Entry) idemqueue.Decision) error {
 	streams, err := c.Client.Do(ctx, c.Client.B().Xreadgroup().Group(c.Group, c.Name).Count(c.Count).
 		Block(wait.Milliseconds()).Streams().Key(c.Stream).Id(">").Build()).AsXRead()
 	if rueidis.IsRedisNil(err) {
@@ -187,12 +203,12 @@ func (c Consumer) read(ctx context.Context, wait time.Duration, handle func(cont
 }
 
 // settle handles entries, one after the other, until ctx ends.
-func (c Consumer) settle(ctx context.Context, entries []Entry, handle func(context.Context, Entry) idemqueue.Decision) error {
+func (c Consumer) settle(ctx context.Context, entries []Entry, handle func(Entry) idemqueue.Decision) error {
 	for _, e := range entries {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the caller has stopped Run, so this is no failure
 		}
-		if err := c.tell(ctx, e, handle(ctx, e)); err != nil {
+		if err := c.tell(ctx, e, handle(e)); err != nil {
 			return err
 		}
 	}

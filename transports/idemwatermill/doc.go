@@ -27,7 +27,8 @@
 // In the following cases another delivery does not help. The middleware returns an error for which
 // [IsDeadLetter] returns true:
 //
-//   - the message has no key;
+//   - the handler has marked its error with idem.Permanent;
+//   - the message has no key (unless you pass idemqueue.WithOptionalKey);
 //   - its key was used for another message (only with idem.WithInputFingerprint; without it, the
 //     message is acknowledged);
 //   - the outcome is unknown until somebody calls Operation.Resolve (idem.PolicyHold);

@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/idemqueue"
+	deliveries "github.com/idem-go/idem/transports/internal/delivery"
 )
 
 // Metadata takes the key from the message's metadata.
@@ -25,7 +26,7 @@ func UUID(m *message.Message) (string, error) { return m.UUID, nil }
 type delivery struct {
 	*message.Message
 
-	handler message.HandlerFunc
+	handle func(context.Context) ([]produced, error)
 }
 
 // produced is the stored form of a message that a handler returned.
@@ -51,6 +52,9 @@ type produced struct {
 //
 // A handler that calls Nack has failed, even if it returns nil. Under ExactlyOnce, a handler's own
 // Ack does not reach the broker before the transaction has ended.
+//
+// Subscribers cancel the context of a message when they are closed. A running handler then has 20
+// seconds to finish; see [idemqueue.StopWithin].
 func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...idem.WrapOption) (message.HandlerMiddleware, error) {
 	if key == nil {
 		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemwatermill: the key function is nil: use Metadata"}
@@ -64,21 +68,22 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 	}
 	return func(h message.HandlerFunc) message.HandlerFunc {
 		return func(m *message.Message) ([]*message.Message, error) {
-			r := &run{handler: h, transactional: op.Guarantee() == idem.ExactlyOnce}
-			out, d := process(m.Context(), delivery{m, r.handle})
-			r.settle(m)
+			r := &run{consumed: m, caller: m.Context(), handler: h, transactional: op.Guarantee() == idem.ExactlyOnce}
+			ctx, end := deliveries.FinishingMessage(m.Context())
+			defer end()
+			name := func() string { return fmt.Sprintf("the message %q", m.UUID) }
+			out, d := process(deliveries.WithMessage(ctx, deliveries.Message{Name: name, Rejected: r.rejected}), delivery{m, r.handle})
+			r.settle()
 
-			switch d.Action {
-			case idemqueue.Ack:
-				return r.withContexts(messages(out), m), nil
-			case idemqueue.DeadLetter:
-				return nil, &deadLetterError{d.Err}
-			case idemqueue.Retry:
+			switch {
+			case d.Action == idemqueue.Ack:
+				return r.toPublish(out), nil
+			case d.Action == idemqueue.DeadLetter && !r.rejected(d.Err):
+				return r.despiteFailure(), &deadLetterError{d.Err}
+			case errors.Is(d.Err, errNacked): // with an error, other middlewares would retry or set aside the message too
+				return r.despiteFailure(), nil
 			}
-			if errors.Is(d.Err, errNacked) { // with an error, other middlewares would retry or set aside the message too
-				return r.despiteNack(m), nil
-			}
-			return nil, d.Err
+			return r.despiteFailure(), d.Err
 		}
 	}, nil
 }
@@ -96,27 +101,21 @@ func (d delivery) key(of idem.KeyFunc[*message.Message]) (string, error) {
 	return idem.JoinKey(name, key), nil
 }
 
-// handle runs the handler, with the context of the message temporarily set to ctx.
-func (d delivery) handle(ctx context.Context) ([]produced, error) {
-	before := d.Context()
-	d.SetContext(ctx)
-	defer d.SetContext(before)
-	msgs, err := d.handler(d.Message)
-	if err != nil {
-		return nil, err
-	}
+// storedForm returns what is stored of the messages that a handler has returned.
+func storedForm(msgs []*message.Message) []produced {
 	out := make([]produced, 0, len(msgs))
 	for _, m := range msgs {
 		out = append(out, produced{m.UUID, m.Metadata, m.Payload})
 	}
-	return out, nil
+	return out
 }
 
-// messages turns stored messages into messages that can be published.
-func messages(out []produced) []*message.Message {
+// messages turns stored messages into messages with the context ctx.
+func messages(ctx context.Context, out []produced) []*message.Message {
 	msgs := make([]*message.Message, 0, len(out))
 	for _, p := range out {
 		m := message.NewMessage(p.UUID, p.Payload)
+		m.SetContext(ctx)
 		for k, v := range p.Metadata {
 			m.Metadata.Set(k, v)
 		}
@@ -129,6 +128,9 @@ func messages(out []produced) []*message.Message {
 type deadLetterError struct{ error }
 
 func (e *deadLetterError) Unwrap() error { return e.error }
+
+// Cause is Unwrap for github.com/pkg/errors, which Watermill's middlewares use.
+func (e *deadLetterError) Cause() error { return e.error }
 
 // IsDeadLetter reports whether err means that redelivering the message would not help. Use it with
 // middleware.PoisonQueueWithFilter, and add that middleware before [Middleware].

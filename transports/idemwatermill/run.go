@@ -1,72 +1,99 @@
 package idemwatermill
 
 import (
+	"context"
 	"errors"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/internal/lend"
 )
 
 var errNacked = errors.New("idemwatermill: the handler has called Nack")
 
 // run notes what a handler does with its message, beyond what is stored.
 type run struct {
+	consumed      *message.Message
+	caller        context.Context //nolint:containedctx // that of the message before the run
 	handler       message.HandlerFunc
 	transactional bool
 
-	produced []*message.Message
+	returned []*message.Message
+	stored   []produced // the stored form of returned
 	nacked   bool
 	dropped  bool // the handler has failed, and has acknowledged the message nevertheless
 }
 
-// handle calls the handler. It returns an error if the handler has called Nack.
-func (r *run) handle(m *message.Message) (_ []*message.Message, err error) {
+// handle calls the handler with the context of the run. It returns an error if the handler has called Nack.
+func (r *run) handle(ctx context.Context) (_ []produced, err error) {
+	m := r.consumed
 	if r.transactional { // an Ack before a commit that fails would lose the message
-		detached := message.NewMessage(m.UUID, m.Payload)
-		detached.Metadata = m.Metadata
-		detached.SetContext(m.Context())
-		m = detached
+		m = message.NewMessage(m.UUID, m.Payload)
+		m.Metadata = r.consumed.Metadata
 	}
+	lent := lend.New(ctx, r.caller)
+	m.SetContext(lent)
+	defer r.takeBack(m, lent)
 
 	nackedBefore := isClosed(m.Nacked())
-	r.produced, err = r.handler(m)
+	r.returned, err = r.handler(m)
 	r.nacked = isClosed(m.Nacked()) && !nackedBefore
 	r.dropped = isClosed(m.Acked()) && err != nil
-	if r.nacked && err == nil {
+	switch {
+	case err != nil:
+		return nil, err
+	case r.nacked:
 		return nil, idem.Transient(errNacked)
 	}
-	return r.produced, err
+	r.stored = storedForm(r.returned)
+	return r.stored, nil
 }
 
-// settle passes on the acknowledgements that the router would not send itself.
-func (r *run) settle(m *message.Message) {
-	switch {
-	case r.nacked:
-		m.Nack()
-	case r.dropped:
-		m.Ack()
+// takeBack takes the run out of the contexts of all messages. They keep the values that the handler has added, which
+// publishers and earlier middlewares use for tracing. given is the message that the handler got.
+func (r *run) takeBack(given *message.Message, lent *lend.Context) {
+	lent.End()
+	given.SetContext(lent.Outlive(given.Context()))
+	r.consumed.SetContext(given.Context())
+	for _, m := range r.returned {
+		if m != nil && m != given {
+			m.SetContext(lent.Outlive(m.Context()))
+		}
 	}
 }
 
-// despiteNack returns the messages to publish after the handler has called Nack.
-func (r *run) despiteNack(consumed *message.Message) []*message.Message {
+// rejected reports whether the handler has dropped the message.
+func (r *run) rejected(error) bool { return r.dropped }
+
+// settle passes on the acknowledgements that the router would not send itself.
+func (r *run) settle() {
+	switch {
+	case r.nacked:
+		r.consumed.Nack()
+	case r.dropped:
+		r.consumed.Ack()
+	}
+}
+
+// toPublish returns the messages for the result out: the handler's own if out is the result of this run, and otherwise
+// copies of the stored ones.
+func (r *run) toPublish(out []produced) []*message.Message {
+	switch {
+	case len(out) == 0:
+		return nil
+	case len(r.stored) > 0 && &out[0] == &r.stored[0]:
+		return r.returned
+	}
+	return messages(r.caller, out)
+}
+
+// despiteFailure returns the messages that the handler has returned together with an error, or after a Nack.
+func (r *run) despiteFailure() []*message.Message {
 	if r.transactional { // what they report was rolled back
 		return nil
 	}
-	return r.withContexts(r.produced, consumed)
-}
-
-// withContexts gives the messages the contexts that the handler has set, which publishers use for
-// tracing. The context of the run has ended, so that of the consumed message takes its place.
-func (r *run) withContexts(out []*message.Message, consumed *message.Message) []*message.Message {
-	for i := range min(len(out), len(r.produced)) {
-		out[i].SetContext(r.produced[i].Context())
-		if _, ofRun := idem.FromContext(out[i].Context()); ofRun {
-			out[i].SetContext(consumed.Context())
-		}
-	}
-	return out
+	return r.returned
 }
 
 func isClosed(c <-chan struct{}) bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
 
 	"github.com/idem-go/idem"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemwatermill"
@@ -72,5 +73,45 @@ func TestProducedMessageKeepsItsContext(t *testing.T) {
 	}
 	if got := h.wants(t, orderMessage("k"), nil, 1)[0].Context().Value(traceKey{}); got != "trace" {
 		t.Errorf("got %v, want trace", got)
+	}
+}
+
+func TestMessagesKeepTheValuesOfTheHandlerAndLoseTheRun(t *testing.T) {
+	t.Parallel()
+	type traceKey struct{}
+	type spanKey struct{}
+	for _, g := range stores.Guarantees(testenv.SQLite) {
+		once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Open(t, testenv.SQLite), g), idemwatermill.UUID)
+		testenv.Must(t, err)
+		receipt := message.NewMessage("receipt", nil)
+		handle := once(func(m *message.Message) ([]*message.Message, error) {
+			m.SetContext(context.WithValue(m.Context(), spanKey{}, "span"))
+			receipt.SetContext(m.Context())
+			return []*message.Message{receipt}, nil
+		})
+		deliver := func() (consumed, published *message.Message) {
+			consumed = message.NewMessage("order-7", nil)
+			consumed.SetContext(context.WithValue(named(t, "charge"), traceKey{}, "trace"))
+			out, err := handle(consumed)
+			testenv.Must(t, err)
+			return consumed, out[0]
+		}
+
+		consumed, published := deliver()
+		if published != receipt {
+			t.Errorf("%v: got a copy, want the message that the handler has returned", g)
+		}
+		for _, ctx := range []context.Context{consumed.Context(), receipt.Context()} {
+			_, inRun := idem.FromContext(ctx)
+			_, inTransaction := idemsql.Tx(ctx)
+			if ctx.Value(traceKey{}) != "trace" || ctx.Value(spanKey{}) != "span" || ctx.Err() != nil || inRun || inTransaction {
+				t.Errorf("%v: got %v, %v, %v, run %t, transaction %t; want both values in a live context without the run",
+					g, ctx.Value(traceKey{}), ctx.Value(spanKey{}), ctx.Err(), inRun, inTransaction)
+			}
+		}
+		_, replayed := deliver()
+		if got := replayed.Context().Value(traceKey{}); got != "trace" || replayed == receipt {
+			t.Errorf("%v: a replayed message has %v, want the trace of the consumed one", g, got)
+		}
 	}
 }

@@ -1,11 +1,10 @@
-// Package delivery lets the adapter of a broker tell package idemqueue how a message may wait.
+// Package delivery lets the adapter of a broker tell package idemqueue how a message may wait, what its
+// handler has told the broker, and when the consumer is stopped.
 package delivery
 
 import (
 	"context"
 	"errors"
-	"sync"
-	"time"
 
 	"github.com/idem-go/idem"
 )
@@ -43,47 +42,45 @@ func KeepingOf[M any](ctx context.Context, message M) Keeping {
 	return k
 }
 
-// ErrNacked is the failure of a handler that asked the broker for another delivery and returned nil.
-var ErrNacked = idem.Transient(errors.New("the handler has asked for another delivery"))
+// The failures of a handler that has told the broker what to do, and has returned nil.
+var (
+	ErrNacked   = idem.Transient(errors.New("the handler has asked for another delivery"))
+	ErrRejected = idem.Transient(errors.New("the handler has rejected the message"))
+)
 
-type nackedKey struct{}
-
-// WithNacked returns a context with a function that reports whether the handler has asked for
-// another delivery of its message.
-func WithNacked(ctx context.Context, nacked func() bool) context.Context {
-	return context.WithValue(ctx, nackedKey{}, nacked)
+// Message is what only the adapter knows about a message. Each function may be nil. err is the error of the handler.
+type Message struct {
+	Name      func() string        // says where a person finds the message, without its content
+	Nacked    func() bool          // the handler has refused the message, so it has failed even if it returns nil
+	Rejected  func(err error) bool // the handler has said that the message is not to be delivered again
+	Postponed func(err error) bool // the handler has asked for a later delivery, which is no failure
 }
 
-// Nacked calls the function of [WithNacked]. It returns false if there is none.
-func Nacked(ctx context.Context) bool {
-	nacked, ok := ctx.Value(nackedKey{}).(func() bool)
-	return ok && nacked()
+type messageKey struct{}
+
+// WithMessage returns a context that carries m.
+func WithMessage(ctx context.Context, m Message) context.Context {
+	return context.WithValue(ctx, messageKey{}, m)
 }
 
-// Limit limits the time until a handler begins, but not the time that it runs.
-type Limit struct {
-	inTime func() bool
-	cancel context.CancelFunc
+// MessageOf returns the argument of [WithMessage], or the zero value.
+func MessageOf(ctx context.Context) Message {
+	m, _ := ctx.Value(messageKey{}).(Message)
+	return m
 }
 
-// NewLimit returns a context that is cancelled unless [Limit.Begin] is called within d.
-func NewLimit(ctx context.Context, d time.Duration) (context.Context, Limit) {
-	ctx, cancel := context.WithCancel(ctx)
-	return ctx, Limit{inTime: sync.OnceValue(time.AfterFunc(d, cancel).Stop), cancel: cancel}
+// ForHandler returns the context for the handler of a message. If the handler passes other messages to package
+// idemqueue, they are a part of its work: they are not its message, and a stop does not keep them from beginning.
+func ForHandler(ctx context.Context) context.Context { return handlerContext{ctx} }
+
+type handlerContext struct {
+	context.Context //nolint:containedctx // it is a context itself
 }
 
-// Begin lifts the limit. If it is too late, Begin releases the key of the run in ctx, and returns an
-// error: the handler must not be called.
-func (l Limit) Begin(ctx context.Context) error {
-	if l.inTime() {
+func (c handlerContext) Value(key any) any {
+	switch key.(type) {
+	case messageKey, stopKey, stopLimitKey, beginKey:
 		return nil
 	}
-	attempt, _ := idem.FromContext(ctx)
-	return errors.Join(context.Canceled, attempt.NoEffect())
-}
-
-// End cancels the context, and reports whether the limit had passed before a handler began.
-func (l Limit) End() (passed bool) {
-	l.cancel()
-	return !l.inTime()
+	return c.Context.Value(key)
 }

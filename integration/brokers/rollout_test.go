@@ -1,0 +1,180 @@
+package brokers_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemqueue"
+)
+
+// order is a message. An old producer sends no key.
+type order struct {
+	Key  string `json:"key"`
+	Body string `json:"body"`
+}
+
+// service is a consumer whose handler books the body of each order.
+type service struct {
+	op   *idem.Operation
+	opts []idem.WrapOption
+	work func(context.Context) error // runs before an order is booked; may be nil
+	log  testenv.Log
+
+	mu     sync.Mutex
+	booked map[string]int
+}
+
+func newService(t *testing.T, g idem.Guarantee, opts ...idem.WrapOption) *service {
+	t.Helper()
+	s := &service{opts: opts, booked: map[string]int{}}
+	s.op = stores.Operation(t, "orders", stores.Memory(t), g, idem.WithLogger(s.log.Logger()))
+	return s
+}
+
+func (s *service) book(ctx context.Context, body string) error {
+	if strings.HasPrefix(body, "<") {
+		return idem.Permanent(errors.New("not JSON"))
+	}
+	if s.work != nil {
+		if err := s.work(ctx); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.booked[body]++
+	return nil
+}
+
+func (s *service) bookings() map[string]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.booked)
+}
+
+// consumeUntil runs a consumer until it has booked that many orders, and has logged that many dead letters.
+func (s *service) consumeUntil(t *testing.T, q queue, orders, deadLetters int) {
+	t.Helper()
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute) // ends the test if a message blocks the others
+	defer stop()
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		defer stop()
+		for poll := time.Tick(10 * time.Millisecond); ctx.Err() == nil; <-poll {
+			if len(s.bookings()) >= orders && len(s.log.Lines("dead letter")) >= deadLetters {
+				return
+			}
+		}
+	})
+	err := q(ctx, s)
+	stop()
+	watcher.Wait()
+	testenv.Must(t, err)
+}
+
+// wants checks that each of the orders was booked once, and no other.
+func (s *service) wants(t *testing.T, orders []order) {
+	t.Helper()
+	want := map[string]int{}
+	for _, o := range orders {
+		want[o.Body] = 1
+	}
+	if got := s.bookings(); !maps.Equal(got, want) {
+		t.Errorf("got the bookings %v, want %v; the log is %q", got, want, s.log.Lines())
+	}
+}
+
+func numbered(n int) (orders []order) {
+	for i := range n {
+		orders = append(orders, order{Key: fmt.Sprint("order-", i), Body: fmt.Sprint("new ", i)})
+	}
+	return orders
+}
+
+func eachQueue(t *testing.T, test func(t *testing.T, fill func(*testing.T, []order) queue)) {
+	t.Helper()
+	for name, fill := range queues {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, fill)
+		})
+	}
+}
+
+var oldOrders = []order{{Body: "old 1"}, {Body: "old 2"}, {Body: "old 3"}}
+
+func TestRolloutHandlesOldMessagesWithTheOption(t *testing.T) {
+	t.Parallel()
+	eachQueue(t, func(t *testing.T, fill func(*testing.T, []order) queue) {
+		t.Helper()
+		orders := append(append(numbered(2), oldOrders...), numbered(5)...)
+		s := newService(t, idem.AtMostOnce, idemqueue.WithOptionalKey())
+		s.consumeUntil(t, fill(t, orders), 8, 0)
+		s.wants(t, orders)
+		if got := s.log.Lines(); len(got) > 0 {
+			t.Errorf("got the log %q, want none", got)
+		}
+	})
+}
+
+func TestMalformedAndKeylessMessagesAreLoggedAndBlockNoOther(t *testing.T) {
+	t.Parallel()
+	eachQueue(t, func(t *testing.T, fill func(*testing.T, []order) queue) {
+		t.Helper()
+		orders := append([]order{{"bad-1", "<xml>"}, {"bad-2", "<xml>"}}, oldOrders...)
+		s := newService(t, idem.AtLeastOnce)
+		s.consumeUntil(t, fill(t, append(orders, numbered(10)...)), 10, 5)
+		s.wants(t, numbered(10))
+		for text, want := range map[string]int{"bad-1": 1, "bad-2": 1, "not JSON": 2, "the key is blank": 3} {
+			if got := s.log.Lines("dead letter", text); len(got) != want {
+				t.Errorf("got the log %q, want %d dead letters with %q", s.log.Lines(), want, text)
+			}
+		}
+	})
+}
+
+func TestStopUnderLoadLeavesNoUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	eachQueue(t, func(t *testing.T, fill func(*testing.T, []order) queue) {
+		t.Helper()
+		orders := numbered(60)
+		q := fill(t, orders)
+		s := newService(t, idem.AtMostOnce)
+
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		var begun atomic.Int32
+		s.work = func(handling context.Context) error {
+			if begun.Add(1) <= 10 {
+				return nil
+			}
+			stop()
+			select { // a slow machine makes this more lenient, but never stricter
+			case <-handling.Done():
+			case <-time.After(50 * time.Millisecond):
+			}
+			return handling.Err()
+		}
+		testenv.Must(t, q(ctx, s))
+
+		next := &service{op: s.op, booked: s.bookings()}
+		if got := s.log.Lines(); len(got) > 0 || len(next.booked) <= 10 {
+			t.Fatalf("got %d bookings and the log %q, want the running handlers to have finished", len(next.booked), got)
+		}
+		next.consumeUntil(t, q, len(orders), 0)
+		next.wants(t, orders)
+		if got := s.log.Lines(); len(got) > 0 {
+			t.Errorf("got the log %q, want none", got)
+		}
+	})
+}

@@ -1,0 +1,27 @@
+// Package bridge gives the transports of this project what they need from an operation, and what users do not. Package
+// idem implements it.
+package bridge
+
+import "context"
+
+// Operation is the part of an *idem.Operation that only transports use.
+type Operation interface {
+	// Notify sends a notice to the observer of the operation, and logs it at a bounded rate. kind is an idem.NoticeKind.
+	Notify(ctx context.Context, kind uint8, call Call, reason error)
+	// EncodeFailure returns the form in which the operation would store err. named reports whether that form has an
+	// error that the operation names as replayable.
+	EncodeFailure(err error) (stored []byte, named bool)
+	// DecodeFailure returns the *idem.ReplayedError for the result of EncodeFailure.
+	DecodeFailure(stored []byte) error
+}
+
+// Call is the call that a notice is about.
+type Call struct {
+	Name    string // of the handler
+	Key     string
+	Fence   int64
+	Attempt int
+}
+
+// Of returns the Operation of op, which is an *idem.Operation. Package idem sets it, and cannot be imported here.
+var Of func(op any) Operation

@@ -1,0 +1,123 @@
+package idemqueue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/internal/delivery"
+	"github.com/idem-go/idem/transports/internal/handler"
+)
+
+// consumer implements [Handler], [Processor] and [BatchHandler].
+type consumer[M, Out any] struct {
+	op          *idem.Operation
+	key         idem.KeyFunc[M]
+	fn          func(context.Context, M) (Out, error)
+	wrapped     func(context.Context, M) (idem.Result[Out], error)
+	omitted     Action // the action if fn has succeeded, but its result was not stored
+	optionalKey bool
+	reporter    reporter
+}
+
+func newConsumer[M, Out any](
+	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) (Out, error), omitted Action, opts []idem.WrapOption,
+) (*consumer[M, Out], error) {
+	if slices.ContainsFunc(opts, isOrderOption) {
+		return nil, configError("WithOrder is for BatchHandler, and its function must take the same type of message")
+	}
+	_, optionalKey, opts := takeOption[optionalKeyOption](opts)
+	op, opts, err := handler.ForRedelivery(op, opts)
+	if err != nil {
+		return nil, err
+	}
+
+	c := &consumer[M, Out]{op: op, key: key, fn: fn, omitted: omitted, optionalKey: optionalKey, reporter: reporter{op: op, name: name}}
+	c.wrapped, err = idem.WrapResult(op, name, key, c.run, opts...)
+	return c, err
+}
+
+// handle handles a message, and reports the decision if somebody has to know it.
+func (c *consumer[M, Out]) handle(ctx context.Context, m M) (Out, Decision) {
+	ctx, end := delivery.FinishingIfAsked(ctx)
+	defer end()
+
+	res, d := c.untilDecided(ctx, m, c.op.Guarantee(), c.wrapped)
+	if c.optionalKey && d.Action == DeadLetter && !res.Ran && c.hasNoKey(m) {
+		res, d = c.untilDecided(ctx, m, idem.AtLeastOnce, c.withoutKey())
+	}
+	c.reporter.report(ctx, res.Info, d)
+	return res.Value, d
+}
+
+// untilDecided repeats call for as long as the consumer keeps the message. g says what a failure of the handler means.
+func (c *consumer[M, Out]) untilDecided(
+	ctx context.Context, m M, g idem.Guarantee, call func(context.Context, M) (idem.Result[Out], error),
+) (res idem.Result[Out], d Decision) {
+	try := func() error {
+		ctx, end := delivery.UntilStop(ctx)
+		defer end()
+
+		var err error
+		res, err = call(ctx, m)
+		d = decide(ctx, c.op, g, res.Info, err)
+		if d.Action == Ack && errors.Is(err, idem.ErrResultOmitted) {
+			d.Action = c.omitted
+		}
+		if rejected := delivery.MessageOf(ctx).Rejected; rejected != nil && rejected(err) {
+			d = Decision{Action: DeadLetter, Err: cmp.Or(err, delivery.ErrRejected)}
+		}
+		return reasonToKeep(ctx, m, res.Info, d)
+	}
+
+	waiting, end := delivery.UntilStop(ctx)
+	defer end()
+	outlast(waiting, try)
+	return res, d
+}
+
+// run calls the handler, unless the consumer was stopped while it claimed the key.
+func (c *consumer[M, Out]) run(ctx context.Context, m M) (out Out, err error) {
+	if err := delivery.Begin(ctx); err != nil {
+		return out, err
+	}
+	out, err = c.fn(delivery.ForHandler(ctx), m)
+
+	message := delivery.MessageOf(ctx)
+	switch {
+	case err != nil || message.Nacked == nil || !message.Nacked():
+		return out, err
+	case message.Rejected != nil && message.Rejected(nil):
+		return out, delivery.ErrRejected
+	}
+	return out, delivery.ErrNacked
+}
+
+func (c *consumer[M, Out]) hasNoKey(m M) bool {
+	key, err := c.key(m)
+	return key == "" && err == nil
+}
+
+// withoutKey returns the call for one delivery of a message that has no key. Its tries share a random key, so that a
+// commit without a reply is not repeated.
+func (c *consumer[M, Out]) withoutKey() func(context.Context, M) (idem.Result[Out], error) {
+	key, opts := handler.WithoutKey(c.op)
+	var out Out // nobody else can ask for it, so it is not stored
+	return func(ctx context.Context, m M) (idem.Result[Out], error) {
+		res, err := idem.ExecuteResult(ctx, key, func(ctx context.Context) (_ struct{}, err error) {
+			out, err = c.run(ctx, m)
+			if attempt, ok := idem.FromContext(ctx); ok && c.op.Guarantee() != idem.ExactlyOnce {
+				_ = attempt.NoEffect() // leaves no unknown outcome under a key that nobody knows
+			}
+			return struct{}{}, err
+		}, opts...)
+		res.Key = ""
+		return idem.Result[Out]{Info: res.Info, Value: out}, err
+	}
+}
+
+func configError(detail string) error {
+	return &idem.Error{Reason: idem.ErrConfig, Detail: "idemqueue: " + detail}
+}

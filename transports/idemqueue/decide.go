@@ -1,0 +1,77 @@
+package idemqueue
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/failure"
+)
+
+// decide returns the decision for a message whose call ended with err. If the handler ran, err is
+// its error, and may be the [*idem.Error] of a call that the handler made with another key.
+func decide(ctx context.Context, op *idem.Operation, g idem.Guarantee, info idem.Info, err error) Decision {
+	e, ok := err.(*idem.Error) //nolint:errorlint // errors.As could find the error of another key
+	switch {
+	case err == nil:
+		return Decision{Action: Ack}
+	case info.Ran && g == idem.AtMostOnce && !info.NoEffect, // a redelivery would not run it
+		info.Ran && ctx.Err() == nil && wouldFailAgain(op, err):
+		return Decision{Action: DeadLetter, Err: err}
+	case info.Ran:
+		return Decision{Action: Retry, Delay: delay(err), Err: err}
+	case isReplayed(err): // the failure is stored, so a redelivery would return it again
+		return Decision{Action: DeadLetter, Err: err}
+	case !ok: // the database refused to commit what the handler wrote
+		return Decision{Action: Retry, Err: err}
+	case isAny(e.Reason, idem.ErrKeyExpired, idem.ErrResultOmitted),
+		errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final && g == idem.AtMostOnce:
+		return Decision{Action: Ack, Err: err}
+	case isAny(e.Reason, idem.ErrMismatch, idem.ErrInvalidKey), errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final:
+		return Decision{Action: DeadLetter, Err: err}
+	}
+	return Decision{Action: Retry, Delay: delay(err), Err: err}
+}
+
+// wouldFailAgain reports whether the handler has said that its failure is permanent, or will keep failing
+// until somebody corrects the program. [idem.ErrUnreadable] does not count, because another running
+// version of the program may be able to read the stored outcome.
+func wouldFailAgain(op *idem.Operation, err error) bool {
+	switch op.Classify(err) {
+	case idem.KindBug:
+		return !errors.Is(err, idem.ErrUnreadable)
+	case idem.KindDomain: // also the kind of every error that nobody knows
+		return failure.Marked(err) == idem.KindDomain
+	default:
+		return false
+	}
+}
+
+func isReplayed(err error) bool {
+	_, ok := err.(*idem.ReplayedError) //nolint:errorlint // errors.As could find the error of another key
+	return ok
+}
+
+// delay returns when to deliver a message again, or 0 if err does not say. err may come from the
+// call itself or from a call that the handler made.
+func delay(err error) time.Duration {
+	e, ok := errs.As[*idem.Error](err)
+	switch {
+	case !ok:
+		return 0
+	case errors.Is(e.Reason, idem.ErrStore):
+		return longestPause
+	}
+	return max(e.RetryAfter, e.LeaseLeft) // wait out the lease, because brokers limit the number of deliveries
+}
+
+func isAny(err error, targets ...error) bool {
+	for _, t := range targets {
+		if errors.Is(err, t) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,62 @@
+package idemqueue
+
+import (
+	"context"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/internal/delivery"
+)
+
+// The options of this package embed the interface to implement it. They never reach package idem.
+type (
+	optionalKeyOption  struct{ idem.WrapOption }
+	orderOption[M any] struct {
+		idem.WrapOption
+
+		group func(M) string
+	}
+)
+
+// WithOptionalKey lets messages without a key through, such as those of a producer that sends no keys yet. It is an
+// option of [Handler], [Processor], [BatchHandler] and the middlewares for brokers.
+//
+// Such a message is not protected: its handler runs at each delivery, and after a failure it is delivered again under
+// every guarantee. The handler runs under a random key, so it has an [idem.Attempt] and, under ExactlyOnce, a
+// transaction. A message whose key function fails is still a dead letter. Default: so is a message without a key.
+func WithOptionalKey() idem.WrapOption { return optionalKeyOption{} }
+
+// WithOrder makes [BatchHandler] keep the order of the messages for which group returns the same text, such as the
+// number of an account. They are handled one after the other. If one gets the decision Retry, the later ones of its
+// group are not handled, and get Retry too. A dead letter does not hold up its group. A message for which group returns
+// "" belongs to no group. Default: only messages with the same key are handled in order.
+func WithOrder[M any](group func(M) string) idem.WrapOption { return orderOption[M]{group: group} }
+
+// StopWithin returns a context that lets running handlers continue for at most d after it is cancelled. Then their
+// contexts are cancelled too. Messages whose handlers have not begun get the decision Retry at once.
+//
+// Use it to change the limit of 20 seconds that the adapters for NATS, RabbitMQ, Kafka, Redis Streams and Watermill have,
+// or if you call the function of [Handler] yourself, which otherwise passes a cancellation on at once.
+func StopWithin(ctx context.Context, d time.Duration) context.Context {
+	return delivery.WithStopLimit(ctx, d)
+}
+
+// takeOption removes the options of the type O from opts, and returns the last of them.
+func takeOption[O idem.WrapOption](opts []idem.WrapOption) (option O, found bool, others []idem.WrapOption) {
+	for _, o := range opts {
+		if wanted, ok := o.(O); ok {
+			option, found = wanted, true
+		} else {
+			others = append(others, o)
+		}
+	}
+	return option, found, others
+}
+
+// isOrderOption reports whether o is the result of [WithOrder], for any type of message.
+func isOrderOption(o idem.WrapOption) bool {
+	_, ok := o.(interface{ ordersBatches() })
+	return ok
+}
+
+func (orderOption[M]) ordersBatches() {}

@@ -1,0 +1,82 @@
+package idemqueue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/internal/delivery"
+	"github.com/idem-go/idem/transports/internal/handler"
+)
+
+// maxFailing is how many failing messages a [reporter] remembers.
+const maxFailing = 1024
+
+// reporter sends a notice for each message that is dropped, or that fails again.
+type reporter struct {
+	op   *idem.Operation
+	name string
+
+	mu      sync.Mutex
+	failing map[string]bool // the keys of messages whose last delivery has failed
+}
+
+// report sends the notice for the decision d, if there is one.
+func (r *reporter) report(ctx context.Context, info idem.Info, d Decision) {
+	message := delivery.MessageOf(ctx)
+	if d.Action != Retry {
+		r.forget(info.Key)
+	}
+
+	var kind idem.NoticeKind
+	switch {
+	case d.Action == DeadLetter:
+		kind = idem.NoticeDeadLetter
+	case d.Action == Ack && errors.Is(d.Err, idem.ErrOutcomeUnknown):
+		kind = idem.NoticeUnknownAcknowledged
+	case d.Action == Retry && isFailure(message, info, d.Err) && r.failsAgain(info):
+		kind = idem.NoticeRepeatedFailure
+	default:
+		return
+	}
+
+	reason := d.Err
+	if message.Name != nil {
+		reason = fmt.Errorf("%s: %w", message.Name(), reason)
+	}
+	handler.Notify(ctx, r.op, kind, r.name, info, reason)
+}
+
+// isFailure reports whether a message is delivered again because something has failed, and not because it has to wait.
+func isFailure(message delivery.Message, info idem.Info, err error) bool {
+	if info.Ran {
+		return message.Postponed == nil || !message.Postponed(err)
+	}
+	return !isAny(err, idem.ErrInProgress, idem.ErrOutcomeUnknown, context.Canceled)
+}
+
+// failsAgain notes a failure, and reports whether the message has failed before. The store does not always know that:
+// under ExactlyOnce, a failure leaves no record.
+func (r *reporter) failsAgain(info idem.Info) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	again := r.failing[info.Key] || info.Attempt > 1 || info.Key == "" // without a key, nobody can tell
+	if len(r.failing) >= maxFailing {                                  // more messages may be failing in turn than fit
+		again = true
+		r.failing = nil
+	}
+	if r.failing == nil {
+		r.failing = map[string]bool{}
+	}
+	r.failing[info.Key] = true
+	return again
+}
+
+func (r *reporter) forget(key string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.failing, key)
+}

@@ -1,0 +1,92 @@
+package delivery
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/idem-go/idem/internal/wait"
+)
+
+// DefaultStopLimit is how long handlers may run after a stop. It leaves a third of the 30 seconds that Kubernetes and
+// Watermill wait, to record the outcomes and to tell the broker.
+const DefaultStopLimit = 20 * time.Second
+
+type (
+	stopLimitKey struct{} // a time.Duration
+	stopKey      struct{} // the context whose end stops the consumer
+	beginKey     struct{} // a Limit
+)
+
+// WithStopLimit returns a context that carries the limit for [Finishing].
+func WithStopLimit(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, stopLimitKey{}, d)
+}
+
+// Finishing returns the context for the handlers of a consumer that is stopped by the end of stop. It has the values of
+// stop, and ends when the limit has passed after the stop.
+func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
+	limit, ok := stop.Value(stopLimitKey{}).(time.Duration)
+	if !ok {
+		limit = DefaultStopLimit
+	}
+
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stop))
+	unwatch := context.AfterFunc(stop, func() {
+		if wait.Sleep(ctx, limit) {
+			cancel(fmt.Errorf("the handler has not finished within %v after its consumer was stopped: %w", limit, context.Canceled))
+		}
+	})
+	return context.WithValue(ctx, stopKey{}, stop), func() {
+		unwatch()
+		cancel(nil)
+	}
+}
+
+// FinishingMessage is like [Finishing], for the context of one message. Its deadline is a time limit for the handler,
+// and stays.
+func FinishingMessage(stop context.Context) (context.Context, context.CancelFunc) {
+	ctx, end := Finishing(stop)
+	deadline, limited := stop.Deadline()
+	if !limited {
+		return ctx, end
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	return ctx, func() {
+		cancel()
+		end()
+	}
+}
+
+// FinishingIfAsked calls [FinishingMessage] if ctx has a limit that no adapter has applied.
+func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Value(stopLimitKey{}) == nil || ctx.Value(stopKey{}) != nil {
+		return ctx, func() {}
+	}
+	return FinishingMessage(ctx)
+}
+
+// UntilStop returns a context that is cancelled as soon as the consumer is stopped, unless [Begin] was called with it
+// before. So a stop ends the wait for a store or a key, but not a handler.
+func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
+	stop, ok := ctx.Value(stopKey{}).(context.Context)
+	if !ok {
+		return ctx, func() {}
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	limit := Limit{inTime: sync.OnceValue(context.AfterFunc(stop, cancel)), cancel: cancel}
+	if stop.Err() != nil {
+		cancel() // AfterFunc would call it a moment later, when the store may have been asked
+	}
+	return context.WithValue(ctx, beginKey{}, limit), func() { limit.End() }
+}
+
+// Begin is [Limit.Begin] for the context of [UntilStop].
+func Begin(ctx context.Context) error {
+	if limit, ok := ctx.Value(beginKey{}).(Limit); ok {
+		return limit.Begin(ctx)
+	}
+	return nil
+}
