@@ -3,7 +3,6 @@ package idem
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
-	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // call holds the parts of a call that do not depend on the type of its result. [task] embeds it
@@ -28,6 +26,7 @@ type call struct {
 	wrap     *wrapCall      // nil unless a wrapped function makes the call
 	adapter  OutcomeAdapter // set by WithOutcomeAdapter
 	asked    engine.Call    // what the engine is asked; as a field, it needs no allocation
+	parent   *call          // the call that a step belongs to; nil: the call is not a step
 	steps    steps
 	timed    bool          // runTime is measured, because there is an Observer.End
 	runTime  time.Duration // how long the function ran
@@ -44,6 +43,9 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	if err != nil {
 		return c.info(), c.fail(ErrConfig, err)
 	}
+	if r.orphaned {
+		return c.info(), c.fail(ErrConfig, errNoOuterScope)
+	}
 	if !w.callable() {
 		return c.info(), c.fail(ErrConfig, errors.New("the function must not be nil"))
 	}
@@ -57,6 +59,7 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	c.former = r.former
 	c.scope = r.scope
 	c.adapter = r.adapter
+	c.reportSharedKey(ctx)
 	if c.asked, err = c.locate(ctx, &r); err != nil {
 		return c.info(), err
 	}
@@ -86,6 +89,12 @@ func (c *call) locate(ctx context.Context, r *request) (engine.Call, error) {
 		return ec, nil
 	}
 
+	if c.settings.formerKey != nil {
+		ec.Key, err = c.followFormerKey(ctx, ec.Key, r)
+		if err != nil && (!c.settings.FailOpen || !errors.Is(err, ErrStore)) {
+			return ec, err
+		}
+	}
 	if c.wrap != nil && c.wrap.input != nil {
 		ec.Resumable = true
 		ec.Input = c.encodeInput(ctx, ec.Key)
@@ -138,8 +147,12 @@ func (c *call) run(ctx context.Context, e *engine.Engine, w work, ec *engine.Cal
 		info.Recorded = false
 		return info, a, c.mismatch()
 	}
+	if bytes.Equal(a.Record.Outcome, movedOutcome) {
+		info.Recorded = false
+		return info, a, c.moved(ctx)
+	}
 	info.Replayed = a.Record.Decision == driver.DecisionCompleted
-	return info, a, c.answer(w, ec.Key, &a.Record)
+	return info, a, c.answer(ctx, w, ec.Key, &a.Record)
 }
 
 // ask passes the call to the engine. If the record has a former fingerprint of the request, ask
@@ -175,7 +188,7 @@ func (c *call) ask(ctx context.Context, e *engine.Engine, ec *engine.Call) (engi
 
 // answer turns a record of the store into what a duplicate gets. It decodes the stored result into
 // w, or returns an error.
-func (c *call) answer(w work, key driver.Key, record *driver.ClaimResult) error {
+func (c *call) answer(ctx context.Context, w work, key driver.Key, record *driver.ClaimResult) error {
 	switch record.Decision {
 	case driver.DecisionInFlight:
 		return c.inProgress(record)
@@ -193,55 +206,10 @@ func (c *call) answer(w work, key driver.Key, record *driver.ClaimResult) error 
 	case driver.DecisionExpired:
 		return c.fail(ErrKeyExpired, nil)
 	case driver.DecisionCompleted:
-		return c.replay(w, key, record)
+		return c.replay(ctx, w, key, record)
 	default:
 		return c.fail(ErrStore, fmt.Errorf("the driver has a mistake: it answered a claim with %v", record.Decision))
 	}
-}
-
-// replay decodes a stored outcome.
-func (c *call) replay(w work, key driver.Key, record *driver.ClaimResult) error {
-	plain, err := c.op.format.Open(key, record.Outcome)
-	if err != nil {
-		return c.fail(ErrUnreadable, err)
-	}
-	payload, ok := c.typ.Cut(plain)
-	codec := c.settings.codec
-	if !ok { // a failure, or a result that was omitted or stored with another codec or type name
-		o, err := envelope.Parse(plain)
-		if err != nil {
-			return c.fail(ErrUnreadable, err)
-		}
-		switch {
-		case o.Kind == envelope.Omitted:
-			return c.fail(ErrResultOmitted, nil)
-		case o.Kind == envelope.Failure:
-			replayed := &ReplayedError{Name: o.Name, Message: o.Text, At: record.CompletedAt}
-			if codec, ok = c.settings.reader(o.Codec); ok {
-				replayed.Err = c.op.format.DecodeErrors(codec, o.Payload)
-			}
-			return c.replayAdapted(w, key, Failed(replayed), func() error { return replayed })
-		case outcome.IsFromOperator(&o):
-			return c.replayAdapted(w, key, Succeeded(json.RawMessage(o.Payload)), func() error {
-				return c.decode(w, func(v any) error { return outcome.DecodeFromOperator(o.Payload, v) })
-			})
-		}
-		if codec, err = c.settings.readerOf(&o, c.typ); err != nil {
-			return c.fail(ErrUnreadable, err)
-		}
-		payload = o.Payload
-	}
-	return c.decode(w, func(v any) error { return codec.Decode(payload, v) })
-}
-
-// decode calls f with a pointer to the result of w. If f fails or panics, decode returns
-// [ErrUnreadable], and the result is the zero value.
-func (c *call) decode(w work, f func(v any) error) error {
-	if err := outcome.Guard(func() error { return f(w.result()) }); err != nil {
-		w.reset()
-		return c.fail(ErrUnreadable, err)
-	}
-	return nil
 }
 
 // encode returns the bytes to store for an outcome: the failure if there is one, otherwise the

@@ -118,28 +118,60 @@ func (c *call) looksForFirstFormat(ctx context.Context) bool {
 	return ok && store.MayHaveFirstFormat(ctx)
 }
 
-// findFirstFormat returns the record of the first format at one of the addresses. Such a record has
-// no owner. A record under the present key takes precedence.
+// findFirstFormat returns the record of the first format at one of the addresses. A record under the
+// present key takes precedence.
 func (c *call) findFirstFormat(ctx context.Context, present driver.Key, addresses []firstformat.Address) (driver.Record, bool, error) {
 	for _, address := range addresses {
-		key := driver.Key{Scope: identity.JoinScope(c.op.space, address.Scopes...), ID: identity.Shorten(address.Key)}
+		key := c.op.keyAt(address)
 		if key == present {
 			continue
 		}
 
-		former, err := engine.Inspect(ctx, c.op.driver, key)
+		former, err := c.inspectKey(ctx, key)
 		if err != nil {
-			return driver.Record{}, false, c.Error(engine.StoreProblem(ctx, err))
+			return driver.Record{}, false, err
 		}
-		if !former.Found || former.Record.Owner != "" {
+		if !former.Found || former.Record.Owner != "" { // the first format had no owners
 			continue
 		}
-
-		newer, err := engine.Inspect(ctx, c.op.driver, present)
-		if err != nil {
-			return driver.Record{}, false, c.Error(engine.StoreProblem(ctx, err))
+		if newer, err := c.inspectKey(ctx, present); err != nil || newer.Found {
+			return driver.Record{}, false, err
 		}
-		return former.Record, !newer.Found, nil
+
+		first, err := c.isFirstFormat(ctx, &former.Record)
+		if first || err != nil {
+			return former.Record, first, err
+		}
 	}
 	return driver.Record{}, false, nil
+}
+
+// isFirstFormat reports whether a record without an owner is one of the first format. If that is not
+// certain, it returns an error.
+func (c *call) isFirstFormat(ctx context.Context, record *driver.Record) (bool, error) {
+	store, asks := driver.As[firstformat.Judge](c.op.driver)
+	if !asks || c.settings.firstFormat != nil { // the program has said that the store was used with that format
+		return true, nil
+	}
+	first, err := engine.Limited(ctx, func(ctx context.Context) (bool, error) { return store.IsFirstFormat(ctx, *record) })
+	if err != nil {
+		problem := engine.StoreProblem(ctx, err)
+		problem.Detail = "a record may belong to this call in the first format: if the error lasts, say with WithFirstFormat whether the store had that format"
+		return false, c.Error(problem)
+	}
+	return first, nil
+}
+
+// keyAt returns the stored form of an address.
+func (op *Operation) keyAt(address firstformat.Address) driver.Key {
+	return driver.Key{Scope: identity.JoinScope(op.space, address.Scopes...), ID: identity.Shorten(address.Key)}
+}
+
+// inspectKey reads the record of a key at which the call may have to run.
+func (c *call) inspectKey(ctx context.Context, key driver.Key) (driver.InspectResult, error) {
+	res, err := engine.Inspect(ctx, c.op.driver, key)
+	if err != nil {
+		return driver.InspectResult{}, c.Error(engine.StoreProblem(ctx, err))
+	}
+	return res, nil
 }

@@ -10,7 +10,7 @@
 //	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
 //	receipt, err := idem.Execute(ctx, "order-7", func(ctx context.Context) (Receipt, error) {
 //		run, _ := idem.FromContext(ctx)
-//		return gateway.Charge(ctx, run.DownstreamKey("charge"), 500)
+//		return gateway.Charge(ctx, run.StepKey("charge"), 500)
 //	}, idem.On(payments))
 //
 // # Guarantees
@@ -20,7 +20,7 @@
 //
 //   - [AtLeastOnce]: when the lease of the dead process has expired, the next call runs the
 //     function again. So the function must be safe to run twice. For example, it passes a key on to
-//     the payment provider, which then recognises a repeated charge; see [Attempt.DownstreamKey].
+//     the payment provider, which then recognises a repeated charge; see [Attempt.StepKey].
 //   - [AtMostOnce]: the function does not run again. Calls return [ErrOutcomeUnknown] until
 //     somebody finds out what happened and records it with [Operation.Resolve]. [WithReconcile] can
 //     automate this.
@@ -52,7 +52,6 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/identity"
 )
 
 // Execute runs fn, stores its outcome under the key, and returns it. If the key already has an
@@ -114,7 +113,8 @@ func ExecuteResult[T any](ctx context.Context, key string, fn func(context.Conte
 	return Result[T]{Value: t.value, Info: info}, err
 }
 
-// Do is like [Execute], for a function that returns only an error.
+// Do is like [Execute], for a function that returns only an error. If the key has a stored result, for
+// example from an earlier version of the function, Do ignores it and returns nil.
 func Do(ctx context.Context, key string, fn func(context.Context) error, opts ...ExecuteOption) error {
 	t := task[struct{}]{}
 	if fn != nil {
@@ -173,7 +173,10 @@ func (t *task[T]) reset() {
 
 // Attempt is one run of an operation's function. [FromContext] returns it. Call its methods only
 // while the function runs. They may be called concurrently.
-type Attempt struct{ run *engine.Run }
+type Attempt struct {
+	run  *engine.Run
+	step string // the path of the step whose context was passed to FromContext; empty: none
+}
 
 // FromContext returns the run that ctx belongs to. If calls are nested, it returns the innermost
 // run. ok is false if ctx does not belong to a run.
@@ -182,7 +185,7 @@ func FromContext(ctx context.Context) (a *Attempt, ok bool) {
 	if run == nil {
 		return nil, false
 	}
-	return &Attempt{run}, true
+	return &Attempt{run: run, step: stepIn(ctx, run).path}, true
 }
 
 // call returns the call that the run belongs to.
@@ -196,17 +199,6 @@ func (a *Attempt) Operation() Alias { return a.call().op.alias }
 // Key returns the key that was given to the call. Do not pass it on to other services, because two
 // customers may use the same key; see [Attempt.DownstreamKey].
 func (a *Attempt) Key() string { return a.call().key }
-
-// DownstreamKey returns a key to pass on to another service, such as a payment provider, which then
-// recognises a repeated request. It is the same in each run of the function for the key, and
-// different for other keys, scopes and operations. It has the form of a UUID. The purpose
-// distinguishes several requests that one function makes, for example "charge" and "fee".
-//
-// If two programs have operations with the same name and share an account at the other service,
-// give the operations different key spaces; see [WithKeySpace].
-func (a *Attempt) DownstreamKey(purpose string) string {
-	return identity.UUID(a.run.Key.Scope, a.run.Key.ID, purpose)
-}
 
 // Fence returns the fencing token of the run: a number that is higher than that of every earlier
 // run of the key. With it, another system can refuse the writes of a run that has lost its lease:

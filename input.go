@@ -9,7 +9,6 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/outcome/envelope"
@@ -118,7 +117,7 @@ func (op *Operation) decodeInput(key driver.Key, stored []byte, in any) (values 
 		return nil, errors.New("it has saved values of its caller's context: add WithResumeValues")
 	}
 
-	codec, err := op.defaults.readerOf(&o, t)
+	codec, _, err := op.defaults.readerOf(&o, t)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +128,7 @@ func (op *Operation) decodeInput(key driver.Key, stored []byte, in any) (values 
 	if err != nil {
 		return nil, err
 	}
-	return values, resume.CheckWhole(o.Codec, o.Payload, again)
+	return values, outcome.CheckWhole(o.Codec, o.Payload, again)
 }
 
 // inputKey returns the key that transforms get for an input. It differs from the key that they get for the outcome, so

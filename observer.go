@@ -73,7 +73,7 @@ var defaultOwner = func() string {
 func (s *settings) describeOwner(ctx context.Context) string {
 	owner := defaultOwner
 	if s.owner != nil {
-		owner = s.owner(ctx)
+		owner = strings.Clone(s.owner(ctx))
 	}
 	if len(owner) > driver.MaxOwner {
 		owner = strings.ToValidUTF8(owner[:driver.MaxOwner], "")

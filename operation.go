@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"strings"
 	"sync"
 
 	"github.com/idem-go/idem/codec"
@@ -62,6 +63,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 	if isNil(d) {
 		return nil, configError(alias, "the driver is nil: open one, for example with idemmemory.New()")
 	}
+	alias = Alias(strings.Clone(string(alias)))
 	op := &Operation{alias: alias, guarantee: g, driver: d, caps: d.Capabilities(), space: string(alias)}
 	if err := op.checkDriver(); err != nil {
 		return nil, configError(alias, "%w", err)
@@ -113,9 +115,12 @@ func (op *Operation) With(opts ...Option) (*Operation, error) {
 	changed := *op
 	var err error
 	for _, o := range opts {
-		if set, ok := o.(settingOption); ok {
-			err = set(&changed.defaults, op)
-		} else {
+		switch o := o.(type) {
+		case settingOption:
+			err = o(&changed.defaults, op)
+		case identity.NamedScope:
+			changed.defaults.named = true
+		default:
 			err = errNilOption
 		}
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/idem-go/idem/codec"
@@ -30,7 +31,7 @@ func WithKeySpace(s string) OperationOption {
 		if identity.Blank(s) {
 			return errors.New("WithKeySpace: the key space is blank: leave the option out if you want to use the alias")
 		}
-		op.space = s
+		op.space = strings.Clone(s)
 		return nil
 	})
 }
@@ -73,7 +74,8 @@ func WithoutErrorText() OperationOption {
 // stay readable when you rename the type or move it to another package. Values that were stored
 // under one of the former names can be read as T too. If values were stored before you added this
 // option, pass their default name in former, for example "example.com/shop.Receipt". A pointer to T
-// has the same name as T. Default: the import path and the name of the type.
+// has the same name as T. The name also holds where T is a part of the result's type, as in []T or
+// Page[T]. Default: the import path and the name of the type.
 func WithTypeName[T any](name string, former ...string) OperationOption {
 	t := outcome.BaseType(reflect.TypeFor[T]())
 	return operationSetting(func(op *Operation) error {
@@ -86,7 +88,7 @@ func WithTypeName[T any](name string, former ...string) OperationOption {
 		if op.typeNames == nil {
 			op.typeNames = map[reflect.Type][]string{}
 		}
-		op.typeNames[t] = append([]string{name}, former...)
+		op.typeNames[t] = cloneStrings(append([]string{name}, former...))
 		return nil
 	})
 }

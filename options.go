@@ -3,6 +3,8 @@ package idem
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/idem-go/idem/codec"
@@ -201,7 +203,7 @@ func WithCodec(write codec.Codec, read ...codec.Codec) Option {
 				return fmt.Errorf("WithCodec: the codec %T has no name: its method Name must return one that no other codec uses", c)
 			}
 		}
-		s.codec, s.readers, s.ownCodec = write, read, false
+		s.codec, s.readers, s.ownCodec = write, slices.Clone(read), false
 		return nil
 	})
 }
@@ -218,6 +220,15 @@ func WithFailOpen() Option {
 		s.FailOpen = true
 		return nil
 	})
+}
+
+// cloneStrings returns a copy of list that shares no bytes with it.
+func cloneStrings(list []string) []string {
+	clone := make([]string, len(list))
+	for i, s := range list {
+		clone[i] = strings.Clone(s)
+	}
+	return clone
 }
 
 func errIfNil(option string, isNil bool) error {

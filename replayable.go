@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/identity"
@@ -142,7 +143,9 @@ func replayable(e outcome.Error) OperationOption {
 				return fmt.Errorf("Replayable(%q): another error of the operation has this name or type: leave one out", e.Name)
 			}
 		}
-		op.format.Errors = append(op.format.Errors, e)
+		named := e
+		named.Name = strings.Clone(e.Name)
+		op.format.Errors = append(op.format.Errors, named)
 		return nil
 	})
 }

@@ -14,7 +14,7 @@ import (
 // the same text before. The text names types and fields, but no data, so there are few such texts.
 func (c *call) reportOnce(ctx context.Context, kind engine.NoticeKind, text string) {
 	if _, reported := c.op.reported.LoadOrStore(text, true); !reported {
-		c.Notify(ctx, engine.Notice{Kind: kind, Err: errors.New(text)})
+		cmp.Or(c.parent, c).Notify(ctx, engine.Notice{Kind: kind, Err: errors.New(text)})
 	}
 }
 

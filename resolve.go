@@ -126,7 +126,8 @@ type target struct {
 	fence  int64        // the fence that the record must have; 0: any
 	state  driver.State // the same for its state
 
-	doubtful bool // see errDoubtful
+	expected expectation // of the present key
+	doubtful bool        // see errDoubtful
 }
 
 func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (*target, error) {
@@ -149,7 +150,13 @@ func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (
 	t.stored, t.fence = r.storedKey(op, t.key), r.fence
 	t.state = r.state
 	t.adapter = r.adapter
-	return t, t.followFirstFormat(ctx, &r)
+	t.expected = op.expectations.of(t.stored)
+
+	present := t.stored
+	if err := t.followFirstFormat(ctx, &r); err != nil || t.stored != present {
+		return t, err
+	}
+	return t, t.followFormerKey(ctx, &r)
 }
 
 func (t *target) inspect(ctx context.Context) (driver.Record, bool, error) {
@@ -190,7 +197,7 @@ func (t *target) changed(was, is driver.State) error {
 
 // record stores an outcome. If replace is true, the record may be in any state.
 func (t *target) record(ctx context.Context, o Outcome, replace bool) (err error) {
-	expected := t.op.expectations.of(t.stored)
+	expected := t.expected
 	if expected.given == t.op { // use the codec and the retention of the wrapped function
 		t.op = expected.used
 		t.settings = &t.op.defaults

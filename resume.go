@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/engine/resume"
+	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 )
@@ -97,8 +98,43 @@ func (w *wrapped[In, Out]) register(r *request) error {
 	if err := op.checkResumable(reflect.TypeFor[In]()); err != nil {
 		return configError(op.alias, "Resumable: %w", err)
 	}
-	f := resume.Function{
-		Scope: r.storedKey(op, "any").Scope, Lease: op.defaults.LeaseTTL, ReconcileAfter: op.defaults.ReconcileAfter,
+	if r.orphaned {
+		return configError(op.alias, "Resumable: Resume cannot find the keys of WithOuterScope: make the principal a part of the key, with JoinKey")
+	}
+
+	w.scopes = scopesIn(r.scope)
+	scopes := []string{r.storedKey(op, "any").Scope}
+	former, err := w.formerKeyOf("any")
+	if err != nil {
+		return configError(op.alias, "Resumable: %w", err)
+	}
+	if former.Scope != scopes[0] {
+		scopes = append(scopes, former.Scope)
+	}
+	for _, scope := range scopes {
+		if !op.resumables.add(w.resumer(scope)) {
+			return configError(op.alias, "Resumable: another function has or had this name, so both have the same keys: rename one")
+		}
+	}
+	return nil
+}
+
+// formerKeyOf returns the stored form of the former key of a call, or of its present key if it has no other.
+func (w *wrapped[In, Out]) formerKeyOf(key string) (_ driver.Key, err error) {
+	address := firstformat.Address{Key: key, Scopes: w.scopes}
+	if former := w.op.defaults.formerKey; former != nil {
+		if address, err = former.addressOf(address); err != nil {
+			return driver.Key{}, err
+		}
+	}
+	return w.op.keyAt(address), nil
+}
+
+// resumer returns what [resume.Run] needs to finish the calls of the function in a scope.
+func (w *wrapped[In, Out]) resumer(scope string) resume.Function {
+	op := w.op
+	return resume.Function{
+		Scope: scope, Lease: op.defaults.LeaseTTL, ReconcileAfter: op.defaults.ReconcileAfter,
 		Prepare: w.prepare, Track: op.engine.Track,
 		GiveUp: func(ctx context.Context, k *driver.UnfinishedKey, reason error) error {
 			done, err := op.engine.GiveUp(ctx, k)
@@ -111,10 +147,6 @@ func (w *wrapped[In, Out]) register(r *request) error {
 			op.notifyOf(ctx, k, w.keyOf(k), engine.NoticeNotResumed, reason)
 		},
 	}
-	if !op.resumables.add(f) {
-		return configError(op.alias, "Resumable: another function has this name, so both have the same keys: rename one")
-	}
-	return nil
 }
 
 // checkResumable returns an error if functions with this type of input cannot be resumed.
@@ -147,7 +179,7 @@ func (w *wrapped[In, Out]) read(k *driver.UnfinishedKey) (in In, key string, val
 		if key, err = w.key(in); err != nil {
 			return fmt.Errorf("the stored input has no key: %w", err)
 		}
-		if identity.Shorten(key) != k.Key.ID {
+		if former, _ := w.formerKeyOf(key); identity.Shorten(key) != k.Key.ID && former != k.Key {
 			return fmt.Errorf("the stored input now has the key %s: was the key function changed?", quoteShort(key))
 		}
 		return nil

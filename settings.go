@@ -29,8 +29,12 @@ type settings struct {
 	reconcile  ReconcileFunc
 	owner      func(context.Context) string
 
-	saved       *savedValues // see WithResumeValues; nil: none
-	firstFormat *bool        // see WithFirstFormat; nil: ask the store
+	named  bool // the first scope of each call names a function or a handler
+	strict bool // see WithStrictResults
+
+	formerKey   formerKeyFunc // see WithFormerKey; nil: none
+	saved       *savedValues  // see WithResumeValues; nil: none
+	firstFormat *bool         // see WithFirstFormat; nil: ask the store
 }
 
 // The defaults of the options.
@@ -51,6 +55,7 @@ type request struct {
 	scope       string // the stored form of the nested scopes, before it is shortened; empty: none
 	fingerprint []byte
 	former      formerFingerprints
+	orphaned    bool     // the call has WithOuterScope, but there is no scope to inherit
 	ignored     []string // see [identity.Fingerprints]
 	fence       int64
 	state       driver.State // set by IfUnchanged
@@ -94,6 +99,14 @@ func (r *request) add(o any, op *Operation) (err error) {
 	return err
 }
 
+// inherit adds the scopes of the calls around the request.
+func (r *request) inherit(scopes []string, op *Operation) {
+	r.orphaned = len(scopes) == 0
+	for _, scope := range scopes {
+		r.scope = identity.AppendPart(cmp.Or(r.scope, op.nestedScope), scope)
+	}
+}
+
 // findOperation sets the operation of the call: the one passed to [On], or one from the registry
 // in ctx.
 func (c *call) findOperation(ctx context.Context, opts []ExecuteOption) (err error) {
@@ -123,7 +136,7 @@ func (c *call) findOperation(ctx context.Context, opts []ExecuteOption) (err err
 
 // apply applies the options of the call. Options that change a setting work on a copy of the
 // settings of the operation.
-func (c *call) apply(_ context.Context, opts []ExecuteOption) (r request, err error) {
+func (c *call) apply(ctx context.Context, opts []ExecuteOption) (r request, err error) {
 	c.settings = &c.op.defaults
 	for _, o := range opts {
 		switch o := o.(type) {
@@ -135,6 +148,8 @@ func (c *call) apply(_ context.Context, opts []ExecuteOption) (r request, err er
 				c.settings = &changed
 			}
 			err = o(c.settings, c.op)
+		case outerScopeOption:
+			r.inherit(outerScopes(ctx), c.op)
 		default:
 			err = r.add(o, c.op)
 		}
@@ -186,23 +201,28 @@ func (op *Operation) resultType(t reflect.Type, s *settings) (*outcome.Type, err
 		names = append([]string{name}, firstformat.TypeNames(name)...)
 	}
 	known, err := outcome.NewType(s.codec, t, names[0], names[1:]...)
-	if err == nil && s.ownCodec {
+	if err != nil {
+		return nil, err
+	}
+	known.Fixed = op.typeNames
+	if s.ownCodec {
 		op.types.Store(t, known)
 	}
-	return known, err
+	return known, nil
 }
 
-// readerOf returns the codec that can decode the stored result o. It returns an error if o is not
-// of the type t, or if the codec is not known.
-func (s *settings) readerOf(o *envelope.Outcome, t *outcome.Type) (codec.Codec, error) {
+// readerOf returns the codec that can decode the stored result o, and how certain it is that o has the
+// type t. It returns an error if o has another type, or if the codec is not known.
+func (s *settings) readerOf(o *envelope.Outcome, t *outcome.Type) (codec.Codec, outcome.Match, error) {
 	c, ok := s.reader(o.Codec)
+	match := t.Match(o.Name)
 	switch {
-	case !t.Has(o.Name):
-		return nil, fmt.Errorf("the stored result has the type %s, but the call returns a %s", o.Name, t.Name)
+	case match == outcome.Other:
+		return nil, match, fmt.Errorf("the stored result has the type %s, but the call returns a %s", o.Name, t.Name)
 	case !ok:
-		return nil, fmt.Errorf("the result was stored with the codec %q: add it to WithCodec", o.Codec)
+		return nil, match, fmt.Errorf("the result was stored with the codec %q: add it to WithCodec", o.Codec)
 	}
-	return c, nil
+	return c, match, nil
 }
 
 // reader returns the codec with the given name.

@@ -81,6 +81,8 @@ type steps struct {
 	mu       sync.Mutex
 	known    map[stepPath]bool // those that are running or have succeeded
 	failures []*stepFailure    // those that have failed, and have not been repeated
+
+	purposes map[string]stepPath // which step has first passed a purpose to DownstreamKey
 }
 
 // add adds a step. It returns false if the step is running or has succeeded already.

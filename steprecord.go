@@ -44,6 +44,7 @@ func storeStep(ctx context.Context, step stepPath, w work, policy engine.Policy)
 	s.Wait = 2 * s.LeaseTTL // the process of an earlier run may have died in the step, and its lease must expire first
 	c.settings = &s
 	c.former = parent.former
+	c.parent = parent
 	if c.typ, err = c.op.resultType(w.resultType(), &s); err != nil {
 		return a, c.fail(ErrConfig, err)
 	}

@@ -114,6 +114,7 @@ type wrapped[In, Out any] struct {
 	opts        []ExecuteOption
 	fingerprint *inputFingerprintOption
 	resumable   bool
+	scopes      []string // of each call, if the function is resumable
 }
 
 // newWrapped checks the arguments of [Wrap].
@@ -141,7 +142,9 @@ func newWrapped[In, Out any](
 		case onOption, Alias:
 			return nil, configError(op.alias, "Wrap: the first argument is the operation: leave out On and the alias")
 		case inputFingerprintOption:
-			w.fingerprint = &o
+			w.fingerprint = &inputFingerprintOption{fields: cloneStrings(o.fields)}
+		case scopeOption:
+			w.opts = append(w.opts, WithScope(strings.Clone(string(o))))
 		case resumableOption:
 			w.resumable = true
 		case Option:
@@ -156,6 +159,7 @@ func newWrapped[In, Out any](
 	if w.op, err = op.With(defaults...); err != nil {
 		return nil, err
 	}
+	w.op.defaults.named = true
 	w.opts = append(w.opts, On(w.op))
 	r, err := (&call{op: w.op}).apply(context.Background(), w.opts)
 	if err != nil {

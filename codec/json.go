@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"reflect"
@@ -57,5 +58,16 @@ func checkJSON(data []byte, v reflect.Value) error {
 }
 
 func (jsonCodec) Decode(data []byte, v any) error { return json.Unmarshal(data, v) }
+
+// DecodeSkipping is like Decode, and also reports whether data may have a field that v lacks.
+func (jsonCodec) DecodeSkipping(data []byte, v any) (skipped bool, err error) {
+	strict := json.NewDecoder(bytes.NewReader(data))
+	strict.DisallowUnknownFields()
+	if strict.Decode(v) == nil && strict.InputOffset() == int64(len(data)) {
+		return false, nil
+	}
+	reflect.ValueOf(v).Elem().SetZero()
+	return true, json.Unmarshal(data, v)
+}
 
 func (jsonCodec) CheckType(t reflect.Type) error { return jsonChecker.check(t) }

@@ -57,28 +57,39 @@ func (msgpackCodec) Append(dst []byte, v any) ([]byte, error) {
 	return e.out, nil
 }
 
-func (msgpackCodec) Decode(data []byte, v any) error {
-	target := reflect.ValueOf(v)
-	if target.Kind() != reflect.Pointer || target.IsNil() {
-		return errors.New("codec: Decode needs a pointer that is not nil")
-	}
-	return within(target.Type().Elem().String(), decodeValue(data, target.Elem(), budget(len(data))))
+func (c msgpackCodec) Decode(data []byte, v any) error {
+	_, err := c.DecodeSkipping(data, v)
+	return err
 }
 
-// decodeValue decodes data into v, which may take limit bytes of memory.
-func decodeValue(data []byte, v reflect.Value, limit int) error {
+// DecodeSkipping is like Decode, and also reports whether data has a field that v lacks.
+func (msgpackCodec) DecodeSkipping(data []byte, v any) (skipped bool, err error) {
+	target := reflect.ValueOf(v)
+	if target.Kind() != reflect.Pointer || target.IsNil() {
+		return false, errors.New("codec: Decode needs a pointer that is not nil")
+	}
+	skipped, err = decodeValue(data, target.Elem(), budget(len(data)))
+	return skipped, within(target.Type().Elem().String(), err)
+}
+
+// decodeValue decodes data into v, which may take limit bytes of memory. skipped reports whether data
+// has a field that v lacks.
+func decodeValue(data []byte, v reflect.Value, limit int) (skipped bool, err error) {
 	rest, err := scan(data, 0)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if len(rest) > 0 {
-		return fmt.Errorf("codec: there are %d bytes after the value", len(rest))
+		return false, fmt.Errorf("codec: there are %d bytes after the value", len(rest))
 	}
 	d := decoders.Get().(*decoder) //nolint:forcetypeassert // the pool holds nothing else
 	defer decoders.Put(d)
 	d.data, d.left, d.zone = data, limit, nil
+	d.skipped = false
 	defer func() { d.data = nil }()
-	return planOf(v.Type()).read(d, v)
+
+	err = planOf(v.Type()).read(d, v)
+	return d.skipped, err
 }
 
 func (msgpackCodec) CheckType(t reflect.Type) error { return msgpackChecker.check(t) }
@@ -134,6 +145,8 @@ func (e *encoder) scan() error {
 type decoder struct {
 	data []byte
 	left int // how much of the budget is left
+
+	skipped bool // a stored field is not in its struct
 
 	zone *time.Location // the location of the last time with a zone; nil: none
 

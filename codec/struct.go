@@ -153,5 +153,6 @@ func (r *structPlan) readMember(d *decoder, v reflect.Value) error {
 		return r.readSupplement(d, v, string(name))
 	}
 	d.data, _ = scan(d.data, 0) // another version of the type had this field
+	d.skipped = true
 	return nil
 }

@@ -105,7 +105,7 @@ func (r *structPlan) writeSupplemented(e *encoder, v reflect.Value) error {
 		return err
 	}
 	fromFields := reflect.New(r.typ).Elem()
-	if err := decodeValue(e.out[start:], fromFields, math.MaxInt); err != nil {
+	if _, err := decodeValue(e.out[start:], fromFields, math.MaxInt); err != nil {
 		return err
 	}
 	path, lost := msgpackComparison.Loss(v, fromFields)

@@ -1,5 +1,8 @@
 // Package failure finds out what an error of a database, a broker or a service means. It recognises
 // errors by their methods, codes and texts, so that it need not import their clients.
+//
+// The catalogue is closed: it can never be complete, and programs rely on what it says today. For any
+// further error, a program states the kind itself.
 package failure
 
 import (

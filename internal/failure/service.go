@@ -94,6 +94,10 @@ var transientCodes = []string{
 	"TooManyRequestsException", "KmsThrottled", "RequestTimeout", "RequestTimeoutException", "RequestTimeTooSkewed", "RequestExpired",
 	"ExpiredToken", "ExpiredTokenException", "TransactionConflict", "TransactionConflictException", "TransactionInProgressException",
 	"ReplicatedWriteConflictException", "ConditionalRequestConflict", "OperationAborted",
+	// AWS refuses the program's own credentials, with the status 400 or 403.
+	"UnrecognizedClientException", "InvalidClientTokenId", "InvalidAccessKeyId", "InvalidSignatureException", "SignatureDoesNotMatch",
+	"IncompleteSignature", "IncompleteSignatureException", "MissingAuthenticationToken", "MissingAuthenticationTokenException",
+	"InvalidToken", "AuthFailure",
 	// Google Cloud
 	"rateLimitExceeded", "userRateLimitExceeded", "backendError",
 	// Stripe

@@ -45,10 +45,12 @@ func isNetworkOrSystem(err error) bool {
 func standardKind(err error) Kind {
 	switch {
 	case DeclaredIn(err, "net/textproto"): // a reply of SMTP or FTP
-		switch readNumber(err, "Code") / 100 {
-		case 4:
+		switch code := readNumber(err, "Code"); {
+		case code == 530, code == 534, code == 535, code == 538: // the program's own login (RFC 4954)
+			return Denied
+		case code/100 == 4:
 			return Unavailable
-		case 5:
+		case code/100 == 5:
 			return Rejected
 		}
 	case DeclaredIn(err, "net/http", "golang.org/x/net/http2"): // the body of a response was cut off

@@ -51,7 +51,7 @@ var wholeTexts = map[string]Kind{
 	"sql: connection is already closed":                          Lost,
 	"sql: database is closed":                                    Lost,
 	"sql: statement is closed":                                   Lost,
-	"sql: transaction has already been committed or rolled back": Wrong,
+	"sql: transaction has already been committed or rolled back": Lost, // also after the context of the transaction has ended
 
 	// net/http and net/rpc
 	"http: Handler timeout":                Unavailable,
@@ -95,6 +95,7 @@ var wholeTexts = map[string]Kind{
 
 	// sony/gobreaker
 	"circuit breaker is open": Unavailable,
+	"too many requests":       Unavailable, // it is half open
 }
 
 // transientPrefixes are the beginnings of the texts of transient errors.

@@ -3,13 +3,24 @@
 // docs/compatibility.md.
 package firstformat
 
-import "context"
+import (
+	"context"
+
+	"github.com/idem-go/idem/driver"
+)
 
 // Store is a driver that knows whether it was used with the first format.
 type Store interface {
 	// MayHaveFirstFormat returns false if it is certain that the store has no record of the first
 	// format. Once the answer is known, it sends no request.
 	MayHaveFirstFormat(ctx context.Context) bool
+}
+
+// Judge is a [Store] that can be asked about a record.
+type Judge interface {
+	// IsFirstFormat reports whether a record without an owner is one of the first format. It returns an
+	// error if it cannot tell.
+	IsFirstFormat(ctx context.Context, r driver.Record) (bool, error)
 }
 
 // Address is a key with its scopes, outermost first.

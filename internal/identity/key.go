@@ -67,6 +67,18 @@ func UUID(parts ...string) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16])
 }
 
+// DownstreamKey returns the key that the run of a record passes on for a purpose. steps are the names
+// of the steps that the key depends on, outermost first.
+func DownstreamKey(k driver.Key, purpose string, steps []string) string {
+	return UUID(append([]string{k.Scope, k.ID, purpose}, steps...)...)
+}
+
+// derivedUUID matches the results of [UUID].
+var derivedUUID = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
+
+// IsUUID reports whether key has the form of a result of [UUID].
+func IsUUID(key string) bool { return derivedUUID.MatchString(key) }
+
 // Blank reports whether s is empty or contains only white space.
 func Blank(s string) bool { return strings.TrimSpace(s) == "" }
 

@@ -17,6 +17,9 @@ type Type struct {
 	Name   string   // stored with each result
 	Former []string // other names under which its results may be stored
 
+	// Fixed has the types with fixed names, which may be parts of this one: the name that is stored, then the former ones.
+	Fixed map[reflect.Type][]string
+
 	codec string      // the name of the codec
 	head  []byte      // the first bytes of each stored result
 	lossy codec.Codec // the codec, if it may lose a part of a result; see [Format.Loss]

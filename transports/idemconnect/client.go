@@ -2,11 +2,11 @@ package idemconnect
 
 import (
 	"context"
-	"crypto/rand"
 
 	"connectrpc.com/connect"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/outgoing"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
 
@@ -14,7 +14,8 @@ import (
 // the request has a key (see [KeyHeader] and [WithKeyHeader]), the interceptor uses it. Otherwise
 // it sets that header to a random key, which stays in the request after the call. To retry a call,
 // send the same [connect.Request] again, or set the same key in a new one. For a call that is not a
-// retry, always create a new request.
+// retry, always create a new request. Inside a function that idem runs, [idem.ContextWithPurpose]
+// derives the key from the run.
 //
 // If the server returns an error with a [Reason] other than FORBIDDEN, the error of the call
 // contains both the [*connect.Error] and an [*idem.Error]; [errors.As] finds each of them. If an
@@ -27,7 +28,7 @@ func ClientInterceptor(opts ...ClientOption) connect.Interceptor {
 				return nil, invalid
 			}
 			if req.Spec().IsClient && len(req.Header().Values(header)) == 0 {
-				req.Header().Set(header, rand.Text())
+				req.Header().Set(header, outgoing.Key(ctx))
 			}
 			res, err := next(ctx, req)
 			if reason := rpc.ReasonOf(protocol{}.Status(err)); reason != nil {

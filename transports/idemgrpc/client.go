@@ -2,13 +2,13 @@ package idemgrpc
 
 import (
 	"context"
-	"crypto/rand"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/outgoing"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
 
@@ -17,6 +17,7 @@ import (
 // Otherwise it sends a random key. Retries by gRPC itself, because of a retry policy, have the same
 // key. If your program itself repeats a call, for example after a crash, put the same key into the
 // outgoing metadata each time. Otherwise each try has a new key, and the handler runs again.
+// Inside a function that idem runs, [idem.ContextWithPurpose] derives the key from the run.
 //
 // If the server returns a status with a [Reason] other than FORBIDDEN, the error of the call
 // contains both the status and an [*idem.Error], which [errors.As] finds. If an option is invalid,
@@ -30,7 +31,7 @@ func UnaryClientInterceptor(opts ...ClientOption) grpc.UnaryClientInterceptor {
 			return invalid
 		}
 		if md, _ := metadata.FromOutgoingContext(ctx); len(md.Get(entry)) == 0 {
-			ctx = metadata.AppendToOutgoingContext(ctx, entry, rand.Text())
+			ctx = metadata.AppendToOutgoingContext(ctx, entry, outgoing.Key(ctx))
 		}
 		err := invoke(ctx, method, req, reply, cc, opts...)
 		if reason := rpc.ReasonOf(protocol{}.Status(err)); reason != nil {

@@ -2,7 +2,6 @@ package idemclient
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,6 +11,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/outgoing"
 )
 
 // Transport is an [http.RoundTripper] that adds an idempotency key to POST, PUT, PATCH and DELETE
@@ -47,6 +47,9 @@ type keyOfContext struct{}
 // header of a request has precedence. Use the context for one request. Another request with the
 // same key is refused, or gets the response to the first one and does not run. The key must consist
 // of 1 to 255 printable ASCII characters; otherwise the request fails.
+//
+// Inside a function that idem runs, use idem.ContextWithPurpose instead, which derives the key from
+// the run.
 func ContextWithKey(ctx context.Context, key string) context.Context {
 	return context.WithValue(ctx, keyOfContext{}, key)
 }
@@ -94,7 +97,7 @@ func (t *Transport) CloseIdleConnections() {
 }
 
 // keyOf returns the key from the header or the context of the request. After a redirect, it returns
-// the key of the original request. Otherwise it returns a new key.
+// the key of the original request. Otherwise [outgoing.Key] chooses one.
 func (t *Transport) keyOf(r *http.Request) (string, error) {
 	switch lines := r.Header.Values(t.keyHeader); len(lines) {
 	case 0:
@@ -116,7 +119,7 @@ func (t *Transport) keyOf(r *http.Request) (string, error) {
 			return key, nil
 		}
 	}
-	return rand.Text(), nil
+	return outgoing.Key(r.Context()), nil
 }
 
 func closeBody(r *http.Request) {

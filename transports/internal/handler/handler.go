@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/identity"
 )
 
 // Prepare returns a copy of op for use with [Run]. Except under ExactlyOnce, the handler continues
 // after its client disconnects, so that a retry gets the response. Prepare returns an error if op
 // cannot store responses of type R.
 func Prepare[R any](op *idem.Operation) (*idem.Operation, error) {
-	opts := []idem.Option{idem.WithClassifier(classify)}
+	opts := []idem.Option{idem.WithClassifier(classify), namedScope{}}
 	if op != nil && op.Guarantee() != idem.ExactlyOnce { // an ExactlyOnce handler is safe to cancel: its transaction rolls back
 		opts = append(opts, idem.WithoutCancel())
 	}
@@ -26,6 +27,16 @@ func Prepare[R any](op *idem.Operation) (*idem.Operation, error) {
 	}
 	return op, idem.CheckResultType[R](op)
 }
+
+// namedScope implements [identity.NamedScope].
+type namedScope struct {
+	idem.Option // nil; it makes this type an option
+}
+
+var _ identity.NamedScope = namedScope{}
+
+// FirstScopeIsName implements [identity.NamedScope].
+func (namedScope) FirstScopeIsName() {}
 
 // ForRedelivery returns a copy of op for messages or events, which are delivered again after a
 // failure. Under AtLeastOnce, the copy therefore uses PolicyRelease if op uses PolicyCache. A

@@ -1,4 +1,4 @@
-package resume
+package outcome
 
 import (
 	"bytes"
@@ -21,22 +21,29 @@ import (
 // version of the program has added. again is the decoded input, encoded again with the named codec. A field with a zero
 // value may be dropped. With a codec other than JSON and MessagePack, only the lengths can be compared.
 func CheckWhole(codecName string, stored, again []byte) error {
-	var parse func([]byte) value
+	parse := parserOf(codecName)
 	switch {
 	case bytes.Equal(stored, again):
 		return nil
-	case codecName == codec.JSON().Name():
-		parse = parseJSON
-	case codecName == codec.MessagePack().Name():
-		parse = parseMessagePack
-	case len(again) < len(stored):
+	case parse == nil && len(again) < len(stored):
 		return errors.New("it has data that this version of the program does not know")
-	default:
+	case parse == nil:
 		return nil
 	}
 
 	if path, found := missing(parse(stored), parse(again)); found {
 		return fmt.Errorf("it has the field %q, which this version of the program does not know", path[1:])
+	}
+	return nil
+}
+
+// parserOf returns the function that finds the structure of a value of the named codec, or nil.
+func parserOf(codecName string) func([]byte) value {
+	switch codecName {
+	case codec.JSON().Name():
+		return parseJSON
+	case codec.MessagePack().Name():
+		return parseMessagePack
 	}
 	return nil
 }

@@ -1,0 +1,246 @@
+package idem
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/firstformat"
+	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/outcome"
+)
+
+// WithFormerKey says under which key and scopes an earlier version of the program stored a request.
+// Use it when a deployment changes them: when [Execute] becomes [Wrap], when a function or a kind of
+// job is renamed, or when a principal is added. Without it, the old requests run again.
+//
+// former gets the present key and scopes of a call, outermost first. The first scope of a wrapped
+// function is its name, and that of a request is its route or method. former returns what the
+// earlier version used, or its arguments if nothing has changed. For a [Resumable] function, the
+// scopes that it returns must not depend on the key. It may be called concurrently.
+//
+// A request that has a record under its former key stays there: it keeps its outcome, its steps and
+// its [Attempt.DownstreamKey], and [Operation.Resume] finishes it. Every other request runs under its
+// present key, and first marks the former key as moved. The earlier version refuses a marked key, so
+// both versions can run at the same time. A call makes one more request to the store, and a first
+// call four. Remove the option when the earlier version has stopped and its records have expired.
+//
+// If the former scopes lack a principal or a scope of the call, the former record may be another
+// caller's. The call then needs a fingerprint, and uses that record only if it has the same one. Two
+// callers that send the same key with the same request still share it.
+//
+// The driver must be a [driver.Inspector]. Default: requests have no former key.
+func WithFormerKey(former func(key string, scopes []string) (formerKey string, formerScopes []string)) Option {
+	return settingOption(func(s *settings, op *Operation) error {
+		if _, ok := driver.As[driver.Inspector](op.driver); !ok {
+			return errors.New("WithFormerKey needs a driver that implements driver.Inspector: use another driver")
+		}
+		s.formerKey = former
+		return errIfNil("WithFormerKey", former == nil)
+	})
+}
+
+// formerKeyFunc is the argument of [WithFormerKey].
+type formerKeyFunc func(key string, scopes []string) (string, []string)
+
+// addressOf returns the former address of a request.
+func (f formerKeyFunc) addressOf(present firstformat.Address) (former firstformat.Address, err error) {
+	err = outcome.Guard(func() error {
+		former.Key, former.Scopes = f(present.Key, slices.Clone(present.Scopes))
+		if identity.Blank(former.Key) || slices.Contains(former.Scopes, "") {
+			return errors.New("its function has returned a blank key or an empty scope: return the arguments if the request had no other key")
+		}
+		return nil
+	})
+	if err != nil {
+		return former, fmt.Errorf("WithFormerKey: %w", err)
+	}
+	former.Key = strings.Clone(former.Key)
+	return former, nil
+}
+
+// movedOutcome is stored under the former key of a request that runs under its present key. It never
+// changes. It is no envelope, so that earlier versions of idem return [ErrUnreadable] for it.
+var movedOutcome = []byte("moved to another key")
+
+// movedOwner is the owner of the claim that stores movedOutcome.
+const movedOwner = "idem.WithFormerKey"
+
+// moved returns the error for a call whose key a later version of the program has marked as moved.
+func (c *call) moved(ctx context.Context) error {
+	const text = "another version of the program keeps this request under another key (see WithFormerKey), and only that version can answer it"
+	c.reportOnce(ctx, engine.NoticeHazard, text)
+	e := c.inProgress(&driver.ClaimResult{})
+	e.Detail = text
+	return e
+}
+
+// formerPlace is where an earlier version of the program may have stored a request.
+type formerPlace struct {
+	key    driver.Key
+	shared bool // the key does not tell apart callers that the present one does
+}
+
+func (c *call) formerPlace(r *request) (formerPlace, error) {
+	former, err := c.settings.formerKey.addressOf(r.address(c.key))
+	if err != nil {
+		return formerPlace{}, c.fail(ErrConfig, err)
+	}
+	shared := slices.ContainsFunc(c.callerScopes(), func(scope string) bool {
+		inKey := former.Key != c.key && strings.Contains(former.Key, scope)
+		return !inKey && !slices.Contains(former.Scopes, scope)
+	})
+	return formerPlace{key: c.op.keyAt(former), shared: shared}, nil
+}
+
+// followFormerKey returns the key under which the call runs. If that is the present one, no earlier
+// version of the program can run the request any more.
+func (c *call) followFormerKey(ctx context.Context, present driver.Key, r *request) (driver.Key, error) {
+	former, err := c.formerPlace(r)
+	if err != nil || former.key == present {
+		return present, err
+	}
+	if former.shared && len(r.fingerprint) == 0 {
+		return present, c.fail(ErrConfig, errors.New("WithFormerKey: the former key was shared by all callers, so the call needs a fingerprint: add WithFingerprint"))
+	}
+	if own, err := c.inspectKey(ctx, present); err != nil || own.Found {
+		return present, err
+	}
+
+	for range 2 { // the second look finds the record of an earlier version that was faster
+		seen, err := c.inspectKey(ctx, former.key)
+		switch {
+		case err != nil, bytes.Equal(seen.Record.Outcome, movedOutcome):
+			return present, err
+		case wasUsed(&seen):
+			return c.chooseKey(present, former, seen.Record.Fingerprint, r.fingerprint)
+		}
+		if marked, err := c.markMoved(ctx, former.key, seen.Record.Attempt); marked || err != nil {
+			return present, err
+		}
+	}
+	return present, c.inProgress(&driver.ClaimResult{})
+}
+
+// wasUsed reports whether a function may have run under a former key.
+func wasUsed(seen *driver.InspectResult) bool {
+	record := &seen.Record
+	switch {
+	case !seen.Found, bytes.Equal(record.Outcome, movedOutcome):
+		return false
+	case record.State == driver.StateReleased:
+		return record.Attempt > 0 || record.Unfinished
+	}
+	return record.Owner != movedOwner || record.Attempt > 1
+}
+
+// chooseKey returns the former key, unless its record belongs to another caller. stored is the
+// fingerprint of that record, and own that of the call.
+func (c *call) chooseKey(present driver.Key, former formerPlace, stored, own []byte) (driver.Key, error) {
+	if !former.shared || bytes.Equal(stored, own) {
+		return former.key, nil
+	}
+	if driver.SameFingerprint(stored, own) { // they cannot be compared
+		e := c.fail(ErrOutcomeUnknown, nil)
+		e.Final = true
+		e.Detail = "the record of the former key has no fingerprint that tells whose request it is: look at it, and forget it if it is another caller's"
+		return present, e
+	}
+
+	same, err := c.former.contain(stored, c.op.fingerprintKey)
+	switch {
+	case err != nil:
+		return present, c.fail(ErrConfig, err)
+	case same:
+		return former.key, nil
+	}
+	return present, nil
+}
+
+// markMoved stores movedOutcome under a former key whose record was seen with the given number of
+// attempts. marked is false if an earlier version of the program has used the key since then.
+func (c *call) markMoved(ctx context.Context, key driver.Key, attempts int) (marked bool, err error) {
+	s := *c.settings
+	s.Policy = engine.PolicyRelease
+	s.FailOpen = false
+	s.Reconcile = false
+	s.Retention = s.HalfDoneRetention()
+	s.Tombstone = 0
+	s.observer = Observer{}
+
+	t := task[struct{}]{fn: func(ctx context.Context) (struct{}, error) {
+		if tx, ok := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction); ok {
+			tx.MarkUsed()
+		}
+		if engine.FromContext(ctx).Attempt > attempts+1 {
+			return struct{}{}, errFormerKeyUsed
+		}
+		return struct{}{}, nil
+	}}
+	t.op, t.key, t.settings = c.op, c.key, &s
+
+	e := c.op.stepEngine // the mark must not become an unknown outcome
+	if c.op.guarantee == ExactlyOnce || !c.op.caps.Guarantees.Has(AtLeastOnce) {
+		e = c.op.engine
+	}
+	if err := e.CheckNesting(ctx, key); err != nil {
+		return false, c.fail(ErrConfig, err)
+	}
+	a, err := e.Execute(ctx, &engine.Call{Key: key, Owner: movedOwner, Settings: &s.Settings, Task: markTask{&t}})
+	switch {
+	case errors.Is(err, errFormerKeyUsed):
+		return false, nil
+	case err != nil:
+		return false, err
+	case a.Ran && !a.Recorded && c.op.guarantee != ExactlyOnce: // a joined transaction records the mark when its caller commits
+		return false, c.fail(ErrStore, errors.New("the former key could not be marked as moved"))
+	}
+	return a.Ran || bytes.Equal(a.Record.Outcome, movedOutcome), nil
+}
+
+var errFormerKeyUsed = errors.New("an earlier version of the program has used the former key")
+
+// markTask is the [engine.Task] that stores movedOutcome.
+type markTask struct{ *task[struct{}] }
+
+// Run implements [engine.Task].
+func (t markTask) Run(ctx context.Context) error {
+	_, err := t.fn(ctx)
+	return err
+}
+
+// Encode implements [engine.Task].
+func (markTask) Encode(driver.Key, error, bool) []byte { return movedOutcome }
+
+// Judge implements [engine.Task].
+func (markTask) Judge(context.Context, error) engine.Verdict { return engine.NoAnswer }
+
+// followFormerKey makes the record of the former key the target, if the request runs there. It does not
+// follow a key that callers have shared, because it has no fingerprint to compare.
+func (t *target) followFormerKey(ctx context.Context, r *request) error {
+	c := call{op: t.op, settings: t.settings, key: t.key, scope: r.scope}
+	if wrapped := t.expected.used; wrapped != nil {
+		c.settings = &wrapped.defaults
+	}
+	if c.settings.formerKey == nil {
+		return nil
+	}
+	former, err := c.formerPlace(r)
+	if err != nil || former.shared || former.key == t.stored {
+		return err
+	}
+
+	if own, err := c.inspectKey(ctx, t.stored); err != nil || own.Found {
+		return err
+	}
+	seen, err := c.inspectKey(ctx, former.key)
+	if wasUsed(&seen) {
+		t.stored = former.key
+	}
+	return err
+}

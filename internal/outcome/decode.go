@@ -1,0 +1,83 @@
+package outcome
+
+import (
+	"reflect"
+	"strings"
+
+	"github.com/idem-go/idem/codec"
+)
+
+// searchDepth limits how far [omitsField] looks into a value.
+const searchDepth = 16
+
+// skipper is a codec that can tell whether it has skipped a stored field.
+type skipper interface {
+	DecodeSkipping(data []byte, v any) (skipped bool, err error)
+}
+
+// Decode decodes a stored value into v, a pointer. If the value of a stored field was dropped, while
+// another field of v was not stored, Decode returns the name of the first field. That is what a
+// renamed field looks like.
+func Decode(c codec.Codec, stored []byte, v any) (dropped string, err error) {
+	s, ok := c.(skipper)
+	parse := parserOf(c.Name())
+	if !ok || parse == nil {
+		return "", c.Decode(stored, v)
+	}
+	skipped, err := s.DecodeSkipping(stored, v)
+	if err != nil || !skipped {
+		return "", err
+	}
+
+	again, err := c.Append(nil, v)
+	if err != nil {
+		return "", nil //nolint:nilerr // the value was decoded, and there is nothing to compare it with
+	}
+	before, after := parse(stored), parse(again)
+	path, found := missing(before, after)
+	if !found || !hasNewPart(before, after) && !omitsField(reflect.ValueOf(v), c.Name(), searchDepth) {
+		return "", nil
+	}
+	return path[strings.LastIndexByte(path, '.')+1:], nil
+}
+
+// hasNewPart reports whether after has a member that before lacks.
+func hasNewPart(before, after value) bool {
+	for name, part := range after.parts {
+		if was, ok := before.parts[name]; !ok || hasNewPart(was, part) {
+			return true
+		}
+	}
+	return false
+}
+
+// omitsField reports whether v has a zero field that the codec with the given tag does not store.
+// depth limits how far it looks into v.
+func omitsField(v reflect.Value, tag string, depth int) bool {
+	if depth == 0 {
+		return false
+	}
+	switch v.Kind() {
+	case reflect.Pointer:
+		return omitsField(v.Elem(), tag, depth-1)
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for _, element := range v.Seq2() {
+			if omitsField(element, tag, depth-1) {
+				return true
+			}
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if !v.Type().Field(i).IsExported() && !v.Type().Field(i).Anonymous {
+				continue
+			}
+			_, options, _ := strings.Cut(v.Type().Field(i).Tag.Get(tag), ",")
+			omitted := strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero")
+			if omitted && v.Field(i).IsZero() || omitsField(v.Field(i), tag, depth-1) {
+				return true
+			}
+		}
+	default:
+	}
+	return false
+}

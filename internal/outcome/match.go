@@ -1,0 +1,106 @@
+package outcome
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Match says whether a stored name is that of a type.
+type Match uint8
+
+// The matches, from the worst to the best.
+const (
+	Other    Match = iota // it names another type
+	Possibly              // it differs only where the type has a part with a fixed name, which may have been renamed
+	Same
+)
+
+// Match compares the name of a stored value with the names of the type. The major versions in import
+// paths do not count.
+//
+// The name of a list, a map or a generic type contains the Go names of its parts, even if they have
+// fixed names. So a part with a fixed name may have had any Go name when the value was stored.
+func (t *Type) Match(stored string) Match {
+	if t.Has(stored) {
+		return Same
+	}
+	stored = withoutVersions(stored)
+	if slices.ContainsFunc(t.Former, func(name string) bool { return withoutVersions(name) == stored }) {
+		return Same
+	}
+
+	parts := make(map[string][]string, len(t.Fixed))
+	for part, names := range t.Fixed {
+		parts[withoutVersions(TypeName(part))] = names
+	}
+	return matchParts(withoutVersions(t.Name), stored, parts)
+}
+
+// matchParts compares two names from left to right. parts maps the Go name of each type with a fixed
+// name to its other names.
+func matchParts(own, stored string, parts map[string][]string) Match {
+	match := Same
+	for own != "" && stored != "" {
+		ownPart, storedPart := own[:nameLength(own)], stored[:nameLength(stored)]
+		names, fixed := parts[ownPart]
+
+		switch {
+		case ownPart == storedPart && ownPart != "":
+		case fixed && slices.ContainsFunc(names, func(name string) bool { return withoutVersions(name) == storedPart }):
+		case fixed && strings.Contains(storedPart, ".") && parts[storedPart] == nil:
+			match = Possibly
+		default: // compare the next word or sign, which may lead into the arguments of a generic type
+			ownPart, storedPart = own[:max(wordLength(own), 1)], stored[:max(wordLength(stored), 1)]
+			if ownPart != storedPart {
+				return Other
+			}
+		}
+		own, stored = own[len(ownPart):], stored[len(storedPart):]
+	}
+	if own != stored {
+		return Other
+	}
+	return match
+}
+
+// wordLength returns the length of the identifier, with its import path, at the beginning of s.
+func wordLength(s string) int {
+	if i := strings.IndexAny(s, `[]{}*,; "`); i >= 0 {
+		return i
+	}
+	return len(s)
+}
+
+// nameLength is like [wordLength], but includes the arguments of a generic type.
+func nameLength(s string) int {
+	n := wordLength(s)
+	if !strings.Contains(s[:n], ".") || !strings.HasPrefix(s[n:], "[") {
+		return n
+	}
+	for depth := 0; n < len(s); {
+		switch s[n] {
+		case '[':
+			depth++
+		case ']':
+			depth--
+		}
+		n++
+		if depth == 0 {
+			break
+		}
+	}
+	return n
+}
+
+var (
+	// majorVersion matches the suffix of a module's path. It begins with v2, so a folder v1 is no such suffix.
+	majorVersion = regexp.MustCompile(`/v(?:[2-9]|[1-9]\d+)([/.])`)
+	// gopkgVersion matches the version in a path such as gopkg.in/yaml.v3. Inside the name of a generic type,
+	// the compiler escapes its dot.
+	gopkgVersion = regexp.MustCompile(`(gopkg\.in/[\w/-]+?)(?:\.|%2e)v\d+`)
+)
+
+func withoutVersions(name string) string {
+	return gopkgVersion.ReplaceAllString(majorVersion.ReplaceAllString(name, "$1"), "$1")
+}
