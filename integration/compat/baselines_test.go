@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // baselines are the released commits, oldest first.
 var baselines = []*version{
-	{commit: "2965fef", format: 1},
-	{commit: "e636b79", format: 2},
+	{commit: "2965fef", format: 1, stores: stores.Durable},
+	{commit: "e636b79", format: 2, stores: stores.Durable},
+	{commit: "bab3d10", format: 2, stores: append([]testenv.Name{testenv.Mongo}, stores.Durable...)},
 }
 
 // checkout is the code under test.
@@ -25,6 +27,7 @@ var checkout = &version{}
 type version struct {
 	commit string
 	format int // of its records
+	stores []testenv.Name
 
 	unpack, build sync.Once
 }
@@ -74,7 +77,8 @@ func (v *version) program(t *testing.T, name string) string {
 	dir := v.folder(t, "programs")
 	v.build.Do(func() {
 		testenv.Must(t, os.RemoveAll(dir))
-		run(t, v.source(t), "go", "build", "-buildvcs=false", "-ldflags=-w", fmt.Sprint("-tags=format", v.format), "-o", dir+"/",
+		tags := fmt.Sprintf("-tags=format%d,commit_%s", v.format, v.commit)
+		run(t, v.source(t), "go", "build", "-buildvcs=false", "-ldflags=-w", tags, "-o", dir+"/",
 			"./integration/compat/caller", "./cmd/idem")
 	})
 	return filepath.Join(dir, name)

@@ -1,7 +1,6 @@
 package compat_test
 
 import (
-	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"slices"
@@ -16,22 +15,21 @@ import (
 
 // fixture is the content of a store.
 type fixture struct {
-	Format  int               `json:"format"`
-	Written time.Time         `json:"written"`
-	Schema  []string          `json:"schema,omitempty"`
-	Columns []string          `json:"columns,omitempty"`
-	Rows    []string          `json:"rows,omitempty"`   // the values of the columns: NULL, a number, a boolean, or x and hexadecimal bytes
-	Values  map[string]string `json:"values,omitempty"` // of Redis; keys and values are hexadecimal
-	Answers map[string]report `json:"answers"`
+	redisContent
+
+	Format    int               `json:"format"`
+	Written   time.Time         `json:"written"`
+	Schema    []string          `json:"schema,omitempty"`
+	Columns   []string          `json:"columns,omitempty"`
+	Rows      []string          `json:"rows,omitempty"`      // the values of the columns: NULL, a number, a boolean, or x and hexadecimal bytes
+	Documents []string          `json:"documents,omitempty"` // of MongoDB, in canonical Extended JSON
+	Answers   map[string]report `json:"answers"`
 }
 
 // age is how old the records of a fixture are when they have been restored.
 const age = time.Minute
 
-var (
-	timeColumns = []string{"claimed_at", "lease_end", "ended_at", "purge_at"}
-	timeOffsets = map[int][]int{1: {52, 60}, 2: {51, 59}} // in a value of Redis, by format
-)
+var timeColumns = []string{"claimed_at", "lease_end", "ended_at", "purge_at"}
 
 func dial(t *testing.T, place stores.Place) stores.Store {
 	t.Helper()
@@ -43,20 +41,17 @@ func dial(t *testing.T, place stores.Place) stores.Store {
 
 func dump(t *testing.T, v *version, place stores.Place) *fixture {
 	t.Helper()
-	f := &fixture{Format: v.format, Written: time.Now().UTC(), Values: map[string]string{}}
-	server := dial(t, place)
-
-	if redis := server.Redis; redis != nil {
-		keys, err := redis.Do(t.Context(), redis.B().Keys().Pattern(place.Table+":[1-9]*").Build()).AsStrSlice()
-		testenv.Must(t, err)
-		for _, key := range keys {
-			value, err := redis.Do(t.Context(), redis.B().Get().Key(key).Build()).AsBytes()
-			testenv.Must(t, err)
-			f.Values[hex.EncodeToString([]byte(strings.TrimPrefix(key, place.Table)))] = hex.EncodeToString(value)
-		}
+	f := &fixture{Format: v.format, Written: time.Now().UTC()}
+	switch place.Driver {
+	case "":
+		f.redisContent = dumpRedis(t, place)
+		return f
+	case mongoDriver:
+		f.Documents = dumpMongo(t, place)
 		return f
 	}
 
+	server := dial(t, place)
 	for _, statement := range call[[]string](t, v, "schema", place) {
 		f.Schema = append(f.Schema, strings.ReplaceAll(statement, place.Table, "{table}"))
 	}
@@ -89,18 +84,20 @@ func dump(t *testing.T, v *version, place stores.Place) *fixture {
 // restore fills an empty store. It changes only the times of the records, so that they have the same age in each run.
 func (f *fixture) restore(t *testing.T, place stores.Place) {
 	t.Helper()
-	server := dial(t, place)
-	shift := (time.Since(f.Written) - age).Microseconds()
-
-	for key, text := range f.Values {
-		value := unhex(t, text)
-		for _, offset := range timeOffsets[f.Format] {
-			binary.BigEndian.PutUint64(value[offset:], binary.BigEndian.Uint64(value[offset:])+uint64(shift))
-		}
-		set := server.Redis.B().Set().Key(place.Table + string(unhex(t, key))).Value(string(value)).Ex(time.Hour).Build()
-		testenv.Must(t, server.Redis.Do(t.Context(), set).Error())
+	shift := time.Since(f.Written) - age
+	switch place.Driver {
+	case "":
+		f.restoreRedis(t, place, f.Format, shift.Microseconds())
+	case mongoDriver:
+		restoreMongo(t, place, f.Documents, shift)
+	default:
+		f.restoreSQL(t, place, shift.Microseconds())
 	}
+}
 
+func (f *fixture) restoreSQL(t *testing.T, place stores.Place, shift int64) {
+	t.Helper()
+	server := dial(t, place)
 	for _, statement := range f.Schema {
 		server.DB.MustExec(strings.ReplaceAll(statement, "{table}", place.Table))
 	}

@@ -30,7 +30,7 @@ func TestRecordsOfReleasesGiveTheSameAnswers(t *testing.T) {
 	t.Parallel()
 	eachBaseline(t, 1, func(t *testing.T, v *version) {
 		t.Helper()
-		stores.Each(t, stores.Durable, func(t *testing.T, store testenv.Name) {
+		stores.Each(t, v.stores, func(t *testing.T, store testenv.Name) {
 			t.Helper()
 			path := filepath.Join("testdata", fmt.Sprintf("v%d-%s", v.format, v.commit), string(store)+".json")
 			if _, err := os.Stat(path); err != nil && *record {
@@ -92,7 +92,7 @@ func TestNothingRunsTwiceBesideARelease(t *testing.T) {
 	t.Parallel()
 	eachBaseline(t, 2, func(t *testing.T, v *version) {
 		t.Helper()
-		stores.Each(t, stores.Durable, func(t *testing.T, store testenv.Name) {
+		stores.Each(t, v.stores, func(t *testing.T, store testenv.Name) {
 			t.Helper()
 			place := newPlace(t, store)
 			effects := map[string]int{}
@@ -110,8 +110,8 @@ func TestNothingRunsTwiceBesideARelease(t *testing.T) {
 					ofOld = awaitOld()
 				}
 
-				for name := range ofCurrent {
-					if effects[name] != 1 || ofCurrent[name] != ofOld[name] && !refusesCanonicalForm(name, ofOld[name], ofCurrent[name]) {
+				for name := range ofOld { // the checkout may have more scenarios
+					if effects[name] != 1 || ofCurrent[name] != ofOld[name] && !v.refusesCanonicalForm(name, ofOld[name], ofCurrent[name]) {
 						t.Errorf("%s: got %d effects and %+v, want one effect and the release's %+v", name, effects[name], ofCurrent[name], ofOld[name])
 					}
 				}
@@ -122,9 +122,9 @@ func TestNothingRunsTwiceBesideARelease(t *testing.T) {
 
 // refusesCanonicalForm reports a difference that docs/compatibility.md allows: e636b79 compares forms, uploads and
 // unsorted queries byte by byte, so it cannot match a record that has the fingerprint of their canonical form.
-func refusesCanonicalForm(name string, old, current report) bool {
+func (v *version) refusesCanonicalForm(name string, old, current report) bool {
 	scenario, _, _ := strings.Cut(name, ",")
-	return slices.Contains([]string{"http form", "http upload", "http pattern"}, scenario) &&
+	return v.commit == "e636b79" && slices.Contains([]string{"http form", "http upload", "http pattern"}, scenario) &&
 		strings.HasPrefix(old.Answer, "422 ") && strings.HasPrefix(current.Answer, "202 ")
 }
 
@@ -156,6 +156,9 @@ func startLoad(t *testing.T, v *version, place stores.Place, effects map[string]
 
 func newPlace(t *testing.T, store testenv.Name) stores.Place {
 	t.Helper()
+	if store == testenv.Mongo {
+		return newMongoPlace(t)
+	}
 	place := stores.NewPlace(t, store)
 	if store == testenv.SQLite {
 		place.Table = "idem_records" // the table of the gateway

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	ofThisVersion  = map[string]scenario{"mcp": overMCP, "resumed": resumed, "resumable": resumable}
+	ofThisVersion  = map[string]scenario{"mcp": overMCP, "resumed": onSQL(resumed), "resumable": onSQL(resumable)}
 	scopeOfWrapped = []idem.KeyOption{idem.WithScope("pay")}
 )
 
@@ -38,11 +38,18 @@ func batchHandler(op *idem.Operation, handle func(context.Context, string) error
 	return value(idemqueue.BatchHandler(op, "pay", keyOf, handle, idem.WithInputFingerprint()))
 }
 
+// onSQL limits a scenario to the stores on which e636b79 can resume calls.
+func onSQL(s scenario) scenario {
+	return func(ctx context.Context, p *play) string {
+		if _, ok := p.store.(*idemsql.Store); !ok {
+			return notApplicable
+		}
+		return s(ctx, p)
+	}
+}
+
 // resumed leaves a call unfinished, and lets Resume finish it after the upgrade.
 func resumed(ctx context.Context, p *play) string {
-	if p.place.sqlDriver == "" {
-		return notApplicable
-	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 
@@ -65,9 +72,6 @@ func resumed(ctx context.Context, p *play) string {
 
 // resumable leaves a call unfinished, which a retry finishes.
 func resumable(ctx context.Context, p *play) string {
-	if _, ok := p.store.(*idemsql.Store); !ok {
-		return notApplicable
-	}
 	pay := value(idem.Wrap(p.operation(idem.AtLeastOnce), "pay", keyOf, p.failOnceAfterAStep, idem.Resumable()))
 	return describe(pay(ctx, p.key))
 }

@@ -13,7 +13,7 @@ import (
 
 // underLoad names the scenarios that two versions play against each other.
 var underLoad = []string{
-	"at least once", "at most once", "exactly once", "sealed", "wrapped", "failed after a step", "resumable",
+	"at least once", "at most once", "exactly once", "sealed", "wrapped", "failed after a step", "resumable", "kept retry",
 	"http", "http pattern", "http form", "http upload", "grpc", "queue", "mcp",
 }
 
@@ -30,6 +30,9 @@ func load(ctx context.Context, store driver.Driver, out *json.Encoder) {
 		for key := range strings.FieldsSeq(lines.Text()) {
 			calls.Go(func() {
 				for _, name := range underLoad {
+					if all[name] == nil {
+						continue
+					}
 					p := &play{name: name, key: key, store: store}
 					if answer := all[name](ctx, p); answer != notApplicable {
 						mu.Lock()

@@ -3,7 +3,7 @@
 //
 //	caller schema|first|again|load SQL-DRIVER DSN TABLE [SCENARIO...]
 //
-// An empty SQL-DRIVER stands for Redis.
+// An empty SQL-DRIVER stands for Redis, and "mongo" for MongoDB.
 package main
 
 import (
@@ -43,7 +43,10 @@ func main() {
 type place struct{ sqlDriver, dsn, table string }
 
 func (p place) open(ctx context.Context) driver.Driver {
-	if p.sqlDriver == "" {
+	switch p.sqlDriver {
+	case "mongo":
+		return openMongo(ctx, p.dsn, p.table)
+	case "":
 		client := value(rueidis.NewClient(rueidis.MustParseURL(p.dsn)))
 		return value(idemredis.New(client, idemredis.WithPrefix(p.table+":")))
 	}

@@ -64,6 +64,7 @@ func scenarios() map[string]scenario {
 	all := maps.Clone(ofFunctions)
 	maps.Copy(all, ofTransports)
 	maps.Copy(all, ofThisVersion)
+	maps.Copy(all, ofKeptCalls)
 	return all
 }
 
