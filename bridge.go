@@ -43,6 +43,13 @@ func (b bridged) logLimit(kind NoticeKind) *ratelog.Limit {
 	return limit.(*ratelog.Limit) //nolint:forcetypeassert // nothing else is stored under a kind
 }
 
+// Abandon implements [bridge.Operation].
+func (bridged) Abandon(ctx context.Context) {
+	if a, ok := FromContext(ctx); ok {
+		_ = a.run.Abandon() // fails only after the run
+	}
+}
+
 // EncodeFailure implements [bridge.Operation].
 func (b bridged) EncodeFailure(err error) (stored []byte, named bool) {
 	stored, _ = b.op.format.Failure(driver.Key{}, b.op.defaults.codec, err, false) // after an error, stored has no details

@@ -13,6 +13,9 @@ type Operation interface {
 	EncodeFailure(err error) (stored []byte, named bool)
 	// DecodeFailure returns the *idem.ReplayedError for the result of EncodeFailure.
 	DecodeFailure(stored []byte) error
+	// Abandon declares that the handler of the run in ctx continues, although the run is about to fail. A key that would
+	// be released then stays claimed until its lease expires.
+	Abandon(ctx context.Context)
 }
 
 // Call is the call that a notice is about.

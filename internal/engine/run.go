@@ -42,6 +42,7 @@ type runNotes struct {
 	retention   time.Duration // the argument of Retain; 0: use the settings
 	unrecorded  bool          // the function has called DoNotRecord
 	noEffect    bool          // the function has called NoEffect
+	abandoned   bool          // see [Run.Abandon]
 	halfDone    bool          // a step has finished, in this run or possibly in an earlier one
 	stepUnknown bool          // a step was refused, because it may have finished before
 }
@@ -200,7 +201,7 @@ func (r *Run) end(v Verdict, failure error) runEnd {
 		Verdict: v, FollowsRun: r.FollowsRun(),
 		NoEffect: notes.noEffect, Unrecorded: notes.unrecorded, StepUnknown: notes.stepUnknown,
 	}
-	return runEnd{ending: facts.Ending(), failure: failure, retention: notes.retention}
+	return runEnd{ending: facts.Ending(), failure: failure, retention: notes.retention, abandoned: notes.abandoned}
 }
 
 // FollowsRun reports whether an earlier run of the key may have had its effect.
@@ -258,6 +259,10 @@ func (r *Run) DoNotRecord() error { return r.set(func() { r.notes.unrecorded = t
 // NoEffect declares that the function has had no effect. When the function returns, its key is
 // released, even under AtMostOnce. NoEffect returns an error if the function has returned.
 func (r *Run) NoEffect() error { return r.set(func() { r.notes.noEffect = true }) }
+
+// Abandon declares that work which the function has begun continues after its return, out of its reach. A key that
+// would be released then stays claimed until its lease expires, as after a crash.
+func (r *Run) Abandon() error { return r.set(func() { r.notes.abandoned = true }) }
 
 // StoresNothing reports whether the function has called NoEffect or DoNotRecord.
 func (r *Run) StoresNothing() bool {

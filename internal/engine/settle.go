@@ -14,6 +14,7 @@ type runEnd struct {
 	failure   error         // what the function has returned, or WithReconcile has found
 	outcome   []byte        // Resolved: the stored form of the outcome
 	retention time.Duration // set by Run.Retain; 0: use the retention in Settings
+	abandoned bool          // see [Run.Abandon]
 }
 
 // settle ends a claim. It decides whether the outcome is stored, the key is released, or the outcome becomes unknown,
@@ -43,7 +44,12 @@ func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams,
 		}
 	case Hold:
 		s.CompleteParams = e.holdParams(c, claim, &a.Record, a.Ran)
-	case Release, Rollback:
+	case Release:
+		if end.abandoned {
+			e.letLapse(ctx, s.release, c.Settings.LeaseTTL)
+			return a
+		}
+	case Rollback:
 	}
 	asked := e.markCache()
 	res, done := e.send(ctx, c, &s)
@@ -56,6 +62,17 @@ func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams,
 		e.remember(c.Key, &a.Record, asked)
 	}
 	return a
+}
+
+// letLapse leaves a key claimed until its lease expires. The lease of an ephemeral driver lasts as long as a function
+// may run, so there the release is sent when an ordinary lease would expire.
+func (e *Engine) letLapse(ctx context.Context, release driver.ReleaseParams, lease time.Duration) {
+	if !e.caps.Ephemeral {
+		return
+	}
+	time.AfterFunc(lease, func() {
+		_, _ = e.driver.Release(context.WithoutCancel(ctx), release) // after an error, the long lease expires
+	})
 }
 
 // releaseParams returns the request that releases a granted claim. halfDone is explained at [runNotes]. ran reports
