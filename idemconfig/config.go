@@ -32,7 +32,7 @@ type Config struct {
 
 	// StoreConnections bounds the pool of each store. Default: 20.
 	StoreConnections int `json:"storeConnections" yaml:"storeConnections"`
-	// StoreTimeout is how long a statement on PostgreSQL may take, yours too. Default: 1m.
+	// StoreTimeout is how long a SQL server may be silent; see [stores.Options]. Default: 1m.
 	StoreTimeout string `json:"storeTimeout" yaml:"storeTimeout"`
 	// SkipMigration leaves the tables as they are. Default: they are created or upgraded.
 	SkipMigration bool `json:"skipMigration" yaml:"skipMigration"`

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -47,10 +48,29 @@ func (r *Registry) Context(ctx context.Context) context.Context {
 	return idem.ContextWithRegistry(ctx, r.Registry)
 }
 
-// Close drains the operations (see [idem.Registry.Drain]), and then closes the stores, even if ctx has ended. Call it
-// when no more calls are made.
+// closeWait is how long Close waits for the stores after its context has ended.
+const closeWait = time.Second
+
+// Close drains the operations (see [idem.Registry.Drain]), and then closes the stores, even if ctx has ended. It returns
+// at most a second after that end; a store that needs longer is closed in the background. Call it when no more calls
+// are made.
 func (r *Registry) Close(ctx context.Context) error {
-	return errors.Join(r.Drain(ctx), r.closeStores())
+	drained := r.Drain(ctx)
+
+	closed := make(chan error, 1)
+	go func() { closed <- r.closeStores() }()
+	select {
+	case err := <-closed:
+		return errors.Join(drained, err)
+	case <-ctx.Done():
+	}
+
+	select {
+	case err := <-closed:
+		return errors.Join(drained, err)
+	case <-time.After(closeWait):
+		return errors.Join(drained, fmt.Errorf("idemconfig: a store is still being closed: %w", ctx.Err()))
+	}
 }
 
 type builder struct {
@@ -139,9 +159,12 @@ func (b *builder) store(ctx context.Context, address string) (driver.Driver, err
 	return store.Driver, nil
 }
 
-func (b *builder) closeStores() (err error) {
-	for _, store := range b.opened {
-		err = errors.Join(err, store.Close())
+func (b *builder) closeStores() error {
+	failures := make([]error, len(b.opened))
+	var closing sync.WaitGroup
+	for i, store := range b.opened {
+		closing.Go(func() { failures[i] = store.Close() })
 	}
-	return err
+	closing.Wait()
+	return errors.Join(failures...)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -14,7 +15,20 @@ var (
 
 	// https://github.com/go-sql-driver/mysql#dsn-data-source-name
 	mysqlDSN = regexp.MustCompile(`^(?:mysql://)?(?:([^:]*)(?::(.*))?@)?(tcp[46]?|unix)\(([^)]*)\)(/[^?#]*)\??(.*)$`)
+
+	// Without a server, the client connects to this machine. After the colon of a URL come two slashes.
+	localMySQL = regexp.MustCompile(`^([^:/@]*)(:(?:/?[^/].*|/)?)?@(?:tcp)?(/[^/?#@]*(?:[?#].*)?)$`)
 )
+
+// isScheme reports whether a word before a colon is the kind of a store, as in sqlite:me@/x, and not the name of a user.
+func isScheme(word string) bool {
+	word = strings.ToLower(word)
+	if slices.Contains([]string{"mysql", "mariadb"}, word) { // these are also usual names of users
+		return false
+	}
+	_, err := openerOf(word)
+	return err == nil
+}
 
 // dsnToURL returns the URL for the DSN of a database. It returns other addresses unchanged.
 func dsnToURL(address string) (string, error) {
@@ -22,6 +36,9 @@ func dsnToURL(address string) (string, error) {
 		return keywordsToURL(address)
 	}
 
+	if part := localMySQL.FindStringSubmatch(address); part != nil && !isScheme(part[1]) {
+		address = part[1] + part[2] + "@tcp(127.0.0.1:3306)" + part[3]
+	}
 	part := mysqlDSN.FindStringSubmatch(address)
 	if part == nil {
 		return address, nil

@@ -9,13 +9,13 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/idem-go/idem"
-	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	fixtures "github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/stores"
@@ -116,35 +116,34 @@ func TestOpenGivesUpASilentServer(t *testing.T) {
 	}
 }
 
-func TestSilentServerDoesNotKeepAConnectionOfThePool(t *testing.T) {
-	t.Parallel()
-	store := open(t, testenv.Backend(t, testenv.Postgres), stores.Options{Existing: true, MaxConnections: 1, Timeout: 3 * time.Second})
-	db := store.Driver.(*idemsql.Store).DB()
+// startRedis starts a server, and returns the port that stands for PORT in its configuration.
+func startRedis(t *testing.T, configuration string, args ...string) (port string) {
+	t.Helper()
+	testenv.NeedProgram(t, "redis-server")
+	port = strconv.Itoa(testenv.Port(t))
+	file := filepath.Join(t.TempDir(), "redis.conf")
+	testenv.Must(t, os.WriteFile(file, []byte("bind 127.0.0.1\n"+strings.ReplaceAll(configuration, "PORT", port)), 0o600))
 
-	if _, err := db.ExecContext(t.Context(), "SELECT pg_sleep(30)"); err == nil {
-		t.Error("got no error, want a timeout")
+	server := exec.CommandContext(t.Context(), "redis-server", append([]string{file}, args...)...)
+	server.Dir = filepath.Dir(file)
+	log, err := server.StdoutPipe()
+	testenv.Must(t, errors.Join(err, server.Start()))
+	t.Cleanup(func() { _ = server.Wait() })
+
+	var said strings.Builder
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		if strings.Contains(lines.Text(), "Ready to accept") || strings.Contains(lines.Text(), "+monitor") {
+			return port
+		}
+		fmt.Fprintln(&said, lines.Text())
 	}
-	testenv.Must(t, db.PingContext(t.Context()))
-	if got := db.Stats().MaxOpenConnections; got != 1 {
-		t.Errorf("got a limit of %d connections, want 1", got)
-	}
+	t.Fatalf("redis-server has ended:\n%s", &said)
+	return ""
 }
 
 func TestRedisNeedsNoOptionalCommandsAndTakesPasswordsAsPasted(t *testing.T) {
 	t.Parallel()
-	testenv.NeedProgram(t, "redis-server")
-	port := strconv.Itoa(testenv.Port(t))
-	server := exec.CommandContext(t.Context(), "redis-server", "-")
-	server.Dir = t.TempDir()
-	server.Stdin = strings.NewReader("bind 127.0.0.1\nport " + port + "\nuser default on >plain >a/b#c% ~* +@all -cluster -client")
-	log, err := server.StdoutPipe()
-	testenv.Must(t, errors.Join(err, server.Start()))
-	t.Cleanup(func() { _ = server.Wait() })
-	for lines := bufio.NewScanner(log); lines.Scan(); {
-		if strings.Contains(lines.Text(), "Ready to accept") {
-			break
-		}
-	}
+	port := startRedis(t, "port PORT\nuser default on >plain >a/b#c% ~* +@all -cluster -client")
 
 	host := "@127.0.0.1:" + port
 	wantSameStore(t, "redis://plain"+host, "redis://:a/b#c%"+host, "redis://default:a%2Fb%23c%25"+host+"/0?protocol=2")

@@ -32,7 +32,8 @@ type Options struct {
 	Existing bool
 	// MaxConnections bounds the pool, if the store has one. Default: [DefaultMaxConnections].
 	MaxConnections int
-	// Timeout is how long a server may be silent, if its client does not obey contexts. Default: [DefaultTimeout].
+	// Timeout is how long a SQL server may be silent. It does not end a statement that the server reports as running.
+	// Default: [DefaultTimeout].
 	Timeout time.Duration
 	// AcceptLostWrites allows AtMostOnce although the store may lose acknowledged writes after a crash.
 	AcceptLostWrites bool
@@ -43,7 +44,7 @@ type Options struct {
 // Store is an open store.
 type Store struct {
 	Driver driver.Driver
-	Close  func() error // closes the connections; an [Opener] may leave it nil
+	Close  func() error // closes the connections, also to a silent server; an [Opener] may leave it nil
 }
 
 // Opener opens one kind of store. The defaults of o are filled in. If it fails, it must leave nothing open.

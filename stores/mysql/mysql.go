@@ -1,12 +1,15 @@
 // Package mysql registers the URLs mysql://USER:PASSWORD@HOST:PORT/DATABASE and mariadb://… with package stores. They
-// take the parameters of go-sql-driver/mysql, and ssl-mode and socket of MySQL's own clients.
+// take the parameters of go-sql-driver/mysql, and socket and those about TLS of MySQL's own clients. As there, the
+// default of ssl-mode is PREFERRED. Of several hosts, separated by commas, the store uses one that is not read-only.
 package mysql
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
 	"errors"
+	"net"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -19,49 +22,80 @@ import (
 func init() {
 	stores.Register("mysql", open)
 	stores.Register("mariadb", open)
+	mysql.RegisterDialContext(ownNetwork, dialOwn)
 }
+
+// running is the query of [sqlpool.Servers.Running].
+const running = `SELECT time FROM information_schema.processlist
+	WHERE user = SUBSTRING_INDEX(USER(), '@', 1) AND id <> CONNECTION_ID() AND command <> 'Sleep'`
 
 func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
-	config, err := configOf(u.Address)
+	security, address, err := cutTLS(u.Address)
 	if err != nil {
 		return stores.Store{}, err
 	}
-	connector, err := mysql.NewConnector(config)
+	configs, err := configsOf(address)
 	if err != nil {
 		return stores.Store{}, err
 	}
 
-	source := sqlpool.Source{Table: u.Name, NewPool: func() (*sql.DB, error) { return sql.OpenDB(connector), nil }}
-	if err := source.Greet(ctx, min(sqlpool.GreetWait, o.Timeout)+config.Timeout); err != nil {
-		return stores.Store{}, err
+	// The client closes a socket when a context ends. So the server is asked late: behind a load balancer, another one
+	// may answer.
+	servers := &sqlpool.Servers{
+		Client:    &mysql.MySQLDriver{},
+		Handshake: sqlpool.HandshakeWait(len(configs), o) + configs[0].Timeout,
+		Running:   running,
+		Ask:       o.Timeout,
+		AnyAge:    true, // each statement of a stored procedure begins a new age
 	}
-	return source.Open(ctx, o)
+	if len(configs) > 1 {
+		servers.Suitable = "SELECT @@read_only IN ('0', 'OFF')"
+	}
+	for _, config := range configs {
+		h, err := newHost(config, security)
+		if err != nil {
+			return stores.Store{}, err
+		}
+		servers.Hosts = append(servers.Hosts, sqlpool.Host{Name: config.Addr, Connect: h.connect})
+	}
+	return servers.Open(ctx, sqlpool.Source{Table: u.Name}, o)
 }
 
-// tlsModes maps the values of ssl-mode to those of the parameter tls.
-var tlsModes = map[string]string{
-	"DISABLED": "false", "PREFERRED": "preferred", "REQUIRED": "skip-verify", "VERIFY_CA": "true", "VERIFY_IDENTITY": "true",
+var (
+	// Package url refuses lists of hosts.
+	aroundHosts = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?)([^/?]+)(.*)$`)
+
+	errInvalid = errors.New("the URL of the store is invalid: write mysql://USER:PASSWORD@HOST:PORT/DATABASE")
+)
+
+// configsOf returns a configuration for each host of the address.
+func configsOf(address string) (configs []*mysql.Config, err error) {
+	part := aroundHosts.FindStringSubmatch(address)
+	if part == nil {
+		return nil, errInvalid
+	}
+	for host := range strings.SplitSeq(part[2], ",") {
+		config, err := configOf(part[1] + host + part[3])
+		if err != nil {
+			return nil, err
+		}
+		configs = append(configs, config)
+	}
+	return configs, nil
 }
 
 func configOf(address string) (*mysql.Config, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" || len(u.Path) < 2 {
-		return nil, errors.New("the URL of the store is invalid: write mysql://USER:PASSWORD@HOST:PORT/DATABASE")
+		return nil, errInvalid
 	}
 
-	server := "tcp(" + u.Host + ")"
-	if u.Port() == "" {
-		server = "tcp(" + u.Host + ":3306)"
-	}
+	server := "tcp(" + net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "3306")) + ")"
 	var parameters []string
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
-		name, value, _ := strings.Cut(pair, "=")
-		switch mode := tlsModes[strings.ToUpper(value)]; {
-		case name == "socket":
+		if name, _, _ := strings.Cut(pair, "="); name == "socket" {
 			server = "unix(" + u.Query().Get(name) + ")"
-		case name == "ssl-mode" && mode != "":
-			parameters = append(parameters, "tls="+mode)
-		default:
+		} else {
 			parameters = append(parameters, strings.ReplaceAll(pair, "/", "%2F"))
 		}
 	}

@@ -5,109 +5,137 @@ import (
 	"context"
 	"database/sql/driver"
 	"errors"
+	"fmt"
+	"io/fs"
 	"maps"
 	"net"
 	"os"
-	"sync/atomic"
+	"strings"
 	"time"
 
 	"github.com/lib/pq"
+
+	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/stores"
+	"github.com/idem-go/idem/stores/internal/sockets"
+	"github.com/idem-go/idem/stores/internal/sqlpool"
+	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 
-// newConnector returns a connector of lib/pq that also has the sslmodes prefer and allow, which older versions lack.
-func newConnector(s settings, d *dialer) (driver.Connector, error) {
-	mode := cmp.Or(s["sslmode"], os.Getenv("PGSSLMODE"))
-	// A root certificate or a service file may ask for TLS, so with them the default stays that of lib/pq, require.
-	if mode == "" && cmp.Or(s["sslrootcert"], s["service"], os.Getenv("PGSSLROOTCERT"), os.Getenv("PGSERVICE")) == "" {
-		mode = "prefer"
-	}
-	if mode != "prefer" && mode != "allow" {
-		return d.connector(s, mode)
-	}
+// askAfter is short, because lib/pq keeps waiting after its context has ended, and dead connections would fill the pool.
+const askAfter = 3 * time.Second
 
-	encrypted, err := d.connector(s, "require")
+// running is the query of [sqlpool.Servers.Running]. A standby cannot tell what its primary runs.
+const running = `SELECT extract(epoch FROM clock_timestamp() - state_change)::float8 FROM pg_stat_activity
+	WHERE usename = session_user AND datname = current_database() AND pid <> pg_backend_pid() AND coalesce(state, '') NOT LIKE 'idle%'
+	UNION ALL SELECT NULL WHERE pg_is_in_recovery()`
+
+// roles maps the values of target_session_attrs to conditions.
+var roles = map[string]string{
+	"read-write":     `current_setting('transaction_read_only') = 'off'`,
+	"read-only":      `current_setting('transaction_read_only') = 'on'`,
+	"primary":        `NOT pg_is_in_recovery()`,
+	"standby":        `pg_is_in_recovery()`,
+	"prefer-standby": `pg_is_in_recovery()`,
+}
+
+// newServers returns a connector that gives lib/pq one host at a time, because its older versions know no lists.
+func newServers(s settings, o stores.Options) (*sqlpool.Servers, error) {
+	each, err := s.eachHost()
 	if err != nil {
 		return nil, err
 	}
-	plain, err := d.connector(s, "disable")
-	return preferTLS{Connector: encrypted, plain: plain}, err
+	servers := &sqlpool.Servers{
+		Client:    &pq.Driver{},
+		Handshake: cmp.Or(s.connectTimeout(), sqlpool.HandshakeWait(len(each), o)),
+		Running:   running,
+		Ask:       askAfter,
+	}
+
+	switch role := strings.ToLower(s["target_session_attrs"]); {
+	case roles[role] != "":
+		servers.Suitable = "SELECT (" + roles[role] + ")::int"
+		servers.Insist = role != "prefer-standby"
+	case role != "" && role != "any":
+		return nil, errors.New("target_session_attrs must be read-write, primary, any, read-only, standby or prefer-standby")
+	case len(each) > 1: // a store writes
+		servers.Suitable = "SELECT (" + roles["read-write"] + ")::int"
+	}
+	if len(each) == 1 && !servers.Insist {
+		servers.Suitable = ""
+	}
+
+	for _, host := range each {
+		if _, err := pq.NewConnector(host.withMode(host.firstMode()).dsn()); err != nil {
+			return nil, fmt.Errorf("the URL of the store is invalid: %w", err)
+		}
+		servers.Hosts = append(servers.Hosts, sqlpool.Host{Name: net.JoinHostPort(host["host"], host["port"]), Connect: host.connect})
+	}
+	return servers, nil
 }
 
-// preferTLS connects without TLS if the server has none.
-type preferTLS struct {
-	driver.Connector
-
-	plain driver.Connector
+// prefersTLS reports whether a connection may do without TLS. Older versions of lib/pq lack these modes.
+func (s settings) prefersTLS() bool {
+	mode := cmp.Or(s["sslmode"], os.Getenv("PGSSLMODE"))
+	if mode == "" { // a root certificate or a service file may ask for TLS, so with them the default stays that of lib/pq, require
+		return cmp.Or(s["sslrootcert"], s["service"], os.Getenv("PGSSLROOTCERT"), os.Getenv("PGSERVICE")) == ""
+	}
+	return mode == "prefer" || mode == "allow"
 }
 
-// Connect implements [driver.Connector].
-func (c preferTLS) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := c.Connector.Connect(ctx)
-	if errors.Is(err, pq.ErrSSLNotSupported) {
-		return c.plain.Connect(ctx)
+func (s settings) firstMode() string {
+	if s.prefersTLS() {
+		return "require"
+	}
+	return s["sslmode"]
+}
+
+func (s settings) withMode(mode string) settings {
+	changed := maps.Clone(s)
+	if mode != "" {
+		changed["sslmode"] = mode
+	}
+	return changed
+}
+
+// connect opens a connection to the only host of s.
+func (s settings) connect(ctx context.Context, dial sockets.DialFunc) (driver.Conn, error) {
+	try := s.withMode(s.firstMode())
+	conn, err := try.connectOnce(ctx, dial)
+
+	if missing, ok := errs.As[*fs.PathError](err); ok && missing.Path == tlsurl.SystemCA {
+		delete(try, "sslrootcert") // older versions of lib/pq take the word for a file, and use the system's roots without one
+		return try.connectOnce(ctx, dial)
+	}
+	if errors.Is(err, pq.ErrSSLNotSupported) && s.prefersTLS() {
+		return s.withMode("disable").connectOnce(ctx, dial)
 	}
 	return conn, err
 }
 
-// dialer gives up connections to a silent server. lib/pq keeps waiting after its context has ended, and such
-// connections would fill a bounded pool for good.
-type dialer struct {
-	timeout time.Duration
-	patient atomic.Bool // answers may take any time
-}
-
-func (d *dialer) connector(s settings, sslMode string) (driver.Connector, error) {
-	if sslMode != "" {
-		s = maps.Clone(s)
-		s["sslmode"] = sslMode
-	}
+func (s settings) connectOnce(ctx context.Context, dial sockets.DialFunc) (driver.Conn, error) {
 	connector, err := pq.NewConnector(s.dsn())
 	if err != nil {
 		return nil, err
 	}
-	connector.Dialer(d)
-	return connector, nil
+	connector.Dialer(dialer(dial))
+	return connector.Connect(ctx)
 }
+
+// dialer adapts a function to lib/pq.
+type dialer sockets.DialFunc
 
 // Dial implements [pq.Dialer].
-func (d *dialer) Dial(network, address string) (net.Conn, error) {
-	return d.DialContext(context.Background(), network, address)
+func (d dialer) Dial(network, address string) (net.Conn, error) {
+	return d(context.Background(), network, address)
 }
 
-// DialTimeout implements [pq.Dialer].
-func (d *dialer) DialTimeout(network, address string, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	return d.DialContext(ctx, network, address)
+// DialTimeout implements [pq.Dialer]. The function has its own limit.
+func (d dialer) DialTimeout(network, address string, _ time.Duration) (net.Conn, error) {
+	return d.Dial(network, address)
 }
 
 // DialContext implements [pq.DialerContext].
-func (d *dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: d.timeout}).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return &timedConn{Conn: conn, dialer: d}, nil
-}
-
-// timedConn is a connection on which each request sets a deadline for its answer.
-type timedConn struct {
-	net.Conn
-
-	dialer *dialer
-	timed  atomic.Bool // lib/pq has set a deadline, for connect_timeout
-}
-
-// SetDeadline implements [net.Conn].
-func (c *timedConn) SetDeadline(t time.Time) error {
-	c.timed.Store(!t.IsZero())
-	return c.Conn.SetDeadline(t)
-}
-
-// Write implements [net.Conn].
-func (c *timedConn) Write(b []byte) (int, error) {
-	if !c.timed.Load() && !c.dialer.patient.Load() {
-		_ = c.Conn.SetDeadline(time.Now().Add(c.dialer.timeout)) // if the connection is closed, Write fails
-	}
-	return c.Conn.Write(b)
+func (d dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	return d(ctx, network, address)
 }

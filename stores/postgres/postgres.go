@@ -1,21 +1,26 @@
 // Package postgres registers the URLs postgres://USER:PASSWORD@HOST:PORT/DATABASE and postgresql://… with package
 // stores. They take the parameters of psql, lib/pq and pgx. As in psql, the default of sslmode is prefer. Behind a
-// pooler without prepared statements, add pgbouncer=true.
+// pooler without prepared statements, add pgbouncer=true. Of several hosts, the store uses one that can write, unless
+// target_session_attrs says otherwise.
 //
 // The store uses lib/pq, which lacks channel_binding=require, require_auth and sslpassword. For URLs with these it uses
 // pgx, and the program must import github.com/jackc/pgx/v5/stdlib.
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/idem-go/idem/stores"
+	"github.com/idem-go/idem/stores/internal/sockets"
 	"github.com/idem-go/idem/stores/internal/sqlpool"
 )
 
@@ -36,33 +41,33 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 		}
 	}
 	source := sqlpool.Source{Table: u.Name, Unprepared: s.behindPooler()}
-	connectTimeout, _ := time.ParseDuration(s["connect_timeout"] + "s") // the client reports an invalid one
-	wait := sqlpool.GreetWait + connectTimeout
 
 	if name := s.needsPgx(); name != "" {
 		if !slices.Contains(sql.Drivers(), "pgx/v5") {
 			return stores.Store{}, fmt.Errorf(`the parameter %s needs pgx: add import _ "github.com/jackc/pgx/v5/stdlib"`, name)
 		}
-		source.NewPool = func() (*sql.DB, error) { return sql.Open("pgx/v5", s.forPgx().dsn()) }
-		if err := source.Greet(ctx, wait); err != nil {
-			return stores.Store{}, err
-		}
-		return source.Open(ctx, o)
+		return openWithPgx(ctx, s.forPgx(), source, o)
 	}
 
-	d := &dialer{timeout: o.Timeout}
-	connector, err := newConnector(s.forPq(), d)
+	servers, err := newServers(s.forPq(), o)
 	if err != nil {
-		return stores.Store{}, fmt.Errorf("the URL of the store is invalid: %w", err)
-	}
-	source.NewPool = func() (*sql.DB, error) { return sql.OpenDB(connector), nil }
-
-	// A migration may take long, so first find out whether the server answers at all.
-	if err := source.Greet(ctx, wait); err != nil {
 		return stores.Store{}, err
 	}
+	return servers.Open(ctx, source, o)
+}
 
-	d.patient.Store(true)
-	defer d.patient.Store(false)
+// openWithPgx leaves the sockets to pgx, which this package must not link. It knows lists of hosts, and closes a socket
+// when a context ends.
+func openWithPgx(ctx context.Context, s settings, source sqlpool.Source, o stores.Options) (stores.Store, error) {
+	hosts := strings.Count(s["host"], ",") + 1
+	if cmp.Or(s["connect_timeout"], os.Getenv("PGCONNECT_TIMEOUT")) == "" {
+		s["connect_timeout"] = strconv.Itoa(int(sqlpool.GreetWait.Seconds()))
+	}
+	source.NewPool = func() (*sql.DB, error) { return sql.Open("pgx/v5", s.dsn()) }
+	source.Close = new(sockets.Set).Close
+
+	if err := source.Greet(ctx, sqlpool.GreetWait+time.Duration(hosts)*s.connectTimeout()); err != nil {
+		return stores.Store{}, err
+	}
 	return source.Open(ctx, o)
 }

@@ -3,12 +3,16 @@ package postgres
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"net/url"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // settings are the keywords of a connection, and their values.
@@ -22,6 +26,10 @@ var (
 )
 
 func settingsOf(address string) (settings, error) {
+	security, address, err := cutTLS(address)
+	if err != nil {
+		return nil, err
+	}
 	part := aroundHosts.FindStringSubmatch(address)
 	if part == nil {
 		return nil, errInvalid
@@ -39,12 +47,9 @@ func settingsOf(address string) (settings, error) {
 	s := settings{"user": u.User.Username(), "dbname": strings.TrimPrefix(u.Path, "/")}
 	s["password"], _ = u.User.Password()
 	s["host"], s["port"] = hostsAndPorts(servers)
+	maps.Copy(s, security)
 	for name, values := range parameters {
 		s[name] = values[len(values)-1]
-	}
-	if s["ssl"] == "true" {
-		s["sslmode"] = cmp.Or(s["sslmode"], "require")
-		delete(s, "ssl")
 	}
 	maps.DeleteFunc(s, func(_, value string) bool { return value == "" })
 	return s, nil
@@ -64,6 +69,38 @@ func hostsAndPorts(servers string) (hostList, portList string) {
 		ports = append(ports, port)
 	}
 	return strings.Join(hosts, ","), strings.Join(ports, ",")
+}
+
+// eachHost returns the settings for each host, in the order in which they are tried.
+func (s settings) eachHost() (each []settings, err error) {
+	hosts := strings.Count(cmp.Or(s["host"], s["hostaddr"]), ",") + 1
+	for i := range hosts {
+		one := maps.Clone(s)
+		delete(one, "target_session_attrs")
+		delete(one, "load_balance_hosts")
+
+		for _, name := range []string{"host", "hostaddr", "port"} {
+			switch list := strings.Split(s[name], ","); {
+			case len(list) == hosts:
+				one[name] = strings.TrimSpace(list[i])
+			case len(list) > 1 && s["host"] != "":
+				return nil, fmt.Errorf("the URL of the store has %d hosts and %d values for %s: give one for each host", hosts, len(list), name)
+			}
+		}
+		maps.DeleteFunc(one, func(_, value string) bool { return value == "" })
+		each = append(each, one)
+	}
+
+	if s["load_balance_hosts"] == "random" {
+		rand.Shuffle(hosts, func(i, j int) { each[i], each[j] = each[j], each[i] })
+	}
+	return each, nil
+}
+
+// connectTimeout returns the limit that the user has set for a handshake, or 0. The client reports an invalid one.
+func (s settings) connectTimeout() time.Duration {
+	limit, _ := time.ParseDuration(cmp.Or(s["connect_timeout"], os.Getenv("PGCONNECT_TIMEOUT")) + "s")
+	return max(limit, 0)
 }
 
 // behindPooler reports whether the settings ask for statements that are not prepared.

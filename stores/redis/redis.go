@@ -1,6 +1,9 @@
 // Package redis registers the URLs redis://USER:PASSWORD@HOST:PORT/NUMBER, rediss://…, valkey://…, valkeys://… and
 // unix:///PATH with package stores. They take the parameters of [rueidis.ParseURL], such as addr for the nodes of a
 // cluster and master_set for Sentinel. As in redis-cli, redis://PASSWORD@HOST has no user.
+//
+// Several hosts may also be separated by commas. TLS applies to the sentinels too; their credentials are the parameters
+// sentinel_username and sentinel_password.
 package redis
 
 import (
@@ -8,7 +11,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -17,6 +22,7 @@ import (
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/stores"
+	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 
 //nolint:gochecknoinits // a program imports the package for this
@@ -27,13 +33,32 @@ func init() {
 }
 
 func open(_ context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
-	options, err := optionsOf(u.Address)
+	security, address, err := tlsurl.Parse(u.Address)
+	if err != nil {
+		return stores.Store{}, err
+	}
+	if u.Scheme == "rediss" || u.Scheme == "valkeys" {
+		security.Use = tlsurl.Required
+	}
+	options, err := optionsOf(address)
 	if err != nil {
 		return stores.Store{}, errors.New("the URL of the store is invalid: write redis://USER:PASSWORD@HOST:PORT/NUMBER")
 	}
+	d, err := newDialer(u.Scheme, options, security)
+	if err != nil {
+		return stores.Store{}, err
+	}
+	options.DialCtxFn = d.dial
+
 	client, err := logIn(options)
 	if err != nil {
-		return stores.Store{}, fmt.Errorf("the store cannot be reached: %w", err)
+		return stores.Store{}, errors.Join(fmt.Errorf("the store cannot be reached: %w", err), d.sockets.Close(func() error { return nil }))
+	}
+	closeAll := func() error {
+		return d.sockets.Close(func() error {
+			client.Close()
+			return nil
+		})
 	}
 
 	opts := []idemredis.Option{idemredis.WithPrefix(cmp.Or(u.Name, idemredis.DefaultPrefix))}
@@ -45,17 +70,20 @@ func open(_ context.Context, u stores.URL, o stores.Options) (stores.Store, erro
 	}
 	store, err := idemredis.New(client, opts...)
 	if err != nil {
-		client.Close()
-		return stores.Store{}, err
+		return stores.Store{}, errors.Join(err, closeAll())
 	}
-
-	return stores.Store{Driver: store, Close: func() error {
-		client.Close()
-		return nil
-	}}, nil
+	return stores.Store{Driver: store, Close: closeAll}, nil
 }
 
+// otherHosts finds the hosts after the first one, which package url refuses.
+var otherHosts = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?[^/?,@]*),([^/?@]*)([/?].*)?$`)
+
 func optionsOf(address string) (rueidis.ClientOption, error) {
+	var others []string
+	if part := otherHosts.FindStringSubmatch(address); part != nil {
+		address = part[1] + part[3]
+		others = strings.Split(part[2], ",")
+	}
 	u, err := url.Parse(address)
 	if err != nil || u.Opaque != "" {
 		return rueidis.ClientOption{}, errors.New("not the URL of a server")
@@ -69,11 +97,19 @@ func optionsOf(address string) (rueidis.ClientOption, error) {
 			parameters.Set(name, strconv.Itoa(max(seconds, 0))+"s")
 		}
 	}
+	for _, host := range others {
+		if _, _, err := net.SplitHostPort(host); err != nil {
+			host += ":6379"
+		}
+		parameters.Add("addr", host)
+	}
 	u.RawQuery = parameters.Encode()
 
 	options, err := rueidis.ParseURL(u.String())
 	options.Password = cmp.Or(options.Password, parameters.Get("password"))
 	options.Sentinel.MasterSet = cmp.Or(options.Sentinel.MasterSet, parameters.Get("master_name"))
+	options.Sentinel.Username = parameters.Get("sentinel_username")
+	options.Sentinel.Password = parameters.Get("sentinel_password")
 	options.DisableCache = true // the store does not use it, and it needs RESP3 and CLIENT TRACKING
 	return options, err
 }

@@ -10,6 +10,7 @@ package mongourl
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/url"
@@ -30,8 +31,11 @@ const (
 	form     = "mongodb://USER:PASSWORD@HOST:PORT/DATABASE"
 	fullForm = form + "?PARAMETERS#COLLECTION"
 
-	greetWait = 15 * time.Second // longer than an election
-	closeWait = 2 * time.Second  // closing tells the server to end the sessions, which also expire
+	greetWait = 15 * time.Second       // longer than an election
+	closeWait = 500 * time.Millisecond // closing tells the server to end the sessions, which also expire
+
+	handshakeWait = 10 * time.Second // the client opens only two connections at a time, and would wait 30 s for each
+	maxIdleTime   = time.Minute      // the client has no lifetime for connections that are in use
 )
 
 // parts splits a URL into the servers, the database and the parameters. Package url refuses some lists of hosts.
@@ -102,6 +106,11 @@ func checkExists(ctx context.Context, db *mongo.Database, name string) error {
 
 // parse returns the settings of the client, and the name of the database. For mongodb+srv it asks the DNS.
 func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, error) {
+	security, u, err := cutTLS(u)
+	if err != nil {
+		return nil, "", err
+	}
+
 	part := parts.FindStringSubmatch(u.Address)
 	if part == nil || strings.Contains(u.Address, "#") || strings.ContainsAny(u.Name, "?&") {
 		return nil, "", errors.New("the URL of the store is invalid: write " + fullForm)
@@ -122,6 +131,22 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 		return nil, "", fmt.Errorf("the URL of the store cannot be used; check %s: %w", suspect(u.Scheme, parameters, err), err)
 	}
 
+	if security != nil {
+		if own := settings.TLSConfig; own != nil {
+			security.Certificates = own.Certificates
+		}
+
+		settings.SetTLSConfig(security)
+	}
+
+	if settings.ConnectTimeout == nil {
+		settings.SetConnectTimeout(handshakeWait)
+	}
+
+	if settings.MaxConnIdleTime == nil {
+		settings.SetMaxConnIdleTime(maxIdleTime)
+	}
+
 	if settings.MaxPoolSize == nil {
 		size := uint64(o.MaxConnections) //nolint:gosec // stores.Open refuses a negative number
 		if settings.MinPoolSize != nil {
@@ -132,6 +157,36 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 	}
 
 	return settings, database, nil
+}
+
+// forClient lists the parameters about TLS that the client reads itself. It can decrypt keys, and takes the user's name
+// from the certificate.
+var forClient = []string{
+	"tlsCertificateKeyFile", "tlsCertificateKeyFilePassword", "tlsCertificateFile", "tlsPrivateKeyFile",
+	"sslClientCertificateKeyFile", "sslClientCertificateKeyPassword", "tlsDisableOCSPEndpointCheck",
+}
+
+var (
+	switchedOff      = regexp.MustCompile(`(?i)(^|&)(tls|ssl)=false(&|$)`)
+	namesCertificate = regexp.MustCompile(`(?i)(^|&)(tls|sslClient)Certificate(Key)?File=`)
+)
+
+// cutTLS returns the TLS settings that the URL asks for, or nil, and the rest of the URL.
+func cutTLS(u stores.URL) (*tls.Config, stores.URL, error) {
+	servers, query, _ := strings.Cut(u.Address, "?")
+	query = strings.ReplaceAll(query, ";", "&") // for MongoDB, a semicolon ends a parameter too
+	kept := forClient
+
+	switch {
+	case switchedOff.MatchString(query): // the client must see it, because TLS is the default of mongodb+srv
+		kept = append([]string{"tls", "ssl"}, forClient...)
+	case u.Scheme == "mongodb+srv" || namesCertificate.MatchString(query):
+		query = strings.TrimPrefix(query+"&useTLS=true", "&")
+	}
+
+	u.Address = strings.TrimSuffix(servers+"?"+query, "?")
+
+	return u.TLS(kept...)
 }
 
 // suspect names the part of a URL that has caused err. Recent clients do not tell, even if the DNS has failed.

@@ -42,6 +42,9 @@ func TestURLsAreReadAsPeoplePasteThem(t *testing.T) {
 		"mongodb://app:p/s?s#@a,b/shop#calls":             "[a b] shop, pool 20, app of shop with p/s?s#",
 		"mongodb://app:p%40ss@a/shop?authSource=admin":    "[a] shop, pool 20, app of admin with p@ss",
 		"mongodb+srv://app:p@ss@db.shop.test/shop?w=1":    "[a.shop.test:1 b.shop.test:2] shop, pool 20, app of admin with p@ss, TLS",
+		"mongodb://a/shop?sslmode=require":                "[a] shop, pool 20, TLS",
+		"mongodb://a/shop?w=1;ssl=true":                   "[a] shop, pool 20, TLS",
+		"mongodb://a/shop?tlsInsecure=true":               "[a] shop, pool 20",
 		"mongodb+srv://app:x@db.shop.test/shop?tls=false": "[a.shop.test:1 b.shop.test:2] shop, pool 20, app of admin with x",
 	} {
 		u, err := stores.Parse(address)
@@ -93,7 +96,9 @@ func TestErrorsSayWhatIsWrongWithoutThePassword(t *testing.T) {
 		"mongodb+srv://app:hunter2@db.shop.test:1/shop": "port",
 
 		"mongodb://" + testenv.Nobody + "/shop?authMechanismProperties=AWS_SESSION_TOKEN:hunter2%":      "cannot be used",
-		"mongodb://" + testenv.Nobody + "/shop?tlsCertificateKeyFilePassword=hunter2%;tlsCAFile=ca.pem": "cannot be used",
+		"mongodb://" + testenv.Nobody + "/shop?tlsCertificateKeyFilePassword=hunter2%;tlsCAFile=ca.pem": "the CA of the store cannot be read",
+		"mongodb://" + testenv.Nobody + "/shop?tlsCertificateKeyFilePassword=hunter2%;w=1":              "cannot be used",
+		"mongodb://" + testenv.Nobody + "/shop?w=1;tlsCRLFile=hunter2":                                  "is about TLS",
 	} {
 		_, err := stores.Open(t.Context(), address, stores.Options{})
 		if got := fmt.Sprintf("%+v", err); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {

@@ -15,11 +15,21 @@ import (
 // One in reserveShare connections is kept for [idemsql.WithSecondPool], so that busy functions cannot delay renewals.
 const reserveShare = 8
 
+// A connection is replaced when it has reached one of these ages, so that the pools follow a change in the DNS or behind
+// a proxy. One that is in use is never closed.
+const (
+	maxIdleTime = time.Minute
+	maxLifetime = 5 * time.Minute
+)
+
 // Source describes a database.
 type Source struct {
 	NewPool    func() (*sql.DB, error)
 	Table      string // empty: the default
 	Unprepared bool
+
+	// Close calls closePools, and limits how long that takes. nil: no limit.
+	Close func(closePools func() error) error
 }
 
 // GreetWait is the usual limit of [Source.Greet].
@@ -48,21 +58,28 @@ func (s Source) Greet(ctx context.Context, wait time.Duration) error {
 }
 
 // Open opens the store. Together, its pools have at most o.MaxConnections connections.
-func (s Source) Open(ctx context.Context, o stores.Options) (stores.Store, error) {
+func (s Source) Open(ctx context.Context, o stores.Options) (_ stores.Store, err error) {
+	var pools []*sql.DB
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, s.close(pools))
+		}
+	}()
+
 	reserve := o.MaxConnections / reserveShare
 	first, err := s.pool(o.MaxConnections - reserve)
 	if err != nil {
 		return stores.Store{}, err
 	}
-	closeAll := first.Close
+	pools = append(pools, first)
 
 	opts := s.options(o)
 	if reserve > 0 {
 		second, err := s.pool(reserve)
 		if err != nil {
-			return stores.Store{}, errors.Join(err, closeAll())
+			return stores.Store{}, err
 		}
-		closeAll = func() error { return errors.Join(first.Close(), second.Close()) }
+		pools = append(pools, second)
 		opts = append(opts, idemsql.WithSecondPool(second))
 	}
 
@@ -72,13 +89,29 @@ func (s Source) Open(ctx context.Context, o stores.Options) (stores.Store, error
 	}
 	store, err := open(ctx, first, opts...)
 	if err != nil {
-		return stores.Store{}, errors.Join(err, closeAll())
+		return stores.Store{}, err
 	}
 
 	if !store.Capabilities().SingleWriter { // SQLite deletes a database in memory with its last connection
-		first.SetConnMaxIdleTime(time.Minute)
+		first.SetConnMaxIdleTime(maxIdleTime)
+		for _, db := range pools {
+			db.SetConnMaxLifetime(maxLifetime)
+		}
 	}
-	return stores.Store{Driver: store, Close: closeAll}, nil
+	return stores.Store{Driver: store, Close: func() error { return s.close(pools) }}, nil
+}
+
+func (s Source) close(pools []*sql.DB) error {
+	closePools := func() (err error) {
+		for _, db := range pools {
+			err = errors.Join(err, db.Close())
+		}
+		return err
+	}
+	if s.Close == nil {
+		return closePools()
+	}
+	return s.Close(closePools)
 }
 
 func (s Source) pool(size int) (*sql.DB, error) {

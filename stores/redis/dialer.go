@@ -1,0 +1,81 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/redis/rueidis"
+
+	"github.com/idem-go/idem/stores/internal/sockets"
+	"github.com/idem-go/idem/stores/internal/tlsurl"
+)
+
+// dialer opens the connections to servers and sentinels. rueidis limits the time for their answers.
+type dialer struct {
+	network  string
+	limit    time.Duration // for the socket, and again for TLS
+	security tlsurl.Settings
+	hosts    []string // those that the URL names
+	sockets  sockets.Set
+}
+
+func newDialer(scheme string, options rueidis.ClientOption, security tlsurl.Settings) (*dialer, error) {
+	d := &dialer{network: "tcp", limit: cmp.Or(options.Dialer.Timeout, rueidis.DefaultDialTimeout), security: security}
+	if scheme == "unix" {
+		d.network = "unix"
+	}
+	for _, address := range options.InitAddress {
+		host, _, _ := net.SplitHostPort(address)
+		d.hosts = append(d.hosts, host)
+	}
+
+	if !security.Wanted() {
+		return d, nil
+	}
+	_, err := security.Config() // reports a missing file before anything is sent
+	return d, err
+}
+
+// dial is a [rueidis.ClientOption.DialCtxFn].
+func (d *dialer) dial(ctx context.Context, address string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
+	if !d.security.Wanted() {
+		return d.sockets.Dial(ctx, d.network, address, d.limit)
+	}
+	config, err := d.configFor(address)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := d.sockets.Dial(ctx, d.network, address, d.limit)
+	if err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, d.limit)
+	defer cancel()
+	encrypted := tls.Client(conn, config)
+	if err := encrypted.HandshakeContext(ctx); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return encrypted, nil
+}
+
+// configFor returns the settings for a server. Clusters and sentinels often name servers by their IP addresses, while the
+// certificates have a name of the URL. So both are accepted.
+func (d *dialer) configFor(address string) (*tls.Config, error) {
+	host, _, _ := net.SplitHostPort(address)
+	config, err := d.security.Config(append([]string{host}, d.hosts...)...)
+	if err != nil {
+		return nil, err
+	}
+
+	config.ServerName = d.hosts[0]
+	if slices.Contains(d.hosts, host) {
+		config.ServerName = host
+	}
+	return config, nil
+}
