@@ -64,15 +64,20 @@ func (w *world) checkAnswer(a answer) {
 		case w.count(e.name) > 0:
 			w.complain(problem{
 				"the call succeeded, but " + e.name + " was undone",
-				"Undo only after a permanent failure. After a transient one, the retry takes the effect for done.",
+				"Undo only after a failure that is named with idem.Replayable or idem.ReplayableSentinel. After any other, the retry takes the effect for done.",
 			})
 		default:
-			w.complain(problem{
-				"the call succeeded without " + e.name,
-				"Call the effect inside the function, wait for it, and return its error. ErrInProgress and ErrOutcomeUnknown are not successes.",
-			})
+			w.complain(problem{"the call succeeded without " + e.name, w.remedyForMissing()})
 		}
 	}
+}
+
+func (w *world) remedyForMissing() string {
+	const remedy = "Call the effect inside the function, wait for it, and return its error. ErrInProgress and ErrOutcomeUnknown are not successes."
+	if w.replayed {
+		return "Does the name of a step mean the same in each run? Name it by the ID of its item, never by a position. " + remedy
+	}
+	return remedy
 }
 
 const writeInTransaction = "Write in the transaction of the call: pass on the context that the function got, and use idemsql.Tx or idempgx.Tx."
@@ -107,6 +112,8 @@ func (w *world) checkEnd(last answer, withoutClient int) {
 	if w.schedule.resume && withoutClient > 0 && len(w.happened) > withoutClient {
 		w.complain(problem{"Resume has not finished the call", "Put all that the function needs into its input: Resume has none of the caller's context."})
 	}
+
+	w.checkDetour()
 
 	end := End{Succeeded: last.status == succeeded, Unknown: last.status == unknown, Effects: map[string]int{}}
 	for _, e := range w.declared() {

@@ -12,7 +12,8 @@ import (
 //
 // Each schedule of faults is a subtest with a stable name, such as crash_after_charge. The subtests run one after the
 // other. One fails if an effect happens twice, a success lacks an effect, a final failure leaves an effect behind, a
-// replay differs from the first result, a key is stuck, or the function of [WithCheck] returns an error.
+// replay differs from the first result, a key is stuck, a retry takes another path than the run before it, or the
+// function of [WithCheck] returns an error.
 func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 	t.Helper()
 
@@ -33,6 +34,16 @@ func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 			w := c.play(t, s)
 			if report := w.report(); report != "" {
 				t.Fatal(report)
+			}
+
+			if d, taken := w.findDetour(plain); taken && !slices.Contains(c.without, Crash) {
+				t.Run("and "+d.crash.String(), func(t *testing.T) {
+					t.Helper()
+
+					if report := c.play(t, schedule{first: s.first, detour: d}).report(); report != "" {
+						t.Error(report)
+					}
+				})
 			}
 
 			all := c.secondFaults(w)
@@ -83,6 +94,7 @@ type schedule struct {
 	first  injection // in the first process
 	second injection // in the first process that recovers
 	resume bool      // Resume recovers before the client returns
+	detour detour    // the zero value: the first process has only one fault
 }
 
 func (s schedule) String() string {

@@ -34,8 +34,13 @@ func reports(tb testing.TB, build func(*Process) Call, opts ...Option) map[strin
 	c, err := configure(build, opts)
 	testenv.Must(tb, err)
 	found := map[string]string{}
-	for _, s := range c.schedules(c.play(tb, schedule{})) {
-		if report := c.play(tb, s).report(); report != "" {
+	plain := c.play(tb, schedule{})
+	for _, s := range c.schedules(plain) {
+		w := c.play(tb, s)
+		if d, taken := w.findDetour(plain); taken && w.report() == "" {
+			w = c.play(tb, schedule{first: s.first, detour: d})
+		}
+		if report := w.report(); report != "" {
 			found[s.String()] = report
 		}
 	}

@@ -43,12 +43,14 @@ func (l *leases) Complete(ctx context.Context, params driver.CompleteParams) (dr
 		what = "records an unknown outcome"
 	}
 	l.process.noteEnd(params.Key, what, err)
+	l.process.noteStep(params.Key, true, err)
 	return res, err
 }
 
 func (l *leases) Release(ctx context.Context, params driver.ReleaseParams) (driver.ReleaseResult, error) {
 	res, err := l.Driver.Release(ctx, params)
 	l.process.noteEnd(params.Key, "releases the key", err)
+	l.process.noteStep(params.Key, false, err)
 	return res, err
 }
 
@@ -102,6 +104,7 @@ func (p *Process) noteClaim(claim driver.ClaimParams, res driver.ClaimResult) {
 				p.logf("claims the key")
 			}
 		case driver.DecisionCompleted:
+			w.replayed = w.replayed || step != ""
 			p.logf("finds the outcome%s", step)
 		case driver.DecisionUncertain:
 			p.logf("finds an unknown outcome")

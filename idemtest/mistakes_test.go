@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 
 	"github.com/idem-go/idem"
@@ -45,6 +46,8 @@ func keyedUnless(faulty bool) []EffectOption {
 }
 
 func orderKey(order string) (string, error) { return order, nil }
+
+var errRefused = errors.New("the provider has refused the connection")
 
 var mistakes = map[string]mistake{
 	"new key in each run": {"crash after charge", "charge happened 2 times", func(p *Process, faulty bool) Call {
@@ -209,6 +212,39 @@ var mistakes = map[string]mistake{
 			}
 		}
 		return Message(handle, "order-7")
+	}},
+	"fallback after any failure": {"outage before first", "the retry took another path", func(p *Process, faulty bool) Call {
+		first, second := p.Effect("first", Keyed(), Optional()), p.Effect("second", Keyed(), Optional())
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			id, err := idem.Step(ctx, "first", func(ctx context.Context) (string, error) {
+				id, err := send(ctx, first)
+				if run, _ := idem.FromContext(ctx); !faulty && errors.Is(err, ErrOutage) && run.Number() == 1 {
+					return "", errRefused
+				}
+				return id, err
+			})
+			if errors.Is(err, errRefused) || errors.Is(err, ErrOutage) && faulty {
+				return step(ctx, second)
+			}
+			return id, err
+		}, idem.ReplayableSentinel("refused", errRefused), idem.WithWait(patience))
+	}},
+	"steps named by position": {"crash after record of step item 0", "never by a position", func(p *Process, faulty bool) Call {
+		invoices := []*Effect{p.Effect("pay a", Keyed()), p.Effect("pay b", Keyed())}
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			run, _ := idem.FromContext(ctx)
+			open := slices.DeleteFunc(slices.Clone(invoices), func(e *Effect) bool { return e.Find(run.DownstreamKey(e.name)) != "" })
+			for i, invoice := range open {
+				name := invoice.name
+				if faulty {
+					name = fmt.Sprint("item ", i)
+				}
+				if _, err := idem.Step(ctx, name, func(ctx context.Context) (string, error) { return send(ctx, invoice) }); err != nil {
+					return "", err
+				}
+			}
+			return "paid", nil
+		}, idem.WithWait(patience))
 	}},
 	"resumed function needs its caller": {"crash after charge and resume", "Resume has not finished", func(p *Process, faulty bool) Call {
 		type sessionKey struct{}

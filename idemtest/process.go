@@ -14,14 +14,14 @@ import (
 
 // Process is a simulated process of your service. It handles one call. Use its methods while you build the service.
 type Process struct {
-	world     *world
-	number    int
-	store     driver.Driver
-	injection injection
-	duplicate bool // it runs while another process stands still
-	resumers  []*idem.Operation
-	cancel    context.CancelFunc
-	died      chan struct{}
+	world      *world
+	number     int
+	store      driver.Driver
+	injections []injection
+	duplicate  bool // it runs while another process stands still
+	resumers   []*idem.Operation
+	cancel     context.CancelFunc
+	died       chan struct{}
 
 	// The mutex of the world guards the other fields.
 	possible     []injection
@@ -135,11 +135,13 @@ func (p *Process) meet(point string, faults ...Fault) Fault {
 	for _, fault := range faults {
 		p.possible = append(p.possible, injection{fault, point})
 	}
-	if p.injection.point != point || !slices.Contains(faults, p.injection.fault) {
-		return ""
+	for _, i := range p.injections {
+		if i.point == point && slices.Contains(faults, i.fault) {
+			p.logf("** %s", i)
+			return i.fault
+		}
 	}
-	p.logf("** %s", p.injection)
-	return p.injection.fault
+	return ""
 }
 
 // crash kills the process. It cancels its contexts, which rolls back the transactions that the service has begun itself.
@@ -180,7 +182,7 @@ func (p *Process) standStill(beyondLease bool) {
 		w.update(func() { p.unheard = true })
 		p.loseLeases()
 	}
-	other := w.newProcess(injection{})
+	other := w.newProcess()
 	other.duplicate = true
 	w.call(other)
 }

@@ -35,6 +35,8 @@ type world struct {
 	owners      map[driver.Key]owner
 	effects     map[string]*Effect
 	happened    []occurrence
+	stepEnds    []stepEnd
+	replayed    bool          // a step was not run, because it had an outcome
 	joined      []*joinedCall // not known to be committed
 	firstResult string        // the text of the first success
 	claimed     bool          // a key was granted
@@ -50,7 +52,7 @@ func (c *config) play(tb testing.TB, s schedule) *world {
 	w := c.newWorld(c.open(tb), s)
 	defer w.end()
 
-	first := w.call(w.newProcess(s.first))
+	first := w.call(w.newProcess(s.first, s.detour.crash))
 	if s == (schedule{}) {
 		w.checkWithoutFault(first)
 	}
@@ -64,8 +66,8 @@ func (c *config) newWorld(store driver.Driver, s schedule) *world {
 	return w
 }
 
-func (w *world) newProcess(i injection) *Process {
-	p := &Process{world: w, injection: i, died: make(chan struct{}), seen: map[string]int{}}
+func (w *world) newProcess(injections ...injection) *Process {
+	p := &Process{world: w, injections: injections, died: make(chan struct{}), seen: map[string]int{}}
 	p.store = newStore(p)
 	w.update(func() {
 		w.processes = append(w.processes, p)
@@ -78,7 +80,7 @@ func (w *world) newProcess(i injection) *Process {
 func (w *world) recoverFrom(last answer) {
 	next := func() *Process {
 		if w.recovering != nil {
-			return w.newProcess(injection{})
+			return w.newProcess()
 		}
 		w.recovering = w.newProcess(w.schedule.second)
 		return w.recovering
@@ -96,7 +98,7 @@ func (w *world) recoverFrom(last answer) {
 		last = w.call(next())
 	}
 	if last.status != retry && len(w.problems) == 0 {
-		last = w.call(w.newProcess(injection{}))
+		last = w.call(w.newProcess())
 	}
 	w.checkEnd(last, withoutClient)
 }

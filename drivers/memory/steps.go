@@ -2,6 +2,7 @@ package idemmemory
 
 import (
 	"context"
+	"slices"
 
 	"github.com/idem-go/idem/driver"
 )
@@ -24,8 +25,13 @@ func (s *Store) addStep(now instant, r *record, of *driver.StepOf) {
 		return
 	}
 
+	again := r.pinned
 	r.pinned = true
-	s.steps[parent] = append(s.steps[parent], step{key: r.key, name: of.Name})
+	steps := s.steps[parent]
+	if again { // its first outcome was corrected
+		steps = slices.DeleteFunc(steps, func(st step) bool { return st.key == r.key })
+	}
+	s.steps[parent] = append(steps, step{key: r.key, name: of.Name})
 	parent.hasSteps = true
 	s.enqueue(now, parent)
 }

@@ -168,5 +168,7 @@ func TestSMTPErrors(t *testing.T) {
 	table{
 		"try later": {dial("421 busy"), transient},
 		"refused":   {dial("554 no"), domain},
+		"no login":  {dial("530 5.7.0 log in first"), transient},
+		"bad login": {dial("535 5.7.8 wrong password"), transient},
 	}.check(t)
 }

@@ -80,7 +80,7 @@ func TestStripeErrors(t *testing.T) {
 		"key in use":         {pay(409, `{"error":{"code":"idempotency_key_in_use"}}`), transient},
 		"asks for a retry":   {pay(400, `{"error":{}}`, "Stripe-Should-Retry", "true"), transient},
 		"card declined":      {pay(402, `{"error":{"type":"card_error","code":"card_declined"}}`), domain},
-		"key of another use": {pay(400, `{"error":{"type":"idempotency_error"}}`), domain},
+		"key of another use": {pay(400, `{"error":{"type":"idempotency_error"}}`), transient},
 	}.check(t)
 }
 
@@ -104,6 +104,8 @@ func TestAWSErrors(t *testing.T) {
 	table{
 		"throttled":         {create(400, `{"__type":"RequestThrottled"}`), transient},
 		"expired token":     {create(403, `{"__type":"ExpiredToken"}`), transient},
+		"unknown key":       {create(400, `{"__type":"UnrecognizedClientException"}`), transient},
+		"token of another":  {create(400, `{"__type":"IdempotentParameterMismatchException"}`), transient},
 		"internal error":    {create(500, `{"__type":"InternalFailure"}`), transient},
 		"page of a gateway": {create(502, gatewayPage), transient},
 		"name exists":       {create(400, `{"__type":"QueueNameExists"}`), domain},

@@ -9,11 +9,17 @@
 //   - No call had its effect more than once.
 //   - No effect happened more often than the guarantee allows.
 //   - No finished step ran again.
+//   - All runs of a key passed on the same downstream key, and no other key did.
+//
+// The programs draw every option of package idem, and every method of Attempt from functions, steps and reconcilers. A test
+// fails for one that is neither drawn nor listed with a reason.
 //
 // If a program breaks a rule, the test makes it as short as possible and prints it with its seed. To run it again:
 //
 //	go -C integration test -run TestPrograms/postgres ./programs -programs=10000 -seed=7
 //
 // TestRecoveryPrograms takes the same flags. Its programs are payments with two steps, which go through failures, deaths,
-// cancelled claims, other inputs, Resume, reconciling and corrections while days pass on the clock of the store.
+// cancelled claims, other inputs, Resume, reconciling and corrections while days pass on the clock of the store. They also check that a
+// later run takes the path of an earlier one, that its failure is stored only if it is declared, and that Resume leaves a call
+// alone whose client has got such a failure.
 package programs

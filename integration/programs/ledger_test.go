@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"sync"
@@ -16,8 +17,10 @@ type subject struct {
 type ledger struct {
 	mu     sync.Mutex
 	runs   map[string]*run
-	told   []string // the runs whose results were returned to callers
-	wrong  string   // describes a call that got the result of another request
+	told   []string           // the runs whose results were returned to callers
+	wrong  string             // describes the first rule that was broken while the program ran
+	names  map[subject]string // what the runs of a key have called themselves
+	keys   map[string]subject // the downstream keys
 	steps  map[subject]int
 	excuse map[subject]int // how many extra effects are allowed
 	anew   map[subject]int // how many extra runs of a step are allowed
@@ -36,6 +39,7 @@ type run struct {
 func newLedger() *ledger {
 	return &ledger{
 		runs: make(map[string]*run), steps: make(map[subject]int), excuse: make(map[subject]int), anew: make(map[subject]int),
+		names: make(map[subject]string), keys: make(map[string]subject),
 	}
 }
 
@@ -86,6 +90,42 @@ func (l *ledger) answered(id string, request int) {
 	if r := l.runs[id]; r != nil && !r.resolved && r.request != 0 && request != 0 && r.request != request {
 		l.wrong = fmt.Sprintf("request %d got the result of %s of %v, which belongs to request %d", request, id, r.of, r.request)
 	}
+}
+
+func (l *ledger) broke(rule string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.wrong = cmp.Or(l.wrong, rule)
+}
+
+// identified records the name and the downstream key of a run, which all runs of its key must share.
+func (l *ledger) identified(s subject, name, downstream string) {
+	l.sent(s, downstream)
+	l.mu.Lock()
+	first := cmp.Or(l.names[s], name+" "+downstream)
+	l.names[s] = first
+	l.mu.Unlock()
+	if first != name+" "+downstream {
+		l.broke(fmt.Sprintf("the runs of %v are %q and %q", s, first, name+" "+downstream))
+	}
+}
+
+// sent records a downstream key, which no other key may have.
+func (l *ledger) sent(s subject, downstream string) {
+	l.mu.Lock()
+	other, known := l.keys[downstream]
+	l.keys[downstream] = s
+	l.mu.Unlock()
+	if known && other != s {
+		l.broke(fmt.Sprintf("%v and %v pass on the same key", s, other))
+	}
+}
+
+// hadEffect reports whether the run has had its effect, or believes that.
+func (l *ledger) hadEffect(id string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.runs[id].promised
 }
 
 func (l *ledger) tell(ids ...string) {

@@ -2,6 +2,7 @@ package programs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -29,17 +30,35 @@ type payment struct {
 	trouble verb   // how runs end in this round; empty: they succeed
 	after   int    // how many steps they finish before that
 	dead    bool   // the store gets no end of the current run
+	refuses bool   // the first provider refuses the charge in this round
 	runs    int
 	effects [2][]int // the amounts of the runs of each step
 
 	givenUp   bool // Resume has said so
 	reopened  bool // an operator has removed an outcome, and the input with it
+	toldNo    bool // the last client has got errAlreadyPaid, and no operator has acted since
 	corrected bool // an operator has recorded correctedResult
 }
 
 const correctedResult = -1
 
 var stepNames = [...]string{"charge", "order"}
+
+var (
+	errRefused     = errors.New("refused")      // the operations name it
+	errAlreadyPaid = errors.New("already paid") // a later run fails because of an earlier one; nobody has classified that
+)
+
+// The keys of the values that the context of a client has. Resume restores only the first.
+type (
+	tenantKey struct{}
+	clientKey struct{}
+)
+
+// storesOnlyDeclared reports whether the failure of a later run must not be stored.
+func (p *payment) storesOnlyDeclared() bool {
+	return setups[p.setup].guarantee == idem.AtLeastOnce && !setups[p.setup].holds
+}
 
 func (p *payment) notef(format string, args ...any) {
 	p.mu.Lock()
@@ -66,32 +85,53 @@ func (p *payment) run(ctx context.Context, o order) (int, error) {
 	if attempt.Number() > p.runs {
 		p.breaks("a claim that ran nothing counts as an attempt")
 	}
+	if ctx.Value(tenantKey{}) != p.id {
+		p.breaks("a run lacks the values of its caller")
+	}
+	if p.toldNo && ctx.Value(clientKey{}) == nil {
+		p.breaks("Resume has continued a call whose client was told that it has failed")
+	}
 	p.mu.Unlock()
 
 	for i, name := range stepNames {
-		if err := p.meetTrouble(i); err != nil {
+		if err := p.meetTrouble(i, attempt); err != nil {
 			return 0, err
 		}
-		_, err := idem.Step(ctx, name, func(context.Context) (int, error) {
-			p.notef("    %s", name)
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.effects[i] = append(p.effects[i], o.Cents)
-			return o.Cents, nil
-		})
+		err := p.step(ctx, name, i, o.Cents)
+		if errors.Is(err, errRefused) {
+			err = p.step(ctx, "charge elsewhere", i, o.Cents)
+		}
 		if err != nil {
 			return 0, err
 		}
 	}
-	return o.Cents, p.meetTrouble(len(stepNames))
+	return o.Cents, p.meetTrouble(len(stepNames), attempt)
 }
 
-func (p *payment) meetTrouble(finished int) error {
+// step runs a step that has the effect with the given index.
+func (p *payment) step(ctx context.Context, name string, effect, cents int) error {
+	_, err := idem.Step(ctx, name, func(context.Context) (int, error) {
+		if name == stepNames[0] && p.refuses {
+			p.notef("    %s is refused", name)
+			return 0, errRefused
+		}
+		p.notef("    %s", name)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.effects[effect] = append(p.effects[effect], cents)
+		return cents, nil
+	})
+	return err
+}
+
+func (p *payment) meetTrouble(finished int, run *idem.Attempt) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.trouble == "" || finished != p.after:
 		return nil
+	case p.trouble == fail && run.Number() > 1:
+		return errAlreadyPaid
 	case p.trouble == fail:
 		return errDeclined
 	}
@@ -112,6 +152,7 @@ func (p *payment) hasDied() bool {
 func (p *payment) playRound(ctx context.Context, s *service, first bool) {
 	p.trouble = []verb{timeout, timeout, timeout, die, die, fail, ""}[p.random.IntN(7)]
 	p.after = []int{0, 1, 1, 2}[p.random.IntN(4)]
+	p.refuses = p.random.IntN(4) == 0
 	p.notef("runs end with %q after %d steps", p.trouble, p.after)
 
 	switch n := p.random.IntN(10); {
@@ -136,8 +177,15 @@ func (p *payment) call(ctx context.Context, s *service, cents int) {
 	if p.reopened && setups[p.setup].resumable && len(p.effects[0]) > 0 {
 		cents = p.effects[0][0] // without an input or a fingerprint, idem cannot compare requests
 	}
+	ctx = context.WithValue(context.WithValue(ctx, tenantKey{}, p.id), clientKey{}, true)
 	got, err := s.pay(ctx, order{p.id, cents})
 	p.notef("a call with %d cents returned %d, %v", cents, got, err)
+	if !errors.Is(err, idem.ErrMismatch) { // another request says nothing about this one
+		p.toldNo = errors.Is(err, errAlreadyPaid) && p.storesOnlyDeclared()
+	}
+	if errors.As(err, new(*idem.ReplayedError)) && err.Error() == errAlreadyPaid.Error() && p.storesOnlyDeclared() {
+		p.breaks("the failure of a later run was stored, although the program has not declared it")
+	}
 	if p.corrected && err == nil && got != correctedResult {
 		p.breaks("a caller did not get the corrected result")
 	}
@@ -147,6 +195,7 @@ func (p *payment) resolveAsNotRun(ctx context.Context, s *service) {
 	err := s.Resolve(ctx, p.id, idem.NotRun(), payScope)
 	p.notef("resolving as not run returned %v", err)
 	p.givenUp = p.givenUp && err != nil
+	p.toldNo = p.toldNo && err != nil
 }
 
 // correct records a wrong result if it can, and then replaces the outcome.
@@ -177,10 +226,10 @@ func (p *payment) check(ctx context.Context, s *service) (broken []string) {
 	mustEnd := setups[p.setup].resumable && len(charges) > 0 && !p.reopened
 
 	for rule, isBroken := range map[string]bool{
-		p.broken:                            p.broken != "",
-		"a finished step ran again":         len(charges) > 1 || len(orders) > 1,
-		"the steps had different inputs":    len(charges) == 1 && len(orders) == 1 && charges[0] != orders[0],
-		"Resume has lost a charged payment": mustEnd && record.State != driver.StateCompleted,
+		p.broken: p.broken != "",
+		"a step had its effect again, or on another path": len(charges) > 1 || len(orders) > 1,
+		"the steps had different inputs":                  len(charges) == 1 && len(orders) == 1 && charges[0] != orders[0],
+		"Resume has lost a charged payment":               mustEnd && record.State != driver.StateCompleted,
 	} {
 		if isBroken {
 			broken = append(broken, rule)

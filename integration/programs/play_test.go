@@ -52,7 +52,8 @@ func (w *world) act(ctx context.Context, a action, left *sync.WaitGroup) {
 		case forget:
 			s := subject{a.operation, strconv.Itoa(a.key)}
 			w.excused(s, true)
-			_ = p.operations[a.operation].Forget(ctx, s.key)
+			o := w.settings[a.operation]
+			_ = p.operations[a.operation].Forget(ctx, o.keyIn(p, s), o.keyOptions()...)
 		case pause:
 			time.Sleep(lease + soon)
 		}
@@ -70,6 +71,7 @@ type frame struct {
 	process *process
 	within  *transaction // the enclosing transaction; nil: there is none
 	callers bool         // the transaction was begun by a caller, and not by idem
+	inScope bool         // a call around the action has a scope
 }
 
 // transaction collects the results that callers got inside a transaction. They are valid only if the
@@ -98,18 +100,18 @@ func (f frame) call(ctx context.Context, a action) error {
 	if f.mayRepeat(a.operation) {
 		defer f.process.begins(s)()
 	}
-	inner, ran := frame{world: f.world, process: f.process, callers: f.callers}, false
+	inner, ran := frame{world: f.world, process: f.process, callers: f.callers, inScope: f.inScope || o.has(scoped)}, false
 	res, err := idem.Result[string]{}, errGone
 	defer func() { f.returned(a, o, inner.within, ran, res, err) }() // also after a panic
-	opts := []idem.ExecuteOption{idem.On(f.process.operations[a.operation])}
-	if a.request != 0 {
-		opts = append(opts, idem.WithFingerprint(a.request))
-	}
+	opts := append(o.callOptions(a.request, f.inScope), idem.On(f.process.operations[a.operation]))
 	ctx, cancel := a.limited(ctx)
 	defer cancel()
-	res, err = idem.ExecuteResult(ctx, s.key, func(ctx context.Context) (string, error) {
+	res, err = idem.ExecuteResult(ctx, o.keyIn(f.process, s), func(ctx context.Context) (string, error) {
 		if ran = true; o.guarantee == idem.ExactlyOnce {
 			inner.within = new(transaction)
+		}
+		if run, _ := idem.FromContext(ctx); run.Fence() == 0 {
+			f.excused(s, true) // it runs without protection
 		}
 		id := f.begin(s, &a)
 		for _, b := range a.body {
@@ -172,22 +174,24 @@ func (f frame) transaction(ctx context.Context, a action) {
 // records what has really happened.
 func (f frame) operate(ctx context.Context, a action) {
 	op, s := f.process.operations[a.operation], subject{a.operation, strconv.Itoa(a.key)}
-	rec, ok, err := op.Inspect(ctx, s.key)
+	o := f.settings[a.operation]
+	key := o.keyIn(f.process, s)
+	rec, ok, err := op.Inspect(ctx, key, o.keyOptions()...)
 	if err != nil || !ok || rec.State.String() != "Uncertain" {
 		return
 	}
 	if outcome, err := f.truth(ctx, s); err == nil {
-		if f.settings[a.operation].short {
+		if o.short {
 			f.stepsAnew(s)
 		}
-		_ = op.Resolve(ctx, s.key, outcome, idem.IfFence(rec.Fence))
+		_ = op.Resolve(ctx, key, outcome, append(o.keyOptions(), idem.IfFence(rec.Fence))...)
 	}
 }
 
 var (
-	errDeclined = errors.New("declined")
-	errTimeout  = fmt.Errorf("no answer: %w", context.DeadlineExceeded)
-	errGone     = errors.New("the call has not returned")
+	errDeclined error = &declinedError{Reason: "declined"}
+	errTimeout        = fmt.Errorf("no answer: %w", context.DeadlineExceeded)
+	errGone           = errors.New("the call has not returned")
 )
 
 // do performs an action of a function. s is the key, and id the run.
@@ -207,7 +211,19 @@ func (f frame) do(ctx context.Context, a action, s subject, id string) error {
 	case effect:
 		return f.effect(ctx, id)
 	case step:
-		return f.step(ctx, s)
+		return f.step(ctx, a, s, id)
+	case noEffect:
+		if !f.hadEffect(id) {
+			f.use(ctx, a.do, s)
+		}
+		return errTimeout
+	case doNotRecord:
+		if f.settings[s.operation].guarantee == idem.AtLeastOnce {
+			f.excused(s, false) // also under PolicyHold
+		}
+		f.use(ctx, a.do, s)
+	case retain, identify:
+		f.use(ctx, a.do, s)
 	case fail:
 		return errDeclined
 	case timeout:
@@ -258,10 +274,15 @@ func (f frame) effect(ctx context.Context, id string) error {
 	})
 }
 
-func (f frame) step(ctx context.Context, s subject) error {
+func (f frame) step(ctx context.Context, a action, s subject, id string) error {
 	ran := false
-	_, err := idem.Step(ctx, "step", func(context.Context) (int, error) {
+	_, err := idem.Step(ctx, "step", func(ctx context.Context) (int, error) {
 		ran = true
+		for _, b := range a.body {
+			if err := f.do(ctx, b, s, id); err != nil {
+				return 0, err
+			}
+		}
 		return 1, nil
 	})
 	if ran && err == nil && !f.process.dead() && f.settings[s.operation].guarantee != idem.ExactlyOnce {

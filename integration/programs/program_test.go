@@ -2,6 +2,7 @@ package programs
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -26,7 +27,13 @@ type operation struct {
 	waits      bool
 	holds      bool // PolicyHold
 	reconciles bool
+
+	extras      []extra
+	lookup      []verb // what its reconciler does before it answers
+	lookupFails bool   // the reconciler cannot find out what happened
 }
+
+func (o operation) has(e extra) bool { return slices.Contains(o.extras, e) }
 
 // verb says what an action does.
 type verb string
@@ -75,7 +82,16 @@ func newProgram(seed uint64, guarantees []idem.Guarantee) program {
 			table:     r.IntN(2), short: r.IntN(4) == 0, cached: r.IntN(2) == 0, waits: r.IntN(2) == 0,
 		}
 		o.holds = o.guarantee == idem.AtLeastOnce && r.IntN(5) == 0
-		o.reconciles = o.guarantee != idem.ExactlyOnce && r.IntN(4) == 0
+		o.reconciles = o.guarantee != idem.ExactlyOnce && r.IntN(3) == 0
+		for _, e := range slices.Sorted(maps.Keys(extras(o.guarantee, ""))) {
+			if r.IntN(8) == 0 && (!o.holds || e != releases && e != failsOpen) {
+				o.extras = append(o.extras, e)
+			}
+		}
+		if o.reconciles {
+			o.lookup = []verb{attemptVerbs[r.IntN(len(attemptVerbs))], attemptVerbs[r.IntN(len(attemptVerbs))]}
+			o.lookupFails = r.IntN(3) == 0
+		}
 		p.operations = append(p.operations, o)
 	}
 	g := generator{r, len(p.operations), slices.Contains(guarantees, idem.ExactlyOnce)}
@@ -121,7 +137,7 @@ func (g generator) call(depth int) action {
 		a.limit = time.Duration(g.IntN(40)+1) * time.Duration(g.IntN(1000)+1) * time.Microsecond
 	}
 	if g.IntN(4) == 0 {
-		a.body = append(a.body, action{do: step})
+		a.body = append(a.body, action{do: step, body: g.useAttempt(nil)})
 	}
 	if g.IntN(4) == 0 && depth < 2 {
 		b := g.call(depth + 1)
@@ -136,7 +152,16 @@ func (g generator) call(depth int) action {
 		end := action{do: []verb{fail, timeout, timeout, die, panics, exit}[g.IntN(6)]}
 		a.body = slices.Insert(a.body, g.IntN(len(a.body)+1), end)
 	}
+	a.body = g.useAttempt(a.body)
 	return a
+}
+
+// useAttempt inserts, in one of three cases, an action that uses the Attempt.
+func (g generator) useAttempt(body []action) []action {
+	if g.IntN(3) != 0 {
+		return body
+	}
+	return slices.Insert(body, g.IntN(len(body)+1), action{do: attemptVerbs[g.IntN(len(attemptVerbs))]})
 }
 
 // shorter returns the variants of p with a thread, an action or some options removed.
@@ -150,17 +175,34 @@ func (p program) shorter() (all []program) {
 		}
 	}
 	for i, o := range p.operations {
-		for _, plainer := range []operation{
-			{guarantee: o.guarantee, table: o.table, short: o.short, cached: o.cached, waits: o.waits},
-			{guarantee: o.guarantee, short: o.short, holds: o.holds, reconciles: o.reconciles},
-			{guarantee: o.guarantee, table: o.table, cached: o.cached, waits: o.waits, holds: o.holds, reconciles: o.reconciles},
-		} {
-			if plainer != o {
+		for _, plainer := range o.plainer() {
+			if !reflect.DeepEqual(plainer, o) {
 				q := program{slices.Clone(p.operations), p.threads}
 				q.operations[i] = plainer
 				all = append(all, q)
 			}
 		}
+	}
+	return all
+}
+
+// plainer returns the variants of o with some options removed.
+func (o operation) plainer() (all []operation) {
+	for _, remove := range []func(*operation){
+		func(o *operation) { o.holds, o.reconciles = false, false },
+		func(o *operation) { o.table, o.cached, o.waits = 0, false, false },
+		func(o *operation) { o.short = false },
+		func(o *operation) { o.lookup = nil },
+		func(o *operation) { o.extras = nil },
+	} {
+		variant := o
+		remove(&variant)
+		all = append(all, variant)
+	}
+	for i := range o.extras {
+		variant := o
+		variant.extras = slices.Delete(slices.Clone(o.extras), i, i+1)
+		all = append(all, variant)
 	}
 	return all
 }
@@ -197,7 +239,7 @@ func (p program) String() string {
 				b.WriteString(", " + word)
 			}
 		}
-		b.WriteByte('\n')
+		fmt.Fprintf(&b, "; extras %q; reconciler %q, which fails: %v\n", o.extras, o.lookup, o.lookupFails)
 	}
 	for i, thread := range p.threads {
 		fmt.Fprintf(&b, "thread %d:\n", i)

@@ -153,6 +153,8 @@ func (c *cohort) newService(i int, store driver.Driver) *service {
 	setup := setups[i]
 	opts := []idem.OperationOption{
 		idem.WithLeaseTTL(10 * time.Minute), idem.WithMaxLease(10 * time.Minute), idem.WithRetention(30 * day),
+		idem.ReplayableSentinel("refused", errRefused), idem.WithFirstFormat(i%2 == 0),
+		idem.WithResumeValues(saveTenant, restoreTenant),
 		idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
 			if p := c.payments[n.Info.Key]; n.Kind == idem.NoticeNotResumed {
 				p.notef("Resume gives up: %v", n.Err)
@@ -176,6 +178,14 @@ func (c *cohort) newService(i int, store driver.Driver) *service {
 	pay, err := idem.Wrap(op, "pay", idem.KeyOf(func(o order) string { return o.ID }), run, protection)
 	testenv.Must(c.t, err)
 	return &service{op, pay}
+}
+
+func saveTenant(ctx context.Context) map[string]string {
+	return map[string]string{"tenant": ctx.Value(tenantKey{}).(string)}
+}
+
+func restoreTenant(ctx context.Context, values map[string]string) (context.Context, error) {
+	return context.WithValue(ctx, tenantKey{}, values["tenant"]), nil
 }
 
 // resume runs Resume until it has seen all keys that are due.

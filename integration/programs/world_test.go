@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,6 +68,7 @@ type world struct {
 
 // process simulates an operating system process. When it dies, another one takes its place.
 type process struct {
+	number     int
 	operations []*idem.Operation
 	died       chan struct{}
 	deaf       atomic.Int64 // the number of running outlive actions; renewals fail while it is above 0
@@ -121,7 +123,7 @@ func (w *world) process(i int) *process {
 
 // start starts a process with its own operations.
 func (w *world) start(i int) error {
-	p := &process{died: make(chan struct{})}
+	p := &process{number: i, died: make(chan struct{})}
 	for n, o := range w.settings {
 		d := faults.Inject(w.drivers[o.table], func(c faults.Call) faults.CallFault {
 			if p.dead() || c.Method == "Renew" && p.deaf.Load() > 0 {
@@ -129,7 +131,18 @@ func (w *world) start(i int) error {
 			}
 			return w.faults(c)
 		})
-		op, err := idem.NewOperation(idem.Alias(w.id+"-"+strconv.Itoa(n)), d, o.guarantee, w.options(n, o)...)
+		alias := w.id + "-" + strconv.Itoa(n)
+		opts := w.options(n, o)
+		accepted := extras(o.guarantee, alias)
+		for _, e := range o.extras {
+			if accepted[e] != nil {
+				opts = append(opts, accepted[e])
+			}
+		}
+		if o.has(moves) && i == 1 {
+			opts = append(opts, formerKey)
+		}
+		op, err := idem.NewOperation(idem.Alias(alias), d, o.guarantee, opts...)
 		if err != nil {
 			return err
 		}
@@ -169,7 +182,14 @@ func (w *world) options(n int, o operation) []idem.OperationOption {
 	}
 	if o.reconciles {
 		opts = append(opts, idem.WithReconcile(func(ctx context.Context, key string) (idem.Outcome, error) {
-			return w.truth(ctx, subject{n, key})
+			s := subject{n, strings.TrimPrefix(key, newKey)}
+			for _, v := range o.lookup {
+				w.use(ctx, v, s)
+			}
+			if o.lookupFails {
+				return idem.Outcome{}, errTimeout
+			}
+			return w.truth(ctx, s)
 		}))
 	}
 	return opts

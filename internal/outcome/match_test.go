@@ -1,0 +1,28 @@
+package outcome
+
+import "testing"
+
+func TestMajorVersionsDoNotCountInNames(t *testing.T) {
+	t.Parallel()
+	for _, row := range []struct {
+		own, stored string
+		want        Match
+	}{
+		{"example.com/sdk/v85.Charge", "example.com/sdk/v84.Charge", Same},
+		{"example.com/sdk/v2/charge.Charge", "example.com/sdk/charge.Charge", Same},
+		{"map[string][]*example.com/sdk/v10.Charge", "map[string][]*example.com/sdk/v9.Charge", Same},
+		{"shop.Page[example.com/sdk/v3.Charge]", "shop.Page[example.com/sdk/v2.Charge]", Same},
+		{"gopkg.in/pay.v3.Charge", "gopkg.in/pay.v2.Charge", Same},
+		{"shop.Page[gopkg.in/pay%2ev3.Charge]", "shop.Page[gopkg.in/pay%2ev2.Charge]", Same},
+		{"example.com/sdk/v85.Charge", "example.com/sdk/v84.Refund", Other},
+		{"example.com/api/v2.Order", "example.com/api/v1.Order", Other},
+		{"[]example.com/sdk/v85.Charge", "example.com/sdk/v85.Charge", Other},
+		{"[2]int", "[3]int", Other},
+		{"int", "int64", Other},
+		{"int", "", Other},
+	} {
+		if got := (&Type{Name: row.own}).Match(row.stored); got != row.want {
+			t.Errorf("%s stored as %s: got the match %d, want %d", row.own, row.stored, got, row.want)
+		}
+	}
+}
