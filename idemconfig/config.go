@@ -58,6 +58,10 @@ type Operation struct {
 	MaxLease         string `json:"maxLease"         yaml:"maxLease"`         // see [idem.WithMaxLease]
 	Wait             string `json:"wait"             yaml:"wait"`             // see [idem.WithWait]
 	KeySpace         string `json:"keySpace"         yaml:"keySpace"`         // see [idem.WithKeySpace]
+
+	// StoredFailures is "declared" to store only the failures that the program marks, names or classifies as permanent;
+	// see [idem.ReplayableOnly]. Default: "default", which also stores errors that idem does not know.
+	StoredFailures string `json:"storedFailures" yaml:"storedFailures"`
 }
 
 var (
@@ -81,6 +85,7 @@ func FromEnv(aliases ...idem.Alias) Config {
 			MaxLease:         os.Getenv(prefix + "MAX_LEASE"),
 			Wait:             os.Getenv(prefix + "WAIT"),
 			KeySpace:         os.Getenv(prefix + "KEY_SPACE"),
+			StoredFailures:   os.Getenv(prefix + "STORED_FAILURES"),
 		}
 	}
 	return c
@@ -116,6 +121,17 @@ func (o *Operation) guarantee() (idem.Guarantee, error) {
 		}
 	}
 	return 0, errors.New("the guarantee must be at-least-once, at-most-once or exactly-once")
+}
+
+// classifier returns the option for StoredFailures, if it needs one.
+func (o *Operation) classifier() ([]idem.OperationOption, error) {
+	switch strings.ToLower(strings.TrimSpace(o.StoredFailures)) {
+	case "", "default":
+		return nil, nil
+	case "declared":
+		return []idem.OperationOption{idem.WithClassifier(idem.ReplayableOnly)}, nil
+	}
+	return nil, errors.New("storedFailures must be declared or default")
 }
 
 func (o *Operation) options() ([]idem.OperationOption, error) {

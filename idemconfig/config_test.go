@@ -139,3 +139,25 @@ func TestMistakeIsExplainedWithoutThePassword(t *testing.T) {
 		}
 	}
 }
+
+func TestConfigurationCanStoreOnlyDeclaredFailures(t *testing.T) {
+	t.Parallel()
+	declined := errors.New("declined")
+	classifier := idem.WithClassifier(func(err error) idem.FailureKind {
+		if errors.Is(err, declined) {
+			return idem.KindDomain
+		}
+		return idem.KindUnknown
+	})
+	config := idemconfig.Config{Operations: operations{"payments": {Store: "memory:", Guarantee: "at-least-once", StoredFailures: " Declared"}}}
+	registry, err := idemconfig.Open(t.Context(), config, idemconfig.WithOptions(classifier))
+	testenv.Must(t, err)
+	defer func() { testenv.Must(t, registry.Close(t.Context())) }()
+
+	for failure, want := range map[error]bool{declined: true, errors.New("unknown"): false} {
+		res, _ := idem.ExecuteResult(registry.Context(t.Context()), failure.Error(), func(context.Context) (int, error) { return 0, failure }, idem.Alias("payments"))
+		if res.Recorded != want {
+			t.Errorf("%v: stored: %v, want %v", failure, res.Recorded, want)
+		}
+	}
+}

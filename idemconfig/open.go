@@ -121,6 +121,10 @@ func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation,
 	if err != nil {
 		return nil, invalid(alias, err)
 	}
+	classifier, err := o.classifier() // it goes first, so that it is asked after the classifiers of the program
+	if err != nil {
+		return nil, invalid(alias, err)
+	}
 	address, err := addressOf(cmp.Or(o.Store, b.config.Store))
 	if err != nil {
 		return nil, invalid(alias, err)
@@ -130,7 +134,7 @@ func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation,
 	if err != nil {
 		return nil, fmt.Errorf("idemconfig: %s: %w", alias, err)
 	}
-	return idem.NewOperation(idem.Alias(alias), store, guarantee, slices.Concat(b.common, b.own[alias], opts)...)
+	return idem.NewOperation(idem.Alias(alias), store, guarantee, slices.Concat(classifier, b.common, b.own[alias], opts)...)
 }
 
 // store opens each address once, so that nested ExactlyOnce calls share a transaction.

@@ -86,7 +86,7 @@ func (t *Telemetry) begin(ctx context.Context, info idem.Info) context.Context {
 func (t *Telemetry) notice(ctx context.Context, n idem.Notice) {
 	kind := noticeKey.String(noticeName(n.Kind))
 	t.notices.Add(ctx, 1, labels(n.Info, kind))
-	if n.Kind == idem.NoticeUnclassified || n.Kind == idem.NoticeIgnoredField || n.Kind == idem.NoticeTransaction {
+	if n.Kind == idem.NoticeUnclassified || n.Kind == idem.NoticeIgnoredField || n.Kind == idem.NoticeTransaction || n.Kind == idem.NoticeHazard {
 		return // they are about the program, and only its first call would have the event
 	}
 	var attributes []attribute.KeyValue

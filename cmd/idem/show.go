@@ -27,13 +27,18 @@ func showCommand() *cobra.Command {
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	purpose := cmd.Flags().String("purpose", "",
 		"print only the key that the function has passed on to another service for this purpose (Attempt.DownstreamKey)")
+	steps := cmd.Flags().StringArray("step", nil,
+		"with --purpose: the step that has passed the key on (Attempt.StepKey); repeat it for nested steps, outermost first")
 	withStore(cmd, nil, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+		if len(*steps) > 0 && !cmd.Flags().Changed("purpose") {
+			return errors.New("--step names the step of a key that was passed on: add --purpose")
+		}
 		r, err := which.find(cmd, s, args[0])
 		if err != nil {
 			return err
 		}
 		if cmd.Flags().Changed("purpose") {
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), identity.UUID(r.Stored.Scope, r.Stored.ID, *purpose))
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), identity.DownstreamKey(r.Stored, *purpose, *steps))
 			return err
 		}
 		if *asJSON {

@@ -97,6 +97,7 @@ func newServer(ctx context.Context, name, file string) (*server, error) {
 	s := &server{name: name, finished: make(chan struct{}, 1)}
 	s.send = s.printRequest
 	s.payments, err = idem.NewOperation("payments", store, idem.AtLeastOnce, idem.WithLeaseTTL(2*time.Second),
+		idem.WithClassifier(idem.ReplayableOnly), // only errors that the program names end a payment
 		idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) { s.finished <- struct{}{} }}))
 	if err != nil {
 		return nil, err
@@ -127,7 +128,7 @@ func (s *server) pay(ctx context.Context, o Order) (string, error) {
 func (s *server) step(ctx context.Context, service, request string) (string, error) {
 	return idem.Step(ctx, service, func(ctx context.Context) (string, error) {
 		run, _ := idem.FromContext(ctx)
-		return s.send(ctx, service, run.DownstreamKey(service), request)
+		return s.send(ctx, service, run.StepKey("send"), request)
 	})
 }
 

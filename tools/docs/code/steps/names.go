@@ -19,7 +19,11 @@ var (
 	bank     struct {
 		Charge func(context.Context, string, int) (string, error)
 	}
-	mail struct {
+	ship, refund func(context.Context) (string, error)
+	ErrSoldOut   error
+	tenantOf     func(context.Context) string
+	ofTenant     func(context.Context, string) context.Context
+	mail         struct {
 		Receipt func(context.Context, string) error
 	}
 )
