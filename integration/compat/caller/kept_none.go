@@ -13,3 +13,6 @@ var ofKeptCalls map[string]scenario
 func openMongo(context.Context, string, string) driver.Driver {
 	panic("this version has no driver for MongoDB")
 }
+
+// ofNewerRecords needs kept steps too.
+var ofNewerRecords map[string]scenario

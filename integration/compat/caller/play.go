@@ -49,6 +49,7 @@ func playAll(ctx context.Context, at place, first bool, names []string) map[stri
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(all))
 	}
+	maps.Copy(all, ofNewerRecords)
 
 	for _, name := range names {
 		p := &play{name: name, key: "order-7", place: at, store: store, first: first, ended: make(chan string)}
