@@ -151,7 +151,7 @@ func (o *Operation) options() ([]idem.OperationOption, error) {
 		{"maxLease", o.MaxLease, forOperation(idem.WithMaxLease)},
 		{"wait", o.Wait, forOperation(idem.WithWait)},
 	} {
-		if field.text == "" {
+		if strings.TrimSpace(field.text) == "" {
 			continue
 		}
 		d, err := duration(field.name, field.text)

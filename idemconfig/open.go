@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -90,6 +91,9 @@ func (b *builder) build(ctx context.Context) (*idem.Registry, error) {
 	if len(aliases) == 0 {
 		return nil, invalid("", errors.New(`the configuration is empty: list the aliases below "operations"`))
 	}
+	if _, exact := b.config.Operations[b.config.Default]; !exact {
+		b.config.Default = strings.TrimSpace(b.config.Default)
+	}
 	for _, needed := range append(slices.Sorted(maps.Keys(b.own)), b.config.Default) {
 		if needed != "" && !slices.Contains(aliases, needed) {
 			return nil, invalid(needed, fmt.Errorf("the configuration has no such operation, only %q", aliases))
@@ -125,7 +129,7 @@ func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation,
 	if err != nil {
 		return nil, invalid(alias, err)
 	}
-	address, err := addressOf(cmp.Or(o.Store, b.config.Store))
+	address, err := addressOf(cmp.Or(strings.TrimSpace(o.Store), b.config.Store))
 	if err != nil {
 		return nil, invalid(alias, err)
 	}
@@ -143,7 +147,7 @@ func (b *builder) store(ctx context.Context, address string) (driver.Driver, err
 		return d, nil
 	}
 
-	timeout, err := duration("storeTimeout", cmp.Or(b.config.StoreTimeout, "0s"))
+	timeout, err := duration("storeTimeout", cmp.Or(strings.TrimSpace(b.config.StoreTimeout), "0s"))
 	if err != nil {
 		return nil, invalid("", err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/syntax"
 )
 
 // changeFlags are the flags of the commands that change a record.
@@ -66,6 +67,7 @@ func (f *changeFlags) change(cmd *cobra.Command, s *admin.Store, key, question s
 // find returns the record to change. It returns an error if that is not the one that the flags describe.
 func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admin.Record, error) {
 	given := cmd.Flags().Changed
+	f.status = syntax.Word(f.status)
 	switch {
 	case given("operation") && f.record.operation == "":
 		return admin.Record{}, errors.New("--operation is empty: write the name of the operation")

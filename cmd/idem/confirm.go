@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+
+	"github.com/idem-go/idem/internal/admin"
 )
 
 var errNotConfirmed = errors.New("nothing was changed")
@@ -21,7 +23,7 @@ func confirm(cmd *cobra.Command, question string) error {
 	if !ok || !term.IsTerminal(int(in.Fd())) {
 		return fmt.Errorf("%w: there is no terminal on which you could confirm it; add --yes", errNotConfirmed)
 	}
-	_, _ = fmt.Fprint(cmd.ErrOrStderr(), question, " [y/N] ")
+	_, _ = fmt.Fprint(cmd.ErrOrStderr(), admin.Printable(question), " [y/N] ")
 	answer := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(in).ReadString('\n')

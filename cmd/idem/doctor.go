@@ -13,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/syntax"
 )
 
 // maxClockGap is how far the store's clock may differ from this machine's before doctor warns.
@@ -32,8 +33,9 @@ It also claims and releases a test key. Its exit status is 1 if something has to
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	_ = cmd.RegisterFlagCompletionFunc("guarantee", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp))
 	withStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
-		for _, name := range *only {
-			if !slices.Contains(names, name) {
+		for i, name := range *only {
+			(*only)[i] = syntax.Word(name)
+			if !slices.Contains(names, (*only)[i]) {
 				return fmt.Errorf("there is no guarantee %q: use %s", name, strings.Join(names, ", "))
 			}
 		}

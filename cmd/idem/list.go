@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/syntax"
 )
 
 func listCommand() *cobra.Command {
@@ -33,7 +34,7 @@ A store cannot sort its records, so list reads a part of them and says if there 
 	asJSON := flags.Bool("json", false, "print JSON")
 	_ = cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(statuses(), cobra.ShellCompDirectiveNoFileComp))
 	withStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
-		if p.Status = admin.Status(*status); p.Status != "" && !p.Status.Known() {
+		if p.Status = admin.Status(syntax.Word(*status)); p.Status != "" && !p.Status.Known() {
 			return fmt.Errorf("%q is no status: use %s", *status, strings.Join(statuses(), ", "))
 		}
 		if p.Limit < 1 || p.Scan < 0 {
@@ -82,10 +83,7 @@ func showPage(cmd *cobra.Command, page *admin.Page) {
 		t.AppendHeader(table.Row{"status", "began", "operation", "scopes", "key", "owner"})
 		for i := range page.Records {
 			r := &page.Records[i]
-			t.AppendRow(table.Row{
-				r.Status, humanize.Time(r.ClaimedAt), admin.Printable(r.Operation), admin.Printable(strings.Join(r.Scopes, ", ")),
-				admin.Printable(r.Key), admin.Printable(r.Owner),
-			})
+			t.AppendRow(table.Row{r.Status, humanize.Time(r.ClaimedAt), r.Operation, strings.Join(r.Scopes, ", "), r.Key, r.Owner})
 		}
 		t.Render()
 	}

@@ -2,7 +2,9 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
 
@@ -25,6 +27,18 @@ func printJSON(w io.Writer, v any) error {
 	return err
 }
 
+// printableTable is a table whose cells cannot control the terminal. Any cell may come from a client or a server.
+type printableTable struct{ table.Writer }
+
+// AppendRow implements [table.Writer].
+func (t printableTable) AppendRow(cells table.Row, configs ...table.RowConfig) {
+	printable := make(table.Row, len(cells))
+	for i, cell := range cells {
+		printable[i] = admin.Printable(fmt.Sprint(cell))
+	}
+	t.Writer.AppendRow(printable, configs...)
+}
+
 // newTable returns a table whose columns are separated by spaces.
 func newTable(w io.Writer) table.Writer {
 	t := table.NewWriter()
@@ -33,7 +47,7 @@ func newTable(w io.Writer) table.Writer {
 	style.Options = table.OptionsNoBordersAndSeparators
 	style.Box.PaddingLeft, style.Box.PaddingRight = "", "  "
 	t.SetStyle(style)
-	return t
+	return printableTable{t}
 }
 
 // record is a record in the form that --json prints.
@@ -95,4 +109,16 @@ func guaranteeName(g driver.Guarantee) string {
 	return map[driver.Guarantee]string{
 		driver.AtLeastOnce: "at-least-once", driver.AtMostOnce: "at-most-once", driver.ExactlyOnce: "exactly-once",
 	}[g]
+}
+
+// shellWord quotes text for a command line that the user may paste. Within double quotes, a shell would run commands.
+func shellWord(text string) string {
+	switch {
+	case admin.Printable(text) != text:
+		quoted := strconv.Quote(text)
+		return "$'" + strings.ReplaceAll(quoted[1:len(quoted)-1], "'", `\'`) + "'"
+	case strings.ContainsAny(text, "$`!"):
+		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	}
+	return strconv.Quote(text)
 }

@@ -123,6 +123,7 @@ func (*durationFlag) Type() string { return "duration" }
 // configure adds the settings that the flags leave out. It takes them from the file, then from
 // the environment, and then from the defaults.
 func configure(c gateway.Config, path string) (gateway.Config, error) {
+	c = c.Tidy()
 	if path != "" {
 		file, err := os.ReadFile(path) //nolint:gosec // the user chooses the file
 		if err != nil {

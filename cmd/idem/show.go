@@ -113,9 +113,9 @@ func (f *recordFlags) namesAnother(r *admin.Record) bool {
 // flagsOf returns the flags that select the record.
 func flagsOf(r *admin.Record) string {
 	var flags strings.Builder
-	fmt.Fprintf(&flags, "--operation %q", r.Operation)
+	fmt.Fprintf(&flags, "--operation %s", shellWord(r.Operation))
 	for _, scope := range r.Scopes {
-		fmt.Fprintf(&flags, " --scope %q", scope)
+		fmt.Fprintf(&flags, " --scope %s", shellWord(scope))
 	}
 	return flags.String()
 }
@@ -125,7 +125,7 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 	t := newTable(cmd.OutOrStdout())
 	row := func(name string, value any) {
 		if text := fmt.Sprint(value); text != "" {
-			t.AppendRow(table.Row{name, admin.Printable(text)})
+			t.AppendRow(table.Row{name, text})
 		}
 	}
 	row("operation", r.Operation)

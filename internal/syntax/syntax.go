@@ -32,11 +32,27 @@ func Text(file []byte) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
-var daysOrWeeks = regexp.MustCompile(`[0-9.]+[dw]`)
+// Word returns the value of a setting that is one of a few words, in the spelling of the guides: in lower case, without
+// surrounding spaces, and with hyphens between its parts.
+func Word(text string) string {
+	return strings.Join(strings.Fields(strings.ToLower(strings.ReplaceAll(text, "_", " "))), "-")
+}
 
-// Duration is like [time.ParseDuration], with the further units d (24 hours) and w (7 days).
+var (
+	daysOrWeeks = regexp.MustCompile(`[0-9.]+[dw]`)
+	aroundUnit  = regexp.MustCompile(`[\s\p{Zs}]*(\pL+)[\s\p{Zs}]*`)
+	mayBeMonths = regexp.MustCompile(`^[0-9.]+M$`)
+)
+
+// Duration is like [time.ParseDuration], with the further units d (24 hours) and w (7 days). It accepts spaces
+// around units, and any letter case. It refuses an M that stands alone, which may mean months.
 func Duration(text string) (time.Duration, error) {
-	inHours := daysOrWeeks.ReplaceAllStringFunc(strings.TrimSpace(text), func(term string) string {
+	compact := aroundUnit.ReplaceAllString(strings.TrimSpace(text), "$1")
+	if mayBeMonths.MatchString(compact) {
+		return 0, fmt.Errorf("the duration %q may mean minutes or months: write m for minutes, or a number of days, such as 30d", text)
+	}
+
+	inHours := daysOrWeeks.ReplaceAllStringFunc(strings.ToLower(compact), func(term string) string {
 		days, err := strconv.ParseFloat(term[:len(term)-1], 64)
 		if err != nil {
 			return term

@@ -18,12 +18,12 @@ func TestTextIsReadAsEditorsSaveIt(t *testing.T) {
 
 func TestDurationsHaveDaysAndWeeks(t *testing.T) {
 	t.Parallel()
-	for text, hours := range map[string]float64{"7d": 168, "1.5d": 36, "1w1d1h": 193, "60m": 1, "0": 0} {
+	for text, hours := range map[string]float64{"7d": 168, "1.5d": 36, "1w1d1h": 193, "60m": 1, "0": 0, " 7 D ": 168, "1H 30M": 1.5} {
 		if got, err := syntax.Duration(text); got.Hours() != hours || err != nil {
 			t.Errorf("%q: got %v, %v; want %v hours", text, got, err, hours)
 		}
 	}
-	for _, text := range []string{"", "7", "d", "1.2.3d", "7days", "999999d"} {
+	for _, text := range []string{"", "7", "d", "1.2.3d", "7days", "6M", "1 2h", "999999d"} {
 		if got, err := syntax.Duration(text); err == nil {
 			t.Errorf("%q: got %v, want an error", text, got)
 		}

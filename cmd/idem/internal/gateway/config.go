@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -97,7 +98,7 @@ func Parse(file []byte) (Config, error) {
 	if err := yaml.UnmarshalWithOptions(file, &c, yaml.Strict(), yaml.CustomUnmarshaler(unmarshalDuration)); err != nil {
 		return c, errors.New(withoutSecrets(yaml.FormatError(err, false, false)) + invisibleCause(file)) // the source may have passwords
 	}
-	return c, nil
+	return c.Tidy(), nil
 }
 
 // invisibleCause returns advice for an invalid file, if it has characters that look like spaces.
@@ -128,6 +129,34 @@ func unmarshalDuration(d *time.Duration, node []byte) (err error) {
 	}
 	*d, err = syntax.Duration(text)
 	return err
+}
+
+// Tidy returns c in the spelling of the guides: words are in lower case, and nothing has surrounding spaces. Scope and
+// KeyHost stay as they are, because they are parts of stored keys.
+func (c Config) Tidy() Config {
+	c.Upstream = strings.TrimSpace(c.Upstream)
+	c.Listen = strings.TrimSpace(c.Listen)
+	c.Admin = strings.TrimSpace(c.Admin)
+	c.Store = strings.TrimSpace(c.Store)
+	c.Policy = c.Policy.tidy()
+	c.Routes = slices.Clone(c.Routes)
+	for i := range c.Routes {
+		c.Routes[i].Policy = c.Routes[i].tidy()
+	}
+	return c
+}
+
+func (p Policy) tidy() Policy {
+	p.Guarantee = syntax.Word(p.Guarantee)
+	p.Key = syntax.Word(p.Key)
+	p.Compare = syntax.Word(p.Compare)
+	for _, name := range []*string{&p.Principal, &p.KeyFrom, &p.Webhook} {
+		*name = strings.TrimSpace(*name)
+		if strings.EqualFold(*name, none) {
+			*name = none
+		}
+	}
+	return p
 }
 
 // Or returns c, with each field that is zero taken from other.
@@ -307,7 +336,7 @@ func keySource(text string) (idemhttp.KeyFunc, error) {
 	}
 	kind, name, _ := strings.Cut(text, ":")
 	name = strings.TrimSpace(name)
-	from, ok := keySources[kind]
+	from, ok := keySources[syntax.Word(kind)]
 	if !ok || name == "" {
 		return nil, fmt.Errorf("%q is not the place of a key: write %s", text, KeySources)
 	}

@@ -233,7 +233,6 @@ func TestRouteThatProtectsNothingIsReported(t *testing.T) {
 	for match, want := range map[string]struct{ err, warning string }{
 		"POST /orders/:id":         {err: `"/orders/{id}"`},
 		"POST /orders/*":           {err: "{name...}"},
-		"post /orders":             {err: `"POST /orders"`},
 		"POST|PUT /orders":         {err: "one of the methods"},
 		"POST /orders?a=1":         {err: "without a query"},
 		"POST http://a.example/b":  {err: "without scheme"},

@@ -39,13 +39,11 @@ func (r Route) pattern(logger *slog.Logger) (string, error) {
 		return "", errors.New(`it has no path: write a pattern such as "POST /payments/{id}"`)
 	}
 	space := strings.LastIndexAny(before, " \t")
-	method := strings.TrimSpace(before[:space+1])
+	method := strings.ToUpper(strings.TrimSpace(before[:space+1]))
 	host := strings.ToLower(before[space+1:])
 	where := "/" + after
 
 	switch {
-	case method != strings.ToUpper(method):
-		return "", fmt.Errorf("methods are in upper case: write %q", strings.ToUpper(method)+" "+host+where)
 	case method != "" && !isProtected(method) && !isSafe(method) && r.Key != ignored:
 		return "", errors.New("write one of the methods POST, PUT, PATCH and DELETE, or no method for all four")
 	case strings.ContainsAny(host, "*^") || strings.Count(host, ":") == 1:

@@ -1,0 +1,44 @@
+package gateway_test
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"testing"
+
+	"github.com/idem-go/idem/cmd/idem/internal/gateway"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+func TestSettingsHaveAnyCaseAndSpaces(t *testing.T) {
+	t.Parallel()
+	typed, err := gateway.Parse([]byte(`
+upstream: " http://127.0.0.1:1 "
+timeout: " 5 S"
+policy: {guarantee: At Most Once, key: " OPTIONAL ", compare: Content, principal: "None ", webhook: NONE, retention: 7D}
+routes:
+  - {match: "post /pay", key: Required, principal: " X-Tenant ", keyFrom: "JSON : orderID", scope: " Pay"}`))
+	testenv.Must(t, err)
+	want, err := gateway.Parse([]byte(`
+upstream: http://127.0.0.1:1
+timeout: 5s
+policy: {guarantee: at-most-once, key: optional, compare: content, principal: none, webhook: none, retention: 7d}
+routes:
+  - {match: "post /pay", key: required, principal: X-Tenant, keyFrom: "JSON : orderID", scope: " Pay"}`))
+	testenv.Must(t, err)
+	if !reflect.DeepEqual(typed, want) || typed.Routes[0].Scope != " Pay" {
+		t.Errorf("got %+v, want %+v with the scope as it was typed", typed, want)
+	}
+
+	g, err := gateway.New(typed.WithDefaults(), stores.Memory(t), slog.New(slog.DiscardHandler))
+	testenv.Must(t, err)
+	request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/pay", http.NoBody)
+	request.Header.Set("X-Tenant", "ann")
+	answer := httptest.NewRecorder()
+	g.ServeHTTP(answer, request)
+	if answer.Code != http.StatusBadRequest {
+		t.Errorf("got the status %d for a request without a key, want 400 from the route", answer.Code)
+	}
+}
