@@ -48,10 +48,11 @@ func TestAtMostOnceFunctionDoesNotBeginAfterItsLeaseHasExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, pay := newSpy(t), &charge{err: context.DeadlineExceeded} // the card is charged, but the reply is lost
 		op := operationOn(t, store, idem.AtMostOnce)
-		store.claims = []hook{func(_ context.Context, do func() error) error { err := do(); time.Sleep(40 * time.Second); return err }}
+		late := func(_ context.Context, do func() error) error { err := do(); time.Sleep(19 * time.Second); return err }
+		store.claims = []hook{late, late, late} // the third try, at 15 s, is the first whose limit is long enough
 		var wg sync.WaitGroup
 		wg.Go(func() { _, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)) })
-		time.Sleep(35 * time.Second)
+		time.Sleep(32 * time.Second)
 		rec, _, _ := op.Inspect(t.Context(), "pay-42") // the outcome is unknown; the bank says that nothing was charged
 		wg.Wait()
 		_ = op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfFence(rec.Fence))

@@ -187,7 +187,7 @@ func TestReconcileIsRefusedIfItCannotWork(t *testing.T) {
 func TestOutcomeStaysUnknownIfTheReconcilerCouldNotBegin(t *testing.T) {
 	t.Parallel()
 	take := func(_ context.Context, do func() error) error { return do() }
-	slow := func(_ context.Context, do func() error) error { err := do(); time.Sleep(20 * time.Second); return err }
+	slow := func(_ context.Context, do func() error) error { err := do(); time.Sleep(1800 * time.Millisecond); return err }
 	for _, row := range []struct {
 		name string
 		g    idem.Guarantee
@@ -197,7 +197,7 @@ func TestOutcomeStaysUnknownIfTheReconcilerCouldNotBegin(t *testing.T) {
 			return []hook{func(_ context.Context, do func() error) error { defer cancel(); return do() }}
 		}},
 		{"replies lost", idem.AtMostOnce, func(func()) []hook { return []hook{loses, loses, loses} }},
-		{"too slow", idem.AtMostOnce, func(func()) []hook { return []hook{slow} }},
+		{"too slow", idem.AtMostOnce, func(func()) []hook { return []hook{slow, slow} }},
 		{"hold, cancelled", idem.AtLeastOnce, func(cancel func()) []hook {
 			return []hook{func(_ context.Context, do func() error) error { defer cancel(); return do() }}
 		}},
@@ -206,7 +206,7 @@ func TestOutcomeStaysUnknownIfTheReconcilerCouldNotBegin(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				store, pay := newSpy(t), new(charge)
-				var opts []idem.OperationOption
+				opts := []idem.OperationOption{idem.WithLeaseTTL(3 * time.Second)}
 				if row.g == idem.AtLeastOnce {
 					opts = append(opts, idem.WithFailurePolicy(idem.PolicyHold))
 				}

@@ -217,7 +217,7 @@ func TestDuplicatesShareAFailureOfTheStore(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if n := store.claimed.Load(); n != 3 || pay.runs.Load() != 0 {
+		if n := store.claimed.Load(); n != 4 || pay.runs.Load() != 0 { // three tries, and their revocation
 			t.Fatalf("%d claims, %d runs", n, pay.runs.Load())
 		}
 	})
@@ -280,7 +280,7 @@ func TestErrorIsNotFinalBeforeTheStoreHasAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, pay := newSpy(t), new(charge)
 		store.claims = append(store.claims, func(ctx context.Context, do func() error) error {
-			_ = after(5*time.Second)(ctx, do)
+			_ = after(4*time.Second)(ctx, do)
 			return driver.ErrBusy
 		})
 		op := operationOn(t, store, idem.AtMostOnce)

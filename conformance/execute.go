@@ -241,7 +241,7 @@ func failuresReplayOrRelease(s *suite) {
 		s.Errorf("after a transient failure, the call returned %v; want that failure", err)
 	}
 	declined := errors.New("declined")
-	if _, err := s.call(op, fails(declined)); !errors.Is(err, declined) {
+	if _, err := s.call(op, fails(idem.Permanent(declined))); !errors.Is(err, declined) {
 		s.Errorf("after a transient failure, the next call returned %v; want its own failure", err)
 	}
 	_, err := s.call(op, s.neverRuns)

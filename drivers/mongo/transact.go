@@ -152,7 +152,11 @@ func (q request) finish(ctx context.Context, tx *transaction, p *driver.ClaimPar
 		return driver.CompleteResult{}, fmt.Errorf("%w: the key and the token of the completion must be those of the claim", driver.ErrInvalid)
 	}
 
-	res, err := q.complete(mongo.NewSessionContext(ctx, tx.session), c)
+	var res driver.CompleteResult
+	err := tx.outlastSilence(ctx, func(ctx context.Context) (err error) {
+		res, err = q.complete(mongo.NewSessionContext(ctx, tx.session), c)
+		return err
+	})
 	if errors.Is(err, driver.ErrLost) { // the function has aborted the transaction, and begun another
 		return res, errEnded
 	}
@@ -166,7 +170,7 @@ func (q request) finish(ctx context.Context, tx *transaction, p *driver.ClaimPar
 func (tx *transaction) commit(ctx context.Context) error {
 	tx.committing = true
 	for try := 1; ; try++ {
-		err := tx.session.CommitTransaction(ctx)
+		err := tx.outlastSilence(ctx, tx.session.CommitTransaction)
 		switch {
 		case err == nil:
 			return nil

@@ -265,9 +265,6 @@ func TestRequestReturnsWhenItsContextEndsAlthoughTheServerIsSilent(t *testing.T)
 		client, p := through(t, standalone(t))
 		s := setupOn(t, client)
 		s.mustClaim(claimOf("before"), driver.DecisionClaimed)
-		if !s.Capabilities().ObeysContext {
-			t.Fatal("the store does not say that it obeys contexts")
-		}
 		ctx, cancel := context.WithCancel(t.Context())
 		p.mute()
 		p.on(func([]string) action { cancel(); return action{} })

@@ -8,6 +8,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // precision is the unit of the server's clock.
@@ -17,10 +18,13 @@ const precision = time.Microsecond
 // share their records. A Store need not be closed.
 type Store struct {
 	config
+	holder
 
 	client      Client
 	firstFormat firstFormatSearch
 }
+
+type holder = traits.Holder
 
 var (
 	_ driver.Driver     = (*Store)(nil)
@@ -51,7 +55,12 @@ func NewWithClient(client Client, opts ...Option) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Store{config: c, client: client}, nil
+
+	t := traits.OfClient(client)
+	if c.waits() {
+		t.ClaimWait = 2 * c.waitTimeout // for the replicas, and then for the disk
+	}
+	return &Store{config: c, holder: traits.Hold(t), client: client}, nil
 }
 
 // Capabilities implements [driver.Driver].
@@ -63,18 +72,11 @@ func (s *Store) Capabilities() driver.Capabilities {
 		Shared:          true,
 		InFlightVisible: true,
 		MaxOutcome:      s.maxOutcome,
-		ObeysContext:    s.obeysContext(),
+		ObeysContext:    false, // both clients can keep waiting after a context is cancelled
 		ClockPrecision:  precision,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
 			driver.FeatureFirstInput,
 	}
-}
-
-// obeysContext reports whether each request returns when its context ends. With rueidis that is the case, except for
-// claims that wait for replicas or the disk. Other clients may keep waiting for the server after the context has ended.
-func (s *Store) obeysContext() bool {
-	_, ok := s.client.(rueidisClient)
-	return ok && !s.waits()
 }
 
 // physical returns the Redis key of a record.

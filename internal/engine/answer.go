@@ -92,7 +92,7 @@ func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 		return e.lead(ctx, c, nil, driver.ClaimResult{}, &w)
 	}
 	var last driver.ClaimResult
-	for {
+	for !e.place.Varies() {
 		own := new(inflight.Work[progress])
 		leader := e.calls.Join(c.Key, own)
 		if leader == nil {
@@ -104,6 +104,8 @@ func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 		}
 		last = a.Record
 	}
+	// Another call of the key may belong to another tenant, so only the store can tell which calls are duplicates.
+	return e.lead(ctx, c, nil, driver.ClaimResult{}, &w)
 }
 
 // follow waits for the leader, which is another call of the key in this process, and returns the
@@ -117,6 +119,9 @@ func (e *Engine) follow(ctx context.Context, c *Call, leader *inflight.Work[prog
 	}
 	for {
 		state, finished, changed := e.calls.Watch(leader)
+		if e.place.Varies() { // the leader's request has shown that
+			return a, false, nil
+		}
 		if state.hangs() {
 			e.calls.Abandon(c.Key, leader)
 			return a, false, nil

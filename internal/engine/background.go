@@ -8,10 +8,6 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// requestTimeout limits each request that completes or releases a claim. A request that times out
-// is sent again, perhaps on another connection.
-const requestTimeout = 10 * time.Second
-
 // The pauses between two requests, during a call and after it has returned.
 var (
 	backoff           = wait.Backoff{First: 10 * time.Millisecond, Longest: time.Second}
@@ -28,16 +24,14 @@ type background struct {
 }
 
 // repeat resends a request, with growing pauses, until the store gives a final answer or
-// the given deadline passes. Then it calls end with the error of the last request.
-func (b *background) repeat(ctx context.Context, until time.Time, request func(context.Context) error, end func(error)) {
+// the given deadline passes. Then it calls end with the error of the last request. lease sets the time limits.
+func (b *background) repeat(ctx context.Context, lease time.Duration, until time.Time, request func(context.Context) error, end func(error)) {
 	b.begin()
 	ctx = context.WithoutCancel(ctx)
 	var later func(n int)
 	later = func(n int) {
 		time.AfterFunc(backgroundBackoff.Jittered(n), func() {
-			limited, cancel := context.WithTimeout(ctx, requestTimeout)
-			defer cancel()
-			err := request(limited)
+			err := request(wait.WithSilence(ctx, wait.SilenceOf(lease, n)))
 			if err != nil && !isFinal(err) && time.Now().Before(until) {
 				later(n + 1)
 				return

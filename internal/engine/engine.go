@@ -22,6 +22,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/cache"
 	"github.com/idem-go/idem/internal/engine/inflight"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // RecordFormat is the version of the record format that the engine writes. A driver refuses to
@@ -102,6 +103,8 @@ type Answer struct {
 // Engine runs the calls of one operation. It may be used concurrently.
 type Engine struct {
 	driver     driver.Driver
+	limited    *limited // the same as driver; nil if the driver is ephemeral
+	place      *traits.Place
 	given      driver.Driver // the driver with its optional interfaces
 	base       driver.Driver // the driver without its wrappers; see Base
 	caps       driver.Capabilities
@@ -131,8 +134,10 @@ func New(d driver.Driver, g driver.Guarantee, cached int) *Engine {
 	if g == driver.ExactlyOnce {
 		e.tx, _ = driver.As[driver.Transactor](d)
 	}
-	if !e.caps.Ephemeral && !e.caps.ObeysContext {
-		e.driver = impatient{d}
+	e.place = traits.Of(d).Place
+	if !e.caps.Ephemeral {
+		e.limited = newLimited(d)
+		e.driver = e.limited
 	}
 	if cached > 0 {
 		e.cache = cache.New[driver.Key, driver.ClaimResult](cached)

@@ -8,6 +8,9 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
+// requestTimeout limits work that no caller waits for, and that is not repeated.
+const requestTimeout = 2 * wait.Silence
+
 // GiveUp marks the outcome of an unfinished key as unknown. The store keeps the input, so Resume can
 // still run the function if the key is later resolved as not run. done is false if the key is not
 // unfinished any more.

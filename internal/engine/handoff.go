@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/wait"
@@ -23,6 +25,16 @@ type functionEnd struct {
 
 var errAborted = errors.New("the function did not return")
 
+// beginTransaction is like tryTransaction, but begins again if the store is silent before fn has been called.
+func (e *Engine) beginTransaction(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	for try := 1; ; try++ {
+		res, silent, err := e.tryTransaction(ctx, claim, wait.SilenceOf(century, try), fn)
+		if !silent || try == claimTries {
+			return res, err
+		}
+	}
+}
+
 // tryTransaction runs fn in a transaction of the driver. The driver works in its own
 // goroutine, so that the call returns soon after the end of ctx, even if the server does
 // not answer. fn runs in the goroutine of the caller, so that the caller can recover its
@@ -30,33 +42,45 @@ var errAborted = errors.New("the function did not return")
 //
 // A call that may have joined a transaction waits for the driver. Otherwise the caller could
 // commit half of the call, or use a session while the driver still does.
-func (e *Engine) tryTransaction(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+//
+// silent reports whether the driver has neither answered nor granted the claim within limit.
+func (e *Engine) tryTransaction(
+	ctx context.Context, claim driver.ClaimParams, limit time.Duration, fn driver.TransactFunc,
+) (res driver.TransactResult, silent bool, err error) {
 	grants := make(chan grant)
 	waiting, leave := context.WithCancel(context.Background()) // cancelled once the caller is no longer waiting to run fn
 	defer leave()
 	replies := make(chan wait.Reply[driver.TransactResult], 1)
+	joined := ctx.Value(driver.TransactionKey{}) != nil // until the driver has told
+	asking, tooLate, done := e.limitBeginning(ctx, joined, limit)
 	go func() {
+		defer done()
 		p := driver.TransactParams{Claim: claim}
-		res, err := e.tx.Transact(ctx, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+		res, err := e.tx.Transact(asking, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 			g := grant{tx, c, make(chan functionEnd, 1)}
 			select {
 			case grants <- g:
 				end := <-g.ended
 				return end.p, end.err
 			case <-waiting.Done():
-				return driver.CompleteParams{}, ctx.Err()
+				return driver.CompleteParams{}, asking.Err()
 			}
 		})
 		replies <- wait.Reply[driver.TransactResult]{Result: res, Err: err}
 	}()
 
-	joined := ctx.Value(driver.TransactionKey{}) != nil // until the driver has told
 	select {
 	case r := <-replies:
-		return r.Result, r.Err
+		return r.Result, false, r.Err
 	case g := <-grants:
 		joined = g.claim.Joined
 		g.run(ctx, fn, replies)
+	case <-tooLate:
+		done()
+		leave()
+		wait.Receive(asking, replies)
+		e.limited.idle.test(ctx)
+		return driver.TransactResult{}, true, fmt.Errorf("%w within %v", errSilent, limit)
 	case <-ctx.Done():
 		leave()
 	}
@@ -65,7 +89,19 @@ func (e *Engine) tryTransaction(ctx context.Context, claim driver.ClaimParams, f
 		await(&e.background, replies)
 		r.Err = errors.Join(driver.ErrUnknown, ctx.Err())
 	}
-	return r.Result, r.Err
+	return r.Result, false, r.Err
+}
+
+// limitBeginning limits the time until a transaction has claimed its key. tooLate delivers a value when that time has
+// passed. done ends the returned context, which is that of the driver. The function keeps the caller's deadline.
+func (e *Engine) limitBeginning(
+	ctx context.Context, joined bool, limit time.Duration,
+) (asking context.Context, tooLate <-chan time.Time, done func()) {
+	if joined || e.limited == nil || e.limited.traits.LimitsRequests {
+		return ctx, nil, func() {}
+	}
+	asking, done = context.WithCancel(ctx)
+	return asking, time.After(limit), done
 }
 
 // receiveReply is like [wait.Receive], but ignores ctx if the call has joined a transaction.

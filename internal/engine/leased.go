@@ -32,14 +32,14 @@ func (e *Engine) leased(ctx context.Context, c *Call, own *inflight.Work[progres
 		e.background.begin()
 		defer e.background.end()
 	}
-	claim, asked, sent := e.claimParams(c, 0), e.markCache(), time.Now()
+	claim, asked := e.claimParams(c, 0), e.markCache()
 	asking := ctx
 	if c.Settings.FailOpen { // otherwise a store that does not answer could leave the function no time to run
 		limited, cancel := context.WithTimeout(ctx, openAfter)
 		defer cancel()
 		asking = limited
 	}
-	record, problem := e.claim(asking, c, &claim)
+	record, sent, problem := e.claim(asking, c, &claim)
 	if problem != nil && c.Settings.FailOpen && problem.Reason == StoreFailed && ctx.Err() == nil {
 		return e.unprotected(ctx, c, own, problem)
 	}
@@ -49,12 +49,12 @@ func (e *Engine) leased(ctx context.Context, c *Call, own *inflight.Work[progres
 			return Answer{}, err
 		}
 		c.Input = record.Input
-		claim, sent = e.claimParams(c, 0), time.Now()
-		record, problem = e.claim(asking, c, &claim)
+		claim = e.claimParams(c, 0)
+		record, sent, problem = e.claim(asking, c, &claim)
 	}
 	if problem == nil && e.reconciles(c, &record) {
-		claim, sent = e.claimParams(c, record.Fence), time.Now()
-		record, problem = e.claim(asking, c, &claim)
+		claim = e.claimParams(c, record.Fence)
+		record, sent, problem = e.claim(asking, c, &claim)
 	}
 	switch {
 	case problem != nil:

@@ -53,7 +53,7 @@ func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams)
 	}
 	now := time.Now()
 	late := now.Add(c.Settings.LeaseTTL) // by then, the original claim is assumed to be no longer in transit
-	e.background.repeat(ctx, now.Add(longestOutage(c, claim)), func(ctx context.Context) error {
+	e.background.repeat(ctx, c.Settings.LeaseTTL, now.Add(longestOutage(c, claim)), func(ctx context.Context) error {
 		err := e.revokeOnce(ctx, r)
 		if err == errTaken && time.Now().After(late) { //nolint:errorlint // never wrapped
 			return nil
@@ -67,17 +67,14 @@ func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams)
 
 var errTaken = errors.New("another call is running the key")
 
-// revokeOnce releases the claim. If the store has not seen the claim, the claim may still arrive late and
-// block the key until somebody records an outcome. To prevent that, revokeOnce claims the key with the
-// same token and releases it, because the store refuses a token that was released. This extra claim is
-// skipped if the late claim would block the key only until its lease expires.
-//
-// revokeOnce also claims the key again if it has to know what earlier runs have left: an unfinished key must stay
+// revokeOnce releases the claim. If the store has not seen the claim, the claim may still arrive late, for example in a
+// batch, and block the key. To prevent that, revokeOnce first claims the key with the same token, because the store
+// refuses a token that was released. That claim also tells what earlier runs have left: an unfinished key must stay
 // unfinished, and a key with finished steps must not expire earlier.
 func (e *Engine) revokeOnce(ctx context.Context, r *revocation) error {
 	c := &r.call
 	p := &r.claim
-	if r.granted.Decision != 0 || !outlastsLease(p) && (c.Step != nil || c.Settings.HalfDoneRetention() == StepRetention) {
+	if r.granted.Decision != 0 {
 		return e.undo(ctx, c, p, &r.granted)
 	}
 

@@ -126,11 +126,11 @@ func (r *Run) Err() error {
 	return r.Context.Err()
 }
 
-// watchLease starts to watch the lease of an ephemeral driver; see [Run.holds]. If the lease is
-// already over, watchLease returns only after the context is cancelled, so that the function does
+// watchLease starts to watch the lease of an ephemeral driver; see [Run.holds]. If the lease of
+// any driver is already over, watchLease returns only after the context is cancelled, so that the function does
 // not continue while another call runs its key.
 func (r *Run) watchLease() {
-	if r.engine.caps.Ephemeral && r.leaseIsOver() {
+	if r.leaseIsOver() {
 		<-r.Context.Done()
 	}
 }

@@ -29,7 +29,7 @@ type keyUpdate struct {
 	release driver.ReleaseParams // the request if To is zero
 	fence   int64                // the fence of the run
 	attempt int                  // the number of the run
-	giveUp  time.Duration        // how long the engine tries if the store fails
+	giveUp  time.Duration        // how long the store may fail before that is reported; see [longestOutage]
 }
 
 // outlastsLease reports whether a claim has consequences after its lease has expired: the outcome of the key becomes
@@ -38,18 +38,22 @@ func outlastsLease(claim *driver.ClaimParams) bool {
 	return claim.OnLapse == driver.Uncertain || len(claim.Input) > 0
 }
 
-// longestOutage returns how long the engine keeps trying to end a claim while the store does not answer. The limit
-// is an hour for a step or if [outlastsLease] is true, and LeaseTTL otherwise.
+// outcomeOutage is how long the engine keeps trying to store an outcome. The store takes it after the end of the lease
+// too, unless another call has claimed the key.
+const outcomeOutage = time.Hour
+
+// longestOutage returns how long the engine tries to end a claim before it reports the failure. The limit
+// is [outcomeOutage] for a step or if [outlastsLease] is true, and LeaseTTL otherwise.
 func longestOutage(c *Call, claim *driver.ClaimParams) time.Duration {
 	if c.Step != nil || outlastsLease(claim) {
-		return time.Hour
+		return outcomeOutage
 	}
 	return c.Settings.LeaseTTL
 }
 
 // send sends the update to the store, and repeats it while the store fails. It returns when the store has confirmed the
 // update, when LeaseTTL has passed, or one grace period after the end of ctx. done reports whether the store has
-// confirmed it. If send returns without a reply, the engine keeps retrying in the background until s.giveUp has passed.
+// confirmed it. If send returns without a reply, the engine keeps retrying in the background; see [outcomeOutage].
 // It does not repeat a request after an error that would stay the same, such as [driver.ErrLost].
 func (e *Engine) send(ctx context.Context, c *Call, s *keyUpdate) (res driver.CompleteResult, done bool) {
 	if e.caps.Ephemeral { // such a driver replies at once, so a context with a deadline would only cost time
@@ -61,28 +65,42 @@ func (e *Engine) send(ctx context.Context, c *Call, s *keyUpdate) (res driver.Co
 	request, cancel := withGrace(ctx, began.Add(c.Settings.LeaseTTL))
 	defer cancel()
 	for try := 1; ; try++ {
-		once, stop := context.WithTimeout(request, requestTimeout)
-		res, err := e.sendOnce(once, c, s)
-		stop()
+		res, err := e.sendOnce(wait.WithSilence(request, wait.SilenceOf(c.Settings.LeaseTTL, try)), c, s)
 		if err == nil || isFinal(err) {
 			return res, e.confirmed(ctx, c, s, err)
 		}
 		if !wait.Sleep(request, backoff.Jittered(try)) {
-			if time.Since(began) >= s.giveUp {
-				return res, e.confirmed(ctx, c, s, err)
-			}
-			e.sendLater(ctx, *c, *s, began.Add(s.giveUp))
+			e.sendLater(ctx, *c, *s, began, err)
 			return res, false
 		}
 		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Fence: s.fence, Attempt: s.attempt, Err: err})
 	}
 }
 
-// sendLater repeats the update in the background until the given time.
-func (e *Engine) sendLater(ctx context.Context, c Call, s keyUpdate, until time.Time) {
-	e.background.repeat(ctx, until,
-		func(ctx context.Context) error { _, err := e.sendOnce(ctx, &c, &s); return err },
-		func(err error) { e.confirmed(ctx, &c, &s, err) })
+// sendLater repeats the update in the background. It was first sent at the time began, and has last failed with err.
+// After s.giveUp, sendLater reports the failure and stops, unless the update is an outcome; see [outcomeOutage].
+func (e *Engine) sendLater(ctx context.Context, c Call, s keyUpdate, began time.Time, err error) {
+	reported := false
+	report := func(err error, last bool) {
+		if err != nil && !reported && (last || time.Since(began) >= s.giveUp) {
+			reported = true
+			e.confirmed(ctx, &c, &s, err)
+		}
+	}
+
+	until := began.Add(s.giveUp)
+	if s.To != 0 {
+		until = began.Add(max(s.giveUp, outcomeOutage))
+	}
+	report(err, false)
+	if !time.Now().Before(until) {
+		return
+	}
+	e.background.repeat(ctx, c.Settings.LeaseTTL, until, func(ctx context.Context) error {
+		_, err := e.sendOnce(ctx, &c, &s)
+		report(err, false)
+		return err
+	}, func(err error) { report(err, true) })
 }
 
 // sendOnce sends the update once. If the outcome is too large for the store, sendOnce sends a second request: a

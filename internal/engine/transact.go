@@ -52,7 +52,7 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 			t.res, t.err = e.findCommit(ctx, claim, t.err)
 		}
 		if t.err == nil {
-			return e.answerOf(c, &t, own, asked), nil
+			return e.answerOf(c, &t, ctx.Value(driver.TransactionKey{}) != nil, asked), nil
 		}
 		if errors.Is(t.err, driver.ErrCommitted) && !errors.Is(t.err, driver.ErrUnknown) {
 			return Answer{Record: t.res.Claim}, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
@@ -91,7 +91,7 @@ func (t *transaction) retryOrError(ctx context.Context, c *Call, short, last boo
 		if t.joined { // the caller has to roll its transaction back
 			return false, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
-		return false, &Problem{Reason: OutcomeUnknown, RetryAfter: retryAfter, Detail: "the reply to the commit was lost", Err: t.err}
+		return false, &Problem{Reason: OutcomeUnknown, RetryAfter: retryAfter, Detail: "the store has not confirmed the end of the transaction", Err: t.err}
 	case !isFinal(t.err) && c.Task.Judge(ctx, t.err) != NoAnswer: // what the function wrote violates a constraint
 		return false, t.err
 	}
@@ -106,7 +106,7 @@ func (e *Engine) findCommit(ctx context.Context, claim driver.ClaimParams, lost 
 	request, cancel := withGrace(ctx, time.Now().Add(commitTime))
 	defer cancel()
 	for try := 1; wait.Sleep(request, backoff.Jittered(try)); try++ {
-		res, err := e.tryTransaction(request, claim, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
+		res, err := e.beginTransaction(request, claim, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
 			return driver.CompleteParams{}, errNotCommitted
 		})
 		if errors.Is(err, errNotCommitted) {
@@ -124,7 +124,7 @@ func (e *Engine) runInTransaction(
 	ctx context.Context, call *Call, own *inflight.Work[progress], claim driver.ClaimParams, short bool,
 ) (t transaction) {
 	c := *call // otherwise the closure would move every call to the heap, even under the other guarantees
-	t.res, t.err = e.tryTransaction(ctx, claim, func(tx context.Context, granted driver.ClaimResult) (driver.CompleteParams, error) {
+	t.res, t.err = e.beginTransaction(ctx, claim, func(tx context.Context, granted driver.ClaimResult) (driver.CompleteParams, error) {
 		if ctx.Err() != nil {
 			return driver.CompleteParams{}, ctx.Err()
 		}
@@ -167,8 +167,8 @@ func (e *Engine) reportUnused(ctx context.Context, task Task) {
 
 // answerOf returns the answer of a call whose transaction has ended without an error. If the reply
 // to the commit was lost, t.res comes from findCommit, and t.res.Claim.Own reports whether this
-// call completed the record.
-func (e *Engine) answerOf(c *Call, t *transaction, own *inflight.Work[progress], asked cacheMark) Answer {
+// call completed the record. inside reports whether the call was made in a transaction.
+func (e *Engine) answerOf(c *Call, t *transaction, inside bool, asked cacheMark) Answer {
 	a := Answer{Ran: t.ran, Record: t.res.Claim}
 	if a.Record.Decision == driver.DecisionClaimed {
 		if t.joined {
@@ -178,7 +178,7 @@ func (e *Engine) answerOf(c *Call, t *transaction, own *inflight.Work[progress],
 	}
 	a.Recorded = a.Record.Decision == driver.DecisionCompleted
 	a.Ran = t.ran && (a.Record.Own || t.res.Claim.Decision == driver.DecisionClaimed) && a.Recorded
-	if own != nil { // otherwise the transaction belongs to the caller, who may still roll it back
+	if !inside { // otherwise the transaction belongs to the caller, who may still roll it back
 		e.remember(c.Key, &a.Record, asked)
 	}
 	return a

@@ -2,11 +2,11 @@ package idemgoredis
 
 import (
 	"context"
-
-	"github.com/redis/go-redis/v9"
+	"time"
 
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 const (
@@ -24,30 +24,49 @@ type pipelined struct {
 }
 
 type request struct {
-	command idemredis.Command
-	replies []idemredis.Reply // nil: the command was not sent
+	command  idemredis.Command
+	deadline time.Time
+	replies  []idemredis.Reply // nil: the command was not sent
 }
 
-func newPipelined(client *redis.Client) pipelined {
+func newPipelined(s single) pipelined {
 	send := func(ctx context.Context, take func() []*request) {
 		requests := take()
 		commands := make([]idemredis.Command, len(requests))
+		var deadline time.Time // of the member that waits longest
 		for i, r := range requests {
 			commands[i] = r.command
+			if r.deadline.After(deadline) {
+				deadline = r.deadline
+			}
 		}
-		for i, reply := range pipeline(ctx, client, commands) {
+
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		for i, reply := range pipeline(s.place.Observe(ctx), s.client, commands) {
 			requests[i].replies = []idemredis.Reply{reply}
 		}
 	}
-	return pipelined{single{client}, batch.New(batch.Limits{Lanes: lanes, Few: fewCallers}, send)}
+	return pipelined{s, batch.New(batch.Limits{Lanes: lanes, Few: fewCallers}, send)}
 }
 
 func (p pipelined) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
 	if len(commands) != 1 || commands[0].Key() == 0 || size(commands[0]) > maxBatched {
 		return p.single.Do(ctx, commands...)
 	}
+	if !p.place.Fixed() {
+		replies := p.single.Do(ctx, commands...)
+		if replies[0].Err == nil {
+			p.place.Answered()
+		}
+		return replies
+	}
 
-	r := &request{command: commands[0]}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = time.Now().Add(wait.Longest)
+	}
+	r := &request{command: commands[0], deadline: deadline}
 	err := p.batcher.Do(ctx, r, func() {
 		if r.replies == nil {
 			r.replies = p.single.Do(ctx, commands...)

@@ -20,6 +20,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // New returns a store that uses a go-redis client. The client must be a *redis.Client, for one server or behind
@@ -29,11 +30,11 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 	switch c := client.(type) {
 	case *redis.Client:
 		if c != nil {
-			return idemredis.NewWithClient(newPipelined(c), opts...)
+			return idemredis.NewWithClient(newPipelined(single{client: c, hooks: newHooks()}), opts...)
 		}
 	case *redis.ClusterClient:
 		if c != nil {
-			return idemredis.NewWithClient(cluster{c}, opts...)
+			return idemredis.NewWithClient(cluster{client: c, hooks: newHooks()}, opts...)
 		}
 	case nil:
 	default:
@@ -42,11 +43,27 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 	return nil, errors.New("idemgoredis: the client is nil: open one with redis.NewClient or redis.NewClusterClient")
 }
 
+// hooks notices whether the hooks of a client read the context.
+type hooks struct {
+	traits.Holder
+
+	place *traits.Place
+}
+
+func newHooks() hooks {
+	place := traits.NewPlace("github.com/redis/go-redis/v9")
+	return hooks{Holder: traits.Hold(traits.Traits{Place: place}), place: place}
+}
+
 // single is a client of one server. Behind Sentinel, that is the current master.
-type single struct{ client *redis.Client }
+type single struct {
+	hooks
+
+	client *redis.Client
+}
 
 func (s single) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
-	return do(ctx, s.client, commands)
+	return do(s.place.Observe(ctx), s.client, commands)
 }
 
 // DoOnOneConn uses a pipeline, which runs on a single connection. The reply to WAIT may take until the deadline of the
@@ -67,10 +84,14 @@ func (s single) Nodes(context.Context) (map[string]idemredis.Client, error) {
 func (s single) Addrs() []string { return []string{s.client.Options().Addr} }
 
 // cluster is a client of a cluster.
-type cluster struct{ client *redis.ClusterClient }
+type cluster struct {
+	hooks
+
+	client *redis.ClusterClient
+}
 
 func (c cluster) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
-	return do(ctx, c.client, commands)
+	return do(c.place.Observe(ctx), c.client, commands)
 }
 
 // DoOnOneConn uses the client of the key's master, because the cluster client would send a command without a key, such
@@ -84,7 +105,7 @@ func (c cluster) DoOnOneConn(ctx context.Context, commands ...idemredis.Command)
 		}
 		return replies
 	}
-	return single{node}.DoOnOneConn(ctx, commands...)
+	return single{client: node}.DoOnOneConn(ctx, commands...)
 }
 
 // DoOnNode opens a connection with the options of another node, because go-redis gives no access to a node without slots.
@@ -100,7 +121,7 @@ func (c cluster) DoOnNode(ctx context.Context, addr string, commands ...idemredi
 
 	node := c.client.Options().NewClient(&options)
 	defer node.Close()
-	return single{node}.DoOnOneConn(ctx, commands...), nil
+	return single{client: node}.DoOnOneConn(ctx, commands...), nil
 }
 
 func (c cluster) Nodes(ctx context.Context) (map[string]idemredis.Client, error) {
@@ -109,7 +130,7 @@ func (c cluster) Nodes(ctx context.Context) (map[string]idemredis.Client, error)
 	err := c.client.ForEachMaster(ctx, func(_ context.Context, node *redis.Client) error {
 		mu.Lock()
 		defer mu.Unlock()
-		nodes[node.Options().Addr] = single{node}
+		nodes[node.Options().Addr] = single{client: node}
 		return nil
 	})
 	return nodes, err

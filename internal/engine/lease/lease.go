@@ -22,7 +22,7 @@ const (
 	longestPause = time.Second           // the longest pause after a renewal that failed
 )
 
-// Renewer is the part of a driver that a [Keeper] needs.
+// Renewer is the part of a driver that a [Keeper] needs. It applies the limit of [wait.SilenceIn].
 type Renewer interface {
 	Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error)
 }
@@ -85,7 +85,7 @@ func (k *Keeper) renew(ctx context.Context) {
 			return
 		}
 		sent := time.Now()
-		res, err := k.renewOnce(ctx, min(lease, k.p.LastEnd.Sub(sent)))
+		res, err := k.renewOnce(ctx, min(lease, k.p.LastEnd.Sub(sent)), failures+1)
 		switch {
 		case err == nil:
 			failures = 0
@@ -99,11 +99,10 @@ func (k *Keeper) renew(ctx context.Context) {
 	}
 }
 
-// renewOnce sends one renewal. It gives up after a third of the lease, leaving time to retry,
-// perhaps on another connection.
-func (k *Keeper) renewOnce(ctx context.Context, lease time.Duration) (driver.RenewResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, k.p.Renew.Lease/3)
-	defer cancel()
+// renewOnce sends one renewal. Its time limit is at most a third of the lease, which leaves time to retry on another
+// connection.
+func (k *Keeper) renewOnce(ctx context.Context, lease time.Duration, try int) (driver.RenewResult, error) {
+	ctx = wait.WithSilence(ctx, min(wait.SilenceOf(k.p.Renew.Lease, try), k.p.Renew.Lease/3))
 	p := k.p.Renew
 	p.Lease = lease
 	return k.renewer.Renew(ctx, p)

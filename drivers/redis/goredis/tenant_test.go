@@ -1,0 +1,76 @@
+package idemgoredis_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+type tenantKey struct{}
+
+// byTenant is a hook that puts the tenant of the context after the key of each script.
+type byTenant struct{}
+
+func (byTenant) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (h byTenant) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, command redis.Cmder) error {
+		h.move(ctx, command)
+		return next(ctx, command)
+	}
+}
+
+func (h byTenant) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, commands []redis.Cmder) error {
+		for _, command := range commands {
+			h.move(ctx, command)
+		}
+		return next(ctx, commands)
+	}
+}
+
+func (byTenant) move(ctx context.Context, command redis.Cmder) {
+	if name := command.Name(); name == "eval" || name == "evalsha" {
+		command.Args()[3] = fmt.Sprint(command.Args()[3], "@", ctx.Value(tenantKey{}))
+	}
+}
+
+func TestTenantsOfAHookShareNeitherPipelinesNorAnswers(t *testing.T) {
+	t.Parallel()
+	const tenants = 200
+	client := dial(t, standalone(t))
+	client.AddHook(byTenant{})
+	op, err := idem.NewOperation("payments", open(t, client), idem.AtLeastOnce)
+	testenv.Must(t, err)
+
+	var runs atomic.Int64
+	pay := func(tenant int) {
+		ctx := context.WithValue(t.Context(), tenantKey{}, tenant)
+		got, err := idem.Execute(ctx, "order-7", func(context.Context) (int, error) {
+			runs.Add(1)
+			return tenant, nil
+		}, idem.On(op))
+		if err != nil || got != tenant {
+			t.Errorf("tenant %d got %d, %v; want its own receipt", tenant, got, err)
+		}
+	}
+
+	var crowd sync.WaitGroup
+	for tenant := range tenants {
+		crowd.Go(func() { pay(tenant) })
+	}
+	crowd.Wait()
+	for tenant := range tenants {
+		pay(tenant)
+	}
+	if runs.Load() != tenants {
+		t.Errorf("got %d runs, want %d", runs.Load(), tenants)
+	}
+}

@@ -1,0 +1,94 @@
+package traits
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// Place notices whether a client reads values from the contexts of its requests. A hook of such a client may choose a
+// schema or a prefix by them, so one key can name several records. Calls must then share neither a batch nor an answer.
+//
+// A hook has to look for its value even in a context that lacks it, so one request shows what the client does. Place
+// cannot tell why a hook looks: a tracer counts too. It may be used concurrently, and a nil *Place is fixed.
+type Place struct {
+	client string // the import path of the client
+	seen   atomic.Bool
+	varies atomic.Bool
+}
+
+// NewPlace returns a Place for a client with the given import path, which may be empty. Keys that the client itself
+// declares do not count.
+func NewPlace(client string) *Place { return &Place{client: client} }
+
+// Observe returns the context to give to the client. Call [Place.Answered] when the client has answered.
+func (p *Place) Observe(ctx context.Context) context.Context {
+	if p == nil {
+		return ctx
+	}
+	return &observed{ctx, p}
+}
+
+// Answered records that an observed request has passed the hooks of the client.
+func (p *Place) Answered() {
+	if p != nil && !p.seen.Load() {
+		p.seen.Store(true)
+	}
+}
+
+// Varies reports whether the client has read a value. A call that has got an answer may share it if Varies is false.
+func (p *Place) Varies() bool { return p != nil && p.varies.Load() }
+
+// Fixed reports whether the client has answered a request, and has never read a value. Only then may requests be sent
+// with another context than their own.
+func (p *Place) Fixed() bool { return p == nil || p.seen.Load() && !p.varies.Load() }
+
+type observed struct {
+	context.Context //nolint:containedctx // observed implements context.Context
+
+	place *Place
+}
+
+// Value implements [context.Context].
+func (o *observed) Value(key any) any {
+	if key != cancelKey && !o.place.varies.Load() && !o.place.isInternal(key) {
+		o.place.varies.Store(true)
+	}
+	return o.Context.Value(key)
+}
+
+// internalPackages read contexts during a request, for values that do not choose a place.
+var internalPackages = []string{"internal/nettrace", "github.com/idem-go/idem/internal/wait", "github.com/idem-go/idem/drivers/sql"}
+
+func (p *Place) isInternal(key any) bool {
+	if key == nil {
+		return false
+	}
+	path := reflect.TypeOf(key).PkgPath()
+	return slices.Contains(internalPackages, path) || p.client != "" && strings.HasPrefix(path, p.client)
+}
+
+// cancelKey is the key that package context looks up whenever a context is derived from one that can end.
+var cancelKey = func() any {
+	parent, cancelParent := context.WithCancel(context.Background())
+	defer cancelParent()
+
+	r := &keyRecorder{Context: parent}
+	_, cancel := context.WithCancel(r)
+	cancel()
+	return r.key
+}()
+
+type keyRecorder struct {
+	context.Context //nolint:containedctx // keyRecorder implements context.Context
+
+	key any
+}
+
+// Value implements [context.Context].
+func (r *keyRecorder) Value(key any) any {
+	r.key = key
+	return r.Context.Value(key)
+}

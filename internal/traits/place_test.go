@@ -1,0 +1,50 @@
+package traits_test
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem/internal/traits"
+)
+
+type tenantKey struct{}
+
+func TestPlaceVariesOnceAHookLooksForAValue(t *testing.T) {
+	t.Parallel()
+	for _, key := range []any{tenantKey{}, "tenant", new(int), 0} {
+		place := traits.NewPlace("example.com/client")
+		place.Observe(t.Context()).Value(key) // the context need not have the value
+		place.Answered()
+		if !place.Varies() || place.Fixed() {
+			t.Errorf("after a look for %T: got Varies %v and Fixed %v, want true and false", key, place.Varies(), place.Fixed())
+		}
+	}
+}
+
+func TestPlaceIsFixedAfterARequestThatOnlyUsesTheStandardLibrary(t *testing.T) {
+	t.Parallel()
+	place := traits.NewPlace("")
+	ctx, cancel := context.WithTimeout(place.Observe(t.Context()), time.Minute)
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	cancel()
+	_ = context.Cause(ctx)
+
+	if place.Fixed() {
+		t.Error("the place is fixed before a request has been answered")
+	}
+	place.Answered()
+	if place.Varies() || !place.Fixed() {
+		t.Errorf("got Varies %v and Fixed %v, want false and true", place.Varies(), place.Fixed())
+	}
+}

@@ -1,0 +1,45 @@
+// Package traits has what the drivers of this repository tell the engine beyond their [driver.Capabilities].
+package traits
+
+import (
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// Traits describes a driver. The zero value describes the drivers of other people.
+type Traits struct {
+	// LimitsRequests means that the driver applies the limits of package wait. It does that better than the engine,
+	// because it can tell silence from a wait for a connection or a lock.
+	LimitsRequests bool
+	// ClaimWait is how long the store may hold back its answer to a claim on purpose.
+	ClaimWait time.Duration
+	// Place says whether the client chooses the place of the records by the context. If it is nil, it does not.
+	Place *Place
+}
+
+// Holder gives traits to the driver that embeds it, without adding to its exported names.
+type Holder struct{ held Traits }
+
+// Hold returns a holder of t.
+func Hold(t Traits) Holder { return Holder{held: t} }
+
+func (h Holder) traits() Traits { return h.held }
+
+// Of returns the traits of d, or of a driver that d wraps.
+func Of(d driver.Driver) Traits {
+	if h, ok := driver.As[holder](d); ok {
+		return h.traits()
+	}
+	return Traits{}
+}
+
+// OfClient returns the traits of a client that embeds a [Holder].
+func OfClient[C any](client C) Traits {
+	if h, ok := any(client).(holder); ok {
+		return h.traits()
+	}
+	return Traits{}
+}
+
+type holder interface{ traits() Traits }

@@ -1,0 +1,98 @@
+package idem_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// unanswered sends the request, and waits for a reply that never arrives.
+func unanswered(ctx context.Context, do func() error) error {
+	_ = do()
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// answersAfter returns a hook for a store that is slow.
+func answersAfter(d time.Duration) hook {
+	return func(ctx context.Context, do func() error) error {
+		err := do()
+		select {
+		case <-time.After(d):
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func TestSilentClaimIsSentAgainAfterFiveSeconds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pay := newSpy(t), new(charge)
+		store.claims = []hook{unanswered}
+		began := time.Now()
+		_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce)))
+		if took := time.Since(began); err != nil || pay.runs.Load() != 1 || took.Truncate(time.Second) != 5*time.Second {
+			t.Errorf("got %v and %d runs after %v, want one run after 5 s", err, pay.runs.Load(), took)
+		}
+	})
+}
+
+func TestCallWithoutADeadlineEndsIfTheStoreStaysSilent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pay := newSpy(t), new(charge)
+		store.claims = []hook{unanswered, unanswered, unanswered}
+		began := time.Now()
+		_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce)))
+		wantError(t, err, idem.ErrStore)
+		if took := time.Since(began); took > time.Minute || pay.runs.Load() != 0 || errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v and %d runs after %v; want no run, within a minute, and no word of the caller's deadline", err, pay.runs.Load(), took)
+		}
+	})
+}
+
+func TestStoreThatIsSlowerThanTheFirstLimitGetsToAnswer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pay := newSpy(t), new(charge)
+		slow := answersAfter(7 * time.Second)
+		store.claims = []hook{slow, slow, slow}
+		store.set(&store.completes, slow)
+		res, err := idem.ExecuteResult(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce)))
+		if err != nil || !res.Recorded {
+			t.Errorf("got %+v, %v; want a recorded result", res, err)
+		}
+	})
+}
+
+func TestOutcomeIsStoredAfterAnOutageThatOutlastsTheLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pay := newSpy(t), new(charge)
+		store.set(&store.completes, fails)
+		var reports atomic.Int64
+		op := operationOn(t, store, idem.AtLeastOnce, idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
+			if n.Kind == idem.NoticeNotRecorded {
+				reports.Add(1)
+			}
+		}}))
+		_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
+		testenv.Must(t, err)
+
+		time.Sleep(50 * time.Minute)
+		store.set(&store.completes, nil)
+		testenv.Must(t, op.Drain(t.Context()))
+		res, err := idem.ExecuteResult(t.Context(), "pay-42", pay.run, idem.On(op))
+		if err != nil || !res.Replayed || reports.Load() != 1 {
+			t.Errorf("got %+v, %v and %d reports; want a replay, and one report from the end of the lease", res, err, reports.Load())
+		}
+	})
+}
