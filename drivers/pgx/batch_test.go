@@ -61,7 +61,7 @@ func (s strictTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.Tr
 
 func (strictTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
-func TestTracerThatPanicsInABatchFailsNoCall(t *testing.T) {
+func TestTracerGetsTheContextOfEachCallAndItsPanicReachesTheCaller(t *testing.T) {
 	t.Parallel()
 	tracer := strictTracer{new(atomic.Int32)}
 	ctx := context.WithValue(t.Context(), tracer, "request-7")
@@ -80,7 +80,17 @@ func TestTracerThatPanicsInABatchFailsNoCall(t *testing.T) {
 	for i := range 5 {
 		testenv.Must(t, idem.Do(ctx, strconv.Itoa(i), func(context.Context) error { return nil }, idem.On(op)))
 	}
-	if got := tracer.panics.Load(); got != 2 {
-		t.Errorf("got %d panics, want one for claims and one for outcomes", got)
+	if got := tracer.panics.Load(); got != 0 {
+		t.Errorf("got %d panics, want none", got)
 	}
+
+	func() {
+		defer func() {
+			if cause := recover(); cause != "no request" {
+				t.Errorf("without a request, got the panic %v, want that of the tracer", cause)
+			}
+		}()
+		_ = idem.Do(t.Context(), "anonymous", func(context.Context) error { return nil }, idem.On(op))
+	}()
+	testenv.Must(t, idem.Do(ctx, "after the panic", func(context.Context) error { return nil }, idem.On(op)))
 }

@@ -28,6 +28,15 @@ var isolationLevels = map[sql.IsolationLevel]pgx.TxIsoLevel{
 }
 
 func (p nativePool) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.NativeTx, error) {
+	return begin(ctx, p.pool, o)
+}
+
+// beginner is a pool or a connection.
+type beginner interface {
+	BeginTx(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error)
+}
+
+func begin(ctx context.Context, on beginner, o *sql.TxOptions) (idemsql.NativeTx, error) {
 	var options pgx.TxOptions
 	if o != nil {
 		level, known := isolationLevels[o.Isolation]
@@ -37,7 +46,7 @@ func (p nativePool) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.Native
 		options.IsoLevel = level
 	}
 
-	tx, err := p.pool.BeginTx(ctx, options)
+	tx, err := on.BeginTx(ctx, options)
 	if err != nil {
 		return nil, err
 	}
@@ -47,15 +56,6 @@ func (p nativePool) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.Native
 func (p nativePool) Stats() sql.DBStats {
 	stat := p.pool.Stat()
 	return sql.DBStats{MaxOpenConnections: int(stat.MaxConns()), InUse: int(stat.AcquiredConns()), Idle: int(stat.IdleConns())}
-}
-
-func (p nativePool) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
-	tag, err := p.pool.Exec(ctx, text, args...)
-	return sqldriver.RowsAffected(tag.RowsAffected()), err
-}
-
-func (p nativePool) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
-	return query(ctx, p.pool, text, args, row)
 }
 
 // nativeTx implements [idemsql.NativeTx].
@@ -74,7 +74,7 @@ func (t nativeTx) Commit(ctx context.Context) error { return translate(t.tx.Comm
 
 func (t nativeTx) Rollback(ctx context.Context) error { return translate(t.tx.Rollback(ctx)) }
 
-// querier is a pool or a transaction.
+// querier is a connection or a transaction.
 type querier interface {
 	Query(ctx context.Context, text string, args ...any) (pgx.Rows, error)
 }

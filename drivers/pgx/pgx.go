@@ -9,7 +9,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -23,7 +22,7 @@ import (
 type Store struct {
 	*idemsql.Store
 
-	db *sql.DB // borrows connections of the pool, for batches, migrations and checks
+	db *sql.DB // borrows connections of the pool, for migrations and checks
 }
 
 // Open returns a store that is ready for use. Like [idemsql.Open], it creates or updates the tables, and checks them.
@@ -46,26 +45,12 @@ func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, constr
 
 	// The pool's default_query_exec_mode decides whether statements are prepared.
 	own := []idemsql.Option{idemsql.WithNativePool(nativePool{pool}), idemsql.WithoutPreparedStatements()}
-	if readsContext(pool.Config()) {
-		own = append(own, idemsql.WithoutBatches())
-	}
 	db := stdlib.OpenDBFromPool(pool)
 	store, err := construct(ctx, db, append(own, opts...)...)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return &Store{Store: store, db: db}, nil
-}
-
-// readsContext reports whether the pool has a hook that may prepare a connection for the context of a call, for example
-// with the schema of a tenant. It uses reflection because older versions of pgx lack PrepareConn.
-func readsContext(config *pgxpool.Config) bool {
-	for _, name := range []string{"BeforeAcquire", "PrepareConn"} {
-		if hook := reflect.ValueOf(config).Elem().FieldByName(name); hook.IsValid() && !hook.IsNil() {
-			return true
-		}
-	}
-	return false
 }
 
 // Unwrap returns the underlying store; see [driver.As].

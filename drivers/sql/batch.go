@@ -3,10 +3,8 @@ package idemsql
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/idem-go/idem/driver"
@@ -75,7 +73,7 @@ func (s *Store) startBatches(limits batch.Limits) {
 // share offers r to b, which may be nil, and then calls finish to do what no batch has done.
 func (s *Store) share(ctx context.Context, b *batcher, r *request, finish func() error) error {
 	outcome, _ := r.args[pOutcome].([]byte)
-	if b == nil || len(outcome) > maxBatched || transactionIn(ctx, openKey{}) != nil {
+	if b == nil || !s.place.Fixed() || len(outcome) > maxBatched || transactionIn(ctx, openKey{}) != nil {
 		return finish()
 	}
 
@@ -100,7 +98,7 @@ func (s *Store) onConn(run sharedStatement) batch.Send[*request] {
 			return
 		}
 		requests := take()
-		defer endBatch(c.conn, &requests, func() { s.releaseBatchConn(c, err != nil || ctx.Err() != nil) })
+		defer endBatch(&requests, func(panicked bool) { s.releaseBatchConn(c, panicked || err != nil || ctx.Err() != nil) })
 
 		if len(requests) == 0 {
 			return
@@ -116,38 +114,23 @@ func (s *Store) onConn(run sharedStatement) batch.Send[*request] {
 	}
 }
 
-// endBatch is deferred, and calls release. After a panic, for example of a tracer, it closes the driver's connection
-// instead: database/sql may still hold a lock of conn, for which release would wait for ever.
-func endBatch(conn *sql.Conn, requests *[]*request, release func()) {
+// endBatch is deferred, and calls release. After a panic, for example of a tracer, it also discards the answers.
+func endBatch(requests *[]*request, release func(panicked bool)) {
 	cause := recover()
-	if cause == nil {
-		release()
-		return
+	release(cause != nil)
+	if cause != nil {
+		discardAnswers(*requests, true)
+		panic(cause)
 	}
-
-	discardAnswers(*requests, true)
-	_ = conn.Raw(func(inner any) error {
-		if closer, ok := inner.(io.Closer); ok {
-			_ = closer.Close()
-		}
-		return nil
-	})
-	go discard(conn)
-	panic(cause)
 }
 
 // queryAnswers runs a statement whose rows have the place of a member, counted from 1, then the time of its write or
 // recordExists, and then a record.
 func (s *Store) queryAnswers(ctx context.Context, c *batchConn, text string, values []any, requests []*request) error {
-	e, err := c.executor(ctx, text)
-	if err != nil {
-		return err
-	}
-
 	var place, at int64
 	row := record{unit: s.dialect.unit}
 	columns := append([]any{&place, &at}, row.columns()...)
-	return e.query(ctx, text, values, func(scan func(...any) error) error {
+	return c.executor().query(ctx, text, values, func(scan func(...any) error) error {
 		if err := scan(columns...); err != nil {
 			return err
 		}
@@ -202,7 +185,14 @@ func (s *Store) commitTogether(ctx context.Context, take func() []*request) {
 		return
 	}
 	var requests []*request
-	defer endBatch(conn.Conn, &requests, func() { _ = conn.Close() })
+	defer endBatch(&requests, func(panicked bool) {
+		if panicked { // database/sql may still hold a lock of conn, for which Close would wait for ever
+			closeInner(conn.Conn)
+			go discard(conn.Conn)
+			return
+		}
+		_ = conn.Close()
+	})
 
 	ctx = context.WithoutCancel(ctx) // an interruption would end the transaction
 	tx, err := conn.BeginTxx(ctx, nil)

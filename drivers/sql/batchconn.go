@@ -2,7 +2,6 @@ package idemsql
 
 import (
 	"context"
-	"database/sql"
 	"time"
 )
 
@@ -12,12 +11,12 @@ const (
 	restoreTime   = time.Second          // how long restoring its setting may take
 )
 
-// batchConn is a connection on which batches run. It takes several round trips to set one up, because database/sql
-// cannot use the prepared statements of a pool on a given connection. So a batch passes it on to the next one.
+// batchConn is a connection on which batches run. On MySQL it takes a round trip to set one up, and another to restore
+// it. So a batch passes it on to the next one.
 type batchConn struct {
-	conn     *sql.Conn
-	prepared map[string]*sql.Stmt // by their text; nil: statements are not prepared
-	since    time.Time
+	*conn
+
+	since time.Time
 }
 
 // takeBatchConn returns the connection of a batch that has just ended, or one from the pool.
@@ -28,34 +27,24 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 	default:
 	}
 
-	conn, err := s.db.Conn(ctx)
+	c, err := s.conns.borrow(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer endBatch(conn, new([]*request), func() {})
-
-	c := &batchConn{conn: conn, since: time.Now()}
-	if !s.config.unprepared && !s.config.pgx {
-		c.prepared = map[string]*sql.Stmt{}
-	}
-	if err := s.dialect.inBatches.start(ctx, conn); err != nil {
-		discard(conn)
+	if err := c.change(ctx, s.dialect.inBatches); err != nil {
 		return nil, err
 	}
-	return c, nil
+	return &batchConn{conn: c, since: time.Now()}, nil
 }
 
 // releaseBatchConn offers c to the next batch, unless its batch has failed or others may be waiting for a connection.
 // It does not wait for the server.
 func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
-	if c.prepared == nil && s.dialect.inBatches == nil {
-		_ = c.conn.Close() // nothing was set up
+	if s.dialect.inBatches == nil {
+		c.release()
 		return
 	}
-
-	pool := s.stats()
-	exhausted := pool.MaxOpenConnections > 0 && pool.InUse >= pool.MaxOpenConnections
-	if failed || exhausted || time.Since(c.since) > batchConnLife {
+	if failed || c.usable() != nil || s.conns.exhausted() || time.Since(c.since) > batchConnLife {
 		go s.closeBatchConn(c)
 		return
 	}
@@ -73,24 +62,8 @@ func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
 func (s *Store) closeBatchConn(c *batchConn) {
 	ctx, cancel := context.WithTimeout(context.Background(), restoreTime)
 	defer cancel()
-
-	for _, st := range c.prepared {
-		_ = st.Close()
-	}
-	s.dialect.inBatches.stop(ctx, c.conn)
-	_ = c.conn.Close()
+	c.restore(ctx, s.dialect.inBatches)
 }
 
-func (c *batchConn) executor(ctx context.Context, text string) (executor, error) {
-	if c.prepared == nil {
-		return executor{text: c.conn}, nil
-	}
-	if c.prepared[text] == nil {
-		st, err := c.conn.PrepareContext(ctx, text)
-		if err != nil {
-			return executor{}, err
-		}
-		c.prepared[text] = st
-	}
-	return executor{stmt: c.prepared[text]}, nil
-}
+// executor returns the executor for the statements of a batch.
+func (c *batchConn) executor() executor { return c.conn.executor(alone, true) }

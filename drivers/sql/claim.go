@@ -21,6 +21,9 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 		return driver.ClaimResult{}, err
 	}
 	res, err := s.claimLease(ctx, &p)
+	if err == nil && res.Own {
+		err = s.confirm(ctx, p.Key, p.Token)
+	}
 	if err != nil {
 		return driver.ClaimResult{}, s.failed("claim", err)
 	}
@@ -41,7 +44,7 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 			return res, err
 		}
 	}
-	if res, ok := s.runs.inFlight(p.Key, s.dialect.unit); ok {
+	if res, ok := s.runs.inFlight(p.Key, s.dialect.unit); ok && !s.place.Varies() {
 		return res, nil
 	}
 	var res driver.ClaimResult

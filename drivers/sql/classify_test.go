@@ -70,7 +70,7 @@ func TestSQLiteErrorsAreClassifiedByTheirCode(t *testing.T) {
 		"a value of another type": {exec("INSERT INTO u VALUES (x'00')"), driver.KindBug},
 		"syntax":                  {exec("SELEKT"), driver.KindBug},
 		"an absent table":         {exec("SELECT x FROM absent"), driver.KindBug},
-		"an ended transaction":    {txDone, driver.KindBug},
+		"an ended transaction":    {txDone, driver.KindInfrastructure},
 		"no rows":                 {sql.ErrNoRows, driver.KindUnknown},
 		"a cancelled statement":   {interruptErr, driver.KindInfrastructure},
 		"an application error":    {applicationError{}, driver.KindUnknown},

@@ -28,24 +28,6 @@ func catchUpFor(variables map[string]string) *sessionSetting {
 	return nil
 }
 
-// caughtUp returns an executor whose statement sees the commits of all nodes.
-func (s session) caughtUp(ctx context.Context, p *pool) (executor, error) {
-	conn, err := s.secondConn(ctx)
-	if conn == nil && err == nil {
-		conn, err = p.db.Connx(ctx)
-	}
-	if err != nil {
-		return executor{}, err
-	}
-
-	e := executor{text: conn, conn: conn, restore: func() { s.catchUp.stop(ctx, conn.Conn) }}
-	if err := s.catchUp.start(ctx, conn.Conn); err != nil {
-		e.close()
-		return executor{}, err
-	}
-	return e, nil
-}
-
 // The values of a switch in SHOW VARIABLES.
 const (
 	switchedOn  = "ON"
@@ -61,7 +43,7 @@ type querier interface {
 func mysqlVariables(ctx context.Context, q querier) (map[string]string, error) {
 	rows, err := q.QueryContext(ctx, `SHOW VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_sync_wait',
 		'group_replication_single_primary_mode', 'group_replication_consistency',
-		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_source_enabled', 'innodb_doublewrite')`)
+		'innodb_doublewrite') OR Variable_name LIKE 'rpl_semi_sync%'`)
 	if err != nil {
 		return nil, err
 	}

@@ -65,6 +65,8 @@ const (
 	stPostpone
 	// stDiscard deletes a damaged record, unless its token and its fence have changed since it was read.
 	stDiscard
+	// stTouch adds :raise to the attempt of a record that has the token; see [Store.confirm].
+	stTouch
 	// stLink inserts a link that is reviewed after :keep, unless it exists; see steps.go.
 	stLink
 	// stLinks returns the links with IDs between :id and :before. stLinksToReview returns up to :limit links that are due.
@@ -91,6 +93,7 @@ VALUES (:scope, :id, :format, 2, 1, 1, :token, {started}, {started}, 1, FALSE, {
 // portable holds the statements that are the same in all dialects.
 var portable = [statementCount]string{
 	stDiscard:       `DELETE FROM {table} WHERE scope = :scope AND id = :id AND (token = :token OR fence = :fence)`,
+	stTouch:         `UPDATE {table} SET attempt = attempt + :raise WHERE scope = :scope AND id = :id AND token = :token`,
 	stLinks:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + allRows,
 	stLinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + isToReview + ` ORDER BY purge_at LIMIT :limit`,
 }
@@ -122,6 +125,8 @@ type dialect struct {
 	lockEndsWithTx bool                                 // the end of the transaction releases the lock; otherwise the commitGuard does
 	guard          func() commitGuard                   // nil: the database never ends a transaction by itself
 	inBatches      *sessionSetting                      // what the connection of a batch needs; may be nil
+
+	sessions sessions // nil: the database runs in this process
 
 	maxOutcome int // in bytes
 	kindOf     func(error) failure.Kind

@@ -37,12 +37,14 @@ func (s *Store) failed(what string, err error) error {
 
 // lost reports whether err means that an open connection broke. It returns false if the server cannot be reached at
 // all, because another try would fail too.
-func (s *Store) lost(err error) bool {
-	if s.is(err, failure.Lost) {
+func (s *Store) lost(err error) bool { return s.dialect.lost(err) }
+
+func (d *dialect) lost(err error) bool {
+	if d.kindOf(err) == failure.Lost {
 		return true
 	}
 	for _, target := range []error{
-		sqldriver.ErrBadConn, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.EPIPE, syscall.ECONNRESET,
+		errSilent, sqldriver.ErrBadConn, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.EPIPE, syscall.ECONNRESET,
 	} {
 		if errors.Is(err, target) {
 			return true

@@ -3,8 +3,8 @@ package idemsql
 import (
 	"context"
 	"database/sql"
-
-	"github.com/jmoiron/sqlx"
+	sqldriver "database/sql/driver"
+	"errors"
 
 	"github.com/idem-go/idem/driver"
 )
@@ -13,8 +13,9 @@ import (
 type session struct {
 	*Store
 
-	on *pool    // nil means the store's main pool
-	tx NativeTx // nil outside a transaction
+	on   *pool    // nil means the store's main pool
+	tx   NativeTx // nil outside a transaction
+	conn *conn    // the connection of tx, if the store has begun it
 }
 
 // prepare returns the prepared statement, which database/sql prepares again on each connection that it uses. A caller
@@ -44,127 +45,121 @@ func (s *Store) poolFor(ctx context.Context) *pool {
 	return &s.pool
 }
 
+// preparedInside reports whether the statements of a transaction need not be prepared any more.
+func (s *Store) preparedInside(p *pool) bool {
+	home, _ := session{Store: s, on: p}.atHome()
+	return s.config.unprepared || s.config.pgx || p.prepared[stTake].Load() != nil && home.on.prepared[stComplete].Load() != nil
+}
+
 // prepareInside prepares the statements of a transaction before it begins.
 func (s *Store) prepareInside(ctx context.Context, p *pool) error {
-	if s.config.unprepared || s.config.pgx {
+	if s.preparedInside(p) {
 		return nil
 	}
-	for _, id := range [...]statementID{stClaimInside, stReadInside, stTake} {
-		if _, err := s.prepare(ctx, p, id); err != nil {
-			return err
-		}
-	}
-	home, _ := session{Store: s, on: p}.atHome()
-	_, err := home.prepare(ctx, home.on, stComplete)
-	return err
-}
-
-// executor runs one statement, either as a prepared statement or by sending its text.
-type executor struct {
-	stmt   *sql.Stmt        // nil: the text is sent
-	native nativeStatements // if it is set, it gets the text
-	text   interface {
-		QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-		ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-	}
-	conn    *sqlx.Conn // is closed after the statement; nil: there is nothing to close
-	restore func()     // is called before that; may be nil
-}
-
-func (e executor) close() {
-	if e.restore != nil {
-		e.restore()
-	}
-	if e.conn != nil {
-		_ = e.conn.Close()
-	}
-}
-
-func (e executor) exec(ctx context.Context, text string, values []any) (sql.Result, error) {
-	switch {
-	case e.native != nil:
-		return e.native.Exec(ctx, text, values...)
-	case e.stmt != nil:
-		return e.stmt.ExecContext(ctx, values...)
-	}
-	return e.text.ExecContext(ctx, text, values...)
-}
-
-// query calls f for each row. It reads to the end, because SQLite commits an UPDATE … RETURNING only after the last row.
-func (e executor) query(ctx context.Context, text string, values []any, f func(scan func(...any) error) error) (err error) {
-	var rows *sql.Rows
-	switch {
-	case e.native != nil:
-		return e.native.Query(ctx, text, values, f)
-	case e.stmt != nil:
-		rows, err = e.stmt.QueryContext(ctx, values...)
-	default:
-		rows, err = e.text.QueryContext(ctx, text, values...)
-	}
+	c, err := p.conns.takeTurn(ctx) // the pool chooses the connections
 	if err != nil {
 		return err
 	}
-	defer rows.Close()
+	defer c.release()
 
-	for rows.Next() {
-		if err := f(rows.Scan); err != nil {
+	home, _ := session{Store: s, on: p}.atHome()
+	for _, id := range [...]statementID{stClaimInside, stReadInside, stTake, stComplete} {
+		in := session{Store: s, on: p}
+		if id == stComplete {
+			in = home
+		}
+		err := c.do(ctx, alone, func(ctx context.Context) error {
+			_, err := in.prepare(ctx, in.on, id)
+			return err
+		})
+		if err != nil {
 			return err
 		}
 	}
-	if err := rows.Err(); err != nil {
-		return err
+	return nil
+}
+
+func (s session) poolOf(ctx context.Context) *pool {
+	if s.on != nil {
+		return s.on
 	}
-	return rows.Close()
+	return s.poolFor(ctx)
 }
 
 func (s session) executor(ctx context.Context, id statementID) (executor, error) {
-	p := s.on
-	if p == nil {
-		p = s.poolFor(ctx)
-	}
+	p := s.poolOf(ctx)
 	if s.tx != nil {
+		e := executor{native: s.tx, conn: s.conn, kind: inSession}
 		standard, ok := s.tx.(standardTx)
 		if st := p.prepared[id].Load(); st != nil && ok && !s.config.pgx {
-			return executor{stmt: standard.tx.StmtContext(ctx, st)}, nil // it is closed with the transaction
+			e.native, e.stmt, e.tx = nil, st, standard.tx
 		}
-		return executor{native: s.tx}, nil
+		return e, nil
 	}
-	if s.catchUp != nil {
-		return s.caughtUp(ctx, p)
-	}
-	if c, err := s.secondConn(ctx); c != nil || err != nil {
-		return executor{text: c, conn: c}, err
-	}
-	if native, ok := s.config.native.(nativeStatements); ok && p == &s.pool {
-		return executor{native: native}, nil
-	}
-	if s.config.unprepared || s.config.pgx {
-		return executor{text: p.db}, nil
+	if p.conns.remote() || s.config.unprepared || transactionIn(ctx, openKey{}) != nil {
+		return s.outside(ctx, true)
 	}
 	st, err := s.prepare(ctx, p, id)
-	return executor{stmt: st}, err
+	return executor{stmt: st, place: s.place}, err
+}
+
+// outside returns an executor for a statement outside any transaction. If prepared is false, it sends the text.
+func (s session) outside(ctx context.Context, prepared bool) (executor, error) {
+	p := s.poolOf(ctx)
+	if transactionIn(ctx, openKey{}) != nil {
+		p = s.second
+	}
+	c, err := p.conns.borrow(ctx)
+	if err != nil {
+		return executor{}, err
+	}
+	if err := c.change(ctx, s.catchUp); err != nil {
+		return executor{}, err
+	}
+
+	e := c.executor(alone, prepared)
+	e.release = func() { c.restore(ctx, s.catchUp) }
+	return e, nil
+}
+
+// staleTries is how often a statement is sent if its Go driver finds the connection broken, as in database/sql.
+const staleTries = 3
+
+// withExecutor calls f with an executor for the statement.
+func (s session) withExecutor(ctx context.Context, id statementID, f func(executor) error) error {
+	for try := 1; ; try++ {
+		e, err := s.executor(ctx, id)
+		if err != nil {
+			return err
+		}
+		err = func() error {
+			defer e.close()
+			return f(e)
+		}()
+
+		if !errors.Is(err, sqldriver.ErrBadConn) || s.tx != nil || e.conn == nil || try == staleTries {
+			return err
+		}
+		if try == staleTries-1 {
+			e.conn.from.discardIdle(ctx)
+		}
+	}
 }
 
 // exec runs a statement that returns no rows.
-func (s session) exec(ctx context.Context, id statementID, a *args) (sql.Result, error) {
-	e, err := s.executor(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	defer e.close()
+func (s session) exec(ctx context.Context, id statementID, a *args) (res sql.Result, err error) {
 	st := &s.statements[id]
-	return e.exec(ctx, st.sql, st.bind(a))
+	err = s.withExecutor(ctx, id, func(e executor) (err error) {
+		res, err = e.exec(ctx, st.sql, st.bind(a))
+		return err
+	})
+	return res, err
 }
 
 // query calls f for each row that the statement returns.
 func (s session) query(ctx context.Context, id statementID, a *args, f func(scan func(...any) error) error) error {
-	e, err := s.executor(ctx, id)
-	if err != nil {
-		return err
-	}
-	defer e.close()
 	st := &s.statements[id]
-	return e.query(ctx, st.sql, st.bind(a), f)
+	return s.withExecutor(ctx, id, func(e executor) error { return e.query(ctx, st.sql, st.bind(a), f) })
 }
 
 // each calls f for each key and record that the statement returns.

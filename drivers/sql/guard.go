@@ -101,7 +101,6 @@ func (g *sqliteGuard) stop(ctx context.Context, c *sqlx.Conn) error {
 // commitHookOf returns the method RegisterCommitHook of a connection, or of one that it wraps. The hook is a func() int32
 // for modernc.org/sqlite, and a func() int for mattn/go-sqlite3. This package imports neither, so it uses reflection.
 func commitHookOf(conn any) (register reflect.Value, ok bool) {
-	const maxWrappers = 8
 	for range maxWrappers {
 		if conn == nil {
 			break
@@ -115,6 +114,9 @@ func commitHookOf(conn any) (register reflect.Value, ok bool) {
 	}
 	return register, false
 }
+
+// maxWrappers limits how many wrappers of a connection are removed.
+const maxWrappers = 8
 
 // unwrapConn returns the connection inside a wrapper for tracing or logging, or nil if no method or field has it.
 func unwrapConn(conn any) sqldriver.Conn {

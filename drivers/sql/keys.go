@@ -31,15 +31,9 @@ func (s *Store) forKeys(template string, keys []driver.Key) (text string, values
 // textExecutor returns an executor for a statement that is not prepared.
 func (s session) textExecutor(ctx context.Context) (executor, error) {
 	if s.tx != nil {
-		return executor{native: s.tx}, nil
+		return executor{native: s.tx, conn: s.conn, kind: inSession}, nil
 	}
-	if s.catchUp != nil {
-		return s.caughtUp(ctx, s.poolFor(ctx))
-	}
-	if c, err := s.secondConn(ctx); c != nil || err != nil {
-		return executor{text: c, conn: c}, err
-	}
-	return executor{text: s.poolFor(ctx).db}, nil
+	return s.outside(ctx, false)
 }
 
 // readKeys returns the records of one or more keys, with only their numbers.
@@ -53,12 +47,12 @@ func (s session) readKeys(ctx context.Context, keys []driver.Key) (map[driver.Ke
 	text, values := s.forKeys(`SELECT scope, id, {numbers} FROM {table}`, keys)
 	records := make(map[driver.Key]*record)
 	err = e.query(ctx, text+allRows, values, func(scan func(...any) error) error {
-		var k driver.Key
+		var scope, id []byte // pgx cannot scan a bytea into a string
 		r := new(record)
-		if err := scan(&k.Scope, &k.ID, numbers{r}); err != nil {
+		if err := scan(&scope, &id, numbers{r}); err != nil {
 			return err
 		}
-		records[k] = r
+		records[driver.Key{Scope: string(scope), ID: string(id)}] = r
 		return nil
 	})
 	return records, err

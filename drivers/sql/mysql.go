@@ -40,6 +40,8 @@ var mysql = dialect{
 	kindOf:     failure.MySQL,
 	settings:   mysqlSettings,
 
+	sessions: mysqlSessions{},
+
 	schema:      mysqlSchema,
 	migrateLock: `SELECT GET_LOCK(` + mysqlMigration + `, 60)`,
 	migrateEnd:  []string{`DO RELEASE_LOCK(` + mysqlMigration + `)`},
@@ -55,7 +57,8 @@ var mysql = dialect{
 		// The lock belongs to the connection, see mysqlGuard. All databases of a server share their locks, so the name
 		// contains the database. Lock names are limited to 64 characters.
 		stClaimInside: mysqlInsert + `
-WHERE :lock IS NULL OR GET_LOCK(CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), :lock), 256), 56)), 0) = 1 OR LAST_INSERT_ID(1) = 0
+WHERE (:mark IS NULL OR GET_LOCK(CONCAT('idem:', :mark), 0) IS NOT NULL)
+	AND (:lock IS NULL OR GET_LOCK(CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), :lock), 256), 56)), 0) = 1 OR LAST_INSERT_ID(1) = 0)
 ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 
 		// Without the lock, the read could return an outdated record from the transaction's snapshot.

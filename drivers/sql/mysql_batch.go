@@ -89,11 +89,7 @@ func (s *Store) insertReturning() sharedStatement {
 	claims := s.compileForMembers(mariadbClaims)
 
 	return func(ctx context.Context, c *batchConn, requests []*request) error {
-		e, err := c.executor(ctx, claims.sql)
-		if err != nil {
-			return err
-		}
-		return e.query(ctx, claims.sql, claims.bindMembers(requests), s.withKeys(func(k driver.Key, found *record) {
+		return c.executor().query(ctx, claims.sql, claims.bindMembers(requests), s.withKeys(func(k driver.Key, found *record) {
 			i, ok := slices.BinarySearchFunc(requests, k, byKey)
 			if !ok {
 				return
@@ -204,11 +200,7 @@ func (st membersStatement) bindMembers(requests []*request) []any {
 
 // writeMembers runs the statement, and returns its time and the number of rows that it has changed.
 func (st membersStatement) writeMembers(ctx context.Context, c *batchConn, requests []*request) (at, changed int64, err error) {
-	e, err := c.executor(ctx, st.sql)
-	if err != nil {
-		return 0, 0, err
-	}
-	res, err := e.exec(ctx, st.sql, st.bindMembers(requests))
+	res, err := c.executor().exec(ctx, st.sql, st.bindMembers(requests))
 	if err != nil {
 		return 0, 0, err
 	}

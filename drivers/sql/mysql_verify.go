@@ -55,8 +55,7 @@ func mysqlSettings(ctx context.Context, v *verification) error {
 	return nil
 }
 
-// mysqlRisks warns of ways to lose records in a failover or through a torn page. Only a user with the privilege PROCESS
-// sees replicas.
+// mysqlRisks warns of ways to lose records in a failover or through a torn page.
 func (v *verification) mysqlRisks(ctx context.Context) error {
 	variables, err := mysqlVariables(ctx, v.conn)
 	if err != nil {
@@ -70,11 +69,7 @@ func (v *verification) mysqlRisks(ctx context.Context) error {
 			"Then their outcomes are not stored. Set it to BEFORE_ON_PRIMARY_FAILOVER.")
 	}
 
-	var replicas int // stays 0 on servers that hide the list
-	_ = v.conn.QueryRowContext(ctx, `SELECT count(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'`).Scan(&replicas)
-	if replicas > 0 && variables["rpl_semi_sync_source_enabled"] != switchedOn && variables["rpl_semi_sync_master_enabled"] != switchedOn {
-		v.warnf(asynchronous + "Use semisynchronous replication.")
-	}
+	v.mysqlReplicas(ctx, variables)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/jmoiron/sqlx"
 
@@ -35,6 +36,46 @@ type NativeTx interface {
 type nativeStatements interface {
 	Exec(ctx context.Context, text string, args ...any) (sql.Result, error)
 	Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error
+}
+
+// lender is a [NativePool] that lends single connections, so that the store can give up one that is silent.
+type lender interface {
+	// Lend returns a pool of one connection, which also runs statements. release gives the connection back. detach makes
+	// the pool forget it at once, and release close it. Only detach may be called while the connection is in use.
+	Lend(ctx context.Context) (conn NativePool, release, detach func(), err error)
+	// DiscardIdle closes the idle connections.
+	DiscardIdle(ctx context.Context)
+}
+
+// nativeConn is a connection of a [lender].
+type nativeConn struct {
+	NativePool
+
+	release, detach func()
+}
+
+// pingTime is the time after which a ping without an answer is evidence against the idle connections.
+const pingTime = 500 * time.Millisecond
+
+// lend returns a connection of a lender. pgxpool pings a connection that has been idle, and if that one is dead, goes on
+// counting it for 15 s. So only half of the pool may be pinged at a time.
+func (cs *connections) lend(ctx context.Context, from lender) (c nativeConn, err error) {
+	if cs.stats().Idle > 0 {
+		select {
+		case cs.pings <- struct{}{}:
+		case <-ctx.Done():
+			return c, ctx.Err()
+		}
+		began := time.Now()
+		defer func() {
+			if err != nil && time.Since(began) > pingTime {
+				cs.discardIdle(context.WithoutCancel(ctx))
+			}
+			<-cs.pings
+		}()
+	}
+	c.NativePool, c.release, c.detach, err = from.Lend(ctx)
+	return c, err
 }
 
 // WithNativePool makes the store begin its transactions on p, which must be open on the same database as the store's
@@ -95,22 +136,17 @@ func (s *Store) origin() origin {
 }
 
 // stats describes the connections of the first pool.
-func (s *Store) stats() sql.DBStats {
-	if s.config.native != nil {
-		return s.config.native.Stats()
-	}
-	return s.db.Stats()
-}
+func (s *Store) stats() sql.DBStats { return s.conns.stats() }
 
 // standardTx makes a transaction of database/sql a [NativeTx].
 type standardTx struct{ tx *sqlx.Tx }
 
 func (t standardTx) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
-	return executor{text: t.tx}.exec(ctx, text, args)
+	return executor{text: t.tx}.execNow(ctx, text, args)
 }
 
 func (t standardTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
-	return executor{text: t.tx}.query(ctx, text, args, row)
+	return executor{text: t.tx}.queryNow(ctx, text, args, row)
 }
 
 func (t standardTx) Commit(context.Context) error { return t.tx.Commit() }

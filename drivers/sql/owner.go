@@ -35,6 +35,9 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 			return err
 		})
 	})
+	if err == nil && res.Already {
+		err = s.confirm(ctx, p.Key, p.Token)
+	}
 	if err != nil {
 		return driver.CompleteResult{}, s.failed("complete", err)
 	}

@@ -3,11 +3,10 @@ package idemsql
 import (
 	"context"
 	"database/sql"
-	sqldriver "database/sql/driver"
 	"errors"
 	"time"
 
-	"github.com/jmoiron/sqlx"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 const (
@@ -15,7 +14,7 @@ const (
 	stopWait = 5 * time.Second
 	// idleLimit is how long a transaction on PostgreSQL may wait for the next statement, in ms. Then the server ends it.
 	idleLimit = "900000"
-	// finishWait is the minimum time limit for completing and committing.
+	// finishWait is the minimum time limit for completing and committing on SQLite.
 	finishWait = 5 * time.Second
 )
 
@@ -23,85 +22,121 @@ const (
 type ownTx struct {
 	*Store
 
-	on     *pool
-	ctx    context.Context //nolint:containedctx // the transaction ends with it
-	cancel context.CancelFunc
-	tx     NativeTx
-	ended  bool
+	on    *pool
+	conn  *conn
+	tx    NativeTx
+	guard commitGuard // nil unless the dialect has one
+	ended bool
 
-	// These are only set if the dialect has a commitGuard.
-	conn   *sqlx.Conn
-	guard  commitGuard
-	unsure bool // a transaction may still be open on conn
+	mark   int64 // see leftover.go; 0: the transaction has none
+	unsure bool  // the transaction may still be open on the server
 }
 
-// beginTx begins a transaction. ctx limits how long that may wait.
+// beginTx begins a transaction. ctx limits how long that may wait. Its end does not roll the transaction back.
 func (s *Store) beginTx(ctx context.Context, p *pool) (*ownTx, error) {
-	o := &ownTx{Store: s, on: p}
-	// database/sql rolls a transaction back when its context ends. The caller's context must not cause a rollback while
-	// the function runs, so it applies only until the transaction has begun.
-	o.ctx, o.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, o.cancel)
-	if err := o.begin(); err != nil {
-		stop()
-		o.end()
+	c, err := s.connForTx(ctx, p)
+	if err != nil {
 		return nil, err
 	}
-	if !stop() {
-		o.end()
-		return nil, ctx.Err()
+	o := &ownTx{Store: s, on: p, conn: c}
+	begun := false
+	defer func() {
+		if !begun {
+			o.end()
+		}
+	}()
+
+	if err := o.begin(ctx); err != nil {
+		return nil, err
 	}
+	begun = true
 	return o, nil
 }
 
-func (o *ownTx) begin() (err error) {
-	if o.config.native != nil {
-		o.tx, err = o.config.native.Begin(o.ctx, o.config.txOptions)
-		return err
+// connForTx returns the connection for a transaction. A native pool that lends none chooses it in Begin.
+func (s *Store) connForTx(ctx context.Context, p *pool) (*conn, error) {
+	if s.config.native == nil {
+		return p.conns.borrow(ctx)
 	}
-	if o.dialect.guard == nil {
-		return o.beginWith(o.on.db.BeginTxx)
+	if _, ok := s.config.native.(lender); ok {
+		return s.conns.borrow(ctx)
 	}
-	if o.conn, err = o.on.db.Connx(o.ctx); err != nil {
-		return err
-	}
-	o.guard = o.dialect.guard()
-	if err = errors.Join(o.catchUp.start(o.ctx, o.conn.Conn), o.guard.start(o.ctx, o.conn)); err != nil {
-		o.unsure = true
-		return err
-	}
-	if err := o.beginWith(o.conn.BeginTxx); err != nil {
-		return err
-	}
-	return o.guard.begun(o.ctx, o.tx)
+	return s.conns.takeTurn(ctx)
 }
 
-func (o *ownTx) beginWith(begin func(context.Context, *sql.TxOptions) (*sqlx.Tx, error)) error {
-	tx, err := begin(o.ctx, o.config.txOptions)
-	if err == nil {
-		o.tx = standardTx{tx}
+func (o *ownTx) begin(ctx context.Context) error {
+	c := o.conn
+	if !c.from.remote() { // BEGIN waits for the lock of the file, with the context of the transaction
+		defer context.AfterFunc(ctx, c.cancel)()
 	}
-	return err
+	if o.dialect.guard != nil {
+		guard := o.dialect.guard()
+		o.guard = guard
+		err := c.do(ctx, inSession, func(ctx context.Context) error {
+			return errors.Join(o.catchUp.start(ctx, c.sql.Conn), guard.start(ctx, c.sql))
+		})
+		if err != nil {
+			c.discard()
+			return err
+		}
+	}
+
+	if err := c.begin(ctx, o.config.txOptions); err != nil {
+		return err
+	}
+	o.tx = c.tx
+	if o.guard != nil {
+		if err := o.guard.begun(c.ctx, o.tx); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 func (o *ownTx) session() session {
-	return session{Store: o.Store, on: o.on, tx: o.tx}
+	return session{Store: o.Store, on: o.on, tx: o.tx, conn: o.conn}
 }
 
-// limitFinish limits the time for completing and committing. The Go driver of MySQL ignores the limit during a COMMIT.
-func (o *ownTx) limitFinish(lease time.Duration) (stop func() bool) {
-	return time.AfterFunc(max(lease, finishWait), o.cancel).Stop
+// finishing returns the context for completing and committing, which go on after the caller's context has ended. On a
+// server, the connection has its own limits.
+func (o *ownTx) finishing(lease time.Duration) (ctx context.Context, stop func()) {
+	if o.conn.from.remote() {
+		return context.WithoutCancel(o.conn.ctx), func() {}
+	}
+	limit := time.AfterFunc(max(lease, finishWait), o.conn.cancel)
+	return o.conn.ctx, func() { limit.Stop() }
+}
+
+// watchFunction notices if a statement of the function goes on waiting after ctx has ended, as lib/pq does on a dead
+// connection. Call stop when the function has returned.
+func (o *ownTx) watchFunction(ctx context.Context) (stop func() bool) {
+	c := o.conn
+	if c.socket() == nil {
+		return func() bool { return false }
+	}
+	return context.AfterFunc(ctx, func() {
+		c.start(inSession, func(context.Context) error {
+			return c.sql.Raw(func(any) error { return nil }) // waits for the statement that is running
+		})
+	})
 }
 
 // commit commits the transaction. If MySQL refuses the COMMIT, the transaction stays open, and the next BEGIN on the
-// connection would commit it. So after an error, commit sets o.unsure, which makes [ownTx.end] close the connection.
-func (o *ownTx) commit() error {
+// connection would commit it. So after an error, the connection is closed.
+func (o *ownTx) commit(ctx context.Context) error {
 	if o.guard != nil {
 		o.guard.allow()
 	}
-	err := o.tx.Commit(o.ctx)
+	tx := o.tx
 	o.tx = nil
-	o.unsure = err != nil
+
+	err := o.conn.do(ctx, committing, tx.Commit)
+	if err != nil {
+		o.unsure = !o.refusedCommit(err)
+		if o.unsure || o.guard != nil {
+			o.conn.discard()
+		}
+	}
 	return err
 }
 
@@ -115,7 +150,12 @@ func (o *ownTx) rollback() error {
 
 	ctx, cancel := context.WithTimeout(context.Background(), stopWait)
 	defer cancel()
-	return tx.Rollback(ctx)
+	err := o.conn.do(ctx, inSession, tx.Rollback)
+	if err != nil && !errors.Is(err, sql.ErrTxDone) && o.conn.from.remote() {
+		o.unsure = true
+		o.conn.discard()
+	}
+	return err
 }
 
 // end rolls back what is not committed, and returns the connection to the pool. A connection
@@ -125,19 +165,38 @@ func (o *ownTx) end() {
 		return
 	}
 	o.ended = true
-	if o.ctx.Err() != nil {
-		o.unsure = true // database/sql rolls back in the background, perhaps after guard.stop
+	c := o.conn
+	if c.ctx.Err() != nil {
+		c.discard() // database/sql rolls back in the background, perhaps after guard.stop
 	}
 	_ = o.rollback()
-	o.cancel()
-	if o.conn == nil {
+	if o.guard != nil && !c.unfit.Load() && o.stopGuard() != nil {
+		o.unsure = true // MySQL's locks last as long as the session
+		c.discard()
+	}
+	silent := errors.Is(c.usable(), errSilent)
+	c.release()
+
+	if o.mark == 0 || !o.unsure && o.guard == nil || !c.unfit.Load() {
 		return
 	}
+	ended := o.endLeftover(c.ctx, o.on, o.mark)
+	if silent { // the server can be reached, and the next try needs the key
+		wait.For(context.Background(), ended, leftoverWait)
+	}
+}
+
+// stopGuard makes the connection ready for its next user.
+func (o *ownTx) stopGuard() error {
 	ctx, cancel := context.WithTimeout(context.Background(), stopWait)
 	defer cancel()
-	if o.unsure || o.guard.stop(ctx, o.conn) != nil {
-		_ = o.conn.Raw(func(any) error { return sqldriver.ErrBadConn }) // makes database/sql discard the connection
-	}
-	o.catchUp.stop(ctx, o.conn.Conn)
-	_ = o.conn.Close()
+
+	c, guard := o.conn, o.guard
+	return c.do(ctx, inSession, func(ctx context.Context) error {
+		if err := guard.stop(ctx, c.sql); err != nil {
+			return err
+		}
+		o.catchUp.stop(ctx, c.sql.Conn)
+		return nil
+	})
 }

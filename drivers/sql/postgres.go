@@ -34,6 +34,8 @@ var postgres = dialect{
 	kindOf:     failure.Postgres,
 	settings:   postgresSettings,
 
+	sessions: postgresSessions{},
+
 	schema: "postgres",
 	// At a stricter level, the snapshot would be older than the wait for the lock.
 	migrateBegin: []string{`BEGIN ISOLATION LEVEL READ COMMITTED`, `SELECT pg_advisory_xact_lock(hashtext('idem migrate {table}'))`},
@@ -51,7 +53,8 @@ UNION ALL SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id AND 
 
 		stClaimInside: postgresInsert + `
 FROM (
-	SELECT {now} AS n FROM (SELECT ` + postgresLock + ` AS got, ` + postgresIdle + ` OFFSET 0) AS l WHERE got OFFSET 0) AS c
+	SELECT {now} AS n FROM (SELECT ` + postgresLock + ` AS got, ` + postgresIdle + `,
+		pg_try_advisory_xact_lock(CAST(:mark AS bigint)) OFFSET 0) AS l WHERE got OFFSET 0) AS c
 ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 
 		stReadInside: `

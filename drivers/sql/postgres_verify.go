@@ -28,6 +28,9 @@ func postgresSettings(ctx context.Context, v *verification) error {
 	if err := v.postgresRisks(ctx); err != nil {
 		return err
 	}
+	if err := v.readsErrors(ctx); err != nil {
+		return err
+	}
 	if err := v.pooler(ctx); err != nil || commit != "off" && fsync == "on" {
 		return err
 	}
@@ -39,13 +42,26 @@ func postgresSettings(ctx context.Context, v *verification) error {
 	return nil
 }
 
-const asynchronous = "The server has an asynchronous replica. If that is promoted, the latest claims and outcomes may be lost, " +
-	"and their functions run again. "
+// readsErrors refuses a Go driver whose errors do not show their SQLSTATE. A deadlock would then be stored as an outcome
+// instead of being repeated. It provokes an error, which the server logs, only with a driver that it does not know.
+func (v *verification) readsErrors(ctx context.Context) error {
+	if v.config.pgx || failure.DeclaredIn(v.db.Driver(), "github.com/lib/pq") {
+		return nil
+	}
+	_, err := v.conn.ExecContext(ctx, `SELECT 1 / 0 -- idem checks that it can read the errors of this client`)
+	if _, readable := failure.State(err); readable || err == nil {
+		return nil
+	}
+	if ctx.Err() != nil || v.lost(err) {
+		return err
+	}
+	return unfit("The errors of the Go driver %T do not show their SQLSTATE, so idem cannot tell a deadlock from a failure of your function. "+
+		"Use lib/pq, pgx or bun's pgdriver, and let wrappers keep the errors of the driver.", v.db.Driver())
+}
 
-// postgresRisks warns of ways to lose records that do not depend on how commits are flushed. Every user sees that there
-// are standbys, but only a member of pg_monitor sees which of them are synchronous.
+// postgresRisks warns of ways to lose records that do not depend on how commits are flushed.
 func (v *verification) postgresRisks(ctx context.Context) error {
-	var standby, unlogged, tornPages, filtered bool
+	var unlogged, tornPages, filtered bool
 	err := v.conn.QueryRowContext(ctx, v.replaceTable(`
 SELECT relpersistence <> 'p', current_setting('full_page_writes') = 'off', row_security_active(oid)
 FROM pg_class WHERE oid = to_regclass('{table}')`)).Scan(&unlogged, &tornPages, &filtered)
@@ -55,17 +71,9 @@ FROM pg_class WHERE oid = to_regclass('{table}')`)).Scan(&unlogged, &tornPages, 
 	if err != nil {
 		return err
 	}
-	err = v.conn.QueryRowContext(ctx, `
-SELECT EXISTS (SELECT FROM pg_stat_replication AS r
-	WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = r.pid AND slot_type = 'logical')
-	AND (sync_state IN ('async', 'potential') OR current_setting('synchronous_standby_names') = ''
-		OR current_setting('synchronous_commit') IN ('local', 'off')))`).Scan(&standby)
-	if err != nil {
-		v.warnf("It is not known whether the server has an asynchronous standby (%v).", err)
-	}
 
-	if standby {
-		v.warnf(asynchronous + "List each standby that can be promoted in synchronous_standby_names, and set synchronous_commit=on.")
+	if err := v.postgresStandbys(ctx); err != nil {
+		v.warnf("It is not known whether the server has an asynchronous standby (%v).", err)
 	}
 	if unlogged {
 		v.warnf("The table %s is not logged, so a crash empties it, and functions run again. Run ALTER TABLE %[1]s SET LOGGED.", v.config.table)

@@ -215,7 +215,7 @@ func TestResumableChecksTheOperation(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for g, want := range map[idem.Guarantee]string{
-		idem.ExactlyOnce: "leaves nothing unfinished", idem.AtMostOnce: "add WithReconcile", idem.AtLeastOnce: "another function has this name",
+		idem.ExactlyOnce: "leaves nothing unfinished", idem.AtMostOnce: "add WithReconcile", idem.AtLeastOnce: "another function has or had this name",
 	} {
 		op, err := idem.NewOperation("payments", b.Store, g)
 		testenv.Must(t, err)

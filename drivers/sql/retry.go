@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/wait"
 )
@@ -23,12 +24,16 @@ var backoff = wait.Backoff{First: 750 * time.Microsecond, Longest: 40 * time.Mil
 // should get the error soon. Each idle connection adds a try, because whatever broke one may have broken them all.
 const lostTries = 3
 
+// readOnlyTries is how many times a request is sent again on a new connection, because the server only reads.
+const readOnlyTries = 2
+
 // patience says how long one call keeps trying.
 type patience struct {
-	until  time.Time // zero: no other writer has blocked the call yet
-	pauses int       // how many pauses the call has made
-	lost   int       // how many more connections may break
-	unsure bool      // a connection broke, so an earlier try may have changed something
+	until    time.Time // zero: no other writer has blocked the call yet
+	pauses   int       // how many pauses the call has made
+	lost     int       // how many more connections may break
+	readOnly int       // how many connections have led to a server that only reads
+	unsure   bool      // a connection broke, so an earlier try may have changed something
 }
 
 func newPatience() patience { return patience{lost: lostTries} }
@@ -66,7 +71,7 @@ func (p *patience) nextPause() time.Duration {
 	return backoff.Jittered(p.pauses)
 }
 
-// retry calls f again if it fails because of another writer or a broken connection.
+// retry calls f again if it fails because of another writer, a broken connection or a read-only server.
 func (s *Store) retry(ctx context.Context, p patience, f func() error) error {
 	for {
 		err := f()
@@ -74,6 +79,10 @@ func (s *Store) retry(ctx context.Context, p patience, f func() error) error {
 			err = errors.Join(ctx.Err(), err) // servers report a cancelled statement with their own errors, not the context's
 		}
 		if err != nil && s.lost(err) && p.reconnect(ctx, max(s.stats().Idle, s.second.db.Stats().Idle)) {
+			continue
+		}
+		if _, ok := errs.As[readOnlyError](err); ok && p.readOnly < readOnlyTries && ctx.Err() == nil {
+			p.readOnly++
 			continue
 		}
 		if err != nil && s.is(err, failure.Refused) {

@@ -6,10 +6,11 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // runs contains the ExactlyOnce calls of this process that are running, by their keys. A duplicate gets its answer
-// from here, so it needs no connection.
+// from here, so it needs no connection. That is only right while a key names one record; see [traits.Place].
 type runs struct {
 	mu    sync.Mutex
 	byKey map[driver.Key]*run
@@ -27,12 +28,12 @@ type run struct {
 
 // add returns a new run if no other transaction of this process has claimed the key.
 // Otherwise it returns the run of that transaction. While another call is claiming the key, add waits for the result.
-func (rs *runs) add(ctx context.Context, k driver.Key) (own, other *run, err error) {
-	for {
+func (rs *runs) add(ctx context.Context, k driver.Key, place *traits.Place) (own, other *run, err error) {
+	for !place.Varies() {
 		rs.mu.Lock()
 		r := rs.byKey[k]
 		if r == nil {
-			r = &run{granted: make(chan struct{}), ended: make(chan struct{})}
+			r = newRun()
 			if rs.byKey == nil {
 				rs.byKey = map[driver.Key]*run{}
 			}
@@ -43,18 +44,25 @@ func (rs *runs) add(ctx context.Context, k driver.Key) (own, other *run, err err
 		rs.mu.Unlock()
 		select {
 		case <-r.granted:
-			return nil, r, nil
+			if !place.Varies() {
+				return nil, r, nil
+			}
 		case <-r.ended:
 		case <-ctx.Done():
 			return nil, nil, ctx.Err()
 		}
 	}
+	return newRun(), nil, nil
 }
+
+func newRun() *run { return &run{granted: make(chan struct{}), ended: make(chan struct{})} }
 
 // remove ends a run.
 func (rs *runs) remove(k driver.Key, r *run) {
 	rs.mu.Lock()
-	delete(rs.byKey, k)
+	if rs.byKey[k] == r {
+		delete(rs.byKey, k)
+	}
 	rs.mu.Unlock()
 	close(r.ended)
 }

@@ -28,13 +28,13 @@ func (s *Store) findHome(ctx context.Context) error {
 		return err
 	}
 
-	home := &Store{pool: pool{db: s.db}, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
+	home := &Store{pool: pool{db: s.db, conns: s.conns}, place: s.place, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
 	home.config.table = schema + "." + s.config.table
 	home.statements = s.dialect.statements(&home.config)
 	home.statements[stLocate].sql = strings.ReplaceAll(home.statements[stLocate].sql, "{unqualified}", s.config.table)
 	home.second = &home.pool
 	if s.second != &s.pool {
-		home.second = &pool{db: s.second.db}
+		home.second = &pool{db: s.second.db, conns: s.second.conns}
 	}
 	s.home.CompareAndSwap(nil, home)
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	sqldriver "database/sql/driver"
+	"io"
 )
 
 // sessionSetting changes a variable of a connection while the store uses it. A nil *sessionSetting does nothing.
@@ -28,6 +29,49 @@ func (c *sessionSetting) stop(ctx context.Context, conn *sql.Conn) {
 	if _, err := conn.ExecContext(ctx, c.off); err != nil {
 		discard(conn)
 	}
+}
+
+// change is start for a borrowed connection. If it fails, it releases the connection.
+func (c *conn) change(ctx context.Context, setting *sessionSetting) error {
+	if setting == nil {
+		return nil
+	}
+	changed := false
+	defer func() {
+		if !changed {
+			c.discard()
+			c.release()
+		}
+	}()
+
+	err := c.do(ctx, inSession, func(ctx context.Context) error { return setting.start(ctx, c.sql.Conn) })
+	changed = err == nil
+	return err
+}
+
+// restore undoes change, and releases the connection.
+func (c *conn) restore(ctx context.Context, setting *sessionSetting) {
+	defer c.release()
+	if setting == nil || c.unfit.Load() {
+		return
+	}
+	err := c.do(ctx, inSession, func(ctx context.Context) error {
+		setting.stop(ctx, c.sql.Conn)
+		return nil
+	})
+	if err != nil {
+		c.discard()
+	}
+}
+
+// closeInner closes the connection of the Go driver, and leaves conn open.
+func closeInner(conn *sql.Conn) {
+	_ = conn.Raw(func(inner any) error {
+		if closer, ok := inner.(io.Closer); ok {
+			_ = closer.Close()
+		}
+		return nil
+	})
 }
 
 // discard closes a connection, so that the pool does not use it again.

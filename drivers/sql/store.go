@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/failure"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // DB is a pool that a [Store] can use.
@@ -24,7 +25,9 @@ type DB interface {
 // statements stay open until the pool is closed, so create one Store for a table and keep it.
 type Store struct {
 	pool
+	holder
 
+	place      *traits.Place
 	second     *pool // for renewals and for calls inside transactions; the first pool, unless WithSecondPool set another one
 	dialect    *dialect
 	config     config
@@ -45,11 +48,7 @@ type Store struct {
 	probe               *batch.Probe
 }
 
-// pool is a connection pool and its prepared statements.
-type pool struct {
-	db       *sqlx.DB
-	prepared [statementCount]atomic.Pointer[sql.Stmt]
-}
+type holder = traits.Holder
 
 var (
 	_ driver.Driver     = (*Store)(nil)
@@ -106,18 +105,24 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	}
 	c.pgx = failure.DeclaredIn(pooled.Driver(), "github.com/jackc/pgx")
 	s := &Store{pool: pool{db: pooled}, dialect: d, config: c, statements: d.statements(&c)}
+	s.place = traits.NewPlace("")
+	s.conns = s.newConnections(pooled, c.native)
+	s.holder = traits.Hold(traits.Traits{LimitsRequests: true, Place: s.place})
 	s.second = &s.pool
 	if c.second != nil {
-		s.second = &pool{db: c.second}
+		s.second = &pool{db: c.second, conns: s.newConnections(c.second, nil)}
 	}
 	if d.singleWriter {
 		s.writers = make(chan struct{}, 1)
 	}
-	if err := s.askSettings(ctx); err != nil {
+	if err := s.askSettings(s.place.Observe(ctx)); err != nil {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
 	s.detectFirstFormat(ctx)
 	s.probe = batch.ProbeIn(ctx)
+	if s.probe != nil {
+		s.place.Answered()
+	}
 	s.startBatches(s.probe.Force(s.batchLimits()))
 	return s, nil
 }
@@ -143,18 +148,12 @@ func (s *Store) Capabilities() driver.Capabilities {
 		Guarantees:      driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce),
 		Shared:          true,
 		SingleWriter:    s.dialect.singleWriter,
-		InFlightVisible: false, // other transactions cannot see what is not committed
-		ObeysContext:    obeysContext(s.db) && obeysContext(s.second.db),
+		InFlightVisible: false,            // other transactions cannot see what is not committed
+		ObeysContext:    s.conns.remote(), // SQLite waits for its busy timeout
 		ClockPrecision:  s.dialect.unit,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
 			driver.FeatureFirstInput,
 	}
-}
-
-// obeysContext reports whether each statement returns when its context ends. lib/pq waits for the
-// server, SQLite for its busy timeout, and other Go drivers may do either.
-func obeysContext(db *sqlx.DB) bool {
-	return failure.DeclaredIn(db.Driver(), "github.com/jackc/pgx", failure.MySQLClient)
 }
 
 // Overlaps implements [driver.Overlapper]. It returns true if the database system, the name of the table and the

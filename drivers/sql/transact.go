@@ -26,7 +26,7 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	if err := s.refuseNested(ctx); err != nil {
 		return driver.TransactResult{}, err
 	}
-	r, other, err := s.runs.add(ctx, p.Claim.Key)
+	r, other, err := s.runs.add(ctx, p.Claim.Key, s.place)
 	if err != nil {
 		return driver.TransactResult{}, s.failed("transact", err)
 	}
@@ -36,6 +36,11 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	res, err := s.runAlone(ctx, &p.Claim, r, fn)
 	if err == nil && res.Claim.Decision == driver.DecisionClaimed {
 		s.sweep(ctx)
+	}
+	if err == nil && res.Claim.Own && res.Claim.Decision == driver.DecisionCompleted {
+		if err := s.confirm(ctx, p.Claim.Key, p.Claim.Token); err != nil {
+			return driver.TransactResult{}, s.failed("transact", err)
+		}
 	}
 	return res, err
 }
@@ -96,6 +101,10 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *args
 	if err != nil {
 		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
 	}
+	if on.conns.remote() {
+		o.mark = newMark()
+		a[pMark] = o.mark
+	}
 	claim, err := o.session().claim(ctx, p, a, nil)
 	if err == nil && claim.Decision == driver.DecisionClaimed && !claim.Own {
 		return o, claim, nil
@@ -130,9 +139,10 @@ func (s *Store) run(
 	if err := t.close(); err != nil {
 		return res, s.failed("complete", err)
 	}
-	defer o.limitFinish(p.Lease)()
-	if res.Complete, err = o.session().finish(o.ctx, p, &c); err != nil {
-		if errors.Is(err, sql.ErrTxDone) && o.ctx.Err() == nil {
+	finishing, stop := o.finishing(p.Lease)
+	defer stop()
+	if res.Complete, err = o.session().finish(finishing, p, &c); err != nil {
+		if errors.Is(err, sql.ErrTxDone) && o.conn.ctx.Err() == nil {
 			o.end() // otherwise there may be no connection for what follows
 			err = s.endedByFunction(ctx, &c)
 		}
@@ -142,7 +152,7 @@ func (s *Store) run(
 		}
 		return res, s.failed("complete", err)
 	}
-	if err := o.commit(); err != nil {
+	if err := o.commit(finishing); err != nil {
 		return res, s.failed("commit", s.commitError(err))
 	}
 	return res, nil
@@ -170,6 +180,7 @@ func (o *ownTx) call(
 		}
 	}()
 
+	defer o.watchFunction(ctx)()
 	if c, err = fn(t.into(ctx), claim); err != nil {
 		return c, o.conflict(err)
 	}
@@ -244,18 +255,30 @@ func (s *Store) endedByFunction(ctx context.Context, c *driver.CompleteParams) e
 	}
 }
 
-// commitError returns the error for a failed COMMIT. Nothing has changed if the database refused the COMMIT because
-// of another transaction or a deferred constraint, or if SQLite had no space left. After any other error, the
-// transaction may have been committed or not.
+// commitError returns the error for a failed COMMIT.
 func (s *Store) commitError(err error) error {
-	switch k := s.dialect.kindOf(err); {
-	case k == failure.Refused:
+	switch {
+	case s.is(err, failure.Refused), errors.Is(err, sql.ErrTxDone): // the second: completing took too long, see finishing
 		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
-	case k == failure.Constraint, k == failure.Full && s.dialect.singleWriter:
+	case s.refusedCommit(err):
 		return err
 	}
-	if errors.Is(err, sql.ErrTxDone) { // completing took too long, see limitFinish
-		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
-	}
 	return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
+}
+
+// refusedCommit reports whether err is the database's answer that it has not committed: because of another transaction,
+// a deferred constraint or trigger, or a full file of SQLite. After any other error, the transaction may have been
+// committed or not.
+func (s *Store) refusedCommit(err error) bool {
+	switch s.dialect.kindOf(err) {
+	case failure.Refused, failure.Constraint, failure.Rejected:
+		return true
+	case failure.Full:
+		return s.dialect.singleWriter
+	case failure.Lost, failure.Unavailable:
+		return false
+	default: // a trigger can raise any code
+		_, answered := failure.State(err)
+		return answered
+	}
 }

@@ -171,15 +171,3 @@ func explainWaitInside(ctx context.Context, err error) error {
 	}
 	return err
 }
-
-// secondConn returns a connection for a statement that is not a part of the transaction in ctx. It returns nil if ctx
-// carries no transaction, or if the number of connections is not limited.
-func (s *Store) secondConn(ctx context.Context) (*sqlx.Conn, error) {
-	if transactionIn(ctx, openKey{}) == nil || !s.config.pgx && s.second.db.Stats().MaxOpenConnections == 0 {
-		return nil, nil //nolint:nilnil // no connection is needed
-	}
-	waiting, cancel := limitWaitInside(ctx)
-	defer cancel()
-	c, err := s.second.db.Connx(waiting)
-	return c, explainWaitInside(waiting, err)
-}

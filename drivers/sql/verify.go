@@ -75,6 +75,9 @@ func (v *verification) run(ctx context.Context) (err error) {
 		if _, err = v.prepare(ctx, p, stRead); err != nil {
 			return unfit("the table %s does not have the schema of its version: %v", v.config.table, err)
 		}
+		if p.conns.remote() {
+			_ = v.prepareInside(ctx, p) // the user may lack the right to write, which has been reported
+		}
 		if home, ok := (session{Store: v.Store, on: p}).atHome(); ok {
 			if _, err := home.prepare(ctx, home.on, stLocate); err != nil {
 				return err
@@ -108,6 +111,10 @@ func (v *verification) onConn(ctx context.Context) error {
 	}
 	if v.dialect.singleWriter { // a write would wait for running transactions
 		return v.sqliteConn(ctx)
+	}
+	if n := v.conns.stuck.Load(); n > 0 {
+		v.warnf("The Go driver has not closed %d connections that went silent, and the pool still counts them. "+
+			"Set readTimeout in the DSN of MySQL, or connect_timeout in that of PostgreSQL.", n)
 	}
 	if v.stats().MaxOpenConnections == 0 {
 		v.warnf("The pool has no limit, so a burst of calls can use up the connections of the server. " +

@@ -3,11 +3,16 @@ package failure
 import "slices"
 
 // State returns the SQLSTATE of an error. ok is false if the error has none. It
-// works for clients whose errors have a method SQLState: lib/pq and pgx.
+// works for clients whose errors have a method SQLState, as in lib/pq and pgx, or a method Field
+// that returns the fields of the protocol, as in bun's pgdriver.
 func State(err error) (state string, ok bool) {
 	return find(err, func(err error) (string, bool) {
-		if e, ok := err.(interface{ SQLState() string }); ok {
+		switch e := err.(type) { //nolint:errorlint // find unwraps the errors
+		case interface{ SQLState() string }:
 			return e.SQLState(), true
+		case interface{ Field(code byte) string }:
+			const length = 5
+			return e.Field('C'), len(e.Field('C')) == length
 		}
 		return "", false
 	})

@@ -1,0 +1,102 @@
+package idempgx
+
+import (
+	"context"
+	"database/sql"
+	sqldriver "database/sql/driver"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	idemsql "github.com/idem-go/idem/drivers/sql"
+)
+
+// Lend returns one connection of the pool; package idemsql describes the results.
+func (p nativePool) Lend(ctx context.Context) (conn idemsql.NativePool, release, detach func(), err error) {
+	pooled, err := p.pool.Acquire(ctx)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	c := &lentConn{nativePool: p, pooled: pooled, conn: pooled.Conn()}
+	return c, c.release, c.detach, nil
+}
+
+// DiscardIdle closes the idle connections of the pool.
+func (p nativePool) DiscardIdle(ctx context.Context) {
+	for _, pooled := range p.pool.AcquireAllIdle(ctx) {
+		go p.close(pooled.Hijack()) //nolint:contextcheck,gosec // closing outlasts ctx
+	}
+}
+
+// closeTime limits the time for sending the last message of a connection.
+const closeTime = time.Second
+
+// close closes a connection that was taken from the pool. If the pool closed it, it would count the connection until the
+// server has answered, for up to 15 s.
+func (p nativePool) close(conn *pgx.Conn) {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTime)
+	defer cancel()
+	beforeClose(p.pool.Config(), conn)
+	_ = conn.Close(ctx)
+}
+
+// beforeClose calls the pool's hook of that name. It uses reflection because older versions of pgx lack the hook.
+func beforeClose(config *pgxpool.Config, conn *pgx.Conn) {
+	if field := reflect.ValueOf(config).Elem().FieldByName("BeforeClose"); field.IsValid() {
+		if hook, _ := reflect.TypeAssert[func(*pgx.Conn)](field); hook != nil {
+			hook(conn)
+		}
+	}
+}
+
+// lentConn is a connection that the store has borrowed.
+type lentConn struct {
+	nativePool
+
+	conn *pgx.Conn
+
+	mu       sync.Mutex
+	pooled   *pgxpool.Conn // nil after release or detach
+	detached bool
+}
+
+func (c *lentConn) detach() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pooled != nil {
+		c.pooled.Hijack()
+		c.pooled = nil
+		c.detached = true
+	}
+}
+
+func (c *lentConn) release() {
+	if c.conn.IsClosed() {
+		c.detach()
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.detached {
+		go c.close(c.conn)
+		return
+	}
+	c.pooled.Release()
+	c.pooled = nil
+}
+
+func (c *lentConn) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.NativeTx, error) {
+	return begin(ctx, c.conn, o)
+}
+
+func (c *lentConn) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	tag, err := c.conn.Exec(ctx, text, args...)
+	return sqldriver.RowsAffected(tag.RowsAffected()), err
+}
+
+func (c *lentConn) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	return query(ctx, c.conn, text, args, row)
+}

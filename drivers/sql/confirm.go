@@ -1,0 +1,64 @@
+package idemsql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// confirm makes sure that a failover cannot undo what an earlier request with this token has written. A caller that
+// finds its own token has only read it: the server shows a commit whose wait for a synchronous standby was cancelled or
+// whose session was ended, although no standby has it. Standbys get commits in order, so the acknowledgement of a later
+// write confirms the earlier one.
+//
+// MySQL does not log a write that changes nothing, so confirm changes the record and changes it back.
+func (s *Store) confirm(ctx context.Context, k driver.Key, token driver.Token) error {
+	if !s.conns.remote() {
+		return nil
+	}
+	err := s.retry(ctx, newPatience(), func() error {
+		o, err := s.beginTx(ctx, s.poolFor(ctx))
+		if err != nil {
+			return err
+		}
+		defer o.end()
+
+		a := ownerArgs(k, token)
+		for _, step := range [...]int64{1, -1} {
+			a[pRaise] = step
+			res, err := o.session().exec(ctx, stTouch, a)
+			if err != nil {
+				return err
+			}
+			if n, err := res.RowsAffected(); err != nil || n == 0 {
+				return errKeepsChanging
+			}
+		}
+		return o.commit(ctx)
+	})
+	if err != nil {
+		return unconfirmedError{err}
+	}
+	return nil
+}
+
+// unconfirmedError wraps [driver.ErrUnknown] and the end of a context. It does not wrap the other errors of package
+// driver, which would promise that nothing has changed.
+type unconfirmedError struct{ cause error }
+
+func (e unconfirmedError) Error() string {
+	return fmt.Sprintf("%v: the server has not confirmed an earlier write of this call: %v", driver.ErrUnknown, e.cause)
+}
+
+// Is implements the interface of [errors.Is].
+func (e unconfirmedError) Is(target error) bool {
+	switch target { //nolint:errorlint // errors.Is passes the very value
+	case driver.ErrUnknown:
+		return true
+	case context.Canceled, context.DeadlineExceeded:
+		return errors.Is(e.cause, target)
+	}
+	return false
+}

@@ -1,0 +1,212 @@
+package idemsql
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	sqldriver "database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/idem-go/idem/internal/failure"
+)
+
+// knownConns keeps statements prepared on each connection. A sql.Stmt does that too, but it chooses its connection
+// itself, and the store could then not close one that is silent or read-only.
+type knownConns struct {
+	mu    sync.Mutex
+	byKey map[any]*knownConn // by the connection of the Go driver
+	uses  int64
+	peak  int // the most connections that the pool was seen to have
+}
+
+// knownConn is what the store keeps about a connection. Only the borrower of the connection uses prepared.
+type knownConn struct {
+	key      any
+	lastUse  int64
+	prepared map[string]driverStmt // by their text; a nil value: the Go driver needs the text
+
+	// socket is set for lib/pq, which keeps waiting for a reply after its context has ended. Only its Close ends the wait.
+	socket io.Closer
+}
+
+// driverStmt is a statement of a Go driver that supports contexts.
+type driverStmt interface {
+	sqldriver.StmtExecContext
+	sqldriver.StmtQueryContext
+}
+
+// of returns what is known about a connection of db, or nil if connections of its Go driver cannot be told apart.
+func (ks *knownConns) of(conn *sql.Conn, db *sql.DB) (k *knownConn) {
+	_ = conn.Raw(func(inner any) error {
+		ks.mu.Lock()
+		defer ks.mu.Unlock()
+		if t := reflect.TypeOf(inner); t.Kind() != reflect.Pointer && !reflect.ValueOf(inner).Comparable() {
+			return nil
+		}
+		if k = ks.byKey[inner]; k == nil {
+			k = &knownConn{key: inner, prepared: map[string]driverStmt{}, socket: socketOf(inner)}
+		}
+		ks.uses++
+		k.lastUse = ks.uses
+		return nil
+	})
+	if k != nil && len(k.prepared) == 0 {
+		ks.add(k, db.Stats().OpenConnections)
+	}
+	return k
+}
+
+// add adds a connection. database/sql does not tell when it closes one, so add forgets those that have been unused for
+// longest, once there are many more than the pool has ever had.
+func (ks *knownConns) add(k *knownConn, open int) {
+	const spare = 32
+
+	ks.mu.Lock()
+	defer ks.mu.Unlock()
+	if ks.byKey == nil {
+		ks.byKey = map[any]*knownConn{}
+	}
+	ks.byKey[k.key] = k
+	ks.peak = max(ks.peak, open)
+	if len(ks.byKey) > 2*ks.peak+spare {
+		all := slices.Collect(maps.Values(ks.byKey))
+		delete(ks.byKey, slices.MinFunc(all, func(a, b *knownConn) int { return cmp.Compare(a.lastUse, b.lastUse) }).key)
+	}
+}
+
+func (ks *knownConns) forget(k *knownConn) {
+	if k != nil {
+		ks.mu.Lock()
+		defer ks.mu.Unlock()
+		delete(ks.byKey, k.key)
+	}
+}
+
+// socketOf returns the connection of lib/pq that conn is or wraps, or nil.
+func socketOf(conn any) io.Closer {
+	for range maxWrappers {
+		if failure.DeclaredIn(conn, "github.com/lib/pq") {
+			closer, _ := conn.(io.Closer)
+			return closer
+		}
+		if conn == nil || failure.DeclaredIn(conn, failure.MySQLClient) {
+			break
+		}
+		conn = unwrapConn(conn)
+	}
+	return nil
+}
+
+// prepare returns the statement with this text, and prepares it if necessary. It returns nil if the text has to be sent.
+func (c *conn) prepare(ctx context.Context, kind requestKind, text string) (driverStmt, error) {
+	if _, ok := c.known.prepared[text]; !ok {
+		err := c.do(ctx, kind, func(ctx context.Context) error {
+			return c.sql.Raw(func(inner any) error { return c.known.prepare(ctx, inner, text) })
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return c.known.prepared[text], nil
+}
+
+func (k *knownConn) prepare(ctx context.Context, conn any, text string) (err error) {
+	var st sqldriver.Stmt
+	switch conn := conn.(type) {
+	case sqldriver.ConnPrepareContext:
+		st, err = conn.PrepareContext(ctx, text)
+	case sqldriver.Conn:
+		st, err = conn.Prepare(text)
+	}
+	if err != nil {
+		return err
+	}
+
+	usable, ok := st.(driverStmt)
+	k.prepared[text] = usable
+	if !ok {
+		return st.Close()
+	}
+	return nil
+}
+
+// preparedOn runs a prepared statement on its connection. It ignores the text that it gets.
+type preparedOn struct {
+	conn *sql.Conn
+	stmt driverStmt
+}
+
+func (p preparedOn) Exec(ctx context.Context, _ string, args ...any) (res sql.Result, err error) {
+	err = p.conn.Raw(func(any) (err error) {
+		res, err = p.stmt.ExecContext(ctx, numbered(args))
+		return err
+	})
+	return res, err
+}
+
+func (p preparedOn) Query(ctx context.Context, _ string, args []any, row func(scan func(...any) error) error) error {
+	return p.conn.Raw(func(any) (err error) {
+		rows, err := p.stmt.QueryContext(ctx, numbered(args))
+		if err != nil {
+			return err
+		}
+		defer func() { err = cmp.Or(err, rows.Close()) }()
+
+		values := make([]sqldriver.Value, len(rows.Columns()))
+		scan := func(targets ...any) error { return assignAll(targets, values) }
+		for {
+			if err := rows.Next(values); err == io.EOF { //nolint:errorlint // a wrapped one is a broken connection
+				return nil
+			} else if err != nil {
+				return err
+			}
+			if err := row(scan); err != nil {
+				return err
+			}
+		}
+	})
+}
+
+func numbered(args []any) []sqldriver.NamedValue {
+	values := make([]sqldriver.NamedValue, len(args))
+	for i, arg := range args {
+		values[i] = sqldriver.NamedValue{Ordinal: i + 1, Value: arg}
+	}
+	return values
+}
+
+// assignAll does what sql.Rows.Scan does, for the types that the store uses.
+func assignAll(targets []any, values []sqldriver.Value) (err error) {
+	if len(targets) != len(values) {
+		return fmt.Errorf("the row has %d columns instead of %d", len(values), len(targets))
+	}
+	for i, target := range targets {
+		switch target := target.(type) {
+		case sql.Scanner:
+			err = target.Scan(values[i])
+		case *[]byte:
+			err = assign(target, values[i])
+		case *int64:
+			err = assign(target, values[i])
+		default:
+			err = errors.ErrUnsupported
+		}
+		if err != nil {
+			return fmt.Errorf("column %d: %w", i+1, err)
+		}
+	}
+	return nil
+}
+
+func assign[T any](target *T, value sqldriver.Value) error {
+	var converted sql.Null[T]
+	err := converted.Scan(value)
+	*target = converted.V
+	return err
+}
