@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 )
 
@@ -39,6 +40,9 @@ type Harness struct {
 	Advance func(t testing.TB, d time.Duration)
 	// Interrupt breaks the connections of d, as a failing network would do. Optional.
 	Interrupt func(t testing.TB, d driver.Driver)
+	// Remote returns another handle on the data of d, and the network between its client and the store. That is usually a
+	// [faults.Proxy]. Without Remote, the cases on silent connections are left out.
+	Remote func(t testing.TB, d driver.Driver) (driver.Driver, Network)
 	// Bubble runs each case in a bubble of testing/synctest, where waiting takes no time. It is for drivers that use no
 	// other process. Default: false.
 	Bubble bool
@@ -53,6 +57,13 @@ type Harness struct {
 	// KnownFailures contains the names of cases that are known to fail, each with the reason. They still run, and the test
 	// fails if one of them succeeds.
 	KnownFailures map[string]string
+}
+
+// Network can make the connections of a client go silent. [faults.Proxy] implements it, and describes the methods.
+type Network interface {
+	Silence(directions ...faults.Direction)
+	SilenceAll(directions ...faults.Direction)
+	Deliver()
 }
 
 type driverKey struct{}
@@ -119,7 +130,7 @@ func allCases() []testCase {
 		contentionCases, latecomerCases, formatCases,
 		inspectingCases, resumingCases,
 		stepCases, correctingCases, ownerCases, abilityCases, wrapperCases,
-		executeCases, executeDeadCases, executeInboxCases,
+		executeCases, executeDeadCases, executeInboxCases, silenceCases,
 	} {
 		all = append(all, group...)
 	}

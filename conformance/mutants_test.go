@@ -126,5 +126,5 @@ func updateMutants(t *testing.T) {
 func allFaults() []fault {
 	return slices.Concat(capabilityFaults, claimFaults, settlingFaults, leaseFaults, clockFaults, takeoverFaults,
 		fencingFaults, guardFaults, resolvingFaults, transactionFaults, expiryFaults, byteFaults,
-		operatingFaults, ownerFaults, goroutineFaults, contentionFaults, recoveryFaults, sessionFaults)
+		operatingFaults, ownerFaults, goroutineFaults, contentionFaults, recoveryFaults, sessionFaults, silenceFaults)
 }

@@ -72,6 +72,7 @@ var (
 	shared     = need{"Shared", func(s *suite) bool { return s.caps.Shared }}
 	skewed     = need{"Skewed", func(s *suite) bool { return s.h.Skewed != nil }}
 	interrupts = need{"Interrupt", func(s *suite) bool { return s.h.Interrupt != nil }}
+	remote     = need{"Remote", func(s *suite) bool { return s.h.Remote != nil }}
 	limited    = need{"a MaxOutcome", func(s *suite) bool { return s.caps.MaxOutcome > 0 }}
 )
 

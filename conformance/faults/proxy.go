@@ -37,7 +37,7 @@ const (
 	Stall     Fault = 4 // nothing arrives any more, but the connection stays open until [Proxy.Cut] or [Proxy.Close]
 )
 
-// Proxy forwards the connections of clients to a server, and can cut or stall them. It may be used concurrently.
+// Proxy forwards the connections of clients to a server, and can cut, stall or silence them. It may be used concurrently.
 type Proxy struct {
 	listener net.Listener
 	target   string
@@ -49,12 +49,16 @@ type Proxy struct {
 	handle func(Message) Fault
 	counts [ToClient + 1]int
 	trips  int
+
+	silent    silence       // of new connections
+	delivered chan struct{} // closed and replaced by Deliver
 }
 
 // link is a connection of a client and the matching connection to the server.
 type link struct {
 	client, server net.Conn
-	answered, dead bool // answered: the server sent the last message; dead: forwarding has stopped; both protected by Proxy.mu
+	answered, dead bool    // answered: the server sent the last message; dead: forwarding has stopped; both protected by Proxy.mu
+	silent         silence // protected by Proxy.mu
 	once           sync.Once
 	cut            chan struct{}
 }
@@ -66,7 +70,7 @@ func NewProxy(target string) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{listener: l, target: target, links: map[*link]struct{}{}}
+	p := &Proxy{listener: l, target: target, links: map[*link]struct{}{}, delivered: make(chan struct{})}
 	p.all.Go(p.accept)
 	return p, nil
 }
@@ -131,6 +135,7 @@ func (p *Proxy) serve(client net.Conn) {
 	l := &link{client: client, server: server, answered: true, cut: make(chan struct{})}
 	p.mu.Lock()
 	p.links[l] = struct{}{}
+	l.silent = p.silent
 	if p.closed {
 		l.end()
 	}
@@ -150,6 +155,9 @@ func (p *Proxy) pump(l *link, d Direction, from io.Reader, to io.Writer) {
 	buffer := make([]byte, 1<<16)
 	for {
 		n, err := from.Read(buffer)
+		if !p.outlastSilence(l, d) {
+			return
+		}
 		if n > 0 && !p.pass(l, Message{Direction: d, Data: buffer[:n]}, to) || err != nil {
 			return
 		}

@@ -135,3 +135,36 @@ func TestProxyCountsRoundTrips(t *testing.T) {
 		t.Errorf("%d round trips, want 3", n)
 	}
 }
+
+// greet sends a line, and waits for its answer.
+func greet(t *testing.T, c net.Conn) {
+	t.Helper()
+	_, err := c.Write([]byte("hi\n"))
+	testenv.Must(t, err)
+	_, err = bufio.NewReader(c).ReadString('\n')
+	testenv.Must(t, err)
+}
+
+func TestSilentConnectionDeliversLateWhileNewOnesWork(t *testing.T) {
+	t.Parallel()
+	p, old, got := proxied(t)
+	greet(t, old)
+
+	p.Silence(faults.ToServer)
+	_, err := old.Write([]byte("late\n"))
+	testenv.Must(t, err)
+	fresh, err := net.Dial("tcp", p.Addr())
+	testenv.Must(t, err)
+	defer fresh.Close()
+	greet(t, fresh)
+	if n := got.Load(); n != 6 {
+		t.Errorf("during the silence, the server got %d bytes, want the 6 of two greetings", n)
+	}
+
+	p.Deliver()
+	_, err = bufio.NewReader(old).ReadString('\n')
+	testenv.Must(t, err)
+	if n := got.Load(); n != 11 {
+		t.Errorf("after the silence, the server has got %d bytes, want 11", n)
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmongo "github.com/idem-go/idem/drivers/mongo"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/network"
 )
 
 func TestConformance(t *testing.T) { //nolint:paralleltest // the suite looks for leaked goroutines
@@ -82,6 +83,12 @@ func harness(t *testing.T, server testenv.Name) conformance.Harness {
 		},
 		Peer:   peer,
 		Skewed: peer,
+		Remote: func(tb testing.TB, d driver.Driver) (driver.Driver, conformance.Network) {
+			tb.Helper()
+			n := network.New(tb)
+			client := connect(tb, at(tb, server).SetDialer(n))
+			return open(tb, client, d.(*idemmongo.Store).Records().Name(), handle{ahead: handleOf(d).ahead}), n
+		},
 		Advance: func(tb testing.TB, d time.Duration) {
 			tb.Helper()
 			clockOf(tb).Add(int64(d))

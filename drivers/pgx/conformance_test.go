@@ -3,10 +3,12 @@ package idempgx_test
 import (
 	"context"
 	"database/sql"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/idem-go/idem/conformance"
+	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
@@ -85,6 +87,15 @@ func conform(t *testing.T, url string, open, openPeer opener) {
 			return d
 		},
 		Peer: peer, Skewed: peer,
+		Remote: func(tb testing.TB, d driver.Driver) (driver.Driver, conformance.Network) {
+			tb.Helper()
+			_, rest, _ := strings.Cut(url, "@")
+			addr, _, _ := strings.Cut(rest, "/")
+			proxy, err := faults.NewProxy(addr)
+			testenv.Must(tb, err)
+			tb.Cleanup(func() { _ = proxy.Close() })
+			return open(tb, strings.Replace(url, addr, proxy.Addr(), 1), tableOf(d)), proxy
+		},
 		Effect: func(ctx context.Context, id string) error {
 			insert := "INSERT INTO " + effects(ctx) + " VALUES ($1)"
 			if tx, ok := idempgx.Tx(ctx); ok {

@@ -1,8 +1,12 @@
 package idemredis_test
 
 import (
+	"context"
+	"crypto/tls"
+	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/redis/rueidis"
 
@@ -10,6 +14,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/network"
 )
 
 func TestConformance(t *testing.T) {
@@ -42,7 +47,7 @@ func conform(t *testing.T, o rueidis.ClientOption) {
 	t.Helper()
 	h := &harness{option: o, first: dial(t, o), second: dial(t, o)}
 	conformance.Run(t, conformance.Harness{
-		Open: h.open, Peer: h.peer, Skewed: h.skewed, Name: "Redis", Report: "../../conformance/REPORT.md",
+		Open: h.open, Peer: h.peer, Skewed: h.skewed, Remote: h.remote, Name: "Redis", Report: "../../conformance/REPORT.md",
 	})
 }
 
@@ -70,6 +75,19 @@ func (h *harness) skewed(t testing.TB, d driver.Driver) driver.Driver {
 	t.Helper()
 	prefix, _ := h.prefixes.Load(d)
 	return h.store(t, dial(t, h.option), prefix.(string))
+}
+
+// remote is like skewed, but the client is behind a network that can go silent.
+func (h *harness) remote(t testing.TB, d driver.Driver) (driver.Driver, conformance.Network) {
+	t.Helper()
+	n := network.New(t)
+	o := h.option
+	o.ConnWriteTimeout = 3 * time.Second // only this makes rueidis replace a connection that several requests share
+	o.DialCtxFn = func(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
+		return n.DialContext(ctx, "tcp", addr)
+	}
+	prefix, _ := h.prefixes.Load(d)
+	return h.store(t, dial(t, o), prefix.(string)), n
 }
 
 func (h *harness) store(t testing.TB, c rueidis.Client, prefix string) driver.Driver {

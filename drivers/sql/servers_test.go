@@ -191,6 +191,13 @@ func (s server) harness() conformance.Harness {
 			proxies.Store(b.Store, p)
 			return keep(b)
 		},
+		Remote: func(t testing.TB, d driver.Driver) (driver.Driver, conformance.Network) {
+			t.Helper()
+			direct, _ := directs.Load(d)
+			b, p := s.through(t, direct.(*bundle))
+			b.db.SetMaxOpenConns(4)
+			return keep(b), p
+		},
 		Interrupt: func(_ testing.TB, d driver.Driver) {
 			p, _ := proxies.Load(d)
 			p.(*faults.Proxy).Cut()

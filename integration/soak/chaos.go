@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/conformance/faults"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // share is the fraction of requests to a store that get a fault.
@@ -36,11 +37,11 @@ func (n *injected) total() int64 {
 // Every few seconds, fail chooses a handle at random and makes all its requests fail for one to
 // two leases, until ctx ends. So the functions that run on this handle lose their leases.
 func (n *injected) fail(ctx context.Context, rng *rand.Rand) {
-	for pause(ctx, between(rng, 3*time.Second, 10*time.Second)) {
+	for wait.Sleep(ctx, between(rng, 3*time.Second, 10*time.Second)) {
 		out := &n.out[rng.IntN(handleCount)]
 		n.outages.Add(1)
 		out.Store(true)
-		pause(ctx, between(rng, leaseTTL, 2*leaseTTL))
+		wait.Sleep(ctx, between(rng, leaseTTL, 2*leaseTTL))
 		out.Store(false)
 	}
 }
@@ -63,20 +64,26 @@ func (n *injected) counting(handle int, plan func(faults.Call) faults.CallFault)
 }
 
 // disturb disturbs connections until the context ends. It cuts all of them,
-// cuts one in the middle of a message, or stops all replies until leases have
-// expired.
+// cuts one in the middle of a message, stops all replies until leases have
+// expired, or lets connections go silent and delivers their data late.
 func (n *injected) disturb(ctx context.Context, p *faults.Proxy, rng *rand.Rand) {
-	for pause(ctx, between(rng, 300*time.Millisecond, 3*time.Second)) {
-		switch rng.IntN(6) {
+	for wait.Sleep(ctx, between(rng, 300*time.Millisecond, 3*time.Second)) {
+		switch rng.IntN(8) {
 		case 0:
 			p.Cut()
 			n.cuts.Add(1)
 		case 1:
 			n.stalls.Add(1)
 			p.Handle(func(faults.Message) faults.Fault { return faults.Stall })
-			pause(ctx, between(rng, 500*time.Millisecond, 3*time.Second))
+			wait.Sleep(ctx, between(rng, 500*time.Millisecond, 3*time.Second))
 			p.Handle(nil)
 			p.Cut()
+		case 2, 3:
+			n.stalls.Add(1)
+			silence := []func(...faults.Direction){p.Silence, p.SilenceAll}[rng.IntN(2)]
+			silence([][]faults.Direction{{faults.ToServer}, {faults.ToClient}, {faults.ToServer, faults.ToClient}}[rng.IntN(3)]...)
+			wait.Sleep(ctx, between(rng, 500*time.Millisecond, 3*time.Second))
+			p.Deliver()
 		default:
 			n.cuts.Add(1)
 			at := 1 + rng.IntN(20)
@@ -92,18 +99,6 @@ func (n *injected) disturb(ctx context.Context, p *faults.Proxy, rng *rand.Rand)
 	}
 	p.Handle(nil)
 	p.Cut()
-}
-
-// pause waits for d. It returns false if ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 func between(rng *rand.Rand, low, high time.Duration) time.Duration {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // config holds the parameters of a run.
@@ -65,7 +67,7 @@ func run(ctx context.Context, c config) (*summary, error) {
 	}
 	go func() {
 		defer cancel()
-		if pause(ctx, c.length) {
+		if wait.Sleep(ctx, c.length) {
 			s.waitForAll(ctx)
 		}
 	}()
@@ -94,14 +96,14 @@ func run(ctx context.Context, c config) (*summary, error) {
 // may otherwise end before that.
 func (s *summary) waitForAll(ctx context.Context) {
 	idle := func(one *soak) bool { return one.answers.fresh.Load() == 0 }
-	for n := 0; n < 600 && slices.ContainsFunc(s.stores, idle) && pause(ctx, 100*time.Millisecond); n++ {
+	for n := 0; n < 600 && slices.ContainsFunc(s.stores, idle) && wait.Sleep(ctx, 100*time.Millisecond); n++ {
 	}
 }
 
 // watch measures memory and goroutines once a second, and prints the progress
 // once a minute.
 func (s *summary) watch(ctx context.Context, progress io.Writer) {
-	for i := 1; pause(ctx, time.Second); i++ {
+	for i := 1; wait.Sleep(ctx, time.Second); i++ {
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
 		s.peakHeap = max(s.peakHeap, m.HeapInuse)

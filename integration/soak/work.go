@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 const (
@@ -210,7 +211,7 @@ func (s *soak) run(ctx context.Context, key string, g idem.Guarantee, p plan) (s
 	}
 	run := s.enter(ctx, key, g, a.Fence())
 	defer s.leave(run)
-	if !pause(ctx, p.length) {
+	if !wait.Sleep(ctx, p.length) {
 		return "", ctx.Err()
 	}
 	if g == idem.ExactlyOnce {

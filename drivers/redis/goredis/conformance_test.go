@@ -11,6 +11,7 @@ import (
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemgoredis "github.com/idem-go/idem/drivers/redis/goredis"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/network"
 )
 
 func TestConformance(t *testing.T) {
@@ -57,6 +58,14 @@ func conform(t *testing.T, o *redis.UniversalOptions) {
 			t.Helper()
 			prefix, _ := prefixes.Load(d)
 			return store(t, dial(t, o), prefix)
+		},
+		Remote: func(t testing.TB, d driver.Driver) (driver.Driver, conformance.Network) {
+			t.Helper()
+			n := network.New(t)
+			remote := *o
+			remote.Dialer = n.DialContext
+			prefix, _ := prefixes.Load(d)
+			return store(t, dial(t, &remote), prefix), n
 		},
 		Name: "Redis", Report: "../../../conformance/REPORT.md",
 	})

@@ -1,0 +1,57 @@
+package faults
+
+// silence says in which directions data is held back.
+type silence [ToClient + 1]bool
+
+func (s *silence) add(directions []Direction) {
+	for _, d := range directions {
+		s[d] = true
+	}
+}
+
+// Silence holds back what the connections that are open now send in the given directions, even that they were closed.
+// New connections work, as after a failover behind one address.
+func (p *Proxy) Silence(directions ...Direction) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for l := range p.links {
+		l.silent.add(directions)
+	}
+}
+
+// SilenceAll is like [Proxy.Silence], but also applies to new connections. The proxy still accepts them.
+func (p *Proxy) SilenceAll(directions ...Direction) {
+	p.mu.Lock()
+	p.silent.add(directions)
+	p.mu.Unlock()
+	p.Silence(directions...)
+}
+
+// Deliver ends all silence. What was held back arrives late, unless [Proxy.Cut] has broken its connection.
+func (p *Proxy) Deliver() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.silent = silence{}
+	for l := range p.links {
+		l.silent = silence{}
+	}
+	close(p.delivered)
+	p.delivered = make(chan struct{})
+}
+
+// outlastSilence waits while the link is silent in the direction. It returns false if the link is cut first.
+func (p *Proxy) outlastSilence(l *link, d Direction) bool {
+	for {
+		p.mu.Lock()
+		silent, delivered := l.silent[d], p.delivered
+		p.mu.Unlock()
+		if !silent {
+			return true
+		}
+		select {
+		case <-delivered:
+		case <-l.cut:
+			return false
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/conformance/faults"
+	"github.com/idem-go/idem/driver"
+)
+
+var silenceCases = []testCase{
+	{
+		"silence/outcome-is-stored-on-a-new-connection",
+		"If all connections go silent while a function runs, and new ones work, its outcome is stored.",
+		needs{declaresAtLeastOnce, remote}, outcomeOutlastsSilence,
+	},
+	{
+		"silence/claim-is-sent-again",
+		"If the reply to a claim never arrives, and new connections work, the function runs once.",
+		needs{declaresAtLeastOnce, remote}, claimOutlastsSilence,
+	},
+	{
+		"silence/late-claim-blocks-no-key",
+		"A call in a silent network returns when its context ends, and its claim does not block the key when it arrives late.",
+		needs{declaresAtLeastOnce, remote}, lateClaimBlocksNothing,
+	},
+	{
+		"silence/dead-transaction-frees-its-key",
+		"If the connection of a transaction goes silent, and new ones work, a retry has the effect once.",
+		needs{declaresExactlyOnce, remote}, deadTransactionFreesItsKey,
+	},
+}
+
+// silentLease makes the engine notice silence after a second.
+const silentLease = 3 * time.Second
+
+// remoteOperation returns an operation on a handle behind a network that can go silent. The client has a few idle
+// connections.
+func (s *suite) remoteOperation(g idem.Guarantee, opts ...idem.OperationOption) (*idem.Operation, Network) {
+	d, network := s.h.Remote(s, s.d)
+	op := s.operation(d, g, opts...)
+	s.Cleanup(func() { // closing a client may wait for its connections
+		network.Deliver()
+		ctx, cancel := context.WithTimeout(context.Background(), long)
+		defer cancel()
+		_ = op.Drain(ctx) // a case that has failed may leave work behind
+	})
+
+	s.parallel(4, func(int) {
+		p := atLeastOnce(long)
+		p.Key = key(newID())
+		if _, err := d.Claim(s.ctx, p); err != nil {
+			s.Errorf("before the silence, Claim returned %v", err)
+		}
+	})
+	return op, network
+}
+
+// callUntilItSucceeds repeats a call as a client would.
+func (s *suite) callUntilItSucceeds(op *idem.Operation, fn func(context.Context) (string, error)) {
+	ctx, cancel := context.WithTimeout(withHandle(s.ctx, op.Driver()), long)
+	defer cancel()
+	for {
+		_, err := idem.Execute(ctx, number, fn, idem.On(op))
+		var e *idem.Error
+		switch {
+		case err == nil:
+			return
+		case ctx.Err() != nil || !errors.As(err, &e) || !e.Retryable():
+			s.Fatalf("the call returned %v, want a success within %v", err, long)
+		}
+		time.Sleep(s.short())
+	}
+}
+
+// drain waits for what the operation does in the background.
+func (s *suite) drain(op *idem.Operation) {
+	ctx, cancel := context.WithTimeout(s.ctx, long)
+	defer cancel()
+	if err := op.Drain(ctx); err != nil {
+		s.Fatalf("Drain returned %v, although the store can be reached", err)
+	}
+}
+
+func outcomeOutlastsSilence(s *suite) {
+	op, network := s.remoteOperation(idem.AtLeastOnce, idem.WithLeaseTTL(silentLease))
+	s.callUntilItSucceeds(op, func(context.Context) (string, error) {
+		network.Silence(faults.ToServer, faults.ToClient)
+		return "ran", nil
+	})
+	s.drain(op)
+	s.replays(s.operation(s.d, idem.AtLeastOnce), "ran")
+}
+
+func claimOutlastsSilence(s *suite) {
+	op, network := s.remoteOperation(idem.AtLeastOnce, idem.WithLeaseTTL(silentLease))
+	network.Silence(faults.ToClient)
+
+	var runs atomic.Int64
+	s.callUntilItSucceeds(op, func(context.Context) (string, error) {
+		runs.Add(1)
+		return "ran", nil
+	})
+	s.drain(op)
+	s.replays(s.operation(s.d, idem.AtLeastOnce), "ran")
+	if runs.Load() != 1 {
+		s.Errorf("the function ran %d times, want once", runs.Load())
+	}
+}
+
+func lateClaimBlocksNothing(s *suite) {
+	op, network := s.remoteOperation(idem.AtLeastOnce, idem.WithLeaseTTL(2*long))
+	network.SilenceAll(faults.ToServer)
+
+	ctx, cancel := context.WithTimeout(s.ctx, s.short())
+	defer cancel()
+	if _, err := idem.Execute(ctx, number, s.neverRuns, idem.On(op)); !errors.Is(err, idem.ErrStore) {
+		s.Errorf("in a silent network, the call returned %v, want ErrStore", err)
+	}
+
+	network.Deliver()
+	s.drain(op)
+	s.runs(s.operation(s.d, idem.AtLeastOnce))
+}
+
+func deadTransactionFreesItsKey(s *suite) {
+	op, network := s.remoteOperation(driver.ExactlyOnce)
+	silence := sync.OnceFunc(func() { network.Silence(faults.ToServer, faults.ToClient) })
+
+	id := newID()
+	s.callUntilItSucceeds(op, func(ctx context.Context) (string, error) {
+		defer silence()
+		return "ran", s.h.Effect(ctx, id)
+	})
+	s.effects(id, 1)
+}
