@@ -7,51 +7,27 @@ import (
 	"github.com/labstack/echo/v5"
 
 	"github.com/idem-go/idem/transports/idemhttp"
+	"github.com/idem-go/idem/transports/internal/chain"
 	"github.com/idem-go/idem/transports/internal/router"
 )
 
 // Middleware runs the handlers after it inside protect, the result of [idemhttp.New]. Add it after recovery and
 // authentication. The transaction of an ExactlyOnce request is in c.Request().Context().
 //
-// The error of a protected handler goes to Echo.HTTPErrorHandler at once, so that its response can be stored; see
-// [idemhttp.ReportError]. Earlier middlewares see that response instead of the error.
+// The error of a handler goes back to the earlier middlewares and to Echo.HTTPErrorHandler, also in a replay. idem stores
+// an [echo.HTTPError] that has only a status and a text, and the errors that the operation names with [idem.Replayable]
+// or [idem.ReplayableSentinel]. For any other error that may be the outcome, it calls HTTPErrorHandler once more, and
+// stores that response.
 func Middleware(protect func(http.Handler) http.Handler) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
-		return func(c *echo.Context) (err error) {
-			outer, request := c.Response(), c.Request()
-			protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				c.SetRequest(r)
-				if !idemhttp.Protects(w, r) {
-					err = next(c)
-					return
-				}
-				defer c.SetRequest(request)
-				defer c.SetResponse(outer)
-				record(c, next, w, r)
-			})).ServeHTTP(outer, router.Attach(request, c))
-			return err
+		return func(c *echo.Context) error {
+			x := exchange{c: c, next: next, outer: c.Response(), request: c.Request()}
+			x.link = chain.Link{Errors: httpErrors{}, Render: x.render}
+			defer x.passOnHooks() // after a panic too
+			protect(&x).ServeHTTP(x.outer, router.Attach(x.request, c, &x.link))
+			return x.finish()
 		}
 	}
-}
-
-// record runs next with w as its writer, and answers its error.
-func record(c *echo.Context, next echo.HandlerFunc, w http.ResponseWriter, r *http.Request) {
-	response := echo.NewResponse(w, c.Logger())
-	c.SetResponse(response)
-	err := next(c)
-	if err == nil {
-		return
-	}
-
-	claimsSuccess := response.Committed && response.Status < http.StatusBadRequest
-	if !response.Committed {
-		c.Echo().HTTPErrorHandler(c, err)
-	}
-	if claimsSuccess || !response.Committed {
-		router.Fail(w, r, err)
-		return
-	}
-	idemhttp.ReportError(w, r, err)
 }
 
 // WithPrincipal is [idemhttp.WithPrincipal] for a function that reads what your authentication has put into c.

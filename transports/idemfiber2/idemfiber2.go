@@ -2,8 +2,8 @@
 package idemfiber2
 
 import (
-	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/gofiber/fiber/v2"
@@ -15,15 +15,16 @@ import (
 // Middleware runs the handlers after it inside protect, the result of [idemhttp.New]. Add it after recovery and
 // authentication. The transaction of an ExactlyOnce request is in c.UserContext().
 //
-// The error of a protected handler goes to the application's ErrorHandler at once, so that its response can be stored;
-// see [idemhttp.ReportError]. A protected response is sent when it is complete, even if it is a stream.
+// The error of a handler goes back to the earlier middlewares and to the application's ErrorHandler. So it does in a
+// replay, if it is a [fiber.Error] or the operation names it with [idem.Replayable] or [idem.ReplayableSentinel]. For any
+// other error that may be the outcome, idem calls ErrorHandler once more and stores that response, which a replay sends
+// without an error.
+//
+// A protected response is sent when it is complete, even if it is a stream.
 //
 // Fiber cannot run a chain twice, so after a conflict between transactions the client gets 503 with Retry-After.
 func Middleware(protect func(http.Handler) http.Handler) fiber.Handler {
 	return func(c *fiber.Ctx) error {
-		outer := c.UserContext()
-		defer c.SetUserContext(outer)
-
 		exchange := router.Fast[*fiber.Ctx]{
 			Context:        c,
 			Server:         c.Context(),
@@ -33,14 +34,28 @@ func Middleware(protect func(http.Handler) http.Handler) fiber.Handler {
 			RequestHeader:  &c.Request().Header,
 			Response:       c.Response(),
 			ResponseHeader: &c.Response().Header,
-			Next: func(ctx context.Context) error {
-				c.SetUserContext(ctx)
-				return c.Next()
+			Errors:         httpErrors{},
+
+			GetContext: c.UserContext,
+			SetContext: c.SetUserContext,
+			Next:       c.Next,
+			Render:     func(err error) error { return c.App().ErrorHandler(c, err) },
+			Routed:     func() bool { return isRouted(c) },
+			Timeout: func() (router.FastResponse, bool) {
+				response := c.Context().LastTimeoutErrorResponse()
+				return response, response != nil
 			},
-			Render: func(err error) error { return c.App().ErrorHandler(c, err) },
 		}
-		return exchange.Serve(outer, protect)
+		return exchange.Serve(protect)
 	}
+}
+
+// isRouted reports whether the request has reached a route that is not a middleware.
+func isRouted(c *fiber.Ctx) bool {
+	reached := c.Route()
+	return slices.ContainsFunc(c.App().GetRoutes(true), func(r fiber.Route) bool {
+		return len(r.Handlers) > 0 && len(reached.Handlers) > 0 && &r.Handlers[0] == &reached.Handlers[0] // r is a copy
+	})
 }
 
 // WithPrincipal is [idemhttp.WithPrincipal] for a function that reads what your authentication has put into c.

@@ -2,7 +2,6 @@
 package idemfiber3
 
 import (
-	"context"
 	"net/http"
 	"strings"
 
@@ -15,15 +14,16 @@ import (
 // Middleware runs the handlers after it inside protect, the result of [idemhttp.New]. Add it after recovery and
 // authentication. The transaction of an ExactlyOnce request is in c.Context().
 //
-// The error of a protected handler goes to the application's ErrorHandler at once, so that its response can be stored;
-// see [idemhttp.ReportError]. A protected response is sent when it is complete, even if it is a stream.
+// The error of a handler goes back to the earlier middlewares and to the application's ErrorHandler. So it does in a
+// replay, if it is a [fiber.Error] or the operation names it with [idem.Replayable] or [idem.ReplayableSentinel]. For any
+// other error that may be the outcome, idem calls ErrorHandler once more and stores that response, which a replay sends
+// without an error.
+//
+// A protected response is sent when it is complete, even if it is a stream.
 //
 // Fiber cannot run a chain twice, so after a conflict between transactions the client gets 503 with Retry-After.
 func Middleware(protect func(http.Handler) http.Handler) fiber.Handler {
 	return func(c fiber.Ctx) error {
-		outer := c.Context()
-		defer c.SetContext(outer)
-
 		exchange := router.Fast[fiber.Ctx]{
 			Context:        c,
 			Server:         c.RequestCtx(),
@@ -33,13 +33,19 @@ func Middleware(protect func(http.Handler) http.Handler) fiber.Handler {
 			RequestHeader:  &c.Request().Header,
 			Response:       c.Response(),
 			ResponseHeader: &c.Response().Header,
-			Next: func(ctx context.Context) error {
-				c.SetContext(ctx)
-				return c.Next()
+			Errors:         httpErrors{},
+
+			GetContext: c.Context,
+			SetContext: c.SetContext,
+			Next:       c.Next,
+			Render:     func(err error) error { return c.App().ErrorHandler(c, err) },
+			Routed:     c.Matched,
+			Timeout: func() (router.FastResponse, bool) {
+				response := c.RequestCtx().LastTimeoutErrorResponse()
+				return response, response != nil
 			},
-			Render: func(err error) error { return c.App().ErrorHandler(c, err) },
 		}
-		return exchange.Serve(outer, protect)
+		return exchange.Serve(protect)
 	}
 }
 

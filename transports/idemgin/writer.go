@@ -5,14 +5,17 @@ import (
 	"io"
 	"net"
 	"net/http"
+
+	"github.com/gin-gonic/gin"
 )
 
 // writer implements gin.ResponseWriter. Like gin's own, it keeps the status until the body begins.
 type writer struct {
 	http.ResponseWriter
 
-	status int
-	size   int
+	status    int
+	hasStatus bool // WriteHeader was called
+	size      int
 }
 
 // unwritten is the size before the status is written.
@@ -28,7 +31,10 @@ func (w *writer) Written() bool { return w.size != unwritten }
 
 func (w *writer) WriteHeader(status int) {
 	if status > 0 && !w.Written() {
-		w.status = status
+		w.status, w.hasStatus = status, true
+		if outer, ok := w.ResponseWriter.(gin.ResponseWriter); ok { // after the run
+			outer.WriteHeader(status)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 )
 
 type config struct {
@@ -35,6 +36,7 @@ type config struct {
 	writeProblem func(http.ResponseWriter, *http.Request, Problem) // nil: application/problem+json
 	describedBy  string
 	logger       *slog.Logger
+	warned       *sync.Map // the texts that warnOnce has logged
 }
 
 func newConfig(opts []Option) (config, error) {
@@ -48,6 +50,7 @@ func newConfig(opts []Option) (config, error) {
 		final:       isFinal,
 		failed:      func(status int) bool { return status >= http.StatusBadRequest },
 		logger:      slog.Default(),
+		warned:      new(sync.Map),
 	}
 	for _, o := range opts {
 		if o == nil {

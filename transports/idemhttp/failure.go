@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/transports/internal/chain"
 )
 
 // FailureRenderer writes the response for a permanent failure of the handler. It runs inside the
@@ -52,6 +53,8 @@ type exchange struct {
 	keyless  bool     // the request runs in a transaction, but has no key
 	silent   bool     // the handler has written nothing to rec
 
+	link     *chain.Link               // nil: no adapter of this project has passed the request
+	request  *http.Request             // the copy that the handler got
 	reported error                     // see [ReportError]
 	once     bool                      // see [DoNotRepeat]
 	route    atomic.Pointer[routeMark] // see watchRoute
@@ -62,10 +65,14 @@ func (x *exchange) Value(key any) any {
 	if key == (exchangeKey{}) {
 		return x
 	}
-	value := x.Context.Value(key)
-	if x.rec.hold {
-		x.watchRoute(value)
+	if !x.recorded {
+		return x.Context.Value(key)
 	}
+	if key == (chain.Key{}) { // it is not for requests that the handler serves itself
+		return nil
+	}
+	value := x.Context.Value(key)
+	x.watchRoute(value)
 	return value
 }
 

@@ -1,14 +1,11 @@
 package idemhttp
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/transports/internal/handler"
@@ -97,7 +94,9 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // pass runs the handler without protection, because the method needs no key or the request has none.
 func (m *middleware) pass(w http.ResponseWriter, r *http.Request) {
-	m.next.ServeHTTP(w, r.WithContext(&exchange{middleware: m, Context: r.Context()}))
+	given := r.WithContext(&exchange{middleware: m, Context: r.Context()})
+	defer handBack(r, given)
+	m.next.ServeHTTP(w, given)
 }
 
 // appendOptions appends the options that select the record of the request, and the fingerprint of
@@ -170,108 +169,4 @@ func (m *middleware) runWithoutKey(w http.ResponseWriter, r *http.Request) {
 		why.retry = 0 // a retry would not be recognised
 	}
 	m.refuse(w, r, why)
-}
-
-// call runs the handler, unless the key has an outcome. answered is true if the client has got its response.
-func (m *middleware) call(w http.ResponseWriter, r *http.Request, key string, opts []idem.ExecuteOption) (stored Response, answered bool, err error) {
-	keyless := key == ""
-	if keyless {
-		key, opts = handler.WithoutKey(m.op)
-	}
-
-	var x *exchange // nil until the handler runs
-	defer breakOff(r, &x)
-	stored, answered, err = handler.Run(r.Context(), key, func(ctx context.Context) (Response, error) {
-		previous := x
-		if previous != nil && (keyless || !previous.repeatable()) { // without a key, the body is not kept
-			return Response{}, errNotRepeated
-		}
-		x = &exchange{middleware: m, Context: ctx, uri: r.RequestURI, recorded: true, keyless: keyless}
-		x.rec = newRecorder(w, m.maxResponse, m.op.Guarantee() == idem.ExactlyOnce)
-		return x.serve(r, previous)
-	}, opts...)
-
-	switch {
-	case x == nil:
-		return stored, false, err
-	case x.cut || x.rec.streaming && !answered:
-		panic(http.ErrAbortHandler) // the client has only a part of the response
-	case answered:
-		x.rec.finish()
-	}
-	return stored, answered, err
-}
-
-// breakOff propagates a panic. First it breaks the connection if the client could mistake a partial
-// or empty response for a complete one. net/http does that for [http.ErrAbortHandler], but not if
-// an outer middleware, such as gin's, recovers the panic.
-func breakOff(r *http.Request, last **exchange) {
-	p := recover()
-	if p == nil {
-		return
-	}
-	aborts := p == http.ErrAbortHandler //nolint:errorlint // the value that net/http defines
-	switch x := *last; {
-	case x == nil || x.rec.complete():
-	case aborts || x.rec.streaming:
-		_ = http.NewResponseController(x.rec.w).SetWriteDeadline(time.Unix(1, 0))
-	default:
-		x.leaveToRecovery(r)
-	}
-	panic(p)
-}
-
-// serve runs the handler and returns the response to store, or an error if the response is not the
-// outcome of the key. previous is the run that was rolled back before this one, or nil.
-func (x *exchange) serve(r *http.Request, previous *exchange) (Response, error) {
-	if x.op.Guarantee() == idem.ExactlyOnce {
-		r = r.Clone(x) // the handler may run again, and must not see its own changes to the request
-	} else {
-		r = r.WithContext(x)
-	}
-	rewind(r)
-	before, _ := statusOf(x.rec.w)
-	x.next.ServeHTTP(&x.rec, r)
-	if x.answeredTooLate() {
-		x.answer(&x.rec, r, x.failure)
-	}
-
-	x.silent = x.rec.status == 0
-	if x.silent {
-		if err := x.checkSilence(r, before); err != nil {
-			return Response{}, handler.NotStored(x, x.op, err)
-		}
-	}
-	if x.Err() != nil { // the handler may have stopped in the middle
-		return Response{}, handler.NotStored(x, x.op, errInterrupted)
-	}
-	x.rec.end()
-	if n, _ := x.rec.missing(); n > 0 {
-		x.rec.omitted, x.cut = true, true // duplicates get the status without a body
-	}
-
-	switch {
-	case !x.isOutcome() || x.overruled():
-		return Response{}, handler.NotStored(x, x.op, cmp.Or(x.failure, x.reported, errNotFinal))
-	case previous != nil && x.didLessThan(previous):
-		return Response{}, errNotRepeated
-	case x.keyless:
-		return Response{}, nil // nobody can ask for it
-	}
-	return x.stored(&x.rec), nil
-}
-
-var (
-	errInterrupted = errors.New("idemhttp: the context of the handler has ended, so its response may be incomplete")
-	errNotFinal    = errors.New("idemhttp: the response is not stored because of its status or its Retry-After header")
-)
-
-// isOutcome reports whether the response is the outcome of the key. If so, duplicates get it.
-func (x *exchange) isOutcome() bool {
-	if x.failure != nil && (x.cut || !x.op.RecordsContext(x, x.failure)) {
-		return false
-	}
-	retry := x.rec.status >= http.StatusBadRequest && x.rec.sent.Get("Retry-After") != ""
-	final := x.final(x.rec.status) && !retry || x.failure != nil && !x.rendered
-	return handler.IsOutcome(x.op, final, x.failed(x.rec.status))
 }

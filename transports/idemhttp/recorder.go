@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"strconv"
-	"strings"
 )
 
 // recorder is the [http.ResponseWriter] of a handler. It holds the response back until the
@@ -21,9 +20,10 @@ type recorder struct {
 	limit int
 	hold  bool // send nothing before the handler has returned, even if it flushes: the transaction may be rolled back
 
-	header    http.Header // the header that the handler changes
-	outer     http.Header // copy of w's header before the recorder changed it; nil: w's header is unchanged
+	header    http.Header // that of w, so that middlewares which have kept w still change the response
+	outer     http.Header // copy of header from before the handler ran
 	sent      http.Header // copy of header from the moment when the status was written
+	sniffed   string      // the type of the part of the body with which the stream began
 	status    int
 	body      bytes.Buffer
 	omitted   bool // the body cannot be stored
@@ -33,22 +33,20 @@ type recorder struct {
 	gone      bool  // the client has left
 	written   int64 // the length of the body
 	closed    bool  // the response is complete: later writes are ignored
+	implied   bool  // the handler has begun its body without a status
+	wrote     bool  // the handler has called Write
+	unwritten bool  // the handler has written nothing, so neither does the recorder
 }
 
 func newRecorder(w http.ResponseWriter, limit int, hold bool) recorder {
-	return recorder{w: w, limit: limit, hold: hold, header: maps.Clone(w.Header())}
+	return recorder{w: w, limit: limit, hold: hold, header: w.Header(), outer: maps.Clone(w.Header())}
 }
 
 // Unwrap gives [http.ResponseController] access to the deadlines and the full duplex mode of w.
 func (r *recorder) Unwrap() http.ResponseWriter { return r.w }
 
 // Header implements [http.ResponseWriter].
-func (r *recorder) Header() http.Header {
-	if r.through {
-		return r.w.Header()
-	}
-	return r.header
-}
+func (r *recorder) Header() http.Header { return r.header }
 
 // WriteHeader implements [http.ResponseWriter]. It sends informational responses (1xx) at once.
 func (r *recorder) WriteHeader(status int) {
@@ -59,10 +57,7 @@ func (r *recorder) WriteHeader(status int) {
 		r.w.WriteHeader(status)
 	case r.closed:
 	case status < 200 && status != http.StatusSwitchingProtocols:
-		r.keepOuter()
-		r.copyHeader(maps.Clone(r.header)) // the handler may change its header afterwards
 		r.w.WriteHeader(status)
-		r.copyHeader(r.outer)
 	case r.status == 0:
 		r.status, r.sent = status, maps.Clone(r.header)
 	}
@@ -79,6 +74,8 @@ func (r *recorder) Write(p []byte) (int, error) {
 	case r.closed:
 		return len(p), nil
 	}
+	r.implied = r.implied || r.status == 0
+	r.wrote = true
 	r.implyStatus()
 	r.written += int64(len(p))
 	if r.hold || !r.omitted {
@@ -163,7 +160,9 @@ func (r *recorder) discard() bool {
 	if r.streaming || r.hijacked {
 		return false
 	}
-	r.header, r.sent, r.status, r.omitted, r.written = maps.Clone(r.outerHeader()), nil, 0, false, 0
+	revert(r.header, r.outer)
+	r.sent, r.status, r.written = nil, 0, 0
+	r.omitted, r.implied, r.wrote, r.unwritten = false, false, false, false
 	r.body.Reset()
 	return true
 }
@@ -174,21 +173,44 @@ func (r *recorder) beginStream() {
 		return
 	}
 	r.streaming = true
-	r.keepOuter()
-	r.addType()
+	r.sniffed = r.sniffedType()
 	r.sendAll()
 }
 
+// sendAll sends what the recorder holds, with the calls that the handler has made. What the handler has done to the
+// header after its status is not sent, except for trailers, but earlier middlewares see it.
 func (r *recorder) sendAll() {
-	r.copyHeader(r.sent)
-	r.w.WriteHeader(r.status)
-	r.send(r.body.Bytes())
+	late := changesBetween(r.sent, r.header)
+	revert(r.header, r.sent)
+	if !r.implied {
+		r.w.WriteHeader(r.status)
+	}
+	if r.wrote {
+		r.send(r.body.Bytes())
+	} else {
+		writeHeaderNow(r.w)
+	}
+	late.applyTo(r.header)
+}
+
+// writeHeaderNow makes a writer send its status, if it waits for the body as gin's does.
+func writeHeaderNow(w http.ResponseWriter) {
+	if lazy, ok := w.(interface{ WriteHeaderNow() }); ok {
+		lazy.WriteHeaderNow()
+	}
+}
+
+// leaveUnwritten ends the response without sending it, because the router or the server does that.
+func (r *recorder) leaveUnwritten() {
+	r.implyStatus()
+	r.unwritten = true
 }
 
 // end completes the response after the handler has returned, so that it can be stored.
 func (r *recorder) end() {
-	r.implyStatus()
-	r.addType()
+	if r.status == 0 {
+		r.leaveUnwritten()
+	}
 }
 
 // missing returns how much of the body the handler has not written, according to its Content-Length. known is
@@ -214,58 +236,25 @@ func (r *recorder) complete() bool {
 	return known && n <= 0
 }
 
-// finish sends the rest of the response, and its trailers.
+// finish sends the rest of the response.
 func (r *recorder) finish() {
-	if r.hijacked || r.through {
-		return
-	}
-	if !r.streaming {
+	if !r.hijacked && !r.through && !r.streaming && !r.unwritten {
 		r.sendAll() // a client that has left sends the request again
 	}
-	for name, values := range r.header {
-		if strings.HasPrefix(name, http.TrailerPrefix) || r.isTrailer(name) {
-			r.w.Header()[name] = values
-		}
-	}
 }
 
-func (r *recorder) isTrailer(name string) bool {
-	for _, line := range r.sent.Values("Trailer") {
-		for declared := range strings.SplitSeq(line, ",") {
-			if http.CanonicalHeaderKey(strings.TrimSpace(declared)) == name {
-				return true
-			}
-		}
+// sniffedType returns the type that net/http gives to the body, or "" if it gives none.
+func (r *recorder) sniffedType() string {
+	if _, set := r.sent["Content-Type"]; set || r.sent.Get("Content-Encoding") != "" || r.body.Len() == 0 {
+		return ""
 	}
-	return false
+	return http.DetectContentType(r.body.Bytes())
 }
 
-// addType detects the content type of the body as net/http does, so that the type is stored with
-// the response.
-func (r *recorder) addType() {
-	if _, set := r.sent["Content-Type"]; !set && r.sent.Get("Content-Encoding") == "" && r.body.Len() > 0 {
-		r.sent["Content-Type"] = []string{http.DetectContentType(r.body.Bytes())}
+// bodyType returns the type that the client has been told although the handler has set none, or "".
+func (r *recorder) bodyType() string {
+	if r.streaming {
+		return r.sniffed
 	}
-}
-
-// keepOuter keeps a copy of w's header before the recorder changes it.
-func (r *recorder) keepOuter() {
-	if r.outer == nil {
-		r.outer = maps.Clone(r.w.Header())
-	}
-}
-
-// outerHeader returns the header that w had before the handler ran.
-func (r *recorder) outerHeader() http.Header {
-	if r.outer != nil {
-		return r.outer
-	}
-	return r.w.Header()
-}
-
-// copyHeader replaces all headers of the underlying ResponseWriter with those in h.
-func (r *recorder) copyHeader(h http.Header) {
-	to := r.w.Header()
-	clear(to)
-	maps.Copy(to, h)
+	return r.sniffedType()
 }

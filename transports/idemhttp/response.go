@@ -13,12 +13,16 @@ type Response struct {
 	Header  http.Header // see [WithStoredHeaders]
 	Body    []byte
 	Omitted bool // the body was not stored, because it was too large or the stream broke off
+
+	// Router is what the adapter for gin, echo or Fiber returns to its router in a replay, such as the error of the
+	// handler. Its format is private. Leave it empty in a response that you record by hand.
+	Router []byte `json:",omitempty" msgpack:",omitempty"`
 }
 
 // storedHeaders are the headers that are stored by default.
 var storedHeaders = []string{
 	"Content-Type", "Content-Encoding", "Content-Language", "Content-Location", "Content-Disposition", "Location", "Etag",
-	"Last-Modified", "Cache-Control", "Vary", "Link", "Retry-After",
+	"Last-Modified", "Cache-Control", "Vary", "Link", "Retry-After", "X-Content-Type-Options",
 }
 
 // neverStored are headers that must not be replayed, because they are specific to one response,
@@ -39,12 +43,14 @@ func (c *config) stored(rec *recorder) Response {
 	if res.Omitted {
 		res.Body = nil
 	}
-	outer := rec.outerHeader() // headers that other middlewares have set belong to this exchange
 	for name, values := range rec.sent {
 		wanted := slices.Contains(c.headers, name) || c.allHeaders && !isNeverStored(name) && name != c.keyHeader
-		if wanted && !slices.Equal(values, outer[name]) {
+		if wanted && !slices.Equal(values, rec.outer[name]) { // what earlier middlewares have set belongs to this exchange
 			res.Header[name] = values
 		}
+	}
+	if sniffed := rec.bodyType(); sniffed != "" {
+		res.Header.Set("Content-Type", sniffed)
 	}
 	if c.redact == nil {
 		return res
@@ -56,19 +62,19 @@ func (c *config) stored(rec *recorder) Response {
 }
 
 // replay sends a stored response.
-func (c *config) replay(w http.ResponseWriter, r *http.Request, res Response) {
-	if res.Status < http.StatusOK { // the handler had hijacked the connection
-		c.refuse(w, r, &refusal{status: http.StatusConflict, code: "response_omitted"})
+func (m *middleware) replay(w http.ResponseWriter, r *http.Request, res Response) {
+	if res.Status < http.StatusOK { // the handler had hijacked the connection, or a timeout has spoiled its response
+		m.refuse(w, r, &refusal{status: http.StatusConflict, code: "response_omitted"})
 		return
 	}
 	if res.Status > maxStatus { // it was recorded by hand
-		c.refuse(w, r, &refusal{status: http.StatusInternalServerError, code: "response_unreadable"})
+		m.refuse(w, r, &refusal{status: http.StatusInternalServerError, code: "response_unreadable"})
 		return
 	}
-	if c.beforeReplay != nil {
+	if m.beforeReplay != nil {
 		adapted := Response{Status: res.Status, Header: http.Header{}, Body: slices.Clone(res.Body), Omitted: res.Omitted}
 		maps.Copy(adapted.Header, res.Header.Clone())
-		c.beforeReplay(&adapted, r)
+		m.beforeReplay(&adapted, r)
 		res = adapted
 	}
 
@@ -80,9 +86,14 @@ func (c *config) replay(w http.ResponseWriter, r *http.Request, res Response) {
 			w.Header().Del("Content-Encoding")
 		}
 	}
-	w.Header().Set(c.replayed, replayed)
-	w.WriteHeader(res.Status)
-	if !res.Omitted {
-		_, _ = w.Write(res.Body) // if the client has left, it can send the request again
+	w.Header().Set(m.replayed, replayed)
+	if m.replayToRouter(r, res) {
+		return
 	}
+	w.WriteHeader(res.Status)
+	if res.Omitted || len(res.Body) == 0 {
+		writeHeaderNow(w)
+		return
+	}
+	_, _ = w.Write(res.Body) // if the client has left, it can send the request again
 }

@@ -24,7 +24,7 @@ func WithMaxResponse(n int) Option {
 
 // WithStoredHeaders adds headers to those that are stored with a response. Cookies, credentials,
 // hop-by-hop headers and Date are refused. Default: the headers that describe the body, and
-// Location, ETag, Last-Modified, Cache-Control, Vary, Link and Retry-After.
+// Location, ETag, Last-Modified, Cache-Control, Vary, Link, Retry-After and X-Content-Type-Options.
 func WithStoredHeaders(names ...string) Option {
 	return optionFunc(func(c *config) error {
 		for _, name := range names {

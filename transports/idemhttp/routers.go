@@ -9,6 +9,8 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/transports/internal/chain"
+	"github.com/idem-go/idem/transports/internal/handler"
 )
 
 // Protects reports whether the middleware records the response, which it does not for a GET, for example.
@@ -35,7 +37,7 @@ func DoNotRepeat(w http.ResponseWriter, r *http.Request) {
 
 // overruled reports whether the error given to [ReportError] keeps the response from being stored.
 func (x *exchange) overruled() bool {
-	if x.reported == nil || x.rec.status >= http.StatusBadRequest && x.rec.status < http.StatusInternalServerError {
+	if x.reported == nil || isClientError(x.rec.status) {
 		return false
 	}
 	return x.op.Guarantee() == idem.ExactlyOnce || x.op.Classify(x.reported) == idem.KindInfrastructure
@@ -85,8 +87,8 @@ type chainWriter interface {
 
 // statusOf returns the status that w has been given, if w tells it.
 func statusOf(w http.ResponseWriter) (status int, written bool) {
-	if chain, ok := w.(chainWriter); ok {
-		return chain.Status(), chain.Written()
+	if shared, ok := w.(chainWriter); ok {
+		return shared.Status(), shared.Written()
 	}
 	return 0, false
 }
@@ -118,8 +120,12 @@ func (x *exchange) checkSilence(r *http.Request, before int) error {
 // leaveToRecovery lets an outer middleware answer a panic, even if its router has kept the recorder.
 func (x *exchange) leaveToRecovery(r *http.Request) {
 	if x.shim == echoShim && x.rec.status != 0 { // echo takes the response for sent, and would end it as an empty 200
+		x.rec.discard()
 		x.refuse(x.rec.w, r, failedRequest())
 		return
+	}
+	if x.rec.hold || x.rec.status != 0 { // the header belongs to a response that is not sent
+		x.rec.discard()
 	}
 	x.rec.through = true
 }
@@ -138,6 +144,32 @@ func (x *exchange) watchRoute(value any) {
 	if state, ok := value.(routeState); ok && x.route.Load() == nil {
 		x.route.CompareAndSwap(nil, &routeMark{state: state, pattern: state.RoutePattern()})
 	}
+}
+
+// isRoutersAnswer reports whether the status says that the router has no handler for the request.
+func (x *exchange) isRoutersAnswer(r *http.Request, status int) bool {
+	if status != http.StatusNotFound && status != http.StatusMethodNotAllowed {
+		return false
+	}
+	if x.link != nil {
+		return x.link.End.Fate == chain.Unrouted
+	}
+	if mux, ok := x.next.(*http.ServeMux); ok {
+		_, pattern := mux.Handler(r)
+		return pattern == ""
+	}
+	mark := x.route.Load()
+	return mark != nil && mark.state.RoutePattern() == ""
+}
+
+var errNotRouted = errors.New("idemhttp: the router has no handler for the request")
+
+// notRouted releases the key. During a deployment, the retry may reach a process that has the route.
+func (x *exchange) notRouted() error {
+	if attempt, ok := idem.FromContext(x); ok && x.op.Guarantee() != idem.ExactlyOnce {
+		_ = attempt.NoEffect() // cannot fail during the run
+	}
+	return handler.NotStored(x, x.op, errNotRouted)
 }
 
 // repeatable reports whether the handler may run again after this run.

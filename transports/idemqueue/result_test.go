@@ -49,3 +49,14 @@ func TestMessageWhoseHandlerHadNoEffectIsRetriedUnderAtMostOnce(t *testing.T) {
 		t.Errorf("got %d runs, want 2", runs)
 	}
 }
+
+func TestHandlerIgnoresTheResultThatAProcessorHasStored(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	process, err := idemqueue.Processor(stores.Operation(t, "orders", store, idem.AtLeastOnce), "charge", keyOf,
+		func(context.Context, message) (string, error) { return "receipt", nil })
+	testenv.Must(t, err)
+	process(t.Context(), message{Header: "k"})
+
+	consume(t, store, idem.AtLeastOnce).wants(t, message{Header: "k"}, idemqueue.Ack, 0)
+}

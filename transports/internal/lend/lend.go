@@ -36,13 +36,16 @@ func (*Context) String() string { return "idem run" }
 // End says that the run has ended.
 func (c *Context) End() { c.ended.Store(true) }
 
+// IsIn reports whether ctx is derived from c.
+func (c *Context) IsIn(ctx context.Context) bool { return ctx.Value(c) != nil }
+
 // Outlive returns what takes the place of ctx after the run. If ctx is derived from c, that is a context with the values
 // of ctx, which ends with the caller's. Otherwise it is ctx.
 func (c *Context) Outlive(ctx context.Context) context.Context {
 	switch {
 	case ctx == c:
 		return c.caller
-	case ctx.Value(c) == nil:
+	case !c.IsIn(ctx):
 		return ctx
 	}
 	return outliving{Context: c.caller, values: context.WithoutCancel(ctx)}

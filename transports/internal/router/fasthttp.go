@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/idem-go/idem/transports/idemhttp"
+	"github.com/idem-go/idem/transports/internal/chain"
+	"github.com/idem-go/idem/transports/internal/lend"
 )
 
 // These interfaces are the parts of valyala/fasthttp that [Fast] uses.
@@ -27,15 +29,18 @@ type (
 		BodyStream() io.Reader
 		SetBody(body []byte)
 	}
-	fastResponse interface {
-		StatusCode() int
-		SetStatusCode(status int)
-		BodyWriteTo(w io.Writer) error
-		SetBody(body []byte)
-	}
 )
 
-// Fast is a request to a router on fasthttp, such as Fiber. Its handlers write into a buffer.
+// FastResponse is the part of a response of valyala/fasthttp that [Fast] uses.
+type FastResponse interface {
+	StatusCode() int
+	SetStatusCode(status int)
+	Body() []byte
+	BodyWriteTo(w io.Writer) error
+	SetBody(body []byte)
+}
+
+// Fast is a request to a router on fasthttp, such as Fiber. Its handlers write into the response in place.
 type Fast[C any] struct {
 	Context C // see [Attach]
 
@@ -44,22 +49,42 @@ type Fast[C any] struct {
 	RemoteAddr     string
 	Request        fastRequest
 	RequestHeader  fastHeader
-	Response       fastResponse
+	Response       FastResponse
 	ResponseHeader fastHeader
+	Errors         chain.Errors
 
-	Next   func(ctx context.Context) error // runs the rest of the chain
-	Render func(err error) error           // the central error handler
+	GetContext func() context.Context
+	SetContext func(context.Context)
+	Next       func() error                // runs the rest of the chain
+	Render     func(err error) error       // the central error handler
+	Routed     func() bool                 // reports whether the chain has reached a route
+	Timeout    func() (FastResponse, bool) // returns what a timeout has answered
+
+	link     chain.Link
+	outer    context.Context //nolint:containedctx // that of the request
+	status   int             // that of the response before the chain
+	passed   bool            // the chain has run without being recorded
+	recorded bool
 }
 
 // Serve runs the rest of the chain inside protect. It returns an error that the router has yet to answer.
-func (f *Fast[C]) Serve(ctx context.Context, protect func(http.Handler) http.Handler) (err error) {
+func (f *Fast[C]) Serve(protect func(http.Handler) http.Handler) (err error) {
 	r, ok := f.request()
 	if !ok {
 		f.Response.SetStatusCode(http.StatusBadRequest)
 		return nil
 	}
+	f.link = chain.Link{Errors: f.Errors, Render: f.renderCopy}
+	f.outer, f.status = f.GetContext(), f.Response.StatusCode()
+	out := &buffer{header: headerOf(f.ResponseHeader)}
+	out.header.Del("Content-Type") // fasthttp reports one by default
+
 	defer func() {
-		switch p := recover(); p {
+		p := recover()
+		if p != nil && f.recorded {
+			f.setHeader(out.header)
+		}
+		switch p {
 		case nil:
 		case http.ErrAbortHandler: // fasthttp would end the process. The client has got nothing yet.
 			err = http.ErrAbortHandler
@@ -67,23 +92,8 @@ func (f *Fast[C]) Serve(ctx context.Context, protect func(http.Handler) http.Han
 			panic(p)
 		}
 	}()
-
-	out := &buffer{header: f.outerHeader()}
-	protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !idemhttp.Protects(w, r) {
-			err = f.Next(r.Context())
-			return
-		}
-		idemhttp.DoNotRepeat(w, r)
-		if err := f.record(w, r); err != nil {
-			Fail(w, r, err)
-		}
-	})).ServeHTTP(out, Attach(r.WithContext(ctx), f.Context))
-
-	if out.status != 0 {
-		f.replace(out)
-	}
-	return err
+	protect(http.HandlerFunc(f.next)).ServeHTTP(out, Attach(r.WithContext(f.outer), f.Context, &f.link))
+	return f.finish(out)
 }
 
 // request copies the request, because fasthttp reuses its memory.
@@ -98,100 +108,174 @@ func (f *Fast[C]) request() (*http.Request, bool) {
 	}, true
 }
 
-// record runs the rest of the chain, and moves its response to w.
-func (f *Fast[C]) record(w http.ResponseWriter, r *http.Request) error {
-	before := &buffer{header: w.Header().Clone(), status: f.Response.StatusCode()}
-	f.replace(before)
-	defer f.replace(before) // after a panic too, for the recovery
-
-	if _, unread := r.Body.(*lazyBody); !unread && f.Request.BodyStream() != nil {
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
-			return err
-		}
-		f.Request.SetBody(body)
+// next runs the rest of the chain, and copies its response to w.
+func (f *Fast[C]) next(w http.ResponseWriter, r *http.Request) {
+	if !idemhttp.Protects(w, r) {
+		f.passed = true
+		f.SetContext(r.Context())
+		f.link.End.Errors = chain.Returned(f.Next())
+		return
 	}
 
-	if err := f.Next(r.Context()); err != nil {
-		idemhttp.ReportError(w, r, err)
-		if f.Render(err) != nil {
-			return err
+	idemhttp.DoNotRepeat(w, r)
+	f.recorded = true
+	f.setHeader(w.Header())
+	lent := lend.New(r.Context(), f.outer)
+	f.SetContext(lent)
+	defer func() {
+		if f.link.End.Fate != chain.Abandoned { // otherwise the handler is still using the request
+			lent.End()
+			f.SetContext(lent.Outlive(f.GetContext()))
 		}
-	}
+	}()
 
-	clear(w.Header())
-	maps.Copy(w.Header(), headerOf(f.ResponseHeader))
+	err := f.keepBody(r)
+	if err == nil {
+		err = f.runChain(w)
+	}
+	if fate := f.link.End.Fate; err == nil && (fate == chain.Handled || fate == chain.Unrouted) {
+		w.WriteHeader(f.Response.StatusCode())
+		err = f.Response.BodyWriteTo(w)
+	}
+	f.link.End.Errors = chain.Returned(err)
+}
+
+// keepBody gives the request its body back, if the middleware has read it from a stream.
+func (f *Fast[C]) keepBody(r *http.Request) error {
+	if _, unread := r.Body.(*lazyBody); unread || f.Request.BodyStream() == nil {
+		return nil
+	}
+	body, err := io.ReadAll(r.Body)
+	f.Request.SetBody(body)
+	return err
+}
+
+// runChain runs the rest of the chain, notes whose answer it has left, and copies the header to w.
+func (f *Fast[C]) runChain(w http.ResponseWriter) error {
+	end := &f.link.End
+	defer func() {
+		if end.Fate != chain.Abandoned {
+			copyHeader(w.Header(), f.ResponseHeader)
+		}
+	}()
+	err := f.Next()
+
+	timeout, timedOut := f.Timeout()
+	switch {
+	case timedOut && (f.outer.Err() == nil || err != nil && f.Errors.Status(err) == timeout.StatusCode()):
+		end.Fate = chain.Abandoned
+	case timedOut && err == nil && !f.removeTimeout(timeout):
+		end.Fate = chain.Lost
+	case !timedOut:
+		*end = f.endWith(err)
+	}
+	return err
+}
+
+// endWith returns how a chain has ended that has returned err.
+func (f *Fast[C]) endWith(err error) (end chain.End) {
+	status := f.Response.StatusCode()
+	if err != nil {
+		if status != f.status { // error handlers may keep it
+			end.Status = status
+		}
+		status = f.Errors.Status(err)
+	}
+	if (status == http.StatusNotFound || status == http.StatusMethodNotAllowed) && !f.Routed() {
+		end.Fate = chain.Unrouted
+	}
+	return end
+}
+
+// removeTimeout takes the answer of a timeout before the adapter out of the response, which it shares with the handler.
+// It returns false if the handler has written nothing since, because its response may have been overwritten.
+func (f *Fast[C]) removeTimeout(timeout FastResponse) bool {
+	body, _ := bytes.CutPrefix(f.Response.Body(), timeout.Body())
+	if f.Response.StatusCode() == timeout.StatusCode() {
+		if len(body) == 0 {
+			return false
+		}
+		f.Response.SetStatusCode(f.status)
+	}
+	f.Response.SetBody(bytes.Clone(body))
+	return true
+}
+
+// renderCopy implements [chain.Link].Render.
+func (f *Fast[C]) renderCopy(w http.ResponseWriter, err error) {
+	before := &buffer{header: headerOf(f.ResponseHeader), status: f.Response.StatusCode()}
+	before.body.Write(f.Response.Body())
+	defer f.set(before)
+
+	if f.Render(err) != nil {
+		f.Response.SetStatusCode(http.StatusInternalServerError)
+		f.Response.SetBody([]byte(http.StatusText(http.StatusInternalServerError)))
+	}
+	copyHeader(w.Header(), f.ResponseHeader)
 	w.WriteHeader(f.Response.StatusCode())
-	return f.Response.BodyWriteTo(w)
+	_, _ = w.Write(f.Response.Body())
 }
 
-// outerHeader returns the header of the response, without the type that fasthttp reports by default.
-func (f *Fast[C]) outerHeader() http.Header {
-	header := headerOf(f.ResponseHeader)
-	header.Del("Content-Type")
-	return header
-}
-
-// replace makes b the response.
-func (f *Fast[C]) replace(b *buffer) {
-	var names []string // in the spelling of fasthttp
-	f.ResponseHeader.VisitAll(func(name, _ []byte) { names = append(names, string(name)) })
-	for _, name := range names {
-		f.ResponseHeader.Del(name)
-	}
-
-	for name, values := range b.header {
-		for _, value := range values {
-			f.ResponseHeader.Add(name, value)
+// finish makes out the response, and returns the error for the earlier middlewares.
+func (f *Fast[C]) finish(out *buffer) error {
+	end := f.link.End
+	switch {
+	case f.passed || end.Fate == chain.Abandoned || end.Fate == chain.Lost:
+		return end.Err()
+	case out.status == 0:
+		f.setHeader(out.header)
+		if end.Status != 0 {
+			f.Response.SetStatusCode(end.Status)
 		}
+		return end.Err()
 	}
+
+	f.set(out)
+	switch {
+	case end.Err() == nil || !f.recorded: // the error handler would overwrite a stored response
+		return nil
+	case f.link.Answered:
+		return &overruledError{answer: f.Errors.New(out.status, http.StatusText(out.status)), cause: end.Err()}
+	}
+	return end.Err()
+}
+
+// overruledError is the error of a handler in whose place the middleware has answered. The error handler overwrites
+// that answer, so the error repeats its status.
+type overruledError struct{ answer, cause error }
+
+func (e *overruledError) Error() string   { return e.answer.Error() }
+func (e *overruledError) Unwrap() []error { return []error{e.answer, e.cause} }
+
+// set makes b the response.
+func (f *Fast[C]) set(b *buffer) {
+	f.setHeader(b.header)
+	f.ResponseHeader.Del("Content-Length") // fasthttp computes it from the body
 	f.Response.SetStatusCode(b.status)
 	f.Response.SetBody(b.body.Bytes())
 }
 
-// headerOf copies a header, except the fields about the length, which fasthttp computes.
-func headerOf(from fastHeader) http.Header {
-	header := http.Header{}
-	from.VisitAll(func(name, value []byte) { header.Add(string(name), string(value)) })
-	header.Del("Content-Length")
-	header.Del("Transfer-Encoding")
-	return header
-}
-
-// lazyBody leaves the body of a request alone unless the middleware reads it.
-type lazyBody struct {
-	request fastRequest
-	reader  io.Reader
-}
-
-func (b *lazyBody) Read(p []byte) (int, error) {
-	if b.reader == nil {
-		b.reader = b.request.BodyStream()
+// setHeader changes the fields of the response's header that differ from those of want.
+func (f *Fast[C]) setHeader(want http.Header) {
+	have := headerOf(f.ResponseHeader)
+	var stale []string // in the spelling of fasthttp
+	f.ResponseHeader.VisitAll(func(spelling, _ []byte) {
+		name := http.CanonicalHeaderKey(string(spelling))
+		keptByDefault := name == "Content-Type" && want[name] == nil
+		if !slices.Equal(have[name], want[name]) && !keptByDefault {
+			stale = append(stale, string(spelling))
+		}
+	})
+	for _, name := range stale {
+		f.ResponseHeader.Del(name)
 	}
-	if b.reader == nil {
-		b.reader = bytes.NewReader(b.request.Body())
+
+	for name, values := range want {
+		if slices.Equal(have[name], values) {
+			continue
+		}
+		for _, value := range values {
+			f.ResponseHeader.Add(name, value)
+		}
 	}
-	return b.reader.Read(p)
-}
-
-func (*lazyBody) Close() error { return nil }
-
-// buffer is a response in memory.
-type buffer struct {
-	body   bytes.Buffer
-	header http.Header
-	status int
-}
-
-func (b *buffer) Header() http.Header { return b.header }
-
-func (b *buffer) WriteHeader(status int) {
-	if b.status == 0 {
-		b.status = status
-	}
-}
-
-func (b *buffer) Write(p []byte) (int, error) {
-	b.WriteHeader(http.StatusOK)
-	return b.body.Write(p)
 }

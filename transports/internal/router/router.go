@@ -8,13 +8,16 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/transports/idemhttp"
+	"github.com/idem-go/idem/transports/internal/chain"
+	"github.com/idem-go/idem/transports/internal/lend"
 )
 
 type contextKey[C any] struct{}
 
-// Attach returns a copy of r that carries c, the router's object for the request.
-func Attach[C any](r *http.Request, c C) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), contextKey[C]{}, c))
+// Attach returns a copy of r that carries the link, and c, the router's object for the request.
+func Attach[C any](r *http.Request, c C, link *chain.Link) *http.Request {
+	ctx := context.WithValue(r.Context(), contextKey[C]{}, c)
+	return r.WithContext(context.WithValue(ctx, chain.Key{}, link))
 }
 
 // Context returns the object that [Attach] has put into r.
@@ -38,7 +41,32 @@ func WithPrincipal[C any](principal func(C) (string, error)) idemhttp.Option {
 	})
 }
 
-// Fail replaces the response with that of an [idemhttp.HandlerFunc] that returns err.
-func Fail(w http.ResponseWriter, r *http.Request, err error) {
-	idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return err }).ServeHTTP(w, r)
+// Loan is the request of a run, which a router keeps in the object that all its middlewares share.
+type Loan struct {
+	Request *http.Request // for the rest of the chain
+
+	outer *http.Request
+	lent  *lend.Context
+}
+
+// Lend returns the loan of inner, the request that the middleware has passed on in place of outer.
+func Lend(inner, outer *http.Request) Loan {
+	lent := lend.New(inner.Context(), outer.Context())
+	return Loan{Request: inner.WithContext(lent), outer: outer, lent: lent}
+}
+
+// Return ends the loan. left is the request that the chain has left in the router's object, and the result is the one for
+// earlier middlewares: it has what the chain has added, but not the run.
+func (l Loan) Return(left *http.Request) *http.Request {
+	l.lent.End()
+	if l.outer.MultipartForm == nil && left.MultipartForm != nil { // the server removes its files
+		l.outer.MultipartForm = left.MultipartForm
+	}
+	return left.WithContext(l.lent.Outlive(left.Context()))
+}
+
+// Recycled reports whether the router has given its object to another request. That happens if a timeout has ended the
+// request while the chain was running. left is the request that the object has now.
+func (l Loan) Recycled(left *http.Request) bool {
+	return l.outer.Context().Err() != nil && (left == nil || !l.lent.IsIn(left.Context()))
 }

@@ -4,6 +4,7 @@ package guide
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -15,6 +16,16 @@ import (
 )
 
 type Message struct{}
+
+type Order struct{}
+
+type Entry struct{ Account string }
+
+var (
+	ledger *idem.Operation
+	key    idem.KeyFunc[Entry]
+	book   func(context.Context, Entry) error
+)
 
 var (
 	consumer jetstream.Consumer

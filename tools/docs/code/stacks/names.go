@@ -26,6 +26,8 @@ import (
 var (
 	ctx          context.Context
 	payments     *idem.Operation
+	store        *idemsql.Store
+	ErrDeclined  error
 	app          *gin.Engine
 	authenticate gin.HandlerFunc
 	pool         *pgxpool.Pool

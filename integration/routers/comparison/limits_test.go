@@ -1,0 +1,67 @@
+package comparison_test
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/idem-go/idem"
+)
+
+// limit is a difference that idem cannot mend.
+type limit struct {
+	row      string // how its row in the table of docs/stacks.md begins
+	explains func(difference) bool
+}
+
+// limits are tried in this order.
+var limits = []limit{
+	{"A duplicate has only the stored headers", func(d difference) bool {
+		isField := strings.HasPrefix(d.aspect, "header ") || strings.HasPrefix(d.aspect, "cookie ")
+		stored := is(d.aspect, "header Content-Type", "header Location", "header Link", "header Vary", "header Etag")
+		return d.duplicate && isField && !stored && d.got == "" && (d.inside || is(d.handler, "headers", "trailer", "session"))
+	}},
+	{"A time limit before the adapter", func(d difference) bool {
+		return d.handler == "context" && d.aspect == "body" && !d.duplicate && !d.inside &&
+			strings.Contains(strings.ToLower(d.middleware), "timeout") && d.guarantee != idem.ExactlyOnce
+	}},
+	{"A handler panics", func(d difference) bool {
+		if d.router == "echo 4" && d.middleware == "Timeout" && d.handler == "stream" { // its Flush panics
+			return true
+		}
+		heldBack := d.handler == "panic after writing" && !strings.HasPrefix(d.router, "Fiber")
+		rolledBack := strings.HasPrefix(d.handler, "panic") && d.guarantee == idem.ExactlyOnce && d.inside && d.got == ""
+		return !d.duplicate && (heldBack || rolledBack)
+	}},
+	{"An `ExactlyOnce` handler writes a success and fails", func(d difference) bool {
+		writesErrors := d.router == "gin" && d.middleware == "ErrorLogger" && d.inside && strings.HasSuffix(d.handler, "error")
+		return !d.duplicate && d.guarantee == idem.ExactlyOnce && (d.handler == "error after writing" || writesErrors) &&
+			!strings.HasPrefix(d.router, "Fiber")
+	}},
+	{"echo or Fiber: an error that idem cannot store", func(d difference) bool {
+		recovered := strings.HasPrefix(d.handler, "panic") && strings.EqualFold(d.middleware, "recover") && d.inside
+		unnamed := is(d.handler, "unnamed error", "unknown error", "error of binding") || recovered
+		hidden := d.duplicate && d.aspect == "error" && (strings.HasPrefix(d.router, "Fiber") || d.middleware == "Timeout")
+		return d.router != "gin" && unnamed && d.guarantee != idem.ExactlyOnce && (d.aspect == "renderings" || hidden)
+	}},
+	{"gin: an error that idem cannot store", func(d difference) bool {
+		return d.router == "gin" && d.handler == "unnamed error" && d.duplicate &&
+			(d.aspect == "runs" && d.guarantee == idem.AtLeastOnce || d.aspect == "status" && d.guarantee == idem.AtMostOnce)
+	}},
+	{"gin: a handler calls `c.Error` and sets no status", func(d difference) bool {
+		return d.router == "gin" && !d.duplicate && strings.HasSuffix(d.handler, "error") && is(d.aspect, "state", "status") &&
+			strings.Contains(d.got, "500") && strings.Contains(d.want, "200")
+	}},
+	{"The timeout of gin-contrib or echo 4", func(d difference) bool {
+		if d.router == "echo 4" {
+			return d.middleware == "Timeout" && d.inside && !d.duplicate && is(d.handler, "error after writing", "silence")
+		}
+		keepsStatus := strings.HasSuffix(d.handler, "named error") && d.aspect == "status" && d.got == "500"
+		swallows := d.inside && strings.Contains(d.handler, "error")
+		return d.router == "gin" && d.middleware == "timeout" && (keepsStatus || swallows || d.handler == "stream")
+	}},
+	{"A router's 404 behind another middleware", func(d difference) bool {
+		return d.router == "net/http" && d.handler == unrouted && d.inside && d.aspect == "replayed"
+	}},
+}
+
+func is(s string, oneOf ...string) bool { return slices.Contains(oneOf, s) }

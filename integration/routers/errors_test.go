@@ -1,0 +1,114 @@
+package routers_test
+
+import (
+	"bytes"
+	"errors"
+	"mime/multipart"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/gin-gonic/gin"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemgin"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+func post(h http.Handler) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(http.MethodPost, "/payments", http.NoBody)
+	r.Header.Set("Idempotency-Key", "k")
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, r)
+	return w
+}
+
+func TestNamedErrorIsRenderedAgainInAnotherProcess(t *testing.T) {
+	t.Parallel()
+	eachAdapter(t, func(t *testing.T, name string) {
+		t.Helper()
+		store := stores.Memory(t)
+		for _, result := range []error{statusError(http.StatusPaymentRequired), errors.New("the second process has run")} {
+			var log testenv.Log
+			op := stores.Operation(t, "payments", store, idem.AtLeastOnce, idem.Replayable[statusError]("status"))
+			protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(log.Logger()))
+			testenv.Must(t, err)
+
+			got := post(adapters[name](protect, func(http.ResponseWriter, *http.Request) error { return result }))
+			if got.Code != http.StatusPaymentRequired || got.Body.String() != "central" || len(log.Lines()) > 0 {
+				t.Errorf("got %d %q and the log %q, want the central 402 and no log", got.Code, got.Body, log.Lines())
+			}
+		}
+	})
+}
+
+func TestErrorThatCannotBeStoredIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	var log testenv.Log
+	v := rules.Setup{Open: memory, Guarantee: idem.AtLeastOnce, Build: through("idemfiber3", statusError(402))}.Serve(t, idemhttp.WithLogger(log.Logger()))
+	v.Handler = func(http.ResponseWriter, *http.Request) {}
+	v.Send(rules.Request{Key: "a"})
+	v.Send(rules.Request{Key: "b"})
+	if got := log.Lines("statusError", "idem.Replayable"); len(got) != 1 {
+		t.Errorf("got the log %q, want one line that names the type and the remedy", log.Lines())
+	}
+}
+
+func TestRenderedErrorCommitsIfTheOptionSaysSo(t *testing.T) {
+	t.Parallel()
+	eachAdapter(t, func(t *testing.T, name string) {
+		t.Helper()
+		l := newLedger(t, 0, through(name, statusError(402)), idemhttp.WithRollback(func(status int) bool { return status >= 500 }))
+		l.want(t, "k", 402, 1)
+		l.want(t, "k", 402, 1)
+	})
+}
+
+func TestErrorOfAHandlerWhoseTransactionConflictsIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	eachAdapter(t, func(t *testing.T, name string) {
+		t.Helper()
+		l := newLedger(t, 1, through(name, statusError(500)), idemhttp.WithOptionalKey())
+		a := l.service.Send(rules.Request{})
+		if a.Status < 500 || a.Header.Get("Retry-After") == "" || strings.Contains(a.Body, "}") && strings.Contains(a.Body, "central") {
+			t.Errorf("got %+v, want one answer with a status of 500 or above and Retry-After", a)
+		}
+	})
+}
+
+func TestCORSInsideTheMiddlewareIsReported(t *testing.T) {
+	t.Parallel()
+	var log testenv.Log
+	v := rules.Setup{Open: memory, Guarantee: idem.AtLeastOnce}.Serve(t, idemhttp.WithLogger(log.Logger()))
+	v.Handler = func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Access-Control-Allow-Origin", "*") }
+	v.Send(rules.Request{Key: "k"})
+	if got := log.Lines("put CORS outside"); len(got) != 1 {
+		t.Errorf("got the log %q, want one warning", log.Lines())
+	}
+}
+
+// The server removes the temporary files of the form in the request that it has made.
+func TestServerFindsTheFormThatAHandlerHasParsed(t *testing.T) {
+	t.Parallel()
+	protect, err := idemhttp.New(stores.Operation(t, "uploads", stores.Memory(t), idem.AtLeastOnce), idemhttp.WithoutPrincipal())
+	testenv.Must(t, err)
+	parse := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { testenv.Must(t, r.ParseMultipartForm(1000)) })
+	app := gin.New()
+	app.POST("/payments", idemgin.Middleware(protect), gin.WrapH(parse))
+
+	for name, h := range map[string]http.Handler{"net/http": protect(parse), "gin": app, "echo": through("idemecho4", nil)(protect, parse)} {
+		var body bytes.Buffer
+		form := multipart.NewWriter(&body)
+		testenv.Must(t, errors.Join(form.WriteField("a", "1"), form.Close()))
+		r := httptest.NewRequest(http.MethodPost, "/payments", &body)
+		r.Header = http.Header{"Content-Type": {form.FormDataContentType()}, "Idempotency-Key": {name}}
+		h.ServeHTTP(httptest.NewRecorder(), r)
+		if r.MultipartForm == nil {
+			t.Errorf("%s: got no form, want the one that the handler has parsed", name)
+		}
+	}
+}

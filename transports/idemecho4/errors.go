@@ -1,0 +1,36 @@
+package idemecho4
+
+import (
+	"github.com/labstack/echo/v4"
+
+	"github.com/idem-go/idem/internal/errs"
+)
+
+// httpErrors implements chain.Errors.
+type httpErrors struct{}
+
+func (httpErrors) Status(err error) int {
+	if e, ok := errs.As[*echo.HTTPError](err); ok {
+		return e.Code
+	}
+	return 0
+}
+
+func (httpErrors) Message(err error) (string, bool) {
+	e, ok := err.(*echo.HTTPError) //nolint:errorlint // New cannot make the errors around it
+	if !ok || e.Internal != nil {
+		return "", false
+	}
+	message, ok := e.Message.(string)
+	return message, ok
+}
+
+func (httpErrors) New(status int, message string) error { return echo.NewHTTPError(status, message) }
+
+func (httpErrors) Sentinels() []error {
+	return []error{
+		echo.ErrBadRequest, echo.ErrUnauthorized, echo.ErrPaymentRequired, echo.ErrForbidden, echo.ErrNotFound, echo.ErrMethodNotAllowed,
+		echo.ErrConflict, echo.ErrGone, echo.ErrStatusRequestEntityTooLarge, echo.ErrUnsupportedMediaType, echo.ErrUnprocessableEntity,
+		echo.ErrTooManyRequests, echo.ErrInternalServerError, echo.ErrBadGateway, echo.ErrServiceUnavailable,
+	}
+}

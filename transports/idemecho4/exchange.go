@@ -1,0 +1,104 @@
+package idemecho4
+
+import (
+	"net/http"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/idem-go/idem/transports/idemhttp"
+	"github.com/idem-go/idem/transports/internal/chain"
+	"github.com/idem-go/idem/transports/internal/router"
+)
+
+// exchange is a request that passes the adapter.
+type exchange struct {
+	c       echo.Context
+	next    echo.HandlerFunc
+	outer   *echo.Response
+	request *http.Request
+	link    chain.Link
+
+	inner *echo.Response // nil: the response was not recorded
+}
+
+// ServeHTTP runs the rest of the chain.
+func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c := x.c
+	if !idemhttp.Protects(w, r) {
+		c.SetRequest(r)
+		x.link.End.Errors = chain.Returned(x.next(c))
+		return
+	}
+
+	loan := router.Lend(r, x.request)
+	x.inner = echo.NewResponse(w, x.c.Echo())
+	x.inner.Status = http.StatusOK
+	c.SetRequest(loan.Request)
+	c.SetResponse(x.inner)
+	defer func() {
+		if x.link.End.Fate != chain.Lost { // otherwise c is no longer ours
+			c.SetRequest(loan.Return(c.Request()))
+			c.SetResponse(x.outer)
+		}
+	}()
+	x.link.End.Errors = chain.Returned(x.next(c))
+
+	switch {
+	case loan.Recycled(c.Request()):
+		x.link.End.Fate = chain.Lost
+	case isUnrouted(c):
+		x.link.End.Fate = chain.Unrouted
+	}
+}
+
+func isUnrouted(c echo.Context) bool {
+	return c.Path() == "" || c.Get(echo.ContextKeyHeaderAllow) != nil
+}
+
+// render implements [chain.Link].Render.
+func (x *exchange) render(w http.ResponseWriter, err error) {
+	defer x.c.SetResponse(x.c.Response())
+	x.c.SetResponse(echo.NewResponse(w, x.c.Echo()))
+	x.c.Error(err)
+}
+
+// passOnHooks lets the functions that the chain has given to Before and After run when the router writes the response.
+func (x *exchange) passOnHooks() {
+	if x.inner == nil || x.link.End.Fate == chain.Lost || x.link.Answered || x.inner.Committed {
+		return
+	}
+	outer := x.outer
+	x.inner.Writer = chain.Discard(outer.Header())
+	outer.Before(func() { x.inner.WriteHeader(outer.Status) })
+	outer.After(func() { _, _ = x.inner.Write(nil) })
+}
+
+// finish returns the error for the earlier middlewares. If the middleware has answered, it keeps them from adding to the
+// response, because not every error handler asks whether that is committed.
+func (x *exchange) finish() error {
+	err := x.link.End.Err()
+	if err == nil || !x.link.Answered || x.link.End.Fate == chain.Lost {
+		return err
+	}
+	if !flushes(x.outer.Writer) { // Timeout holds the response back, and would drop it after an error
+		return nil
+	}
+
+	sealed := echo.NewResponse(chain.Discard(x.outer.Header().Clone()), x.c.Echo())
+	sealed.Status, sealed.Size = x.outer.Status, x.outer.Size
+	sealed.Committed = true
+	x.c.SetResponse(sealed)
+	return err
+}
+
+// flushes reports whether w, or a writer inside it, can send a response before the handler has returned.
+func flushes(w http.ResponseWriter) bool {
+	for {
+		if wrapper, ok := w.(interface{ Unwrap() http.ResponseWriter }); ok {
+			w = wrapper.Unwrap()
+			continue
+		}
+		_, ok := w.(http.Flusher)
+		return ok
+	}
+}

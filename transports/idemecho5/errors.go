@@ -1,0 +1,40 @@
+package idemecho5
+
+import (
+	"github.com/labstack/echo/v5"
+
+	"github.com/idem-go/idem/internal/errs"
+)
+
+type statusError interface {
+	error
+	echo.HTTPStatusCoder
+}
+
+// httpErrors implements chain.Errors.
+type httpErrors struct{}
+
+func (httpErrors) Status(err error) int {
+	if e, ok := errs.As[statusError](err); ok {
+		return e.StatusCode()
+	}
+	return 0
+}
+
+func (httpErrors) Message(err error) (string, bool) {
+	e, ok := err.(*echo.HTTPError) //nolint:errorlint // New cannot make the errors around it
+	if !ok || e.Unwrap() != nil {
+		return "", false
+	}
+	return e.Message, true
+}
+
+func (httpErrors) New(status int, message string) error { return echo.NewHTTPError(status, message) }
+
+func (httpErrors) Sentinels() []error {
+	return []error{
+		echo.ErrBadRequest, echo.ErrUnauthorized, echo.ErrForbidden, echo.ErrNotFound, echo.ErrMethodNotAllowed,
+		echo.ErrStatusRequestEntityTooLarge, echo.ErrUnsupportedMediaType, echo.ErrTooManyRequests, echo.ErrInternalServerError,
+		echo.ErrBadGateway, echo.ErrServiceUnavailable,
+	}
+}

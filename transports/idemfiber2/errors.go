@@ -1,0 +1,35 @@
+package idemfiber2
+
+import (
+	"github.com/gofiber/fiber/v2"
+
+	"github.com/idem-go/idem/internal/errs"
+)
+
+// httpErrors implements chain.Errors.
+type httpErrors struct{}
+
+func (httpErrors) Status(err error) int {
+	if e, ok := errs.As[*fiber.Error](err); ok {
+		return e.Code
+	}
+	return 0
+}
+
+func (httpErrors) Message(err error) (string, bool) {
+	e, ok := err.(*fiber.Error) //nolint:errorlint // New cannot make the errors around it
+	if !ok {
+		return "", false
+	}
+	return e.Message, true
+}
+
+func (httpErrors) New(status int, message string) error { return fiber.NewError(status, message) }
+
+func (httpErrors) Sentinels() []error {
+	return []error{
+		fiber.ErrBadRequest, fiber.ErrUnauthorized, fiber.ErrPaymentRequired, fiber.ErrForbidden, fiber.ErrNotFound, fiber.ErrMethodNotAllowed,
+		fiber.ErrConflict, fiber.ErrGone, fiber.ErrRequestEntityTooLarge, fiber.ErrUnsupportedMediaType, fiber.ErrUnprocessableEntity,
+		fiber.ErrTooManyRequests, fiber.ErrInternalServerError, fiber.ErrBadGateway, fiber.ErrServiceUnavailable,
+	}
+}

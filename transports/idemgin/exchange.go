@@ -1,0 +1,106 @@
+package idemgin
+
+import (
+	"net/http"
+
+	"github.com/gin-gonic/gin"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/transports/idemhttp"
+	"github.com/idem-go/idem/transports/internal/chain"
+	"github.com/idem-go/idem/transports/internal/router"
+)
+
+// exchange is a request that passes the adapter.
+type exchange struct {
+	c       *gin.Context
+	outer   gin.ResponseWriter
+	request *http.Request
+	link    chain.Link
+
+	ran   bool
+	inner *writer            // nil: the response was not recorded
+	left  gin.ResponseWriter // what the chain has left in c.Writer
+}
+
+// ServeHTTP runs the rest of the chain.
+func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c := x.c
+	x.ran = true
+	if !idemhttp.Protects(w, r) {
+		c.Request = r
+		c.Next()
+		return
+	}
+
+	idemhttp.DoNotRepeat(w, r)
+	loan := router.Lend(r, x.request)
+	x.inner = &writer{ResponseWriter: w, status: x.outer.Status(), size: unwritten}
+	earlier := len(c.Errors)
+	c.Request, c.Writer = loan.Request, x.inner
+	defer func() {
+		if fate := x.link.End.Fate; fate != chain.Abandoned && fate != chain.Lost { // otherwise c is no longer ours
+			x.left = c.Writer
+			c.Request, c.Writer = loan.Return(c.Request), x.outer
+		}
+	}()
+	c.Next()
+
+	timedOut := x.inner.status == http.StatusRequestTimeout && c.IsAborted()
+	switch {
+	case loan.Recycled(c.Request), timedOut && x.outer.Written(): // a timeout before the adapter has answered
+		x.link.End.Fate = chain.Lost
+	case timedOut && c.Writer != gin.ResponseWriter(x.inner): // a timeout after it has kept its writer for the handler
+		x.link.End.Fate = chain.Abandoned
+	default:
+		x.link.End = x.end(c.Errors[min(earlier, len(c.Errors)):], r.Context().Value(driver.TransactionKey{}) != nil)
+	}
+}
+
+// end returns how a chain has ended that has added the given errors.
+func (x *exchange) end(added []*gin.Error, transacts bool) chain.End {
+	var end chain.End
+	for _, e := range added {
+		end.Errors = append(end.Errors, chain.Error{Err: e.Err, Flags: uint64(e.Type)})
+	}
+	if x.c.FullPath() == "" {
+		end.Fate = chain.Unrouted
+	}
+
+	status, written := x.inner.Status(), x.inner.Written()
+	claimsSuccess := status < http.StatusBadRequest && (written || x.inner.hasStatus)
+	end.Notes = claimsSuccess && !transacts // handlers also call c.Error to log what they have survived
+	if !written && (status >= http.StatusBadRequest || end.Notes || len(added) == 0) {
+		end.Status = status
+	}
+	return end
+}
+
+// finish gives the earlier middlewares what they would have got from the chain.
+func (x *exchange) finish() {
+	c, end := x.c, x.link.End
+	switch {
+	case !x.ran:
+		c.Abort()
+		for _, e := range end.Errors {
+			c.Errors = append(c.Errors, &gin.Error{Err: e.Err, Type: gin.ErrorType(e.Flags)})
+		}
+	case x.inner == nil || x.left == nil:
+		return
+	case x.left != gin.ResponseWriter(x.inner) && !x.link.Answered: // a middleware has not taken its writer back
+		x.inner.ResponseWriter = x.outer
+		c.Writer = x.left
+	}
+
+	switch {
+	case x.link.Answered && len(c.Errors) > 0: // the middleware has answered in place of the handler, so nobody else may
+		c.Writer = &writer{ResponseWriter: chain.Discard(x.outer.Header().Clone()), status: x.outer.Status(), size: max(x.outer.Size(), 0)}
+	case end.Status != 0 && (end.Status != x.outer.Status() || x.inner != nil && x.inner.hasStatus):
+		x.outer.WriteHeader(end.Status)
+	case end.Status == 0 && end.Err() != nil && !end.Notes && !x.written():
+		x.outer.WriteHeader(http.StatusInternalServerError) // gin lets an error handler replace it
+	}
+}
+
+// written reports whether the response has begun. The writer of a timeout does not say so.
+func (x *exchange) written() bool { return x.outer.Written() || x.inner != nil && x.inner.Written() }

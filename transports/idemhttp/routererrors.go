@@ -1,0 +1,121 @@
+package idemhttp
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/transports/internal/chain"
+)
+
+// routerState is the content of [Response].Router: what a router gets back from the adapter in a replay.
+type routerState struct {
+	Errors    []storedError `json:"errors,omitempty"`
+	Unwritten bool          `json:"unwritten,omitempty"` // the router writes the response, now and in each replay
+	Status    int           `json:"status,omitempty"`    // see [chain.End]
+	Rendered  bool          `json:"rendered,omitempty"`  // the response is the router's answer to the errors
+}
+
+// storedError is one of the router's own errors if it has a Status, and otherwise a failure as the operation stores it.
+type storedError struct {
+	Status   int    `json:"status,omitempty"`
+	Message  string `json:"message,omitempty"`
+	Sentinel bool   `json:"sentinel,omitempty"`
+	Failure  []byte `json:"failure,omitempty"`
+	Flags    uint64 `json:"flags,omitempty"`
+}
+
+// storeErrors returns the stored form of the errors of a chain. whole reports whether a replay gets errors that the
+// program cannot tell from these.
+func (x *exchange) storeErrors() (stored []storedError, whole bool) {
+	whole = true
+	for _, e := range x.link.End.Errors {
+		s, ok := x.storeError(e.Err)
+		s.Flags = e.Flags
+		stored = append(stored, s)
+		whole = whole && ok
+	}
+	return stored, whole
+}
+
+func (x *exchange) storeError(err error) (stored storedError, whole bool) {
+	op, own := bridge.Of(x.op), x.link.Errors
+	failure, named := op.EncodeFailure(err)
+	if own == nil {
+		return storedError{Failure: failure}, named
+	}
+
+	status := own.Status(err)
+	if named && own.Status(op.DecodeFailure(failure)) == status {
+		return storedError{Failure: failure}, true
+	}
+	if slices.Contains(own.Sentinels(), err) {
+		return storedError{Status: status, Sentinel: true}, true
+	}
+	if message, ok := own.Message(err); ok && status != 0 {
+		return storedError{Status: status, Message: message}, true
+	}
+	return storedError{Failure: failure}, false
+}
+
+// restore returns the error for a replay. own may be nil.
+func (s storedError) restore(op *idem.Operation, own chain.Errors) error {
+	switch {
+	case s.Status == 0:
+		replayed := bridge.Of(op).DecodeFailure(s.Failure)
+		if named := errors.Unwrap(replayed); named != nil && named.Error() == replayed.Error() {
+			return named // routers and error handlers also compare errors with ==, and assert their types
+		}
+		return replayed
+	case own == nil: // another router has stored it
+		return errors.New(cmp.Or(s.Message, http.StatusText(s.Status)))
+	case s.Sentinel:
+		for _, sentinel := range own.Sentinels() {
+			if own.Status(sentinel) == s.Status {
+				return sentinel
+			}
+		}
+		return own.New(s.Status, http.StatusText(s.Status))
+	}
+	return own.New(s.Status, s.Message)
+}
+
+func (s routerState) encode() []byte {
+	if len(s.Errors) == 0 && !s.Unwritten {
+		return nil
+	}
+	encoded, err := json.Marshal(s)
+	if err != nil { // cannot happen: s contains only strings, bytes and numbers
+		panic(err)
+	}
+	return encoded
+}
+
+// replayToRouter gives the adapter of the request what the first request has left for its router. It returns true if
+// the router writes the response.
+func (m *middleware) replayToRouter(r *http.Request, res Response) (unwritten bool) {
+	link := chain.From(r.Context())
+	if link == nil {
+		return false
+	}
+	link.End = chain.End{} // it may be that of a run that was rolled back
+	var state routerState
+	if len(res.Router) == 0 || json.Unmarshal(res.Router, &state) != nil {
+		return false
+	}
+
+	link.End.Status = state.Status
+	for _, stored := range state.Errors {
+		link.End.Errors = append(link.End.Errors, chain.Error{Err: stored.restore(m.op, link.Errors), Flags: stored.Flags})
+	}
+	link.Answered = state.Rendered
+	edited := len(res.Body) > 0 || len(state.Errors) == 0 && res.Status != cmp.Or(state.Status, http.StatusOK) // by WithBeforeReplay
+	if edited {
+		link.End.Status = 0
+	}
+	return state.Unwritten && !edited
+}

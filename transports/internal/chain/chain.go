@@ -1,0 +1,100 @@
+// Package chain has what the adapter of a router and package idemhttp tell each other about a request, beyond what an
+// http.ResponseWriter can say.
+package chain
+
+import (
+	"context"
+	"net/http"
+)
+
+// Link connects an adapter with the middleware, for one request.
+type Link struct {
+	// Errors knows the router's own errors. It is nil if the router has none.
+	Errors Errors
+	// Render writes to w what the router's central error handler answers to err, and leaves the response of the request as
+	// it is. It is nil if the router has no such handler.
+	Render func(w http.ResponseWriter, err error)
+
+	// End is set by the adapter when the rest of the chain has returned, and by the middleware when it replays.
+	End End
+	// Answered is set by the middleware if it has written a response that the router must not add to, although
+	// End has errors.
+	Answered bool
+}
+
+// End says how the rest of a chain has ended.
+type End struct {
+	Errors []Error // what the router gets back; the last one counts
+	Notes  bool    // the errors only accompany a success
+	Status int     // a status that the router has been given, and has not written yet; 0: none
+	Fate   Fate
+}
+
+// Err returns the error that counts, or nil.
+func (e End) Err() error {
+	if len(e.Errors) == 0 {
+		return nil
+	}
+	return e.Errors[len(e.Errors)-1].Err
+}
+
+// Returned returns the [End.Errors] of a chain that has returned err.
+func Returned(err error) []Error {
+	if err == nil {
+		return nil
+	}
+	return []Error{{Err: err}}
+}
+
+// Error is an error of a handler.
+type Error struct {
+	Err   error
+	Flags uint64 // what the router keeps beside it
+}
+
+// Fate says whose answer the response is.
+type Fate uint8
+
+// The fates.
+const (
+	Handled   Fate = iota // the handler's
+	Unrouted              // no route matches, so a 404 or 405 is the router's
+	Abandoned             // a timeout has answered, and the handler is still running
+	Lost                  // the handler has finished, but a timeout has spoiled its response
+)
+
+// Errors knows the errors with which a router's handlers state a status.
+type Errors interface {
+	// Status returns the status that err, or an error in it, states. It returns 0 if there is none.
+	Status(err error) int
+	// Message returns the message of an error that New can make again.
+	Message(err error) (message string, ok bool)
+	// New returns an error with a status and a message.
+	New(status int, message string) error
+	// Sentinels returns variables of the router that programs compare errors with.
+	Sentinels() []error
+}
+
+// Key is the key of the *[Link] in the context of a request.
+type Key struct{}
+
+// From returns the link in ctx, or nil.
+func From(ctx context.Context) *Link {
+	link, _ := ctx.Value(Key{}).(*Link)
+	return link
+}
+
+// Discard is a response that nobody gets.
+type Discard http.Header
+
+// Header implements [http.ResponseWriter].
+func (d Discard) Header() http.Header { return http.Header(d) }
+
+// WriteHeader implements [http.ResponseWriter].
+func (Discard) WriteHeader(int) {}
+
+// Write implements [http.ResponseWriter].
+func (Discard) Write(p []byte) (int, error) { return len(p), nil }
+
+// Flush implements [http.Flusher].
+func (Discard) Flush() {}

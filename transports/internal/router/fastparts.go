@@ -1,0 +1,61 @@
+package router
+
+import (
+	"bytes"
+	"io"
+	"maps"
+	"net/http"
+)
+
+// copyHeader gives to the fields of from.
+func copyHeader(to http.Header, from fastHeader) {
+	clear(to)
+	maps.Copy(to, headerOf(from))
+}
+
+// headerOf copies a header, except the fields about the length, which fasthttp computes.
+func headerOf(from fastHeader) http.Header {
+	header := http.Header{}
+	from.VisitAll(func(name, value []byte) { header.Add(string(name), string(value)) })
+	header.Del("Content-Length")
+	header.Del("Transfer-Encoding")
+	return header
+}
+
+// lazyBody leaves the body of a request alone unless the middleware reads it.
+type lazyBody struct {
+	request fastRequest
+	reader  io.Reader
+}
+
+func (b *lazyBody) Read(p []byte) (int, error) {
+	if b.reader == nil {
+		b.reader = b.request.BodyStream()
+	}
+	if b.reader == nil {
+		b.reader = bytes.NewReader(b.request.Body())
+	}
+	return b.reader.Read(p)
+}
+
+func (*lazyBody) Close() error { return nil }
+
+// buffer is a response in memory.
+type buffer struct {
+	body   bytes.Buffer
+	header http.Header
+	status int
+}
+
+func (b *buffer) Header() http.Header { return b.header }
+
+func (b *buffer) WriteHeader(status int) {
+	if b.status == 0 {
+		b.status = status
+	}
+}
+
+func (b *buffer) Write(p []byte) (int, error) {
+	b.WriteHeader(http.StatusOK)
+	return b.body.Write(p)
+}
