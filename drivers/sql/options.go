@@ -103,8 +103,8 @@ func WithoutPreparedStatements() Option {
 	})
 }
 
-// WithoutBatches sends the statements of each call with that call's context. By default, concurrent calls share
-// statements, whose context has no values. Use it if hooks of your pool choose a schema or a role by the context.
+// WithoutBatches makes each call send its own statements. By default, concurrent calls share statements, unless hooks of
+// the pool read values from their contexts.
 func WithoutBatches() Option {
 	return optionFunc(func(c *config) error {
 		c.unbatched = true
