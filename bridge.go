@@ -11,7 +11,7 @@ import (
 )
 
 func init() { //nolint:gochecknoinits // the only way to reach the transports without an exported name
-	bridge.Of = func(op any) bridge.Operation { return bridged{op.(*Operation)} } //nolint:forcetypeassert // see bridge.Of
+	bridge.Of = func(op any) bridge.Operation { return bridged{op.(*Operation)} } //nolint:forcetypeassert,reassign // see bridge.Of
 }
 
 // bridged implements [bridge.Operation].

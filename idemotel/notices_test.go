@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemqueue"
 )
 
 // faulty is a store that can refuse requests or lose replies.
@@ -82,5 +83,21 @@ func TestLostLeasesUnrecordedOutcomesAndUnprotectedRunsAreCounted(t *testing.T) 
 				}
 			})
 		})
+	}
+}
+
+func TestDeadLettersAreCounted(t *testing.T) {
+	t.Parallel()
+	r := newRecorder(t)
+	handle, err := idemqueue.Handler(r.operation(t, stores.Memory(t), idem.AtLeastOnce), "charge",
+		func(key string) (string, error) { return key, nil }, func(context.Context, string) error { return nil })
+	testenv.Must(t, err)
+	for _, key := range []string{"", "pay-1", ""} {
+		handle(t.Context(), key)
+	}
+
+	const want = "idem.guarantee=AtLeastOnce,idem.notice=dead_letter,idem.operation=payments"
+	if got := r.read(t, "idem.notices"); got[want].count != 2 {
+		t.Errorf("got %v, want two notices with %s", got, want)
 	}
 }

@@ -2,6 +2,7 @@ package routers_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"mime/multipart"
 	"net/http"
@@ -110,5 +111,23 @@ func TestServerFindsTheFormThatAHandlerHasParsed(t *testing.T) {
 		if r.MultipartForm == nil {
 			t.Errorf("%s: got no form, want the one that the handler has parsed", name)
 		}
+	}
+}
+
+func TestHandlerThatDetachesItsContextIsReplayedAfterItsClientHasLeft(t *testing.T) {
+	t.Parallel()
+	protect, err := idemhttp.New(stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce), idemhttp.WithoutPrincipal())
+	testenv.Must(t, err)
+	client, leave := context.WithCancel(t.Context())
+	app := gin.New()
+	app.POST("/payments", idemgin.Middleware(protect), func(c *gin.Context) {
+		c.Request = c.Request.WithContext(t.Context())
+		leave()
+		c.String(http.StatusCreated, "paid")
+	})
+
+	post(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { app.ServeHTTP(w, r.WithContext(client)) }))
+	if got := post(app); got.Code != http.StatusCreated || got.Header().Get(idemhttp.DefaultReplayed) != "true" {
+		t.Errorf("got %d %q, want the replay of the 201", got.Code, got.Body)
 	}
 }

@@ -61,7 +61,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (x *exchange) end(added []*gin.Error, transacts bool) chain.End {
 	var end chain.End
 	for _, e := range added {
-		end.Errors = append(end.Errors, chain.Error{Err: e.Err, Flags: uint64(e.Type)})
+		end.Errors = append(end.Errors, chain.Error{Err: e.Err, Flags: uint64(e.Type), Partial: e.Meta != nil})
 	}
 	if x.c.FullPath() == "" {
 		end.Fate = chain.Unrouted

@@ -1,6 +1,7 @@
 package idemhttp
 
 import (
+	"maps"
 	"net/http"
 	"slices"
 )
@@ -34,9 +35,7 @@ func (c changes) applyTo(h http.Header) {
 	for _, name := range c.deleted {
 		delete(h, name)
 	}
-	for name, values := range c.set {
-		h[name] = values
-	}
+	maps.Copy(h, c.set)
 }
 
 // revert gives h the fields of an earlier copy.

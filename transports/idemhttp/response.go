@@ -16,7 +16,7 @@ type Response struct {
 
 	// Router is what the adapter for gin, echo or Fiber returns to its router in a replay, such as the error of the
 	// handler. Its format is private. Leave it empty in a response that you record by hand.
-	Router []byte `json:",omitempty" msgpack:",omitempty"`
+	Router []byte `json:",omitempty" msgpack:",omitempty"` //nolint:tagliatelle // stored as the other fields are
 }
 
 // storedHeaders are the headers that are stored by default.

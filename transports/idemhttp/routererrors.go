@@ -37,7 +37,7 @@ func (x *exchange) storeErrors() (stored []storedError, whole bool) {
 		s, ok := x.storeError(e.Err)
 		s.Flags = e.Flags
 		stored = append(stored, s)
-		whole = whole && ok
+		whole = whole && ok && !e.Partial
 	}
 	return stored, whole
 }

@@ -53,7 +53,6 @@ func (r *run) handle(ctx context.Context) (_ []produced, err error) {
 // takeBack takes the run out of the contexts of all messages. They keep the values that the handler has added, which
 // publishers and earlier middlewares use for tracing. given is the message that the handler got.
 func (r *run) takeBack(given *message.Message, lent *lend.Context) {
-	lent.End()
 	given.SetContext(lent.Outlive(given.Context()))
 	r.consumed.SetContext(given.Context())
 	for _, m := range r.returned {

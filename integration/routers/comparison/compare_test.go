@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -151,7 +152,7 @@ func (c combination) differences(without, first, duplicate observation) (found [
 		answer["header Vary"] = strings.Trim(strings.ReplaceAll(answer["header Vary"], "Accept-Encoding", ""), ", ")
 	}
 	if !mayRun {
-		got["runs"], want["runs"] = fmt.Sprint(duplicate.runs), "0"
+		got["runs"], want["runs"] = strconv.Itoa(duplicate.runs), "0"
 	}
 	if c.handler == unrouted { // the router has answered, so nothing may be stored
 		got["replayed"], want["replayed"] = duplicate.header.Get(idemhttp.DefaultReplayed), ""

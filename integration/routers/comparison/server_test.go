@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -76,7 +77,7 @@ var volatile = []string{"Date", "X-Request-Id", "X-Response-Time", "X-Ratelimit-
 
 // answer returns what a duplicate must have in common with its first request.
 func (o *observation) answer() map[string]string {
-	aspects := map[string]string{"status": fmt.Sprint(o.status), "body": o.body, "error": o.err}
+	aspects := map[string]string{"status": strconv.Itoa(o.status), "body": o.body, "error": o.err}
 	for name, values := range o.header {
 		switch {
 		case strings.HasPrefix(name, "Idempotency-") || name == "Content-Length":
@@ -97,7 +98,7 @@ func (o *observation) answer() map[string]string {
 // aspects returns what must be the same with and without idem.
 func (o *observation) aspects() map[string]string {
 	aspects := o.answer()
-	aspects["runs"], aspects["state"], aspects["renderings"] = fmt.Sprint(o.runs), o.state, fmt.Sprint(o.rendered)
+	aspects["runs"], aspects["state"], aspects["renderings"] = strconv.Itoa(o.runs), o.state, strconv.Itoa(o.rendered)
 	return aspects
 }
 

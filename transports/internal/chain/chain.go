@@ -48,8 +48,9 @@ func Returned(err error) []Error {
 
 // Error is an error of a handler.
 type Error struct {
-	Err   error
-	Flags uint64 // what the router keeps beside it
+	Err     error
+	Flags   uint64 // what the router keeps beside it
+	Partial bool   // the router keeps more beside it, which is not stored
 }
 
 // Fate says whose answer the response is.

@@ -5,15 +5,14 @@ package lend
 
 import (
 	"context"
-	"sync/atomic"
+	"reflect"
 )
 
-// Context is the context of a run. After [Context.End], its values are those of the caller's context.
+// Context is the context of a run, marked so that the contexts derived from it can be recognised.
 type Context struct {
 	context.Context //nolint:containedctx // it is a context itself
 
 	caller context.Context //nolint:containedctx // see above
-	ended  atomic.Bool
 }
 
 // New returns the context to give to a handler that runs with run, for a caller that has the context caller.
@@ -21,11 +20,8 @@ func New(run, caller context.Context) *Context { return &Context{Context: run, c
 
 // Value implements [context.Context].
 func (c *Context) Value(key any) any {
-	switch {
-	case key == c:
+	if key == c {
 		return c
-	case c.ended.Load():
-		return context.WithoutCancel(c.caller).Value(key) // context.Cause must not find the caller's cause
 	}
 	return c.Context.Value(key)
 }
@@ -33,14 +29,11 @@ func (c *Context) Value(key any) any {
 // String keeps the values out of logs that print the context.
 func (*Context) String() string { return "idem run" }
 
-// End says that the run has ended.
-func (c *Context) End() { c.ended.Store(true) }
-
 // IsIn reports whether ctx is derived from c.
 func (c *Context) IsIn(ctx context.Context) bool { return ctx.Value(c) != nil }
 
-// Outlive returns what takes the place of ctx after the run. If ctx is derived from c, that is a context with the values
-// of ctx, which ends with the caller's. Otherwise it is ctx.
+// Outlive returns what takes the place of ctx after the run. If ctx is derived from c, that is the caller's context with
+// the values that were added to c. Otherwise it is ctx.
 func (c *Context) Outlive(ctx context.Context) context.Context {
 	switch {
 	case ctx == c:
@@ -48,13 +41,20 @@ func (c *Context) Outlive(ctx context.Context) context.Context {
 	case !c.IsIn(ctx):
 		return ctx
 	}
-	return outliving{Context: c.caller, values: context.WithoutCancel(ctx)}
+	return outliving{Context: c.caller, derived: context.WithoutCancel(ctx), run: context.WithoutCancel(c)}
 }
 
 type outliving struct {
 	context.Context //nolint:containedctx // it is a context itself
 
-	values context.Context //nolint:containedctx // see above
+	derived, run context.Context //nolint:containedctx // see above
 }
 
-func (o outliving) Value(key any) any { return o.values.Value(key) }
+// Value returns the caller's value, unless the handler has set another. All values that a run adds are comparable.
+func (o outliving) Value(key any) any {
+	value := o.derived.Value(key)
+	if reflect.ValueOf(value).Comparable() && value == o.run.Value(key) {
+		return o.Context.Value(key)
+	}
+	return value
+}

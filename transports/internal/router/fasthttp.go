@@ -124,7 +124,6 @@ func (f *Fast[C]) next(w http.ResponseWriter, r *http.Request) {
 	f.SetContext(lent)
 	defer func() {
 		if f.link.End.Fate != chain.Abandoned { // otherwise the handler is still using the request
-			lent.End()
 			f.SetContext(lent.Outlive(f.GetContext()))
 		}
 	}()

@@ -58,7 +58,6 @@ func Lend(inner, outer *http.Request) Loan {
 // Return ends the loan. left is the request that the chain has left in the router's object, and the result is the one for
 // earlier middlewares: it has what the chain has added, but not the run.
 func (l Loan) Return(left *http.Request) *http.Request {
-	l.lent.End()
 	if l.outer.MultipartForm == nil && left.MultipartForm != nil { // the server removes its files
 		l.outer.MultipartForm = left.MultipartForm
 	}
@@ -68,5 +67,8 @@ func (l Loan) Return(left *http.Request) *http.Request {
 // Recycled reports whether the router has given its object to another request. That happens if a timeout has ended the
 // request while the chain was running. left is the request that the object has now.
 func (l Loan) Recycled(left *http.Request) bool {
-	return l.outer.Context().Err() != nil && (left == nil || !l.lent.IsIn(left.Context()))
+	if l.outer.Context().Err() == nil {
+		return false
+	}
+	return left == nil || left.URL != l.Request.URL && !l.lent.IsIn(left.Context()) // a handler may replace the context
 }
