@@ -36,7 +36,7 @@ func dsnToURL(address string) (string, error) {
 		return keywordsToURL(address)
 	}
 
-	if part := localMySQL.FindStringSubmatch(address); part != nil && !isScheme(part[1]) {
+	if part := localMySQL.FindStringSubmatch(address); len(part) > 0 && !isScheme(part[1]) {
 		address = part[1] + part[2] + "@tcp(127.0.0.1:3306)" + part[3]
 	}
 	part := mysqlDSN.FindStringSubmatch(address)

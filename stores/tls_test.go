@@ -159,7 +159,7 @@ func relay(name testenv.Name, client net.Conn, target string, config *tls.Config
 		_, _ = io.WriteString(client, "S")
 	} else { // the server greets, and the client asks for TLS
 		err = errors.Join(copyMySQLPacket(client, server), copyMySQLPacket(server, client))
-		server = tls.Client(server, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // MySQL signs its own certificate
+		server = tls.Client(server, &tls.Config{InsecureSkipVerify: true}) // MySQL signs its own certificate
 	}
 	if err != nil {
 		return err

@@ -16,14 +16,16 @@ import (
 	"github.com/lib/pq"
 
 	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/wait"
 	"github.com/idem-go/idem/stores"
 	"github.com/idem-go/idem/stores/internal/sockets"
 	"github.com/idem-go/idem/stores/internal/sqlpool"
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 
-// askAfter is short, because lib/pq keeps waiting after its context has ended, and dead connections would fill the pool.
-const askAfter = 3 * time.Second
+// askAfter is short, because lib/pq keeps waiting after the context of a function has ended. The driver has looked after
+// its own requests by then.
+const askAfter = 2 * wait.Silence
 
 // running is the query of [sqlpool.Servers.Running]. A standby cannot tell what its primary runs.
 const running = `SELECT extract(epoch FROM clock_timestamp() - state_change)::float8 FROM pg_stat_activity

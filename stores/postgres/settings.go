@@ -92,7 +92,7 @@ func (s settings) eachHost() (each []settings, err error) {
 	}
 
 	if s["load_balance_hosts"] == "random" {
-		rand.Shuffle(hosts, func(i, j int) { each[i], each[j] = each[j], each[i] })
+		rand.Shuffle(hosts, func(i, j int) { each[i], each[j] = each[j], each[i] }) //nolint:gosec // it only spreads the load
 	}
 	return each, nil
 }

@@ -21,6 +21,7 @@ import (
 
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/wait"
 	"github.com/idem-go/idem/stores"
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
@@ -110,7 +111,8 @@ func optionsOf(address string) (rueidis.ClientOption, error) {
 	options.Sentinel.MasterSet = cmp.Or(options.Sentinel.MasterSet, parameters.Get("master_name"))
 	options.Sentinel.Username = parameters.Get("sentinel_username")
 	options.Sentinel.Password = parameters.Get("sentinel_password")
-	options.DisableCache = true // the store does not use it, and it needs RESP3 and CLIENT TRACKING
+	options.ConnWriteTimeout = cmp.Or(options.ConnWriteTimeout, wait.Silence) // the limit for each answer
+	options.DisableCache = true                                               // the store does not use it, and it needs RESP3 and CLIENT TRACKING
 	return options, err
 }
 

@@ -131,7 +131,7 @@ var (
 	setMode = oneOf(modes)
 )
 
-func (s *Settings) add(m meaning) {
+func (m meaning) addTo(s *Settings) {
 	s.Use = max(s.Use, m.use)
 	s.Check = max(s.Check, m.check)
 	s.anyName = s.anyName || m.anyName
@@ -140,7 +140,7 @@ func (s *Settings) add(m meaning) {
 func oneOf(meanings map[string]meaning) parameter {
 	return func(s *Settings, value string) bool {
 		m, ok := meanings[simplify(value)]
-		s.add(m)
+		m.addTo(s)
 		return ok
 	}
 }
@@ -149,9 +149,9 @@ func onSwitch(on, off meaning) parameter {
 	return func(s *Settings, value string) bool {
 		isOn, ok := switches[simplify(value)]
 		if isOn {
-			s.add(on)
+			on.addTo(s)
 		} else if ok {
-			s.add(off)
+			off.addTo(s)
 		}
 		return ok
 	}
@@ -182,9 +182,9 @@ func setUse(s *Settings, value string) bool {
 		return false
 	}
 
-	s.add(meaning{use: Required, check: None})
+	meaning{use: Required, check: None}.addTo(s)
 	if object.RejectUnauthorized {
-		s.add(verified)
+		verified.addTo(s)
 	}
 	return true
 }
