@@ -51,6 +51,7 @@ func WithMaxResultSize(n int) OperationOption {
 
 // WithTombstone sets how long the store remembers that a key has run, after its outcome has
 // expired. During that time a duplicate gets [ErrKeyExpired], and the function does not run again.
+// A driver with [driver.FeatureErase] erases the outcome when it has expired.
 // Default: the key is forgotten with its outcome, and the next call runs the function.
 func WithTombstone(d time.Duration) OperationOption {
 	return operationSetting(func(op *Operation) error {

@@ -187,7 +187,11 @@ func TestReconcileIsRefusedIfItCannotWork(t *testing.T) {
 func TestOutcomeStaysUnknownIfTheReconcilerCouldNotBegin(t *testing.T) {
 	t.Parallel()
 	take := func(_ context.Context, do func() error) error { return do() }
-	slow := func(_ context.Context, do func() error) error { err := do(); time.Sleep(1800 * time.Millisecond); return err }
+	slow := func(_ context.Context, do func() error) error {
+		err := do()
+		time.Sleep(1800 * time.Millisecond)
+		return err
+	}
 	for _, row := range []struct {
 		name string
 		g    idem.Guarantee

@@ -95,7 +95,8 @@ func (op *Operation) Correct(ctx context.Context, key string, o Outcome, opts ..
 
 // Forget deletes the record of a key, even a damaged one. The next call runs the function as
 // if the key were new, which may move money a second time. Forget returns [ErrInProgress] if a call
-// is running the key. It returns nil if there is no record.
+// is running the key. It returns nil if there is no record. With [driver.FeatureErase], which all
+// drivers of idem have, it also removes the results of the key's steps.
 //
 // To repeat a function whose outcome is unknown, use [Operation.Resolve] with [NotRun] instead. A
 // slow owner may store its outcome at the last moment. Resolve keeps that outcome; Forget deletes it,
@@ -238,6 +239,10 @@ func (t *target) forget(ctx context.Context) error {
 		return err
 	}
 
+	if rec.State == 0 && rec.Fence == 0 && t.op.caps.Features.Has(driver.FeatureErase) { // an expired record may still be in the store
+		return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveErase})
+	}
+
 	seen := cmp.Or(t.state, t.op.expectations.inspected.get(runID{t.stored, t.fence}), rec.State)
 	if rec.State == driver.StateCompleted && seen != rec.State {
 		return t.changed(seen, rec.State)
@@ -256,7 +261,7 @@ func (t *target) resolve(ctx context.Context, p driver.ResolveParams) error {
 		return t.unsupported("driver.Resolver")
 	}
 	defer t.op.engine.Forget(t.stored)
-	if p.Fence == 0 && p.Action != driver.ResolveDiscard {
+	if p.Fence == 0 && p.Action != driver.ResolveDiscard && p.Action != driver.ResolveErase {
 		return t.notResolved(p, driver.ResolveResult{})
 	}
 
@@ -277,6 +282,8 @@ func (t *target) resolve(ctx context.Context, p driver.ResolveParams) error {
 // was no record to forget. The ResolveResult describes the record's current state.
 func (t *target) notResolved(p driver.ResolveParams, now driver.ResolveResult) error {
 	switch {
+	case p.Action == driver.ResolveErase: // a call has begun since Forget found no record
+		return nil
 	case now.State == 0 && (p.Action == driver.ResolveForget || p.Action == driver.ResolveDiscard):
 		return nil
 	case now.State == 0:

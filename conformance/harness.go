@@ -43,6 +43,9 @@ type Harness struct {
 	// Remote returns another handle on the data of d, and the network between its client and the store. That is usually a
 	// [faults.Proxy]. Without Remote, the cases on silent connections are left out.
 	Remote func(t testing.TB, d driver.Driver) (driver.Driver, Network)
+	// Contains reports whether an outcome in the store of d contains the text. It reads the store without the driver.
+	// Without Contains, most cases on [driver.FeatureErase] are left out.
+	Contains func(t testing.TB, d driver.Driver, text []byte) bool
 	// Bubble runs each case in a bubble of testing/synctest, where waiting takes no time. It is for drivers that use no
 	// other process. Default: false.
 	Bubble bool
@@ -125,7 +128,7 @@ func allCases() []testCase {
 	for _, group := range [][]testCase{
 		capabilityCases, claimCases, settlingCases, leaseCases, takeoverCases,
 		fencingCases, guardCases, uncertaintyCases, resolvingCases, resolvingRaceCases,
-		transactionCases, rollbackCases, nestingCases, hidingCases, expiryCases, purgingCases,
+		transactionCases, rollbackCases, nestingCases, hidingCases, expiryCases, purgingCases, erasingCases,
 		keyCases, outcomeCases, cancellationCases, goroutineCases, clockCases, waitingCases,
 		contentionCases, latecomerCases, formatCases,
 		inspectingCases, resumingCases,

@@ -1,6 +1,8 @@
 package conformance
 
 import (
+	"bytes"
+	"reflect"
 	"testing"
 
 	"github.com/idem-go/idem/driver"
@@ -17,16 +19,28 @@ func openMemory(t testing.TB) driver.Driver {
 	return d
 }
 
+// memoryContains reads the records of a memory store, which has no other way in.
+func memoryContains(_ testing.TB, d driver.Driver, text []byte) bool {
+	for _, scope := range reflect.ValueOf(d).Elem().FieldByName("records").Seq2() {
+		for _, record := range scope.Seq2() {
+			if bytes.Contains(record.Elem().FieldByName("outcome").Bytes(), text) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func BenchmarkMemory(b *testing.B) { RunBenchmarks(b, Harness{Open: openMemory}) }
 
 func TestMemory(t *testing.T) {
 	t.Parallel()
 	t.Run("in a bubble", func(t *testing.T) {
 		t.Parallel()
-		Run(t, Harness{Open: openMemory, Bubble: true, Name: "Memory", Report: "../conformance/REPORT.md"})
+		Run(t, Harness{Open: openMemory, Contains: memoryContains, Bubble: true, Name: "Memory", Report: "../conformance/REPORT.md"})
 	})
 	t.Run("in real time", func(t *testing.T) {
 		t.Parallel()
-		Run(t, Harness{Open: openMemory, Name: "Memory"})
+		Run(t, Harness{Open: openMemory, Contains: memoryContains, Name: "Memory"})
 	})
 }

@@ -121,6 +121,7 @@ func (f fault) harnessFor(bubble bool) Harness {
 		},
 		Effects:   func(ctx context.Context, id string) (int, error) { return mutantOf(ctx).Committed(id), nil },
 		Interrupt: func(_ testing.TB, d driver.Driver) { d.(*mutant).Cut() },
+		Contains:  func(_ testing.TB, d driver.Driver, text []byte) bool { return d.(*mutant).Contains(text) },
 		Bubble:    bubble,
 	}
 	if f.harness != nil {

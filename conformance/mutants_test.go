@@ -126,5 +126,6 @@ func updateMutants(t *testing.T) {
 func allFaults() []fault {
 	return slices.Concat(capabilityFaults, claimFaults, settlingFaults, leaseFaults, clockFaults, takeoverFaults,
 		fencingFaults, guardFaults, resolvingFaults, transactionFaults, expiryFaults, byteFaults,
-		operatingFaults, ownerFaults, goroutineFaults, contentionFaults, recoveryFaults, sessionFaults, silenceFaults)
+		operatingFaults, ownerFaults, goroutineFaults, contentionFaults, recoveryFaults, sessionFaults, silenceFaults,
+		erasingFaults)
 }

@@ -49,6 +49,7 @@ var (
 	correcting          = feature(driver.FeatureCorrect, "FeatureCorrect")
 	uncounting          = feature(driver.FeatureNotBegun, "FeatureNotBegun")
 	firstInput          = feature(driver.FeatureFirstInput, "FeatureFirstInput")
+	erasing             = feature(driver.FeatureErase, "FeatureErase")
 
 	inspector  = ability[driver.Inspector]("an Inspector")
 	lister     = ability[driver.Lister]("a Lister")
@@ -73,6 +74,7 @@ var (
 	skewed     = need{"Skewed", func(s *suite) bool { return s.h.Skewed != nil }}
 	interrupts = need{"Interrupt", func(s *suite) bool { return s.h.Interrupt != nil }}
 	remote     = need{"Remote", func(s *suite) bool { return s.h.Remote != nil }}
+	contents   = need{"Contains", func(s *suite) bool { return s.h.Contains != nil }}
 	limited    = need{"a MaxOutcome", func(s *suite) bool { return s.caps.MaxOutcome > 0 }}
 )
 

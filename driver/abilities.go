@@ -187,7 +187,7 @@ const (
 	// ResolveNotRun releases an uncertain record, so that the function can run again in the same generation.
 	ResolveNotRun ResolveAction = 2
 	// ResolveForget removes everything but the fence of a record, so that the next claim begins a new generation. It
-	// applies to every record, except one that is claimed and whose lease has not expired.
+	// applies to every record, except one that is claimed and whose lease has not expired. See also [FeatureErase].
 	ResolveForget ResolveAction = 3
 	// ResolveRetain keeps a completed record for at least Retention from now on. It never shortens a retention.
 	ResolveRetain ResolveAction = 4
@@ -198,11 +198,15 @@ const (
 	// ResolveDiscard deletes a record for which other calls return [ErrCorrupt], whatever its fence is. It applies to
 	// no other record. It needs [FeatureCorrect].
 	ResolveDiscard ResolveAction = 6
+	// ResolveErase erases the outcome of a record whose retention is over, whatever its fence is, and changes no answer
+	// to a claim. If the tombstone is over too, or the record was forgotten, it also removes the finished steps of the
+	// generation. It is applied unless the record is in a state other than StateExpired. It needs [FeatureErase].
+	ResolveErase ResolveAction = 7
 )
 
 // String returns the action's name.
 func (a ResolveAction) String() string {
-	return name("ResolveAction", uint8(a), "", "Completed", "NotRun", "Forget", "Retain", "GiveUp", "Discard")
+	return name("ResolveAction", uint8(a), "", "Completed", "NotRun", "Forget", "Retain", "GiveUp", "Discard", "Erase")
 }
 
 // ResolveParams are the parameters of [Resolver.Resolve].
@@ -225,6 +229,8 @@ type ResolveParams struct {
 // the right fence and no lease that lasts.
 func (p ResolveParams) AppliesTo(state State) bool {
 	switch {
+	case p.Action == ResolveErase:
+		return state == 0 || state == StateExpired
 	case state == 0, p.Action == ResolveDiscard:
 		return false
 	case p.Action == ResolveRetain:
@@ -261,6 +267,7 @@ type PurgeParams struct {
 // PurgeResult is the result of [Purger.Purge].
 type PurgeResult struct {
 	Purged int // the number of deleted records; if it is below Limit, there are no more for now
+	Erased int // the same for erased outcomes, which have a Limit of their own; see [FeatureErase]
 }
 
 // Verifier checks whether a store can uphold guarantees. Programs call it when they start.

@@ -56,6 +56,10 @@ const (
 	// FeatureFirstInput means that a [Resumer] supports ClaimParams.SameInput, and sets ClaimResult.Input and
 	// UnfinishedKey.Lapsed.
 	FeatureFirstInput
+	// FeatureErase means that the store does not keep what has expired or was forgotten. The driver is a [Resolver] and a
+	// [Purger]. It supports [ResolveErase], [ResolveForget] also removes the finished steps of the generation, and
+	// Purge erases the outcome of a record whose retention is over while its tombstone lasts.
+	FeatureErase
 )
 
 // Has reports whether the set contains all features of f.

@@ -85,7 +85,7 @@ func (p ResolveParams) Validate() error {
 		if p.From != StateClaimed && p.From != StateUncertain && p.From != StateReleased {
 			return invalid("ResolveGiveUp needs a From of Claimed, Uncertain or Released, not %v", p.From)
 		}
-	case ResolveNotRun, ResolveForget, ResolveDiscard:
+	case ResolveNotRun, ResolveForget, ResolveDiscard, ResolveErase:
 	default:
 		return invalid("the action is %v, which is unknown", p.Action)
 	}

@@ -80,13 +80,15 @@ func purgeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge",
 		Short: "Delete the records that have expired",
-		Long: `purge deletes expired records, which no call needs any more. Programs already delete some of them with each claim, so you
-need purge only if the table has grown nevertheless. You can interrupt it at any time.`,
+		Long: `purge deletes expired records, which no call needs any more, and erases the expired results of records with a tombstone.
+Programs do some of that with each call, so you need purge only if calls are rare, or if the table has grown nevertheless.
+You can interrupt it at any time.`,
 		Example: "  idem purge --store postgres://idem@db/idem",
 		Args:    takesNone,
 	}
+	scan := cmd.Flags().Bool("scan", false, "also read all records, to erase the expired results that earlier versions of idem have stored")
 	withStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
-		out, progress := cmd.OutOrStdout(), func(int) {}
+		progress := func(int) {}
 		if file, ok := cmd.ErrOrStderr().(*os.File); ok && term.IsTerminal(int(file.Fd())) {
 			bar := progressbar.NewOptions(-1, // the number of records is not known in advance
 				progressbar.OptionSetWriter(file), progressbar.OptionSetDescription("deleting"), progressbar.OptionShowCount(),
@@ -94,16 +96,30 @@ need purge only if the table has grown nevertheless. You can interrupt it at any
 			defer func() { _ = bar.Finish() }()
 			progress = func(deleted int) { _ = bar.Add(deleted) }
 		}
-		n, err := s.Purge(cmd.Context(), progress)
-		if errors.Is(err, admin.ErrUnsupported) {
-			_, err = fmt.Fprintln(out, "This store deletes expired records automatically: there is nothing to do.")
-			return err
-		}
-		if err != nil {
-			return fmt.Errorf("%s records were deleted before an error occurred: %w", humanize.Comma(int64(n)), err)
-		}
-		_, err = fmt.Fprintf(out, "%s expired records were deleted.\n", humanize.Comma(int64(n)))
-		return err
+		return purge(cmd, s, *scan, progress)
 	})
 	return cmd
+}
+
+// purge deletes and erases what has expired, and prints the numbers.
+func purge(cmd *cobra.Command, s *admin.Store, scan bool, progress func(int)) error {
+	count := func(n int) string { return humanize.Comma(int64(n)) }
+	res, err := s.Purge(cmd.Context(), progress)
+	if err != nil {
+		return fmt.Errorf("%s records were deleted before an error occurred: %w", count(res.Purged), err)
+	}
+
+	report := count(res.Purged) + " expired records were deleted.\n"
+	if res.Erased > 0 {
+		report += count(res.Erased) + " expired results were erased; their tombstones stay.\n"
+	}
+	if scan {
+		tombstones, err := s.EraseTombstones(cmd.Context(), progress)
+		if err != nil {
+			return err
+		}
+		report += "None of the " + count(tombstones) + " tombstones has a result now.\n"
+	}
+	_, err = fmt.Fprint(cmd.OutOrStdout(), report)
+	return err
 }

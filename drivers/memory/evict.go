@@ -50,7 +50,7 @@ func (q *queue) first() *record {
 // enqueue moves a record that has just changed to the end of its queue.
 func (s *Store) enqueue(now instant, r *record) {
 	r.leave()
-	q := s.queue(r.rank(), r.gone().left(now))
+	q := s.queue(r.rank(), r.due().left(now))
 	r.prev, r.next = q.ring.prev, &q.ring
 	r.prev.next, r.next.prev = r, r
 }
@@ -102,18 +102,34 @@ func (s *Store) next(k rank) (next *record) {
 	return next
 }
 
-// purge deletes up to limit expired records. It returns the number of deleted records.
-func (s *Store) purge(now instant, limit int) (purged int) {
+// purge deletes up to limit expired records, and erases as many outcomes.
+func (s *Store) purge(now instant, limit int) (res driver.PurgeResult) {
 	for _, q := range s.queues {
-		for r := q.first(); r != nil && now >= r.gone() && purged < limit; r = q.first() {
-			s.remove(r)
-			purged++
+		for r := q.first(); r != nil && now >= r.due(); r = q.first() {
+			if now >= r.gone() && res.Purged < limit {
+				s.remove(r)
+				res.Purged++
+				continue
+			}
+			if r.due() >= r.gone() || res.Erased == limit {
+				break
+			}
+			s.eraseOutcome(now, r)
+			res.Erased++
 		}
 	}
-	return purged
+	return res
 }
 
-// Purge implements [driver.Purger]. It may keep a record past its expiry, by up to an eighth of the record's lifetime.
+// eraseOutcome removes the outcome of a record whose retention is over.
+func (s *Store) eraseOutcome(now instant, r *record) {
+	if r.state == driver.StateCompleted {
+		r.outcome = nil
+		s.enqueue(now, r)
+	}
+}
+
+// Purge implements [driver.Purger]. It may keep a record or an outcome past its expiry, by up to an eighth of its lifetime.
 func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeResult, error) {
 	if p.Limit < 1 {
 		return driver.PurgeResult{}, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
@@ -123,5 +139,5 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return driver.PurgeResult{Purged: s.purge(s.now(), p.Limit)}, nil
+	return s.purge(s.now(), p.Limit), nil
 }

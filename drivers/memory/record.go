@@ -72,6 +72,14 @@ func (r *record) gone() instant {
 	return max(r.end.after(r.retention).after(r.tombstone), r.end.after(driver.FenceMemory))
 }
 
+// due returns when the store has to erase the outcome or to delete the record.
+func (r *record) due() instant {
+	if r.state == driver.StateCompleted && r.outcome != nil && r.tombstone > 0 && !r.pinned {
+		return r.end.after(r.retention)
+	}
+	return r.gone()
+}
+
 // setFormat sets the format of the record.
 func (r *record) setFormat(format int) {
 	r.format = int32(min(format, math.MaxInt32)) //nolint:gosec // the parameters were validated, so it is above 0

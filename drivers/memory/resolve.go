@@ -68,11 +68,17 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	defer s.mu.Unlock()
 	r := s.find(p.Key)
 	if r == nil {
-		return driver.ResolveResult{}, nil
+		return driver.ResolveResult{Applied: p.Action == driver.ResolveErase}, nil
 	}
 	now := s.now()
 	state, until := r.at(now)
 	switch {
+	case p.Action == driver.ResolveErase && p.AppliesTo(state) && int(r.format) <= p.Format:
+		if state == 0 {
+			s.eraseSteps(r)
+		}
+		s.eraseOutcome(now, r)
+		return driver.ResolveResult{Applied: true}, nil
 	case state == 0:
 		return driver.ResolveResult{}, nil
 	case int(r.format) > p.Format:
@@ -110,7 +116,8 @@ func (s *Store) resolve(now instant, r *record, p driver.ResolveParams) {
 		r.resolved = true
 		s.release(now, r, p.Retention, true)
 	case driver.ResolveForget:
+		s.eraseSteps(r)
 		s.remove(r)
-	case driver.ResolveDiscard: // no record in memory is damaged
+	case driver.ResolveDiscard, driver.ResolveErase: // no record in memory is damaged, and Resolve has erased
 	}
 }

@@ -64,6 +64,16 @@ func (s *Store) dropSteps(parent *record) {
 	parent.hasSteps = false
 }
 
+// eraseSteps deletes the records of the steps of a key.
+func (s *Store) eraseSteps(parent *record) {
+	for _, st := range s.steps[parent] {
+		if r := s.find(st.key); r != nil {
+			s.remove(r)
+		}
+	}
+	s.dropSteps(parent)
+}
+
 // Steps implements [driver.StepKeeper].
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
 	if err := ctx.Err(); err != nil {

@@ -1,7 +1,9 @@
 package idemmongo_test
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -88,6 +90,14 @@ func harness(t *testing.T, server testenv.Name) conformance.Harness {
 			n := network.New(tb)
 			client := connect(tb, at(tb, server).SetDialer(n))
 			return open(tb, client, d.(*idemmongo.Store).Records().Name(), handle{ahead: handleOf(d).ahead}), n
+		},
+		Contains: func(tb testing.TB, d driver.Driver, text []byte) bool {
+			tb.Helper()
+			cursor, err := d.(*idemmongo.Store).Records().Find(tb.Context(), bson.D{})
+			testenv.Must(tb, err)
+			var documents []bson.Raw
+			testenv.Must(tb, cursor.All(tb.Context(), &documents))
+			return slices.ContainsFunc(documents, func(document bson.Raw) bool { return bytes.Contains(document, text) })
 		},
 		Advance: func(tb testing.TB, d time.Duration) {
 			tb.Helper()

@@ -21,6 +21,9 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		if err == nil && p.Step != nil {
 			q.sweepSteps(ctx)
 		}
+		if err == nil && p.Tombstone > 0 {
+			q.sweepOutcomes(ctx)
+		}
 		return res, err
 	})
 }

@@ -19,8 +19,8 @@ const (
 	reviewEvery   = 24 * time.Hour // how often a step is looked at while its key can run again
 )
 
-// Purge implements [driver.Purger]. Programs need not call it: the server deletes expired records by a TTL index, and
-// calls that finish a step delete old steps.
+// Purge implements [driver.Purger]. Programs need not call it: the server deletes expired records by a TTL index,
+// calls that finish a step delete old steps, and calls with a tombstone erase expired outcomes.
 func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeResult, error) {
 	if err := checkLimit(p.Limit); err != nil {
 		return driver.PurgeResult{}, err
@@ -38,7 +38,8 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 				res.Purged += purged
 			}
 		}
-		return res, nil
+		res.Erased, err = q.eraseOutcomes(ctx, p.Limit)
+		return res, err
 	})
 }
 

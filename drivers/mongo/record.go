@@ -72,7 +72,7 @@ type record struct {
 	// Each of these has an index, and is left out if the time never comes.
 	DeleteAt instant `bson:"deleteAt,omitempty"` // when the server deletes the record
 	ResumeAt instant `bson:"resumeAt,omitempty"` // when Unfinished returns the key
-	ReviewAt instant `bson:"reviewAt,omitempty"` // when purgeSteps looks at the step
+	ReviewAt instant `bson:"reviewAt,omitempty"` // when purgeSteps looks at the step; below 0: see erase.go
 
 	now instant // when the record was read
 }
@@ -165,6 +165,7 @@ func (r *record) seal() {
 	if r.DeleteAt == never || r.Step != nil || resumable {
 		r.DeleteAt = 0
 	}
+	r.planErasing()
 }
 
 // setUnfinished sets whether [Store.Unfinished] returns the key from r.End on. It never returns a key without an input.

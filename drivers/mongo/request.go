@@ -211,8 +211,11 @@ func (r *record) times() bson.D {
 	if r.ResumeAt != 0 {
 		times = append(times, field(fieldResumeAt, timeAfter(r.ResumeAt)))
 	}
-	if r.ReviewAt != 0 {
+	if r.ReviewAt > 0 {
 		times = append(times, field(fieldReviewAt, timeAfter(r.ReviewAt)))
+	}
+	if r.ReviewAt < 0 {
+		times = append(times, field(fieldReviewAt, doc("$toDate", negated(timeAfter(-r.ReviewAt)))))
 	}
 	return times
 }

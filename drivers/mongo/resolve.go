@@ -17,10 +17,24 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	}
 
 	return do(ctx, s, "resolve", func(ctx context.Context, q request) (res driver.ResolveResult, err error) {
+		var ended int64 // the steps of generations up to this one are removed
 		err = q.change(ctx, p.Key, func(r *record) (changed bool, err error) {
-			res, err = r.resolve(&p)
-			return res.Applied, err
+			if p.Action == driver.ResolveErase {
+				res, changed, err = r.erase(&p)
+			} else {
+				res, err = r.resolve(&p)
+				changed = res.Applied
+			}
+
+			ended = 0
+			if _, found := r.show(); res.Applied && r != nil && !found {
+				ended = r.Fence
+			}
+			return changed, err
 		})
+		if err == nil && ended != 0 {
+			err = q.eraseSteps(ctx, p.Key, ended)
+		}
 		if p.Action == driver.ResolveDiscard && errors.Is(err, driver.ErrCorrupt) {
 			res.Applied, err = q.discard(ctx, p.Key)
 		}
@@ -60,8 +74,8 @@ func (r *record) resolve(p *driver.ResolveParams) (driver.ResolveResult, error) 
 	case driver.ResolveRetain:
 		r.Retention = max(r.Retention, toMillis(between(r.End, after(r.now, toMillis(p.Retention)))))
 	case driver.ResolveForget: // a release without a retention, which only remembers the fence
-		*r = record{ID: r.ID, Revision: r.Revision, Format: r.Format, Fence: r.Fence, State: driver.StateReleased, End: r.now}
-	case driver.ResolveDiscard: // it applies to no record that can be read
+		*r = record{ID: r.ID, Revision: r.Revision, Format: r.Format, Fence: r.Fence, State: driver.StateReleased, End: r.now, now: r.now}
+	case driver.ResolveDiscard, driver.ResolveErase: // the first applies to no record that can be read; for the second, see erase
 	}
 	return driver.ResolveResult{Applied: true}, nil
 }

@@ -42,7 +42,11 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	for try := 1; ; try++ {
 		tx, claim, err := q.answerOrBegin(ctx, &p.Claim)
 		if tx != nil {
-			return q.run(ctx, tx, claim, &p.Claim, fn)
+			res, err := q.run(ctx, tx, claim, &p.Claim, fn)
+			if err == nil && p.Claim.Tombstone > 0 {
+				q.sweepOutcomes(ctx)
+			}
+			return res, err
 		}
 		if err == nil {
 			return driver.TransactResult{Claim: withoutOwnClaim(claim)}, nil

@@ -15,6 +15,7 @@ import (
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/network"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestConformance(t *testing.T) {
@@ -47,7 +48,7 @@ func conform(t *testing.T, o rueidis.ClientOption) {
 	t.Helper()
 	h := &harness{option: o, first: dial(t, o), second: dial(t, o)}
 	conformance.Run(t, conformance.Harness{
-		Open: h.open, Peer: h.peer, Skewed: h.skewed, Remote: h.remote, Name: "Redis", Report: "../../conformance/REPORT.md",
+		Open: h.open, Peer: h.peer, Skewed: h.skewed, Contains: h.contains, Remote: h.remote, Name: "Redis", Report: "../../conformance/REPORT.md",
 	})
 }
 
@@ -68,6 +69,12 @@ func (h *harness) peer(t testing.TB, d driver.Driver) driver.Driver {
 	t.Helper()
 	prefix, _ := h.prefixes.Load(d)
 	return h.store(t, h.second, prefix.(string))
+}
+
+func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
+	t.Helper()
+	prefix, _ := h.prefixes.Load(d)
+	return stores.RedisContains(t, h.first, prefix.(string), text)
 }
 
 // skewed is like peer, but opens a new client.

@@ -17,11 +17,18 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	if p.Step != nil {
 		return s.completeStep(ctx, p)
 	}
-	a, err := completeScript.run(ctx, s.client, s.physical(p.Key), completeArgs(make([]string, 0, 2), &p))
+	a, err := s.complete(ctx, &p)
 	if err == nil && !a.alone {
 		s.updateIndexes(ctx, p.Key, a, p.To == driver.StateCompleted)
 	}
 	return completed(a, err, &p)
+}
+
+func (s *Store) complete(ctx context.Context, p *driver.CompleteParams) (answer, error) {
+	if p.To == driver.StateCompleted && outlivesOutcome(p.Retention, p.Tombstone) {
+		return s.completeWithEntry(ctx, p)
+	}
+	return completeScript.run(ctx, s.client, s.physical(p.Key), completeArgs(make([]string, 0, 2), p))
 }
 
 func (s *Store) checkCompletion(p *driver.CompleteParams) error {

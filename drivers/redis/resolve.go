@@ -60,6 +60,26 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	if err := s.checkOutcome("resolve", p.Outcome, p.Format); err != nil {
 		return driver.ResolveResult{}, err
 	}
+	apply := s.resolve
+	if p.Action == driver.ResolveErase {
+		apply = s.erase
+	}
+	a, err := apply(ctx, &p)
+	if err != nil {
+		return driver.ResolveResult{}, failed("resolve", err)
+	}
+	if a.verdict == verdictOK {
+		return driver.ResolveResult{Applied: true}, nil
+	}
+	res := driver.ResolveResult{State: driver.State(a.int(2)), Fence: a.int(3)} //nolint:gosec // the numbers of states are small
+	if res.State == driver.StateClaimed {
+		res.LeaseLeft = left(a.int(0), a.int(1))
+	}
+	return res, nil
+}
+
+// resolve changes the record, and then what belongs to it.
+func (s *Store) resolve(ctx context.Context, p *driver.ResolveParams) (answer, error) {
 	script := resolveScript
 	if p.Action == driver.ResolveDiscard {
 		script = discardScript
@@ -73,16 +93,16 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 		strconv.Itoa(p.Format),
 		strconv.Itoa(int(p.From)),
 	})
-	if err != nil {
-		return driver.ResolveResult{}, failed("resolve", err)
+	if err != nil || a.verdict != verdictOK {
+		return a, err
 	}
-	if a.verdict == verdictOK {
-		s.updateIndexes(ctx, p.Key, a, p.Action == driver.ResolveCompleted || p.Action == driver.ResolveForget)
-		return driver.ResolveResult{Applied: true}, nil
+
+	s.updateIndexes(ctx, p.Key, a, p.Action == driver.ResolveCompleted || p.Action == driver.ResolveForget)
+	switch {
+	case p.Action == driver.ResolveForget:
+		err = s.eraseSteps(ctx, generation{p.Key, decodeHead(a.bytes(1)).generation})
+	case p.Action == driver.ResolveCompleted && outlivesOutcome(p.Retention, p.Tombstone):
+		_, _ = s.askAll(ctx, s.eraseIndex().setAfter(generation{p.Key, p.Fence}, p.Retention)) // as in completeWithEntry
 	}
-	res := driver.ResolveResult{State: driver.State(a.int(2)), Fence: a.int(3)} //nolint:gosec // the numbers of states are small
-	if res.State == driver.StateClaimed {
-		res.LeaseLeft = left(a.int(0), a.int(1))
-	}
-	return res, nil
+	return a, err
 }

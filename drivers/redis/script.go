@@ -24,6 +24,7 @@ var (
 	lookScript     = newScript("read.lua", "state.lua", "look.lua")
 	markScript     = newScript("read.lua", "state.lua", "mark.lua")
 	discardScript  = newScript("read.lua", "discard.lua")
+	eraseScript    = newScript("read.lua", "state.lua", "erase.lua")
 	indexScript    = newScript("index.lua")
 	stepsScript    = newScript("steps.lua")
 )

@@ -33,6 +33,7 @@ var (
 	_ driver.StepKeeper = (*Store)(nil)
 	_ driver.Resumer    = (*Store)(nil)
 	_ driver.Resolver   = (*Store)(nil)
+	_ driver.Purger     = (*Store)(nil)
 	_ driver.Verifier   = (*Store)(nil)
 	_ driver.Overlapper = (*Store)(nil)
 )
@@ -75,7 +76,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		ObeysContext:    false, // both clients can keep waiting after a context is cancelled
 		ClockPrecision:  precision,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
-			driver.FeatureFirstInput,
+			driver.FeatureFirstInput | driver.FeatureErase,
 	}
 }
 

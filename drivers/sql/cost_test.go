@@ -36,7 +36,7 @@ func TestNumberOfStatementsPerCallOnSQLite(t *testing.T) {
 			_, err := s.Release(t.Context(), releaseOf(q))
 			testenv.Must(t, err)
 		})
-		check("purging", "DELETE SELECT", func() {
+		check("purging", "DELETE SELECT SELECT", func() {
 			_, err := s.Purge(t.Context(), driver.PurgeParams{Limit: 10})
 			testenv.Must(t, err)
 		})

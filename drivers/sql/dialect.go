@@ -72,6 +72,8 @@ const (
 	// stLinks returns the links with IDs between :id and :before. stLinksToReview returns up to :limit links that are due.
 	stLinks
 	stLinksToReview
+	// stReminders returns up to :limit reminders that are due; see erase.go.
+	stReminders
 
 	// stClaimInside replaces stClaim in a transaction. It locks the key without waiting. If it
 	// creates no record, stReadInside returns recordExists and the committed record, or
@@ -96,6 +98,7 @@ var portable = [statementCount]string{
 	stTouch:         `UPDATE {table} SET attempt = attempt + :raise WHERE scope = :scope AND id = :id AND token = :token`,
 	stLinks:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + allRows,
 	stLinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + isToReview + ` ORDER BY purge_at LIMIT :limit`,
+	stReminders:     `SELECT scope, id, {record} FROM {table} WHERE ` + isToRemind + ` ORDER BY purge_at LIMIT :limit`,
 }
 
 // A claim statement that creates a record returns the time of the claim. Otherwise it returns one of these numbers.

@@ -3,6 +3,7 @@ package idemsql
 import (
 	"bytes"
 	"database/sql"
+	"strconv"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -12,19 +13,26 @@ import (
 // so an encoding never changes.
 //
 //	purge_at   From 0: when the row may be deleted. Below 0: when the key becomes unfinished, negated. From
-//	           reviewBase: when a link is reviewed (see steps.go), plus reviewBase. One index finds all three.
-//	outcome    Until the record is completed, the input of a function that can be resumed.
+//	           reviewBase: when a link is reviewed (see steps.go), plus reviewBase. From reminderBase:
+//	           the same for a reminder (see erase.go). One index finds all four.
+//	outcome    Until the record is completed, the input of a function that can be resumed. After it has been erased, only
+//	           its first byte, because earlier versions refuse a completed record without an outcome.
 //	retention  -1: the record was forgotten. It has expired, and the row only preserves the fence.
 //	tombstone  Below 0: there is no tombstone, and the value holds the record's marks, negated.
 //	token      Zero: Resolve has written the record.
 
-const reviewBase = `4000000000000000000`
+const (
+	reviewBase     = `4000000000000000000`
+	reminderBase   = `5000000000000000000`
+	reminderOffset = 1e18 // from reviewBase to reminderBase
+)
 
 // Conditions and assignments for statements.
 const (
 	isPurgeable  = `purge_at BETWEEN 0 AND {started}`
 	isUnfinished = `purge_at BETWEEN -{started} AND -1`
 	isToReview   = `purge_at BETWEEN ` + reviewBase + ` AND ` + reviewBase + ` + {started}`
+	isToRemind   = `purge_at BETWEEN ` + reminderBase + ` AND ` + reminderBase + ` + {started}`
 	hasNoInput   = `outcome IS NULL`
 
 	longestUnfinishedFirst = `purge_at DESC`
@@ -32,7 +40,17 @@ const (
 	reviewAfterKeep = reviewBase + ` + {started} + :keep`
 	reviewTomorrow  = `purge_at = ` + reviewBase + ` + {started} + 86400000000`
 	keepOnlyMarks   = `tombstone = CASE WHEN tombstone < 0 THEN tombstone ELSE 0 END`
+
+	eraseExpiredOutcome = `outcome = CASE WHEN state = 2 AND ended_at + retention < {started} THEN substr(outcome, 1, 1) ELSE outcome END`
 )
+
+// remindAfter makes the row that stLink inserts a reminder, which is due after the given µs.
+func (a *args) remindAfter(us int64) { a[pKeep] = reminderOffset + us }
+
+// remindAgainAfter returns the assignment that postpones a reminder by the given µs.
+func remindAgainAfter(us int64) string {
+	return `purge_at = ` + reminderBase + ` + {started} + ` + strconv.FormatInt(us, 10)
+}
 
 // purgeAt returns the SQL for the purge_at that [args.purgeAfter] or [args.resumeAfter] has asked for. end is the SQL
 // for the time from which they count.

@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Complete implements [driver.Driver]. It stores an outcome with one statement, and that of a step with two. If the
-// key is not claimed with the token, another statement reads the record to find out why.
+// Complete implements [driver.Driver]. It stores an outcome with one statement, and with two for a step or a tombstone.
+// If the key is not claimed with the token, another statement reads the record to find out why.
 func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
 	var res driver.CompleteResult
 	if err := p.Validate(); err != nil {
@@ -22,7 +22,7 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 
 	r := &request{id: stComplete, key: p.Key, args: s.completeArgs(&p)}
 	completions := s.completions
-	if p.To != driver.StateCompleted || p.Step != nil {
+	if p.To != driver.StateCompleted || p.Step != nil || outlivesOutcome(p.Retention, p.Tombstone) {
 		completions = nil // these need several statements
 	}
 	err := s.share(ctx, completions, r, func() error {
@@ -111,6 +111,9 @@ func (s session) writeCompletion(ctx context.Context, p *driver.CompleteParams, 
 			return 0, false, err
 		}
 		a.setLife(s.dialect, driver.RetainForever, 0)
+	}
+	if err := s.addReminder(ctx, p.Key, string(p.Token[:]), p.Retention, p.Tombstone); err != nil {
+		return 0, false, err
 	}
 	return s.write(ctx, stComplete, a)
 }

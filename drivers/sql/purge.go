@@ -14,8 +14,8 @@ const (
 	sweepWait = 50 * time.Millisecond // the same on SQLite, where a sweep waits for other processes
 )
 
-// Purge implements [driver.Purger]. It finds records and steps by an index, and leaves out records that other calls are
-// changing. Other writers may have to wait for it, so choose a small Limit: deleting 1,000 records takes about 10 ms.
+// Purge implements [driver.Purger]. It finds records, steps and expired outcomes by an index, and leaves out records that
+// other calls are changing. Other writers may have to wait for it, so choose a small Limit: deleting 1,000 records takes about 10 ms.
 func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeResult, error) {
 	if p.Limit <= 0 {
 		return driver.PurgeResult{}, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
@@ -23,16 +23,21 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	if err := s.refuseNested(ctx); err != nil {
 		return driver.PurgeResult{}, err
 	}
-	var n int
+	var res driver.PurgeResult
 	err := s.writing(ctx, newPatience(), func() error {
-		more, err := session{Store: s}.purge(ctx, p.Limit-n)
-		n += more
+		purged, err := session{Store: s}.purge(ctx, p.Limit-res.Purged)
+		res.Purged += purged
+		if err != nil {
+			return err
+		}
+		erased, err := session{Store: s}.eraseOutcomes(ctx, p.Limit-res.Erased)
+		res.Erased += erased
 		return err
 	})
 	if err != nil {
 		return driver.PurgeResult{}, s.failed("purge", err)
 	}
-	return driver.PurgeResult{Purged: n}, nil
+	return res, nil
 }
 
 // purge deletes up to limit records. Steps come last, because their keys have to be deleted first.
@@ -43,6 +48,15 @@ func (s session) purge(ctx context.Context, limit int) (int, error) {
 	}
 	steps, err := s.purgeSteps(ctx, limit-n)
 	return n + steps, err
+}
+
+// sweepOnce deletes twice as many expired records as claims add between two sweeps, and erases as many outcomes.
+func (s session) sweepOnce(ctx context.Context) error {
+	if _, err := s.purge(ctx, 2*s.config.sweep); err != nil {
+		return err
+	}
+	_, err := s.eraseOutcomes(ctx, 2*s.config.sweep)
+	return err
 }
 
 func (s session) purgeRecords(ctx context.Context, limit int) (int, error) {
@@ -66,8 +80,7 @@ func (s *Store) sweep(ctx context.Context) {
 	}
 }
 
-// sweepNow deletes twice as many expired records as claims add between two sweeps. It ignores errors, so that they
-// have no effect on the claim.
+// sweepNow sweeps for a limited time. It ignores errors, so that they have no effect on the claim.
 func (s *Store) sweepNow(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, sweepTime)
 	defer cancel()
@@ -80,7 +93,7 @@ func (s *Store) sweepNow(ctx context.Context) {
 		ctx, cancel = context.WithTimeout(ctx, sweepWait)
 		defer cancel()
 	}
-	_, _ = session{Store: s}.purge(ctx, 2*s.config.sweep)
+	_ = session{Store: s}.sweepOnce(ctx)
 }
 
 // sweepJoined is sweep for a claim in a joined transaction. That transaction must not fail or hold locks because of a
@@ -92,8 +105,7 @@ func (s session) sweepJoined(ctx context.Context) error {
 	switch {
 	case !s.sweepIsDue():
 	case s.dialect.singleWriter:
-		_, err := s.purge(context.WithoutCancel(ctx), 2*s.config.sweep)
-		return err
+		return s.sweepOnce(context.WithoutCancel(ctx))
 	case s.sweeping.CompareAndSwap(false, true):
 		go func() { //nolint:contextcheck,gosec // ctx carries the transaction
 			defer s.sweeping.Store(false)

@@ -2,7 +2,9 @@ package idemsql
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/idem-go/idem/driver"
 )
@@ -34,33 +36,70 @@ func (s session) resolve(ctx context.Context, p *driver.ResolveParams) (driver.R
 	}
 	for range claimTries {
 		r, err := s.read(ctx, keyArgs(p.Key))
-		if err != nil || r == nil {
+		if err != nil {
 			return driver.ResolveResult{}, err
 		}
-		if r.format > int64(p.Format) {
-			return driver.ResolveResult{}, driver.ErrNewerFormat
-		}
-		if err := r.check(); err != nil {
-			if p.Action == driver.ResolveDiscard {
-				return s.discard(ctx, p.Key, r)
-			}
-			return driver.ResolveResult{}, err
-		}
-		from, until, applies := r.applies(p)
-		if !applies {
-			return r.notApplied(), nil
-		}
-		if p.Action == driver.ResolveRetain && r.left(until) >= p.Retention {
-			return driver.ResolveResult{Applied: true}, nil
-		}
-
-		a := s.resolveArgs(p, r)
-		a.ifUnchanged(r, from, until)
-		if _, done, err := s.write(ctx, stResolve, a); err != nil || done {
-			return driver.ResolveResult{Applied: done}, err
+		if res, err := s.resolveRecord(ctx, p, r); !errors.Is(err, errChanged) {
+			return res, err
 		}
 	}
 	return driver.ResolveResult{}, errKeepsChanging
+}
+
+var errChanged = errors.New("the record has changed since it was read")
+
+// resolveRecord applies the action to the record r, which may be nil. It returns errChanged if r is outdated.
+func (s session) resolveRecord(ctx context.Context, p *driver.ResolveParams, r *record) (driver.ResolveResult, error) {
+	erasing := p.Action == driver.ResolveErase
+	if r == nil {
+		return driver.ResolveResult{Applied: erasing}, nil
+	}
+	if r.format > int64(p.Format) {
+		return driver.ResolveResult{}, driver.ErrNewerFormat
+	}
+	if err := r.check(); err != nil {
+		if p.Action == driver.ResolveDiscard {
+			return s.discard(ctx, p.Key, r)
+		}
+		return driver.ResolveResult{}, err
+	}
+
+	// An earlier try may have forgotten the key, and then have failed to erase its steps.
+	state, _ := r.at()
+	if erasing && p.AppliesTo(state) || p.Action == driver.ResolveForget && state == 0 {
+		return driver.ResolveResult{Applied: erasing}, s.erase(ctx, p.Key, r)
+	}
+
+	from, until, applies := r.applies(p)
+	if !applies {
+		return r.notApplied(), nil
+	}
+	if p.Action == driver.ResolveRetain && r.left(until) >= p.Retention {
+		return driver.ResolveResult{Applied: true}, nil
+	}
+
+	a := s.resolveArgs(p, r)
+	a.ifUnchanged(r, from, until)
+	done, err := s.writeResolution(ctx, p, r, a)
+	if err == nil && !done {
+		err = errChanged
+	}
+	return driver.ResolveResult{Applied: done}, err
+}
+
+// writeResolution changes the record r, and the rows that belong to it. done is false if the record has changed.
+func (s session) writeResolution(ctx context.Context, p *driver.ResolveParams, r *record, a *args) (done bool, err error) {
+	if p.Action == driver.ResolveCompleted {
+		if err := s.addReminder(ctx, p.Key, strconv.FormatInt(r.now, 10), p.Retention, p.Tombstone); err != nil {
+			return false, err
+		}
+	}
+	if _, done, err = s.write(ctx, stResolve, a); err != nil || !done || p.Action != driver.ResolveForget {
+		return done, err
+	}
+
+	// The steps come last, because a key that can still run needs them.
+	return true, s.eraseSteps(ctx, p.Key, r.generation)
 }
 
 // discard deletes the damaged record r.

@@ -22,6 +22,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // server is a database server, and the way in which a test uses it.
@@ -201,6 +202,10 @@ func (s server) harness() conformance.Harness {
 		Interrupt: func(_ testing.TB, d driver.Driver) {
 			p, _ := proxies.Load(d)
 			p.(*faults.Proxy).Cut()
+		},
+		Contains: func(t testing.TB, d driver.Driver, text []byte) bool {
+			t.Helper()
+			return stores.TableContains(t, of(d).db, of(d).table, text)
 		},
 		Peer: peer, Skewed: peer,
 		Effect: func(ctx context.Context, id string) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem/conformance"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // matrix is the file with the expected results of the conformance suite.
@@ -37,6 +38,10 @@ func sqliteHarness() conformance.Harness {
 		Open: func(t testing.TB) driver.Driver {
 			t.Helper()
 			return open(setup(t))
+		},
+		Contains: func(t testing.TB, d driver.Driver, text []byte) bool {
+			t.Helper()
+			return stores.TableContains(t, of(d).db, "idem_records", text)
 		},
 		Peer: peer, Skewed: peer,
 		Effect: func(ctx context.Context, id string) error { return effect(id)(ctx) },

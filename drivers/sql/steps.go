@@ -87,11 +87,16 @@ func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.Ste
 	return res, nil
 }
 
-func (s session) finishedSteps(ctx context.Context, k driver.Key, generation int64) (steps []driver.Step, err error) {
+// linksOf returns the links of a generation.
+func (s session) linksOf(ctx context.Context, k driver.Key, generation int64) ([]link, error) {
 	prefix := linkPrefix(k, generation)
 	a := keyArgs(driver.Key{Scope: linkScope, ID: prefix})
 	a[pBefore] = []byte(prefix + "~")
-	links, err := s.links(ctx, stLinks, a)
+	return s.links(ctx, stLinks, a)
+}
+
+func (s session) finishedSteps(ctx context.Context, k driver.Key, generation int64) (steps []driver.Step, err error) {
+	links, err := s.linksOf(ctx, k, generation)
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,7 @@ func restoreMongo(t *testing.T, place stores.Place, documents []string, shift ti
 		testenv.Must(t, bson.UnmarshalExtJSON([]byte(text), true, &document))
 		for i, field := range document {
 			if at, ok := field.Value.(bson.DateTime); ok && at != math.MaxInt64 {
-				document[i].Value = at + bson.DateTime(shift.Milliseconds())
+				document[i].Value = bson.DateTime(later(int64(at), shift.Milliseconds()))
 			}
 		}
 		_, err := records.InsertOne(t.Context(), document)

@@ -150,8 +150,8 @@ func TestPurgeDeletesExpiredRecords(t *testing.T) {
 		time.Sleep(time.Hour)
 		told := 0
 		n, err := s.Purge(t.Context(), func(deleted int) { told += deleted })
-		if err != nil || n != 1 || told != 1 || show(t, s, "kept").Status != admin.Succeeded {
-			t.Errorf("%d deleted, %d told, %v", n, told, err)
+		if err != nil || n.Purged != 1 || told != 1 || show(t, s, "kept").Status != admin.Succeeded {
+			t.Errorf("%d deleted, %d told, %v", n.Purged, told, err)
 		}
 	})
 }

@@ -2,30 +2,65 @@ package admin
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
 )
 
 // purgeSize is how many records are deleted at a time, so that other writers do not wait long.
 const purgeSize = 1000
 
-// Purge deletes all records that have expired, and returns their number. It deletes them in
-// batches, and calls progress with the size of each batch. It returns an error that wraps
-// [ErrUnsupported] if the store deletes expired records automatically, as Redis does.
-func (s *Store) Purge(ctx context.Context, progress func(deleted int)) (deleted int, err error) {
+// Purge deletes all records that have expired, erases the expired outcomes of records with a
+// tombstone, and returns both numbers. It works in batches, and calls progress with the size of
+// each batch. It returns an error that wraps [ErrUnsupported] if the store is no [driver.Purger].
+func (s *Store) Purge(ctx context.Context, progress func(records int)) (total driver.PurgeResult, err error) {
 	p, err := ability[driver.Purger](s, "purge")
 	if err != nil {
-		return 0, err
+		return total, err
 	}
 	for {
 		res, err := p.Purge(ctx, driver.PurgeParams{Limit: purgeSize})
 		if err != nil {
-			return deleted, err
+			return total, err
 		}
-		deleted += res.Purged
-		progress(res.Purged)
-		if res.Purged < purgeSize {
-			return deleted, nil
+		total.Purged += res.Purged
+		total.Erased += res.Erased
+		progress(res.Purged + res.Erased)
+		if res.Purged < purgeSize && res.Erased < purgeSize {
+			return total, nil
 		}
+	}
+}
+
+// EraseTombstones reads all records, erases the outcome of each one that is in its tombstone, and
+// returns their number. It also finds the outcomes of earlier versions, which [Store.Purge] does not.
+func (s *Store) EraseTombstones(ctx context.Context, progress func(records int)) (tombstones int, err error) {
+	lister, err := ability[driver.Lister](s, "list")
+	if err != nil {
+		return 0, err
+	}
+	resolver, ok := driver.As[driver.Resolver](s.driver)
+	if !ok || !s.driver.Capabilities().Features.Has(driver.FeatureErase) {
+		return 0, fmt.Errorf("%w: it cannot erase outcomes", ErrUnsupported)
+	}
+
+	for page := (driver.ListParams{State: driver.StateExpired, Limit: purgeSize, MaxOutcome: 1}); ; {
+		listed, err := lister.List(ctx, page)
+		if err != nil {
+			return tombstones, err
+		}
+		for i := range listed.Records {
+			p := driver.ResolveParams{Key: listed.Records[i].Key, Action: driver.ResolveErase, Format: engine.RecordFormat}
+			if _, err := resolver.Resolve(ctx, p); err != nil {
+				return tombstones, err
+			}
+			tombstones++
+			progress(1)
+		}
+		if listed.Next == "" {
+			return tombstones, nil
+		}
+		page.After = listed.Next
 	}
 }

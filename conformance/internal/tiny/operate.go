@@ -1,8 +1,10 @@
 package tiny
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -80,6 +82,9 @@ func (s *Store) Resolve(_ context.Context, p driver.ResolveParams) (driver.Resol
 	state, end := r.At(now)
 	live := state == driver.StateClaimed && now.Before(end)
 	switch {
+	case p.Action == driver.ResolveErase && p.AppliesTo(state) && r.Format <= p.Format:
+		s.erase(p.Key, state)
+		return driver.ResolveResult{Applied: true}, nil
 	case state == 0 || r.over(now):
 		return driver.ResolveResult{}, nil
 	case r.Format > p.Format:
@@ -91,8 +96,38 @@ func (s *Store) Resolve(_ context.Context, p driver.ResolveParams) (driver.Resol
 		}
 		return res, nil
 	}
+	if p.Action == driver.ResolveForget {
+		s.erase(p.Key, 0)
+	}
 	s.Records[p.Key] = r.resolved(now, p)
 	return driver.ResolveResult{Applied: true}, nil
+}
+
+// erase removes the outcome of a record in the given state. If the key is free, it also removes the steps.
+func (s *Store) erase(k driver.Key, state driver.State) {
+	r, ok := s.Records[k]
+	if !ok {
+		return
+	}
+	r.Outcome = nil
+	s.Records[k] = r
+	if state == 0 {
+		maps.DeleteFunc(s.Records, func(_ driver.Key, step Record) bool {
+			return step.Step != nil && step.Step.Key == k && step.Step.Generation == r.Generation
+		})
+	}
+}
+
+// Contains reports whether an outcome in the store contains the text.
+func (s *Store) Contains(text []byte) bool {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	for _, r := range s.Records {
+		if bytes.Contains(r.Outcome, text) {
+			return true
+		}
+	}
+	return false
 }
 
 func (r Record) resolved(now time.Time, p driver.ResolveParams) Record {
@@ -134,9 +169,13 @@ func (s *Store) Purge(_ context.Context, p driver.PurgeParams) (driver.PurgeResu
 	defer s.Mu.Unlock()
 	var res driver.PurgeResult
 	for k, r := range s.Records {
-		if res.Purged < p.Limit && s.pinned(r).over(s.Now()) {
+		switch state, _ := s.pinned(r).At(s.Now()); {
+		case res.Purged < p.Limit && s.pinned(r).over(s.Now()):
 			delete(s.Records, k)
 			res.Purged++
+		case res.Erased < p.Limit && state == driver.StateExpired && r.Outcome != nil:
+			s.erase(k, state)
+			res.Erased++
 		}
 	}
 	return res, nil

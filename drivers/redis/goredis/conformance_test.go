@@ -1,7 +1,10 @@
 package idemgoredis_test
 
 import (
+	"context"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -67,6 +70,33 @@ func conform(t *testing.T, o *redis.UniversalOptions) {
 			prefix, _ := prefixes.Load(d)
 			return store(t, dial(t, &remote), prefix), n
 		},
+		Contains: func(t testing.TB, d driver.Driver, text []byte) bool {
+			t.Helper()
+			prefix, _ := prefixes.Load(d)
+			return contains(t, first, prefix.(string), string(text))
+		},
 		Name: "Redis", Report: "../../../conformance/REPORT.md",
 	})
+}
+
+// contains reports whether a record whose key has the prefix contains the text.
+func contains(t testing.TB, c redis.UniversalClient, prefix, text string) bool {
+	t.Helper()
+	var found atomic.Bool
+	search := func(ctx context.Context, node redis.Cmdable) error {
+		keys, err := node.Keys(ctx, prefix+"[0-9]*").Result()
+		for _, key := range keys {
+			if strings.Contains(c.Get(ctx, key).Val(), text) {
+				found.Store(true)
+			}
+		}
+		return err
+	}
+
+	if cluster, ok := c.(*redis.ClusterClient); ok {
+		testenv.Must(t, cluster.ForEachMaster(t.Context(), func(ctx context.Context, node *redis.Client) error { return search(ctx, node) }))
+	} else {
+		testenv.Must(t, search(t.Context(), c))
+	}
+	return found.Load()
 }

@@ -13,16 +13,17 @@ import (
 type Order struct{ ID int64 }
 
 var (
-	ctx         context.Context
-	payments    *idem.Operation
-	orders      *idem.Operation
-	orderNumber string
-	store       driver.Driver
-	customer    string
-	order       Order
-	charge      func(context.Context) (string, error)
-	chargeOrder func(context.Context, Order) (string, error)
-	bank        struct {
+	ctx          context.Context
+	payments     *idem.Operation
+	orders       *idem.Operation
+	orderNumber  string
+	store        driver.Driver
+	customer     string
+	order        Order
+	charge       func(context.Context) (string, error)
+	sendInvoices func(context.Context) error
+	chargeOrder  func(context.Context, Order) (string, error)
+	bank         struct {
 		Charge func(ctx context.Context, key string, order Order) (string, error)
 	}
 )

@@ -1,0 +1,173 @@
+package conformance
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+var erasingCases = []testCase{
+	{
+		"erasing/purge-erases-expired-outcomes",
+		"Purge erases the outcome of a record whose retention is over, whether it was completed or resolved, and keeps the tombstone.",
+		needs{erasing, declaresAtMostOnce, tombstones, resolver, purger, contents}, purgeErasesOutcomes,
+	},
+	{
+		"erasing/spares-what-is-retained",
+		"Neither Purge nor ResolveErase erases an outcome whose retention lasts, even if an earlier retention of the key is over.",
+		needs{erasing, declaresLeases, tombstones, resolver, purger}, erasingSparesWhatIsRetained,
+	},
+	{
+		"erasing/resolve-erases-one-outcome",
+		"ResolveErase erases an expired outcome whatever the fence is, and keeps the tombstone.",
+		needs{erasing, declaresLeases, tombstones, resolver, contents}, resolveErasesOutcome,
+	},
+	{
+		"erasing/takes-the-steps-of-a-free-key",
+		"ResolveForget removes the steps of its key, and so does ResolveErase if the key has expired. The steps of other keys stay.",
+		needs{erasing, declaresAtLeastOnce, stepKeeper, resolver, contents}, erasingTakesSteps,
+	},
+}
+
+// secret returns an outcome that no other record has.
+func secret() []byte { return []byte("secret " + newID()) }
+
+// wantStored checks whether the store has the text.
+func (s *suite) wantStored(what string, text []byte, want bool) {
+	if got := s.h.Contains(s, s.d, text); got != want {
+		s.Errorf("the store contains %s: %v, want %v", what, got, want)
+	}
+}
+
+// storeSecret completes a new key with an outcome that no other record has.
+func (s *suite) storeSecret(id string, retention, tombstone time.Duration) (p driver.ClaimParams, fence int64, outcome []byte) {
+	p = s.caller()
+	p.Key = key(id)
+	p.Fingerprint = fingerprint(id)
+	fence = s.grant(p).Fence
+
+	c := completion(p)
+	c.Outcome = secret()
+	c.Retention = retention
+	c.Tombstone = tombstone
+	s.complete(c)
+	return p, fence, c.Outcome
+}
+
+// wantTombstone checks that the key still refuses to run, and knows its request.
+func (s *suite) wantTombstone(p driver.ClaimParams) {
+	if got := s.expect(driver.DecisionExpired, again(p)).Fingerprint; !bytes.Equal(got, p.Fingerprint) {
+		s.Errorf("the tombstone has the fingerprint %q, want %q", got, p.Fingerprint)
+	}
+}
+
+// purgeAll purges in small steps until nothing is left.
+func (s *suite) purgeAll() {
+	const limit = 2
+	p, _ := driver.As[driver.Purger](s.d)
+	for range 20 {
+		res, err := p.Purge(s.ctx, driver.PurgeParams{Limit: limit})
+		if err != nil || res.Erased > limit {
+			s.Fatalf("Purge with a limit of %d returned %+v, %v", limit, res, err)
+		}
+		if res.Purged < limit && res.Erased < limit {
+			return
+		}
+	}
+	s.Errorf("Purge keeps reporting that there may be more")
+}
+
+func purgeErasesOutcomes(s *suite) {
+	claims := map[string]driver.ClaimParams{}
+	for id, tombstone := range map[string]time.Duration{"a": weeks, "b": weeks, "c": driver.RetainForever, "d": driver.RetainForever} {
+		p, _, outcome := s.storeSecret(id, s.short(), tombstone)
+		claims[string(outcome)] = p
+	}
+
+	p, won := s.uncertainClaim()
+	r := resolution(p, won.Fence, driver.ResolveCompleted)
+	r.Outcome = secret()
+	r.Retention = s.short()
+	r.Tombstone = weeks
+	s.resolve(r)
+	claims[string(r.Outcome)] = p
+
+	s.pass(2 * s.short())
+	s.purgeAll()
+	for outcome, p := range claims {
+		s.wantStored("the expired outcome of "+p.Key.ID, []byte(outcome), false)
+		s.wantTombstone(p)
+	}
+}
+
+func erasingSparesWhatIsRetained(s *suite) {
+	lasting, fence, outcome := s.storeSecret("lasting", weeks, weeks)
+	s.refused(resolution(lasting, fence, driver.ResolveErase), driver.StateCompleted, fence)
+
+	first, fence, _ := s.storeSecret("repeated", s.short(), weeks)
+	s.resolved(first, fence, driver.ResolveForget)
+	repeated, _, second := s.storeSecret("repeated", weeks, weeks)
+
+	s.pass(2 * s.short())
+	s.purgeAll()
+	for want, p := range map[string]driver.ClaimParams{string(outcome): lasting, string(second): repeated} {
+		if got := s.expect(driver.DecisionCompleted, again(p)).Outcome; string(got) != want {
+			s.Errorf("the outcome of %s is %q, want %q", p.Key.ID, got, want)
+		}
+	}
+}
+
+func resolveErasesOutcome(s *suite) {
+	_, _, kept := s.storeSecret("kept", weeks, 0)
+	buried, _, ofBuried := s.storeSecret("buried", s.short(), weeks)
+	free, _, ofFree := s.storeSecret("free", s.short(), 0)
+	s.pass(s.short())
+
+	for range 2 { // sent again
+		s.resolved(buried, 0, driver.ResolveErase)
+		s.resolved(free, 0, driver.ResolveErase)
+	}
+	s.wantStored("an outcome that is retained", kept, true)
+	s.wantStored("the outcome under a tombstone", ofBuried, false)
+	s.wantStored("the outcome of a free key", ofFree, false)
+	s.wantTombstone(buried)
+	s.grant(again(free))
+}
+
+func erasingTakesSteps(s *suite) {
+	type call struct {
+		p      driver.ClaimParams
+		fence  int64
+		result []byte // of its step
+	}
+	calls := map[string]call{}
+	for _, id := range []string{"completed", "released", "expired", "other"} {
+		p := withSteps(atLeastOnce(long), id)
+		won := s.grant(p)
+		step := atLeastOnce(long)
+		step.Key = driver.Key{Scope: "steps", ID: newID()}
+		s.grant(step)
+		c := completion(step)
+		c.Outcome = secret()
+		c.Retention = weeks
+		c.Step = &driver.StepOf{Key: p.Key, Generation: won.Generation, Name: "look up the address"}
+		s.complete(c)
+		calls[id] = call{p: p, fence: won.Fence, result: c.Outcome}
+	}
+
+	s.complete(completion(calls["completed"].p))
+	s.release(calls["released"].p)
+	brief := completion(calls["expired"].p)
+	brief.Retention = s.short()
+	s.complete(brief)
+	s.pass(s.short())
+
+	s.resolved(calls["completed"].p, calls["completed"].fence, driver.ResolveForget)
+	s.resolved(calls["released"].p, calls["released"].fence, driver.ResolveForget)
+	s.resolved(calls["expired"].p, 0, driver.ResolveErase)
+	s.resolve(resolution(calls["other"].p, 0, driver.ResolveErase)) // it is running
+	for id, c := range calls {
+		s.wantStored("the step of the "+id+" key", c.result, id == "other")
+	}
+}

@@ -1,0 +1,143 @@
+package idemmongo
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// A record with a tombstone outlives its outcome. Until that is erased, its reviewAt is the end of the retention, negated.
+// So it needs no further index, and earlier versions, which review only times above 0, do not take it for a step.
+
+// erasedOutcome takes the place of an outcome, because earlier versions refuse a completed record without one.
+const erasedOutcome = "\x00"
+
+const outcomesPerSweep = 50 // one in so many outcomes with a tombstone looks for expired ones
+
+func (r *record) hasOutcome() bool {
+	return r.State == driver.StateCompleted && string(r.Outcome) != erasedOutcome
+}
+
+// planErasing sets or removes the time at which the outcome is erased.
+func (r *record) planErasing() {
+	if r.Step != nil {
+		return
+	}
+	r.ReviewAt = 0
+	if retained := after(r.End, r.Retention); r.hasOutcome() && r.Tombstone > 0 && retained != never {
+		r.ReviewAt = -retained
+	}
+}
+
+// erase applies [driver.ResolveErase] to the record, which may be nil.
+func (r *record) erase(p *driver.ResolveParams) (res driver.ResolveResult, changed bool, err error) {
+	shown, _ := r.show()
+	switch {
+	case r != nil && r.Format > p.Format:
+		return res, false, driver.ErrNewerFormat
+	case !p.AppliesTo(shown.State):
+		return driver.ResolveResult{State: shown.State, Fence: r.Fence, LeaseLeft: shown.LeaseLeft}, false, nil
+	}
+
+	changed = r != nil && r.hasOutcome()
+	if changed {
+		r.Outcome = []byte(erasedOutcome)
+	}
+	return driver.ResolveResult{Applied: true}, changed, nil
+}
+
+// eraseSteps deletes the finished steps of a key, up to a generation.
+func (q request) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
+	_, err := q.records.DeleteMany(ctx, bson.D{field(fieldStepOf, idOf(k)), field("step.generation", doc("$lte", generation))})
+	return err
+}
+
+// sweepOutcomes sometimes erases twice as many outcomes as are added between two sweeps. It ignores errors, because the
+// outcome of its caller is stored.
+func (q request) sweepOutcomes(ctx context.Context) {
+	if rand.IntN(outcomesPerSweep) != 0 { //nolint:gosec // nobody gains by knowing when
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	defer cancel()
+	_, _ = q.eraseOutcomes(ctx, 2*outcomesPerSweep)
+}
+
+// eraseOutcomes erases up to limit outcomes whose retention is over.
+func (q request) eraseOutcomes(ctx context.Context, limit int) (erased int, err error) {
+	for erased < limit {
+		asked := min(limit-erased, purgeAtOnce)
+		ids, now, err := q.findExpiredOutcomes(ctx, asked)
+		if err != nil || len(ids) == 0 {
+			return erased, err
+		}
+
+		planned := doc("$eq", bson.A{negated("$" + fieldReviewAt), doc("$add", bson.A{doc("$toLong", "$"+fieldEnd), "$retention"})})
+		res, err := q.records.UpdateMany(ctx,
+			bson.D{
+				field(fieldID, doc("$in", ids)), field(fieldReviewAt, bson.D{field("$gte", -now), field("$lt", instant(0))}),
+				field(fieldState, driver.StateCompleted), field("layout", layout), field("$expr", planned),
+			},
+			bson.D{
+				field("$set", bson.D{field("outcome", []byte(erasedOutcome)), field(fieldRevision, newRevision())}),
+				field("$unset", doc(fieldReviewAt, "")),
+			})
+		if err != nil {
+			return erased, err
+		}
+		erased += min(int(res.ModifiedCount), len(ids))
+
+		if int(res.ModifiedCount) < len(ids) {
+			return erased, q.planAgain(ctx, ids)
+		}
+		if len(ids) < asked {
+			break
+		}
+	}
+	return erased, nil
+}
+
+// findExpiredOutcomes returns up to limit records whose outcomes are due, the earliest first, and the server's time.
+func (q request) findExpiredOutcomes(ctx context.Context, limit int) (ids []recordID, now instant, err error) {
+	earliest := options.Find().
+		SetProjection(bson.D{field("at", "$"+fieldReviewAt), field(readingNow, q.now)}).
+		SetSort(doc(fieldReviewAt, -1)).
+		SetLimit(int64(limit))
+
+	for document, err := range q.find(ctx, doc(fieldReviewAt, doc("$lt", instant(0))), earliest) {
+		if err != nil {
+			return nil, 0, err
+		}
+		var d due
+		if bson.Unmarshal(document, &d) != nil {
+			continue // see [driver.ResolveDiscard]
+		}
+		if -d.At > d.Now {
+			break
+		}
+		ids = append(ids, d.ID)
+		now = max(now, d.Now)
+	}
+	return ids, now, nil
+}
+
+// planAgain corrects the times of records that an earlier version has changed.
+func (q request) planAgain(ctx context.Context, ids []recordID) error {
+	for _, id := range ids {
+		err := q.change(ctx, id.key(), func(r *record) (bool, error) { return r != nil && r.ReviewAt < 0, nil })
+		if err != nil && !errors.Is(err, driver.ErrCorrupt) && !errors.Is(err, driver.ErrNewerFormat) {
+			return err
+		}
+	}
+	return nil
+}
+
+// negated returns the expression for a time as a number, negated.
+func negated[T string | bson.D](time T) bson.D {
+	return doc("$multiply", bson.A{-1, doc("$toLong", time)})
+}

@@ -1,0 +1,145 @@
+package idemsql
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/identity"
+)
+
+// A record with a tombstone outlives its outcome, and no index tells when its retention ends. So a second row, the
+// reminder, is written before the outcome. When the reminder is due, a purge erases the outcome and deletes the reminder.
+// Reminders are in the scope of links, which earlier versions hide too.
+
+// lookAgainAfter is the pause for a reminder whose outcome has not arrived yet.
+const lookAgainAfter = time.Minute
+
+// reminder says that the outcome of a key may be due.
+type reminder struct {
+	row driver.Key // of the reminder itself
+	of  driver.Key
+	age int64 // in µs
+}
+
+// addReminder inserts the reminder for an outcome that is about to be stored, if it needs one. unique is different for
+// each outcome of the key.
+func (s session) addReminder(ctx context.Context, k driver.Key, unique string, retention, tombstone time.Duration) error {
+	if !outlivesOutcome(retention, tombstone) {
+		return nil
+	}
+	a := ownerArgs(driver.Key{Scope: linkScope, ID: "~" + digest(identity.JoinParts(unique, k.Scope, k.ID))}, noOwner)
+	a[pFormat] = int64(1)
+	a[pOutcome] = []byte(identity.JoinParts(k.Scope, k.ID))
+	a.remindAfter(s.dialect.us(retention))
+	_, err := s.exec(ctx, stLink, a)
+	return err
+}
+
+// outlivesOutcome reports whether a record with these times has to be erased.
+func outlivesOutcome(retention, tombstone time.Duration) bool {
+	return tombstone > 0 && retention != driver.RetainForever
+}
+
+// eraseOutcomes handles reminders until it has erased limit outcomes, or no reminder is due.
+func (s session) eraseOutcomes(ctx context.Context, limit int) (erased int, err error) {
+	for erased < limit {
+		asked := min(limit-erased, keysAtOnce)
+		var due []reminder
+		err := s.each(ctx, stReminders, &args{pLimit: int64(asked)}, func(k driver.Key, r *record) {
+			m := reminder{row: k, age: r.now - r.claimedAt}
+			if parts, _ := identity.SplitParts(string(r.outcome)); len(parts) == 2 {
+				m.of = driver.Key{Scope: parts[0], ID: parts[1]}
+			}
+			due = append(due, m)
+		})
+		if err != nil || len(due) == 0 {
+			return erased, err
+		}
+
+		n, err := s.eraseDue(ctx, due)
+		erased += n
+		if err != nil || len(due) < asked {
+			return erased, err
+		}
+	}
+	return erased, nil
+}
+
+// eraseDue erases the outcomes of the reminders that have expired, and postpones those that will.
+func (s session) eraseDue(ctx context.Context, due []reminder) (int, error) {
+	keys := make([]driver.Key, len(due))
+	for i, m := range due {
+		keys[i] = m.of
+	}
+	records, err := s.readKeys(ctx, keys)
+	if err != nil {
+		return 0, err
+	}
+
+	var expired, done []driver.Key
+	for _, m := range due {
+		r := records[m.of]
+		if r != nil && r.hasExpiredOutcome() {
+			expired = append(expired, m.of)
+		} else if after, again := m.next(r); again {
+			if err := s.changeKeys(ctx, `UPDATE {table} SET `+remindAgainAfter(after), []driver.Key{m.row}); err != nil {
+				return 0, err
+			}
+			continue
+		}
+		done = append(done, m.row)
+	}
+
+	if err := s.changeKeys(ctx, `UPDATE {table} SET `+eraseExpiredOutcome, expired); err != nil {
+		return 0, err
+	}
+	return len(expired), s.changeKeys(ctx, `DELETE FROM {table}`, done)
+}
+
+func (r *record) hasExpiredOutcome() bool {
+	return !r.garbled && r.state == driver.StateCompleted && r.now > later(r.base(), r.retention)
+}
+
+// next returns after how many µs to look again at the record r, which may be nil and has no expired outcome.
+func (m reminder) next(r *record) (after int64, again bool) {
+	switch {
+	case r == nil || r.garbled:
+		return 0, false
+	case r.state == driver.StateCompleted && r.retention.Valid:
+		return later(r.base(), r.retention) - r.now + 1, true
+	}
+	return lookAgainAfter.Microseconds(), r.state == driver.StateClaimed || m.age < fenceMemory
+}
+
+// erase removes what the record r, whose retention is over, still holds; see [driver.ResolveErase].
+func (s session) erase(ctx context.Context, k driver.Key, r *record) error {
+	if r.state == driver.StateCompleted {
+		if err := s.changeKeys(ctx, `UPDATE {table} SET `+eraseExpiredOutcome, []driver.Key{k}); err != nil {
+			return err
+		}
+	}
+	if state, _ := r.at(); state != 0 {
+		return nil
+	}
+	return s.eraseSteps(ctx, k, r.generation)
+}
+
+// eraseSteps deletes the steps of a generation that has ended, and their links.
+func (s session) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
+	links, err := s.linksOf(ctx, k, generation)
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(links, keysAtOnce) {
+		var rows []driver.Key
+		for _, l := range some {
+			rows = append(rows, l.row, l.step)
+		}
+		if err := s.changeKeys(ctx, `DELETE FROM {table}`, rows); err != nil {
+			return err
+		}
+	}
+	return nil
+}

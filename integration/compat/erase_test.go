@@ -1,0 +1,66 @@
+package compat_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// The checkout erases the expired result that a baseline wrote. The baseline then answers as before.
+func TestReleasesReadATombstoneWhoseResultIsErased(t *testing.T) {
+	t.Parallel()
+	eachBaseline(t, 2, func(t *testing.T, v *version) {
+		t.Helper()
+		stores.Each(t, v.stores, func(t *testing.T, store testenv.Name) {
+			t.Helper()
+			var f fixture
+			text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("v%d-%s", v.format, v.commit), string(store)+".json"))
+			testenv.Must(t, err)
+			testenv.Must(t, json.Unmarshal(text, &f))
+
+			v.program(t, "caller") // the records must not age while the programs are built
+			command := checkout.program(t, "idem")
+			place := newPlace(t, store)
+			f.restore(t, place)
+
+			before := contentSize(t, v, place)
+			if got := run(t, ".", command, "purge", "--scan", "--store", addressOf(place)); !strings.Contains(got, "None of the 1 tombstones") {
+				t.Errorf("idem purge printed %q, want one tombstone", got)
+			}
+			if after := contentSize(t, v, place); after > before-len(`"receipt for order-7"`) {
+				t.Errorf("the records have %d bytes, and had %d: want the result to be gone", after, before)
+			}
+
+			got := call[map[string]report](t, v, "again", place, slices.Collect(maps.Keys(f.Answers))...)
+			if !maps.Equal(got, f.Answers) {
+				t.Errorf("got %+v,\nwant %+v", got, f.Answers)
+			}
+		})
+	})
+}
+
+func contentSize(t *testing.T, v *version, place stores.Place) int {
+	t.Helper()
+	f := dump(t, v, place)
+	return len(strings.Join(slices.Concat(f.Rows, f.Documents, slices.Collect(maps.Values(f.Values))), ""))
+}
+
+// addressOf returns the address of a place for the command.
+func addressOf(place stores.Place) string {
+	switch place.Driver {
+	case "":
+		return place.DSN + "#" + place.Table + ":"
+	case "sqlite":
+		file, _, _ := strings.Cut(strings.TrimPrefix(place.DSN, "file:"), "?")
+		return "sqlite:" + file
+	}
+	return place.DSN + "#" + place.Table
+}
