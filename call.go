@@ -75,6 +75,9 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 func (c *call) locate(ctx context.Context, r *request) (engine.Call, error) {
 	if c.wrap != nil && c.wrap.resumed != nil {
 		k := c.wrap.resumed // this version of the program may compute another fingerprint
+		if k.Fence == 0 {   // Later has stored the call, in a savepoint that may have been rolled back
+			return engine.Call{Key: k.Key, Scheduled: k.Input, Resumed: true}, nil
+		}
 		return engine.Call{Key: k.Key, Fingerprint: k.Fingerprint, Generation: k.Generation, Input: k.Input, Resumable: true, Resumed: true}, nil
 	}
 

@@ -96,6 +96,8 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	case verdict != engine.NoAnswer && running.steps.strayed(run):
 		running.reportOnce(ctx, engine.NoticeHazard, strayedText)
 		return engine.NoAnswer
+	case verdict == engine.AssumedAnswer && isLater(scopesIn(running.scope)): // each failure is reported anyway
+		return engine.NoAnswer
 	case verdict != engine.AssumedAnswer || !c.stores(engine.DeclaredAnswer, run):
 	case !c.stores(verdict, run):
 		running.reportDoubt(ctx, err)

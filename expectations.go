@@ -25,6 +25,7 @@ type expectation struct {
 	result  *outcome.Type // nil: not known
 	given   *Operation    // the argument of Wrap
 	used    *Operation    // the same, with the options of Wrap
+	later   bool          // the function is one of [Later]
 }
 
 // expect sets the expectation of a scope. Of functions that share a name but not a type, nothing is

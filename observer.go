@@ -107,7 +107,8 @@ const (
 	// NoticeTransaction says that an ExactlyOnce function has succeeded, but its effect and its
 	// outcome were not in one transaction. Either the function has never asked for its transaction,
 	// which is reported once for each operation, or it has committed the transaction. It is also sent
-	// once if an AtLeastOnce or AtMostOnce function uses a MongoDB transaction of its caller.
+	// once if an AtLeastOnce or AtMostOnce function uses a MongoDB transaction of its caller, and each
+	// time that a function of [AfterCommit] panics or is refused.
 	NoticeTransaction = NoticeKind(engine.NoticeTransaction)
 
 	// NoticeHazard says that the program uses a form that can repeat an effect, or give one caller
@@ -166,6 +167,9 @@ func (c *call) Notify(ctx context.Context, n engine.Notice) {
 	info := c.info()
 	info.Fence, info.Attempt, info.Owner = n.Fence, n.Attempt, n.Owner
 	kind := NoticeKind(n.Kind)
+	if simulation := engine.SimulationOf(ctx); simulation != nil {
+		simulation.Notify(n)
+	}
 	c.op.sendNotice(ctx, c.settings.observer, Notice{Kind: kind, Info: info, Err: n.Err})
 	if kind == NoticeWaiting || kind == NoticeTakeover || kind == NoticeRetry || kind == NoticeResumed {
 		return

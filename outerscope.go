@@ -47,14 +47,18 @@ func outerScopes(ctx context.Context) []string {
 // callerScopes returns the scopes of the call, without the name of its function or handler.
 func (c *call) callerScopes() []string {
 	scopes := scopesIn(c.scope)
-	if c.settings.named && len(scopes) > 0 {
+	switch {
+	case isLater(scopes):
+		return scopes[2:]
+	case c.settings.named && len(scopes) > 0:
 		return scopes[1:]
 	}
 	return scopes
 }
 
 const sharedKeyText = "a call without a scope is made inside a call that has a principal or a scope, so principals that use the same key " +
-	"get each other's outcome: pass idem.WithOuterScope(), unless the key is unique across all of them"
+	"get each other's outcome: unless the key is unique across all of them, pass idem.WithOuterScope(), " +
+	"or for Resumable and Later, make the principal a part of the key with idem.JoinKey"
 
 // reportSharedKey reports a nested call whose key does not depend on the principal of the calls
 // around it.

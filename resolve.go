@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -152,6 +153,10 @@ func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (
 	t.state = r.state
 	t.adapter = r.adapter
 	t.expected = op.expectations.of(t.stored)
+	if scopes := scopesIn(r.scope); t.expected.later && !isLater(scopes) { // the caller need not know that scope
+		t.stored.Scope = identity.JoinScope(op.space, slices.Insert(scopes, 1, identity.LaterScope)...)
+		return t, nil
+	}
 
 	present := t.stored
 	if err := t.followFirstFormat(ctx, &r); err != nil || t.stored != present {

@@ -39,7 +39,7 @@ func (resumableOption) wrapOption() {}
 // cannot be resumed. Default: an unfinished call runs again only if somebody repeats it.
 func Resumable() WrapOption { return resumableOption{} }
 
-// Resume finishes the unfinished calls of [Resumable] functions, until ctx ends. Then it waits for the functions that
+// Resume finishes the unfinished calls of [Resumable] functions, and the calls of [Later], until ctx ends. Then it waits for the functions that
 // it has called, and returns nil. Call it in a goroutine, in any process that has wrapped the functions; several
 // processes share the work. The functions get the values of ctx, and those that [WithResumeValues] has saved. If no
 // function of the operation is Resumable, Resume returns [ErrConfig] at once. [Operation.Drain] also waits for the
@@ -48,7 +48,7 @@ func Resumable() WrapOption { return resumableOption{} }
 // Resume pauses between runs of the same call. The pause starts at half a lease (see [WithLeaseTTL]), doubles with each
 // run up to the tenth, and never exceeds an hour. The outcome of a key becomes unknown if its process dies in the tenth
 // run or later, or if the function has not finished 24 hours after its first run. To run such a key again, record
-// [NotRun] with [Operation.Resolve].
+// [NotRun] with [Operation.Resolve]. The calls of Later have no such limits.
 //
 // Resume leaves a call alone if its caller has received a failure that looks permanent but was not stored; see
 // [ClassifierFunc]. That caller may have paid in another way. A retry continues such a call, and so does NotRun.
@@ -57,7 +57,7 @@ func (op *Operation) Resume(ctx context.Context) error {
 		return configError("", "Resume: the operation is nil or was not made by NewOperation: make one")
 	}
 	if len(op.resumables.list()) == 0 {
-		return configError(op.alias, "Resume: the operation has no function to resume: pass Resumable() to Wrap")
+		return configError(op.alias, "Resume: the operation has no function to resume: pass Resumable() to Wrap, or use Later")
 	}
 	store, _ := driver.As[driver.Resumer](op.driver) // Wrap has checked that the driver is a Resumer
 	resume.Run(ctx, store, op.resumables.list, func(err error) {
@@ -95,6 +95,12 @@ func (r *resumables) add(f resume.Function) bool {
 // register adds the function to those that [Operation.Resume] runs again. r holds the options of its calls.
 func (w *wrapped[In, Out]) register(r *request) error {
 	op := w.op
+	w.scopes = scopesIn(r.scope)
+	if isLater(w.scopes) {
+		if err := op.checkLater(); err != nil {
+			return configError(op.alias, "Later: %w", err)
+		}
+	}
 	if err := op.checkResumable(reflect.TypeFor[In]()); err != nil {
 		return configError(op.alias, "Resumable: %w", err)
 	}
@@ -102,7 +108,6 @@ func (w *wrapped[In, Out]) register(r *request) error {
 		return configError(op.alias, "Resumable: Resume cannot find the keys of WithOuterScope: make the principal a part of the key, with JoinKey")
 	}
 
-	w.scopes = scopesIn(r.scope)
 	scopes := []string{r.storedKey(op, "any").Scope}
 	former, err := w.formerKeyOf("any")
 	if err != nil {
@@ -135,7 +140,7 @@ func (w *wrapped[In, Out]) resumer(scope string) resume.Function {
 	op := w.op
 	return resume.Function{
 		Scope: scope, Lease: op.defaults.LeaseTTL, ReconcileAfter: op.defaults.ReconcileAfter,
-		Prepare: w.prepare, Track: op.engine.Track,
+		Scheduled: isLater(w.scopes), Prepare: w.prepare, Track: op.engine.Track,
 		GiveUp: func(ctx context.Context, k *driver.UnfinishedKey, reason error) error {
 			done, err := op.engine.GiveUp(ctx, k)
 			if done {
@@ -195,19 +200,29 @@ func (w *wrapped[In, Out]) prepare(k *driver.UnfinishedKey) (run func(context.Co
 	}
 	return func(ctx context.Context) {
 		w.op.notifyOf(ctx, k, key, engine.NoticeResumed, nil)
-		err := outcome.Guard(func() error { // otherwise a panic would end this process, and later every other process that resumes the key
-			ctx, err := w.op.defaults.saved.restoreTo(ctx, values)
-			if err != nil {
-				return err
-			}
-			_, err = w.call(ctx, in, key, nil, k)
-			return err
-		})
-		if err != nil {
+		if isLater(w.scopes) {
+			w.runLater(ctx, k, in, key, values)
+			return
+		}
+		if _, err := w.runStored(ctx, k, in, key, values); err != nil {
 			w.op.log().LogAttrs(ctx, slog.LevelWarn, "idem: a resumed function has failed",
 				slog.String("operation", string(w.op.alias)), slog.String("key", quoteShort(key)), slog.String("error", err.Error()))
 		}
 	}, nil
+}
+
+// runStored runs the function for a key whose input was read from its record.
+func (w *wrapped[In, Out]) runStored(
+	ctx context.Context, k *driver.UnfinishedKey, in In, key string, values map[string]string,
+) (res Result[Out], err error) {
+	err = outcome.Guard(func() error { // otherwise a panic would end this process, and later every other process that resumes the key
+		ctx, err := w.op.defaults.saved.restoreTo(ctx, values)
+		if err == nil {
+			res, err = w.call(ctx, in, key, nil, k)
+		}
+		return err
+	})
+	return res, err
 }
 
 // keyOf returns the key that was given to the call. If the input cannot be read, it returns the stored form of the key,

@@ -66,6 +66,12 @@ func (p stepPath) name() string {
 	return strings.Join(names, " / ")
 }
 
+// isStored reports whether the step has a record. It has none in a transaction, which rolls back all steps
+// together, and none in a run without protection; see [WithFailOpen].
+func (p stepPath) isStored() bool {
+	return callOf(p.run).op.guarantee != ExactlyOnce && p.run.Fence != 0
+}
+
 type stepKey struct{}
 
 // stepIn returns the step of the run that ctx belongs to. Its path is empty outside of steps.
@@ -135,10 +141,10 @@ func runStep(ctx context.Context, name string, w work) (err error) {
 		}
 	}()
 	ctx = context.WithValue(ctx, stepKey{}, step)
-	if parent.op.guarantee == ExactlyOnce || run.Fence == 0 { // 0: the function runs without protection, see WithFailOpen
-		err = w.Run(ctx)
-	} else {
+	if step.isStored() {
 		err = parent.keepPath(ctx, step, w)
+	} else {
+		err = w.Run(ctx)
 	}
 	finished = err == nil
 	return err

@@ -95,6 +95,9 @@ func TestStepCanBeRepeatedAfterItsFailureWasStored(t *testing.T) {
 			if err != nil {
 				err = errors.Join(j.step(ctx, "top up", nil), j.step(ctx, "charge", nil))
 			}
+			if got, want := stepNames(t, op), []string{"charge", "top up"}; !slices.Equal(got, want) {
+				t.Errorf("an operator sees %q, want %q", got, want)
+			}
 			return err
 		}))
 		j.want(t, "charge", "top up", "charge")

@@ -169,7 +169,7 @@ func newWrapped[In, Out any](
 	if err != nil {
 		return nil, configError(op.alias, "Wrap: %w", err)
 	}
-	op.expect(name, expectation{result: result, given: op, used: w.op})
+	op.expect(name, expectation{result: result, given: op, used: w.op, later: isLater(scopesIn(r.scope))})
 	if w.resumable {
 		err = w.register(&r)
 	}
@@ -192,10 +192,6 @@ func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr e
 		none := Result[Out]{Info: Info{Operation: w.op.alias, Guarantee: w.op.guarantee}}
 		return none, &Error{Reason: ErrInvalidKey, Operation: w.op.alias, Detail: "the key function has failed", Err: keyErr}
 	}
-	opts := w.opts
-	if w.fingerprint != nil {
-		opts = append(slices.Clip(opts), fingerprintOfInput(in, w.fingerprint.fields))
-	}
 
 	var t task[Out]
 	t.wrap = &wrapCall{resumed: resumed, firstFormat: firstFormatInput(in)}
@@ -206,8 +202,16 @@ func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr e
 		t.reportLostInput(ctx)
 		return w.fn(ctx, in)
 	}
-	info, err := execute(ctx, key, &t, opts)
+	info, err := execute(ctx, key, &t, w.optionsFor(in))
 	return Result[Out]{Value: t.value, Info: info}, err
+}
+
+// optionsFor returns the options of the call for an input.
+func (w *wrapped[In, Out]) optionsFor(in In) []ExecuteOption {
+	if w.fingerprint == nil {
+		return w.opts
+	}
+	return append(slices.Clip(w.opts), fingerprintOfInput(in, w.fingerprint.fields))
 }
 
 // JoinKey joins several parts, such as a customer and an order, into one key. Different parts

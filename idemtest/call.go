@@ -17,7 +17,8 @@ import (
 
 // Call is the call that a client makes and repeats. [Func], [Do], [HTTP] and [Message] return one.
 type Call struct {
-	send func(context.Context) answer
+	send        func(context.Context) answer
+	redelivered bool // the caller is a broker, which never gives up
 }
 
 // answer is what the client gets.
@@ -38,7 +39,7 @@ const (
 // Func returns a call of a function. The client retries until it gets a result or a stored failure. Results are compared
 // as JSON.
 func Func[T any](f func(context.Context) (T, error)) Call {
-	return Call{func(ctx context.Context) answer {
+	return Call{send: func(ctx context.Context) answer {
 		result, err := f(ctx)
 		if err != nil {
 			return answerOf(err)
@@ -74,7 +75,7 @@ func answerOf(err error) answer {
 func HTTP(h http.Handler, r *http.Request) Call {
 	transient := []int{http.StatusRequestTimeout, http.StatusConflict, http.StatusTooEarly, http.StatusTooManyRequests}
 
-	return Call{func(ctx context.Context) answer {
+	return Call{send: func(ctx context.Context) answer {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r.WithContext(withValuesOf{ctx, r.Context().Value}))
 
@@ -107,7 +108,7 @@ func (c withValuesOf) Value(key any) any {
 // Message returns the delivery of a message to a handler of package idemqueue. The broker delivers it again until it is
 // acknowledged or a dead letter.
 func Message[M any](handle func(context.Context, M) idemqueue.Decision, message M) Call {
-	return Call{func(ctx context.Context) answer {
+	return Call{redelivered: true, send: func(ctx context.Context) answer {
 		d := handle(ctx, message)
 		text := d.Action.String()
 

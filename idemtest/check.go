@@ -60,7 +60,7 @@ func (w *world) checkAnswer(a answer) {
 
 	for _, e := range w.declared() {
 		switch {
-		case e.optional || e.undoes != "" || w.remaining(e) > 0:
+		case e.optional || e.follows || e.undoes != "" || w.remaining(e) > 0:
 		case w.count(e.name) > 0:
 			w.complain(problem{
 				"the call succeeded, but " + e.name + " was undone",
@@ -87,19 +87,28 @@ func (w *world) remedyForRepeated(e *Effect) string {
 	case e.transactional && w.transacted:
 		return writeInTransaction
 	case e.keyed:
-		return "Send the same key in each run: use Attempt.DownstreamKey, and take the key of the call from the request."
+		return "Send the same key in each run: use Attempt.StepKey, and take the key of the call from the request."
+	case e.follows:
+		return "What follows a commit can run again. Send Attempt.StepKey to a service that recognises it, or declare the effect with MayRepeat."
 	case w.transacted:
-		return "A rollback does not undo a call of another service. Send it Attempt.DownstreamKey, or write to an outbox in the transaction."
+		return "A rollback does not undo a call of another service. Make it with idem.Later, and send Attempt.StepKey to a service that recognises it."
 	case w.schedule.first.fault == Pause || w.schedule.second.fault == Pause:
-		return "Only the other service can refuse the late request of a paused process: send it Attempt.DownstreamKey or Attempt.Fence."
+		return "Only the other service can refuse the late request of a paused process: send it Attempt.StepKey or Attempt.Fence."
 	}
 	return "A function or step runs again if it ends between its effect and its record. " +
-		"Send Attempt.DownstreamKey to a service that recognises it, or use AtMostOnce and repeat nothing yourself."
+		"Send Attempt.StepKey to a service that recognises it, or use AtMostOnce and repeat nothing yourself."
 }
 
 // checkEnd checks the state after the last answer. withoutClient is the number of effects before the client's first retry.
 func (w *world) checkEnd(last answer, withoutClient int) {
 	if len(w.problems) > 0 {
+		return
+	}
+	if last.status == retry && w.redelivered {
+		w.complain(problem{
+			fmt.Sprintf("the message is retried for ever: %d deliveries have not ended it", maxRetries+1),
+			"Return idem.Permanent for a failure that no retry mends, and let the function continue after what an earlier run has done.",
+		})
 		return
 	}
 	if last.status == retry && !w.fails {
@@ -109,23 +118,27 @@ func (w *world) checkEnd(last answer, withoutClient int) {
 		})
 		return
 	}
-	if w.schedule.resume && withoutClient > 0 && len(w.happened) > withoutClient {
-		w.complain(problem{"Resume has not finished the call", "Put all that the function needs into its input: Resume has none of the caller's context."})
+	onlyLater := w.scheduled && !w.resumable // Resume does not finish the call itself
+	if w.schedule.resume && !onlyLater && withoutClient > 0 && len(w.happened) > withoutClient {
+		w.complain(problem{"Resume has not finished the call", "Put what the function needs into its input, or save it with idem.WithResumeValues."})
 	}
 
 	w.checkDetour()
+	if last.status != unknown {
+		w.checkFollowers()
+	}
 
 	end := End{Succeeded: last.status == succeeded, Unknown: last.status == unknown, Effects: map[string]int{}}
 	for _, e := range w.declared() {
 		end.Effects[e.name] = w.count(e.name)
 		switch n := w.remaining(e); {
 		case n < 0:
-			w.complain(problem{e.name + " was undone more often than it happened", "Undo only what has happened, and send Attempt.DownstreamKey."})
-		case n > 0 && !end.Succeeded && !end.Unknown && !e.mayRepeat && e.undoes == "":
+			w.complain(problem{e.name + " was undone more often than it happened", "Undo only what has happened, and send Attempt.StepKey."})
+		case n > 0 && !end.Succeeded && !end.Unknown && !e.mayRemain && e.undoes == "":
 			w.complain(problem{
 				"the call failed for good, but " + e.name + " has happened",
 				"Return transient errors as they are, or wrap them with %w; in an HTTP handler, use idemhttp.HandlerFunc. " +
-					"Before a permanent failure, undo the effect.",
+					"Before a permanent failure, undo the effect, or declare it with MayRemain.",
 			})
 		}
 	}

@@ -20,7 +20,9 @@ type stepEnd struct {
 // noteStep notes the end of a claim, if it is that of a step. err is the reply of the store.
 func (p *Process) noteStep(key driver.Key, recorded bool, err error) {
 	if step := ofStep(key); step != "" && err == nil {
-		p.world.update(func() { p.world.stepEnds = append(p.world.stepEnds, stepEnd{process: p.number, step: step, recorded: recorded}) })
+		p.world.update(func() {
+			p.world.stepEnds = append(p.world.stepEnds, stepEnd{process: p.number, step: step, recorded: recorded})
+		})
 	}
 }
 

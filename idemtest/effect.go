@@ -24,6 +24,9 @@ type Effect struct {
 	optional      bool
 	transactional bool
 	undoes        string
+	mayRemain     bool
+	follows       bool     // see [After]
+	after         []string // the names given to After
 }
 
 // EffectOption is an option of [Process.Effect].
@@ -33,8 +36,11 @@ type EffectOption func(*Effect)
 // again. An empty key is never recognised.
 func Keyed() EffectOption { return func(e *Effect) { e.keyed = true } }
 
-// MayRepeat allows an effect to happen more than once, and to remain after a failure.
+// MayRepeat allows an effect to happen more than once.
 func MayRepeat() EffectOption { return func(e *Effect) { e.mayRepeat = true } }
+
+// MayRemain allows an effect to have happened although the call has failed for good, as a line in an audit log does.
+func MayRemain() EffectOption { return func(e *Effect) { e.mayRemain = true } }
 
 // Optional allows a success without the effect.
 func Optional() EffectOption { return func(e *Effect) { e.optional = true } }
@@ -89,6 +95,7 @@ func (e *Effect) Do(ctx context.Context, key string) (id string, err error) {
 		return "", ctx.Err()
 	}
 
+	e.checkOrder(ctx)
 	if id, err = e.happen(ctx, key); err != nil {
 		return "", err
 	}

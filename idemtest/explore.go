@@ -12,8 +12,8 @@ import (
 //
 // Each schedule of faults is a subtest with a stable name, such as crash_after_charge. The subtests run one after the
 // other. One fails if an effect happens twice, a success lacks an effect, a final failure leaves an effect behind, a
-// replay differs from the first result, a key is stuck, a retry takes another path than the run before it, or the
-// function of [WithCheck] returns an error.
+// replay differs from the first result, a key is stuck, a retry takes another path than the run before it, an effect comes too
+// early or is lost (see [After]), idem reports a misused transaction, or the function of [WithCheck] returns an error.
 func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 	t.Helper()
 
@@ -36,7 +36,7 @@ func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 				t.Fatal(report)
 			}
 
-			if d, taken := w.findDetour(plain); taken && !slices.Contains(c.without, Crash) {
+			if d, taken := w.findDetour(plain); taken && !s.abandoned && !slices.Contains(c.without, Crash) {
 				t.Run("and "+d.crash.String(), func(t *testing.T) {
 					t.Helper()
 
@@ -77,6 +77,9 @@ const (
 	Cancel    Fault = "cancel"     // the caller leaves
 	Duplicate Fault = "duplicate"  // another process gets the same call at this moment
 	Pause     Fault = "pause"      // the process stands still until its lease has expired and the client has retried, and goes on
+
+	// Abandon means that the client never returns after one of the other faults. It is tried if an effect has [After].
+	Abandon Fault = "abandon"
 )
 
 // injection is a fault at a point. The zero value is no fault.
@@ -91,15 +94,19 @@ func (i injection) String() string {
 
 // schedule says what goes wrong in one subtest.
 type schedule struct {
-	first  injection // in the first process
-	second injection // in the first process that recovers
-	resume bool      // Resume recovers before the client returns
-	detour detour    // the zero value: the first process has only one fault
+	first     injection // in the first process
+	second    injection // in the first process that recovers
+	resume    bool      // Resume recovers before the client returns
+	abandoned bool      // the client does not return
+	detour    detour    // the zero value: the first process has only one fault
 }
 
 func (s schedule) String() string {
-	if s.resume {
+	switch {
+	case s.resume:
 		return s.first.String() + " and resume"
+	case s.abandoned:
+		return s.first.String() + " and abandon"
 	}
 	return s.first.String()
 }
@@ -111,6 +118,9 @@ func (c *config) schedules(plain *world) (all []schedule) {
 		all = append(all, schedule{first: i})
 		if i.fault == Crash && len(first.resumers) > 0 {
 			all = append(all, schedule{first: i, resume: true})
+		}
+		if plain.hasFollowers() && !plain.redelivered && !slices.Contains(c.without, Abandon) {
+			all = append(all, schedule{first: i, abandoned: true})
 		}
 	}
 	return all

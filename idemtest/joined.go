@@ -34,7 +34,7 @@ func (w *world) findCommits() {
 		w.update(func() {
 			switch {
 			case committed:
-				w.happened = append(w.happened, call.pending...)
+				w.commit(call.pending)
 			case call.process.dead:
 				call.process.logf("the joined call is rolled back")
 			default:

@@ -99,6 +99,8 @@ func (p *Process) noteClaim(claim driver.ClaimParams, res driver.ClaimResult) {
 		switch step := ofStep(claim.Key); res.Decision {
 		case driver.DecisionClaimed:
 			w.claimed = true
+			w.scheduled = w.scheduled || laterName(claim.Key) != ""
+			w.resumable = w.resumable || laterName(claim.Key) == "" && len(claim.Input) > 0
 			w.owners[claim.Key] = owner{p, claim}
 			if step == "" {
 				p.logf("claims the key")

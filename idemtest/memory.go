@@ -3,6 +3,8 @@ package idemtest
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
 	"testing"
 
 	"github.com/idem-go/idem/driver"
@@ -30,7 +32,37 @@ func (m memory) Capabilities() driver.Capabilities {
 }
 
 // undoLog lists the records that a transaction and those nested in it have written.
-type undoLog struct{ records []driver.ResolveParams }
+type undoLog struct {
+	mu      sync.Mutex
+	records []driver.ResolveParams
+}
+
+func (l *undoLog) add(records ...driver.ResolveParams) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.records = append(l.records, records...)
+}
+
+// undoOf returns the request that removes the record of a granted claim.
+func undoOf(p *driver.ClaimParams, granted *driver.ClaimResult) driver.ResolveParams {
+	return driver.ResolveParams{Key: p.Key, Fence: granted.Fence, Action: driver.ResolveForget, Format: p.Format}
+}
+
+func (m memory) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	log, ok := ctx.Value(driver.TransactionKey{}).(*undoLog)
+	if !ok {
+		return driver.ClaimResult{}, fmt.Errorf("%w: the transaction belongs to another store: pass that one to idemtest.WithStore", driver.ErrInvalid)
+	}
+	res, err := m.Claim(ctx, p)
+	if err != nil || res.Decision != driver.DecisionClaimed {
+		return res, err
+	}
+	if !res.TookOver {
+		log.add(undoOf(&p, &res))
+	}
+	_, err = m.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true})
+	return res, err
+}
 
 func (m memory) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
 	always := context.WithoutCancel(ctx)
@@ -42,7 +74,8 @@ func (m memory) Transact(ctx context.Context, p driver.TransactParams, fn driver
 
 	outer, joined := ctx.Value(driver.TransactionKey{}).(*undoLog)
 	res.Claim.Joined = joined
-	log := &undoLog{[]driver.ResolveParams{{Key: p.Claim.Key, Fence: res.Claim.Fence, Action: driver.ResolveForget, Format: p.Claim.Format}}}
+	log := new(undoLog)
+	log.add(undoOf(&p.Claim, &res.Claim))
 
 	outcome, err := fn(context.WithValue(ctx, driver.TransactionKey{}, log), res.Claim)
 	if err != nil {
@@ -56,7 +89,7 @@ func (m memory) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	}
 
 	if joined {
-		outer.records = append(outer.records, log.records...)
+		outer.add(log.records...)
 	}
 	res.Complete, err = m.Complete(always, outcome)
 	return res, err

@@ -47,6 +47,29 @@ func keyedUnless(faulty bool) []EffectOption {
 
 func orderKey(order string) (string, error) { return order, nil }
 
+// booking returns an ExactlyOnce call that books, and then calls then.
+func booking(p *Process, then func(context.Context) error) Call {
+	book := p.Effect("book", Transactional())
+	return execute(p, idem.ExactlyOnce, func(ctx context.Context) (string, error) {
+		if _, err := book.Do(ctx, ""); err != nil {
+			return "", err
+		}
+		return "booked", then(ctx)
+	})
+}
+
+// later returns a function of idem.Later that has the effect.
+func later(p *Process, e *Effect) func(context.Context, string) error {
+	events := p.Operation("events", idem.AtLeastOnce)
+	p.Resume(events)
+	announce, err := idem.Later(events, e.name, orderKey, func(ctx context.Context, _ string) error {
+		_, err := send(ctx, e)
+		return err
+	})
+	p.Must(err)
+	return announce
+}
+
 var errRefused = errors.New("the provider has refused the connection")
 
 var mistakes = map[string]mistake{
@@ -244,6 +267,57 @@ var mistakes = map[string]mistake{
 				}
 			}
 			return "paid", nil
+		}, idem.WithWait(patience))
+	}},
+	"event before the commit": {"crash before commit", "publish happened before book", func(p *Process, faulty bool) Call {
+		publish := p.Effect("publish", After("book"), Keyed())
+		announce := later(p, publish)
+		return booking(p, func(ctx context.Context) error {
+			if faulty {
+				_, err := send(ctx, publish)
+				return err
+			}
+			return announce(ctx, "order-7")
+		})
+	}},
+	"event that a crash loses": {"crash after commit", "publish is lost", func(p *Process, faulty bool) Call {
+		publish, drop := p.Effect("publish", After(), MayRepeat()), p.Effect("drop", After(), Optional())
+		announce := later(p, publish)
+		return booking(p, func(ctx context.Context) error {
+			if faulty {
+				return idem.AfterCommit(ctx, func(ctx context.Context) { _, _ = publish.Do(ctx, "") })
+			}
+			return errors.Join(announce(ctx, "order-7"), idem.AfterCommit(ctx, func(ctx context.Context) { _, _ = drop.Do(ctx, "") }))
+		})
+	}},
+	"booking that needs the client": {"crash after charge and abandon", "book is lost", func(p *Process, faulty bool) Call {
+		charge, book := p.Effect("charge", Keyed()), p.Effect("book", After("charge"), Transactional())
+		payments, bookings := p.Operation("payments", idem.AtLeastOnce, idem.WithWait(patience)), p.Operation("bookings", idem.ExactlyOnce)
+		var opts []idem.WrapOption
+		if !faulty {
+			opts = append(opts, idem.Resumable())
+			p.Resume(payments)
+		}
+		pay, err := idem.Wrap(payments, "pay", orderKey, func(ctx context.Context, _ string) (string, error) {
+			if _, err := idem.Step(ctx, "reserve", func(context.Context) (bool, error) { return true, nil }); err != nil {
+				return "", err
+			}
+			if _, err := step(ctx, charge); err != nil {
+				return "", err
+			}
+			return idem.StepOn(ctx, bookings, "book", func(ctx context.Context) (string, error) { return book.Do(ctx, "") })
+		}, opts...)
+		p.Must(err)
+		return Func(func(ctx context.Context) (string, error) { return pay(ctx, "order-7") })
+	}},
+	"deferred mail": {"outage before charge", "mail happened before charge", func(p *Process, faulty bool) Call {
+		charge, mail := p.Effect("charge", Keyed()), p.Effect("mail", After("charge"), MayRepeat(), Optional())
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			id, err := send(ctx, charge)
+			if err == nil || faulty {
+				_, _ = mail.Do(ctx, "")
+			}
+			return id, err
 		}, idem.WithWait(patience))
 	}},
 	"resumed function needs its caller": {"crash after charge and resume", "Resume has not finished", func(p *Process, faulty bool) Call {

@@ -49,7 +49,8 @@ func (p *Process) Operation(alias idem.Alias, g idem.Guarantee, opts ...idem.Ope
 }
 
 // Resume says that the process runs [idem.Operation.Resume] for op. Each crash is then tried a second time, in which
-// Resume must finish the call without its client.
+// Resume must finish the call without its client. Resume also finishes the calls of [idem.Later], at the end of each
+// schedule.
 func (p *Process) Resume(op *idem.Operation) { p.resumers = append(p.resumers, op) }
 
 // Must fails the test and ends the process if err is not nil. Use it instead of t.Fatal, because processes run in their

@@ -99,8 +99,12 @@ func (s *store) route(name string) driver.Driver {
 	return s.Driver
 }
 
-// ofStep returns " of step NAME" if the key is that of a step, and otherwise "".
+// ofStep returns " of step NAME" if the key is that of a step, " of NAME" if it is that of a call of idem.Later, and
+// otherwise "".
 func ofStep(key driver.Key) string {
+	if name := laterName(key); name != "" {
+		return " of " + name
+	}
 	if scopes, _ := identity.SplitParts(key.Scope); len(scopes) != 2 || scopes[1] != "" {
 		return ""
 	}

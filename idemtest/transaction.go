@@ -30,7 +30,7 @@ func transactionOf(ctx context.Context) *transaction {
 func (s *store) Transact(ctx context.Context, params driver.TransactParams, fn driver.TransactFunc) (none driver.TransactResult, _ error) {
 	p := s.process
 	if p.asksAgainForNobody(params.Claim.Token) {
-		return none, driver.ErrUnknown
+		return none, errors.Join(driver.ErrUnknown, errDead)
 	}
 
 	tx := &transaction{outer: transactionOf(ctx), joined: ctx.Value(driver.TransactionKey{}) != nil}
@@ -146,10 +146,16 @@ func (l *leases) Transact(ctx context.Context, params driver.TransactParams, fn 
 		w.noteJoined(&joinedCall{owner: owner{p, params.Claim}, fence: res.Claim.Fence, pending: tx.pending})
 		p.noteEnd(params.Claim.Key, "ends the joined call", nil)
 	default:
-		w.update(func() { w.happened = append(w.happened, tx.pending...) })
+		w.update(func() { w.commit(tx.pending) })
 		p.noteEnd(params.Claim.Key, "commits", nil)
 	}
 	return res, err
+}
+
+// commit lets the effects of a transaction happen. The caller holds the mutex.
+func (w *world) commit(pending []occurrence) {
+	w.happened = append(w.happened, pending...)
+	w.committed = true
 }
 
 // untilDeath calls fn. If the process dies, fn stays frozen, and the returned error rolls the transaction back.

@@ -41,6 +41,10 @@ type world struct {
 	firstResult string        // the text of the first success
 	claimed     bool          // a key was granted
 	transacted  bool
+	committed   bool // an ExactlyOnce call was committed
+	scheduled   bool // a call of idem.Later was made
+	resumable   bool // another call has stored its input
+	redelivered bool // the call is a message, which a broker delivers until it has ended
 	timeline    []string
 	problems    []problem
 }
@@ -76,8 +80,15 @@ func (w *world) newProcess(injections ...injection) *Process {
 	return p
 }
 
-// recoverFrom lets the client retry until it has a final answer, sends one more duplicate, and checks the end.
+// recoverFrom lets the client retry until it has a final answer, sends one more duplicate, and checks the end. If
+// the client has abandoned the call, only Resume runs.
 func (w *world) recoverFrom(last answer) {
+	if w.schedule.abandoned {
+		w.resume(w.newProcess())
+		w.checkFollowers()
+		return
+	}
+
 	next := func() *Process {
 		if w.recovering != nil {
 			return w.newProcess()
@@ -97,6 +108,7 @@ func (w *world) recoverFrom(last answer) {
 	for try := 0; try < maxRetries && last.status == retry && len(w.problems) == 0; try++ {
 		last = w.call(next())
 	}
+	w.finishLater()
 	if last.status != retry && len(w.problems) == 0 {
 		last = w.call(w.newProcess())
 	}
@@ -130,7 +142,7 @@ func (w *world) resume(p *Process) {
 
 // run builds the service in a process, and lets it work. Afterwards the process is dead, and its keys are free.
 func (w *world) run(p *Process, work func(context.Context, Call) answer) (a answer, answered bool) {
-	ctx, cancel := context.WithCancel(context.Background()) // end calls it
+	ctx, cancel := context.WithCancel(simulation{w}.Background()) // end calls it
 	p.cancel = cancel
 
 	answers := make(chan answer, 1)
@@ -146,6 +158,7 @@ func (w *world) run(p *Process, work func(context.Context, Call) answer) (a answ
 		if call.send == nil {
 			p.Must(errors.New("return the result of Func, Do, HTTP or Message"))
 		}
+		w.update(func() { w.redelivered = call.redelivered })
 		answers <- work(ctx, call)
 	})
 

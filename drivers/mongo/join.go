@@ -23,20 +23,29 @@ var (
 
 // join runs fn in the transaction of outer. If the call fails, so does the transaction.
 func (q request) join(ctx context.Context, outer *txContext, p *driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+	err = q.inTurn(ctx, outer, func() (err error) {
+		res, err = q.runJoined(ctx, outer, p, fn)
+		return err
+	})
+	return res, err
+}
+
+// inTurn calls f while no other call runs in the transaction of outer. If f fails, so does the transaction.
+func (q request) inTurn(ctx context.Context, outer *txContext, f func() error) (err error) {
 	waiting, cancel := context.WithTimeoutCause(ctx, turnWait, errNoTurn)
 	defer cancel()
 	leave, err := outer.takeTurn(waiting)
 	if err != nil {
-		return res, failed(ctx, "join", err)
+		return failed(ctx, "join", err)
 	}
 	defer leave()
 
 	outer.MarkUsed()
 	if !outer.isOpen() {
-		return res, failed(ctx, "join", errOver)
+		return failed(ctx, "join", errOver)
 	}
 	if err := outer.tx.withFailure(nil); err != nil {
-		return res, failed(ctx, "join", err)
+		return failed(ctx, "join", err)
 	}
 
 	err = errPanicked
@@ -45,7 +54,7 @@ func (q request) join(ctx context.Context, outer *txContext, p *driver.ClaimPara
 			err = q.spoil(ctx, outer.tx, err)
 		}
 	}()
-	return q.runJoined(ctx, outer, p, fn)
+	return f()
 }
 
 func (q request) runJoined(

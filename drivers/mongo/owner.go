@@ -116,21 +116,25 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 	}
 
 	return do(ctx, s, "release", func(ctx context.Context, q request) (driver.ReleaseResult, error) {
-		return driver.ReleaseResult{}, q.change(ctx, p.Key, func(r *record) (bool, error) {
-			if r.ownedBy(p.Token) && r.State == driver.StateReleased {
-				return false, nil
-			}
-			if !r.ownedBy(p.Token) || r.State != driver.StateClaimed {
-				return false, driver.ErrLost
-			}
+		return driver.ReleaseResult{}, q.release(ctx, &p)
+	})
+}
 
-			if p.NotBegun {
-				r.Attempt--
-			}
-			r.Resolved = r.Resolved && p.NotBegun
-			r.release(p.Keep, p.Unfinished || p.NotBegun && r.TookOver)
-			return true, nil
-		})
+func (q request) release(ctx context.Context, p *driver.ReleaseParams) error {
+	return q.change(ctx, p.Key, func(r *record) (bool, error) {
+		if r.ownedBy(p.Token) && r.State == driver.StateReleased {
+			return false, nil
+		}
+		if !r.ownedBy(p.Token) || r.State != driver.StateClaimed {
+			return false, driver.ErrLost
+		}
+
+		if p.NotBegun {
+			r.Attempt--
+		}
+		r.Resolved = r.Resolved && p.NotBegun
+		r.release(p.Keep, p.Unfinished || p.NotBegun && r.TookOver)
+		return true, nil
 	})
 }
 

@@ -2,6 +2,7 @@ package idemredis
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,8 @@ const (
 	firstFormatNote = "first-format"
 	noteYes         = "yes"
 	noteNo          = "no"
+
+	unsearchable = "unsearchable" // the answer of a process that may not search; it is never noted
 )
 
 var (
@@ -42,7 +45,7 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 
 			answer, err := s.searchFirstFormat(ctx)
 			if err != nil && isRefusedCommand(err) {
-				answer = noteYes // the search can never end
+				answer = unsearchable
 			}
 			if answer != "" {
 				search.answer.Store(&answer)
@@ -56,6 +59,37 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 
 	answer := search.answer.Load()
 	return answer == nil || *answer != noteNo
+}
+
+// IsFirstFormat reports whether idem takes a record without an owner for one of the first format. It does if the store
+// is known to have held that format. Until that is known, the bytes of the record decide. IsFirstFormat returns an
+// error if they cannot. It may be called concurrently.
+func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error) {
+	if known := s.firstFormat.answer.Load(); known != nil && *known != unsearchable {
+		return *known == noteYes, nil
+	}
+
+	probe := sendAll(ctx, s.client, []request{probeScript.on(s.physical(r.Key))})[0]
+	if probe.Err != nil {
+		return false, probe.Err
+	}
+	// A process notes that it has found such a record before it rewrites it. So the note is read after the record.
+	var found []string
+	if probe.Value == int64(1) {
+		found = []string{noteYes}
+	}
+	answer, err := s.note(ctx, found...)
+
+	switch {
+	case err != nil:
+		return false, err
+	case answer != "":
+		s.firstFormat.answer.Store(&answer)
+		return answer == noteYes, nil
+	case r.State == driver.StateReleased: // it has no owner in any format
+		return false, nil
+	}
+	return false, errors.New("idemredis: the record has no owner, and may be one of the first format that a later version has rewritten")
 }
 
 func isRefusedCommand(err error) bool {

@@ -67,7 +67,7 @@ const (
 	stDiscard
 	// stTouch adds :raise to the attempt of a record that has the token; see [Store.confirm].
 	stTouch
-	// stLink inserts a link that is reviewed after :keep, unless it exists; see steps.go.
+	// stLink inserts a link that is reviewed after :keep, or replaces the name in an existing one; see steps.go.
 	stLink
 	// stLinks returns the links with IDs between :id and :before. stLinksToReview returns up to :limit links that are due.
 	stLinks
@@ -80,6 +80,9 @@ const (
 	// lockedElsewhere.
 	stClaimInside
 	stReadInside
+	// stSchedule inserts a released record with an input, whose function has not run, and returns the time. If there is a
+	// record, it returns recordExists or no row.
+	stSchedule
 	// stLocate is like stRead, but notices a changed search_path; see findHome. Only PostgreSQL has it.
 	stLocate
 	statementCount
@@ -90,6 +93,12 @@ const insertLink = `
 INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
 	claimed_at, ended_at, tombstone, purge_at, outcome)
 VALUES (:scope, :id, :format, 2, 1, 1, :token, {started}, {started}, 1, FALSE, {started}, {started}, 0, ` + reviewAfterKeep + `, :outcome)
+`
+
+// insertScheduled is the beginning of stSchedule.
+const insertScheduled = `
+INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	fingerprint, claimed_at, ended_at, tombstone, purge_at, outcome)
 `
 
 // portable holds the statements that are the same in all dialects.

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+
+	"github.com/idem-go/idem/driver"
 )
 
 // A table of the first format has the schema version 1, but no column owner. Migrate adds that column at the end. In a
@@ -22,18 +24,40 @@ var firstFormatSQL = map[string]struct{ ownerType, columns string }{
 
 // MayHaveFirstFormat reports whether the table may have records of the first format; see idem.WithFirstFormat. It sends
 // no request.
-func (s *Store) MayHaveFirstFormat(context.Context) bool { return !s.withoutFirstFormat.Load() }
+func (s *Store) MayHaveFirstFormat(context.Context) bool {
+	had := s.hadFirstFormat.Load()
+	return had == nil || *had
+}
 
-// detectFirstFormat looks at the table. If it cannot, calls look for records of the first format, which is always safe.
-func (s *Store) detectFirstFormat(ctx context.Context) {
+// IsFirstFormat reports whether idem takes a record without an owner for one of the first format, which it does in a
+// table that was used with that format. If the store has not seen the table yet, it looks now.
+func (s *Store) IsFirstFormat(ctx context.Context, _ driver.Record) (bool, error) {
+	if s.hadFirstFormat.Load() == nil {
+		if err := s.detectFirstFormat(ctx); err != nil {
+			return false, s.failed("look at the table", err)
+		}
+	}
+	return *s.hadFirstFormat.Load(), nil
+}
+
+// detectFirstFormat looks at the table.
+func (s *Store) detectFirstFormat(ctx context.Context) error {
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
-		return
+		return err
 	}
 	defer conn.Close()
 
 	columns, err := s.columns(ctx, conn)
-	s.withoutFirstFormat.Store(err == nil && !beganAsFirstFormat(columns))
+	if err == nil {
+		s.noteFirstFormat(columns)
+	}
+	return err
+}
+
+func (s *Store) noteFirstFormat(columns []string) {
+	had := beganAsFirstFormat(columns)
+	s.hadFirstFormat.Store(&had)
 }
 
 // migrateFirstFormat adds the column owner if the table exists without it.
@@ -42,7 +66,7 @@ func (s *Store) migrateFirstFormat(ctx context.Context, conn *sql.Conn) error {
 	if err != nil {
 		return err
 	}
-	s.withoutFirstFormat.Store(!beganAsFirstFormat(columns))
+	s.noteFirstFormat(columns)
 	if !lacksOwner(columns) {
 		return nil
 	}

@@ -106,7 +106,12 @@ DELETE /*+ SET_VAR(sql_safe_updates = 0) */ t
 FROM (SELECT scope, id FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED) AS d
 STRAIGHT_JOIN {table} AS t ON t.scope = d.scope AND t.id = d.id`,
 
-		stLink: insertLink + `ON DUPLICATE KEY UPDATE fence = fence`,
+		stSchedule: insertScheduled + `
+SELECT :scope, :id, :format, 5, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n), n, 0, 0, :fingerprint, n, n, :tombstone, -n, :outcome
+FROM (SELECT {started} AS n) AS c
+ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
+
+		stLink: insertLink + `ON DUPLICATE KEY UPDATE outcome = :outcome`,
 
 		stList: `SELECT scope, id, {head} FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`,
 

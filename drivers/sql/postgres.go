@@ -114,7 +114,13 @@ RETURNING ended_at`,
 DELETE FROM {table} WHERE ctid = ANY (ARRAY(
 	SELECT ctid FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED))`,
 
-		stLink: insertLink + `ON CONFLICT (scope, id) DO NOTHING`,
+		stSchedule: insertScheduled + `
+SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 5, CAST(:guarantee AS smallint),
+	CAST(:on_lapse AS smallint), CAST(:token AS bytea), {started}, {started}, 0, false,
+	CAST(:fingerprint AS bytea), {started}, {started}, CAST(:tombstone AS bigint), -{started}, CAST(:outcome AS bytea)
+ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
+
+		stLink: insertLink + `ON CONFLICT (scope, id) DO UPDATE SET outcome = excluded.outcome`,
 
 		stList: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 

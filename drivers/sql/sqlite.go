@@ -88,7 +88,11 @@ RETURNING ended_at`,
 
 		stPurge: `DELETE FROM {table} WHERE rowid IN (SELECT rowid FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at LIMIT :limit)`,
 
-		stLink: insertLink + `ON CONFLICT (scope, id) DO NOTHING`,
+		stSchedule: insertScheduled + `
+VALUES (:scope, :id, :format, 5, :guarantee, :on_lapse, :token, {now}, {now}, 0, 0, :fingerprint, {now}, {now}, :tombstone, -{now}, :outcome)
+ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
+
+		stLink: insertLink + `ON CONFLICT (scope, id) DO UPDATE SET outcome = excluded.outcome`,
 
 		stList: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 

@@ -43,7 +43,7 @@ func digest(s string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// addLink inserts the link of the step that p completes, unless it exists.
+// addLink inserts the link of the step that p completes. If the link exists, it gets the new name of the step.
 func (s session) addLink(ctx context.Context, p *driver.CompleteParams) error {
 	of := p.Step
 	a := ownerArgs(driver.Key{Scope: linkScope, ID: linkPrefix(of.Key, of.Generation) + digest(p.Key.String())}, p.Token)

@@ -33,7 +33,7 @@ type Store struct {
 	config     config
 	maxOutcome int // in bytes
 
-	withoutFirstFormat atomic.Bool
+	hadFirstFormat atomic.Pointer[bool] // nil: not known yet
 
 	catchUp *sessionSetting       // nil unless the server is a node of a cluster with several primaries
 	home    atomic.Pointer[Store] // see findHome
@@ -118,7 +118,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	if err := s.askSettings(s.place.Observe(ctx)); err != nil {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
-	s.detectFirstFormat(ctx)
+	_ = s.detectFirstFormat(ctx) // after an error, IsFirstFormat looks again
 	s.probe = batch.ProbeIn(ctx)
 	if s.probe != nil {
 		s.place.Answered()

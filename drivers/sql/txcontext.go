@@ -25,6 +25,7 @@ type transaction struct {
 
 	used   atomic.Bool // the application has the transaction
 	joined atomic.Bool // a nested call has joined it
+	ended  atomic.Bool // the call that it belongs to has returned from the store
 
 	// turn is a semaphore that a call holds while it runs in the transaction. Only one can run at a time, because
 	// otherwise the savepoint of one call could roll back the writes of another.
@@ -37,7 +38,7 @@ type openKey struct{}
 
 // Value implements [context.Context].
 func (t *transaction) Value(key any) any {
-	if key == (driver.TransactionKey{}) || key == (openKey{}) {
+	if key == (driver.TransactionKey{}) || key == (openKey{}) && !t.ended.Load() {
 		return t
 	}
 	return t.Context.Value(key)

@@ -10,6 +10,7 @@
 //   - No effect happened more often than the guarantee allows.
 //   - No finished step ran again.
 //   - All runs of a key passed on the same downstream key, and no other key did.
+//   - Nothing followed a transaction that was not committed, and every call of Later that was committed has run.
 //
 // The programs draw every option of package idem, and every method of Attempt from functions, steps and reconcilers. A test
 // fails for one that is neither drawn nor listed with a reason.

@@ -29,6 +29,9 @@ func (p program) play(ctx context.Context, s *store, seed uint64, id string, lef
 		})
 	}
 	threads.Wait()
+	if violation, err := w.checkFollowUps(ctx); violation != "" || err != nil {
+		return violation, err
+	}
 	committed, err := w.committed(ctx)
 	return w.violation(p.operations, committed), err
 }
@@ -222,6 +225,8 @@ func (f frame) do(ctx context.Context, a action, s subject, id string) error {
 			f.excused(s, false) // also under PolicyHold
 		}
 		f.use(ctx, a.do, s)
+	case later, afterCommit:
+		return f.follow(ctx, a.do)
 	case retain, identify:
 		f.use(ctx, a.do, s)
 	case fail:

@@ -152,6 +152,9 @@ func (g generator) call(depth int) action {
 		end := action{do: []verb{fail, timeout, timeout, die, panics, exit}[g.IntN(6)]}
 		a.body = slices.Insert(a.body, g.IntN(len(a.body)+1), end)
 	}
+	if g.IntN(4) == 0 {
+		a.body = slices.Insert(a.body, g.IntN(len(a.body)+1), action{do: []verb{later, afterCommit}[g.IntN(2)]})
+	}
 	a.body = g.useAttempt(a.body)
 	return a
 }

@@ -58,6 +58,8 @@ type world struct {
 	*store
 	*ledger
 
+	followUps followUps
+
 	id       string
 	settings []operation
 	faults   func(faults.Call) faults.CallFault
@@ -70,6 +72,7 @@ type world struct {
 type process struct {
 	number     int
 	operations []*idem.Operation
+	publish    func(context.Context, string) error // a function of Later
 	died       chan struct{}
 	deaf       atomic.Int64 // the number of running outlive actions; renewals fail while it is above 0
 
@@ -107,6 +110,7 @@ func newWorld(s *store, p program, seed uint64, id string) (*world, error) {
 		store: s, ledger: newLedger(), id: id, settings: p.operations,
 		faults: faults.Seeded(seed, 0.03, faults.CallFault{Before: true}, faults.CallFault{After: true}),
 	}
+	w.followUps.named = map[string]followUp{}
 	for i := range w.processes {
 		if err := w.start(i); err != nil {
 			return nil, err
@@ -124,13 +128,20 @@ func (w *world) process(i int) *process {
 // start starts a process with its own operations.
 func (w *world) start(i int) error {
 	p := &process{number: i, died: make(chan struct{})}
+	plan := func(c faults.Call) faults.CallFault {
+		if p.dead() || c.Method == "Renew" && p.deaf.Load() > 0 {
+			return faults.CallFault{Before: true}
+		}
+		return w.faults(c)
+	}
+	_, publish, err := w.newEvents(faults.Inject(w.drivers[0], plan))
+	if err != nil {
+		return err
+	}
+	p.publish = publish
+
 	for n, o := range w.settings {
-		d := faults.Inject(w.drivers[o.table], func(c faults.Call) faults.CallFault {
-			if p.dead() || c.Method == "Renew" && p.deaf.Load() > 0 {
-				return faults.CallFault{Before: true}
-			}
-			return w.faults(c)
-		})
+		d := faults.Inject(w.drivers[o.table], plan)
 		alias := w.id + "-" + strconv.Itoa(n)
 		opts := w.options(n, o)
 		accepted := extras(o.guarantee, alias)

@@ -68,6 +68,7 @@ func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
 		ctx = e.finder.FindTransaction(ctx)
 	}
 	a, err := e.execute(ctx, c)
+	a.after.keep()                   // only now, so that duplicates do not wait for these functions
 	if p, ok := err.(*Problem); ok { //nolint:errorlint // a wrapped problem belongs to another call
 		err = c.Task.Error(p)
 	}

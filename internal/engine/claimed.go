@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -32,7 +33,10 @@ func (e *Engine) runClaimed(
 	if c.Generation != 0 && granted.Generation != c.Generation {
 		return a, &Problem{Reason: StoreFailed, Detail: "the record was deleted or has expired since Resume found it"}
 	}
-	if granted.TookOver && claim.Over == 0 {
+	if c.Scheduled != nil && !bytes.Equal(granted.Input, c.Scheduled) {
+		return a, ErrNotScheduled
+	}
+	if granted.TookOver && claim.Over == 0 && granted.Attempt != 1 { // before its first run, a key had no owner
 		c.Task.Notify(ctx, Notice{Kind: NoticeTakeover, Fence: granted.Fence, Attempt: granted.Attempt})
 	}
 	if ctx.Err() != nil {

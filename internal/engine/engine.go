@@ -54,6 +54,7 @@ type Call struct {
 	Generation  int64          // the function runs only if the key still has this generation, see [driver.ClaimResult]; 0: always
 	Step        *driver.StepOf // set if the call is a step of a function, whose next run needs the outcome
 	Resumable   bool           // the call must not continue a call with another input, even if its own input is not stored
+	Scheduled   []byte         // the function runs only if the record has this input; nil: always
 	Resumed     bool           // Resume makes the call, so no caller gets its answer
 	Settings    *Settings
 	Task        Task
@@ -98,6 +99,8 @@ type Answer struct {
 	NoEffect bool // the function has called Run.NoEffect
 	// Record is the store's answer to the claim. If the function ran, Record describes that run.
 	Record driver.ClaimResult
+
+	after *followUps // what has waited for the commit; nil: nothing
 }
 
 // Engine runs the calls of one operation. It may be used concurrently.

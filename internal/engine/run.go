@@ -24,9 +24,10 @@ type Run struct {
 	ClaimedAt  time.Time
 
 	engine    *Engine
-	deadline  time.Time // when the other calls of the key stop waiting for the run; zero: never
-	stepsKept bool      // see [driver.ClaimResult]
-	tookOver  bool      // see [driver.ClaimResult]
+	deadline  time.Time  // when the other calls of the key stop waiting for the run; zero: never
+	stepsKept bool       // see [driver.ClaimResult]
+	tookOver  bool       // see [driver.ClaimResult]
+	after     *followUps // nil unless the run has a transaction
 	token     driver.Token
 	leaseEnd  time.Time // when the lease ends if it is not renewed; zero: there is no lease
 

@@ -35,6 +35,8 @@ type transaction struct {
 	failure error  // the error of the function
 	joined  bool   // the transaction belongs to the caller, who commits it or rolls it back
 	outcome []byte // the stored form of the result
+
+	after *followUps // nil if the function was not called
 }
 
 // transact runs the function of an ExactlyOnce call. The claim, what the function writes to the
@@ -52,8 +54,15 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 			t.res, t.err = e.findCommit(ctx, claim, t.err)
 		}
 		if t.err == nil {
-			return e.answerOf(c, &t, ctx.Value(driver.TransactionKey{}) != nil, asked), nil
+			a := e.answerOf(c, &t, ctx.Value(driver.TransactionKey{}) != nil, asked)
+			if a.Ran {
+				a.after = t.after
+			} else {
+				t.after.drop()
+			}
+			return a, nil
 		}
+		e.endFollowUps(ctx, c.Task, claim, &t)
 		if errors.Is(t.err, driver.ErrCommitted) && !errors.Is(t.err, driver.ErrUnknown) {
 			return Answer{Record: t.res.Claim}, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
@@ -115,6 +124,9 @@ func (e *Engine) findCommit(ctx context.Context, claim driver.ClaimParams, lost 
 		if err == nil && res.Claim.Decision != driver.DecisionInFlight {
 			return res, nil
 		}
+		if isFinal(err) {
+			break
+		}
 	}
 	return driver.TransactResult{}, lost
 }
@@ -133,6 +145,8 @@ func (e *Engine) runInTransaction(
 		}
 		run := e.newRun(tx, &c, &granted)
 		defer run.stop()
+		t.after = newFollowUps(ctx, granted.Joined)
+		run.after = t.after
 		e.calls.Report(own, progress{run: run})
 		t.ran, t.joined = true, granted.Joined
 		ending := Succeeded

@@ -87,3 +87,7 @@ var unsetID = regexp.MustCompile(`^(?:urn:uuid:|\{|ObjectID\(")?(?:0{8}(?:-0{4})
 
 // Unset reports whether key is the text of an ID that nobody has set, such as the nil UUID.
 func Unset(key string) bool { return strings.Contains(key, "00000000") && unsetID.MatchString(key) }
+
+// LaterScope follows the name of a function of idem.Later in the scopes of its keys. No function of a version without
+// Later has it, so no such version resumes or gives up these calls.
+const LaterScope = "idem.Later"

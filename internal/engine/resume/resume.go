@@ -21,6 +21,9 @@ const (
 	maxRuns       = 8         // how many functions run at the same time
 	maxRetryPause = time.Hour // the longest pause between two attempts of a key
 
+	// maxScheduledPause replaces maxRetryPause for a scheduled function. It limits how late a call runs after a long outage.
+	maxScheduledPause = 10 * time.Minute
+
 	// A function may be the reason why its process has died. So if the process has died in attempt aloneAfter or later,
 	// the function runs alone. If the process has died in attempt maxAttempts or later, the function does not run
 	// again.
@@ -43,6 +46,8 @@ type Function struct {
 	Lease time.Duration // how long a lease lasts
 	// ReconcileAfter is how long an outcome has to be unknown before a call reconciles it.
 	ReconcileAfter time.Duration
+	// Scheduled means that the calls of the function have no caller who could retry them. They are never given up.
+	Scheduled bool
 	// Prepare returns a function that runs the key again. It returns an error if this version of the program cannot do
 	// that.
 	Prepare func(k *driver.UnfinishedKey) (run func(context.Context), err error)
@@ -131,7 +136,7 @@ func (r *resumer) page(ctx context.Context, f *Function) (full bool, err error) 
 // does nothing if another process took the key first.
 func (r *resumer) resume(ctx context.Context, f *Function, k *driver.UnfinishedKey) error {
 	died := k.Lapsed || k.State == driver.StateClaimed
-	if reason := reasonToGiveUp(k, died); reason != nil {
+	if reason := reasonToGiveUp(k, died); reason != nil && !f.Scheduled {
 		err := f.GiveUp(ctx, k, reason)
 		if err == nil {
 			return nil
@@ -236,6 +241,12 @@ func request[R any](ctx context.Context, send func(context.Context) (R, error)) 
 // that pause also grows with the age of the key.
 func pauseOf(k *driver.UnfinishedKey, f *Function) time.Duration {
 	pause := retryPause(f.Lease, k.Attempt)
+	switch {
+	case f.Scheduled && k.Attempt == 0:
+		return 0
+	case f.Scheduled:
+		return min(pause, maxScheduledPause)
+	}
 	if k.State == driver.StateUncertain {
 		pause = max(pause, f.ReconcileAfter)
 	}

@@ -1,0 +1,57 @@
+package idemsql
+
+import (
+	"context"
+
+	"github.com/idem-go/idem/driver"
+)
+
+var _ driver.Scheduler = (*Store)(nil)
+
+const errOtherTransaction = misuse("idemsql: the transaction of the context was not begun on the pool of this store: " +
+	"give Later an operation on the store of the ExactlyOnce operation")
+
+// Schedule implements [driver.Scheduler]. For a new key, it takes one statement. On MySQL and MariaDB, it changes what
+// LAST_INSERT_ID() returns in the transaction.
+func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	if err := p.Validate(); err != nil {
+		return driver.ClaimResult{}, err
+	}
+	t := s.joinable(ctx)
+	if t == nil {
+		return driver.ClaimResult{}, errOtherTransaction
+	}
+	if err := t.enter(ctx); err != nil {
+		return driver.ClaimResult{}, s.failed("schedule", err)
+	}
+	defer t.leave()
+	t.joined.Store(true)
+
+	in := s.inside(t)
+	if !s.place.Varies() {
+		in, _ = in.atHome() // Resume does not look in the table that a changed search_path leads to
+	}
+	res, err := in.schedule(ctx, &p, t.guarded)
+	if err != nil {
+		return driver.ClaimResult{}, s.failed("schedule", s.conflict(err))
+	}
+	return res, nil
+}
+
+// schedule stores the call in the transaction of the session. guarded is explained at [transaction].
+func (s session) schedule(ctx context.Context, p *driver.ClaimParams, guarded bool) (driver.ClaimResult, error) {
+	a := s.lockingArgs(p)
+	if !s.dialect.lockEndsWithTx && !guarded {
+		a[pLock] = nil // nobody would release the lock
+	}
+	now, _, err := s.write(ctx, stSchedule, a)
+	if err != nil || now != recordExists {
+		return driver.ClaimResult{Decision: driver.DecisionClaimed}, err
+	}
+
+	res, err := s.claim(ctx, p, a, nil)
+	if err != nil || res.Decision != driver.DecisionClaimed {
+		return res, err
+	}
+	return res, s.releaseInput(ctx, ownerArgs(p.Key, p.Token), &driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true})
+}

@@ -1,0 +1,77 @@
+package idemtest
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemqueue"
+)
+
+// plainReport returns what the call without faults prints.
+func plainReport(t *testing.T, build func(*Process) Call, opts ...Option) string {
+	t.Helper()
+	c, err := configure(build, opts)
+	testenv.Must(t, err)
+	return c.play(t, schedule{}).report()
+}
+
+func TestEffectAfterAFailureNeedsMayRemain(t *testing.T) {
+	t.Parallel()
+	for want, option := range map[bool]EffectOption{true: MayRepeat(), false: MayRemain()} {
+		got := plainReport(t, func(p *Process) Call {
+			receipt := p.Effect("receipt", option)
+			return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+				_, _ = receipt.Do(ctx, "")
+				return "", idem.Permanent(errRefused)
+			})
+		}, WantFailure())
+		if strings.Contains(got, "failed for good, but receipt has happened") != want {
+			t.Errorf("got %q; want a finding: %v", got, want)
+		}
+	}
+}
+
+func TestMessageThatIsRetriedForEverIsFound(t *testing.T) {
+	t.Parallel()
+	for failure, want := range map[error]bool{errRefused: true, idem.Permanent(errRefused): false} {
+		got := plainReport(t, func(p *Process) Call {
+			handle, err := idemqueue.Handler(p.Operation("orders", idem.ExactlyOnce), "book", orderKey, func(context.Context, string) error { return failure })
+			p.Must(err)
+			return Message(handle, "order-7")
+		}, WantFailure())
+		if strings.Contains(got, "retried for ever") != want {
+			t.Errorf("got %q; want a finding: %v", got, want)
+		}
+	}
+}
+
+func TestReportOfAMisusedTransactionFailsTheTest(t *testing.T) {
+	t.Parallel()
+	got := plainReport(t, func(p *Process) Call {
+		return execute(p, idem.ExactlyOnce, func(context.Context) (string, error) { return "written on the pool", nil })
+	}, WithStore(func(tb testing.TB) driver.Driver { return stores.Open(tb, testenv.SQLite) }))
+	if !strings.Contains(got, "misused transaction") {
+		t.Errorf("got %q, want idem's report", got)
+	}
+}
+
+func TestLaterWithoutResumeIsFound(t *testing.T) {
+	t.Parallel()
+	got := reports(t, func(p *Process) Call {
+		publish := p.Effect("publish", After(), Keyed())
+		announce, err := idem.Later(p.Operation("events", idem.AtLeastOnce), "publish", orderKey, func(ctx context.Context, _ string) error {
+			_, err := send(ctx, publish)
+			return err
+		})
+		p.Must(err)
+		return booking(p, func(ctx context.Context) error { return announce(ctx, "order-7") })
+	})
+	if report := got["outage before publish"]; !strings.Contains(report, "call Process.Resume") {
+		t.Errorf("got %q, want the advice to run Resume", report)
+	}
+}

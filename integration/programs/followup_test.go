@@ -1,0 +1,134 @@
+package programs
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/resume"
+)
+
+// The actions that follow a commit.
+const (
+	later       verb = "store a call with Later"
+	afterCommit verb = "add a function with AfterCommit"
+)
+
+// followUp is one use of Later or AfterCommit. In a transaction, a row with its name shows whether that was committed.
+type followUp struct {
+	by            verb
+	inTransaction bool
+	accepted      bool // the call of idem has returned nil
+	runs          int
+}
+
+type followUps struct {
+	mu    sync.Mutex
+	named map[string]followUp
+}
+
+func (f *followUps) add(u followUp) (name string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	name = "follow-up " + strconv.Itoa(len(f.named))
+	f.named[name] = u
+	return name
+}
+
+func (f *followUps) change(name string, change func(*followUp)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	u := f.named[name]
+	change(&u)
+	f.named[name] = u
+}
+
+func (f *followUps) ran(name string) { f.change(name, func(u *followUp) { u.runs++ }) }
+
+func (f *followUps) snapshot() map[string]followUp {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return maps.Clone(f.named)
+}
+
+// newEvents returns an operation with a function of Later, whose first run fails for every other call.
+func (w *world) newEvents(d driver.Driver) (*idem.Operation, func(context.Context, string) error, error) {
+	op, err := idem.NewOperation(idem.Alias(w.id+"-events"), d, idem.AtLeastOnce, idem.WithLeaseTTL(lease), idem.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return nil, nil, err
+	}
+	publish, err := idem.Later(op, "publish", idem.KeyOf(func(name string) string { return name }), func(ctx context.Context, name string) error {
+		if run, _ := idem.FromContext(ctx); run.Number() == 1 && name[len(name)-1]%2 == 0 {
+			return errDeclined
+		}
+		w.followUps.ran(name)
+		return nil
+	})
+	return op, publish, err
+}
+
+// follow performs the action later or afterCommit.
+func (f frame) follow(ctx context.Context, by verb) (err error) {
+	inTransaction := f.inTransaction(ctx)
+	name := f.followUps.add(followUp{by: by, inTransaction: inTransaction})
+	if inTransaction {
+		if err := f.db.write(ctx, f.id, name); err != nil {
+			return err
+		}
+	}
+
+	if by == afterCommit {
+		_ = idem.AfterCommit(ctx, func(context.Context) { f.followUps.ran(name) }) // a caller's transaction refuses it
+		return nil
+	}
+	if err = f.process.publish(ctx, name); err == nil {
+		f.followUps.change(name, func(u *followUp) { u.accepted = true })
+	}
+	return err
+}
+
+// checkFollowUps returns a description of a rule that Later or AfterCommit has broken, or "". It runs Resume until no
+// call is missing, or until ctx ends.
+func (w *world) checkFollowUps(ctx context.Context) (violation string, err error) {
+	events, _, err := w.newEvents(w.drivers[0])
+	if err != nil {
+		return "", err
+	}
+	for {
+		seen := w.followUps.snapshot()
+		if len(seen) == 0 {
+			return "", nil
+		}
+		committed, err := w.committed(context.WithoutCancel(ctx))
+		if err != nil {
+			return "", err
+		}
+
+		missing := ""
+		for name, u := range seen {
+			stands := !u.inTransaction || committed[name] > 0
+			switch {
+			case u.runs > 0 && !stands:
+				return fmt.Sprintf("%s (%s) has run, but its transaction was not committed", name, u.by), nil
+			case u.runs > 1 && u.by == afterCommit:
+				return fmt.Sprintf("%s (%s) has run %d times", name, u.by, u.runs), nil
+			case u.runs == 0 && stands && u.accepted:
+				missing = name + " was stored with Later, and has never run"
+			}
+		}
+		if missing == "" || ctx.Err() != nil {
+			return missing, nil
+		}
+
+		time.Sleep(lease / 4) // the lease of a dead process has to expire
+		if err := events.Resume(resume.OneRound(ctx)); err != nil {
+			return "", err
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
+)
+
+const (
+	// scheduling is the owner of a claim that only stores a call. Such a claim is revoked if its reply is lost, so it does not
+	// prove to others that the call is stored.
+	scheduling = "idem.Later"
+
+	// scheduleTries is how often the engine looks at a key that another call is about to store.
+	scheduleTries = 8
+)
+
+// Schedule stores the call as unfinished, without running its function. If ctx carries a transaction, it writes in that.
+// The decision of the record is [driver.DecisionClaimed] if the call is stored now. After any other decision, the key has
+// an input or an outcome already.
+//
+// The returned context carries the transaction in the form that the engine knows.
+func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver.ClaimResult, error) {
+	if e.finder != nil {
+		ctx = e.finder.FindTransaction(ctx)
+	}
+	c.Owner = scheduling
+
+	for try := 1; ; try++ {
+		record, problem := e.scheduleOnce(ctx, c)
+		if problem != nil {
+			return ctx, record, c.Task.Error(problem)
+		}
+		undecided := len(record.Input) == 0 || record.Owner == scheduling && record.LeaseLeft > 0
+		if record.Decision != driver.DecisionInFlight || !undecided || !driver.SameFingerprint(record.Fingerprint, c.Fingerprint) {
+			return ctx, record, nil
+		}
+		if try == scheduleTries || !wait.Sleep(ctx, backoff.Jittered(try)) {
+			problem = &Problem{Reason: InProgress, Record: record, RetryAfter: time.Second, Detail: "another call is storing this key", Err: ctx.Err()}
+			return ctx, record, c.Task.Error(problem)
+		}
+	}
+}
+
+func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult, *Problem) {
+	claim := e.claimParams(c, 0)
+	if ctx.Value(driver.TransactionKey{}) == nil {
+		record, _, problem := e.claim(ctx, c, &claim)
+		if problem == nil && record.Decision == driver.DecisionClaimed { // if the release fails, the key is unfinished when its lease expires
+			e.settle(ctx, c, &claim, runEnd{ending: NotStarted}, true, Answer{Record: record})
+		}
+		return record, problem
+	}
+
+	scheduler, ok := driver.As[driver.Scheduler](e.given)
+	if !ok {
+		return driver.ClaimResult{}, &Problem{Reason: Misuse, Err: errNoScheduler}
+	}
+	record, err := scheduler.Schedule(ctx, claim) // like the function's own statements, it has the caller's deadline
+	if err != nil {
+		return record, StoreProblem(ctx, err)
+	}
+	return record, nil
+}
+
+var errNoScheduler = errors.New("the store of this function cannot write in the transaction of the context: " +
+	"give Later an operation on the store of the ExactlyOnce operation")
+
+// ErrNotScheduled is the error of a call whose record does not have the input [Call.Scheduled]. The program has rolled
+// back a savepoint that the engine has not seen.
+var ErrNotScheduled = errors.New("the call is not stored")

@@ -1,0 +1,158 @@
+package idem
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/parallel"
+)
+
+// Later returns a function that stores a call of fn, for work that must follow a commit and must not be
+// lost, such as publishing an event. If its context carries a transaction, the call is stored in that
+// transaction. After the commit, fn runs in a goroutine; after a rollback, it never runs. Without a
+// transaction, the call is stored and started at once. If fn fails or its process dies,
+// [Operation.Resume] runs it again, so the program must call that too. Calls run in no particular order.
+//
+// op must be an AtLeastOnce operation on the store of the transaction. Its name, key and options are
+// those of [Wrap] with [Resumable]. The key must name the work, for example the event: a call whose key is
+// stored already, or has an outcome, is ignored. fn can run more than once, so pass [Attempt.StepKey] on.
+// Its context has no values of the caller, except those that [WithResumeValues] has saved.
+//
+// A call is tried until fn succeeds, or fails with an error that the program has marked, named or
+// classified as permanent; see [NoticeDeadLetter]. There is no limit on its age or its attempts. The pause
+// between two runs starts at half a lease, and doubles up to 10 minutes.
+//
+// The returned function returns an [*Error] if it could not store the call; return that error, so that
+// the transaction is rolled back. Its reason is [ErrConfig] if the input is larger than
+// [MaxResumableInput], or if the store cannot write in the transaction. In a transaction that the program
+// has passed to Join, Resume starts the call. A transaction that the program begins without Join is
+// invisible to idem: the call is then stored even if that is rolled back. The returned function may be
+// called concurrently.
+func Later[In any](
+	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) error, opts ...WrapOption,
+) (func(context.Context, In) error, error) {
+	var run func(context.Context, In) (struct{}, error)
+	if fn != nil {
+		run = func(ctx context.Context, in In) (struct{}, error) { return struct{}{}, fn(ctx, in) }
+	}
+	w, err := newWrapped(op, name, key, run, slices.Concat([]WrapOption{WithScope(identity.LaterScope), Resumable()}, opts))
+	if err != nil {
+		return nil, err
+	}
+
+	starts := parallel.NewQueue(maxStarted, maxWaitingToStart)
+	return func(ctx context.Context, in In) error {
+		ctx, k, err := w.schedule(ctx, in)
+		if k == nil {
+			return err
+		}
+		simulation := engine.SimulationOf(ctx)
+		engine.AfterAnyCommit(ctx, func() {
+			if simulation != nil {
+				w.start(simulation.Background(), k)
+				return
+			}
+			done := w.op.engine.Track()
+			if !starts.Add(func() { defer done(); w.start(context.Background(), k) }) {
+				done()
+			}
+		})
+		return nil
+	}, nil
+}
+
+// A process runs up to maxStarted calls of each function of [Later] at the same time, and up to
+// maxWaitingToStart wait for their turn. It leaves further calls to Resume.
+const (
+	maxStarted        = 64
+	maxWaitingToStart = 4096
+)
+
+// isLater reports whether scopes are those of a function of [Later].
+func isLater(scopes []string) bool { return len(scopes) > 1 && scopes[1] == identity.LaterScope }
+
+// checkLater returns an error if the calls of a function of [Later] cannot run with op.
+func (op *Operation) checkLater() error {
+	switch {
+	case op.guarantee != AtLeastOnce || op.defaults.Policy == engine.PolicyHold:
+		return errors.New("its calls run until they succeed: pass an AtLeastOnce operation without PolicyHold, on the store of your transactions")
+	case op.defaults.formerKey != nil:
+		return errors.New("WithFormerKey cannot look into the caller's transaction: keep the name and the keys of the function")
+	case !op.caps.Features.Has(driver.FeatureFirstInput | driver.FeatureNotBegun):
+		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureFirstInput or driver.FeatureNotBegun: use another driver")
+	}
+	return nil
+}
+
+// schedule stores a call. It returns the stored key, or nil if there is nothing to start. See
+// [engine.Engine.Schedule] for the returned context.
+func (w *wrapped[In, Out]) schedule(ctx context.Context, in In) (context.Context, *driver.UnfinishedKey, error) {
+	key, err := w.key(in)
+	var t task[Out]
+	t.op, t.key, t.wrap = w.op, strings.Clone(key), &wrapCall{input: &in}
+	if err != nil || identity.Blank(key) {
+		e := t.fail(ErrInvalidKey, err)
+		e.Detail = "the input has no key"
+		return ctx, nil, e
+	}
+	r, err := t.apply(ctx, w.optionsFor(in))
+	if err != nil {
+		return ctx, nil, t.fail(ErrConfig, err)
+	}
+	t.scope = r.scope
+	t.reportIgnored(ctx, r.ignored)
+	t.reportSharedKey(ctx)
+
+	stored := r.storedKey(w.op, t.key)
+	input := t.encodeInput(ctx, stored)
+	if input == nil {
+		return ctx, nil, t.fail(ErrConfig, t.wrap.notStored)
+	}
+	ctx, record, err := w.op.engine.Schedule(ctx, &engine.Call{
+		Key: stored, Fingerprint: r.fingerprint, Input: input, Resumable: true, Settings: &t.settings.Settings, Task: &t,
+	})
+	if err != nil {
+		return ctx, nil, err
+	}
+	if record.Decision == driver.DecisionClaimed {
+		return ctx, &driver.UnfinishedKey{Record: driver.Record{Key: stored}, Input: input}, nil
+	}
+
+	if driver.SameFingerprint(record.Fingerprint, r.fingerprint) {
+		return ctx, nil, nil
+	}
+	if same, _ := r.former.contain(record.Fingerprint, w.op.fingerprintKey); same {
+		return ctx, nil, nil
+	}
+	return ctx, nil, t.mismatch()
+}
+
+// start makes the first run of a call that this process has stored.
+func (w *wrapped[In, Out]) start(ctx context.Context, k *driver.UnfinishedKey) {
+	in, key, values, err := w.read(k)
+	if err != nil {
+		w.op.notifyOf(ctx, k, k.Key.ID, engine.NoticeNotResumed, err)
+		return
+	}
+	w.runLater(ctx, k, in, key, values)
+}
+
+// runLater runs a call of a function of [Later]. Nobody gets its error, so it reports that.
+func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey, in In, key string, values map[string]string) {
+	res, err := w.runStored(ctx, k, in, key, values)
+	about := bridge.Call{Name: w.scopes[0], Key: key, Fence: res.Fence, Attempt: res.Attempt}
+	switch {
+	case err == nil, res.Replayed, errors.Is(err, engine.ErrNotScheduled):
+	case !res.Ran && errors.Is(err, ErrInProgress): // Resume was faster
+	case res.Recorded:
+		bridged{w.op}.Notify(ctx, uint8(NoticeDeadLetter), about, err)
+	default:
+		bridged{w.op}.Notify(ctx, uint8(NoticeRepeatedFailure), about, err)
+	}
+}
