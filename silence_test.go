@@ -3,12 +3,16 @@ package idem_test
 import (
 	"context"
 	"errors"
+	"slices"
+	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -93,6 +97,37 @@ func TestOutcomeIsStoredAfterAnOutageThatOutlastsTheLease(t *testing.T) {
 		res, err := idem.ExecuteResult(t.Context(), "pay-42", pay.run, idem.On(op))
 		if err != nil || !res.Replayed || reports.Load() != 1 {
 			t.Errorf("got %+v, %v and %d reports; want a replay, and one report from the end of the lease", res, err, reports.Load())
+		}
+	})
+}
+
+// crowded is a store whose reads wait for a connection until their contexts end.
+type crowded struct{ *spy }
+
+func (crowded) Inspect(ctx context.Context, _ driver.InspectParams) (driver.InspectResult, error) {
+	<-ctx.Done()
+	return driver.InspectResult{}, ctx.Err()
+}
+
+func TestRequestsAreNotGivenUpWhileTheWholeStoreIsSlow(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const callers = 20
+		store := newSpy(t)
+		store.claims = slices.Repeat([]hook{answersAfter(9 * time.Second)}, 2*callers)
+		op := operationOn(t, crowded{store}, idem.AtMostOnce)
+
+		var all sync.WaitGroup
+		for i := range callers {
+			all.Go(func() {
+				if _, err := idem.Execute(t.Context(), strconv.Itoa(i), new(charge).run, idem.On(op)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+		if n := store.claimed.Load(); n != callers+1 {
+			t.Errorf("got %d claims of %d callers, want that only one is sent again, to make room for the probe", n, callers)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package idemmongo
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -13,34 +14,49 @@ import (
 // of a transaction in the same way.
 
 const (
-	silence   = 5 * time.Second // how long the first try may take
-	pingTime  = time.Second
-	idlePings = 32
+	silence  = 5 * time.Second // how long a request may take before the server is pinged
+	pingTime = time.Second
+	pings    = 16 // how many are sent at once
 )
 
-// outlastSilence repeats a request of the transaction that gets no answer, until ctx ends. The client closes the silent
-// connection, and the transaction goes on over another one. The limit doubles, so that a slow server gets to answer.
+// outlastSilence sends a request of the transaction. If the request is silent although the server answers pings, its
+// connection is dead. The request is then cancelled, which closes the connection, and sent again over another one.
 func (tx *transaction) outlastSilence(ctx context.Context, send func(context.Context) error) error {
-	for limit := silence; ; limit *= 2 {
-		once, cancel := context.WithTimeout(ctx, limit)
+	for {
+		once, cancel := context.WithCancel(ctx)
+		client := tx.session.Client()
+		timer := time.AfterFunc(silence, func() {
+			for once.Err() == nil && !answersPings(withoutSession(once), client) {
+				pauseAfter(once, maxTries-1)
+			}
+			cancel()
+		})
+
 		err := send(once)
-		silent := once.Err() != nil || mongo.IsTimeout(err)
+		timer.Stop()
+		silent := once.Err() != nil && ctx.Err() == nil
 		cancel()
-		if err == nil || !silent || ctx.Err() != nil || limit > commitWait/2 {
+		if err == nil || !silent {
 			return err
 		}
-		testIdle(withoutSession(ctx), tx.session.Client())
 	}
 }
 
-// testIdle pings the server over many connections at once, so that the client closes those that are dead too.
-func testIdle(ctx context.Context, client *mongo.Client) {
+// answersPings pings the server over many connections at once, so that the client closes the idle ones that are dead
+// too. It reports whether all pings were answered in time.
+func answersPings(ctx context.Context, client *mongo.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTime)
 	defer cancel()
 
-	var pings sync.WaitGroup
-	for range idlePings {
-		pings.Go(func() { _ = client.Ping(ctx, readpref.Primary()) })
+	var failed atomic.Bool
+	var all sync.WaitGroup
+	for range pings {
+		all.Go(func() {
+			if client.Ping(ctx, readpref.Primary()) != nil {
+				failed.Store(true)
+			}
+		})
 	}
-	pings.Wait()
+	all.Wait()
+	return !failed.Load()
 }

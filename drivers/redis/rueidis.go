@@ -5,19 +5,37 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/redis/rueidis"
+
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // rueidisClient implements [Client] with rueidis. rueidis repeats commands that are marked as reads, and may send
 // them to replicas. So rueidisClient marks no command as a read.
 type rueidisClient struct{ client rueidis.Client }
 
+// Traits is for [traits.OfClient].
+func (rueidisClient) Traits() traits.Traits { return traits.Traits{NeedsDeadline: true} }
+
 func (c rueidisClient) Do(ctx context.Context, commands ...Command) []Reply {
-	if len(commands) == 1 {
-		return []Reply{replyOf(c.client.Do(ctx, build(c.client.B(), commands[0])))}
+	if len(commands) != 1 {
+		return repliesOf(c.client.DoMulti(ctx, buildAll(c.client.B(), commands)...))
 	}
-	return repliesOf(c.client.DoMulti(ctx, buildAll(c.client.B(), commands)...))
+	reply := replyOf(c.client.Do(ctx, build(c.client.B(), commands[0])))
+	if refusal, ok := rueidis.IsRedisErr(reply.Err); ok && strings.Contains(refusal.Error(), "READONLY ") {
+		c.leaveReplica(ctx)
+	}
+	return []Reply{reply}
+}
+
+// leaveReplica makes a server that only reads close a connection, because a new one may lead to the new master. rueidis
+// finds that master by itself in a cluster and behind Sentinel, but not behind one address.
+func (c rueidisClient) leaveReplica(ctx context.Context) {
+	if c.client.Mode() == rueidis.ClientModeStandalone {
+		c.client.Do(ctx, c.client.B().Quit().Build())
+	}
 }
 
 // DoOnOneConn does not follow redirections, because they could send the commands to two nodes.

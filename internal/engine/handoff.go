@@ -27,9 +27,10 @@ var errAborted = errors.New("the function did not return")
 
 // beginTransaction is like tryTransaction, but begins again if the store is silent before fn has been called.
 func (e *Engine) beginTransaction(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	began := time.Now()
 	for try := 1; ; try++ {
 		res, silent, err := e.tryTransaction(ctx, claim, wait.SilenceOf(century, try), fn)
-		if !silent || try == claimTries {
+		if !silent || try == claimTries || time.Since(began) >= claimTime {
 			return res, err
 		}
 	}
@@ -52,7 +53,9 @@ func (e *Engine) tryTransaction(
 	defer leave()
 	replies := make(chan wait.Reply[driver.TransactResult], 1)
 	joined := ctx.Value(driver.TransactionKey{}) != nil // until the driver has told
-	asking, tooLate, done := e.limitBeginning(ctx, joined, limit)
+	asking, done := context.WithCancel(ctx)
+	beginning, begun := e.limitBeginning(ctx, joined, limit)
+	defer begun()
 	go func() {
 		defer done()
 		p := driver.TransactParams{Claim: claim}
@@ -73,15 +76,18 @@ func (e *Engine) tryTransaction(
 	case r := <-replies:
 		return r.Result, false, r.Err
 	case g := <-grants:
+		begun()
 		joined = g.claim.Joined
 		g.run(ctx, fn, replies)
-	case <-tooLate:
-		done()
-		leave()
-		wait.Receive(asking, replies)
-		e.limited.idle.test(ctx)
-		return driver.TransactResult{}, true, fmt.Errorf("%w within %v", errSilent, limit)
-	case <-ctx.Done():
+	case <-beginning.Done():
+		if !hasEnded(ctx) {
+			done()
+			leave()
+			wait.Receive(asking, replies)
+			e.limited.prober.await(ctx)
+			return driver.TransactResult{}, true, fmt.Errorf("%w within %v", errSilent, limit)
+		}
+		<-asking.Done()
 		leave()
 	}
 	r, ok := receiveReply(ctx, replies, joined)
@@ -92,16 +98,13 @@ func (e *Engine) tryTransaction(
 	return r.Result, false, r.Err
 }
 
-// limitBeginning limits the time until a transaction has claimed its key. tooLate delivers a value when that time has
-// passed. done ends the returned context, which is that of the driver. The function keeps the caller's deadline.
-func (e *Engine) limitBeginning(
-	ctx context.Context, joined bool, limit time.Duration,
-) (asking context.Context, tooLate <-chan time.Time, done func()) {
+// limitBeginning returns a context that ends when a transaction has taken too long to claim its key, or when ctx ends.
+// The driver does not get it, because the function keeps the caller's deadline.
+func (e *Engine) limitBeginning(ctx context.Context, joined bool, limit time.Duration) (context.Context, context.CancelFunc) {
 	if joined || e.limited == nil || e.limited.traits.LimitsRequests {
-		return ctx, nil, func() {}
+		return ctx, func() {}
 	}
-	asking, done = context.WithCancel(ctx)
-	return asking, time.After(limit), done
+	return e.limited.limitedContext(ctx, limit)
 }
 
 // receiveReply is like [wait.Receive], but ignores ctx if the call has joined a transaction.

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -25,12 +23,12 @@ type limited struct {
 
 	traits       traits.Traits
 	obeysContext bool
-	idle         idleConnections
+	prober       prober
 }
 
 func newLimited(d driver.Driver) *limited {
 	l := &limited{Driver: d, traits: traits.Of(d), obeysContext: d.Capabilities().ObeysContext}
-	l.idle.store, _ = driver.As[driver.Inspector](Base(d))
+	l.prober.store, _ = driver.As[driver.Inspector](Base(d))
 	return l
 }
 
@@ -78,18 +76,31 @@ func limit[T any](ctx context.Context, d *limited, extra time.Duration, send fun
 	}
 
 	silence := wait.SilenceIn(ctx) + extra
-	once, cancel := context.WithTimeout(ctx, silence)
+	once, cancel := d.limitedContext(ctx, silence)
 	defer cancel()
 	res, err = obey(once, d, send)
 	if err == nil || isFinal(err) || hasEnded(ctx) || !hasEnded(once) && !isTimeout(err) {
 		return res, err
 	}
 
-	d.idle.test(ctx)
+	d.prober.await(ctx)
 	if hasEnded(once) { // the caller's context has not ended, so the error must not say that
 		err = fmt.Errorf("%w within %v: %s", errSilent, silence, err.Error())
 	}
 	return res, err
+}
+
+// limitedContext returns a context that ends when its request is given up.
+func (d *limited) limitedContext(ctx context.Context, silence time.Duration) (context.Context, context.CancelFunc) {
+	if d.traits.NeedsDeadline {
+		return context.WithTimeout(ctx, silence)
+	}
+	once, cancel := context.WithTimeout(ctx, silence+wait.Longest/2)
+	stop := d.prober.watch(once, silence, cancel)
+	return once, func() {
+		stop()
+		cancel()
+	}
 }
 
 // obey calls send, and returns soon after ctx has ended.
@@ -110,71 +121,4 @@ func hasEnded(ctx context.Context) bool {
 func isTimeout(err error) bool {
 	network, ok := errs.As[*net.OpError](err)
 	return ok && network.Timeout() && network.Op != "dial"
-}
-
-// idleConnections finds the dead connections in the pool of a client. Whatever has silenced one connection has usually
-// silenced the idle ones too, and each try would wait for another of them. A client closes a connection on which a
-// request has timed out. So a burst of reads with a short limit closes all of them at once.
-type idleConnections struct {
-	store driver.Inspector // nil: the driver has no harmless request
-
-	mu     sync.Mutex
-	tested chan struct{} // closed when the running test has ended; nil: none is running
-}
-
-// bursts are the numbers of reads that are sent at once. The next burst follows if a read has timed out.
-var bursts = [...]int{16, 32, 64}
-
-// test returns when the idle connections have been tested, or when ctx ends.
-func (c *idleConnections) test(ctx context.Context) {
-	if c.store == nil {
-		return
-	}
-
-	c.mu.Lock()
-	tested := c.tested
-	if tested == nil {
-		tested = make(chan struct{})
-		c.tested = tested
-		go c.run(context.WithoutCancel(ctx), tested)
-	}
-	c.mu.Unlock()
-
-	select {
-	case <-tested:
-	case <-ctx.Done():
-	}
-}
-
-func (c *idleConnections) run(ctx context.Context, tested chan struct{}) {
-	for _, size := range bursts {
-		if c.burst(ctx, size) {
-			break
-		}
-	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.tested = nil
-	close(tested)
-}
-
-// burst sends n reads at once, and reports whether all have returned in time.
-func (c *idleConnections) burst(ctx context.Context, n int) (prompt bool) {
-	ctx, cancel := context.WithTimeout(ctx, min(wait.SilenceIn(ctx), time.Second))
-	defer cancel()
-
-	var late atomic.Bool
-	var reads sync.WaitGroup
-	for i := range n {
-		reads.Go(func() {
-			key := driver.Key{Scope: "idem", ID: fmt.Sprint("silence-", i)}
-			_, _ = wait.Request(ctx, func() (driver.InspectResult, error) { return c.store.Inspect(ctx, driver.InspectParams{Key: key}) })
-			if hasEnded(ctx) {
-				late.Store(true)
-			}
-		})
-	}
-	reads.Wait()
-	return !late.Load()
 }

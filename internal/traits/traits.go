@@ -12,6 +12,8 @@ type Traits struct {
 	// LimitsRequests means that the driver applies the limits of package wait. It does that better than the engine,
 	// because it can tell silence from a wait for a connection or a lock.
 	LimitsRequests bool
+	// NeedsDeadline means that the client closes a silent connection only at a deadline, and not after a cancellation.
+	NeedsDeadline bool
 	// ClaimWait is how long the store may hold back its answer to a claim on purpose.
 	ClaimWait time.Duration
 	// Place says whether the client chooses the place of the records by the context. If it is nil, it does not.
@@ -28,18 +30,16 @@ func (h Holder) traits() Traits { return h.held }
 
 // Of returns the traits of d, or of a driver that d wraps.
 func Of(d driver.Driver) Traits {
-	if h, ok := driver.As[holder](d); ok {
+	if h, ok := driver.As[interface{ traits() Traits }](d); ok {
 		return h.traits()
 	}
 	return Traits{}
 }
 
-// OfClient returns the traits of a client that embeds a [Holder].
+// OfClient returns the traits of a client of this repository, or the zero value.
 func OfClient[C any](client C) Traits {
-	if h, ok := any(client).(holder); ok {
-		return h.traits()
+	if c, ok := any(client).(interface{ Traits() Traits }); ok {
+		return c.Traits()
 	}
 	return Traits{}
 }
-
-type holder interface{ traits() Traits }

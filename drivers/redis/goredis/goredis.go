@@ -44,16 +44,12 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 }
 
 // hooks notices whether the hooks of a client read the context.
-type hooks struct {
-	traits.Holder
+type hooks struct{ place *traits.Place }
 
-	place *traits.Place
-}
+func newHooks() hooks { return hooks{place: traits.NewPlace("github.com/redis/go-redis/v9")} }
 
-func newHooks() hooks {
-	place := traits.NewPlace("github.com/redis/go-redis/v9")
-	return hooks{Holder: traits.Hold(traits.Traits{Place: place}), place: place}
-}
+// Traits is for [traits.OfClient].
+func (h hooks) Traits() traits.Traits { return traits.Traits{NeedsDeadline: true, Place: h.place} }
 
 // single is a client of one server. Behind Sentinel, that is the current master.
 type single struct {
