@@ -82,20 +82,22 @@ func slowFiber(inside bool, respond fiber.Handler) func(*slowPayment) applicatio
 
 func slowGin(inside bool) func(*slowPayment) application {
 	return func(p *slowPayment) application {
+		expired := make(chan struct{}) // the timeout copies the context without a lock, so the chain waits for that
 		expiring := gintimeout.New(gintimeout.WithTimeout(time.Nanosecond), gintimeout.WithResponse(func(c *gin.Context) {
+			close(expired)
 			<-p.begun
 			c.String(http.StatusRequestTimeout, "too late")
 		}))
-		chain := []gin.HandlerFunc{func(c *gin.Context) {
-			if p.charges.Load() == 0 {
-				expiring(c)
-			}
-		}, idemgin.Middleware(p.protect)}
+		chain := []gin.HandlersChain{{expiring, func(*gin.Context) { <-expired }}, {idemgin.Middleware(p.protect)}}
+		if p.charges.Load() > 0 { // the retry is in time
+			chain[0] = nil
+		}
 		if inside {
 			slices.Reverse(chain)
 		}
 		app := gin.New()
-		app.POST("/pay", chain[0], chain[1], func(*gin.Context) { p.charge(func() {}) })
+		app.Use(slices.Concat(chain...)...)
+		app.POST("/pay", func(*gin.Context) { p.charge(func() {}) })
 		return application{handler: app}
 	}
 }
