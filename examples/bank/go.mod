@@ -8,6 +8,7 @@ require (
 	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225122049-4ba319a1f583
 	github.com/idem-go/idem/transports/idemgin v0.0.0-20261225122049-4ba319a1f583
 	github.com/jackc/pgx/v5 v5.12.0
+	github.com/redis/rueidis v1.0.79
 )
 
 require (

@@ -1,7 +1,10 @@
-// Command bank is a service with gin, pgxpool and sqlc that makes each transfer exactly once.
+// Command bank is a service with gin, pgxpool and sqlc. It books each transfer once, pays out through a provider,
+// announces both in a Redis stream, and caches balances. docs/after-commit.md explains it.
 //
-//	DATABASE_URL=postgres://localhost/bank go run .
+//	DATABASE_URL=postgres://localhost/bank REDIS_URL=redis://localhost PROVIDER_URL=http://localhost:9000 go run .
 //	curl -u ada:demo -H 'Idempotency-Key: rent-1' --json '{"to": "bob", "cents": 500}' localhost:8080/transfers
+//	curl -u ada:demo -H 'Idempotency-Key: cash-1' --json '{"to": "DE02120300000000202051", "cents": 500}' localhost:8080/payouts
+//	curl -u ada:demo localhost:8080/balance
 package main
 
 import (
@@ -12,13 +15,10 @@ import (
 	"os"
 	"time"
 
-	"github.com/gin-gonic/gin"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/redis/rueidis"
 
-	"github.com/idem-go/idem"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
-	"github.com/idem-go/idem/transports/idemgin"
-	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 //go:generate sqlc generate
@@ -26,34 +26,39 @@ import (
 //go:embed schema.sql
 var schema string
 
+// settings say where the service listens, and where it finds the others.
+type settings struct{ Listen, Database, Broker, Stream, Provider string }
+
 func main() {
-	log.Fatal(serve(context.Background(), os.Getenv("DATABASE_URL"), "127.0.0.1:8080"))
+	log.Fatal(serve(context.Background(), settings{
+		Listen:   "127.0.0.1:8080",
+		Database: os.Getenv("DATABASE_URL"),
+		Broker:   os.Getenv("REDIS_URL"),
+		Stream:   "transfers",
+		Provider: os.Getenv("PROVIDER_URL"),
+	}))
 }
 
-func serve(ctx context.Context, database, address string) error {
-	pool := must(pgxpool.New(ctx, database))
+func serve(ctx context.Context, s settings) error {
+	pool := must(pgxpool.New(ctx, s.Database))
 	defer pool.Close()
 	must(pool.Exec(ctx, schema))
-
 	store := must(idempgx.Open(ctx, pool))
 	defer func() { _ = store.Close() }()
-	transfers := must(idem.NewOperation("transfers", store, idem.ExactlyOnce))
-	if err := transfers.Verify(ctx); err != nil {
+
+	redis := must(rueidis.NewClient(must(rueidis.ParseURL(s.Broker))))
+	defer redis.Close()
+
+	balances := newBalances(pool)
+	b := newBank(store, outside{send: broker{redis, s.Stream}.send, pay: provider{s.Provider}.pay, forget: balances.forget})
+	if err := b.ledger.Verify(ctx); err != nil {
 		return err
 	}
+	go func() { log.Print(b.events.Resume(ctx)) }()
+	go func() { log.Print(b.payouts.Resume(ctx)) }()
 
-	server := &http.Server{Addr: address, Handler: routes(transfers), ReadTimeout: time.Minute}
+	server := &http.Server{Addr: s.Listen, Handler: b.routes(balances.get), ReadTimeout: time.Minute}
 	return server.ListenAndServe()
-}
-
-func routes(transfers *idem.Operation) http.Handler {
-	user := func(c *gin.Context) (string, error) { return c.GetString(gin.AuthUserKey), nil }
-	protect := must(idemhttp.New(transfers, idemgin.WithPrincipal(user)))
-
-	app := gin.New()
-	app.Use(gin.Recovery(), answerErrors, gin.BasicAuth(gin.Accounts{"ada": "demo", "bob": "demo"}))
-	app.POST("/transfers", idemgin.Middleware(protect), postTransfer)
-	return app
 }
 
 // must ends a program that cannot start.

@@ -10,4 +10,4 @@ CREATE TABLE IF NOT EXISTS transfers (
   cents bigint NOT NULL
 );
 
-INSERT INTO accounts VALUES ('ada', 100000), ('bob', 0) ON CONFLICT DO NOTHING;
+INSERT INTO accounts VALUES ('ada', 100000), ('bob', 0), ('provider', 0) ON CONFLICT DO NOTHING;

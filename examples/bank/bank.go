@@ -1,0 +1,62 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idempgx "github.com/idem-go/idem/drivers/pgx"
+	"github.com/idem-go/idem/examples/bank/db"
+)
+
+var (
+	errFunds    = errors.New("the balance is too low")
+	errDeclined = errors.New("the provider has declined the payout")
+)
+
+// outside is what the bank does beside its database. A transaction cannot roll any of it back.
+type outside struct {
+	send   func(ctx context.Context, key string, t db.Transfer) error
+	pay    func(ctx context.Context, key string, o order) error
+	forget func(ctx context.Context, owner string)
+}
+
+type bank struct {
+	outside
+
+	ledger  *idem.Operation // writes in the database
+	payouts *idem.Operation // requests that also call the provider
+	events  *idem.Operation // what must follow a commit
+
+	announce   func(context.Context, db.Transfer) error
+	payOutOnce func(context.Context, payout) (db.Transfer, error)
+}
+
+func newBank(store driver.Driver, o outside) *bank {
+	named := idem.WithClassifier(idem.ReplayableOnly) // only these errors end a request
+	funds, declined := idem.ReplayableSentinel("funds", errFunds), idem.ReplayableSentinel("declined", errDeclined)
+	lease := idem.WithLeaseTTL(5 * time.Second) // how long the work of a dead process waits
+
+	b := &bank{outside: o}
+	b.ledger = must(idem.NewOperation("transfers", store, idem.ExactlyOnce))
+	b.payouts = must(idem.NewOperation("payouts", store, idem.AtLeastOnce, lease, named, funds, declined))
+	b.events = must(idem.NewOperation("events", store, idem.AtLeastOnce, lease))
+
+	b.announce = must(idem.Later(b.events, "announce", idem.KeyOf(transferID), func(ctx context.Context, t db.Transfer) error {
+		run, _ := idem.FromContext(ctx)
+		return b.send(ctx, run.StepKey("broker"), t)
+	}))
+	b.payOutOnce = must(idem.Wrap(b.payouts, "pay out", payoutKey, b.payOut, idem.Resumable()))
+	return b
+}
+
+func transferID(t db.Transfer) string { return strconv.FormatInt(t.ID, 10) }
+
+// queries returns the queries in the transaction of the call.
+func queries(ctx context.Context) *db.Queries {
+	tx, _ := idempgx.Tx(ctx)
+	return db.New(tx)
+}

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/redis/rueidis"
+
+	"github.com/idem-go/idem/examples/bank/db"
+)
+
+const requestTimeout = 20 * time.Second
+
+type broker struct {
+	client rueidis.Client
+	stream string
+}
+
+// send adds an event to the stream. It can do so twice, so consumers need the key.
+func (b broker) send(ctx context.Context, key string, t db.Transfer) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	event := b.client.B().Xadd().Key(b.stream).Id("*").FieldValue().FieldValue("key", key).FieldValue("transfer", rueidis.JSON(t))
+	return b.client.Do(ctx, event.Build()).Error()
+}
+
+type provider struct{ url string }
+
+// pay asks the provider to pay. The provider recognises a repeated request by its key.
+func (p provider) pay(ctx context.Context, key string, o order) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	body, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url+"/payments", bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	r.Header.Set("Idempotency-Key", key)
+
+	res, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	switch res.StatusCode {
+	case http.StatusOK, http.StatusCreated:
+		return nil
+	case http.StatusPaymentRequired:
+		return errDeclined
+	default:
+		return fmt.Errorf("the provider has answered %s", res.Status)
+	}
+}

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/examples/bank/db"
+	"github.com/idem-go/idem/idemtest"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+func TestDebitIsRolledBackIfTheCreditFails(t *testing.T) {
+	t.Parallel()
+	d, w := newDatabase(t), httptest.NewRecorder()
+	b := newBank(d.store, outside{forget: func(context.Context, string) { t.Error("a balance was dropped from the cache") }})
+	b.routes(nil).ServeHTTP(w, request(t.Context(), testenv.Nobody+"/transfers", "k", "nobody"))
+	if err := d.audit(t.Context(), 0, 0); err != nil || w.Code != http.StatusNotFound {
+		t.Errorf("got the status %d and %v, want 404 and nil", w.Code, err)
+	}
+}
+
+// emptied makes idemtest use the database, and reset it for each schedule.
+func (d database) emptied() idemtest.Option {
+	return idemtest.WithStore(func(tb testing.TB) driver.Driver {
+		tb.Helper()
+		d.exec(tb, "DELETE FROM idem_records; DELETE FROM transfers; DELETE FROM accounts;"+schema)
+		return d.store
+	})
+}
+
+// simulated returns a bank whose broker and cache are effects. The event is declared with the given options.
+func simulated(p *idemtest.Process, pay func(context.Context, string, order) error, event ...idemtest.EffectOption) *bank {
+	send := p.Effect("event", append(event, idemtest.Keyed())...)
+	drop := p.Effect("drop", idemtest.After(), idemtest.MayRepeat(), idemtest.MayRemain(), idemtest.Optional())
+
+	b := newBank(p.Store(), outside{
+		pay: pay,
+		send: func(ctx context.Context, key string, _ db.Transfer) error {
+			_, err := send.Do(ctx, key)
+			return err
+		},
+		forget: func(ctx context.Context, owner string) { _, _ = drop.Do(ctx, owner) },
+	})
+	p.Resume(b.events)
+	p.Resume(b.payouts)
+	return b
+}
+
+func TestTransferSurvivesEveryFault(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+		b := simulated(p, nil, idemtest.After())
+		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/transfers", "k", "bob"))
+	}, d.emptied(), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 1, 0) }))
+}
+
+func TestPayoutSurvivesEveryFault(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+		payment := p.Effect("payment", idemtest.Keyed())
+		b := simulated(p, func(ctx context.Context, key string, _ order) error {
+			_, err := payment.Do(ctx, key)
+			return err
+		}, idemtest.After("payment"))
+		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
+	}, d.emptied(), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 0, 1) }))
+}
+
+func TestDeclinedPayoutGivesTheMoneyBackDespiteEveryFault(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+		b := simulated(p, func(context.Context, string, order) error { return errDeclined })
+		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
+	}, d.emptied(), idemtest.WantFailure(), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 0, 0) }))
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/examples/bank/db"
+)
+
+// payout is an order to pay to an account at another bank. It is stored until it is finished.
+type payout struct {
+	From  string
+	Key   string // chosen by the client
+	Order order
+}
+
+func payoutKey(p payout) (string, error) {
+	if p.Key == "" {
+		return "", errors.New("send the header Idempotency-Key")
+	}
+	return idem.JoinKey(p.From, p.Key), nil
+}
+
+// payOut reserves the money, lets the provider pay, and books the transfer. If it runs again, it goes on after the last
+// step that has finished.
+func (b *bank) payOut(ctx context.Context, p payout) (db.Transfer, error) {
+	_, err := idem.StepOn(ctx, b.ledger, "reserve", func(ctx context.Context) (int64, error) {
+		return b.add(ctx, p.From, -p.Order.Cents)
+	})
+	if err != nil {
+		return db.Transfer{}, err
+	}
+
+	_, err = idem.Step(ctx, "pay", func(ctx context.Context) (struct{}, error) {
+		run, _ := idem.FromContext(ctx)
+		return struct{}{}, b.pay(ctx, run.StepKey("provider"), p.Order)
+	})
+	if errors.Is(err, errDeclined) {
+		if _, err := idem.StepOn(ctx, b.ledger, "release", func(ctx context.Context) (int64, error) {
+			return b.add(ctx, p.From, p.Order.Cents)
+		}); err != nil {
+			return db.Transfer{}, err
+		}
+	}
+	if err != nil {
+		return db.Transfer{}, err
+	}
+
+	return idem.StepOn(ctx, b.ledger, "book", func(ctx context.Context) (db.Transfer, error) {
+		return b.book(ctx, p.From, order{To: "provider", Cents: p.Order.Cents})
+	})
+}

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+
+	"github.com/gin-gonic/gin"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/idemgin"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+func user(c *gin.Context) string { return c.GetString(gin.AuthUserKey) }
+
+func (b *bank) routes(balanceOf func(ctx context.Context, owner string) (int64, error)) http.Handler {
+	protect := must(idemhttp.New(b.ledger, idemgin.WithPrincipal(func(c *gin.Context) (string, error) { return user(c), nil })))
+
+	app := gin.New()
+	app.Use(gin.Recovery(), answerErrors, gin.BasicAuth(gin.Accounts{"ada": "demo", "bob": "demo"}))
+	app.POST("/transfers", idemgin.Middleware(protect), b.postTransfer)
+	app.POST("/payouts", b.postPayout)
+	app.GET("/balance", func(c *gin.Context) {
+		cents, err := balanceOf(c.Request.Context(), user(c))
+		answer(c, http.StatusOK, cents, err)
+	})
+	return app
+}
+
+func (b *bank) postTransfer(c *gin.Context) {
+	if o, ok := readOrder(c); ok {
+		made, err := b.transfer(c.Request.Context(), user(c), o)
+		answer(c, http.StatusCreated, made, err)
+	}
+}
+
+func (b *bank) postPayout(c *gin.Context) {
+	if o, ok := readOrder(c); ok {
+		made, err := b.payOutOnce(c.Request.Context(), payout{From: user(c), Key: c.GetHeader("Idempotency-Key"), Order: o})
+		answer(c, http.StatusCreated, made, err)
+	}
+}
+
+func readOrder(c *gin.Context) (o order, ok bool) {
+	if err := c.ShouldBindJSON(&o); err != nil {
+		c.JSON(http.StatusBadRequest, gin.H{"error": err.Error()})
+		return o, false
+	}
+	return o, true
+}
+
+func answer[T any](c *gin.Context, status int, body T, err error) {
+	if err != nil {
+		_ = c.Error(err)
+		return
+	}
+	c.JSON(status, body)
+}
+
+// answerErrors writes the responses for the errors of all handlers.
+func answerErrors(c *gin.Context) {
+	c.Next()
+
+	switch last := c.Errors.Last(); {
+	case last == nil:
+	case errors.Is(last, errFunds), errors.Is(last, errDeclined):
+		c.JSON(http.StatusPaymentRequired, last.JSON())
+	case errors.Is(last, pgx.ErrNoRows):
+		c.JSON(http.StatusNotFound, gin.H{"error": "there is no such account"})
+	case errors.Is(last, idem.ErrInvalidKey):
+		c.JSON(http.StatusBadRequest, gin.H{"error": "send a unique key in the header Idempotency-Key"})
+	case errors.Is(last, idem.ErrMismatch):
+		c.JSON(http.StatusUnprocessableEntity, gin.H{"error": "this key belongs to another order"})
+	default:
+		slog.ErrorContext(c, "the request failed", "error", last)
+		c.Header("Retry-After", "1")
+		c.JSON(http.StatusServiceUnavailable, gin.H{"error": "repeat the request with the same key"})
+	}
+}

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/gin-gonic/gin"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	idempgx "github.com/idem-go/idem/drivers/pgx"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+const service testenv.Child[settings] = "IDEM_TEST_BANK"
+
+func TestMain(m *testing.M) {
+	gin.SetMode(gin.ReleaseMode)
+	service.Main(func(s settings) error { return serve(context.Background(), s) })
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // each simulated fault would be logged
+	m.Run()
+}
+
+// database is a new schema with the tables of the service.
+type database struct {
+	pool  *pgxpool.Pool
+	store *idempgx.Store
+}
+
+func newDatabase(t *testing.T) database {
+	t.Helper()
+	name := testenv.UniqueName()
+	d := database{pool: must(pgxpool.New(t.Context(), testenv.Backend(t, testenv.Postgres)+"&pool_max_conns=4&search_path="+name))}
+	d.exec(t, "CREATE SCHEMA "+name+";"+schema)
+	d.store = must(idempgx.Open(t.Context(), d.pool))
+	t.Cleanup(func() {
+		d.exec(t, "DROP SCHEMA "+name+" CASCADE")
+		_ = d.store.Close()
+		d.pool.Close()
+	})
+	return d
+}
+
+func (d database) exec(tb testing.TB, text string) {
+	tb.Helper()
+	_, err := d.pool.Exec(context.WithoutCancel(tb.Context()), text)
+	testenv.Must(tb, err)
+}
+
+// audit returns an error unless ada has made so many transfers to bob and so many payouts, each of one cent.
+func (d database) audit(ctx context.Context, transfers, payouts int) error {
+	var got [4]int
+	err := d.pool.QueryRow(ctx, `SELECT (SELECT count(*) FROM transfers), 100000 - a.cents, b.cents, p.cents
+		FROM accounts a, accounts b, accounts p WHERE a.owner = 'ada' AND b.owner = 'bob' AND p.owner = 'provider'`).
+		Scan(&got[0], &got[1], &got[2], &got[3])
+	if want := [4]int{transfers + payouts, transfers + payouts, transfers, payouts}; err == nil && got != want {
+		return fmt.Errorf("got %v rows, debits, credits of bob and credits of the provider, want %v", got, want)
+	}
+	return err
+}
+
+// request returns an order of ada over one cent.
+func request(ctx context.Context, url, key, to string) *http.Request {
+	r := must(http.NewRequestWithContext(ctx, http.MethodPost, "http://"+url, strings.NewReader(`{"cents": 1, "to": "`+to+`"}`)))
+	r.SetBasicAuth("ada", "demo")
+	r.Header.Set("Idempotency-Key", key)
+	return r
+}
