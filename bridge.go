@@ -2,6 +2,8 @@ package idem
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 
 	"github.com/idem-go/idem/driver"
@@ -48,6 +50,25 @@ func (bridged) Abandon(ctx context.Context) {
 	if a, ok := FromContext(ctx); ok {
 		_ = a.run.Abandon() // fails only after the run
 	}
+}
+
+// Backlogs implements [bridge.Operation].
+func (b bridged) Backlogs(ctx context.Context) (all []bridge.Backlog, err error) {
+	for _, f := range b.op.resumables.list() {
+		if !f.Scheduled {
+			continue
+		}
+		store, ok := driver.As[driver.Resumer](b.op.driver)
+		if !ok || !b.op.caps.Features.Has(driver.FeatureCount) {
+			return nil, fmt.Errorf("the driver %s lacks driver.FeatureCount: %w", b.op.caps.Name, errors.ErrUnsupported)
+		}
+		res, err := store.Unfinished(ctx, driver.UnfinishedParams{Scope: f.Scope, Limit: 1, Count: true})
+		if err != nil {
+			return all, err
+		}
+		all = append(all, bridge.Backlog{Name: f.Name, Calls: res.Total, Oldest: res.Oldest})
+	}
+	return all, nil
 }
 
 // EncodeFailure implements [bridge.Operation].

@@ -139,7 +139,7 @@ func (w *wrapped[In, Out]) formerKeyOf(key string) (_ driver.Key, err error) {
 func (w *wrapped[In, Out]) resumer(scope string) resume.Function {
 	op := w.op
 	return resume.Function{
-		Scope: scope, Lease: op.defaults.LeaseTTL, ReconcileAfter: op.defaults.ReconcileAfter,
+		Name: w.scopes[0], Scope: scope, Lease: op.defaults.LeaseTTL, ReconcileAfter: op.defaults.ReconcileAfter,
 		Scheduled: isLater(w.scopes), Prepare: w.prepare, Track: op.engine.Track,
 		GiveUp: func(ctx context.Context, k *driver.UnfinishedKey, reason error) error {
 			done, err := op.engine.GiveUp(ctx, k)

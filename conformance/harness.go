@@ -131,7 +131,7 @@ func allCases() []testCase {
 		transactionCases, rollbackCases, nestingCases, hidingCases, expiryCases, purgingCases, erasingCases,
 		keyCases, outcomeCases, cancellationCases, goroutineCases, clockCases, waitingCases,
 		contentionCases, latecomerCases, formatCases,
-		inspectingCases, resumingCases,
+		inspectingCases, resumingCases, schedulingCases,
 		stepCases, correctingCases, ownerCases, abilityCases, wrapperCases,
 		executeCases, executeDeadCases, executeInboxCases, silenceCases,
 	} {

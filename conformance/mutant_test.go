@@ -37,6 +37,8 @@ type fault struct {
 	overlaps func(p driver.OverlapParams) bool
 
 	postpones func(p driver.PostponeParams) bool
+	counts    func(res *driver.UnfinishedResult) // changes what Unfinished has counted
+	schedule  func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error)
 }
 
 type transactFunc func(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error)
@@ -243,6 +245,22 @@ func (m *mutant) Postpone(ctx context.Context, p driver.PostponeParams) (driver.
 		return driver.PostponeResult{Postponed: m.postpones(p)}, nil
 	}
 	return m.Store.Postpone(ctx, p)
+}
+
+func (m *mutant) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
+	res, err := m.Store.Unfinished(ctx, p)
+	if p.Count && m.counts != nil {
+		m.counts(&res)
+	}
+	return res, err
+}
+
+func (m *mutant) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	p.Key = m.physical(p.Key)
+	if m.schedule != nil {
+		return m.schedule(m, ctx, p)
+	}
+	return m.Store.Schedule(ctx, p)
 }
 
 func (m *mutant) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {

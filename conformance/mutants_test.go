@@ -127,5 +127,5 @@ func allFaults() []fault {
 	return slices.Concat(capabilityFaults, claimFaults, settlingFaults, leaseFaults, clockFaults, takeoverFaults,
 		fencingFaults, guardFaults, resolvingFaults, transactionFaults, expiryFaults, byteFaults,
 		operatingFaults, ownerFaults, goroutineFaults, contentionFaults, recoveryFaults, sessionFaults, silenceFaults,
-		erasingFaults)
+		erasingFaults, schedulingFaults)
 }

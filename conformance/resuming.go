@@ -71,6 +71,11 @@ var resumingCases = []testCase{
 		"After a release with NotBegun, a key is unfinished and resolved only if it was before the claim.",
 		needs{declaresAtLeastOnce, declaresAtMostOnce, resumer, resolver, uncounting}, survivesUnbegunClaim,
 	},
+	{
+		"resuming/counts-postponed-and-running-keys",
+		"Total counts the keys of a scope that have an input, due or not, and Oldest is the age of the first claim among them.",
+		needs{declaresAtLeastOnce, resumer, counting}, countsKeysWithInputs,
+	},
 }
 
 // unfinished returns the unfinished keys of the scope that the cases use.
@@ -359,5 +364,43 @@ func survivesUnbegunClaim(s *suite) {
 		if k := s.unfinished(); len(k) != 1 || k[0].Key != p.Key || k[0].Resolved == began {
 			s.Errorf("after a run that began (%v), Unfinished returned %+v; want %q with Resolved %v", began, k, p.Key.ID, !began)
 		}
+	}
+}
+
+func countsKeysWithInputs(s *suite) {
+	r, _ := driver.As[driver.Resumer](s.d)
+	count := func() (int, time.Duration) {
+		res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 1, Count: true})
+		if err != nil {
+			s.Fatalf("Unfinished returned %v", err)
+		}
+		return res.Total, res.Oldest
+	}
+	if total, oldest := count(); total != 0 || oldest != 0 {
+		s.Errorf("an empty scope has Total %d and Oldest %v", total, oldest)
+	}
+
+	postponed, began := input("postponed", time.Hour), s.now()
+	s.grant(postponed)
+	s.releaseAs(postponed, true)
+	s.pass(s.short())
+	postponed = again(postponed) // a second run does not make the key younger
+	fence := s.grant(postponed).Fence
+	s.releaseAs(postponed, true)
+	if _, err := r.Postpone(s.ctx, driver.PostponeParams{Key: postponed.Key, Fence: fence, For: time.Hour, Format: postponed.Format}); err != nil {
+		s.Fatalf("Postpone returned %v", err)
+	}
+
+	due, done, other, without := input("due", time.Hour), input("done", time.Hour), input("other", time.Hour), atLeastOnce(time.Hour)
+	other.Key.Scope += "2"
+	for _, p := range []driver.ClaimParams{due, done, other, without, input("running", time.Hour)} {
+		s.grant(p)
+	}
+	s.releaseAs(due, true)
+	s.complete(completion(done))
+
+	total, oldest := count()
+	if limit := s.now() - began + 2*s.caps.ClockPrecision; total != 3 || oldest < s.short() || oldest > limit {
+		s.Errorf("Total is %d and Oldest is %v, want 3 and from %v to %v", total, oldest, s.short(), limit)
 	}
 }

@@ -60,6 +60,8 @@ const (
 	// [Purger]. It supports [ResolveErase], [ResolveForget] also removes the finished steps of the generation, and
 	// Purge erases the outcome of a record whose retention is over while its tombstone lasts.
 	FeatureErase
+	// FeatureCount means that a [Resumer] supports UnfinishedParams.Count.
+	FeatureCount
 )
 
 // Has reports whether the set contains all features of f.

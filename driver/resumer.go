@@ -28,11 +28,19 @@ type Resumer interface {
 type UnfinishedParams struct {
 	Scope string
 	Limit int // the maximum number of keys; below 1, Unfinished returns ErrInvalid
+
+	Count bool // also set Total and Oldest; see [FeatureCount]
 }
 
 // UnfinishedResult is the result of [Resumer.Unfinished].
 type UnfinishedResult struct {
 	Keys []UnfinishedKey
+
+	// Total is the number of records of the scope that have an Input and are not uncertain. That includes the keys that
+	// are postponed or running. A driver may also count uncertain ones, and those that have only just ended.
+	Total int
+	// Oldest is the highest Age of these records, or 0 if there are none.
+	Oldest time.Duration
 }
 
 // UnfinishedKey is a key whose function has to run again.

@@ -31,6 +31,7 @@ const scope = "github.com/idem-go/idem/idemotel"
 type Telemetry struct {
 	instruments
 
+	meter  metric.Meter
 	tracer trace.Tracer
 }
 
@@ -62,11 +63,12 @@ func New(opts ...Option) (*Telemetry, error) {
 		}
 		o(&to)
 	}
-	created, err := newInstruments(to.meters.Meter(scope))
+	meter := to.meters.Meter(scope)
+	created, err := newInstruments(meter)
 	if err != nil {
 		return nil, err
 	}
-	return &Telemetry{tracer: to.tracers.Tracer(scope), instruments: created}, nil
+	return &Telemetry{meter: meter, tracer: to.tracers.Tracer(scope), instruments: created}, nil
 }
 
 // Observer returns the observer that reports the calls of an operation. Pass it to

@@ -17,6 +17,7 @@ const (
 	guaranteeKey = attribute.Key("idem.guarantee")
 	outcomeKey   = attribute.Key("idem.outcome")
 	noticeKey    = attribute.Key("idem.notice")
+	functionKey  = attribute.Key("idem.function")
 	storeKey     = attribute.Key("idem.store")
 	requestKey   = attribute.Key("idem.request")
 

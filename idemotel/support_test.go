@@ -51,7 +51,7 @@ func (r *recorder) operation(tb testing.TB, d driver.Driver, g idem.Guarantee, o
 // measured contains the values of a metric for one set of attributes.
 type measured struct {
 	count int64
-	sum   float64 // only for histograms
+	sum   float64 // only for histograms and times
 }
 
 // read returns the values of a metric, by their attributes in the form "idem.outcome=ran,…".
@@ -69,6 +69,14 @@ func (r *recorder) read(tb testing.TB, name string) map[string]measured {
 			case metricdata.Histogram[float64]:
 				for _, p := range data.DataPoints {
 					found[text(p.Attributes)] = measured{count: int64(p.Count), sum: p.Sum}
+				}
+			case metricdata.Gauge[int64]:
+				for _, p := range data.DataPoints {
+					found[text(p.Attributes)] = measured{count: p.Value}
+				}
+			case metricdata.Gauge[float64]:
+				for _, p := range data.DataPoints {
+					found[text(p.Attributes)] = measured{sum: p.Value}
 				}
 			case metricdata.Sum[int64]:
 				for _, p := range data.DataPoints {

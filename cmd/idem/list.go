@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -18,7 +19,7 @@ func listCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List records, unknown and stuck ones first",
 		Long: `list shows the records of a store: those with an unknown outcome first, then stuck ones, whose process has
-died, then running ones, then all others; the oldest first.
+died, then running and waiting ones, then all others; the oldest first.
 
 A store cannot sort its records, so list reads a part of them and says if there are more.`,
 		Example: "  idem list --store postgres://idem@db/idem --operation payments --status unknown",
@@ -69,11 +70,16 @@ func printPage(cmd *cobra.Command, page *admin.Page) error {
 	for i := range page.Records {
 		records[i] = forPrograms(&page.Records[i])
 	}
+	type backlog struct {
+		Calls int       `json:"calls"`
+		Since time.Time `json:"since"`
+	}
 	return printJSON(cmd.OutOrStdout(), struct {
 		Records []record `json:"records"`
+		Backlog backlog  `json:"backlog,omitzero"`
 		Partial bool     `json:"partial"` // the store has records that were not read
 		Next    string   `json:"next,omitempty"`
-	}{records, page.Partial, page.Next})
+	}{records, backlog(page.Backlog), page.Partial, page.Next})
 }
 
 // showPage prints a page as a table.
@@ -93,6 +99,10 @@ func showPage(cmd *cobra.Command, page *admin.Page) {
 		_, _ = fmt.Fprintln(out, "No records were found.")
 	case page.Found > shown:
 		_, _ = fmt.Fprintf(out, "%d of %s records are shown. --limit shows more.\n", shown, humanize.Comma(int64(page.Found)))
+	}
+	if b := page.Backlog; b.Calls > 0 {
+		_, _ = fmt.Fprintf(out, "Calls of idem.Later without an outcome: %s. The oldest was stored %s.\n",
+			humanize.Comma(int64(b.Calls)), humanize.Time(b.Since))
 	}
 	if page.Partial {
 		_, _ = fmt.Fprintf(out, "Only %s records of the store were read. --scan 0 reads all of them.\n", humanize.Comma(int64(page.Scanned)))

@@ -175,6 +175,7 @@ var meaning = map[admin.Status]string{
 	admin.Unfinished: "Operation.Resume or the next call finishes the function",
 	admin.Damaged:    "the record cannot be read",
 	admin.Running:    "a call runs the function now",
+	admin.Waiting:    "a call of idem.Later; Operation.Resume runs it until it succeeds",
 	admin.Succeeded:  "duplicates get the result",
 	admin.Failed:     "duplicates get the failure",
 	admin.Completed:  "duplicates get the outcome",

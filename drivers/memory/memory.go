@@ -105,7 +105,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		InFlightVisible: true,
 		ClockPrecision:  time.Nanosecond,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
-			driver.FeatureFirstInput | driver.FeatureErase,
+			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
 	}
 }
 

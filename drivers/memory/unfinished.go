@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 )
@@ -40,8 +41,15 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	now := s.now()
 	var due []*record
 	for r, at := range s.resumeAt {
-		if state, _ := r.at(now); state != 0 && at <= now && r.key.Scope == p.Scope {
+		if state, _ := r.at(now); state == 0 || r.key.Scope != p.Scope {
+			continue
+		}
+		if at <= now {
 			due = append(due, r)
+		}
+		if p.Count {
+			res.Total++
+			res.Oldest = max(res.Oldest, r.age(now))
 		}
 	}
 	slices.SortFunc(due, func(a, b *record) int {
@@ -54,13 +62,16 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 			Record:   rec,
 			Input:    r.input(),
 			Idle:     now.left(r.end),
-			Age:      now.left(instant(r.generation * 1000)),
+			Age:      r.age(now),
 			Resolved: r.resolved && r.state == driver.StateReleased,
 			Lapsed:   r.state == driver.StateClaimed,
 		})
 	}
 	return res, nil
 }
+
+// age returns the time since the generation began.
+func (r *record) age(now instant) time.Duration { return now.left(instant(r.generation * 1000)) }
 
 // Postpone implements [driver.Resumer].
 func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (res driver.PostponeResult, err error) {

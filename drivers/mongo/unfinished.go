@@ -17,6 +17,11 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 
 	return do(ctx, s, "list unfinished keys", func(ctx context.Context, q request) (res driver.UnfinishedResult, err error) {
 		filter := bson.D{field(fieldScope, []byte(p.Scope)), field(fieldResumeAt, exists)}
+		if p.Count {
+			if res, err = q.count(ctx, filter); err != nil {
+				return res, err
+			}
+		}
 		earliest := options.Find().SetProjection(q.withClock()).SetSort(doc(fieldResumeAt, 1)).SetBatchSize(inputsAtOnce)
 
 		for reading, err := range q.find(ctx, filter, earliest) {
@@ -43,6 +48,21 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 		}
 		return res, nil
 	})
+}
+
+// count returns a result without keys, for the records that match the filter.
+func (q request) count(ctx context.Context, filter bson.D) (res driver.UnfinishedResult, err error) {
+	ages := options.Find().SetProjection(bson.D{field(fieldID, 0), field(fieldGeneration, 1), field(readingNow, q.now)})
+	for document, err := range q.find(ctx, filter, ages) {
+		if err != nil {
+			return res, err
+		}
+		res.Total++
+		if generation, ok := document.Lookup(fieldGeneration).AsInt64OK(); ok {
+			res.Oldest = max(res.Oldest, between(instant(generation/fencesPerMilli), instantIn(document, readingNow)))
+		}
+	}
+	return res, nil
 }
 
 // inputsAtOnce limits how many inputs Unfinished reads in vain, because their functions are still running.

@@ -47,6 +47,11 @@ func (x index) due(shard, limit int) request {
 	return indexScript.on(string(x)+strconv.Itoa(shard), "due", strconv.Itoa(limit))
 }
 
+// count asks for the number of entries of a shard, and for the age of its oldest generation in µs.
+func (x index) count(shard int) request {
+	return indexScript.on(string(x)+strconv.Itoa(shard), "count")
+}
+
 // setAt, setAfter and remove change the entry of g. If there is a condition that does not hold, the verdict is
 // verdictRefused.
 func (x index) setAt(g generation, at int64, condition ...string) request {

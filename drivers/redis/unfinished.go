@@ -38,10 +38,32 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 		if err != nil {
 			return driver.UnfinishedResult{}, failed("list unfinished keys", err)
 		}
-		if corrected == 0 || len(keys)+corrected < p.Limit {
-			return driver.UnfinishedResult{Keys: keys}, nil
+		if corrected > 0 && len(keys)+corrected >= p.Limit {
+			continue
 		}
+
+		res := driver.UnfinishedResult{Keys: keys}
+		if p.Count {
+			if res.Total, res.Oldest, err = s.count(ctx, s.unfinishedIndex(p.Scope)); err != nil {
+				return driver.UnfinishedResult{}, failed("count unfinished keys", err)
+			}
+		}
+		return res, nil
 	}
+}
+
+// count returns the number of entries of an index, and the age of the oldest generation. It asks for one shard after
+// the other, so that the server can answer other requests in between.
+func (s *Store) count(ctx context.Context, x index) (total int, oldest time.Duration, err error) {
+	for shard := range indexShards {
+		answers, err := s.askAll(ctx, x.count(shard))
+		if err != nil {
+			return 0, 0, err
+		}
+		total += int(answers[0].int(0))
+		oldest = max(oldest, left(0, answers[0].int(1)))
+	}
+	return total, oldest, nil
 }
 
 // readDue reads the records of up to p.Limit entries that are due. It returns the keys that are unfinished, and corrects

@@ -61,6 +61,8 @@ const (
 	stList
 	// stUnfinished returns up to :limit records of a scope whose functions have to run again.
 	stUnfinished
+	// stCount returns the number of the records of a scope that are unfinished or can become so, and the age of the oldest.
+	stCount
 	// stPostpone postpones a record returned by stUnfinished, if it has not changed since it was read.
 	stPostpone
 	// stDiscard deletes a damaged record, unless its token and its fence have changed since it was read.
@@ -100,6 +102,9 @@ const insertScheduled = `
 INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
 	fingerprint, claimed_at, ended_at, tombstone, purge_at, outcome)
 `
+
+// countToResume is stCount without the condition on the scope.
+const countToResume = `SELECT COUNT(*), COALESCE({started} - MIN(generation), 0) FROM {table} WHERE ` + isToResume
 
 // portable holds the statements that are the same in all dialects.
 var portable = [statementCount]string{

@@ -31,6 +31,7 @@ const (
 const (
 	isPurgeable  = `purge_at BETWEEN 0 AND {started}`
 	isUnfinished = `purge_at BETWEEN -{started} AND -1`
+	isToResume   = `purge_at < 0`
 	isToReview   = `purge_at BETWEEN ` + reviewBase + ` AND ` + reviewBase + ` + {started}`
 	isToRemind   = `purge_at BETWEEN ` + reminderBase + ` AND ` + reminderBase + ` + {started}`
 	hasNoInput   = `outcome IS NULL`

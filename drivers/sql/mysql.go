@@ -115,6 +115,7 @@ ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 
 		stList: `SELECT scope, id, {head} FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`,
 
+		stCount: countToResume + ` AND scope = :scope`,
 		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE ` + isUnfinished + ` AND scope = :scope
 ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
 

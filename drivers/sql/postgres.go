@@ -124,6 +124,7 @@ ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 
 		stList: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 
+		stCount: countToResume + ` AND scope = :scope`,
 		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE ` + isUnfinished + ` AND scope = :scope
 ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
 

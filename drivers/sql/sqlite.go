@@ -96,6 +96,7 @@ ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 
 		stList: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 
+		stCount: countToResume + ` AND +scope = :scope`,
 		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE ` + isUnfinished + ` AND +scope = :scope
 ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`, // the plus makes SQLite use the index on purge_at instead of that on scope
 

@@ -152,7 +152,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		ObeysContext:    s.conns.remote(), // SQLite waits for its busy timeout
 		ClockPrecision:  s.dialect.unit,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
-			driver.FeatureFirstInput | driver.FeatureErase,
+			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
 	}
 }
 

@@ -12,7 +12,7 @@ func (r *record) unfinished() bool {
 	return len(r.input()) > 0 && (r.state == driver.StateReleased || r.leaseExpired() && r.onLapse == driver.TakeOver)
 }
 
-// Unfinished implements [driver.Resumer] with one read.
+// Unfinished implements [driver.Resumer] with one read, and another one to count.
 func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res driver.UnfinishedResult, err error) {
 	if p.Limit <= 0 {
 		return res, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
@@ -20,6 +20,13 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	a := &args{pScope: []byte(p.Scope), pLimit: int64(p.Limit)}
 	err = s.reading(ctx, func() error {
 		res.Keys = nil
+		if p.Count {
+			var total, age int64
+			if _, err := (session{Store: s}).queryRow(ctx, stCount, a, &total, &age); err != nil {
+				return err
+			}
+			res.Total, res.Oldest = int(total), duration(max(age, 0))
+		}
 		return session{Store: s}.each(ctx, stUnfinished, a, func(k driver.Key, r *record) {
 			rec, _ := r.show(k) // also return a damaged record: the caller postpones it, so that it does not block others
 			rec.Key, rec.Fence = k, r.fence

@@ -40,13 +40,14 @@ type ListParams struct {
 // Page is a part of a list.
 type Page struct {
 	Records []Record // without outcomes
+	Backlog Backlog  // of the records that were read and that belong to the operation
 	Found   int      // how many of the records that were read belong on this page or a later one
 	Scanned int      // how many records were read
 	Partial bool     // the store has records after those that were read, and they may be more urgent
 	Next    string   // ListParams.After of the next page; empty: this is the last one
 }
 
-// List returns records by urgency: first unknown; then stuck, unfinished or damaged; then running;
+// List returns records by urgency: first unknown; then stuck, unfinished or damaged; then running or waiting;
 // then the rest. Each group is sorted oldest first.
 //
 // A driver cannot sort its records. So List reads a batch of about p.Scan records, and sorts only that batch.
@@ -106,6 +107,7 @@ func (page *Page) add(records []driver.Record, p *ListParams, last *place) {
 		if p.Operation != "" && !isOf(r.Key.Scope, p.Operation) || isStep(r.Key) {
 			continue
 		}
+		page.Backlog.add(r)
 		if p.Key != "" && r.Key.ID != storedID(p.Key) {
 			continue
 		}

@@ -11,8 +11,9 @@ type Overview struct {
 	Counts  map[string]map[Status]int // by operation, of the records that were read
 	Urgent  []Record                  // unknown ones, then stuck, unfinished and damaged ones; the oldest first
 	Running []Record                  // the oldest first
-	Scanned int                       // how many records were read
-	Partial bool                      // the store has more records, so there may be older ones
+	Backlog Backlog
+	Scanned int  // how many records were read
+	Partial bool // the store has more records, so there may be older ones
 }
 
 // Overview counts the records, and returns those that are unknown, stuck, unfinished, damaged or running.
@@ -39,6 +40,7 @@ func (o *Overview) add(records []driver.Record) {
 			continue
 		}
 		found := newRecord(r)
+		o.Backlog.add(r)
 		operation := operationOf(r.Key)
 		if o.Counts[operation] == nil {
 			o.Counts[operation] = make(map[Status]int)

@@ -18,6 +18,7 @@ const (
 	Unfinished Status = "unfinished" // Operation.Resume or the next call finishes the function
 	Damaged    Status = "damaged"    // the record cannot be read
 	Running    Status = "running"    // a call has the lease
+	Waiting    Status = "waiting"    // a call of idem.Later that Operation.Resume runs, or runs again
 	Succeeded  Status = "succeeded"  // duplicates get the result
 	Failed     Status = "failed"     // duplicates get the failure, or a response that reports one
 	Completed  Status = "completed"  // the function has ended, but its outcome is encrypted or cannot be read
@@ -27,13 +28,16 @@ const (
 
 // Statuses returns all statuses, the most urgent ones first.
 func Statuses() []Status {
-	return []Status{Unknown, Stuck, Unfinished, Damaged, Running, Succeeded, Failed, Completed, Expired, Released}
+	return []Status{Unknown, Stuck, Unfinished, Damaged, Running, Waiting, Succeeded, Failed, Completed, Expired, Released}
 }
 
 // Known reports whether s is one of [Statuses].
 func (s Status) Known() bool { return slices.Contains(Statuses(), s) }
 
 func statusOf(r *driver.Record) Status {
+	if r.Unfinished && isLater(r.Key) {
+		return Waiting
+	}
 	if r.Unfinished {
 		return Unfinished
 	}
@@ -82,20 +86,22 @@ func statusOfOutcome(r *driver.Record) Status {
 }
 
 // Open reports whether a key with this status has no outcome, and no call is running it.
-func (s Status) Open() bool { return s == Unknown || s == Stuck || s == Unfinished || s == Released }
+func (s Status) Open() bool {
+	return s == Unknown || s == Stuck || s == Unfinished || s == Waiting || s == Released
+}
 
 // Ended reports whether a key with this status has an outcome, or had one.
 func (s Status) Ended() bool { return s == Succeeded || s == Failed || s == Completed || s == Expired }
 
 // rank returns the place of the status in a list: unknown records come first, then stuck,
-// unfinished and damaged ones, then running ones, then all others.
+// unfinished and damaged ones, then running and waiting ones, then all others.
 func (s Status) rank() int {
 	switch s {
 	case Unknown:
 		return 0
 	case Stuck, Unfinished, Damaged:
 		return 1
-	case Running:
+	case Running, Waiting:
 		return 2
 	default:
 		return 3

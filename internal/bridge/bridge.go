@@ -2,7 +2,10 @@
 // idem implements it.
 package bridge
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Operation is the part of an *idem.Operation that only transports use.
 type Operation interface {
@@ -16,6 +19,16 @@ type Operation interface {
 	// Abandon declares that the handler of the run in ctx continues, although the run is about to fail. A key that would
 	// be released then stays claimed until its lease expires.
 	Abandon(ctx context.Context)
+	// Backlogs asks the store about each function of idem.Later that the operation has. If the driver cannot count, the
+	// error wraps [errors.ErrUnsupported].
+	Backlogs(ctx context.Context) ([]Backlog, error)
+}
+
+// Backlog sums up the calls of a function of idem.Later that have no outcome yet.
+type Backlog struct {
+	Name   string // of the function
+	Calls  int
+	Oldest time.Duration
 }
 
 // Call is the call that a notice is about.

@@ -33,7 +33,14 @@ func (s *Store) Unfinished(_ context.Context, p driver.UnfinishedParams) (res dr
 	defer s.Mu.Unlock()
 	now := s.Now()
 	for k, r := range s.Records {
-		if since, ok := r.unfinished(now); ok && k.Scope == p.Scope && !now.Before(r.Postponed) {
+		if k.Scope != p.Scope || r.InTx {
+			continue
+		}
+		if p.Count && len(r.Input) > 0 {
+			res.Total++
+			res.Oldest = max(res.Oldest, now.Sub(time.UnixMicro(r.Generation)))
+		}
+		if since, ok := r.unfinished(now); ok && !now.Before(r.Postponed) {
 			res.Keys = append(res.Keys, driver.UnfinishedKey{
 				Record: r.show(k, now), Input: r.Input, Idle: now.Sub(since), Age: now.Sub(time.UnixMicro(r.Generation)),
 				Resolved: r.State == driver.StateReleased && r.Resolved, Lapsed: r.State == driver.StateClaimed,

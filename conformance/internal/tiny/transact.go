@@ -3,6 +3,8 @@ package tiny
 import (
 	"context"
 	"errors"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -20,6 +22,20 @@ type tx struct {
 type before struct {
 	key    driver.Key
 	record Record
+	depth  int // of the call that has changed it
+}
+
+// depthKey is the context key for the number of calls of Transact that a context is inside of.
+type depthKey struct{}
+
+func depthOf(ctx context.Context) int {
+	depth, _ := ctx.Value(depthKey{}).(int)
+	return depth
+}
+
+// Innermost returns a context whose writes are undone by the rollback of any savepoint that is open.
+func Innermost(ctx context.Context) context.Context {
+	return context.WithValue(ctx, depthKey{}, math.MaxInt)
 }
 
 // transaction returns the transaction of this store that ctx carries.
@@ -41,8 +57,10 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 		t = &tx{of: s}
 		ctx = context.WithValue(ctx, driver.TransactionKey{}, t)
 	}
+	depth := depthOf(ctx) + 1
+	ctx = context.WithValue(ctx, depthKey{}, depth)
 	savepoint, effects := len(t.undo), len(t.effects)
-	claim, err := s.begin(t, p.Claim)
+	claim, err := s.begin(t, depth, p.Claim)
 	claim.Joined = joined
 	res := driver.TransactResult{Claim: claim}
 	if err != nil || claim.Decision != driver.DecisionClaimed {
@@ -51,7 +69,7 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	succeeded := false
 	defer func() {
 		if !succeeded {
-			s.rollback(t, savepoint)
+			s.rollback(t, savepoint, depth)
 			t.effects = t.effects[:effects]
 		}
 	}()
@@ -65,7 +83,7 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 }
 
 // begin claims the key within the transaction.
-func (s *Store) begin(t *tx, p driver.ClaimParams) (driver.ClaimResult, error) {
+func (s *Store) begin(t *tx, depth int, p driver.ClaimParams) (driver.ClaimResult, error) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	if len(t.undo) == 0 {
@@ -74,12 +92,32 @@ func (s *Store) begin(t *tx, p driver.ClaimParams) (driver.ClaimResult, error) {
 	old := s.Records[p.Key]
 	res, err := s.claim(s.Now(), p)
 	if err == nil && res.Decision == driver.DecisionClaimed {
-		t.undo = append(t.undo, before{p.Key, old})
+		t.undo = append(t.undo, before{p.Key, old, depth})
 		r := s.Records[p.Key]
 		r.InTx = true
 		s.Records[p.Key] = r
 	}
 	return res, err
+}
+
+// Schedule implements [driver.Scheduler].
+func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	t, ok := s.transaction(ctx)
+	if !ok {
+		return driver.ClaimResult{}, driver.ErrInvalid
+	}
+	res, err := s.begin(t, depthOf(ctx), p)
+	if err != nil || res.Decision != driver.DecisionClaimed {
+		return res, err
+	}
+
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	claimed := s.Records[p.Key]
+	r := claimed.stub(s.Now(), 0).keepInput(claimed)
+	r.Attempt, r.InTx = r.Attempt-1, true
+	s.Records[p.Key] = r
+	return res, nil
 }
 
 // finish completes the record. If the transaction has not joined an outer one, finish also commits.
@@ -136,14 +174,16 @@ func (s *Store) commit(t *tx) {
 	}
 }
 
-// rollback undoes what was done since the savepoint.
-func (s *Store) rollback(t *tx, savepoint int) {
+// rollback undoes what was done since the savepoint, by the call at this depth and those inside of it.
+func (s *Store) rollback(t *tx, savepoint, depth int) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	for i := len(t.undo) - 1; i >= savepoint; i-- {
-		s.Records[t.undo[i].key] = t.undo[i].record
+		if b := t.undo[i]; b.depth >= depth {
+			s.Records[b.key] = b.record
+			t.undo = slices.Delete(t.undo, i, i+1)
+		}
 	}
-	t.undo = t.undo[:savepoint]
 }
 
 // Effect writes an effect in the transaction that ctx carries.

@@ -10,6 +10,14 @@ if action == 'due' then -- ARGV[2]: the limit. Returns members and their times.
   return {OK, redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', string.format('%.0f', now), 'WITHSCORES', 'LIMIT', 0, ARGV[2])}
 end
 
+if action == 'count' then -- Returns the number of members, and the age of the oldest generation.
+  local members, oldest = redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', '+inf'), now
+  for _, one in ipairs(members) do
+    oldest = math.min(oldest, tonumber(string.match(one, '^%d+')) or now)
+  end
+  return {OK, #members, now - oldest}
+end
+
 -- ARGV[4], if given: the time that the member must have, or "due" for any that has passed.
 if ARGV[4] then
   local at = tonumber(redis.call('ZSCORE', KEYS[1], member))

@@ -42,6 +42,7 @@ const MaxAge = 24 * time.Hour
 
 // Function is a function whose unfinished keys are resumed.
 type Function struct {
+	Name  string        // the one that the program has given
 	Scope string        // the scope of its keys
 	Lease time.Duration // how long a lease lasts
 	// ReconcileAfter is how long an outcome has to be unknown before a call reconciles it.

@@ -1,0 +1,38 @@
+package conformance
+
+import (
+	"context"
+
+	"github.com/idem-go/idem/conformance/internal/tiny"
+	"github.com/idem-go/idem/driver"
+)
+
+var schedulingFaults = []fault{
+	{name: "schedules beside the transaction", schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+		res, err := m.Store.Claim(ctx, p)
+		if err == nil && res.Decision == driver.DecisionClaimed {
+			_, err = m.Store.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true})
+		}
+		return res, err
+	}},
+	{name: "counts scheduling as an attempt", schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+		res, err := m.Store.Schedule(ctx, p)
+		if res.Decision == driver.DecisionClaimed {
+			m.tamper(p.Key, func(r *tiny.Record) { r.Attempt++ })
+		}
+		return res, err
+	}},
+	{name: "schedules over a stored input", schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+		p.SameInput = false
+		return m.Store.Schedule(ctx, p)
+	}},
+	{name: "schedules in the open savepoint", schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+		return m.Store.Schedule(tiny.Innermost(ctx), p)
+	}},
+	{name: "counts only the keys that are due", counts: func(res *driver.UnfinishedResult) { res.Total = len(res.Keys) }},
+	{name: "gives the age of the key that is due", counts: func(res *driver.UnfinishedResult) {
+		for _, k := range res.Keys {
+			res.Oldest = k.Age
+		}
+	}},
+}

@@ -1,0 +1,150 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+var schedulingCases = []testCase{
+	{
+		"scheduling/commit-makes-the-key-unfinished",
+		"A key that Schedule has stored is unfinished after the commit, and not before. Its first claim is attempt 1.",
+		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, scheduler}, commitMakesUnfinished,
+	},
+	{
+		"scheduling/rollback-stores-nothing",
+		"After a rollback, a key that Schedule has stored is free.",
+		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, scheduler}, rollbackSchedulesNothing,
+	},
+	{
+		"scheduling/keeps-an-outcome-and-an-input",
+		"Schedule does not change a key that has an outcome or another input, and the transaction can still commit.",
+		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, firstInput, scheduler}, scheduleKeepsRecords,
+	},
+	{
+		"scheduling/needs-a-transaction",
+		"Without a transaction, Schedule returns ErrInvalid and stores nothing.",
+		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, scheduler}, scheduleNeedsTransaction,
+	},
+	{
+		"scheduling/savepoint-undoes-only-its-own-keys",
+		"The rollback of a nested call undoes what was scheduled with its context, and not what another goroutine has scheduled meanwhile.",
+		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, scheduler, savepoints}, savepointUndoesItsOwnKeys,
+	},
+}
+
+var errRolledBack = errors.New("the function has failed")
+
+// schedule calls Schedule, and checks its decision.
+func (s *suite) schedule(ctx context.Context, p driver.ClaimParams, want driver.Decision) {
+	d, _ := driver.As[driver.Scheduler](s.d)
+	p.SameInput = s.caps.Features.Has(driver.FeatureFirstInput)
+	if res, err := d.Schedule(ctx, p); err != nil || res.Decision != want {
+		s.Errorf("Schedule of the key %q returned %v, %v, want %v", p.Key.ID, res.Decision, err, want)
+	}
+}
+
+// inTransaction calls f in a transaction. The transaction commits unless f returns errRolledBack.
+func (s *suite) inTransaction(ctx context.Context, id string, f func(ctx context.Context) error) {
+	p := exactlyOnce(id)
+	res, err := s.transactOn(s.d, ctx, p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
+		return completion(p), f(ctx)
+	})
+	if err != nil && !errors.Is(err, errRolledBack) || err == nil && res.Claim.Decision != driver.DecisionClaimed {
+		s.Errorf("the transaction of the key %q returned %v, %v", id, res.Claim.Decision, err)
+	}
+}
+
+func commitMakesUnfinished(s *suite) {
+	p := input("scheduled", time.Hour)
+	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
+		s.schedule(ctx, p, driver.DecisionClaimed)
+		if !s.caps.SingleWriter { // such a store may have only one connection
+			s.wantUnfinished("before the commit")
+		}
+		return nil
+	})
+	s.pass(0)
+	s.wantUnfinished("after the commit", "scheduled")
+
+	if res := s.grant(again(p)); res.Attempt != 1 {
+		s.Errorf("the first claim is attempt %d, want 1", res.Attempt)
+	}
+}
+
+func rollbackSchedulesNothing(s *suite) {
+	p := input("scheduled", time.Hour)
+	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
+		s.schedule(ctx, p, driver.DecisionClaimed)
+		return errRolledBack
+	})
+	s.pass(0)
+	s.wantUnfinished("after the rollback")
+
+	if res := s.grant(again(p)); res.TookOver {
+		s.Errorf("the claim after the rollback has taken over a record")
+	}
+}
+
+func scheduleKeepsRecords(s *suite) {
+	done, waiting, twice := input("done", time.Hour), input("waiting", time.Hour), input("twice", time.Hour)
+	s.grant(done)
+	s.complete(completion(done))
+	s.grant(waiting)
+	s.releaseAs(waiting, true)
+
+	withOtherInput := func(p driver.ClaimParams) driver.ClaimParams {
+		p = again(p)
+		p.Input = []byte("another input")
+		return p
+	}
+	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
+		s.schedule(ctx, again(done), driver.DecisionCompleted)
+		s.schedule(ctx, withOtherInput(waiting), driver.DecisionInFlight)
+		s.schedule(ctx, twice, driver.DecisionClaimed)
+		s.schedule(ctx, withOtherInput(twice), driver.DecisionInFlight)
+		return nil
+	})
+	s.pass(0)
+	s.wantUnfinished("after the commit", "twice", "waiting")
+	s.expect(driver.DecisionCompleted, again(done))
+}
+
+func scheduleNeedsTransaction(s *suite) {
+	d, _ := driver.As[driver.Scheduler](s.d)
+	if _, err := d.Schedule(s.ctx, input("scheduled", time.Hour)); !errors.Is(err, driver.ErrInvalid) {
+		s.Errorf("Schedule returned %v, want ErrInvalid", err)
+	}
+	s.pass(0)
+	s.wantUnfinished("after the call")
+}
+
+func savepointUndoesItsOwnKeys(s *suite) {
+	s.inTransaction(s.ctx, "outer", func(outer context.Context) error {
+		scheduled := make(chan struct{})
+		s.inTransaction(outer, "inner", func(inner context.Context) error {
+			s.schedule(inner, input("inside", time.Hour), driver.DecisionClaimed)
+			go func() {
+				defer close(scheduled)
+				defer s.catch()
+				s.schedule(outer, input("beside", time.Hour), driver.DecisionClaimed)
+			}()
+			select {
+			case <-scheduled:
+			case <-time.After(s.short()): // a driver may let the goroutine wait for the end of the savepoint
+			}
+			return errRolledBack
+		})
+		select {
+		case <-scheduled:
+		case <-time.After(s.patience()):
+			s.Errorf("Schedule has not returned after the end of the savepoint")
+		}
+		return nil
+	})
+	s.pass(0)
+	s.wantUnfinished("after the commit", "beside")
+}
