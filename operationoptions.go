@@ -140,7 +140,8 @@ const LocalCacheAge = engine.LocalCacheAge
 
 // WithLocalCache keeps up to n outcomes of at most 16 KiB in memory, so that duplicates in this
 // process do not ask the store. An outcome is kept in memory for at most [LocalCacheAge], and no
-// longer than in the store. Fingerprints are still compared.
+// longer than in the store. Fingerprints are still compared. The cache knows only keys: if the client
+// of the store chooses a tenant by the context, add the tenant with [WithScope].
 //
 // [Operation.Forget] and [Operation.Resolve] remove an outcome from the cache of their own
 // operation at once. Other operations and other processes may return the old outcome for up to

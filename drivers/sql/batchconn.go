@@ -27,7 +27,7 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 	default:
 	}
 
-	c, err := s.conns.borrow(ctx)
+	c, err := s.conns.borrowFor(ctx, forBatches)
 	if err != nil {
 		return nil, err
 	}
@@ -66,4 +66,4 @@ func (s *Store) closeBatchConn(c *batchConn) {
 }
 
 // executor returns the executor for the statements of a batch.
-func (c *batchConn) executor() executor { return c.conn.executor(alone, true) }
+func (c *batchConn) executor() executor { return c.conn.executor(true) }

@@ -54,7 +54,7 @@ func (e unconfirmedError) Error() string {
 
 // Is implements the interface of [errors.Is].
 func (e unconfirmedError) Is(target error) bool {
-	switch target { //nolint:errorlint // errors.Is passes the very value
+	switch target {
 	case driver.ErrUnknown:
 		return true
 	case context.Canceled, context.DeadlineExceeded:

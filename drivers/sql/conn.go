@@ -22,12 +22,12 @@ import (
 // PostgreSQL show a commit that no standby has. The caller only abandons the request, and a check decides what happens
 // to the connection; see silence.go.
 type conn struct {
+	borrowed
+
 	from   *connections
 	ctx    context.Context //nolint:containedctx // the context of the client, with the values of the caller
 	cancel context.CancelFunc
 	limit  time.Duration // how long a request may be silent
-
-	borrowed
 
 	tx          NativeTx // the transaction that has begun on it, if any
 	abandoned   *pending // a request that the caller no longer waits for; the connection takes no other one
@@ -58,14 +58,21 @@ func (cs *connections) newConn(ctx context.Context, endTurn func()) *conn {
 
 // connect gets a connection from the pool. Cancelling that does no harm.
 func (c *conn) connect(ctx context.Context) error {
-	err := c.do(ctx, connecting, func(ctx context.Context) (err error) {
+	kind := connecting
+	if c.from.stats().Idle == 0 {
+		kind = opening
+	}
+	err := c.do(ctx, kind, func(ctx context.Context) (err error) {
 		defer c.ready.Store(&c.borrowed)
-		if native, ok := c.from.native.(lender); ok {
+		switch native := c.from.native.(type) {
+		case lender:
 			c.native, err = c.from.lend(ctx, native)
-		} else if _, ok := c.from.native.(nativeStatements); ok {
-			return nil // the pool chooses a connection for each statement
-		} else if c.sql, err = c.from.db.Connx(ctx); err == nil && c.from.remote() && !c.from.config.pgx {
-			c.known = c.from.known.of(c.sql.Conn, c.from.db.DB)
+		case nativeStatements: // the pool chooses a connection for each statement
+		default:
+			c.sql, err = c.from.db.Connx(ctx)
+			if err == nil && c.from.remote() && !c.from.config.pgx {
+				c.known = c.from.known.of(c.sql.Conn, c.from.db.DB)
+			}
 		}
 		return err
 	})
@@ -217,7 +224,7 @@ func (c *conn) closeAfter(r *pending) {
 		c.from.stuck.Add(-1)
 	}
 
-	if r.err != nil || r.kind != connecting && r.kind != alone { // the state of the session is not known
+	if r.err != nil || !r.kind.connects() && r.kind != alone { // the state of the session is not known
 		c.discard()
 	}
 	if r.panicked != nil && c.sql != nil { // database/sql may still hold a lock of the connection

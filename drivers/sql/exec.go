@@ -56,7 +56,7 @@ func (s *Store) prepareInside(ctx context.Context, p *pool) error {
 	if s.preparedInside(p) {
 		return nil
 	}
-	c, err := p.conns.takeTurn(ctx) // the pool chooses the connections
+	c, err := p.conns.takeTurn(ctx, forCalls) // the pool chooses the connections
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (s session) outside(ctx context.Context, prepared bool) (executor, error) {
 		return executor{}, err
 	}
 
-	e := c.executor(alone, prepared)
+	e := c.executor(prepared)
 	e.release = func() { c.restore(ctx, s.catchUp) }
 	return e, nil
 }

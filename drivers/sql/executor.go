@@ -28,8 +28,8 @@ type executor struct {
 }
 
 // executor returns an executor for statements on c, outside a transaction. prepared allows it to prepare them.
-func (c *conn) executor(kind requestKind, prepared bool) executor {
-	e := executor{conn: c, kind: kind}
+func (c *conn) executor(prepared bool) executor {
+	e := executor{conn: c, kind: alone}
 	if native, ok := c.native.NativePool.(nativeStatements); ok {
 		e.native = native
 	} else if native, ok := c.from.native.(nativeStatements); ok {
@@ -87,22 +87,19 @@ func (e executor) exec(ctx context.Context, text string, values []any) (sql.Resu
 
 // query calls f for each row, but never after it has returned.
 func (e executor) query(ctx context.Context, text string, values []any, f func(scan func(...any) error) error) error {
-	var caller struct {
-		sync.Mutex
-
-		left bool
-	}
+	var mu sync.Mutex
+	returned := false
 	defer func() {
-		caller.Lock()
-		defer caller.Unlock()
-		caller.left = true
+		mu.Lock()
+		defer mu.Unlock()
+		returned = true
 	}()
 
 	return e.send(ctx, text, func(ctx context.Context, e executor) error {
 		return e.queryNow(ctx, text, values, func(scan func(...any) error) error {
-			caller.Lock()
-			defer caller.Unlock()
-			if caller.left {
+			mu.Lock()
+			defer mu.Unlock()
+			if returned {
 				return nil
 			}
 			return f(scan)

@@ -61,7 +61,7 @@ func (s *Store) connForTx(ctx context.Context, p *pool) (*conn, error) {
 	if _, ok := s.config.native.(lender); ok {
 		return s.conns.borrow(ctx)
 	}
-	return s.conns.takeTurn(ctx)
+	return s.conns.takeTurn(ctx, forCalls)
 }
 
 func (o *ownTx) begin(ctx context.Context) error {

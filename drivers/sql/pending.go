@@ -5,18 +5,23 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // requestKind says what a request does.
 type requestKind uint8
 
 const (
-	connecting requestKind = iota // it gets a connection from the pool
+	connecting requestKind = iota // it gets an idle connection from the pool
+	opening                       // it gets a new connection, or waits for one that the application is using
 	alone                         // a statement that is all that the connection was borrowed for
 	beginning                     // BEGIN
 	inSession                     // a statement in a transaction, or on a connection with changed settings
 	committing                    // COMMIT
 )
+
+func (k requestKind) connects() bool { return k == connecting || k == opening }
 
 // abandonedWait is how long the reply to an abandoned request may take before a check looks at it.
 const abandonedWait = 100 * time.Millisecond
@@ -26,6 +31,7 @@ type pending struct {
 	conn  *conn
 	kind  requestKind
 	since time.Time
+	limit time.Duration
 	timer *time.Timer // makes the request a suspect
 
 	abandoned atomic.Bool   // nobody waits for the reply
@@ -39,8 +45,11 @@ type pending struct {
 
 // start calls f in a new goroutine, and watches it.
 func (c *conn) start(kind requestKind, f func(context.Context) error) *pending {
-	r := &pending{conn: c, kind: kind, since: time.Now(), tooLong: make(chan struct{}), done: make(chan struct{})}
-	r.timer = time.AfterFunc(c.limit, r.suspect)
+	r := &pending{conn: c, kind: kind, since: time.Now(), limit: c.limit, tooLong: make(chan struct{}), done: make(chan struct{})}
+	if kind == opening { // a handshake takes several round trips
+		r.limit += wait.Silence
+	}
+	r.timer = time.AfterFunc(r.limit, r.suspect)
 	go func() {
 		defer func() {
 			if r.panicked = recover(); r.panicked != nil && r.abandoned.Load() {
@@ -65,17 +74,17 @@ func (r *pending) suspect() {
 func (r *pending) abandon() {
 	r.abandoned.Store(true)
 	switch {
-	case r.kind != connecting:
+	case !r.kind.connects():
 		if !isClosed(r.done) {
 			r.timer.Reset(abandonedWait)
 		}
-	case time.Since(r.since) > r.conn.limit/10: // the request ends now, but the idle connections may be dead too
+	case r.kind == connecting && time.Since(r.since) > r.limit/10: // the request ends now, but the idle connections may be dead too
 		r.suspect()
 	}
 }
 
 // overdue reports whether the request has been silent for longer than its limit.
-func (r *pending) overdue() bool { return time.Since(r.since) >= r.conn.limit }
+func (r *pending) overdue() bool { return time.Since(r.since) >= r.limit }
 
 // over reports whether the request needs no more checks.
 func (r *pending) over() bool { return isClosed(r.done) || isClosed(r.conn.hungUp) }

@@ -61,11 +61,13 @@ func (cs *connections) exhausted() bool {
 func (cs *connections) remote() bool { return cs.dialect.sessions != nil }
 
 // borrow returns a connection, which the caller must release. Inside a transaction, it waits for at most waitInside.
-func (cs *connections) borrow(ctx context.Context) (*conn, error) {
+func (cs *connections) borrow(ctx context.Context) (*conn, error) { return cs.borrowFor(ctx, forCalls) }
+
+func (cs *connections) borrowFor(ctx context.Context, q queue) (*conn, error) {
 	waiting, cancel := limitWaitInside(ctx)
 	defer cancel()
 
-	c, err := cs.takeTurn(waiting)
+	c, err := cs.takeTurn(waiting, q)
 	if err != nil {
 		return nil, explainWaitInside(waiting, err)
 	}
@@ -77,11 +79,11 @@ func (cs *connections) borrow(ctx context.Context) (*conn, error) {
 }
 
 // takeTurn waits for a turn, and returns a conn that is not connected yet.
-func (cs *connections) takeTurn(ctx context.Context) (*conn, error) {
+func (cs *connections) takeTurn(ctx context.Context, q queue) (*conn, error) {
 	if !cs.remote() {
 		return cs.newConn(ctx, func() {}), nil
 	}
-	if err := cs.turns.take(ctx); err != nil {
+	if err := cs.turns.take(ctx, q); err != nil {
 		return nil, err
 	}
 	return cs.newConn(ctx, cs.turns.leave), nil

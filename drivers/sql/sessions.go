@@ -35,7 +35,7 @@ SELECT CAST(date_part('epoch', clock_timestamp() - query_start) * 1000 AS bigint
 FROM pg_stat_activity WHERE state = 'active' AND datname = current_database() AND usename = session_user AND pid <> pg_backend_pid()
 	AND (query ILIKE '%` + table + `%' OR query ILIKE 'commit%' OR length(query) >= 1000)`
 
-	err = c.executor(alone, false).queryNow(ctx, text, nil, func(scan func(...any) error) error {
+	err = c.executor(false).queryNow(ctx, text, nil, func(scan func(...any) error) error {
 		var ms int64
 		var st activeStatement
 		err := scan(&ms, &st.stoppable, &st.committed)
@@ -51,7 +51,7 @@ func (postgresSessions) endMarked(ctx context.Context, c *conn, mark int64) (fou
 SELECT CASE WHEN state LIKE 'idle in transaction%' THEN pg_terminate_backend(pid) END FROM pg_locks JOIN pg_stat_activity USING (pid)
 WHERE locktype = 'advisory' AND objsubid = 1 AND (CAST(classid AS bigint) << 32) | CAST(objid AS bigint) = ` + strconv.FormatInt(mark, 10)
 
-	err = c.executor(alone, false).queryNow(ctx, text, nil, func(func(...any) error) error {
+	err = c.executor(false).queryNow(ctx, text, nil, func(func(...any) error) error {
 		found = true
 		return nil
 	})

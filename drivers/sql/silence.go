@@ -210,7 +210,7 @@ func (k *check) makeRoom() bool {
 
 // worth orders requests by the harm of giving them up.
 func (r *pending) worth() int {
-	worth := [...]int{connecting: 0, beginning: 0, inSession: 2, alone: 4, committing: 6}[r.kind]
+	worth := [...]int{connecting: 0, opening: 0, beginning: 0, inSession: 2, alone: 4, committing: 6}[r.kind]
 	if !r.abandoned.Load() {
 		worth++
 	}
@@ -271,7 +271,7 @@ func (k *check) ask(ctx context.Context, patience time.Duration) (a activity, er
 // session of its connection, least of all behind a pooler. So a statement is recognised by its age, and a doubt counts
 // as working.
 func (a activity) about(r *pending) (working, stoppable bool) {
-	if r.kind == connecting {
+	if r.kind.connects() {
 		return false, false
 	}
 	const resolution = time.Second // of MySQL's ages

@@ -3,6 +3,7 @@ package idemsql_test
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -69,15 +70,24 @@ func (w *traffic) awaitChecks(n int) {
 	}
 }
 
-// openIdle opens n connections, and leaves them idle.
-func (b *bundle) openIdle(n int) {
+// openIdle limits the pool to n connections, opens them, runs the statements on each, and leaves them idle.
+func (b *bundle) openIdle(n int, statements ...string) {
 	b.t.Helper()
 	b.db.SetMaxOpenConns(n)
 	b.db.SetMaxIdleConns(n)
-	for range n {
+
+	conns := make([]*sql.Conn, n)
+	for i := range conns {
 		conn, err := b.db.Conn(b.t.Context())
 		testenv.Must(b.t, err)
-		defer conn.Close()
+		for _, statement := range statements {
+			_, err = conn.ExecContext(b.t.Context(), statement)
+			testenv.Must(b.t, err)
+		}
+		conns[i] = conn
+	}
+	for _, conn := range conns {
+		testenv.Must(b.t, conn.Close())
 	}
 }
 
@@ -252,16 +262,7 @@ func TestStoreLeavesConnectionsThatOnlyRead(t *testing.T) {
 			},
 		} {
 			b, _ := s.through(t, s.open(t))
-			b.openIdle(5)
-			func() {
-				for range 5 {
-					conn, err := b.db.Conn(t.Context())
-					testenv.Must(t, err)
-					defer conn.Close()
-					_, err = conn.ExecContext(t.Context(), demote)
-					testenv.Must(t, err)
-				}
-			}()
+			b.openIdle(5, demote)
 			if err := call(b); err != nil {
 				t.Errorf("%s: got %v, want a success on a new connection", name, err)
 			}

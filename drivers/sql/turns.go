@@ -7,6 +7,7 @@ import (
 )
 
 // turns lets no more requests into a pool than it has connections. The others wait here, in the order of their arrival.
+// Batches have a queue of their own, which gets every other turn, because many callers wait for each of them.
 //
 // That has three reasons. The wait for a turn does not count as silence. A check of silent connections can go first.
 // And database/sql opens the connections for its own waiters in one goroutine and without a time limit, so a single
@@ -14,13 +15,22 @@ import (
 type turns struct {
 	size func() int // how many connections the pool may have; 0: no limit
 
-	mu      sync.Mutex
-	taken   int
-	waiters list.List // of chan error
+	mu     sync.Mutex
+	taken  int
+	queues [2]list.List // of chan error
+	next   queue        // the queue that gets the next turn, unless it is empty
 }
 
+// queue is the index of a queue.
+type queue uint8
+
+const (
+	forCalls queue = iota
+	forBatches
+)
+
 // take waits for a turn. Unless it returns an error, the caller must call leave.
-func (t *turns) take(ctx context.Context) error {
+func (t *turns) take(ctx context.Context, q queue) error {
 	size := t.size()
 	t.mu.Lock()
 	t.admit(size) // the pool may have grown
@@ -30,7 +40,7 @@ func (t *turns) take(ctx context.Context) error {
 		return nil
 	}
 	turn := make(chan error, 1)
-	waiter := t.waiters.PushBack(turn)
+	waiter := t.queues[q].PushBack(turn)
 	t.mu.Unlock()
 
 	select {
@@ -40,7 +50,7 @@ func (t *turns) take(ctx context.Context) error {
 	}
 
 	t.mu.Lock()
-	t.waiters.Remove(waiter)
+	t.queues[q].Remove(waiter)
 	t.mu.Unlock()
 	if len(turn) > 0 && <-turn == nil {
 		t.leave()
@@ -68,23 +78,30 @@ func (t *turns) leave() {
 func (t *turns) fail(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for t.waiters.Len() > 0 {
-		t.wakeFirst(err)
+	for t.hasWaiters() {
+		t.wakeNext(err)
 	}
 }
 
-// admit gives the free turns to waiters. The caller holds t.mu, as for the next two methods.
+// admit gives the free turns to waiters. The caller holds t.mu, as for the methods below.
 func (t *turns) admit(size int) {
-	for t.waiters.Len() > 0 && t.hasRoom(size) {
+	for t.hasWaiters() && t.hasRoom(size) {
 		t.taken++
-		t.wakeFirst(nil)
+		t.wakeNext(nil)
 	}
 }
 
 func (t *turns) hasRoom(size int) bool { return size == 0 || t.taken < size }
 
-func (t *turns) wakeFirst(err error) {
-	if turn, ok := t.waiters.Remove(t.waiters.Front()).(chan error); ok {
+func (t *turns) hasWaiters() bool { return t.queues[forCalls].Len()+t.queues[forBatches].Len() > 0 }
+
+func (t *turns) wakeNext(err error) {
+	if t.queues[t.next].Len() == 0 {
+		t.next ^= 1
+	}
+	q := &t.queues[t.next]
+	t.next ^= 1
+	if turn, ok := q.Remove(q.Front()).(chan error); ok {
 		turn <- err
 	}
 }
