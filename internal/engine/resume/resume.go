@@ -144,8 +144,8 @@ func (r *resumer) resume(ctx context.Context, f *Function, k *driver.UnfinishedK
 		}
 		return r.leaveToOthers(ctx, f, k, err) // continue with the other keys, even if this record is damaged
 	}
-	if wait := pauseOf(k, f) - k.Idle; wait > 0 && !k.Resolved && !r.withoutPauses {
-		_, err := r.postpone(ctx, k, wait)
+	if left := pauseOf(k, f) - k.Idle; left > 0 && !k.Resolved && !r.withoutPauses {
+		_, err := r.postpone(ctx, k, left)
 		return err
 	}
 	run, incompatible := f.Prepare(k)
