@@ -35,6 +35,9 @@ func urlOf(t *testing.T, name testenv.Name) url.URL {
 	return *u
 }
 
+// patientHandshake keeps a short Timeout from limiting handshakes, which a loaded machine may need longer for.
+var patientHandshake = map[testenv.Name]string{testenv.Postgres: "&connect_timeout=20", testenv.MySQL: "&timeout=17s", testenv.MariaDB: "&timeout=17s"}
+
 // behindProxy returns the address of a new store, whose messages a proxy can read.
 func behindProxy(t *testing.T, name testenv.Name) (string, *faults.Proxy) {
 	t.Helper()
@@ -43,7 +46,7 @@ func behindProxy(t *testing.T, name testenv.Name) (string, *faults.Proxy) {
 	testenv.Must(t, err)
 	t.Cleanup(func() { _ = proxy.Close() })
 	u.Host = proxy.Addr()
-	u.RawQuery = "sslmode=disable"
+	u.RawQuery = "sslmode=disable" + patientHandshake[name]
 	return u.String(), proxy
 }
 
@@ -62,7 +65,7 @@ func stallAt(proxy *faults.Proxy, text string) <-chan struct{} {
 
 func poolOf(store stores.Store) *sql.DB { return store.Driver.(*idemsql.Store).DB().DB }
 
-// short is a Timeout that a loaded machine keeps in a handshake.
+// short is a Timeout after which the server is asked several times during a slow statement.
 const short = 3 * time.Second
 
 func TestSilentConnectionDoesNotKeepItsPlaceInThePool(t *testing.T) {
@@ -97,8 +100,10 @@ func TestRequestToASilentServerEndsWithoutADeadline(t *testing.T) {
 
 func TestSlowStatementIsNotTakenForSilence(t *testing.T) {
 	t.Parallel()
-	slow := map[testenv.Name]string{testenv.Postgres: "SELECT pg_sleep(12)", testenv.MySQL: "SELECT SLEEP(12)"}
-	fixtures.Each(t, sqlServers, func(t *testing.T, name testenv.Name) {
+	slow := map[testenv.Name]string{
+		testenv.Postgres: "SELECT pg_sleep(12)", testenv.MySQL: "SELECT SLEEP(12)", testenv.MariaDB: "SELECT SLEEP(12)",
+	}
+	fixtures.Each(t, append([]testenv.Name{testenv.MariaDB}, sqlServers...), func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		address, _ := behindProxy(t, name)
 		_, err := poolOf(open(t, address, stores.Options{Timeout: short})).ExecContext(t.Context(), slow[name])

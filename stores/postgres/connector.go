@@ -51,6 +51,7 @@ func newServers(s settings, o stores.Options) (*sqlpool.Servers, error) {
 		Client:    &pq.Driver{},
 		Handshake: cmp.Or(s.connectTimeout(), sqlpool.HandshakeWait(len(each), o)),
 		Running:   running,
+		Seconds:   func(row []string) (string, bool) { return row[0], true },
 		Ask:       askAfter,
 	}
 

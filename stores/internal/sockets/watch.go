@@ -47,7 +47,10 @@ type request struct {
 }
 
 // sightings says when the server first and last had a statement that can be that of a request. Zero: never.
-type sightings struct{ first, last moment }
+type sightings struct {
+	first, last moment
+	missed      bool // the last time, the server had no such statement
+}
 
 // Run closes the dead sockets of the set, until ctx ends.
 func (w Watch) Run(ctx context.Context, s *Set) {
@@ -74,6 +77,8 @@ func (w Watch) Run(ctx context.Context, s *Set) {
 			case r.socket.waiting.Load() != int64(r.since): // it has been answered
 			case err == nil && w.mayBeRunning(r, statements, sighted):
 				seen[r] = sighted
+			case err == nil && !seen[r].missed: // a busy machine may be slow to deliver the answer, so ask again
+				seen[r] = sightings{first: seen[r].first, last: seen[r].last, missed: true}
 			case err == nil, now()-cmp.Or(seen[r].last, r.since) >= w.Limit:
 				r.socket.giveUp()
 			}

@@ -21,11 +21,17 @@ func TestSocketIsClosedOnlyIfItsStatementIsNotRunning(t *testing.T) {
 		server      server
 		least, most time.Duration // how long the request waits
 	}{
-		"slow":    {func(d time.Duration) ([]time.Duration, error) { return []time.Duration{d}, nil }, answerAfter, answerAfter},
-		"queued":  {func(d time.Duration) ([]time.Duration, error) { return []time.Duration{d - 3*time.Second}, nil }, answerAfter, answerAfter},
-		"lost":    {func(time.Duration) ([]time.Duration, error) { return nil, nil }, 3 * time.Second, 6 * time.Second},
-		"earlier": {func(d time.Duration) ([]time.Duration, error) { return []time.Duration{d + time.Minute}, nil }, 3 * time.Second, 6 * time.Second},
-		"busy":    {func(time.Duration) ([]time.Duration, error) { return []time.Duration{2 * time.Second}, nil }, 3 * time.Second, 15 * time.Second},
+		"slow":   {func(d time.Duration) ([]time.Duration, error) { return []time.Duration{d}, nil }, answerAfter, answerAfter},
+		"queued": {func(d time.Duration) ([]time.Duration, error) { return []time.Duration{d - 3*time.Second}, nil }, answerAfter, answerAfter},
+		"missed once": {func(d time.Duration) ([]time.Duration, error) {
+			if d < 5*time.Second {
+				return nil, nil
+			}
+			return []time.Duration{d}, nil
+		}, answerAfter, answerAfter},
+		"lost":    {func(time.Duration) ([]time.Duration, error) { return nil, nil }, 3 * time.Second, 8 * time.Second},
+		"earlier": {func(d time.Duration) ([]time.Duration, error) { return []time.Duration{d + time.Minute}, nil }, 3 * time.Second, 8 * time.Second},
+		"busy":    {func(time.Duration) ([]time.Duration, error) { return []time.Duration{2 * time.Second}, nil }, 3 * time.Second, 17 * time.Second},
 		"unknown": {func(time.Duration) ([]time.Duration, error) { return nil, errors.ErrUnsupported }, time.Minute, time.Minute + 3*time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {

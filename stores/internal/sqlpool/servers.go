@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -33,9 +34,11 @@ type Servers struct {
 	// Insist makes Connect fail if no host is suitable. Otherwise it takes one that answers.
 	Insist bool
 
-	// Running is a query that returns the seconds for which each other statement of the user has been running. A NULL
-	// means that the server cannot tell.
+	// Running is a query for the statements that the server is running.
 	Running string
+	// Seconds picks from a row of Running how long its statement has run. ok is false if the row is not that of another
+	// statement of the user. If seconds is no number, the server cannot tell.
+	Seconds func(row []string) (seconds string, ok bool)
 	// Ask is how long a request waits before the server is asked whether it is running.
 	Ask time.Duration
 	// AnyAge is that of [sockets.Watch].
@@ -76,14 +79,14 @@ func (s *Servers) Driver() driver.Driver { return s.Client }
 
 // Connect implements [driver.Connector].
 func (s *Servers) Connect(ctx context.Context) (driver.Conn, error) {
-	return s.connect(ctx, func(driver.Conn) error { return nil })
+	return s.connect(ctx, s.Handshake, func(driver.Conn) error { return nil })
 }
 
 var errUnsuitable = errors.New("the server does not have the role that target_session_attrs asks for")
 
 // connect returns a connection to a suitable host. It begins with the one that was suitable last, so that a silent host
 // delays only the first connection after a failover. use is called as a part of the handshake.
-func (s *Servers) connect(ctx context.Context, use func(driver.Conn) error) (driver.Conn, error) {
+func (s *Servers) connect(ctx context.Context, limit time.Duration, use func(driver.Conn) error) (driver.Conn, error) {
 	var failures []error
 	var fallback *Host
 
@@ -91,7 +94,7 @@ func (s *Servers) connect(ctx context.Context, use func(driver.Conn) error) (dri
 	for i := range s.Hosts {
 		index := (first + i) % len(s.Hosts)
 		host := &s.Hosts[index]
-		conn, err := s.connectTo(ctx, host, s.Suitable, use)
+		conn, err := s.connectTo(ctx, host, limit, s.Suitable, use)
 		if err == nil {
 			s.latest.Store(int64(index))
 			return conn, nil
@@ -111,13 +114,15 @@ func (s *Servers) connect(ctx context.Context, use func(driver.Conn) error) (dri
 	}
 
 	if fallback != nil {
-		return s.connectTo(ctx, fallback, "", use)
+		return s.connectTo(ctx, fallback, limit, "", use)
 	}
 	return nil, errors.Join(failures...)
 }
 
-func (s *Servers) connectTo(ctx context.Context, host *Host, suitable string, use func(driver.Conn) error) (conn driver.Conn, err error) {
-	err = s.sockets.Handshake(s.Handshake, func(dial sockets.DialFunc) error {
+func (s *Servers) connectTo(
+	ctx context.Context, host *Host, limit time.Duration, suitable string, use func(driver.Conn) error,
+) (conn driver.Conn, err error) {
+	err = s.sockets.Handshake(limit, func(dial sockets.DialFunc) error {
 		if conn, err = host.Connect(ctx, dial); err != nil {
 			return err
 		}
@@ -139,24 +144,25 @@ func checkRole(ctx context.Context, conn driver.Conn, suitable string) error {
 	if suitable == "" {
 		return nil
 	}
-	answer, err := numbers(ctx, conn, suitable)
-	if err == nil && (len(answer) != 1 || answer[0] != 1) {
+	answer, err := query(ctx, conn, suitable)
+	if err == nil && (len(answer) != 1 || answer[0][0] != "1") {
 		return errUnsuitable
 	}
 	return err
 }
 
 // running implements [sockets.Watch.Running]. Its connection is not one of a pool, because the pools may be full.
+// A short Timeout does not shorten its handshake, or a busy server would count as silent.
 func (s *Servers) running(ctx context.Context) (found sockets.Statements, err error) {
-	var seconds []float64
+	var rows [][]string
 	var asked time.Time
-	conn, err := s.connect(ctx, func(conn driver.Conn) error {
-		if _, err := numbers(ctx, conn, "SELECT 1"); err != nil {
+	conn, err := s.connect(ctx, max(s.Handshake, GreetWait), func(conn driver.Conn) error {
+		if _, err := query(ctx, conn, "SELECT 1"); err != nil {
 			return err
 		}
 		wait.Sleep(ctx, sockets.Settle)
 		asked = time.Now()
-		seconds, err = numbers(ctx, conn, s.Running)
+		rows, err = query(ctx, conn, s.Running)
 		return err
 	})
 	if err != nil {
@@ -165,35 +171,48 @@ func (s *Servers) running(ctx context.Context) (found sockets.Statements, err er
 	_ = conn.Close()
 
 	found.Delay = time.Since(asked)
-	for _, n := range seconds {
-		found.Ages = append(found.Ages, time.Duration(n*float64(time.Second)))
+	for _, row := range rows {
+		text, ok := s.Seconds(row)
+		if !ok {
+			continue
+		}
+		seconds, err := strconv.ParseFloat(text, 64)
+		if err != nil {
+			return found, fmt.Errorf("the server cannot tell what it is running: %w", err)
+		}
+		found.Ages = append(found.Ages, time.Duration(seconds*float64(time.Second)))
 	}
 	return found, nil
 }
 
-// numbers runs a query with one column. It returns an error if a value is NULL.
-func numbers(ctx context.Context, conn driver.Conn, query string) (all []float64, err error) {
+// query returns the rows of a query as text. A NULL is empty.
+func query(ctx context.Context, conn driver.Conn, text string) (all [][]string, err error) {
 	queryer, ok := conn.(driver.QueryerContext)
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
-	rows, err := queryer.QueryContext(context.WithoutCancel(ctx), query, nil) // the limit of the handshake applies
+	rows, err := queryer.QueryContext(context.WithoutCancel(ctx), text, nil) // the limit of the handshake applies
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 
-	for row := make([]driver.Value, 1); ; {
-		if err := rows.Next(row); errors.Is(err, io.EOF) {
+	values := make([]driver.Value, len(rows.Columns()))
+	for {
+		if err := rows.Next(values); errors.Is(err, io.EOF) {
 			return all, nil
 		} else if err != nil {
 			return nil, err
 		}
 
-		var n sql.NullFloat64
-		if err := n.Scan(row[0]); err != nil || !n.Valid {
-			return nil, errors.Join(errors.New("the server has not answered with a number"), err)
+		row := make([]string, len(values))
+		for i, value := range values {
+			var cell sql.NullString
+			if err := cell.Scan(value); err != nil {
+				return nil, err
+			}
+			row[i] = cell.String
 		}
-		all = append(all, n.Float64)
+		all = append(all, row)
 	}
 }
