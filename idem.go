@@ -28,13 +28,20 @@
 //     committed or rolled back together. After a rollback, the next call runs the function. Other
 //     effects are not rolled back.
 //
+// # Functions, steps and events
+//
+// [Wrap] gives a function its protection once, and takes the key from each input. Inside a function,
+// [Step] remembers what has finished, so that a second run goes on after it, and [StepOn] does so in a
+// transaction. [Resumable] lets another process finish a call whose own has died. [AfterCommit] and
+// [Later] run what must follow a commit.
+//
 // # Packages
 //
 // The packages under drivers/ keep the records: drivers/memory in one process, drivers/sql in a
 // database, drivers/mongo in MongoDB, drivers/redis in Redis or Valkey.
 // The packages under transports/ protect HTTP requests,
-// gRPC and Connect calls, messages and events. To write a driver, see package driver; package
-// conformance tests it.
+// gRPC and Connect calls, messages and events. Package idemtest crashes your own code at every point,
+// in an ordinary test. To write a driver, see package driver; package conformance tests it.
 //
 // # Known limits
 //

@@ -31,6 +31,7 @@ var (
 	app          *gin.Engine
 	authenticate gin.HandlerFunc
 	pool         *pgxpool.Pool
+	poolConfig   *pgxpool.Config
 	queries      Queries
 	config       idemconfig.Config
 	pay          func(context.Context) error
