@@ -105,8 +105,9 @@ const (
 	NoticeIgnoredField = NoticeKind(engine.NoticeIgnoredField)
 
 	// NoticeTransaction says that an ExactlyOnce function has succeeded, but its effect and its
-	// outcome were not in one transaction. Either the function has never asked for its transaction,
-	// which is reported once for each operation, or it has committed the transaction. It is also sent
+	// outcome were not in one transaction. Either the function has committed the transaction, or it
+	// has never asked for it, or, on PostgreSQL, it has written nothing in it. The last two are
+	// reported once for each operation; a function that had nothing to write is right. It is also sent
 	// once if an AtLeastOnce or AtMostOnce function uses a MongoDB transaction of its caller, and each
 	// time that a function of [AfterCommit] panics or is refused.
 	NoticeTransaction = NoticeKind(engine.NoticeTransaction)

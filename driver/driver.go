@@ -193,6 +193,10 @@ type CompleteResult struct {
 	CompletedAt time.Time // by the store's clock
 	LifeLeft    time.Duration
 	Already     bool // the record was completed with this token before, and keeps its first outcome
+
+	// WroteNothing is set only by [Transactor.Transact], if the store can tell that the function has written nothing in
+	// its transaction. The engine then warns that the effect may lie outside of it.
+	WroteNothing bool
 }
 
 // ReleaseParams are the parameters of [Driver.Release].

@@ -121,7 +121,7 @@ type simulation struct{ world *world }
 
 // Notify implements [engine.Simulation].
 func (s simulation) Notify(n engine.Notice) {
-	if n.Kind == engine.NoticeTransaction {
+	if n.Kind == engine.NoticeTransaction && !errors.Is(n.Err, engine.ErrWroteNothing) {
 		s.world.complain(problem{"idem reports a misused transaction", "It says: " + n.Err.Error()})
 	}
 }

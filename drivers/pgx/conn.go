@@ -16,7 +16,7 @@ import (
 
 // Lend returns one connection of the pool; package idemsql describes the results.
 func (p nativePool) Lend(ctx context.Context) (conn idemsql.NativePool, release, detach func(), err error) {
-	pooled, err := p.pool.Acquire(ctx)
+	pooled, err := p.pool.Acquire(ownRequest(ctx))
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -26,7 +26,7 @@ func (p nativePool) Lend(ctx context.Context) (conn idemsql.NativePool, release,
 
 // DiscardIdle closes the idle connections of the pool.
 func (p nativePool) DiscardIdle(ctx context.Context) {
-	for _, pooled := range p.pool.AcquireAllIdle(ctx) {
+	for _, pooled := range p.pool.AcquireAllIdle(ownRequest(ctx)) {
 		go p.close(pooled.Hijack()) //nolint:contextcheck,gosec // closing outlasts ctx
 	}
 }

@@ -46,11 +46,11 @@ func begin(ctx context.Context, on beginner, o *sql.TxOptions) (idemsql.NativeTx
 		options.IsoLevel = level
 	}
 
-	tx, err := on.BeginTx(ctx, options)
+	tx, err := on.BeginTx(ownRequest(ctx), options)
 	if err != nil {
 		return nil, err
 	}
-	return nativeTx{tx}, nil
+	return nativeTx{watchedTx{tx, new(conflicts)}}, nil
 }
 
 func (p nativePool) Stats() sql.DBStats {
@@ -73,6 +73,12 @@ func (t nativeTx) Query(ctx context.Context, text string, args []any, row func(s
 func (t nativeTx) Commit(ctx context.Context) error { return translate(t.tx.Commit(ctx)) }
 
 func (t nativeTx) Rollback(ctx context.Context) error { return translate(t.tx.Rollback(ctx)) }
+
+// Conflicted reports whether a statement has met a deadlock or a serialization failure.
+func (t nativeTx) Conflicted() bool {
+	watched, ok := t.tx.(watchedTx)
+	return ok && watched.conflicts.seen.Load()
+}
 
 // querier is a connection or a transaction.
 type querier interface {

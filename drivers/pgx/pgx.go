@@ -45,7 +45,8 @@ func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, constr
 
 	// The pool's default_query_exec_mode decides whether statements are prepared.
 	own := []idemsql.Option{idemsql.WithNativePool(nativePool{pool}), idemsql.WithoutPreparedStatements()}
-	db := stdlib.OpenDBFromPool(pool)
+	db := sql.OpenDB(ownConnector{stdlib.GetPoolConnector(pool)})
+	db.SetMaxIdleConns(0) // idle connections belong to the pool
 	store, err := construct(ctx, db, append(own, opts...)...)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())

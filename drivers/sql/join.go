@@ -72,7 +72,7 @@ func (s session) savepoint(
 	}
 	detached := context.WithoutCancel(ctx)
 	inner := &transaction{tx: t.tx, pool: t.pool, on: t.on, depth: t.depth + 1, inRun: true, guarded: t.guarded, turn: make(chan struct{}, 1)}
-	inner.used.Store(t.used.Load()) // fn may have got the transaction from its caller
+	inner.used.Store(t.used.Load() || t.marked.Load()) // fn may have got the transaction from its caller
 	defer inner.ended.Store(true)
 	var ran, closed, kept bool
 	defer func() {

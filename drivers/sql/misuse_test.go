@@ -84,3 +84,30 @@ func TestFunctionThatEndsItsTransactionIsTold(t *testing.T) {
 		}
 	})
 }
+
+func TestFunctionThatAsksForItsTransactionAndWritesNothingIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		b := s.one(t, s.open(t))
+		op, reports := watched(t, b)
+		onlyReads := func(ctx context.Context) error {
+			tx, _ := idemsql.Tx(ctx)
+			return tx.GetContext(ctx, new(int), "SELECT 1")
+		}
+
+		testenv.Must(t, idem.Do(t.Context(), "writes", b.write("x"), idem.On(op)))
+		if *reports != 0 {
+			t.Fatalf("got %d reports of a function that writes, want 0", *reports)
+		}
+		testenv.Must(t, idem.Do(t.Context(), "first", onlyReads, idem.On(op)))
+		testenv.Must(t, idem.Do(t.Context(), "second", onlyReads, idem.On(op)))
+		want := 1
+		if b.db.DriverName() == "mysql" { // it cannot tell without another round trip
+			want = 0
+		}
+		if *reports != want {
+			t.Errorf("got %d reports, want %d", *reports, want)
+		}
+	})
+}

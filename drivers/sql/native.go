@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/jmoiron/sqlx"
@@ -22,7 +23,8 @@ type NativePool interface {
 }
 
 // NativeTx is a transaction of a [NativePool]. Values must be comparable. After the transaction has ended, its methods
-// return [sql.ErrTxDone].
+// return [sql.ErrTxDone]. It may also have a method Conflicted() bool, which reports whether one of its statements has met
+// a deadlock or a serialization failure. A function that fails then runs again, whatever its error is.
 type NativeTx interface {
 	// Exec runs a statement that returns no rows.
 	Exec(ctx context.Context, text string, args ...any) (sql.Result, error)
@@ -30,6 +32,14 @@ type NativeTx interface {
 	Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error
 	Commit(ctx context.Context) error
 	Rollback(ctx context.Context) error
+}
+
+// withSeenConflict adds [driver.ErrConflict] to the error of a function if its transaction has met a conflict.
+func withSeenConflict(tx NativeTx, err error) error {
+	if watched, ok := tx.(interface{ Conflicted() bool }); ok && watched.Conflicted() {
+		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
+	}
+	return err
 }
 
 // nativeStatements is a [NativeTx], or a [NativePool] that runs statements.
@@ -99,7 +109,7 @@ func Native(ctx context.Context) (NativeTx, bool) {
 	if _, standard := t.tx.(standardTx); standard {
 		return nil, false
 	}
-	t.MarkUsed()
+	t.used.Store(true)
 	return t.tx, true
 }
 

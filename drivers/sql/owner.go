@@ -82,7 +82,9 @@ func (s session) completeWith(ctx context.Context, p *driver.CompleteParams, a *
 		return driver.CompleteResult{}, err
 	}
 	if done {
-		return s.completed(p, now), nil
+		res := s.completed(p, max(now, -now)) // see stComplete of PostgreSQL
+		res.WroteNothing = now < 0 && s.tx != nil
+		return res, nil
 	}
 	r, err := s.readOwn(ctx, keyArgs(p.Key), p.Token)
 	switch {

@@ -40,6 +40,7 @@ type Store struct {
 
 	statements [statementCount]statement
 	runs       runs
+	holders    holders
 	sweeping   atomic.Bool   // a sweep runs in the background
 	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 

@@ -153,6 +153,7 @@ func (s *Store) run(
 		}
 		return res, s.failed("complete", err)
 	}
+	res.Complete.WroteNothing = res.Complete.WroteNothing && !t.excused()
 	if err := o.commit(finishing); err != nil {
 		return res, s.failed("commit", s.commitError(err))
 	}
@@ -182,8 +183,10 @@ func (o *ownTx) call(
 	}()
 
 	defer o.watchFunction(ctx)()
+	o.holders.enter(o.Store)
+	defer o.holders.leave()
 	if c, err = fn(t.into(ctx), claim); err != nil {
-		return c, o.conflict(err)
+		return c, o.conflict(withSeenConflict(o.tx, err))
 	}
 	succeeded = true
 	return c, nil

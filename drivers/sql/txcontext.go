@@ -24,6 +24,7 @@ type transaction struct {
 	guarded bool   // see [commitGuard]
 
 	used   atomic.Bool // the application has the transaction
+	marked atomic.Bool // see MarkUsed
 	joined atomic.Bool // a nested call has joined it
 	ended  atomic.Bool // the call that it belongs to has returned from the store
 
@@ -45,10 +46,13 @@ func (t *transaction) Value(key any) any {
 }
 
 // MarkUsed implements [driver.WatchedTransaction].
-func (t *transaction) MarkUsed() { t.used.Store(true) }
+func (t *transaction) MarkUsed() { t.marked.Store(true) }
 
 // Used implements [driver.WatchedTransaction].
-func (t *transaction) Used() bool { return t.used.Load() || t.joined.Load() }
+func (t *transaction) Used() bool { return t.used.Load() || t.excused() }
+
+// excused reports whether the function may be right although it has written nothing.
+func (t *transaction) excused() bool { return t.marked.Load() || t.joined.Load() }
 
 // transactionIn returns the transaction that ctx carries under the key, or nil.
 func transactionIn(ctx context.Context, key any) *transaction {
@@ -75,7 +79,7 @@ func Tx(ctx context.Context) (*sqlx.Tx, bool) {
 	}
 	standard, ok := t.tx.(standardTx)
 	if ok {
-		t.MarkUsed()
+		t.used.Store(true)
 	}
 	return standard.tx, ok
 }

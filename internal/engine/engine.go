@@ -122,6 +122,7 @@ type Engine struct {
 	revocations atomic.Int64 // how many claims are being revoked in the background
 
 	misuseReported atomic.Bool // see reportUnused and reportForeign
+	emptyReported  atomic.Bool // see reportEmpty
 }
 
 // group lets the calls of one key in this process share the answers of the store.

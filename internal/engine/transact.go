@@ -54,6 +54,7 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 			t.res, t.err = e.findCommit(ctx, claim, t.err)
 		}
 		if t.err == nil {
+			e.reportEmpty(ctx, c.Task, &t)
 			a := e.answerOf(c, &t, ctx.Value(driver.TransactionKey{}) != nil, asked)
 			if a.Ran {
 				a.after = t.after
@@ -171,11 +172,23 @@ var errUnused = errors.New("the ExactlyOnce function has succeeded without askin
 	"so what it has written can be written twice: write with idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool, " +
 	"or on MongoDB with the context of the function")
 
+// ErrWroteNothing is the reason of a [NoticeTransaction] that a right function can cause too.
+var ErrWroteNothing = errors.New("the ExactlyOnce function has succeeded, but has written nothing in its transaction: " +
+	"that is right if it had nothing to write, but what it has written on the pool can be written twice")
+
 // reportUnused reports the first function that has succeeded without asking for the transaction in ctx.
 func (e *Engine) reportUnused(ctx context.Context, task Task) {
 	tx, watched := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction)
 	if watched && !tx.Used() && !e.misuseReported.Swap(true) {
 		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: errUnused})
+	}
+}
+
+// reportEmpty reports the first transaction in which the function has written nothing. A function that has not even asked for
+// it is a worse sign, so that is still reported afterwards.
+func (e *Engine) reportEmpty(ctx context.Context, task Task, t *transaction) {
+	if t.res.Complete.WroteNothing && !t.joined && !e.misuseReported.Load() && !e.emptyReported.Swap(true) {
+		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: ErrWroteNothing})
 	}
 }
 

@@ -1,0 +1,42 @@
+package idempgx
+
+import (
+	"context"
+	sqldriver "database/sql/driver"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// RefuseBesideTransaction is a hook for the field PrepareConn of a pool's configuration, which pgx has since version 5.7.6:
+//
+//	config.PrepareConn = idempgx.RefuseBesideTransaction
+//
+// The pool then refuses a statement whose context carries the transaction of an ExactlyOnce call or of [Store.Join].
+// Such a statement would not be rolled back with the call, so it could happen twice. To write beside the transaction on
+// purpose, for example an audit row, pass the context of [driver.HideTransactions]. The hook cannot recognise a statement
+// with an unrelated context, such as context.Background().
+//
+// pgx ignores BeforeAcquire if PrepareConn is set, so call your own hook and this one from one function.
+func RefuseBesideTransaction(ctx context.Context, _ *pgx.Conn) (keep bool, err error) {
+	if ctx.Value(driver.TransactionKey{}) != nil {
+		return true, errBeside
+	}
+	return true, nil
+}
+
+var errBeside = fmt.Errorf("idempgx: %w: the statement was sent to the pool, although its context carries a transaction: "+
+	"send it to idempgx.Tx(ctx)", driver.ErrInvalid)
+
+// ownRequest returns the context in which the store takes a connection for itself. It needs one inside a transaction, for
+// example for a nested AtLeastOnce call.
+func ownRequest(ctx context.Context) context.Context { return driver.HideTransactions(ctx) }
+
+// ownConnector takes the connections that the store uses through database/sql.
+type ownConnector struct{ sqldriver.Connector }
+
+func (c ownConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {
+	return c.Connector.Connect(ownRequest(ctx))
+}
