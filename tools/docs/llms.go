@@ -33,7 +33,9 @@ Rules for programs that use idem:
 - Create each idem.Operation once, when the program starts, and call Operation.Verify.
 - A key must be the same when a request is repeated, and different for each new request. Never make it inside the call.
 - Choose ExactlyOnce only if the function writes nothing but the store's own database, through idemsql.Tx or idemsql.InTx.
-- Pass Attempt.DownstreamKey("charge") on to payment providers, not Attempt.Key. Use another purpose for each request that one function makes.
+- Pass Attempt.StepKey("charge") on to payment providers, not Attempt.Key. Use another purpose for each request that one function makes.
+- Under ExactlyOnce, idem commits after the function. Publish events with idem.Later, and drop cache entries with idem.AfterCommit.
+- To book in the database inside an AtLeastOnce function, use idem.StepOn.
 - Inside the function, use the context that it gets.
 - Check errors with errors.Is(err, idem.ErrInProgress) and the like. ErrInProgress means: retry after Error.RetryAfter.
 - Return transient errors as they are, so that a retry runs the function again. Do not turn them into results.

@@ -1,5 +1,5 @@
 // Command docs checks the Markdown files of the repository: links to other files and their headings,
-// Go code, and spelling. `make lint-docs` runs it. With -write it writes llms.txt, as `make llms` does.
+// lists, Go code, and spelling. `make lint-docs` runs it. With -write it writes llms.txt, as `make llms` does.
 package main
 
 import (
@@ -13,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -67,7 +68,8 @@ type document struct {
 	source   []byte
 	title    string
 	headings map[string]bool // keyed by anchor
-	links    []string
+	links    []link
+	prose    []string // the text of each paragraph, without code
 	snippets []snippet
 	diagrams []string // Mermaid source
 }
@@ -106,9 +108,11 @@ func parse(source []byte) *document {
 			d.title = cmp.Or(d.title, heading)
 			d.headings[anchor(heading)] = true
 		case *ast.Link:
-			d.links = append(d.links, string(n.Destination))
+			d.links = append(d.links, link{string(n.Destination), words(n, source)})
 		case *ast.Image:
-			d.links = append(d.links, string(n.Destination))
+			d.links = append(d.links, link{destination: string(n.Destination)})
+		case *ast.Paragraph, *ast.TextBlock:
+			d.prose = append(d.prose, words(n, source))
 		case *ast.FencedCodeBlock:
 			switch string(n.Language(source)) {
 			case "mermaid":
@@ -136,10 +140,37 @@ func anchor(heading string) string {
 	}, heading)
 }
 
+// words returns the text of a node. A code span becomes the word "code".
+func words(n ast.Node, source []byte) string {
+	var b strings.Builder
+	for child := n.FirstChild(); child != nil; child = child.NextSibling() {
+		switch child := child.(type) {
+		case *ast.CodeSpan:
+			b.WriteString("code")
+		case *ast.Text:
+			b.Write(child.Value(source))
+			if child.SoftLineBreak() {
+				b.WriteByte(' ')
+			}
+		default:
+			b.WriteString(words(child, source))
+		}
+	}
+	return b.String()
+}
+
+// listMarker matches the marker of a list item after the end of a sentence.
+var listMarker = regexp.MustCompile(`\S*[.:;] (\d\.|[-*]) \S+`)
+
 func (d *document) check(path string, docs map[string]*document) (problems []string) {
-	for _, link := range d.links {
-		if p := checkLink(path, link, docs); p != "" {
+	for _, l := range d.links {
+		if p := l.check(path, docs); p != "" {
 			problems = append(problems, path+": "+p)
+		}
+	}
+	for _, paragraph := range d.prose {
+		if marker := listMarker.FindString(paragraph); marker != "" {
+			problems = append(problems, fmt.Sprintf("%s: a list runs into a paragraph at %q: begin each item on a new line", path, marker))
 		}
 	}
 	for _, diagram := range d.diagrams {
@@ -152,23 +183,4 @@ func (d *document) check(path string, docs map[string]*document) (problems []str
 		problems = append(problems, fmt.Sprintf("%s:%d: %q is a misspelling of %q", path, m.Line, m.Original, m.Corrected))
 	}
 	return problems
-}
-
-// checkLink returns what is wrong with a link to a file of the repository.
-func checkLink(from, link string, docs map[string]*document) string {
-	if strings.Contains(link, "://") || strings.HasPrefix(link, "mailto:") {
-		return ""
-	}
-	file, heading, _ := strings.Cut(link, "#")
-	target := filepath.Join(filepath.Dir(from), file)
-	if file == "" {
-		target = from
-	}
-	if _, err := os.Stat(target); err != nil {
-		return fmt.Sprintf("the link %s leads to no file", link)
-	}
-	if heading != "" && (docs[target] == nil || !docs[target].headings[heading]) {
-		return fmt.Sprintf("the link %s leads to no heading", link)
-	}
-	return ""
 }

@@ -20,12 +20,6 @@ import (
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
-type Server struct {
-	bank struct {
-		Charge func(ctx context.Context, card string, amount int64) (*pb.Receipt, error)
-	}
-}
-
 type tenantKey struct{}
 
 var (
@@ -35,6 +29,8 @@ var (
 	verifyToken func(context.Context) (string, error)
 	target      string
 	ErrDeclined error
+
+	ErrNoAccount error
 )
 
 var (

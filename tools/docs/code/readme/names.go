@@ -21,6 +21,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
+type Order struct{ ID string }
+
 var (
 	ctx      context.Context
 	payments *idem.Operation
@@ -30,6 +32,12 @@ var (
 	app          *gin.Engine
 	authenticate gin.HandlerFunc
 	book         func(*gin.Context, pgx.Tx)
+
+	events        *idem.Operation
+	order         Order
+	orderID       func(Order) string
+	publish       func(context.Context, Order) error
+	dropFromCache func(context.Context)
 
 	t           *testing.T
 	store       *idempgx.Store

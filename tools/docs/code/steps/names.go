@@ -4,6 +4,7 @@ package guide
 
 import (
 	"context"
+	"errors"
 
 	"github.com/idem-go/idem"
 )
