@@ -16,10 +16,10 @@ type Service func(ctx context.Context, key string) (id string, err error)
 func Pay(ctx context.Context, payments *idem.Operation, charge, ship Service, order string) (parcel string, err error) {
 	return idem.Execute(ctx, order, func(ctx context.Context) (string, error) {
 		run, _ := idem.FromContext(ctx)
-		if _, err := charge(ctx, run.DownstreamKey("charge")); err != nil {
+		if _, err := charge(ctx, run.StepKey("charge")); err != nil {
 			return "", err
 		}
-		return ship(ctx, run.DownstreamKey("ship"))
+		return ship(ctx, run.StepKey("ship"))
 	}, idem.On(payments))
 }
 
