@@ -60,7 +60,13 @@ func (o *observed) Value(key any) any {
 }
 
 // internalPackages read contexts during a request, for values that do not choose a place.
-var internalPackages = []string{"internal/nettrace", "github.com/idem-go/idem/internal/wait", "github.com/idem-go/idem/drivers/sql"}
+var internalPackages = []string{
+	"internal/nettrace",
+	"github.com/idem-go/idem/driver",
+	"github.com/idem-go/idem/drivers/pgx",
+	"github.com/idem-go/idem/drivers/sql",
+	"github.com/idem-go/idem/internal/wait",
+}
 
 func (p *Place) isInternal(key any) bool {
 	if key == nil {

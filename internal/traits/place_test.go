@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/traits"
 )
 
@@ -46,5 +47,14 @@ func TestPlaceIsFixedAfterARequestThatOnlyUsesTheStandardLibrary(t *testing.T) {
 	place.Answered()
 	if place.Varies() || !place.Fixed() {
 		t.Errorf("got Varies %v and Fixed %v, want false and true", place.Varies(), place.Fixed())
+	}
+}
+
+func TestLookingForATransactionOfIdemLeavesThePlaceFixed(t *testing.T) {
+	t.Parallel()
+	place := traits.NewPlace("")
+	driver.HideTransactions(place.Observe(t.Context()))
+	if place.Varies() {
+		t.Error("got a place that varies, want one that does not")
 	}
 }
