@@ -60,6 +60,9 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	c.scope = r.scope
 	c.adapter = r.adapter
 	c.reportSharedKey(ctx)
+	if err := keepOuterPath(ctx); err != nil {
+		return c.info(), err
+	}
 	if c.asked, err = c.locate(ctx, &r); err != nil {
 		return c.info(), err
 	}
@@ -92,11 +95,9 @@ func (c *call) locate(ctx context.Context, r *request) (engine.Call, error) {
 		return ec, nil
 	}
 
-	if c.settings.formerKey != nil {
-		ec.Key, err = c.followFormerKey(ctx, ec.Key, r)
-		if err != nil && (!c.settings.FailOpen || !errors.Is(err, ErrStore)) {
-			return ec, err
-		}
+	ec.Key, err = c.followFormerKeys(ctx, ec.Key, r)
+	if err != nil && (!c.settings.FailOpen || !errors.Is(err, ErrStore)) {
+		return ec, err
 	}
 	if c.wrap != nil && c.wrap.input != nil {
 		ec.Resumable = true

@@ -34,13 +34,16 @@ import (
 // caller's. The call then needs a fingerprint, and uses that record only if it has the same one. Two
 // callers that send the same key with the same request still share it.
 //
+// After a second change, pass the option once for each earlier version. Each function gets the
+// present key and scopes.
+//
 // The driver must be a [driver.Inspector]. Default: requests have no former key.
 func WithFormerKey(former func(key string, scopes []string) (formerKey string, formerScopes []string)) Option {
 	return settingOption(func(s *settings, op *Operation) error {
 		if _, ok := driver.As[driver.Inspector](op.driver); !ok {
 			return errors.New("WithFormerKey needs a driver that implements driver.Inspector: use another driver")
 		}
-		s.formerKey = former
+		s.formerKeys = append(slices.Clip(s.formerKeys), former)
 		return errIfNil("WithFormerKey", former == nil)
 	})
 }
@@ -86,8 +89,8 @@ type formerPlace struct {
 	shared bool // the key does not tell apart callers that the present one does
 }
 
-func (c *call) formerPlace(r *request) (formerPlace, error) {
-	former, err := c.settings.formerKey.addressOf(r.address(c.key))
+func (c *call) formerPlace(f formerKeyFunc, r *request) (formerPlace, error) {
+	former, err := f.addressOf(r.address(c.key))
 	if err != nil {
 		return formerPlace{}, c.fail(ErrConfig, err)
 	}
@@ -98,10 +101,20 @@ func (c *call) formerPlace(r *request) (formerPlace, error) {
 	return formerPlace{key: c.op.keyAt(former), shared: shared}, nil
 }
 
-// followFormerKey returns the key under which the call runs. If that is the present one, no earlier
+// followFormerKeys returns the key under which the call runs. If that is the present one, no earlier
 // version of the program can run the request any more.
-func (c *call) followFormerKey(ctx context.Context, present driver.Key, r *request) (driver.Key, error) {
-	former, err := c.formerPlace(r)
+func (c *call) followFormerKeys(ctx context.Context, present driver.Key, r *request) (driver.Key, error) {
+	for _, f := range c.settings.formerKeys {
+		if key, err := c.followFormerKey(ctx, f, present, r); err != nil || key != present {
+			return key, err
+		}
+	}
+	return present, nil
+}
+
+// followFormerKey is followFormerKeys for one earlier version.
+func (c *call) followFormerKey(ctx context.Context, f formerKeyFunc, present driver.Key, r *request) (driver.Key, error) {
+	former, err := c.formerPlace(f, r)
 	if err != nil || former.key == present {
 		return present, err
 	}
@@ -227,20 +240,29 @@ func (t *target) followFormerKey(ctx context.Context, r *request) error {
 	if wrapped := t.expected.used; wrapped != nil {
 		c.settings = &wrapped.defaults
 	}
-	if c.settings.formerKey == nil {
+	if len(c.settings.formerKeys) == 0 {
 		return nil
 	}
-	former, err := c.formerPlace(r)
-	if err != nil || former.shared || former.key == t.stored {
-		return err
-	}
-
 	if own, err := c.inspectKey(ctx, t.stored); err != nil || own.Found {
 		return err
 	}
-	seen, err := c.inspectKey(ctx, former.key)
-	if wasUsed(&seen) {
-		t.stored = former.key
+
+	for _, f := range c.settings.formerKeys {
+		former, err := c.formerPlace(f, r)
+		if err != nil {
+			return err
+		}
+		if former.shared {
+			continue
+		}
+		seen, err := c.inspectKey(ctx, former.key)
+		if err != nil {
+			return err
+		}
+		if wasUsed(&seen) {
+			t.stored = former.key
+			break
+		}
 	}
-	return err
+	return nil
 }

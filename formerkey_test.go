@@ -145,3 +145,34 @@ func TestMistakeInTheFormerKeyRunsNothing(t *testing.T) {
 		wantError(t, idem.Do(t.Context(), "k", failWith(errDeclined), idem.On(op), former), idem.ErrConfig)
 	}
 }
+
+func TestEachEarlierVersionCanHaveAFormerKey(t *testing.T) {
+	t.Parallel()
+	store, runs := stores.Memory(t), 0
+	version := func(name string, earlier ...string) func(context.Context, string) (string, error) {
+		var opts []idem.WrapOption
+		for _, was := range earlier {
+			opts = append(opts, idem.WithFormerKey(func(key string, _ []string) (string, []string) { return key, []string{was} }))
+		}
+		pay, err := idem.Wrap(operationOn(t, store, idem.AtMostOnce), name, idem.KeyOf(func(key string) string { return key }),
+			func(context.Context, string) (string, error) { runs++; return name, nil }, opts...)
+		testenv.Must(t, err)
+		return pay
+	}
+	versions := map[string]func(context.Context, string) (string, error){
+		"v1": version("v1"), "v2": version("v2", "v1"), "v3": version("v3", "v2", "v1"),
+	}
+
+	for name, first := range versions {
+		_, _ = first(t.Context(), name)
+		for _, other := range versions {
+			_, _ = other(t.Context(), name)
+		}
+		if got, err := versions["v3"](t.Context(), name); got != name {
+			t.Errorf("for the request of %s, the last version got %q, %v", name, got, err)
+		}
+	}
+	if runs != len(versions) {
+		t.Errorf("%d requests ran %d times", len(versions), runs)
+	}
+}

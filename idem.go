@@ -247,10 +247,13 @@ func (a *Attempt) DoNotRecord() error {
 // there was no effect. NoEffect returns [ErrConfig] if the function has already returned. Under
 // ExactlyOnce it always returns ErrConfig: return an error to roll the transaction back.
 //
+// NoEffect does not count if another [Step] may have had an effect: one that fails later, or that has
+// failed before the step which calls NoEffect, with an error that is not permanent.
+//
 // In a [ReconcileFunc], NoEffect changes nothing, and neither does [Attempt.DoNotRecord].
 func (a *Attempt) NoEffect() error {
 	if a.call().op.guarantee == ExactlyOnce {
 		return a.call().fail(ErrConfig, errors.New("NoEffect cannot be used under ExactlyOnce: return an error to roll the transaction back"))
 	}
-	return a.run.NoEffect()
+	return a.run.NoEffect(a.step)
 }

@@ -20,7 +20,7 @@ import (
 // [Operation.Resume] runs it again, so the program must call that too. Calls run in no particular order.
 //
 // op must be an AtLeastOnce operation on the store of the transaction. Its name, key and options are
-// those of [Wrap] with [Resumable]. The key must name the work, for example the event: a call whose key is
+// those of [Wrap] with [Resumable], except [WithFormerKey]. The key must name the work, for example the event: a call whose key is
 // stored already, or has an outcome, is ignored. fn can run more than once, so pass [Attempt.StepKey] on.
 // Its context has no values of the caller, except those that [WithResumeValues] has saved.
 //
@@ -82,7 +82,7 @@ func (op *Operation) checkLater() error {
 	switch {
 	case op.guarantee != AtLeastOnce || op.defaults.Policy == engine.PolicyHold:
 		return errors.New("its calls run until they succeed: pass an AtLeastOnce operation without PolicyHold, on the store of your transactions")
-	case op.defaults.formerKey != nil:
+	case len(op.defaults.formerKeys) > 0:
 		return errors.New("WithFormerKey cannot look into the caller's transaction: keep the name and the keys of the function")
 	case !op.caps.Features.Has(driver.FeatureFirstInput | driver.FeatureNotBegun):
 		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureFirstInput or driver.FeatureNotBegun: use another driver")
@@ -108,6 +108,10 @@ func (w *wrapped[In, Out]) schedule(ctx context.Context, in In) (context.Context
 	t.scope = r.scope
 	t.reportIgnored(ctx, r.ignored)
 	t.reportSharedKey(ctx)
+
+	if err := keepOuterPath(ctx); err != nil {
+		return ctx, nil, err
+	}
 
 	stored := r.storedKey(w.op, t.key)
 	input := t.encodeInput(ctx, stored)

@@ -108,13 +108,15 @@ func (w *wrapped[In, Out]) register(r *request) error {
 		return configError(op.alias, "Resumable: Resume cannot find the keys of WithOuterScope: make the principal a part of the key, with JoinKey")
 	}
 
-	scopes := []string{r.storedKey(op, "any").Scope}
-	former, err := w.formerKeyOf("any")
+	formers, err := w.formerKeysOf("any")
 	if err != nil {
 		return configError(op.alias, "Resumable: %w", err)
 	}
-	if former.Scope != scopes[0] {
-		scopes = append(scopes, former.Scope)
+	scopes := []string{r.storedKey(op, "any").Scope}
+	for _, former := range formers {
+		if !slices.Contains(scopes, former.Scope) {
+			scopes = append(scopes, former.Scope)
+		}
 	}
 	for _, scope := range scopes {
 		if !op.resumables.add(w.resumer(scope)) {
@@ -124,15 +126,16 @@ func (w *wrapped[In, Out]) register(r *request) error {
 	return nil
 }
 
-// formerKeyOf returns the stored form of the former key of a call, or of its present key if it has no other.
-func (w *wrapped[In, Out]) formerKeyOf(key string) (_ driver.Key, err error) {
-	address := firstformat.Address{Key: key, Scopes: w.scopes}
-	if former := w.op.defaults.formerKey; former != nil {
-		if address, err = former.addressOf(address); err != nil {
-			return driver.Key{}, err
+// formerKeysOf returns the stored forms of the former keys of a call.
+func (w *wrapped[In, Out]) formerKeysOf(key string) (keys []driver.Key, _ error) {
+	for _, former := range w.op.defaults.formerKeys {
+		address, err := former.addressOf(firstformat.Address{Key: key, Scopes: w.scopes})
+		if err != nil {
+			return nil, err
 		}
+		keys = append(keys, w.op.keyAt(address))
 	}
-	return w.op.keyAt(address), nil
+	return keys, nil
 }
 
 // resumer returns what [resume.Run] needs to finish the calls of the function in a scope.
@@ -184,7 +187,7 @@ func (w *wrapped[In, Out]) read(k *driver.UnfinishedKey) (in In, key string, val
 		if key, err = w.key(in); err != nil {
 			return fmt.Errorf("the stored input has no key: %w", err)
 		}
-		if former, _ := w.formerKeyOf(key); identity.Shorten(key) != k.Key.ID && former != k.Key {
+		if formers, _ := w.formerKeysOf(key); identity.Shorten(key) != k.Key.ID && !slices.Contains(formers, k.Key) {
 			return fmt.Errorf("the stored input now has the key %s: was the key function changed?", quoteShort(key))
 		}
 		return nil

@@ -32,9 +32,9 @@ type settings struct {
 	named  bool // the first scope of each call names a function or a handler
 	strict bool // see WithStrictResults
 
-	formerKey   formerKeyFunc // see WithFormerKey; nil: none
-	saved       *savedValues  // see WithResumeValues; nil: none
-	firstFormat *bool         // see WithFirstFormat; nil: ask the store
+	formerKeys  []formerKeyFunc // see WithFormerKey
+	saved       *savedValues    // see WithResumeValues; nil: none
+	firstFormat *bool           // see WithFirstFormat; nil: ask the store
 }
 
 // The defaults of the options.

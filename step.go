@@ -35,7 +35,8 @@ const StepRetention = engine.StepRetention
 // stored before the other step begins. In later runs, Step returns it as a [*ReplayedError] and does
 // not run fn, so they take the same path. To recognise it there with [errors.Is] or [errors.As], name
 // it with [Replayable] or [ReplayableSentinel]. If the function goes on after any other failure, a
-// later run may take another path; see [NoticeHazard].
+// later run may take another path; see [NoticeHazard]. Declare only what says that no run of the step
+// has had its effect: "declined" does, but "cannot connect" says nothing about an earlier run.
 //
 // If the value is too large or cannot be encoded, Step returns it and reports [NoticeNotRecorded].
 // In a later run, Step then returns [ErrOutcomeUnknown] and does not run fn.
@@ -132,20 +133,19 @@ func runStep(ctx context.Context, name string, w work) (err error) {
 	case !parent.steps.add(step):
 		return c.fail(ErrConfig, fmt.Errorf("the step %q runs twice in this run: give each its own name", name))
 	}
-	finished := false
-	end := run.BeginStep()
+	verdict := engine.NoAnswer
+	end := run.BeginStep(step.path)
 	defer func() {
-		end(finished) // runs even after a panic, which the function may recover
-		if !finished {
+		end(verdict) // runs even after a panic, which the function may recover
+		if verdict != engine.Success {
 			parent.steps.remove(step)
 		}
 	}()
 	ctx = context.WithValue(ctx, stepKey{}, step)
 	if step.isStored() {
-		err = parent.keepPath(ctx, step, w)
-	} else {
-		err = w.Run(ctx)
+		verdict, err = parent.keepPath(ctx, step, w)
+	} else if err = w.Run(ctx); err == nil {
+		verdict = engine.Success
 	}
-	finished = err == nil
 	return err
 }

@@ -21,6 +21,7 @@ type stepFailure struct {
 	err      error
 	declared bool // the program has marked, named or classified err as permanent
 	replayed bool // an earlier run has stored it
+	repeated bool // an earlier run has begun the step too, and may have had its effect
 
 	mu     sync.Mutex // held while the failure is being stored
 	passed bool       // the function has gone on to another step
@@ -28,8 +29,8 @@ type stepFailure struct {
 }
 
 // keepPath runs w as the given step of c's function. Before that, it stores the failures of other
-// steps that the function has passed over.
-func (c *call) keepPath(ctx context.Context, step stepPath, w work) error {
+// steps that the function has passed over. It returns what the end of the step means.
+func (c *call) keepPath(ctx context.Context, step stepPath, w work) (engine.Verdict, error) {
 	for _, f := range c.steps.failuresOf(step.run) {
 		var err error
 		switch {
@@ -40,7 +41,7 @@ func (c *call) keepPath(ctx context.Context, step stepPath, w work) error {
 			err = c.passOver(ctx, f)
 		}
 		if err != nil {
-			return err
+			return engine.NoAnswer, err
 		}
 	}
 	c.steps.dropFailures(step, false)
@@ -48,22 +49,49 @@ func (c *call) keepPath(ctx context.Context, step stepPath, w work) error {
 	a, err := storeStep(ctx, step, w, engine.PolicyRelease)
 	if err == nil {
 		c.steps.dropFailures(step, true) // later runs do not enter this step
-		return nil
+		return engine.Success, nil
 	}
 
+	verdict := engine.NoAnswer
 	f := &stepFailure{step: step, err: err}
 	if _, replayed := err.(*ReplayedError); replayed && !a.Ran { //nolint:errorlint // a wrapped error belongs to another call
+		verdict = engine.DeclaredAnswer
 		f.replayed = true
 		f.err = Permanent(err)
 	} else if a.Ran {
 		kind, declared := c.classify(ctx, err)
-		f.declared = verdictOf(ctx, kind, declared) == engine.DeclaredAnswer
+		verdict = verdictOf(ctx, kind, declared)
+		f.declared = verdict == engine.DeclaredAnswer
+		f.repeated = step.run.FollowsRun() && a.Record.Attempt > 1
 	}
 	c.steps.addFailure(f)
-	return f.err
+	return verdict, f.err
 }
 
-const passedOverText = "the function has gone on to another step after a failure that is not declared as permanent, " +
+// keepOuterPath is called before a nested call. The function around it may be going on after the failure of
+// a step, as it does with another step.
+func keepOuterPath(ctx context.Context) error {
+	run := engine.FromContext(ctx)
+	if run == nil || run.Ended() {
+		return nil
+	}
+	outer, inside := callOf(run), stepIn(ctx, run)
+	for _, f := range outer.steps.failuresOf(run) {
+		if f.step.contains(inside) {
+			continue // the function is repeating that step
+		}
+		if err := outer.passOver(ctx, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const repeatedText = "the function has gone on after the failure of a step that an earlier run had begun too. " +
+	"That is safe if the error is the provider's answer for the key, such as \"declined\". " +
+	"It can pay twice if the error is only about this try, such as \"cannot connect\": go on after that only if Attempt.Number is 1"
+
+const passedOverText = "the function has gone on to another step or call after a failure that is not declared as permanent, " +
 	"so a later run may take another path: go on only after an error that is named with idem.Replayable or idem.ReplayableSentinel, " +
 	"and return all others. Independent steps that run in parallel are safe"
 
@@ -82,6 +110,9 @@ func (c *call) passOver(ctx context.Context, f *stepFailure) error {
 			return err
 		}
 		f.fence = fence
+		if f.repeated {
+			c.reportOnce(ctx, engine.NoticeHazard, repeatedText)
+		}
 	}
 	f.passed = true
 	return nil
@@ -161,7 +192,8 @@ func (s *steps) dropFailures(p stepPath, all bool) {
 }
 
 const strayedText = "an earlier run has gone on after the failure of a step, but this run has ended there, so its failure is not stored: " +
-	"a later run gets only the text of an error, unless you name it with idem.Replayable or idem.ReplayableSentinel"
+	"a later run gets only the text of an error, unless you name it with idem.Replayable or idem.ReplayableSentinel, " +
+	"and its text does not depend on unexported fields"
 
 // strayed reports whether the run has got the stored failure of a step as mere text, and has not gone
 // on as the earlier run did. The function has then probably failed to recognise it.

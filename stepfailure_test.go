@@ -180,3 +180,100 @@ func TestRunThatDoesNotRecogniseAStoredFailureHasNoOutcome(t *testing.T) {
 		t.Errorf("stored: %v, notices: %q; want no outcome without the refund, and the advice to name the error", isStored(t, op, "k"), *texts)
 	}
 }
+
+func TestNestedCallAfterADeclaredFailureKeepsThePath(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"Do", "Later"} {
+		store, j := stores.Memory(t), new(stepLog)
+		op, refunds := operationOn(t, store, idem.AtLeastOnce, namesDeclined), stores.Operation(t, "refunds", store, idem.AtLeastOnce)
+		refund := func(ctx context.Context, key string) error {
+			return idem.Do(ctx, key, func(context.Context) error { return nil }, idem.On(refunds))
+		}
+		if name == "Later" {
+			var err error
+			refund, err = idem.Later(refunds, "refund", idem.KeyOf(strings.Clone), func(context.Context, string) error { return nil })
+			testenv.Must(t, err)
+		}
+
+		testenv.Must(t, twice(t, op, func(ctx context.Context, first bool) error {
+			if err := j.step(ctx, "ship", onlyIf(first, errDeclined)); !errors.Is(err, errDeclined) {
+				return errors.New(name + ": the order was shipped after its refund")
+			}
+			return refund(ctx, "k")
+		}))
+		testenv.Must(t, refunds.Drain(t.Context()))
+	}
+}
+
+func TestFallbackFromAStepThatAnEarlierRunBeganIsReported(t *testing.T) {
+	t.Parallel()
+	var hazards []string
+	op, j := newOperation(t, idem.AtLeastOnce, namesDeclined, idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
+		if n.Kind == idem.NoticeHazard {
+			hazards = append(hazards, n.Err.Error())
+		}
+	}})), new(stepLog)
+
+	testenv.Must(t, twice(t, op, func(ctx context.Context, first bool) error {
+		if first {
+			return j.step(ctx, "first provider", context.DeadlineExceeded)
+		}
+		_ = j.step(ctx, "first provider", errDeclined)
+		return j.step(ctx, "second provider", nil)
+	}))
+	if len(hazards) != 1 || !strings.Contains(hazards[0], "an earlier run had begun") {
+		t.Errorf("got the hazards %q", hazards)
+	}
+}
+
+func TestNoEffectDoesNotCoverAnotherStepThatMayHaveActed(t *testing.T) {
+	t.Parallel()
+	type action func(ctx context.Context, name string)
+	noEffect := func(ctx context.Context, _ string) {
+		run, _ := idem.FromContext(ctx)
+		_ = run.NoEffect()
+	}
+	refused := func(ctx context.Context, name string) {
+		_, _ = idem.Step(ctx, name, func(ctx context.Context) (int, error) { noEffect(ctx, ""); return 0, context.DeadlineExceeded })
+	}
+	timesOut := func(ctx context.Context, name string) { _ = new(stepLog).step(ctx, name, context.DeadlineExceeded) }
+	declined := func(ctx context.Context, name string) { _ = new(stepLog).step(ctx, name, errDeclined) }
+
+	for name, row := range map[string]struct {
+		first, second action
+		released      bool
+	}{
+		"refused, then a timeout":  {refused, timesOut, false},
+		"a timeout, then refused":  {timesOut, refused, false},
+		"NoEffect, then a timeout": {noEffect, timesOut, false},
+		"refused twice":            {refused, refused, true},
+		"declined, then refused":   {declined, refused, true},
+		"a timeout, then NoEffect": {timesOut, noEffect, true},
+	} {
+		err := twice(t, newOperation(t, idem.AtMostOnce, namesDeclined), func(ctx context.Context, first bool) error {
+			if first {
+				row.first(ctx, "first")
+				row.second(ctx, "second")
+			}
+			return nil
+		})
+		if row.released && err != nil || !row.released && !errors.Is(err, idem.ErrOutcomeUnknown) {
+			t.Errorf("%s: the next call returned %v", name, err)
+		}
+	}
+}
+
+func TestOuterCallDoesNotStoreWhatANestedLaterRunHasNot(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	requests, orders := stores.Operation(t, "requests", store, idem.AtLeastOnce), operationOn(t, store, idem.AtLeastOnce)
+	pay := func(request string, result error) error {
+		return idem.Do(t.Context(), request, func(ctx context.Context) error {
+			return idem.Do(ctx, "order", func(context.Context) error { return result }, idem.On(orders))
+		}, idem.On(requests))
+	}
+
+	_ = pay("first", context.DeadlineExceeded)
+	_ = pay("reloaded", errors.New("already paid"))
+	testenv.Must(t, pay("reloaded", nil))
+}

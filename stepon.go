@@ -18,7 +18,10 @@ import (
 // The step is remembered for as long as the key of that function can run again. If the process dies between the
 // commit and the end of the step, the record in op tells the next run that the step has finished. That record is
 // kept for two days longer than an outcome of the function would be. If the next run comes later than that, and
-// finds neither record, StepOn returns [ErrOutcomeUnknown] and does not run fn.
+// finds neither record, StepOn returns [ErrOutcomeUnknown] and does not run fn. [Operation.Forget] does not
+// remove the record in op, so let fn return an ID instead of personal data.
+//
+// Inside fn, [FromContext] returns the run of the transaction, not that of the function around it.
 func StepOn[T any](ctx context.Context, op *Operation, name string, fn func(context.Context) (T, error)) (T, error) {
 	var none T
 	switch {

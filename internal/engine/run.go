@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -36,13 +39,18 @@ type Run struct {
 	ended  bool
 	steps  int // how many steps are running
 	notes  runNotes
+
+	noEffectIn []string // for each call of NoEffect, the path of its step
+	stepDoubt  bool     // a step has failed without an answer, and without a call of NoEffect
+
+	nestedDoubt atomic.Bool // a nested call has ended with [FailedInDoubt]
 }
 
 // runNotes is what a function has told its run, besides its result.
 type runNotes struct {
 	retention   time.Duration // the argument of Retain; 0: use the settings
 	unrecorded  bool          // the function has called DoNotRecord
-	noEffect    bool          // the function has called NoEffect
+	noEffect    bool          // see [Run.hadNoEffect]; set by stop
 	abandoned   bool          // see [Run.Abandon]
 	halfDone    bool          // a step has finished, in this run or possibly in an earlier one
 	stepUnknown bool          // a step was refused, because it may have finished before
@@ -190,6 +198,7 @@ func (r *Run) stop() runNotes {
 	}
 	notes := r.notes
 	notes.halfDone = notes.halfDone || r.steps > 0
+	notes.noEffect = r.hadNoEffect()
 	r.mu.Unlock()
 	r.Cancel(nil)
 	return notes
@@ -205,8 +214,8 @@ func (r *Run) end(v Verdict, failure error) runEnd {
 	return runEnd{ending: facts.Ending(), failure: failure, retention: notes.retention, abandoned: notes.abandoned}
 }
 
-// FollowsRun reports whether an earlier run of the key may have had its effect.
-func (r *Run) FollowsRun() bool { return r.Attempt > 1 || r.tookOver }
+// FollowsRun reports whether an earlier run of the key, or of a nested call that has failed, may have had its effect.
+func (r *Run) FollowsRun() bool { return r.Attempt > 1 || r.tookOver || r.nestedDoubt.Load() }
 
 // wait waits until the goroutine that renews the lease of a stopped run has ended.
 func (r *Run) wait() {
@@ -215,16 +224,20 @@ func (r *Run) wait() {
 	}
 }
 
-// BeginStep tells the run that a step of the function begins. Call end when the step has ended.
-func (r *Run) BeginStep() (end func(finished bool)) {
+// BeginStep tells the run that the step with this path begins. Call end when the step has ended.
+func (r *Run) BeginStep(path string) (end func(Verdict)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.steps++
-	return func(finished bool) {
+	before := len(r.noEffectIn)
+	covers := func(other string) bool { return strings.HasPrefix(other, path) || strings.HasPrefix(path, other) }
+
+	return func(v Verdict) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.steps--
-		r.notes.halfDone = r.notes.halfDone || finished
+		r.notes.halfDone = r.notes.halfDone || v == Success
+		r.stepDoubt = r.stepDoubt || v == NoAnswer && !slices.ContainsFunc(r.noEffectIn[before:], covers)
 	}
 }
 
@@ -258,8 +271,18 @@ func (r *Run) Ended() bool {
 func (r *Run) DoNotRecord() error { return r.set(func() { r.notes.unrecorded = true }) }
 
 // NoEffect declares that the function has had no effect. When the function returns, its key is
-// released, even under AtMostOnce. NoEffect returns an error if the function has returned.
-func (r *Run) NoEffect() error { return r.set(func() { r.notes.noEffect = true }) }
+// released, even under AtMostOnce. step is the path of the step that says so, or "". A step cannot speak
+// for another one that has failed, and the function cannot for a later one. NoEffect returns an error
+// if the function has returned.
+func (r *Run) NoEffect(step string) error {
+	return r.set(func() {
+		r.noEffectIn = append(r.noEffectIn, step)
+		r.stepDoubt = r.stepDoubt && r.steps > 0
+	})
+}
+
+// hadNoEffect reports whether [Run.NoEffect] counts. The caller holds the mutex.
+func (r *Run) hadNoEffect() bool { return len(r.noEffectIn) > 0 && !r.stepDoubt }
 
 // Abandon declares that work which the function has begun continues after its return, out of its reach. A key that
 // would be released then stays claimed until its lease expires, as after a crash.
@@ -269,7 +292,7 @@ func (r *Run) Abandon() error { return r.set(func() { r.notes.abandoned = true }
 func (r *Run) StoresNothing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.notes.noEffect || r.notes.unrecorded
+	return r.hadNoEffect() || r.notes.unrecorded
 }
 
 // Retain sets how long the outcome of the run is kept. It returns an error if the function has

@@ -107,8 +107,15 @@ func (x *exchange) mayBeAnswer(err error, status int) bool {
 		return x.link.Render != nil && x.commitsClientErrors()
 	case x.op.Guarantee() == idem.ExactlyOnce:
 		return isClientError(status) && !x.failed(status)
+	case status == 0 && x.op.Guarantee() == idem.AtLeastOnce && x.followsRun(): // the earlier run may be the cause
+		return x.op.RecordsContext(x, err)
 	}
 	return isClientError(status) || x.op.Classify(err) != idem.KindInfrastructure
+}
+
+func (x *exchange) followsRun() bool {
+	attempt, ok := idem.FromContext(x)
+	return ok && attempt.Number() > 1
 }
 
 // commitsClientErrors reports whether [WithRollback] commits a transaction after some status from 400 to 499.
