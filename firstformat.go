@@ -156,7 +156,8 @@ func (c *call) isFirstFormat(ctx context.Context, record *driver.Record) (bool, 
 	first, err := engine.Limited(ctx, func(ctx context.Context) (bool, error) { return store.IsFirstFormat(ctx, *record) })
 	if err != nil {
 		problem := engine.StoreProblem(ctx, err)
-		problem.Detail = "a record may belong to this call in the first format: if the error lasts, say with WithFirstFormat whether the store had that format"
+		problem.Detail = "a record may belong to this call in the first format: " +
+			"if the error lasts, say with WithFirstFormat whether the store had that format"
 		return false, c.Error(problem)
 	}
 	return first, nil

@@ -119,7 +119,8 @@ func (c *call) followFormerKey(ctx context.Context, f formerKeyFunc, present dri
 		return present, err
 	}
 	if former.shared && len(r.fingerprint) == 0 {
-		return present, c.fail(ErrConfig, errors.New("WithFormerKey: the former key was shared by all callers, so the call needs a fingerprint: add WithFingerprint"))
+		return present, c.fail(ErrConfig, errors.New("WithFormerKey: the former key was shared by all callers, "+
+			"so the call needs a fingerprint: add WithFingerprint"))
 	}
 	if own, err := c.inspectKey(ctx, present); err != nil || own.Found {
 		return present, err

@@ -28,7 +28,8 @@ func (c *call) reportUnclassified(ctx context.Context, err error) {
 // reportDoubt reports that err is not stored, because an earlier run may have caused it.
 func (c *call) reportDoubt(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
-	c.reportOnce(ctx, engine.NoticeUnclassified, "idem does not store this error of type "+name+", because an earlier run of the key may have had its effect: "+
+	c.reportOnce(ctx, engine.NoticeUnclassified, "idem does not store this error of type "+name+
+		", because an earlier run of the key may have had its effect: "+
 		"if the error proves that the request has failed, return idem.Permanent(err), or name it with idem.Replayable")
 }
 

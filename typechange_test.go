@@ -29,7 +29,7 @@ type (
 	longerQuote  struct{ Total, Tax, Fee int }
 	renamedQuote struct{ Cents, Tax int }
 	omittedQuote struct {
-		Cents int `json:",omitempty" msgpack:",omitempty"`
+		Cents int `json:",omitempty" msgpack:",omitempty"` //nolint:tagliatelle // the name must be that of the other versions
 		Tax   int
 	}
 	page[T any] struct{ Items []T }

@@ -54,7 +54,7 @@ func TestReportOfAMisusedTransactionFailsTheTest(t *testing.T) {
 	t.Parallel()
 	got := plainReport(t, func(p *Process) Call {
 		return execute(p, idem.ExactlyOnce, func(context.Context) (string, error) { return "written on the pool", nil })
-	}, WithStore(func(tb testing.TB) driver.Driver { return stores.Open(tb, testenv.SQLite) }))
+	}, WithStore(openSQLite))
 	if !strings.Contains(got, "misused transaction") {
 		t.Errorf("got %q, want idem's report", got)
 	}
@@ -74,4 +74,9 @@ func TestLaterWithoutResumeIsFound(t *testing.T) {
 	if report := got["outage before publish"]; !strings.Contains(report, "call Process.Resume") {
 		t.Errorf("got %q, want the advice to run Resume", report)
 	}
+}
+
+func openSQLite(tb testing.TB) driver.Driver {
+	tb.Helper()
+	return stores.Open(tb, testenv.SQLite)
 }

@@ -30,38 +30,41 @@ func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 	for _, s := range c.schedules(plain) {
 		t.Run(s.String(), func(t *testing.T) {
 			t.Helper()
+			c.explore(t, s, plain)
+		})
+	}
+}
 
-			w := c.play(t, s)
-			if report := w.report(); report != "" {
-				t.Fatal(report)
-			}
+// explore plays a schedule, and then those that add a second fault to it. plain is the world without any fault.
+func (c *config) explore(t *testing.T, s schedule, plain *world) {
+	t.Helper()
 
-			if d, taken := w.findDetour(plain); taken && !s.abandoned && !slices.Contains(c.without, Crash) {
-				t.Run("and "+d.crash.String(), func(t *testing.T) {
-					t.Helper()
+	w := c.play(t, s)
+	if report := w.report(); report != "" {
+		t.Fatal(report)
+	}
+	try := func(name string, s schedule) {
+		t.Run(name, func(t *testing.T) {
+			t.Helper()
 
-					if report := c.play(t, schedule{first: s.first, detour: d}).report(); report != "" {
-						t.Error(report)
-					}
-				})
-			}
-
-			all := c.secondFaults(w)
-			chosen := spread(all, c.secondLimit)
-			if len(chosen) < len(all) {
-				t.Logf("trying %d of %d second faults", len(chosen), len(all))
-			}
-			for _, second := range chosen {
-				t.Run("then "+second.String(), func(t *testing.T) {
-					t.Helper()
-
-					s.second = second
-					if report := c.play(t, s).report(); report != "" {
-						t.Error(report)
-					}
-				})
+			if report := c.play(t, s).report(); report != "" {
+				t.Error(report)
 			}
 		})
+	}
+
+	if d, taken := w.findDetour(plain); taken && !s.abandoned && !slices.Contains(c.without, Crash) {
+		try("and "+d.crash.String(), schedule{first: s.first, detour: d})
+	}
+
+	all := c.secondFaults(w)
+	chosen := spread(all, c.secondLimit)
+	if len(chosen) < len(all) {
+		t.Logf("trying %d of %d second faults", len(chosen), len(all))
+	}
+	for _, second := range chosen {
+		s.second = second
+		try("then "+second.String(), s)
 	}
 }
 

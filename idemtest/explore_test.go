@@ -218,7 +218,7 @@ func TestReallyKilledProcessGetsTheSameVerdict(t *testing.T) {
 	eachMistake(t, func(t *testing.T, name string, m mistake) {
 		t.Helper()
 		for _, faulty := range []bool{true, false}[:testenv.Size(1, 2)] {
-			c, err := configure(m.as(faulty), []Option{WithStore(func(tb testing.TB) driver.Driver { return stores.Open(tb, testenv.SQLite) })})
+			c, err := configure(m.as(faulty), []Option{WithStore(openSQLite)})
 			testenv.Must(t, err)
 			for _, s := range c.schedules(c.play(t, schedule{})) {
 				if s.first.fault != Crash {

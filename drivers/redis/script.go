@@ -118,10 +118,9 @@ func sendAll(ctx context.Context, c Client, requests []request) []Reply {
 	replies := c.Do(ctx, commands...)
 	var unknown []int // the commands whose script the server does not know
 	var again []Command
-	for i, reply := range replies {
-		if noScript(reply) {
+	for i, r := range requests {
+		if noScript(replies[i]) {
 			unknown = append(unknown, i)
-			r := requests[i]
 			again = append(again, r.script.full(r.key, r.args))
 		}
 	}

@@ -55,7 +55,7 @@ func (s session) wentOn(ctx context.Context, t *transaction, cause error) bool {
 	case s.dialect.singleWriter:
 		return sqliteWentOn(ctx, s.tx)
 	}
-	return mysqlWentOn(ctx, s.tx, t.joined.Load() || errors.Is(cause, driver.ErrConflict))
+	return mysqlWentOn(ctx, s.tx, t.joined.Load() || t.scheduled.Load() > 0 || errors.Is(cause, driver.ErrConflict))
 }
 
 // sqliteWentOn reports whether the last write of the connection has changed a row. One that causes a rollback has not.

@@ -16,6 +16,8 @@ type session struct {
 	on   *pool    // nil means the store's main pool
 	tx   NativeTx // nil outside a transaction
 	conn *conn    // the connection of tx, if the store has begun it
+
+	scheduled int64 // how many calls of Schedule the function of tx has made; set for its completion
 }
 
 // prepare returns the prepared statement, which database/sql prepares again on each connection that it uses. A caller

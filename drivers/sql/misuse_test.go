@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/jmoiron/sqlx"
@@ -109,5 +110,42 @@ func TestFunctionThatAsksForItsTransactionAndWritesNothingIsReportedOnce(t *test
 		if *reports != want {
 			t.Errorf("got %d reports, want %d", *reports, want)
 		}
+	})
+}
+
+func TestLaterDoesNotHideThatAFunctionWritesNothing(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		b := s.open(t)
+		events, err := idem.NewOperation("events", b.Store, idem.AtLeastOnce)
+		testenv.Must(t, err)
+		announce, err := idem.Later(events, "announce", idem.KeyOf(strings.Clone), func(context.Context, string) error { return nil })
+		testenv.Must(t, err)
+
+		asks := func(ctx context.Context) error { _, _ = idemsql.Tx(ctx); return nil }
+		for key, row := range map[string]struct {
+			fn       func(context.Context) error
+			reported bool
+		}{
+			"writes":     {b.write("x"), false},
+			"never asks": {func(context.Context) error { return nil }, true},
+			"only asks":  {asks, b.db.DriverName() != "mysql"},
+		} {
+			op, reports := watched(t, b)
+			var kept context.Context
+			testenv.Must(t, idem.Do(t.Context(), key, func(ctx context.Context) error {
+				kept = context.WithoutCancel(ctx) //nolint:fatcontext // as a goroutine of the function would
+				return errors.Join(row.fn(ctx), announce(ctx, key))
+			}, idem.On(op)))
+
+			if *reports > 0 != row.reported {
+				t.Errorf("%s: got %d reports", key, *reports)
+			}
+			if err := announce(kept, "late"); !errors.Is(err, idem.ErrConfig) {
+				t.Errorf("%s: after the end of the transaction, got %v, want ErrConfig", key, err)
+			}
+		}
+		testenv.Must(t, events.Drain(t.Context()))
 	})
 }

@@ -107,7 +107,7 @@ FROM (SELECT scope, id FROM {table} WHERE ` + isPurgeable + ` ORDER BY purge_at 
 STRAIGHT_JOIN {table} AS t ON t.scope = d.scope AND t.id = d.id`,
 
 		stSchedule: insertScheduled + `
-SELECT :scope, :id, :format, 5, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n), n, 0, 0, :fingerprint, n, n, :tombstone, -n, :outcome
+SELECT :scope, :id, :format, 5, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n), n, 0, FALSE, :fingerprint, n, c.n, :tombstone, -n, :outcome
 FROM (SELECT {started} AS n) AS c
 ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 

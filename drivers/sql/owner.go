@@ -117,6 +117,7 @@ func (s session) writeCompletion(ctx context.Context, p *driver.CompleteParams, 
 	if err := s.addReminder(ctx, p.Key, string(p.Token[:]), p.Retention, p.Tombstone); err != nil {
 		return 0, false, err
 	}
+	a[pWrites] = 1 + s.scheduled
 	return s.write(ctx, stComplete, a)
 }
 

@@ -82,15 +82,15 @@ FROM c WHERE t.scope = c.scope AND t.id = c.id AND n > :from AND n <= :until
 RETURNING claimed_at`,
 
 		// To avoid an index update, purge_at is left unchanged if that delays the purge by at most an eighth of :keep.
-		// cmin counts the earlier statements of the transaction that have written or locked rows. The claim is one of them.
-		// If it is the only one, the time is negated.
+		// cmin counts the earlier statements of the transaction that have written or locked rows. If all of them are
+		// the store's own, the time is negated.
 		stComplete: `
 UPDATE {table} SET state = CAST(:to AS smallint), format = :format, lease_end = NULL, ended_at = {now},
 	outcome = :outcome,
 	retention = :retention, tombstone = :tombstone,
 	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND CAST(:keep AS bigint) / 8 THEN purge_at ELSE ` + postgresPurgeAt(`{now}`) + ` END
 WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format
-RETURNING CASE WHEN cmin = '1' THEN -ended_at ELSE ended_at END`,
+RETURNING CASE WHEN CAST(CAST(cmin AS text) AS bigint) = :writes THEN -ended_at ELSE ended_at END`,
 
 		stRelease: `
 UPDATE {table} SET state = 5, lease_end = NULL, ended_at = {now},

@@ -11,6 +11,8 @@ var _ driver.Scheduler = (*Store)(nil)
 const errOtherTransaction = misuse("idemsql: the transaction of the context was not begun on the pool of this store: " +
 	"give Later an operation on the store of the ExactlyOnce operation")
 
+const errTransactionOver = misuse("idemsql: the transaction of the context has ended: call the function of Later before the ExactlyOnce function returns")
+
 // Schedule implements [driver.Scheduler]. For a new key, it takes one statement. On MySQL and MariaDB, it changes what
 // LAST_INSERT_ID() returns in the transaction.
 func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
@@ -21,11 +23,14 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	if t == nil {
 		return driver.ClaimResult{}, errOtherTransaction
 	}
+	if t.ended.Load() {
+		return driver.ClaimResult{}, errTransactionOver
+	}
 	if err := t.enter(ctx); err != nil {
 		return driver.ClaimResult{}, s.failed("schedule", err)
 	}
 	defer t.leave()
-	t.joined.Store(true)
+	t.scheduled.Add(1)
 
 	in := s.inside(t)
 	if !s.place.Varies() {

@@ -48,6 +48,7 @@ const (
 	pLimit
 	pCut    // how many bytes of an outcome {head} returns
 	pBefore // the ID at which a range ends
+	pWrites // how many statements of a transaction are the store's own writes
 	paramCount
 )
 
@@ -83,6 +84,7 @@ var paramNames = [paramCount]string{
 	pLimit:       "limit",
 	pCut:         "cut",
 	pBefore:      "before",
+	pWrites:      "writes",
 }
 
 // args are the values of the parameters.

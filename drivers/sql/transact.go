@@ -142,7 +142,9 @@ func (s *Store) run(
 	}
 	finishing, stop := o.finishing(p.Lease)
 	defer stop()
-	if res.Complete, err = o.session().finish(finishing, p, &c); err != nil {
+	in := o.session()
+	in.scheduled = t.scheduled.Load()
+	if res.Complete, err = in.finish(finishing, p, &c); err != nil {
 		if errors.Is(err, sql.ErrTxDone) && o.conn.ctx.Err() == nil {
 			o.end() // otherwise there may be no connection for what follows
 			err = s.endedByFunction(ctx, &c)
@@ -153,7 +155,7 @@ func (s *Store) run(
 		}
 		return res, s.failed("complete", err)
 	}
-	res.Complete.WroteNothing = res.Complete.WroteNothing && !t.excused()
+	res.Complete.WroteNothing = t.wroteNothing(res.Complete.WroteNothing)
 	if err := o.commit(finishing); err != nil {
 		return res, s.failed("commit", s.commitError(err))
 	}

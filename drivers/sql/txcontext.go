@@ -28,6 +28,8 @@ type transaction struct {
 	joined atomic.Bool // a nested call has joined it
 	ended  atomic.Bool // the call that it belongs to has returned from the store
 
+	scheduled atomic.Int64 // counts the calls of Schedule
+
 	// turn is a semaphore that a call holds while it runs in the transaction. Only one can run at a time, because
 	// otherwise the savepoint of one call could roll back the writes of another.
 	turn chan struct{}
@@ -49,10 +51,16 @@ func (t *transaction) Value(key any) any {
 func (t *transaction) MarkUsed() { t.marked.Store(true) }
 
 // Used implements [driver.WatchedTransaction].
-func (t *transaction) Used() bool { return t.used.Load() || t.excused() }
+func (t *transaction) Used() bool { return t.used.Load() || t.excused() || t.scheduled.Load() > 0 }
 
 // excused reports whether the function may be right although it has written nothing.
 func (t *transaction) excused() bool { return t.marked.Load() || t.joined.Load() }
+
+// wroteNothing reports whether the function has written nothing but calls of Schedule. byServer is what the database
+// has said, if it can tell.
+func (t *transaction) wroteNothing(byServer bool) bool {
+	return !t.excused() && (byServer || !t.used.Load())
+}
 
 // transactionIn returns the transaction that ctx carries under the key, or nil.
 func transactionIn(ctx context.Context, key any) *transaction {

@@ -69,7 +69,7 @@ func TestEachOrderIsBookedPaidAndAnnouncedOnceDespiteDuplicatesDeparturesConflic
 	service.Start(t, s) // it sends the events that the others have left
 
 	testenv.Must(t, d.audit(ctx, transfers, payouts))
-	rows, _ := d.pool.Query(ctx, "SELECT * FROM transfers ORDER BY id")
+	rows, _ := d.pool.Query(ctx, "SELECT id, sender, recipient, cents FROM transfers ORDER BY id")
 	booked := must(pgx.CollectRows(rows, pgx.RowToStructByPos[db.Transfer]))
 	checkPurchases(t, purchases, booked)
 	checkEvents(ctx, t, s, booked)

@@ -46,7 +46,7 @@ func (b *bank) postPayout(c *gin.Context) {
 
 func readOrder(c *gin.Context) (o order, ok bool) {
 	if err := c.ShouldBindJSON(&o); err != nil {
-		c.JSON(http.StatusBadRequest, gin.H{"error": err.Error()})
+		refuse(c, http.StatusBadRequest, err.Error())
 		return o, false
 	}
 	return o, true
@@ -60,6 +60,8 @@ func answer[T any](c *gin.Context, status int, body T, err error) {
 	c.JSON(status, body)
 }
 
+func refuse(c *gin.Context, status int, reason string) { c.JSON(status, gin.H{"error": reason}) }
+
 // answerErrors writes the responses for the errors of all handlers.
 func answerErrors(c *gin.Context) {
 	c.Next()
@@ -69,14 +71,14 @@ func answerErrors(c *gin.Context) {
 	case errors.Is(last, errFunds), errors.Is(last, errDeclined):
 		c.JSON(http.StatusPaymentRequired, last.JSON())
 	case errors.Is(last, pgx.ErrNoRows):
-		c.JSON(http.StatusNotFound, gin.H{"error": "there is no such account"})
+		refuse(c, http.StatusNotFound, "there is no such account")
 	case errors.Is(last, idem.ErrInvalidKey):
-		c.JSON(http.StatusBadRequest, gin.H{"error": "send a unique key in the header Idempotency-Key"})
+		refuse(c, http.StatusBadRequest, "send a unique key in the header Idempotency-Key")
 	case errors.Is(last, idem.ErrMismatch):
-		c.JSON(http.StatusUnprocessableEntity, gin.H{"error": "this key belongs to another order"})
+		refuse(c, http.StatusUnprocessableEntity, "this key belongs to another order")
 	default:
 		slog.ErrorContext(c, "the request failed", "error", last)
 		c.Header("Retry-After", "1")
-		c.JSON(http.StatusServiceUnavailable, gin.H{"error": "repeat the request with the same key"})
+		refuse(c, http.StatusServiceUnavailable, "repeat the request with the same key")
 	}
 }

@@ -131,3 +131,29 @@ func TestHandlerThatDetachesItsContextIsReplayedAfterItsClientHasLeft(t *testing
 		t.Errorf("got %d %q, want the replay of the 201", got.Code, got.Body)
 	}
 }
+
+func TestUndeclaredErrorOfALaterRunIsNotStored(t *testing.T) {
+	t.Parallel()
+	eachAdapter(t, func(t *testing.T, name string) {
+		t.Helper()
+		protect, err := idemhttp.New(stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce), idemhttp.WithoutPrincipal())
+		testenv.Must(t, err)
+		results, runs := []error{context.DeadlineExceeded, statusError(http.StatusBadRequest), nil}, 0
+		router := adapters[name](protect, func(w http.ResponseWriter, _ *http.Request) error {
+			if runs++; results[runs-1] == nil {
+				w.WriteHeader(http.StatusCreated)
+			}
+			return results[runs-1]
+		})
+
+		post(router)
+		post(router)
+		want := http.StatusCreated
+		if name == "idemgin" { // this router writes the status inside the middleware, which declares it an answer
+			want = http.StatusBadRequest
+		}
+		if got := post(router); got.Code != want {
+			t.Errorf("the third request got %d after %d runs, want %d", got.Code, runs, want)
+		}
+	})
+}

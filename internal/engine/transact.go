@@ -47,12 +47,7 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 	for runs := 1; ; runs++ {
 		asked := e.markCache()
 		t := e.runInTransaction(ctx, c, own, claim, short)
-		if t.ran && t.failure == nil && !t.joined && errors.Is(t.err, driver.ErrUnknown) {
-			if errors.Is(t.err, driver.ErrCommitted) {
-				c.Task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: driver.ErrCommitted})
-			}
-			t.res, t.err = e.findCommit(ctx, claim, t.err)
-		}
+		e.settleCommit(ctx, c.Task, claim, &t)
 		if t.err == nil {
 			e.reportEmpty(ctx, c.Task, &t)
 			a := e.answerOf(c, &t, ctx.Value(driver.TransactionKey{}) != nil, asked)
@@ -79,6 +74,17 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: t.err})
 		wait.Sleep(ctx, backoff.Jittered(runs))
 	}
+}
+
+// settleCommit updates t if the store has not said whether its transaction was committed.
+func (e *Engine) settleCommit(ctx context.Context, task Task, claim driver.ClaimParams, t *transaction) {
+	if !t.ran || t.failure != nil || t.joined || !errors.Is(t.err, driver.ErrUnknown) {
+		return
+	}
+	if errors.Is(t.err, driver.ErrCommitted) {
+		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: driver.ErrCommitted})
+	}
+	t.res, t.err = e.findCommit(ctx, claim, t.err)
 }
 
 // retryOrError decides what happens after a transaction that was not committed. again is true if
@@ -173,8 +179,8 @@ var errUnused = errors.New("the ExactlyOnce function has succeeded without askin
 	"or on MongoDB with the context of the function")
 
 // ErrWroteNothing is the reason of a [NoticeTransaction] that a right function can cause too.
-var ErrWroteNothing = errors.New("the ExactlyOnce function has succeeded, but has written nothing in its transaction: " +
-	"that is right if it had nothing to write, but what it has written on the pool can be written twice")
+var ErrWroteNothing = errors.New("the ExactlyOnce function has succeeded, but has written nothing in its transaction, " +
+	"except perhaps calls of Later: that is right if it had nothing else to write, but what it has written on the pool can be written twice")
 
 // reportUnused reports the first function that has succeeded without asking for the transaction in ctx.
 func (e *Engine) reportUnused(ctx context.Context, task Task) {

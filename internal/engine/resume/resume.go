@@ -63,6 +63,8 @@ type Function struct {
 var (
 	errAttempts = errors.New("the process has died in the tenth attempt or later")
 	errAge      = errors.New("the function has not finished within 24 hours")
+	errNoSlot   = errors.New("no further call can be resumed, because those that are running have not returned for a whole lease: " +
+		"give their requests a time limit")
 )
 
 // Run resumes unfinished keys until ctx ends. It returns when the functions that it has called have returned. Run
@@ -158,6 +160,9 @@ func (r *resumer) resume(ctx context.Context, f *Function, k *driver.UnfinishedK
 	}
 	if !r.take(ctx, slots, f.Lease) {
 		_, err := r.postpone(ctx, k, f.Lease)
+		if err == nil && slots == 1 && ctx.Err() == nil {
+			return errNoSlot
+		}
 		return err
 	}
 	done := f.Track()
