@@ -16,16 +16,19 @@ import (
 // Such an effect may happen after the client has got its answer. But unless it is [Optional], it must happen once what it
 // follows has, even if the client never returns; see [Abandon].
 func After(names ...string) EffectOption {
-	return func(e *Effect) { e.follows, e.after = true, slices.Clone(names) }
+	return func(e *Effect) { e.follows = &causes{slices.Clone(names)} }
 }
+
+// causes are the effects that an effect follows. Without any, it follows the commit.
+type causes struct{ names []string }
 
 // missingCause returns what the effect has to follow, if that has not happened, and otherwise "". pending are the writes of
 // its own transaction. The caller holds the mutex, or no process can act.
 func (w *world) missingCause(e *Effect, pending []occurrence) string {
-	if e.follows && len(e.after) == 0 && !w.committed {
+	if len(e.follows.names) == 0 && !w.committed {
 		return "the commit"
 	}
-	for _, name := range e.after {
+	for _, name := range e.follows.names {
 		if w.count(name) == 0 && !slices.ContainsFunc(pending, func(o occurrence) bool { return o.Name == name }) {
 			return name
 		}
@@ -35,7 +38,7 @@ func (w *world) missingCause(e *Effect, pending []occurrence) string {
 
 // checkOrder complains if the effect is about to happen too early.
 func (e *Effect) checkOrder(ctx context.Context) {
-	if !e.follows {
+	if e.follows == nil {
 		return
 	}
 	w := e.process.world
@@ -66,8 +69,11 @@ func (e *Effect) checkOrder(ctx context.Context) {
 // checkFollowers complains about an effect that has not followed what it has to follow.
 func (w *world) checkFollowers() {
 	for _, e := range w.declared() {
-		undone := slices.ContainsFunc(e.after, func(name string) bool { return w.effects[name] != nil && w.remaining(w.effects[name]) <= 0 })
-		if !e.follows || e.optional || undone || w.count(e.name) > 0 || w.missingCause(e, nil) != "" {
+		if e.follows == nil {
+			continue
+		}
+		undone := slices.ContainsFunc(e.follows.names, func(name string) bool { return w.effects[name] != nil && w.remaining(w.effects[name]) <= 0 })
+		if e.optional || undone || w.count(e.name) > 0 || w.missingCause(e, nil) != "" {
 			continue
 		}
 
@@ -80,7 +86,7 @@ func (w *world) checkFollowers() {
 }
 
 func (w *world) hasFollowers() bool {
-	return slices.ContainsFunc(w.declared(), func(e *Effect) bool { return e.follows && !e.optional })
+	return slices.ContainsFunc(w.declared(), func(e *Effect) bool { return e.follows != nil && !e.optional })
 }
 
 // finishLater lets Resume finish the calls of idem.Later.

@@ -25,8 +25,7 @@ type Effect struct {
 	transactional bool
 	undoes        string
 	mayRemain     bool
-	follows       bool     // see [After]
-	after         []string // the names given to After
+	follows       *causes // nil without [After]
 }
 
 // EffectOption is an option of [Process.Effect].
