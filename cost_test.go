@@ -2,10 +2,12 @@ package idem_test
 
 import (
 	"context"
+	"crypto/rand"
 	"strconv"
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 )
 
 // How many objects a call with the memory store may allocate.
@@ -23,6 +25,10 @@ func TestCallsAllocateFewObjects(t *testing.T) { //nolint:paralleltest // it cou
 	for i := range keys {
 		keys[i] = "pay-" + strconv.Itoa(i)
 	}
+	forToken := testing.AllocsPerRun(runs, func() { // 1 with the race detector, and otherwise 0
+		var token driver.Token
+		_, _ = rand.Read(token[:])
+	})
 	n := 0
 	count := func() float64 {
 		return testing.AllocsPerRun(runs, func() {
@@ -41,10 +47,10 @@ func TestCallsAllocateFewObjects(t *testing.T) { //nolint:paralleltest // it cou
 	}); local > maxReplayAllocs {
 		t.Errorf("a replay from the local cache allocates %v objects, at most %d are allowed", local, maxReplayAllocs)
 	}
-	if first := count(); first > maxFirstAllocs {
+	if first := count() - forToken; first > maxFirstAllocs {
 		t.Errorf("a first call allocates %v objects, at most %d are allowed", first, maxFirstAllocs)
 	}
-	if replay := count(); replay > maxReplayAllocs {
+	if replay := count() - forToken; replay > maxReplayAllocs {
 		t.Errorf("a replay allocates %v objects, at most %d are allowed", replay, maxReplayAllocs)
 	}
 }

@@ -25,7 +25,7 @@ var erasingCases = []testCase{
 	},
 	{
 		"erasing/takes-the-steps-of-a-free-key",
-		"ResolveForget removes the steps of its key, and so does ResolveErase if the key has expired. The steps of other keys stay.",
+		"ResolveForget removes the steps of its key, and so does ResolveErase if the key has expired, but the steps of other keys stay.",
 		needs{erasing, declaresAtLeastOnce, stepKeeper, resolver, contents}, erasingTakesSteps,
 	},
 }

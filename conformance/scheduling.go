@@ -11,7 +11,7 @@ import (
 var schedulingCases = []testCase{
 	{
 		"scheduling/commit-makes-the-key-unfinished",
-		"A key that Schedule has stored is unfinished after the commit, and not before. Its first claim is attempt 1.",
+		"A key that Schedule has stored is unfinished only after the commit, and its first claim is attempt 1.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, scheduler}, commitMakesUnfinished,
 	},
 	{

@@ -51,6 +51,6 @@ func TestSQLiteErrors(t *testing.T) {
 	tx, err := db.BeginTx(t.Context(), &sql.TxOptions{})
 	testenv.Must(t, err)
 	testenv.Must(t, tx.Rollback())
-	rows["transaction after its end"] = provoked{fails(t, tx, "SELECT 1"), bug}
+	rows["transaction after its end"] = provoked{fails(t, tx, "SELECT 1"), transient}
 	rows.check(t)
 }

@@ -18,7 +18,6 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -57,7 +56,7 @@ func (rows table) check(t *testing.T) {
 			"": row.err, ", wrapped": fmt.Errorf("pay: %w", row.err), ", joined": fmt.Errorf("x: %w", joined(row.err)),
 		}
 		for form, err := range forms {
-			if kind := failure.Classify(err); kind != row.want && kind != idem.KindUnknown {
+			if kind := op.Classify(err); kind != row.want {
 				t.Errorf("%s%s is %v, want %v: %T %v", name, form, kind, row.want, row.err, row.err)
 			}
 			if stored := isStored(t, op, name+form, err); stored != (row.want == domain) {

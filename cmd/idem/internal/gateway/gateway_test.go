@@ -286,6 +286,6 @@ func TestSilentStoreIsAnsweredWith503(t *testing.T) {
 		if got := time.Since(began).Truncate(time.Second); got != gateway.DefaultStoreTimeout {
 			t.Errorf("the answer took %v, want %v", got, gateway.DefaultStoreTimeout)
 		}
-		time.Sleep(time.Minute) // the claim returns
+		time.Sleep(2 * time.Hour) // the claim returns, and the engine gives up revoking it
 	})
 }
