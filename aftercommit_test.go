@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
@@ -172,4 +174,34 @@ func TestPanicAfterTheCommitChangesNothingElse(t *testing.T) {
 	if notices != 1 {
 		t.Errorf("got %d notices, want 1", notices)
 	}
+}
+
+// awayAfterCommit loses the reply to its first commit, and then fails for a while.
+type awayAfterCommit struct {
+	driver.Driver
+
+	back time.Time
+}
+
+func (s *awayAfterCommit) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	if time.Now().Before(s.back) {
+		return driver.TransactResult{}, driver.ErrBusy
+	}
+	res, err := s.Driver.(driver.Transactor).Transact(ctx, p, fn)
+	if s.back.IsZero() {
+		s.back = time.Now().Add(10 * time.Minute)
+		return res, driver.ErrUnknown
+	}
+	return res, err
+}
+
+func TestAfterCommitRunsAfterAnOutageThatBeganWithTheCommit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		op, a := operationOn(t, &awayAfterCommit{Driver: stores.Open(t, testenv.SQLite)}, idem.ExactlyOnce), new(aftermath)
+		wantError(t, idem.Do(t.Context(), "k", func(ctx context.Context) error { return a.add(ctx, "drop") }, idem.On(op)), idem.ErrOutcomeUnknown)
+
+		testenv.Must(t, op.Drain(t.Context()))
+		a.want(t, "drop")
+	})
 }

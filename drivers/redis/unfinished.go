@@ -23,7 +23,7 @@ func (s *Store) unfinishedIndex(scope string) index {
 func (s *Store) watch(ctx context.Context, k driver.Key, granted *driver.ClaimResult) error {
 	leaseEnd := granted.DecidedAt.Add(granted.LeaseLeft).UnixMicro()
 	if _, err := s.askAll(ctx, s.unfinishedIndex(k.Scope).setAt(generation{k, granted.Generation}, leaseEnd)); err != nil {
-		return opaque("idemredis: claim: the key cannot be indexed for resuming (docs/redis.md lists the permissions): %v", err)
+		return opaque("idemredis: claim: the key cannot be indexed for resuming (if a command is refused, see the permissions in docs/redis.md): %v", err)
 	}
 	return nil
 }

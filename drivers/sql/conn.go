@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"io"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -214,13 +215,22 @@ func (c *conn) release() {
 	c.close()
 }
 
+// stuckRemedy says how to free a connection that its client does not give up.
+const stuckRemedy = "Set readTimeout in the DSN of MySQL, or connect_timeout in that of PostgreSQL."
+
+func warnOfStuck() {
+	slog.Warn("idemsql: the Go driver has not closed a connection that went silent, and the pool still counts it. " + stuckRemedy)
+}
+
 // closeAfter closes the connection when its abandoned request has returned.
 func (c *conn) closeAfter(r *pending) {
 	select {
 	case <-r.done:
 	case <-c.hungUp:
 		c.from.stuck.Add(1)
+		warning := time.AfterFunc(wait.Silence, warnOfStuck)
 		<-r.done
+		warning.Stop()
 		c.from.stuck.Add(-1)
 	}
 

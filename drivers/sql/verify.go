@@ -113,8 +113,7 @@ func (v *verification) onConn(ctx context.Context) error {
 		return v.sqliteConn(ctx)
 	}
 	if n := v.conns.stuck.Load(); n > 0 {
-		v.warnf("The Go driver has not closed %d connections that went silent, and the pool still counts them. "+
-			"Set readTimeout in the DSN of MySQL, or connect_timeout in that of PostgreSQL.", n)
+		v.warnf("The Go driver has not closed %d connections that went silent, and the pool still counts them. %s", n, stuckRemedy)
 	}
 	if v.stats().MaxOpenConnections == 0 {
 		v.warnf("The pool has no limit, so a burst of calls can use up the connections of the server. " +

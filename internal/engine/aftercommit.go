@@ -7,8 +7,10 @@ import (
 	"reflect"
 	"runtime/debug"
 	"sync"
+	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 var (
@@ -144,7 +146,8 @@ func AfterAnyCommit(ctx context.Context, f func()) {
 }
 
 // endFollowUps handles the functions of a transaction that has ended with an error. If it may have been committed, for
-// example because the caller has left during the commit, the engine finds that out in the background.
+// example because the caller has left during the commit, the engine finds that out in the background, for up to
+// outcomeOutage.
 func (e *Engine) endFollowUps(ctx context.Context, task Task, claim driver.ClaimParams, t *transaction) {
 	after, lost := t.after, t.err
 	mayBeCommitted := t.ran && t.failure == nil && !t.joined && errors.Is(lost, driver.ErrUnknown) && !errors.Is(lost, errNotCommitted)
@@ -154,19 +157,27 @@ func (e *Engine) endFollowUps(ctx context.Context, task Task, claim driver.Claim
 	}
 
 	ctx = context.WithoutCancel(ctx)
-	e.background.begin()
-	go func() {
-		defer e.background.end()
-		res, err := e.findCommit(ctx, claim, lost)
-		if err == nil && res.Claim.Own && res.Claim.Decision == driver.DecisionCompleted {
+	var own bool // the record has the outcome of this run
+	ask := func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, wait.Longest)
+		defer cancel()
+		res, err := e.askCommit(ctx, claim)
+		if errors.Is(err, errNotCommitted) {
+			return nil
+		}
+		own = err == nil && res.Claim.Own && res.Claim.Decision == driver.DecisionCompleted
+		return err
+	}
+	e.background.repeat(ctx, claim.Lease, time.Now().Add(outcomeOutage), ask, func(err error) {
+		if own {
 			after.keep()
 			return
 		}
 
 		after.drop()
-		if err != nil && !errors.Is(err, errNotCommitted) {
+		if err != nil {
 			err = fmt.Errorf("it is not known whether the transaction was committed, so its functions of AfterCommit do not run: %w", err)
 			task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Err: err})
 		}
-	}()
+	})
 }

@@ -59,7 +59,9 @@ func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult,
 	if !ok {
 		return driver.ClaimResult{}, &Problem{Reason: Misuse, Err: errNoScheduler}
 	}
-	record, err := scheduler.Schedule(ctx, claim) // like the function's own statements, it has the caller's deadline
+	limited, cancel := context.WithTimeout(ctx, wait.Longest) // it may wait for another transaction, and cannot be sent again
+	defer cancel()
+	record, err := scheduler.Schedule(limited, claim)
 	if err != nil {
 		return record, StoreProblem(ctx, err)
 	}

@@ -122,13 +122,11 @@ func (e *Engine) findCommit(ctx context.Context, claim driver.ClaimParams, lost 
 	request, cancel := withGrace(ctx, time.Now().Add(commitTime))
 	defer cancel()
 	for try := 1; wait.Sleep(request, backoff.Jittered(try)); try++ {
-		res, err := e.beginTransaction(request, claim, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
-			return driver.CompleteParams{}, errNotCommitted
-		})
+		res, err := e.askCommit(request, claim)
 		if errors.Is(err, errNotCommitted) {
 			return res, fmt.Errorf("%w: %w", errNotCommitted, lost)
 		}
-		if err == nil && res.Claim.Decision != driver.DecisionInFlight {
+		if err == nil {
 			return res, nil
 		}
 		if isFinal(err) {
@@ -136,6 +134,19 @@ func (e *Engine) findCommit(ctx context.Context, claim driver.ClaimParams, lost 
 		}
 	}
 	return driver.TransactResult{}, lost
+}
+
+var errStillOpen = errors.New("a transaction of the key is still open")
+
+// askCommit claims the key once more. It returns errNotCommitted if the key is free, and nil if the key has a record.
+func (e *Engine) askCommit(ctx context.Context, claim driver.ClaimParams) (driver.TransactResult, error) {
+	res, err := e.beginTransaction(ctx, claim, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
+		return driver.CompleteParams{}, errNotCommitted
+	})
+	if err == nil && res.Claim.Decision == driver.DecisionInFlight {
+		return res, errStillOpen
+	}
+	return res, err
 }
 
 // runInTransaction runs the function once, in a transaction.
