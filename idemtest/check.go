@@ -60,7 +60,7 @@ func (w *world) checkAnswer(a answer) {
 
 	for _, e := range w.declared() {
 		switch {
-		case e.optional || e.follows || e.undoes != "" || w.remaining(e) > 0:
+		case e.optional || e.follows != nil || e.undoes != "" || w.remaining(e) > 0:
 		case w.count(e.name) > 0:
 			w.complain(problem{
 				"the call succeeded, but " + e.name + " was undone",
@@ -88,7 +88,7 @@ func (w *world) remedyForRepeated(e *Effect) string {
 		return writeInTransaction
 	case e.keyed:
 		return "Send the same key in each run: use Attempt.StepKey, and take the key of the call from the request."
-	case e.follows:
+	case e.follows != nil:
 		return "What follows a commit can run again. Send Attempt.StepKey to a service that recognises it, or declare the effect with MayRepeat."
 	case w.transacted:
 		return "A rollback does not undo a call of another service. Make it with idem.Later, and send Attempt.StepKey to a service that recognises it."

@@ -11,7 +11,8 @@ var _ driver.Scheduler = (*Store)(nil)
 const errOtherTransaction = misuse("idemsql: the transaction of the context was not begun on the pool of this store: " +
 	"give Later an operation on the store of the ExactlyOnce operation")
 
-const errTransactionOver = misuse("idemsql: the transaction of the context has ended: call the function of Later before the ExactlyOnce function returns")
+const errTransactionOver = misuse("idemsql: the transaction of the context has ended: " +
+	"call the function of Later before the ExactlyOnce function returns")
 
 // Schedule implements [driver.Scheduler]. For a new key, it takes one statement. On MySQL and MariaDB, it changes what
 // LAST_INSERT_ID() returns in the transaction.

@@ -123,7 +123,7 @@ func (w *world) checkFollowUps(ctx context.Context) (violation string, err error
 			}
 		}
 		if missing == "" || ctx.Err() != nil {
-			return missing, nil
+			return missing, nil //nolint:nilerr // the end of the wait leaves these missing
 		}
 
 		time.Sleep(lease / 4) // the lease of a dead process has to expire

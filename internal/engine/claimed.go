@@ -26,9 +26,6 @@ func (e *Engine) runClaimed(
 		a.NoEffect = a.Ran && end.ending == NotStarted
 		run.wait()
 		if end.ending == FailedInDoubt {
-			if outer := FromContext(ctx); outer != nil { // its function probably returns the same error
-				outer.nestedDoubt.Store(true)
-			}
 			a, err = e.leaveToCaller(ctx, c, a, err)
 		}
 	}()

@@ -20,6 +20,10 @@ const untilRetried = century
 // leaveToCaller returns the answer and the error for the caller. The caller gets the failure only if
 // the store has confirmed that Resume leaves the key alone.
 func (e *Engine) leaveToCaller(ctx context.Context, c *Call, a Answer, failure error) (Answer, error) {
+	if outer := FromContext(ctx); outer != nil { // its function probably returns the same error, which it must not store either
+		outer.nestedDoubt.Store(true)
+	}
+
 	resumer, resumes := driver.As[driver.Resumer](e.given)
 	hasInput := len(c.Input) > 0 || len(a.Record.Input) > 0
 	if !resumes || !hasInput || c.Resumed || e.guarantee != driver.AtLeastOnce || c.Settings.Policy != PolicyCache {
