@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
+require github.com/idem-go/idem v0.0.0-20261225221614-13dd043f6c23
 
 require google.golang.org/protobuf v1.33.0
 

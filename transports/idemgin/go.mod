@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gin-gonic/gin v1.9.1
-	github.com/idem-go/idem v0.0.0-20261225122047-127bbb42bcf6
+	github.com/idem-go/idem v0.0.0-20261225221614-13dd043f6c23
 )
 
 require (
