@@ -5,8 +5,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // Complete implements [driver.Driver]. It stores an outcome with one statement, and with two for a step or a tombstone.
@@ -19,6 +21,8 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	if err := s.refuseNested(ctx); err != nil {
 		return res, err
 	}
+
+	ctx = wait.WithSilence(ctx, wait.SilenceIn(ctx)+time.Duration(len(p.Outcome)>>20)*sendTimePerMiB)
 
 	r := &request{id: stComplete, key: p.Key, args: s.completeArgs(&p)}
 	completions := s.completions
@@ -43,6 +47,9 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	}
 	return res, nil
 }
+
+// sendTimePerMiB extends the time limit of a large outcome. While that is on its way, the server looks idle.
+const sendTimePerMiB = 3 * time.Second
 
 // completed returns the answer to a completion that was written at the time now.
 func (s *Store) completed(p *driver.CompleteParams, now int64) driver.CompleteResult {
