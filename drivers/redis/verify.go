@@ -71,7 +71,6 @@ func (v *verification) run(ctx context.Context) error {
 	case err != nil && !errors.Is(err, driver.ErrCorrupt) && !errors.Is(err, driver.ErrNewerFormat):
 		return err
 	}
-	v.tryWrites(ctx)
 	masters, err := v.masters(ctx)
 	switch {
 	case errors.Is(err, errMasterDown) && (!v.atMostOnce || v.risks[RiskLostWrites]):
@@ -87,6 +86,11 @@ func (v *verification) run(ctx context.Context) error {
 		if err := v.check(ctx, m); err != nil {
 			return err
 		}
+	}
+
+	if len(v.faults) == 0 { // a write to a replica would make the store close its connection
+		v.where = ""
+		v.tryWrites(ctx)
 	}
 	return nil
 }
