@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/chromedp/chromedp v0.23.1
-	github.com/idem-go/idem v0.0.0-20261225221614-13dd043f6c23
+	github.com/idem-go/idem v0.0.0-20261225223031-dfecc5f8a2d9
 	github.com/jmoiron/sqlx v1.4.0
 	modernc.org/sqlite v1.62.0
 )

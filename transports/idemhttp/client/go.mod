@@ -5,7 +5,7 @@ go 1.25.0
 require github.com/cenkalti/backoff/v5 v5.0.2
 
 require (
-	github.com/idem-go/idem v0.0.0-20261225221614-13dd043f6c23
+	github.com/idem-go/idem v0.0.0-20261225223031-dfecc5f8a2d9
 	github.com/jmoiron/sqlx v1.3.5
 	modernc.org/sqlite v1.44.0
 )
