@@ -51,6 +51,9 @@ func newTables(t testing.TB, name, dsn string) *store {
 		_, err := idemsql.Open(t.Context(), direct, table)
 		testenv.Must(t, err)
 		d, err := idemsql.New(ctx, db, table)
+		for try := 1; err != nil && try < 10; try++ { // the connections of db break at random
+			d, err = idemsql.New(ctx, db, table)
+		}
 		testenv.Must(t, err)
 		s.drivers[i] = d
 	}
