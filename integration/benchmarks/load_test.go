@@ -3,12 +3,14 @@ package benchmarks_test
 import (
 	"context"
 	"crypto/rand"
+	"path/filepath"
 	"runtime"
 	"runtime/metrics"
 	"strconv"
 	"testing"
 	"time"
 
+	"github.com/jmoiron/sqlx"
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/idem-go/idem"
@@ -120,5 +122,36 @@ func withNewKey(op *idem.Operation) func(context.Context) error {
 	return func(ctx context.Context) error {
 		_, err := idem.Execute(ctx, rand.Text(), charge, idem.On(op))
 		return err
+	}
+}
+
+// sqlite is a database that contains an idem store and, for comparison, the simplest table that
+// could do the same job.
+type sqlite struct {
+	*sqlx.DB
+
+	store          *idemsql.Store
+	insert, update *sqlx.Stmt
+}
+
+func openSQLite(b *testing.B) *sqlite {
+	b.Helper()
+	db := sqlx.MustOpen("sqlite", idemsql.SQLiteDSN(filepath.Join(b.TempDir(), "bench.db")))
+	b.Cleanup(func() { _ = db.Close() })
+	store, err := idemsql.Open(b.Context(), db)
+	testenv.Must(b, err)
+	db.MustExecContext(b.Context(), "CREATE TABLE raw (id TEXT PRIMARY KEY, outcome BLOB) WITHOUT ROWID")
+	prepare := func(query string) *sqlx.Stmt {
+		st, err := db.PreparexContext(b.Context(), query)
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Cleanup(func() { _ = st.Close() })
+		return st
+	}
+	return &sqlite{
+		DB: db, store: store,
+		insert: prepare("INSERT INTO raw (id) VALUES (?) ON CONFLICT DO NOTHING"),
+		update: prepare("UPDATE raw SET outcome = ? WHERE id = ?"),
 	}
 }

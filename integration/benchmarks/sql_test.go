@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -11,13 +12,12 @@ import (
 	"time"
 
 	_ "github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/jmoiron/sqlx"
 	_ "github.com/lib/pq"
+	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
-	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -46,33 +46,49 @@ var (
 	pgxStore = sqlServer{"pgx_store", testenv.Postgres, "pgx"} // idem uses package idempgx
 )
 
+// networks lie between the client and the server. "1ms" simulates a round-trip time of 1 ms.
+var networks = []struct {
+	name    string
+	delay   time.Duration
+	callers []int
+}{{"loopback", 0, []int{1, 64}}, {"1ms", time.Millisecond, []int{1}}}
+
+// kinds are the calls that are compared with hand-written statements.
+var kinds = []string{"first", "replay", "exactly-once", "exactly-once-replay"}
+
 // BenchmarkServers compares idem with the statements that an engineer would write instead. See
-// compareTurns for the metrics. The sub-benchmarks named "1ms" simulate a network with a round-trip
-// time of 1 ms.
+// compareTurns for the metrics.
 func BenchmarkServers(b *testing.B) {
 	for _, s := range append([]sqlServer{pgxStore}, sqlServers...) {
-		for _, network := range []struct {
-			name    string
-			delay   time.Duration
-			callers []int
-		}{{"loopback", 0, []int{1, 64}}, {"1ms", time.Millisecond, []int{1}}} {
+		for _, network := range networks {
 			b.Run(s.name+"/"+network.name, func(b *testing.B) {
 				dsn := delayed(b, testenv.Backend(b, s.backend), network.delay)
 				db := openServer(b, s.driver, dsn)
-				kinds := []string{"first", "replay", "exactly-once"}
+				kinds := kinds
 				if s == pgxStore {
-					db.lease = stores.Operation(b, "payments", openPgxStore(b, dsn, db.table), idem.AtLeastOnce)
-					kinds = kinds[:2]
+					store := openPgxStore(b, openPgxPool(b, dsn), idemsql.WithTable(db.table))
+					db.lease = stores.Operation(b, "payments", store, idem.AtLeastOnce)
+					kinds = kinds[:2] // BenchmarkPgx has the others
 				}
 				for _, callers := range network.callers {
-					for _, kind := range kinds {
-						b.Run(fmt.Sprintf("%s/%d", kind, callers), func(b *testing.B) {
-							compareTurns(b, callers, db.numbered(db.idem(kind)), db.numbered(db.raw(kind)))
-						})
-					}
+					db.compare(b, callers, kinds)
 				}
 			})
 		}
+	}
+}
+
+// BenchmarkSQLite is BenchmarkServers for a file, with one caller.
+func BenchmarkSQLite(b *testing.B) {
+	openServer(b, "sqlite", idemsql.SQLiteDSN(filepath.Join(b.TempDir(), "bench.db"))).compare(b, 1, kinds)
+}
+
+func (db *serverDB) compare(b *testing.B, callers int, kinds []string) {
+	b.Helper()
+	for _, kind := range kinds {
+		b.Run(fmt.Sprintf("%s/%d", kind, callers), func(b *testing.B) {
+			compareTurns(b, callers, db.numbered(db.idem(kind)), db.numbered(db.raw(kind)))
+		})
 	}
 }
 
@@ -106,11 +122,14 @@ func openServer(b *testing.B, driver, dsn string) *serverDB {
 	s := &serverDB{DB: db, table: fmt.Sprintf("bench_%d_%d", os.Getpid(), benchTables.Add(1))}
 	store, err := idemsql.Open(b.Context(), db, idemsql.WithTable(s.table))
 	testenv.Must(b, err)
-	blob := "bytea"
-	if driver == "mysql" {
-		blob = "LONGBLOB"
+	rest := "outcome bytea)"
+	switch driver {
+	case "mysql":
+		rest = "outcome LONGBLOB)"
+	case "sqlite":
+		rest = "outcome BLOB) WITHOUT ROWID"
 	}
-	db.MustExec("CREATE TABLE " + s.table + "_raw (id VARCHAR(200) PRIMARY KEY, outcome " + blob + ")")
+	db.MustExec("CREATE TABLE " + s.table + "_raw (id VARCHAR(200) PRIMARY KEY, " + rest)
 	db.MustExec("CREATE TABLE " + s.table + "_effects (cents INTEGER NOT NULL)")
 	b.Cleanup(func() {
 		for _, suffix := range []string{"", "_version", "_raw", "_effects"} {
@@ -137,21 +156,6 @@ func openServer(b *testing.B, driver, dsn string) *serverDB {
 	s.effect = prepare("INSERT INTO " + s.table + "_effects (cents) VALUES (?)")
 	s.fill(b)
 	return s
-}
-
-func openPgxStore(b *testing.B, dsn, table string) *idempgx.Store {
-	b.Helper()
-	config, err := pgxpool.ParseConfig(dsn)
-	testenv.Must(b, err)
-	config.MaxConns = connections
-	pool, err := pgxpool.NewWithConfig(b.Context(), config)
-	testenv.Must(b, err)
-	b.Cleanup(pool.Close)
-
-	store, err := idempgx.New(b.Context(), pool, idemsql.WithTable(table))
-	testenv.Must(b, err)
-	b.Cleanup(func() { _ = store.Close() })
-	return store
 }
 
 // sqlReplayed is the number of keys that are replayed.
@@ -219,6 +223,11 @@ func (db *serverDB) idem(kind string) work {
 	switch kind {
 	case "replay":
 		return db.replayIdem
+	case "exactly-once-replay":
+		return func(ctx context.Context, i int64) error {
+			_, err := idem.Execute(ctx, sqlKey(i), charge, idem.On(db.exactlyOnce))
+			return err
+		}
 	case "exactly-once":
 		return func(ctx context.Context, i int64) error {
 			_, err := idem.Execute(ctx, "box-"+strconv.FormatInt(i, 10), func(ctx context.Context) (receipt, error) {
@@ -244,7 +253,7 @@ func (db *serverDB) raw(kind string) work {
 		return db.read.GetContext(ctx, &outcome, sqlKey(i))
 	}
 	switch kind {
-	case "replay":
+	case "replay", "exactly-once-replay":
 		return replay
 	case "exactly-once":
 		return db.inboxRaw
