@@ -21,9 +21,9 @@ func openMemory(t testing.TB) driver.Driver {
 
 // memoryContains reads the records of a memory store, which has no other way in.
 func memoryContains(_ testing.TB, d driver.Driver, text []byte) bool {
-	for _, scope := range reflect.ValueOf(d).Elem().FieldByName("records").Seq2() {
-		for _, record := range scope.Seq2() {
-			if bytes.Contains(record.Elem().FieldByName("outcome").Bytes(), text) {
+	for _, scope := range reflect.ValueOf(d).Elem().FieldByName("scopes").Seq2() {
+		for _, entry := range scope.Elem().FieldByName("entries").Seq2() {
+			if bytes.Contains(entry.Elem().FieldByName("Payload").Bytes(), text) {
 				return true
 			}
 		}

@@ -7,27 +7,28 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // rank is the order in which a full store deletes records that have not expired.
 type rank uint8
 
 const (
-	released  rank = iota
-	completed      // of an AtLeastOnce operation, whose function may run again
-	protected      // all other records, which a full store never deletes
+	rankReleased  rank = iota
+	rankCompleted      // of an AtLeastOnce operation, whose function may run again
+	rankProtected      // all other records, which a full store never deletes
 )
 
-func (r *record) rank() rank {
+func (e *entry) rank() rank {
 	switch {
-	case r.pinned, r.halfDone():
-		return protected
-	case r.state == driver.StateReleased:
-		return released
-	case r.state == driver.StateCompleted && r.guarantee == driver.AtLeastOnce:
-		return completed
+	case e.Pinned, e.HalfDone():
+		return rankProtected
+	case e.State == driver.StateReleased:
+		return rankReleased
+	case e.State == driver.StateCompleted && e.Guarantee == driver.AtLeastOnce:
+		return rankCompleted
 	default:
-		return protected
+		return rankProtected
 	}
 }
 
@@ -36,11 +37,11 @@ func (r *record) rank() rank {
 type queue struct {
 	rank rank
 	keep time.Duration
-	ring record // the head of the linked list: between the last record and the first
+	ring entry // the head of the linked list: between the last record and the first
 }
 
 // first returns the record that expires first, or nil if the queue is empty.
-func (q *queue) first() *record {
+func (q *queue) first() *entry {
 	if q.ring.next == &q.ring {
 		return nil
 	}
@@ -48,17 +49,20 @@ func (q *queue) first() *record {
 }
 
 // enqueue moves a record that has just changed to the end of its queue.
-func (s *Store) enqueue(now instant, r *record) {
-	r.leave()
-	q := s.queue(r.rank(), r.due().left(now))
-	r.prev, r.next = q.ring.prev, &q.ring
-	r.prev.next, r.next.prev = r, r
+func (s *Store) enqueue(e *entry, c record.Clock) {
+	e.leave()
+	q := s.queue(e.rank(), c.Left(e.due(c)))
+	e.prev, e.next = q.ring.prev, &q.ring
+	e.prev.next, e.next.prev = e, e
 }
 
+// due returns when the store has to erase the outcome or to delete the record.
+func (e *entry) due(c record.Clock) record.Time { return min(e.EraseAt(), e.DeleteAt(c)) }
+
 // leave removes the record from its queue, if it is in one.
-func (r *record) leave() {
-	if r.next != nil {
-		r.prev.next, r.next.prev = r.next, r.prev
+func (e *entry) leave() {
+	if e.next != nil {
+		e.prev.next, e.next.prev = e.next, e.prev
 	}
 }
 
@@ -78,14 +82,14 @@ func (s *Store) queue(k rank, keep time.Duration) *queue {
 }
 
 // makeRoom makes room for one more record. It returns false if the store is full of records that it must not delete.
-func (s *Store) makeRoom(now instant) bool {
-	s.purge(now, 2) // more than the one being added, so that expired records do not pile up
+func (s *Store) makeRoom(c record.Clock) bool {
+	s.purge(c, 2) // more than the one being added, so that expired records do not pile up
 	if s.count < s.maxRecords {
 		return true
 	}
-	for k := range protected {
-		if r := s.next(k); r != nil {
-			s.remove(r)
+	for k := range rankProtected {
+		if e := s.next(k, c); e != nil {
+			s.remove(e, c)
 			return true
 		}
 	}
@@ -93,40 +97,33 @@ func (s *Store) makeRoom(now instant) bool {
 }
 
 // next returns the next record to expire among those of rank k, or nil if there is none.
-func (s *Store) next(k rank) (next *record) {
+func (s *Store) next(k rank, c record.Clock) (next *entry) {
 	for _, q := range s.queues {
-		if r := q.first(); r != nil && q.rank == k && (next == nil || r.gone() < next.gone()) {
-			next = r
+		if e := q.first(); e != nil && q.rank == k && (next == nil || e.DeleteAt(c) < next.DeleteAt(c)) {
+			next = e
 		}
 	}
 	return next
 }
 
 // purge deletes up to limit expired records, and erases as many outcomes.
-func (s *Store) purge(now instant, limit int) (res driver.PurgeResult) {
+func (s *Store) purge(c record.Clock, limit int) (res driver.PurgeResult) {
 	for _, q := range s.queues {
-		for r := q.first(); r != nil && now >= r.due(); r = q.first() {
-			if now >= r.gone() && res.Purged < limit {
-				s.remove(r)
+		for e := q.first(); e != nil && c.Reached(e.due(c)); e = q.first() {
+			if c.Reached(e.DeleteAt(c)) && res.Purged < limit {
+				s.remove(e, c)
 				res.Purged++
 				continue
 			}
-			if r.due() >= r.gone() || res.Erased == limit {
+			if e.EraseAt() >= e.DeleteAt(c) || res.Erased == limit {
 				break
 			}
-			s.eraseOutcome(now, r)
+			erased := record.Erase(e.Record, c)
+			s.update(e, &erased.Record, c)
 			res.Erased++
 		}
 	}
 	return res
-}
-
-// eraseOutcome removes the outcome of a record whose retention is over.
-func (s *Store) eraseOutcome(now instant, r *record) {
-	if r.state == driver.StateCompleted {
-		r.outcome = nil
-		s.enqueue(now, r)
-	}
 }
 
 // Purge implements [driver.Purger]. It may keep a record or an outcome past its expiry, by up to an eighth of its lifetime.
@@ -139,5 +136,5 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.purge(s.now(), p.Limit), nil
+	return s.purge(s.clock(), p.Limit), nil
 }

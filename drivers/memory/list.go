@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // List implements [driver.Lister]. It returns the records in the order of their keys. Each call scans all records in
@@ -29,42 +30,42 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResul
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.now()
-	var page []*record // sorted; one more than Limit shows that there is another page
-	for scope, ids := range s.records {
-		if p.Scope != "" && p.Scope != scope {
+	c := s.clock()
+	var page []*entry // sorted; one more than Limit shows that there is another page
+	for name, in := range s.scopes {
+		if p.Scope != "" && p.Scope != name {
 			continue
 		}
-		for _, r := range ids {
-			state, _ := r.at(now)
-			if state != 0 && (p.State == 0 || p.State == state) && compareKeys(r.key, from) > 0 {
-				page = insert(page, r, p.Limit+1)
+		for _, e := range in.entries {
+			state, _ := e.StateAt(c)
+			if state != record.Free && (p.State == 0 || p.State == state) && compareKeys(e.key(), from) > 0 {
+				page = insert(page, e, p.Limit+1)
 			}
 		}
 	}
-	return result(page, now, p.Limit), nil
+	return result(page, c, p.Limit), nil
 }
 
 // insert adds a record to a sorted page. If the page is then longer than n, it drops the last record.
-func insert(page []*record, r *record, n int) []*record {
-	i, _ := slices.BinarySearchFunc(page, r, func(a, b *record) int { return compareKeys(a.key, b.key) })
+func insert(page []*entry, e *entry, n int) []*entry {
+	i, _ := slices.BinarySearchFunc(page, e, func(a, b *entry) int { return compareKeys(a.key(), b.key()) })
 	if i == n {
 		return page
 	}
 	if len(page) == n {
 		page = page[:n-1]
 	}
-	return slices.Insert(page, i, r)
+	return slices.Insert(page, i, e)
 }
 
-func result(page []*record, now instant, limit int) driver.ListResult {
+func result(page []*entry, c record.Clock, limit int) driver.ListResult {
 	var res driver.ListResult
 	if len(page) > limit {
 		page = page[:limit]
-		res.Next = page[limit-1].key.String()
+		res.Next = page[limit-1].key().String()
 	}
-	for _, r := range page {
-		rec, _ := r.show(now)
+	for _, e := range page {
+		rec, _ := e.Show(e.key(), c)
 		res.Records = append(res.Records, rec)
 	}
 	return res

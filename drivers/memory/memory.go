@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // DefaultMaxRecords is the default of [WithMaxRecords].
@@ -49,18 +50,18 @@ func WithMaxRecords(n int) Option {
 // records. It starts no goroutine, and need not be closed.
 type Store struct {
 	maxRecords int
-	start      time.Time // when the store was created, with a monotonic clock reading
-	epoch      instant   // the same time on the store's clock
+	start      time.Time   // when the store was created, with a monotonic clock reading
+	epoch      record.Time // the same time on the store's clock
 
-	mu      sync.Mutex
-	records map[string]map[string]*record // by scope and ID: a map by driver.Key would be larger and slower
-	count   int                           // of all records
-	queues  []*queue
-	fence   int64   // the highest fence of all deleted records
-	spare   *record // a deleted record, which the next new key uses
+	mu     sync.Mutex
+	scopes map[string]*scope
+	count  int // of all records
+	queues []*queue
+	fence  int64  // the highest fence of all deleted records
+	spare  *entry // a deleted entry, which the next new key uses
 
-	steps    map[*record][]step  // the finished steps of the keys that have any
-	resumeAt map[*record]instant // when the keys that can be resumed become unfinished
+	steps   map[*entry][]step   // the finished steps of the keys that have any
+	pending map[*entry]struct{} // the entries that have a ResumeAt
 }
 
 var (
@@ -79,10 +80,10 @@ func New(opts ...Option) (*Store, error) {
 	s := &Store{
 		maxRecords: DefaultMaxRecords,
 		start:      now,
-		epoch:      instant(now.UnixNano()),
-		records:    make(map[string]map[string]*record),
-		steps:      make(map[*record][]step),
-		resumeAt:   make(map[*record]instant),
+		epoch:      record.Time(now.UnixNano()),
+		scopes:     make(map[string]*scope),
+		steps:      make(map[*entry][]step),
+		pending:    make(map[*entry]struct{}),
 	}
 	for _, o := range opts {
 		if o == nil {
@@ -107,40 +108,4 @@ func (s *Store) Capabilities() driver.Capabilities {
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
 			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
 	}
-}
-
-func (s *Store) find(k driver.Key) *record { return s.records[k.Scope][k.ID] }
-
-// add adds a record for the key. The record has no state yet.
-func (s *Store) add(k driver.Key) *record {
-	r := s.spare
-	s.spare = nil
-	if r == nil {
-		r = new(record)
-	}
-	r.key, r.fence = k, s.fence
-	ids := s.records[k.Scope]
-	if ids == nil {
-		ids = make(map[string]*record)
-		s.records[k.Scope] = ids
-	}
-	ids[k.ID] = r
-	s.count++
-	return r
-}
-
-// remove deletes the record. The store remembers the highest fence, so that later claims get higher fences.
-func (s *Store) remove(r *record) {
-	s.dropSteps(r)
-	delete(s.resumeAt, r)
-	r.leave()
-	s.fence = max(s.fence, r.fence)
-	ids := s.records[r.key.Scope]
-	delete(ids, r.key.ID)
-	if len(ids) == 0 {
-		delete(s.records, r.key.Scope)
-	}
-	s.count--
-	*r = record{}
-	s.spare = r
 }

@@ -2,9 +2,9 @@ package idemmemory
 
 import (
 	"context"
-	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // Complete implements [driver.Driver].
@@ -17,43 +17,25 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.now()
-	r := s.owned(p.Key, p.Token)
-	if r == nil || r.state == driver.StateReleased {
+
+	e := s.find(p.Key)
+	if e == nil {
 		return driver.CompleteResult{}, driver.ErrLost
 	}
-	already := r.state != driver.StateClaimed
-	if !already {
-		s.complete(now, r, &p)
-	}
-	return driver.CompleteResult{
-		CompletedAt: r.end.date(),
-		LifeLeft:    r.end.after(r.retention).left(now),
-		Already:     already,
-	}, nil
-}
-
-// complete makes the record completed or uncertain.
-func (s *Store) complete(now instant, r *record, p *driver.CompleteParams) {
-	r.state = p.To
-	r.end = now
-	r.retention = p.Retention
-	r.tombstone = p.Tombstone
-	r.setFormat(p.Format)
-	if p.NotBegun {
-		r.attempt--
+	c := s.clock()
+	parent := s.openParent(p.Step, c)
+	if parent == nil {
+		p.Step = nil // no key needs the step, so it expires like any other record
 	}
 
-	if p.To == driver.StateCompleted {
-		r.outcome = p.Outcome
-		r.stepsKept = false
-		s.unpinSteps(r)
+	completed, err := record.Complete(e.Record, &p, c)
+	if completed.Changed {
+		s.update(e, &completed.Record, c)
 	}
-	if p.Step != nil {
-		s.addStep(now, r, p.Step)
+	if completed.Changed && parent != nil {
+		s.addStep(parent, step{key: p.Key, name: p.Step.Name}, c)
 	}
-	s.schedule(r, p.Unfinished)
-	s.enqueue(now, r)
+	return completed.Answer, err
 }
 
 // Release implements [driver.Driver].
@@ -66,39 +48,17 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := s.owned(p.Key, p.Token)
-	switch {
-	case r == nil:
-		return driver.ReleaseResult{}, driver.ErrLost
-	case r.state == driver.StateReleased:
-		return driver.ReleaseResult{}, nil
-	case r.state != driver.StateClaimed:
+
+	e := s.find(p.Key)
+	if e == nil {
 		return driver.ReleaseResult{}, driver.ErrLost
 	}
-
-	if p.NotBegun {
-		r.attempt--
+	c := s.clock()
+	released, err := record.Release(e.Record, &p, c)
+	if released.Changed {
+		s.update(e, &released.Record, c)
 	}
-	r.resolved = r.resolved && p.NotBegun
-	s.release(s.now(), r, p.Keep, p.Unfinished || p.NotBegun && r.tookOver)
-	return driver.ReleaseResult{}, nil
-}
-
-// release ends the claim without an outcome. If unfinished is true, a record with an input keeps it, and does not expire.
-func (s *Store) release(now instant, r *record, keep time.Duration, unfinished bool) {
-	if unfinished && r.input() != nil {
-		keep = driver.RetainForever
-	} else {
-		r.outcome = nil
-	}
-
-	r.state = driver.StateReleased
-	r.end = now
-	r.owner = ""
-	r.retention = max(keep, driver.FenceMemory)
-	r.tombstone = 0
-	s.schedule(r, true)
-	s.enqueue(now, r)
+	return released.Answer, err
 }
 
 // Renew implements [driver.Driver].
@@ -111,23 +71,15 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.now()
-	r := s.owned(p.Key, p.Token)
-	if r == nil || r.state != driver.StateClaimed {
+
+	e := s.find(p.Key)
+	if e == nil {
 		return driver.RenewResult{}, driver.ErrLost
 	}
-	if end := now.after(p.Lease); end > r.end {
-		r.end = end
-		s.schedule(r, true)
-		s.enqueue(now, r)
+	c := s.clock()
+	renewed, err := record.Renew(e.Record, &p, c)
+	if renewed.Changed {
+		s.update(e, &renewed.Record, c)
 	}
-	return driver.RenewResult{LeaseLeft: r.end.left(now)}, nil
-}
-
-// owned returns the record of the key, or nil if there is no record or its token is not t.
-func (s *Store) owned(k driver.Key, t driver.Token) *record {
-	if r := s.find(k); r != nil && r.token == t {
-		return r
-	}
-	return nil
+	return renewed.Answer, err
 }

@@ -1,86 +1,98 @@
 package idemmemory
 
 import (
-	"math"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
-// record is what the store keeps for a key. It fits the allocator's size class of 192 bytes. With another field, it
+// entry is what the store keeps for a key. It fits the allocator's size class of 192 bytes. With another field, it
 // would need 208.
-type record struct {
-	key         driver.Key
-	token       driver.Token // zero if the record has no owner
-	fence       int64
-	generation  int64
-	owner       string
-	fingerprint []byte
-	outcome     []byte // until there is one, the input of a function that can be resumed
-	format      int32
+type entry struct {
+	record.Record
 
-	stepsKept bool // see [driver.ClaimResult]
-	hasSteps  bool // Store.steps has the record
-	pinned    bool // the record is a step of an open generation, and does not expire
-	resolved  bool // see [driver.UnfinishedKey]
-
-	attempt   int32
-	state     driver.State // as last written; at returns the state at a given time
-	onLapse   driver.OnLapse
-	guarantee driver.Guarantee
-	tookOver  bool
-
-	claimedAt instant
-	// end is the end of the lease of a claimed record. For other records, it is the time when the state last changed. The
-	// retention begins at end, and the tombstone after the retention.
-	end       instant
-	retention time.Duration // for a released record, how long it is kept
-	tombstone time.Duration
-
-	prev, next *record // the neighbours in the queue
+	scope      *scope
+	id         string
+	prev, next *entry // the neighbours in the queue
 }
 
-// at returns the state of the record at the time now, and the end of that state. The state is 0 if the retention and
-// the tombstone have both expired.
-func (r *record) at(now instant) (state driver.State, until instant) {
-	state = r.state
-	if r.pinned {
-		return state, never
-	}
-	if state == driver.StateClaimed {
-		if now < r.end || r.onLapse == driver.TakeOver {
-			return state, r.end
-		}
-		state = driver.StateUncertain
-	}
-	until = r.end.after(r.retention)
-	if now < until {
-		return state, until
-	}
-	until = until.after(r.tombstone)
-	if now < until {
-		return driver.StateExpired, until
-	}
-	return 0, never
+func (e *entry) key() driver.Key { return driver.Key{Scope: e.scope.name, ID: e.id} }
+
+// scope holds the entries of a scope by their IDs. One map by [driver.Key] would be larger and slower.
+type scope struct {
+	name    string
+	entries map[string]*entry
 }
 
-// gone returns when the record may be deleted.
-func (r *record) gone() instant {
-	if r.pinned || r.state == driver.StateClaimed && r.onLapse == driver.TakeOver && r.input() != nil {
-		return never
-	}
-	return max(r.end.after(r.retention).after(r.tombstone), r.end.after(driver.FenceMemory))
+// clock reads the store's clock, which starts with the time of the system and is monotonic. So a change of the system's
+// time neither ends nor extends a lease. Call it with the lock held, because a lease begins when it is granted.
+func (s *Store) clock() record.Clock {
+	return record.Clock{Now: s.epoch + record.Time(time.Since(s.start)), Unit: time.Nanosecond}
 }
 
-// due returns when the store has to erase the outcome or to delete the record.
-func (r *record) due() instant {
-	if r.state == driver.StateCompleted && r.outcome != nil && r.tombstone > 0 && !r.pinned {
-		return r.end.after(r.retention)
+// find returns the entry of a key, or nil if it has none.
+func (s *Store) find(k driver.Key) *entry {
+	if in := s.scopes[k.Scope]; in != nil {
+		return in.entries[k.ID]
 	}
-	return r.gone()
+	return nil
 }
 
-// setFormat sets the format of the record.
-func (r *record) setFormat(format int) {
-	r.format = int32(min(format, math.MaxInt32)) //nolint:gosec // the parameters were validated, so it is above 0
+// add adds an entry for the key. Its record has no state yet.
+func (s *Store) add(k driver.Key) *entry {
+	in := s.scopes[k.Scope]
+	if in == nil {
+		in = &scope{name: k.Scope, entries: make(map[string]*entry)}
+		s.scopes[k.Scope] = in
+	}
+
+	e := s.spare
+	s.spare = nil
+	if e == nil {
+		e = new(entry)
+	}
+	e.scope = in
+	e.id = k.ID
+	e.Fence = s.fence
+
+	in.entries[k.ID] = e
+	s.count++
+	return e
+}
+
+// update gives an entry the record that a rule has changed.
+func (s *Store) update(e *entry, changed *record.Record, c record.Clock) {
+	switch {
+	case changed.Generation != e.Generation:
+		s.dropSteps(e, c)
+	case changed.State == driver.StateCompleted && e.State != driver.StateCompleted:
+		s.unpinSteps(e, c)
+	}
+
+	if changed.ResumeAt != 0 {
+		s.pending[e] = struct{}{}
+	} else if e.ResumeAt != 0 {
+		delete(s.pending, e)
+	}
+
+	e.Record = *changed
+	s.enqueue(e, c)
+}
+
+// remove deletes the entry. The store remembers the highest fence, so that later claims get higher fences.
+func (s *Store) remove(e *entry, c record.Clock) {
+	s.dropSteps(e, c)
+	delete(s.pending, e)
+	e.leave()
+	s.fence = max(s.fence, e.Fence)
+
+	delete(e.scope.entries, e.id)
+	if len(e.scope.entries) == 0 {
+		delete(s.scopes, e.scope.name)
+	}
+	s.count--
+
+	*e = entry{}
+	s.spare = e
 }

@@ -2,9 +2,9 @@ package idemmemory
 
 import (
 	"context"
-	"slices"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // step is a finished step of a key.
@@ -13,65 +13,64 @@ type step struct {
 	name string
 }
 
-// halfDone reports whether the record has no outcome, but has an input or a finished step.
-func (r *record) halfDone() bool {
-	return r.state != driver.StateCompleted && (r.hasSteps || r.outcome != nil)
+// openParent returns the entry of the key that a step belongs to. It returns nil if of is nil, or if the generation of
+// the step has ended.
+func (s *Store) openParent(of *driver.StepOf, c record.Clock) *entry {
+	if of == nil {
+		return nil
+	}
+	parent := s.find(of.Key)
+	if parent == nil || !parent.KeepsSteps(of.Generation, c) {
+		return nil
+	}
+	return parent
 }
 
-// addStep pins the record r of a finished step, if the generation that it belongs to is open.
-func (s *Store) addStep(now instant, r *record, of *driver.StepOf) {
-	parent := s.find(of.Key)
-	if parent == nil || parent.generation != of.Generation || parent.state == driver.StateCompleted || now >= parent.gone() {
-		return
-	}
-
-	again := r.pinned
-	r.pinned = true
-	steps := s.steps[parent]
-	if again { // its first outcome was corrected
-		steps = slices.DeleteFunc(steps, func(st step) bool { return st.key == r.key })
-	}
-	s.steps[parent] = append(steps, step{key: r.key, name: of.Name})
-	parent.hasSteps = true
-	s.enqueue(now, parent)
+// addStep adds a finished step to a key. A step whose first outcome was corrected is added twice.
+func (s *Store) addStep(parent *entry, st step, c record.Clock) {
+	s.steps[parent] = append(s.steps[parent], st)
+	parent.HasSteps = true
+	s.enqueue(parent, c)
 }
 
 // unpinSteps lets the steps of a key expire.
-func (s *Store) unpinSteps(parent *record) {
-	if !parent.hasSteps {
+func (s *Store) unpinSteps(parent *entry, c record.Clock) {
+	if !parent.HasSteps {
 		return
 	}
 
-	now := s.now()
 	for _, st := range s.steps[parent] {
-		r := s.find(st.key)
-		if r == nil || !r.pinned {
+		e := s.find(st.key)
+		if e == nil || !e.Pinned {
 			continue
 		}
-		r.pinned = false
-		if now >= r.gone() {
-			s.remove(r)
+		e.Pinned = false
+		if c.Reached(e.DeleteAt(c)) {
+			s.remove(e, c)
 		} else {
-			s.enqueue(now, r)
+			s.enqueue(e, c)
 		}
 	}
 }
 
-// dropSteps separates a record from the steps of its generation, which has ended.
-func (s *Store) dropSteps(parent *record) {
-	s.unpinSteps(parent)
+// dropSteps separates a key from the steps of its generation, which has ended.
+func (s *Store) dropSteps(parent *entry, c record.Clock) {
+	if !parent.HasSteps {
+		return
+	}
+	s.unpinSteps(parent, c)
 	delete(s.steps, parent)
-	parent.hasSteps = false
+	parent.HasSteps = false
 }
 
 // eraseSteps deletes the records of the steps of a key.
-func (s *Store) eraseSteps(parent *record) {
+func (s *Store) eraseSteps(parent *entry, c record.Clock) {
 	for _, st := range s.steps[parent] {
-		if r := s.find(st.key); r != nil {
-			s.remove(r)
+		if e := s.find(st.key); e != nil {
+			s.remove(e, c)
 		}
 	}
-	s.dropSteps(parent)
+	s.dropSteps(parent, c)
 }
 
 // Steps implements [driver.StepKeeper].
@@ -83,12 +82,16 @@ func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.Ste
 	defer s.mu.Unlock()
 
 	parent := s.find(p.Key)
-	if parent == nil || parent.generation != p.Generation {
+	if parent == nil || parent.Generation != p.Generation {
 		return res, nil
 	}
+
+	c := s.clock()
+	listed := make(map[driver.Key]bool)
 	for _, st := range s.steps[parent] {
-		if r := s.find(st.key); r != nil && r.state == driver.StateCompleted {
-			res.Steps = append(res.Steps, driver.Step{Name: st.name, CompletedAt: r.end.date()})
+		if e := s.find(st.key); e != nil && e.State == driver.StateCompleted && !listed[st.key] {
+			listed[st.key] = true
+			res.Steps = append(res.Steps, driver.Step{Name: st.name, CompletedAt: c.Date(e.End)})
 		}
 	}
 	return res, nil

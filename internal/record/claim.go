@@ -1,0 +1,143 @@
+package record
+
+import (
+	"bytes"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// Claim is the rule of [driver.Driver.Claim]. It changes the record only if it grants a claim for the first time. If the
+// Generation of the changed record is new, the steps of the former one are not needed any more.
+//
+// The cases are the rows of the table in docs/writing-a-driver.md. The first one that fits applies.
+func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimResult], err error) {
+	state, _ := r.StateAt(c)
+	own := r.Token == p.Token
+
+	var decision driver.Decision
+	switch {
+	case r.newerThan(p.Format):
+		return res, driver.ErrNewerFormat
+
+	// The claim was sent before.
+	case own && r.State == driver.StateClaimed:
+		decision = driver.DecisionClaimed
+	case own && r.State == driver.StateReleased:
+		return res, driver.ErrLost
+	case own && r.State == driver.StateCompleted: // even if the outcome has expired, or a committed transaction would run again
+		decision = driver.DecisionCompleted
+
+	case state == Free:
+		return grant(Record{Fence: r.Fence}, state, p, c), nil
+	case state == driver.StateExpired:
+		decision = driver.DecisionExpired
+	case state == driver.StateCompleted:
+		decision = driver.DecisionCompleted
+	case r.leaseLeft(c) > 0:
+		decision = driver.DecisionInFlight
+	case state == driver.StateUncertain && (p.Over != r.Fence || r.hasOtherInput(p)):
+		decision = driver.DecisionUncertain
+	case state == driver.StateUncertain:
+		return grant(r, state, p, c), nil
+
+	// The key was released, or its lease has expired.
+	case r.hasOtherInput(p), r.reservedForOther(p, c):
+		decision = driver.DecisionInFlight
+	default:
+		return grant(r, state, p, c), nil
+	}
+
+	res.Answer = r.answer(decision, c)
+	res.Answer.Own = own
+	return res, nil
+}
+
+// hasOtherInput reports whether the claim insists on its input, and the record has another one.
+func (r *Record) hasOtherInput(p *driver.ClaimParams) bool {
+	return p.SameInput && r.Input() != nil && !bytes.Equal(r.Input(), p.Input)
+}
+
+// reservedForOther reports whether a key that nobody holds still belongs to a request with another fingerprint.
+func (r *Record) reservedForOther(p *driver.ClaimParams, c Clock) bool {
+	if driver.SameFingerprint(r.Fingerprint, p.Fingerprint) {
+		return false
+	}
+	return r.HalfDone() || !c.Reached(r.ReservedUntil(c))
+}
+
+// ReservedUntil returns until when a key that was released, or whose lease has expired, belongs to its request, although
+// it is not [Record.HalfDone]. It uses only the unit of the clock.
+func (r *Record) ReservedUntil(c Clock) Time { return r.End.Add(c.Span(driver.FenceMemory)) }
+
+// grant makes the claim the owner of a record that is in the given state.
+func grant(r Record, state driver.State, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimResult]) {
+	r.Fence = max(r.Fence+1, c.fence())
+	if state == Free {
+		r.Generation = r.Fence
+		r.StepsKept = true
+	}
+	r.Attempt++
+	r.TookOver = state == driver.StateClaimed || state == driver.StateUncertain || r.Input() != nil
+	r.StepsKept = r.StepsKept && p.KeepSteps
+	r.Resolved = r.Resolved && state == driver.StateReleased
+
+	fingerprintBefore := r.Fingerprint
+	if len(p.Fingerprint) > 0 {
+		r.Fingerprint = p.Fingerprint
+	}
+	if len(p.Input) > 0 {
+		r.Payload = p.Input
+	}
+
+	r.State = driver.StateClaimed
+	r.Token = p.Token
+	r.Owner = p.Owner
+	r.Guarantee = p.Guarantee
+	r.OnLapse = p.OnLapse
+	r.Format = Clamp(p.Format)
+
+	r.ClaimedAt = c.Now
+	r.End = c.leaseEnd(p.Lease)
+	r.Retention = c.Span(p.Retention)
+	r.Tombstone = c.Span(p.Tombstone)
+	r.setUnfinished(true)
+
+	res.Answer = r.answer(driver.DecisionClaimed, c)
+	res.Answer.Fingerprint = fingerprintBefore
+	res.Changed = true
+	res.Record = r
+	return res
+}
+
+// answer describes the record to a claim that gets the given decision.
+func (r *Record) answer(d driver.Decision, c Clock) (res driver.ClaimResult) {
+	res.Decision = d
+	res.Fence = r.Fence
+	res.Generation = r.Generation
+	res.Attempt = int(r.Attempt)
+	res.Fingerprint = r.Fingerprint
+	res.Input = r.Input()
+	res.OnLapse = r.OnLapse
+	res.Format = int(r.Format)
+	res.ClaimedAt = c.Date(r.ClaimedAt)
+	res.DecidedAt = c.Date(c.Now)
+
+	switch d {
+	case driver.DecisionClaimed:
+		res.TookOver = r.TookOver
+		res.StepsKept = r.StepsKept
+		res.LeaseLeft = r.leaseLeft(c)
+	case driver.DecisionInFlight:
+		res.Owner = r.Owner
+		res.LeaseLeft = r.leaseLeft(c)
+	case driver.DecisionCompleted, driver.DecisionUncertain:
+		res.Owner = r.Owner
+		res.Outcome = r.Outcome()
+		res.CompletedAt = c.Date(r.End)
+		res.LifeLeft = c.Left(r.retainedUntil())
+	case driver.DecisionExpired:
+		res.CompletedAt = c.Date(r.End)
+		res.LifeLeft = c.Left(r.retainedUntil().Add(r.Tombstone))
+	}
+	return res
+}

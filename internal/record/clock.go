@@ -1,0 +1,87 @@
+package record
+
+import (
+	"math"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// Time is a time by the store's clock, in units of that clock since 1970.
+type Time int64
+
+// Span is a duration in units of the store's clock.
+type Span int64
+
+const (
+	// Never is a time that no clock reaches.
+	Never Time = math.MaxInt64
+	// Forever is the span of [driver.RetainForever].
+	Forever Span = math.MaxInt64
+)
+
+// Add returns t + s, or [Never] if the sum would overflow.
+func (t Time) Add(s Span) Time {
+	if s == Forever || s > 0 && t > Never-Time(s) {
+		return Never
+	}
+	return t + Time(s)
+}
+
+// Clock is a reading of the store's clock. Records count in its unit, so a driver stores their numbers as they are.
+type Clock struct {
+	Now  Time
+	Unit time.Duration // above 0, and the same for all records of a store
+}
+
+// Span converts a duration, and rounds it up.
+func (c Clock) Span(d time.Duration) Span {
+	if c.Unit == time.Nanosecond { // spares the memory driver the divisions
+		return Span(max(d, 0))
+	}
+	d = driver.RoundUp(d, c.Unit)
+	if d == driver.RetainForever {
+		return Forever
+	}
+	return Span(max(d, 0)) / Span(c.Unit)
+}
+
+// Date converts a time.
+func (c Clock) Date(t Time) time.Time { return time.Unix(0, int64(t)*int64(c.Unit)).UTC() }
+
+// Between returns the duration from one time to another. It is 0 if the second time is the earlier one, and
+// [driver.RetainForever] if it is [Never] or too far away.
+func (c Clock) Between(from, to Time) time.Duration {
+	units := int64(to - from)
+	switch {
+	case to == Never:
+		return driver.RetainForever
+	case to <= from:
+		return 0
+	case c.Unit != time.Nanosecond && units > math.MaxInt64/int64(c.Unit):
+		return driver.RetainForever
+	}
+	return time.Duration(units * int64(c.Unit))
+}
+
+// Reached reports whether the time t has come.
+func (c Clock) Reached(t Time) bool { return c.Now >= t }
+
+// Left returns the duration until t, or 0 if t has come.
+func (c Clock) Left(t Time) time.Duration { return c.Between(c.Now, t) }
+
+// after returns the time that is d from now.
+func (c Clock) after(d time.Duration) Time { return c.Now.Add(c.Span(d)) }
+
+// leaseEnd returns the end of a lease that begins now. Even the longest lease has one.
+func (c Clock) leaseEnd(lease time.Duration) Time {
+	return c.after(min(lease, driver.RetainForever-time.Second))
+}
+
+// fence returns the lowest fence that a claim can get now: the time in µs.
+func (c Clock) fence() int64 { return int64(c.Now) * int64(c.Unit) / int64(time.Microsecond) }
+
+// Age returns the time since a generation began. The number of a generation is a fence, which follows the clock.
+func (c Clock) Age(generation int64) time.Duration {
+	return c.Between(Time(generation*int64(time.Microsecond)/int64(c.Unit)), c.Now)
+}

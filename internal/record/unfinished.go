@@ -1,0 +1,48 @@
+package record
+
+import "github.com/idem-go/idem/driver"
+
+// setUnfinished sets whether the key is unfinished from r.End on. A key without an input never is.
+func (r *Record) setUnfinished(unfinished bool) {
+	r.ResumeAt = 0
+	if unfinished && r.Input() != nil {
+		r.ResumeAt = r.End
+	}
+}
+
+// Pending reports whether the key counts for [driver.UnfinishedResult.Total]: it is due, postponed or running.
+func (r *Record) Pending(c Clock) bool {
+	state, _ := r.StateAt(c)
+	return r.ResumeAt != 0 && state != Free
+}
+
+// Due reports whether [driver.Resumer.Unfinished] returns the key now. It returns the keys in the order of ResumeAt.
+func (r *Record) Due(c Clock) bool { return r.Pending(c) && c.Reached(r.ResumeAt) }
+
+// ShowUnfinished describes the record of the key k, which is due.
+func (r *Record) ShowUnfinished(k driver.Key, c Clock) driver.UnfinishedKey {
+	shown, _ := r.Show(k, c)
+	return driver.UnfinishedKey{
+		Record:   shown,
+		Input:    r.Input(),
+		Idle:     c.Between(r.End, c.Now),
+		Age:      c.Age(r.Generation),
+		Resolved: r.Resolved && r.State == driver.StateReleased,
+		Lapsed:   r.State == driver.StateClaimed,
+	}
+}
+
+// Postpone is the rule of [driver.Resumer.Postpone].
+func Postpone(r Record, p *driver.PostponeParams, c Clock) (res Result[driver.PostponeResult]) {
+	if !r.Due(c) || r.Fence != p.Fence || r.newerThan(p.Format) {
+		return res
+	}
+
+	r.ResumeAt = c.after(p.For)
+	return Result[driver.PostponeResult]{Answer: driver.PostponeResult{Postponed: true}, Changed: true, Record: r}
+}
+
+// Scheduling returns the release with which [driver.Scheduler.Schedule] ends its claim, if [Claim] has granted it.
+func Scheduling(p *driver.ClaimParams) *driver.ReleaseParams {
+	return &driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true}
+}
