@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/lazyctx"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -41,27 +42,40 @@ type Params struct {
 	Lost    func(error)        // called once if the lease is lost, or about to end without a renewal
 }
 
-// Keeper renews a lease each time a third of it has passed.
+// Keeper renews a lease each time a third of it has passed. It waits on timers, because most functions return before
+// the first renewal and need no goroutine.
 type Keeper struct {
 	renewer Renewer
 	p       Params
-	cancel  context.CancelFunc // ends the renewals
-	work    sync.WaitGroup     // the renewals, and the call of Lost
+	ctx     lazyctx.Context // of the renewals
+	work    sync.WaitGroup  // a renewal that was sent, and the call of Lost
 
-	mu     sync.Mutex
-	over   bool        // stopped or lost
-	end    time.Time   // when the lease ends
-	expiry *time.Timer // calls expire shortly before end
+	mu       sync.Mutex
+	over     bool        // stopped or lost
+	end      time.Time   // when the lease ends
+	failures int         // how many renewals in a row have failed
+	renewal  *time.Timer // calls renew
+	expiry   *time.Timer // calls expire shortly before end
 }
 
 // Keep starts to renew a lease. The renewals carry the values of ctx, and continue after
 // ctx has ended. Call Stop when the function has returned.
 func Keep(ctx context.Context, r Renewer, p Params) *Keeper {
-	k := &Keeper{renewer: r, p: p, end: p.End}
-	ctx, k.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	k := &Keeper{renewer: r, p: p, ctx: lazyctx.Context{Parent: context.WithoutCancel(ctx)}, end: p.End}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.renewal = time.AfterFunc(k.untilRenewal(), k.renew)
 	k.expiry = time.AfterFunc(k.untilExpiry(), k.expire)
-	k.work.Go(func() { k.renew(ctx) })
 	return k
+}
+
+// untilRenewal returns the pause before the next renewal.
+func (k *Keeper) untilRenewal() time.Duration {
+	lease := k.p.Renew.Lease
+	if k.failures > 0 {
+		return wait.Backoff{First: firstPause, Longest: min(longestPause, lease/cancelShare)}.Jittered(k.failures)
+	}
+	return max(time.Until(k.end.Add(-lease+lease/3)), min(lease, time.Second)/cancelShare)
 }
 
 // untilExpiry returns the time left until the lease counts as lost if it is not renewed.
@@ -72,47 +86,51 @@ func (k *Keeper) untilExpiry() time.Duration {
 // final reports whether the lease cannot be renewed any more.
 func (k *Keeper) final() bool { return k.p.LastEnd.Sub(k.end) < k.p.Renew.Lease/cancelShare }
 
-// renew renews the lease until ctx ends.
-func (k *Keeper) renew(ctx context.Context) {
-	lease := k.p.Renew.Lease
-	backoff := wait.Backoff{First: firstPause, Longest: min(longestPause, lease/cancelShare)}
-	for failures := 0; !k.final(); {
-		pause := max(time.Until(k.end.Add(-lease+lease/3)), min(lease, time.Second)/cancelShare)
-		if failures > 0 {
-			pause = backoff.Jittered(failures)
-		}
-		if !wait.Sleep(ctx, pause) {
-			return
-		}
-		sent := time.Now()
-		res, err := k.renewOnce(ctx, min(lease, k.p.LastEnd.Sub(sent)), failures+1)
-		switch {
-		case err == nil:
-			failures = 0
-			k.prolong(sent.Add(res.LeaseLeft))
-		case errors.Is(err, driver.ErrLost):
-			k.lose(err)
-			return
-		default:
-			failures++
-		}
+// renew sends a renewal, and sets the timer for the next one.
+func (k *Keeper) renew() {
+	k.mu.Lock()
+	if k.over || k.final() {
+		k.mu.Unlock()
+		return
 	}
+	try := k.failures + 1
+	k.work.Add(1)
+	k.mu.Unlock()
+	defer k.work.Done()
+
+	sent := time.Now()
+	res, err := k.send(min(k.p.Renew.Lease, k.p.LastEnd.Sub(sent)), try)
+	if errors.Is(err, driver.ErrLost) {
+		k.lose(err)
+		return
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.over {
+		return
+	}
+	if err == nil {
+		k.failures = 0
+		k.prolong(sent.Add(res.LeaseLeft))
+	} else {
+		k.failures++
+	}
+	k.renewal.Reset(k.untilRenewal())
 }
 
-// renewOnce sends one renewal. Its time limit is at most a third of the lease, which leaves time to retry on another
+// send sends one renewal. Its time limit is at most a third of the lease, which leaves time to retry on another
 // connection.
-func (k *Keeper) renewOnce(ctx context.Context, lease time.Duration, try int) (driver.RenewResult, error) {
-	ctx = wait.WithSilence(ctx, min(wait.SilenceOf(k.p.Renew.Lease, try), k.p.Renew.Lease/3))
+func (k *Keeper) send(lease time.Duration, try int) (driver.RenewResult, error) {
+	ctx := wait.WithSilence(&k.ctx, min(wait.SilenceOf(k.p.Renew.Lease, try), k.p.Renew.Lease/3))
 	p := k.p.Renew
 	p.Lease = lease
 	return k.renewer.Renew(ctx, p)
 }
 
-// prolong extends the lease to the given time.
+// prolong extends the lease to the given time. The caller holds the mutex.
 func (k *Keeper) prolong(end time.Time) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if end.After(k.end) && !k.over {
+	if end.After(k.end) {
 		k.end = end
 		k.expiry.Reset(k.untilExpiry())
 	}
@@ -152,7 +170,7 @@ func (k *Keeper) lose(cause error) {
 	k.work.Add(1)
 	k.mu.Unlock()
 	defer k.work.Done() // deferred, because Lost may end the goroutine
-	k.cancel()
+	k.ctx.Cancel(nil)
 	k.p.Lost(cause)
 }
 
@@ -162,8 +180,9 @@ func (k *Keeper) Stop() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.over = true
+	k.renewal.Stop()
 	k.expiry.Stop()
-	k.cancel()
+	k.ctx.Cancel(nil)
 }
 
 // Wait waits until the last renewal of a stopped Keeper has returned. That takes as long
