@@ -1,50 +1,33 @@
 package idemmongo
 
 import (
-	"math"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // instant is a time by the server's clock, in milliseconds since 1970.
 type instant = bson.DateTime
 
-// millis is a duration in milliseconds.
-type millis int64
+const fencesPerMilli = 1000 // fences follow the clock in microseconds
 
-const (
-	never   instant = math.MaxInt64
-	forever millis  = math.MaxInt64
-
-	fenceMemory = millis(driver.FenceMemory / time.Millisecond)
-
-	fencesPerMilli = 1000 // fences follow the clock in microseconds
-)
-
-// toMillis rounds d up.
-func toMillis(d time.Duration) millis {
-	d = driver.RoundUp(d, time.Millisecond)
-	if d == driver.RetainForever {
-		return forever
-	}
-	return millis(max(d.Milliseconds(), 0))
+// clockAt returns the server's clock when it shows the time now.
+func clockAt(now instant) record.Clock {
+	return record.Clock{Now: record.Time(now), Unit: time.Millisecond}
 }
 
-// after returns t + d.
-func after(t instant, d millis) instant {
-	if t > never-instant(d) {
-		return never
+// indexed returns the value of an indexed field for the time t. It is 0, and so left out, if the time never comes.
+func indexed(t record.Time) instant {
+	if t == record.Never {
+		return 0
 	}
-	return t + instant(d)
+	return instant(t)
 }
 
-// between returns the time from one instant to another, or 0 if the second one is earlier.
-func between(from, to instant) time.Duration {
-	if int64(to-from) > driver.RetainForever.Milliseconds() {
-		return driver.RetainForever
-	}
-	return time.Duration(max(to-from, 0)) * time.Millisecond
+// instantIn returns the value of a field, or 0 if it is not a time.
+func instantIn(document bson.Raw, name string) instant {
+	t, _ := document.Lookup(name).DateTimeOK()
+	return instant(t)
 }

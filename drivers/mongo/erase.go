@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // A record with a tombstone outlives its outcome. Until that is erased, its reviewAt is the end of the retention, negated.
@@ -18,38 +19,6 @@ import (
 const erasedOutcome = "\x00"
 
 const outcomesPerSweep = 50 // one in so many outcomes with a tombstone looks for expired ones
-
-func (r *record) hasOutcome() bool {
-	return r.State == driver.StateCompleted && string(r.Outcome) != erasedOutcome
-}
-
-// planErasing sets or removes the time at which the outcome is erased.
-func (r *record) planErasing() {
-	if r.Step != nil {
-		return
-	}
-	r.ReviewAt = 0
-	if retained := after(r.End, r.Retention); r.hasOutcome() && r.Tombstone > 0 && retained != never {
-		r.ReviewAt = -retained
-	}
-}
-
-// erase applies [driver.ResolveErase] to the record, which may be nil.
-func (r *record) erase(p *driver.ResolveParams) (res driver.ResolveResult, changed bool, err error) {
-	shown, _ := r.show()
-	switch {
-	case r != nil && r.Format > p.Format:
-		return res, false, driver.ErrNewerFormat
-	case !p.AppliesTo(shown.State):
-		return driver.ResolveResult{State: shown.State, Fence: r.Fence, LeaseLeft: shown.LeaseLeft}, false, nil
-	}
-
-	changed = r != nil && r.hasOutcome()
-	if changed {
-		r.Outcome = []byte(erasedOutcome)
-	}
-	return driver.ResolveResult{Applied: true}, changed, nil
-}
 
 // eraseSteps deletes the finished steps of a key, up to a generation.
 func (q request) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
@@ -129,7 +98,9 @@ func (q request) findExpiredOutcomes(ctx context.Context, limit int) (ids []reco
 // planAgain corrects the times of records that an earlier version has changed.
 func (q request) planAgain(ctx context.Context, ids []recordID) error {
 	for _, id := range ids {
-		err := q.change(ctx, id.key(), func(r *record) (bool, error) { return r != nil && r.ReviewAt < 0, nil })
+		_, err := change(ctx, q, id.key(), func(e *entry) (record.Result[struct{}], error) {
+			return record.Result[struct{}]{Changed: e.reviewAt < 0, Record: e.Record}, nil
+		})
 		if err != nil && !errors.Is(err, driver.ErrCorrupt) && !errors.Is(err, driver.ErrNewerFormat) {
 			return err
 		}

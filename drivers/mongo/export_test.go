@@ -15,7 +15,7 @@ func (s *Store) SetLongWait(d time.Duration) { s.longWait = d }
 
 // FieldsLostFrom returns the fields of a document that differ after it was read and written again.
 func FieldsLostFrom(document bson.Raw) (lost []string) {
-	var r record
+	var r stored
 	_ = bson.Unmarshal(document, &r)
 	written, _ := bson.Marshal(r)
 

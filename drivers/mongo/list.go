@@ -15,50 +15,13 @@ import (
 // Inspect implements [driver.Inspector].
 func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
 	return do(ctx, s, "inspect", func(ctx context.Context, q request) (driver.InspectResult, error) {
-		r, err := q.read(ctx, q.records, p.Key)
-		shown, found := r.show()
-		return driver.InspectResult{Found: found, Record: shown}, err
+		e, err := q.read(ctx, q.records, p.Key)
+		if err != nil {
+			return driver.InspectResult{}, err
+		}
+		shown, found := e.Show(p.Key, e.clock)
+		return driver.InspectResult{Found: found, Record: shown}, nil
 	})
-}
-
-// show converts r to a [driver.Record]. It returns false if there is no record, or its tombstone is over.
-func (r *record) show() (driver.Record, bool) {
-	if r == nil {
-		return driver.Record{}, false
-	}
-
-	state, until := r.current()
-	shown := driver.Record{
-		Key:         r.ID.key(),
-		State:       state,
-		Guarantee:   r.Guarantee,
-		OnLapse:     r.OnLapse,
-		Fence:       r.Fence,
-		Generation:  r.Generation,
-		Attempt:     r.Attempt,
-		Owner:       string(r.Owner),
-		Fingerprint: r.Fingerprint,
-		Format:      r.Format,
-		ClaimedAt:   r.ClaimedAt.Time(),
-	}
-
-	switch state {
-	case driver.StateClaimed:
-		shown.LeaseLeft = between(r.now, until)
-		shown.Unfinished = len(r.Input) > 0 && shown.LeaseLeft == 0
-	case driver.StateReleased:
-		shown.LifeLeft = between(r.now, until)
-		shown.Unfinished = len(r.Input) > 0
-	case driver.StateCompleted, driver.StateUncertain, driver.StateExpired:
-		shown.LifeLeft = between(r.now, until)
-		shown.CompletedAt = r.End.Time()
-	default:
-		return driver.Record{}, false
-	}
-	if state == driver.StateCompleted {
-		shown.Outcome = r.Outcome
-	}
-	return shown, true
 }
 
 // List implements [driver.Lister]. A page is a range of the index of _id, so it reads at most Limit records. Those in
@@ -110,14 +73,14 @@ func idsOfPage(p driver.ListParams) (bson.D, error) {
 }
 
 func listed(reading bson.Raw, p driver.ListParams) (driver.Record, bool) {
-	r, err := decode(reading)
+	e, err := decode(reading)
 	if err != nil {
 		var id recordID
 		named := reading.Lookup(readingRecord, fieldID).Unmarshal(&id) == nil
 		return driver.Record{Key: id.key()}, named && p.State == 0
 	}
 
-	shown, found := r.show()
+	shown, found := e.Show(e.id.key(), e.clock)
 	if p.MaxOutcome > 0 && len(shown.Outcome) > p.MaxOutcome {
 		shown.Outcome = bytes.Clone(shown.Outcome[:p.MaxOutcome])
 	}

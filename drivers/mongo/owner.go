@@ -8,6 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // Complete implements [driver.Driver]. Storing an outcome takes one round trip, and two for a step.
@@ -35,78 +36,57 @@ func (q request) complete(ctx context.Context, p *driver.CompleteParams) (res dr
 		}
 	}
 	if p.To == driver.StateCompleted {
-		res, stored, err := q.storeOutcome(ctx, p)
-		if err != nil || stored {
+		res, written, err := q.storeOutcome(ctx, p)
+		if err != nil || written {
 			return res, err
 		}
 	}
 
-	err = q.change(ctx, p.Key, func(r *record) (bool, error) {
-		if !r.ownedBy(p.Token) || r.State == driver.StateReleased {
-			return false, driver.ErrLost
-		}
-		already := r.State != driver.StateClaimed
-		if !already {
-			r.complete(p)
-		}
-		res = driver.CompleteResult{CompletedAt: r.End.Time(), LifeLeft: r.lifeLeft(), Already: already}
-		return !already, nil
-	})
-	return res, err
+	return change(ctx, q, p.Key, func(e *entry) (record.Result[driver.CompleteResult], error) { return e.complete(p) })
+}
+
+// complete applies [record.Complete], and notes in the entry which key the step belongs to.
+func (e *entry) complete(p *driver.CompleteParams) (record.Result[driver.CompleteResult], error) {
+	if of := p.Step; of != nil {
+		e.step = &step{Of: idOf(of.Key), Generation: of.Generation, Name: []byte(of.Name)}
+	}
+	return record.Complete(e.Record, p, e.clock)
 }
 
 // storeOutcome completes a record without reading it, if it is claimed with the token.
-func (q request) storeOutcome(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, stored bool, err error) {
-	r := new(record)
-	r.complete(p)
-	r.seal()
+func (q request) storeOutcome(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, written bool, err error) {
+	e := newEntry(p.Key)
+	e.Record = record.Record{State: driver.StateClaimed, Token: p.Token} // what the query asks for
+	completed, err := e.complete(p)
+	if err != nil {
+		return res, false, err
+	}
+	d := e.encode(&completed.Record)
 
 	values := bson.D{
-		field(fieldRevision, r.Revision),
-		field(fieldState, r.State),
-		field("format", r.Format),
-		field("outcome", r.Outcome),
-		field("retention", r.Retention),
-		field("tombstone", r.Tombstone),
+		field(fieldRevision, d.Revision),
+		field(fieldState, d.State),
+		field("format", d.Format),
+		field("outcome", d.Outcome),
+		field("retention", d.Retention),
+		field("tombstone", d.Tombstone),
 	}
-	if r.Step != nil {
-		values = append(values, field("step", r.Step))
+	if d.Step != nil {
+		values = append(values, field("step", d.Step))
 	}
 
 	reply, err := q.modify(ctx,
-		field("query", bson.D{field(fieldID, idOf(p.Key)), field("token", p.Token[:]), field(fieldState, driver.StateClaimed)}),
+		field("query", bson.D{field(fieldID, d.ID), field("token", p.Token[:]), field(fieldState, driver.StateClaimed)}),
 		field("update", bson.A{
 			doc("$unset", bson.A{"input", "stepsKept", fieldDeleteAt, fieldResumeAt}),
-			doc("$replaceWith", q.merged(bson.A{wholeDocument, doc("$literal", values), r.times()})),
+			doc("$replaceWith", q.merged(bson.A{wholeDocument, doc("$literal", values), d.times()})),
 		}),
 		field("fields", doc(fieldEnd, 1)),
 	)
 	if reply == nil {
 		return res, false, err
 	}
-	return driver.CompleteResult{CompletedAt: instantIn(reply, fieldEnd).Time(), LifeLeft: r.lifeLeft()}, true, nil
-}
-
-// complete makes the record completed or uncertain.
-func (r *record) complete(p *driver.CompleteParams) {
-	r.State = p.To
-	r.Format = p.Format
-	r.Outcome = p.Outcome
-	r.End = r.now
-	r.Retention = toMillis(p.Retention)
-	r.Tombstone = toMillis(p.Tombstone)
-
-	if p.NotBegun {
-		r.Attempt--
-	}
-	if p.To == driver.StateCompleted {
-		r.Input = nil
-		r.StepsKept = false
-	}
-	if p.Step != nil {
-		r.becomeStep(p.Step)
-	}
-	r.setUnfinished(p.Unfinished)
+	return driver.CompleteResult{CompletedAt: instantIn(reply, fieldEnd).Time(), LifeLeft: completed.Answer.LifeLeft}, true, nil
 }
 
 // Release implements [driver.Driver].
@@ -116,46 +96,14 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 	}
 
 	return do(ctx, s, "release", func(ctx context.Context, q request) (driver.ReleaseResult, error) {
-		return driver.ReleaseResult{}, q.release(ctx, &p)
+		return q.release(ctx, &p)
 	})
 }
 
-func (q request) release(ctx context.Context, p *driver.ReleaseParams) error {
-	return q.change(ctx, p.Key, func(r *record) (bool, error) {
-		if r.ownedBy(p.Token) && r.State == driver.StateReleased {
-			return false, nil
-		}
-		if !r.ownedBy(p.Token) || r.State != driver.StateClaimed {
-			return false, driver.ErrLost
-		}
-
-		if p.NotBegun {
-			r.Attempt--
-		}
-		r.Resolved = r.Resolved && p.NotBegun
-		r.release(p.Keep, p.Unfinished || p.NotBegun && r.TookOver)
-		return true, nil
+func (q request) release(ctx context.Context, p *driver.ReleaseParams) (driver.ReleaseResult, error) {
+	return change(ctx, q, p.Key, func(e *entry) (record.Result[driver.ReleaseResult], error) {
+		return record.Release(e.Record, p, e.clock)
 	})
-}
-
-// release ends the claim without an outcome. An unfinished record keeps its input, and then does not expire.
-func (r *record) release(keep time.Duration, unfinished bool) {
-	r.State = driver.StateReleased
-	r.Owner = nil
-	r.Outcome = nil
-	r.Step = nil
-	r.ReviewAt = 0
-	r.End = r.now
-	r.Retention = max(toMillis(keep), fenceMemory)
-	r.Tombstone = 0
-
-	if !unfinished {
-		r.Input = nil
-	}
-	if len(r.Input) > 0 {
-		r.Retention = forever
-	}
-	r.setUnfinished(true)
 }
 
 // Renew implements [driver.Driver].
@@ -170,16 +118,10 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 }
 
 // renew also returns the time from which the rest of the lease is counted.
-func (q request) renew(ctx context.Context, p driver.RenewParams) (res driver.RenewResult, now instant, err error) {
-	err = q.change(ctx, p.Key, func(r *record) (bool, error) {
-		if !r.ownedBy(p.Token) || r.State != driver.StateClaimed {
-			return false, driver.ErrLost
-		}
-		r.End = max(r.End, leaseEnd(r.now, p.Lease))
-		r.setUnfinished(true)
-		res.LeaseLeft = between(r.now, r.End)
-		now = r.now
-		return true, nil
+func (q request) renew(ctx context.Context, p driver.RenewParams) (res driver.RenewResult, now time.Time, err error) {
+	res, err = change(ctx, q, p.Key, func(e *entry) (record.Result[driver.RenewResult], error) {
+		now = e.clock.Date(e.clock.Now)
+		return record.Renew(e.Record, &p, e.clock)
 	})
 	return res, now, err
 }

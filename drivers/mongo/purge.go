@@ -86,7 +86,7 @@ func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bo
 	}
 
 	if len(needed) > 0 {
-		later := bson.D{field(fieldReviewAt, after(needed[0].Now, toMillis(reviewEvery))), field(fieldRevision, newRevision())}
+		later := bson.D{field(fieldReviewAt, needed[0].Now+instant(reviewEvery.Milliseconds())), field(fieldRevision, newRevision())}
 		if _, err := q.records.UpdateMany(ctx, stillDue(fieldReviewAt, needed), doc("$set", later)); err != nil {
 			return 0, false, err
 		}

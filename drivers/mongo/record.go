@@ -1,13 +1,13 @@
 package idemmongo
 
 import (
-	"bytes"
 	"fmt"
 	"math/rand/v2"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // layout is the version of the fields of a record.
@@ -38,14 +38,14 @@ func idOf(k driver.Key) recordID { return recordID{Scope: []byte(k.Scope), ID: [
 
 func (id recordID) key() driver.Key { return driver.Key{Scope: string(id.Scope), ID: string(id.ID)} }
 
-// record is the document of a key.
-type record struct {
+// stored is the document of a key. [record.Record] explains most of its fields.
+type stored struct {
 	ID       recordID `bson:"_id"`
 	Layout   int      `bson:"layout"`
 	Format   int      `bson:"format"`
 	Revision int64    `bson:"revision"` // random, never 0, and different after each write
 
-	State      driver.State     `bson:"state"` // as last written; see current
+	State      driver.State     `bson:"state"`
 	Guarantee  driver.Guarantee `bson:"guarantee"`
 	OnLapse    driver.OnLapse   `bson:"onLapse"`
 	Token      []byte           `bson:"token,omitempty"`
@@ -58,24 +58,37 @@ type record struct {
 	Input       []byte `bson:"input,omitempty"`
 	Outcome     []byte `bson:"outcome,omitempty"`
 
-	TookOver  bool  `bson:"tookOver,omitempty"`  // see [driver.ClaimResult]
-	StepsKept bool  `bson:"stepsKept,omitempty"` // see [driver.ClaimResult]
-	Resolved  bool  `bson:"resolved,omitempty"`  // see [driver.UnfinishedKey]
+	TookOver  bool  `bson:"tookOver,omitempty"`
+	StepsKept bool  `bson:"stepsKept,omitempty"`
+	Resolved  bool  `bson:"resolved,omitempty"`
 	HasSteps  bool  `bson:"hasSteps,omitempty"`
 	Step      *step `bson:"step,omitempty"` // set if the record is that of a finished step
 
-	ClaimedAt instant `bson:"claimedAt"`
-	End       instant `bson:"end"` // of the lease; if the record is not claimed, of the claim. The retention begins here.
-	Retention millis  `bson:"retention"`
-	Tombstone millis  `bson:"tombstone,omitempty"`
+	ClaimedAt instant     `bson:"claimedAt"`
+	End       instant     `bson:"end"`
+	Retention record.Span `bson:"retention"`
+	Tombstone record.Span `bson:"tombstone,omitempty"`
 
 	// Each of these has an index, and is left out if the time never comes.
 	DeleteAt instant `bson:"deleteAt,omitempty"` // when the server deletes the record
 	ResumeAt instant `bson:"resumeAt,omitempty"` // when Unfinished returns the key
 	ReviewAt instant `bson:"reviewAt,omitempty"` // when purgeSteps looks at the step; below 0: see erase.go
-
-	now instant // when the record was read
 }
+
+// entry is the record of a key as it was read, with the server's clock. If the key has no document, the record is zero.
+type entry struct {
+	record.Record
+	clock record.Clock
+
+	id       recordID
+	revision int64
+	step     *step
+	reviewAt instant
+}
+
+// newEntry returns the entry of a key without a document. Its clock shows 0, so the times of a record that is made with
+// it are durations; see [stored.times].
+func newEntry(k driver.Key) *entry { return &entry{id: idOf(k), clock: clockAt(0)} }
 
 func newRevision() int64 { return rand.Int64() | 1 } //nolint:gosec // it only has to differ from the last one
 
@@ -85,93 +98,106 @@ const (
 	readingNow    = "now"
 )
 
-// decode returns the record of a reading.
-func decode(reading bson.Raw) (*record, error) {
+// decode returns the entry of a reading.
+func decode(reading bson.Raw) (*entry, error) {
 	document, _ := reading.Lookup(readingRecord).DocumentOK()
 	if version, _ := document.Lookup("layout").AsInt64OK(); version > layout {
 		return nil, driver.ErrNewerFormat
 	}
 
-	r := new(record)
-	if err := bson.Unmarshal(document, r); err != nil {
+	var d stored
+	if err := bson.Unmarshal(document, &d); err != nil {
 		return nil, fmt.Errorf("%w: a field has the wrong type", driver.ErrCorrupt) // err can quote the value
 	}
-	if !r.whole() {
+	e := &entry{Record: d.record(), id: d.ID, revision: d.Revision, step: d.Step, reviewAt: d.ReviewAt}
+	lacksOutcome := d.State == driver.StateCompleted && len(d.Outcome) == 0 // see erasedOutcome
+	if d.Layout != layout || d.Revision == 0 || lacksOutcome || !e.Valid() {
 		return nil, fmt.Errorf("%w: a field is missing or out of range", driver.ErrCorrupt)
 	}
 
 	// The server may have read its clock before another call wrote the record.
-	r.now = max(instantIn(reading, readingNow), r.ClaimedAt)
-	if r.State != driver.StateClaimed {
-		r.now = max(r.now, r.End)
+	now := max(instantIn(reading, readingNow), d.ClaimedAt)
+	if d.State != driver.StateClaimed {
+		now = max(now, d.End)
 	}
-	return r, nil
+	e.clock = clockAt(now)
+	return e, nil
 }
 
-// instantIn returns the value of a field, or 0 if it is not a time.
-func instantIn(document bson.Raw, name string) instant {
-	t, _ := document.Lookup(name).DateTimeOK()
-	return instant(t)
+// record returns the record that the document holds.
+func (d *stored) record() record.Record {
+	r := record.Record{
+		Fence:       d.Fence,
+		Generation:  d.Generation,
+		Attempt:     record.Clamp(d.Attempt),
+		Format:      record.Clamp(d.Format),
+		Owner:       string(d.Owner),
+		Fingerprint: d.Fingerprint,
+		Payload:     d.Input,
+		ClaimedAt:   record.Time(d.ClaimedAt),
+		End:         record.Time(d.End),
+		Retention:   d.Retention,
+		Tombstone:   d.Tombstone,
+		ResumeAt:    record.Time(d.ResumeAt),
+		State:       d.State,
+		Guarantee:   d.Guarantee,
+		OnLapse:     d.OnLapse,
+		TookOver:    d.TookOver,
+		StepsKept:   d.StepsKept,
+		Resolved:    d.Resolved,
+		HasSteps:    d.HasSteps,
+		Pinned:      d.Step != nil,
+	}
+	if len(d.Token) == len(r.Token) {
+		r.Token = driver.Token(d.Token)
+	}
+	if d.State == driver.StateCompleted {
+		r.Payload = d.Outcome
+	}
+	return r
 }
 
-// whole reports whether the record has all that its state needs.
-func (r *record) whole() bool {
-	if r.Layout != layout || r.Format < 1 || r.Revision == 0 || r.Fence <= 0 || r.End <= 0 || r.Retention < 0 || r.Tombstone < 0 {
-		return false
+// encode returns the document that gives the entry the record r. It has a new revision.
+func (e *entry) encode(r *record.Record) *stored {
+	d := &stored{
+		ID:          e.id,
+		Layout:      layout,
+		Format:      int(r.Format),
+		Revision:    newRevision(),
+		State:       r.State,
+		Guarantee:   r.Guarantee,
+		OnLapse:     r.OnLapse,
+		Owner:       []byte(r.Owner),
+		Fence:       r.Fence,
+		Generation:  r.Generation,
+		Attempt:     int(r.Attempt),
+		Fingerprint: r.Fingerprint,
+		Input:       r.Input(),
+		Outcome:     r.Outcome(),
+		TookOver:    r.TookOver,
+		StepsKept:   r.StepsKept,
+		Resolved:    r.Resolved,
+		HasSteps:    r.HasSteps,
+		ClaimedAt:   instant(r.ClaimedAt),
+		End:         instant(r.End),
+		Retention:   r.Retention,
+		Tombstone:   r.Tombstone,
+		DeleteAt:    indexed(r.DeleteAt(e.clock)),
+		ResumeAt:    instant(r.ResumeAt),
 	}
-	switch r.State {
-	case driver.StateClaimed:
-		return r.OnLapse == driver.TakeOver || r.OnLapse == driver.Uncertain && r.Retention > 0
-	case driver.StateCompleted:
-		return len(r.Outcome) > 0 && r.Retention > 0
-	case driver.StateUncertain:
-		return r.Retention > 0
-	default:
-		return r.State == driver.StateReleased
+	if token := r.Token; token != (driver.Token{}) {
+		d.Token = token[:]
 	}
-}
-
-// ownedBy reports whether there is a record, and it has the token.
-func (r *record) ownedBy(t driver.Token) bool { return r != nil && bytes.Equal(r.Token, t[:]) }
-
-// current returns the state that the record had when it was read, and the end of that state. The state is 0 if the
-// retention and the tombstone are over.
-func (r *record) current() (state driver.State, until instant) {
-	retained := after(r.End, r.Retention)
-	buried := after(retained, r.Tombstone)
+	if r.State == driver.StateCompleted && d.Outcome == nil {
+		d.Outcome = []byte(erasedOutcome)
+	}
 
 	switch {
-	case r.Step != nil:
-		return r.State, never
-	case r.State == driver.StateClaimed && (r.now < r.End || r.OnLapse == driver.TakeOver):
-		return driver.StateClaimed, r.End
-	case r.now >= buried:
-		return 0, never
-	case r.now >= retained:
-		return driver.StateExpired, buried
-	case r.State == driver.StateClaimed:
-		return driver.StateUncertain, retained
+	case r.Pinned:
+		d.Step = e.step
+		d.ReviewAt = indexed(r.End.Add(max(r.Retention, e.clock.Span(driver.FenceMemory))))
+	case string(d.Outcome) != erasedOutcome:
+		d.ReviewAt = -indexed(r.EraseAt())
 	}
-	return r.State, retained
-}
-
-// seal prepares a changed record for being written.
-func (r *record) seal() {
-	r.Layout = layout
-	r.Revision = newRevision()
-
-	r.DeleteAt = max(after(after(r.End, r.Retention), r.Tombstone), after(r.End, fenceMemory))
-	resumable := r.State == driver.StateClaimed && r.OnLapse == driver.TakeOver && len(r.Input) > 0
-	if r.DeleteAt == never || r.Step != nil || resumable {
-		r.DeleteAt = 0
-	}
-	r.planErasing()
-}
-
-// setUnfinished sets whether [Store.Unfinished] returns the key from r.End on. It never returns a key without an input.
-func (r *record) setUnfinished(unfinished bool) {
-	r.ResumeAt = 0
-	if unfinished && len(r.Input) > 0 {
-		r.ResumeAt = r.End
-	}
+	return d
 }

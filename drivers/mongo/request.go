@@ -11,11 +11,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
-// The store decides in Go: it reads a record together with the server's clock, and replaces it if its revision is still
-// the same. The two frequent changes need no read, and are one command each: the first claim of a key, and the
-// completion with an outcome.
+// The store decides in Go: it reads a record together with the server's clock, applies a rule of package record, and
+// replaces the record if its revision is still the same. The two frequent changes need no read, and are one command
+// each: the first claim of a key, and the completion with an outcome.
 
 // request sends the commands for one call of a method.
 type request struct {
@@ -90,16 +91,19 @@ func (q request) withClock() bson.D {
 	return bson.D{field(fieldID, 0), field(readingRecord, wholeDocument), field(readingNow, q.now)}
 }
 
-// read returns the record of a key, or nil if there is none.
-func (q request) read(ctx context.Context, from *mongo.Collection, k driver.Key) (*record, error) {
+// read returns the entry of a key.
+func (q request) read(ctx context.Context, from *mongo.Collection, k driver.Key) (*entry, error) {
 	reading, err := q.reading(ctx, from, k)
-	if reading == nil {
+	if err != nil {
 		return nil, err
+	}
+	if reading == nil {
+		return newEntry(k), nil
 	}
 	return decode(reading)
 }
 
-// reading is like read, but does not decode the record.
+// reading is like read, but does not decode the record. It returns nil if there is none.
 func (q request) reading(ctx context.Context, from *mongo.Collection, k driver.Key) (bson.Raw, error) {
 	reading, err := from.FindOne(ctx, doc(fieldID, idOf(k)), options.FindOne().SetProjection(q.withClock())).Raw()
 	if errors.Is(err, mongo.ErrNoDocuments) {
@@ -134,36 +138,42 @@ func (q request) find(ctx context.Context, filter bson.D, opts *options.FindOpti
 	}
 }
 
-// change reads the record of a key, and writes it back if decide has changed it. It begins again if another call has
-// written the record in between. decide gets nil if the key has no record.
+// change reads the record of a key, and writes it back if the rule has changed it. It begins again if another call has
+// written the record in between.
 //
 // Only a write or a linearizable read proves that the record was the latest. A former primary that has not noticed the
 // election yet may not have the claim, and its owner would be told that it has lost the key. The first read is an
 // ordinary one all the same, because a linearizable one can wait 100 ms for the journal.
-func (q request) change(ctx context.Context, k driver.Key, decide func(r *record) (changed bool, err error)) error {
+func change[A any](ctx context.Context, q request, k driver.Key, rule func(e *entry) (record.Result[A], error)) (A, error) {
+	var none A
 	for from := q.records; ; from = q.latest {
-		r, err := q.read(ctx, from, k)
+		e, err := q.read(ctx, from, k)
 		if err != nil {
-			return err
+			return none, err
 		}
 
-		changed, refusal := decide(r)
-		if changed {
-			replaced, err := q.replace(ctx, r)
-			if err != nil || replaced {
-				return err
+		res, refusal := rule(e)
+		if !res.Changed {
+			if from == q.latest {
+				return res.Answer, refusal
 			}
-		} else if from == q.latest {
-			return refusal
+			continue
+		}
+
+		replaced, err := q.replace(ctx, e, &res.Record)
+		if err != nil {
+			return none, err
+		}
+		if replaced {
+			return res.Answer, nil
 		}
 	}
 }
 
-// replace writes a record, unless it was written or deleted since it was read.
-func (q request) replace(ctx context.Context, r *record) (bool, error) {
-	unchanged := bson.D{field(fieldID, r.ID), field(fieldRevision, r.Revision)}
-	r.seal()
-	res, err := q.records.ReplaceOne(ctx, unchanged, r)
+// replace writes the record r, unless the entry was written or deleted since it was read.
+func (q request) replace(ctx context.Context, e *entry, r *record.Record) (bool, error) {
+	unchanged := bson.D{field(fieldID, e.id), field(fieldRevision, e.revision)}
+	res, err := q.records.ReplaceOne(ctx, unchanged, e.encode(r))
 	if err != nil {
 		return false, err
 	}
@@ -202,20 +212,20 @@ func (q request) merged(parts bson.A) bson.D {
 // timeAfter returns the expression for a time of a record that was made with a clock of 0.
 func timeAfter(t instant) bson.D { return doc("$add", bson.A{"$$now", int64(t)}) }
 
-// times returns the times that each change of r sets, counted from the server's clock instead of from 0.
-func (r *record) times() bson.D {
-	times := doc(fieldEnd, timeAfter(r.End))
-	if r.DeleteAt != 0 {
-		times = append(times, field(fieldDeleteAt, timeAfter(r.DeleteAt)))
+// times returns the times that each change of d sets, counted from the server's clock instead of from 0.
+func (d *stored) times() bson.D {
+	times := doc(fieldEnd, timeAfter(d.End))
+	if d.DeleteAt != 0 {
+		times = append(times, field(fieldDeleteAt, timeAfter(d.DeleteAt)))
 	}
-	if r.ResumeAt != 0 {
-		times = append(times, field(fieldResumeAt, timeAfter(r.ResumeAt)))
+	if d.ResumeAt != 0 {
+		times = append(times, field(fieldResumeAt, timeAfter(d.ResumeAt)))
 	}
-	if r.ReviewAt > 0 {
-		times = append(times, field(fieldReviewAt, timeAfter(r.ReviewAt)))
+	if d.ReviewAt > 0 {
+		times = append(times, field(fieldReviewAt, timeAfter(d.ReviewAt)))
 	}
-	if r.ReviewAt < 0 {
-		times = append(times, field(fieldReviewAt, doc("$toDate", negated(timeAfter(-r.ReviewAt)))))
+	if d.ReviewAt < 0 {
+		times = append(times, field(fieldReviewAt, doc("$toDate", negated(timeAfter(-d.ReviewAt)))))
 	}
 	return times
 }

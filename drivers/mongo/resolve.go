@@ -8,6 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // Resolve implements [driver.Resolver].
@@ -18,19 +19,13 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 
 	return do(ctx, s, "resolve", func(ctx context.Context, q request) (res driver.ResolveResult, err error) {
 		var ended int64 // the steps of generations up to this one are removed
-		err = q.change(ctx, p.Key, func(r *record) (changed bool, err error) {
-			if p.Action == driver.ResolveErase {
-				res, changed, err = r.erase(&p)
-			} else {
-				res, err = r.resolve(&p)
-				changed = res.Applied
-			}
-
+		res, err = change(ctx, q, p.Key, func(e *entry) (record.Result[driver.ResolveResult], error) {
+			resolved, eraseSteps, err := record.Resolve(e.Record, &p, e.clock)
 			ended = 0
-			if _, found := r.show(); res.Applied && r != nil && !found {
-				ended = r.Fence
+			if eraseSteps {
+				ended = e.Fence
 			}
-			return changed, err
+			return resolved, err
 		})
 		if err == nil && ended != 0 {
 			err = q.eraseSteps(ctx, p.Key, ended)
@@ -40,44 +35,6 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 		}
 		return res, err
 	})
-}
-
-// resolve changes the record, if there is one and the action applies to it.
-func (r *record) resolve(p *driver.ResolveParams) (driver.ResolveResult, error) {
-	shown, found := r.show()
-	switch {
-	case !found:
-		return driver.ResolveResult{}, nil
-	case r.Format > p.Format:
-		return driver.ResolveResult{}, driver.ErrNewerFormat
-	case r.Fence != p.Fence, !p.AppliesTo(shown.State), shown.LeaseLeft > 0:
-		return driver.ResolveResult{State: shown.State, Fence: r.Fence, LeaseLeft: shown.LeaseLeft}, nil
-	}
-
-	if p.Action != driver.ResolveRetain {
-		r.Token = nil
-		if p.From == driver.StateCompleted {
-			r.Fence++
-		}
-	}
-
-	switch p.Action {
-	case driver.ResolveCompleted:
-		r.complete(&driver.CompleteParams{
-			To: driver.StateCompleted, Outcome: p.Outcome, Retention: p.Retention, Tombstone: p.Tombstone, Format: p.Format,
-		})
-	case driver.ResolveGiveUp:
-		r.complete(&driver.CompleteParams{To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format})
-	case driver.ResolveNotRun:
-		r.Resolved = true
-		r.release(p.Retention, true)
-	case driver.ResolveRetain:
-		r.Retention = max(r.Retention, toMillis(between(r.End, after(r.now, toMillis(p.Retention)))))
-	case driver.ResolveForget: // a release without a retention, which only remembers the fence
-		*r = record{ID: r.ID, Revision: r.Revision, Format: r.Format, Fence: r.Fence, State: driver.StateReleased, End: r.now, now: r.now}
-	case driver.ResolveDiscard, driver.ResolveErase: // the first applies to no record that can be read; for the second, see erase
-	}
-	return driver.ResolveResult{Applied: true}, nil
 }
 
 // discard deletes the record of a key if it is corrupt.

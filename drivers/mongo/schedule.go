@@ -8,6 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 var _ driver.Scheduler = (*Store)(nil)
@@ -44,5 +45,6 @@ func (q request) schedule(ctx context.Context, p *driver.ClaimParams) (driver.Cl
 	if err != nil || res.Decision != driver.DecisionClaimed {
 		return res, err
 	}
-	return res, q.release(ctx, &driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true})
+	_, err = q.release(ctx, record.Scheduling(p))
+	return res, err
 }

@@ -17,13 +17,6 @@ type step struct {
 	Name       []byte   `bson:"name"`
 }
 
-func (r *record) becomeStep(of *driver.StepOf) {
-	r.Step = &step{Of: idOf(of.Key), Generation: of.Generation, Name: []byte(of.Name)}
-	if r.Retention != forever {
-		r.ReviewAt = after(r.End, max(r.Retention, fenceMemory))
-	}
-}
-
 // announceStep reserves a key for its request, before one of its steps is stored.
 func (q request) announceStep(ctx context.Context, of *driver.StepOf) error {
 	const hasSteps = "hasSteps"

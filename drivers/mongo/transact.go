@@ -14,6 +14,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 const commitWait = 30 * time.Second // longer than an election
@@ -68,14 +69,12 @@ func withoutOwnClaim(claim driver.ClaimResult) driver.ClaimResult {
 
 // answerOrBegin returns a transaction if it was granted the key, and otherwise only the answer to the claim.
 func (q request) answerOrBegin(ctx context.Context, p *driver.ClaimParams) (*transaction, driver.ClaimResult, error) {
-	r, err := q.read(ctx, q.records, p.Key)
+	e, err := q.read(ctx, q.records, p.Key)
 	if err != nil {
 		return nil, driver.ClaimResult{}, err
 	}
-	if r != nil {
-		if claim, err := r.answer(p); err != nil || claim.Decision != 0 {
-			return nil, claim, err
-		}
+	if claimed, err := record.Claim(e.Record, p, e.clock); !claimed.Changed {
+		return nil, claimed.Answer, err
 	}
 
 	session, err := q.client().StartSession()

@@ -7,6 +7,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
 )
 
 // Unfinished implements [driver.Resumer]. It reads an index that contains only the records with an input.
@@ -28,23 +29,14 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 			if err != nil {
 				return res, err
 			}
-			r, _ := decode(reading) // one damaged record must not hold up the others
-			shown, found := r.show()
-			if !found {
+			e, err := decode(reading)
+			if err != nil || !e.Pending(e.clock) { // one damaged record must not hold up the others
 				continue
 			}
-			if r.ResumeAt > r.now || len(res.Keys) == p.Limit {
+			if !e.Due(e.clock) || len(res.Keys) == p.Limit {
 				break
 			}
-
-			res.Keys = append(res.Keys, driver.UnfinishedKey{
-				Record:   shown,
-				Input:    r.Input,
-				Idle:     between(r.End, r.now),
-				Age:      between(instant(r.Generation/fencesPerMilli), r.now),
-				Resolved: r.Resolved && r.State == driver.StateReleased,
-				Lapsed:   r.State == driver.StateClaimed,
-			})
+			res.Keys = append(res.Keys, e.ShowUnfinished(e.id.key(), e.clock))
 		}
 		return res, nil
 	})
@@ -59,7 +51,7 @@ func (q request) count(ctx context.Context, filter bson.D) (res driver.Unfinishe
 		}
 		res.Total++
 		if generation, ok := document.Lookup(fieldGeneration).AsInt64OK(); ok {
-			res.Oldest = max(res.Oldest, between(instant(generation/fencesPerMilli), instantIn(document, readingNow)))
+			res.Oldest = max(res.Oldest, clockAt(instantIn(document, readingNow)).Age(generation))
 		}
 	}
 	return res, nil
@@ -74,15 +66,9 @@ func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (driver.P
 		return driver.PostponeResult{}, err
 	}
 
-	return do(ctx, s, "postpone", func(ctx context.Context, q request) (res driver.PostponeResult, err error) {
-		err = q.change(ctx, p.Key, func(r *record) (bool, error) {
-			due := r != nil && r.ResumeAt != 0 && r.ResumeAt <= r.now
-			res.Postponed = due && r.Fence == p.Fence && r.Format <= p.Format
-			if res.Postponed {
-				r.ResumeAt = after(r.now, toMillis(p.For))
-			}
-			return res.Postponed, nil
+	return do(ctx, s, "postpone", func(ctx context.Context, q request) (driver.PostponeResult, error) {
+		return change(ctx, q, p.Key, func(e *entry) (record.Result[driver.PostponeResult], error) {
+			return record.Postpone(e.Record, &p, e.clock), nil
 		})
-		return res, err
 	})
 }

@@ -117,7 +117,8 @@ func TestSeparateModulesKeepToTheirLayer(t *testing.T) {
 		"codec":      {"testing", "internal/testenv"},
 		"idemotel":   {"testing", "internal/testenv"},
 
-		"drivers/mongo": {"internal"}, // it shows that the public packages are enough for a driver
+		"drivers/mongo": {"internal/engine"},
+		"conformance":   {"internal/record"}, // its models check the rules, so they must not share them
 	}
 
 	for folder, packages := range refused {
