@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 )
 
 // claimArgs returns the arguments of a claim.
@@ -25,7 +26,7 @@ func (s *Store) claimArgs(p *driver.ClaimParams) *args {
 			a.purgeAfter(s.dialect, 0, 0)
 		}
 	}
-	a.setMarks(marksAfter(p, nil, true))
+	a.setMarks(marksOf(&rules.Record{StepsKept: p.KeepSteps}))
 	a.setUnfinished(p.Input)
 	return a
 }
@@ -47,14 +48,29 @@ func (s *Store) completeArgs(p *driver.CompleteParams) *args {
 	return a
 }
 
-// rewriteArgs returns arguments of stResolve that replace the record r, unless it has changed. The caller adds the new
-// state.
-func rewriteArgs(k driver.Key, t driver.Token, r *record) *args {
-	a := ownerArgs(k, t)
-	a[pFormat] = r.format
-	a[pUncounted] = flag(false)
-	a[pRaise] = flag(false)
+// rewriteArgs returns the arguments with which stResolve replaces the record r by next, unless r has changed. next is not
+// claimed, and its times count from the clock of the statement.
+func (s *Store) rewriteArgs(k driver.Key, r *record, next *rules.Record) *args {
+	a := ownerArgs(k, next.Token)
 	a.ifUnchanged(r, 0, forever)
+	a[pFormat] = int64(next.Format)
+	a[pUncounted] = flag(int(next.Attempt) < r.attempt)
+	a[pRaise] = flag(next.Fence > r.fence)
+	if next.Forgotten() {
+		a.setForgotten(s.dialect)
+		return a
+	}
+
+	c := clockAt(r.now, r.unit)
+	a[pTo] = int64(next.State)
+	a[pOutcome] = blob(next.Payload)
+	a.setLife(s.dialect, c.Duration(next.Retention), c.Duration(next.Tombstone))
+	if next.State != driver.StateCompleted {
+		a.setMarks(marksOf(next))
+	}
+	if next.ResumeAt != 0 {
+		a.setUnfinished(next.Input())
+	}
 	return a
 }
 
@@ -74,22 +90,10 @@ func (a *args) setLife(d *dialect, retention, tombstone time.Duration) {
 	a.purgeAfter(d, retention, tombstone)
 }
 
-// setReleased releases the key. With an input, the key is unfinished and does not expire.
-func (a *args) setReleased(d *dialect, keep time.Duration, input []byte) {
-	if len(input) > 0 {
-		keep = driver.RetainForever
-	}
+// setReleased releases a key that has no input.
+func (a *args) setReleased(d *dialect, keep time.Duration) {
 	a[pTo] = int64(driver.StateReleased)
 	a.setLife(d, max(keep, driver.FenceMemory), 0)
-	a.setUnfinished(input)
-}
-
-// setUncertain makes the record r uncertain. It keeps its input and its steps.
-func (a *args) setUncertain(d *dialect, r *record, retention, tombstone time.Duration) {
-	a[pTo] = int64(driver.StateUncertain)
-	a.setLife(d, retention, tombstone)
-	a.setInput(r.input())
-	a.setMarks(r.marks & markStepsKept)
 }
 
 // setUnfinished makes the key unfinished when its lease ends, or immediately if the statement sets no lease. If there

@@ -2,10 +2,10 @@ package idemsql
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 )
 
 // claimTries limits how often a claim starts again because the record has changed between
@@ -55,7 +55,7 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 	}
 	err := s.share(ctx, claims, r, func() (err error) {
 		if r.at != 0 {
-			res = s.granted(p, r.at, nil, verdict{fresh: true})
+			res = s.granted(p, r.at)
 			return nil
 		}
 		res, err = in.claimAlone(ctx, p, a, r.existing)
@@ -138,7 +138,7 @@ func (s session) create(ctx context.Context, p *driver.ClaimParams, a *args) (ex
 		res, err = s.answerLockedElsewhere(ctx, p, a)
 		return nil, res, err
 	}
-	return nil, s.granted(p, now, nil, verdict{fresh: true}), nil
+	return nil, s.granted(p, now), nil
 }
 
 // answerLockedElsewhere answers a claim of a key that another transaction has locked. The other transaction may be a duplicate
@@ -171,64 +171,36 @@ func (s session) take(ctx context.Context, p *driver.ClaimParams, a *args, seen 
 	}
 	if v.otherRequest {
 		steps, err := s.finishedSteps(ctx, p.Key, seen.generation)
-		if err != nil || len(steps) > 0 {
-			return nil, seen.answer(driver.DecisionInFlight, false), err
+		if err != nil {
+			return nil, res, err
+		}
+		if len(steps) > 0 {
+			res, err = judgeWithSteps(seen, p)
+			return nil, res, err
 		}
 	}
 
+	before, c := seen.decoded()
+	next := rules.Grant(before, v.state, p, c).Record
 	b := *a
 	b.ifUnchanged(seen, v.from, v.until)
-	b[pFresh] = flag(v.fresh)
-	b[pTookOver] = flag(v.tookOver)
-	b[pFingerprint] = blob(v.fingerprint)
-	b.setMarks(marksAfter(p, seen, v.fresh))
-	b.setUnfinished(inputAfter(p, seen, v.fresh))
+	b[pFresh] = flag(v.state == rules.Free)
+	b[pTookOver] = flag(next.TookOver)
+	b[pFingerprint] = blob(next.Fingerprint)
+	b.setMarks(marksOf(&next))
+	b.setUnfinished(next.Input())
 	now, done, err := s.write(ctx, stTake, &b)
 	switch {
 	case err != nil:
 		return nil, res, err
 	case done:
-		return nil, s.granted(p, now, seen, v), nil
+		return nil, rules.Grant(before, v.state, p, clockAt(now, s.dialect.unit)).Answer, nil
 	}
 	_, changed, err = s.reread(ctx, a)
 	return changed, res, err
 }
 
-// granted returns the answer to a claim that was granted at the time now. seen is the record before the claim, or nil
-// if there was none.
-func (s *Store) granted(p *driver.ClaimParams, now int64, seen *record, v verdict) driver.ClaimResult {
-	r := &record{
-		format: int64(p.Format), state: driver.StateClaimed, onLapse: p.OnLapse, fence: now,
-		claimedAt: now, leaseEnd: sql.NullInt64{Int64: now + s.dialect.us(p.Lease), Valid: true},
-		now: now, unit: s.dialect.unit, tookOver: v.tookOver, marks: marksAfter(p, seen, v.fresh),
-	}
-	if seen != nil {
-		r.fence, r.generation, r.attempt = max(seen.fence+1, now), seen.generation, seen.attempt+1
-		r.fingerprint = seen.fingerprint
-	}
-	if v.fresh {
-		r.generation, r.attempt, r.fingerprint = r.fence, 1, nil
-	}
-	res := r.answer(driver.DecisionClaimed, false)
-	res.Input = inputAfter(p, seen, v.fresh)
-	return res
-}
-
-// inputAfter returns the input that the record seen has after the claim. fresh means that a new generation begins.
-func inputAfter(p *driver.ClaimParams, seen *record, fresh bool) []byte {
-	if fresh || len(p.Input) > 0 {
-		return p.Input
-	}
-	return seen.input()
-}
-
-// marksAfter is like inputAfter, for the marks.
-func marksAfter(p *driver.ClaimParams, seen *record, fresh bool) (m marks) {
-	if p.KeepSteps && (fresh || seen.marks&markStepsKept != 0) {
-		m |= markStepsKept
-	}
-	if !fresh && seen.resolvedAsNotRun() {
-		m |= markResolved
-	}
-	return m
+// granted returns the answer to the claim of a key without a record, which was granted at the time now.
+func (s *Store) granted(p *driver.ClaimParams, now int64) driver.ClaimResult {
+	return rules.Grant(rules.Record{}, rules.Free, p, clockAt(now, s.dialect.unit)).Answer
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 )
 
 // Some columns have a second meaning. Only this file knows how these are encoded. Earlier versions use the same rows,
@@ -80,14 +81,6 @@ func (a *args) resumeAfter(us int64) {
 	a[pKeep] = us
 }
 
-// input returns the input of the function, or nil if the record has none.
-func (r *record) input() []byte {
-	if r.state == driver.StateCompleted || len(r.outcome) == 0 {
-		return nil
-	}
-	return r.outcome
-}
-
 // setInput stores an input, or none if it is empty.
 func (a *args) setInput(input []byte) { a[pOutcome] = blob(input) }
 
@@ -107,6 +100,17 @@ const (
 	markResolved                    // no run has begun since the key was resolved as not run
 )
 
+// marksOf returns the marks that store the flags of a record.
+func marksOf(r *rules.Record) (m marks) {
+	if r.StepsKept {
+		m |= markStepsKept
+	}
+	if r.Resolved && r.Token != noOwner && r.State != driver.StateUncertain {
+		m |= markResolved
+	}
+	return m
+}
+
 // splitMarks returns the tombstone and the marks in a value of the column tombstone.
 func splitMarks(column sql.NullInt64) (sql.NullInt64, marks) {
 	if column.Int64 >= 0 {
@@ -125,7 +129,7 @@ func (a *args) setMarks(m marks) {
 // noOwner is the token of a record that Resolve has written. No claim has it.
 var noOwner driver.Token
 
-// resolvedAsNotRun reports whether the key was resolved as not run, and no run has begun since.
-func (r *record) resolvedAsNotRun() bool {
-	return r.state == driver.StateReleased && (bytes.Equal(r.token, noOwner[:]) || r.marks&markResolved != 0)
+// resolved reports whether the key was resolved as not run, and no run has begun since.
+func (r *record) resolved() bool {
+	return r.marks&markResolved != 0 || r.state == driver.StateReleased && bytes.Equal(r.token, noOwner[:])
 }

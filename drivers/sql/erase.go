@@ -99,7 +99,9 @@ func (s session) eraseDue(ctx context.Context, due []reminder) (int, error) {
 }
 
 func (r *record) hasExpiredOutcome() bool {
-	return !r.garbled && r.state == driver.StateCompleted && r.now > later(r.base(), r.retention)
+	seen, c := r.decoded()
+	state, _ := seen.StateAt(c)
+	return !r.garbled && r.state == driver.StateCompleted && state != driver.StateCompleted
 }
 
 // next returns after how many µs to look again at the record r, which may be nil and has no expired outcome.
@@ -108,19 +110,19 @@ func (m reminder) next(r *record) (after int64, again bool) {
 	case r == nil || r.garbled:
 		return 0, false
 	case r.state == driver.StateCompleted && r.retention.Valid:
-		return later(r.base(), r.retention) - r.now + 1, true
+		return r.base() + r.retention.Int64 - r.now + 1, true
 	}
 	return lookAgainAfter.Microseconds(), r.state == driver.StateClaimed || m.age < fenceMemory
 }
 
-// erase removes what the record r, whose retention is over, still holds; see [driver.ResolveErase].
-func (s session) erase(ctx context.Context, k driver.Key, r *record) error {
+// erase removes the outcome of the record r, whose retention is over, and its steps if that is asked for.
+func (s session) erase(ctx context.Context, k driver.Key, r *record, steps bool) error {
 	if r.state == driver.StateCompleted {
 		if err := s.changeKeys(ctx, `UPDATE {table} SET `+eraseExpiredOutcome, []driver.Key{k}); err != nil {
 			return err
 		}
 	}
-	if state, _ := r.at(); state != 0 {
+	if !steps {
 		return nil
 	}
 	return s.eraseSteps(ctx, k, r.generation)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 )
 
 func us(v int64) sql.NullInt64 { return sql.NullInt64{Int64: v, Valid: true} }
@@ -84,8 +85,11 @@ func TestJudge(t *testing.T) {
 			}
 			continue
 		}
-		if v.fresh != c.fresh || v.tookOver != c.took || !bytes.Equal(v.fingerprint, c.keeps) {
-			t.Errorf("%s: wrong verdict: fresh %v, took over %v, fingerprint %q", what, v.fresh, v.tookOver, v.fingerprint)
+		seen, clock := c.r.decoded()
+		next := rules.Grant(seen, v.state, p, clock).Record
+		fresh := v.state == rules.Free
+		if fresh != c.fresh || next.TookOver != c.took || !bytes.Equal(next.Fingerprint, c.keeps) {
+			t.Errorf("%s: wrong verdict: fresh %v, took over %v, fingerprint %q", what, fresh, next.TookOver, next.Fingerprint)
 		}
 		if now <= v.from || now > v.until {
 			t.Errorf("%s: the verdict is not valid now, but from %d until %d", what, v.from-now, v.until-now)
@@ -97,7 +101,7 @@ func TestJudge(t *testing.T) {
 			}
 			other := *c.r
 			other.now = at
-			if w, err := judge(&other, p); err == nil && w.answer.Decision == take && w.fresh == v.fresh {
+			if w, err := judge(&other, p); err == nil && w.answer.Decision == take && (w.state == rules.Free) == fresh {
 				t.Errorf("%s: judge returns the same verdict at %d, but the verdict is not valid then", what, at-now)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -102,11 +103,9 @@ func (s session) completeWith(ctx context.Context, p *driver.CompleteParams, a *
 	case r.state != driver.StateCompleted && r.state != driver.StateUncertain:
 		return driver.CompleteResult{}, driver.ErrLost
 	}
-	return driver.CompleteResult{
-		CompletedAt: clock(r.endedAt.Int64),
-		LifeLeft:    r.left(later(r.base(), r.retention)),
-		Already:     true,
-	}, nil
+	seen, c := r.decoded()
+	repeated, err := rules.Complete(seen, p, c)
+	return repeated.Answer, err
 }
 
 // writeCompletion ends the claim, and returns the time. done is false if the key is not claimed with the token.
@@ -139,13 +138,12 @@ func (s session) writeUncertain(ctx context.Context, p *driver.CompleteParams) (
 			return 0, false, err
 		}
 
-		a := rewriteArgs(p.Key, p.Token, r)
-		a[pFormat] = int64(p.Format)
-		a[pUncounted] = flag(p.NotBegun)
-		a.setUncertain(s.dialect, r, p.Retention, p.Tombstone)
-		if p.Unfinished {
-			a.setUnfinished(r.input())
+		seen, c := r.decoded()
+		completed, err := rules.Complete(seen, p, c)
+		if err != nil {
+			return 0, false, err
 		}
+		a := s.rewriteArgs(p.Key, r, &completed.Record)
 		if now, done, err := s.write(ctx, stResolve, a); err != nil || done {
 			return now, done, err
 		}
@@ -170,7 +168,7 @@ func (s session) readOwn(ctx context.Context, a *args, token driver.Token) (*rec
 // Release implements [driver.Driver].
 func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
 	a := ownerArgs(p.Key, p.Token)
-	a.setReleased(s.dialect, p.Keep, nil)
+	a.setReleased(s.dialect, p.Keep)
 	a[pUncounted] = flag(p.NotBegun)
 	return change(ctx, s, "release", p, newPatience(), func() (res driver.ReleaseResult, err error) {
 		in := session{Store: s}
@@ -187,26 +185,19 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 func (s session) releaseInput(ctx context.Context, a *args, p *driver.ReleaseParams) error {
 	for range claimTries {
 		r, err := s.readOwn(ctx, a, p.Token)
-		if err != nil || r.state == driver.StateReleased {
+		if err != nil {
 			return err
 		}
-		if r.state != driver.StateClaimed || r.input() == nil {
+		seen, c := r.decoded()
+		released, err := rules.Release(seen, p, c)
+		if !released.Changed {
+			return err
+		}
+		if seen.Input() == nil { // stRelease has refused the record
 			return driver.ErrLost
 		}
 
-		var input []byte
-		if p.Unfinished || p.NotBegun && r.tookOver {
-			input = r.input()
-		}
-		kept := r.marks
-		if !p.NotBegun {
-			kept &^= markResolved
-		}
-
-		b := rewriteArgs(p.Key, p.Token, r)
-		b[pUncounted] = flag(p.NotBegun)
-		b.setReleased(s.dialect, p.Keep, input)
-		b.setMarks(kept)
+		b := s.rewriteArgs(p.Key, r, &released.Record)
 		if _, done, err := s.write(ctx, stResolve, b); err != nil || done {
 			return err
 		}

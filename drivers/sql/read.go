@@ -34,39 +34,8 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 
 // show converts r to a [driver.Record]. found is false if both the retention and the tombstone have expired.
 func (r *record) show(k driver.Key) (rec driver.Record, found bool) {
-	state, until := r.at()
-	if state == 0 {
-		return driver.Record{}, false
-	}
-	rec = driver.Record{
-		Key:         k,
-		State:       state,
-		Guarantee:   r.guarantee,
-		OnLapse:     r.onLapse,
-		Fence:       r.fence,
-		Generation:  r.generation,
-		Attempt:     r.attempt,
-		Fingerprint: r.fingerprint,
-		Format:      int(r.format),
-		ClaimedAt:   clock(r.claimedAt),
-		Unfinished:  r.unfinished(),
-	}
-	if state != driver.StateReleased {
-		rec.Owner = string(r.owner)
-	}
-	switch state {
-	case driver.StateClaimed:
-		rec.LeaseLeft = r.left(r.leaseEnd.Int64)
-		return rec, true
-	case driver.StateCompleted:
-		rec.Outcome = r.outcome
-	default:
-	}
-	rec.LifeLeft = r.left(until)
-	if state != driver.StateReleased {
-		rec.CompletedAt = clock(r.base())
-	}
-	return rec, true
+	seen, c := r.decoded()
+	return seen.Show(k, c)
 }
 
 // List implements [driver.Lister]. It returns the records in the order of their keys. It skips expired records and

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 )
 
 // forever is the largest time, in µs. As an expiry time, it means "never".
@@ -36,6 +37,14 @@ type record struct {
 	garbled              bool // a number could not be read
 
 	unit time.Duration // the resolution of the database's clock
+}
+
+// checkFor is like check, and returns [driver.ErrNewerFormat] if a call with the given format must not judge the record.
+func (r *record) checkFor(format int) error {
+	if r.format > int64(format) {
+		return driver.ErrNewerFormat
+	}
+	return r.check()
 }
 
 // check returns an error that wraps [driver.ErrCorrupt] if this package cannot have written the record.
@@ -71,55 +80,44 @@ func (r *record) base() int64 {
 	return r.endedAt.Int64
 }
 
-// at returns the state of the record at r.now, and the time when that state ends. State 0 means that the record has
-// expired and its key is free. With [driver.TakeOver], a record stays claimed after its lease has expired, so the
-// returned time is in the past.
-//
-// A lease or retention has ended only when the clock shows a later time than its end. Otherwise a lease could be up to
-// one unit of the clock too short, because the clock does not show fractions of a unit.
-func (r *record) at() (state driver.State, until int64) {
-	state = r.state
-	switch {
-	case state == driver.StateClaimed && (r.now <= r.leaseEnd.Int64 || r.onLapse == driver.TakeOver):
-		return state, r.leaseEnd.Int64
-	case state == driver.StateClaimed:
-		state = driver.StateUncertain
+// decoded returns the record as the rules know it, and the time at which it was read. The row does not tell whether the
+// key has steps, nor when it is due.
+func (r *record) decoded() (rules.Record, rules.Clock) {
+	d := rules.Record{
+		Fence:       r.fence,
+		Generation:  r.generation,
+		Attempt:     rules.Clamp(r.attempt),
+		Format:      rules.Clamp(r.format),
+		Fingerprint: r.fingerprint,
+		Payload:     r.outcome,
+		ClaimedAt:   rules.Time(r.claimedAt),
+		End:         rules.Time(r.base()),
+		Retention:   span(r.retention),
+		State:       r.state,
+		Guarantee:   r.guarantee,
+		OnLapse:     r.onLapse,
+		TookOver:    r.tookOver,
+		StepsKept:   r.marks&markStepsKept != 0,
+		Resolved:    r.resolved(),
 	}
-	until = later(r.base(), r.retention)
-	if r.now <= until {
-		return state, until
+	copy(d.Token[:], r.token)
+	if r.state != driver.StateReleased { // a released record has neither, whatever its columns say
+		d.Owner = string(r.owner)
+		d.Tombstone = span(r.tombstone)
 	}
-	if state == driver.StateReleased {
-		return 0, forever
-	}
-	until = later(until, r.tombstone)
-	if r.now <= until {
-		return driver.StateExpired, until
-	}
-	return 0, forever
+	return d, clockAt(r.now, r.unit)
 }
 
-// leaseExpired reports whether the record is claimed, and its lease has expired.
-func (r *record) leaseExpired() bool {
-	return r.state == driver.StateClaimed && r.now > r.leaseEnd.Int64
+func span(column sql.NullInt64) rules.Span {
+	if !column.Valid {
+		return rules.Forever
+	}
+	return rules.Span(column.Int64)
 }
 
-func later(t int64, d sql.NullInt64) int64 {
-	if !d.Valid || t == forever {
-		return forever
-	}
-	return t + d.Int64
-}
-
-// left returns the time remaining until t, or 0 if t has passed.
-func (r *record) left(t int64) time.Duration {
-	switch {
-	case t == forever:
-		return driver.RetainForever
-	case r.now > t:
-		return 0
-	}
-	return max(duration(t-r.now), r.unit)
+// clockAt returns the database's clock, which has the given resolution, when it shows the time now.
+func clockAt(now int64, resolution time.Duration) rules.Clock {
+	return rules.Clock{Now: rules.Time(now), Unit: time.Microsecond, Tick: resolution}
 }
 
 func clock(us int64) time.Time { return time.UnixMicro(us).UTC() }

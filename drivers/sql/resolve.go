@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 )
 
 // Resolve implements [driver.Resolver]. It reads the record. If the action applies, it then writes the record, unless
@@ -50,36 +51,26 @@ var errChanged = errors.New("the record has changed since it was read")
 
 // resolveRecord applies the action to the record r, which may be nil. It returns errChanged if r is outdated.
 func (s session) resolveRecord(ctx context.Context, p *driver.ResolveParams, r *record) (driver.ResolveResult, error) {
-	erasing := p.Action == driver.ResolveErase
 	if r == nil {
-		return driver.ResolveResult{Applied: erasing}, nil
+		return driver.ResolveResult{Applied: p.AppliesTo(rules.Free)}, nil
 	}
-	if r.format > int64(p.Format) {
-		return driver.ResolveResult{}, driver.ErrNewerFormat
-	}
-	if err := r.check(); err != nil {
-		if p.Action == driver.ResolveDiscard {
+	if err := r.checkFor(p.Format); err != nil {
+		if p.Action == driver.ResolveDiscard && errors.Is(err, driver.ErrCorrupt) {
 			return s.discard(ctx, p.Key, r)
 		}
 		return driver.ResolveResult{}, err
 	}
 
-	// An earlier try may have forgotten the key, and then have failed to erase its steps.
-	state, _ := r.at()
-	if erasing && p.AppliesTo(state) || p.Action == driver.ResolveForget && state == 0 {
-		return driver.ResolveResult{Applied: erasing}, s.erase(ctx, p.Key, r)
+	seen, c := r.decoded()
+	resolved, eraseSteps, err := rules.Resolve(seen, p, c)
+	switch {
+	case p.Action == driver.ResolveErase && resolved.Answer.Applied, eraseSteps && !resolved.Changed:
+		return resolved.Answer, s.erase(ctx, p.Key, r, eraseSteps)
+	case !resolved.Changed, p.Action == driver.ResolveRetain && resolved.Record.Retention == seen.Retention:
+		return resolved.Answer, err
 	}
 
-	from, until, applies := r.applies(p)
-	if !applies {
-		return r.notApplied(), nil
-	}
-	if p.Action == driver.ResolveRetain && r.left(until) >= p.Retention {
-		return driver.ResolveResult{Applied: true}, nil
-	}
-
-	a := s.resolveArgs(p, r)
-	a.ifUnchanged(r, from, until)
+	a := s.resolveArgs(p, r, &resolved.Record)
 	done, err := s.writeResolution(ctx, p, r, a)
 	if err == nil && !done {
 		err = errChanged
@@ -119,78 +110,19 @@ func (s session) discard(ctx context.Context, k driver.Key, r *record) (driver.R
 	return driver.ResolveResult{Applied: err == nil}, err
 }
 
-// applies reports whether the action applies to the record. If it does, it applies while from < now <= until.
-func (r *record) applies(p *driver.ResolveParams) (from, until int64, ok bool) {
-	state, end := r.at()
-	if r.fence != p.Fence || !p.AppliesTo(state) {
-		return 0, 0, false
-	}
-	until = forever
-	if p.Action != driver.ResolveForget && state != driver.StateClaimed {
-		until = end
-	}
-	if r.state == driver.StateClaimed {
-		if !r.leaseExpired() {
-			return 0, 0, false
-		}
-		from = r.leaseEnd.Int64
-	}
-	return from, until, true
-}
-
-// notApplied returns the result of an action that does not apply to the record.
-func (r *record) notApplied() driver.ResolveResult {
-	state, _ := r.at()
-	if state == 0 {
-		return driver.ResolveResult{}
-	}
-	res := driver.ResolveResult{State: state, Fence: r.fence}
-	if state == driver.StateClaimed {
-		res.LeaseLeft = r.left(r.leaseEnd.Int64)
-	}
-	return res
-}
-
-// resolveArgs returns the values that the action gives the record r.
-func (s *Store) resolveArgs(p *driver.ResolveParams, r *record) *args {
+// resolveArgs returns the arguments that replace the record r by next, for as long as the action applies to r.
+func (s *Store) resolveArgs(p *driver.ResolveParams, r *record, next *rules.Record) *args {
+	a := s.rewriteArgs(p.Key, r, next)
 	if p.Action == driver.ResolveRetain {
-		return s.retainArgs(p, r)
+		a[pEnded] = r.base()
+	} else {
+		a[pFormat] = int64(p.Format)
 	}
 
-	a := rewriteArgs(p.Key, noOwner, r)
-	a[pFormat] = int64(p.Format)
-	a[pRaise] = flag(p.From == driver.StateCompleted)
-	switch p.Action {
-	case driver.ResolveCompleted:
-		a[pTo] = int64(driver.StateCompleted)
-		a[pOutcome] = p.Outcome
-		a.setLife(s.dialect, p.Retention, p.Tombstone)
-	case driver.ResolveNotRun:
-		a.setReleased(s.dialect, p.Retention, r.input())
-		a.setMarks(r.marks)
-	case driver.ResolveGiveUp:
-		a.setUncertain(s.dialect, r, driver.RetainForever, 0)
-	default:
-		a.setForgotten(s.dialect)
+	_, from, until := r.period()
+	if p.Action == driver.ResolveForget {
+		until = forever
 	}
-	return a
-}
-
-// retainArgs returns the values of the completed record r with a longer retention.
-func (s *Store) retainArgs(p *driver.ResolveParams, r *record) *args {
-	retention := driver.RetainForever
-	if age := duration(max(r.now-r.base(), 0)); p.Retention < retention-age {
-		retention = age + p.Retention
-	}
-	tombstone := driver.RetainForever
-	if r.tombstone.Valid {
-		tombstone = duration(r.tombstone.Int64)
-	}
-
-	a := rewriteArgs(p.Key, driver.Token(r.token), r)
-	a[pTo] = int64(driver.StateCompleted)
-	a[pOutcome] = r.outcome
-	a[pEnded] = r.base()
-	a.setLife(s.dialect, retention, tombstone)
+	a.ifUnchanged(r, from, until)
 	return a
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 )
 
 var _ driver.Scheduler = (*Store)(nil)
@@ -59,5 +60,5 @@ func (s session) schedule(ctx context.Context, p *driver.ClaimParams, guarded bo
 	if err != nil || res.Decision != driver.DecisionClaimed {
 		return res, err
 	}
-	return res, s.releaseInput(ctx, ownerArgs(p.Key, p.Token), &driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true})
+	return res, s.releaseInput(ctx, ownerArgs(p.Key, p.Token), rules.Scheduling(p))
 }

@@ -40,7 +40,7 @@ func TestClaimDoesNotTakeOverARecordThatHasChangedSinceItWasRead(t *testing.T) {
 	}
 	in, a := session{Store: s}, s.claimArgs(&next)
 	seen, err := in.read(t.Context(), a)
-	for err == nil && !seen.leaseExpired() {
+	for err == nil && seen.now <= seen.leaseEnd.Int64 {
 		seen, err = in.read(t.Context(), a)
 	}
 	testenv.Must(t, err)

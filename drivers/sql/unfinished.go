@@ -7,11 +7,6 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// unfinished reports whether the function has to run again.
-func (r *record) unfinished() bool {
-	return len(r.input()) > 0 && (r.state == driver.StateReleased || r.leaseExpired() && r.onLapse == driver.TakeOver)
-}
-
 // Unfinished implements [driver.Resumer] with one read, and another one to count.
 func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res driver.UnfinishedResult, err error) {
 	if p.Limit <= 0 {
@@ -28,12 +23,11 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 			res.Total, res.Oldest = int(total), duration(max(age, 0))
 		}
 		return session{Store: s}.each(ctx, stUnfinished, a, func(k driver.Key, r *record) {
-			rec, _ := r.show(k) // also return a damaged record: the caller postpones it, so that it does not block others
-			rec.Key, rec.Fence = k, r.fence
-			res.Keys = append(res.Keys, driver.UnfinishedKey{
-				Record: rec, Input: r.input(), Idle: duration(max(r.now-r.base(), 0)), Age: duration(max(r.now-r.generation, 0)),
-				Resolved: r.resolvedAsNotRun(), Lapsed: r.leaseExpired(),
-			})
+			seen, c := r.decoded()
+			due := seen.ShowUnfinished(k, c) // also return a damaged record: the caller postpones it, so that it does not block others
+			due.Key = k
+			due.Fence = r.fence
+			res.Keys = append(res.Keys, due)
 		})
 	})
 	if err != nil {

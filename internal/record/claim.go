@@ -28,7 +28,7 @@ func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimRes
 		decision = driver.DecisionCompleted
 
 	case state == Free:
-		return grant(Record{Fence: r.Fence}, state, p, c), nil
+		return Grant(r, state, p, c), nil
 	case state == driver.StateExpired:
 		decision = driver.DecisionExpired
 	case state == driver.StateCompleted:
@@ -38,13 +38,13 @@ func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimRes
 	case state == driver.StateUncertain && (p.Over != r.Fence || r.hasOtherInput(p)):
 		decision = driver.DecisionUncertain
 	case state == driver.StateUncertain:
-		return grant(r, state, p, c), nil
+		return Grant(r, state, p, c), nil
 
 	// The key was released, or its lease has expired.
 	case r.hasOtherInput(p), r.reservedForOther(p, c):
 		decision = driver.DecisionInFlight
 	default:
-		return grant(r, state, p, c), nil
+		return Grant(r, state, p, c), nil
 	}
 
 	res.Answer = r.answer(decision, c)
@@ -69,13 +69,14 @@ func (r *Record) reservedForOther(p *driver.ClaimParams, c Clock) bool {
 // it is not [Record.HalfDone]. It uses only the unit of the clock.
 func (r *Record) ReservedUntil(c Clock) Time { return r.End.Add(c.Span(driver.FenceMemory)) }
 
-// grant makes the claim the owner of a record that is in the given state.
-func grant(r Record, state driver.State, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimResult]) {
-	r.Fence = max(r.Fence+1, c.fence())
+// Grant makes the claim the owner of a record that is in the given state. It is the second half of [Claim], for a store
+// that grants a claim later than it was decided.
+func Grant(r Record, state driver.State, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimResult]) {
+	fence := max(r.Fence+1, c.fence())
 	if state == Free {
-		r.Generation = r.Fence
-		r.StepsKept = true
+		r = Record{Generation: fence, StepsKept: true}
 	}
+	r.Fence = fence
 	r.Attempt++
 	r.TookOver = state == driver.StateClaimed || state == driver.StateUncertain || r.Input() != nil
 	r.StepsKept = r.StepsKept && p.KeepSteps

@@ -32,6 +32,10 @@ func (t Time) Add(s Span) Time {
 type Clock struct {
 	Now  Time
 	Unit time.Duration // above 0, and the same for all records of a store
+
+	// Tick is 0, or the multiple of Unit by which the clock advances. If it is set, a time has come only when the clock
+	// shows a later one. So a lease that began late in a tick is not too short.
+	Tick time.Duration
 }
 
 // Span converts a duration, and rounds it up.
@@ -39,12 +43,15 @@ func (c Clock) Span(d time.Duration) Span {
 	if c.Unit == time.Nanosecond { // spares the memory driver the divisions
 		return Span(max(d, 0))
 	}
-	d = driver.RoundUp(d, c.Unit)
+	d = driver.RoundUp(d, max(c.Unit, c.Tick))
 	if d == driver.RetainForever {
 		return Forever
 	}
 	return Span(max(d, 0)) / Span(c.Unit)
 }
+
+// Duration converts a span.
+func (c Clock) Duration(s Span) time.Duration { return c.Between(0, Time(s)) }
 
 // Date converts a time.
 func (c Clock) Date(t Time) time.Time { return time.Unix(0, int64(t)*int64(c.Unit)).UTC() }
@@ -65,10 +72,15 @@ func (c Clock) Between(from, to Time) time.Duration {
 }
 
 // Reached reports whether the time t has come.
-func (c Clock) Reached(t Time) bool { return c.Now >= t }
+func (c Clock) Reached(t Time) bool { return c.Now > t || c.Now == t && c.Tick == 0 }
 
 // Left returns the duration until t, or 0 if t has come.
-func (c Clock) Left(t Time) time.Duration { return c.Between(c.Now, t) }
+func (c Clock) Left(t Time) time.Duration {
+	if c.Reached(t) {
+		return 0
+	}
+	return max(c.Between(c.Now, t), c.Tick)
+}
 
 // after returns the time that is d from now.
 func (c Clock) after(d time.Duration) Time { return c.Now.Add(c.Span(d)) }

@@ -29,7 +29,7 @@ func (r *Record) StateAt(c Clock) (state driver.State, until Time) {
 	retained := r.retainedUntil()
 	buried := retained.Add(r.Tombstone)
 	switch {
-	case r.State == Free, r.forgotten(), c.Reached(buried):
+	case r.State == Free, r.Forgotten(), c.Reached(buried):
 		return Free, Never
 	case c.Reached(retained):
 		return driver.StateExpired, buried
@@ -47,8 +47,8 @@ func (r *Record) retainedUntil() Time {
 	return r.End.Add(r.Retention)
 }
 
-// forgotten reports whether the record only remembers a fence; see [Record.forget].
-func (r *Record) forgotten() bool { return r.State == driver.StateReleased && r.Retention <= 0 }
+// Forgotten reports whether the record only remembers a fence, after [driver.ResolveForget].
+func (r *Record) Forgotten() bool { return r.State == driver.StateReleased && r.Retention <= 0 }
 
 // leaseLeft returns what is left of the lease, or 0 if the record has none.
 func (r *Record) leaseLeft(c Clock) time.Duration {
