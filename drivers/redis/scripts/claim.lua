@@ -6,15 +6,9 @@
 -- of the state, the record, and after OK the previous fingerprint.
 
 local FINGERPRINT_PREFIX = 4
+local FORMAT_AT = 16 -- the token follows the format; Lua counts from 1
 
--- The new record, as pack in record.go returns it. The fields that depend on the clock are 0.
-local asked = {struct.unpack(LAYOUT, ARGV[1] .. string.rep('\0', 32) .. ARGV[2])}
-local asked_format, asked_token = asked[9], asked[10]
-local owner_at = 18 + asked[7]
-local input_at = owner_at + asked[17]
-local fingerprint, owner = string.sub(ARGV[2], 18, owner_at - 1), string.sub(ARGV[2], owner_at, input_at - 1)
-local asked_flags, asked_input = asked[6], string.sub(ARGV[2], input_at)
-local over, before = (ARGV[5] or 0) + 0
+local asked_format, asked_token = struct.unpack('>I4c16', ARGV[1], FORMAT_AT)
 if format > asked_format then
   return {NEWER}
 end
@@ -30,7 +24,17 @@ if own and state == CLAIMED then
   return {OWN, now, end_at, raw}
 elseif own and state == RELEASED then
   return {LOST}
+elseif is == COMPLETED then -- a replay needs no other part of the claim
+  return {is, now, till, raw}
 end
+
+-- The new record, as pack in record.go returns it. The fields that depend on the clock are 0.
+local asked = {struct.unpack(LAYOUT, ARGV[1] .. string.rep('\0', 32) .. ARGV[2])}
+local owner_at = 18 + asked[7]
+local input_at = owner_at + asked[17]
+local fingerprint, owner = string.sub(ARGV[2], 18, owner_at - 1), string.sub(ARGV[2], owner_at, input_at - 1)
+local asked_flags, asked_input = asked[6], string.sub(ARGV[2], input_at)
+local over, before = (ARGV[5] or 0) + 0
 local stored = string.sub(raw, HEAD + 1, HEAD + fingerprint_length)
 local same = stored == fingerprint or stored == '' or fingerprint == ''
   or string.sub(stored, 1, FINGERPRINT_PREFIX) ~= string.sub(fingerprint, 1, FINGERPRINT_PREFIX)
