@@ -89,7 +89,14 @@ func (c *lentConn) release() {
 }
 
 func (c *lentConn) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.NativeTx, error) {
-	return begin(ctx, c.conn, o)
+	if !c.pipelined {
+		return begin(ctx, c.conn, o)
+	}
+	options, err := txOptions(o)
+	if err != nil {
+		return nil, err
+	}
+	return &pipelinedTx{conn: c.conn, options: options}, nil
 }
 
 func (c *lentConn) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {

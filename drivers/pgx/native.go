@@ -16,7 +16,10 @@ import (
 )
 
 // nativePool implements [idemsql.NativePool].
-type nativePool struct{ pool *pgxpool.Pool }
+type nativePool struct {
+	pool      *pgxpool.Pool
+	pipelined bool // see canPipeline
+}
 
 var isolationLevels = map[sql.IsolationLevel]pgx.TxIsoLevel{
 	sql.LevelDefault:         "",
@@ -37,20 +40,26 @@ type beginner interface {
 }
 
 func begin(ctx context.Context, on beginner, o *sql.TxOptions) (idemsql.NativeTx, error) {
-	var options pgx.TxOptions
-	if o != nil {
-		level, known := isolationLevels[o.Isolation]
-		if !known {
-			return nil, fmt.Errorf("%w: PostgreSQL does not have the isolation level %v", driver.ErrInvalid, o.Isolation)
-		}
-		options.IsoLevel = level
+	options, err := txOptions(o)
+	if err != nil {
+		return nil, err
 	}
-
 	tx, err := on.BeginTx(ownRequest(ctx), options)
 	if err != nil {
 		return nil, err
 	}
-	return nativeTx{watchedTx{tx, new(conflicts)}}, nil
+	return nativeTx{watchedTx{tx, new(watch)}}, nil
+}
+
+func txOptions(o *sql.TxOptions) (pgx.TxOptions, error) {
+	if o == nil {
+		return pgx.TxOptions{}, nil
+	}
+	level, known := isolationLevels[o.Isolation]
+	if !known {
+		return pgx.TxOptions{}, fmt.Errorf("%w: PostgreSQL does not have the isolation level %v", driver.ErrInvalid, o.Isolation)
+	}
+	return pgx.TxOptions{IsoLevel: level}, nil
 }
 
 func (p nativePool) Stats() sql.DBStats {
@@ -60,6 +69,8 @@ func (p nativePool) Stats() sql.DBStats {
 
 // nativeTx implements [idemsql.NativeTx].
 type nativeTx struct{ tx pgx.Tx }
+
+func (t nativeTx) unwrap() pgx.Tx { return t.tx }
 
 func (t nativeTx) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
 	tag, err := t.tx.Exec(ctx, text, args...)
@@ -77,7 +88,7 @@ func (t nativeTx) Rollback(ctx context.Context) error { return translate(t.tx.Ro
 // Conflicted reports whether a statement has met a deadlock or a serialization failure.
 func (t nativeTx) Conflicted() bool {
 	watched, ok := t.tx.(watchedTx)
-	return ok && watched.conflicts.seen.Load()
+	return ok && watched.watch.conflicted.Load()
 }
 
 // querier is a connection or a transaction.
@@ -91,7 +102,10 @@ func query(ctx context.Context, on querier, text string, args []any, row func(sc
 		return translate(err)
 	}
 	defer rows.Close()
+	return eachRow(rows, row)
+}
 
+func eachRow(rows pgx.Rows, row func(scan func(...any) error) error) error {
 	for rows.Next() {
 		if err := row(rows.Scan); err != nil {
 			return err

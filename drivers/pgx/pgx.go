@@ -44,7 +44,8 @@ func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, constr
 	}
 
 	// The pool's default_query_exec_mode decides whether statements are prepared.
-	own := []idemsql.Option{idemsql.WithNativePool(nativePool{pool}), idemsql.WithoutPreparedStatements()}
+	native := nativePool{pool: pool, pipelined: canPipeline(pool.Config().ConnConfig)}
+	own := []idemsql.Option{idemsql.WithNativePool(native), idemsql.WithoutPreparedStatements()}
 	db := sql.OpenDB(ownConnector{stdlib.GetPoolConnector(pool)})
 	db.SetMaxIdleConns(0) // idle connections belong to the pool
 	store, err := construct(ctx, db, append(own, opts...)...)
@@ -67,7 +68,7 @@ func (s *Store) Join(ctx context.Context, tx pgx.Tx) context.Context {
 		panic("idempgx: Join: the transaction must not be nil")
 	}
 	if lent, ok := tx.(lentTx); ok {
-		tx = lent.Tx
+		return s.JoinNative(ctx, lent.native)
 	}
 	return s.JoinNative(ctx, nativeTx{tx})
 }
@@ -79,8 +80,8 @@ func (s *Store) Join(ctx context.Context, tx pgx.Tx) context.Context {
 // transaction to code that begins and commits transactions in place of the pool.
 func Tx(ctx context.Context) (pgx.Tx, bool) {
 	found, _ := idemsql.Native(ctx)
-	if native, ok := found.(nativeTx); ok {
-		return lentTx{native.tx}, true
+	if native, ok := found.(interface{ unwrap() pgx.Tx }); ok {
+		return lentTx{native.unwrap(), found}, true
 	}
 	return nil, false
 }
@@ -109,6 +110,10 @@ var (
 )
 
 // lentTx is a transaction that its user cannot commit.
-type lentTx struct{ pgx.Tx }
+type lentTx struct {
+	pgx.Tx
+
+	native idemsql.NativeTx // the same transaction, as the store knows it
+}
 
 func (lentTx) Commit(context.Context) error { return errCommit }

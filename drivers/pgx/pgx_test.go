@@ -68,7 +68,11 @@ func newShop(t *testing.T, opts ...idemsql.Option) *shop {
 }
 
 func (s *shop) do(ctx context.Context, fn func(context.Context, pgx.Tx) error) error {
-	_, err := idem.Execute(ctx, "key", idempgx.InTx(func(ctx context.Context, tx pgx.Tx) (bool, error) {
+	return s.doKey(ctx, "key", fn)
+}
+
+func (s *shop) doKey(ctx context.Context, key string, fn func(context.Context, pgx.Tx) error) error {
+	_, err := idem.Execute(ctx, key, idempgx.InTx(func(ctx context.Context, tx pgx.Tx) (bool, error) {
 		return true, fn(ctx, tx)
 	}), idem.On(s.op))
 	return err

@@ -9,19 +9,25 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// conflicts remembers whether a statement of a transaction has met a deadlock or a serialization failure. The store then
-// repeats a function that fails, even if its error does not tell why, as that of an http.Handler does not.
-type conflicts struct{ seen atomic.Bool }
+// watch is what the store knows about one of its transactions, including the savepoints.
+type watch struct {
+	// conflicted means that a statement has met a deadlock or a serialization failure. The store then repeats a function
+	// that fails, even if its error does not tell why, as that of an http.Handler does not.
+	conflicted atomic.Bool
+
+	ended    atomic.Bool // a batch has ended the transaction; see [endedTx]
+	bypassed atomic.Bool // the function has a value that uses pgx's transaction directly, so pgx has to end that
+}
 
 // note returns err.
-func (c *conflicts) note(err error) error {
+func (w *watch) note(err error) error {
 	const serializationFailure, deadlock = "40001", "40P01"
 	if err == nil {
 		return nil
 	}
 	var refusal *pgconn.PgError
 	if errors.As(err, &refusal) && (refusal.Code == serializationFailure || refusal.Code == deadlock) {
-		c.seen.Store(true)
+		w.conflicted.Store(true)
 	}
 	return err
 }
@@ -30,61 +36,85 @@ func (c *conflicts) note(err error) error {
 type watchedTx struct {
 	pgx.Tx
 
-	conflicts *conflicts
+	watch *watch
+}
+
+// current returns the transaction that gets the statements.
+func (t watchedTx) current() pgx.Tx {
+	if t.watch.ended.Load() {
+		return endedTx{t.Tx}
+	}
+	return t.Tx
+}
+
+func (t watchedTx) Commit(ctx context.Context) error { return t.current().Commit(ctx) }
+
+func (t watchedTx) Rollback(ctx context.Context) error { return t.current().Rollback(ctx) }
+
+func (t watchedTx) Prepare(ctx context.Context, name, text string) (*pgconn.StatementDescription, error) {
+	return t.current().Prepare(ctx, name, text)
+}
+
+func (t watchedTx) LargeObjects() pgx.LargeObjects {
+	if t.watch.ended.Load() { // the result cannot be made to fail, and would use the connection of somebody else
+		panic("idempgx: LargeObjects was called after the transaction had ended: use it only until your function returns")
+	}
+	t.watch.bypassed.Store(true)
+	return t.Tx.LargeObjects()
 }
 
 func (t watchedTx) Begin(ctx context.Context) (pgx.Tx, error) {
-	savepoint, err := t.Tx.Begin(ctx)
+	savepoint, err := t.current().Begin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return watchedTx{savepoint, t.conflicts}, nil
+	return watchedTx{savepoint, t.watch}, nil
 }
 
 func (t watchedTx) Exec(ctx context.Context, text string, args ...any) (pgconn.CommandTag, error) {
-	tag, err := t.Tx.Exec(ctx, text, args...)
-	return tag, t.conflicts.note(err)
+	tag, err := t.current().Exec(ctx, text, args...)
+	return tag, t.watch.note(err)
 }
 
 func (t watchedTx) Query(ctx context.Context, text string, args ...any) (pgx.Rows, error) {
-	rows, err := t.Tx.Query(ctx, text, args...) //nolint:sqlclosecheck // the caller closes them
-	return watchedRows{rows, t.conflicts}, t.conflicts.note(err)
+	rows, err := t.current().Query(ctx, text, args...) //nolint:sqlclosecheck // the caller closes them
+	return watchedRows{rows, t.watch}, t.watch.note(err)
 }
 
 func (t watchedTx) QueryRow(ctx context.Context, text string, args ...any) pgx.Row {
-	return watchedRow{t.Tx.QueryRow(ctx, text, args...), t.conflicts}
+	return watchedRow{t.current().QueryRow(ctx, text, args...), t.watch}
 }
 
 func (t watchedTx) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, from pgx.CopyFromSource) (int64, error) {
-	n, err := t.Tx.CopyFrom(ctx, table, columns, from)
-	return n, t.conflicts.note(err)
+	n, err := t.current().CopyFrom(ctx, table, columns, from)
+	return n, t.watch.note(err)
 }
 
 func (t watchedTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
-	return watchedBatch{t.Tx.SendBatch(ctx, b), t.conflicts}
+	return watchedBatch{t.current().SendBatch(ctx, b), t.watch}
 }
 
 type watchedRows struct {
 	pgx.Rows
 
-	conflicts *conflicts
+	watch *watch
 }
 
-func (r watchedRows) Err() error { return r.conflicts.note(r.Rows.Err()) }
+func (r watchedRows) Err() error { return r.watch.note(r.Rows.Err()) }
 
 type watchedRow struct {
 	pgx.Row
 
-	conflicts *conflicts
+	watch *watch
 }
 
-func (r watchedRow) Scan(into ...any) error { return r.conflicts.note(r.Row.Scan(into...)) }
+func (r watchedRow) Scan(into ...any) error { return r.watch.note(r.Row.Scan(into...)) }
 
 type watchedBatch struct {
 	pgx.BatchResults
 
-	conflicts *conflicts
+	watch *watch
 }
 
 // Close returns the first error of the batch.
-func (b watchedBatch) Close() error { return b.conflicts.note(b.BatchResults.Close()) }
+func (b watchedBatch) Close() error { return b.watch.note(b.BatchResults.Close()) }

@@ -1,6 +1,7 @@
 package idemsql
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -121,6 +122,8 @@ func (s session) claim(ctx context.Context, p *driver.ClaimParams, a *args, seen
 func (s session) create(ctx context.Context, p *driver.ClaimParams, a *args) (existing *record, res driver.ClaimResult, err error) {
 	var now int64
 	switch {
+	case s.tx != nil && s.dialect.answersInside:
+		now, existing, err = s.readWithNumber(ctx, stClaimInside, a, cmp.Or(s.claimedIn, new(int64)))
 	case s.tx != nil:
 		now, _, err = s.write(ctx, stClaimInside, a)
 	case s.dialect.answers:

@@ -79,9 +79,11 @@ const (
 
 	// stClaimInside replaces stClaim in a transaction. It locks the key without waiting. If it
 	// creates no record, stReadInside returns recordExists and the committed record, or
-	// lockedElsewhere.
+	// lockedElsewhere. If dialect.answersInside is set, stClaimInside returns that itself, followed by the ID of the table.
 	stClaimInside
 	stReadInside
+	// stCompleteOrFail is stComplete, but fails with claimGone if it changes no record. Only PostgreSQL has it.
+	stCompleteOrFail
 	// stSchedule inserts a released record with an input, whose function has not run, and returns the time. If there is a
 	// record, it returns recordExists or no row.
 	stSchedule
@@ -133,9 +135,10 @@ type dialect struct {
 	numbers  string        // a record's numeric columns and {time}, as one string; see [numbers]
 	numbered string        // what a numbered placeholder begins with; empty: placeholders are question marks
 
-	templates [statementCount]string
-	answers   bool // stClaim also returns the record that exists
-	insertIDs bool // writes return their number as the last insert ID, not as a row
+	templates     [statementCount]string
+	answers       bool // stClaim also returns the record that exists
+	answersInside bool // so does stClaimInside
+	insertIDs     bool // writes return their number as the last insert ID, not as a row
 
 	singleWriter   bool
 	lockOf         func(table string, k driver.Key) any // the value of :lock

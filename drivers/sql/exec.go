@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	sqldriver "database/sql/driver"
 	"errors"
+	"slices"
 
 	"github.com/idem-go/idem/driver"
 )
@@ -17,7 +18,8 @@ type session struct {
 	tx   NativeTx // nil outside a transaction
 	conn *conn    // the connection of tx, if the store has begun it
 
-	scheduled int64 // how many calls of Schedule the function of tx has made; set for its completion
+	claimedIn *int64 // gets the ID of the table in which a claim is made; may be nil
+	scheduled int64  // how many calls of Schedule the function of tx has made; set for its completion
 }
 
 // prepare returns the prepared statement, which database/sql prepares again on each connection that it uses. A caller
@@ -217,11 +219,11 @@ func (s session) read(ctx context.Context, a *args) (*record, error) {
 	return r, nil
 }
 
-// readWithNumber runs a statement whose row has a number n, followed by a record. n is the time of a new claim,
-// recordExists or lockedElsewhere. r is nil if n is not recordExists, or if there is no row.
-func (s session) readWithNumber(ctx context.Context, id statementID, a *args) (n int64, r *record, err error) {
+// readWithNumber runs a statement whose row has a number n, a record, and perhaps more columns. n is the time of a new
+// claim, recordExists or lockedElsewhere. r is nil if n is not recordExists, or if there is no row.
+func (s session) readWithNumber(ctx context.Context, id statementID, a *args, more ...any) (n int64, r *record, err error) {
 	r = &record{unit: s.dialect.unit}
-	found, err := s.queryRow(ctx, id, a, append([]any{&n}, r.columns()...)...)
+	found, err := s.queryRow(ctx, id, a, slices.Concat([]any{&n}, r.columns(), more)...)
 	if !found || n != recordExists {
 		return n, nil, err
 	}

@@ -17,6 +17,8 @@ type commitGuard interface {
 	start(ctx context.Context, c *sqlx.Conn) error
 	// begun is called before the first statement of the transaction.
 	begun(ctx context.Context, tx NativeTx) error
+	// arm is called after the claim was granted, so that a replay does not pay for it.
+	arm(ctx context.Context, tx NativeTx) error
 	// holds reports whether start was able to protect the connection.
 	holds() bool
 	// allow is called before the commit.
@@ -29,12 +31,15 @@ type commitGuard interface {
 // idem rolls back. mysqlGuard also releases the locks of the keys.
 type mysqlGuard struct{}
 
-func (mysqlGuard) start(ctx context.Context, c *sqlx.Conn) error {
-	_, err := c.ExecContext(ctx, `SET autocommit = 0`)
-	return err
-}
+func (mysqlGuard) start(context.Context, *sqlx.Conn) error { return nil }
 
 func (mysqlGuard) begun(context.Context, NativeTx) error { return nil }
+
+// arm leaves the transaction open: only turning autocommit on commits.
+func (mysqlGuard) arm(ctx context.Context, tx NativeTx) error {
+	_, err := tx.Exec(ctx, `SET autocommit = 0`)
+	return err
+}
 
 func (mysqlGuard) holds() bool { return true }
 
@@ -73,6 +78,8 @@ func (g *sqliteGuard) start(ctx context.Context, c *sqlx.Conn) error {
 }
 
 func (g *sqliteGuard) begun(ctx context.Context, tx NativeTx) error { return g.triggers.open(ctx, tx) }
+
+func (*sqliteGuard) arm(context.Context, NativeTx) error { return nil }
 
 // veto is the commit hook. A result other than 0 turns the commit into a rollback.
 func (g *sqliteGuard) veto() int32 {

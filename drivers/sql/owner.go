@@ -23,7 +23,7 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		return res, err
 	}
 
-	ctx = wait.WithSilence(ctx, wait.SilenceIn(ctx)+time.Duration(len(p.Outcome)>>20)*sendTimePerMiB)
+	ctx = wait.WithSilence(ctx, wait.SilenceIn(ctx)+sendTime(p.Outcome))
 
 	r := &request{id: stComplete, key: p.Key, args: s.completeArgs(&p)}
 	completions := s.completions
@@ -49,8 +49,11 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	return res, nil
 }
 
-// sendTimePerMiB extends the time limit of a large outcome. While that is on its way, the server looks idle.
-const sendTimePerMiB = 3 * time.Second
+// sendTime extends the time limit of a large outcome. While that is on its way, the server looks idle.
+func sendTime(outcome []byte) time.Duration {
+	const perMiB = 3 * time.Second
+	return time.Duration(len(outcome)>>20) * perMiB
+}
 
 // completed returns the answer to a completion that was written at the time now.
 func (s *Store) completed(p *driver.CompleteParams, now int64) driver.CompleteResult {
@@ -82,17 +85,15 @@ func (s session) complete(ctx context.Context, p *driver.CompleteParams) (driver
 
 // completeWith is complete for a caller that has the result of completeArgs already.
 func (s session) completeWith(ctx context.Context, p *driver.CompleteParams, a *args) (driver.CompleteResult, error) {
-	if len(p.Outcome) > s.maxOutcome {
-		return driver.CompleteResult{}, fmt.Errorf("%w: %d bytes", driver.ErrTooLarge, len(p.Outcome))
+	if err := s.checkSize(p); err != nil {
+		return driver.CompleteResult{}, err
 	}
 	now, done, err := s.writeCompletion(ctx, p, a)
 	if err != nil {
 		return driver.CompleteResult{}, err
 	}
 	if done {
-		res := s.completed(p, max(now, -now)) // see stComplete of PostgreSQL
-		res.WroteNothing = now < 0 && s.tx != nil
-		return res, nil
+		return s.completedAlone(p, now), nil
 	}
 	r, err := s.readOwn(ctx, keyArgs(p.Key), p.Token)
 	switch {
@@ -108,23 +109,41 @@ func (s session) completeWith(ctx context.Context, p *driver.CompleteParams, a *
 	return repeated.Answer, err
 }
 
+func (s *Store) checkSize(p *driver.CompleteParams) error {
+	if len(p.Outcome) > s.maxOutcome {
+		return fmt.Errorf("%w: %d bytes", driver.ErrTooLarge, len(p.Outcome))
+	}
+	return nil
+}
+
+// completedAlone is [Store.completed] for the number that stComplete has returned; see postgresComplete.
+func (s session) completedAlone(p *driver.CompleteParams, n int64) driver.CompleteResult {
+	res := s.completed(p, max(n, -n))
+	res.WroteNothing = n < 0 && s.tx != nil
+	return res
+}
+
 // writeCompletion ends the claim, and returns the time. done is false if the key is not claimed with the token.
 func (s session) writeCompletion(ctx context.Context, p *driver.CompleteParams, a *args) (now int64, done bool, err error) {
 	if p.To == driver.StateUncertain {
 		return s.writeUncertain(ctx, p)
 	}
+	if err := s.beforeOutcome(ctx, p, a); err != nil {
+		return 0, false, err
+	}
+	return s.write(ctx, stComplete, a)
+}
 
+// beforeOutcome writes the rows that an outcome needs beside its record, and completes the arguments of stComplete.
+func (s session) beforeOutcome(ctx context.Context, p *driver.CompleteParams, a *args) error {
 	if p.Step != nil {
 		if err := s.addLink(ctx, p); err != nil {
-			return 0, false, err
+			return err
 		}
 		a.setLife(s.dialect, driver.RetainForever, 0)
 	}
-	if err := s.addReminder(ctx, p.Key, string(p.Token[:]), p.Retention, p.Tombstone); err != nil {
-		return 0, false, err
-	}
 	a[pWrites] = 1 + s.scheduled
-	return s.write(ctx, stComplete, a)
+	return s.addReminder(ctx, p.Key, string(p.Token[:]), p.Retention, p.Tombstone)
 }
 
 // writeUncertain is writeCompletion for an unknown outcome. It reads the record first, because most of it is kept.

@@ -28,6 +28,8 @@ type ownTx struct {
 	guard commitGuard // nil unless the dialect has one
 	ended bool
 
+	claimedIn int64 // the ID of the table that has the claim; 0: unknown
+
 	mark   int64 // see leftover.go; 0: the transaction has none
 	unsure bool  // the transaction may still be open on the server
 }
@@ -94,7 +96,16 @@ func (o *ownTx) begin(ctx context.Context) error {
 }
 
 func (o *ownTx) session() session {
-	return session{Store: o.Store, on: o.on, tx: o.tx, conn: o.conn}
+	return session{Store: o.Store, on: o.on, tx: o.tx, conn: o.conn, claimedIn: &o.claimedIn}
+}
+
+// armGuard is called before a function gets the transaction.
+func (o *ownTx) armGuard(ctx context.Context) error {
+	guard, tx := o.guard, o.tx
+	if guard == nil {
+		return nil
+	}
+	return o.conn.do(ctx, inSession, func(ctx context.Context) error { return guard.arm(ctx, tx) })
 }
 
 // finishing returns the context for completing and committing, which go on after the caller's context has ended. On a
@@ -121,16 +132,18 @@ func (o *ownTx) watchFunction(ctx context.Context) (stop func() bool) {
 	})
 }
 
-// commit commits the transaction. If MySQL refuses the COMMIT, the transaction stays open, and the next BEGIN on the
-// connection would commit it. So after an error, the connection is closed.
+// commit commits the transaction.
 func (o *ownTx) commit(ctx context.Context) error {
 	if o.guard != nil {
 		o.guard.allow()
 	}
-	tx := o.tx
-	o.tx = nil
+	return o.afterCommit(o.conn.do(ctx, committing, o.tx.Commit))
+}
 
-	err := o.conn.do(ctx, committing, tx.Commit)
+// afterCommit is called with the result of a COMMIT, and returns it. If MySQL refuses the COMMIT, the transaction stays open,
+// and the next BEGIN on the connection would commit it. So after an error, the connection is closed.
+func (o *ownTx) afterCommit(err error) error {
+	o.tx = nil
 	if err != nil {
 		o.unsure = !o.refusedCommit(err)
 		if o.unsure || o.guard != nil {

@@ -27,8 +27,8 @@ var postgres = dialect{
 	' ', claimed_at, ' ', lease_end, ' ', ended_at, ' ', retention, ' ', tombstone, ' ', {time})`,
 	numbered: "$",
 
-	answers: true,
-	lockOf:  lockNumber, lockEndsWithTx: true,
+	answers: true, answersInside: true,
+	lockOf: lockNumber, lockEndsWithTx: true,
 
 	maxOutcome: 1<<30 - 1<<20, // a field has at most 1 GB: https://www.postgresql.org/docs/current/limits.html
 	kindOf:     failure.Postgres,
@@ -51,11 +51,13 @@ WITH i AS (` + postgresInsert + ` FROM (SELECT {now} AS n OFFSET 0) AS c ON CONF
 SELECT claimed_at, ` + postgresNoRecord + ` FROM i
 UNION ALL SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
 
-		stClaimInside: postgresInsert + `
-FROM (
-	SELECT {now} AS n FROM (SELECT ` + postgresLock + ` AS got, ` + postgresIdle + `,
-		pg_try_advisory_xact_lock(CAST(:mark AS bigint)) OFFSET 0) AS l WHERE got OFFSET 0) AS c
-ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
+		stClaimInside: `
+WITH l AS MATERIALIZED (SELECT ` + postgresLock + ` AS got, ` + postgresIdle + `, pg_try_advisory_xact_lock(CAST(:mark AS bigint))),
+i AS (` + postgresInsert + ` FROM (SELECT {now} AS n FROM l WHERE got OFFSET 0) AS c ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
+SELECT claimed_at, ` + postgresNoRecord + `, ` + postgresTableID + ` FROM i
+UNION ALL SELECT 1, ` + postgresNoRecord + `, ` + postgresTableID + ` FROM l WHERE NOT got
+UNION ALL SELECT 0, {record}, ` + postgresTableID + ` FROM {table}
+	WHERE scope = :scope AND id = :id AND (SELECT got FROM l) AND NOT EXISTS (SELECT FROM i)`,
 
 		stReadInside: `
 WITH l AS MATERIALIZED (SELECT ` + postgresLock + ` AS got)
@@ -81,16 +83,12 @@ UPDATE {table} AS t SET format = CAST(:format AS smallint), state = 1, guarantee
 FROM c WHERE t.scope = c.scope AND t.id = c.id AND n > :from AND n <= :until
 RETURNING claimed_at`,
 
-		// To avoid an index update, purge_at is left unchanged if that delays the purge by at most an eighth of :keep.
-		// cmin counts the earlier statements of the transaction that have written or locked rows. If all of them are
-		// the store's own, the time is negated.
-		stComplete: `
-UPDATE {table} SET state = CAST(:to AS smallint), format = :format, lease_end = NULL, ended_at = {now},
-	outcome = :outcome,
-	retention = :retention, tombstone = :tombstone,
-	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND CAST(:keep AS bigint) / 8 THEN purge_at ELSE ` + postgresPurgeAt(`{now}`) + ` END
-WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format
-RETURNING CASE WHEN CAST(CAST(cmin AS text) AS bigint) = :writes THEN -ended_at ELSE ended_at END`,
+		stComplete: postgresComplete,
+
+		// Plain SQL cannot raise an error, except by a cast that fails.
+		stCompleteOrFail: `
+WITH u (n) AS (` + postgresComplete + `)
+SELECT CAST(coalesce(CAST(max(n) AS text), 'idem: the transaction has lost its claim') AS bigint) FROM u`,
 
 		stRelease: `
 UPDATE {table} SET state = 5, lease_end = NULL, ended_at = {now},
@@ -147,6 +145,9 @@ const (
 	// depends on the schema.
 	postgresLock = `pg_try_advisory_xact_lock(CAST(:lock AS bigint) # hashtext(current_schema()))`
 
+	// postgresTableID identifies the table that the search_path leads to.
+	postgresTableID = `CAST(CAST('{table}' AS regclass) AS bigint)`
+
 	postgresNoRecord = `CAST('' AS text), CAST('' AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea)`
 
 	// postgresUnchanged is true if the record has not changed since it was read.
@@ -160,6 +161,17 @@ SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 1, 
 	CAST(:on_lapse AS smallint), CAST(:token AS bytea), n AS fence, n AS generation, 1, false, CAST(:fingerprint AS bytea), CAST(:owner AS bytea),
 	n, n + CAST(:lease AS bigint), CAST(:retention AS bigint), CAST(:tombstone AS bigint),
 	` + postgresPurgeAt(`n + CAST(:lease AS bigint)`) + `, CAST(:outcome AS bytea)`
+
+// postgresComplete leaves purge_at unchanged if that delays the purge by at most an eighth of :keep, to avoid an index update.
+// cmin counts the earlier statements of the transaction that have written or locked rows. If all of them are the store's
+// own, the time is negated.
+var postgresComplete = `
+UPDATE {table} SET state = CAST(:to AS smallint), format = :format, lease_end = NULL, ended_at = {now},
+	outcome = :outcome,
+	retention = :retention, tombstone = :tombstone,
+	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND CAST(:keep AS bigint) / 8 THEN purge_at ELSE ` + postgresPurgeAt(`{now}`) + ` END
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format
+RETURNING CASE WHEN CAST(CAST(cmin AS text) AS bigint) = :writes THEN -ended_at ELSE ended_at END`
 
 // postgresPurgeAt is [purgeAt] with the types of the parameters, which the server cannot always infer.
 func postgresPurgeAt(end string) string {

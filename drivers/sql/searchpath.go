@@ -19,8 +19,10 @@ func (s *Store) findHome(ctx context.Context) error {
 		return nil
 	}
 	var schema string
+	var id int64
 	err := s.db.QueryRowContext(ctx, s.replaceTable(
-		`SELECT CAST(CAST(relnamespace AS regnamespace) AS text) FROM pg_class WHERE oid = to_regclass('{table}')`)).Scan(&schema)
+		`SELECT CAST(CAST(relnamespace AS regnamespace) AS text), CAST(oid AS bigint) FROM pg_class WHERE oid = to_regclass('{table}')`,
+	)).Scan(&schema, &id)
 	if errors.Is(err, sql.ErrNoRows) || strings.ContainsAny(schema, `:{'\`) { // templates cannot contain such a name
 		return nil
 	}
@@ -29,6 +31,7 @@ func (s *Store) findHome(ctx context.Context) error {
 	}
 
 	home := &Store{pool: pool{db: s.db, conns: s.conns}, place: s.place, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
+	home.tableID = id
 	home.config.table = schema + "." + s.config.table
 	home.statements = s.dialect.statements(&home.config)
 	home.statements[stLocate].sql = strings.ReplaceAll(home.statements[stLocate].sql, "{unqualified}", s.config.table)

@@ -107,7 +107,9 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *args
 	}
 	claim, err := o.session().claim(ctx, p, a, nil)
 	if err == nil && claim.Decision == driver.DecisionClaimed && !claim.Own {
-		return o, claim, nil
+		if err = o.armGuard(ctx); err == nil {
+			return o, claim, nil
+		}
 	}
 	o.end()
 	if err == nil && claim.Decision == driver.DecisionClaimed {
@@ -142,22 +144,37 @@ func (s *Store) run(
 	}
 	finishing, stop := o.finishing(p.Lease)
 	defer stop()
+	o.conn.limit += sendTime(c.Outcome)
 	in := o.session()
 	in.scheduled = t.scheduled.Load()
-	if res.Complete, err = in.finish(finishing, p, &c); err != nil {
-		if errors.Is(err, sql.ErrTxDone) && o.conn.ctx.Err() == nil {
-			o.end() // otherwise there may be no connection for what follows
-			err = s.endedByFunction(ctx, &c)
-		}
-		if errors.Is(err, errHidden) && o.unguarded() {
-			o.end()
-			err = session{Store: s}.blockEscaped(ctx, p, err)
-		}
-		return res, s.failed("complete", err)
+	if pipe, ok := o.pipelineFor(&c); ok {
+		res.Complete, err = o.finishWithCommit(finishing, pipe, in, p, &c)
+	} else {
+		res.Complete, err = o.finishThenCommit(ctx, finishing, in, p, &c)
 	}
-	res.Complete.WroteNothing = t.wroteNothing(res.Complete.WroteNothing)
+	res.Complete.WroteNothing = err == nil && t.wroteNothing(res.Complete.WroteNothing)
+	return res, err
+}
+
+// finishThenCommit stores the outcome, and then commits. finishing is the result of [ownTx.finishing].
+func (o *ownTx) finishThenCommit(
+	ctx, finishing context.Context, in session, p *driver.ClaimParams, c *driver.CompleteParams,
+) (driver.CompleteResult, error) {
+	res, err := in.finish(finishing, p, c)
+	if errors.Is(err, sql.ErrTxDone) && o.conn.ctx.Err() == nil {
+		o.end() // otherwise there may be no connection for what follows
+		err = o.endedByFunction(ctx, c)
+	}
+	if errors.Is(err, errHidden) && o.unguarded() {
+		o.end()
+		err = session{Store: o.Store}.blockEscaped(ctx, p, err)
+	}
+	if err != nil {
+		return res, o.failed("complete", err)
+	}
+
 	if err := o.commit(finishing); err != nil {
-		return res, s.failed("commit", s.commitError(err))
+		return res, o.failed("commit", o.commitError(err))
 	}
 	return res, nil
 }
@@ -221,20 +238,33 @@ func (o *ownTx) unguarded() bool { return o.guard != nil && !o.guard.holds() }
 
 // finish stores the outcome in the transaction.
 func (s session) finish(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams) (driver.CompleteResult, error) {
-	if err := c.Validate(); err != nil {
+	if err := checkCompletion(p, c); err != nil {
 		return driver.CompleteResult{}, err
 	}
-	if c.Key != p.Key || c.Token != p.Token {
-		return driver.CompleteResult{}, fmt.Errorf("%w: the key and the token of the completion must be those of the claim", driver.ErrInvalid)
-	}
 	res, err := s.completeInside(ctx, c)
+	return res, s.completionError(err)
+}
+
+// checkCompletion returns an error unless c is a valid completion of the claim p.
+func checkCompletion(p *driver.ClaimParams, c *driver.CompleteParams) error {
+	if err := c.Validate(); err != nil {
+		return err
+	}
+	if c.Key != p.Key || c.Token != p.Token {
+		return fmt.Errorf("%w: the key and the token of the completion must be those of the claim", driver.ErrInvalid)
+	}
+	return nil
+}
+
+// completionError returns the error for an outcome that could not be stored in a transaction. err may be nil.
+func (s *Store) completionError(err error) error {
 	switch {
 	case errors.Is(err, driver.ErrLost), s.is(err, failure.Aborted):
-		return res, errHidden
+		return errHidden
 	case err != nil && (s.is(err, failure.Refused) || s.lost(err)):
-		return res, fmt.Errorf("%w: %w", driver.ErrConflict, err) // nothing was committed
+		return fmt.Errorf("%w: %w", driver.ErrConflict, err) // nothing was committed
 	}
-	return res, err
+	return err
 }
 
 var (

@@ -23,11 +23,11 @@ func TestNumberOfRoundTripsPerCall(t *testing.T) {
 		opts   []idemsql.Option
 		want   cost
 	}{
-		{"postgres", nil, cost{1, 1, 4, 4, 5, 1}},
+		{"postgres", nil, cost{1, 1, 4, 3, 5, 1}},
 		{"postgres", readFirst, cost{1, 1, 5, 1, 5, 1}},
-		{"mysql", nil, cost{1, 2, 6, 6, 5, 1}},
+		{"mysql", nil, cost{1, 2, 6, 5, 5, 1}},
 		{"mysql", readFirst, cost{2, 1, 7, 1, 5, 1}},
-		{"mariadb", nil, cost{1, 1, 6, 6, 5, 1}},
+		{"mariadb", nil, cost{1, 1, 6, 5, 5, 1}},
 		{"mariadb", readFirst, cost{1, 1, 7, 1, 5, 1}},
 	} {
 		for _, s := range drivers(row.server) {

@@ -1,0 +1,135 @@
+package idempgx
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// canPipeline reports whether the store may send BEGIN with the claim, and the outcome with COMMIT. The simple protocol is
+// what programs choose for a pooler that understands little. A tracer that knows no batches would miss the statements.
+func canPipeline(config *pgx.ConnConfig) bool {
+	_, tracesBatches := config.Tracer.(pgx.BatchTracer)
+	return config.DefaultQueryExecMode != pgx.QueryExecModeSimpleProtocol && (config.Tracer == nil || tracesBatches)
+}
+
+// Since pgx 5.12, a batch can begin a transaction. With earlier versions, BEGIN takes a round trip of its own.
+type (
+	beginningBatch   interface{ BeginTx(options pgx.TxOptions) }
+	beginningResults interface{ Tx() pgx.Tx }
+)
+
+// What the server says about its transaction after each request; see pgconn.PgConn.TxStatus.
+const (
+	noTransaction   = 'I'
+	goodTransaction = 'T'
+)
+
+// pipelinedTx is a transaction of the store that begins with its first query, and can end with its last one.
+type pipelinedTx struct {
+	nativeTx // its tx is nil until the transaction has begun
+
+	conn    *pgx.Conn
+	options pgx.TxOptions
+	watch   watch
+}
+
+func (t *pipelinedTx) hasBegun() bool { return t.tx != nil }
+
+func (t *pipelinedTx) began(tx pgx.Tx) { t.tx = watchedTx{tx, &t.watch} }
+
+// beginAlone begins the transaction, unless that has happened.
+func (t *pipelinedTx) beginAlone(ctx context.Context) error {
+	if t.hasBegun() {
+		return nil
+	}
+	tx, err := t.conn.BeginTx(ownRequest(ctx), t.options)
+	if err == nil {
+		t.began(tx)
+	}
+	return err
+}
+
+func (t *pipelinedTx) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	if err := t.beginAlone(ctx); err != nil {
+		return nil, err
+	}
+	return t.nativeTx.Exec(ctx, text, args...)
+}
+
+func (t *pipelinedTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	batch := new(pgx.Batch)
+	beginning, canBegin := any(batch).(beginningBatch)
+	if t.hasBegun() || !canBegin {
+		if err := t.beginAlone(ctx); err != nil {
+			return err
+		}
+		return t.nativeTx.Query(ctx, text, args, row)
+	}
+
+	beginning.BeginTx(t.options)
+	batch.Queue(text, args...).Query(func(rows pgx.Rows) error { return eachRow(rows, row) })
+	results := t.conn.SendBatch(ctx, batch)
+	err := results.Close()
+	begun, ok := results.(beginningResults)
+	if !ok {
+		return errors.Join(errNoTx, err, t.conn.Close(ctx))
+	}
+	if t.conn.PgConn().TxStatus() != noTransaction {
+		t.began(begun.Tx())
+	}
+	return translate(err)
+}
+
+var (
+	errNoTx   = errors.New("idempgx: this version of pgx has begun a transaction, and has not returned it")
+	errBroken = errors.New("idempgx: the connection broke while the transaction began")
+)
+
+func (t *pipelinedTx) Commit(ctx context.Context) error {
+	if err := t.beginAlone(ctx); err != nil {
+		return err
+	}
+	return t.nativeTx.Commit(ctx)
+}
+
+func (t *pipelinedTx) Rollback(ctx context.Context) error {
+	switch {
+	case t.hasBegun():
+		return t.nativeTx.Rollback(ctx)
+	case t.conn.IsClosed(): // the server may have begun the transaction, and may not know that the connection is gone
+		return errBroken
+	}
+	return nil
+}
+
+// CanCommitWith returns false if the function has ended the transaction, or left it failed or busy. Sending the statements
+// one by one explains these mistakes.
+func (t *pipelinedTx) CanCommitWith() bool {
+	return t.isOpen() && t.conn.PgConn().TxStatus() == goodTransaction && !t.watch.bypassed.Load() && !t.watch.ended.Load()
+}
+
+// isOpen reports whether the server has answered all requests, and has said that the transaction goes on.
+func (t *pipelinedTx) isOpen() bool {
+	wire := t.conn.PgConn()
+	return !wire.IsClosed() && !wire.IsBusy() && wire.TxStatus() != noTransaction
+}
+
+// CommitWith sends a query and COMMIT together; package idemsql describes the results. An error alone does not show that the
+// COMMIT was skipped: a pooler that has lost its server makes one up.
+func (t *pipelinedTx) CommitWith(
+	ctx context.Context, text string, args []any, row func(scan func(...any) error) error,
+) (queryErr, commitErr error) {
+	var batch pgx.Batch
+	batch.Queue(text, args...).Query(func(rows pgx.Rows) error { return eachRow(rows, row) })
+	batch.Queue("commit")
+
+	err := t.conn.SendBatch(ctx, &batch).Close()
+	if err != nil && t.isOpen() {
+		return err, nil
+	}
+	t.watch.ended.Store(true)
+	return nil, err
+}

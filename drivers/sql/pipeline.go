@@ -1,0 +1,67 @@
+package idemsql
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/failure"
+)
+
+// pipeline is a [NativeTx] that can send its last statement together with COMMIT. The server skips the COMMIT if the
+// statement fails, but not if it merely changes no row. So the outcome is stored with stCompleteOrFail.
+type pipeline interface {
+	// CanCommitWith reports whether CommitWith may be called now.
+	CanCommitWith() bool
+	// CommitWith is Query followed by Commit, in one round trip. If the server has refused the statement, queryErr is its
+	// answer, and the transaction has to be rolled back. Any other failure is a commitErr, and ends the use of the transaction.
+	CommitWith(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) (queryErr, commitErr error)
+}
+
+// claimGone is the SQLSTATE of a stCompleteOrFail that has changed no record: invalid_text_representation.
+const claimGone = "22P02"
+
+// pipelineFor returns the transaction if c can be sent with its COMMIT. The statement gets no second try, so the claim must
+// be in the home table, which is found whatever the function has done to the search_path.
+func (o *ownTx) pipelineFor(c *driver.CompleteParams) (pipeline, bool) {
+	pipe, ok := o.tx.(pipeline)
+	home := o.home.Load()
+	return pipe, ok && home != nil && home.tableID == o.claimedIn && c.To == driver.StateCompleted && o.conn.usable() == nil && pipe.CanCommitWith()
+}
+
+// finishWithCommit is [ownTx.finishThenCommit] with one round trip less.
+func (o *ownTx) finishWithCommit(
+	ctx context.Context, pipe pipeline, in session, p *driver.ClaimParams, c *driver.CompleteParams,
+) (driver.CompleteResult, error) {
+	home, _ := in.atHome()
+	a := o.completeArgs(c)
+	err := cmp.Or(checkCompletion(p, c), o.checkSize(c))
+	if err == nil {
+		err = o.completionError(home.beforeOutcome(ctx, c, a))
+	}
+	if err != nil {
+		return driver.CompleteResult{}, o.failed("complete", err)
+	}
+
+	st := &home.statements[stCompleteOrFail]
+	var reply struct { // read only after the request has returned
+		n       int64
+		refused bool
+	}
+	err = o.conn.do(ctx, committing, func(ctx context.Context) error {
+		queryErr, commitErr := pipe.CommitWith(ctx, st.sql, st.bind(a), func(scan func(...any) error) error { return scan(&reply.n) })
+		reply.refused = queryErr != nil
+		return cmp.Or(queryErr, commitErr)
+	})
+
+	if o.conn.usable() == nil && reply.refused {
+		if state, _ := failure.State(err); state == claimGone {
+			err = driver.ErrLost
+		}
+		return driver.CompleteResult{}, o.failed("complete", o.completionError(err))
+	}
+	if err := o.afterCommit(err); err != nil {
+		return driver.CompleteResult{}, o.failed("commit", o.commitError(err))
+	}
+	return home.completedAlone(c, reply.n), nil
+}
