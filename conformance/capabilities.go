@@ -59,6 +59,9 @@ func capabilitiesAreComplete(s *suite) {
 	if c.ClockPrecision <= 0 || c.ClockPrecision >= time.Second {
 		s.Errorf("ClockPrecision is %v, want more than 0 and less than a second", c.ClockPrecision)
 	}
+	if c.MaxClockSkew < 0 || c.MaxClockSkew >= driver.FenceMemory || c.MaxClockSkew > 0 && !c.ApplicationClock {
+		s.Errorf("MaxClockSkew is %v, want 0, or less than FenceMemory together with ApplicationClock", c.MaxClockSkew)
+	}
 	if c.MaxOutcome < 0 {
 		s.Errorf("MaxOutcome is %d", c.MaxOutcome)
 	}

@@ -70,14 +70,14 @@ func (s *suite) timed() func() {
 // sameTime checks that two times are equal. It allows for a backend that rounds them, or that reads its clock twice
 // in a call.
 func (s *suite) sameTime(what string, got, want time.Time) {
-	if d := got.Sub(want).Abs(); d > s.caps.ClockPrecision+time.Duration(s.slowest.Load()) {
+	if d := got.Sub(want).Abs(); d > s.caps.ClockPrecision+s.skew()+time.Duration(s.slowest.Load()) {
 		s.Errorf("%s is %v, want %v", what, got, want)
 	}
 }
 
 // within checks that d is above 0 and at most limit, which may be rounded up to the precision of the backend's clock.
 func (s *suite) within(what string, d, limit time.Duration) {
-	if d <= 0 || d > driver.RoundUp(limit, s.caps.ClockPrecision) {
+	if d <= 0 || d-s.skew() > driver.RoundUp(limit, s.caps.ClockPrecision) {
 		s.Errorf("%s is %v, want more than 0 and at most %v", what, d, limit)
 	}
 }

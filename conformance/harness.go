@@ -23,7 +23,8 @@ type Harness struct {
 	// in a bubble of [testing/synctest], which provides that clock. Skewed must open everything that the handle uses, such
 	// as pools, clients and connections, and close it when t ends. If the handle uses something from outside of the
 	// bubble, the Go runtime ends the program. If Peer meets these requirements, Skewed can be the same function.
-	// Without Skewed, the report shows the clocks of a Shared driver as unproven.
+	// Without Skewed, the report shows the clocks of a Shared driver as unproven. Leave it out if the driver declares
+	// ApplicationClock, and let the clocks of the handles from Peer differ by MaxClockSkew instead.
 	Skewed func(t testing.TB, d driver.Driver) driver.Driver
 
 	// Effect writes one effect with this ID in the transaction that ctx carries. Effects returns the number of committed

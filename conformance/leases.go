@@ -71,7 +71,7 @@ func (s *suite) endsAfter(d, sent time.Duration, while driver.Decision, claim fu
 			}
 			return
 		case while:
-			if late := asked - began - d; late > 2*s.caps.ClockPrecision {
+			if late := asked - began - d; late > 2*s.caps.ClockPrecision+s.skew() {
 				s.Fatalf("the key was not free %v after its end", late)
 			}
 		default:

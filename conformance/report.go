@@ -64,7 +64,7 @@ func (c testCase) cell(knownFailures map[string]string, r *recorder) string {
 // cellWithout returns the result of a case that was left out. It is unproven if the rule applies to the driver, and only
 // the harness lacks something.
 func (s *suite) cellWithout(what string) string {
-	hasOwnClock := s.caps.Shared && !s.h.Bubble
+	hasOwnClock := s.caps.Shared && !s.caps.ApplicationClock && !s.h.Bubble
 	if what == skewed.what && hasOwnClock || what == ownTransactions.what {
 		return unproven + needsWord + what
 	}

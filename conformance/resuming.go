@@ -400,7 +400,7 @@ func countsKeysWithInputs(s *suite) {
 	s.complete(completion(done))
 
 	total, oldest := count()
-	if limit := s.now() - began + 2*s.caps.ClockPrecision; total != 3 || oldest < s.short() || oldest > limit {
+	if limit := s.now() - began + 2*s.caps.ClockPrecision + s.skew(); total != 3 || oldest < s.short() || oldest > limit {
 		s.Errorf("Total is %d and Oldest is %v, want 3 and from %v to %v", total, oldest, s.short(), limit)
 	}
 }

@@ -67,15 +67,20 @@ func (s *suite) advance(d time.Duration) {
 		return
 	}
 	before := time.Now()
-	s.h.Advance(s, d)
+	s.h.Advance(s.recorder, d)
 	s.ahead += max(0, d-time.Since(before))
 }
 
 // short returns a lease or retention whose end a case can wait for.
-func (s *suite) short() time.Duration { return max(100*time.Millisecond, 20*s.caps.ClockPrecision) }
+func (s *suite) short() time.Duration {
+	return max(100*time.Millisecond, 20*s.caps.ClockPrecision, 2*s.skew())
+}
+
+// skew returns how much later than it should a lease may end, if the driver uses the clocks of the application.
+func (s *suite) skew() time.Duration { return 2 * s.caps.MaxClockSkew }
 
 // pass waits until a lease or retention of length d that has already begun is certain to have ended.
-func (s *suite) pass(d time.Duration) { s.advance(d + 2*s.caps.ClockPrecision + time.Millisecond) }
+func (s *suite) pass(d time.Duration) { s.advance(d + 2*s.caps.ClockPrecision + s.skew() + time.Millisecond) }
 
 // parallel runs f n times at the same time, and waits for all of them.
 func (s *suite) parallel(n int, f func(i int)) {

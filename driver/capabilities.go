@@ -37,6 +37,14 @@ type Capabilities struct {
 	MaxOutcome     int           // the maximum size of an outcome in bytes; 0: no limit is declared
 	ClockPrecision time.Duration // the unit of leases and retentions; above 0
 	Features       Features
+
+	// ApplicationClock means that the store tells no time, so the driver reads the clock of each process instead. Wherever
+	// this package speaks of the store's clock, that clock is meant.
+	ApplicationClock bool
+	// MaxClockSkew is how far the clocks of two processes may differ; it is 0 without ApplicationClock. A lease must not
+	// expire for anybody while its owner counts on it, so others may see it last up to twice that much longer. A retention
+	// may end that much too early or too late.
+	MaxClockSkew time.Duration
 }
 
 // Features are optional parts of the interface [Driver]. The engine refuses an option that needs a missing feature.

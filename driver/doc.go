@@ -1,7 +1,8 @@
 // Package driver defines the interface between package idem (the engine) and the stores that keep its records.
 //
 // Applications import package idem and one of the drivers. Only the author of a driver needs this package. A
-// driver implements [Driver], and tests itself with one call of conformance.Run in package conformance.
+// driver implements [Driver], and tests itself with one call of conformance.Run in package conformance. For a
+// store that can compare and swap, package drivers/kv does that with four methods on bytes.
 //
 // A driver keeps one record for each [Key] and moves it between states. Each method of [Driver] is one atomic
 // step in the store: no other claim, completion, renewal, release, resolution or purge of the same key takes
@@ -26,6 +27,9 @@
 // A driver uses the clock of the store for every lease and retention, and reads it after any wait for a lock.
 // The application's clock must not have an effect on a record. [Capabilities.ClockPrecision] is the unit of
 // the clock. Whole seconds are too coarse.
+//
+// A driver whose store tells no time declares [Capabilities.ApplicationClock], and a bound on how far the clocks
+// of its processes differ.
 //
 // # Bytes
 //

@@ -104,7 +104,7 @@ func (s search) explore(t testing.TB, handles []driver.Driver) *totals {
 	t.Helper()
 	run := newRun()
 	caps := handles[0].Capabilities()
-	m := model{precision: caps.ClockPrecision}
+	m := newModel(caps)
 	n := &totals{}
 	seeds := make(chan uint64)
 	var wg sync.WaitGroup

@@ -14,6 +14,11 @@ type model struct {
 	precision time.Duration // the precision of the backend's clock
 }
 
+// newModel returns the model of a driver. Clocks that differ look like one clock that is coarser by their difference.
+func newModel(caps driver.Capabilities) model {
+	return model{precision: caps.ClockPrecision + caps.MaxClockSkew}
+}
+
 // state is the state of a record, as far as the answers have shown it. It is comparable.
 type state struct {
 	is      driver.State // zero: there is no record

@@ -17,7 +17,7 @@ const maxTokens = 4
 func checkSteps(t *testing.T, handles []driver.Driver) {
 	t.Helper()
 	caps := handles[0].Capabilities()
-	m := model{precision: caps.ClockPrecision}
+	m := newModel(caps)
 	run := newRun()
 	keys := 0
 	rapid.Check(t, func(rt *rapid.T) {

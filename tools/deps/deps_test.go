@@ -42,6 +42,7 @@ var rules = map[string]rule{
 	"codec":            {own: []string{"internal"}, modules: msgpack},
 	"internal":         {own: []string{"codec", "driver", "internal"}, modules: msgpack},
 	"internal/testenv": {own: []string{""}, modules: []string{""}, std: forbidden},
+	"drivers/kv":       {own: []string{"driver", "internal"}},
 	"drivers/memory":   {own: []string{"driver", "internal"}},
 	"drivers/redis":    {own: []string{"driver", "internal"}, modules: []string{"github.com/redis/rueidis", "golang.org/x/sys"}},
 	"drivers/sql":      {own: []string{"driver", "internal"}, modules: []string{"github.com/jmoiron/sqlx"}, std: []string{"database/sql"}},
@@ -65,6 +66,8 @@ var rules = map[string]rule{
 	"stores/postgres": sqlOpener("github.com/lib/pq"),
 	"stores/mysql":    sqlOpener("github.com/go-sql-driver/mysql", "filippo.io/edwards25519"),
 	"stores/sqlite":   sqlOpener(""),
+
+	"conformance/kvtest": {own: []string{".", "codec", "conformance", "driver", "drivers/kv", "internal"}, modules: msgpack, std: []string{"testing"}},
 
 	// Package faults is also used outside of tests.
 	"conformance/faults": {own: []string{"driver", "internal"}},

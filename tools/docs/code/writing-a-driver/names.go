@@ -3,14 +3,19 @@
 package guide
 
 import (
+	"context"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
-	"github.com/idem-go/idem/conformance"
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/histories"
-	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/conformance/kvtest"
+	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
-var store driver.Driver
-
-var open func(testing.TB) driver.Driver
-var peer func(testing.TB, driver.Driver) driver.Driver
+var (
+	backend idemkv.Backend = (*Backend)(nil)
+	open    func(testing.TB) idemkv.Backend
+)

@@ -1,0 +1,201 @@
+package kvtest
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// rule is a rule of idemkv.Backend, and its test.
+type rule struct {
+	name  string
+	text  string
+	check func(s *subject) error
+}
+
+var rules = []rule{
+	{"missing-key-is-no-error", "Get of a missing key returns an empty revision and no error.", missingKeyIsNoError},
+	{"get-is-fresh", "Get returns the value and the revision of the last successful write, and never an earlier one.", getIsFresh},
+	{"values-are-exact-bytes", "A value is returned unchanged, whatever its bytes are, up to the size of idemkv.WithMaxValueSize.", valuesAreExact},
+	{"values-belong-to-the-caller", "A value that Get has returned does not change afterwards.", valuesStayUnchanged},
+	{"keys-are-whole", "Keys of up to 160 characters are different if any character differs.", keysAreWhole},
+	{"create-needs-a-missing-key", "Put with an empty revision writes only if the key is missing, which includes a deleted one.", createNeedsMissingKey},
+	{"swap-compares-the-revision", "Put with a revision writes only if the key exists and has that revision.", swapCompares},
+	{"create-is-atomic", "Of concurrent Puts of a missing key, exactly one writes.", createIsAtomic},
+	{"swap-is-atomic", "Of concurrent Puts with the same revision, exactly one writes.", swapIsAtomic},
+	{"delete-compares-the-revision", "Delete deletes a key only if it has the given revision.", deleteCompares},
+	{"delete-is-atomic", "Of a Put and a Delete with the same revision, only one succeeds.", deleteIsAtomic},
+	{
+		"revisions-are-unique-or-count",
+		"Each write changes the revision. After a deletion, revisions either never come back, or always start again in the same way.",
+		revisionsAreUniqueOrCount,
+	},
+	{"scan-skips-nothing", "Scan returns the first keys after the given one without a gap, and none only at the end.", scanSkipsNothing},
+	{"scan-stays-in-its-folder", "Scan returns only keys of its folder, and returns them whole.", scanStaysInFolder},
+	{"scan-is-fresh", "Scan sees every key that was created before it, and not those that were deleted.", scanIsFresh},
+}
+
+const someKey = "r/key"
+
+func missingKeyIsNoError(s *subject) error {
+	_, err := s.expect(someKey, nil, "in an empty store")
+	return err
+}
+
+func getIsFresh(s *subject) error {
+	return together(4, func(i int) error {
+		key := fmt.Sprint(someKey, i)
+		if _, err := s.expect(key, nil, "in an empty store"); err != nil {
+			return err
+		}
+		items, err := s.history(key, 25)
+		if err != nil {
+			return err
+		}
+		return s.delete(key, items[len(items)-1].revision)
+	})
+}
+
+func valuesAreExact(s *subject) (err error) {
+	everyByte := make([]byte, 256)
+	for i := range everyByte {
+		everyByte[i] = byte(i)
+	}
+	largest := make([]byte, s.maxValue)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(largest) // never fails
+
+	var last item
+	for _, value := range [][]byte{{0}, []byte(" a\x00b \n"), []byte("\xff\xfe"), []byte("007"), everyByte, largest, []byte("short")} {
+		if last, err = s.write(0, someKey, value, last.revision); err != nil {
+			return fmt.Errorf("with a value of %d bytes: %w", len(value), err)
+		}
+	}
+	return nil
+}
+
+func valuesStayUnchanged(s *subject) error {
+	var last item
+	var returned, want [][]byte
+	for i := range 20 {
+		value := bytes.Repeat(s.newValue(), 200) // more than some stores keep beside the key
+		var err error
+		if last, err = s.write(i, someKey, slices.Clone(value), last.revision); err != nil {
+			return err
+		}
+		returned = append(returned, last.value)
+		want = append(want, value)
+	}
+	if !slices.EqualFunc(returned, want, bytes.Equal) {
+		return errors.New("a value has changed during later calls: return a copy")
+	}
+	return nil
+}
+
+func keysAreWhole(s *subject) error {
+	long := "s/" + strings.Repeat("0123456789abcdef", 4) + "/" + strings.Repeat("z", 92)
+	keys := []string{long + "a", long + "b", long, "r/1", "r/01", "r/10", "e/1"}
+	values := make([][]byte, len(keys))
+	for i, key := range keys {
+		values[i] = s.newValue()
+		if _, err := s.write(0, key, values[i], ""); err != nil {
+			return err
+		}
+	}
+	for i, key := range keys {
+		if _, err := s.expect(key, values[i], "after writes of other keys"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func createNeedsMissingKey(s *subject) error {
+	for range 2 {
+		created, err := s.write(0, someKey, s.newValue(), "")
+		if err != nil {
+			return err
+		}
+		if err := cmp.Or(s.refuse(someKey, "", created.value, "the key exists"), s.delete(someKey, created.revision)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func swapCompares(s *subject) error {
+	items, err := s.history(someKey, 3)
+	if err != nil {
+		return err
+	}
+	last := items[2]
+	for _, old := range items[:2] {
+		if err := s.refuse(someKey, old.revision, last.value, "the key was written since"); err != nil {
+			return err
+		}
+	}
+	if err := s.delete(someKey, last.revision); err != nil {
+		return err
+	}
+	return s.refuse(someKey, last.revision, nil, "the key was deleted since")
+}
+
+func deleteCompares(s *subject) error {
+	items, err := s.history(someKey, 2)
+	if err != nil {
+		return err
+	}
+	deleted, err := s.tryDelete(1, someKey, items[0].revision)
+	if err != nil {
+		return fmt.Errorf("%w; want false and no error, because the key was written since", err)
+	}
+	if deleted {
+		return fmt.Errorf("Delete(%q) with an outdated revision returned true; want false", someKey)
+	}
+	if _, err := s.expect(someKey, items[1].value, "after a Delete with an outdated revision"); err != nil {
+		return err
+	}
+
+	if err := s.delete(someKey, items[1].revision); err != nil {
+		return err
+	}
+	if _, err := s.tryDelete(1, someKey, items[1].revision); err != nil {
+		return fmt.Errorf("%w; want no error for a missing key", err)
+	}
+	return nil
+}
+
+func revisionsAreUniqueOrCount(s *subject) error {
+	const lives, writes = 6, 4
+	var revisions [lives][]string
+	for life := range revisions {
+		items, err := s.history(someKey, writes)
+		if err != nil {
+			return err
+		}
+		for _, it := range items {
+			if slices.Contains(revisions[life], it.revision) {
+				return fmt.Errorf("two values of a key have the same revision %.40q", it.revision)
+			}
+			revisions[life] = append(revisions[life], it.revision)
+		}
+
+		if _, err := s.history(fmt.Sprint("r/other", life), 1); err != nil { // shows a revision that depends on other keys
+			return err
+		}
+		if err := s.delete(someKey, items[writes-1].revision); err != nil {
+			return err
+		}
+	}
+
+	distinct := slices.Compact(slices.Sorted(slices.Values(slices.Concat(revisions[:]...))))
+	startsAgain := !slices.ContainsFunc(revisions[:], func(life []string) bool { return life[0] != revisions[0][0] })
+	if len(distinct) < lives*writes && !startsAgain {
+		return fmt.Errorf("a key that was deleted and created again has had the revisions %.20q; "+
+			"the driver cannot recognise that they come back: compare the value, or use a random revision", revisions)
+	}
+	return nil
+}

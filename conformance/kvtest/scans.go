@@ -1,0 +1,117 @@
+package kvtest
+
+import (
+	"fmt"
+	"slices"
+)
+
+// expectScan checks that scans from the given key on return the wanted keys, which are sorted.
+func (s *subject) expectScan(handle int, folder, after string, limit int, want []string) error {
+	got, err := scanAll(s.ctx, s.handles[handle%2], folder, after, limit)
+	if err != nil {
+		return err
+	}
+
+	scans := fmt.Sprintf("Scan(%q, %q, %d), continued after the last key of each result,", folder, after, limit)
+	for _, key := range want {
+		if _, found := slices.BinarySearch(got, key); !found {
+			return fmt.Errorf("%s has skipped %q, and returned %d of %d keys; if the store cannot sort, return the whole folder",
+				scans, key, len(got), len(want))
+		}
+	}
+	for _, key := range got {
+		if _, found := slices.BinarySearch(want, key); !found {
+			return fmt.Errorf("%s returned %q, which does not exist", scans, key)
+		}
+	}
+	return nil
+}
+
+// create creates the keys, a few at a time and not in their order.
+func (s *subject) create(keys []string) error {
+	return together(racers, func(racer int) error {
+		for i := len(keys) - 1 - racer; i >= 0; i -= racers {
+			_, written, err := s.try(racer, keys[i], s.newValue(), "")
+			if err != nil {
+				return err
+			}
+			if !written {
+				return fmt.Errorf("Put(%q) of a missing key returned false", keys[i])
+			}
+		}
+		return nil
+	})
+}
+
+func scanSkipsNothing(s *subject) error {
+	const many = 1100 // more than a page of most stores
+	keys := make([]string, many)
+	for i := range keys {
+		keys[i] = fmt.Sprintf("e/%x", 2*i) // of different lengths, and with gaps
+	}
+	slices.Sort(keys)
+	if err := s.create(keys); err != nil {
+		return err
+	}
+
+	last := many - 1
+	for _, scan := range []struct {
+		after string
+		limit int
+		want  []string
+	}{
+		{"e/", 256, keys},
+		{keys[last-5], 1, keys[last-4:]},
+		{keys[last-5], 2, keys[last-4:]},
+		{keys[last-20] + "0z", 7, keys[slices.IndexFunc(keys, func(key string) bool { return key > keys[last-20]+"0z" }):]},
+		{keys[last], 256, nil},
+	} {
+		if err := s.expectScan(1, "e/", scan.after, scan.limit, scan.want); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func scanStaysInFolder(s *subject) error {
+	folders := map[string][]string{
+		"e/":    {"e/1", "e/2"},
+		"r/":    {"r/1"},
+		"s/a/":  {"s/a/1", "s/a/2"},
+		"s/a0/": {"s/a0/1"},
+		"s/b/":  nil,
+		"u/":    nil,
+	}
+	for _, keys := range folders {
+		if err := s.create(keys); err != nil {
+			return err
+		}
+	}
+	for folder, keys := range folders {
+		if err := s.expectScan(0, folder, folder, 100, keys); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func scanIsFresh(s *subject) error {
+	for round := range 20 {
+		key := fmt.Sprint("u/", round)
+		created, err := s.write(round, key, s.newValue(), "")
+		if err != nil {
+			return err
+		}
+		if err := s.expectScan(round+1, "u/", "u/", 100, []string{key}); err != nil {
+			return err
+		}
+
+		if err := s.delete(key, created.revision); err != nil {
+			return err
+		}
+		if err := s.expectScan(round+1, "u/", "u/", 100, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}

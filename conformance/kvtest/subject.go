@@ -1,0 +1,194 @@
+package kvtest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	idemkv "github.com/idem-go/idem/drivers/kv"
+)
+
+// patience limits how long the test of one rule may take.
+const patience = 5 * time.Minute
+
+// subject is an empty backend on which a rule is checked. Its methods return an error if the backend fails, or breaks
+// a rule.
+type subject struct {
+	ctx      context.Context
+	handles  [2]idemkv.Backend // on the same data
+	maxValue int
+	values   atomic.Int64
+}
+
+func newSubject(t testing.TB, c Config) *subject {
+	t.Helper()
+	b := c.open(t)
+	peer := c.peer(t, b)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+
+	const overhead = 4 << 10 // see idemkv.WithMaxValueSize
+	return &subject{ctx: ctx, handles: [2]idemkv.Backend{b, peer}, maxValue: c.newStore(t, b).Capabilities().MaxOutcome + overhead}
+}
+
+// item is what a key has. The zero item stands for a missing key.
+type item struct {
+	value    []byte
+	revision string
+}
+
+// newValue returns a value that was never written before.
+func (s *subject) newValue() []byte { return fmt.Appendf(nil, "value %04d", s.values.Add(1)) }
+
+func (s *subject) get(handle int, key string) (item, error) {
+	value, revision, err := s.handles[handle%2].Get(s.ctx, key)
+	if err != nil {
+		return item{}, fmt.Errorf("Get(%q) returned an error: %w", key, err)
+	}
+	if (len(value) == 0) != (revision == "") {
+		return item{}, fmt.Errorf("Get(%q) returned the value %.40q with the revision %.40q; want both, or neither", key, value, revision)
+	}
+	return item{value, revision}, nil
+}
+
+// expect checks that both handles see the value, and returns what they see. A nil value means that the key is missing.
+func (s *subject) expect(key string, want []byte, when string) (got item, err error) {
+	for handle := range s.handles {
+		if got, err = s.get(handle, key); err != nil {
+			return got, err
+		}
+		if !bytes.Equal(got.value, want) {
+			return got, fmt.Errorf("%s, Get(%q) returned %s; want %s", when, key, describe(got.value), describe(want))
+		}
+	}
+	return got, nil
+}
+
+func describe(value []byte) string {
+	if len(value) == 0 {
+		return "no value"
+	}
+	return fmt.Sprintf("%.40q (%d bytes)", value, len(value))
+}
+
+// try calls Put, and reports whether it has written.
+func (s *subject) try(handle int, key string, value []byte, revision string) (newRevision string, written bool, err error) {
+	newRevision, written, err = s.handles[handle%2].Put(s.ctx, key, value, revision)
+	if err != nil {
+		return "", false, fmt.Errorf("Put(%q) with the revision %.40q returned an error: %w", key, revision, err)
+	}
+	return newRevision, written, nil
+}
+
+// write makes a Put that has to succeed, and returns what the key has afterwards.
+func (s *subject) write(handle int, key string, value []byte, revision string) (item, error) {
+	newRevision, written, err := s.try(handle, key, value, revision)
+	if err != nil {
+		return item{}, err
+	}
+	if !written {
+		return item{}, fmt.Errorf("Put(%q) returned false, although the revision %.40q was the current one", key, revision)
+	}
+
+	got, err := s.expect(key, value, "after a successful Put")
+	if err == nil && newRevision != "" && newRevision != got.revision {
+		err = fmt.Errorf("Put(%q) returned the new revision %.40q, but Get returns %.40q", key, newRevision, got.revision)
+	}
+	return got, err
+}
+
+// refuse makes a Put that has to fail, and checks that the key keeps its value.
+func (s *subject) refuse(key, revision string, current []byte, why string) error {
+	_, written, err := s.try(1, key, s.newValue(), revision)
+	if err != nil {
+		return fmt.Errorf("%w; want false and no error, because %s", err, why)
+	}
+	if written {
+		return fmt.Errorf("Put(%q) with the revision %.40q returned true; want false, because %s", key, revision, why)
+	}
+	_, err = s.expect(key, current, "after a Put that returned false")
+	return err
+}
+
+func (s *subject) tryDelete(handle int, key, revision string) (bool, error) {
+	deleted, err := s.handles[handle%2].Delete(s.ctx, key, revision)
+	if err != nil {
+		return false, fmt.Errorf("Delete(%q) with the revision %.40q returned an error: %w", key, revision, err)
+	}
+	return deleted, nil
+}
+
+// delete makes a Delete that has to succeed.
+func (s *subject) delete(key, revision string) error {
+	deleted, err := s.tryDelete(0, key, revision)
+	if err != nil {
+		return err
+	}
+	if !deleted {
+		return fmt.Errorf("Delete(%q) returned false, although the revision %.40q was the current one", key, revision)
+	}
+	_, err = s.expect(key, nil, "after a successful Delete")
+	return err
+}
+
+// history creates a key and writes it until it has had n values. It returns them.
+func (s *subject) history(key string, n int) (items []item, err error) {
+	var last item
+	for i := range n {
+		if last, err = s.write(i, key, s.newValue(), last.revision); err != nil {
+			return nil, err
+		}
+		items = append(items, last)
+	}
+	return items, nil
+}
+
+// together calls f n times at once, and returns the first error.
+func together(n int, f func(i int) error) error {
+	errs := make([]error, n)
+	start := make(chan struct{})
+	var running sync.WaitGroup
+	for i := range n {
+		running.Go(func() {
+			<-start
+			errs[i] = f(i)
+		})
+	}
+	close(start)
+	running.Wait()
+
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scanAll returns the keys of a folder that come after the given one. It continues each scan as the driver does.
+func scanAll(ctx context.Context, b idemkv.Backend, folder, after string, limit int) (all []string, err error) {
+	for {
+		keys, err := b.Scan(ctx, folder, after, limit)
+		if err != nil {
+			return nil, fmt.Errorf("Scan(%q, %q, %d) returned an error: %w", folder, after, limit, err)
+		}
+		for _, key := range keys {
+			if !strings.HasPrefix(key, folder) {
+				return nil, fmt.Errorf("Scan(%q, %q, %d) returned %q, which does not begin with the folder", folder, after, limit, key)
+			}
+		}
+
+		keys = slices.DeleteFunc(slices.Sorted(slices.Values(keys)), func(key string) bool { return key <= after })
+		if len(keys) == 0 {
+			return all, nil
+		}
+		all = append(all, slices.Compact(keys)...)
+		after = all[len(all)-1]
+	}
+}

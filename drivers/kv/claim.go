@@ -1,0 +1,99 @@
+package idemkv
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
+)
+
+// Claim implements [driver.Driver].
+func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	if err := cmp.Or(p.Validate(), s.checkSize(p.Input), checkFingerprint(p.Fingerprint)); err != nil {
+		return driver.ClaimResult{}, err
+	}
+	p.Lease = s.storedLease(p.Lease)
+
+	res, err := change(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.ClaimResult], error) {
+		res, err := record.Claim(seen.Record, &p, seen.clock)
+		if res.Answer.Decision == driver.DecisionClaimed && !res.Changed && seen.mayLackEntries(seen.clock) {
+			res.Changed = true // the function may run only if the record can be found
+			res.Record = seen.Record
+		}
+
+		d := applying(seen, res)
+		if d.next != nil {
+			d.next.key = p.Key
+		}
+		return d, err
+	})
+	if res.Decision == driver.DecisionClaimed {
+		res.LeaseLeft = s.ownersLease(res.LeaseLeft)
+		s.sweepIfDue()
+	}
+	return res, err
+}
+
+func checkFingerprint(fingerprint []byte) error {
+	if len(fingerprint) > maxFingerprint {
+		return fmt.Errorf("%w: the fingerprint has %d bytes, but may have up to %d", driver.ErrInvalid, len(fingerprint), maxFingerprint)
+	}
+	return nil
+}
+
+// storedLease returns the lease that other processes see. It is longer than the owner's by the skew, so even the fastest clock
+// does not see it expire while the owner counts on it.
+func (s *Store) storedLease(lease time.Duration) time.Duration {
+	return min(lease, driver.RetainForever-s.skew) + s.skew
+}
+
+// ownersLease returns how much of a stored lease its owner can count on.
+func (s *Store) ownersLease(left time.Duration) time.Duration {
+	return max(left-driver.RoundUp(s.skew, clockUnit), 0)
+}
+
+// Complete implements [driver.Driver].
+func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+	if err := cmp.Or(p.Validate(), s.checkSize(p.Outcome)); err != nil {
+		return driver.CompleteResult{}, err
+	}
+
+	return changeOwn(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.CompleteResult], error) {
+		res, err := record.Complete(seen.Record, &p, seen.clock)
+		d := applying(seen, res)
+		if d.next != nil && p.Step != nil {
+			d.next.step, err = s.linkStep(ctx, seen.id, p.Step)
+		}
+		return d, err
+	})
+}
+
+// Release implements [driver.Driver].
+func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
+	if err := p.Validate(); err != nil {
+		return driver.ReleaseResult{}, err
+	}
+
+	return changeOwn(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.ReleaseResult], error) {
+		res, err := record.Release(seen.Record, &p, seen.clock)
+		return applying(seen, res), err
+	})
+}
+
+// Renew implements [driver.Driver].
+func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
+	if err := p.Validate(); err != nil {
+		return driver.RenewResult{}, err
+	}
+	p.Lease = s.storedLease(p.Lease)
+
+	res, err := changeOwn(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.RenewResult], error) {
+		res, err := record.Renew(seen.Record, &p, seen.clock)
+		return applying(seen, res), err
+	})
+	res.LeaseLeft = s.ownersLease(res.LeaseLeft)
+	return res, err
+}

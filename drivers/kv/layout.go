@@ -1,0 +1,104 @@
+package idemkv
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strconv"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
+)
+
+// The keys in a backend. They never change, so that a later version of the driver finds each record, and an earlier one
+// finds a record that it must not touch.
+//
+//	r/ SCOPE HASH                   a record; SCOPE HASH is its ID
+//	e/ TIME RANDOM                  an entry of the expiry index
+//	u/ SCOPE TIME RANDOM            an entry of the index of unfinished keys
+//	s/ ID / GENERATION ID           a link from a record to the record of one of its finished steps
+//
+// All parts are hexadecimal and have a fixed length, so keys sort by them. HASH is 24 bytes of the SHA-256 of the
+// application's key, and SCOPE 8 bytes of that of its scope. Hashes make each key short and harmless for any store. The
+// record contains the key itself.
+const (
+	recordFolder     = "r/"
+	expiryFolder     = "e/"
+	unfinishedFolder = "u/"
+	linkFolders      = "s/"
+
+	numberLength = 16 // of SCOPE, TIME, RANDOM and GENERATION
+	idLength     = 64
+)
+
+// recordID identifies the record of a key.
+type recordID string
+
+func idOf(k driver.Key) recordID {
+	hash := sha256.Sum256([]byte(k.String()))
+	return recordID(scopeHash(k.Scope) + hex.EncodeToString(hash[:(idLength-numberLength)/2]))
+}
+
+func scopeHash(scope string) string {
+	hash := sha256.Sum256([]byte(scope))
+	return hex.EncodeToString(hash[:numberLength/2])
+}
+
+// parseID returns the ID that the text stands for, or false if it is none.
+func parseID(text string) (recordID, bool) {
+	decoded, err := hex.DecodeString(text)
+	return recordID(text), err == nil && len(text) == idLength && hex.EncodeToString(decoded) == text
+}
+
+// key returns the key of the record in the backend.
+func (id recordID) key() string { return recordFolder + string(id) }
+
+// unfinishedPrefix returns the beginning of the keys of the entries that say when the record is unfinished.
+func (id recordID) unfinishedPrefix() string { return unfinishedFolder + string(id[:numberLength]) }
+
+// linkFolder returns the folder with the links to the steps of the record.
+func (id recordID) linkFolder() string { return linkFolders + string(id) + "/" }
+
+// newEntryKey returns a key that was never used before, for an index entry that is due at the given time.
+func newEntryKey(prefix string, due record.Time) string {
+	random := newNonce()
+	return prefix + hexOf(int64(due)) + hex.EncodeToString(random[:numberLength/2])
+}
+
+// dueOf returns the time at which an index entry is due, or [record.Never] if the key is not that of an entry.
+func dueOf(entryKey string) record.Time {
+	if len(entryKey) < 2*numberLength {
+		return record.Never
+	}
+	due, err := strconv.ParseInt(entryKey[len(entryKey)-2*numberLength:][:numberLength], 16, 64)
+	if err != nil {
+		return record.Never
+	}
+	return record.Time(due)
+}
+
+// dueBy returns the range of the entries with the prefix that are due at the given time.
+func dueBy(folder, prefix string, t record.Time) keyRange {
+	r := withPrefix(folder, prefix)
+	r.before = folder + prefix + hexOf(int64(t)) + endOfNames
+	return r
+}
+
+// linkKey returns the key of the link to a finished step.
+func linkKey(step recordID, of stepOf) string {
+	return of.parent.linkFolder() + hexOf(of.generation) + string(step)
+}
+
+// stepOfLink returns the record that a link points to, or false if the key is not that of a link.
+func stepOfLink(key string) (recordID, bool) { return parseID(key[max(len(key)-idLength, 0):]) }
+
+func hexOf(n int64) string { return fmt.Sprintf("%0*x", numberLength, max(n, 0)) }
+
+// nonce is a random number that makes a value differ from all others.
+type nonce [8]byte
+
+func newNonce() (n nonce) {
+	_, _ = rand.Read(n[:]) // never fails
+	return n
+}

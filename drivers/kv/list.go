@@ -1,0 +1,57 @@
+package idemkv
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// List implements [driver.Lister]. It reads the records of the scope one by one, until the page is full. It leaves out
+// those that cannot be read.
+func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListResult, err error) {
+	if err := checkLimit(p.Limit); err != nil {
+		return res, err
+	}
+	records := withPrefix(recordFolder, "")
+	if p.Scope != "" {
+		records = withPrefix(recordFolder, scopeHash(p.Scope))
+	}
+	if p.After != "" {
+		id, ok := parseID(p.After)
+		if !ok {
+			return res, fmt.Errorf("%w: After must be empty or the Next of another page", driver.ErrInvalid)
+		}
+		records.after = max(records.after, id.key())
+	}
+
+	wanted := func() int { return p.Limit - len(res.Records) }
+	err = visitAll(ctx, s.backend, records, wanted, s.show, func(key string, shown driver.Record) {
+		if shown.State == 0 || p.Scope != "" && shown.Key.Scope != p.Scope || p.State != 0 && shown.State != p.State {
+			return
+		}
+		res.Records = append(res.Records, shown)
+		if wanted() == 0 {
+			res.Next = strings.TrimPrefix(key, recordFolder)
+		}
+	})
+	if err != nil {
+		return driver.ListResult{}, err
+	}
+	return res, nil
+}
+
+// show describes the record under a key of the backend. The result has no state if there is nothing to show.
+func (s *Store) show(ctx context.Context, key string) (driver.Record, error) {
+	id, ok := parseID(strings.TrimPrefix(key, recordFolder))
+	if !ok {
+		return driver.Record{}, nil
+	}
+	seen, err := s.read(ctx, id)
+	if isUnreadable(err) {
+		return driver.Record{}, nil
+	}
+	shown, _ := seen.Show(seen.key, seen.clock)
+	return shown, err
+}

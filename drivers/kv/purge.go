@@ -1,0 +1,98 @@
+package idemkv
+
+import (
+	"context"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
+)
+
+// Purge implements [driver.Purger]. It reads only the records whose index entries are due, and returns as soon as it has
+// deleted or erased Limit of them. A program that runs for more than a minute need not call it, because calls start sweeps
+// that do the same.
+func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.PurgeResult, err error) {
+	if err := checkLimit(p.Limit); err != nil {
+		return res, err
+	}
+
+	wanted := func() int { return p.Limit - max(res.Purged, res.Erased) }
+	err = visitAll(ctx, s.backend, dueBy(expiryFolder, "", s.now().Now), wanted, s.visitExpiry, func(_ string, one driver.PurgeResult) {
+		res.Purged += one.Purged
+		res.Erased += one.Erased
+	})
+	if err == nil && wanted() > 0 {
+		err = s.cleanUnfinished(ctx)
+	}
+	if err != nil {
+		return driver.PurgeResult{}, err
+	}
+	return res, nil
+}
+
+// visitExpiry handles an entry of the expiry index that is due. It deletes the record, erases its outcome, or gives it a
+// later entry.
+func (s *Store) visitExpiry(ctx context.Context, entryKey string) (res driver.PurgeResult, err error) {
+	f, ok, err := s.follow(ctx, entryKey)
+	if !ok {
+		return res, err
+	}
+	r := &f.record
+	if r.State == driver.StateClaimed && !r.clock.Reached(r.End) && f.isYoung() {
+		return res, nil // the completion is about to make use of the entry
+	}
+
+	purged, err := s.purgeIfOver(ctx, r)
+	if err != nil {
+		return res, err
+	}
+	if purged {
+		res.Purged = 1
+		return res, s.deleteKey(ctx, f.key, f.revision)
+	}
+
+	erased, err := s.clean(ctx, &f, true)
+	if erased {
+		res.Erased = 1
+	}
+	return res, err
+}
+
+// purgeIfOver deletes a record that is not needed any more, unless it has changed since it was read. Links go first,
+// because nothing leads to them afterwards.
+func (s *Store) purgeIfOver(ctx context.Context, r *snapshot) (purged bool, err error) {
+	unpinned := r.Record
+	unpinned.Pinned = false
+	if r.State == record.Free || !r.clock.Reached(unpinned.DeleteAt(r.clock)) {
+		return false, nil
+	}
+
+	if r.step != (stepOf{}) {
+		if needed, err := s.isNeeded(ctx, r.step); err != nil || needed {
+			return false, err
+		}
+		if err := s.deleteKey(ctx, linkKey(r.id, r.step), ""); err != nil {
+			return false, err
+		}
+	}
+	if r.hasLinks {
+		if err := s.pruneLinks(ctx, r.id); err != nil {
+			return false, err
+		}
+	}
+	return s.remove(ctx, r)
+}
+
+// remove deletes a record, unless it has changed since it was read. If revisions come back, it leaves a marker.
+func (s *Store) remove(ctx context.Context, r *snapshot) (removed bool, err error) {
+	kind, err := s.revisionKind(ctx)
+	if err != nil {
+		return false, err
+	}
+	s.claims.take(r.id)
+
+	if kind == revisionsComeBack {
+		_, removed, err = s.backend.put(ctx, r.id.key(), new(stored).encode(newNonce()), r.revision)
+		return removed, err
+	}
+	return s.backend.delete(ctx, r.id.key(), r.revision)
+}

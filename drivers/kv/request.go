@@ -1,0 +1,170 @@
+package idemkv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/idem-go/idem/internal/parallel"
+	"github.com/idem-go/idem/internal/wait"
+)
+
+const (
+	pageSize = 256 // how many keys a scan asks for
+	atOnce   = 16  // how many records a search or a purge handles at the same time
+)
+
+// limitedBackend sends the requests of the driver. It gives each a time limit, and explains its error.
+type limitedBackend struct{ backend Backend }
+
+// request calls send unless ctx has ended. Its error wraps that of ctx, which not every client does.
+func request(ctx context.Context, method string, send func(context.Context) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, wait.Longest)
+	defer cancel()
+
+	err := send(limited)
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil && !errors.Is(err, ctx.Err()):
+		return fmt.Errorf("idemkv: %s: %w: %w", method, ctx.Err(), err)
+	}
+	return fmt.Errorf("idemkv: %s: %w", method, err)
+}
+
+func (b limitedBackend) get(ctx context.Context, key string) (value []byte, revision string, err error) {
+	err = request(ctx, "Get", func(ctx context.Context) (err error) {
+		value, revision, err = b.backend.Get(ctx, key)
+		if err == nil && revision == "" && len(value) > 0 {
+			return errors.New("the backend has returned a value without a revision: correct the backend")
+		}
+		return err
+	})
+	return value, revision, err
+}
+
+func (b limitedBackend) put(ctx context.Context, key string, value []byte, revision string) (newRevision string, written bool, err error) {
+	err = request(ctx, "Put", func(ctx context.Context) (err error) {
+		newRevision, written, err = b.backend.Put(ctx, key, value, revision)
+		return err
+	})
+	return newRevision, written, err
+}
+
+func (b limitedBackend) delete(ctx context.Context, key, revision string) (deleted bool, err error) {
+	err = request(ctx, "Delete", func(ctx context.Context) (err error) {
+		deleted, err = b.backend.Delete(ctx, key, revision)
+		return err
+	})
+	return deleted, err
+}
+
+// page returns the next keys of a folder, sorted. It returns none at the end of the folder.
+func (b limitedBackend) page(ctx context.Context, folder, after string, limit int) (keys []string, err error) {
+	err = request(ctx, "Scan", func(ctx context.Context) error {
+		found, err := b.backend.Scan(ctx, folder, after, limit)
+		if err != nil {
+			return err
+		}
+		for _, key := range found {
+			if !strings.HasPrefix(key, folder) {
+				return fmt.Errorf("the backend has returned a key outside of the folder %q: correct the backend", folder)
+			}
+			if key > after {
+				keys = append(keys, key)
+			}
+		}
+		return nil
+	})
+	slices.Sort(keys)
+	return slices.Compact(keys), err
+}
+
+// keyRange is the part of a folder between two keys, without these.
+type keyRange struct{ folder, after, before string }
+
+// endOfNames comes after every character of a key.
+const endOfNames = "~"
+
+// withPrefix returns the range of the keys whose names in the folder begin with the prefix.
+func withPrefix(folder, prefix string) keyRange {
+	return keyRange{folder: folder, after: folder + prefix, before: folder + prefix + endOfNames}
+}
+
+// pages returns the keys of a range in order, a page at a time. An error is the last element.
+func (b limitedBackend) pages(ctx context.Context, r keyRange) iter.Seq2[[]string, error] {
+	return func(yield func([]string, error) bool) {
+		for after := r.after; ; {
+			keys, err := b.page(ctx, r.folder, after, pageSize)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+
+			inRange, _ := slices.BinarySearch(keys, r.before)
+			if inRange == 0 {
+				return
+			}
+			after = keys[inRange-1]
+			if !yield(keys[:inRange], nil) || inRange < len(keys) {
+				return
+			}
+		}
+	}
+}
+
+// visitAll calls visit for each key of a range, and passes the results to use, in the order of the keys. Before each
+// group of concurrent visits, it asks wanted how many more results are needed, and returns if there are none.
+func visitAll[T any](
+	ctx context.Context, b limitedBackend, r keyRange,
+	wanted func() int, visit func(context.Context, string) (T, error), use func(key string, result T),
+) error {
+	for keys, err := range b.pages(ctx, r) {
+		if err != nil {
+			return err
+		}
+		for len(keys) > 0 {
+			group := keys[:min(len(keys), atOnce, wanted())]
+			keys = keys[len(group):]
+
+			results, err := visitTogether(ctx, group, visit)
+			if err != nil {
+				return err
+			}
+			for i, key := range group {
+				use(key, results[i])
+			}
+			if wanted() <= 0 {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// all is the number of wanted results if there is no limit.
+func all() int { return atOnce }
+
+// visitTogether calls visit for all keys at the same time. It returns their results, or the first error.
+func visitTogether[T any](ctx context.Context, keys []string, visit func(context.Context, string) (T, error)) ([]T, error) {
+	groups := make([][]int, len(keys))
+	for i := range groups {
+		groups[i] = []int{i}
+	}
+	results := make([]T, len(keys))
+	errs := make([]error, len(keys))
+	parallel.Groups(groups, atOnce, func(i int) { results[i], errs[i] = visit(ctx, keys[i]) })
+
+	for _, err := range errs {
+		if err != nil {
+			return nil, err
+		}
+	}
+	return results, nil
+}

@@ -1,0 +1,59 @@
+package idemkv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
+)
+
+// Inspect implements [driver.Inspector].
+func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
+	seen, err := s.read(ctx, idOf(p.Key))
+	if err != nil {
+		return driver.InspectResult{}, err
+	}
+	shown, found := seen.Show(p.Key, seen.clock)
+	return driver.InspectResult{Found: found, Record: shown}, nil
+}
+
+// Resolve implements [driver.Resolver]. If it fails after it has forgotten a key, [driver.ResolveErase] removes the steps
+// that are left.
+func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.ResolveResult, error) {
+	if err := cmp.Or(p.Validate(), s.checkSize(p.Outcome)); err != nil {
+		return driver.ResolveResult{}, err
+	}
+
+	seen, err := s.read(ctx, idOf(p.Key))
+	if errors.Is(err, driver.ErrCorrupt) && p.Action == driver.ResolveDiscard {
+		removed, err := s.remove(ctx, &seen)
+		return driver.ResolveResult{Applied: removed}, err
+	}
+	if err != nil {
+		return driver.ResolveResult{}, err
+	}
+
+	var ended int64 // the steps of the generations up to this one are erased
+	res, err := changeFrom(ctx, s, seen, func(seen *snapshot) (decision[driver.ResolveResult], error) {
+		res, eraseSteps, err := record.Resolve(seen.Record, &p, seen.clock)
+		switch {
+		case eraseSteps:
+			ended = seen.Fence
+		case p.Action == driver.ResolveErase && seen.State == record.Free:
+			// Steps can outlive the record of their key. A generation that begins during this call has a higher number.
+			ended = int64(seen.clock.Now.Add(-span(slowCreation)))
+		default:
+			ended = 0
+		}
+		return applying(seen, res), err
+	})
+	if err == nil && ended > 0 {
+		err = s.eraseSteps(ctx, seen.id, ended)
+	}
+	if err != nil {
+		return driver.ResolveResult{}, err
+	}
+	return res, nil
+}

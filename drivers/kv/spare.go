@@ -1,0 +1,46 @@
+package idemkv
+
+import (
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/idem-go/idem/internal/record"
+)
+
+const maxSpareEntries = 256
+
+// spareEntries holds entries of the index of unfinished keys whose calls have ended. The next resumable call points one
+// of them at its own record. That one request takes the place of two, a deletion and a creation. A cleaner deletes an entry
+// only if its revision is unchanged, so it cannot delete one that was used again.
+//
+// An entry that is not used again is cleaned when it is due. Their number depends on how many calls run at the same time,
+// and not on how many have ended.
+type spareEntries struct {
+	mu      sync.Mutex
+	entries []entry // the oldest first
+}
+
+func (s *spareEntries) add(e entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if len(s.entries) == maxSpareEntries {
+		s.entries = slices.Delete(s.entries, 0, 1)
+	}
+	s.entries = append(s.entries, e)
+}
+
+// take returns an entry whose key has the prefix, and that is due between the two times.
+func (s *spareEntries) take(prefix string, earliest, latest record.Time) (entry, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for i, e := range slices.Backward(s.entries) {
+		if due := dueOf(e.key); strings.HasPrefix(e.key, prefix) && earliest <= due && due <= latest {
+			s.entries = slices.Delete(s.entries, i, i+1)
+			return e, true
+		}
+	}
+	return entry{}, false
+}

@@ -1,0 +1,121 @@
+package idemkv
+
+import (
+	"context"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
+)
+
+// A finished step has a record of its own, which names the key that it belongs to. It does not expire. After its
+// retention, a purge asks the record of that key whether the step is still needed.
+//
+// A link leads from the key to the step. It is written before the step's outcome, and is only a hint, like an index entry.
+// It is deleted with the step, or with the record of the key if the step never got its outcome.
+
+// stepReview is how often a purge looks at a step that has outlived its retention.
+const stepReview = 24 * time.Hour
+
+// linkStep reserves the key of a step for its request, and links it to the step. It does neither if the generation has
+// ended. It returns what the record of the step has to remember.
+func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) (stepOf, error) {
+	link := stepOf{parent: idOf(of.Key), generation: of.Generation, name: of.Name[:min(len(of.Name), driver.MaxKeyPart)]}
+
+	open, err := change(ctx, s, link.parent, func(parent *snapshot) (d decision[bool], err error) {
+		d.answer = parent.keepsSteps(link.generation)
+		if d.answer && !parent.HasSteps {
+			next := parent.stored
+			next.HasSteps = true
+			next.hasLinks = true
+			d.next = &next
+		}
+		return d, nil
+	})
+	if isUnreadable(err) { // the step has had its effect, so its outcome is stored all the same
+		return link, nil
+	}
+	if err != nil || !open {
+		return link, err
+	}
+
+	_, _, err = s.backend.put(ctx, linkKey(step, link), encodeLink(), "") // it may exist already
+	return link, err
+}
+
+// keepsSteps reports whether the generation is open. The time plays no part: a record that has expired by this process's clock
+// may still be continued by another, until it is deleted.
+func (r *stored) keepsSteps(generation int64) bool {
+	return r.KeepsSteps(generation, record.Clock{Unit: clockUnit})
+}
+
+// isNeeded reports whether the key of a step can still run again. It assumes so if that record cannot be read.
+func (s *Store) isNeeded(ctx context.Context, step stepOf) (bool, error) {
+	parent, err := s.read(ctx, step.parent)
+	if isUnreadable(err) {
+		return true, nil
+	}
+	return parent.keepsSteps(step.generation), err
+}
+
+// Steps implements [driver.StepKeeper].
+func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
+	links := withPrefix(idOf(p.Key).linkFolder(), hexOf(p.Generation))
+	err = visitAll(ctx, s.backend, links, all, s.followLink, func(_ string, step snapshot) {
+		if step.State == driver.StateCompleted {
+			res.Steps = append(res.Steps, driver.Step{Name: step.step.name, CompletedAt: step.clock.Date(step.End)})
+		}
+	})
+	if err != nil {
+		return driver.StepsResult{}, err
+	}
+	return res, nil
+}
+
+// followLink returns the step that a link leads to. It returns the zero snapshot if there is no such step, or if its record
+// cannot be read.
+func (s *Store) followLink(ctx context.Context, key string) (snapshot, error) {
+	id, ok := stepOfLink(key)
+	if !ok {
+		return snapshot{}, nil
+	}
+	step, err := s.read(ctx, id)
+	if isUnreadable(err) {
+		return snapshot{}, nil
+	}
+	if err != nil || linkKey(id, step.step) != key {
+		return snapshot{}, err
+	}
+	return step, nil
+}
+
+// eraseSteps forgets the finished steps of a key, up to a generation. A purge deletes what is left of them.
+func (s *Store) eraseSteps(ctx context.Context, parent recordID, generation int64) error {
+	erase := func(ctx context.Context, key string) (driver.ResolveResult, error) {
+		step, err := s.followLink(ctx, key)
+		if err != nil || step.State == record.Free {
+			return driver.ResolveResult{}, err
+		}
+		return changeFrom(ctx, s, step, func(seen *snapshot) (decision[driver.ResolveResult], error) {
+			forget := driver.ResolveParams{Action: driver.ResolveForget, Fence: seen.Fence, Format: int(seen.Format)}
+			res, _, err := record.Resolve(seen.Record, &forget, seen.clock)
+			return applying(seen, res), err
+		})
+	}
+
+	links := withPrefix(parent.linkFolder(), "")
+	links.before = links.folder + hexOf(generation) + endOfNames
+	return visitAll(ctx, s.backend, links, all, erase, func(string, driver.ResolveResult) {})
+}
+
+// pruneLinks deletes those links of a key that lead to no step, and so would not be deleted with one.
+func (s *Store) pruneLinks(ctx context.Context, parent recordID) error {
+	prune := func(ctx context.Context, key string) (struct{}, error) {
+		step, err := s.followLink(ctx, key)
+		if err != nil || step.State != record.Free {
+			return struct{}{}, err
+		}
+		return struct{}{}, s.deleteKey(ctx, key, "")
+	}
+	return visitAll(ctx, s.backend, withPrefix(parent.linkFolder(), ""), all, prune, func(string, struct{}) {})
+}

@@ -1,0 +1,96 @@
+package idemkv
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
+)
+
+// Store is a driver that keeps its records in a [Backend]. It may be used concurrently, and need not be closed.
+type Store struct {
+	config
+
+	backend limitedBackend
+	claims  claimCache
+	spare   spareEntries
+	sweeper sweeper
+
+	revisions atomic.Pointer[revisionKind] // nil until the backend was probed
+}
+
+var (
+	_ driver.Driver     = (*Store)(nil)
+	_ driver.Inspector  = (*Store)(nil)
+	_ driver.Lister     = (*Store)(nil)
+	_ driver.StepKeeper = (*Store)(nil)
+	_ driver.Resumer    = (*Store)(nil)
+	_ driver.Resolver   = (*Store)(nil)
+	_ driver.Purger     = (*Store)(nil)
+	_ driver.Verifier   = (*Store)(nil)
+)
+
+// New returns a driver that keeps its records in the backend. It sends no request. It returns an error if the backend is
+// nil, or an option is not valid.
+func New(backend Backend, opts ...Option) (*Store, error) {
+	if backend == nil {
+		return nil, errors.New("idemkv: the backend must not be nil")
+	}
+	c, err := newConfig(opts)
+	if err != nil {
+		return nil, err
+	}
+
+	s := &Store{config: c, backend: limitedBackend{backend}}
+	s.sweeper.last = s.now().Now
+	return s, nil
+}
+
+// Capabilities implements [driver.Driver].
+func (s *Store) Capabilities() driver.Capabilities {
+	return driver.Capabilities{
+		Contract:         driver.ContractVersion,
+		Name:             "kv",
+		Guarantees:       driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce),
+		Shared:           true,
+		MaxOutcome:       s.maxPayload(),
+		ClockPrecision:   clockUnit,
+		ApplicationClock: true,
+		MaxClockSkew:     s.skew,
+		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
+			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
+	}
+}
+
+// clockUnit is the unit of all stored times and durations.
+const clockUnit = time.Microsecond
+
+// now reads the wall clock. The monotonic clock would not notice that the machine was suspended.
+func (s *Store) now() record.Clock {
+	return record.Clock{Now: record.Time(s.clock().UnixMicro()), Unit: clockUnit}
+}
+
+// span converts a duration to the unit of the clock.
+func span(d time.Duration) record.Span { return record.Clock{Unit: clockUnit}.Span(d) }
+
+// maxPayload returns the size of the largest outcome or input.
+func (s *Store) maxPayload() int { return s.maxValueSize - recordOverhead }
+
+// checkSize returns an error that wraps [driver.ErrTooLarge] if a record cannot hold the outcome or the input.
+func (s *Store) checkSize(payload []byte) error {
+	if len(payload) > s.maxPayload() {
+		return fmt.Errorf("%w: it has %d bytes, and a record holds %d: store less, or raise idemkv.WithMaxValueSize",
+			driver.ErrTooLarge, len(payload), s.maxPayload())
+	}
+	return nil
+}
+
+func checkLimit(limit int) error {
+	if limit < 1 {
+		return fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, limit)
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package idemkv
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/record"
+)
+
+// Unfinished implements [driver.Resumer]. It reads the index entries of the scope that are due, and cleans those whose
+// records are not. If none is due, it takes one request. Counting reads all running and unfinished records of the scope.
+func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res driver.UnfinishedResult, err error) {
+	if err := checkLimit(p.Limit); err != nil {
+		return res, err
+	}
+	if p.Count {
+		if res, err = s.count(ctx, p.Scope); err != nil {
+			return driver.UnfinishedResult{}, err
+		}
+	}
+
+	var due []*snapshot
+	wanted := func() int { return p.Limit - len(due) }
+	entries := dueBy(unfinishedFolder, scopeHash(p.Scope), s.now().Now)
+	err = visitAll(ctx, s.backend, entries, wanted, s.visitUnfinished, func(_ string, r *snapshot) {
+		if r != nil && r.key.Scope == p.Scope && !slices.ContainsFunc(due, func(other *snapshot) bool { return other.id == r.id }) {
+			due = append(due, r)
+		}
+	})
+	if err != nil {
+		return driver.UnfinishedResult{}, err
+	}
+
+	slices.SortStableFunc(due, func(a, b *snapshot) int { return cmp.Compare(a.ResumeAt, b.ResumeAt) })
+	for _, r := range due {
+		res.Keys = append(res.Keys, r.ShowUnfinished(r.key, r.clock))
+	}
+	s.sweepIfDue()
+	return res, nil
+}
+
+// visitUnfinished returns the record of an entry if it is unfinished now. Otherwise it cleans the entry, and returns nil.
+func (s *Store) visitUnfinished(ctx context.Context, entryKey string) (due *snapshot, err error) {
+	f, ok, err := s.follow(ctx, entryKey)
+	if !ok {
+		return nil, err
+	}
+	if f.record.Due(f.record.clock) {
+		due = &f.record
+	}
+	if due == nil || !due.names(entryKey) {
+		_, err = s.clean(ctx, &f, false)
+	}
+	return due, err
+}
+
+// count returns a result with Total and Oldest.
+func (s *Store) count(ctx context.Context, scope string) (res driver.UnfinishedResult, err error) {
+	follow := func(ctx context.Context, entryKey string) (snapshot, error) {
+		f, _, err := s.follow(ctx, entryKey)
+		return f.record, err
+	}
+	err = visitAll(ctx, s.backend, withPrefix(unfinishedFolder, scopeHash(scope)), all, follow, func(entryKey string, r snapshot) {
+		if r.names(entryKey) && r.key.Scope == scope && r.Pending(r.clock) {
+			res.Total++
+			res.Oldest = max(res.Oldest, r.clock.Age(r.Generation))
+		}
+	})
+	return res, err
+}
+
+// Postpone implements [driver.Resumer].
+func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (driver.PostponeResult, error) {
+	if err := p.Validate(); err != nil {
+		return driver.PostponeResult{}, err
+	}
+
+	return change(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.PostponeResult], error) {
+		return applying(seen, record.Postpone(seen.Record, &p, seen.clock)), nil
+	})
+}
