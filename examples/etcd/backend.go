@@ -1,0 +1,82 @@
+// Package etcddriver keeps idempotency records in a cluster of etcd. It shows a replicated store behind package idemkv.
+//
+//	backend := etcddriver.New(client, "idem/")
+//	store, err := idemkv.New(backend, idemkv.WithClockSkew(time.Second))
+//	payments, err := idem.NewOperation("payments", store, idem.AtMostOnce)
+//
+// etcd keeps old values until it compacts them, so start it with --auto-compaction-retention.
+package etcddriver
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// Backend implements idemkv.Backend. The revision of a key is its ModRevision, which rises through the whole cluster.
+type Backend struct {
+	client clientv3.KV
+	prefix string
+}
+
+// New returns a backend whose keys begin with the prefix. The caller closes the client.
+func New(client clientv3.KV, prefix string) *Backend {
+	return &Backend{client: client, prefix: prefix}
+}
+
+// Get returns the value of a key and its revision, which is empty if the key does not exist. Reads of etcd are
+// linearizable unless they ask for WithSerializable, which would be stale.
+func (b *Backend) Get(ctx context.Context, key string) (value []byte, revision string, err error) {
+	res, err := b.client.Get(ctx, b.prefix+key)
+	if err != nil || len(res.Kvs) == 0 {
+		return nil, "", err
+	}
+	return res.Kvs[0].Value, strconv.FormatInt(res.Kvs[0].ModRevision, 10), nil
+}
+
+// Put writes the value if the key has the given revision. The empty revision is that of a missing key.
+func (b *Backend) Put(ctx context.Context, key string, value []byte, revision string) (newRevision string, written bool, err error) {
+	res, err := b.ifUnchanged(ctx, key, revision, clientv3.OpPut(b.prefix+key, string(value)))
+	if err != nil || !res.Succeeded {
+		return "", false, err
+	}
+	return strconv.FormatInt(res.Header.GetRevision(), 10), true, nil
+}
+
+// Delete deletes the key if it has the given revision.
+func (b *Backend) Delete(ctx context.Context, key, revision string) (deleted bool, err error) {
+	res, err := b.ifUnchanged(ctx, key, revision, clientv3.OpDelete(b.prefix+key))
+	if err != nil {
+		return false, err
+	}
+	return res.Succeeded, nil
+}
+
+// ifUnchanged compares and writes in one transaction.
+func (b *Backend) ifUnchanged(ctx context.Context, key, revision string, write clientv3.Op) (*clientv3.TxnResponse, error) {
+	var want int64 // a missing key has the ModRevision 0
+	if revision != "" {
+		var err error
+		if want, err = strconv.ParseInt(revision, 10, 64); err != nil {
+			return nil, err
+		}
+	}
+	return b.client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(b.prefix+key), "=", want)).Then(write).Commit()
+}
+
+// Scan returns the first keys of a folder that come after the given one.
+func (b *Backend) Scan(ctx context.Context, folder, after string, limit int) (keys []string, err error) {
+	from := b.prefix + after + "\x00" // the first possible key after it
+	end := clientv3.GetPrefixRangeEnd(b.prefix + folder)
+	res, err := b.client.Get(ctx, from, clientv3.WithRange(end), clientv3.WithLimit(int64(limit)), clientv3.WithKeysOnly())
+	if err != nil {
+		return nil, err
+	}
+
+	for _, found := range res.Kvs {
+		keys = append(keys, strings.TrimPrefix(string(found.Key), b.prefix))
+	}
+	return keys, nil
+}
