@@ -19,26 +19,30 @@ type FingerprintFunc func(r *http.Request, body []byte) ([]byte, error)
 // fields with different names does not matter. Other bodies are compared byte by byte.
 func QueryAndBody(r *http.Request, body []byte) ([]byte, error) {
 	_, query := target(r)
+	return queryAndBody(r.Header, query, body), nil
+}
+
+func queryAndBody(h http.Header, query string, body []byte) []byte {
 	query = canonicalFields(query)
 
 	switch {
-	case isJSON(r.Header):
-	case r.Header.Get("Content-Encoding") != "":
+	case isJSON(h):
+	case h.Get("Content-Encoding") != "":
 		body = withoutTimestamp(body)
-	case isForm(r.Header):
+	case isForm(h):
 		if !bytes.ContainsAny(body, "\"<{\n") { // curl -d labels every document as a form
 			body = []byte(canonicalFields(string(body)))
 		}
 	default:
-		if parts, ok := partsOf(r.Header, body); ok {
+		if parts, ok := partsOf(h, body); ok {
 			form := appendPart(appendPart(nil, query), "multipart")
 			for _, p := range parts {
 				form = appendPart(appendPart(form, p.header), p.content)
 			}
-			return form, nil
+			return form
 		}
 	}
-	return encodeRequest(r.Header, query, body), nil
+	return encodeRequest(h, query, body)
 }
 
 // encodeRequest returns the fingerprint of a query and a body. Only JSON is brought into a
@@ -70,7 +74,7 @@ func withoutTimestamp(body []byte) []byte {
 }
 
 // appendFingerprint appends the options that compare the request with the first one of its key.
-func (c *config) appendFingerprint(opts []idem.ExecuteOption, r *http.Request, scope *pathScope) ([]idem.ExecuteOption, error) {
+func (c *config) appendFingerprint(opts []idem.ExecuteOption, r *http.Request, scope *pathScope, query string) ([]idem.ExecuteOption, error) {
 	body := bodyOf(r)
 	if c.fingerprint != nil {
 		fingerprint, err := c.fingerprint(r, body)
@@ -80,17 +84,17 @@ func (c *config) appendFingerprint(opts []idem.ExecuteOption, r *http.Request, s
 		return opts, err
 	}
 
-	fingerprint, err := QueryAndBody(r, body)
+	fingerprint := queryAndBody(r.Header, query, body)
 	if scope.route != "" { // no query contains a space, so the route cannot be mistaken for one
-		return append(opts, idem.WithFingerprintBytes(append(appendPart(nil, scope.route), fingerprint...))), err
+		return append(opts, idem.WithFingerprintBytes(append(appendPart(nil, scope.route), fingerprint...))), nil
 	}
 	opts = append(opts, idem.WithFingerprintBytes(fingerprint))
 
 	// Earlier versions compared queries, forms and multipart bodies byte by byte.
-	if _, query := target(r); query != "" || !isJSON(r.Header) {
+	if query != "" || !isJSON(r.Header) {
 		opts = append(opts, idem.WithFormerFingerprint(func() idem.ExecuteOption {
 			return idem.WithFingerprintBytes(encodeRequest(r.Header, query, body))
 		}))
 	}
-	return opts, err
+	return opts, nil
 }

@@ -3,7 +3,6 @@ package idemhttp
 import (
 	"cmp"
 	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/idem-go/idem"
@@ -22,29 +21,30 @@ type firstFormatRequest struct {
 
 	// The fingerprint may be needed while the handler changes the request.
 	method string
-	url    url.URL
-	kind   []string
-	coding []string
+	path   string // escaped
+	query  string
+	kind   string
+	coding string
 	body   []byte
 }
 
 func (m *middleware) appendFirstFormat(opts []idem.ExecuteOption, r *http.Request) []idem.ExecuteOption {
 	f := &firstFormatRequest{
-		config: &m.config, request: r, method: r.Method, url: *r.URL,
-		kind: r.Header["Content-Type"], coding: r.Header["Content-Encoding"], body: bodyOf(r),
+		config: &m.config, request: r, method: r.Method, path: r.URL.EscapedPath(), query: r.URL.RawQuery,
+		kind: firstOf(r.Header["Content-Type"]), coding: firstOf(r.Header["Content-Encoding"]), body: bodyOf(r),
 	}
 	return append(opts, f, idem.WithFormerFingerprint(f.fingerprint))
 }
 
 func (f *firstFormatRequest) fingerprint() idem.ExecuteOption {
-	route := appendPart(appendPart(nil, f.method), f.url.EscapedPath())
-	header := http.Header{"Content-Type": f.kind, "Content-Encoding": f.coding}
-	return idem.WithFingerprintBytes(append(route, encodeRequest(header, f.url.RawQuery, f.body)...))
+	route := appendPart(appendPart(nil, f.method), f.path)
+	header := http.Header{"Content-Type": {f.kind}, "Content-Encoding": {f.coding}}
+	return idem.WithFingerprintBytes(append(route, encodeRequest(header, f.query, f.body)...))
 }
 
 // FirstFormatAddresses implements [firstformat.Option].
 func (f *firstFormatRequest) FirstFormatAddresses(present firstformat.Address) []firstformat.Address {
-	former := inScope(present, scopeOf(f.method, cmp.Or(f.request.Pattern, f.url.EscapedPath())))
+	former := inScope(present, scopeOf(f.method, cmp.Or(f.request.Pattern, f.path)))
 	addresses := []firstformat.Address{former}
 
 	for _, keyOf := range f.config.otherKeys {

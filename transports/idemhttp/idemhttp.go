@@ -109,13 +109,13 @@ func (m *middleware) appendOptions(opts []idem.ExecuteOption, r *http.Request) (
 	if refused != nil {
 		return nil, refused
 	}
-	path, _ := target(r)
+	path, query := target(r)
 	scope := m.scopeOf(r.Method, path)
 	opts = append(opts, idem.On(m.op), scope.option)
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
-	opts, err := m.appendFingerprint(opts, r, scope)
+	opts, err := m.appendFingerprint(opts, r, scope, query)
 	if err != nil {
 		return nil, m.misconfigured(r, fmt.Errorf("the function of WithFingerprint has failed: %w", err))
 	}

@@ -108,9 +108,17 @@ func isForm(h http.Header) bool {
 	return err == nil && kind == "application/x-www-form-urlencoded"
 }
 
+// firstOf returns the first value of a header, or "". Unlike [http.Header.Get], it spends no time on the name.
+func firstOf(values []string) string {
+	if len(values) == 0 {
+		return ""
+	}
+	return values[0]
+}
+
 func isJSON(h http.Header) bool {
-	kind := h.Get("Content-Type")
-	if h.Get("Content-Encoding") != "" {
+	kind := firstOf(h["Content-Type"])
+	if firstOf(h["Content-Encoding"]) != "" {
 		return false
 	}
 	if kind == "application/json" {

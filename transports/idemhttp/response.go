@@ -86,7 +86,7 @@ func (m *middleware) replay(w http.ResponseWriter, r *http.Request, res Response
 			w.Header().Del("Content-Encoding")
 		}
 	}
-	w.Header().Set(m.replayed, replayed)
+	w.Header()[m.replayed] = []string{replayed}
 	if m.replayToRouter(r, res) {
 		return
 	}

@@ -150,9 +150,11 @@ func target(r *http.Request) (path, query string) {
 		path, query, _ = strings.Cut(r.RequestURI, "?")
 		return path, query
 	}
-	u, err := url.ParseRequestURI(r.RequestURI) // a request to a proxy has the form http://host/path
-	if err != nil {
-		u = r.URL // no server has received this request: it comes from a test or from another handler
+	u := r.URL // unless a server has received this request: it may come from a test or from another handler
+	if r.RequestURI != "" {
+		if sent, err := url.ParseRequestURI(r.RequestURI); err == nil { // a request to a proxy has the form http://host/path
+			u = sent
+		}
 	}
 	if path = u.EscapedPath(); path == "" {
 		path = "/"
