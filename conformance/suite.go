@@ -80,7 +80,9 @@ func (s *suite) short() time.Duration {
 func (s *suite) skew() time.Duration { return 2 * s.caps.MaxClockSkew }
 
 // pass waits until a lease or retention of length d that has already begun is certain to have ended.
-func (s *suite) pass(d time.Duration) { s.advance(d + 2*s.caps.ClockPrecision + s.skew() + time.Millisecond) }
+func (s *suite) pass(d time.Duration) {
+	s.advance(d + 2*s.caps.ClockPrecision + s.skew() + time.Millisecond)
+}
 
 // parallel runs f n times at the same time, and waits for all of them.
 func (s *suite) parallel(n int, f func(i int)) {

@@ -96,7 +96,7 @@ func valuesStayUnchanged(s *subject) error {
 }
 
 func keysAreWhole(s *subject) error {
-	long := "s/" + strings.Repeat("0123456789abcdef", 4) + "/" + strings.Repeat("z", 92)
+	long := "s/" + strings.Repeat("0123456789abcdef", 4) + strings.Repeat("z", 93)
 	keys := []string{long + "a", long + "b", long, "r/1", "r/01", "r/10", "e/1"}
 	values := make([][]byte, len(keys))
 	for i, key := range keys {

@@ -75,12 +75,10 @@ func scanSkipsNothing(s *subject) error {
 
 func scanStaysInFolder(s *subject) error {
 	folders := map[string][]string{
-		"e/":    {"e/1", "e/2"},
-		"r/":    {"r/1"},
-		"s/a/":  {"s/a/1", "s/a/2"},
-		"s/a0/": {"s/a0/1"},
-		"s/b/":  nil,
-		"u/":    nil,
+		"e/": {"e/1", "e/2"},
+		"r/": {"r/e1"},
+		"s/": nil,
+		"u/": {"u/0", "u/zz"},
 	}
 	for _, keys := range folders {
 		if err := s.create(keys); err != nil {

@@ -7,9 +7,9 @@ import "context"
 //
 // # Keys and values
 //
-// A key has up to 160 of the characters a-z, 0-9 and "/". It is the name of a folder, which ends with "/", followed by a
-// name without "/". No key begins or ends with "/", and no key is the name of a folder. The keys of the application do not
-// appear in it. To share a store with other data, add a prefix to each key; do not choose it by the context.
+// A key has up to 160 of the characters a-z, 0-9 and "/". It is a folder, such as "r/", followed by a name without "/".
+// There are only a few folders, and they are not nested. The keys of the application appear only as hashes.
+// To share a store with other data, add a prefix to each key; do not choose it by the context.
 //
 // A value is any bytes, and never empty; [WithMaxValueSize] limits its size. The store must keep it until it is
 // replaced or deleted: it must not expire or be evicted. The driver never modifies a value that it has passed or

@@ -28,8 +28,7 @@ const (
 const (
 	kindRecord = 'r'
 	kindMarker = 'm' // stands for a deleted record, and has no fields
-	kindEntry  = 'e' // its field is the ID of a record
-	kindLink   = 'l' // has no fields
+	kindEntry  = 'e' // an index entry or a link; its field is the ID of the record that it belongs to
 )
 
 // stored is a record, with what the driver keeps beside it. Its zero value stands for a key without a record.
@@ -43,9 +42,8 @@ type stored struct {
 	expiryEntry     string
 	unfinishedEntry string
 
-	first    bool   // this write has created the key in the backend
-	hasLinks bool   // some generation has had a finished step
-	step     stepOf // zero unless the record has been that of a finished step
+	first bool   // this write has created the key in the backend
+	step  stepOf // zero unless the record has been that of a finished step
 }
 
 // stepOf says which key a step belongs to.
@@ -57,7 +55,7 @@ type stepOf struct {
 
 // flags returns the boolean fields of a record. The first one is stored in the lowest bit.
 func (r *stored) flags() []*bool {
-	return []*bool{&r.TookOver, &r.StepsKept, &r.Resolved, &r.HasSteps, &r.Pinned, &r.first, &r.hasLinks}
+	return []*bool{&r.TookOver, &r.StepsKept, &r.Resolved, &r.HasSteps, &r.Pinned, &r.first}
 }
 
 // encode returns the value of a record, or a marker if there is no record.
@@ -142,14 +140,14 @@ func decodeRecord(id recordID, value []byte) (stored, nonce, error) {
 	return r, in.nonce, nil
 }
 
-// encodeEntry returns the value of an index entry.
+// encodeEntry returns the value of an index entry or a link.
 func encodeEntry(id recordID) []byte {
 	w := newWriter(kindEntry, newNonce(), idLength+2)
 	w.texts(string(id))
 	return w.seal()
 }
 
-// decodeEntry returns the record that an index entry points to. Its errors are those of [decodeRecord].
+// decodeEntry returns the record that an index entry or a link belongs to. Its errors are those of [decodeRecord].
 func decodeEntry(value []byte) (recordID, error) {
 	in, err := newReader(value)
 	if err != nil {
@@ -161,6 +159,3 @@ func decodeEntry(value []byte) (recordID, error) {
 	}
 	return id, nil
 }
-
-// encodeLink returns the value of a link. Its key says all.
-func encodeLink() []byte { return newWriter(kindLink, newNonce(), 0).seal() }

@@ -24,8 +24,7 @@ import (
 //
 // If there is no record, the cleaner has nothing to swap, and cannot stop a writer that is about to create one. So it leaves
 // the entry for [creationGrace]. A creation that takes longer than [slowCreation] is not reported as a success, so its function
-// does not run, and the next writer gives the record new entries. Only if a write is in transit for more than an hour, and
-// nobody asks for its key again, does a record stay that no purge finds. It is a claim that was never granted.
+// does not run, and the next writer gives the record new entries. If nobody asks for the key again, [Store.patrol] does.
 const (
 	// slowCreation is also too short for another record of the key to come and go, which takes [driver.FenceMemory]. So a
 	// claim that is granted has a higher fence than all others.

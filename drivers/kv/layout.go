@@ -17,7 +17,7 @@ import (
 //	r/ SCOPE HASH                   a record; SCOPE HASH is its ID
 //	e/ TIME RANDOM                  an entry of the expiry index
 //	u/ SCOPE TIME RANDOM            an entry of the index of unfinished keys
-//	s/ ID / GENERATION ID           a link from a record to the record of one of its finished steps
+//	s/ HASH GENERATION ID           a link from a record to the record of one of its finished steps
 //
 // All parts are hexadecimal and have a fixed length, so keys sort by them. HASH is 24 bytes of the SHA-256 of the
 // application's key, and SCOPE 8 bytes of that of its scope. Hashes make each key short and harmless for any store. The
@@ -26,7 +26,7 @@ const (
 	recordFolder     = "r/"
 	expiryFolder     = "e/"
 	unfinishedFolder = "u/"
-	linkFolders      = "s/"
+	linkFolder       = "s/"
 
 	numberLength = 16 // of SCOPE, TIME, RANDOM and GENERATION
 	idLength     = 64
@@ -57,8 +57,8 @@ func (id recordID) key() string { return recordFolder + string(id) }
 // unfinishedPrefix returns the beginning of the keys of the entries that say when the record is unfinished.
 func (id recordID) unfinishedPrefix() string { return unfinishedFolder + string(id[:numberLength]) }
 
-// linkFolder returns the folder with the links to the steps of the record.
-func (id recordID) linkFolder() string { return linkFolders + string(id) + "/" }
+// linkPrefix returns the beginning of the names of the links to the steps of the record.
+func (id recordID) linkPrefix() string { return string(id[numberLength:]) }
 
 // newEntryKey returns a key that was never used before, for an index entry that is due at the given time.
 func newEntryKey(prefix string, due record.Time) string {
@@ -87,11 +87,18 @@ func dueBy(folder, prefix string, t record.Time) keyRange {
 
 // linkKey returns the key of the link to a finished step.
 func linkKey(step recordID, of stepOf) string {
-	return of.parent.linkFolder() + hexOf(of.generation) + string(step)
+	return linkFolder + of.parent.linkPrefix() + hexOf(of.generation) + string(step)
 }
 
-// stepOfLink returns the record that a link points to, or false if the key is not that of a link.
-func stepOfLink(key string) (recordID, bool) { return parseID(key[max(len(key)-idLength, 0):]) }
+// parseLinkKey returns the record that a link points to, and the generation. It returns false if the key is not that of a link.
+func parseLinkKey(key string) (step recordID, generation int64, ok bool) {
+	if len(key) < numberLength+idLength {
+		return "", 0, false
+	}
+	generation, err := strconv.ParseInt(key[len(key)-idLength-numberLength:][:numberLength], 16, 64)
+	step, ok = parseID(key[len(key)-idLength:])
+	return step, generation, ok && err == nil
+}
 
 func hexOf(n int64) string { return fmt.Sprintf("%0*x", numberLength, max(n, 0)) }
 

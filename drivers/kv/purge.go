@@ -7,9 +7,9 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// Purge implements [driver.Purger]. It reads only the records whose index entries are due, and returns as soon as it has
-// deleted or erased Limit of them. A program that runs for more than a minute need not call it, because calls start sweeps
-// that do the same.
+// Purge implements [driver.Purger]. It reads the records whose index entries are due, and a few others. It returns as
+// soon as it has deleted or erased Limit records. A program that runs for more than a minute need not call it, because calls
+// start sweeps that do the same.
 func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.PurgeResult, err error) {
 	if err := checkLimit(p.Limit); err != nil {
 		return res, err
@@ -21,7 +21,7 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.Pur
 		res.Erased += one.Erased
 	})
 	if err == nil && wanted() > 0 {
-		err = s.cleanUnfinished(ctx)
+		err = s.patrol(ctx)
 	}
 	if err != nil {
 		return driver.PurgeResult{}, err
@@ -57,8 +57,8 @@ func (s *Store) visitExpiry(ctx context.Context, entryKey string) (res driver.Pu
 	return res, err
 }
 
-// purgeIfOver deletes a record that is not needed any more, unless it has changed since it was read. Links go first,
-// because nothing leads to them afterwards.
+// purgeIfOver deletes a record that is not needed any more, unless it has changed since it was read. The link to a
+// step goes first, because nothing leads to it afterwards.
 func (s *Store) purgeIfOver(ctx context.Context, r *snapshot) (purged bool, err error) {
 	unpinned := r.Record
 	unpinned.Pinned = false
@@ -71,11 +71,6 @@ func (s *Store) purgeIfOver(ctx context.Context, r *snapshot) (purged bool, err 
 			return false, err
 		}
 		if err := s.deleteKey(ctx, linkKey(r.id, r.step), ""); err != nil {
-			return false, err
-		}
-	}
-	if r.hasLinks {
-		if err := s.pruneLinks(ctx, r.id); err != nil {
 			return false, err
 		}
 	}

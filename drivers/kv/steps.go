@@ -12,7 +12,8 @@ import (
 // retention, a purge asks the record of that key whether the step is still needed.
 //
 // A link leads from the key to the step. It is written before the step's outcome, and is only a hint, like an index entry.
-// It is deleted with the step, or with the record of the key if the step never got its outcome.
+// It is deleted with the step, or by [Store.patrol] if the step never got its outcome. Neither happens while the generation
+// is open, so a late deletion cannot hit a link that is needed.
 
 // stepReview is how often a purge looks at a step that has outlived its retention.
 const stepReview = 24 * time.Hour
@@ -27,7 +28,6 @@ func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) 
 		if d.answer && !parent.HasSteps {
 			next := parent.stored
 			next.HasSteps = true
-			next.hasLinks = true
 			d.next = &next
 		}
 		return d, nil
@@ -39,7 +39,7 @@ func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) 
 		return link, err
 	}
 
-	_, _, err = s.backend.put(ctx, linkKey(step, link), encodeLink(), "") // it may exist already
+	_, _, err = s.backend.put(ctx, linkKey(step, link), encodeEntry(link.parent), "") // it may exist already
 	return link, err
 }
 
@@ -60,7 +60,7 @@ func (s *Store) isNeeded(ctx context.Context, step stepOf) (bool, error) {
 
 // Steps implements [driver.StepKeeper].
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
-	links := withPrefix(idOf(p.Key).linkFolder(), hexOf(p.Generation))
+	links := withPrefix(linkFolder, idOf(p.Key).linkPrefix()+hexOf(p.Generation))
 	err = visitAll(ctx, s.backend, links, all, s.followLink, func(_ string, step snapshot) {
 		if step.State == driver.StateCompleted {
 			res.Steps = append(res.Steps, driver.Step{Name: step.step.name, CompletedAt: step.clock.Date(step.End)})
@@ -75,7 +75,7 @@ func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.Ste
 // followLink returns the step that a link leads to. It returns the zero snapshot if there is no such step, or if its record
 // cannot be read.
 func (s *Store) followLink(ctx context.Context, key string) (snapshot, error) {
-	id, ok := stepOfLink(key)
+	id, _, ok := parseLinkKey(key)
 	if !ok {
 		return snapshot{}, nil
 	}
@@ -83,7 +83,7 @@ func (s *Store) followLink(ctx context.Context, key string) (snapshot, error) {
 	if isUnreadable(err) {
 		return snapshot{}, nil
 	}
-	if err != nil || linkKey(id, step.step) != key {
+	if err != nil || step.step == (stepOf{}) || linkKey(id, step.step) != key {
 		return snapshot{}, err
 	}
 	return step, nil
@@ -103,19 +103,7 @@ func (s *Store) eraseSteps(ctx context.Context, parent recordID, generation int6
 		})
 	}
 
-	links := withPrefix(parent.linkFolder(), "")
-	links.before = links.folder + hexOf(generation) + endOfNames
+	links := withPrefix(linkFolder, parent.linkPrefix())
+	links.before = links.after + hexOf(generation) + endOfNames
 	return visitAll(ctx, s.backend, links, all, erase, func(string, driver.ResolveResult) {})
-}
-
-// pruneLinks deletes those links of a key that lead to no step, and so would not be deleted with one.
-func (s *Store) pruneLinks(ctx context.Context, parent recordID) error {
-	prune := func(ctx context.Context, key string) (struct{}, error) {
-		step, err := s.followLink(ctx, key)
-		if err != nil || step.State != record.Free {
-			return struct{}{}, err
-		}
-		return struct{}{}, s.deleteKey(ctx, key, "")
-	}
-	return visitAll(ctx, s.backend, withPrefix(parent.linkFolder(), ""), all, prune, func(string, struct{}) {})
 }

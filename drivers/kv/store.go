@@ -46,6 +46,7 @@ func New(backend Backend, opts ...Option) (*Store, error) {
 
 	s := &Store{config: c, backend: limitedBackend{backend}}
 	s.sweeper.last = s.now().Now
+	s.sweeper.patrolled = make(map[string]string)
 	return s, nil
 }
 

@@ -22,8 +22,7 @@ type sweeper struct {
 	running bool
 	failure error // of the last sweep
 
-	// unfinishedAfter is where the next sweep continues in the index of unfinished keys.
-	unfinishedAfter string
+	patrolled map[string]string // for each folder, the key after which the next patrol continues
 }
 
 // sweepIfDue starts a sweep in the background, unless one is running or has begun a short time ago.
@@ -57,7 +56,7 @@ func (s *Store) sweepIfDue() {
 
 // sweep does what [Store.Purge] does, without a limit.
 func (s *Store) sweep(ctx context.Context) error {
-	if err := s.cleanUnfinished(ctx); err != nil {
+	if err := s.patrol(ctx); err != nil {
 		return err
 	}
 
@@ -74,31 +73,4 @@ func (s *Store) sweep(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// cleanUnfinished cleans the next page of the index of unfinished keys. [Store.Unfinished] does that sooner, but only for
-// the scopes that somebody resumes.
-func (s *Store) cleanUnfinished(ctx context.Context) error {
-	w := &s.sweeper
-	w.mu.Lock()
-	after := max(w.unfinishedAfter, unfinishedFolder)
-	w.mu.Unlock()
-
-	keys, err := s.backend.page(ctx, unfinishedFolder, after, pageSize)
-	if err == nil && len(keys) == 0 && after != unfinishedFolder {
-		keys, err = s.backend.page(ctx, unfinishedFolder, unfinishedFolder, pageSize)
-	}
-	if err != nil || len(keys) == 0 {
-		return err
-	}
-	keys = keys[:min(len(keys), pageSize)]
-
-	w.mu.Lock()
-	w.unfinishedAfter = keys[len(keys)-1]
-	w.mu.Unlock()
-
-	now := s.now()
-	keys = slices.DeleteFunc(keys, func(key string) bool { return !now.Reached(dueOf(key)) })
-	_, err = visitTogether(ctx, keys, s.visitUnfinished)
-	return err
 }

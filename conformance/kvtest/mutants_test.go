@@ -1,0 +1,317 @@
+package kvtest
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	idemkv "github.com/idem-go/idem/drivers/kv"
+	"github.com/idem-go/idem/internal/testenv/kvmem"
+)
+
+// mutant is a backend with a mistake. Each method that is nil is that of a correct backend.
+type mutant struct {
+	kind   kvmem.Kind
+	get    func(m *mutated, key string) ([]byte, string, error)
+	put    func(m *mutated, key string, value []byte, revision string) (string, bool, error)
+	delete func(m *mutated, key, revision string) (bool, error)
+	scan   func(m *mutated, folder, after string, limit int) ([]string, error)
+}
+
+var (
+	background = context.Background()
+	errStore   = errors.New("the store says no")
+)
+
+// mutants has the mistakes that are known to be found, by the rule that has to name them.
+var mutants = map[string]map[string]mutant{
+	"missing-key-is-no-error": {
+		"get fails for a missing key": {get: func(m *mutated, key string) ([]byte, string, error) {
+			if m.revision(key) == "" {
+				return nil, "", errStore
+			}
+			return m.data.Get(background, key)
+		}},
+		"a missing key has the revision 0": {get: func(m *mutated, key string) ([]byte, string, error) {
+			if m.revision(key) == "" {
+				return nil, "0", nil
+			}
+			return m.data.Get(background, key)
+		}},
+	},
+	"get-is-fresh": {
+		"get has a cache": {get: func(m *mutated, key string) ([]byte, string, error) {
+			return m.cached(key, true)
+		}},
+		"a get now and then asks a replica": {get: func(m *mutated, key string) ([]byte, string, error) {
+			return m.cached(key, m.count(key)%21 == 0)
+		}},
+		"get still sees a deleted key": {get: func(m *mutated, key string) ([]byte, string, error) {
+			return m.cached(key, m.revision(key) == "")
+		}},
+		"put returns the old revision": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+			_, written, err := m.data.Put(background, key, value, revision)
+			return revision, written, err
+		}},
+	},
+	"values-are-exact-bytes": {
+		"values are text": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+			return m.data.Put(background, key, bytes.ToValidUTF8(value, []byte("?")), revision)
+		}},
+		"values end at 64 KiB": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+			return m.data.Put(background, key, value[:min(len(value), 1<<16)], revision)
+		}},
+	},
+	"values-belong-to-the-caller": {
+		"get uses one buffer": {get: func(m *mutated, key string) ([]byte, string, error) {
+			value, revision, err := m.data.Get(background, key)
+			m.buffer = append(m.buffer[:0], value...)
+			return m.buffer, revision, err
+		}},
+	},
+	"keys-are-whole": {
+		"keys end at 128 characters": {
+			get: func(m *mutated, key string) ([]byte, string, error) {
+				return m.data.Get(background, key[:min(len(key), 128)])
+			},
+			put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+				return m.data.Put(background, key[:min(len(key), 128)], value, revision)
+			},
+		},
+	},
+	"create-needs-a-missing-key": {
+		"the empty revision means any": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+			if revision == "" {
+				return m.data.Set(key, value), true, nil
+			}
+			return m.data.Put(background, key, value, revision)
+		}},
+		"a deleted key cannot be created": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+			if revision == "" && m.count(key) > 1 {
+				return "", false, nil
+			}
+			return m.data.Put(background, key, value, revision)
+		}},
+	},
+	"swap-compares-the-revision": {
+		"put ignores the revision": {put: func(m *mutated, key string, value []byte, _ string) (string, bool, error) {
+			return m.data.Set(key, value), true, nil
+		}},
+		"put creates a deleted key": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+			if m.revision(key) == "" {
+				revision = ""
+			}
+			return m.data.Put(background, key, value, revision)
+		}},
+		"a mismatch is an error": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+			if m.revision(key) != revision {
+				return "", false, errStore
+			}
+			return m.data.Put(background, key, value, revision)
+		}},
+	},
+	"create-is-atomic": {"put reads, and then writes": {put: (*mutated).putInTwoSteps}},
+	"swap-is-atomic":   {"put reads, and then writes": {put: (*mutated).putInTwoSteps}},
+	"delete-compares-the-revision": {
+		"delete ignores the revision": {delete: func(m *mutated, key, _ string) (bool, error) {
+			return m.data.Delete(background, key, m.revision(key))
+		}},
+		"delete always returns true": {delete: func(m *mutated, key, revision string) (bool, error) {
+			_, err := m.data.Delete(background, key, revision)
+			return true, err
+		}},
+	},
+	"delete-is-atomic": {
+		"delete reads, and then deletes": {delete: func(m *mutated, key, revision string) (bool, error) {
+			if m.revision(key) != revision {
+				return false, nil
+			}
+			time.Sleep(time.Millisecond)
+			return m.data.Delete(background, key, m.revision(key))
+		}},
+	},
+	"revisions-are-unique-or-count": {
+		"the revision is the time in seconds": {
+			get: func(m *mutated, key string) ([]byte, string, error) {
+				if value, _, _ := m.data.Get(background, key); len(value) > 0 {
+					return value, "1700000000", nil
+				}
+				return nil, "", nil
+			},
+			put: func(m *mutated, key string, value []byte, _ string) (string, bool, error) {
+				m.data.Set(key, value)
+				return "", true, nil
+			},
+		},
+		"a counter starts at the number of keys": {
+			kind: kvmem.Kind{Restarts: true, Untold: true},
+			get: func(m *mutated, key string) ([]byte, string, error) {
+				value, revision, err := m.data.Get(background, key)
+				return value, m.shift(revision, 1, key), err
+			},
+			put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+				if revision == "" {
+					m.notes.Store(key, len(m.data.Keys()))
+				}
+				return m.data.Put(background, key, value, m.shift(revision, -1, key))
+			},
+			delete: func(m *mutated, key, revision string) (bool, error) {
+				return m.data.Delete(background, key, m.shift(revision, -1, key))
+			},
+		},
+	},
+	"scan-skips-nothing": {
+		"scan skips its first key": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
+			keys, err := m.data.Scan(background, folder, after, limit+1)
+			return keys[min(len(keys), 1):], err
+		}},
+		"scan applies the limit without sorting": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
+			keys, err := m.data.Scan(background, folder, after, 1<<20)
+			slices.Reverse(keys)
+			return keys[:min(len(keys), limit)], err
+		}},
+		"scan knows only the first thousand keys": {scan: func(m *mutated, folder, _ string, _ int) ([]string, error) {
+			return m.data.Scan(background, folder, folder, 1000)
+		}},
+		"scan begins at the given key": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
+			keys, err := m.data.Scan(background, folder, after, limit)
+			if m.revision(after) != "" {
+				keys = slices.Insert(keys, 0, after)
+			}
+			return keys[:min(len(keys), limit)], err
+		}},
+		"scan needs a key that exists": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
+			if after != folder && m.revision(after) == "" {
+				return nil, nil
+			}
+			return m.data.Scan(background, folder, after, limit)
+		}},
+	},
+	"scan-stays-in-its-folder": {
+		"scan goes on to the next folder": {scan: func(m *mutated, _, after string, limit int) ([]string, error) {
+			return m.data.Scan(background, "", after, limit)
+		}},
+		"scan returns names without their folder": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
+			keys, err := m.data.Scan(background, folder, after, limit)
+			for i := range keys {
+				keys[i] = strings.TrimPrefix(keys[i], folder)
+			}
+			return keys, err
+		}},
+	},
+	"scan-is-fresh": {
+		"scan has a cache": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
+			keys, err := m.data.Scan(background, folder, after, limit)
+			first, _ := m.notes.LoadOrStore(after, keys)
+			return first.([]string), err
+		}},
+	},
+}
+
+func TestEachMistakeIsNamedByItsRule(t *testing.T) {
+	t.Parallel()
+	for _, r := range rules {
+		if len(mutants[r.name]) == 0 {
+			t.Errorf("the rule %s has no mutant", r.name)
+		}
+		for mistake, m := range mutants[r.name] {
+			t.Run(r.name+"/"+mistake, func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) { // in a bubble, all racers reach the pause of a mutant before one goes on
+					open := func(testing.TB) idemkv.Backend { return &mutated{mutant: m, data: &kvmem.Backend{Kind: m.kind}} }
+					err := r.check(newSubject(t, Config{Open: open}))
+					if err == nil {
+						t.Fatal("the rule has accepted the backend")
+					}
+					t.Log(err)
+				})
+			})
+		}
+	}
+}
+
+// mutated is a backend with the mistakes of a mutant.
+type mutated struct {
+	mutant
+
+	data   *kvmem.Backend
+	notes  sync.Map
+	buffer []byte
+}
+
+func (m *mutated) Get(ctx context.Context, key string) ([]byte, string, error) {
+	if m.get == nil {
+		return m.data.Get(ctx, key)
+	}
+	return m.get(m, key)
+}
+
+func (m *mutated) Put(ctx context.Context, key string, value []byte, revision string) (string, bool, error) {
+	if m.put == nil {
+		return m.data.Put(ctx, key, value, revision)
+	}
+	return m.put(m, key, value, revision)
+}
+
+func (m *mutated) Delete(ctx context.Context, key, revision string) (bool, error) {
+	if m.delete == nil {
+		return m.data.Delete(ctx, key, revision)
+	}
+	return m.delete(m, key, revision)
+}
+
+func (m *mutated) Scan(ctx context.Context, folder, after string, limit int) ([]string, error) {
+	if m.scan == nil {
+		return m.data.Scan(ctx, folder, after, limit)
+	}
+	return m.scan(m, folder, after, limit)
+}
+
+func (m *mutated) revision(key string) string {
+	_, revision, _ := m.data.Get(background, key)
+	return revision
+}
+
+// count returns how often it was called with the key.
+func (m *mutated) count(key string) int {
+	before, _ := m.notes.LoadOrStore("count of "+key, 0)
+	m.notes.Store("count of "+key, before.(int)+1)
+	return before.(int) + 1
+}
+
+// cached reads a key. If stale is true, it returns the last value that it has read with stale false, or the first one.
+func (m *mutated) cached(key string, stale bool) ([]byte, string, error) {
+	if last, ok := m.notes.Load(key); ok && stale {
+		return last.(item).value, last.(item).revision, nil
+	}
+	value, revision, err := m.data.Get(background, key)
+	if revision != "" {
+		m.notes.Store(key, item{value, revision})
+	}
+	return value, revision, err
+}
+
+// shift adds the note of the key to a revision, or subtracts it.
+func (m *mutated) shift(revision string, sign int, key string) string {
+	n, err := strconv.Atoi(revision)
+	if err != nil {
+		return ""
+	}
+	start, _ := m.notes.Load(key)
+	return strconv.Itoa(n + sign*start.(int))
+}
+
+func (m *mutated) putInTwoSteps(key string, value []byte, revision string) (string, bool, error) {
+	if m.revision(key) != revision {
+		return "", false, nil
+	}
+	time.Sleep(time.Millisecond)
+	return m.data.Set(key, value), true, nil
+}
