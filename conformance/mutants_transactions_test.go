@@ -14,6 +14,16 @@ import (
 // cleared [driver.TransactionKey].
 type ownKey struct{}
 
+// disownIn removes the token of a completed record that time has brought into the given state.
+func (m *mutant) disownIn(state driver.State, k driver.Key) {
+	now := m.Now()
+	m.tamper(k, func(r *tiny.Record) {
+		if is, _ := r.At(now); is == state && r.State == driver.StateCompleted {
+			r.Token = driver.Token{}
+		}
+	})
+}
+
 var transactionFaults = []fault{
 	{name: "joins a transaction that the engine has hidden", transact: func(_ *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error) {
 		if t := ctx.Value(ownKey{}); t != nil {
@@ -34,6 +44,14 @@ var transactionFaults = []fault{
 		res, err := next(ctx, p, fn)
 		res.Claim.Own = false
 		return res, err
+	}},
+	{name: "runs its own commit again after the outcome has expired", transact: func(m *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error) {
+		m.disownIn(0, p.Claim.Key)
+		return next(ctx, p, fn)
+	}},
+	{name: "does not recognise its own commit behind a tombstone", transact: func(m *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error) {
+		m.disownIn(driver.StateExpired, p.Claim.Key)
+		return next(ctx, p, fn)
 	}},
 	{name: "waits for the lock of a key", transact: func(_ *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error) {
 		for {

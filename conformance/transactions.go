@@ -28,6 +28,11 @@ var transactionCases = []testCase{
 		needs{declaresExactlyOnce}, ownCommitIsRecognised,
 	},
 	{
+		"transactions/own-commit-is-recognised-behind-a-tombstone",
+		"While a tombstone lasts, a Transact with the token that has committed returns DecisionCompleted with Own, even if the outcome was erased.",
+		needs{declaresExactlyOnce, tombstones}, ownCommitIsRecognisedBehindATombstone,
+	},
+	{
 		"transactions/loser-answers-at-once",
 		"A transaction of a key that another one holds is DecisionInFlight at once, without waiting for a lock and without calling fn.",
 		needs{declaresExactlyOnce}, loserAnswersAtOnce,
@@ -118,6 +123,28 @@ func ownCommitIsRecognised(s *suite) {
 			s.Errorf("the repeated Transact returned %v, Own %v; want Completed, Own", res.Claim.Decision, res.Claim.Own)
 		}
 		s.pass(s.short())
+	}
+}
+
+func ownCommitIsRecognisedBehindATombstone(s *suite) {
+	p := exactlyOnce(newID())
+	s.transact(p, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
+		c := completion(p)
+		c.Retention = time.Millisecond
+		c.Tombstone = long
+		return c, nil
+	})
+	s.pass(time.Millisecond)
+
+	recognised := func(when string) {
+		if res := s.transact(p, s.notCalled); res.Claim.Decision != driver.DecisionCompleted || !res.Claim.Own {
+			s.Errorf("%s, the repeated Transact returned %v, Own %v; want Completed, Own", when, res.Claim.Decision, res.Claim.Own)
+		}
+	}
+	recognised("after the retention")
+	if erasing.met(s) && resolver.met(s) {
+		s.resolve(driver.ResolveParams{Key: p.Key, Action: driver.ResolveErase, Format: p.Format})
+		recognised("after ResolveErase")
 	}
 }
 

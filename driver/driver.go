@@ -65,6 +65,10 @@ type Driver interface {
 	//   - [DecisionUncertain]: the record is uncertain, or its lease has expired and its OnLapse is [Uncertain].
 	//   - [DecisionExpired]: the retention of the record is over, and its tombstone is not.
 	//
+	// A claim can find an outcome that was stored with its own token and has expired since. With a lease, both answers
+	// are allowed: DecisionCompleted with Own, whose Outcome may have been erased, or the answer that any other claim
+	// gets. [Transactor.Transact] must give the first one.
+	//
 	// When a lease expires, the OnLapse stored in the record applies, not the OnLapse of the new claim. A granted claim
 	// replaces the record's OnLapse with its own.
 	//
