@@ -37,7 +37,7 @@ func (s *Store) claimConfirmed(ctx context.Context, p *driver.ClaimParams) (driv
 		return driver.ClaimResult{}, s.undo(ctx, p, &first, err)
 	case again.Own && again.Fence == first.Fence:
 		return first, nil
-	case again.Decision == driver.DecisionClaimed && len(p.Input) > 0:
+	case again.Decision == driver.DecisionClaimed && len(again.Input) > 0:
 		err = s.watch(ctx, p.Key, &again)
 	}
 	return again, err // the first claim was lost in a failover
