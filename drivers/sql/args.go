@@ -54,7 +54,7 @@ func (s *Store) rewriteArgs(k driver.Key, r *record, next *rules.Record) *args {
 	a := ownerArgs(k, next.Token)
 	a.ifUnchanged(r, 0, forever)
 	a[pFormat] = int64(next.Format)
-	a[pUncounted] = flag(int(next.Attempt) < r.attempt)
+	a[pUncounted] = flag(int(next.Attempt) < r.attempt && !next.Forgotten())
 	a[pRaise] = flag(next.Fence > r.fence)
 	if next.Forgotten() {
 		a.setForgotten(s.dialect)
