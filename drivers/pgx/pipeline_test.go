@@ -77,7 +77,7 @@ func (queryTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndDa
 func TestNumberOfRoundTripsOfExactlyOnce(t *testing.T) {
 	t.Parallel()
 	begin := 1
-	if _, ok := any(new(pgx.Batch)).(interface{ BeginTx(pgx.TxOptions) }); ok {
+	if _, ok := any(new(pgx.Batch)).(interface{ BeginTx(options pgx.TxOptions) }); ok {
 		begin = 0
 	}
 	traced := func(c *pgxpool.Config) { c.ConnConfig.Tracer = queryTracer{} }
@@ -165,22 +165,18 @@ func TestOutcomeIsStoredInTheTableOfItsClaim(t *testing.T) {
 	var schema string
 	testenv.Must(t, tenant.pool.QueryRow(t.Context(), "SELECT current_schema()").Scan(&schema))
 
-	t.Run("the function changes the path", func(t *testing.T) { //nolint:paralleltest // the cases share their tables
-		for range 2 {
-			testenv.Must(t, home.do(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
-				return errors.Join(write(ctx, tx), testenv.ErrorOf(tx.Exec(ctx, "SET LOCAL search_path = "+schema)))
-			}))
-		}
-		home.wantEffects(t, 1)
-	})
-	t.Run("the connection has another path", func(t *testing.T) { //nolint:paralleltest // see above
-		exec(t, home.pool, "SET search_path = "+schema)
-		defer exec(t, home.pool, "RESET search_path")
-		for range 2 {
-			testenv.Must(t, home.do(t.Context(), write))
-		}
-		tenant.wantEffects(t, 1)
-	})
+	for range 2 { // the function changes the path
+		testenv.Must(t, home.do(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+			return errors.Join(write(ctx, tx), testenv.ErrorOf(tx.Exec(ctx, "SET LOCAL search_path = "+schema)))
+		}))
+	}
+	home.wantEffects(t, 1)
+
+	exec(t, home.pool, "SET search_path = "+schema)
+	for range 2 { // the connection has another path
+		testenv.Must(t, home.do(t.Context(), write))
+	}
+	tenant.wantEffects(t, 1)
 }
 
 // The methods are found by reflection, so that the test also covers those of a later pgx.

@@ -39,7 +39,7 @@ type conn struct {
 	hungUp   chan struct{} // closed by hangUp
 	cause    error         // why; set before hungUp is closed
 	hangOnce sync.Once
-	endTurn  func()
+	hasTurn  atomic.Bool
 	ready    atomic.Pointer[borrowed] // for other goroutines
 }
 
@@ -51,10 +51,18 @@ type borrowed struct {
 	native nativeConn
 }
 
-func (cs *connections) newConn(ctx context.Context, endTurn func()) *conn {
-	c := &conn{from: cs, limit: wait.SilenceIn(ctx), hungUp: make(chan struct{}), endTurn: sync.OnceFunc(endTurn)}
+// newConn returns a conn that is not connected yet, and has no turn.
+func (cs *connections) newConn(ctx context.Context) *conn {
+	c := &conn{from: cs, limit: wait.SilenceIn(ctx), hungUp: make(chan struct{})}
 	c.ctx, c.cancel = context.WithCancel(cs.place.Observe(context.WithoutCancel(ctx)))
 	return c
+}
+
+// endTurn lets the next request into the pool, unless that has happened.
+func (c *conn) endTurn() {
+	if c.hasTurn.Swap(false) {
+		c.from.turns.leave()
+	}
 }
 
 // connect gets a connection from the pool. Cancelling that does no harm.

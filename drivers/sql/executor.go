@@ -34,6 +34,8 @@ func (c *conn) executor(prepared bool) executor {
 		e.native = native
 	} else if native, ok := c.from.native.(nativeStatements); ok {
 		e.native = native
+	} else if prepared && c.from.config.pgx {
+		e.native = textOn{c.sql.Conn}
 	} else {
 		e.text = c.sql
 		e.prepared = prepared && c.known != nil && !c.from.config.unprepared

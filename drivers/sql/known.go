@@ -5,8 +5,6 @@ import (
 	"context"
 	"database/sql"
 	sqldriver "database/sql/driver"
-	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"reflect"
@@ -134,79 +132,4 @@ func (k *knownConn) prepare(ctx context.Context, conn any, text string) (err err
 		return st.Close()
 	}
 	return nil
-}
-
-// preparedOn runs a prepared statement on its connection. It ignores the text that it gets.
-type preparedOn struct {
-	conn *sql.Conn
-	stmt driverStmt
-}
-
-func (p preparedOn) Exec(ctx context.Context, _ string, args ...any) (res sql.Result, err error) {
-	err = p.conn.Raw(func(any) (err error) {
-		res, err = p.stmt.ExecContext(ctx, numbered(args))
-		return err
-	})
-	return res, err
-}
-
-func (p preparedOn) Query(ctx context.Context, _ string, args []any, row func(scan func(...any) error) error) error {
-	return p.conn.Raw(func(any) (err error) {
-		rows, err := p.stmt.QueryContext(ctx, numbered(args))
-		if err != nil {
-			return err
-		}
-		defer func() { err = cmp.Or(err, rows.Close()) }()
-
-		values := make([]sqldriver.Value, len(rows.Columns()))
-		scan := func(targets ...any) error { return assignAll(targets, values) }
-		for {
-			if err := rows.Next(values); err == io.EOF { //nolint:errorlint // a wrapped one is a broken connection
-				return nil
-			} else if err != nil {
-				return err
-			}
-			if err := row(scan); err != nil {
-				return err
-			}
-		}
-	})
-}
-
-func numbered(args []any) []sqldriver.NamedValue {
-	values := make([]sqldriver.NamedValue, len(args))
-	for i, arg := range args {
-		values[i] = sqldriver.NamedValue{Ordinal: i + 1, Value: arg}
-	}
-	return values
-}
-
-// assignAll does what sql.Rows.Scan does, for the types that the store uses.
-func assignAll(targets []any, values []sqldriver.Value) (err error) {
-	if len(targets) != len(values) {
-		return fmt.Errorf("the row has %d columns instead of %d", len(values), len(targets))
-	}
-	for i, target := range targets {
-		switch target := target.(type) {
-		case sql.Scanner:
-			err = target.Scan(values[i])
-		case *[]byte:
-			err = assign(target, values[i])
-		case *int64:
-			err = assign(target, values[i])
-		default:
-			err = errors.ErrUnsupported
-		}
-		if err != nil {
-			return fmt.Errorf("column %d: %w", i+1, err)
-		}
-	}
-	return nil
-}
-
-func assign[T any](target *T, value sqldriver.Value) error {
-	var converted sql.Null[T]
-	err := converted.Scan(value)
-	*target = converted.V
-	return err
 }

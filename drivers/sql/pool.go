@@ -81,12 +81,14 @@ func (cs *connections) borrowFor(ctx context.Context, q queue) (*conn, error) {
 // takeTurn waits for a turn, and returns a conn that is not connected yet.
 func (cs *connections) takeTurn(ctx context.Context, q queue) (*conn, error) {
 	if !cs.remote() {
-		return cs.newConn(ctx, func() {}), nil
+		return cs.newConn(ctx), nil
 	}
 	if err := cs.turns.take(ctx, q); err != nil {
 		return nil, err
 	}
-	return cs.newConn(ctx, cs.turns.leave), nil
+	c := cs.newConn(ctx)
+	c.hasTurn.Store(true)
+	return c, nil
 }
 
 // discardTime is how long it may take to get an idle connection. pgx pings it first.
@@ -106,7 +108,7 @@ func (cs *connections) discardIdle(ctx context.Context) {
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, discardTime)
 			defer cancel()
-			c := cs.newConn(ctx, func() {})
+			c := cs.newConn(ctx)
 			c.unsuspected = true
 			_ = c.connect(ctx) // if the ping fails, the pool has closed the connection
 			c.discard()

@@ -237,7 +237,7 @@ func (k *check) ask(ctx context.Context, patience time.Duration) (a activity, er
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 
-	c := k.newConn(ctx, func() {})
+	c := k.newConn(ctx)
 	c.unsuspected = true
 	defer func() {
 		if cause := recover(); cause != nil { // no caller could recover it

@@ -136,6 +136,12 @@ func (s *Store) Join(ctx context.Context, tx *sqlx.Tx) context.Context {
 
 // enter waits until no other call runs in the transaction.
 func (t *transaction) enter(ctx context.Context) error {
+	select {
+	case t.turn <- struct{}{}:
+		return nil
+	default:
+	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, BusyWait, errInTurn)
 	defer cancel()
 	select {

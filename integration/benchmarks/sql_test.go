@@ -83,15 +83,6 @@ func BenchmarkSQLite(b *testing.B) {
 	openServer(b, "sqlite", idemsql.SQLiteDSN(filepath.Join(b.TempDir(), "bench.db"))).compare(b, 1, kinds)
 }
 
-func (db *serverDB) compare(b *testing.B, callers int, kinds []string) {
-	b.Helper()
-	for _, kind := range kinds {
-		b.Run(fmt.Sprintf("%s/%d", kind, callers), func(b *testing.B) {
-			compareTurns(b, callers, db.numbered(db.idem(kind)), db.numbered(db.raw(kind)))
-		})
-	}
-}
-
 // serverDB is a database that contains an idem store and, for comparison, the simplest table that
 // could do the same job.
 type serverDB struct {
@@ -101,6 +92,15 @@ type serverDB struct {
 	lease, exactlyOnce           *idem.Operation
 	insert, update, read, effect *sqlx.Stmt
 	next                         atomic.Int64 // the number of the next key
+}
+
+func (db *serverDB) compare(b *testing.B, callers int, kinds []string) {
+	b.Helper()
+	for _, kind := range kinds {
+		b.Run(fmt.Sprintf("%s/%d", kind, callers), func(b *testing.B) {
+			compareTurns(b, callers, db.numbered(db.idem(kind)), db.numbered(db.raw(kind)))
+		})
+	}
 }
 
 // work makes one call with the i-th key.

@@ -1,0 +1,119 @@
+package idemsql
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	sqldriver "database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+)
+
+// The types of this file give statements to the Go driver directly. database/sql would start a goroutine for each query, to
+// watch a context that the driver watches too.
+
+// preparedOn runs a prepared statement on its connection. It ignores the text that it gets.
+type preparedOn struct {
+	conn *sql.Conn
+	stmt driverStmt
+}
+
+func (p preparedOn) Exec(ctx context.Context, _ string, args ...any) (res sql.Result, err error) {
+	err = p.conn.Raw(func(any) (err error) {
+		res, err = p.stmt.ExecContext(ctx, numbered(args))
+		return err
+	})
+	return res, err
+}
+
+func (p preparedOn) Query(ctx context.Context, _ string, args []any, row func(scan func(...any) error) error) error {
+	return p.conn.Raw(func(any) error {
+		rows, err := p.stmt.QueryContext(ctx, numbered(args))
+		if err != nil {
+			return err
+		}
+		return readRows(rows, row)
+	})
+}
+
+// textOn sends the text of a statement on a connection. It is for pgx, which prepares and caches statements itself.
+type textOn struct{ conn *sql.Conn }
+
+func (t textOn) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	return t.conn.ExecContext(ctx, text, args...)
+}
+
+func (t textOn) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	err := t.conn.Raw(func(inner any) error {
+		queryer, ok := inner.(sqldriver.QueryerContext)
+		if !ok {
+			return sqldriver.ErrSkip
+		}
+		rows, err := queryer.QueryContext(ctx, text, numbered(args))
+		if err != nil {
+			return err
+		}
+		return readRows(rows, row)
+	})
+	if errors.Is(err, sqldriver.ErrSkip) { // a wrapper of the connection needs database/sql to prepare the statement
+		return executor{text: t.conn}.queryNow(ctx, text, args, row)
+	}
+	return err
+}
+
+// readRows calls row for each row, and closes them.
+func readRows(rows sqldriver.Rows, row func(scan func(...any) error) error) (err error) {
+	defer func() { err = cmp.Or(err, rows.Close()) }()
+
+	values := make([]sqldriver.Value, len(rows.Columns()))
+	scan := func(targets ...any) error { return assignAll(targets, values) }
+	for {
+		if err := rows.Next(values); err == io.EOF { //nolint:errorlint // a wrapped one is a broken connection
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if err := row(scan); err != nil {
+			return err
+		}
+	}
+}
+
+func numbered(args []any) []sqldriver.NamedValue {
+	values := make([]sqldriver.NamedValue, len(args))
+	for i, arg := range args {
+		values[i] = sqldriver.NamedValue{Ordinal: i + 1, Value: arg}
+	}
+	return values
+}
+
+// assignAll does what sql.Rows.Scan does, for the types that the store uses.
+func assignAll(targets []any, values []sqldriver.Value) (err error) {
+	if len(targets) != len(values) {
+		return fmt.Errorf("the row has %d columns instead of %d", len(values), len(targets))
+	}
+	for i, target := range targets {
+		switch target := target.(type) {
+		case sql.Scanner:
+			err = target.Scan(values[i])
+		case *[]byte:
+			err = assign(target, values[i])
+		case *int64:
+			err = assign(target, values[i])
+		default:
+			err = errors.ErrUnsupported
+		}
+		if err != nil {
+			return fmt.Errorf("column %d: %w", i+1, err)
+		}
+	}
+	return nil
+}
+
+func assign[T any](target *T, value sqldriver.Value) error {
+	var converted sql.Null[T]
+	err := converted.Scan(value)
+	*target = converted.V
+	return err
+}
