@@ -64,6 +64,7 @@ require (
 	github.com/twmb/franz-go v1.22.3
 	github.com/twmb/franz-go/pkg/kfake v0.0.0-20260918054303-01f206a7e32c
 	github.com/twmb/franz-go/pkg/kmsg v1.15.1
+	go.etcd.io/bbolt v1.5.0
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.72.0
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
 	golang.org/x/tools v0.54.0
@@ -76,18 +77,28 @@ require (
 
 require (
 	github.com/cenkalti/backoff/v5 v5.0.3 // indirect
+	github.com/coreos/go-semver v0.3.1 // indirect
+	github.com/coreos/go-systemd/v22 v22.7.0 // indirect
 	github.com/felixge/httpsnoop v1.1.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
+	github.com/golang/protobuf v1.5.4 // indirect
 	github.com/gorilla/context v1.1.2 // indirect
 	github.com/gorilla/securecookie v1.1.2 // indirect
 	github.com/gorilla/sessions v1.4.0 // indirect
+	github.com/grpc-ecosystem/grpc-gateway/v2 v2.29.0 // indirect
 	github.com/sony/gobreaker v1.0.0 // indirect
+	go.etcd.io/etcd/api/v3 v3.7.5 // indirect
+	go.etcd.io/etcd/client/pkg/v3 v3.7.5 // indirect
+	go.etcd.io/etcd/client/v3 v3.7.5 // indirect
 	go.opentelemetry.io/auto/sdk v1.2.2 // indirect
 	go.opentelemetry.io/otel v1.48.0 // indirect
 	go.opentelemetry.io/otel/log v1.48.0 // indirect
 	go.opentelemetry.io/otel/metric v1.48.0 // indirect
 	go.opentelemetry.io/otel/trace v1.48.0 // indirect
+	go.uber.org/multierr v1.11.0 // indirect
+	go.uber.org/zap v1.27.1 // indirect
+	google.golang.org/genproto/googleapis/api v0.0.0-20260921155816-b14227669459 // indirect
 )
 
 require (
@@ -171,6 +182,8 @@ require (
 	github.com/idem-go/idem/drivers/mongo v0.0.0-20261225223031-dfecc5f8a2d9
 	github.com/idem-go/idem/drivers/pgx v0.0.0-20261225223031-dfecc5f8a2d9
 	github.com/idem-go/idem/drivers/redis/goredis v0.0.0-20261225223031-dfecc5f8a2d9
+	github.com/idem-go/idem/examples/custom-driver v0.0.0-20261225223031-dfecc5f8a2d9
+	github.com/idem-go/idem/examples/etcd v0.0.0-20261225223031-dfecc5f8a2d9
 	github.com/idem-go/idem/transports/idemecho4 v0.0.0-20261225223031-dfecc5f8a2d9
 	github.com/idem-go/idem/transports/idemecho5 v0.0.0-20261225223031-dfecc5f8a2d9
 	github.com/idem-go/idem/transports/idemfiber2 v0.0.0-20261225223031-dfecc5f8a2d9
@@ -264,3 +277,7 @@ replace github.com/idem-go/idem/transports/idemfiber2 => ../transports/idemfiber
 replace github.com/idem-go/idem/transports/idemfiber3 => ../transports/idemfiber3
 
 replace github.com/idem-go/idem/drivers/mongo => ../drivers/mongo
+
+replace github.com/idem-go/idem/examples/custom-driver => ../examples/custom-driver
+
+replace github.com/idem-go/idem/examples/etcd => ../examples/etcd

@@ -246,3 +246,33 @@ func TestChangeGivesUpIfEverySwapFails(t *testing.T) {
 		}
 	})
 }
+
+func TestRepeatedClaimGivesALateRecordItsEntries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := &kvmem.Backend{}
+		var deliver func()
+		delaying := withoutSweeps(newStore(t, hooked{b, func(c call, send func()) error {
+			if c.writesRecord() {
+				deliver = send
+				return errFault
+			}
+			send()
+			return nil
+		}}))
+		p := resumable(claimOf("order"))
+		if _, err := delaying.Claim(t.Context(), p); !errors.Is(err, driver.ErrUnknown) {
+			t.Fatalf("got %v, want ErrUnknown", err)
+		}
+
+		time.Sleep(day)
+		s := withoutSweeps(newStore(t, b))
+		unfinished(t, s) // deletes the entry
+		deliver()
+
+		expect(t, s, p, driver.DecisionClaimed)
+		if got := unfinished(t, s); !slices.Equal(got, []string{"order"}) {
+			t.Errorf("the unfinished keys are %q, want the order", got)
+		}
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/idem-go/idem/conformance/histories"
 	"github.com/idem-go/idem/conformance/kvtest"
 	idemkv "github.com/idem-go/idem/drivers/kv"
@@ -17,20 +19,22 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// One member is much faster, so only `make test-all` runs these two tests on three.
+
 func TestBackend(t *testing.T) {
-	cluster := etcdtest.Start(t)
-	kvtest.Run(t, config(cluster))
+	t.Parallel()
+	cluster := etcdtest.Start(t, testenv.Size(1, 3))
+	kvtest.Run(t, config(cluster.Client(0), cluster.Client(1)))
 }
 
 func TestHistories(t *testing.T) {
-	cluster := etcdtest.Start(t)
-	histories.Check(t, config(cluster).Harness(), histories.Options{Histories: testenv.Size(50, 1000)})
+	t.Parallel()
+	cluster := etcdtest.Start(t, testenv.Size(1, 3))
+	histories.Check(t, config(cluster.Client(0), cluster.Client(1)).Harness(), histories.Options{Histories: testenv.Size(50, 1000)})
 }
 
-// config gives each store a prefix of its own. Its first handle asks one member of the cluster, and its peers another.
-func config(cluster *etcdtest.Cluster) kvtest.Config {
-	first := cluster.Client(0)
-	second := cluster.Client(1)
+// config gives each store a prefix of its own. Its first handle uses one client, and its peers the other.
+func config(first, second clientv3.KV) kvtest.Config {
 	var prefixes sync.Map
 
 	return kvtest.Config{

@@ -38,6 +38,9 @@ func newJumpingStore(t *testing.T, name testenv.Name) jumpFunc {
 		}
 	}
 
+	if open, ok := backends[name]; ok {
+		return newJumpingKV(t, open(t))
+	}
 	if slices.Contains(mongotest.Servers, name) {
 		return newJumpingMongo(t, name)
 	}

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -57,6 +58,8 @@ func TestPrograms(t *testing.T) {
 		"mysql":    openSQL("mysql", testenv.MySQL, impatient),
 		"mariadb":  openSQL("mysql", testenv.MariaDB, impatient),
 
+		"bbolt": openBolt, "etcd": openEtcd, "etcd-failover": openFailingEtcd,
+
 		"mongo":          openMongo(testenv.Mongo),
 		"mongo-replicas": openMongo(testenv.MongoReplicas),
 		"mongo-sharded":  openMongo(testenv.MongoSharded),
@@ -75,7 +78,7 @@ func (s *store) check(t *testing.T) {
 	t.Helper()
 	count, seed := *countFlag, *seedFlag
 	if count == 0 {
-		count = testenv.Size(200, 2_000)
+		count = testenv.Size(cmp.Or(s.usualCount, 200), 2_000)
 	}
 	if seed == 0 {
 		seed = 1

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -41,7 +42,7 @@ var payScope = idem.WithScope("pay")
 
 func TestRecoveryPrograms(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, slices.Concat(stores.All, mongotest.Servers), func(t *testing.T, name testenv.Name) {
+	stores.Each(t, slices.Concat(stores.All, mongotest.Servers, slices.Collect(maps.Keys(backends))), func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		seed := cmp.Or(*seedFlag, 1)
 		for left := cmp.Or(*countFlag, testenv.Size(120, 2_000)); left > 0 && !t.Failed(); left -= cohortSize {

@@ -30,6 +30,17 @@ type store struct {
 	drivers [2]driver.Driver // in a database, each has its own table
 	db      database         // nil: the store has no transactions
 	stalled stalled
+
+	ahead      driver.Driver // if it is set, the second process uses it: the same records, with a clock that is ahead
+	usualCount int           // of the programs outside of `make test-all`; 0: the default
+}
+
+// driverOf returns the driver with which a process uses a table.
+func (s *store) driverOf(process, table int) driver.Driver {
+	if process == 1 && s.ahead != nil {
+		return s.ahead
+	}
+	return s.drivers[table]
 }
 
 // database has the effects that are written in transactions.
@@ -134,14 +145,14 @@ func (w *world) start(i int) error {
 		}
 		return w.faults(c)
 	}
-	_, publish, err := w.newEvents(faults.Inject(w.drivers[0], plan))
+	_, publish, err := w.newEvents(faults.Inject(w.driverOf(i, 0), plan))
 	if err != nil {
 		return err
 	}
 	p.publish = publish
 
 	for n, o := range w.settings {
-		d := faults.Inject(w.drivers[o.table], plan)
+		d := faults.Inject(w.driverOf(i, o.table), plan)
 		alias := w.id + "-" + strconv.Itoa(n)
 		opts := w.options(n, o)
 		accepted := extras(o.guarantee, alias)

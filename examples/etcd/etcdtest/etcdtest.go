@@ -16,17 +16,18 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 const (
-	members  = 3
 	patience = 3 * time.Minute // for an election on a busy machine
+	calm     = 3 * time.Second // between the return of a member and the next kill
 )
 
-// Cluster is three processes of etcd on 127.0.0.1. Its methods must not be called concurrently.
+// Cluster is some processes of etcd on 127.0.0.1.
 type Cluster struct {
 	t       testing.TB
-	members [members]member
+	members []member
 }
 
 type member struct {
@@ -37,23 +38,24 @@ type member struct {
 }
 
 // Start starts a cluster, and waits until it has a leader. The cluster ends with the test.
-func Start(t testing.TB) *Cluster {
+func Start(t testing.TB, members int) *Cluster {
 	t.Helper()
 	testenv.NeedProgram(t, "etcd")
 	dir := t.TempDir()
 
-	var peers, named [members]string
+	peers := make([]string, members)
+	named := make([]string, members)
 	for i := range peers {
 		peers[i] = "http://" + testenv.Address(t)
 		named[i] = fmt.Sprintf("m%d=%s", i, peers[i])
 	}
 
-	c := &Cluster{t: t}
+	c := &Cluster{t: t, members: make([]member, members)}
 	for i := range c.members {
 		name := fmt.Sprint("m", i)
 		endpoint := "http://" + testenv.Address(t)
 		c.members[i] = member{endpoint: endpoint, log: filepath.Join(dir, name+".log"), args: []string{
-			"--name", name, "--data-dir", filepath.Join(dir, name), "--initial-cluster", strings.Join(named[:], ","),
+			"--name", name, "--data-dir", filepath.Join(dir, name), "--initial-cluster", strings.Join(named, ","),
 			"--listen-client-urls", endpoint, "--advertise-client-urls", endpoint,
 			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
 		}}
@@ -64,47 +66,82 @@ func Start(t testing.TB) *Cluster {
 		}
 	})
 
-	c.Restart()
+	testenv.Must(t, c.startAll())
 	return c
 }
 
-// Client returns a client that uses the given members, from 0 to 2, or all if there are none. It is closed when the test ends.
-func (c *Cluster) Client(only ...int) *clientv3.Client {
+// Client returns a client that asks only one member. The numbers of the members wrap around.
+func (c *Cluster) Client(member int) *clientv3.Client {
 	c.t.Helper()
-	if len(only) == 0 {
-		only = []int{0, 1, 2}
-	}
-	config := clientv3.Config{Logger: zap.NewNop()}
-	for _, i := range only {
-		config.Endpoints = append(config.Endpoints, c.members[i].endpoint)
-	}
+	return c.connect(c.members[member%len(c.members)].endpoint)
+}
 
-	client, err := clientv3.New(config)
+// ClientOfAll returns a client that asks any member that runs.
+func (c *Cluster) ClientOfAll() *clientv3.Client {
+	c.t.Helper()
+	var endpoints []string
+	for i := range c.members {
+		endpoints = append(endpoints, c.members[i].endpoint)
+	}
+	return c.connect(endpoints...)
+}
+
+func (c *Cluster) connect(endpoints ...string) *clientv3.Client {
+	c.t.Helper()
+	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
 	testenv.Must(c.t, err)
 	c.t.Cleanup(func() { _ = client.Close() })
 	return client
 }
 
-// KillLeader ends the leader at once, as a crash would.
-func (c *Cluster) KillLeader() {
-	c.t.Helper()
-	c.members[c.await()].kill()
+// KillLeader ends the leader at once, as a crash would. It starts it again when the others have elected a new one, and
+// waits until all members answer. It must not be called concurrently.
+func (c *Cluster) KillLeader() error {
+	leader, err := c.await()
+	if err != nil {
+		return err
+	}
+	c.members[leader].kill()
+	if _, err := c.await(); err != nil {
+		return err
+	}
+	return c.startAll()
 }
 
-// Restart starts the members that do not run, and waits until all of them answer.
-func (c *Cluster) Restart() {
-	c.t.Helper()
+// KeepKillingLeaders calls [Cluster.KillLeader] in the background, at once and then every few seconds until the test ends.
+func (c *Cluster) KeepKillingLeaders() {
+	ended := make(chan struct{})
+	c.t.Cleanup(func() { <-ended })
+	go func() {
+		defer close(ended)
+		for kills := 1; ; kills++ {
+			if err := c.KillLeader(); err != nil {
+				c.t.Error(err)
+				return
+			}
+			if !wait.Sleep(c.t.Context(), calm) {
+				c.t.Logf("the leader was killed %d times", kills)
+				return
+			}
+		}
+	}()
+}
+
+// startAll starts the members that do not run, and waits until all of them answer.
+func (c *Cluster) startAll() error {
 	for i := range c.members {
 		if m := &c.members[i]; m.process == nil {
-			testenv.Must(c.t, m.start())
+			if err := m.start(); err != nil {
+				return err
+			}
 		}
 	}
-	c.await()
+	_, err := c.await()
+	return err
 }
 
 // await waits until all running members answer reads, and one of them leads. It returns that one.
-func (c *Cluster) await() (leader int) {
-	c.t.Helper()
+func (c *Cluster) await() (leader int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 
@@ -122,13 +159,12 @@ func (c *Cluster) await() (leader int) {
 			}
 		}
 		if answered && leader >= 0 {
-			return leader
+			return leader, nil
 		}
 	}
 
 	log, _ := os.ReadFile(c.members[0].log)
-	c.t.Fatalf("etcd has no leader after %v; the log of its first member ends with:\n%s", patience, log[max(len(log)-2000, 0):])
-	return 0
+	return 0, fmt.Errorf("etcd has no leader after %v; the log of its first member ends with:\n%s", patience, log[max(len(log)-2000, 0):])
 }
 
 // leads reports whether the member is the leader. It returns an error unless the member can answer a read.
