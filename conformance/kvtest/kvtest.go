@@ -10,13 +10,14 @@
 package kvtest
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/idem-go/idem/conformance"
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
-// Config says how to open a backend. Only Open is required. The functions are called concurrently, a few hundred times.
+// Config says how to open a backend. Only Open is required. The functions are called concurrently, about 150 times.
 type Config struct {
 	// Open returns a backend without keys, whose data no other backend can see. On a shared server, give each a prefix of
 	// its own. Open registers what has to be closed with t.Cleanup.
@@ -72,7 +73,7 @@ func (c Config) peer(t testing.TB, b idemkv.Backend) idemkv.Backend {
 // newStore returns a driver with the options of the configuration, followed by the given ones.
 func (c Config) newStore(t testing.TB, b idemkv.Backend, opts ...idemkv.Option) *idemkv.Store {
 	t.Helper()
-	store, err := idemkv.New(b, append(c.Options[:len(c.Options):len(c.Options)], opts...)...)
+	store, err := idemkv.New(b, append(slices.Clip(c.Options), opts...)...)
 	if err != nil {
 		t.Fatalf("kvtest: Config.Options: %v", err)
 	}

@@ -14,8 +14,8 @@
 //
 // Deleting a record takes up to nine more, which no call waits for. At most once a minute, a claim or a search for
 // unfinished keys starts a sweep in the background. The first sweep begins a minute after New, so a program that never runs
-// that long calls [Store.Purge] instead. A sweep ends at its first error, for example when the backend was closed.
-// [Store.Verify] warns if sweeps fail or are behind.
+// that long calls [Store.Purge] instead. A sweep ends at its first error or panic, for example when the backend was
+// closed. Repeated failures are logged with [log/slog.Default], and [Store.Verify] warns if sweeps fail or are behind.
 //
 // # Time
 //

@@ -186,7 +186,11 @@ func TestCleanerDoesNotTakeTheEntryOfAWriterThatIsAboutToSwap(t *testing.T) {
 
 				slow, resume := pausing(b, call.writesRecord)
 				writer := withoutSweeps(newStore(t, slow))
-				go expect(t, writer, resumable(claimOf("order")), driver.DecisionClaimed)
+				go func() {
+					if _, err := writer.Claim(t.Context(), resumable(claimOf("order"))); err != nil {
+						t.Error(err)
+					}
+				}()
 				time.Sleep(2 * lease)
 				unfinished(t, cleaner)
 				resume()

@@ -1,6 +1,7 @@
 package idemkv
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -293,7 +294,7 @@ func (w *world) deliver(r *pending) {
 	before, _, _ := w.data.Get(context.Background(), r.key)
 	r.send()
 	after, revision, _ := w.data.Get(context.Background(), r.key)
-	changed := string(before) != string(after)
+	changed := !bytes.Equal(before, after)
 	w.log = append(w.log, fmt.Sprintf("process %d: %s %.60s, sent %v ago; changed: %v", r.from.number, r.method, r.key, time.Since(r.sent), changed))
 
 	if r.method == "Get" || changed {
@@ -305,7 +306,7 @@ func (w *world) deliver(r *pending) {
 		return
 	}
 
-	if r.writesRecord() && string(before) != string(r.replaces) {
+	if r.writesRecord() && !bytes.Equal(before, r.replaces) {
 		w.t.Errorf("%s of %s has replaced a value that its writer has not seen", r.method, r.key)
 	}
 	if r.writesRecord() {

@@ -35,6 +35,9 @@ var (
 
 // New returns a driver that keeps its records in the backend. It sends no request. It returns an error if the backend is
 // nil, or an option is not valid.
+//
+// Give all operations of a process the same Store. Several on one backend are safe, but each sweeps for itself, and a
+// registry cannot see that their operations may share records.
 func New(backend Backend, opts ...Option) (*Store, error) {
 	if backend == nil {
 		return nil, errors.New("idemkv: the backend must not be nil")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -178,6 +179,42 @@ func TestVerifyWarnsOfSweepsThatFailOrAreBehind(t *testing.T) {
 		unfinished(t, s)
 		synctest.Wait()
 		wantWarnings(t, s)
+	})
+}
+
+//nolint:paralleltest // it reads what the default logger writes
+func TestPanicInASweepIsAFailureThatIsLoggedIfItRepeats(t *testing.T) {
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+
+	synctest.Test(t, func(t *testing.T) {
+		var closed atomic.Bool
+		s := newStore(t, hooked{&kvmem.Backend{}, func(c call, send func()) error {
+			if closed.Load() && c.method == "Get" && strings.HasPrefix(c.key, expiryFolder) {
+				panic("closed")
+			}
+			send()
+			return nil
+		}})
+		run(t, s, claimOf("first"), "outcome")
+		closed.Store(true)
+
+		for sweeps := range 2 {
+			time.Sleep(sweepPause)
+			unfinished(t, s)
+			synctest.Wait()
+			if got := strings.Count(logged.String(), "panicked: closed"); got != sweeps {
+				t.Errorf("%d failures have logged %q, want %d lines", sweeps+1, logged.String(), sweeps)
+			}
+		}
+
+		defer func() {
+			if got := recover(); got != "closed" {
+				t.Errorf("Purge has ended with %v, want the panic of the backend", got)
+			}
+		}()
+		purge(t, s)
 	})
 }
 

@@ -2,6 +2,9 @@ package idemkv
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -38,20 +41,41 @@ func (s *Store) sweepIfDue() {
 	}
 	w.last = now.Now
 	w.running = true
+	go s.sweepInBackground()
+}
 
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), sweepTime)
-		defer cancel()
-		err := s.sweep(ctx)
-		if ctx.Err() != nil {
-			err = nil // the next sweep continues, and Verify notices if sweeps fall behind
+// sweepInBackground runs one sweep, and records how it has ended. No caller could recover a panic here, so that is a
+// failure too: some clients panic if they are used after they were closed.
+func (s *Store) sweepInBackground() {
+	ctx, cancel := context.WithTimeout(context.Background(), sweepTime)
+	defer cancel()
+
+	err := errors.New("the backend has called runtime.Goexit")
+	defer func() {
+		if panicked := recover(); panicked != nil {
+			err = fmt.Errorf("the backend has panicked: %v", panicked)
 		}
-
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.running = false
-		w.failure = err
+		s.sweeper.end(err)
 	}()
+
+	err = s.sweep(ctx)
+	if ctx.Err() != nil {
+		err = nil // the next sweep continues, and Verify notices if sweeps fall behind
+	}
+}
+
+// end records the result of a sweep. It logs a failure only if the sweep before has failed too, because a single one is
+// usual when a program closes its backend. Sweeps are a minute apart, which limits the lines.
+func (w *sweeper) end(err error) {
+	w.mu.Lock()
+	repeated := err != nil && w.failure != nil
+	w.running = false
+	w.failure = err
+	w.mu.Unlock()
+
+	if repeated {
+		slog.Warn("idemkv: sweeps keep failing, so expired records are not deleted: check the backend", slog.Any("error", err))
+	}
 }
 
 // sweep does what [Store.Purge] does, without a limit.
@@ -65,7 +89,7 @@ func (s *Store) sweep(ctx context.Context) error {
 			return err
 		}
 		// Other processes may be sweeping the same page. In another order, they share the work instead of repeating it.
-		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] }) //nolint:gosec // nobody gains by knowing the order
 		for group := range slices.Chunk(keys, 4*atOnce) {
 			if _, err := visitTogether(ctx, group, s.visitExpiry); err != nil {
 				return err

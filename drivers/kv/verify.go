@@ -1,6 +1,7 @@
 package idemkv
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -96,7 +97,7 @@ func (s *Store) createAndDelete(ctx context.Context, key string) (revision strin
 	if err != nil {
 		return "", err
 	}
-	if string(got) != string(value) {
+	if !bytes.Equal(got, value) {
 		return "", fmt.Errorf("%w: the backend does not return the value that has created a key: test it with package kvtest", driver.ErrUnfit)
 	}
 	_, err = s.backend.delete(ctx, key, revision)

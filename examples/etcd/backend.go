@@ -33,7 +33,7 @@ func (b *Backend) Get(ctx context.Context, key string) (value []byte, revision s
 	if err != nil || len(res.Kvs) == 0 {
 		return nil, "", err
 	}
-	return res.Kvs[0].Value, strconv.FormatInt(res.Kvs[0].ModRevision, 10), nil
+	return res.Kvs[0].GetValue(), strconv.FormatInt(res.Kvs[0].GetModRevision(), 10), nil
 }
 
 // Put writes the value if the key has the given revision. The empty revision is that of a missing key.
@@ -76,7 +76,7 @@ func (b *Backend) Scan(ctx context.Context, folder, after string, limit int) (ke
 	}
 
 	for _, found := range res.Kvs {
-		keys = append(keys, strings.TrimPrefix(string(found.Key), b.prefix))
+		keys = append(keys, strings.TrimPrefix(string(found.GetKey()), b.prefix))
 	}
 	return keys, nil
 }

@@ -79,7 +79,7 @@ func (c *Cluster) Client(member int) *clientv3.Client {
 // ClientOfAll returns a client that asks any member that runs.
 func (c *Cluster) ClientOfAll() *clientv3.Client {
 	c.t.Helper()
-	var endpoints []string
+	endpoints := make([]string, 0, len(c.members))
 	for i := range c.members {
 		endpoints = append(endpoints, c.members[i].endpoint)
 	}
