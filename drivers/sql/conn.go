@@ -30,6 +30,8 @@ type conn struct {
 	cancel context.CancelFunc
 	limit  time.Duration // how long a request may be silent
 
+	sending time.Duration // what the next requests may take beyond limit, because they are large
+
 	tx          NativeTx // the transaction that has begun on it, if any
 	abandoned   *pending // a request that the caller no longer waits for; the connection takes no other one
 	unsuspected bool     // silence starts no check
@@ -101,7 +103,7 @@ func (c *conn) do(ctx context.Context, kind requestKind, f func(context.Context)
 		return err
 	}
 
-	r := c.start(kind, f)
+	r := c.start(kind, c.limit+c.sending, f)
 	select {
 	case <-r.done:
 		return c.result(r)

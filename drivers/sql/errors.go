@@ -28,6 +28,9 @@ func (s *Store) failed(what string, err error) error {
 	case failure.TooLarge:
 		err = fmt.Errorf("%w: %w", driver.ErrTooLarge, err)
 	default:
+		if failure.ReadOnly(err) {
+			err = fmt.Errorf("%w (if the server is a standby or a replica, connect to the primary)", err)
+		}
 		if what != "migrate" && missingSchema.MatchString(err.Error()) {
 			err = fmt.Errorf("%w (if the table is missing or old, call Migrate or run idem migrate)", err)
 		}

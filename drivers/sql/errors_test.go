@@ -6,6 +6,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestMissingTableOrColumnSaysToMigrate(t *testing.T) {
@@ -28,4 +29,13 @@ func TestMissingTableOrColumnSaysToMigrate(t *testing.T) {
 		b := s.open(t)
 		check(t, b, b.table)
 	})
+}
+
+func TestServerThatOnlyReadsSaysToUseThePrimary(t *testing.T) {
+	t.Parallel()
+	db := servers["postgres/pgx"].pool(t, testenv.Backend(t, testenv.Postgres)+"&default_transaction_read_only=on")
+	_, err := idemsql.Open(t.Context(), db, idemsql.WithTable(testenv.UniqueName()))
+	if err == nil || !strings.Contains(err.Error(), "connect to the primary") {
+		t.Errorf("got %v, want an error that names the primary", err)
+	}
 }

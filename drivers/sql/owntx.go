@@ -126,7 +126,7 @@ func (o *ownTx) watchFunction(ctx context.Context) (stop func() bool) {
 		return func() bool { return false }
 	}
 	return context.AfterFunc(ctx, func() {
-		c.start(inSession, func(context.Context) error {
+		c.start(inSession, c.limit, func(context.Context) error {
 			return c.sql.Raw(func(any) error { return nil }) // waits for the statement that is running
 		})
 	})

@@ -43,9 +43,9 @@ type pending struct {
 	panicked any
 }
 
-// start calls f in a new goroutine, and watches it.
-func (c *conn) start(kind requestKind, f func(context.Context) error) *pending {
-	r := &pending{conn: c, kind: kind, since: time.Now(), limit: c.limit, tooLong: make(chan struct{}), done: make(chan struct{})}
+// start calls f in a new goroutine, and has it checked if it is silent for longer than limit.
+func (c *conn) start(kind requestKind, limit time.Duration, f func(context.Context) error) *pending {
+	r := &pending{conn: c, kind: kind, since: time.Now(), limit: limit, tooLong: make(chan struct{}), done: make(chan struct{})}
 	if kind == opening { // a handshake takes several round trips
 		r.limit += wait.Silence
 	}

@@ -144,7 +144,7 @@ func (s *Store) run(
 	}
 	finishing, stop := o.finishing(p.Lease)
 	defer stop()
-	o.conn.limit += sendTime(c.Outcome)
+	o.conn.sending = sendTime(c.Outcome)
 	in := o.session()
 	in.scheduled = t.scheduled.Load()
 	if pipe, ok := o.pipelineFor(&c); ok {
