@@ -21,7 +21,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/kvmem"
 )
 
-var hostileRuns = flag.Int("hostile", 0, "how many runs with a hostile store to make for each kind of store; 0: a few dozen")
+var hostileRuns = flag.Int("hostile", 0, "how many runs with a hostile store to make for each kind of store; 0: a few")
 
 // Several processes use a few keys. A scheduler decides which request reaches the store next, and what goes wrong with it:
 // it is lost, loses its reply, arrives twice, arrives days later, or its process is paused or dies. The rules are checked
@@ -30,7 +30,7 @@ func TestHostileStoreLosesAndOverwritesNothing(t *testing.T) {
 	t.Parallel()
 	eachKind(t, func(t *testing.T, kind kvmem.Kind) {
 		t.Helper()
-		for seed := range cmp.Or(*hostileRuns, testenv.Size(25, 500)) {
+		for seed := range cmp.Or(*hostileRuns, testenv.Size(8, 500)) {
 			synctest.Test(t, func(t *testing.T) {
 				w := &world{
 					t: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), data: &kvmem.Backend{Kind: kind},

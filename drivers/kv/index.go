@@ -76,7 +76,7 @@ func (s *Store) index(ctx context.Context, seen, next *snapshot, cleaning bool) 
 		// A claim does not know the retention of its outcome. An entry that is due at once is early enough for any, so the
 		// completion needs none. The next sweep moves it.
 		if next.State == driver.StateClaimed && !cleaning {
-			due = c.Now
+			due = min(due, c.Now)
 		}
 		e, err := s.addEntry(ctx, expiryFolder, due, next.id)
 		if err != nil {
