@@ -33,8 +33,8 @@ jobs:
         with:
           go-version: ${{ matrix.go }}
           cache-dependency-path: "**/go.sum"
-      # The shared servers run in Docker. Some tests start a Redis of their own.
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server
+      # The shared servers run in Docker. Some tests start a Redis or an etcd of their own.
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server etcd-server
       - run: make ${{ matrix.target }}
       - run: make services-down
         if: always()

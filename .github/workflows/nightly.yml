@@ -21,7 +21,7 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
-      - run: apt-get update && apt-get install --yes --no-install-recommends nodejs chromium
+      - run: apt-get update && apt-get install --yes --no-install-recommends nodejs chromium etcd-server
       - run: make test-all MONGO_SERVERS= # Debian has no MongoDB
       - run: make services-down
         if: always()
