@@ -2,6 +2,7 @@ package idemmemory
 
 import (
 	"context"
+	"slices"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/record"
@@ -26,7 +27,7 @@ func (s *Store) openParent(of *driver.StepOf, c record.Clock) *entry {
 	return parent
 }
 
-// addStep adds a finished step to a key. A step whose first outcome was corrected is added twice.
+// addStep adds a finished step to a key. A step whose first outcome was corrected is added twice, and its last name counts.
 func (s *Store) addStep(parent *entry, st step, c record.Clock) {
 	s.steps[parent] = append(s.steps[parent], st)
 	parent.HasSteps = true
@@ -88,11 +89,12 @@ func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.Ste
 
 	c := s.clock()
 	listed := make(map[driver.Key]bool)
-	for _, st := range s.steps[parent] {
+	for _, st := range slices.Backward(s.steps[parent]) {
 		if e := s.find(st.key); e != nil && e.State == driver.StateCompleted && !listed[st.key] {
 			listed[st.key] = true
 			res.Steps = append(res.Steps, driver.Step{Name: st.name, CompletedAt: c.Date(e.End)})
 		}
 	}
+	slices.Reverse(res.Steps)
 	return res, nil
 }
