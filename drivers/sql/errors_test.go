@@ -34,6 +34,7 @@ func TestMissingTableOrColumnSaysToMigrate(t *testing.T) {
 func TestServerThatOnlyReadsSaysToUseThePrimary(t *testing.T) {
 	t.Parallel()
 	db := servers["postgres/pgx"].pool(t, testenv.Backend(t, testenv.Postgres)+"&default_transaction_read_only=on")
+	defer func() { _ = db.Close() }()
 	_, err := idemsql.Open(t.Context(), db, idemsql.WithTable(testenv.UniqueName()))
 	if err == nil || !strings.Contains(err.Error(), "connect to the primary") {
 		t.Errorf("got %v, want an error that names the primary", err)
