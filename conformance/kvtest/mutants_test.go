@@ -19,6 +19,7 @@ import (
 // mutant is a backend with a mistake. Each method that is nil is that of a correct backend.
 type mutant struct {
 	kind   kvmem.Kind
+	hides  string // the method that returns no error when its context has ended
 	get    func(m *mutated, key string) ([]byte, string, error)
 	put    func(m *mutated, key string, value []byte, revision string) (string, bool, error)
 	delete func(m *mutated, key, revision string) (bool, error)
@@ -44,6 +45,21 @@ var mutants = map[string]map[string]mutant{
 				return nil, "0", nil
 			}
 			return m.data.Get(background, key)
+		}},
+	},
+	"failure-is-an-error": {
+		"get hides errors":    {hides: "Get"},
+		"put hides errors":    {hides: "Put"},
+		"delete hides errors": {hides: "Delete"},
+		"scan hides errors":   {hides: "Scan"},
+	},
+	"empty-folder-is-no-error": {
+		"scan fails without keys": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
+			keys, err := m.data.Scan(background, folder, after, limit)
+			if len(keys) == 0 {
+				return nil, errStore
+			}
+			return keys, err
 		}},
 	},
 	"get-is-fresh": {
@@ -247,6 +263,9 @@ type mutated struct {
 }
 
 func (m *mutated) Get(ctx context.Context, key string) ([]byte, string, error) {
+	if m.hides == "Get" && ctx.Err() != nil {
+		return nil, "", nil
+	}
 	if m.get == nil {
 		return m.data.Get(ctx, key)
 	}
@@ -254,6 +273,9 @@ func (m *mutated) Get(ctx context.Context, key string) ([]byte, string, error) {
 }
 
 func (m *mutated) Put(ctx context.Context, key string, value []byte, revision string) (string, bool, error) {
+	if m.hides == "Put" && ctx.Err() != nil {
+		return "", false, nil
+	}
 	if m.put == nil {
 		return m.data.Put(ctx, key, value, revision)
 	}
@@ -261,6 +283,9 @@ func (m *mutated) Put(ctx context.Context, key string, value []byte, revision st
 }
 
 func (m *mutated) Delete(ctx context.Context, key, revision string) (bool, error) {
+	if m.hides == "Delete" && ctx.Err() != nil {
+		return false, nil
+	}
 	if m.delete == nil {
 		return m.data.Delete(ctx, key, revision)
 	}
@@ -268,6 +293,9 @@ func (m *mutated) Delete(ctx context.Context, key, revision string) (bool, error
 }
 
 func (m *mutated) Scan(ctx context.Context, folder, after string, limit int) ([]string, error) {
+	if m.hides == "Scan" && ctx.Err() != nil {
+		return nil, nil
+	}
 	if m.scan == nil {
 		return m.data.Scan(ctx, folder, after, limit)
 	}

@@ -3,6 +3,7 @@ package kvtest
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -19,6 +20,7 @@ type rule struct {
 
 var rules = []rule{
 	{"missing-key-is-no-error", "Get of a missing key returns an empty revision and no error.", missingKeyIsNoError},
+	{"failure-is-an-error", "A request that fails returns an error, and not a missing key, a mismatch or an empty folder.", failureIsAnError},
 	{"get-is-fresh", "Get returns the value and the revision of the last successful write, and never an earlier one.", getIsFresh},
 	{"values-are-exact-bytes", "A value is returned unchanged, whatever its bytes are, up to the size of idemkv.WithMaxValueSize.", valuesAreExact},
 	{"values-belong-to-the-caller", "A value that Get has returned does not change afterwards.", valuesStayUnchanged},
@@ -36,6 +38,7 @@ var rules = []rule{
 	},
 	{"scan-skips-nothing", "Scan returns the first keys after the given one without a gap, and none only at the end.", scanSkipsNothing},
 	{"scan-stays-in-its-folder", "Scan returns only keys of its folder, and returns them whole.", scanStaysInFolder},
+	{"empty-folder-is-no-error", "Scan of a folder without keys returns none and no error.", emptyFolderIsNoError},
 	{"scan-is-fresh", "Scan sees every key that was created before it, and not those that were deleted.", scanIsFresh},
 }
 
@@ -45,6 +48,41 @@ func missingKeyIsNoError(s *subject) error {
 	_, err := s.expect(someKey, nil, "in an empty store")
 	return err
 }
+
+// failureIsAnError provokes failures with a context that has ended. A backend that ignores contexts has to answer rightly.
+func failureIsAnError(s *subject) error {
+	ended, cancel := context.WithCancel(s.ctx)
+	cancel()
+	b := s.handles[0]
+	swallowed := func(method, answer string) error {
+		return fmt.Errorf("with a context that had ended, %s returned no error, and said that %s: return the client's error", method, answer)
+	}
+
+	replaced, err := s.write(0, "r/replaced", s.newValue(), "")
+	if err != nil {
+		return err
+	}
+	deleted, err := s.write(0, "r/deleted", s.newValue(), "")
+	if err != nil {
+		return err
+	}
+
+	if _, revision, err := b.Get(ended, "r/replaced"); err == nil && revision == "" {
+		return swallowed("Get", "an existing key is missing")
+	}
+	if keys, err := b.Scan(ended, "r/", "r/", 10); err == nil && len(keys) == 0 {
+		return swallowed("Scan", "a folder with keys is empty")
+	}
+	if _, written, err := b.Put(ended, "r/replaced", s.newValue(), replaced.revision); err == nil && !written {
+		return swallowed("Put", "the current revision does not match")
+	}
+	if done, err := b.Delete(ended, "r/deleted", deleted.revision); err == nil && !done {
+		return swallowed("Delete", "the current revision does not match")
+	}
+	return nil
+}
+
+func emptyFolderIsNoError(s *subject) error { return s.expectScan(0, "r/", "r/", 10, nil) }
 
 func getIsFresh(s *subject) error {
 	return together(4, func(i int) error {
@@ -71,7 +109,7 @@ func valuesAreExact(s *subject) (err error) {
 	var last item
 	for _, value := range [][]byte{{0}, []byte(" a\x00b \n"), []byte("\xff\xfe"), []byte("007"), everyByte, largest, []byte("short")} {
 		if last, err = s.write(0, someKey, value, last.revision); err != nil {
-			return fmt.Errorf("with a value of %d bytes: %w", len(value), err)
+			return fmt.Errorf("with a value of %d bytes: %w; if that is too large, add idemkv.WithMaxValueSize to Config.Options", len(value), err)
 		}
 	}
 	return nil
@@ -114,10 +152,10 @@ func keysAreWhole(s *subject) error {
 }
 
 func createNeedsMissingKey(s *subject) error {
-	for range 2 {
+	for _, when := range []string{"for a new key", "for a key that was just deleted"} {
 		created, err := s.write(0, someKey, s.newValue(), "")
 		if err != nil {
-			return err
+			return fmt.Errorf("%s: %w", when, err)
 		}
 		if err := cmp.Or(s.refuse(someKey, "", created.value, "the key exists"), s.delete(someKey, created.revision)); err != nil {
 			return err
