@@ -124,6 +124,9 @@ func (s session) create(ctx context.Context, p *driver.ClaimParams, a *args) (ex
 	switch {
 	case s.tx != nil && s.dialect.answersInside:
 		now, existing, err = s.readWithNumber(ctx, stClaimInside, a, cmp.Or(s.claimedIn, new(int64)))
+		if existing != nil && !decides(existing, p) {
+			existing = nil // taking over needs the lock, and only reread tells whether this transaction has it
+		}
 	case s.tx != nil:
 		now, _, err = s.write(ctx, stClaimInside, a)
 	case s.dialect.answers:
@@ -142,6 +145,12 @@ func (s session) create(ctx context.Context, p *driver.ClaimParams, a *args) (ex
 		return nil, res, err
 	}
 	return nil, s.granted(p, now), nil
+}
+
+// decides reports whether the record alone determines the result of the claim.
+func decides(r *record, p *driver.ClaimParams) bool {
+	v, err := judge(r, p)
+	return err != nil || v.answer.Decision != 0
 }
 
 // answerLockedElsewhere answers a claim of a key that another transaction has locked. The other transaction may be a duplicate

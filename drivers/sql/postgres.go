@@ -52,12 +52,13 @@ SELECT claimed_at, ` + postgresNoRecord + ` FROM i
 UNION ALL SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
 
 		stClaimInside: `
-WITH l AS MATERIALIZED (SELECT ` + postgresLock + ` AS got, ` + postgresIdle + `, pg_try_advisory_xact_lock(CAST(:mark AS bigint))),
-i AS (` + postgresInsert + ` FROM (SELECT {now} AS n FROM l WHERE got OFFSET 0) AS c ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
+WITH i AS (` + postgresInsert + `
+	FROM (
+		SELECT {now} AS n FROM (SELECT ` + postgresLock + ` AS got, ` + postgresIdle + `,
+			pg_try_advisory_xact_lock(CAST(:mark AS bigint)) OFFSET 0) AS l WHERE got OFFSET 0) AS c
+	ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
 SELECT claimed_at, ` + postgresNoRecord + `, ` + postgresTableID + ` FROM i
-UNION ALL SELECT 1, ` + postgresNoRecord + `, ` + postgresTableID + ` FROM l WHERE NOT got
-UNION ALL SELECT 0, {record}, ` + postgresTableID + ` FROM {table}
-	WHERE scope = :scope AND id = :id AND (SELECT got FROM l) AND NOT EXISTS (SELECT FROM i)`,
+UNION ALL SELECT 0, {record}, ` + postgresTableID + ` FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
 
 		stReadInside: `
 WITH l AS MATERIALIZED (SELECT ` + postgresLock + ` AS got)
