@@ -80,7 +80,7 @@ const (
 	// stClaimInside replaces stClaim in a transaction. It locks the key without waiting. If it
 	// creates no record, stReadInside returns recordExists and the committed record, or
 	// lockedElsewhere. If dialect.answersInside is set, stClaimInside also returns the record that exists, even if it
-	// has not got the lock, and the ID of the table.
+	// has not got the lock, and the schema of the table.
 	stClaimInside
 	stReadInside
 	// stCompleteOrFail is stComplete, but fails with claimGone if it changes no record. Only PostgreSQL has it.

@@ -18,8 +18,8 @@ type session struct {
 	tx   NativeTx // nil outside a transaction
 	conn *conn    // the connection of tx, if the store has begun it
 
-	claimedIn *int64 // gets the ID of the table in which a claim is made; may be nil
-	scheduled int64  // how many calls of Schedule the function of tx has made; set for its completion
+	claimedIn *[]byte // gets the schema of the table in which a claim is made; may be nil
+	scheduled int64   // how many calls of Schedule the function of tx has made; set for its completion
 }
 
 // prepare returns the prepared statement, which database/sql prepares again on each connection that it uses. A caller

@@ -88,6 +88,7 @@ func (s session) savepoint(
 		}
 		err = s.undo(detached, inner, name, p, err)
 	}()
+	s.claimedIn = new([]byte)
 	if res.Claim, err = s.claim(ctx, p, a, nil); err != nil {
 		return driver.TransactResult{}, s.failed("join", s.conflict(err))
 	}

@@ -28,7 +28,7 @@ type ownTx struct {
 	guard commitGuard // nil unless the dialect has one
 	ended bool
 
-	claimedIn int64 // the ID of the table that has the claim; 0: unknown
+	claimedIn []byte // the schema of the table that has the claim; nil: unknown
 
 	mark   int64 // see leftover.go; 0: the transaction has none
 	unsure bool  // the transaction may still be open on the server

@@ -21,29 +21,28 @@ type pipeline interface {
 // claimGone is the SQLSTATE of a stCompleteOrFail that has changed no record: invalid_text_representation.
 const claimGone = "22P02"
 
-// pipelineFor returns the transaction if c can be sent with its COMMIT. The statement gets no second try, so the claim must
-// be in the home table, which is found whatever the function has done to the search_path.
+// pipelineFor returns the transaction if c can be sent with its COMMIT. The statement gets no second try, so the table of the
+// claim must be known.
 func (o *ownTx) pipelineFor(c *driver.CompleteParams) (pipeline, bool) {
 	pipe, ok := o.tx.(pipeline)
-	home := o.home.Load()
-	return pipe, ok && home != nil && home.tableID == o.claimedIn && c.To == driver.StateCompleted && o.conn.usable() == nil && pipe.CanCommitWith()
+	return pipe, ok && o.claimedIn != nil && c.To == driver.StateCompleted && o.conn.usable() == nil && pipe.CanCommitWith()
 }
 
 // finishWithCommit is [ownTx.finishThenCommit] with one round trip less.
 func (o *ownTx) finishWithCommit(
 	ctx context.Context, pipe pipeline, in session, p *driver.ClaimParams, c *driver.CompleteParams,
 ) (driver.CompleteResult, error) {
-	home, _ := in.atHome()
+	in, _ = in.atClaim()
 	a := o.completeArgs(c)
 	err := cmp.Or(checkCompletion(p, c), o.checkSize(c))
 	if err == nil {
-		err = o.completionError(home.beforeOutcome(ctx, c, a))
+		err = o.completionError(in.beforeOutcome(ctx, c, a))
 	}
 	if err != nil {
 		return driver.CompleteResult{}, o.failed("complete", err)
 	}
 
-	st := &home.statements[stCompleteOrFail]
+	st := &in.statements[stCompleteOrFail]
 	var reply struct { // read only after the request has returned
 		n       int64
 		refused bool
@@ -63,5 +62,5 @@ func (o *ownTx) finishWithCommit(
 	if err := o.afterCommit(err); err != nil {
 		return driver.CompleteResult{}, o.failed("commit", o.commitError(err))
 	}
-	return home.completedAlone(c, reply.n), nil
+	return in.completedAlone(c, reply.n), nil
 }

@@ -19,10 +19,8 @@ func (s *Store) findHome(ctx context.Context) error {
 		return nil
 	}
 	var schema string
-	var id int64
 	err := s.db.QueryRowContext(ctx, s.replaceTable(
-		`SELECT CAST(CAST(relnamespace AS regnamespace) AS text), CAST(oid AS bigint) FROM pg_class WHERE oid = to_regclass('{table}')`,
-	)).Scan(&schema, &id)
+		`SELECT CAST(CAST(relnamespace AS regnamespace) AS text) FROM pg_class WHERE oid = to_regclass('{table}')`)).Scan(&schema)
 	if errors.Is(err, sql.ErrNoRows) || strings.ContainsAny(schema, `:{'\`) { // templates cannot contain such a name
 		return nil
 	}
@@ -31,7 +29,7 @@ func (s *Store) findHome(ctx context.Context) error {
 	}
 
 	home := &Store{pool: pool{db: s.db, conns: s.conns}, place: s.place, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
-	home.tableID = id
+	home.schema = schema
 	home.config.table = schema + "." + s.config.table
 	home.statements = s.dialect.statements(&home.config)
 	home.statements[stLocate].sql = strings.ReplaceAll(home.statements[stLocate].sql, "{unqualified}", s.config.table)
@@ -86,8 +84,22 @@ func (s session) locate(ctx context.Context, p *driver.ClaimParams, a *args) (se
 	return s, res, err
 }
 
+// atClaim returns the session with statements for the table that has the claim. If that is not known, it returns false.
+func (s session) atClaim() (session, bool) {
+	if s.claimedIn == nil || *s.claimedIn == nil {
+		return s, false
+	}
+	if home, ok := s.atHome(); ok && home.schema == string(*s.claimedIn) {
+		return home, true
+	}
+	return s, true
+}
+
 // completeInside stores the outcome in the table that has the claim.
 func (s session) completeInside(ctx context.Context, c *driver.CompleteParams) (driver.CompleteResult, error) {
+	if at, ok := s.atClaim(); ok {
+		return at.complete(ctx, c)
+	}
 	if home, ok := s.atHome(); ok {
 		if res, err := home.complete(ctx, c); !errors.Is(err, driver.ErrLost) {
 			return res, err

@@ -37,7 +37,7 @@ type Store struct {
 
 	catchUp *sessionSetting       // nil unless the server is a node of a cluster with several primaries
 	home    atomic.Pointer[Store] // see findHome
-	tableID int64                 // set in a home store
+	schema  string                // set in a home store
 
 	statements [statementCount]statement
 	runs       runs
