@@ -37,7 +37,7 @@ func (c *call) encodeInput(ctx context.Context, key driver.Key) []byte {
 		}
 	}
 	if err == nil {
-		err = fmt.Errorf("it is larger than %d bytes, or than WithMaxResultSize allows", MaxResumableInput)
+		err = fmt.Errorf("it is larger than %d bytes, or than WithMaxResultSize or the store allows", MaxResumableInput)
 	}
 	c.wrap.notStored = fmt.Errorf("the input of the call is not stored, so Resume cannot finish the call if the process dies: %w", err)
 	return nil

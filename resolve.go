@@ -166,11 +166,10 @@ func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (
 }
 
 func (t *target) inspect(ctx context.Context) (driver.Record, bool, error) {
-	i, ok := driver.As[driver.Inspector](t.op.driver)
-	if !ok {
+	if _, ok := driver.As[driver.Inspector](t.op.driver); !ok {
 		return driver.Record{}, false, t.unsupported("driver.Inspector")
 	}
-	res, err := i.Inspect(ctx, driver.InspectParams{Key: t.stored})
+	res, err := engine.Inspect(ctx, t.op.driver, t.stored)
 	if err != nil {
 		return driver.Record{}, false, t.Error(engine.StoreProblem(ctx, err))
 	}

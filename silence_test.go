@@ -13,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -128,6 +129,37 @@ func TestRequestsAreNotGivenUpWhileTheWholeStoreIsSlow(t *testing.T) {
 		all.Wait()
 		if n := store.claimed.Load(); n != callers+1 {
 			t.Errorf("got %d claims of %d callers, want that only one is sent again, to make room for the probe", n, callers)
+		}
+	})
+}
+
+// silentOnce is a store that does not answer its first Inspect.
+type silentOnce struct {
+	*idemmemory.Store
+
+	asked atomic.Bool
+}
+
+func (s *silentOnce) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
+	if !s.asked.Swap(true) {
+		return driver.InspectResult{}, unanswered(ctx, func() error { return nil })
+	}
+	return s.Store.Inspect(ctx, p)
+}
+
+func TestSilentInspectionIsSentAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		memory, err := idemmemory.New()
+		testenv.Must(t, err)
+		op := operationOn(t, &silentOnce{Store: memory}, idem.AtMostOnce)
+		_, err = idem.Execute(t.Context(), "pay-42", new(charge).run, idem.On(op))
+		testenv.Must(t, err)
+
+		began := time.Now()
+		_, found, err := op.Inspect(t.Context(), "pay-42")
+		if took := time.Since(began); err != nil || !found || took.Truncate(time.Second) != 5*time.Second {
+			t.Errorf("got %v and %v after %v, want the record after 5 s", found, err, took)
 		}
 	})
 }
