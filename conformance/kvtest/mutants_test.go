@@ -263,7 +263,7 @@ type mutated struct {
 }
 
 func (m *mutated) Get(ctx context.Context, key string) ([]byte, string, error) {
-	if m.hides == "Get" && ctx.Err() != nil {
+	if m.isHiding(ctx, "Get") {
 		return nil, "", nil
 	}
 	if m.get == nil {
@@ -273,7 +273,7 @@ func (m *mutated) Get(ctx context.Context, key string) ([]byte, string, error) {
 }
 
 func (m *mutated) Put(ctx context.Context, key string, value []byte, revision string) (string, bool, error) {
-	if m.hides == "Put" && ctx.Err() != nil {
+	if m.isHiding(ctx, "Put") {
 		return "", false, nil
 	}
 	if m.put == nil {
@@ -283,7 +283,7 @@ func (m *mutated) Put(ctx context.Context, key string, value []byte, revision st
 }
 
 func (m *mutated) Delete(ctx context.Context, key, revision string) (bool, error) {
-	if m.hides == "Delete" && ctx.Err() != nil {
+	if m.isHiding(ctx, "Delete") {
 		return false, nil
 	}
 	if m.delete == nil {
@@ -293,13 +293,18 @@ func (m *mutated) Delete(ctx context.Context, key, revision string) (bool, error
 }
 
 func (m *mutated) Scan(ctx context.Context, folder, after string, limit int) ([]string, error) {
-	if m.hides == "Scan" && ctx.Err() != nil {
+	if m.isHiding(ctx, "Scan") {
 		return nil, nil
 	}
 	if m.scan == nil {
 		return m.data.Scan(ctx, folder, after, limit)
 	}
 	return m.scan(m, folder, after, limit)
+}
+
+// isHiding reports whether the method has failed, and does not say so.
+func (m *mutated) isHiding(ctx context.Context, method string) bool {
+	return m.hides == method && ctx.Err() != nil
 }
 
 func (m *mutated) revision(key string) string {

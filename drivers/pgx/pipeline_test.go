@@ -173,7 +173,7 @@ func TestOutcomeIsStoredInTheTableOfItsClaim(t *testing.T) {
 	home.wantEffects(t, 1)
 
 	exec(t, home.pool, "DROP TABLE idem_records; SET search_path = "+schema) // a tenant may have no right to use the first table
-	for range 2 { // the connection has another path
+	for range 2 {                                                            // the connection has another path
 		testenv.Must(t, home.do(t.Context(), write))
 	}
 	tenant.wantEffects(t, 1)
