@@ -35,6 +35,7 @@ func TestProgramsOnPgx(t *testing.T) {
 	t.Parallel()
 	onPgx(t, func(t *testing.T, url string) {
 		t.Helper()
+		awaitTurn(t)
 		openPgx(t, url).check(t)
 	})
 }

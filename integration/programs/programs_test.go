@@ -33,6 +33,8 @@ const (
 	atOnce     = 32 // how many programs run at the same time
 	repeats    = 5  // how often a shorter program runs, to find out whether it breaks a rule too
 	shortening = time.Minute
+
+	programTime = time.Minute // how long a program may take
 )
 
 // impatient returns the DSN with a lock wait timeout of one second, which limits how long a duplicate
@@ -66,11 +68,22 @@ func TestPrograms(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			awaitTurn(t)
 			s := open(t)
 			s.name = name
 			s.check(t)
 		})
 	}
+}
+
+// turns limits how many stores run programs at the same time. With all of them, a small machine is stalled most of the time.
+var turns = make(chan struct{}, 3)
+
+// awaitTurn waits for a turn, which lasts until the test ends.
+func awaitTurn(t *testing.T) {
+	t.Helper()
+	turns <- struct{}{}
+	t.Cleanup(func() { <-turns })
 }
 
 // check runs a fixed number of random programs (flag -programs). It stops early if one breaks a rule.
@@ -119,12 +132,18 @@ func (s *store) check(t *testing.T) {
 var programs atomic.Int64
 
 // run runs a program. If the program breaks a rule while the machine or the store is stalled, the
-// program is run again.
+// program is run again. So it is, once, if it runs out of time: MongoDB can keep the transaction of a
+// broken connection for longer than a program may take.
 func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (violation string) {
 	t.Helper()
-	for range repeats {
+	for try := range repeats {
 		began := time.Now()
-		if violation = s.runOnce(t, p, seed, left); violation == "" || !s.stalledSince(began) {
+		violation = s.runOnce(t, p, seed, left)
+		if try == 0 && violation != "" && time.Since(began) >= programTime {
+			t.Logf("seed %d has run out of time, and runs again: %s", seed, violation)
+			continue
+		}
+		if violation == "" || !s.stalledSince(began) {
 			return violation
 		}
 	}
@@ -135,7 +154,7 @@ func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) 
 // runOnce runs a program, with new names for its keys.
 func (s *store) runOnce(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (violation string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), programTime)
 	defer cancel()
 	id := fmt.Sprintf("p%d-%x", programs.Add(1), rand.Uint32())
 	violation, err := p.play(ctx, s, seed, id, left)

@@ -44,6 +44,7 @@ func TestRecoveryPrograms(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, slices.Concat(stores.All, mongotest.Servers, slices.Collect(maps.Keys(backends))), func(t *testing.T, name testenv.Name) {
 		t.Helper()
+		awaitTurn(t)
 		seed := cmp.Or(*seedFlag, 1)
 		for left := cmp.Or(*countFlag, testenv.Size(120, 2_000)); left > 0 && !t.Failed(); left -= cohortSize {
 			play := func(t *testing.T) {

@@ -145,14 +145,15 @@ func (c *Cluster) await() (leader int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 
-	for polls := time.Tick(50 * time.Millisecond); ctx.Err() == nil; <-polls {
+	limits := wait.Backoff{First: time.Second, Longest: patience / 4} // a busy machine needs more than the first
+	for try := 1; wait.Sleep(ctx, 50*time.Millisecond); try++ {
 		leader = -1
 		answered := true
 		for i, m := range c.members {
 			if m.process == nil {
 				continue
 			}
-			leads, err := m.leads(ctx)
+			leads, err := m.leads(ctx, limits.After(try))
 			answered = answered && err == nil
 			if leads {
 				leader = i
@@ -168,8 +169,8 @@ func (c *Cluster) await() (leader int, err error) {
 }
 
 // leads reports whether the member is the leader. It returns an error unless the member can answer a read.
-func (m *member) leads(ctx context.Context) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+func (m *member) leads(ctx context.Context, limit time.Duration) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{m.endpoint}, Logger: zap.NewNop()})
 	if err != nil {
