@@ -150,6 +150,11 @@ func (c *call) encodeOutcome(key driver.Key, o Outcome, want *outcome.Type) ([]b
 	stored, whole, err := c.op.format.Result(key, c.settings.codec, found, value.Interface())
 	if whole {
 		c.reportLoss(key, found, value.Interface(), stored)
+	} else if err == nil {
+		c.Notify(context.Background(), engine.Notice{Kind: engine.NoticeNotRecorded, Err: errOutcomeTooLarge})
 	}
 	return stored, err
 }
+
+var errOutcomeTooLarge = errors.New("the value of Succeeded is larger than WithMaxResultSize or the store allows, " +
+	"so only the success is stored, and duplicates get ErrResultOmitted")

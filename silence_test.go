@@ -163,3 +163,23 @@ func TestSilentInspectionIsSentAgain(t *testing.T) {
 		}
 	})
 }
+
+// silentResolver is a store that never answers Resolve.
+type silentResolver struct{ *idemmemory.Store }
+
+func (silentResolver) Resolve(ctx context.Context, _ driver.ResolveParams) (driver.ResolveResult, error) {
+	return driver.ResolveResult{}, unanswered(ctx, func() error { return nil })
+}
+
+func TestForgetWithoutADeadlineEndsIfTheStoreStaysSilent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		memory, err := idemmemory.New()
+		testenv.Must(t, err)
+		op := operationOn(t, silentResolver{memory}, idem.AtMostOnce)
+		_, err = idem.Execute(t.Context(), "pay-42", new(charge).run, idem.On(op))
+		testenv.Must(t, err)
+
+		wantError(t, op.Forget(t.Context(), "pay-42"), idem.ErrStore)
+	})
+}
