@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/pgx
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261226010944-8e7a33f06687
+require github.com/idem-go/idem v0.0.0-20261226015203-c475d39a5ce1
 
 require github.com/jackc/pgx/v5 v5.5.4
 
