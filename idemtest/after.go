@@ -123,12 +123,22 @@ func (s *store) Schedule(ctx context.Context, claim driver.ClaimParams) (driver.
 }
 
 // simulation is the [engine.Simulation] of a process.
-type simulation struct{ world *world }
+type simulation struct{ process *Process }
+
+// Simulation lets the engine find the simulation.
+func (s *store) Simulation() engine.Simulation { return simulation{s.process} }
+
+// Begin implements [engine.Simulation].
+func (s simulation) Begin() (end func()) {
+	p := s.process
+	p.world.update(func() { p.calls++ })
+	return func() { p.world.update(func() { p.calls-- }) }
+}
 
 // Notify implements [engine.Simulation].
 func (s simulation) Notify(n engine.Notice) {
 	if n.Kind == engine.NoticeTransaction && !errors.Is(n.Err, engine.ErrWroteNothing) {
-		s.world.complain(problem{"idem reports a misused transaction", "It says: " + n.Err.Error()})
+		s.process.world.complain(problem{"idem reports a misused transaction", "It says: " + n.Err.Error()})
 	}
 }
 

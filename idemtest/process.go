@@ -29,6 +29,7 @@ type Process struct {
 	suspended    bool
 	dead         bool
 	unheard      bool           // its client does not get the answer
+	calls        int            // of idem that have not returned
 	requests     int            // on their way to the store
 	transactions int            // open ones
 	lost         []driver.Key   // whose leases have expired
@@ -90,6 +91,12 @@ func (p *Process) proceed(ctx context.Context) error {
 		run.Cancel(&idem.Error{Reason: idem.ErrLeaseLost})
 	}
 	return err
+}
+
+// isIdle reports whether the process has finished what its client does not wait for. A caller that has left waits neither
+// for a commit, nor for a handler behind a server. The caller holds the mutex of the world.
+func (p *Process) isIdle() bool {
+	return p.transactions == 0 && (p.calls == 0 || p.dead || !p.unheard)
 }
 
 // numbered returns the name of a request or an effect, with a number from its second use on.

@@ -142,7 +142,7 @@ func (w *world) resume(p *Process) {
 
 // run builds the service in a process, and lets it work. Afterwards the process is dead, and its keys are free.
 func (w *world) run(p *Process, work func(context.Context, Call) answer) (a answer, answered bool) {
-	ctx, cancel := context.WithCancel(simulation{w}.Background()) // end calls it
+	ctx, cancel := context.WithCancel(simulation{p}.Background()) // end calls it
 	p.cancel = cancel
 
 	answers := make(chan answer, 1)
@@ -164,7 +164,7 @@ func (w *world) run(p *Process, work func(context.Context, Call) answer) (a answ
 
 	select {
 	case a, answered = <-answers:
-		w.await(func() bool { return p.transactions == 0 }) // a caller that has left does not wait for the commit
+		w.await(p.isIdle)
 	case <-p.died:
 	case <-time.After(patience):
 		w.complain(hanging)

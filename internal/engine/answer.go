@@ -64,6 +64,11 @@ func (p progress) waitUntil(end time.Time) time.Time {
 
 // Execute runs the task for the key, or returns the outcome that the key has already.
 func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
+	if e.simulation != nil {
+		ctx = WithSimulation(ctx, e.simulation)
+		end := e.simulation.Begin()
+		defer end()
+	}
 	if e.finder != nil {
 		ctx = e.finder.FindTransaction(ctx)
 	}

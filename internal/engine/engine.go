@@ -115,6 +115,7 @@ type Engine struct {
 	tx         driver.Transactor        // nil unless the guarantee is ExactlyOnce
 	keepsSteps bool                     // the driver is a [driver.StepKeeper]
 	finder     driver.TransactionFinder // nil if the driver does not implement it
+	simulation Simulation               // nil outside the tests of package idemtest
 	calls      group
 	cache      *cache.Cache[driver.Key, driver.ClaimResult] // nil: no cache
 	background background
@@ -135,6 +136,7 @@ func New(d driver.Driver, g driver.Guarantee, cached int) *Engine {
 	e := &Engine{driver: d, given: d, base: Base(d), caps: d.Capabilities(), guarantee: g}
 	_, e.keepsSteps = driver.As[driver.StepKeeper](d)
 	e.finder, _ = driver.As[driver.TransactionFinder](d)
+	e.simulation = simulationIn(d)
 	if g == driver.ExactlyOnce {
 		e.tx, _ = driver.As[driver.Transactor](d)
 	}

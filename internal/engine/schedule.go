@@ -22,8 +22,11 @@ const (
 // The decision of the record is [driver.DecisionClaimed] if the call is stored now. After any other decision, the key has
 // an input or an outcome already.
 //
-// The returned context carries the transaction in the form that the engine knows.
+// The returned context carries the transaction in the form that the engine knows, and the [Simulation] if there is one.
 func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver.ClaimResult, error) {
+	if e.simulation != nil {
+		ctx = WithSimulation(ctx, e.simulation)
+	}
 	if e.finder != nil {
 		ctx = e.finder.FindTransaction(ctx)
 	}

@@ -1,13 +1,30 @@
 package engine
 
-import "context"
+import (
+	"context"
 
-// Simulation is what package idemtest needs to know and to control in the calls that it makes.
+	"github.com/idem-go/idem/driver"
+)
+
+// Simulation is what package idemtest needs to know and to control in the calls on its store.
+//
+// The engine finds it in its driver, and adds it to the context of each call. The context of the test cannot bring it
+// there, because a server gives its handlers other contexts.
 type Simulation interface {
+	// Begin is called at the start of each call, and end when the call returns.
+	Begin() (end func())
 	// Notify is called for each event of a call.
 	Notify(n Notice)
 	// Background returns the context for work that would otherwise begin in a goroutine. The work is done at once.
 	Background() context.Context
+}
+
+// simulationIn returns the simulation that d belongs to, or nil.
+func simulationIn(d driver.Driver) Simulation {
+	if s, ok := driver.As[interface{ Simulation() Simulation }](d); ok {
+		return s.Simulation()
+	}
+	return nil
 }
 
 type simulationKey struct{}
