@@ -231,6 +231,22 @@ func (op *Operation) Classify(err error) FailureKind {
 	return cmp.Or(kind, KindDomain)
 }
 
+// IsTransient implements bridge.Operation.
+func (b bridged) IsTransient(err error) bool {
+	s := b.op.defaults
+	if own := s.classifier; own != nil {
+		s.classifier = func(err error) FailureKind {
+			if kind := own(err); kind != kindReplayableOnly {
+				return kind
+			}
+			return KindUnknown
+		}
+	}
+	c := call{op: b.op, settings: &s}
+	kind, _ := c.classify(context.Background(), err)
+	return kind == KindInfrastructure
+}
+
 // Records reports whether the operation stores err if a function returns it, and replays it to
 // duplicates. Only failures of [KindDomain] are stored, and none under ExactlyOnce, [PolicyRelease]
 // or [PolicyHold]. Inside a function, use [Operation.RecordsContext].

@@ -11,6 +11,9 @@ import (
 type Operation interface {
 	// Notify sends a notice to the observer of the operation, and logs it at a bounded rate. kind is an idem.NoticeKind.
 	Notify(ctx context.Context, kind uint8, call Call, reason error)
+	// IsTransient reports whether a mark, a classifier of the program or the default calls err transient. It ignores
+	// idem.ReplayableOnly, which says that of every error that it does not know.
+	IsTransient(err error) bool
 	// EncodeFailure returns the form in which the operation would store err. named reports whether that form has an
 	// error that the operation names as replayable.
 	EncodeFailure(err error) (stored []byte, named bool)
