@@ -74,6 +74,17 @@ const (
 	maxWaitingToStart = 4096
 )
 
+// WithDeadLetterInput keeps the input of a call of [Later] that has failed permanently, for as long as its failure is
+// kept; see [WithFailureRetention]. An operator can then look at the dead letter, and send it again with "idem retry"
+// or in the console. The input stays encrypted, and [Operation.Forget] erases it. If it cannot be kept, the call does
+// not end, and runs again.
+//
+// Other functions ignore this option. Later returns [ErrConfig] if the driver lacks [driver.FeatureCorrect].
+// Default: the input is deleted when the call ends.
+func WithDeadLetterInput() Option {
+	return settingOption(func(s *settings, _ *Operation) error { s.keepsDeadLetters = true; return nil })
+}
+
 // isLater reports whether scopes are those of a function of [Later].
 func isLater(scopes []string) bool { return len(scopes) > 1 && scopes[1] == identity.LaterScope }
 
@@ -86,6 +97,8 @@ func (op *Operation) checkLater() error {
 		return errors.New("WithFormerKey cannot look into the caller's transaction: keep the name and the keys of the function")
 	case !op.caps.Features.Has(driver.FeatureFirstInput | driver.FeatureNotBegun):
 		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureFirstInput or driver.FeatureNotBegun: use another driver")
+	case op.defaults.keepsDeadLetters && !op.engine.KeepsNotes():
+		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureCorrect: leave out WithDeadLetterInput, or use another driver")
 	}
 	return nil
 }

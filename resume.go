@@ -100,6 +100,8 @@ func (w *wrapped[In, Out]) register(r *request) error {
 		if err := op.checkLater(); err != nil {
 			return configError(op.alias, "Later: %w", err)
 		}
+		op.defaults.Policy = engine.PolicyCache // only that ends a call after a permanent error
+		op.defaults.KeepInput = op.defaults.keepsDeadLetters
 	}
 	if err := op.checkResumable(reflect.TypeFor[In]()); err != nil {
 		return configError(op.alias, "Resumable: %w", err)

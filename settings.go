@@ -32,6 +32,8 @@ type settings struct {
 	named  bool // the first scope of each call names a function or a handler
 	strict bool // see WithStrictResults
 
+	keepsDeadLetters bool // see WithDeadLetterInput
+
 	formerKeys  []formerKeyFunc // see WithFormerKey
 	saved       *savedValues    // see WithResumeValues; nil: none
 	firstFormat *bool           // see WithFirstFormat; nil: ask the store

@@ -41,6 +41,7 @@ type Settings struct {
 	FailOpen         bool // run the function without protection if the store fails
 	WithoutCancel    bool // the end of the caller's context does not cancel the function
 	Reconcile        bool // call Task.Reconcile for a key with an unknown outcome
+	KeepInput        bool // the input of a call is kept in a [Note] if its failure is stored
 
 	ReconcileAfter time.Duration // how long the outcome must have been unknown for that
 }

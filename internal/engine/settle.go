@@ -32,12 +32,16 @@ func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams,
 	}
 	switch Decide(e.guarantee, c.Settings.Policy, end.ending) {
 	case Store:
+		s.Retention = cmp.Or(end.retention, c.Settings.RetentionOf(end.failure))
+		if end.failure != nil && c.Settings.KeepInput && len(a.Record.Input) > 0 && !e.keepDeadLetter(ctx, c, &a.Record, s.Retention) {
+			s.release.Unfinished = true
+			break
+		}
 		s.Outcome = end.outcome
 		if s.Outcome == nil {
 			s.Outcome = c.Task.Encode(c.Key, end.failure, false)
 		}
 		s.To = driver.StateCompleted
-		s.Retention = cmp.Or(end.retention, c.Settings.RetentionOf(end.failure))
 		s.Tombstone = c.Settings.Tombstone
 		if e.keepsSteps {
 			s.Step = c.Step
