@@ -18,6 +18,7 @@ var baselines = []*version{
 	{commit: "2965fef", format: 1, stores: stores.Durable},
 	{commit: "e636b79", format: 2, stores: stores.Durable},
 	{commit: "bab3d10", format: 2, stores: append([]testenv.Name{testenv.Mongo}, stores.Durable...)},
+	{commit: "5e5d2ed", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv}, stores.Durable...)},
 }
 
 // checkout is the code under test.

@@ -19,7 +19,8 @@ func TestReleasesReadATombstoneWhoseResultIsErased(t *testing.T) {
 	t.Parallel()
 	eachBaseline(t, 2, func(t *testing.T, v *version) {
 		t.Helper()
-		stores.Each(t, v.stores, func(t *testing.T, store testenv.Name) {
+		withAddress := slices.DeleteFunc(slices.Clone(v.stores), func(store testenv.Name) bool { return store == kv })
+		stores.Each(t, withAddress, func(t *testing.T, store testenv.Name) {
 			t.Helper()
 			var f fixture
 			text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("v%d-%s", v.format, v.commit), string(store)+".json"))

@@ -159,6 +159,9 @@ func newPlace(t *testing.T, store testenv.Name) stores.Place {
 	if store == testenv.Mongo {
 		return newMongoPlace(t)
 	}
+	if store == kv {
+		return newKVPlace(t)
+	}
 	place := stores.NewPlace(t, store)
 	if store == testenv.SQLite {
 		place.Table = "idem_records" // the table of the gateway

@@ -10,7 +10,7 @@ import (
 )
 
 // ofNewerRecords are scenarios whose first call is made by the checkout, and leaves a kind of record that bab3d10 does not
-// write. They have no fixtures.
+// write.
 var ofNewerRecords = map[string]scenario{"fallback": fallback, "saved values": savedValues, "moved key": movedKey}
 
 var errRefused = errors.New("refused")

@@ -66,6 +66,7 @@ func scenarios() map[string]scenario {
 	maps.Copy(all, ofTransports)
 	maps.Copy(all, ofThisVersion)
 	maps.Copy(all, ofKeptCalls)
+	maps.Copy(all, ofOutbox)
 	return all
 }
 
