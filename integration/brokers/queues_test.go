@@ -231,9 +231,11 @@ func asynqQueue(t *testing.T, orders []order) queue {
 		if err != nil {
 			return err
 		}
+		atOnce := func(int, error, *asynq.Task) time.Duration { return 0 }
 		server := asynq.NewServerFromRedisClient(redis, asynq.Config{
 			Concurrency: workers, Queues: map[string]int{topic: 1}, LogLevel: asynq.FatalLevel, ShutdownTimeout: time.Minute,
-			IsFailure: idemasynq.IsFailure, RetryDelayFunc: idemasynq.RetryDelay(asynq.DefaultRetryDelayFunc),
+			IsFailure: idemasynq.IsFailure, RetryDelayFunc: idemasynq.RetryDelay(atOnce),
+			DelayedTaskCheckInterval: 100 * time.Millisecond,
 		})
 		err = server.Start(once(asynq.HandlerFunc(func(ctx context.Context, task *asynq.Task) error { return s.book(ctx, string(task.Payload())) })))
 		if err != nil {

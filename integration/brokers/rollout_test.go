@@ -45,6 +45,9 @@ func (s *service) book(ctx context.Context, body string) error {
 	if strings.HasPrefix(body, "<") {
 		return idem.Permanent(errors.New("not JSON"))
 	}
+	if strings.HasPrefix(body, "booked before") {
+		return errors.New("the order exists")
+	}
 	if s.work != nil {
 		if err := s.work(ctx); err != nil {
 			return err
@@ -139,6 +142,23 @@ func TestMalformedAndKeylessMessagesAreLoggedAndBlockNoOther(t *testing.T) {
 			if got := s.log.Lines("dead letter", text); len(got) != want {
 				t.Errorf("got the log %q, want %d dead letters with %q", s.log.Lines(), want, text)
 			}
+		}
+	})
+}
+
+func TestMessagesThatAlwaysFailBlockNoOtherWithALimit(t *testing.T) {
+	t.Parallel()
+	eachQueue(t, func(t *testing.T, fill func(*testing.T, []order) queue) {
+		t.Helper()
+		var orders []order
+		for i := range workers {
+			orders = append(orders, order{Key: fmt.Sprint("old-", i), Body: "booked before"}, order{Body: fmt.Sprint("booked before ", i)})
+		}
+		s := newService(t, idem.AtLeastOnce, idemqueue.WithMaxFailures(2), idemqueue.WithOptionalKey())
+		s.consumeUntil(t, fill(t, append(orders, numbered(3)...)), 3, len(orders))
+		s.wants(t, numbered(3))
+		if got := s.log.Lines("dead letter", "WithMaxFailures(2)", "the order exists"); len(got) != len(orders) {
+			t.Errorf("got the log %q, want %d dead letters", s.log.Lines(), len(orders))
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/idem-go/idem"
@@ -19,6 +20,7 @@ type consumer[M, Out any] struct {
 	wrapped     func(context.Context, M) (idem.Result[Out], error)
 	omitted     Action // the action if fn has succeeded, but its result was not stored
 	optionalKey bool
+	limit       failureLimit
 	reporter    reporter
 }
 
@@ -29,12 +31,19 @@ func newConsumer[M, Out any](
 		return nil, configError("WithOrder is for BatchHandler, and its function must take the same type of message")
 	}
 	_, optionalKey, opts := takeOption[optionalKeyOption](opts)
+	failures, limited, opts := takeOption[maxFailuresOption](opts)
+	if limited && failures.n < 1 {
+		return nil, configError(fmt.Sprintf("WithMaxFailures(%d): pass at least 1, or leave the option out for no limit", failures.n))
+	}
 	op, opts, err := handler.ForRedelivery(op, opts)
 	if err != nil {
 		return nil, err
 	}
 
-	c := &consumer[M, Out]{op: op, key: key, fn: fn, omitted: omitted, optionalKey: optionalKey, reporter: reporter{op: op, name: name}}
+	c := &consumer[M, Out]{
+		op: op, key: key, fn: fn, omitted: omitted, optionalKey: optionalKey,
+		limit: failureLimit{op: op, max: failures.n}, reporter: reporter{op: op, name: name},
+	}
 	c.wrapped, err = idem.WrapResult(op, name, key, c.run, opts...)
 	return c, err
 }
@@ -48,6 +57,7 @@ func (c *consumer[M, Out]) handle(ctx context.Context, m M) (Out, Decision) {
 	if c.optionalKey && d.Action == DeadLetter && !res.Ran && c.hasNoKey(m) {
 		res, d = c.untilDecided(ctx, m, idem.AtLeastOnce, c.withoutKey())
 	}
+	d = c.limit.apply(ctx, res.Info, d)
 	c.reporter.report(ctx, res.Info, d)
 	return res.Value, d
 }

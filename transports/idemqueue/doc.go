@@ -18,6 +18,7 @@
 //	what happened                                       decision
 //	the handler succeeded, now or earlier               Ack
 //	the handler failed                                  Retry; DeadLetter after idem.Permanent, or for idem.KindBug
+//	the message has reached [WithMaxFailures]           DeadLetter
 //	a stored failure is replayed                        DeadLetter
 //	another consumer is handling the message            Retry, when the lease of that consumer ends
 //	the store does not answer                           no decision yet: the consumer keeps the message, see [Handler]

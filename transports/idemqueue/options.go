@@ -10,7 +10,12 @@ import (
 
 // The options of this package embed the interface to implement it. They never reach package idem.
 type (
-	optionalKeyOption  struct{ idem.WrapOption }
+	optionalKeyOption struct{ idem.WrapOption }
+	maxFailuresOption struct {
+		idem.WrapOption
+
+		n int
+	}
 	orderOption[M any] struct {
 		idem.WrapOption
 
@@ -25,6 +30,19 @@ type (
 // every guarantee. The handler runs under a random key, so it has an [idem.Attempt] and, under ExactlyOnce, a
 // transaction. A message whose key function fails is still a dead letter. Default: so is a message without a key.
 func WithOptionalKey() idem.WrapOption { return optionalKeyOption{} }
+
+// WithMaxFailures makes a message a dead letter when it has failed n times, so that messages which always fail do not
+// stop their queue. It is an option of [Handler], [Processor], [BatchHandler] and the middlewares for brokers. They
+// return [idem.ErrConfig] if n is below 1.
+//
+// A failure does not count if it is transient: if it is marked with [idem.Transient], or if your classifier or the
+// default calls it so. [idem.ReplayableOnly] has no say in that. Nor does it count if the store fails, if the message
+// waits for another consumer, if its context ends, or if the handler asks the broker for another delivery and returns nil.
+//
+// Each process counts in its memory, for up to 100,000 messages at a time. So with three processes, a message can fail
+// about three times as often. A message without a key is counted only if an adapter for its broker calls the handler.
+// Default: no limit.
+func WithMaxFailures(n int) idem.WrapOption { return maxFailuresOption{n: n} }
 
 // WithOrder makes [BatchHandler] keep the order of the messages for which group returns the same text, such as the
 // number of an account. They are handled one after the other. If one gets the decision Retry, the later ones of its

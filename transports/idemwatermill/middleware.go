@@ -72,7 +72,8 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 			ctx, end := deliveries.FinishingMessage(m.Context())
 			defer end()
 			name := func() string { return fmt.Sprintf("the message %q", m.UUID) }
-			out, d := process(deliveries.WithMessage(ctx, deliveries.Message{Name: name, Rejected: r.rejected}), delivery{m, r.handle})
+			about := deliveries.Message{Name: name, Content: m.Payload, Rejected: r.rejected}
+			out, d := process(deliveries.WithMessage(ctx, about), delivery{m, r.handle})
 			r.settle()
 
 			switch {

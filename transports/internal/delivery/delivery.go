@@ -54,6 +54,8 @@ type Message struct {
 	Nacked    func() bool          // the handler has refused the message, so it has failed even if it returns nil
 	Rejected  func(err error) bool // the handler has said that the message is not to be delivered again
 	Postponed func(err error) bool // the handler has asked for a later delivery, which is no failure
+
+	Content []byte // tells messages with the same name apart; nil: the name is unique
 }
 
 type messageKey struct{}

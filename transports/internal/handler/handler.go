@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/identity"
 )
 
@@ -58,6 +59,10 @@ func ForRedelivery(op *idem.Operation, opts []idem.WrapOption) (*idem.Operation,
 	op, err := op.With(defaults...)
 	return op, others, err
 }
+
+// IsTransient reports whether err is known to be transient. Unlike [idem.Operation.Classify], it ignores
+// [idem.ReplayableOnly].
+func IsTransient(op *idem.Operation, err error) bool { return bridge.Of(op).IsTransient(err) }
 
 // Run calls handle, unless the key already has an outcome. handle returns the response to store, or
 // the error of [NotStored]. If answered is true, the transport must send the response that handle

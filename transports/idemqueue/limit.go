@@ -1,0 +1,96 @@
+package idemqueue
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/transports/internal/delivery"
+	"github.com/idem-go/idem/transports/internal/handler"
+)
+
+// maxCounted is how many failing messages a [failureLimit] remembers.
+const maxCounted = 100_000
+
+// failureLimit implements [WithMaxFailures].
+type failureLimit struct {
+	op  *idem.Operation
+	max int // 0: there is no limit
+
+	mu       sync.Mutex
+	failures map[messageID]int
+}
+
+// messageID is the same for all deliveries of a message.
+type messageID [sha256.Size]byte
+
+// apply returns d, or the decision DeadLetter if the message has now failed too often.
+func (l *failureLimit) apply(ctx context.Context, info idem.Info, d Decision) Decision {
+	if l.max == 0 {
+		return d
+	}
+	id, ok := identify(delivery.MessageOf(ctx), info.Key)
+	if !ok {
+		return d
+	}
+
+	switch {
+	case d.Action != Retry:
+		l.forget(id)
+	case ctx.Err() == nil && l.counts(info, d.Err) && l.add(id) >= l.max:
+		l.forget(id) // if somebody returns the message to its queue, it gets all its tries again
+		return Decision{Action: DeadLetter, Err: fmt.Errorf("idemqueue: the message has reached WithMaxFailures(%d): %w", l.max, d.Err)}
+	}
+	return d
+}
+
+// identify returns the ID of a message, or false if it has no key and no adapter knows it.
+func identify(message delivery.Message, key string) (messageID, bool) {
+	switch {
+	case key != "":
+		return sha256.Sum256([]byte("key " + key)), true
+	case message.Name == nil:
+		return messageID{}, false
+	}
+	return sha256.Sum256(append([]byte("name "+message.Name()), message.Content...)), true
+}
+
+// counts reports whether err says something about the message, and not about an outage or another consumer.
+func (l *failureLimit) counts(info idem.Info, err error) bool {
+	problem, ok := errs.As[*idem.Error](err)
+	switch {
+	case ok && spoiledByHandler(info, err):
+		return problem.Err != nil && !handler.IsTransient(l.op, problem.Err)
+	case ok && !info.Ran:
+		return errors.Is(err, idem.ErrUnreadable)
+	}
+	return !handler.IsTransient(l.op, err)
+}
+
+// add counts a failure, and returns how many the message has had.
+func (l *failureLimit) add(id messageID) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.failures == nil {
+		l.failures = map[messageID]int{}
+	}
+	if l.failures[id] == 0 && len(l.failures) >= maxCounted {
+		for other := range l.failures { // a random one: if messages fail in turn, the oldest is the next to return
+			delete(l.failures, other)
+			break
+		}
+	}
+	l.failures[id]++
+	return l.failures[id]
+}
+
+func (l *failureLimit) forget(id messageID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.failures, id)
+}
