@@ -64,6 +64,20 @@ groups:
           summary: "{{ $labels.idem_operation }}: this version of the program cannot read stored outcomes"
           runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
 
+      - alert: IdemTransactionMisused
+        expr: |
+          sum by (idem_operation) (increase(idem_notices_total{idem_notice="misused_transaction"}[10m])) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="misused_transaction"}
+            unless idem_notices_total{idem_notice="misused_transaction"} offset 10m
+          ) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.idem_operation }}: an effect and its outcome may not be in one transaction"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+
       - alert: IdemStoreFailing
         expr: |
           sum by (idem_operation) (rate(idem_call_duration_seconds_count{idem_outcome="store_error"}[5m]))
@@ -101,6 +115,67 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.idem_operation }}: an unfinished function cannot be resumed"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+
+      - alert: IdemDeadLetter
+        expr: |
+          sum by (idem_operation) (increase(idem_notices_total{idem_notice="dead_letter"}[10m])) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="dead_letter"}
+            unless idem_notices_total{idem_notice="dead_letter"} offset 10m
+          ) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.idem_operation }}: a message or a call of Later was given up"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+
+      - alert: IdemUnknownOutcomeAcknowledged
+        expr: |
+          sum by (idem_operation) (increase(idem_notices_total{idem_notice="unknown_outcome_acknowledged"}[10m])) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="unknown_outcome_acknowledged"}
+            unless idem_notices_total{idem_notice="unknown_outcome_acknowledged"} offset 10m
+          ) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.idem_operation }}: a message counts as done although its handler may not have finished"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+
+      - alert: IdemHazard
+        expr: |
+          sum by (idem_operation) (increase(idem_notices_total{idem_notice="hazard"}[10m])) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="hazard"}
+            unless idem_notices_total{idem_notice="hazard"} offset 10m
+          ) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.idem_operation }}: the program uses a form that can repeat an effect, or give one caller the answer of another"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+
+      - alert: IdemRepeatedFailures
+        expr: |
+          sum by (idem_operation) (increase(idem_notices_total{idem_notice="repeated_failure"}[12m])) > 0
+        for: 15m # longer than the range, so that a short outage does not fire; the range is longer than the longest pause of Later
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.idem_operation }}: messages or calls of Later keep failing"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+
+      - alert: IdemCallsWaiting
+        expr: |
+          max by (idem_operation, idem_function) (idem_later_age_seconds) > 900
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.idem_operation }}: a call of {{ $labels.idem_function }} has waited for {{ $value | humanizeDuration }}"
           runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
 
       - alert: IdemStoreSlow

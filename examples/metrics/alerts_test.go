@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"log/slog"
+	"math"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,6 +38,7 @@ type situation struct {
 	opts      []idem.ExecuteOption
 	run       func(context.Context, idem.ExecuteOption) // what the program does; default: one call
 	notice    idem.NoticeKind                           // a notice that is reported; default: only those of the calls
+	waiting   time.Duration                             // for how long a call of Later has waited; 0: there is none
 	minutes   int                                       // how long the problem lasts before the alert fires; 0: once is enough
 }
 
@@ -60,6 +63,40 @@ var situations = map[string]situation{
 	}},
 	"IdemNotResumed": {notice: idem.NoticeNotResumed}, // only SQL stores report it, so the test reports it directly
 	"IdemStoreSlow":  {broken: "Claim", fault: faults.CallFault{Delay: 2 * time.Second}, minutes: 1},
+
+	"IdemTransactionMisused":         {notice: idem.NoticeTransaction},
+	"IdemDeadLetter":                 {notice: idem.NoticeDeadLetter},
+	"IdemUnknownOutcomeAcknowledged": {notice: idem.NoticeUnknownAcknowledged},
+	"IdemHazard":                     {notice: idem.NoticeHazard},
+	"IdemRepeatedFailures":           {notice: idem.NoticeRepeatedFailure, minutes: 1},
+	"IdemCallsWaiting":               {waiting: 16 * time.Minute},
+}
+
+// withoutAlert says why a kind of notice has no rule.
+var withoutAlert = map[idem.NoticeKind]string{
+	idem.NoticeWaiting:      "duplicates are what idem is for",
+	idem.NoticeTakeover:     "it follows every crash, and mends it",
+	idem.NoticeResumed:      "it follows every crash, and mends it",
+	idem.NoticeRetry:        "if the retries do not help, IdemStoreFailing fires",
+	idem.NoticeUnclassified: "a program that relies on the default classifier sends it after each start; the log line is for its author",
+	idem.NoticeIgnoredField: "a type with such a field sends it after each start; the log line is for the author of the program",
+}
+
+func TestEachKindOfNoticeHasAnAlertOrAReason(t *testing.T) {
+	t.Parallel()
+	alerts := readAlerts(t)
+	for number := range math.MaxUint8 + 1 {
+		kind := idem.NoticeKind(number)
+		if kind.String() == idem.NoticeKind(0).String() { // there is no such kind
+			continue
+		}
+
+		label := `idem_notice="` + strings.ReplaceAll(kind.String(), " ", "_") + `"`
+		hasRule := slices.ContainsFunc(alerts, func(a rulefmt.Rule) bool { return strings.Contains(a.Expr, label) })
+		if hasReason := withoutAlert[kind] != ""; hasRule == hasReason {
+			t.Errorf("the notice %q has a rule: %t, and a reason in withoutAlert: %t; want one of them", kind, hasRule, hasReason)
+		}
+	}
 }
 
 func TestEachAlertFiresOnlyInItsSituation(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
@@ -63,11 +64,12 @@ func readDashboard(t *testing.T) map[string][]string {
 func TestAlertsAndDashboardUseOnlyExportedMetrics(t *testing.T) {
 	t.Parallel()
 	p := newProgram(t)
+	var exported model.Vector
 	for _, s := range situations {
-		p.pass(t, s)
+		exported = append(exported, p.pass(t, s)...)
 	}
 	var metrics, labels []string
-	for _, s := range p.exported(t) {
+	for _, s := range exported {
 		for label, value := range s.Metric {
 			if label == "__name__" {
 				metrics = append(metrics, string(value))

@@ -68,19 +68,50 @@ func (p *program) meet(t *testing.T, s situation) {
 	_ = idem.Do(t.Context(), "pay-1", func(context.Context) error { return nil }, append(s.opts, idem.On(op))...)
 }
 
+// letWait stores a call of idem.Later that fails, lets d pass, and reports the waiting calls until the end of the test.
+func (p *program) letWait(t *testing.T, d time.Duration) {
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	store, err := idemmemory.New()
+	must(err)
+	events, err := idem.NewOperation("events", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	must(err)
+	announce, err := idem.Later(events, "announce", idem.KeyOf(func(order string) string { return order }),
+		func(context.Context, string) error { return context.DeadlineExceeded })
+	must(err)
+	must(announce(t.Context(), "order-7"))
+	time.Sleep(d)
+
+	gauges, err := p.telemetry.ObserveLater(events)
+	must(err)
+	t.Cleanup(func() { must(gauges.Unregister()) })
+}
+
 // now returns the time of the last scrape.
 func (p *program) now() time.Time {
 	return time.Date(2026, 1, 1, 0, p.minutes, 0, 0, time.UTC)
 }
 
 // pass makes the calls of a situation, and then reads the metrics, one minute after the last
-// scrape.
-func (p *program) pass(t *testing.T, s situation) {
+// scrape. It returns what it has read.
+func (p *program) pass(t *testing.T, s situation) (samples model.Vector) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { p.meet(t, s) })
+	synctest.Test(t, func(t *testing.T) {
+		p.meet(t, s)
+		if s.waiting > 0 {
+			p.letWait(t, s.waiting)
+		}
+		samples = p.exported(t)
+	})
 	p.minutes++
 	to := p.scraped.Appender(t.Context())
-	for _, s := range p.exported(t) {
+	for _, s := range samples {
 		all := map[string]string{}
 		for name, value := range s.Metric {
 			all[string(name)] = string(value)
@@ -92,6 +123,7 @@ func (p *program) pass(t *testing.T, s situation) {
 	if err := to.Commit(); err != nil {
 		t.Fatal(err)
 	}
+	return samples
 }
 
 // exported returns the metrics of the program, as Prometheus reads them.
