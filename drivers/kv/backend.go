@@ -24,6 +24,7 @@ import "context"
 // It is best if a key never gets the same revision twice, even after it was deleted. The only other kind that is allowed
 // is a counter that starts again whenever a key is created. The driver recognises such a counter, and then replaces
 // expired records by a marker of 14 bytes instead of deleting them; the package's overview says why.
+// It cannot recognise a counter that starts again only some time after a deletion, so such a counter is not allowed.
 //
 // # Errors
 //

@@ -218,17 +218,37 @@ func TestPanicInASweepIsAFailureThatIsLoggedIfItRepeats(t *testing.T) {
 	})
 }
 
-// overwriting is a backend that does not compare.
-type overwriting struct{ *kvmem.Backend }
+// careless is a backend that ignores the revision in one kind of request.
+type careless struct {
+	*kvmem.Backend
 
-func (b overwriting) Put(_ context.Context, key string, value []byte, _ string) (string, bool, error) {
-	return b.Set(key, value), true, nil
+	request string
+}
+
+func (b careless) Put(ctx context.Context, key string, value []byte, revision string) (string, bool, error) {
+	_, current, _ := b.Get(ctx, key)
+	switch {
+	case b.request == "create" && revision == "",
+		b.request == "replace" && revision != "" && current != "",
+		b.request == "replace a deleted key" && current == "":
+		revision = current
+	}
+	return b.Backend.Put(ctx, key, value, revision)
+}
+
+func (b careless) Delete(ctx context.Context, key, revision string) (bool, error) {
+	if b.request == "delete" {
+		_, revision, _ = b.Get(ctx, key)
+	}
+	return b.Backend.Delete(ctx, key, revision)
 }
 
 func TestVerifyRefusesABackendThatDoesNotCompare(t *testing.T) {
 	t.Parallel()
-	_, err := newStore(t, overwriting{&kvmem.Backend{}}).Verify(t.Context(), driver.VerifyParams{})
-	if !errors.Is(err, driver.ErrUnfit) {
-		t.Errorf("got %v, want ErrUnfit", err)
+	for _, request := range []string{"create", "replace", "replace a deleted key", "delete"} {
+		_, err := newStore(t, careless{&kvmem.Backend{}, request}).Verify(t.Context(), driver.VerifyParams{})
+		if !errors.Is(err, driver.ErrUnfit) {
+			t.Errorf("a backend that does not compare to %s: got %v, want ErrUnfit", request, err)
+		}
 	}
 }

@@ -14,14 +14,20 @@ import (
 // overdue is how long an entry of the expiry index must have been due before Verify warns.
 const overdue = 24 * time.Hour
 
+// probeLife is how long sweeps leave the key of checkRevisions alone.
+const probeLife = time.Hour
+
 var errRefused = errors.New("idemkv: the backend refuses to create a key that does not exist: test it with package kvtest")
 
-// Verify implements [driver.Verifier]. It writes and deletes a key, and returns an error that wraps [driver.ErrUnfit] if
-// the backend does not compare revisions. It warns if expired records are not deleted. It cannot see whether the backend
-// keeps its writes in a crash.
+// Verify implements [driver.Verifier]. It writes and deletes two keys, and returns an error that wraps [driver.ErrUnfit]
+// if the backend does not compare revisions when it creates, replaces or deletes a key. It warns if expired records are
+// not deleted. It cannot see whether the backend compares atomically, or keeps its writes in a crash.
 func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.VerifyResult, err error) {
 	kind, err := s.probe(ctx)
 	if err != nil {
+		return res, err
+	}
+	if err := s.checkRevisions(ctx); err != nil {
 		return res, err
 	}
 	if kind == revisionsComeBack {
@@ -85,9 +91,8 @@ func (s *Store) probe(ctx context.Context) (revisionKind, error) {
 
 // createAndDelete returns the revision that the key has had. It checks the backend on the way.
 func (s *Store) createAndDelete(ctx context.Context, key string) (revision string, err error) {
-	nobody := recordID(strings.Repeat("0", idLength))
-	value := encodeEntry(nobody)
-	for _, v := range [][]byte{value, encodeEntry(nobody)} { // the second write has to fail
+	value := newProbeValue()
+	for _, v := range [][]byte{value, newProbeValue()} { // the second write has to fail
 		if _, _, err := s.backend.put(ctx, key, v, ""); err != nil {
 			return "", err
 		}
@@ -98,8 +103,61 @@ func (s *Store) createAndDelete(ctx context.Context, key string) (revision strin
 		return "", err
 	}
 	if !bytes.Equal(got, value) {
-		return "", fmt.Errorf("%w: the backend does not return the value that has created a key: test it with package kvtest", driver.ErrUnfit)
+		return "", unfit("does not return the value that has created a key")
 	}
 	_, err = s.backend.delete(ctx, key, revision)
 	return revision, err
+}
+
+// checkRevisions sends a write and a deletion with an outdated revision, and a write for a deleted key. It judges by what
+// Get returns afterwards, because a client that sends a write again may report a mismatch for one that has succeeded.
+func (s *Store) checkRevisions(ctx context.Context) error {
+	key := newEntryKey(expiryFolder, s.now().Now.Add(span(probeLife)))
+	first, second := newProbeValue(), newProbeValue()
+	put := func(value []byte, revision string) error {
+		_, _, err := s.backend.put(ctx, key, value, revision)
+		return err
+	}
+	remove := func(revision string) error {
+		_, err := s.backend.delete(ctx, key, revision)
+		return err
+	}
+	// expect returns the revision of the key after a request that has returned err.
+	expect := func(err error, want []byte, mistake string) (string, error) {
+		if err != nil {
+			return "", err
+		}
+		got, revision, err := s.backend.get(ctx, key)
+		if err == nil && !bytes.Equal(got, want) {
+			err = unfit(mistake)
+		}
+		return revision, err
+	}
+
+	outdated, err := expect(put(first, ""), first, "does not return the value that has created a key")
+	if err != nil {
+		return err
+	}
+	current, err := expect(put(second, outdated), second, "does not replace a value that has the given revision")
+	if err != nil {
+		return err
+	}
+	if _, err := expect(put(newProbeValue(), outdated), second, "replaces a value although the revision is outdated"); err != nil {
+		return err
+	}
+	if _, err := expect(remove(outdated), second, "deletes a key although the revision is outdated"); err != nil {
+		return err
+	}
+	if _, err := expect(remove(current), nil, "does not delete a key that has the given revision"); err != nil {
+		return err
+	}
+	_, err = expect(put(newProbeValue(), current), nil, "writes with the revision of a key that was deleted")
+	return err
+}
+
+// newProbeValue returns an index entry that belongs to no record. No two are equal.
+func newProbeValue() []byte { return encodeEntry(recordID(strings.Repeat("0", idLength))) }
+
+func unfit(mistake string) error {
+	return fmt.Errorf("%w: the backend %s: test it with package kvtest", driver.ErrUnfit, mistake)
 }
