@@ -31,6 +31,9 @@ type Config struct {
 
 // Run tests the four methods of a backend. Each rule is a subtest of "methods", whose failure says what to correct. If
 // all rules hold, Run tests the driver on the backend with the whole conformance suite, as the subtest "driver".
+//
+// A backend may be slow: a request has five minutes, and a race that has been repeated for a minute is not repeated
+// further. If a request times out, the failure says that its rule could not be checked.
 func Run(t *testing.T, c Config) {
 	t.Helper()
 	if c.Open == nil {
@@ -41,8 +44,8 @@ func Run(t *testing.T, c Config) {
 		for _, r := range rules {
 			t.Run(r.name, func(t *testing.T) {
 				t.Parallel()
-				if err := r.check(newSubject(t, c)); err != nil {
-					t.Errorf("the backend breaks this rule: %s\n%v", r.text, err)
+				if err := r.run(t, c); err != nil {
+					t.Error(err)
 				}
 			})
 		}

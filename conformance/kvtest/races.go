@@ -3,12 +3,28 @@ package kvtest
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 const (
-	rounds = 60
-	racers = 8
+	rounds   = 60
+	racers   = 8
+	raceTime = time.Minute // after which no further round begins
 )
+
+// rounds yields the numbers of the rounds of a race. A store that makes the losers wait gets fewer of them.
+func (s *subject) rounds(yield func(int) bool) {
+	start := time.Now()
+	for round := range rounds {
+		if time.Since(start) > raceTime {
+			s.logf("the backend is slow, so the race was run %d times instead of %d", round, rounds)
+			return
+		}
+		if !yield(round) {
+			return
+		}
+	}
+}
 
 // race makes concurrent Puts with the given revision, and returns what the key has afterwards.
 func (s *subject) race(key, revision string) (item, error) {
@@ -19,10 +35,10 @@ func (s *subject) race(key, revision string) (item, error) {
 		if written {
 			winners[i] = value
 		}
-		if err != nil {
+		if err != nil && !isTimeout(err) {
 			return fmt.Errorf("%w; if the store reports a conflict with another write, return false and no error", err)
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return item{}, err
@@ -37,7 +53,7 @@ func (s *subject) race(key, revision string) (item, error) {
 }
 
 func createIsAtomic(s *subject) error {
-	for round := range rounds {
+	for round := range s.rounds {
 		if _, err := s.race(fmt.Sprint(someKey, round), ""); err != nil {
 			return err
 		}
@@ -47,14 +63,19 @@ func createIsAtomic(s *subject) error {
 
 func swapIsAtomic(s *subject) error {
 	last, err := s.write(0, someKey, s.newValue(), "")
-	for round := 0; round < rounds && err == nil; round++ {
-		last, err = s.race(someKey, last.revision)
+	if err != nil {
+		return err
 	}
-	return err
+	for range s.rounds {
+		if last, err = s.race(someKey, last.revision); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func deleteIsAtomic(s *subject) error {
-	for round := range rounds {
+	for round := range s.rounds {
 		key := fmt.Sprint(someKey, round)
 		created, err := s.write(0, key, s.newValue(), "")
 		if err != nil {

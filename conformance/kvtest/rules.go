@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"testing"
 )
 
 // rule is a rule of idemkv.Backend, and its test.
@@ -16,6 +17,20 @@ type rule struct {
 	name  string
 	text  string
 	check func(s *subject) error
+}
+
+// run checks the rule on a new backend.
+func (r rule) run(t testing.TB, c Config) error {
+	t.Helper()
+	switch err := r.check(newSubject(t, c)); {
+	case err == nil:
+		return nil
+	case isTimeout(err):
+		return fmt.Errorf("the backend is too slow, so it is not known whether it keeps this rule: %s\n"+
+			"a request has timed out; look at the load of the store and at the time limits of its client, or run fewer tests at once with -parallel\n%w", r.text, err)
+	default:
+		return fmt.Errorf("the backend breaks this rule: %s\n%w", r.text, err)
+	}
 }
 
 var rules = []rule{

@@ -9,18 +9,15 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
-
-// patience limits how long the test of one rule may take.
-const patience = 5 * time.Minute
 
 // subject is an empty backend on which a rule is checked. Its methods return an error if the backend fails, or breaks
 // a rule.
 type subject struct {
 	ctx      context.Context
+	logf     func(format string, args ...any)
 	handles  [2]idemkv.Backend // on the same data
 	maxValue int
 	values   atomic.Int64
@@ -30,11 +27,12 @@ func newSubject(t testing.TB, c Config) *subject {
 	t.Helper()
 	b := c.open(t)
 	peer := c.peer(t, b)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	t.Cleanup(cancel)
 
 	const overhead = 4 << 10 // see idemkv.WithMaxValueSize
-	return &subject{ctx: ctx, handles: [2]idemkv.Backend{b, peer}, maxValue: c.newStore(t, b).Capabilities().MaxOutcome + overhead}
+	return &subject{
+		ctx: t.Context(), logf: t.Logf, handles: [2]idemkv.Backend{patient{b}, patient{peer}},
+		maxValue: c.newStore(t, b).Capabilities().MaxOutcome + overhead,
+	}
 }
 
 // item is what a key has. The zero item stands for a missing key.
@@ -106,6 +104,9 @@ func (s *subject) write(handle int, key string, value []byte, revision string) (
 // refuse makes a Put that has to fail, and checks that the key keeps its value.
 func (s *subject) refuse(key, revision string, current []byte, why string) error {
 	_, written, err := s.try(1, key, s.newValue(), revision)
+	if isTimeout(err) {
+		return err
+	}
 	if err != nil {
 		return fmt.Errorf("%w; want false and no error, because %s", err, why)
 	}

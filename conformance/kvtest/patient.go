@@ -1,0 +1,65 @@
+package kvtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	idemkv "github.com/idem-go/idem/drivers/kv"
+	"github.com/idem-go/idem/internal/errs"
+)
+
+// patience limits how long one request may take. The test of a rule has no limit, because a slow backend can be right.
+const patience = 5 * time.Minute
+
+// errSlow takes the place of whatever a backend answers after its time has run out.
+var errSlow = fmt.Errorf("there was no answer within %v: %w", patience, context.DeadlineExceeded)
+
+// isTimeout reports whether a request has reached our time limit, or that of the backend's client.
+func isTimeout(err error) bool {
+	timeout, ok := errs.As[interface {
+		error
+		Timeout() bool
+	}](err)
+	return ok && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded)
+}
+
+// patient gives each request to a backend a time limit.
+type patient struct{ backend idemkv.Backend }
+
+// limit returns the context for a request. end takes the error of the request, and returns the one to report.
+func limit(ctx context.Context) (_ context.Context, end func(error) error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, patience, errSlow)
+	return ctx, func(err error) error {
+		defer cancel()
+		if errors.Is(context.Cause(ctx), errSlow) {
+			return errSlow
+		}
+		return err
+	}
+}
+
+func (p patient) Get(ctx context.Context, key string) ([]byte, string, error) {
+	ctx, end := limit(ctx)
+	value, revision, err := p.backend.Get(ctx, key)
+	return value, revision, end(err)
+}
+
+func (p patient) Put(ctx context.Context, key string, value []byte, revision string) (string, bool, error) {
+	ctx, end := limit(ctx)
+	newRevision, written, err := p.backend.Put(ctx, key, value, revision)
+	return newRevision, written, end(err)
+}
+
+func (p patient) Delete(ctx context.Context, key, revision string) (bool, error) {
+	ctx, end := limit(ctx)
+	deleted, err := p.backend.Delete(ctx, key, revision)
+	return deleted, end(err)
+}
+
+func (p patient) Scan(ctx context.Context, folder, after string, most int) ([]string, error) {
+	ctx, end := limit(ctx)
+	keys, err := p.backend.Scan(ctx, folder, after, most)
+	return keys, end(err)
+}
