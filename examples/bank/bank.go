@@ -57,6 +57,9 @@ func transferID(t db.Transfer) string { return strconv.FormatInt(t.ID, 10) }
 
 // queries returns the queries in the transaction of the call.
 func queries(ctx context.Context) *db.Queries {
-	tx, _ := idempgx.Tx(ctx)
+	tx, ok := idempgx.Tx(ctx)
+	if !ok {
+		panic("bank: queries was called outside an ExactlyOnce function")
+	}
 	return db.New(tx)
 }

@@ -50,7 +50,11 @@ func pay(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	tx, _ := idemsql.Tx(r.Context())
+	tx, ok := idemsql.Tx(r.Context())
+	if !ok { // only an ExactlyOnce operation has a transaction
+		http.Error(w, "the request has no transaction", http.StatusInternalServerError)
+		return
+	}
 	var id int
 	err := tx.QueryRowContext(r.Context(), "INSERT INTO payments (cents) VALUES ($1) RETURNING id", payment.Cents).Scan(&id)
 	if err != nil {

@@ -3,6 +3,7 @@ package shop
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/idem-go/idem"
@@ -25,7 +26,10 @@ func Pay(ctx context.Context, payments *idem.Operation, charge, ship Service, or
 
 // Deposit books a deposit in the transaction of its request.
 func Deposit(_ http.ResponseWriter, r *http.Request) error {
-	tx, _ := idemsql.Tx(r.Context())
+	tx, ok := idemsql.Tx(r.Context())
+	if !ok {
+		return errors.New("a deposit needs the transaction of an ExactlyOnce operation")
+	}
 	_, err := tx.ExecContext(r.Context(), "INSERT INTO deposits VALUES (?)", r.URL.Query().Get("cents"))
 	return err
 }
