@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
@@ -29,6 +30,15 @@ func (p nativePool) DiscardIdle(ctx context.Context) {
 	for _, pooled := range p.pool.AcquireAllIdle(ownRequest(ctx)) {
 		go p.close(pooled.Hijack()) //nolint:contextcheck,gosec // closing outlasts ctx
 	}
+}
+
+// Connector opens connections as the pool does, but outside it.
+func (p nativePool) Connector() sqldriver.Connector {
+	config := p.pool.Config()
+	if config.BeforeConnect == nil {
+		return stdlib.GetConnector(*config.ConnConfig)
+	}
+	return stdlib.GetConnector(*config.ConnConfig, stdlib.OptionBeforeConnect(config.BeforeConnect))
 }
 
 // closeTime limits the time for sending the last message of a connection.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/failure"
 )
@@ -130,7 +131,7 @@ func (s *Store) queryAnswers(ctx context.Context, c *batchConn, text string, val
 	var place, at int64
 	row := record{unit: s.dialect.unit}
 	columns := append([]any{&place, &at}, row.columns()...)
-	return c.executor().query(ctx, text, values, func(scan func(...any) error) error {
+	return c.Statements(true).Query(ctx, text, values, func(scan func(...any) error) error {
 		if err := scan(columns...); err != nil {
 			return err
 		}
@@ -186,9 +187,8 @@ func (s *Store) commitTogether(ctx context.Context, take func() []*request) {
 	}
 	var requests []*request
 	defer endBatch(&requests, func(panicked bool) {
-		if panicked { // database/sql may still hold a lock of conn, for which Close would wait for ever
-			closeInner(conn.Conn)
-			go discard(conn.Conn)
+		if panicked {
+			sqlconn.CloseAfterPanic(conn.Conn)
 			return
 		}
 		_ = conn.Close()
@@ -200,7 +200,7 @@ func (s *Store) commitTogether(ctx context.Context, take func() []*request) {
 		return
 	}
 
-	in := session{Store: s, tx: standardTx{tx}}
+	in := session{Store: s, tx: sqlconn.StandardTx{Tx: tx}}
 	requests = take()
 	for _, r := range requests {
 		id := r.id

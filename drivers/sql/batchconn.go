@@ -3,18 +3,19 @@ package idemsql
 import (
 	"context"
 	"time"
+
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 const (
 	batchConnIdle = 5 * time.Millisecond // how long a connection waits for the next batch
 	batchConnLife = time.Second          // after this time, the pool gets it back in any case
-	restoreTime   = time.Second          // how long restoring its setting may take
 )
 
 // batchConn is a connection on which batches run. On MySQL it takes a round trip to set one up, and another to restore
 // it. So a batch passes it on to the next one.
 type batchConn struct {
-	*conn
+	*sqlconn.Conn
 
 	since time.Time
 }
@@ -27,24 +28,24 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 	default:
 	}
 
-	c, err := s.conns.borrowFor(ctx, forBatches)
+	c, err := s.conns.BorrowForBatch(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.change(ctx, s.dialect.inBatches); err != nil {
+	if err := c.Change(ctx, s.dialect.inBatches); err != nil {
 		return nil, err
 	}
-	return &batchConn{conn: c, since: time.Now()}, nil
+	return &batchConn{Conn: c, since: time.Now()}, nil
 }
 
 // releaseBatchConn offers c to the next batch, unless its batch has failed or others may be waiting for a connection.
 // It does not wait for the server.
 func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
 	if s.dialect.inBatches == nil {
-		c.release()
+		c.Release()
 		return
 	}
-	if failed || c.usable() != nil || s.conns.exhausted() || time.Since(c.since) > batchConnLife {
+	if failed || c.Err() != nil || s.conns.Exhausted() || time.Since(c.since) > batchConnLife {
 		go s.closeBatchConn(c)
 		return
 	}
@@ -59,11 +60,4 @@ func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
 }
 
 // closeBatchConn gives c back to the pool as it was.
-func (s *Store) closeBatchConn(c *batchConn) {
-	ctx, cancel := context.WithTimeout(context.Background(), restoreTime)
-	defer cancel()
-	c.restore(ctx, s.dialect.inBatches)
-}
-
-// executor returns the executor for the statements of a batch.
-func (c *batchConn) executor() executor { return c.conn.executor(true) }
+func (s *Store) closeBatchConn(c *batchConn) { c.Restore(context.Background(), s.dialect.inBatches) }

@@ -5,12 +5,14 @@ import (
 	"database/sql"
 	"strconv"
 	"strings"
+
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // catchUpFor returns the setting that makes a node of a cluster with several primaries apply the commits of the other
 // nodes before it runs a statement. Behind a load balancer, a completion could otherwise reach a node that has not seen
 // the claim, and the function would run again. It returns nil if sessions with these variables need nothing.
-func catchUpFor(variables map[string]string) *sessionSetting {
+func catchUpFor(variables map[string]string) *sqlconn.Setting {
 	const (
 		galera     = "SET SESSION wsrep_sync_wait = "
 		group      = "SET SESSION group_replication_consistency = "
@@ -18,12 +20,12 @@ func catchUpFor(variables map[string]string) *sessionSetting {
 	)
 	waits, _ := strconv.Atoi(variables["wsrep_sync_wait"])
 	if variables["wsrep_on"] == switchedOn && waits&statements != statements {
-		return &sessionSetting{on: galera + strconv.Itoa(waits|statements), off: galera + strconv.Itoa(waits)}
+		return &sqlconn.Setting{On: galera + strconv.Itoa(waits|statements), Off: galera + strconv.Itoa(waits)}
 	}
 
 	level := variables["group_replication_consistency"]
 	if variables["group_replication_single_primary_mode"] == switchedOff && (level == "EVENTUAL" || level == "BEFORE_ON_PRIMARY_FAILOVER") {
-		return &sessionSetting{on: group + "'BEFORE'", off: group + "'" + level + "'"}
+		return &sqlconn.Setting{On: group + "'BEFORE'", Off: group + "'" + level + "'"}
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 //
 // MySQL does not log a write that changes nothing, so confirm changes the record and changes it back.
 func (s *Store) confirm(ctx context.Context, k driver.Key, token driver.Token) error {
-	if !s.conns.remote() {
+	if !s.conns.Remote() {
 		return nil
 	}
 	err := s.retry(ctx, newPatience(), func() error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/failure"
 )
 
@@ -145,9 +146,9 @@ type dialect struct {
 	lockOf         func(table string, k driver.Key) any // the value of :lock
 	lockEndsWithTx bool                                 // the end of the transaction releases the lock; otherwise the commitGuard does
 	guard          func() commitGuard                   // nil: the database never ends a transaction by itself
-	inBatches      *sessionSetting                      // what the connection of a batch needs; may be nil
+	inBatches      *sqlconn.Setting                     // what the connection of a batch needs; may be nil
 
-	sessions sessions // nil: the database runs in this process
+	server sqlconn.Server // nil: the database runs in this process
 
 	maxOutcome int // in bytes
 	kindOf     func(error) failure.Kind

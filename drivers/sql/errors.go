@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/failure"
 )
@@ -47,7 +48,7 @@ func (d *dialect) lost(err error) bool {
 		return true
 	}
 	for _, target := range []error{
-		errSilent, sqldriver.ErrBadConn, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.EPIPE, syscall.ECONNRESET,
+		sqlconn.ErrSilent, sqldriver.ErrBadConn, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.EPIPE, syscall.ECONNRESET,
 	} {
 		if errors.Is(err, target) {
 			return true

@@ -8,15 +8,16 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // session is where statements run: on a pool, or in a transaction.
 type session struct {
 	*Store
 
-	on   *pool    // nil means the store's main pool
-	tx   NativeTx // nil outside a transaction
-	conn *conn    // the connection of tx, if the store has begun it
+	on   *pool         // nil means the store's main pool
+	tx   NativeTx      // nil outside a transaction
+	conn *sqlconn.Conn // the connection of tx, if the store has begun it
 
 	claimedIn *[]byte // gets the schema of the table in which a claim is made; may be nil
 	scheduled int64   // how many calls of Schedule the function of tx has made; set for its completion
@@ -60,11 +61,11 @@ func (s *Store) prepareInside(ctx context.Context, p *pool) error {
 	if s.preparedInside(p) {
 		return nil
 	}
-	c, err := p.conns.takeTurn(ctx, forCalls) // the pool chooses the connections
+	c, err := p.conns.Reserve(ctx) // the pool chooses the connections
 	if err != nil {
 		return err
 	}
-	defer c.release()
+	defer c.Release()
 
 	home, _ := session{Store: s, on: p}.atHome()
 	for _, id := range [...]statementID{stClaimInside, stReadInside, stTake, stComplete} {
@@ -72,7 +73,7 @@ func (s *Store) prepareInside(ctx context.Context, p *pool) error {
 		if id == stComplete {
 			in = home
 		}
-		err := c.do(ctx, alone, func(ctx context.Context) error {
+		err := c.Do(ctx, func(ctx context.Context) error {
 			_, err := in.prepare(ctx, in.on, id)
 			return err
 		})
@@ -90,21 +91,43 @@ func (s session) poolOf(ctx context.Context) *pool {
 	return s.poolFor(ctx)
 }
 
+// executor runs statements until it is closed.
+type executor struct {
+	sqlconn.Statements
+
+	borrowed *sqlconn.Conn    // a connection that close releases; may be nil
+	from     *sqlconn.Pool    // the pool of borrowed
+	setting  *sqlconn.Setting // what close restores on borrowed; may be nil
+}
+
+func (e executor) close(ctx context.Context) {
+	if e.borrowed != nil {
+		e.borrowed.Restore(ctx, e.setting)
+	}
+}
+
 func (s session) executor(ctx context.Context, id statementID) (executor, error) {
 	p := s.poolOf(ctx)
 	if s.tx != nil {
-		e := executor{native: s.tx, conn: s.conn, kind: inSession}
-		standard, ok := s.tx.(standardTx)
+		standard, ok := s.tx.(sqlconn.StandardTx)
 		if st := p.prepared[id].Load(); st != nil && ok && !s.config.pgx {
-			e.native, e.stmt, e.tx = nil, st, standard.tx
+			return s.inTransaction(sqlconn.Stmt{Stmt: st, Tx: standard.Tx}), nil
 		}
-		return e, nil
+		return s.inTransaction(s.tx), nil
 	}
-	if p.conns.remote() || s.config.unprepared || transactionIn(ctx, openKey{}) != nil {
+	if p.conns.Remote() || s.config.unprepared || transactionIn(ctx, openKey{}) != nil {
 		return s.outside(ctx, true)
 	}
 	st, err := s.prepare(ctx, p, id)
-	return executor{stmt: st, place: s.place}, err
+	return executor{Statements: sqlconn.Stmt{Stmt: st, Place: s.place}}, err
+}
+
+// inTransaction returns an executor for statements of the session's transaction.
+func (s session) inTransaction(statements sqlconn.Statements) executor {
+	if s.conn == nil { // the transaction belongs to the caller, so the client gets the caller's context
+		return executor{Statements: statements}
+	}
+	return executor{Statements: s.conn.InTransaction(statements)}
 }
 
 // outside returns an executor for a statement outside any transaction. If prepared is false, it sends the text.
@@ -113,17 +136,14 @@ func (s session) outside(ctx context.Context, prepared bool) (executor, error) {
 	if transactionIn(ctx, openKey{}) != nil {
 		p = s.second
 	}
-	c, err := p.conns.borrow(ctx)
+	c, err := p.borrow(ctx)
 	if err != nil {
 		return executor{}, err
 	}
-	if err := c.change(ctx, s.catchUp); err != nil {
+	if err := c.Change(ctx, s.catchUp); err != nil {
 		return executor{}, err
 	}
-
-	e := c.executor(prepared)
-	e.release = func() { c.restore(ctx, s.catchUp) }
-	return e, nil
+	return executor{Statements: c.Statements(prepared), borrowed: c, from: p.conns, setting: s.catchUp}, nil
 }
 
 // staleTries is how often a statement is sent if its Go driver finds the connection broken, as in database/sql.
@@ -137,15 +157,15 @@ func (s session) withExecutor(ctx context.Context, id statementID, f func(execut
 			return err
 		}
 		err = func() error {
-			defer e.close()
+			defer e.close(ctx)
 			return f(e)
 		}()
 
-		if !errors.Is(err, sqldriver.ErrBadConn) || s.tx != nil || e.conn == nil || try == staleTries {
+		if !errors.Is(err, sqldriver.ErrBadConn) || e.borrowed == nil || try == staleTries {
 			return err
 		}
 		if try == staleTries-1 {
-			e.conn.from.discardIdle(ctx)
+			e.from.DiscardIdle(ctx)
 		}
 	}
 }
@@ -154,7 +174,7 @@ func (s session) withExecutor(ctx context.Context, id statementID, f func(execut
 func (s session) exec(ctx context.Context, id statementID, a *args) (res sql.Result, err error) {
 	st := &s.statements[id]
 	err = s.withExecutor(ctx, id, func(e executor) (err error) {
-		res, err = e.exec(ctx, st.sql, st.bind(a))
+		res, err = e.Exec(ctx, st.sql, st.bind(a)...)
 		return err
 	})
 	return res, err
@@ -163,7 +183,7 @@ func (s session) exec(ctx context.Context, id statementID, a *args) (res sql.Res
 // query calls f for each row that the statement returns.
 func (s session) query(ctx context.Context, id statementID, a *args, f func(scan func(...any) error) error) error {
 	st := &s.statements[id]
-	return s.withExecutor(ctx, id, func(e executor) error { return e.query(ctx, st.sql, st.bind(a), f) })
+	return s.withExecutor(ctx, id, func(e executor) error { return e.Query(ctx, st.sql, st.bind(a), f) })
 }
 
 // each calls f for each key and record that the statement returns.

@@ -2,11 +2,12 @@ package idemsql
 
 import (
 	"context"
-	sqldriver "database/sql/driver"
 	"reflect"
 	"sync/atomic"
 
 	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // commitGuard prevents commits after the database has rolled back the transaction of a running function. MySQL rolls
@@ -108,7 +109,7 @@ func (g *sqliteGuard) stop(ctx context.Context, c *sqlx.Conn) error {
 // commitHookOf returns the method RegisterCommitHook of a connection, or of one that it wraps. The hook is a func() int32
 // for modernc.org/sqlite, and a func() int for mattn/go-sqlite3. This package imports neither, so it uses reflection.
 func commitHookOf(conn any) (register reflect.Value, ok bool) {
-	for range maxWrappers {
+	for range sqlconn.MaxWrappers {
 		if conn == nil {
 			break
 		}
@@ -117,43 +118,7 @@ func commitHookOf(conn any) (register reflect.Value, ok bool) {
 			hook := register.Type().In(0)
 			return register, reflect.TypeFor[func() int32]().AssignableTo(hook) || reflect.TypeFor[func() int]().AssignableTo(hook)
 		}
-		conn = unwrapConn(conn)
+		conn = sqlconn.Unwrap(conn)
 	}
 	return register, false
-}
-
-// maxWrappers limits how many wrappers of a connection are removed.
-const maxWrappers = 8
-
-// unwrapConn returns the connection inside a wrapper for tracing or logging, or nil if no method or field has it.
-func unwrapConn(conn any) sqldriver.Conn {
-	switch c := conn.(type) {
-	case interface{ Raw() sqldriver.Conn }:
-		return c.Raw()
-	case interface{ Unwrap() sqldriver.Conn }:
-		return c.Unwrap()
-	}
-
-	wrapper := reflect.Indirect(reflect.ValueOf(conn))
-	if wrapper.Kind() != reflect.Struct {
-		return nil
-	}
-	if !wrapper.CanAddr() {
-		copied := reflect.New(wrapper.Type()).Elem()
-		copied.Set(wrapper)
-		wrapper = copied
-	}
-	for i := range wrapper.NumField() {
-		field := wrapper.Field(i)
-		canHold := field.Kind() == reflect.Interface || field.Type().Implements(reflect.TypeFor[sqldriver.Conn]())
-		if !canHold || field.IsZero() {
-			continue
-		}
-		// An unexported field can only be read through its address. Users cannot add Unwrap to a library's wrapper.
-		readable := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem()
-		if inner, ok := reflect.TypeAssert[sqldriver.Conn](readable); ok {
-			return inner
-		}
-	}
-	return nil
 }

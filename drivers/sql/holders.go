@@ -19,7 +19,7 @@ type holders struct {
 
 func (h *holders) enter(s *Store) {
 	h.running.Add(1)
-	if s.conns.remote() && h.watched.CompareAndSwap(false, true) {
+	if s.conns.Remote() && h.watched.CompareAndSwap(false, true) {
 		h.lookAfter(s, wait.Silence)
 	}
 }
@@ -34,7 +34,7 @@ func (h *holders) lookAfter(s *Store, pause time.Duration) {
 	time.AfterFunc(pause, func() {
 		next := wait.Silence
 		running, size := h.running.Load(), s.stats().MaxOpenConnections
-		if h.ended.Load() == ended && 2*running > int64(size) && s.conns.exhausted() {
+		if h.ended.Load() == ended && 2*running > int64(size) && s.conns.Exhausted() {
 			slog.Warn("idemsql: all connections of the pool are in use, and no ExactlyOnce function has ended for a while. "+
 				"If these functions use the pool beside their transactions, they wait for each other: "+
 				"let them use their transactions for all statements, also for reads",

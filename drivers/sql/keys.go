@@ -31,7 +31,7 @@ func (s *Store) forKeys(template string, keys []driver.Key) (text string, values
 // textExecutor returns an executor for a statement that is not prepared.
 func (s session) textExecutor(ctx context.Context) (executor, error) {
 	if s.tx != nil {
-		return executor{native: s.tx, conn: s.conn, kind: inSession}, nil
+		return s.inTransaction(s.tx), nil
 	}
 	return s.outside(ctx, false)
 }
@@ -42,11 +42,11 @@ func (s session) readKeys(ctx context.Context, keys []driver.Key) (map[driver.Ke
 	if err != nil {
 		return nil, err
 	}
-	defer e.close()
+	defer e.close(ctx)
 
 	text, values := s.forKeys(`SELECT scope, id, {numbers} FROM {table}`, keys)
 	records := make(map[driver.Key]*record)
-	err = e.query(ctx, text+allRows, values, func(scan func(...any) error) error {
+	err = e.Query(ctx, text+allRows, values, func(scan func(...any) error) error {
 		var scope, id []byte // pgx cannot scan a bytea into a string
 		r := new(record)
 		if err := scan(&scope, &id, numbers{r}); err != nil {
@@ -67,9 +67,9 @@ func (s session) changeKeys(ctx context.Context, template string, keys []driver.
 	if err != nil {
 		return err
 	}
-	defer e.close()
+	defer e.close(ctx)
 
 	text, values := s.forKeys(template, keys)
-	_, err = e.exec(ctx, text, values)
+	_, err = e.Exec(ctx, text, values...)
 	return err
 }

@@ -98,8 +98,8 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, conn.Close()) }()
-	defer s.catchUp.stop(ctx, conn)
-	if err := s.catchUp.start(ctx, conn); err != nil {
+	defer s.catchUp.Stop(ctx, conn)
+	if err := s.catchUp.Start(ctx, conn); err != nil {
 		return err
 	}
 	if query := s.replaceTable(s.dialect.migrateLock); query != "" {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/failure"
 )
 
@@ -40,7 +41,7 @@ var mysql = dialect{
 	kindOf:     failure.MySQL,
 	settings:   mysqlSettings,
 
-	sessions: mysqlSessions{},
+	server: sqlconn.MySQL,
 
 	schema:      mysqlSchema,
 	migrateLock: `SELECT GET_LOCK(` + mysqlMigration + `, 60)`,

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // In these statements, {members} is a table with a row for each member of the batch, and a :parameter is a column of
@@ -57,9 +58,9 @@ UPDATE {members}` + mysqlOwnRow + mysqlSetOutcome + mysqlHeld
 
 // mysqlShortWaits limits the waits that MySQL's batches cannot refuse: for a locked gap of an index, and for a row that
 // was inserted after mysqlReads. MySQL has no shorter limit, and none for a single statement.
-var mysqlShortWaits = sessionSetting{
-	on:  `SET @idem_lock_wait = @@SESSION.innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = 1`,
-	off: `SET SESSION innodb_lock_wait_timeout = @idem_lock_wait, @idem_lock_wait = NULL`,
+var mysqlShortWaits = sqlconn.Setting{
+	On:  `SET @idem_lock_wait = @@SESSION.innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = 1`,
+	Off: `SET SESSION innodb_lock_wait_timeout = @idem_lock_wait, @idem_lock_wait = NULL`,
 }
 
 // readThenInsert claims keys on MySQL, whose INSERT can neither return records nor refuse to wait.
@@ -89,7 +90,7 @@ func (s *Store) insertReturning() sharedStatement {
 	claims := s.compileForMembers(mariadbClaims)
 
 	return func(ctx context.Context, c *batchConn, requests []*request) error {
-		return c.executor().query(ctx, claims.sql, claims.bindMembers(requests), s.withKeys(func(k driver.Key, found *record) {
+		return c.Statements(true).Query(ctx, claims.sql, claims.bindMembers(requests), s.withKeys(func(k driver.Key, found *record) {
 			i, ok := slices.BinarySearchFunc(requests, k, byKey)
 			if !ok {
 				return
@@ -200,7 +201,7 @@ func (st membersStatement) bindMembers(requests []*request) []any {
 
 // writeMembers runs the statement, and returns its time and the number of rows that it has changed.
 func (st membersStatement) writeMembers(ctx context.Context, c *batchConn, requests []*request) (at, changed int64, err error) {
-	res, err := c.executor().exec(ctx, st.sql, st.bindMembers(requests))
+	res, err := c.Statements(true).Exec(ctx, st.sql, st.bindMembers(requests)...)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -3,13 +3,12 @@ package idemsql
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
-	"time"
-
-	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // NativePool begins transactions with a PostgreSQL client other than database/sql. Package idempgx implements it, and
@@ -42,12 +41,6 @@ func withSeenConflict(tx NativeTx, err error) error {
 	return err
 }
 
-// nativeStatements is a [NativeTx], or a [NativePool] that runs statements.
-type nativeStatements interface {
-	Exec(ctx context.Context, text string, args ...any) (sql.Result, error)
-	Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error
-}
-
 // lender is a [NativePool] that lends single connections, so that the store can give up one that is silent.
 type lender interface {
 	// Lend returns a pool of one connection, which also runs statements. release gives the connection back. detach makes
@@ -57,35 +50,43 @@ type lender interface {
 	DiscardIdle(ctx context.Context)
 }
 
-// nativeConn is a connection of a [lender].
-type nativeConn struct {
-	NativePool
-
-	release, detach func()
+// opener is a [NativePool] that can open a connection which it does not count.
+type opener interface {
+	Connector() sqldriver.Connector
 }
 
-// pingTime is the time after which a ping without an answer is evidence against the idle connections.
-const pingTime = 500 * time.Millisecond
-
-// lend returns a connection of a lender. pgxpool pings a connection that has been idle, and if that one is dead, goes on
-// counting it for 15 s. So only half of the pool may be pinged at a time.
-func (cs *connections) lend(ctx context.Context, from lender) (c nativeConn, err error) {
-	if cs.stats().Idle > 0 {
-		select {
-		case cs.pings <- struct{}{}:
-		case <-ctx.Done():
-			return c, ctx.Err()
-		}
-		began := time.Now()
-		defer func() {
-			if err != nil && time.Since(began) > pingTime {
-				cs.discardIdle(context.WithoutCancel(ctx))
-			}
-			<-cs.pings
-		}()
+// describeNative returns what p can do, or nil if p is nil.
+func describeNative(p NativePool) *sqlconn.Native {
+	if p == nil {
+		return nil
 	}
-	c.NativePool, c.release, c.detach, err = from.Lend(ctx)
-	return c, err
+	native := &sqlconn.Native{Pool: nativeClient{p}, Stats: p.Stats}
+	if o, ok := p.(opener); ok {
+		native.Connector = o.Connector
+	}
+	if l, ok := p.(lender); ok {
+		native.DiscardIdle = l.DiscardIdle
+		native.Lend = func(ctx context.Context) (sqlconn.Lent, error) {
+			conn, release, detach, err := l.Lend(ctx)
+			if err != nil {
+				return sqlconn.Lent{}, err
+			}
+			return sqlconn.Lent{Client: nativeClient{conn}, Release: release, Detach: detach}, nil
+		}
+	}
+	return native
+}
+
+// nativeClient makes a [NativePool] a [sqlconn.Client].
+type nativeClient struct{ pool NativePool }
+
+func (c nativeClient) Begin(ctx context.Context, o *sql.TxOptions) (sqlconn.Tx, error) {
+	return c.pool.Begin(ctx, o)
+}
+
+func (c nativeClient) Statements() sqlconn.Statements {
+	statements, _ := c.pool.(sqlconn.Statements)
+	return statements
 }
 
 // WithNativePool makes the store begin its transactions on p, which must be open on the same database as the store's
@@ -106,7 +107,7 @@ func Native(ctx context.Context) (NativeTx, bool) {
 	if t == nil {
 		return nil, false
 	}
-	if _, standard := t.tx.(standardTx); standard {
+	if _, standard := t.tx.(sqlconn.StandardTx); standard {
 		return nil, false
 	}
 	t.used.Store(true)
@@ -127,9 +128,9 @@ func (s *Store) JoinNative(ctx context.Context, tx NativeTx) context.Context {
 }
 
 func sameTx(a, b NativeTx) bool {
-	first, firstIsStandard := a.(standardTx)
-	second, secondIsStandard := b.(standardTx)
-	return a == b || firstIsStandard && secondIsStandard && first.tx.Tx == second.tx.Tx
+	first, firstIsStandard := a.(sqlconn.StandardTx)
+	second, secondIsStandard := b.(sqlconn.StandardTx)
+	return a == b || firstIsStandard && secondIsStandard && first.Tx.Tx == second.Tx.Tx
 }
 
 // origin identifies the pool of a store. Only one field is set.
@@ -146,19 +147,4 @@ func (s *Store) origin() origin {
 }
 
 // stats describes the connections of the first pool.
-func (s *Store) stats() sql.DBStats { return s.conns.stats() }
-
-// standardTx makes a transaction of database/sql a [NativeTx].
-type standardTx struct{ tx *sqlx.Tx }
-
-func (t standardTx) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
-	return executor{text: t.tx}.execNow(ctx, text, args)
-}
-
-func (t standardTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
-	return executor{text: t.tx}.queryNow(ctx, text, args, row)
-}
-
-func (t standardTx) Commit(context.Context) error { return t.tx.Commit() }
-
-func (t standardTx) Rollback(context.Context) error { return t.tx.Rollback() }
+func (s *Store) stats() sql.DBStats { return s.conns.Stats() }

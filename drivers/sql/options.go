@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/internal/sockets"
 )
 
 // The defaults of [WithTable] and [WithSweep].
@@ -29,6 +31,7 @@ type config struct {
 	txOptions  *sql.TxOptions
 	second     *sqlx.DB
 	native     NativePool
+	dialer     *sockets.Dialer // set by package stores
 
 	// pgx is true if the Go driver is pgx. It prepares and caches statements itself. It may also borrow its connections
 	// from a pgxpool, whose limit database/sql does not know.
@@ -47,6 +50,9 @@ func configure(opts []Option) (config, error) {
 		}
 		if err := o.apply(&c); err != nil {
 			return c, fmt.Errorf("idemsql: %w", err)
+		}
+		if dialed, ok := o.(sockets.Dialed); ok {
+			c.dialer = dialed.Dialer()
 		}
 	}
 	return c, nil

@@ -6,12 +6,13 @@ import (
 	"errors"
 	"time"
 
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/wait"
 )
 
 const (
-	// stopWait is how long it may take to make a connection ready for its next user.
-	stopWait = 5 * time.Second
+	// stopWait is how long it may take to make a connection ready for its next user. A dead one is noticed by then.
+	stopWait = 2 * wait.Silence
 	// idleLimit is how long a transaction on PostgreSQL may wait for the next statement, in ms. Then the server ends it.
 	idleLimit = "900000"
 	// finishWait is the minimum time limit for completing and committing on SQLite.
@@ -23,15 +24,14 @@ type ownTx struct {
 	*Store
 
 	on    *pool
-	conn  *conn
+	conn  *sqlconn.Conn
 	tx    NativeTx
 	guard commitGuard // nil unless the dialect has one
 	ended bool
 
 	claimedIn []byte // the schema of the table that has the claim; nil: unknown
 
-	mark   int64 // see leftover.go; 0: the transaction has none
-	unsure bool  // the transaction may still be open on the server
+	unsure bool // the transaction may still be open on the server
 }
 
 // beginTx begins a transaction. ctx limits how long that may wait. Its end does not roll the transaction back.
@@ -56,39 +56,40 @@ func (s *Store) beginTx(ctx context.Context, p *pool) (*ownTx, error) {
 }
 
 // connForTx returns the connection for a transaction. A native pool that lends none chooses it in Begin.
-func (s *Store) connForTx(ctx context.Context, p *pool) (*conn, error) {
+func (s *Store) connForTx(ctx context.Context, p *pool) (*sqlconn.Conn, error) {
 	if s.config.native == nil {
-		return p.conns.borrow(ctx)
+		return p.borrow(ctx)
 	}
 	if _, ok := s.config.native.(lender); ok {
-		return s.conns.borrow(ctx)
+		return s.borrow(ctx)
 	}
-	return s.conns.takeTurn(ctx, forCalls)
+	return s.conns.Reserve(ctx)
 }
 
 func (o *ownTx) begin(ctx context.Context) error {
 	c := o.conn
-	if !c.from.remote() { // BEGIN waits for the lock of the file, with the context of the transaction
-		defer context.AfterFunc(ctx, c.cancel)()
+	if !o.conns.Remote() { // BEGIN waits for the lock of the file, with the context of the transaction
+		defer context.AfterFunc(ctx, c.Cancel)()
 	}
 	if o.dialect.guard != nil {
 		guard := o.dialect.guard()
 		o.guard = guard
-		err := c.do(ctx, inSession, func(ctx context.Context) error {
-			return errors.Join(o.catchUp.start(ctx, c.sql.Conn), guard.start(ctx, c.sql))
+		err := c.Do(ctx, func(ctx context.Context) error {
+			return errors.Join(o.catchUp.Start(ctx, c.SQL().Conn), guard.start(ctx, c.SQL()))
 		})
 		if err != nil {
-			c.discard()
+			c.Discard()
 			return err
 		}
 	}
 
-	if err := c.begin(ctx, o.config.txOptions); err != nil {
+	tx, err := c.Begin(ctx, o.config.txOptions)
+	if err != nil {
 		return err
 	}
-	o.tx = c.tx
+	o.tx = tx
 	if o.guard != nil {
-		if err := o.guard.begun(c.ctx, o.tx); err != nil {
+		if err := o.guard.begun(c.Context(), o.tx); err != nil {
 			return err
 		}
 	}
@@ -105,31 +106,17 @@ func (o *ownTx) armGuard(ctx context.Context) error {
 	if guard == nil {
 		return nil
 	}
-	return o.conn.do(ctx, inSession, func(ctx context.Context) error { return guard.arm(ctx, tx) })
+	return o.conn.Do(ctx, func(ctx context.Context) error { return guard.arm(ctx, tx) })
 }
 
 // finishing returns the context for completing and committing, which go on after the caller's context has ended. On a
 // server, the connection has its own limits.
 func (o *ownTx) finishing(lease time.Duration) (ctx context.Context, stop func()) {
-	if o.conn.from.remote() {
-		return context.WithoutCancel(o.conn.ctx), func() {}
+	if o.conns.Remote() {
+		return context.WithoutCancel(o.conn.Context()), func() {}
 	}
-	limit := time.AfterFunc(max(lease, finishWait), o.conn.cancel)
-	return o.conn.ctx, func() { limit.Stop() }
-}
-
-// watchFunction notices if a statement of the function goes on waiting after ctx has ended, as lib/pq does on a dead
-// connection. Call stop when the function has returned.
-func (o *ownTx) watchFunction(ctx context.Context) (stop func() bool) {
-	c := o.conn
-	if c.socket() == nil {
-		return func() bool { return false }
-	}
-	return context.AfterFunc(ctx, func() {
-		c.start(inSession, c.limit, func(context.Context) error {
-			return c.sql.Raw(func(any) error { return nil }) // waits for the statement that is running
-		})
-	})
+	limit := time.AfterFunc(max(lease, finishWait), o.conn.Cancel)
+	return o.conn.Context(), func() { limit.Stop() }
 }
 
 // commit commits the transaction.
@@ -137,7 +124,7 @@ func (o *ownTx) commit(ctx context.Context) error {
 	if o.guard != nil {
 		o.guard.allow()
 	}
-	return o.afterCommit(o.conn.do(ctx, committing, o.tx.Commit))
+	return o.afterCommit(o.conn.Do(ctx, o.tx.Commit))
 }
 
 // afterCommit is called with the result of a COMMIT, and returns it. If MySQL refuses the COMMIT, the transaction stays open,
@@ -147,7 +134,7 @@ func (o *ownTx) afterCommit(err error) error {
 	if err != nil {
 		o.unsure = !o.refusedCommit(err)
 		if o.unsure || o.guard != nil {
-			o.conn.discard()
+			o.conn.Discard()
 		}
 	}
 	return err
@@ -163,10 +150,10 @@ func (o *ownTx) rollback() error {
 
 	ctx, cancel := context.WithTimeout(context.Background(), stopWait)
 	defer cancel()
-	err := o.conn.do(ctx, inSession, tx.Rollback)
-	if err != nil && !errors.Is(err, sql.ErrTxDone) && o.conn.from.remote() {
+	err := o.conn.Do(ctx, tx.Rollback)
+	if err != nil && !errors.Is(err, sql.ErrTxDone) && o.conns.Remote() {
 		o.unsure = true
-		o.conn.discard()
+		o.conn.Discard()
 	}
 	return err
 }
@@ -179,23 +166,18 @@ func (o *ownTx) end() {
 	}
 	o.ended = true
 	c := o.conn
-	if c.ctx.Err() != nil {
-		c.discard() // database/sql rolls back in the background, perhaps after guard.stop
+	if c.Context().Err() != nil {
+		c.Discard() // database/sql rolls back in the background, perhaps after guard.stop
 	}
 	_ = o.rollback()
-	if o.guard != nil && !c.unfit.Load() && o.stopGuard() != nil {
+	if o.guard != nil && !c.Discarded() && o.stopGuard() != nil {
 		o.unsure = true // MySQL's locks last as long as the session
-		c.discard()
+		c.Discard()
 	}
-	silent := errors.Is(c.usable(), errSilent)
-	c.release()
+	c.Release()
 
-	if o.mark == 0 || !o.unsure && o.guard == nil || !c.unfit.Load() {
-		return
-	}
-	ended := o.endLeftover(c.ctx, o.on, o.mark)
-	if silent { // the server can be reached, and the next try needs the key
-		wait.For(context.Background(), ended, leftoverWait)
+	if c.Discarded() && (o.unsure || o.guard != nil) {
+		c.EndLeftover()
 	}
 }
 
@@ -205,11 +187,11 @@ func (o *ownTx) stopGuard() error {
 	defer cancel()
 
 	c, guard := o.conn, o.guard
-	return c.do(ctx, inSession, func(ctx context.Context) error {
-		if err := guard.stop(ctx, c.sql); err != nil {
+	return c.Do(ctx, func(ctx context.Context) error {
+		if err := guard.stop(ctx, c.SQL()); err != nil {
 			return err
 		}
-		o.catchUp.stop(ctx, c.sql.Conn)
+		o.catchUp.Stop(ctx, c.SQL().Conn)
 		return nil
 	})
 }

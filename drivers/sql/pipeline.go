@@ -25,7 +25,7 @@ const claimGone = "22P02"
 // claim must be known.
 func (o *ownTx) pipelineFor(c *driver.CompleteParams) (pipeline, bool) {
 	pipe, ok := o.tx.(pipeline)
-	return pipe, ok && o.claimedIn != nil && c.To == driver.StateCompleted && o.conn.usable() == nil && pipe.CanCommitWith()
+	return pipe, ok && o.claimedIn != nil && c.To == driver.StateCompleted && o.conn.Err() == nil && pipe.CanCommitWith()
 }
 
 // finishWithCommit is [ownTx.finishThenCommit] with one round trip less.
@@ -47,13 +47,13 @@ func (o *ownTx) finishWithCommit(
 		n       int64
 		refused bool
 	}
-	err = o.conn.do(ctx, committing, func(ctx context.Context) error {
+	err = o.conn.Do(ctx, func(ctx context.Context) error {
 		queryErr, commitErr := pipe.CommitWith(ctx, st.sql, st.bind(a), func(scan func(...any) error) error { return scan(&reply.n) })
 		reply.refused = queryErr != nil
 		return cmp.Or(queryErr, commitErr)
 	})
 
-	if o.conn.usable() == nil && reply.refused {
+	if o.conn.Err() == nil && reply.refused {
 		if state, _ := failure.State(err); state == claimGone {
 			err = driver.ErrLost
 		}

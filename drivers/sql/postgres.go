@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/failure"
 )
 
@@ -34,7 +35,7 @@ var postgres = dialect{
 	kindOf:     failure.Postgres,
 	settings:   postgresSettings,
 
-	sessions: postgresSessions{},
+	server: sqlconn.Postgres,
 
 	schema: "postgres",
 	// At a stricter level, the snapshot would be older than the wait for the lock.

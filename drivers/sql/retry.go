@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/wait"
@@ -81,7 +82,7 @@ func (s *Store) retry(ctx context.Context, p patience, f func() error) error {
 		if err != nil && s.lost(err) && p.reconnect(ctx, max(s.stats().Idle, s.second.db.Stats().Idle)) {
 			continue
 		}
-		if _, ok := errs.As[readOnlyError](err); ok && p.readOnly < readOnlyTries && ctx.Err() == nil {
+		if _, ok := errs.As[sqlconn.ReadOnlyError](err); ok && p.readOnly < readOnlyTries && ctx.Err() == nil {
 			p.readOnly++
 			continue
 		}

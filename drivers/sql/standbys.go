@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 const asynchronous = "The server has an asynchronous replica. If that is promoted, the latest claims and outcomes may be lost, " +
@@ -106,13 +108,7 @@ func (s synchronousStandbys) lists(name string) bool {
 
 // mysqlReplicas warns of replicas that can lack acknowledged writes. Only a user with the privilege PROCESS sees replicas.
 func (v *verification) mysqlReplicas(ctx context.Context, variables map[string]string) {
-	processes, _ := mysqlProcesses(ctx, v.conn) // some servers hide the list
-	replicas := 0
-	for _, p := range processes {
-		if strings.HasPrefix(p.command, "Binlog Dump") {
-			replicas++
-		}
-	}
+	replicas := sqlconn.MySQLReplicas(ctx, v.conn)
 	v.warnings = append(v.warnings, semisynchronousRisks(variables, replicas)...)
 }
 

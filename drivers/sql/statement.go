@@ -44,7 +44,7 @@ const (
 
 	pLock // see dialect.lockOf; nil: the key is not locked
 	pIdle // how long the transaction may be idle, in ms as a text; nil: the limit is not changed
-	pMark // see leftover.go; nil: the transaction belongs to the caller
+	pMark // see [sqlconn.Conn.NewMark]; nil: the transaction belongs to the caller
 	pLimit
 	pCut    // how many bytes of an outcome {head} returns
 	pBefore // the ID at which a range ends

@@ -11,6 +11,7 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/traits"
@@ -35,7 +36,7 @@ type Store struct {
 
 	hadFirstFormat atomic.Pointer[bool] // nil: not known yet
 
-	catchUp *sessionSetting       // nil unless the server is a node of a cluster with several primaries
+	catchUp *sqlconn.Setting      // nil unless the server is a node of a cluster with several primaries
 	home    atomic.Pointer[Store] // see findHome
 	schema  string                // set in a home store
 
@@ -106,14 +107,10 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 		return nil, fmt.Errorf("idemsql: WithNativePool needs PostgreSQL, but the database is %s", d.title)
 	}
 	c.pgx = failure.DeclaredIn(pooled.Driver(), "github.com/jackc/pgx")
-	s := &Store{pool: pool{db: pooled}, dialect: d, config: c, statements: d.statements(&c)}
+	s := &Store{dialect: d, config: c, statements: d.statements(&c)}
 	s.place = traits.NewPlace("")
-	s.conns = s.newConnections(pooled, c.native)
+	s.openPools(pooled)
 	s.holder = traits.Hold(traits.Traits{LimitsRequests: true, Place: s.place})
-	s.second = &s.pool
-	if c.second != nil {
-		s.second = &pool{db: c.second, conns: s.newConnections(c.second, nil)}
-	}
 	if d.singleWriter {
 		s.writers = make(chan struct{}, 1)
 	}
@@ -151,7 +148,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		Shared:          true,
 		SingleWriter:    s.dialect.singleWriter,
 		InFlightVisible: false,            // other transactions cannot see what is not committed
-		ObeysContext:    s.conns.remote(), // SQLite waits for its busy timeout
+		ObeysContext:    s.conns.Remote(), // SQLite waits for its busy timeout
 		ClockPrecision:  s.dialect.unit,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
 			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,

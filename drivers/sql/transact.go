@@ -101,9 +101,8 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *args
 	if err != nil {
 		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
 	}
-	if on.conns.remote() {
-		o.mark = newMark()
-		a[pMark] = o.mark
+	if on.conns.Remote() {
+		a[pMark] = o.conn.NewMark()
 	}
 	claim, err := o.session().claim(ctx, p, a, nil)
 	if err == nil && claim.Decision == driver.DecisionClaimed && !claim.Own {
@@ -144,7 +143,7 @@ func (s *Store) run(
 	}
 	finishing, stop := o.finishing(p.Lease)
 	defer stop()
-	o.conn.sending = sendTime(c.Outcome)
+	o.conn.Extend(sendTime(c.Outcome))
 	in := o.session()
 	in.scheduled = t.scheduled.Load()
 	if pipe, ok := o.pipelineFor(&c); ok {
@@ -161,7 +160,7 @@ func (o *ownTx) finishThenCommit(
 	ctx, finishing context.Context, in session, p *driver.ClaimParams, c *driver.CompleteParams,
 ) (driver.CompleteResult, error) {
 	res, err := in.finish(finishing, p, c)
-	if errors.Is(err, sql.ErrTxDone) && o.conn.ctx.Err() == nil {
+	if errors.Is(err, sql.ErrTxDone) && o.conn.Context().Err() == nil {
 		o.end() // otherwise there may be no connection for what follows
 		err = o.endedByFunction(ctx, c)
 	}
@@ -201,7 +200,7 @@ func (o *ownTx) call(
 		}
 	}()
 
-	defer o.watchFunction(ctx)()
+	defer o.conn.WatchFunction(ctx)()
 	o.holders.enter(o.Store)
 	defer o.holders.leave()
 	if c, err = fn(t.into(ctx), claim); err != nil {

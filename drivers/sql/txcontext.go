@@ -10,6 +10,7 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // transaction is an open transaction, and the context that carries it.
@@ -85,11 +86,11 @@ func Tx(ctx context.Context) (*sqlx.Tx, bool) {
 	if t == nil {
 		return nil, false
 	}
-	standard, ok := t.tx.(standardTx)
+	standard, ok := t.tx.(sqlconn.StandardTx)
 	if ok {
 		t.used.Store(true)
 	}
-	return standard.tx, ok
+	return standard.Tx, ok
 }
 
 // errNoTransaction is a mistake in the program, so it is never stored as an outcome.
@@ -131,7 +132,7 @@ func (s *Store) Join(ctx context.Context, tx *sqlx.Tx) context.Context {
 	if tx == nil || tx.Tx == nil {
 		panic("idemsql: Join: the transaction must not be nil")
 	}
-	return s.JoinNative(ctx, standardTx{tx})
+	return s.JoinNative(ctx, sqlconn.StandardTx{Tx: tx})
 }
 
 // enter waits until no other call runs in the transaction.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // verification collects the results of one call of [Store.Verify].
@@ -60,10 +61,10 @@ func (v *verification) run(ctx context.Context) (err error) {
 	if v.conn, err = v.db.Conn(ctx); err != nil {
 		return err
 	}
-	if err = v.catchUp.start(ctx, v.conn); err == nil {
+	if err = v.catchUp.Start(ctx, v.conn); err == nil {
 		err = poolerError(v.onConn(ctx))
 	}
-	v.catchUp.stop(ctx, v.conn)
+	v.catchUp.Stop(ctx, v.conn)
 	// Close the connection before a statement is prepared, because the pool may have only one.
 	if err := errors.Join(err, v.conn.Close()); err != nil {
 		return err
@@ -75,7 +76,7 @@ func (v *verification) run(ctx context.Context) (err error) {
 		if _, err = v.prepare(ctx, p, stRead); err != nil {
 			return unfit("the table %s does not have the schema of its version: %v", v.config.table, err)
 		}
-		if p.conns.remote() {
+		if p.conns.Remote() {
 			_ = v.prepareInside(ctx, p) // the user may lack the right to write, which has been reported
 		}
 		if home, ok := (session{Store: v.Store, on: p}).atHome(); ok {
@@ -112,8 +113,8 @@ func (v *verification) onConn(ctx context.Context) error {
 	if v.dialect.singleWriter { // a write would wait for running transactions
 		return v.sqliteConn(ctx)
 	}
-	if n := v.conns.stuck.Load(); n > 0 {
-		v.warnf("The Go driver has not closed %d connections that went silent, and the pool still counts them. %s", n, stuckRemedy)
+	if n := v.conns.Stuck(); n > 0 {
+		v.warnf("The Go driver has not closed %d connections that went silent, and the pool still counts them. %s", n, sqlconn.StuckRemedy)
 	}
 	if v.stats().MaxOpenConnections == 0 {
 		v.warnf("The pool has no limit, so a burst of calls can use up the connections of the server. " +

@@ -12,7 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/stores/internal/sockets"
+	"github.com/idem-go/idem/internal/sockets"
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 

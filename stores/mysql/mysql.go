@@ -25,21 +25,6 @@ func init() {
 	mysql.RegisterDialContext(ownNetwork, dialOwn)
 }
 
-// running is the query of [sqlpool.Servers.Running]. On MySQL, information_schema.processlist cannot be read while some
-// statement contains binary data.
-const running = "SHOW PROCESSLIST"
-
-// secondsOf returns the function [sqlpool.Servers.Seconds] for a user.
-func secondsOf(user string) func(row []string) (string, bool) {
-	const userAt, commandAt, secondsAt, textAt = 1, 4, 5, 7
-	return func(row []string) (string, bool) {
-		if len(row) <= textAt { // a proxy has answered
-			return "", true
-		}
-		return row[secondsAt], row[userAt] == user && row[commandAt] != "Sleep" && row[textAt] != running
-	}
-}
-
 func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
 	security, address, err := cutTLS(u.Address)
 	if err != nil {
@@ -55,10 +40,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 	servers := &sqlpool.Servers{
 		Client:    &mysql.MySQLDriver{},
 		Handshake: sqlpool.HandshakeWait(len(configs), o) + configs[0].Timeout,
-		Running:   running,
-		Seconds:   secondsOf(configs[0].User),
-		Ask:       o.Timeout,
-		AnyAge:    true, // each statement of a stored procedure begins a new age
+		AskAfter:  o.Timeout,
 	}
 	if len(configs) > 1 {
 		servers.Suitable = "SELECT @@read_only IN ('0', 'OFF')"

@@ -16,9 +16,9 @@ import (
 	"github.com/lib/pq"
 
 	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/sockets"
 	"github.com/idem-go/idem/internal/wait"
 	"github.com/idem-go/idem/stores"
-	"github.com/idem-go/idem/stores/internal/sockets"
 	"github.com/idem-go/idem/stores/internal/sqlpool"
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
@@ -26,11 +26,6 @@ import (
 // askAfter is short, because lib/pq keeps waiting after the context of a function has ended. The driver has looked after
 // its own requests by then.
 const askAfter = 2 * wait.Silence
-
-// running is the query of [sqlpool.Servers.Running]. A standby cannot tell what its primary runs.
-const running = `SELECT extract(epoch FROM clock_timestamp() - state_change)::float8 FROM pg_stat_activity
-	WHERE usename = session_user AND datname = current_database() AND pid <> pg_backend_pid() AND coalesce(state, '') NOT LIKE 'idle%'
-	UNION ALL SELECT NULL WHERE pg_is_in_recovery()`
 
 // roles maps the values of target_session_attrs to conditions.
 var roles = map[string]string{
@@ -50,9 +45,7 @@ func newServers(s settings, o stores.Options) (*sqlpool.Servers, error) {
 	servers := &sqlpool.Servers{
 		Client:    &pq.Driver{},
 		Handshake: cmp.Or(s.connectTimeout(), sqlpool.HandshakeWait(len(each), o)),
-		Running:   running,
-		Seconds:   func(row []string) (string, bool) { return row[0], true },
-		Ask:       askAfter,
+		AskAfter:  askAfter,
 	}
 
 	switch role := strings.ToLower(s["target_session_attrs"]); {

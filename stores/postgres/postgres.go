@@ -19,8 +19,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/idem-go/idem/internal/sockets"
 	"github.com/idem-go/idem/stores"
-	"github.com/idem-go/idem/stores/internal/sockets"
 	"github.com/idem-go/idem/stores/internal/sqlpool"
 )
 

@@ -2,6 +2,7 @@
 package sqlpool
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/sockets"
 	"github.com/idem-go/idem/stores"
 )
 
@@ -27,6 +29,7 @@ type Source struct {
 	NewPool    func() (*sql.DB, error)
 	Table      string // empty: the default
 	Unprepared bool
+	Dialer     *sockets.Dialer // nil: the client dials
 
 	// Close calls closePools, and limits how long that takes. nil: no limit.
 	Close func(closePools func() error) error
@@ -125,10 +128,7 @@ func (s Source) pool(size int) (*sql.DB, error) {
 }
 
 func (s Source) options(o stores.Options) []idemsql.Option {
-	var opts []idemsql.Option
-	if s.Table != "" {
-		opts = append(opts, idemsql.WithTable(s.Table))
-	}
+	opts := []idemsql.Option{dialedTable{idemsql.WithTable(cmp.Or(s.Table, idemsql.DefaultTable)), s.Dialer}}
 	if s.Unprepared {
 		opts = append(opts, idemsql.WithoutPreparedStatements())
 	}
@@ -137,3 +137,13 @@ func (s Source) options(o stores.Options) []idemsql.Option {
 	}
 	return opts
 }
+
+// dialedTable is the option for the table, and also hands the store its dialer. That is no option for users.
+type dialedTable struct {
+	idemsql.Option
+
+	dialer *sockets.Dialer
+}
+
+// Dialer implements [sockets.Dialed].
+func (d dialedTable) Dialer() *sockets.Dialer { return d.dialer }

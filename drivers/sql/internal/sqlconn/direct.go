@@ -1,4 +1,4 @@
-package idemsql
+package sqlconn
 
 import (
 	"cmp"
@@ -57,7 +57,7 @@ func (t textOn) Query(ctx context.Context, text string, args []any, row func(sca
 		return readRows(rows, row)
 	})
 	if errors.Is(err, sqldriver.ErrSkip) { // a wrapper of the connection needs database/sql to prepare the statement
-		return executor{text: t.conn}.queryNow(ctx, text, args, row)
+		return standard{t.conn}.Query(ctx, text, args, row)
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package idemsql
+package sqlconn
 
 import (
 	"context"
@@ -22,20 +22,27 @@ const (
 
 var leftoverBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: wait.Silence}
 
-func newMark() int64 { return rand.Int64() } //nolint:gosec // it only has to differ from the others
+// NewMark returns the number that the transaction on c has to lock.
+func (c *Conn) NewMark() int64 {
+	c.mark = rand.Int64() //nolint:gosec // it only has to differ from the others
+	return c.mark
+}
 
-// endLeftover ends the transaction with this mark on the server, in the background. It returns a channel that is
-// closed when the transaction has ended, or the store has given up.
-func (s *Store) endLeftover(ctx context.Context, on *pool, mark int64) <-chan struct{} {
-	ctx = context.WithoutCancel(ctx)
+// EndLeftover ends the transaction of c on the server, in the background, if it has a mark. Call it after Release has
+// closed the connection. If the server is known to answer, EndLeftover waits a moment, because the next try needs the key.
+func (c *Conn) EndLeftover() {
+	if c.mark == 0 {
+		return
+	}
+	ctx := context.WithoutCancel(c.ctx)
 	ended := make(chan struct{})
 	until := time.Now().Add(leftoverLife)
 
 	var try func(n int)
 	try = func(n int) {
 		time.AfterFunc(leftoverBackoff.Jittered(n), func() {
-			found, err := on.conns.endMarked(ctx, mark)
-			if (found || s.mayRecover(err)) && time.Now().Before(until) {
+			found, err := c.pool.endMarked(ctx, c.mark)
+			if (found || c.pool.mayRecover(err)) && time.Now().Before(until) {
 				try(n + 1)
 				return
 			}
@@ -43,27 +50,24 @@ func (s *Store) endLeftover(ctx context.Context, on *pool, mark int64) <-chan st
 		})
 	}
 	try(1)
-	return ended
+
+	if errors.Is(c.Err(), ErrSilent) {
+		wait.For(ctx, ended, leftoverWait)
+	}
 }
 
 // mayRecover reports whether err comes from the network, and not from a refusal or a closed pool.
-func (s *Store) mayRecover(err error) bool {
+func (p *Pool) mayRecover(err error) bool {
 	_, network := errs.As[net.Error](err)
-	return err != nil && (network || s.lost(err) || errors.Is(err, errUnreachable) || errors.Is(err, errTooLong))
+	return err != nil && (network || p.config.Lost(err) || errors.Is(err, ErrTooLong))
 }
 
 // endMarked ends the session that has the mark, if it is idle. found reports whether there was such a session.
-func (cs *connections) endMarked(ctx context.Context, mark int64) (bool, error) {
-	c, err := cs.borrow(ctx)
+func (p *Pool) endMarked(ctx context.Context, mark int64) (found bool, err error) {
+	c, err := p.Borrow(ctx)
 	if err != nil {
 		return false, err
 	}
-	defer c.release()
-
-	var found bool
-	err = c.do(ctx, alone, func(ctx context.Context) (err error) {
-		found, err = cs.dialect.sessions.endMarked(ctx, c, mark)
-		return err
-	})
-	return err == nil && found, err
+	defer c.Release()
+	return p.config.Server.endMarked(ctx, c, mark)
 }

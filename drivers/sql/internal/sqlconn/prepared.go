@@ -1,4 +1,4 @@
-package idemsql
+package sqlconn
 
 import (
 	"cmp"
@@ -29,8 +29,10 @@ type knownConn struct {
 	lastUse  int64
 	prepared map[string]driverStmt // by their text; a nil value: the Go driver needs the text
 
-	// socket is set for lib/pq, which keeps waiting for a reply after its context has ended. Only its Close ends the wait.
-	socket io.Closer
+	// socket ends a wait for a reply that the end of a context does not end: any wait of lib/pq, and that of MySQL's client for
+	// a COMMIT. It is nil unless the client is lib/pq, or the store has dialled the connection.
+	socket         io.Closer
+	ignoresContext bool // the client is lib/pq
 }
 
 // driverStmt is a statement of a Go driver that supports contexts.
@@ -39,8 +41,8 @@ type driverStmt interface {
 	sqldriver.StmtQueryContext
 }
 
-// of returns what is known about a connection of db, or nil if connections of its Go driver cannot be told apart.
-func (ks *knownConns) of(conn *sql.Conn, db *sql.DB) (k *knownConn) {
+// of returns what is known about a connection of the pool, or nil if connections of its Go driver cannot be told apart.
+func (ks *knownConns) of(conn *sql.Conn, config *Config) (k *knownConn) {
 	_ = conn.Raw(func(inner any) error {
 		ks.mu.Lock()
 		defer ks.mu.Unlock()
@@ -48,14 +50,23 @@ func (ks *knownConns) of(conn *sql.Conn, db *sql.DB) (k *knownConn) {
 			return nil
 		}
 		if k = ks.byKey[inner]; k == nil {
-			k = &knownConn{key: inner, prepared: map[string]driverStmt{}, socket: socketOf(inner)}
+			k = newKnownConn(inner, config)
 		}
 		ks.uses++
 		k.lastUse = ks.uses
 		return nil
 	})
 	if k != nil && len(k.prepared) == 0 {
-		ks.add(k, db.Stats().OpenConnections)
+		ks.add(k, config.DB.Stats().OpenConnections)
+	}
+	return k
+}
+
+func newKnownConn(inner any, config *Config) *knownConn {
+	k := &knownConn{key: inner, prepared: map[string]driverStmt{}, socket: pqConnIn(inner)}
+	k.ignoresContext = k.socket != nil
+	if conn, ok := inner.(sqldriver.Conn); ok && k.socket == nil && config.Dialer != nil {
+		k.socket = config.Dialer.Sockets.Of(conn)
 	}
 	return k
 }
@@ -86,9 +97,9 @@ func (ks *knownConns) forget(k *knownConn) {
 	}
 }
 
-// socketOf returns the connection of lib/pq that conn is or wraps, or nil.
-func socketOf(conn any) io.Closer {
-	for range maxWrappers {
+// pqConnIn returns the connection of lib/pq that conn is or wraps, or nil.
+func pqConnIn(conn any) io.Closer {
+	for range MaxWrappers {
 		if failure.DeclaredIn(conn, "github.com/lib/pq") {
 			closer, _ := conn.(io.Closer)
 			return closer
@@ -96,15 +107,15 @@ func socketOf(conn any) io.Closer {
 		if conn == nil || failure.DeclaredIn(conn, failure.MySQLClient) {
 			break
 		}
-		conn = unwrapConn(conn)
+		conn = Unwrap(conn)
 	}
 	return nil
 }
 
 // prepare returns the statement with this text, and prepares it if necessary. It returns nil if the text has to be sent.
-func (c *conn) prepare(ctx context.Context, kind requestKind, text string) (driverStmt, error) {
+func (c *Conn) prepare(ctx context.Context, text string) (driverStmt, error) {
 	if _, ok := c.known.prepared[text]; !ok {
-		err := c.do(ctx, kind, func(ctx context.Context) error {
+		err := c.do(ctx, alone, func(ctx context.Context) error {
 			return c.sql.Raw(func(inner any) error { return c.known.prepare(ctx, inner, text) })
 		})
 		if err != nil {

@@ -4,6 +4,7 @@ package sockets
 
 import (
 	"context"
+	"database/sql/driver"
 	"errors"
 	"maps"
 	"net"
@@ -18,10 +19,16 @@ import (
 // closeWait is how long a client may take to say goodbye to its server.
 const closeWait = 500 * time.Millisecond
 
+// keepAlive makes the kernel end a socket after 30 s if its peer has vanished.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
+
 // Set contains the open sockets of one store. The zero value is empty. It may be used concurrently.
 type Set struct {
+	watch    atomic.Pointer[watch] // nil: reads and writes may take any time
+	answered atomic.Int64          // a moment; see [Set.SilentFor]
+
 	mu     sync.Mutex
-	open   map[*socket]struct{}
+	open   map[*socket]driver.Conn // the value is nil unless a handshake has returned the connection of the socket
 	closed bool
 }
 
@@ -38,7 +45,7 @@ func (s *Set) Dial(ctx context.Context, network, address string, limit time.Dura
 }
 
 func (s *Set) dial(ctx context.Context, network, address string, limit time.Duration) (*socket, error) {
-	conn, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, network, address)
+	conn, err := (&net.Dialer{Timeout: limit, KeepAliveConfig: keepAlive}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
@@ -49,19 +56,19 @@ func (s *Set) dial(ctx context.Context, network, address string, limit time.Dura
 		return nil, errors.Join(net.ErrClosed, conn.Close())
 	}
 	if s.open == nil {
-		s.open = map[*socket]struct{}{}
+		s.open = map[*socket]driver.Conn{}
 	}
-	c := &socket{Conn: conn, set: s}
-	s.open[c] = struct{}{}
+	c := s.newSocket(conn)
+	s.open[c] = nil
 	return c, nil
 }
 
 // Handshake runs connect, and closes its sockets if a server is silent for the limit. It then returns a timeout,
 // whatever the client has made of it. Sockets that are dialled after connect has returned, such as those for cancel
 // requests, keep the limit.
-func (s *Set) Handshake(limit time.Duration, connect func(DialFunc) error) error {
+func (s *Set) Handshake(limit time.Duration, connect func(DialFunc) (driver.Conn, error)) (driver.Conn, error) {
 	var dialled atomic.Pointer[socket]
-	err := connect(func(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := connect(func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := s.dial(ctx, network, address, limit)
 		if err != nil {
 			return nil, err
@@ -76,11 +83,20 @@ func (s *Set) Handshake(limit time.Duration, connect func(DialFunc) error) error
 	case last == nil:
 	case err == nil:
 		last.limit.Store(0)
+		s.setOwner(last, conn)
 	default:
 		_ = last.Close() // clients forget it after some errors
-		return last.explain(err)
+		return nil, last.explain(err)
 	}
-	return err
+	return conn, err
+}
+
+func (s *Set) setOwner(c *socket, owner driver.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, open := s.open[c]; open {
+		s.open[c] = owner
+	}
 }
 
 // Close runs goodbye, which closes the client, and then closes all sockets. If the client waits for a silent server,
@@ -111,41 +127,50 @@ func (s *Set) all() []*socket {
 	return slices.Collect(maps.Keys(s.open))
 }
 
-// moment is a time on the monotonic clock, as the duration since the program began. It is never 0.
-type moment = time.Duration
-
-var programStart = time.Now().Add(-time.Second)
-
-func now() moment { return time.Since(programStart) }
-
 // socket is a connection that notes how long it has been waiting for its server.
 type socket struct {
 	net.Conn
 
 	set     *Set
+	timer   *time.Timer  // reports a wait; see [Set.Watch]
 	limit   atomic.Int64 // a duration: how long one read or write may take; 0: no limit
-	asked   atomic.Int64 // a moment: when the last write began
 	waiting atomic.Int64 // a moment: when the current read or write began; 0: there is none
+	asked   atomic.Bool  // something was written, so what is read is an answer
 	silent  atomic.Bool  // the socket was closed because the server did not answer
 }
 
+func (s *Set) newSocket(conn net.Conn) *socket {
+	c := &socket{Conn: conn, set: s}
+	c.timer = time.AfterFunc(time.Hour, func() { (&Wait{socket: c, began: moment(c.waiting.Load())}).report() })
+	c.timer.Stop()
+	return c
+}
+
 // Read implements [net.Conn].
-func (c *socket) Read(b []byte) (int, error) { return c.transfer(now(), c.Conn.Read, b) }
+func (c *socket) Read(b []byte) (int, error) {
+	n, err := c.transfer(c.Conn.Read, b)
+	if n > 0 && c.asked.Load() {
+		c.set.answered.Store(int64(now()))
+	}
+	return n, err
+}
 
 // Write implements [net.Conn].
 func (c *socket) Write(b []byte) (int, error) {
-	began := now()
-	c.asked.Store(int64(began))
-	return c.transfer(began, c.Conn.Write, b)
+	c.asked.Store(true)
+	return c.transfer(c.Conn.Write, b)
 }
 
-func (c *socket) transfer(began moment, readOrWrite func([]byte) (int, error), b []byte) (int, error) {
+func (c *socket) transfer(readOrWrite func([]byte) (int, error), b []byte) (int, error) {
 	if limit := c.limit.Load(); limit > 0 {
 		defer time.AfterFunc(time.Duration(limit), c.giveUp).Stop()
+	} else if w := c.set.watch.Load(); w != nil {
+		c.waiting.Store(int64(now()))
+		defer c.waiting.Store(0)
+		c.timer.Reset(w.after)
+		defer c.timer.Stop()
 	}
-	c.waiting.Store(int64(began))
 	n, err := readOrWrite(b)
-	c.waiting.Store(0)
 	return n, c.explain(err)
 }
 

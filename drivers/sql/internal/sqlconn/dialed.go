@@ -1,0 +1,39 @@
+package sqlconn
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/idem-go/idem/internal/sockets"
+)
+
+// watchSockets has the watchdog ask about each socket of a store that waits for long, whoever has sent its statement.
+func (w *watchdog) watchSockets(d *sockets.Dialer) {
+	d.Sockets.Watch(d.AskAfter, func(silent *sockets.Wait) {
+		w.report(context.Background(), &socketWait{Wait: silent, dialer: d})
+	})
+}
+
+// socketWait is the [suspect] for a socket. Its statement may be any, so neither text nor age tells which one it is.
+type socketWait struct {
+	*sockets.Wait
+
+	dialer *sockets.Dialer
+}
+
+func (s *socketWait) over() bool { return s.Over() }
+
+func (s *socketWait) isLost(a *answer) bool {
+	switch {
+	case a.asked.Before(s.Since()):
+		return false
+	case a.err != nil: // a refusal counts as something that the server has said
+		return min(time.Since(s.Since()), s.dialer.Sockets.SilentFor()) >= s.dialer.Timeout
+	}
+	return !slices.ContainsFunc(a.sessions, func(running session) bool { return running.ownLogin })
+}
+
+func (s *socketWait) end() { s.End() }
+
+func (s *socketWait) askAgain() { s.ReportAgain(min(s.dialer.AskAfter, questionTime)) }

@@ -1,0 +1,164 @@
+package sqlconn
+
+import (
+	"context"
+	"database/sql"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/internal/sockets"
+	"github.com/idem-go/idem/internal/traits"
+	"github.com/idem-go/idem/internal/wait"
+)
+
+// Config describes a pool and its database.
+type Config struct {
+	DB     *sqlx.DB
+	Native *Native         // nil: all connections come from DB
+	Dialer *sockets.Dialer // nil unless the store was opened by its URL
+
+	Server Server // nil: the database runs in this process
+	Table  string
+	Lost   func(error) bool // reports whether an error means that an open connection broke
+
+	Pgx        bool // the Go driver of DB is pgx, which prepares and caches statements itself
+	Unprepared bool
+	Place      *traits.Place
+}
+
+// Pool lends connections. It may be used concurrently.
+type Pool struct {
+	config Config
+	other  *Pool // the store's other pool; may be nil
+
+	queue    queue
+	known    knownConns
+	watchdog *watchdog     // nil: nobody asks the server about the requests
+	pings    chan struct{} // a semaphore; see [Pool.lend]
+
+	leftReadOnly atomic.Int64 // when a read-only server last made the store discard idle connections, in ns since 1970
+	stuck        atomic.Int64 // how many connections were given up, and have not been closed by their client
+}
+
+// NewPool returns the first pool of a store.
+func NewPool(c Config) *Pool {
+	p := newPool(c)
+	p.watchdog = &watchdog{pool: p, asking: new(sync.Mutex)}
+	if c.Dialer != nil {
+		p.watchdog.watchSockets(c.Dialer)
+	}
+	return p
+}
+
+// AddSecond returns the second pool of the store, whose connections come from db. Call it before p is used.
+func (p *Pool) AddSecond(db *sqlx.DB) *Pool {
+	c := p.config
+	c.DB = db
+	c.Native = nil
+
+	second := newPool(c)
+	second.watchdog = &watchdog{pool: second, asking: p.watchdog.asking}
+	second.other = p
+	p.other = second
+	return second
+}
+
+func newPool(c Config) *Pool {
+	p := &Pool{config: c}
+	p.queue.size = func() int { return p.Stats().MaxOpenConnections }
+	p.pings = make(chan struct{}, max(p.queue.size()/2, 1))
+	return p
+}
+
+// Stats returns at least MaxOpenConnections, InUse and Idle.
+func (p *Pool) Stats() sql.DBStats {
+	if p.config.Native != nil {
+		return p.config.Native.Stats()
+	}
+	return p.config.DB.Stats()
+}
+
+// Exhausted reports whether all connections are in use.
+func (p *Pool) Exhausted() bool {
+	stats := p.Stats()
+	return stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections
+}
+
+// Remote reports whether a network may lie between the store and the database.
+func (p *Pool) Remote() bool { return p.config.Server != nil }
+
+// Stuck returns how many connections were given up, and have not been closed by their client; see [StuckRemedy].
+func (p *Pool) Stuck() int64 { return p.stuck.Load() }
+
+// Borrow returns a connection, which the caller must release. Only ctx limits the wait for a full pool.
+func (p *Pool) Borrow(ctx context.Context) (*Conn, error) { return p.borrow(ctx, forCalls) }
+
+// BorrowForBatch is like Borrow, but does not wait behind all single calls.
+func (p *Pool) BorrowForBatch(ctx context.Context) (*Conn, error) { return p.borrow(ctx, forBatches) }
+
+// Reserve is like Borrow, for requests that take their connection from the pool themselves.
+func (p *Pool) Reserve(ctx context.Context) (*Conn, error) { return p.reserve(ctx, forCalls) }
+
+func (p *Pool) borrow(ctx context.Context, l line) (*Conn, error) {
+	c, err := p.reserve(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.connect(ctx); err != nil {
+		c.Release()
+		return nil, err
+	}
+	return c, nil
+}
+
+// reserve waits for a slot, and returns a Conn that is not connected yet.
+func (p *Pool) reserve(ctx context.Context, l line) (*Conn, error) {
+	if !p.Remote() {
+		return p.newConn(ctx), nil
+	}
+	if err := p.queue.take(ctx, l); err != nil {
+		return nil, err
+	}
+	c := p.newConn(ctx)
+	c.hasSlot.Store(true)
+	return c, nil
+}
+
+// discardTime is how long it may take to get an idle connection. pgx pings it first.
+const discardTime = 100 * time.Millisecond
+
+// DiscardIdle closes the idle connections of the pool, without changing its settings.
+func (p *Pool) DiscardIdle(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, discardTime)
+	defer cancel()
+	if native := p.config.Native; native != nil && native.Lend != nil {
+		native.DiscardIdle(ctx)
+		return
+	}
+
+	var all sync.WaitGroup
+	for range p.config.DB.Stats().Idle {
+		all.Go(func() {
+			c := p.newConn(ctx)
+			_ = c.connect(ctx) // if the ping fails, the pool has closed the connection
+			c.Discard()
+			if c.abandoned != nil {
+				c.hangUp(ErrSilent)
+			}
+			c.Release()
+		})
+	}
+	all.Wait()
+}
+
+// leaveReadOnly is called after a server has refused a write because it only reads. New connections may lead to a new
+// primary. If they do not, reads must go on working, so it discards the idle connections at most once in a while.
+func (p *Pool) leaveReadOnly(ctx context.Context) {
+	last, now := p.leftReadOnly.Load(), time.Now().UnixNano()
+	if time.Duration(now-last).Abs() > wait.Silence/5 && p.leftReadOnly.CompareAndSwap(last, now) {
+		p.DiscardIdle(ctx)
+	}
+}

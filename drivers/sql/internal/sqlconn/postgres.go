@@ -1,0 +1,99 @@
+package sqlconn
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Postgres is PostgreSQL.
+var Postgres Server = postgres{}
+
+type postgres struct{}
+
+const (
+	// asLogin is a condition that undoes SET ROLE for one statement, because a role does not see the sessions of its members.
+	asLogin = `(SELECT set_config('role', 'none', true)) IS NOT NULL`
+
+	isMark = `locktype = 'advisory' AND objsubid = 1`
+	markOf = `(CAST(classid AS bigint) << 32) | CAST(objid AS bigint)`
+)
+
+// postgresSessions returns one row about the server, and one for each session that is running a statement or is hidden.
+// The server hides the sessions of other logins, which a pool has while its credentials rotate, but not their locks. It
+// keeps only the beginning of a long statement.
+const postgresSessions = `
+SELECT CASE WHEN pg_is_in_recovery() THEN 'standby'
+		WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') NOT IN ('off', 'local')
+			AND NOT EXISTS (SELECT FROM pg_stat_replication) THEN 'alone' ELSE 'primary' END,
+	s.*
+FROM (SELECT WHERE ` + asLogin + `) AS server LEFT JOIN (
+	SELECT usesysid = login, marks,
+		CASE WHEN state IS NULL OR state = 'disabled' THEN CASE WHEN on_table THEN transaction ELSE '' END END,
+		CAST(date_part('epoch', clock_timestamp() - query_start) * 1000 AS bigint),
+		CAST(date_part('epoch', clock_timestamp() - coalesce(xact_start, query_start)) * 1000 AS bigint),
+		query ILIKE '%{table}%' OR query ~* '^(begin|commit|rollback)' OR length(query) >= 1000,
+		wait_event_type = 'Lock', wait_event = 'SyncRep'
+	FROM pg_stat_activity
+	CROSS JOIN (SELECT usesysid AS login FROM pg_stat_activity WHERE pid = pg_backend_pid()) AS me
+	LEFT JOIN (
+		SELECT pid, min(virtualtransaction) AS transaction,
+			bool_or(relation IN (SELECT oid FROM pg_class WHERE relname = lower('{table}'))) AS on_table,
+			string_agg(CASE WHEN ` + isMark + ` THEN CAST(` + markOf + ` AS text) END, ' ') AS marks
+		FROM pg_locks GROUP BY pid
+	) AS locks USING (pid)
+	WHERE datname = current_database() AND pid <> pg_backend_pid() AND usesysid IS NOT NULL AND coalesce(state, '') NOT LIKE 'idle%'
+) AS s ON TRUE`
+
+var errStandby = errors.New("a standby has answered, which cannot tell what its primary is running")
+
+func (postgres) sessions(ctx context.Context, c *Conn, table string) (all []session, lacksStandby bool, err error) {
+	text := strings.ReplaceAll(postgresSessions, "{table}", table)
+	err = c.Statements(false).Query(ctx, text, nil, func(scan func(...any) error) error {
+		var (
+			role                                            string
+			ownLogin, mayBeOurs, stoppable, waitsForStandby sql.NullBool
+			marks, hidden                                   sql.NullString
+			age, transactionAge                             sql.NullInt64
+		)
+		if err := scan(&role, &ownLogin, &marks, &hidden, &age, &transactionAge, &mayBeOurs, &stoppable, &waitsForStandby); err != nil {
+			return err
+		}
+		if role == "standby" {
+			return errStandby
+		}
+
+		lacksStandby = role == "alone"
+		all = append(all, session{
+			ownLogin: ownLogin.Bool, marks: parseMarks(marks.String), hidden: hidden.String,
+			age: time.Duration(age.Int64) * time.Millisecond, transactionAge: time.Duration(transactionAge.Int64) * time.Millisecond,
+			mayBeOurs: mayBeOurs.Bool && !hidden.Valid, stoppable: stoppable.Bool, waitsForStandby: waitsForStandby.Bool,
+		})
+		return nil
+	})
+	return all, lacksStandby, err
+}
+
+func parseMarks(list string) (marks []int64) {
+	for text := range strings.FieldsSeq(list) {
+		if mark, err := strconv.ParseInt(text, 10, 64); err == nil {
+			marks = append(marks, mark)
+		}
+	}
+	return marks
+}
+
+func (postgres) endMarked(ctx context.Context, c *Conn, mark int64) (found bool, err error) {
+	text := `
+SELECT CASE WHEN state LIKE 'idle in transaction%' THEN pg_terminate_backend(pid) END FROM pg_locks JOIN pg_stat_activity USING (pid)
+WHERE ` + asLogin + ` AND ` + isMark + ` AND ` + markOf + ` = ` + strconv.FormatInt(mark, 10)
+
+	err = c.Statements(false).Query(ctx, text, nil, func(func(...any) error) error {
+		found = true
+		return nil
+	})
+	return found, err
+}

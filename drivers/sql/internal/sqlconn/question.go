@@ -1,0 +1,168 @@
+package sqlconn
+
+import (
+	"context"
+	"database/sql"
+	sqldriver "database/sql/driver"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/internal/wait"
+)
+
+const (
+	// settle is the pause between the two looks of a question. A request that stood before the question in the queue of a
+	// pooler has run for that long at the second look, or has been answered.
+	settle = time.Second
+	// lasting is the age that such a request has at least.
+	lasting = settle * 9 / 10
+	// questionTime is how long a question may take.
+	questionTime = 2 * wait.Silence
+)
+
+// Server is a kind of database server.
+type Server interface {
+	// sessions returns the other sessions that are running a statement, or may be.
+	sessions(ctx context.Context, c *Conn, table string) (all []session, lacksStandby bool, err error)
+	// endMarked ends the session that has the mark, if it is idle; see leftover.go. found reports whether there was one.
+	endMarked(ctx context.Context, c *Conn, mark int64) (found bool, err error)
+}
+
+// session is a session of the server, as one look has found it.
+type session struct {
+	seen     time.Time
+	ownLogin bool
+	marks    []int64 // see leftover.go; may contain other numbers
+
+	// hidden identifies the transaction of a session whose statement the server does not show. It is empty for other
+	// sessions, and only they have the fields below.
+	hidden string
+
+	age, transactionAge time.Duration
+	mayBeOurs           bool // the statement names the table, or begins or ends a transaction
+	stoppable           bool // stopping it cannot show a commit that a standby lacks
+	waitsForStandby     bool
+}
+
+// answer is what the server has said in the looks of a question.
+type answer struct {
+	asked, answered time.Time
+
+	sessions     []session
+	lacksStandby bool // commits need a standby, and none is connected
+
+	err error // why the answer is missing or incomplete
+}
+
+// standbyAway reports whether commits wait for a standby. pgx closes no connection without a cancel request, which ends
+// such a wait.
+func (a *answer) standbyAway() bool {
+	return a.lacksStandby || slices.ContainsFunc(a.sessions, func(s session) bool { return s.waitsForStandby && s.age >= lasting })
+}
+
+// mayHide reports whether the statement of r may run in a hidden session: one whose transaction both looks have found.
+func (a *answer) mayHide(r *request) bool {
+	if r.kind.connects() || r.kind == ofFunction {
+		return false
+	}
+	found := map[string]bool{}
+	for _, s := range a.sessions {
+		if s.hidden != "" && found[s.hidden] {
+			return true
+		}
+		found[s.hidden] = true
+	}
+	return false
+}
+
+// ask looks twice at what the server is running. After each look, it calls looked with the answer so far.
+func (p *Pool) ask(ctx context.Context, looked func(*answer)) (a *answer) {
+	ctx, cancel := context.WithTimeout(wait.WithSilence(ctx, wait.Silence), questionTime)
+	defer cancel()
+
+	a = &answer{asked: time.Now()}
+	defer func() {
+		if cause := recover(); cause != nil { // no caller could recover it
+			a.err = fmt.Errorf("the client has panicked: %v", cause)
+		}
+	}()
+
+	c, release, err := p.connectToAsk(ctx)
+	if err != nil {
+		a.err = err
+		return a
+	}
+	defer release()
+
+	for look := range 2 {
+		time.Sleep(time.Duration(look) * settle)
+		sessions, lacksStandby, err := p.config.Server.sessions(ctx, c, p.config.Table)
+		if err != nil {
+			a.err = err
+			return a
+		}
+		for _, s := range sessions {
+			s.seen = time.Now()
+			a.sessions = append(a.sessions, s)
+		}
+		a.lacksStandby = a.lacksStandby || lacksStandby
+		looked(a)
+	}
+	return a
+}
+
+var errNoConnection = errors.New("all connections of the pool are in use")
+
+// connectToAsk returns a connection for a question. It prefers a new one that is opened as those of the pool are, because
+// that waits in the same queue of a pooler, and has not died with them. The server may have no connection left, so the
+// pools of the store come next, unless they are full.
+func (p *Pool) connectToAsk(ctx context.Context) (c *Conn, release func(), err error) {
+	err = errNoConnection
+	if connector := p.connector(); connector != nil {
+		db := sql.OpenDB(struct{ sqldriver.Connector }{connector}) // so that db does not close the connector
+		outside := newPool(Config{DB: sqlx.NewDb(db, ""), Server: p.config.Server, Pgx: p.config.Pgx})
+		if c, err = outside.Borrow(ctx); err == nil {
+			return c, func() {
+				c.Release()
+				_ = db.Close()
+			}, nil
+		}
+		_ = db.Close()
+	}
+
+	for _, inside := range []*Pool{p.other, p} {
+		if inside == nil || inside.Exhausted() || ctx.Err() != nil {
+			continue
+		}
+		if c, err = inside.Borrow(ctx); err == nil {
+			return c, c.Release, nil
+		}
+	}
+	return nil, nil, err
+}
+
+// connector returns what opens connections outside the pool, or nil.
+func (p *Pool) connector() sqldriver.Connector {
+	switch c := &p.config; {
+	case c.Dialer != nil:
+		return c.Dialer.Connector
+	case c.Native != nil && c.Native.Connector != nil:
+		return c.Native.Connector()
+	}
+	return connectorIn(p.config.DB.DB)
+}
+
+// connectorIn returns the field connector of a *sql.DB, which has no method for it. It returns nil if the field is missing
+// or has another type. A test fails then.
+func connectorIn[DB any](db *DB) sqldriver.Connector {
+	field := reflect.ValueOf(db).Elem().FieldByName("connector")
+	if !field.IsValid() || field.Type() != reflect.TypeFor[sqldriver.Connector]() {
+		return nil
+	}
+	return *(*sqldriver.Connector)(field.Addr().UnsafePointer())
+}

@@ -1,0 +1,144 @@
+package sqlconn
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/idem-go/idem/internal/wait"
+)
+
+// requestKind says what a request does.
+type requestKind uint8
+
+const (
+	queueing   requestKind = iota // it waits for a connection of a full pool, which may take any time
+	pinging                       // it gets an idle connection, which the client may ping
+	opening                       // it gets a new connection
+	alone                         // a statement that is all that the connection was borrowed for
+	beginning                     // BEGIN
+	inSession                     // a statement in a transaction, or on a connection with changed settings
+	ofFunction                    // a statement of the function, which goes on after its call has ended
+)
+
+func (k requestKind) connects() bool { return k <= opening }
+
+// abandonedWait is how long the reply to an abandoned request may take before the watchdog looks whether it waits for a lock.
+const abandonedWait = 100 * time.Millisecond
+
+// request is a request whose reply has not arrived. It is a [suspect] once its timer has fired.
+type request struct {
+	conn  *Conn
+	kind  requestKind
+	since time.Time
+	limit time.Duration
+	timer *time.Timer
+
+	firstAnswer time.Time // when the server first answered a question after the limit; only the watchdog uses it
+
+	abandoned atomic.Bool   // nobody waits for the reply
+	tooLong   chan struct{} // closed when the caller has to stop waiting
+	limitOnce sync.Once
+
+	done     chan struct{} // closed when the client has returned
+	err      error
+	panicked any
+}
+
+// start calls f in a new goroutine, and tells the watchdog if it is silent for longer than limit.
+func (c *Conn) start(kind requestKind, limit time.Duration, f func(context.Context) error) *request {
+	r := &request{conn: c, kind: kind, since: time.Now(), limit: limit, tooLong: make(chan struct{}), done: make(chan struct{})}
+	if kind == opening { // a handshake takes several round trips
+		r.limit += wait.Silence
+	}
+	r.timer = time.AfterFunc(r.limit, r.report)
+	go func() {
+		defer func() {
+			if r.panicked = recover(); r.panicked != nil && r.abandoned.Load() {
+				slog.ErrorContext(c.ctx, "idemsql: the client has panicked in a request whose call has returned", "panic", r.panicked)
+			}
+			r.timer.Stop()
+			close(r.done)
+		}()
+		r.err = f(c.ctx)
+	}()
+	return r
+}
+
+// report has the watchdog ask about the request, and lets its caller go after a minute.
+func (r *request) report() {
+	w := r.conn.pool.watchdog
+	if w == nil || r.kind == queueing || r.over() {
+		return
+	}
+	r.limitOnce.Do(func() {
+		longest := max(wait.Longest, 2*r.limit)
+		time.AfterFunc(longest-time.Since(r.since), func() { close(r.tooLong) })
+	})
+	w.report(r.conn.ctx, r)
+}
+
+func (r *request) over() bool { return isClosed(r.done) || isClosed(r.conn.hungUp) }
+
+func (r *request) isLost(a *answer) bool {
+	if a.err != nil || a.asked.Before(r.since) || a.answered.Sub(r.since) < r.limit {
+		return false
+	}
+	if r.firstAnswer.IsZero() {
+		r.firstAnswer = a.answered
+	}
+	return !a.standbyAway() && !a.mayHide(r) && !slices.ContainsFunc(a.sessions, r.mayRunIn)
+}
+
+// mayRunIn reports whether the session may be running the statement of r. A client does not know its session, least of
+// all behind a pooler.
+func (r *request) mayRunIn(s session) bool {
+	switch {
+	case r.kind.connects():
+		return false
+	case r.kind == ofFunction:
+		return slices.Contains(s.marks, r.conn.mark)
+	}
+
+	// Young statements are the ordinary work of a busy server. And one of r has begun its transaction before the first
+	// answer, so a series of slow statements does not keep a dead connection open.
+	waited := s.seen.Sub(r.since)
+	return s.mayBeOurs && s.age >= min(lasting, waited/2) && s.age <= waited+settle &&
+		(r.firstAnswer.IsZero() || s.seen.Add(-s.transactionAge).Before(r.firstAnswer))
+}
+
+// waitsForLock reports whether r may be running, and all statements that can be its own wait for locks.
+func (r *request) waitsForLock(a *answer) bool {
+	found := false
+	for _, s := range a.sessions {
+		if r.mayRunIn(s) {
+			found = true
+			if !s.stoppable {
+				return false
+			}
+		}
+	}
+	return found && !a.mayHide(r)
+}
+
+func (r *request) end() { r.conn.hangUp(ErrSilent) }
+
+func (r *request) askAgain() {
+	if r.kind == ofFunction {
+		time.AfterFunc(r.limit, r.report)
+	} else {
+		r.report()
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

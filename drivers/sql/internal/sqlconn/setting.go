@@ -1,0 +1,63 @@
+package sqlconn
+
+import (
+	"context"
+	"database/sql"
+)
+
+// Setting changes a variable of a connection while the store uses it. A nil *Setting does nothing.
+type Setting struct {
+	On, Off string // the statements that change the variable, and restore it
+}
+
+// Start changes the variable. If it fails, the caller still calls Stop, or discards the connection.
+func (s *Setting) Start(ctx context.Context, conn *sql.Conn) error {
+	if s == nil {
+		return nil
+	}
+	_, err := conn.ExecContext(ctx, s.On)
+	return err
+}
+
+// Stop restores the variable, or discards the connection.
+func (s *Setting) Stop(ctx context.Context, conn *sql.Conn) {
+	if s == nil {
+		return
+	}
+	if _, err := conn.ExecContext(ctx, s.Off); err != nil {
+		discard(conn)
+	}
+}
+
+// Change is [Setting.Start] for a borrowed connection. If it fails, it releases the connection.
+func (c *Conn) Change(ctx context.Context, s *Setting) error {
+	if s == nil {
+		return nil
+	}
+	changed := false
+	defer func() {
+		if !changed {
+			c.Discard()
+			c.Release()
+		}
+	}()
+
+	err := c.Do(ctx, func(ctx context.Context) error { return s.Start(ctx, c.sql.Conn) })
+	changed = err == nil
+	return err
+}
+
+// Restore undoes Change, and releases the connection.
+func (c *Conn) Restore(ctx context.Context, s *Setting) {
+	defer c.Release()
+	if s == nil || c.Discarded() {
+		return
+	}
+	err := c.Do(ctx, func(ctx context.Context) error {
+		s.Stop(ctx, c.sql.Conn)
+		return nil
+	})
+	if err != nil {
+		c.Discard()
+	}
+}

@@ -1,0 +1,198 @@
+package sqlconn
+
+import (
+	"context"
+	"database/sql"
+	"sync"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/internal/traits"
+)
+
+// Statements runs statements.
+type Statements interface {
+	// Exec runs a statement that returns no rows.
+	Exec(ctx context.Context, text string, args ...any) (sql.Result, error)
+	// Query calls row for each row that the statement returns, but never after it has returned itself.
+	Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error
+}
+
+// Tx is a transaction of any client.
+type Tx interface {
+	Statements
+	Commit(ctx context.Context) error
+	Rollback(ctx context.Context) error
+}
+
+// Statements returns what runs statements on c, outside a transaction. prepared allows it to prepare them.
+func (c *Conn) Statements(prepared bool) Statements {
+	config := &c.pool.config
+	w := &watched{conn: c, kind: alone}
+	switch native := c.native(); {
+	case native != nil && native.Statements() != nil:
+		w.client = native.Statements()
+	case prepared && config.Pgx:
+		w.client = textOn{c.sql.Conn}
+	default:
+		w.client = standard{c.sql}
+		w.prepared = prepared && c.known != nil && !config.Unprepared
+	}
+	return w
+}
+
+// InTransaction returns what runs the statements of tx as requests of c. tx belongs to the transaction of c.
+func (c *Conn) InTransaction(tx Statements) Statements {
+	return &watched{conn: c, kind: inSession, client: tx}
+}
+
+// watched sends statements as requests of a connection.
+type watched struct {
+	conn     *Conn
+	kind     requestKind
+	client   Statements
+	prepared bool // the texts are prepared on conn
+}
+
+func (w *watched) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	var res sql.Result
+	err := w.send(ctx, text, func(ctx context.Context, client Statements) (err error) {
+		res, err = client.Exec(ctx, text, args...)
+		return err
+	})
+	if err != nil {
+		return nil, err // an abandoned request may still set res
+	}
+	return res, nil
+}
+
+func (w *watched) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	var mu sync.Mutex
+	returned := false
+	defer func() {
+		mu.Lock()
+		defer mu.Unlock()
+		returned = true
+	}()
+
+	return w.send(ctx, text, func(ctx context.Context, client Statements) error {
+		return client.Query(ctx, text, args, func(scan func(...any) error) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if returned {
+				return nil
+			}
+			return row(scan)
+		})
+	})
+}
+
+// send calls f with a client that is ready for the text, and with the context for that client.
+func (w *watched) send(ctx context.Context, text string, f func(context.Context, Statements) error) error {
+	c, client := w.conn, w.client
+	if w.prepared {
+		st, err := c.prepare(ctx, text)
+		if err != nil {
+			return err
+		}
+		if st != nil {
+			client = preparedOn{conn: c.sql.Conn, stmt: st}
+		}
+	}
+
+	err := c.do(ctx, w.kind, func(ctx context.Context) error { return f(ctx, client) })
+	if err == nil {
+		c.pool.config.Place.Answered()
+	}
+	return err
+}
+
+// StandardTx makes a transaction of database/sql a [Tx].
+type StandardTx struct{ Tx *sqlx.Tx }
+
+// Exec implements [Statements].
+func (t StandardTx) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	return t.Tx.ExecContext(ctx, text, args...)
+}
+
+// Query implements [Statements].
+func (t StandardTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	return standard{t.Tx}.Query(ctx, text, args, row)
+}
+
+// Commit implements [Tx].
+func (t StandardTx) Commit(context.Context) error { return t.Tx.Commit() }
+
+// Rollback implements [Tx].
+func (t StandardTx) Rollback(context.Context) error { return t.Tx.Rollback() }
+
+// standard sends the texts of statements to a connection or a transaction of database/sql.
+type standard struct {
+	to interface {
+		QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+		ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	}
+}
+
+func (s standard) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	return s.to.ExecContext(ctx, text, args...)
+}
+
+func (s standard) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	rows, err := s.to.QueryContext(ctx, text, args...)
+	if err != nil {
+		return err
+	}
+	return eachRow(rows, row)
+}
+
+// Stmt runs a statement that database/sql has prepared. It ignores the text that it gets.
+type Stmt struct {
+	Stmt  *sql.Stmt
+	Tx    *sqlx.Tx      // the transaction in which it runs; may be nil
+	Place *traits.Place // observes the contexts; may be nil
+}
+
+// Exec implements [Statements].
+func (s Stmt) Exec(ctx context.Context, _ string, args ...any) (sql.Result, error) {
+	ctx = s.Place.Observe(ctx)
+	res, err := s.bound(ctx).ExecContext(ctx, args...)
+	if err == nil {
+		s.Place.Answered()
+	}
+	return res, err
+}
+
+// Query implements [Statements].
+func (s Stmt) Query(ctx context.Context, _ string, args []any, row func(scan func(...any) error) error) error {
+	ctx = s.Place.Observe(ctx)
+	rows, err := s.bound(ctx).QueryContext(ctx, args...)
+	if err == nil {
+		err = eachRow(rows, row)
+	}
+	if err == nil {
+		s.Place.Answered()
+	}
+	return err
+}
+
+func (s Stmt) bound(ctx context.Context) *sql.Stmt {
+	if s.Tx != nil {
+		return s.Tx.StmtContext(ctx, s.Stmt) // it is closed with the transaction
+	}
+	return s.Stmt
+}
+
+// eachRow reads to the end, because SQLite commits an UPDATE … RETURNING only after the last row.
+func eachRow(rows *sql.Rows, row func(scan func(...any) error) error) error {
+	defer rows.Close()
+	for rows.Next() {
+		if err := row(rows.Scan); err != nil {
+			return err
+		}
+	}
+	if err := rows.Err(); err != nil {
+		return err
+	}
+	return rows.Close()
+}

@@ -1,0 +1,147 @@
+package sqlconn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// The rules:
+//
+//  1. When a request has been silent for its limit, or its caller has left, the watchdog asks the server what it is running.
+//  2. If the request is overdue, and the answer shows no statement that can be its own, the watchdog closes its connection
+//     and the idle ones.
+//  3. No answer, a hidden session and a standby that is away close nothing. The caller gets an error after a minute.
+//  4. A statement whose caller has left is stopped only if the answer shows that it waits for a lock.
+//  5. The wait for a full pool is never timed. The user's statements are not watched, except by [Conn.WatchFunction] and on
+//     a store that was opened by its URL.
+
+var (
+	// ErrSilent is the error of a request whose connection is dead. The request may have taken effect.
+	ErrSilent = errors.New("the connection went silent, and the server is not working on its request")
+	// ErrTooLong is the error of a request that has been silent for a minute. The request may still take effect.
+	ErrTooLong = errors.New("a request has had no answer for a minute: the server may be out of reach, or wait for a lock or a standby")
+)
+
+// replyTime is how long the reply to a statement that has just ended may take.
+const replyTime = settle / 2
+
+// suspect is something that has been waiting for the server for too long.
+type suspect interface {
+	// over reports whether it has stopped waiting.
+	over() bool
+	// isLost reports whether the answer shows that no reply will come.
+	isLost(a *answer) bool
+	// end closes its connection.
+	end()
+	// askAgain has it reported again later, unless it is over by then.
+	askAgain()
+}
+
+// watchdog asks the server about the suspects of one pool.
+type watchdog struct {
+	pool   *Pool
+	asking *sync.Mutex // shared by the pools of a store, so that it has one further connection at most
+
+	mu       sync.Mutex
+	suspects map[suspect]struct{} // nil: no check is running
+	failure  error                // of the last question
+}
+
+// report adds a suspect, and starts a check unless one is running. The hooks of the pool may need the values of ctx.
+func (w *watchdog) report(ctx context.Context, s suspect) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.suspects == nil {
+		w.suspects = map[suspect]struct{}{}
+		go w.check(context.WithoutCancel(ctx))
+	}
+	w.suspects[s] = struct{}{}
+}
+
+// check asks the server until no suspect is left.
+func (w *watchdog) check(ctx context.Context) {
+	for {
+		w.asking.Lock()
+		if w.endIfIdle() {
+			w.asking.Unlock()
+			return
+		}
+		a := w.pool.ask(ctx, w.stopLockWaits)
+		time.Sleep(replyTime)
+		a.answered = time.Now()
+		w.asking.Unlock()
+
+		w.judge(ctx, a)
+	}
+}
+
+// endIfIdle reports whether no suspect is waiting. The next one then starts a new check.
+func (w *watchdog) endIfIdle() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.DeleteFunc(w.suspects, func(s suspect, _ struct{}) bool { return s.over() })
+	if len(w.suspects) == 0 {
+		w.suspects = nil
+	}
+	return w.suspects == nil
+}
+
+// stopLockWaits stops the statements that wait for a lock although their callers have left. Otherwise these would use up the pool.
+func (w *watchdog) stopLockWaits(a *answer) {
+	if a.standbyAway() { // a statement may get its lock now, and the cancel request would then end its wait for the standby
+		return
+	}
+	w.mu.Lock()
+	suspects := slices.Collect(maps.Keys(w.suspects))
+	w.mu.Unlock()
+
+	for _, s := range suspects {
+		if r, ok := s.(*request); ok && r.abandoned.Load() && !r.over() && r.waitsForLock(a) {
+			r.conn.interrupt()
+		}
+	}
+}
+
+// judge closes the connections that the answer shows to be dead.
+func (w *watchdog) judge(ctx context.Context, a *answer) {
+	w.mu.Lock()
+	suspects := w.suspects
+	w.suspects = map[suspect]struct{}{}
+	w.failure = a.err
+	w.mu.Unlock()
+
+	var lost []suspect
+	for s := range suspects {
+		switch {
+		case s.over():
+		case s.isLost(a):
+			lost = append(lost, s)
+		default:
+			s.askAgain()
+		}
+	}
+
+	if len(lost) > 0 && a.err == nil {
+		w.pool.DiscardIdle(ctx) // first, so that the next tries get new connections
+	}
+	for _, s := range lost {
+		if !s.over() {
+			s.end()
+		}
+	}
+}
+
+// explainTooLong returns ErrTooLong, and why the server could not be asked.
+func (w *watchdog) explainTooLong() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.failure == nil {
+		return ErrTooLong
+	}
+	return fmt.Errorf("%w (asking it what it is running has failed: %s)", ErrTooLong, w.failure.Error()) // not the error of this request
+}

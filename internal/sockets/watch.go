@@ -1,0 +1,79 @@
+package sockets
+
+import (
+	"database/sql/driver"
+	"io"
+	"time"
+)
+
+// Dialer is what a SQL store is told if it was opened by its URL. It then watches all statements, also those of the program.
+type Dialer struct {
+	Connector driver.Connector // opens connections that no pool counts
+	Sockets   *Set
+
+	// AskAfter is how long a socket waits before the server is asked what it is running.
+	AskAfter time.Duration
+	// Timeout is how long a socket waits if the server answers nothing at all.
+	Timeout time.Duration
+}
+
+// Dialed is an option of a SQL store that carries a Dialer, which may be nil.
+type Dialed interface{ Dialer() *Dialer }
+
+// watch says what happens when a socket has waited for long.
+type watch struct {
+	after  time.Duration
+	report func(*Wait)
+}
+
+// Watch makes the set call report for each read or write that takes longer than after, in place of the function of an earlier
+// call. Handshakes have their own limit.
+func (s *Set) Watch(after time.Duration, report func(*Wait)) {
+	s.watch.Store(&watch{after: after, report: report})
+}
+
+// SilentFor returns how long ago any socket last got an answer.
+func (s *Set) SilentFor() time.Duration { return now() - moment(s.answered.Load()) }
+
+// Of returns the socket of a connection that [Set.Handshake] has returned, or nil.
+func (s *Set) Of(conn driver.Conn) io.Closer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c, owner := range s.open {
+		if owner == conn {
+			return c
+		}
+	}
+	return nil
+}
+
+// Wait is a read or a write of a socket that takes long.
+type Wait struct {
+	socket *socket
+	began  moment
+}
+
+// Since returns when it began.
+func (w *Wait) Since() time.Time { return programStart.Add(w.began) }
+
+// Over reports whether it has returned.
+func (w *Wait) Over() bool { return moment(w.socket.waiting.Load()) != w.began }
+
+// End closes the socket. The read or write returns a timeout.
+func (w *Wait) End() { w.socket.giveUp() }
+
+// ReportAgain reports the wait again after d, unless it is over by then.
+func (w *Wait) ReportAgain(d time.Duration) { time.AfterFunc(d, w.report) }
+
+func (w *Wait) report() {
+	if w.began != 0 && !w.Over() {
+		w.socket.set.watch.Load().report(w)
+	}
+}
+
+// moment is a time on the monotonic clock, as the duration since the program began. It is never 0.
+type moment = time.Duration
+
+var programStart = time.Now().Add(-time.Second)
+
+func now() moment { return time.Since(programStart) }
