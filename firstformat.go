@@ -153,7 +153,7 @@ func (c *call) isFirstFormat(ctx context.Context, record *driver.Record) (bool, 
 	if !asks || c.settings.firstFormat != nil { // the program has said that the store was used with that format
 		return true, nil
 	}
-	first, err := engine.Limited(ctx, func(ctx context.Context) (bool, error) { return store.IsFirstFormat(ctx, *record) })
+	first, err := engine.Once(ctx, store.IsFirstFormat, *record)
 	if err != nil {
 		problem := engine.StoreProblem(ctx, err)
 		problem.Detail = "a record may belong to this call in the first format: " +

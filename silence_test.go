@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 // unanswered sends the request, and waits for a reply that never arrives.
@@ -54,12 +56,14 @@ func TestCallWithoutADeadlineEndsIfTheStoreStaysSilent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store, pay := newSpy(t), new(charge)
-		store.claims = []hook{unanswered, unanswered, unanswered}
+		store.claims = slices.Repeat([]hook{unanswered}, 4)
 		began := time.Now()
 		_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce)))
 		wantError(t, err, idem.ErrStore)
-		if took := time.Since(began); took > time.Minute || pay.runs.Load() != 0 || errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v and %d runs after %v; want no run, within a minute, and no word of the caller's deadline", err, pay.runs.Load(), took)
+		took := time.Since(began).Truncate(time.Second)
+		if took != time.Minute || pay.runs.Load() != 0 || errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "pool") {
+			t.Errorf("got %v and %d runs after %v; want no run, after a minute, a word of the pool, and none of the caller's deadline",
+				err, pay.runs.Load(), took)
 		}
 	})
 }
@@ -103,20 +107,25 @@ func TestOutcomeIsStoredAfterAnOutageThatOutlastsTheLease(t *testing.T) {
 }
 
 // crowded is a store whose reads wait for a connection until their contexts end.
-type crowded struct{ *spy }
+type crowded struct {
+	*spy
 
-func (crowded) Inspect(ctx context.Context, _ driver.InspectParams) (driver.InspectResult, error) {
+	reads atomic.Int64
+}
+
+func (c *crowded) Inspect(ctx context.Context, _ driver.InspectParams) (driver.InspectResult, error) {
+	c.reads.Add(1)
 	<-ctx.Done()
 	return driver.InspectResult{}, ctx.Err()
 }
 
-func TestRequestsAreNotGivenUpWhileTheWholeStoreIsSlow(t *testing.T) {
+func TestSlowStoreGetsFewFurtherRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const callers = 20
-		store := newSpy(t)
+		store := &crowded{spy: newSpy(t)}
 		store.claims = slices.Repeat([]hook{answersAfter(9 * time.Second)}, 2*callers)
-		op := operationOn(t, crowded{store}, idem.AtMostOnce)
+		op := operationOn(t, store, idem.AtMostOnce)
 
 		var all sync.WaitGroup
 		for i := range callers {
@@ -127,10 +136,32 @@ func TestRequestsAreNotGivenUpWhileTheWholeStoreIsSlow(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if n := store.claimed.Load(); n != callers+1 {
-			t.Errorf("got %d claims of %d callers, want that only one is sent again, to make room for the probe", n, callers)
+		if claims, reads := store.claimed.Load(), store.reads.Load(); claims != 2*callers || reads > 5 {
+			t.Errorf("got %d claims and %d reads for %d callers, want two claims each, and at most 5 reads in all", claims, reads, callers)
 		}
 	})
+}
+
+func TestCallSucceedsIfThePoolIsFullForLessThanAMinute(t *testing.T) {
+	t.Parallel()
+	for busy := time.Second; busy < time.Minute; busy += 2 * time.Second {
+		synctest.Test(t, func(t *testing.T) {
+			store, pay := newSpy(t), new(charge)
+			free := time.Now().Add(busy)
+			waitForPool := func(ctx context.Context, do func() error) error {
+				if !wait.Sleep(ctx, time.Until(free)) {
+					return ctx.Err()
+				}
+				return do()
+			}
+			store.claims = slices.Repeat([]hook{waitForPool}, 10)
+
+			op := operationOn(t, store, idem.AtMostOnce, idem.WithLeaseTTL(2*time.Minute))
+			if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)); err != nil || pay.runs.Load() != 1 {
+				t.Errorf("with a pool that is full for %v: got %v and %d runs, want one run", busy, err, pay.runs.Load())
+			}
+		})
+	}
 }
 
 // silentOnce is a store that does not answer its first Inspect.

@@ -16,7 +16,7 @@ import (
 const (
 	silence  = 5 * time.Second // how long a request may take before the server is pinged
 	pingTime = time.Second
-	pings    = 16 // how many are sent at once
+	pings    = 5 // how many are sent at once
 )
 
 // outlastSilence sends a request of the transaction. If the request is silent although the server answers pings, its
@@ -42,7 +42,7 @@ func (tx *transaction) outlastSilence(ctx context.Context, send func(context.Con
 	}
 }
 
-// answersPings pings the server over many connections at once, so that the client closes the idle ones that are dead
+// answersPings pings the server over several connections at once, so that the client closes the idle ones that are dead
 // too. It reports whether all pings were answered in time.
 func answersPings(ctx context.Context, client *mongo.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTime)

@@ -5,12 +5,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/wait"
 )
 
 // The pauses between two requests, during a call and after it has returned.
 var (
-	backoff           = wait.Backoff{First: 10 * time.Millisecond, Longest: time.Second}
+	backoff           = request.Backoff
 	backgroundBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: 10 * time.Second}
 )
 
@@ -25,14 +26,14 @@ type background struct {
 
 // repeat resends a request, with growing pauses, until the store gives a final answer or
 // the given deadline passes. Then it calls end with the error of the last request. lease sets the time limits.
-func (b *background) repeat(ctx context.Context, lease time.Duration, until time.Time, request func(context.Context) error, end func(error)) {
+func (b *background) repeat(ctx context.Context, lease time.Duration, until time.Time, send func(context.Context) error, end func(error)) {
 	b.begin()
 	ctx = context.WithoutCancel(ctx)
 	var later func(n int)
 	later = func(n int) {
 		time.AfterFunc(backgroundBackoff.Jittered(n), func() {
-			err := request(wait.WithSilence(ctx, wait.SilenceOf(lease, n)))
-			if err != nil && !isFinal(err) && time.Now().Before(until) {
+			err := send(wait.WithSilence(ctx, wait.SilenceOf(lease, n)))
+			if err != nil && !request.IsFinal(err) && time.Now().Before(until) {
 				later(n + 1)
 				return
 			}

@@ -2,47 +2,36 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/wait"
-)
-
-const (
-	// claimTries is the maximum number of times that a claim is sent after lost replies or conflicts.
-	claimTries = 3
-	// claimTime is the time after which a claim is not sent again.
-	claimTime = wait.Longest / 2
 )
 
 // claim claims the key. If the reply is lost, it sends the claim again with the same token. If no reply arrives at all,
 // the store may have granted the claim, so claim revokes it. sent is the time of the try that was answered.
 func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (res driver.ClaimResult, sent time.Time, problem *Problem) {
-	maybeGranted, began := false, time.Now()
-	sent = began
-	for try := 1; ; try++ {
-		res, err := e.driver.Claim(wait.WithSilence(ctx, wait.SilenceOf(p.Lease, try)), *p)
-		if err == nil {
-			if maybeGranted && res.Decision == driver.DecisionInFlight && outlastsLease(p) {
-				e.revoke(ctx, c, p) // an earlier request may still arrive, after the other call has released the key
-			}
-			return res, sent, nil
-		}
-		unknown := errors.Is(err, driver.ErrUnknown) || !isFinal(err) && !isAny(err, driver.ErrBusy, driver.ErrConflict)
-		maybeGranted = maybeGranted || unknown
-		if (unknown || errors.Is(err, driver.ErrConflict)) && try < claimTries && ctx.Err() == nil && time.Since(began) < claimTime {
-			c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: err})
-			if wait.Sleep(ctx, backoff.Jittered(try)) {
-				sent = time.Now()
-				continue
-			}
-		}
-		if maybeGranted {
+	maybeGranted := false
+	sent = time.Now()
+	retrying := func(err error) {
+		maybeGranted = maybeGranted || request.MayHaveArrived(err)
+		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: err})
+		sent = time.Now()
+	}
+	asking := wait.WithSilence(ctx, wait.SilenceOf(p.Lease, 1)+e.driver.claimWait)
+	res, err := request.Send(asking, e.driver.store, request.Claim, e.driver.claim, *p, retrying)
+	if err != nil {
+		if maybeGranted || request.MayHaveArrived(err) {
 			e.revoke(ctx, c, p)
 		}
 		return res, sent, StoreProblem(ctx, err)
 	}
+
+	if maybeGranted && res.Decision == driver.DecisionInFlight && outlastsLease(p) {
+		e.revoke(ctx, c, p) // an earlier request may still arrive, after the other call has released the key
+	}
+	return res, sent, nil
 }
 
 // renewIfShort renews the lease if the reply to the claim was so slow that less than half of the lease is left. It

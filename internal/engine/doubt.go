@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // untilRetried is how long a key that waits for its caller is hidden from Resume.
@@ -30,11 +29,10 @@ func (e *Engine) leaveToCaller(ctx context.Context, c *Call, a Answer, failure e
 		return a, failure
 	}
 
-	request, cancel := withGrace(ctx, time.Now().Add(requestTimeout))
+	asking, cancel := withGrace(ctx, time.Now().Add(century))
 	defer cancel()
-	res, err := wait.Request(request, func() (driver.PostponeResult, error) {
-		return resumer.Postpone(request, driver.PostponeParams{Key: c.Key, Fence: a.Record.Fence, For: untilRetried, Format: RecordFormat})
-	})
+	p := driver.PostponeParams{Key: c.Key, Fence: a.Record.Fence, For: untilRetried, Format: RecordFormat}
+	res, err := Once(asking, resumer.Postpone, p)
 	if err != nil || !res.Postponed {
 		a.Ran = false
 		detail := fmt.Sprintf("this run has failed (%v), but an earlier one may have had its effect, and Resume may still finish the call", failure)

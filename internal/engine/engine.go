@@ -106,8 +106,7 @@ type Answer struct {
 
 // Engine runs the calls of one operation. It may be used concurrently.
 type Engine struct {
-	driver     driver.Driver
-	limited    *limited // the same as driver; nil if the driver is ephemeral
+	driver     *limited
 	place      *traits.Place
 	given      driver.Driver // the driver with its optional interfaces
 	base       driver.Driver // the driver without its wrappers; see Base
@@ -134,7 +133,7 @@ type group = inflight.Group[driver.Key, progress]
 // the maximum number of outcomes kept in memory; 0 disables the cache. For ExactlyOnce, d must be a
 // [driver.Transactor].
 func New(d driver.Driver, g driver.Guarantee, cached int) *Engine {
-	e := &Engine{driver: d, given: d, base: Base(d), caps: d.Capabilities(), guarantee: g}
+	e := &Engine{driver: newLimited(d), given: d, base: Base(d), caps: d.Capabilities(), guarantee: g}
 	_, e.keepsSteps = driver.As[driver.StepKeeper](d)
 	e.finder, _ = driver.As[driver.TransactionFinder](d)
 	e.simulation = simulationIn(d)
@@ -142,10 +141,6 @@ func New(d driver.Driver, g driver.Guarantee, cached int) *Engine {
 		e.tx, _ = driver.As[driver.Transactor](d)
 	}
 	e.place = traits.Of(d).Place
-	if !e.caps.Ephemeral {
-		e.limited = newLimited(d)
-		e.driver = e.limited
-	}
 	if cached > 0 {
 		e.cache = cache.New[driver.Key, driver.ClaimResult](cached)
 	}

@@ -5,26 +5,22 @@ import (
 	"errors"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/engine/request"
 )
 
 // requestTimeout limits work that no caller waits for, and that is not repeated.
-const requestTimeout = 2 * wait.Silence
+const requestTimeout = request.BackgroundLimit
 
 // GiveUp marks the outcome of an unfinished key as unknown. The store keeps the input, so Resume can
 // still run the function if the key is later resolved as not run. done is false if the key is not
 // unfinished any more.
 func (e *Engine) GiveUp(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-
 	r, ok := driver.As[driver.Resolver](e.given)
 	if !ok || !e.caps.Features.Has(driver.FeatureCorrect) || k.State == 0 {
-		return e.giveUpByClaim(ctx, k)
+		return request.Send(ctx, nil, request.Background, e.giveUpByClaim, k, nil)
 	}
-	res, err := wait.Request(ctx, func() (driver.ResolveResult, error) {
-		return r.Resolve(ctx, driver.ResolveParams{Key: k.Key, Fence: k.Fence, From: k.State, Action: driver.ResolveGiveUp, Format: RecordFormat})
-	})
+	p := driver.ResolveParams{Key: k.Key, Fence: k.Fence, From: k.State, Action: driver.ResolveGiveUp, Format: RecordFormat}
+	res, err := request.Send(ctx, nil, request.Background, r.Resolve, p, nil)
 	return res.Applied, err
 }
 

@@ -3,10 +3,9 @@ package engine
 import (
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -25,42 +24,60 @@ type functionEnd struct {
 
 var errAborted = errors.New("the function did not return")
 
-// beginTransaction is like tryTransaction, but begins again if the store is silent before fn has been called.
-func (e *Engine) beginTransaction(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
-	began := time.Now()
-	for try := 1; ; try++ {
-		res, silent, err := e.tryTransaction(ctx, claim, wait.SilenceOf(century, try), fn)
-		if !silent || try == claimTries || time.Since(began) >= claimTime {
-			return res, err
-		}
-	}
+// begun is a transaction of the driver whose claim has been answered, or whose caller has left.
+type begun struct {
+	grant   *grant // nil: the function does not run
+	replies chan wait.Reply[driver.TransactResult]
+	leave   func() // tells the driver that the caller no longer waits to run the function
 }
 
-// tryTransaction runs fn in a transaction of the driver. The driver works in its own
+// beginTransaction runs fn in a transaction of the driver. The driver works in its own
 // goroutine, so that the call returns soon after the end of ctx, even if the server does
 // not answer. fn runs in the goroutine of the caller, so that the caller can recover its
-// panics.
+// panics. If the store is silent before fn has been called, the transaction begins again.
 //
 // A call that may have joined a transaction waits for the driver. Otherwise the caller could
 // commit half of the call, or use a session while the driver still does.
-//
-// silent reports whether the driver has neither answered nor granted the claim within limit.
-func (e *Engine) tryTransaction(
-	ctx context.Context, claim driver.ClaimParams, limit time.Duration, fn driver.TransactFunc,
-) (res driver.TransactResult, silent bool, err error) {
-	grants := make(chan grant)
-	waiting, leave := context.WithCancel(context.Background()) // cancelled once the caller is no longer waiting to run fn
-	defer leave()
-	replies := make(chan wait.Reply[driver.TransactResult], 1)
+func (e *Engine) beginTransaction(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+	var t begun
 	joined := ctx.Value(driver.TransactionKey{}) != nil // until the driver has told
+	if joined {
+		t, err = e.begin(ctx, ctx, claim)
+	} else {
+		begin := func(limit context.Context, claim driver.ClaimParams) (begun, error) {
+			return e.begin(ctx, limit, claim)
+		}
+		t, err = request.Send(wait.WithSilence(ctx, wait.Silence), e.driver.store, request.Begin, begin, claim, nil)
+	}
+	if err != nil {
+		return res, err
+	}
+	defer t.leave()
+
+	if t.grant != nil {
+		joined = t.grant.claim.Joined
+		t.grant.run(ctx, fn, t.replies)
+	}
+	r, ok := receiveReply(ctx, t.replies, joined)
+	if !ok { // the transaction may be committing right now
+		await(&e.background, t.replies)
+		r.Err = errors.Join(driver.ErrUnknown, ctx.Err())
+	}
+	return r.Result, r.Err
+}
+
+// begin begins a transaction, and waits for the answer to its claim. It returns an error only if limit ends first, and ctx
+// does not. The driver does not get limit, because the function keeps the caller's deadline.
+func (e *Engine) begin(ctx, limit context.Context, claim driver.ClaimParams) (begun, error) {
+	grants := make(chan *grant)
+	waiting, leave := context.WithCancel(context.Background())
+	t := begun{replies: make(chan wait.Reply[driver.TransactResult], 1), leave: leave}
 	asking, done := context.WithCancel(ctx)
-	beginning, begun := e.limitBeginning(ctx, joined, limit)
-	defer begun()
-	go func() {
+	go func(replies chan<- wait.Reply[driver.TransactResult]) {
 		defer done()
 		p := driver.TransactParams{Claim: claim}
 		res, err := e.tx.Transact(asking, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-			g := grant{tx, c, make(chan functionEnd, 1)}
+			g := &grant{tx, c, make(chan functionEnd, 1)}
 			select {
 			case grants <- g:
 				end := <-g.ended
@@ -70,41 +87,23 @@ func (e *Engine) tryTransaction(
 			}
 		})
 		replies <- wait.Reply[driver.TransactResult]{Result: res, Err: err}
-	}()
+	}(t.replies)
 
 	select {
-	case r := <-replies:
-		return r.Result, false, r.Err
-	case g := <-grants:
-		begun()
-		joined = g.claim.Joined
-		g.run(ctx, fn, replies)
-	case <-beginning.Done():
-		if !hasEnded(ctx) {
+	case t.grant = <-grants:
+	case r := <-t.replies:
+		t.replies <- r
+	case <-limit.Done():
+		if !request.HasEnded(ctx) {
 			done()
 			leave()
-			wait.Receive(asking, replies)
-			e.limited.prober.await(ctx)
-			return driver.TransactResult{}, true, fmt.Errorf("%w within %v", errSilent, limit)
+			wait.Receive(asking, t.replies)
+			return begun{}, limit.Err()
 		}
 		<-asking.Done()
 		leave()
 	}
-	r, ok := receiveReply(ctx, replies, joined)
-	if !ok { // the transaction may be committing right now
-		await(&e.background, replies)
-		r.Err = errors.Join(driver.ErrUnknown, ctx.Err())
-	}
-	return r.Result, false, r.Err
-}
-
-// limitBeginning returns a context that ends when a transaction has taken too long to claim its key, or when ctx ends.
-// The driver does not get it, because the function keeps the caller's deadline.
-func (e *Engine) limitBeginning(ctx context.Context, joined bool, limit time.Duration) (context.Context, context.CancelFunc) {
-	if joined || e.limited == nil || e.limited.traits.LimitsRequests {
-		return ctx, func() {}
-	}
-	return e.limited.limitedContext(ctx, limit)
+	return t, nil
 }
 
 // receiveReply is like [wait.Receive], but ignores ctx if the call has joined a transaction.

@@ -3,122 +3,74 @@ package engine
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/traits"
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// errSilent is the error of a request that has reached its time limit. The request may still take effect.
-var errSilent = errors.New("the store has not answered")
-
-// limited wraps a driver so that each request has a time limit, which [wait.SilenceIn] finds in its context. A request
-// also returns soon after its context has ended, even if the driver keeps blocking.
+// limited sends one try of a request, whose limit [wait.SilenceIn] finds in its context. It keeps the methods of the driver
+// as values, which would otherwise be allocated for each request.
 type limited struct {
-	driver.Driver
+	store     *request.Store // nil if the driver is ephemeral
+	claimWait time.Duration  // see [traits.Traits]
 
-	traits       traits.Traits
-	obeysContext bool
-	prober       prober
+	claim    func(context.Context, driver.ClaimParams) (driver.ClaimResult, error)
+	complete func(context.Context, driver.CompleteParams) (driver.CompleteResult, error)
+	release  func(context.Context, driver.ReleaseParams) (driver.ReleaseResult, error)
+	renew    func(context.Context, driver.RenewParams) (driver.RenewResult, error)
 }
 
 func newLimited(d driver.Driver) *limited {
-	l := &limited{Driver: d, traits: traits.Of(d), obeysContext: d.Capabilities().ObeysContext}
-	l.prober.store, _ = driver.As[driver.Inspector](Base(d))
+	l := &limited{claimWait: traits.Of(d).ClaimWait, claim: d.Claim, complete: d.Complete, release: d.Release, renew: d.Renew}
+	if !d.Capabilities().Ephemeral {
+		l.store = request.NewStore(d, Base(d))
+	}
 	return l
 }
 
-// Claim implements [driver.Driver].
+// Claim is [driver.Driver.Claim].
 func (d *limited) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	return limit(ctx, d, d.traits.ClaimWait, func(ctx context.Context) (driver.ClaimResult, error) { return d.Driver.Claim(ctx, p) })
+	return request.Send(wait.WithSilence(ctx, wait.SilenceIn(ctx)+d.claimWait), d.store, request.Update, d.claim, p, nil)
 }
 
-// Complete implements [driver.Driver].
+// Complete is [driver.Driver.Complete].
 func (d *limited) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
-	return limit(ctx, d, 0, func(ctx context.Context) (driver.CompleteResult, error) { return d.Driver.Complete(ctx, p) })
+	return request.Send(ctx, d.store, request.Update, d.complete, p, nil)
 }
 
-// Release implements [driver.Driver].
+// Release is [driver.Driver.Release].
 func (d *limited) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
-	return limit(ctx, d, 0, func(ctx context.Context) (driver.ReleaseResult, error) { return d.Driver.Release(ctx, p) })
+	return request.Send(ctx, d.store, request.Update, d.release, p, nil)
 }
 
-// Renew implements [driver.Driver].
+// Renew is [driver.Driver.Renew].
 func (d *limited) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
-	return limit(ctx, d, 0, func(ctx context.Context) (driver.RenewResult, error) { return d.Driver.Renew(ctx, p) })
+	return request.Send(ctx, d.store, request.Update, d.renew, p, nil)
 }
 
-// Inspect reads a record for a call. It has the limits of the other requests of a call, and as many tries as a claim.
-func Inspect(ctx context.Context, d driver.Driver, key driver.Key) (res driver.InspectResult, err error) {
+// Inspect reads a record for a call.
+func Inspect(ctx context.Context, d driver.Driver, key driver.Key) (driver.InspectResult, error) {
 	inspector, ok := driver.As[driver.Inspector](d)
 	if !ok {
-		return res, errors.ErrUnsupported
+		return driver.InspectResult{}, errors.ErrUnsupported
 	}
-	l := newLimited(d)
-	for try := 1; ; try++ {
-		res, err = limit(wait.WithSilence(ctx, wait.SilenceOf(century, try)), l, 0, func(ctx context.Context) (driver.InspectResult, error) {
-			return inspector.Inspect(ctx, driver.InspectParams{Key: key})
-		})
-		if !errors.Is(err, errSilent) || try == claimTries {
-			return res, err
-		}
-	}
+	store := request.NewStore(d, Base(d))
+	return request.Send(wait.WithSilence(ctx, wait.Silence), store, request.Read, inspector.Inspect, driver.InspectParams{Key: key}, nil)
 }
 
-// limit sends one request. extra is how long the store may hold back its answer on purpose.
-func limit[T any](ctx context.Context, d *limited, extra time.Duration, send func(context.Context) (T, error)) (res T, err error) {
-	if d.traits.LimitsRequests {
-		return obey(ctx, d, send)
+// Resolve changes a record for a call.
+func Resolve(ctx context.Context, d driver.Driver, p driver.ResolveParams) (driver.ResolveResult, error) {
+	resolver, ok := driver.As[driver.Resolver](d)
+	if !ok {
+		return driver.ResolveResult{}, errors.ErrUnsupported
 	}
-
-	silence := wait.SilenceIn(ctx) + extra
-	once, cancel := d.limitedContext(ctx, silence)
-	defer cancel()
-	res, err = obey(once, d, send)
-	if err == nil || isFinal(err) || hasEnded(ctx) || !hasEnded(once) && !isTimeout(err) {
-		return res, err
-	}
-
-	d.prober.await(ctx)
-	if hasEnded(once) { // the caller's context has not ended, so the error must not say that
-		err = fmt.Errorf("%w within %v: %s", errSilent, silence, err.Error())
-	}
-	return res, err
+	return Once(ctx, resolver.Resolve, p)
 }
 
-// limitedContext returns a context that ends when its request is given up.
-func (d *limited) limitedContext(ctx context.Context, silence time.Duration) (context.Context, context.CancelFunc) {
-	if d.traits.NeedsDeadline {
-		return context.WithTimeout(ctx, silence)
-	}
-	once, cancel := context.WithTimeout(ctx, silence+wait.Longest/2)
-	stop := d.prober.watch(once, silence, cancel)
-	return once, func() {
-		stop()
-		cancel()
-	}
-}
-
-// obey calls send, and returns soon after ctx has ended.
-func obey[T any](ctx context.Context, d *limited, send func(context.Context) (T, error)) (T, error) {
-	if d.obeysContext {
-		return send(ctx)
-	}
-	return wait.Request(ctx, func() (T, error) { return send(ctx) })
-}
-
-// hasEnded is true a moment before ctx.Err is set, because a socket with the same deadline may notice it first.
-func hasEnded(ctx context.Context) bool {
-	deadline, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
-}
-
-// isTimeout reports whether a limit of the client has ended a request.
-func isTimeout(err error) bool {
-	network, ok := errs.As[*net.OpError](err)
-	return ok && network.Timeout() && network.Op != "dial"
+// Once sends a request of a call to an optional interface of a driver, and does not repeat it.
+func Once[P, R any](ctx context.Context, send func(context.Context, P) (R, error), p P) (R, error) {
+	return request.Send(ctx, nil, request.Once, send, p, nil)
 }

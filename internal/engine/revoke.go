@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -33,7 +34,7 @@ func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams)
 	defer cancel()
 	for try := 1; ; try++ {
 		err := e.revokeOnce(soon, r)
-		if err == nil || isFinal(err) {
+		if err == nil || request.IsFinal(err) {
 			return
 		}
 		if !wait.Sleep(soon, backoff.Jittered(try)) {

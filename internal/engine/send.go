@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -62,14 +63,14 @@ func (e *Engine) send(ctx context.Context, c *Call, s *keyUpdate) (res driver.Co
 		}
 	}
 	began := time.Now()
-	request, cancel := withGrace(ctx, began.Add(c.Settings.LeaseTTL))
+	sending, cancel := withGrace(ctx, began.Add(c.Settings.LeaseTTL))
 	defer cancel()
 	for try := 1; ; try++ {
-		res, err := e.sendOnce(wait.WithSilence(request, wait.SilenceOf(c.Settings.LeaseTTL, try)), c, s)
-		if err == nil || isFinal(err) {
+		res, err := e.sendOnce(wait.WithSilence(sending, wait.SilenceOf(c.Settings.LeaseTTL, try)), c, s)
+		if err == nil || request.IsFinal(err) {
 			return res, e.confirmed(ctx, c, s, err)
 		}
-		if !wait.Sleep(request, backoff.Jittered(try)) {
+		if !wait.Sleep(sending, backoff.Jittered(try)) {
 			e.sendLater(ctx, *c, *s, began, err)
 			return res, false
 		}
@@ -116,11 +117,6 @@ func (e *Engine) sendOnce(ctx context.Context, c *Call, s *keyUpdate) (res drive
 	}
 	_, err = e.driver.Release(ctx, s.release)
 	return res, err
-}
-
-// isFinal reports whether the store would return the same error if the request was repeated.
-func isFinal(err error) bool {
-	return isAny(err, driver.ErrLost, driver.ErrInvalid, driver.ErrCorrupt, driver.ErrNewerFormat, driver.ErrNested, driver.ErrTooLarge)
 }
 
 // confirmed reports whether the store has confirmed the update, that is whether err is nil. If not, confirmed notifies

@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/inflight"
+	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -108,7 +109,7 @@ func (t *transaction) retryOrError(ctx context.Context, c *Call, short, last boo
 			return false, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
 		return false, &Problem{Reason: OutcomeUnknown, RetryAfter: retryAfter, Detail: "the store has not confirmed the end of the transaction", Err: t.err}
-	case !isFinal(t.err) && c.Task.Judge(ctx, t.err) != NoAnswer: // what the function wrote violates a constraint
+	case !request.IsFinal(t.err) && c.Task.Judge(ctx, t.err) != NoAnswer: // what the function wrote violates a constraint
 		return false, t.err
 	}
 	return false, StoreProblem(ctx, t.err)
@@ -119,17 +120,17 @@ func (t *transaction) retryOrError(ctx context.Context, c *Call, short, last boo
 // passed. Reading the record would not be enough, because the commit may still be in progress. The
 // parameter lost is the error that the commit returned.
 func (e *Engine) findCommit(ctx context.Context, claim driver.ClaimParams, lost error) (driver.TransactResult, error) {
-	request, cancel := withGrace(ctx, time.Now().Add(commitTime))
+	asking, cancel := withGrace(ctx, time.Now().Add(commitTime))
 	defer cancel()
-	for try := 1; wait.Sleep(request, backoff.Jittered(try)); try++ {
-		res, err := e.askCommit(request, claim)
+	for try := 1; wait.Sleep(asking, backoff.Jittered(try)); try++ {
+		res, err := e.askCommit(asking, claim)
 		if errors.Is(err, errNotCommitted) {
 			return res, fmt.Errorf("%w: %w", errNotCommitted, lost)
 		}
 		if err == nil {
 			return res, nil
 		}
-		if isFinal(err) {
+		if request.IsFinal(err) {
 			break
 		}
 	}

@@ -13,7 +13,7 @@ const (
 	Longest = time.Minute
 
 	shortestSilence = time.Second
-	longestSilence  = 4 * Silence
+	longestSilence  = Longest / 2
 )
 
 // SilenceOf returns the limit for a request about a lease, whose tries count from 1. The first limit is [Silence], or a

@@ -1,0 +1,193 @@
+// Package request sends the requests of the engine to a store. It has their time limits, and repeats those that may be repeated.
+package request
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/traits"
+	"github.com/idem-go/idem/internal/wait"
+)
+
+// Kind selects the limits of a request.
+type Kind uint8
+
+// The kinds of requests.
+const (
+	Claim         Kind = iota // the claim of a call, which the store recognises if it is sent again
+	Read                      // it changes nothing
+	Begin                     // a transaction, until its claim is granted
+	Update                    // its sender repeats it for as long as the lease needs: an outcome, a release, a renewal
+	Once                      // it must not be sent again
+	InTransaction             // it must not be sent again, and uses a transaction of the program
+	Background                // no caller waits for it, and the next round sends it again
+)
+
+// limits is a row of the table.
+type limits struct {
+	// fixed is the limit of the only try, on every store. If it is 0, the first try may be silent for [wait.SilenceIn], and
+	// each further one for twice as long. That does not apply to a driver that limits its own requests.
+	fixed time.Duration
+	// tryFor is how long a silent request is sent again. Then its last try ends.
+	tryFor time.Duration
+	// retries is how often the request is sent again after a lost reply or a conflict.
+	retries int
+	// await means that the request is not left running when its context has ended.
+	await bool
+}
+
+var table = [...]limits{
+	Claim:         {tryFor: wait.Longest, retries: 2},
+	Read:          {tryFor: wait.Longest},
+	Begin:         {tryFor: wait.Longest, await: true},
+	Update:        {},
+	Once:          {fixed: wait.Longest},
+	InTransaction: {fixed: wait.Longest, await: true},
+	Background:    {fixed: BackgroundLimit},
+}
+
+// BackgroundLimit is the limit of a request of the kind [Background].
+const BackgroundLimit = 2 * wait.Silence
+
+// Backoff gives the pauses between the tries of a request while its caller waits.
+var Backoff = wait.Backoff{First: 10 * time.Millisecond, Longest: time.Second}
+
+// errSilent is the error of a try that has reached its time limit. The request may still take effect.
+var errSilent = errors.New("the store has not answered")
+
+// Store is what [Send] needs to know about a driver. It may be used concurrently.
+type Store struct {
+	traits       traits.Traits
+	obeysContext bool
+	probe        probe
+}
+
+// NewStore describes d. base is d without its wrappers.
+func NewStore(d, base driver.Driver) *Store {
+	s := &Store{traits: traits.Of(d), obeysContext: d.Capabilities().ObeysContext}
+	s.probe.store, _ = driver.As[driver.Inspector](base)
+	return s
+}
+
+// Send calls send with p, within the limits of the kind. It returns soon after ctx has ended, even if send keeps blocking,
+// unless the kind awaits it. Before each further try, it calls retrying with the last error. retrying may be nil.
+//
+// s is nil if the driver replies at once, and may be nil for a kind with a fixed limit.
+func Send[P, R any](
+	ctx context.Context, s *Store, kind Kind, send func(context.Context, P) (R, error), p P, retrying func(error),
+) (R, error) {
+	l := &table[kind]
+	if l.fixed > 0 {
+		limited, cancel := context.WithTimeout(ctx, l.fixed)
+		defer cancel()
+		return call(limited, l.await, send, p)
+	}
+
+	began, limit, failures := time.Now(), wait.SilenceIn(ctx), 0
+	for try := 1; ; try++ {
+		res, err := sendOnce(ctx, s, limit, l.await, send, p)
+		if err == nil {
+			return res, nil
+		}
+
+		silent := errors.Is(err, errSilent)
+		if !silent {
+			failures++
+		}
+		again := silent || failures <= l.retries && (MayHaveArrived(err) || errors.Is(err, driver.ErrConflict))
+		if !again || time.Since(began) >= l.tryFor || !wait.Sleep(ctx, Backoff.Jittered(try)) {
+			if silent {
+				err = fmt.Errorf("%w within %v: it may be slow or out of reach, or all connections of the client's pool may be in use",
+					err, time.Since(began).Round(time.Second))
+			}
+			return res, err
+		}
+
+		if retrying != nil {
+			retrying(err)
+		}
+		limit = min(2*limit, max(l.tryFor-time.Since(began), time.Second))
+	}
+}
+
+// sendOnce sends one try, which may be silent for the limit.
+func sendOnce[P, R any](
+	ctx context.Context, s *Store, limit time.Duration, await bool, send func(context.Context, P) (R, error), p P,
+) (R, error) {
+	switch {
+	case s == nil:
+		return send(ctx, p)
+	case s.traits.LimitsRequests:
+		return call(wait.WithSilence(ctx, limit), await || s.obeysContext, send, p)
+	}
+
+	limited, cancel := s.withLimit(ctx, limit)
+	defer cancel()
+	res, err := call(limited, await || s.obeysContext, send, p)
+	if err == nil || IsFinal(err) || HasEnded(ctx) || !HasEnded(limited) && !isTimeout(err) {
+		return res, err
+	}
+
+	silent := HasEnded(limited)
+	s.probe.run(ctx)
+	if silent { // the caller's context has not ended, so the error must not say that
+		return res, errSilent
+	}
+	return res, err
+}
+
+// withLimit returns a context that ends after the limit. Its deadline is later unless the client needs it, because MongoDB's
+// client would make the server stop the request.
+func (s *Store) withLimit(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	if s.traits.NeedsDeadline {
+		return context.WithTimeout(ctx, limit)
+	}
+	limited, cancel := context.WithTimeout(ctx, limit+wait.Longest/2)
+	timer := time.AfterFunc(limit, cancel)
+	return limited, func() {
+		timer.Stop()
+		cancel()
+	}
+}
+
+// call calls send. Unless await is true, it returns soon after ctx has ended.
+func call[P, R any](ctx context.Context, await bool, send func(context.Context, P) (R, error), p P) (R, error) {
+	if await {
+		return send(ctx, p)
+	}
+	return callAside(ctx, send, p)
+}
+
+// callAside is a function of its own, so that only its callers move p to the heap.
+func callAside[P, R any](ctx context.Context, send func(context.Context, P) (R, error), p P) (R, error) {
+	return wait.Request(ctx, func() (R, error) { return send(ctx, p) })
+}
+
+// IsFinal reports whether the store would return the same error if the request was repeated.
+func IsFinal(err error) bool {
+	final := []error{driver.ErrLost, driver.ErrInvalid, driver.ErrCorrupt, driver.ErrNewerFormat, driver.ErrNested, driver.ErrTooLarge}
+	return slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) })
+}
+
+// MayHaveArrived reports whether a request may have changed the store although it has failed with err.
+func MayHaveArrived(err error) bool {
+	return errors.Is(err, driver.ErrUnknown) || !IsFinal(err) && !errors.Is(err, driver.ErrBusy) && !errors.Is(err, driver.ErrConflict)
+}
+
+// HasEnded is true a moment before ctx.Err is set, because a socket with the same deadline may notice it first.
+func HasEnded(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
+}
+
+// isTimeout reports whether a limit of the client has ended a request.
+func isTimeout(err error) bool {
+	network, ok := errs.As[*net.OpError](err)
+	return ok && network.Timeout() && network.Op != "dial"
+}
