@@ -102,9 +102,11 @@ func (f *Fast[C]) request() (*http.Request, bool) {
 	if err != nil {
 		return nil, false
 	}
+	header := headerOf(f.RequestHeader)
+	body := &lazyBody{request: f.Request, contentType: header.Get("Content-Type")}
 	return &http.Request{
 		Method: string(f.Server.Method()), Host: string(f.Server.Host()), URL: u, RequestURI: f.URI, RemoteAddr: f.RemoteAddr,
-		Header: headerOf(f.RequestHeader), Body: &lazyBody{request: f.Request}, ContentLength: -1,
+		Header: header, Body: body, ContentLength: -1,
 	}, true
 }
 

@@ -24,8 +24,9 @@ func headerOf(from fastHeader) http.Header {
 
 // lazyBody leaves the body of a request alone unless the middleware reads it.
 type lazyBody struct {
-	request fastRequest
-	reader  io.Reader
+	request     fastRequest
+	contentType string
+	reader      io.Reader
 }
 
 func (b *lazyBody) Read(p []byte) (int, error) {
@@ -33,7 +34,7 @@ func (b *lazyBody) Read(p []byte) (int, error) {
 		b.reader = b.request.BodyStream()
 	}
 	if b.reader == nil {
-		b.reader = bytes.NewReader(b.request.Body())
+		b.reader = bytes.NewReader(stableBody(b.request, b.contentType))
 	}
 	return b.reader.Read(p)
 }
