@@ -14,6 +14,7 @@ import (
 	"github.com/go-chi/chi/v5"
 	"github.com/gofiber/fiber/v3"
 	"github.com/gofiber/fiber/v3/middleware/adaptor"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jmoiron/sqlx"
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
@@ -161,6 +162,73 @@ func TestChainRunsAgainOnlyIfItCan(t *testing.T) {
 		var unknownRouter sync.Once
 		return protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { unknownRouter.Do(func() { fn.ServeHTTP(w, r) }) }))
 	}).want(t, "k", 503, 0)
+}
+
+// deadlock is the error with which PostgreSQL ends a transaction.
+var deadlock = &pgconn.PgError{Code: "40P01"}
+
+func TestSilentSuccessAfterADeadlockIsCommitted(t *testing.T) {
+	t.Parallel()
+	builders := map[string]func(rules.Middleware, handler) http.Handler{
+		"idemecho4":   adapters["idemecho4"],
+		"idemecho5":   adapters["idemecho5"],
+		"HandlerFunc": func(protect rules.Middleware, fn handler) http.Handler { return protect(idemhttp.HandlerFunc(fn)) },
+		"ReportError": func(protect rules.Middleware, fn handler) http.Handler {
+			return protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if err := fn(w, r); err != nil {
+					idemhttp.ReportError(w, r, err)
+					http.Error(w, "failed", http.StatusInternalServerError)
+				}
+			}))
+		},
+	}
+	for name, build := range builders {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			store, _ := stores.SQL(t, testenv.Postgres)
+			protect, err := idemhttp.New(stores.Operation(t, "debits", store, idem.ExactlyOnce), idemhttp.WithoutPrincipal())
+			testenv.Must(t, err)
+
+			runs := 0
+			got := postWithKey(build(protect, func(_ http.ResponseWriter, r *http.Request) error {
+				_, _ = idemsql.Tx(r.Context())
+				if runs++; runs == 1 {
+					return deadlock
+				}
+				return nil
+			}))
+			if got != http.StatusOK || runs != 2 {
+				t.Errorf("got the status %d after %d runs, want 200 after 2", got, runs)
+			}
+		})
+	}
+}
+
+func TestHandlerThatARouterSkipsAfterADeadlockIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	store, _ := stores.SQL(t, testenv.Postgres)
+	protect, err := idemhttp.New(stores.Operation(t, "debits", store, idem.ExactlyOnce), idemhttp.WithoutPrincipal())
+	testenv.Must(t, err)
+
+	var unknownRouter sync.Once
+	got := postWithKey(protect(idemhttp.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) (err error) {
+		unknownRouter.Do(func() {
+			_, _ = idemsql.Tx(r.Context())
+			err = deadlock
+		})
+		return err
+	})))
+	if got != http.StatusServiceUnavailable {
+		t.Errorf("got the status %d, want 503", got)
+	}
+}
+
+func postWithKey(h http.Handler) (status int) {
+	r := httptest.NewRequest(http.MethodPost, "/debits", http.NoBody)
+	r.Header.Set("Idempotency-Key", "k")
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, r)
+	return w.Code
 }
 
 func TestResponseAroundTheMiddlewareCommitsNothing(t *testing.T) {

@@ -51,7 +51,10 @@ type exchange struct {
 	rendered bool     // the response was written for the failure, so its status says whether it is final
 	cut      bool     // the response is incomplete, so the connection must break
 	keyless  bool     // the request runs in a transaction, but has no key
-	silent   bool     // the handler has written nothing to rec
+
+	silent    bool        // the handler has written nothing to rec
+	succeeded bool        // the handler has written a response that is no failure
+	returned  atomic.Bool // a [HandlerFunc] has returned nil
 
 	link     *chain.Link               // nil: no adapter of this project has passed the request
 	request  *http.Request             // the copy that the handler got
@@ -83,6 +86,10 @@ func (*exchange) String() string { return "idemhttp request" }
 func (f HandlerFunc) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := f(w, r); err != nil {
 		exchangeOf(w, r).answer(w, r, err)
+		return
+	}
+	if x, ok := r.Context().Value(exchangeKey{}).(*exchange); ok {
+		x.returned.Store(true)
 	}
 }
 

@@ -182,7 +182,16 @@ func (x *exchange) repeatable() bool {
 
 // didLessThan reports whether a second run looks as if an unknown router had skipped the handler.
 func (x *exchange) didLessThan(first *exchange) bool {
-	return x.silent && !first.silent || !x.usedTransaction() && first.usedTransaction()
+	switch {
+	case first.usedTransaction() && !x.usedTransaction():
+		return true
+	case !x.silent || first.silent:
+		return false
+	case first.succeeded:
+		return true
+	}
+	// The answer to a failure does not tell what a success writes, so another sign of the handler is enough.
+	return !x.usedTransaction() && !x.returned.Load()
 }
 
 func (x *exchange) usedTransaction() bool {

@@ -114,6 +114,7 @@ func (x *exchange) afterResponse(r *http.Request, previous *exchange, before int
 	}
 
 	x.silent = x.rec.status == 0
+	x.succeeded = !x.silent && x.rec.status < http.StatusBadRequest && x.failure == nil && x.reported == nil
 	if x.silent {
 		if err := x.checkSilence(r, before); err != nil {
 			return Response{}, handler.NotStored(x, x.op, err)
