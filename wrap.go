@@ -8,13 +8,15 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/parallel"
 )
 
 // KeyFunc returns the key of an input. [Wrap] takes one, and so do packages idemqueue and
-// idemevent.
+// idemevent. For an input without a key, return "". The text of an ID that was never set, such as
+// the nil UUID, is a key that all such inputs share; idem reports it with [NoticeHazard].
 type KeyFunc[In any] func(in In) (string, error)
 
 // KeyOf returns a [KeyFunc] for inputs that contain their key. Its argument extracts the key, which
@@ -72,7 +74,7 @@ func Wrap[In, Out any](
 		return nil, err
 	}
 	return func(ctx context.Context, in In) (Out, error) {
-		k, err := key(in)
+		k, err := w.key(in)
 		res, err := w.call(ctx, in, k, err, nil)
 		return res.Value, err
 	}, nil
@@ -89,7 +91,7 @@ func WrapResult[In, Out any](
 		return nil, err
 	}
 	return func(ctx context.Context, in In) (Result[Out], error) {
-		k, err := key(in)
+		k, err := w.key(in)
 		return w.call(ctx, in, k, err, nil)
 	}, nil
 }
@@ -132,7 +134,7 @@ func newWrapped[In, Out any](
 		return nil, configError(op.alias, "Wrap: the function is nil")
 	}
 	name = strings.Clone(name)
-	w := &wrapped[In, Out]{op: op, key: key, fn: fn, opts: []ExecuteOption{WithScope(name)}}
+	w := &wrapped[In, Out]{op: op, fn: fn, opts: []ExecuteOption{WithScope(name)}}
 	op.wrapped.LoadOrStore(name, false)
 	var defaults []Option
 	for _, o := range opts {
@@ -160,6 +162,7 @@ func newWrapped[In, Out any](
 		return nil, err
 	}
 	w.op.defaults.named = true
+	w.key = reportingUnset(w.op, name, key)
 	w.opts = append(w.opts, On(w.op))
 	r, err := (&call{op: w.op}).apply(context.Background(), w.opts)
 	if err != nil {
@@ -174,6 +177,20 @@ func newWrapped[In, Out any](
 		err = w.register(&r)
 	}
 	return w, err
+}
+
+// reportingUnset returns a key function that reports IDs which were never set. It does not refuse them as [KeyOf] does,
+// because a program may mean such a key, for example a counter with leading zeros, and may have records under it.
+func reportingUnset[In any](op *Operation, name string, of KeyFunc[In]) KeyFunc[In] {
+	return func(in In) (string, error) {
+		key, err := of(in)
+		if err == nil && identity.Unset(key) {
+			c := call{op: op, settings: &op.defaults, key: key}
+			c.reportOnce(context.Background(), engine.NoticeHazard, "the key function of "+strconv.Quote(name)+" has returned an ID that was never set, "+
+				`so all such inputs count as duplicates of the first: use idem.KeyOf, which refuses them, or return "" for them`)
+		}
+		return key, err
+	}
 }
 
 // wrapCall is what a wrapped function tells its call, besides the options.
@@ -272,7 +289,7 @@ func WrapBatchResult[In, Out any](
 		outs, errs := make([]Result[Out], len(ins)), make([]error, len(ins))
 		keys, keyErrs := make([]string, len(ins)), make([]error, len(ins))
 		for i, in := range ins {
-			keys[i], keyErrs[i] = key(in)
+			keys[i], keyErrs[i] = w.key(in)
 		}
 		handle := func(i int) { outs[i], errs[i] = w.call(ctx, ins[i], keys[i], keyErrs[i], nil) }
 		if op.guarantee == ExactlyOnce {

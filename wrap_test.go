@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 type command struct {
@@ -104,6 +105,26 @@ func TestFunctionDoesNotRunForAnInputWithoutAKey(t *testing.T) {
 type orderID string
 
 func (orderID) String() string { return "hidden" }
+
+func TestKeyFunctionThatReturnsAnUnsetIDIsAHazard(t *testing.T) {
+	t.Parallel()
+	const nilUUID = "00000000-0000-0000-0000-000000000000"
+	itself := func(id string) (string, error) { return id, nil }
+	var log testenv.Log
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(log.Logger()))
+	charge, err := idem.Wrap(op, "charge", itself, func(_ context.Context, id string) (string, error) { return id, nil })
+	testenv.Must(t, err)
+	announce, err := idem.Later(op, "announce", itself, func(context.Context, string) error { return nil })
+	testenv.Must(t, err)
+
+	for _, id := range []string{"00000000-0000-0000-0000-000000000007", nilUUID, nilUUID} {
+		testenv.Must(t, errors.Join(testenv.ErrorOf(charge(t.Context(), id)), announce(t.Context(), id)))
+	}
+	testenv.Must(t, op.Drain(t.Context()))
+	if len(log.Lines()) != 2 || len(log.Lines("hazard", "never set", nilUUID)) != 2 {
+		t.Errorf("got the log %q, want one hazard with the nil UUID for each function", log.Lines())
+	}
+}
 
 func TestKeyOfTakesStringsAndIntegers(t *testing.T) {
 	t.Parallel()
