@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 )
 
@@ -111,6 +110,7 @@ func (s *store) Schedule(ctx context.Context, claim driver.ClaimParams) (driver.
 	if !ok {
 		return driver.ClaimResult{}, errors.Join(driver.ErrInvalid, errors.ErrUnsupported)
 	}
+	p.checkWrapper(ctx)
 	if err := p.proceed(ctx); err != nil {
 		return driver.ClaimResult{}, err
 	}
@@ -120,29 +120,4 @@ func (s *store) Schedule(ctx context.Context, claim driver.ClaimParams) (driver.
 		p.logf("stores the call%s in the transaction", ofStep(claim.Key))
 	})
 	return scheduler.Schedule(context.WithoutCancel(ctx), claim)
-}
-
-// simulation is the [engine.Simulation] of a process.
-type simulation struct{ process *Process }
-
-// Simulation lets the engine find the simulation.
-func (s *store) Simulation() engine.Simulation { return simulation{s.process} }
-
-// Begin implements [engine.Simulation].
-func (s simulation) Begin() (end func()) {
-	p := s.process
-	p.world.update(func() { p.calls++ })
-	return func() { p.world.update(func() { p.calls-- }) }
-}
-
-// Notify implements [engine.Simulation].
-func (s simulation) Notify(n engine.Notice) {
-	if n.Kind == engine.NoticeTransaction && !errors.Is(n.Err, engine.ErrWroteNothing) {
-		s.process.world.complain(problem{"idem reports a misused transaction", "It says: " + n.Err.Error()})
-	}
-}
-
-// Background implements [engine.Simulation].
-func (s simulation) Background() context.Context {
-	return engine.WithSimulation(context.Background(), s)
 }

@@ -38,6 +38,9 @@ const (
 
 // Func returns a call of a function. The client retries until it gets a result or a stored failure. Results are compared
 // as JSON.
+//
+// f may be the client of a server that the process has started, for example of gRPC. If that server replays a failure, let
+// f return an [*idem.ReplayedError], because the client retries after all other errors.
 func Func[T any](f func(context.Context) (T, error)) Call {
 	return Call{send: func(ctx context.Context) answer {
 		result, err := f(ctx)
@@ -72,6 +75,9 @@ func answerOf(err error) answer {
 // HTTP returns a call of a handler, which includes its middleware. Create the request in the function that builds the
 // service, with its key and its body. The client retries after 408, 409, 425, 429 and 5xx, unless the response is a
 // replay. Statuses and bodies are compared.
+//
+// The handler need not pass the context of the request on. So it may be Fiber's adaptor, or a reverse proxy for a server
+// that the process has started.
 func HTTP(h http.Handler, r *http.Request) Call {
 	transient := []int{http.StatusRequestTimeout, http.StatusConflict, http.StatusTooEarly, http.StatusTooManyRequests}
 

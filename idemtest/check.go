@@ -12,9 +12,17 @@ import (
 // problem is a finding, with its usual remedy.
 type problem struct{ what, remedy string }
 
-var hanging = problem{
-	"the call has not returned within a minute",
-	"Look for a lock that a frozen process still holds. Create mutexes in the function that builds the service.",
+// hanging returns the problem of a process that does not answer.
+func (p *Process) hanging() problem {
+	p.world.mu.Lock()
+	defer p.world.mu.Unlock()
+
+	remedy := "Look for a lock that a frozen process still holds. Create mutexes in the function that builds the service."
+	if len(p.seen) == 0 {
+		remedy = "It has not reached the store of its process. Does a server or an operation of an earlier process handle it? " +
+			"Create them anew in the function that builds the service. " + remedy
+	}
+	return problem{"the call has not returned within a minute", remedy}
 }
 
 func (w *world) complain(p problem) {
@@ -114,7 +122,8 @@ func (w *world) checkEnd(last answer, withoutClient int) {
 	if last.status == retry && !w.fails {
 		w.complain(problem{
 			fmt.Sprintf("the key is stuck: %d retries have not ended the call", maxRetries),
-			"Let the function continue after what an earlier run has done, and fingerprint only what a retry repeats.",
+			"Let the function continue after what an earlier run has done, and fingerprint only what a retry repeats. " +
+				"If your client gets a stored failure from a server, let it return an *idem.ReplayedError.",
 		})
 		return
 	}
@@ -131,15 +140,13 @@ func (w *world) checkEnd(last answer, withoutClient int) {
 	end := End{Succeeded: last.status == succeeded, Unknown: last.status == unknown, Effects: map[string]int{}}
 	for _, e := range w.declared() {
 		end.Effects[e.name] = w.count(e.name)
-		switch n := w.remaining(e); {
-		case n < 0:
+		if w.remaining(e) < 0 {
 			w.complain(problem{e.name + " was undone more often than it happened", "Undo only what has happened, and send Attempt.StepKey."})
-		case n > 0 && !end.Succeeded && !end.Unknown && !e.mayRemain && e.undoes == "":
-			w.complain(problem{
-				"the call failed for good, but " + e.name + " has happened",
-				"Return transient errors as they are, or wrap them with %w; in an HTTP handler, use idemhttp.HandlerFunc. " +
-					"Before a permanent failure, undo the effect, or declare it with MayRemain.",
-			})
+		}
+	}
+	if !end.Succeeded && !end.Unknown {
+		for _, p := range w.leftBehind() {
+			w.complain(p)
 		}
 	}
 
@@ -148,6 +155,20 @@ func (w *world) checkEnd(last answer, withoutClient int) {
 			w.complain(problem{err.Error(), w.remedyForCheck()})
 		}
 	}
+}
+
+// leftBehind returns the problems that there are if the call has now failed for good.
+func (w *world) leftBehind() (problems []problem) {
+	for _, e := range w.declared() {
+		if w.remaining(e) > 0 && !e.mayRemain && e.undoes == "" {
+			problems = append(problems, problem{
+				"the call failed for good, but " + e.name + " has happened",
+				"Return transient errors as they are, or wrap them with %w; in an HTTP handler, use idemhttp.HandlerFunc. " +
+					"Before a permanent failure, undo the effect, or declare it with MayRemain.",
+			})
+		}
+	}
+	return problems
 }
 
 func (w *world) remedyForCheck() string {

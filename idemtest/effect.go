@@ -79,6 +79,7 @@ func (e *Effect) Do(ctx context.Context, key string) (id string, err error) {
 	if err := p.proceed(ctx); err != nil {
 		return "", err
 	}
+	e.checkStore(ctx)
 	if ctx.Err() != nil {
 		return "", ctx.Err()
 	}

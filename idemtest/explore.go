@@ -14,6 +14,7 @@ import (
 // other. One fails if an effect happens twice, a success lacks an effect, a final failure leaves an effect behind, a
 // replay differs from the first result, a key is stuck, a retry takes another path than the run before it, an effect comes too
 // early or is lost (see [After]), idem reports a misused transaction, or the function of [WithCheck] returns an error.
+// It also fails if an effect happens in a call whose operation is not on [Process.Store].
 func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 	t.Helper()
 

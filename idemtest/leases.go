@@ -95,6 +95,7 @@ func (p *Process) findOwner(claim driver.ClaimParams) (res driver.ClaimResult, r
 func (p *Process) noteClaim(claim driver.ClaimParams, res driver.ClaimResult) {
 	w := p.world
 	w.update(func() {
+		w.fences[res.Fence] = true
 		p.uncertain = res.Decision == driver.DecisionUncertain
 		switch step := ofStep(claim.Key); res.Decision {
 		case driver.DecisionClaimed:

@@ -3,6 +3,7 @@ package idemtest
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 
 	"github.com/idem-go/idem/driver"
@@ -18,6 +19,8 @@ type config struct {
 	without     []Fault
 	secondLimit int
 	fails       bool
+
+	warnings sync.Map // those of Verify that a process has got
 }
 
 func configure(build func(*Process) Call, opts []Option) (*config, error) {

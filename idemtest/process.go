@@ -28,14 +28,15 @@ type Process struct {
 	seen         map[string]int // how often each request and effect has begun
 	suspended    bool
 	dead         bool
-	unheard      bool           // its client does not get the answer
-	calls        int            // of idem that have not returned
-	requests     int            // on their way to the store
-	transactions int            // open ones
-	lost         []driver.Key   // whose leases have expired
-	tokens       []driver.Token // of its transactions
-	refusals     int            // claims that found their key in progress
-	uncertain    bool           // the last claim found an unknown outcome
+	unheard      bool            // its client does not get the answer
+	served       <-chan struct{} // is closed when the context ends that a server has given to the call; nil: there is none
+	calls        int             // of idem that have not returned
+	requests     int             // on their way to the store
+	transactions int             // open ones
+	lost         []driver.Key    // whose leases have expired
+	tokens       []driver.Token  // of its transactions
+	refusals     int             // claims that found their key in progress
+	uncertain    bool            // the last claim found an unknown outcome
 }
 
 // Store returns the store as this process reaches it. Create all operations on it.
@@ -96,8 +97,10 @@ func (p *Process) proceed(ctx context.Context) error {
 // isIdle reports whether the process has finished what its client does not wait for. A caller that has left waits neither
 // for a commit, nor for a handler behind a server. The caller holds the mutex of the world.
 func (p *Process) isIdle() bool {
-	return p.transactions == 0 && (p.calls == 0 || p.dead || !p.unheard)
+	return p.transactions == 0 && (!p.hasCalls() || p.dead || !p.unheard)
 }
+
+func (p *Process) hasCalls() bool { return p.calls > 0 }
 
 // numbered returns the name of a request or an effect, with a number from its second use on.
 func (p *Process) numbered(name string) string {
@@ -125,6 +128,7 @@ func (p *Process) reach(ctx context.Context, point string, own ...Fault) (Fault,
 	case Cancel:
 		p.world.update(func() { p.unheard = true })
 		p.cancel()
+		p.awaitDisconnect()
 	case Duplicate, Pause:
 		p.standStill(fault == Pause)
 	default:

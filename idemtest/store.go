@@ -3,6 +3,7 @@ package idemtest
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/idem-go/idem/conformance/faults"
@@ -34,6 +35,7 @@ func (s *store) Capabilities() driver.Capabilities {
 }
 
 func (s *store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	s.process.checkWrapper(ctx)
 	return request(ctx, s, "claim"+ofStep(p.Key), driver.Driver.Claim, p)
 }
 
@@ -60,6 +62,20 @@ func (s *store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	}
 	s.process.world.update(func() { s.process.logf("resolves the key: %v", p.Action) })
 	return resolver.Resolve(ctx, p)
+}
+
+// Verify returns each warning only once in a test, although every process of every schedule asks.
+func (s *store) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
+	verifier, ok := driver.As[driver.Verifier](s.Driver)
+	if !ok {
+		return driver.VerifyResult{}, nil
+	}
+	res, err := verifier.Verify(ctx, p)
+	res.Warnings = slices.DeleteFunc(slices.Clone(res.Warnings), func(warning string) bool {
+		_, given := s.process.world.warnings.LoadOrStore(warning, true)
+		return given
+	})
+	return res, err
 }
 
 // request sends a request between its points. The store does not see the end of ctx, so that the engine never continues

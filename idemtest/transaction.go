@@ -29,6 +29,7 @@ func transactionOf(ctx context.Context) *transaction {
 
 func (s *store) Transact(ctx context.Context, params driver.TransactParams, fn driver.TransactFunc) (none driver.TransactResult, _ error) {
 	p := s.process
+	p.checkWrapper(ctx)
 	if p.asksAgainForNobody(params.Claim.Token) {
 		return none, errors.Join(driver.ErrUnknown, errDead)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -33,6 +34,7 @@ type world struct {
 	over        bool
 	processes   []*Process
 	owners      map[driver.Key]owner
+	fences      map[int64]bool // those that the store has told
 	effects     map[string]*Effect
 	happened    []occurrence
 	stepEnds    []stepEnd
@@ -65,7 +67,7 @@ func (c *config) play(tb testing.TB, s schedule) *world {
 }
 
 func (c *config) newWorld(store driver.Driver, s schedule) *world {
-	w := &world{config: c, schedule: s, store: store, owners: map[driver.Key]owner{}, effects: map[string]*Effect{}}
+	w := &world{config: c, schedule: s, store: store, owners: map[driver.Key]owner{}, fences: map[int64]bool{}, effects: map[string]*Effect{}}
 	w.changed.L = &w.mu
 	return w
 }
@@ -110,9 +112,22 @@ func (w *world) recoverFrom(last answer) {
 	}
 	w.finishLater()
 	if last.status != retry && len(w.problems) == 0 {
-		last = w.call(w.newProcess())
+		last = w.callAgain(last)
 	}
 	w.checkEnd(last, withoutClient)
+}
+
+// callAgain sends a duplicate after the final answer. A failure that is not stored, such as a dead letter, lets the
+// duplicate finish the work. But nobody has to send that duplicate, so it does not excuse what the failure has left.
+func (w *world) callAgain(final answer) answer {
+	left := w.leftBehind()
+	again := w.call(w.newProcess())
+	if final.status == failed && again.status == succeeded {
+		for _, p := range left {
+			w.complain(p)
+		}
+	}
+	return again
 }
 
 // call sends the client's call to a process.
@@ -167,7 +182,7 @@ func (w *world) run(p *Process, work func(context.Context, Call) answer) (a answ
 		w.await(p.isIdle)
 	case <-p.died:
 	case <-time.After(patience):
-		w.complain(hanging)
+		w.complain(p.hanging())
 		cancel()
 	}
 	w.update(func() { answered = answered && !p.dead && !p.unheard })
@@ -189,6 +204,7 @@ func (w *world) end() {
 	ended := make(chan struct{})
 	go func() {
 		w.running.Wait()
+		w.await(func() bool { return !slices.ContainsFunc(w.processes, (*Process).hasCalls) }) // a server has goroutines of its own
 		close(ended)
 	}()
 	select {

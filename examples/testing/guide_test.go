@@ -8,21 +8,21 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-func TestGuideShowsTheCodeOfThisPackage(t *testing.T) {
+func TestGuideShowsCodeThatRuns(t *testing.T) {
 	t.Parallel()
 	read := func(path string) string {
 		text, err := os.ReadFile(path)
 		testenv.Must(t, err)
 		return string(text)
 	}
-	source := read("shop.go") + read("shop_test.go")
+	source := read("shop.go") + read("shop_test.go") + read("../../integration/doors/guide_test.go") // this module does not require Fiber
 	blocks := strings.Split(read("../../docs/testing.md"), "```go\n")[1:]
 	if len(blocks) == 0 {
 		t.Error("docs/testing.md has no Go code")
 	}
 	for _, block := range blocks {
 		if code, _, _ := strings.Cut(block, "```"); !strings.Contains(source, code) {
-			t.Errorf("docs/testing.md shows code that is not in this package:\n%s", code)
+			t.Errorf("docs/testing.md shows code that no test runs:\n%s", code)
 		}
 	}
 }

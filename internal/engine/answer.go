@@ -65,9 +65,9 @@ func (p progress) waitUntil(end time.Time) time.Time {
 // Execute runs the task for the key, or returns the outcome that the key has already.
 func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
 	if e.simulation != nil {
-		ctx = WithSimulation(ctx, e.simulation)
-		end := e.simulation.Begin()
+		end := e.simulation.Begin(ctx)
 		defer end()
+		ctx = WithSimulation(ctx, e.simulation)
 	}
 	if e.finder != nil {
 		ctx = e.finder.FindTransaction(ctx)

@@ -11,8 +11,8 @@ import (
 // The engine finds it in its driver, and adds it to the context of each call. The context of the test cannot bring it
 // there, because a server gives its handlers other contexts.
 type Simulation interface {
-	// Begin is called at the start of each call, and end when the call returns.
-	Begin() (end func())
+	// Begin is called at the start of each call, with the context of its caller. end is called when the call returns.
+	Begin(ctx context.Context) (end func())
 	// Notify is called for each event of a call.
 	Notify(n Notice)
 	// Background returns the context for work that would otherwise begin in a goroutine. The work is done at once.

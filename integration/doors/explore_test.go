@@ -1,0 +1,92 @@
+package doors_test
+
+import (
+	"log/slog"
+	"maps"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/gin-gonic/gin"
+
+	"github.com/idem-go/idem/idemtest"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// withMistakes is the environment variable that makes the test of the right programs explore the faulty ones. Explore then fails, so
+// that needs a process of its own.
+const withMistakes = "IDEM_TEST_MISTAKES"
+
+func TestMain(m *testing.M) {
+	gin.SetMode(gin.ReleaseMode)
+	slog.SetDefault(quiet)
+	testenv.UseMemory()
+	m.Run()
+}
+
+func TestRightProgramPassesBehindEveryDoor(t *testing.T) {
+	t.Parallel()
+	faulty := os.Getenv(withMistakes) != ""
+	for name, program := range programs {
+		for doorName, through := range doors {
+			t.Run(name+"/"+doorName, func(t *testing.T) {
+				t.Parallel()
+				idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+					return through(p, p.Operation("orders", program.guarantee), program.build(p, faulty))
+				}, program.options...)
+			})
+		}
+	}
+}
+
+func TestMistakeIsFoundBehindEveryDoor(t *testing.T) {
+	t.Parallel()
+	for name, program := range programs {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, usual := exploreFaulty(t, name, "net-http")
+
+			for door := range doors {
+				output, failed := exploreFaulty(t, name, door)
+				if !strings.Contains(output, program.finding) || !failed[program.schedule] {
+					t.Errorf("%s: want %q in the schedule %q, got\n%s", door, program.finding, program.schedule, output)
+				}
+				got, want := failures(failed, door), failures(usual, door)
+				if !slices.Equal(got, want) {
+					t.Errorf("%s: the schedules %q fail, want %q as with net/http", door, got, want)
+				}
+			}
+		})
+	}
+}
+
+var result = regexp.MustCompile(`--- (PASS|FAIL): [^/ ]+/[^/ ]+/[^/ ]+/?(\S*) `)
+
+// exploreFaulty returns what Explore prints for a faulty program, and for each schedule whether it fails. The name ""
+// stands for the whole test.
+func exploreFaulty(t *testing.T, program, door string) (output string, failed map[string]bool) {
+	t.Helper()
+	only := strings.ReplaceAll("^TestRightProgramPassesBehindEveryDoor$/^"+program+"$/^"+door+"$", " ", "_")
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run="+only)
+	child.Env = append(os.Environ(), withMistakes+"=1")
+	printed, _ := child.CombinedOutput() // its status says that a test has failed
+
+	failed = map[string]bool{}
+	for _, line := range result.FindAllStringSubmatch(string(printed), -1) {
+		failed[line[2]] = line[1] == "FAIL"
+	}
+	return string(printed), failed
+}
+
+// failures returns the schedules that have failed, without those that mean something else behind the door. Fiber
+// cancels no handler, a consumer cancels every handler, and a broker never abandons a message.
+func failures(failed map[string]bool, door string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(failed)), func(schedule string) bool {
+		return !failed[schedule] ||
+			(strings.HasPrefix(door, "Fiber") || door == "queue") && strings.HasPrefix(schedule, "cancel") ||
+			door == "queue" && strings.HasSuffix(schedule, "abandon")
+	})
+}

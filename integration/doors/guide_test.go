@@ -1,0 +1,39 @@
+package doors_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/gofiber/fiber/v2"
+	"github.com/gofiber/fiber/v2/middleware/adaptor"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/idemtest"
+	"github.com/idem-go/idem/transports/idemfiber2"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+// docs/testing.md shows this test.
+func TestFiberChargesOnce(t *testing.T) {
+	t.Parallel()
+	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+		charge := p.Effect("charge", idemtest.Keyed())
+		protect, err := idemhttp.New(p.Operation("payments", idem.AtLeastOnce), idemhttp.WithoutPrincipal())
+		p.Must(err)
+
+		app := fiber.New()
+		app.Post("/payments", idemfiber2.Middleware(protect), func(c *fiber.Ctx) error {
+			run, _ := idem.FromContext(c.UserContext())
+			id, err := charge.Do(c.UserContext(), run.StepKey("charge"))
+			if err != nil {
+				return err
+			}
+			return c.SendString(id)
+		})
+
+		request := httptest.NewRequest(http.MethodPost, "/payments", http.NoBody)
+		request.Header.Set("Idempotency-Key", "order-7")
+		return idemtest.HTTP(adaptor.FiberApp(app), request)
+	})
+}
