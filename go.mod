@@ -11,7 +11,7 @@ require (
 	github.com/redis/rueidis v1.0.56
 	github.com/vmihailenco/msgpack/v5 v5.4.0
 	go.uber.org/goleak v1.3.0
-	modernc.org/sqlite v1.44.0
+	modernc.org/sqlite v1.49.0
 	pgregory.net/rapid v1.1.0
 )
 
@@ -24,10 +24,9 @@ require (
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 	golang.org/x/crypto v0.6.0 // indirect
-	golang.org/x/exp v0.0.0-20251023183803-a4bb9ffd2546 // indirect
-	golang.org/x/sys v0.37.0 // indirect
+	golang.org/x/sys v0.42.0 // indirect
 	golang.org/x/text v0.23.0 // indirect
-	modernc.org/libc v1.67.4 // indirect
+	modernc.org/libc v1.72.0 // indirect
 	modernc.org/mathutil v1.7.1 // indirect
 	modernc.org/memory v1.11.0 // indirect
 )

@@ -7,7 +7,7 @@ require (
 	github.com/idem-go/idem v0.0.0-20261226015203-c475d39a5ce1
 	github.com/jmoiron/sqlx v1.3.5
 	github.com/modelcontextprotocol/go-sdk v1.9.1
-	modernc.org/sqlite v1.44.0
+	modernc.org/sqlite v1.49.0
 )
 
 require (
@@ -25,12 +25,11 @@ require (
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 	github.com/yosida95/uritemplate/v3 v3.0.2 // indirect
 	go.uber.org/goleak v1.3.0 // indirect
-	golang.org/x/exp v0.0.0-20251023183803-a4bb9ffd2546 // indirect
 	golang.org/x/oauth2 v0.35.0 // indirect
 	golang.org/x/sync v0.20.0 // indirect
-	golang.org/x/sys v0.41.0 // indirect
+	golang.org/x/sys v0.42.0 // indirect
 	golang.org/x/time v0.15.0 // indirect
-	modernc.org/libc v1.67.4 // indirect
+	modernc.org/libc v1.72.0 // indirect
 	modernc.org/mathutil v1.7.1 // indirect
 	modernc.org/memory v1.11.0 // indirect
 )

@@ -7,7 +7,7 @@ require github.com/cenkalti/backoff/v5 v5.0.2
 require (
 	github.com/idem-go/idem v0.0.0-20261226015203-c475d39a5ce1
 	github.com/jmoiron/sqlx v1.3.5
-	modernc.org/sqlite v1.44.0
+	modernc.org/sqlite v1.49.0
 )
 
 require (
@@ -22,9 +22,8 @@ require (
 	github.com/vmihailenco/msgpack/v5 v5.4.0 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 	go.uber.org/goleak v1.3.0 // indirect
-	golang.org/x/exp v0.0.0-20251023183803-a4bb9ffd2546 // indirect
-	golang.org/x/sys v0.37.0 // indirect
-	modernc.org/libc v1.67.4 // indirect
+	golang.org/x/sys v0.42.0 // indirect
+	modernc.org/libc v1.72.0 // indirect
 	modernc.org/mathutil v1.7.1 // indirect
 	modernc.org/memory v1.11.0 // indirect
 )
