@@ -9,6 +9,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/transports/idemmcp"
 	"github.com/idem-go/idem/transports/idemqueue"
@@ -38,6 +39,33 @@ func batchHandler(op *idem.Operation, handle func(context.Context, string) error
 	return value(idemqueue.BatchHandler(op, "pay", keyOf, handle, idem.WithInputFingerprint()))
 }
 
+// rejuvenated is a store whose unfinished keys are as old as their last run. The age of a key is a part of the names of
+// its steps, so it cannot be moved like the other times of a fixture, and Resume would give up after a day.
+type rejuvenated struct {
+	driver.Driver
+	driver.Resumer
+}
+
+func rejuvenate(store driver.Driver) driver.Driver {
+	resumer, _ := driver.As[driver.Resumer](store)
+	return &rejuvenated{store, resumer}
+}
+
+func (r *rejuvenated) Unwrap() driver.Driver { return r.Driver }
+
+func (r *rejuvenated) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
+	res, err := r.Resumer.Unfinished(ctx, p)
+	for i := range res.Keys {
+		res.Keys[i].Age = res.Keys[i].Idle
+	}
+	return res, err
+}
+
+// resumingOperation returns an operation whose calls Resume finishes.
+func (p *play) resumingOperation(opts ...idem.OperationOption) *idem.Operation {
+	return value(idem.NewOperation(idem.Alias(p.name), rejuvenate(p.store), idem.AtLeastOnce, append(opts, shortLease)...))
+}
+
 // onSQL limits a scenario to the stores on which e636b79 can resume calls.
 func onSQL(s scenario) scenario {
 	return func(ctx context.Context, p *play) string {
@@ -54,7 +82,7 @@ func resumed(ctx context.Context, p *play) string {
 	defer stop()
 
 	var answer string
-	op := p.operation(idem.AtLeastOnce, shortLease)
+	op := p.resumingOperation()
 	pay := value(idem.Wrap(op, "pay", keyOf, func(ctx context.Context, order string) (string, error) {
 		defer stop()
 		run, _ := idem.FromContext(ctx)

@@ -134,7 +134,7 @@ func restoredValues(ctx context.Context, p *play) (answer string) {
 	resuming, stop := context.WithCancel(ctx)
 	defer stop()
 
-	op := p.operation(idem.AtLeastOnce, shortLease, idem.WithResumeValues(
+	op := p.resumingOperation(idem.WithResumeValues(
 		func(context.Context) map[string]string { return map[string]string{"tenant": "north"} },
 		func(ctx context.Context, saved map[string]string) (context.Context, error) {
 			return context.WithValue(ctx, tenantKey{}, saved["tenant"]), nil
