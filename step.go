@@ -7,9 +7,12 @@ import (
 	"maps"
 	"strings"
 	"sync"
+	"time"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/outcome"
 )
 
 // StepRetention is the minimum time for which a key without an outcome is kept after its last run,
@@ -33,8 +36,9 @@ const StepRetention = engine.StepRetention
 // A function may go on to another step after a failure, for example to refund a charge or to try
 // another provider. If the program has marked, named or classified the failure as permanent, it is
 // stored before the other step begins. In later runs, Step returns it as a [*ReplayedError] and does
-// not run fn, so they take the same path. To recognise it there with [errors.Is] or [errors.As], name
-// it with [Replayable] or [ReplayableSentinel]. If the function goes on after any other failure, a
+// not run fn, so they take the same path. There, [errors.Is] finds the errors that the failure has wrapped
+// by their type and text. For [errors.As], and under [WithoutErrorText], name the error with [Replayable] or
+// [ReplayableSentinel]. If the function goes on after any other failure, a
 // later run may take another path; see [NoticeHazard]. Declare only what says that no run of the step
 // has had its effect: "declined" does, but "cannot connect" says nothing about an earlier run.
 //
@@ -89,6 +93,9 @@ type steps struct {
 	known    map[stepPath]bool // those that are running or have succeeded
 	failures []*stepFailure    // those that have failed, and have not been repeated
 
+	// lastOfEarlierRelease is when the step that has ended last was stored, if an earlier release has stored it.
+	lastOfEarlierRelease time.Time
+
 	purposes map[string]stepPath // which step has first passed a purpose to DownstreamKey
 }
 
@@ -111,6 +118,35 @@ func (s *steps) remove(p stepPath) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.known, func(known stepPath, _ bool) bool { return p.contains(known) })
+}
+
+// ended notes the record of a step that has just ended.
+func (s *steps) ended(a *engine.Answer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case a.Record.Decision != driver.DecisionCompleted:
+	case strings.HasSuffix(a.Record.Owner, stepOwnerSuffix):
+		s.lastOfEarlierRelease = time.Time{}
+	default:
+		s.lastOfEarlierRelease = a.Record.CompletedAt
+	}
+}
+
+// earlierReleaseStopped returns when an earlier release has stored the step that has ended last, or the zero time.
+func (s *steps) earlierReleaseStopped() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastOfEarlierRelease
+}
+
+// isUnknown reports whether a step has failed with [ErrOutcomeUnknown]. The methods of err may panic.
+func isUnknown(err error) (unknown bool) {
+	_ = outcome.Guard(func() error {
+		unknown = errors.Is(err, ErrOutcomeUnknown)
+		return nil
+	})
+	return unknown
 }
 
 // runStep runs w as a step of the run in ctx.
@@ -146,6 +182,9 @@ func runStep(ctx context.Context, name string, w work) (err error) {
 		verdict, err = parent.keepPath(ctx, step, w)
 	} else if err = w.Run(ctx); err == nil {
 		verdict = engine.Success
+	}
+	if isUnknown(err) { // for example, a commit was not confirmed
+		run.MayHaveEffect()
 	}
 	return err
 }

@@ -2,6 +2,7 @@ package idem
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -16,10 +17,16 @@ import (
 // function does, and can use [AfterCommit] and [Later]. op may have another store than the function around it.
 //
 // The step is remembered for as long as the key of that function can run again. If the process dies between the
-// commit and the end of the step, the record in op tells the next run that the step has finished. That record is
-// kept for two days longer than an outcome of the function would be. If the next run comes later than that, and
-// finds neither record, StepOn returns [ErrOutcomeUnknown] and does not run fn. [Operation.Forget] does not
-// remove the record in op, so let fn return an ID instead of personal data.
+// commit and the end of the step, the booking, which is a record in op, tells the next run that the step has
+// finished. The booking is kept for two days longer than an outcome of the function would be. If a run was
+// interrupted inside the step longer ago than that, and there is no booking, StepOn returns [ErrOutcomeUnknown]
+// and does not run fn. [Operation.Forget] does not remove the booking, so let fn return an ID instead of personal data.
+//
+// If the store has not confirmed the commit, for example because the caller has left, StepOn returns
+// ErrOutcomeUnknown too. The step then counts as work done, so a [Resumable] call is resumed.
+//
+// Inside an ExactlyOnce function on the store of op, the step is a part of that function's transaction. In a run
+// without protection (see [WithFailOpen]), it may book a second time; see [NoticeHazard].
 //
 // Inside fn, [FromContext] returns the run of the transaction, not that of the function around it.
 func StepOn[T any](ctx context.Context, op *Operation, name string, fn func(context.Context) (T, error)) (T, error) {
@@ -31,24 +38,72 @@ func StepOn[T any](ctx context.Context, op *Operation, name string, fn func(cont
 		return none, configError(op.alias, "the function of the step %q must not be nil", name)
 	}
 
-	return Step(ctx, name, func(ctx context.Context) (T, error) {
+	t := task[T]{fn: func(ctx context.Context) (T, error) {
 		step := stepIn(ctx, engine.FromContext(ctx))
-		retention := step.bookingRetention()
-		book := fn
-		if step.mayHaveOutlived(retention) {
-			book = func(context.Context) (T, error) { return none, step.refuseBooking() }
+		if step.isStored() {
+			return bookStored(ctx, op, step, fn)
 		}
-		return Execute(ctx, step.bookingKey(), book, On(op), WithRetention(retention))
-	})
+		return bookUnstored(ctx, op, step, fn)
+	}}
+	t.books = true
+	err := runStep(ctx, name, &t)
+	return t.value, err
 }
 
-// bookingKey returns the key of the ExactlyOnce call of a step. Like the record of the step, it belongs to one
-// generation of the run's key.
-func (p stepPath) bookingKey() string {
-	var generation int64 // each run of an ExactlyOnce function begins a generation
-	if p.isStored() {
-		generation = p.run.Generation
+// The booking of a step expires, but the key of the step may be able to run for ever. So a missing booking proves only
+// that nothing was committed lately. The record of the step knows the rest, because it is claimed before the
+// transaction begins:
+//
+//   - Its attempts count only the runs that may have committed.
+//   - If there is such a run, the record is kept until the step has finished.
+//   - Its generation is the time before which no run can have committed.
+
+// stepClaimKey is the context key of the run that has claimed the record of a step of [StepOn].
+type stepClaimKey struct{}
+
+// bookStored runs the transaction of a step that has a record.
+func bookStored[T any](ctx context.Context, op *Operation, step stepPath, fn func(context.Context) (T, error)) (value T, err error) {
+	claim, _ := ctx.Value(stepClaimKey{}).(*engine.Run)
+	retention := step.bookingRetention()
+	if step.mayHaveOutlived(claim, retention) {
+		fn = func(context.Context) (none T, _ error) { return none, step.refuseBooking() }
 	}
+
+	claim.MayHaveEffect() // stays true after a panic
+	key := step.bookingKey(step.run.Generation)
+	value, err = Execute(ctx, key, fn, append(step.sameRequest(), On(op), WithRetention(retention))...)
+	if err != nil && !isUnknown(err) {
+		claim.RolledBack()
+	}
+
+	if e, ok := err.(*Error); ok && e.Key == key && errors.Is(e.Reason, ErrMismatch) { //nolint:errorlint // a wrapped error belongs to another call
+		mismatch := callOf(step.run).mismatch()
+		mismatch.Err = errStepOfAnother
+		return value, mismatch
+	}
+	return value, err
+}
+
+const unprotectedBookingText = "StepOn is called in a run without protection, whose booking a run with protection does not find, " +
+	"so a retry may book a second time: leave out WithFailOpen, or book with Execute and a key of your own, such as Attempt.StepKey"
+
+// bookUnstored runs the transaction of a step that has no record; see [stepPath.isStored].
+func bookUnstored[T any](ctx context.Context, op *Operation, step stepPath, fn func(context.Context) (T, error)) (T, error) {
+	run := step.run
+	if op.engine.Joins(run) {
+		// The call provides a savepoint. Its booking is rolled back with the run, and no other run looks for it.
+		return Execute(ctx, step.bookingKey(run.Fence), fn, On(op), WithRetention(run.Settings.MaxLease))
+	}
+
+	if outer := callOf(run); outer.op.guarantee != ExactlyOnce {
+		outer.reportOnce(ctx, engine.NoticeHazard, unprotectedBookingText)
+	}
+	return Execute(ctx, step.bookingKey(0), fn, On(op), WithRetention(step.bookingRetention()))
+}
+
+// bookingKey returns the key of the ExactlyOnce call of a step. generation tells apart the requests that have had the
+// key of the run. It is 0 if no record knows which runs belong to one request.
+func (p stepPath) bookingKey(generation int64) string {
 	return identity.UUID(p.run.Key.Scope, p.run.Key.ID, "", strconv.FormatInt(generation, 10), p.path)
 }
 
@@ -61,10 +116,40 @@ func (p stepPath) bookingRetention() time.Duration {
 	return engine.Sum(kept, engine.StepLife)
 }
 
-// mayHaveOutlived reports whether an earlier run may have stored an outcome that has expired by the end of this one.
-func (p stepPath) mayHaveOutlived(retention time.Duration) bool {
-	age := p.run.ClaimedAt.Sub(time.UnixMicro(p.run.Generation))
-	return p.isStored() && p.run.Fence != p.run.Generation && engine.Sum(age, p.run.Settings.MaxLease) >= retention
+// sameRequest returns the options that give a booking the fingerprints of the run. Until a step of the run has
+// finished, another request can take over its key, and must not get that booking.
+func (p stepPath) sameRequest() []ExecuteOption {
+	outer := callOf(p.run)
+	opts := []ExecuteOption{fingerprintOption(func([]byte) (identity.Fingerprints, error) {
+		return identity.Fingerprints{Current: p.run.Fingerprint, Former: outer.former.ofLibrary}, nil
+	})}
+	for _, former := range outer.former.ofProgram {
+		opts = append(opts, WithFormerFingerprint(func() ExecuteOption {
+			option := former()
+			compute, ok := option.(fingerprintOption)
+			if !ok {
+				return option
+			}
+			return fingerprintOption(func([]byte) (identity.Fingerprints, error) { return compute(outer.op.fingerprintKey) })
+		}))
+	}
+	return opts
+}
+
+// mayHaveOutlived reports whether an earlier run may have made a booking that has expired by the end of this one. claim
+// is the run that has claimed the record of the step.
+func (p stepPath) mayHaveOutlived(claim *engine.Run, retention time.Duration) bool {
+	isOld := func(since time.Time) bool {
+		return engine.Sum(claim.ClaimedAt.Sub(since), p.run.Settings.MaxLease) >= retention
+	}
+	if claim.Attempt > 1 && isOld(time.UnixMicro(claim.Generation)) {
+		return true
+	}
+
+	// An earlier release let the record of an interrupted step expire. If it has finished the step before this one, it
+	// may have gone on.
+	since := callOf(p.run).steps.earlierReleaseStopped()
+	return !since.IsZero() && isOld(since)
 }
 
 func (p stepPath) refuseBooking() error {

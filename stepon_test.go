@@ -19,11 +19,17 @@ type losesSteps struct {
 	*spy
 
 	lossy bool
+	keep  time.Duration // how long the store would keep the last claim after its lease
+}
+
+func (s *losesSteps) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	s.keep = p.Retention
+	return s.spy.Claim(ctx, p)
 }
 
 func (s *losesSteps) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
 	if s.lossy && strings.HasSuffix(p.Key.Scope, "0:,") {
-		_, err := s.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token})
+		_, err := s.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: s.keep})
 		return driver.CompleteResult{}, errors.Join(err, driver.ErrLost)
 	}
 	return s.spy.Complete(ctx, p)
@@ -62,9 +68,11 @@ func (s inMemoryTransactions) Transact(ctx context.Context, p driver.TransactPar
 		return res, err
 	}
 	outcome, err := fn(ctx, res.Claim)
-	if err == nil {
-		res.Complete, err = s.Complete(ctx, outcome)
+	if err != nil {
+		_, _ = s.Release(ctx, driver.ReleaseParams{Key: p.Claim.Key, Token: p.Claim.Token})
+		return res, err
 	}
+	res.Complete, err = s.Complete(ctx, outcome)
 	return res, err
 }
 

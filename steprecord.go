@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
@@ -20,6 +22,25 @@ func (p stepPath) recordKey() driver.Key {
 		Scope: identity.JoinScope(p.run.Key.Scope, ""), // the scopes of calls have no empty part, so they cannot collide with this one
 		ID:    identity.Shorten(JoinKey(p.run.Key.ID, strconv.FormatInt(p.run.Generation, 10), p.path)),
 	}
+}
+
+// finishedStepRetention returns the retention of a finished step. Its record must outlast the next run, which begins
+// within StepRetention and may take up to MaxLease.
+func finishedStepRetention(s *settings) time.Duration { return engine.Sum(engine.StepLife, s.MaxLease) }
+
+// interruptedBookingRetention is how long the record of a step of [StepOn] is kept if a run may have committed it, and no
+// run has finished it. A lease cannot be followed by [RetainForever].
+const interruptedBookingRetention = 100 * 365 * 24 * time.Hour
+
+// stepOwnerSuffix ends the owner of each step. Releases that let the record of an interrupted step expire did not add it.
+const stepOwnerSuffix = " (step)"
+
+// ownerWith returns the owner with the suffix, within the limit of the store.
+func ownerWith(owner, suffix string) string {
+	if room := driver.MaxOwner - len(suffix); len(owner) > room {
+		owner = strings.ToValidUTF8(owner[:room], "")
+	}
+	return owner + suffix
 }
 
 // storeStep runs w as a call with the record of the step. With [engine.PolicyCache], it stores a
@@ -36,9 +57,10 @@ func storeStep(ctx context.Context, step stepPath, w work, policy engine.Policy)
 	s.Reconcile = false
 	s.observer = Observer{}
 	s.WithoutCancel = false // a time limit inside the function also applies to its steps
-	// The record must outlast the next run, which begins within StepRetention and may take up to
-	// MaxLease.
-	s.Retention = engine.Sum(engine.StepLife, s.MaxLease)
+	s.Retention = finishedStepRetention(&s)
+	if c.books {
+		s.Retention = interruptedBookingRetention // stepTask.Run sets the retention of the outcome
+	}
 	s.FailureRetention = 0
 	s.Tombstone = 0
 	s.Wait = 2 * s.LeaseTTL // the process of an earlier run may have died in the step, and its lease must expire first
@@ -55,8 +77,10 @@ func storeStep(ctx context.Context, step stepPath, w work, policy engine.Policy)
 		of.Name = identity.Shorten(name + " (failed)")
 	}
 	_, a, err = c.run(ctx, c.op.stepEngine, w, &engine.Call{
-		Key: key, Fingerprint: run.Fingerprint, Owner: run.Owner, Settings: &s.Settings, Task: stepTask{w, run, of.Name}, Step: of,
+		Key: key, Fingerprint: run.Fingerprint, Owner: ownerWith(run.Owner, stepOwnerSuffix),
+		Settings: &s.Settings, Task: stepTask{w, run, of.Name}, Step: of,
 	})
+	parent.steps.ended(&a)
 	if e, ok := err.(*Error); ok && !a.Ran && errors.Is(e.Reason, ErrMismatch) { //nolint:errorlint // a wrapped error belongs to another call
 		e.Err = errStepOfAnother
 	}
@@ -88,7 +112,7 @@ var errStepOfAnother = errors.New("another request with this key has finished th
 // it again.
 func (c *call) retainStep(ctx context.Context, key driver.Key, fence int64) {
 	_, _ = engine.Resolve(ctx, c.op.driver, driver.ResolveParams{
-		Key: key, Fence: fence, Action: driver.ResolveRetain, Retention: c.settings.Retention, Format: engine.RecordFormat,
+		Key: key, Fence: fence, Action: driver.ResolveRetain, Retention: finishedStepRetention(c.settings), Format: engine.RecordFormat,
 	})
 }
 
@@ -102,7 +126,16 @@ type stepTask struct {
 
 // Run implements [engine.Task]. In the context of the step, [FromContext] returns the run that the
 // step is part of.
-func (s stepTask) Run(ctx context.Context) error { return s.work.Run(engine.WithRun(ctx, s.outer)) }
+func (s stepTask) Run(ctx context.Context) error {
+	if c := s.common(); c.books {
+		claim := engine.FromContext(ctx)
+		if err := claim.Retain(finishedStepRetention(c.settings)); err != nil {
+			return err
+		}
+		ctx = context.WithValue(ctx, stepClaimKey{}, claim)
+	}
+	return s.work.Run(engine.WithRun(ctx, s.outer))
+}
 
 // Judge implements [engine.Task]. The policy alone decides whether the failure of a step is stored.
 func (stepTask) Judge(context.Context, error) engine.Verdict { return engine.DeclaredAnswer }

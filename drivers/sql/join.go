@@ -26,6 +26,12 @@ func (s *Store) joinable(ctx context.Context) *transaction {
 	return nil
 }
 
+// JoinedBy tells the engine whether the calls of d join the transaction.
+func (t *transaction) JoinedBy(d driver.Driver) bool {
+	store, ok := d.(interface{ origin() origin })
+	return ok && store.origin() == t.pool
+}
+
 // refuseNested returns an error if the call would wait for a transaction in its own context.
 func (s *Store) refuseNested(ctx context.Context) error {
 	if !s.dialect.singleWriter {

@@ -52,7 +52,8 @@ type runNotes struct {
 	unrecorded  bool          // the function has called DoNotRecord
 	noEffect    bool          // see [Run.hadNoEffect]; set by stop
 	abandoned   bool          // see [Run.Abandon]
-	halfDone    bool          // a step has finished, in this run or possibly in an earlier one
+	halfDone    bool          // a step has finished or may have committed, in this run or possibly in an earlier one
+	rolledBack  bool          // see [Run.RolledBack]
 	stepUnknown bool          // a step was refused, because it may have finished before
 }
 
@@ -211,7 +212,7 @@ func (r *Run) end(v Verdict, failure error) runEnd {
 		Verdict: v, FollowsRun: r.FollowsRun(),
 		NoEffect: notes.noEffect, Unrecorded: notes.unrecorded, StepUnknown: notes.stepUnknown,
 	}
-	return runEnd{ending: facts.Ending(), failure: failure, retention: notes.retention, abandoned: notes.abandoned}
+	return runEnd{ending: facts.Ending(), failure: failure, retention: notes.retention, abandoned: notes.abandoned, rolledBack: notes.rolledBack}
 }
 
 // FollowsRun reports whether an earlier run of the key, or of a nested call that has failed, may have had its effect.
@@ -257,6 +258,23 @@ func (r *Run) RefuseStep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.notes.stepUnknown = true
+}
+
+// MayHaveEffect tells the run that a part of its work may have been done. If its key is released, it stays unfinished,
+// and is kept as long as one with a finished step.
+func (r *Run) MayHaveEffect() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.notes.halfDone = true
+}
+
+// RolledBack tells the run that none of its work has been done. If its key is released, the run does not count as an
+// attempt.
+func (r *Run) RolledBack() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.notes.halfDone = r.tookOver
+	r.notes.rolledBack = true
 }
 
 // Ended reports whether the function has returned.
@@ -308,6 +326,20 @@ func (r *Run) set(change func()) error {
 	change()
 	return nil
 }
+
+// Joins reports whether a call of e that the function of r makes is a part of the transaction of r.
+func (e *Engine) Joins(r *Run) bool {
+	if e.tx == nil || r.engine.tx == nil {
+		return false
+	}
+	if tx, ok := r.Value(driver.TransactionKey{}).(sharedTransaction); ok {
+		return tx.JoinedBy(e.base)
+	}
+	return r.engine.base == e.base
+}
+
+// sharedTransaction is a transaction that other drivers can join too.
+type sharedTransaction interface{ JoinedBy(d driver.Driver) bool }
 
 // CheckNesting returns an error if a call of the key would deadlock with an enclosing run in ctx.
 // That happens if the run has the same key, or if its transaction blocks the call's writes to the

@@ -15,6 +15,8 @@ type runEnd struct {
 	outcome   []byte        // Resolved: the stored form of the outcome
 	retention time.Duration // set by Run.Retain; 0: use the retention in Settings
 	abandoned bool          // see [Run.Abandon]
+
+	rolledBack bool // see [Run.RolledBack]
 }
 
 // settle ends a claim. It decides whether the outcome is stored, the key is released, or the outcome becomes unknown,
@@ -22,7 +24,7 @@ type runEnd struct {
 func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams, end runEnd, halfDone bool, a Answer) Answer {
 	s := keyUpdate{failure: end.failure, fence: a.Record.Fence, attempt: a.Record.Attempt, giveUp: longestOutage(c, claim)}
 	s.Key, s.Token, s.Format = c.Key, claim.Token, RecordFormat
-	s.release = e.releaseParams(c, claim, &a.Record, halfDone, a.Ran)
+	s.release = e.releaseParams(c, claim, &a.Record, halfDone, a.Ran && !end.rolledBack)
 	switch end.ending {
 	case Unrecorded: // the function has finished, so there is nothing to resume
 		s.release.Unfinished = false
@@ -83,8 +85,11 @@ func (e *Engine) letLapse(ctx context.Context, release driver.ReleaseParams, lea
 // whether the function was called.
 func (e *Engine) releaseParams(c *Call, claim *driver.ClaimParams, granted *driver.ClaimResult, halfDone, ran bool) driver.ReleaseParams {
 	p := driver.ReleaseParams{Key: c.Key, Token: claim.Token, Keep: StepRetention, Unfinished: halfDone, NotBegun: e.uncounted(ran)}
-	if halfDone || granted.Attempt > 1 {
+	switch {
+	case halfDone || granted.Attempt > 1:
 		p.Keep = c.Settings.HalfDoneRetention()
+	case c.Step != nil && !ran: // so that the generation of the step begins with a run that may have had its effect
+		p.Keep = driver.FenceMemory
 	}
 	return p
 }
