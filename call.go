@@ -224,6 +224,8 @@ func (c *call) encode(key driver.Key, value any, failed error, short bool) (stor
 	var whole bool
 	var err error
 	switch {
+	case failed != nil && c.parent != nil:
+		stored, err = f.StepFailure(key, c.settings.codec, failed, short)
 	case failed != nil:
 		stored, err = f.Failure(key, c.settings.codec, failed, short)
 	case short:

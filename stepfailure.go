@@ -9,6 +9,8 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
 // A function that goes on to another step after a failure takes a path that depends on that failure.
@@ -57,7 +59,7 @@ func (c *call) keepPath(ctx context.Context, step stepPath, w work) (engine.Verd
 	if _, replayed := err.(*ReplayedError); replayed && !a.Ran { //nolint:errorlint // a wrapped error belongs to another call
 		verdict = engine.DeclaredAnswer
 		f.replayed = true
-		f.err = Permanent(err)
+		f.err = Permanent(c.withTraces(err, step, a.Record.Outcome))
 	} else if a.Ran {
 		kind, declared := c.classify(ctx, err)
 		verdict = verdictOf(ctx, kind, declared)
@@ -66,6 +68,30 @@ func (c *call) keepPath(ctx context.Context, step stepPath, w work) (engine.Verd
 	}
 	c.steps.addFailure(f)
 	return verdict, f.err
+}
+
+// tracedError is the stored failure of a step. [errors.Is] finds the errors that the original failure has wrapped.
+type tracedError struct {
+	error
+
+	traces outcome.Traces
+}
+
+func (e *tracedError) Unwrap() error          { return e.error }
+func (e *tracedError) Is(target error) bool   { return e.traces.Has(target) }
+func (e *tracedError) Traces() outcome.Traces { return e.traces }
+
+// withTraces returns the replayed failure of a step, with the traces in its stored form.
+func (c *call) withTraces(replayed error, step stepPath, stored []byte) error {
+	plain, err := c.op.format.Open(step.recordKey(), stored)
+	if err != nil {
+		return replayed
+	}
+	o, err := envelope.Parse(plain)
+	if err != nil {
+		return replayed
+	}
+	return &tracedError{replayed, outcome.DecodeTraces(o.Payload)}
 }
 
 // keepOuterPath is called before a nested call. The function around it may be going on after the failure of
@@ -192,10 +218,10 @@ func (s *steps) dropFailures(p stepPath, all bool) {
 }
 
 const strayedText = "an earlier run has gone on after the failure of a step, but this run has ended there, so its failure is not stored: " +
-	"a later run gets only the text of an error, unless you name it with idem.Replayable or idem.ReplayableSentinel, " +
-	"and its text does not depend on unexported fields"
+	"a later run can recognise an error only with errors.Is, by its type and text, unless you name it with idem.Replayable or " +
+	"idem.ReplayableSentinel, and its text does not depend on unexported fields"
 
-// strayed reports whether the run has got the stored failure of a step as mere text, and has not gone
+// strayed reports whether the run has got the stored failure of a step without its errors, and has not gone
 // on as the earlier run did. The function has then probably failed to recognise it.
 func (s *steps) strayed(run *engine.Run) bool {
 	return slices.ContainsFunc(s.failuresOf(run), func(f *stepFailure) bool {

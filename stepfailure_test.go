@@ -169,8 +169,8 @@ func TestRunThatDoesNotRecogniseAStoredFailureHasNoOutcome(t *testing.T) {
 	op, texts := reporting(t, idem.NoticeHazard)
 	j := new(stepLog)
 	_ = twice(t, op, func(ctx context.Context, _ bool) error {
-		err := j.step(ctx, "ship", idem.Permanent(errDeclined))
-		if errors.Is(err, errDeclined) { // the second run gets only the text
+		err := j.step(ctx, "ship", idem.Permanent(codeError(7)))
+		if errors.As(err, new(codeError)) { // the second run does not get the value
 			return j.step(ctx, "refund", context.DeadlineExceeded)
 		}
 		return err

@@ -3,6 +3,7 @@ package outcome
 import (
 	"encoding/binary"
 	"errors"
+	"iter"
 	"reflect"
 	"slices"
 
@@ -125,20 +126,11 @@ func appendErrors(dst []byte, c codec.Codec, errs []known) []byte {
 // errors that the format does not know or cannot decode.
 func (f *Format) DecodeErrors(c codec.Codec, data []byte) error {
 	var found []error
-	for n := 0; len(data) > 0 && n < maxErrors; n++ {
-		var parts [2][]byte
-		for i := range parts {
-			n, size := binary.Uvarint(data)
-			if size <= 0 || n > uint64(len(data)-size) { //nolint:gosec // size is at most len(data)
-				return join(found)
-			}
-			end := size + int(n) //nolint:gosec // n is at most len(data)
-			parts[i], data = data[size:end], data[end:]
-		}
+	for name, encoded := range storedErrors(data) {
 		for i := range f.Errors {
-			if e := &f.Errors[i]; e.Name == string(parts[0]) {
+			if e := &f.Errors[i]; e.Name == name {
 				_ = Guard(func() error {
-					err, failed := e.Decode(c, parts[1])
+					err, failed := e.Decode(c, encoded)
 					if failed == nil {
 						_ = err.Error() // leave out an error whose Error method panics, for example a nil pointer
 						found = append(found, err)
@@ -149,6 +141,26 @@ func (f *Format) DecodeErrors(c codec.Codec, data []byte) error {
 		}
 	}
 	return join(found)
+}
+
+// storedErrors returns the name and the encoded form of each error in the payload of a stored failure.
+func storedErrors(data []byte) iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		for n := 0; len(data) > 0 && n < maxErrors; n++ {
+			var parts [2][]byte
+			for i := range parts {
+				n, size := binary.Uvarint(data)
+				if size <= 0 || n > uint64(len(data)-size) { //nolint:gosec // size is at most len(data)
+					return
+				}
+				end := size + int(n) //nolint:gosec // n is at most len(data)
+				parts[i], data = data[size:end], data[end:]
+			}
+			if !yield(string(parts[0]), parts[1]) {
+				return
+			}
+		}
+	}
 }
 
 // join is like [errors.Join], but returns a single error unchanged.

@@ -73,6 +73,16 @@ func (f *Format) Omitted(key driver.Key) []byte {
 // recognise. If short is true, or if the full form is too large, only the beginning of the text is
 // stored. If a transform fails, only the fact that there was a failure is stored, and err says why.
 func (f *Format) Failure(key driver.Key, c codec.Codec, failure error, short bool) (stored []byte, err error) {
+	return f.failure(key, c, failure, short, false)
+}
+
+// StepFailure is like [Format.Failure], but also stores the [Traces] of the failure if there is room for them. A text can
+// be guessed from its hash, so it stores none if HideText is set.
+func (f *Format) StepFailure(key driver.Key, c codec.Codec, failure error, short bool) (stored []byte, err error) {
+	return f.failure(key, c, failure, short, !f.HideText)
+}
+
+func (f *Format) failure(key driver.Key, c codec.Codec, failure error, short, traced bool) (stored []byte, err error) {
 	text, first, rest := "", ErrorType(failure), []byte(nil)
 	if !f.HideText {
 		text = strings.ToValidUTF8(textOf(failure), "\uFFFD")
@@ -81,10 +91,15 @@ func (f *Format) Failure(key driver.Key, c codec.Codec, failure error, short boo
 		first = known[0].as.Name
 		rest = appendErrors(nil, c, known)
 	}
-	if n := len(text) + len(rest); short || n > f.MaxResult || f.tooLarge(n+maxShortText) {
+	if short || !f.fits(len(text)+len(rest)) {
 		rest = nil
 		if len(text) > maxShortText {
 			text = strings.ToValidUTF8(text[:maxShortText], "") + "…"
+		}
+	}
+	if traced && !short {
+		if longer := appendTraces(rest, failure); f.fits(len(text) + len(longer)) {
+			rest = longer
 		}
 	}
 	stored, err = f.seal(key, append(envelope.AppendHeader(nil, envelope.Failure, c.Name(), first, text), rest...))
@@ -93,6 +108,9 @@ func (f *Format) Failure(key driver.Key, c codec.Codec, failure error, short boo
 	}
 	return stored, nil
 }
+
+// fits reports whether a failure whose text and errors have n bytes can be stored whole.
+func (f *Format) fits(n int) bool { return n <= f.MaxResult && !f.tooLarge(n+maxShortText) }
 
 func (f *Format) tooLarge(n int) bool { return f.MaxStored > 0 && n > f.MaxStored }
 

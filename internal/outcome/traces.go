@@ -1,0 +1,67 @@
+package outcome
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"reflect"
+	"slices"
+)
+
+// Traces identify the errors that a failure has wrapped, by a hash of the type and the text of each. They let
+// [errors.Is] find an error that the operation does not name.
+//
+// They are stored after the errors of a failure, in the same form, under the empty name. No error has that name, so
+// earlier releases skip them.
+type Traces []trace
+
+type trace [16]byte
+
+// maxTraces limits the size of a stored failure.
+const maxTraces = 64
+
+// Traced is an error that stands for a stored failure with traces.
+type Traced interface{ Traces() Traces }
+
+func traceOf(err error) trace {
+	t := reflect.TypeOf(err)
+	sum := sha256.Sum256([]byte(BaseType(t).PkgPath() + "\x00" + t.String() + "\x00" + textOf(err)))
+	return trace(sum[:len(trace{})])
+}
+
+// Has reports whether the failure has wrapped an error with the type and the text of target.
+func (ts Traces) Has(target error) bool { return target != nil && slices.Contains(ts, traceOf(target)) }
+
+// appendTraces appends the traces of the failure and of the errors that it wraps.
+func appendTraces(dst []byte, failure error) []byte {
+	var all Traces
+	walk(failure, func(err error) bool {
+		found := Traces{traceOf(err)}
+		if traced, ok := err.(Traced); ok { //nolint:errorlint // walk unwraps the errors
+			found = traced.Traces()
+		}
+		for _, t := range found {
+			if len(all) < maxTraces && !slices.Contains(all, t) {
+				all = append(all, t)
+			}
+		}
+		return len(all) < maxTraces
+	})
+
+	dst = binary.AppendUvarint(dst, 0)
+	dst = binary.AppendUvarint(dst, uint64(len(all)*len(trace{})))
+	for _, t := range all {
+		dst = append(dst, t[:]...)
+	}
+	return dst
+}
+
+// DecodeTraces returns the traces in the payload of a stored failure.
+func DecodeTraces(payload []byte) (all Traces) {
+	for name, data := range storedErrors(payload) {
+		for name == "" && len(data) >= len(trace{}) {
+			all = append(all, trace(data))
+			data = data[len(trace{}):]
+		}
+	}
+	return all
+}
