@@ -17,20 +17,21 @@ import (
 // call holds the parts of a call that do not depend on the type of its result. [task] embeds it
 // and adds the function.
 type call struct {
-	op       *Operation
-	settings *settings // the operation's, or a copy that the call has changed
-	key      string    // as passed by the caller
-	scope    string    // see [request]
-	typ      *outcome.Type
-	former   formerFingerprints
-	wrap     *wrapCall      // nil unless a wrapped function makes the call
-	adapter  OutcomeAdapter // set by WithOutcomeAdapter
-	asked    engine.Call    // what the engine is asked; as a field, it needs no allocation
-	parent   *call          // the call that a step belongs to; nil: the call is not a step
-	books    bool           // the call is a step of [StepOn]
-	steps    steps
-	timed    bool          // runTime is measured, because there is an Observer.End
-	runTime  time.Duration // how long the function ran
+	op        *Operation
+	settings  *settings // the operation's, or a copy that the call has changed
+	key       string    // as passed by the caller
+	scope     string    // see [request]
+	inherited span      // see [request]
+	typ       *outcome.Type
+	former    formerFingerprints
+	wrap      *wrapCall      // nil unless a wrapped function makes the call
+	adapter   OutcomeAdapter // set by WithOutcomeAdapter
+	asked     engine.Call    // what the engine is asked; as a field, it needs no allocation
+	parent    *call          // the call that a step belongs to; nil: the call is not a step
+	books     bool           // the call is a step of [StepOn]
+	steps     steps
+	timed     bool          // runTime is measured, because there is an Observer.End
+	runTime   time.Duration // how long the function ran
 }
 
 // execute checks the key, the function and the options, and then runs w for the key.
@@ -59,6 +60,7 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	c.reportIgnored(ctx, r.ignored)
 	c.former = r.former
 	c.scope = r.scope
+	c.inherited = r.inherited
 	c.adapter = r.adapter
 	c.reportSharedKey(ctx)
 	if err := keepOuterPath(ctx); err != nil {
@@ -72,7 +74,12 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	}
 	c.asked.Settings = &c.settings.Settings
 	c.asked.Task = w
-	return c.observe(ctx, w, &c.asked)
+
+	var ownerSuffix string
+	if r.inherited != (span{}) && c.asked.Key == r.storedKey(c.op, c.key) {
+		ownerSuffix = nestedOwnerSuffix
+	}
+	return c.observe(ctx, w, &c.asked, ownerSuffix)
 }
 
 // locate returns which record the call uses, and what the call stores in it.
@@ -108,7 +115,7 @@ func (c *call) locate(ctx context.Context, r *request) (engine.Call, error) {
 }
 
 // observe runs the call, and calls the Begin and End functions of its [Observer].
-func (c *call) observe(ctx context.Context, w work, ec *engine.Call) (info Info, err error) {
+func (c *call) observe(ctx context.Context, w work, ec *engine.Call, ownerSuffix string) (info Info, err error) {
 	info = c.info()
 	if begin := c.settings.observer.Begin; begin != nil {
 		if observed := begin(ctx, info); observed != nil {
@@ -123,7 +130,7 @@ func (c *call) observe(ctx context.Context, w work, ec *engine.Call) (info Info,
 			end(ctx, info, err, time.Since(began))
 		}()
 	}
-	ec.Owner = c.settings.describeOwner(ctx) // ctx may carry a span that Begin started
+	ec.Owner = ownerWith(c.settings.describeOwner(ctx), ownerSuffix) // ctx may carry a span that Begin started
 	info, a, err := c.run(ctx, c.op.engine, w, ec)
 	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
 		c.op.expectations.resultTypes.put(runID{ec.Key, a.Record.Fence}, c.typ)
@@ -164,6 +171,12 @@ func (c *call) run(ctx context.Context, e *engine.Engine, w work, ec *engine.Cal
 // puts that fingerprint into ec and asks again, so the engine and the drivers compare only one.
 func (c *call) ask(ctx context.Context, e *engine.Engine, ec *engine.Call) (engine.Answer, error) {
 	a, err := e.Execute(ctx, ec)
+	if err == nil && isMergedMark(a.Record.Outcome, a.Record.Owner) {
+		if err := c.removeMergedMark(ctx, ec.Key, a.Record.Fence); err != nil {
+			return engine.Answer{}, err
+		}
+		a, err = e.Execute(ctx, ec)
+	}
 	if err != nil || a.Ran || driver.SameFingerprint(a.Record.Fingerprint, ec.Fingerprint) {
 		return a, err
 	}

@@ -32,7 +32,9 @@ import (
 //
 // If the former scopes lack a principal or a scope of the call, the former record may be another
 // caller's. The call then needs a fingerprint, and uses that record only if it has the same one. Two
-// callers that send the same key with the same request still share it.
+// callers that send the same key with the same request still share it. If the former key contains
+// the principal instead, take that from the scopes that former gets: idem may call former with another
+// principal, to see whether the key depends on it.
 //
 // After a second change, pass the option once for each earlier version. Each function gets the
 // present key and scopes.
@@ -83,58 +85,69 @@ func (c *call) moved(ctx context.Context) error {
 	return e
 }
 
-// formerPlace is where an earlier version of the program may have stored a request.
+// formerPlace is where an earlier version of the program, or of idem, may have stored a request.
 type formerPlace struct {
-	key    driver.Key
-	shared bool // the key does not tell apart callers that the present one does
+	key     driver.Key
+	sharing sharing
 }
 
 func (c *call) formerPlace(f formerKeyFunc, r *request) (formerPlace, error) {
-	former, err := f.addressOf(r.address(c.key))
+	present := r.address(c.key)
+	former, err := f.addressOf(present)
 	if err != nil {
 		return formerPlace{}, c.fail(ErrConfig, err)
 	}
-	shared := slices.ContainsFunc(c.callerScopes(), func(scope string) bool {
-		inKey := former.Key != c.key && strings.Contains(former.Key, scope)
-		return !inKey && !slices.Contains(former.Scopes, scope)
-	})
-	return formerPlace{key: c.op.keyAt(former), shared: shared}, nil
+	return formerPlace{key: c.op.keyAt(former), sharing: f.sharingOf(present, former, len(c.callerScopes()))}, nil
 }
 
 // followFormerKeys returns the key under which the call runs. If that is the present one, no earlier
 // version of the program can run the request any more.
 func (c *call) followFormerKeys(ctx context.Context, present driver.Key, r *request) (driver.Key, error) {
 	for _, f := range c.settings.formerKeys {
-		if key, err := c.followFormerKey(ctx, f, present, r); err != nil || key != present {
+		former, err := c.formerPlace(f, r)
+		if err != nil {
+			return present, err
+		}
+		if key, err := c.followFormerKey(ctx, former, present, r); err != nil || key != present {
 			return key, err
 		}
 	}
-	return present, nil
+	return c.followMergedKey(ctx, present, r)
 }
 
+var (
+	errSharedKey = errors.New("WithFormerKey: the former key was shared by all callers, so the call needs a fingerprint: add WithFingerprint")
+
+	errPerhapsSharedKey = errors.New("WithFormerKey: the former key has a record, which may be another caller's: add WithFingerprint, " +
+		"or if the former key contains the principal, take that from the scopes that the function gets")
+)
+
 // followFormerKey is followFormerKeys for one earlier version.
-func (c *call) followFormerKey(ctx context.Context, f formerKeyFunc, present driver.Key, r *request) (driver.Key, error) {
-	former, err := c.formerPlace(f, r)
-	if err != nil || former.key == present {
-		return present, err
+func (c *call) followFormerKey(ctx context.Context, former formerPlace, present driver.Key, r *request) (driver.Key, error) {
+	if former.key == present {
+		return present, nil
 	}
-	if former.shared && len(r.fingerprint) == 0 {
-		return present, c.fail(ErrConfig, errors.New("WithFormerKey: the former key was shared by all callers, "+
-			"so the call needs a fingerprint: add WithFingerprint"))
+	if former.sharing == shared && len(r.fingerprint) == 0 {
+		return present, c.fail(ErrConfig, errSharedKey)
 	}
-	if own, err := c.inspectKey(ctx, present); err != nil || own.Found {
+	own, err := c.inspectKey(ctx, present)
+	if err != nil || own.Found && !isMergedMark(own.Record.Outcome, own.Record.Owner) {
 		return present, err
 	}
 
+	owner := movedOwner
+	if former.sharing == mergedScopes {
+		owner = mergedOwner
+	}
 	for range 2 { // the second look finds the record of an earlier version that was faster
 		seen, err := c.inspectKey(ctx, former.key)
 		switch {
 		case err != nil, bytes.Equal(seen.Record.Outcome, movedOutcome):
 			return present, err
 		case wasUsed(&seen):
-			return c.chooseKey(present, former, seen.Record.Fingerprint, r.fingerprint)
+			return c.chooseKey(present, former, &seen.Record, r.fingerprint)
 		}
-		if marked, err := c.markMoved(ctx, former.key, seen.Record.Attempt); marked || err != nil {
+		if marked, err := c.markMoved(ctx, former.key, owner, seen.Record.Attempt); marked || err != nil {
 			return present, err
 		}
 	}
@@ -150,19 +163,27 @@ func wasUsed(seen *driver.InspectResult) bool {
 	case record.State == driver.StateReleased:
 		return record.Attempt > 0 || record.Unfinished
 	}
-	return record.Owner != movedOwner || record.Attempt > 1
+	return record.Owner != movedOwner && record.Owner != mergedOwner || record.Attempt > 1
 }
 
-// chooseKey returns the former key, unless its record belongs to another caller. stored is the
-// fingerprint of that record, and own that of the call.
-func (c *call) chooseKey(present driver.Key, former formerPlace, stored, own []byte) (driver.Key, error) {
-	if !former.shared || bytes.Equal(stored, own) {
+// chooseKey returns the former key, unless its record belongs to another caller. own is the
+// fingerprint of the call.
+func (c *call) chooseKey(present driver.Key, former formerPlace, record *driver.Record, own []byte) (driver.Key, error) {
+	stored := record.Fingerprint
+	switch {
+	case former.sharing == mergedScopes && strings.HasSuffix(record.Owner, nestedOwnerSuffix):
+		return present, nil
+	case former.sharing == exclusive, len(own) > 0 && bytes.Equal(stored, own):
 		return former.key, nil
-	}
-	if driver.SameFingerprint(stored, own) { // they cannot be compared
+	case former.sharing == perhapsShared && len(own) == 0:
+		return present, c.fail(ErrConfig, errPerhapsSharedKey)
+	case driver.SameFingerprint(stored, own): // they cannot be compared
 		e := c.fail(ErrOutcomeUnknown, nil)
 		e.Final = true
 		e.Detail = "the record of the former key has no fingerprint that tells whose request it is: look at it, and forget it if it is another caller's"
+		if former.sharing == mergedScopes {
+			e.Detail = "an earlier release of idem has inherited equal scopes only once, and " + e.Detail
+		}
 		return present, e
 	}
 
@@ -178,7 +199,7 @@ func (c *call) chooseKey(present driver.Key, former formerPlace, stored, own []b
 
 // markMoved stores movedOutcome under a former key whose record was seen with the given number of
 // attempts. marked is false if an earlier version of the program has used the key since then.
-func (c *call) markMoved(ctx context.Context, key driver.Key, attempts int) (marked bool, err error) {
+func (c *call) markMoved(ctx context.Context, key driver.Key, owner string, attempts int) (marked bool, err error) {
 	s := *c.settings
 	s.Policy = engine.PolicyRelease
 	s.FailOpen = false
@@ -205,7 +226,7 @@ func (c *call) markMoved(ctx context.Context, key driver.Key, attempts int) (mar
 	if err := e.CheckNesting(ctx, key); err != nil {
 		return false, c.fail(ErrConfig, err)
 	}
-	a, err := e.Execute(ctx, &engine.Call{Key: key, Owner: movedOwner, Settings: &s.Settings, Task: markTask{&t}})
+	a, err := e.Execute(ctx, &engine.Call{Key: key, Owner: owner, Settings: &s.Settings, Task: markTask{&t}})
 	switch {
 	case errors.Is(err, errFormerKeyUsed):
 		return false, nil
@@ -253,7 +274,7 @@ func (t *target) followFormerKey(ctx context.Context, r *request) error {
 		if err != nil {
 			return err
 		}
-		if former.shared {
+		if former.sharing != exclusive {
 			continue
 		}
 		seen, err := c.inspectKey(ctx, former.key)

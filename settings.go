@@ -58,6 +58,7 @@ type request struct {
 	fingerprint []byte
 	former      formerFingerprints
 	orphaned    bool     // the call has WithOuterScope, but there is no scope to inherit
+	inherited   span     // the scopes that WithOuterScope has added
 	ignored     []string // see [identity.Fingerprints]
 	fence       int64
 	state       driver.State // set by IfUnchanged
@@ -99,14 +100,6 @@ func (r *request) add(o any, op *Operation) (err error) {
 		err = errIfNil("WithFormerFingerprint", o == nil)
 	}
 	return err
-}
-
-// inherit adds the scopes of the calls around the request.
-func (r *request) inherit(scopes []string, op *Operation) {
-	r.orphaned = len(scopes) == 0
-	for _, scope := range scopes {
-		r.scope = identity.AppendPart(cmp.Or(r.scope, op.nestedScope), scope)
-	}
 }
 
 // findOperation sets the operation of the call: the one passed to [On], or one from the registry
