@@ -107,6 +107,14 @@ func (c connAhead) Prepare(query string) (sqldriver.Stmt, error) {
 	return c.Conn.Prepare(c.rewrite.Replace(query))
 }
 
+// ExecContext sends the statements for savepoints, which MySQL cannot prepare.
+func (c connAhead) ExecContext(ctx context.Context, query string, args []sqldriver.NamedValue) (sqldriver.Result, error) {
+	if !strings.Contains(query, "SAVEPOINT") {
+		return nil, sqldriver.ErrSkip
+	}
+	return c.Conn.(sqldriver.ExecerContext).ExecContext(ctx, query, args)
+}
+
 // redisAhead is a client that rewrites its scripts. It has only the methods Do and Nodes.
 type redisAhead struct {
 	idemredis.Client
