@@ -1,11 +1,7 @@
 package compat_test
 
 import (
-	"encoding/json"
-	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,10 +18,7 @@ func TestReleasesReadATombstoneWhoseResultIsErased(t *testing.T) {
 		withAddress := slices.DeleteFunc(slices.Clone(v.stores), func(store testenv.Name) bool { return store == kv })
 		stores.Each(t, withAddress, func(t *testing.T, store testenv.Name) {
 			t.Helper()
-			var f fixture
-			text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("v%d-%s", v.format, v.commit), string(store)+".json"))
-			testenv.Must(t, err)
-			testenv.Must(t, json.Unmarshal(text, &f))
+			f := readFixture(t, v, store)
 
 			v.program(t, "caller") // the records must not age while the programs are built
 			command := checkout.program(t, "idem")

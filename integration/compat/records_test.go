@@ -32,16 +32,12 @@ func TestRecordsOfReleasesGiveTheSameAnswers(t *testing.T) {
 		t.Helper()
 		stores.Each(t, v.stores, func(t *testing.T, store testenv.Name) {
 			t.Helper()
-			path := filepath.Join("testdata", fmt.Sprintf("v%d-%s", v.format, v.commit), string(store)+".json")
+			path := fixturePath(v, store)
 			if _, err := os.Stat(path); err != nil && *record {
 				recordFixture(t, v, store, path)
 			}
 
-			var f fixture
-			text, err := os.ReadFile(path)
-			testenv.Must(t, err)
-			testenv.Must(t, json.Unmarshal(text, &f))
-
+			f := readFixture(t, v, store)
 			got := f.answersOf(t, checkout, store)
 			for name, want := range f.Answers {
 				if got[name] != want || want.Effects != 0 {
@@ -59,6 +55,19 @@ func TestFixturesAreNeverEdited(t *testing.T) {
 			t.Errorf("these fixtures were changed after they were recorded:\n%s", edited)
 		}
 	}
+}
+
+func fixturePath(v *version, store testenv.Name) string {
+	return filepath.Join("testdata", fmt.Sprintf("v%d-%s", v.format, v.commit), string(store)+".json")
+}
+
+func readFixture(t *testing.T, v *version, store testenv.Name) *fixture {
+	t.Helper()
+	text, err := os.ReadFile(fixturePath(v, store))
+	testenv.Must(t, err)
+	f := new(fixture)
+	testenv.Must(t, json.Unmarshal(text, f))
+	return f
 }
 
 func recordFixture(t *testing.T, v *version, store testenv.Name, path string) {
@@ -130,9 +139,9 @@ func (v *version) refusesCanonicalForm(name string, old, current report) bool {
 
 // startLoad starts a caller. The returned function makes it play keys, and returns a function that waits for the
 // reports and counts their effects.
-func startLoad(t *testing.T, v *version, place stores.Place, effects map[string]int) func(keys string) func() map[string]report {
+func startLoad(t *testing.T, v *version, place stores.Place, effects map[string]int, scenarios ...string) func(keys string) func() map[string]report {
 	t.Helper()
-	cmd := caller(t, v, "load", place)
+	cmd := caller(t, v, "load", place, scenarios...)
 	in, err := cmd.StdinPipe()
 	testenv.Must(t, err)
 	out, err := cmd.StdoutPipe()

@@ -2,7 +2,6 @@ package compat_test
 
 import (
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
@@ -13,7 +12,7 @@ func TestProgramWhosePoolChoosesTheTenantKeepsWorking(t *testing.T) {
 	url := testenv.Backend(t, testenv.Postgres)
 	program, err := filepath.Abs("testdata/tenants/main.go")
 	testenv.Must(t, err)
-	origin := baselines[slices.IndexFunc(baselines, func(v *version) bool { return v.commit == "e636b79" })]
+	origin := baseline("e636b79")
 
 	for name, v := range map[string]*version{origin.commit: origin, "checkout": checkout} {
 		const want = "200 runs, 0 wrong answers\n"

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"maps"
 	"os"
 	"strings"
 	"sync"
@@ -18,10 +19,15 @@ var underLoad = []string{
 }
 
 // load reads lines with keys. For each line, it plays the scenarios with all of its keys at the same time, and prints
-// the reports by scenario and key.
-func load(ctx context.Context, store driver.Driver, out *json.Encoder) {
+// the reports by scenario and key. If there are no names, it plays those of underLoad.
+func load(ctx context.Context, store driver.Driver, out *json.Encoder, names []string) {
 	request.Due = request.Due.UTC() // e636b79 refuses the fingerprint that other time zones get today; see docs/compatibility.md
 	all := scenarios()
+	maps.Copy(all, ofScopes)
+	if len(names) == 0 {
+		names = underLoad
+	}
+
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var mu sync.Mutex
 		var calls sync.WaitGroup
@@ -29,7 +35,7 @@ func load(ctx context.Context, store driver.Driver, out *json.Encoder) {
 
 		for key := range strings.FieldsSeq(lines.Text()) {
 			calls.Go(func() {
-				for _, name := range underLoad {
+				for _, name := range names {
 					if all[name] == nil {
 						continue
 					}
