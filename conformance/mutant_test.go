@@ -38,6 +38,7 @@ type fault struct {
 
 	postpones func(p driver.PostponeParams) bool
 	counts    func(res *driver.UnfinishedResult) // changes what Unfinished has counted
+	searches  func(p *driver.UnfinishedParams)   // changes what Unfinished is asked
 	schedule  func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error)
 }
 
@@ -248,6 +249,9 @@ func (m *mutant) Postpone(ctx context.Context, p driver.PostponeParams) (driver.
 }
 
 func (m *mutant) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
+	if m.searches != nil {
+		m.searches(&p)
+	}
 	res, err := m.Store.Unfinished(ctx, p)
 	if p.Count && m.counts != nil {
 		m.counts(&res)

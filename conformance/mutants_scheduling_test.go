@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"context"
+	"time"
 
 	"github.com/idem-go/idem/conformance/internal/tiny"
 	"github.com/idem-go/idem/driver"
@@ -28,6 +29,11 @@ var schedulingFaults = []fault{
 	}},
 	{name: "schedules in the open savepoint", schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 		return m.Store.Schedule(tiny.Innermost(ctx), p)
+	}},
+	{name: "begins each page with the first key", searches: func(p *driver.UnfinishedParams) { p.From = time.Time{} }},
+	{name: "shows no input", inspect: func(m *mutant, p driver.InspectParams, next inspectNext) (driver.InspectResult, error) {
+		p.Unfinished = false
+		return next(p)
 	}},
 	{name: "counts only the keys that are due", counts: func(res *driver.UnfinishedResult) { res.Total = len(res.Keys) }},
 	{name: "gives the age of the key that is due", counts: func(res *driver.UnfinishedResult) {

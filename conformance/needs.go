@@ -51,6 +51,7 @@ var (
 	firstInput          = feature(driver.FeatureFirstInput, "FeatureFirstInput")
 	erasing             = feature(driver.FeatureErase, "FeatureErase")
 	counting            = feature(driver.FeatureCount, "FeatureCount")
+	dueTimes            = feature(driver.FeatureDueAt, "FeatureDueAt")
 
 	inspector  = ability[driver.Inspector]("an Inspector")
 	lister     = ability[driver.Lister]("a Lister")

@@ -76,6 +76,16 @@ var resumingCases = []testCase{
 		"Total counts the keys of a scope that have an input, due or not, and Oldest is the age of the first claim among them.",
 		needs{declaresAtLeastOnce, resumer, counting}, countsKeysWithInputs,
 	},
+	{
+		"resuming/pages-go-past-keys-that-stay-due",
+		"Pages that begin at the latest DueAt of the page before contain every key, and none that was due earlier.",
+		needs{declaresAtLeastOnce, resumer, dueTimes}, pagesByDueAt,
+	},
+	{
+		"resuming/inspect-shows-the-input-and-when-it-is-due",
+		"With InspectParams.Unfinished, Inspect returns the input of an unfinished key, and a DueAt that Postpone moves.",
+		needs{declaresAtLeastOnce, resumer, inspector, dueTimes}, inspectsUnfinished,
+	},
 }
 
 // unfinished returns the unfinished keys of the scope that the cases use.
@@ -402,5 +412,71 @@ func countsKeysWithInputs(s *suite) {
 	total, oldest := count()
 	if limit := s.now() - began + 2*s.caps.ClockPrecision + s.skew(); total != 3 || oldest < s.short() || oldest > limit {
 		s.Errorf("Total is %d and Oldest is %v, want 3 and from %v to %v", total, oldest, s.short(), limit)
+	}
+}
+
+func pagesByDueAt(s *suite) {
+	r, _ := driver.As[driver.Resumer](s.d)
+	want := []string{"d", "a", "c", "b"}
+	for _, id := range want {
+		p := input(id, time.Hour)
+		s.grant(p)
+		s.releaseAs(p, true)
+		s.pass(2 * s.caps.ClockPrecision)
+	}
+
+	var got []string
+	var from time.Time
+	for range want {
+		res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 2, From: from})
+		if err != nil {
+			s.Fatalf("Unfinished returned %v", err)
+		}
+		asked := from
+		for _, k := range res.Keys {
+			if k.DueAt.IsZero() || k.DueAt.Before(asked) {
+				s.Errorf("the key %q has the DueAt %v, want one from %v on", k.Key.ID, k.DueAt, asked)
+			}
+			got = append(got, k.Key.ID)
+			from = k.DueAt
+		}
+	}
+	if got = slices.Compact(got); !slices.Equal(got, want) {
+		s.Errorf("the pages have the keys %q, want %q", got, want)
+	}
+
+	res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 2, From: from.Add(time.Nanosecond)})
+	if err != nil || len(res.Keys) != 0 {
+		s.Errorf("after the last DueAt, Unfinished returned %d keys and %v, want none", len(res.Keys), err)
+	}
+}
+
+func inspectsUnfinished(s *suite) {
+	r, _ := driver.As[driver.Resumer](s.d)
+	i, _ := driver.As[driver.Inspector](s.d)
+	p := input("waiting", time.Hour)
+	dueAt := func() time.Time {
+		res, err := i.Inspect(s.ctx, driver.InspectParams{Key: p.Key, Unfinished: true})
+		if err != nil || string(res.Input) != string(p.Input) || res.Resolved {
+			s.Errorf("Inspect returned the input %q, Resolved %v and %v, want %q", res.Input, res.Resolved, err, p.Input)
+		}
+		return res.DueAt
+	}
+
+	began := s.now()
+	granted := s.grant(p)
+	s.releaseAs(p, true)
+	s.pass(0)
+	released := dueAt()
+	if _, err := r.Postpone(s.ctx, driver.PostponeParams{Key: p.Key, Fence: granted.Fence, For: time.Hour, Format: p.Format}); err != nil {
+		s.Fatalf("Postpone returned %v", err)
+	}
+
+	slack := s.now() - began + 2*s.caps.ClockPrecision + s.skew()
+	if d := released.Sub(granted.ClaimedAt); d < -slack || d > slack {
+		s.Errorf("after the release, DueAt is %v after the claim, want up to %v", d, slack)
+	}
+	if d := dueAt().Sub(released); d < time.Hour-slack || d > time.Hour+slack {
+		s.Errorf("Postpone has moved DueAt by %v, want an hour", d)
 	}
 }

@@ -109,12 +109,18 @@ type Inspector interface {
 // InspectParams are the parameters of [Inspector.Inspect].
 type InspectParams struct {
 	Key Key
+
+	Unfinished bool // also set Input, DueAt and Resolved, if Record.Unfinished is true; see [FeatureDueAt]
 }
 
 // InspectResult is the result of [Inspector.Inspect].
 type InspectResult struct {
 	Found  bool // false if there is no record, or it has expired and its tombstone is over
 	Record Record
+
+	Input    []byte
+	DueAt    time.Time // from when [Resumer.Unfinished] returns the key, by the store's clock; zero if it does not
+	Resolved bool      // see [UnfinishedKey]
 }
 
 // Record describes a record as it is now, by the store's clock:

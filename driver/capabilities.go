@@ -70,6 +70,9 @@ const (
 	FeatureErase
 	// FeatureCount means that a [Resumer] supports UnfinishedParams.Count.
 	FeatureCount
+	// FeatureDueAt means that a [Resumer] sets UnfinishedKey.DueAt and supports UnfinishedParams.From, and that an
+	// [Inspector] supports InspectParams.Unfinished.
+	FeatureDueAt
 )
 
 // Has reports whether the set contains all features of f.

@@ -20,7 +20,8 @@ type Resumer interface {
 	// Unfinished returns unfinished keys of a scope. Those that have waited longest come first.
 	Unfinished(ctx context.Context, p UnfinishedParams) (UnfinishedResult, error)
 	// Postpone hides an unfinished key from Unfinished for a time, or until the key is claimed. If several callers
-	// received the key from Unfinished, only one of them can postpone it.
+	// received the key from Unfinished, only one of them can postpone it. Postpone should not wait for a transaction that
+	// has locked the record.
 	Postpone(ctx context.Context, p PostponeParams) (PostponeResult, error)
 }
 
@@ -30,6 +31,10 @@ type UnfinishedParams struct {
 	Limit int // the maximum number of keys; below 1, Unfinished returns ErrInvalid
 
 	Count bool // also set Total and Oldest; see [FeatureCount]
+
+	// From leaves out the keys whose DueAt is earlier, so that a caller gets past keys that it cannot run. If From is the
+	// latest DueAt of a page, the keys of both pages together have no gap. Zero: no key is left out. See [FeatureDueAt].
+	From time.Time
 }
 
 // UnfinishedResult is the result of [Resumer.Unfinished].
@@ -50,6 +55,7 @@ type UnfinishedKey struct {
 	Input []byte
 	Idle  time.Duration // since the lease expired, or the key was released
 	Age   time.Duration // since the generation began
+	DueAt time.Time     // since when Unfinished returns the key, or earlier, by the store's clock; see [FeatureDueAt]
 
 	Resolved bool // [ResolveNotRun] was applied, and the key has not been claimed since
 	Lapsed   bool // the last lease expired, so its owner has probably died; see [FeatureFirstInput]
@@ -66,5 +72,5 @@ type PostponeParams struct {
 
 // PostponeResult is the result of [Resumer.Postpone].
 type PostponeResult struct {
-	Postponed bool // false if another caller has claimed or postponed the key
+	Postponed bool // false if another caller has claimed, postponed or locked the key
 }

@@ -15,8 +15,7 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 	if err != nil {
 		return driver.InspectResult{}, err
 	}
-	shown, found := seen.Show(p.Key, seen.clock)
-	return driver.InspectResult{Found: found, Record: shown}, nil
+	return seen.Inspect(&p, seen.clock), nil
 }
 
 // Resolve implements [driver.Resolver]. If it fails after it has forgotten a key, [driver.ResolveErase] removes the steps

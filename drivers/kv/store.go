@@ -65,7 +65,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		ApplicationClock: true,
 		MaxClockSkew:     s.skew,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
-			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
+			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,
 	}
 }
 

@@ -21,21 +21,32 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 		}
 	}
 
-	var due []*snapshot
+	// DueAt is the time of the entry, because an entry can be earlier than its record, and the entries give the order.
+	type dueRecord struct {
+		*snapshot
+		entryAt record.Time
+	}
+	var due []dueRecord
 	wanted := func() int { return p.Limit - len(due) }
-	entries := dueBy(unfinishedFolder, scopeHash(p.Scope), s.now().Now)
-	err = visitAll(ctx, s.backend, entries, wanted, s.visitUnfinished, func(_ string, r *snapshot) {
-		if r != nil && r.key.Scope == p.Scope && !slices.ContainsFunc(due, func(other *snapshot) bool { return other.id == r.id }) {
-			due = append(due, r)
+	now := s.now()
+	entries := dueBy(unfinishedFolder, scopeHash(p.Scope), now.Now)
+	if !p.From.IsZero() {
+		entries.after += hexOf(int64(now.TimeOf(p.From)))
+	}
+	err = visitAll(ctx, s.backend, entries, wanted, s.visitUnfinished, func(entryKey string, r *snapshot) {
+		if r != nil && r.key.Scope == p.Scope && !slices.ContainsFunc(due, func(other dueRecord) bool { return other.id == r.id }) {
+			due = append(due, dueRecord{r, dueOf(entryKey)})
 		}
 	})
 	if err != nil {
 		return driver.UnfinishedResult{}, err
 	}
 
-	slices.SortStableFunc(due, func(a, b *snapshot) int { return cmp.Compare(a.ResumeAt, b.ResumeAt) })
+	slices.SortStableFunc(due, func(a, b dueRecord) int { return cmp.Compare(a.ResumeAt, b.ResumeAt) })
 	for _, r := range due {
-		res.Keys = append(res.Keys, r.ShowUnfinished(r.key, r.clock))
+		k := r.ShowUnfinished(r.key, r.clock)
+		k.DueAt = r.clock.Date(r.entryAt)
+		res.Keys = append(res.Keys, k)
 	}
 	s.sweepIfDue()
 	return res, nil

@@ -60,8 +60,8 @@ type Store struct {
 	fence  int64  // the highest fence of all deleted records
 	spare  *entry // a deleted entry, which the next new key uses
 
-	steps   map[*entry][]step   // the finished steps of the keys that have any
-	pending map[*entry]struct{} // the entries that have a ResumeAt
+	steps   map[*entry][]step  // the finished steps of the keys that have any
+	pending map[*scope]*agenda // the entries that have a ResumeAt
 }
 
 var (
@@ -83,7 +83,7 @@ func New(opts ...Option) (*Store, error) {
 		epoch:      record.Time(now.UnixNano()),
 		scopes:     make(map[string]*scope),
 		steps:      make(map[*entry][]step),
-		pending:    make(map[*entry]struct{}),
+		pending:    make(map[*scope]*agenda),
 	}
 	for _, o := range opts {
 		if o == nil {
@@ -106,6 +106,6 @@ func (s *Store) Capabilities() driver.Capabilities {
 		InFlightVisible: true,
 		ClockPrecision:  time.Nanosecond,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
-			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
+			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,
 	}
 }

@@ -70,20 +70,16 @@ func (s *Store) update(e *entry, changed *record.Record, c record.Clock) {
 		s.unpinSteps(e, c)
 	}
 
-	if changed.ResumeAt != 0 {
-		s.pending[e] = struct{}{}
-	} else if e.ResumeAt != 0 {
-		delete(s.pending, e)
-	}
-
+	s.dropPending(e)
 	e.Record = *changed
+	s.addPending(e)
 	s.enqueue(e, c)
 }
 
 // remove deletes the entry. The store remembers the highest fence, so that later claims get higher fences.
 func (s *Store) remove(e *entry, c record.Clock) {
 	s.dropSteps(e, c)
-	delete(s.pending, e)
+	s.dropPending(e)
 	e.leave()
 	s.fence = max(s.fence, e.Fence)
 

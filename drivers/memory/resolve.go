@@ -19,8 +19,7 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 	if e == nil {
 		return driver.InspectResult{}, nil
 	}
-	shown, found := e.Show(p.Key, s.clock())
-	return driver.InspectResult{Found: found, Record: shown}, nil
+	return e.Inspect(&p, s.clock()), nil
 }
 
 // Resolve implements [driver.Resolver].

@@ -1,16 +1,14 @@
 package idemmemory
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/record"
 )
 
-// Unfinished implements [driver.Resumer]. It scans the records that have an input.
+// Unfinished implements [driver.Resumer].
 func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res driver.UnfinishedResult, err error) {
 	if p.Limit < 1 {
 		return res, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
@@ -21,24 +19,23 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	pending := s.pending[s.scopes[p.Scope]]
+	if pending == nil {
+		return res, nil
+	}
+
 	c := s.clock()
-	var due []*entry
-	for e := range s.pending {
-		if e.scope.name != p.Scope {
-			continue
+	from := c.TimeOf(p.From)
+	for e := range pending.inOrder {
+		if len(res.Keys) == p.Limit || !c.Reached(e.ResumeAt) {
+			break
 		}
-		if e.Due(c) {
-			due = append(due, e)
-		}
-		if p.Count && e.Pending(c) {
-			res.Total++
-			res.Oldest = max(res.Oldest, c.Age(e.Generation))
+		if e.Due(c) && e.ResumeAt >= from {
+			res.Keys = append(res.Keys, e.ShowUnfinished(e.key(), c))
 		}
 	}
-	slices.SortFunc(due, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.ResumeAt, b.ResumeAt), cmp.Compare(a.id, b.id)) })
-
-	for _, e := range due[:min(len(due), p.Limit)] {
-		res.Keys = append(res.Keys, e.ShowUnfinished(e.key(), c))
+	if p.Count {
+		res.Total, res.Oldest = pending.count(c)
 	}
 	return res, nil
 }

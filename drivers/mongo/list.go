@@ -19,8 +19,7 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 		if err != nil {
 			return driver.InspectResult{}, err
 		}
-		shown, found := e.Show(p.Key, e.clock)
-		return driver.InspectResult{Found: found, Record: shown}, nil
+		return e.Inspect(&p, e.clock), nil
 	})
 }
 

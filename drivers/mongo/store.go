@@ -151,7 +151,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		MaxOutcome:     maxBytes,
 		ClockPrecision: time.Millisecond,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect |
-			driver.FeatureNotBegun | driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
+			driver.FeatureNotBegun | driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,
 	}
 }
 

@@ -23,6 +23,9 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 				return res, err
 			}
 		}
+		if !p.From.IsZero() {
+			filter = bson.D{field(fieldScope, []byte(p.Scope)), field(fieldResumeAt, doc("$gte", instant(clockAt(0).TimeOf(p.From))))}
+		}
 		earliest := options.Find().SetProjection(q.withClock()).SetSort(doc(fieldResumeAt, 1)).SetBatchSize(inputsAtOnce)
 
 		for reading, err := range q.find(ctx, filter, earliest) {

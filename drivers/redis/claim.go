@@ -34,7 +34,7 @@ func checkClaim(p *driver.ClaimParams) error {
 func (s *Store) claim(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	a, err := claimScript.run(ctx, s.client, s.physical(p.Key), claimArgs(make([]string, 0, maxClaimArgs), p, false))
 	res, err := claimed(a, err, p)
-	if err != nil || res.Decision != driver.DecisionClaimed || len(res.Input) == 0 {
+	if err != nil || len(res.Input) == 0 {
 		return res, err
 	}
 	if err := s.watch(ctx, p.Key, &res); err != nil {

@@ -36,8 +36,11 @@ type entry struct {
 	at int64 // when it is due, in µs since 1970
 }
 
-// ifDue is the condition that an entry is due.
-const ifDue = "due"
+// The conditions that an entry is due, and that there is none.
+const (
+	ifDue     = "due"
+	ifMissing = "missing"
+)
 
 // ifUnchanged returns the condition that nobody has moved the entry since it was read.
 func (e entry) ifUnchanged() string { return strconv.FormatInt(e.at, 10) }
@@ -46,6 +49,14 @@ func (e entry) ifUnchanged() string { return strconv.FormatInt(e.at, 10) }
 func (x index) due(shard, limit int) request {
 	return indexScript.on(string(x)+strconv.Itoa(shard), "due", strconv.Itoa(limit))
 }
+
+// dueFrom is like due, but leaves out the entries before the given time.
+func (x index) dueFrom(shard, limit int, from int64) request {
+	return indexScript.on(string(x)+strconv.Itoa(shard), "due", strconv.Itoa(limit), strconv.FormatInt(from, 10))
+}
+
+// find asks when the entry of g is due. The answer is 0 if there is none.
+func (x index) find(g generation) request { return x.change("find", g, "", nil) }
 
 // count asks for the number of entries of a shard, and for the age of its oldest generation in µs.
 func (x index) count(shard int) request {

@@ -14,6 +14,9 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 		return driver.InspectResult{}, failed("inspect", err)
 	}
 	rec, found := show(p.Key, a)
+	if p.Unfinished && rec.Unfinished {
+		return s.inspectUnfinished(ctx, p.Key, a)
+	}
 	return driver.InspectResult{Found: found, Record: rec}, nil
 }
 

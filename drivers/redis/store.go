@@ -76,7 +76,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		ObeysContext:    false, // both clients can keep waiting after a context is cancelled
 		ClockPrecision:  precision,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
-			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
+			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,
 	}
 }
 

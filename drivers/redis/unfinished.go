@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 )
 
-// lookAgain is the pause between two looks at a key that somebody has to resolve, or whose record cannot be read.
+// lookAgain is the pause between two looks at a key that somebody has to resolve, or whose record is damaged.
 const lookAgain = time.Hour
 
 // unfinishedIndex returns the index of the keys of a scope that have an input. An entry is due when its key may have
@@ -19,10 +20,22 @@ func (s *Store) unfinishedIndex(scope string) index {
 	return index(s.prefix + "~unfinished:" + scope + ":")
 }
 
-// watch adds a key that was claimed with an input to its index. The function does not begin before that has succeeded.
-func (s *Store) watch(ctx context.Context, k driver.Key, granted *driver.ClaimResult) error {
-	leaseEnd := granted.DecidedAt.Add(granted.LeaseLeft).UnixMicro()
-	if _, err := s.askAll(ctx, s.unfinishedIndex(k.Scope).setAt(generation{k, granted.Generation}, leaseEnd)); err != nil {
+// watch adds a key with an input to its index, after a claim. The function does not begin before that has succeeded.
+//
+// The caller of a claim that was refused counts on Resume to finish a key that nobody holds. But the last owner may have
+// died before it added the key, so watch adds that too.
+func (s *Store) watch(ctx context.Context, k driver.Key, answer *driver.ClaimResult) error {
+	var condition []string
+	switch {
+	case answer.Decision == driver.DecisionClaimed:
+	case answer.Decision == driver.DecisionInFlight && answer.LeaseLeft == 0:
+		condition = []string{ifMissing}
+	default:
+		return nil
+	}
+
+	leaseEnd := answer.DecidedAt.Add(answer.LeaseLeft).UnixMicro()
+	if _, err := s.askAll(ctx, s.unfinishedIndex(k.Scope).setAt(generation{k, answer.Generation}, leaseEnd, condition...)); err != nil {
 		return opaque("idemredis: claim: the key cannot be indexed for resuming (if a command is refused, see the permissions in docs/redis.md): %v", err)
 	}
 	return nil
@@ -70,9 +83,13 @@ func (s *Store) count(ctx context.Context, x index) (total int, oldest time.Dura
 // the other entries.
 func (s *Store) readDue(ctx context.Context, p driver.UnfinishedParams) (keys []driver.UnfinishedKey, corrected int, err error) {
 	x := s.unfinishedIndex(p.Scope)
+	var from int64
+	if !p.From.IsZero() {
+		from = p.From.Add(precision - 1).UnixMicro()
+	}
 	requests := make([]request, indexShards)
 	for shard := range requests {
-		requests[shard] = x.due(shard, p.Limit)
+		requests[shard] = x.dueFrom(shard, p.Limit, from)
 	}
 	answers, err := s.askAll(ctx, requests...)
 	if err != nil {
@@ -92,11 +109,16 @@ func (s *Store) readDue(ctx context.Context, p driver.UnfinishedParams) (keys []
 		if err != nil && !isUnreadable(err) {
 			return nil, 0, err
 		}
-		if k, ok := unfinishedKey(due[i].key, a); ok && k.Generation == due[i].number {
-			keys = append(keys, k)
-		} else {
+		k, ok := unfinishedKey(due[i].key, a)
+		switch {
+		case errors.Is(err, driver.ErrNewerFormat): // a correction would hide it from the version that can read it
+			k.Record = driver.Record{Key: due[i].key, Format: math.MaxInt32}
+		case !ok || k.Generation != due[i].number:
 			corrections = append(corrections, x.correction(due[i], a))
+			continue
 		}
+		k.DueAt = clock(due[i].at)
+		keys = append(keys, k)
 	}
 
 	_, err = s.askAll(ctx, corrections...)
@@ -137,6 +159,21 @@ func unfinishedKey(key driver.Key, a answer) (k driver.UnfinishedKey, ok bool) {
 		Resolved: r.state == driver.StateReleased && r.has(flagResolved),
 		Lapsed:   r.state == driver.StateClaimed,
 	}, true
+}
+
+// inspectUnfinished is Inspect for an unfinished key. a is the answer of look.lua.
+func (s *Store) inspectUnfinished(ctx context.Context, key driver.Key, a answer) (driver.InspectResult, error) {
+	k, _ := unfinishedKey(key, a)
+	answers, err := s.askAll(ctx, s.unfinishedIndex(key.Scope).find(generation{key, k.Generation}))
+	if err != nil {
+		return driver.InspectResult{}, failed("inspect", err)
+	}
+
+	res := driver.InspectResult{Found: true, Record: k.Record, Input: k.Input, Resolved: k.Resolved}
+	if at := answers[0].int(0); at != 0 {
+		res.DueAt = clock(at)
+	}
+	return res, nil
 }
 
 // Postpone implements [driver.Resumer]. It reads the record, and then moves its entry in the index.

@@ -60,11 +60,13 @@ const (
 	stPurge
 	// stList returns up to :limit records that follow a key, in the order of the keys.
 	stList
-	// stUnfinished returns up to :limit records of a scope whose functions have to run again.
+	// stUnfinished returns up to :limit records of a scope whose functions have to run again, each after the time since
+	// which it is due. stDueAt returns that time for a key.
 	stUnfinished
+	stDueAt
 	// stCount returns the number of the records of a scope that are unfinished or can become so, and the age of the oldest.
 	stCount
-	// stPostpone postpones a record returned by stUnfinished, if it has not changed since it was read.
+	// stPostpone postpones a record returned by stUnfinished, if it has not changed since it was read, and is not locked.
 	stPostpone
 	// stDiscard deletes a damaged record, unless its token and its fence have changed since it was read.
 	stDiscard
@@ -114,6 +116,7 @@ const countToResume = `SELECT COUNT(*), COALESCE({started} - MIN(generation), 0)
 var portable = [statementCount]string{
 	stDiscard:       `DELETE FROM {table} WHERE scope = :scope AND id = :id AND (token = :token OR fence = :fence)`,
 	stTouch:         `UPDATE {table} SET attempt = attempt + :raise WHERE scope = :scope AND id = :id AND token = :token`,
+	stDueAt:         `SELECT ` + dueAt + ` FROM {table} WHERE scope = :scope AND id = :id AND ` + isToResume,
 	stLinks:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + allRows,
 	stLinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + isToReview + ` ORDER BY purge_at LIMIT :limit`,
 	stReminders:     `SELECT scope, id, {record} FROM {table} WHERE ` + isToRemind + ` ORDER BY purge_at LIMIT :limit`,
@@ -158,4 +161,8 @@ type dialect struct {
 	migrateLock                           string // a query that takes the migration lock and returns 1; if empty, migrateBegin takes the lock
 	migrateBegin, migrateEnd, migrateUndo []string
 	versioned                             string // a query that returns 1 if the schema version table exists, otherwise 0
+
+	// The index of unfinished keys is optional, because tables that earlier versions have created lack it.
+	hasDueIndex string // a query that returns 0 if the table lacks it
+	addDueIndex string
 }

@@ -33,10 +33,12 @@ const (
 	isPurgeable  = `purge_at BETWEEN 0 AND {started}`
 	isUnfinished = `purge_at BETWEEN -{started} AND -1`
 	isToResume   = `purge_at < 0`
+	isDueFrom    = isToResume + ` AND purge_at BETWEEN -{started} AND :until` // the first half lets the server use a partial index
 	isToReview   = `purge_at BETWEEN ` + reviewBase + ` AND ` + reviewBase + ` + {started}`
 	isToRemind   = `purge_at BETWEEN ` + reminderBase + ` AND ` + reminderBase + ` + {started}`
 	hasNoInput   = `outcome IS NULL`
 
+	dueAt                  = `-purge_at`
 	longestUnfinishedFirst = `purge_at DESC`
 
 	reviewAfterKeep = reviewBase + ` + {started} + :keep`
@@ -80,6 +82,9 @@ func (a *args) resumeAfter(us int64) {
 	a[pSign] = int64(-1)
 	a[pKeep] = us
 }
+
+// dueFrom makes isDueFrom leave out the keys that have been due since before the given time.
+func (a *args) dueFrom(us int64) { a[pUntil] = -us }
 
 // setInput stores an input, or none if it is empty.
 func (a *args) setInput(input []byte) { a[pOutcome] = blob(input) }

@@ -23,3 +23,6 @@ func ParseStandbys(setting string) string {
 
 // SemisynchronousRisks returns the warnings for the variables of MySQL.
 var SemisynchronousRisks = semisynchronousRisks
+
+// UnfinishedStatement returns the SQL that finds unfinished keys.
+func UnfinishedStatement(s *Store) string { return s.statements[stUnfinished].sql }

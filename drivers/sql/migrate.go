@@ -18,7 +18,8 @@ import (
 //go:embed schema
 var schema embed.FS
 
-// Step is a change of the schema. Its columns and indexes never change after its release.
+// Step is a change of the schema. Its columns never change after its release. It may gain an index that the store can do
+// without; [Store.Verify] names the statement that adds it to an existing table.
 type Step struct {
 	Version int
 	Name    string

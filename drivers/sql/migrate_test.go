@@ -166,7 +166,7 @@ func TestNamesOfAllTablesAndIndexesBeginWithTheNameOfTheTable(t *testing.T) {
 	t.Parallel()
 	a := setup(t, idemsql.WithTable("alpha"))
 	b := setupPool(t, a.path, a.db, idemsql.WithTable("beta"))
-	want := []string{"alpha", "alpha_purge", "alpha_version", "beta", "beta_purge", "beta_version", "effects"}
+	want := []string{"alpha", "alpha_due", "alpha_purge", "alpha_version", "beta", "beta_due", "beta_purge", "beta_version", "effects"}
 	if got := names(t, a.db); !slices.Equal(got, want) {
 		t.Errorf("the names are %v, want %v", got, want)
 	}

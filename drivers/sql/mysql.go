@@ -50,6 +50,10 @@ var mysql = dialect{
 	versioned: `SELECT count(*) FROM information_schema.tables
 	WHERE table_schema = DATABASE() AND table_name = '{table}_version'`,
 
+	hasDueIndex: `SELECT count(*) FROM information_schema.statistics
+	WHERE table_schema = DATABASE() AND table_name = '{table}' AND index_name = '{table}_due'`,
+	addDueIndex: `CREATE INDEX {table}_due ON {table} (scope, purge_at) ALGORITHM = INPLACE LOCK = NONE`,
+
 	templates: [statementCount]string{
 		stRead: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
 
@@ -117,12 +121,17 @@ ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 		stList: `SELECT scope, id, {head} FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`,
 
 		stCount: countToResume + ` AND scope = :scope`,
-		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE ` + isUnfinished + ` AND scope = :scope
+
+		// With the primary key, the server would read all finished records of the scope.
+		stUnfinished: `SELECT ` + dueAt + `, scope, id, {record} FROM {table} IGNORE INDEX (PRIMARY) WHERE ` + isDueFrom + ` AND scope = :scope
 ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
 
 		stPostpone: `
-UPDATE {table} SET purge_at = ` + purgeAt(`CAST(LAST_INSERT_ID({now}) AS SIGNED)`) + `
-WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND ` + isUnfinished,
+UPDATE (
+	SELECT scope, id FROM {table} FORCE INDEX (PRIMARY)
+	WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND ` + isUnfinished + ` LIMIT 1 FOR UPDATE SKIP LOCKED) AS d
+STRAIGHT_JOIN {table} AS t ON t.scope = d.scope AND t.id = d.id
+SET t.purge_at = ` + purgeAt(`CAST(LAST_INSERT_ID({now}) AS SIGNED)`),
 	},
 }
 

@@ -44,6 +44,10 @@ var postgres = dialect{
 	migrateUndo:  []string{`ROLLBACK`},
 	versioned:    `SELECT count(*) FROM pg_class WHERE oid = to_regclass('{table}_version')`,
 
+	hasDueIndex: `SELECT count(*) FROM pg_index WHERE indrelid = to_regclass('{table}') AND indexrelid = to_regclass('{table}_due') AND indisvalid`,
+	addDueIndex: `DROP INDEX CONCURRENTLY IF EXISTS {table}_due; ` + // a build that was interrupted leaves an invalid index
+		`CREATE INDEX CONCURRENTLY {table}_due ON {table} (scope, purge_at) WHERE purge_at < 0`,
+
 	templates: [statementCount]string{
 		stRead: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
 
@@ -127,13 +131,15 @@ ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 		stList: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 
 		stCount: countToResume + ` AND scope = :scope`,
-		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE ` + isUnfinished + ` AND scope = :scope
+		stUnfinished: `SELECT ` + dueAt + `, scope, id, {record} FROM {table} WHERE ` + isDueFrom + ` AND scope = :scope
 ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
 
 		stPostpone: `
 UPDATE {table} SET purge_at = ` + postgresPurgeAt(`{now}`) + `
-WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND ` + isUnfinished + `
-RETURNING claimed_at`,
+WHERE scope = :scope AND id = :id AND EXISTS (
+	SELECT FROM {table} WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND +` + isUnfinished + `
+	FOR UPDATE SKIP LOCKED)
+RETURNING claimed_at`, // the plus keeps the server from searching an index of purge_at
 	},
 }
 

@@ -8,15 +8,20 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 )
 
-// Inspect implements [driver.Inspector] with one read, which takes no lock. If ctx carries a transaction of this
-// store's pool, Inspect reads inside that transaction.
+// Inspect implements [driver.Inspector] with one read, or two with p.Unfinished, and takes no lock. If ctx carries a
+// transaction of this store's pool, Inspect reads inside that transaction.
 func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
 	in := s.txSession(ctx)
 	var r *record
+	var due int64
 	err := s.reading(ctx, func() (err error) {
 		r, err = in.read(ctx, keyArgs(p.Key))
+		if err == nil && p.Unfinished {
+			_, err = in.queryRow(ctx, stDueAt, keyArgs(p.Key), &due)
+		}
 		return err
 	})
 	if err == nil && r != nil {
@@ -28,8 +33,10 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 	if r == nil {
 		return driver.InspectResult{}, nil
 	}
-	rec, found := r.show(p.Key)
-	return driver.InspectResult{Found: found, Record: rec}, nil
+
+	seen, c := r.decoded()
+	seen.ResumeAt = rules.Time(due)
+	return seen.Inspect(&p, c), nil
 }
 
 // show converts r to a [driver.Record]. found is false if both the retention and the tombstone have expired.

@@ -14,6 +14,10 @@ const (
 	// sqliteUnchanged is true if the record has not changed since it was read.
 	sqliteUnchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base
 	AND {now} > :from AND {now} <= :until`
+
+	// sqliteScope is the scope as the index of unfinished keys has it. In a table without that index, the cast keeps SQLite
+	// from using the primary key, with which it would read all finished records of the scope.
+	sqliteScope = `CAST(scope AS BLOB)`
 )
 
 // sqlite is SQLite 3.42 or later. A claim reads the record first, because each write has to
@@ -41,6 +45,9 @@ var sqlite = dialect{
 	migrateEnd:   []string{`COMMIT`},
 	migrateUndo:  []string{`ROLLBACK`},
 	versioned:    `SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{table}_version'`,
+
+	hasDueIndex: `SELECT count(*) FROM sqlite_master WHERE type = 'index' AND name = '{table}_due'`,
+	addDueIndex: `CREATE INDEX {table}_due ON {table} (` + sqliteScope + `, purge_at) WHERE purge_at < 0`,
 
 	templates: [statementCount]string{
 		stRead: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
@@ -96,9 +103,9 @@ ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 
 		stList: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 
-		stCount: countToResume + ` AND +scope = :scope`,
-		stUnfinished: `SELECT scope, id, {record} FROM {table} WHERE ` + isUnfinished + ` AND +scope = :scope
-ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`, // the plus makes SQLite use the index on purge_at instead of that on scope
+		stCount: countToResume + ` AND ` + sqliteScope + ` = :scope`,
+		stUnfinished: `SELECT ` + dueAt + `, scope, id, {record} FROM {table} WHERE ` + isDueFrom + ` AND ` + sqliteScope + ` = :scope
+ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
 
 		stPostpone: `
 UPDATE {table} SET purge_at = ` + purgeAt(`{now}`) + `

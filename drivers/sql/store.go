@@ -151,7 +151,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		ObeysContext:    s.conns.Remote(), // SQLite waits for its busy timeout
 		ClockPrecision:  s.dialect.unit,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
-			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
+			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,
 	}
 }
 

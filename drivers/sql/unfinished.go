@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	rules "github.com/idem-go/idem/internal/record"
 )
 
 // Unfinished implements [driver.Resumer] with one read, and another one to count.
@@ -13,6 +14,7 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 		return res, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
 	}
 	a := &args{pScope: []byte(p.Scope), pLimit: int64(p.Limit)}
+	a.dueFrom(int64(clockAt(0, s.dialect.unit).TimeOf(p.From)))
 	err = s.reading(ctx, func() error {
 		res.Keys = nil
 		if p.Count {
@@ -22,12 +24,17 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 			}
 			res.Total, res.Oldest = int(total), duration(max(age, 0))
 		}
-		return session{Store: s}.each(ctx, stUnfinished, a, func(k driver.Key, r *record) {
+		var due int64
+		add := s.withKeys(func(k driver.Key, r *record) {
 			seen, c := r.decoded()
-			due := seen.ShowUnfinished(k, c) // also return a damaged record: the caller postpones it, so that it does not block others
-			due.Key = k
-			due.Fence = r.fence
-			res.Keys = append(res.Keys, due)
+			seen.ResumeAt = rules.Time(due)
+			found := seen.ShowUnfinished(k, c) // also return a damaged record, so that the caller reports it
+			found.Key = k
+			found.Fence = r.fence
+			res.Keys = append(res.Keys, found)
+		})
+		return session{Store: s}.query(ctx, stUnfinished, a, func(scan func(...any) error) error {
+			return add(func(columns ...any) error { return scan(append([]any{&due}, columns...)...) })
 		})
 	})
 	if err != nil {

@@ -110,6 +110,9 @@ func (v *verification) onConn(ctx context.Context) error {
 	if err := v.dialect.settings(ctx, v); err != nil {
 		return err
 	}
+	if err := v.dueIndex(ctx); err != nil {
+		return err
+	}
 	if v.dialect.singleWriter { // a write would wait for running transactions
 		return v.sqliteConn(ctx)
 	}
@@ -121,6 +124,19 @@ func (v *verification) onConn(ctx context.Context) error {
 			"Call SetMaxOpenConns and SetMaxIdleConns with the same number, such as 20.")
 	}
 	return v.tryWrites(ctx)
+}
+
+// dueIndex warns if the table lacks the index of unfinished keys. Migrate does not add it, because that can take long.
+func (v *verification) dueIndex(ctx context.Context) error {
+	var found int
+	if err := v.conn.QueryRowContext(ctx, v.replaceTable(v.dialect.hasDueIndex)).Scan(&found); err != nil {
+		return err
+	}
+	if found == 0 {
+		v.warnf("The table %s lacks an optional index, so Resume reads a backlog of Later or Resumable many times. To add it, run: %s;",
+			v.config.table, v.replaceTable(v.dialect.addDueIndex))
+	}
+	return nil
 }
 
 // tryWrites runs each kind of write that calls need, on no row, and warns of those that the server refuses.

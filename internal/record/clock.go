@@ -56,6 +56,14 @@ func (c Clock) Duration(s Span) time.Duration { return c.Between(0, Time(s)) }
 // Date converts a time.
 func (c Clock) Date(t Time) time.Time { return time.Unix(0, int64(t)*int64(c.Unit)).UTC() }
 
+// TimeOf converts a date, and rounds it up. It returns 0 for the zero date.
+func (c Clock) TimeOf(date time.Time) Time {
+	if date.IsZero() {
+		return 0
+	}
+	return Time((date.UnixNano() + int64(c.Unit) - 1) / int64(c.Unit))
+}
+
 // Between returns the duration from one time to another. It is 0 if the second time is the earlier one, and
 // [driver.RetainForever] if it is [Never] or too far away.
 func (c Clock) Between(from, to Time) time.Duration {

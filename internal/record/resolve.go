@@ -2,8 +2,7 @@ package record
 
 import "github.com/idem-go/idem/driver"
 
-// Show is the rule of [driver.Inspector.Inspect]: it describes the record of the key k as it is now. It returns false if
-// the key is [Free].
+// Show describes the record of the key k as it is now. It returns false if the key is [Free].
 func (r *Record) Show(k driver.Key, c Clock) (shown driver.Record, found bool) {
 	state, until := r.StateAt(c)
 	if state == Free {

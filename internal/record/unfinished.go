@@ -27,9 +27,25 @@ func (r *Record) ShowUnfinished(k driver.Key, c Clock) driver.UnfinishedKey {
 		Input:    r.Input(),
 		Idle:     c.Between(r.End, c.Now),
 		Age:      c.Age(r.Generation),
+		DueAt:    c.Date(r.ResumeAt),
 		Resolved: r.Resolved && r.State == driver.StateReleased,
 		Lapsed:   r.State == driver.StateClaimed,
 	}
+}
+
+// Inspect is the rule of [driver.Inspector.Inspect].
+func (r *Record) Inspect(p *driver.InspectParams, c Clock) (res driver.InspectResult) {
+	res.Record, res.Found = r.Show(p.Key, c)
+	if !p.Unfinished || !res.Record.Unfinished {
+		return res
+	}
+
+	res.Input = r.Input()
+	res.Resolved = r.Resolved && r.State == driver.StateReleased
+	if r.ResumeAt != 0 {
+		res.DueAt = c.Date(r.ResumeAt)
+	}
+	return res
 }
 
 // Postpone is the rule of [driver.Resumer.Postpone].

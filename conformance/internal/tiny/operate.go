@@ -17,8 +17,15 @@ func (s *Store) Inspect(_ context.Context, p driver.InspectParams) (driver.Inspe
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	now := s.Now()
-	rec := s.Records[p.Key].show(p.Key, now)
-	return driver.InspectResult{Found: rec.State != 0, Record: rec}, nil
+	r := s.Records[p.Key]
+	res := driver.InspectResult{Record: r.show(p.Key, now)}
+	res.Found = res.Record.State != 0
+	if since, _ := r.unfinished(now); p.Unfinished && res.Record.Unfinished {
+		res.Input = r.Input
+		res.DueAt = r.dueAt(since)
+		res.Resolved = r.State == driver.StateReleased && r.Resolved
+	}
+	return res, nil
 }
 
 func (r Record) show(k driver.Key, now time.Time) driver.Record {

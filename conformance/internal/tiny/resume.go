@@ -1,7 +1,6 @@
 package tiny
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,6 +23,14 @@ func (r Record) unfinished(now time.Time) (since time.Time, ok bool) {
 	}
 }
 
+// dueAt returns from when Unfinished returns a key that has been unfinished since the given time.
+func (r Record) dueAt(since time.Time) time.Time {
+	if r.Postponed.After(since) {
+		return r.Postponed
+	}
+	return since
+}
+
 // Unfinished implements [driver.Resumer].
 func (s *Store) Unfinished(_ context.Context, p driver.UnfinishedParams) (res driver.UnfinishedResult, err error) {
 	if p.Limit < 1 {
@@ -40,14 +47,14 @@ func (s *Store) Unfinished(_ context.Context, p driver.UnfinishedParams) (res dr
 			res.Total++
 			res.Oldest = max(res.Oldest, now.Sub(time.UnixMicro(r.Generation)))
 		}
-		if since, ok := r.unfinished(now); ok && !now.Before(r.Postponed) {
+		if since, ok := r.unfinished(now); ok && !now.Before(r.Postponed) && !r.dueAt(since).Before(p.From) {
 			res.Keys = append(res.Keys, driver.UnfinishedKey{
 				Record: r.show(k, now), Input: r.Input, Idle: now.Sub(since), Age: now.Sub(time.UnixMicro(r.Generation)),
-				Resolved: r.State == driver.StateReleased && r.Resolved, Lapsed: r.State == driver.StateClaimed,
+				Resolved: r.State == driver.StateReleased && r.Resolved, Lapsed: r.State == driver.StateClaimed, DueAt: r.dueAt(since),
 			})
 		}
 	}
-	slices.SortFunc(res.Keys, func(a, b driver.UnfinishedKey) int { return cmp.Compare(b.Idle, a.Idle) })
+	slices.SortFunc(res.Keys, func(a, b driver.UnfinishedKey) int { return a.DueAt.Compare(b.DueAt) })
 	res.Keys = res.Keys[:min(p.Limit, len(res.Keys))]
 	return res, nil
 }

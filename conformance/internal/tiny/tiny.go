@@ -85,7 +85,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		MaxOutcome:      s.MaxOutcome,
 		ClockPrecision:  Precision,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
-			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount,
+			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,
 	}
 }
 

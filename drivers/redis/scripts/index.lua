@@ -6,8 +6,12 @@ local clock = redis.call('TIME')
 local now = clock[1] * 1000000 + clock[2]
 local action, member = ARGV[1], ARGV[2]
 
-if action == 'due' then -- ARGV[2]: the limit. Returns members and their times.
-  return {OK, redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', string.format('%.0f', now), 'WITHSCORES', 'LIMIT', 0, ARGV[2])}
+if action == 'due' then -- ARGV[2]: the limit. ARGV[3], if given: the earliest time. Returns members and their times.
+  return {OK, redis.call('ZRANGEBYSCORE', KEYS[1], ARGV[3] or '-inf', string.format('%.0f', now), 'WITHSCORES', 'LIMIT', 0, ARGV[2])}
+end
+
+if action == 'find' then -- Returns the time of the member, or 0.
+  return {OK, tonumber(redis.call('ZSCORE', KEYS[1], member)) or 0}
 end
 
 if action == 'count' then -- Returns the number of members, and the age of the oldest generation.
@@ -18,8 +22,12 @@ if action == 'count' then -- Returns the number of members, and the age of the o
   return {OK, #members, now - oldest}
 end
 
--- ARGV[4], if given: the time that the member must have, or "due" for any that has passed.
-if ARGV[4] then
+-- ARGV[4], if given: the time that the member must have, "due" for any that has passed, or "missing" for none.
+if ARGV[4] == 'missing' then
+  if redis.call('ZSCORE', KEYS[1], member) then
+    return {REFUSED}
+  end
+elseif ARGV[4] then
   local at = tonumber(redis.call('ZSCORE', KEYS[1], member))
   if not at or at ~= tonumber(ARGV[4]) and (ARGV[4] ~= 'due' or at > now) then
     return {REFUSED}

@@ -22,7 +22,8 @@ CREATE TABLE IF NOT EXISTS {table} (
     owner       VARBINARY(128)          COMMENT 'describes who has claimed the key last',
     outcome     LONGBLOB                COMMENT 'until there is one: the input of a function that can be resumed',
     PRIMARY KEY (scope, id),
-    KEY {table}_purge (purge_at)
+    KEY {table}_purge (purge_at),
+    KEY {table}_due (scope, purge_at)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC;
 
 INSERT INTO {table}_version (version) VALUES (1);
