@@ -21,7 +21,12 @@ type bridged struct{ op *Operation }
 
 // Notify implements [bridge.Operation].
 func (b bridged) Notify(ctx context.Context, k uint8, about bridge.Call, reason error) {
-	op, kind := b.op, NoticeKind(k)
+	b.notify(ctx, NoticeKind(k), about, reason)
+}
+
+// notify sends a notice, and logs it with further attributes.
+func (b bridged) notify(ctx context.Context, kind NoticeKind, about bridge.Call, reason error, more ...slog.Attr) {
+	op := b.op
 	info := Info{Operation: op.alias, Guarantee: op.guarantee, Key: about.Key, Fence: about.Fence, Attempt: about.Attempt}
 	op.sendNotice(ctx, op.defaults.observer, Notice{Kind: kind, Info: info, Err: reason})
 
@@ -34,8 +39,8 @@ func (b bridged) Notify(ctx context.Context, k uint8, about bridge.Call, reason 
 		op.log().Warn("idem: "+kind.String()+": there were too many to log each", operation, slog.Int("omitted", omitted))
 	}
 	if b.logLimit(kind).Allow(subject, sumUp) {
-		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind.String(),
-			operation, slog.String("handler", about.Name), slog.String("key", quoteShort(about.Key)), slog.String("error", reason.Error()))
+		attrs := []slog.Attr{operation, slog.String("handler", about.Name), slog.String("key", quoteShort(about.Key)), slog.String("error", reason.Error())}
+		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind.String(), append(attrs, more...)...)
 	}
 }
 

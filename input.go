@@ -18,6 +18,7 @@ import (
 func (c *call) reportLostInput(ctx context.Context) {
 	if err := c.wrap.notStored; err != nil {
 		run := engine.FromContext(ctx)
+		err = fmt.Errorf("the input of the call is not stored, so Resume cannot finish the call if the process dies: %w", err)
 		c.Notify(ctx, engine.Notice{Kind: engine.NoticeNotResumed, Fence: run.Fence, Attempt: run.Attempt, Err: err})
 	}
 }
@@ -39,7 +40,7 @@ func (c *call) encodeInput(ctx context.Context, key driver.Key) []byte {
 	if err == nil {
 		err = fmt.Errorf("it is larger than %d bytes, or than WithMaxResultSize or the store allows", MaxResumableInput)
 	}
-	c.wrap.notStored = fmt.Errorf("the input of the call is not stored, so Resume cannot finish the call if the process dies: %w", err)
+	c.wrap.notStored = err
 	return nil
 }
 

@@ -3,11 +3,11 @@ package idem
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/parallel"
@@ -20,13 +20,16 @@ import (
 // [Operation.Resume] runs it again, so the program must call that too. Calls run in no particular order.
 //
 // op must be an AtLeastOnce operation on the store of the transaction. Its name, key and options are
-// those of [Wrap] with [Resumable], except [WithFormerKey]. The key must name the work, for example the event: a call whose key is
-// stored already, or has an outcome, is ignored. fn can run more than once, so pass [Attempt.StepKey] on.
+// those of [Wrap] with [Resumable], except [WithFormerKey]; see [WithFormerName]. The key must name the
+// work, for example the event: a call whose key is stored already, or has an outcome, is ignored. fn must
+// return nil only when the work is safe, for example when the broker has confirmed the event. It can run
+// more than once, so pass [Attempt.StepKey] on.
 // Its context has no values of the caller, except those that [WithResumeValues] has saved.
 //
 // A call is tried until fn succeeds, or fails with an error that the program has marked, named or
-// classified as permanent; see [NoticeDeadLetter]. There is no limit on its age or its attempts. The pause
-// between two runs starts at half a lease, and doubles up to 10 minutes.
+// classified as permanent; see [NoticeDeadLetter] and [WithDeadLetterInput]. That also holds under
+// [PolicyRelease]. There is no limit on its age or its attempts. The pause between two runs starts at half a
+// lease, and doubles up to 10 minutes. The last error is stored for operators, like the text of a failure.
 //
 // The returned function returns an [*Error] if it could not store the call; return that error, so that
 // the transaction is rolled back. Its reason is [ErrConfig] if the input is larger than
@@ -41,9 +44,15 @@ func Later[In any](
 	if fn != nil {
 		run = func(ctx context.Context, in In) (struct{}, error) { return struct{}{}, fn(ctx, in) }
 	}
-	w, err := newWrapped(op, name, key, run, slices.Concat([]WrapOption{WithScope(identity.LaterScope), Resumable()}, opts))
+	formerNames, opts := cutFormerNames(opts)
+	w, err := newWrapped("Later", op, name, key, run, slices.Concat([]WrapOption{WithScope(identity.LaterScope), Resumable()}, opts))
 	if err != nil {
 		return nil, err
+	}
+	for _, former := range formerNames {
+		if err := w.registerFormerName(op, former); err != nil {
+			return nil, configError(op.alias, "Later: WithFormerName(%q): %w", former, err)
+		}
 	}
 
 	starts := parallel.NewQueue(maxStarted, maxWaitingToStart)
@@ -58,21 +67,49 @@ func Later[In any](
 				w.start(simulation.Background(), k)
 				return
 			}
-			done := w.op.engine.Track()
-			if !starts.Add(func() { defer done(); w.start(context.Background(), k) }) {
-				done()
-			}
+			w.op.enqueue(starts, func() { w.start(context.Background(), k) })
 		})
 		return nil
 	}, nil
 }
 
-// A process runs up to maxStarted calls of each function of [Later] at the same time, and up to
-// maxWaitingToStart wait for their turn. It leaves further calls to Resume.
-const (
-	maxStarted        = 64
-	maxWaitingToStart = 4096
-)
+type formerNameOption string
+
+func (formerNameOption) wrapOption() {}
+
+// WithFormerName names what a function of [Later] was called in an earlier version of the program, so that
+// [Operation.Resume] also runs the calls that were stored under that name. They keep their steps and their
+// [Attempt.StepKey]. New calls are stored under the present name, and are not compared with those of the former one.
+//
+// Pass the option once for each former name, and remove it when no call of that name is left. Only Later accepts it.
+// Default: calls that were stored under another name wait until a function has that name.
+func WithFormerName(name string) WrapOption { return formerNameOption(strings.Clone(name)) }
+
+// cutFormerNames separates the arguments of [WithFormerName] from the other options.
+func cutFormerNames(opts []WrapOption) (names []string, others []WrapOption) {
+	for _, o := range opts {
+		if name, ok := o.(formerNameOption); ok {
+			names = append(names, string(name))
+		} else {
+			others = append(others, o)
+		}
+	}
+	return names, others
+}
+
+// registerFormerName lets the function run the calls of another name. given is the operation that Later has got.
+func (w *wrapped[In, Out]) registerFormerName(given *Operation, name string) error {
+	if identity.Blank(name) {
+		return errors.New("the name is blank: pass the one that the earlier version gave to Later")
+	}
+	f := w.resumer(identity.JoinScope(w.op.space, slices.Concat([]string{name}, w.scopes[1:])...))
+	f.Name = name
+	if !w.op.resumables.add(f) {
+		return errNameTaken
+	}
+	given.expect(name, expectation{given: given, used: w.op, later: true})
+	return nil
+}
 
 // WithDeadLetterInput keeps the input of a call of [Later] that has failed permanently, for as long as its failure is
 // kept; see [WithFailureRetention]. An operator can then look at the dead letter, and send it again with "idem retry"
@@ -94,7 +131,7 @@ func (op *Operation) checkLater() error {
 	case op.guarantee != AtLeastOnce || op.defaults.Policy == engine.PolicyHold:
 		return errors.New("its calls run until they succeed: pass an AtLeastOnce operation without PolicyHold, on the store of your transactions")
 	case len(op.defaults.formerKeys) > 0:
-		return errors.New("WithFormerKey cannot look into the caller's transaction: keep the name and the keys of the function")
+		return errors.New("WithFormerKey cannot look into the caller's transaction: keep the keys of the function, and rename it with WithFormerName")
 	case !op.caps.Features.Has(driver.FeatureFirstInput | driver.FeatureNotBegun):
 		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureFirstInput or driver.FeatureNotBegun: use another driver")
 	case op.defaults.keepsDeadLetters && !op.engine.KeepsNotes():
@@ -129,16 +166,15 @@ func (w *wrapped[In, Out]) schedule(ctx context.Context, in In) (context.Context
 	stored := r.storedKey(w.op, t.key)
 	input := t.encodeInput(ctx, stored)
 	if input == nil {
-		return ctx, nil, t.fail(ErrConfig, t.wrap.notStored)
+		return ctx, nil, t.fail(ErrConfig, fmt.Errorf("Later: the call is refused, because its input cannot be stored: %w", t.wrap.notStored))
 	}
-	ctx, record, err := w.op.engine.Schedule(ctx, &engine.Call{
-		Key: stored, Fingerprint: r.fingerprint, Input: input, Resumable: true, Settings: &t.settings.Settings, Task: &t,
-	})
+	asked := engine.Call{Key: stored, Fingerprint: r.fingerprint, Input: input, Resumable: true, Settings: &t.settings.Settings, Task: &t}
+	ctx, record, err := w.op.engine.Schedule(ctx, &asked)
 	if err != nil {
 		return ctx, nil, err
 	}
 	if record.Decision == driver.DecisionClaimed {
-		return ctx, &driver.UnfinishedKey{Record: driver.Record{Key: stored}, Input: input}, nil
+		return ctx, &driver.UnfinishedKey{Record: driver.Record{Key: stored}, Input: asked.Input}, nil
 	}
 
 	if driver.SameFingerprint(record.Fingerprint, r.fingerprint) {
@@ -148,28 +184,4 @@ func (w *wrapped[In, Out]) schedule(ctx context.Context, in In) (context.Context
 		return ctx, nil, nil
 	}
 	return ctx, nil, t.mismatch()
-}
-
-// start makes the first run of a call that this process has stored.
-func (w *wrapped[In, Out]) start(ctx context.Context, k *driver.UnfinishedKey) {
-	in, key, values, err := w.read(k)
-	if err != nil {
-		w.op.notifyOf(ctx, k, k.Key.ID, engine.NoticeNotResumed, err)
-		return
-	}
-	w.runLater(ctx, k, in, key, values)
-}
-
-// runLater runs a call of a function of [Later]. Nobody gets its error, so it reports that.
-func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey, in In, key string, values map[string]string) {
-	res, err := w.runStored(ctx, k, in, key, values)
-	about := bridge.Call{Name: w.scopes[0], Key: key, Fence: res.Fence, Attempt: res.Attempt}
-	switch {
-	case err == nil, res.Replayed, errors.Is(err, engine.ErrNotScheduled):
-	case !res.Ran && errors.Is(err, ErrInProgress): // Resume was faster
-	case res.Recorded:
-		bridged{w.op}.Notify(ctx, uint8(NoticeDeadLetter), about, err)
-	default:
-		bridged{w.op}.Notify(ctx, uint8(NoticeRepeatedFailure), about, err)
-	}
 }

@@ -195,7 +195,13 @@ func (op *Operation) Driver() driver.Driver { return op.driver }
 // the process ends, when no more calls are made: outcomes that the store has not confirmed by then
 // can be lost. If the store fails for too long, idem gives up and logs "outcome not recorded";
 // Drain does not return an error for that. If ctx ends first, Drain returns [ErrStore].
+//
+// Drain also waits for the calls of [Later] that this process has queued. If ctx has a deadline, it starts none of them
+// after half of its time. They are stored, so [Operation.Resume] runs them.
 func (op *Operation) Drain(ctx context.Context) error {
+	reopen := op.closeStartsHalfway(ctx)
+	defer reopen()
+
 	if left := op.engine.Drain(ctx) + op.stepEngine.Drain(ctx); left > 0 {
 		return &Error{Reason: ErrStore, Operation: op.alias, Detail: fmt.Sprintf("%d functions or requests have not ended yet", left), Err: ctx.Err()}
 	}

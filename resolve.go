@@ -100,6 +100,9 @@ func (op *Operation) Correct(ctx context.Context, key string, o Outcome, opts ..
 // is running the key. It returns nil if there is no record. With [driver.FeatureErase], which all
 // drivers of idem have, it also removes the results of the key's steps.
 //
+// For a call of [Later], pass [WithScope] with the name of its function. If the call is still waiting, Forget deletes
+// its only copy, and it never runs.
+//
 // To repeat a function whose outcome is unknown, use [Operation.Resolve] with [NotRun] instead. A
 // slow owner may store its outcome at the last moment. Resolve keeps that outcome; Forget deletes it,
 // unless you pass [IfUnchanged].
@@ -118,7 +121,10 @@ func (op *Operation) Forget(ctx context.Context, key string, opts ...KeyOption) 
 	if t.doubtful {
 		return t.fail(ErrConfig, errDoubtful)
 	}
-	return t.forget(ctx)
+	if err := t.forget(ctx); err != nil {
+		return err
+	}
+	return t.deleteNote(ctx)
 }
 
 // target is the record that [Operation.Inspect], Resolve or Forget reads or changes.
@@ -131,6 +137,7 @@ type target struct {
 
 	expected expectation // of the present key
 	doubtful bool        // see errDoubtful
+	later    bool        // the key is that of a call of Later
 }
 
 func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (*target, error) {
@@ -154,7 +161,9 @@ func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (
 	t.state = r.state
 	t.adapter = r.adapter
 	t.expected = op.expectations.of(t.stored)
-	if scopes := scopesIn(r.scope); t.expected.later && !isLater(scopes) { // the caller need not know that scope
+	scopes := scopesIn(r.scope)
+	t.later = t.expected.later || isLater(scopes)
+	if t.later && !isLater(scopes) { // the caller need not know that scope
 		t.stored.Scope = identity.JoinScope(op.space, slices.Insert(scopes, 1, identity.LaterScope)...)
 		return t, nil
 	}
@@ -232,7 +241,23 @@ func (t *target) record(ctx context.Context, o Outcome, replace bool) (err error
 	}
 	p.Retention = t.settings.RetentionOf(o.err)
 	p.Tombstone = t.settings.Tombstone
-	return t.resolve(ctx, p)
+	if err := t.resolve(ctx, p); err != nil {
+		return err
+	}
+	return t.deleteNote(ctx)
+}
+
+// deleteNote deletes the last error or the kept input of a call of [Later].
+func (t *target) deleteNote(ctx context.Context) error {
+	if !t.later {
+		return nil
+	}
+	if err := engine.DeleteNote(ctx, t.op.driver, t.stored); err != nil {
+		e := t.fail(ErrStore, err)
+		e.Detail = "the record is changed, but the last error or the kept input of the call may still be in the store"
+		return e
+	}
+	return nil
 }
 
 func (t *target) forget(ctx context.Context) error {

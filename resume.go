@@ -1,6 +1,7 @@
 package idem
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
@@ -53,24 +55,65 @@ func Resumable() WrapOption { return resumableOption{} }
 // Resume leaves a call alone if its caller has received a failure that looks permanent but was not stored; see
 // [ClassifierFunc]. That caller may have paid in another way. A retry continues such a call, and so does NotRun.
 func (op *Operation) Resume(ctx context.Context) error {
+	store, err := op.resumer("Resume")
+	if err != nil {
+		return err
+	}
+	op.resumables.resuming.Add(1)
+	defer op.resumables.resuming.Add(-1)
+
+	resume.Run(ctx, store, op.resumables.list, func(err error) { op.logResuming(ctx, err) })
+	return nil
+}
+
+// ResumeOnce is like [Operation.Resume], but runs only the calls that are due now, waits for them, and returns. Call it
+// from a scheduler if your platform has no long-lived processes, or if the database should sleep in between. A call whose
+// pause is not over, or that fails again, is left for the next time, and is no error.
+//
+// ResumeOnce returns [ErrStore] if a request to the store has failed, or if ctx has ended. Calls may then still be due. It
+// does not interrupt a function that has begun. It may be called concurrently, and beside Resume.
+func (op *Operation) ResumeOnce(ctx context.Context) error {
+	store, err := op.resumer("ResumeOnce")
+	if err != nil {
+		return err
+	}
+	op.resumables.resuming.Add(1)
+	defer op.resumables.resuming.Add(-1)
+
+	err = resume.Once(ctx, store, op.resumables.list(), func(err error) { op.logResuming(ctx, err) })
+	if err := cmp.Or(ctx.Err(), err); err != nil {
+		return &Error{Reason: ErrStore, Operation: op.alias, Detail: "ResumeOnce may have left calls that are due", Err: err}
+	}
+	return nil
+}
+
+// resumer returns the store of an operation that has functions to resume. caller is the name for errors.
+func (op *Operation) resumer(caller string) (driver.Resumer, error) {
 	if !op.built() {
-		return configError("", "Resume: the operation is nil or was not made by NewOperation: make one")
+		return nil, configError("", "%s: the operation is nil or was not made by NewOperation: make one", caller)
 	}
 	if len(op.resumables.list()) == 0 {
-		return configError(op.alias, "Resume: the operation has no function to resume: pass Resumable() to Wrap, or use Later")
+		return nil, configError(op.alias, "%s: the operation has no function to resume: pass Resumable() to Wrap, or use Later", caller)
 	}
 	store, _ := driver.As[driver.Resumer](op.driver) // Wrap has checked that the driver is a Resumer
-	resume.Run(ctx, store, op.resumables.list, func(err error) {
-		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: looking for unfinished keys has failed",
-			slog.String("operation", string(op.alias)), slog.String("error", err.Error()))
-	})
-	return nil
+	return store, nil
+}
+
+func (op *Operation) logResuming(ctx context.Context, err error) {
+	text := "idem: looking for unfinished keys has failed"
+	if errors.Is(err, resume.ErrHanging) {
+		text = "idem: resumed calls hang"
+	}
+	op.log().LogAttrs(ctx, slog.LevelWarn, text, slog.String("operation", string(op.alias)), slog.String("error", err.Error()))
 }
 
 // resumables are the resumable functions of an operation.
 type resumables struct {
 	mu        sync.Mutex
 	functions []resume.Function
+
+	resuming atomic.Int64 // how many calls of Resume and ResumeOnce are running
+	starts   startGate
 }
 
 func (r *resumables) list() []resume.Function {
@@ -96,7 +139,9 @@ func (r *resumables) add(f resume.Function) bool {
 func (w *wrapped[In, Out]) register(r *request) error {
 	op := w.op
 	w.scopes = scopesIn(r.scope)
+	form := "Resumable"
 	if isLater(w.scopes) {
+		form = "Later"
 		if err := op.checkLater(); err != nil {
 			return configError(op.alias, "Later: %w", err)
 		}
@@ -104,15 +149,15 @@ func (w *wrapped[In, Out]) register(r *request) error {
 		op.defaults.KeepInput = op.defaults.keepsDeadLetters
 	}
 	if err := op.checkResumable(reflect.TypeFor[In]()); err != nil {
-		return configError(op.alias, "Resumable: %w", err)
+		return configError(op.alias, "%s: %w", form, err)
 	}
 	if r.orphaned {
-		return configError(op.alias, "Resumable: Resume cannot find the keys of WithOuterScope: make the principal a part of the key, with JoinKey")
+		return configError(op.alias, "%s: Resume cannot find the keys of WithOuterScope: make the principal a part of the key, with JoinKey", form)
 	}
 
 	formers, err := w.formerKeysOf("any")
 	if err != nil {
-		return configError(op.alias, "Resumable: %w", err)
+		return configError(op.alias, "%s: %w", form, err)
 	}
 	scopes := []string{r.storedKey(op, "any").Scope}
 	for _, former := range formers {
@@ -122,11 +167,13 @@ func (w *wrapped[In, Out]) register(r *request) error {
 	}
 	for _, scope := range scopes {
 		if !op.resumables.add(w.resumer(scope)) {
-			return configError(op.alias, "Resumable: another function has or had this name, so both have the same keys: rename one")
+			return configError(op.alias, "%s: %w", form, errNameTaken)
 		}
 	}
 	return nil
 }
+
+var errNameTaken = errors.New("another function has or had this name, so both have the same keys: rename one")
 
 // formerKeysOf returns the stored forms of the former keys of a call.
 func (w *wrapped[In, Out]) formerKeysOf(key string) (keys []driver.Key, _ error) {
@@ -179,12 +226,16 @@ func (op *Operation) checkResumable(input reflect.Type) error {
 }
 
 // read returns the stored input of an unfinished key, the key that was given to the call, and the saved values of its
-// context. It returns an error if this version of the program cannot read the input, or if its key function now returns
-// a different key.
+// context. It returns an error if this version of the program cannot read the input, or if the key function of a
+// [Resumable] function now returns a different key.
 func (w *wrapped[In, Out]) read(k *driver.UnfinishedKey) (in In, key string, values map[string]string, err error) {
 	err = outcome.Guard(func() (err error) {
 		if values, err = w.op.decodeInput(k.Key, k.Input, &in); err != nil {
 			return fmt.Errorf("the input cannot be read: %w", err)
+		}
+		if isLater(w.scopes) {
+			key = w.storedKey(k.Key, in)
+			return nil
 		}
 		if key, err = w.key(in); err != nil {
 			return fmt.Errorf("the stored input has no key: %w", err)

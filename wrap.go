@@ -69,7 +69,7 @@ func WithInputFingerprint(fields ...string) WrapOption { return inputFingerprint
 func Wrap[In, Out any](
 	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
 ) (func(context.Context, In) (Out, error), error) {
-	w, err := newWrapped(op, name, key, fn, opts)
+	w, err := newWrapped("Wrap", op, name, key, fn, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func Wrap[In, Out any](
 func WrapResult[In, Out any](
 	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
 ) (func(context.Context, In) (Result[Out], error), error) {
-	w, err := newWrapped(op, name, key, fn, opts)
+	w, err := newWrapped("Wrap", op, name, key, fn, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -119,19 +119,19 @@ type wrapped[In, Out any] struct {
 	scopes      []string // of each call, if the function is resumable
 }
 
-// newWrapped checks the arguments of [Wrap].
+// newWrapped checks the arguments of [Wrap]. caller is the name for errors.
 func newWrapped[In, Out any](
-	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts []WrapOption,
+	caller string, op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts []WrapOption,
 ) (*wrapped[In, Out], error) {
 	switch {
 	case !op.built():
-		return nil, configError("", "Wrap: the operation is nil or was not made by NewOperation: make one")
+		return nil, configError("", "%s: the operation is nil or was not made by NewOperation: make one", caller)
 	case identity.Blank(name):
-		return nil, configError(op.alias, "Wrap: the name is blank: say what the function does, for example \"charge\"")
+		return nil, configError(op.alias, "%s: the name is blank: say what the function does, for example \"charge\"", caller)
 	case key == nil:
-		return nil, configError(op.alias, "Wrap: the key function is nil: use KeyOf, or write one")
+		return nil, configError(op.alias, "%s: the key function is nil: use KeyOf, or write one", caller)
 	case fn == nil:
-		return nil, configError(op.alias, "Wrap: the function is nil")
+		return nil, configError(op.alias, "%s: the function is nil", caller)
 	}
 	name = strings.Clone(name)
 	w := &wrapped[In, Out]{op: op, fn: fn, opts: []ExecuteOption{WithScope(name)}}
@@ -140,9 +140,9 @@ func newWrapped[In, Out any](
 	for _, o := range opts {
 		switch o := o.(type) {
 		case nil:
-			return nil, configError(op.alias, "Wrap: %w", errNilOption)
+			return nil, configError(op.alias, "%s: %w", caller, errNilOption)
 		case onOption, Alias:
-			return nil, configError(op.alias, "Wrap: the first argument is the operation: leave out On and the alias")
+			return nil, configError(op.alias, "%s: the first argument is the operation: leave out On and the alias", caller)
 		case inputFingerprintOption:
 			w.fingerprint = &inputFingerprintOption{fields: cloneStrings(o.fields)}
 		case scopeOption:
@@ -154,7 +154,7 @@ func newWrapped[In, Out any](
 		case ExecuteOption:
 			w.opts = append(w.opts, o)
 		default:
-			return nil, configError(op.alias, "Wrap: the option %T belongs to another function: leave it out", o)
+			return nil, configError(op.alias, "%s: the option %T belongs to another function: leave it out", caller, o)
 		}
 	}
 	var err error
@@ -166,11 +166,11 @@ func newWrapped[In, Out any](
 	w.opts = append(w.opts, On(w.op))
 	r, err := (&call{op: w.op}).apply(context.Background(), w.opts)
 	if err != nil {
-		return nil, configError(op.alias, "Wrap: %w", err)
+		return nil, configError(op.alias, "%s: %w", caller, err)
 	}
 	result, err := w.op.resultType(reflect.TypeFor[Out](), &w.op.defaults)
 	if err != nil {
-		return nil, configError(op.alias, "Wrap: %w", err)
+		return nil, configError(op.alias, "%s: %w", caller, err)
 	}
 	op.expect(name, expectation{result: result, given: op, used: w.op, later: isLater(scopesIn(r.scope))})
 	if w.resumable {
@@ -281,7 +281,7 @@ func WrapBatch[In, Out any](
 func WrapBatchResult[In, Out any](
 	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
 ) (func(context.Context, []In) ([]Result[Out], []error), error) {
-	w, err := newWrapped(op, name, key, fn, opts)
+	w, err := newWrapped("Wrap", op, name, key, fn, opts)
 	if err != nil {
 		return nil, err
 	}

@@ -206,8 +206,8 @@ func TestKeyIsNotResumedByAnotherVersionOfItsFunction(t *testing.T) {
 	if n := <-p.notices; n.Kind != idem.NoticeNotResumed || !strings.Contains(n.Err.Error(), "now has the key") {
 		t.Errorf("%+v", n)
 	}
-	if got := b.unfinished(t); len(got) != 0 {
-		t.Errorf("the key was not postponed: %q", got)
+	if got := b.unfinished(t); len(got) != 1 {
+		t.Errorf("the unfinished keys are %q, want the key to stay due for other processes", got)
 	}
 }
 

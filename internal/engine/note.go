@@ -16,8 +16,7 @@ import (
 // letter. A record has room for only one input or outcome, so a note is the outcome of a record of its own. That works with
 // every driver, and versions that know no notes leave it alone until it expires.
 type Note struct {
-	Generation int64 // of the call
-	Fence      int64 // of the run that has failed
+	Fence int64 // of the run that has failed
 
 	Failure []byte        // the stored form of the error; empty for a dead letter, whose outcome has it
 	Pause   time.Duration // how long Resume waits after that run
@@ -39,10 +38,10 @@ func NoteKey(call driver.Key) driver.Key {
 	return driver.Key{Scope: identity.JoinScope(call.Scope, ""), ID: identity.Shorten(id)}
 }
 
-// encode returns an envelope whose text is the failure. Its payload is three varints, followed by the input.
+// encode returns an envelope whose text is the failure. Its payload is two varints, followed by the input.
 func (n *Note) encode() []byte {
 	data := envelope.AppendHeader(nil, envelope.Value, "", noteName, string(n.Failure))
-	for _, number := range []int64{n.Generation, n.Fence, int64(n.Pause)} {
+	for _, number := range []int64{n.Fence, int64(n.Pause)} {
 		data = binary.AppendVarint(data, number)
 	}
 	return envelope.Close(append(data, n.Input...))
@@ -60,7 +59,7 @@ func decodeNote(stored []byte) (Note, bool) {
 	}
 
 	n := Note{Failure: []byte(o.Text), Input: o.Payload}
-	for _, number := range []*int64{&n.Generation, &n.Fence, (*int64)(&n.Pause)} {
+	for _, number := range []*int64{&n.Fence, (*int64)(&n.Pause)} {
 		value, size := binary.Varint(n.Input)
 		if size <= 0 {
 			return Note{}, false
@@ -75,7 +74,7 @@ func decodeNote(stored []byte) (Note, bool) {
 func ReadNote(ctx context.Context, d driver.Driver, call *driver.Record) (Note, error) {
 	res, err := Inspect(ctx, d, NoteKey(call.Key))
 	n, ok := decodeNote(res.Record.Outcome)
-	if !ok || n.Generation != call.Generation {
+	if !ok || n.Fence < call.Generation {
 		return Note{}, err
 	}
 	n.WrittenAt = res.Record.CompletedAt
@@ -95,7 +94,8 @@ func DeleteNote(ctx context.Context, d driver.Driver, call driver.Key) error {
 	return err
 }
 
-// WriteNote stores the note of a call for the given time. It replaces the note of an earlier run, but not that of a later one.
+// WriteNote stores the note of a call for the given time. It replaces the note of an earlier run. It never replaces that
+// of a later run, nor the input that the same run has kept.
 func (e *Engine) WriteNote(ctx context.Context, call driver.Key, n *Note, life time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -117,7 +117,7 @@ func (e *Engine) WriteNote(ctx context.Context, call driver.Key, n *Note, life t
 		return errNoteBusy
 	}
 
-	if before, ok := decodeNote(res.Outcome); ok && before.Fence > n.Fence {
+	if before, ok := decodeNote(res.Outcome); ok && (before.Fence > n.Fence || before.Fence == n.Fence && len(n.Input) == 0 && len(before.Input) > 0) {
 		return nil
 	}
 	replaced, err := Resolve(ctx, e.given, driver.ResolveParams{
@@ -145,7 +145,7 @@ func (e *Engine) keepDeadLetter(ctx context.Context, c *Call, granted *driver.Cl
 	if life != driver.RetainForever {
 		life = Sum(life, c.Settings.LeaseTTL) // the retention of the failure begins a little later
 	}
-	err := e.WriteNote(ctx, c.Key, &Note{Generation: granted.Generation, Fence: granted.Fence, Input: granted.Input}, life)
+	err := e.WriteNote(ctx, c.Key, &Note{Fence: granted.Fence, Input: granted.Input}, life)
 	if err != nil {
 		err = fmt.Errorf("the input of the dead letter could not be kept, so the call will run again: %w", err)
 		c.Task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Fence: granted.Fence, Attempt: granted.Attempt, Err: err})

@@ -20,7 +20,8 @@ const (
 
 // Schedule stores the call as unfinished, without running its function. If ctx carries a transaction, it writes in that.
 // The decision of the record is [driver.DecisionClaimed] if the call is stored now. After any other decision, the key has
-// an input or an outcome already.
+// an input or an outcome already. If an earlier call has stopped half way, Schedule finishes storing that, and sets c.Input
+// to its input.
 //
 // The returned context carries the transaction in the form that the engine knows, and the [Simulation] if there is one.
 func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver.ClaimResult, error) {
@@ -37,9 +38,13 @@ func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver
 		if problem != nil {
 			return ctx, record, c.Task.Error(problem)
 		}
-		undecided := len(record.Input) == 0 || record.Owner == scheduling && record.LeaseLeft > 0
+		undecided := len(record.Input) == 0 || record.Owner == scheduling
 		if record.Decision != driver.DecisionInFlight || !undecided || !driver.SameFingerprint(record.Fingerprint, c.Fingerprint) {
 			return ctx, record, nil
+		}
+		if len(record.Input) > 0 && record.LeaseLeft == 0 && try < scheduleTries { // the other call has died, or may still be revoked
+			c.Input = record.Input
+			continue
 		}
 		if try == scheduleTries || !wait.Sleep(ctx, backoff.Jittered(try)) {
 			problem = &Problem{Reason: InProgress, Record: record, RetryAfter: time.Second, Detail: "another call is storing this key", Err: ctx.Err()}
@@ -69,6 +74,21 @@ func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult,
 		return record, StoreProblem(ctx, err)
 	}
 	return record, nil
+}
+
+// Reschedule makes a released key unfinished with the given input, as [Engine.Schedule] does. It returns false if another
+// call has the key.
+func Reschedule(ctx context.Context, d driver.Driver, key driver.Key, input []byte) (stored bool, err error) {
+	claim := driver.ClaimParams{
+		Key: key, Token: newToken(), Owner: scheduling, Input: input, SameInput: true, KeepSteps: true,
+		Lease: requestTimeout, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce, Retention: StepRetention, Format: RecordFormat,
+	}
+	res, err := d.Claim(ctx, claim)
+	if err != nil || res.Decision != driver.DecisionClaimed {
+		return false, err
+	}
+	_, err = d.Release(ctx, driver.ReleaseParams{Key: key, Token: claim.Token, Unfinished: true, NotBegun: true})
+	return err == nil, err
 }
 
 var errNoScheduler = errors.New("the store of this function cannot write in the transaction of the context: " +

@@ -19,7 +19,7 @@ import (
 
 // CheckWhole returns an error if decoding has dropped a part of a stored input, as happens to a field that a newer
 // version of the program has added. again is the decoded input, encoded again with the named codec. A field with a zero
-// value may be dropped. With a codec other than JSON and MessagePack, only the lengths can be compared.
+// value may be dropped, and a field may have got another name. With a codec other than JSON and MessagePack, only the lengths can be compared.
 func CheckWhole(codecName string, stored, again []byte) error {
 	parse := parserOf(codecName)
 	switch {
@@ -52,6 +52,7 @@ func parserOf(codecName string) func([]byte) value {
 type value struct {
 	parts map[string]value // the members of an object or the elements of a list; nil: the value is neither
 	set   bool             // the value, or one of its parts, is not zero
+	text  string           // of a value without parts
 }
 
 func (v *value) add(name string, part value) {
@@ -64,20 +65,45 @@ func missing(v, other value) (path string, found bool) {
 	if other.parts == nil && other.set { // the type has another encoding now, and has read the old one
 		return "", false
 	}
+	added := slices.DeleteFunc(slices.Sorted(maps.Keys(other.parts)), func(name string) bool {
+		_, stored := v.parts[name]
+		return stored
+	})
 	for _, name := range slices.Sorted(maps.Keys(v.parts)) {
+		part := v.parts[name]
 		kept, ok := other.parts[name]
-		if !ok && v.parts[name].set {
-			return "." + name, true
+		if !ok && part.set {
+			// A value under a name that was not stored has come from another name, for example through an alias.
+			renamed := slices.IndexFunc(added, func(name string) bool { return holds(other.parts[name], part) })
+			if renamed < 0 {
+				return "." + name, true
+			}
+			added = slices.Delete(added, renamed, renamed+1)
+			continue
 		}
-		if path, found := missing(v.parts[name], kept); found {
+		if path, found := missing(part, kept); found {
 			return "." + name + path, true
 		}
 	}
 	return "", false
 }
 
+// holds reports whether v has all that is set in part, with the same values.
+func holds(v, part value) bool {
+	if !v.set || v.text != part.text {
+		return false
+	}
+	for name, inner := range part.parts {
+		if kept, ok := v.parts[name]; ok && inner.set && !holds(kept, inner) {
+			return false
+		}
+	}
+	_, lacks := missing(part, v)
+	return !lacks
+}
+
 func scalar(v any) value {
-	return value{set: v != nil && !reflect.ValueOf(v).IsZero()}
+	return value{set: v != nil && !reflect.ValueOf(v).IsZero(), text: fmt.Sprint(v)}
 }
 
 // parseJSON and parseMessagePack get data that the codec has accepted.
@@ -129,7 +155,7 @@ func nextValue(d *msgpack.Decoder) value {
 	case msgpcode.IsExt(code):
 		raw, _ := d.DecodeRaw()
 		var t time.Time
-		return value{set: codec.MessagePack().Decode(raw, &t) != nil || !t.IsZero()}
+		return value{set: codec.MessagePack().Decode(raw, &t) != nil || !t.IsZero(), text: string(raw)}
 	default:
 		decoded, _ := d.DecodeInterface()
 		return scalar(decoded)

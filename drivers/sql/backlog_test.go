@@ -1,0 +1,203 @@
+package idemsql_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/engine/resume"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/backlog"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+var withRowLocks = []testenv.Name{testenv.Postgres, testenv.MySQL, testenv.MariaDB}
+
+// outboxTable is the table of a store on one connection, so that the counters of its session see all statements.
+type outboxTable struct {
+	stores.Store
+
+	t       *testing.T
+	name    testenv.Name
+	table   string
+	analyze bool // the server's statistics know of the backlog
+}
+
+func newOutboxTable(t *testing.T, name testenv.Name) *outboxTable {
+	t.Helper()
+	place := stores.NewPlace(t, name)
+	o := &outboxTable{Store: place.Open(t), t: t, name: name, table: place.Table}
+	o.DB.SetMaxOpenConns(1)
+	return o
+}
+
+func (o *outboxTable) exec(statement string) {
+	o.t.Helper()
+	_, err := o.DB.ExecContext(o.t.Context(), strings.ReplaceAll(statement, "{table}", o.table))
+	testenv.Must(o.t, err)
+}
+
+// copy adds n waiting and n finished copies of each waiting call.
+func (o *outboxTable) copy(n int) {
+	const columns = "format, guarantee, on_lapse, token, fence, generation, attempt, took_over, claimed_at, ended_at, tombstone, outcome"
+	id, analyze := "CONCAT(id, '%d%s')", "ANALYZE TABLE {table}"
+	if o.name == testenv.Postgres {
+		id, analyze = "id || CAST('%d%s' AS bytea)", "ANALYZE {table}"
+	}
+	o.exec("UPDATE {table} SET purge_at = purge_at + 3600000000 WHERE purge_at < 0")
+	o.exec("CREATE TEMPORARY TABLE {table}_calls AS SELECT * FROM {table} WHERE purge_at < 0")
+	for i := range n {
+		insert := "INSERT INTO {table} (scope, id, state, purge_at, " + columns + ") SELECT scope, " + id + ", %s, " + columns + " FROM {table}_calls"
+		o.exec(fmt.Sprintf(insert, i, " waits", fmt.Sprint("state, purge_at - 1800000000 - ", i)))
+		o.exec(fmt.Sprintf(insert, i, " is done", "2, 86400000000 - purge_at"))
+	}
+	if o.analyze && (n > 0 || testenv.All()) { // a server that knows that a table has only a few pages may read them all
+		o.exec(analyze)
+	}
+}
+
+// reads returns how many rows and entries of indexes the server reads during f.
+func (o *outboxTable) reads(f func()) int {
+	before := o.readSoFar()
+	f()
+	return o.readSoFar() - before
+}
+
+func (o *outboxTable) readSoFar() (n int) {
+	if o.name == testenv.Postgres {
+		if _, err := o.DB.ExecContext(o.t.Context(), "SELECT pg_stat_force_next_flush()"); err != nil {
+			o.t.Skipf("counting needs PostgreSQL 15: %v", err)
+		}
+		testenv.Must(o.t, o.DB.Get(&n, `SELECT seq_tup_read + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes i WHERE i.relid = t.relid)
+			FROM pg_stat_user_tables t WHERE relname = $1`, o.table))
+		return n
+	}
+
+	var counters []struct {
+		Name  string `db:"Variable_name"`
+		Value int    `db:"Value"`
+	}
+	testenv.Must(o.t, o.DB.Select(&counters, `SHOW SESSION STATUS WHERE Variable_name LIKE 'Handler\_read\_%' OR Variable_name = 'Handler_icp_attempts'`))
+	for _, c := range counters {
+		n += c.Value
+	}
+	return n
+}
+
+func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+		for _, analyze := range []bool{true, false}[:testenv.Size(1, 2)] {
+			t.Run(fmt.Sprint("analyzed=", analyze), func(t *testing.T) {
+				backlog.WantConstantCost(t, 20, func() backlog.Store {
+					o := newOutboxTable(t, name)
+					o.analyze = analyze
+					return backlog.Store{Driver: o.Driver, Copy: o.copy, Reads: o.reads}
+				})
+			})
+		}
+	})
+}
+
+func TestSQLiteFindsUnfinishedKeysByAnIndexAndWithoutSorting(t *testing.T) {
+	t.Parallel()
+	o := newOutboxTable(t, testenv.SQLite)
+	store, _ := driver.As[*idemsql.Store](o.Driver)
+	for _, want := range []string{"_due (<expr>=? AND purge_at>? AND purge_at<?)", "_purge (purge_at>? AND purge_at<?)"} {
+		var plan []struct {
+			ID, Parent, NotUsed int
+			Detail              string
+		}
+		testenv.Must(t, o.DB.Select(&plan, "EXPLAIN QUERY PLAN "+idemsql.UnfinishedStatement(store), 0, []byte("s"), 50))
+		if len(plan) != 1 || !strings.HasSuffix(plan[0].Detail, want) {
+			t.Errorf("got the plan %+v, want one search of the index %s", plan, want)
+		}
+		o.exec("DROP INDEX IF EXISTS {table}_due")
+	}
+}
+
+func TestVerifyPrintsTheIndexThatMigrateDoesNotAdd(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+		o := newOutboxTable(t, name)
+		store, _ := driver.As[*idemsql.Store](o.Driver)
+		advice := func() string {
+			testenv.Must(t, store.Migrate(t.Context()))
+			res, err := store.Verify(t.Context(), driver.VerifyParams{Guarantees: driver.GuaranteeSet(driver.AtLeastOnce)})
+			testenv.Must(t, err)
+			i := slices.IndexFunc(res.Warnings, func(w string) bool { return strings.Contains(w, "CREATE INDEX") })
+			if i < 0 {
+				return ""
+			}
+			_, statements, _ := strings.Cut(res.Warnings[i], "run: ")
+			return statements
+		}
+		if got := advice(); got != "" {
+			t.Errorf("a new table lacks an index: %s", got)
+		}
+
+		if name == testenv.MySQL || name == testenv.MariaDB {
+			o.exec("DROP INDEX {table}_due ON {table}")
+		} else {
+			o.exec("DROP INDEX {table}_due")
+		}
+		statements := advice()
+		if statements == "" {
+			t.Fatal("Verify does not notice that the index is missing, or Migrate has added it")
+		}
+		for statement := range strings.SplitSeq(strings.TrimSuffix(statements, ";"), "; ") {
+			o.exec(statement)
+		}
+		if got := advice(); got != "" {
+			t.Errorf("after its advice was followed, Verify says: %s", got)
+		}
+	})
+}
+
+// An open transaction repeats the oldest calls, which locks more than a page of rows.
+func TestLockedCallsDelayNoOther(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+		const locked, free = 60, 5
+		d, db := stores.SQL(t, name)
+		db.SetMaxOpenConns(5)
+		store, _ := driver.As[*idemsql.Store](d)
+		op := stores.Operation(t, "events", d, idem.AtLeastOnce)
+		var sent atomic.Int64
+		publish, err := idem.Later(op, "publish", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
+			if run, _ := idem.FromContext(ctx); run.Number() == 1 {
+				return errors.New("the broker is down")
+			}
+			sent.Add(1)
+			return nil
+		})
+		testenv.Must(t, err)
+		publishAll := func(ctx context.Context, prefix string, n int) {
+			for i := range n {
+				testenv.Must(t, publish(ctx, fmt.Sprint(prefix, i)))
+			}
+			testenv.Must(t, op.Drain(t.Context()))
+		}
+		publishAll(t.Context(), "locked", locked)
+		publishAll(t.Context(), "free", free)
+
+		tx := db.MustBeginTx(t.Context(), nil)
+		publishAll(store.Join(t.Context(), tx), "locked", locked)
+		testenv.Must(t, op.ResumeOnce(resume.OneRound(t.Context())))
+		if got := sent.Load(); got != free {
+			t.Errorf("%d calls were sent, want the %d that are not locked", got, free)
+		}
+
+		testenv.Must(t, errors.Join(tx.Rollback(), op.ResumeOnce(resume.OneRound(t.Context()))))
+		if got := sent.Load(); got != locked+free {
+			t.Errorf("after the transaction, %d calls were sent, want %d", got, locked+free)
+		}
+	})
+}

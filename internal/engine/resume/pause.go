@@ -1,0 +1,45 @@
+package resume
+
+import (
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
+)
+
+const (
+	maxRetryPause = time.Hour // the longest pause between two attempts of a key
+
+	// maxScheduledPause replaces maxRetryPause for a scheduled function. It limits how late a call runs after a long outage.
+	maxScheduledPause = 10 * time.Minute
+)
+
+// ScheduledPause returns the pause after an attempt of a scheduled function.
+func ScheduledPause(lease time.Duration, attempt int) time.Duration {
+	return min(retryPause(lease, attempt), maxScheduledPause)
+}
+
+// pauseOf returns the pause after the last claim of a key. Asking in vain about an unknown outcome is not an attempt, so
+// that pause also grows with the age of the key.
+func pauseOf(k *driver.UnfinishedKey, f *Function) time.Duration {
+	pause := retryPause(f.Lease, k.Attempt)
+	switch {
+	case f.Scheduled && k.Attempt == 0:
+		return 0
+	case f.Scheduled:
+		return ScheduledPause(f.Lease, k.Attempt)
+	}
+	if k.State == driver.StateUncertain {
+		pause = max(pause, f.ReconcileAfter)
+	}
+	if k.State == driver.StateUncertain && !k.Lapsed {
+		pause = max(pause, min((k.Age-k.Idle)/2, maxRetryPause))
+	}
+	return pause
+}
+
+// retryPause returns the pause after an attempt. It starts at half a lease, doubles with each attempt up to
+// maxAttempts, and never exceeds an hour.
+func retryPause(lease time.Duration, attempt int) time.Duration {
+	return wait.Backoff{First: lease / 4, Longest: maxRetryPause}.After(min(attempt, maxAttempts) + 1)
+}
