@@ -17,7 +17,12 @@ const (
 	answered  = "response"
 	notRun    = "not-run"
 	forget    = "forget"
+	retry     = "retry"
+	retryAll  = "retry-all"
 )
+
+// forgotUnsent is the key of a message in done.
+const forgotUnsent = "forget-unsent"
 
 // form is what a user fills in to change a record.
 type form struct {
@@ -29,6 +34,7 @@ type form struct {
 	Fence               int64 // the fence of the record when the user saw it
 	Status              admin.Status
 	Replace             bool // the user corrects an outcome
+	Unsent              bool // the user has confirmed a change of a record that is [admin.Record.Unsent]
 }
 
 func readForm(r *http.Request) form {
@@ -39,7 +45,7 @@ func readForm(r *http.Request) form {
 	return form{
 		Action: text("action"), Result: text("result"), Failure: text("failure"), Why: text("why"),
 		Code: text("code"), Headers: text("headers"), Body: strings.ReplaceAll(r.PostForm.Get("body"), "\r\n", "\n"),
-		Fence: fence, Status: admin.Status(text("status")), Replace: text("replace") != "",
+		Fence: fence, Status: admin.Status(text("status")), Replace: text("replace") != "", Unsent: text("unsent") != "",
 	}
 }
 
@@ -72,6 +78,9 @@ var done = map[string]string{
 	notRun:    "It is recorded that the function has not run. The next call runs it.",
 	forget: "The record is deleted. The next call runs the function. Programs with a local cache may return the old outcome for up to " +
 		idem.LocalCacheAge.String() + ".",
+	forgotUnsent: "The call is deleted with its input, and will never run.",
+	retry:        "The call is due now, and Operation.Resume runs it.",
+	retryAll:     "The waiting calls of the function are due now, and Operation.Resume runs them.",
 }
 
 // change handles a submitted form. The first time, it asks for confirmation. Once the user has
@@ -83,7 +92,7 @@ func (h *handler) change(r *http.Request) (response, error) {
 	}
 	f, key := readForm(r), keyOf(r.URL.Query())
 	finding, err := f.finding()
-	if f.Action == forget {
+	if f.Action == forget || f.Action == retry || f.Action == retryAll { // these record nothing
 		err = nil
 	}
 	if err == nil {
@@ -109,6 +118,11 @@ func (h *handler) apply(r *http.Request, f form, finding admin.Finding, user str
 	switch {
 	case f.Action == forget:
 		err = h.store.Forget(r.Context(), shown, reason)
+	case f.Action == retry:
+		err = h.store.Retry(r.Context(), shown, reason)
+	case f.Action == retryAll:
+		name := admin.NameOf(key)
+		_, err = h.store.RetryAll(r.Context(), name.Operation, name.Function(), reason)
 	case f.Replace:
 		err = h.store.Correct(r.Context(), shown, finding, reason)
 	default:
@@ -116,12 +130,15 @@ func (h *handler) apply(r *http.Request, f form, finding admin.Finding, user str
 	}
 
 	switch {
-	case errors.Is(err, admin.ErrChanged), errors.Is(err, admin.ErrRunning), errors.Is(err, admin.ErrNotUnknown):
+	case errors.Is(err, admin.ErrChanged), errors.Is(err, admin.ErrRunning), errors.Is(err, admin.ErrNotUnknown),
+		errors.Is(err, admin.ErrNotUnsent):
 		return h.refuse(r, f, http.StatusConflict, err)
 	case err != nil:
 		return response{}, err
-	case f.Action == forget:
-		return response{redirect: "./?done=" + forget}, nil
+	case f.Action == forget && f.Unsent:
+		return response{redirect: "./?done=" + forgotUnsent}, nil
+	case f.Action == forget, f.Action == retryAll:
+		return response{redirect: "./?done=" + f.Action}, nil
 	}
 	return response{redirect: linkTo("record", key) + "&done=" + f.Action}, nil
 }
@@ -132,7 +149,7 @@ func (h *handler) confirm(r *http.Request, f form, user string) (response, error
 	if err != nil {
 		return response{}, err
 	}
-	if record.Fence != f.Fence || record.Status != f.Status {
+	if f.Action != retryAll && (record.Fence != f.Fence || record.Status != f.Status) {
 		return h.refuse(r, f, http.StatusConflict, admin.ErrChanged)
 	}
 	return response{template: "confirm", title: "Is this right?", data: confirmation{Record: record, Form: f, User: user}}, nil

@@ -24,13 +24,14 @@ func (h *handler) overview(r *http.Request) (response, error) {
 		Counts                                   map[string]map[admin.Status]int
 		Statuses                                 []admin.Status
 		Backlog                                  admin.Backlog
+		Functions                                []*admin.Function
 		Scanned                                  int
 		Partial                                  bool
 		Done                                     string
 	}{
 		o.Urgent[:min(shownFirst, len(o.Urgent))], o.Running[:min(shownFirst, len(o.Running))],
 		o.Urgent[min(shownFirst, len(o.Urgent)):], o.Running[min(shownFirst, len(o.Running)):],
-		o.Counts, admin.Statuses(), o.Backlog, o.Scanned, o.Partial, done[query.Get("done")],
+		o.Counts, admin.Statuses(), o.Backlog, o.Functions, o.Scanned, o.Partial, done[query.Get("done")],
 	}}, nil
 }
 

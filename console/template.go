@@ -23,7 +23,7 @@ func parseTemplates(names ...string) map[string]*template.Template {
 	funcs := template.FuncMap{
 		"ago": humanize.Time, "comma": func(n int) string { return humanize.Comma(int64(n)) }, "link": linkTo,
 		"meaning": func(s admin.Status) string { return meaning[s] }, "text": admin.Printable, "lines": admin.PrintableLines,
-		"json":     indent,
+		"json": indent, "whyOverdue": func() string { return admin.WhyOverdue },
 		"timeline": timeline, "utc": func(t time.Time) string { return t.UTC().Format(time.DateTime) },
 		"iso": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}

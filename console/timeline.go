@@ -35,6 +35,8 @@ func timeline(r admin.Record, now time.Time) []span {
 	case r.Status == admin.Running:
 		add("run", "running for %s", now.Sub(r.ClaimedAt))
 		add("left", "the lease ends in %s", r.LeaseLeft)
+	case r.Status == admin.Waiting && r.Call != nil:
+		add("since", "waiting for %s", now.Sub(r.Call.StoredAt))
 	default:
 		add("since", "began %s ago, no end is recorded", now.Sub(r.ClaimedAt))
 	}

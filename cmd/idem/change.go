@@ -50,17 +50,23 @@ func (f *changeFlags) change(cmd *cobra.Command, s *admin.Store, key, question s
 	if err != nil {
 		return err
 	}
+	return f.apply(cmd, &r, question, doneText, apply)
+}
+
+var doneText = fmt.Sprintf("Done. Programs with a local cache may return the old answer for up to %.0f s.", idem.LocalCacheAge.Seconds())
+
+// apply asks for confirmation, changes the record, and prints done.
+func (f *changeFlags) apply(cmd *cobra.Command, r *admin.Record, question, done string, change func(admin.Record) error) error {
 	if !f.yes {
-		showRecord(cmd, &r)
+		showRecord(cmd, r)
 		if err := confirm(cmd, question); err != nil {
 			return err
 		}
 	}
-	if err := apply(r); err != nil {
+	if err := change(*r); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Done. Programs with a local cache may return the old answer for up to %.0f s.\n",
-		idem.LocalCacheAge.Seconds())
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), done)
 	return err
 }
 
@@ -96,13 +102,25 @@ func forgetCommand() *cobra.Command {
 		Long: `forget deletes the record of a key. The next call then runs the function as if the key were new. If the function
 moves money, it moves money again.
 
+A call of idem.Later that has not succeeded has no next call: forget deletes its only copy, and an unsent event is lost.
+To run such a call, use idem retry.
+
 ` + findHelp,
 		Example: `  idem forget pay-42 --operation payments --why "test payment"`,
 		Args:    takesKey,
 	}
 	f := addChangeFlags(cmd)
 	withStore(cmd, &f.audit, func(cmd *cobra.Command, args []string, s *admin.Store) error {
-		return f.change(cmd, s, args[0], "Delete this record, and let the next call run the function again?", func(r admin.Record) error {
+		r, err := f.find(cmd, s, args[0])
+		if err != nil {
+			return err
+		}
+		question, done := "Delete this record, and let the next call run the function again?", doneText
+		if r.Unsent() {
+			question = "This is the only copy of an unsent call of idem.Later; idem retry would run it. Delete it, so that it never runs?"
+			done = "Done. An unsent call of idem.Later is deleted with its input, and will never run."
+		}
+		return f.apply(cmd, &r, question, done, func(r admin.Record) error {
 			return s.Forget(cmd.Context(), r, f.reason)
 		})
 	})

@@ -23,13 +23,13 @@ func consoleCommand() *cobra.Command {
 		Long: `console serves a page that shows which keys are unknown, stuck or running, and prints its address. Only programs
 on this machine can reach it, and only somebody who knows the address can open it.
 
-With --actions, you can also record what happened to a key, and delete records.`,
+With --actions, you can also record what happened to a key, run calls of idem.Later again, and delete records.`,
 		Example: "  idem console --store postgres://idem@db/idem --actions --results",
 		Args:    takesNone,
 	}
 	flags := cmd.Flags()
 	port := flags.Uint16("port", 0, "the port on 127.0.0.1 (default: any free port)")
-	results := flags.Bool("results", false, "show stored results and failures, which can hold personal data")
+	results := flags.Bool("results", false, "show stored results, failures and inputs, which can hold personal data")
 	actions := flags.Bool("actions", false, "let the page change records")
 	who := flags.String("who", userName(), "your name, for the audit log")
 	audit := flags.String("audit-log", "", "also append the audit log to this file")

@@ -60,3 +60,87 @@ func TestShowPrintsTheKeyThatAStepHasPassedOn(t *testing.T) {
 		t.Errorf("got %+v, want %q", got, passedOn)
 	}
 }
+
+// unsent returns a store with a waiting call and a dead letter, and a function that runs what is due and returns what it has sent.
+func unsent(t *testing.T) (address string, resume func() []string) {
+	t.Helper()
+	address = newFile(t)
+	op, err := operation(t, open(t, address), "events", idem.AtLeastOnce).With(idem.WithDeadLetterInput(), idem.WithLeaseTTL(time.Hour))
+	testenv.Must(t, err)
+
+	type paid struct{ ID, Product string }
+	var sent []string
+	failure := errors.New("no topic \x1b[2J")
+	publish, err := idem.Later(op, "publish", idem.KeyOf(func(p paid) string { return p.ID }), func(_ context.Context, p paid) error {
+		if failure == nil {
+			sent = append(sent, p.ID)
+		}
+		return failure
+	})
+	testenv.Must(t, errors.Join(err, publish(t.Context(), paid{"waiting", "blue kettle"}), op.Drain(t.Context())))
+	failure = idem.Permanent(failure)
+	testenv.Must(t, errors.Join(publish(t.Context(), paid{"dead", "blue kettle"}), op.Drain(t.Context())))
+
+	failure = nil
+	return address, func() []string {
+		sent = nil
+		<-time.After(2 * time.Millisecond) // the clock of SQLite has to tick
+		testenv.Must(t, op.ResumeOnce(t.Context()))
+		return sent
+	}
+}
+
+func TestShowSaysWhatWaitsAndWhy(t *testing.T) {
+	t.Parallel()
+	address, _ := unsent(t)
+	for key, texts := range map[string][]string{"waiting": {"last error", "next try", "from now"}, "dead": {"idem retry sends it again"}} {
+		out := command(t, "show", key, "--operation", "events", "--scope", "publish", "--store", address).stdout
+		for _, text := range append(texts, `no topic \x1b[2J`, "blue kettle") {
+			if !strings.Contains(out, text) {
+				t.Errorf("%q is missing in\n%s", text, out)
+			}
+		}
+	}
+
+	got := parse[record](t, command(t, "show", "waiting", "--json", "--store", address)).Call
+	if got == nil || got.LastError.Failure != "no topic \x1b[2J" || !got.NextTry.After(time.Now()) || got.Input.Result == nil {
+		t.Errorf("got %+v, want the error, the next try and the input", got)
+	}
+}
+
+func TestRetryLetsResumeRunACallOrAFunction(t *testing.T) {
+	t.Parallel()
+	address, resume := unsent(t)
+	for _, c := range []struct {
+		args   []string
+		status int
+		sent   string
+	}{
+		{nil, exitUsage, ""},
+		{[]string{"--function", "publish"}, exitUsage, ""},
+		{[]string{"dead", "--operation", "events", "--function", "publish"}, exitUsage, ""},
+		{[]string{"--operation", "events", "--function", "other"}, exitNotChanged, ""},
+		{[]string{"missing"}, exitNotFound, ""},
+		{[]string{"--operation", "events", "--function", "publish"}, exitDone, "waiting"},
+		{[]string{"dead", "--operation", "events", "--scope", "publish"}, exitDone, "dead"},
+		{[]string{"dead"}, exitNotChanged, ""},
+	} {
+		got := command(t, append([]string{"retry", "--why", "the topic exists", "--yes", "--store", address}, c.args...)...)
+		if sent := strings.Join(resume(), " "); got.status != c.status || sent != c.sent {
+			t.Errorf("%q: got %+v and the events %q, want the status %d and %q", c.args, got, sent, c.status, c.sent)
+		}
+		if c.status == exitDone && !strings.Contains(got.stderr, "the topic exists") {
+			t.Errorf("%q: the audit log has %q, want the reason", c.args, got.stderr)
+		}
+	}
+}
+
+func TestForgetSaysThatItDeletesAnUnsentEvent(t *testing.T) {
+	t.Parallel()
+	address, _ := unsent(t)
+	for _, key := range []string{"waiting", "dead"} {
+		if got := command(t, "forget", key, "--why", "test", "--yes", "--store", address); got.status != exitDone || !strings.Contains(got.stdout, "never run") {
+			t.Errorf("%s: got %+v, want to read that the call never runs", key, got)
+		}
+	}
+}

@@ -59,7 +59,8 @@ func exitStatus(err error) int {
 		return exitUsage
 	case errors.Is(err, admin.ErrNotFound):
 		return exitNotFound
-	case errors.Is(err, errNotConfirmed), errors.Is(err, admin.ErrChanged), errors.Is(err, admin.ErrRunning), errors.Is(err, admin.ErrNotUnknown):
+	case errors.Is(err, errNotConfirmed), errors.Is(err, admin.ErrChanged), errors.Is(err, admin.ErrRunning),
+		errors.Is(err, admin.ErrNotUnknown), errors.Is(err, admin.ErrNotUnsent):
 		return exitNotChanged
 	}
 	return exitFailed
@@ -92,8 +93,8 @@ func rootCommand() *cobra.Command {
 		SilenceUsage:  true,
 	}
 	root.AddCommand(
-		doctorCommand(), migrateCommand(), listCommand(), showCommand(), resolveCommand(), forgetCommand(), purgeCommand(),
-		consoleCommand(), probeCommand(), serveCommand(),
+		doctorCommand(), migrateCommand(), listCommand(), showCommand(), resolveCommand(), retryCommand(), forgetCommand(),
+		purgeCommand(), consoleCommand(), probeCommand(), serveCommand(),
 	)
 	return root
 }

@@ -67,7 +67,18 @@ type record struct {
 	KeptForever  bool       `json:"keptForever,omitempty"`
 	Outcome      *outcome   `json:"outcome,omitempty"`
 	Steps        []step     `json:"steps,omitempty"`
+	Call         *call      `json:"call,omitempty"`
 	Note         string     `json:"note,omitempty"`
+}
+
+// call is a call of idem.Later that has not succeeded.
+type call struct {
+	StoredAt   time.Time `json:"storedAt"`
+	NextTry    time.Time `json:"nextTry,omitzero"`
+	LastError  *outcome  `json:"lastError,omitempty"`
+	FailedAt   time.Time `json:"failedAt,omitzero"`
+	Input      *outcome  `json:"input,omitempty"`
+	DeadLetter bool      `json:"deadLetter,omitempty"` // its input is kept
 }
 
 type step struct {
@@ -97,10 +108,21 @@ func forPrograms(r *admin.Record) record {
 	if v.KeptForever = r.LifeLeft == driver.RetainForever; !v.KeptForever {
 		v.KeptSeconds = r.LifeLeft.Seconds()
 	}
-	if o := r.Outcome; o != nil {
-		v.Outcome = &outcome{Result: o.Result, Failure: o.Failure, Type: o.Type, Codec: o.Codec, Problem: o.Problem}
+	v.Outcome = outcomeOf(r.Outcome)
+	if c := r.Call; c != nil {
+		v.Call = &call{
+			StoredAt: c.StoredAt.UTC(), NextTry: c.NextTry, LastError: outcomeOf(c.LastError), FailedAt: c.FailedAt,
+			Input: outcomeOf(c.Input), DeadLetter: c.DeadLetter,
+		}
 	}
 	return v
+}
+
+func outcomeOf(o *admin.Outcome) *outcome {
+	if o == nil {
+		return nil
+	}
+	return &outcome{Result: o.Result, Failure: o.Failure, Type: o.Type, Codec: o.Codec, Problem: o.Problem}
 }
 
 // guaranteeName returns the name of g as it is written in flags, in JSON and in the gateway's

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,9 +18,10 @@ import (
 
 func showCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "show KEY",
-		Short:   "Show a record and its result",
-		Long:    "show prints all that the store knows about a key, with the stored result as JSON.\n\n" + findHelp,
+		Use:   "show KEY",
+		Short: "Show a record and its result",
+		Long: "show prints all that the store knows about a key, with the stored result as JSON. For a call of idem.Later\n" +
+			"that has not succeeded, it also prints the last error, the next try and the input.\n\n" + findHelp,
 		Example: "  idem show pay-42 --store postgres://idem@db/idem --operation payments",
 		Args:    takesKey,
 	}
@@ -84,6 +86,11 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 		return admin.Record{}, errors.New("--scope needs --operation")
 	case f.operation != "":
 		r, err := s.Show(cmd.Context(), admin.KeyOf(name))
+		if len(f.scopes) > 0 && errors.Is(err, admin.ErrNotFound) { // as in a program, the name of a function of Later is enough
+			f.scopes = slices.Insert(f.scopes, 1, identity.LaterScope)
+			name.Scopes = f.scopes
+			r, err = s.Show(cmd.Context(), admin.KeyOf(name))
+		}
 		if len(f.scopes) > 0 || !errors.Is(err, admin.ErrNotFound) {
 			return r, err
 		}
@@ -133,7 +140,7 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 		row("scope", scope)
 	}
 	row("key", r.Key)
-	row("status", fmt.Sprintf("%s: %s", r.Status, meaning[r.Status]))
+	row("status", fmt.Sprintf("%s: %s", r.Status, meaningOf(r)))
 	row("note", r.Note)
 	if r.Status == admin.Damaged {
 		t.Render()
@@ -165,7 +172,42 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 		}
 		row("note", o.Problem)
 	}
+	if r.Call != nil {
+		showCall(r.Call, row)
+	}
 	t.Render()
+}
+
+// showCall adds the rows about a call of idem.Later.
+func showCall(c *admin.Call, row func(name string, value any)) {
+	row("stored", when(c.StoredAt))
+	if o := c.LastError; o != nil {
+		row("last error", o.Failure+o.Problem)
+		row("error type", o.Type)
+		row("failed", when(c.FailedAt))
+	}
+	row("next try", when(c.NextTry))
+	if c.Overdue() {
+		row("note", admin.WhyOverdue)
+	}
+	if o := c.Input; o != nil {
+		row("input", admin.PrintableJSON(string(o.Result))+o.Problem)
+		for _, text := range o.Texts {
+			row(strings.TrimSpace("input text "+text.Field), text.Text)
+		}
+		row("input type", o.Type)
+	}
+}
+
+// meaningOf says what the status of a record means.
+func meaningOf(r *admin.Record) string {
+	switch {
+	case r.Call != nil && r.Call.DeadLetter:
+		return "a dead letter of idem.Later; idem retry sends it again"
+	case r.Function() != "" && r.Status == admin.Failed:
+		return "a dead letter of idem.Later; its input was not kept"
+	}
+	return meaning[r.Status]
 }
 
 // meaning says what a status means for the next call.

@@ -49,6 +49,7 @@ type Record struct {
 	// These fields are set by [Store.Show].
 	State driver.State
 	Steps []driver.Step // the finished steps that the store can list, the oldest first
+	Call  *Call         // nil unless the key is that of a call of idem.Later that can still run
 	Note  string        // what is wrong with the record, or why its steps cannot be listed
 }
 
@@ -65,9 +66,9 @@ func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	res, err := i.Inspect(ctx, driver.InspectParams{Key: key})
+	res, err := i.Inspect(ctx, driver.InspectParams{Key: key, Unfinished: isLater(key)})
 	if errors.Is(err, driver.ErrCorrupt) {
-		return Record{Name: nameOf(key), Stored: key, Status: Damaged, Note: err.Error()}, nil
+		return Record{Name: NameOf(key), Stored: key, Status: Damaged, Note: err.Error()}, nil
 	}
 	if err != nil {
 		return Record{}, err
@@ -82,6 +83,11 @@ func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 	r.State = res.Record.State
 	if r.Steps, err = s.steps(ctx, &res.Record); err != nil {
 		r.Note = "The store did not list the finished steps. Check the permissions of its user."
+	}
+	if isLater(key) {
+		if r.Call, err = s.call(ctx, &res); err != nil {
+			r.Note = "The store did not return the last error or the kept input of this call."
+		}
 	}
 	return r, nil
 }
@@ -102,7 +108,7 @@ func (s *Store) steps(ctx context.Context, r *driver.Record) ([]driver.Step, err
 // newRecord returns the record without its outcome.
 func newRecord(r *driver.Record) Record {
 	return Record{
-		Name: nameOf(r.Key), Stored: r.Key, Status: statusOf(r), Guarantee: r.Guarantee, Fence: r.Fence, Attempt: r.Attempt,
+		Name: NameOf(r.Key), Stored: r.Key, Status: statusOf(r), Guarantee: r.Guarantee, Fence: r.Fence, Attempt: r.Attempt,
 		Owner: r.Owner, ClaimedAt: r.ClaimedAt, CompletedAt: r.CompletedAt, LeaseLeft: r.LeaseLeft, LifeLeft: r.LifeLeft,
 	}
 }

@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/identity"
 )
 
 // Backlog sums up the calls of idem.Later that have no outcome yet: those that wait, and those that are running.
@@ -13,18 +15,52 @@ type Backlog struct {
 	Since time.Time // when the oldest call was stored
 }
 
-func (b *Backlog) add(r *driver.Record) {
+// add reports whether the record is the oldest call so far.
+func (b *Backlog) add(r *driver.Record) (oldest bool) {
 	if !r.Unfinished && r.State != driver.StateClaimed || !isLater(r.Key) {
-		return
+		return false
 	}
-	if stored := time.UnixMicro(r.Generation); b.Calls == 0 || stored.Before(b.Since) {
+	stored := time.UnixMicro(r.Generation)
+	oldest = b.Calls == 0 || stored.Before(b.Since)
+	if oldest {
 		b.Since = stored
 	}
 	b.Calls++
+	return oldest
 }
 
-// isLater reports whether the key is that of a call of idem.Later.
-func isLater(k driver.Key) bool {
-	scopes := nameOf(k).Scopes
-	return len(scopes) > 1 && scopes[1] == identity.LaterScope
+// Function sums up the calls of one function of idem.Later that have not succeeded.
+type Function struct {
+	Backlog
+
+	Operation, Name string
+	Oldest          driver.Key // of the backlog
+	DeadLetters     int        // without those whose failure is encrypted
+}
+
+// functions holds a [Function] for each operation and name.
+type functions map[[2]string]*Function
+
+func (all functions) add(r *driver.Record, found *Record) {
+	name := found.Function()
+	if name == "" || found.Status != Waiting && found.Status != Running && found.Status != Failed {
+		return
+	}
+	id := [2]string{found.Operation, name}
+	if all[id] == nil {
+		all[id] = &Function{Operation: found.Operation, Name: name}
+	}
+
+	f := all[id]
+	if found.Status == Failed {
+		f.DeadLetters++
+	} else if f.add(r) {
+		f.Oldest = r.Key
+	}
+}
+
+func (all functions) sorted() []*Function {
+	return slices.SortedFunc(maps.Values(all), func(a, b *Function) int {
+		return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Name, b.Name))
+	})
 }

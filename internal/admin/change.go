@@ -24,6 +24,13 @@ var (
 // Reason says who changes a record, and why. Both are required.
 type Reason struct{ Who, Why string }
 
+func (r Reason) check() error {
+	if identity.Blank(r.Who) || identity.Blank(r.Why) {
+		return errors.New("say who changes the record, and why")
+	}
+	return nil
+}
+
 // Finding says what an operator has found out about a key whose status is unknown.
 // [FoundSuccess], [FoundFailure] and [FoundNotRun] return one.
 type Finding struct {
@@ -89,7 +96,7 @@ func (s *Store) record(ctx context.Context, verb string, shown Record, f Finding
 	if err := s.Check(ctx, shown.Stored, f); err != nil {
 		return err
 	}
-	return s.change(ctx, verb+f.what, shown, driver.ResolveParams{Action: f.action, Outcome: f.outcome, Retention: driver.RetainForever}, why)
+	return s.apply(ctx, verb+f.what, shown, driver.ResolveParams{Action: f.action, Outcome: f.outcome, Retention: driver.RetainForever}, why)
 }
 
 // Forget deletes a record, so that the next call runs the function as if the key were new. The parameter
@@ -100,31 +107,44 @@ func (s *Store) Forget(ctx context.Context, shown Record, why Reason) error {
 	if shown.Status == Damaged && s.Corrects() {
 		p.Action = driver.ResolveDiscard
 	}
-	return s.change(ctx, "forget", shown, p, why)
+	return s.apply(ctx, "forget", shown, p, why)
 }
 
-// change changes the record if it still matches what the operator saw, and writes an audit entry.
-func (s *Store) change(ctx context.Context, action string, shown Record, p driver.ResolveParams, why Reason) error {
-	if identity.Blank(why.Who) || identity.Blank(why.Why) {
-		return errors.New("say who changes the record, and why")
+// apply applies the action of p to the record that the operator saw.
+func (s *Store) apply(ctx context.Context, action string, shown Record, p driver.ResolveParams, why Reason) error {
+	return s.change(ctx, action, shown, why, func(r driver.Resolver, now *Record) error {
+		p.Key, p.Fence, p.Format = shown.Stored, shown.Fence, engine.RecordFormat
+		if s.Corrects() {
+			p.From = now.State
+		}
+		if err := resolve(ctx, r, p); err != nil || !isLater(p.Key) || p.Action == driver.ResolveNotRun {
+			return err
+		}
+		if err := engine.DeleteNote(ctx, s.driver, p.Key); err != nil {
+			return fmt.Errorf("the record is changed, but the last error or the kept input of the call may still be in the store: %w", err)
+		}
+		return nil
+	})
+}
+
+// change calls f if the record still matches what the operator saw, and writes an audit entry.
+func (s *Store) change(ctx context.Context, action string, shown Record, why Reason, f func(r driver.Resolver, now *Record) error) error {
+	if err := why.check(); err != nil {
+		return err
 	}
 	r, err := ability[driver.Resolver](s, "change")
 	if err != nil {
 		return err
 	}
-	shown.Name = nameOf(shown.Stored)
-	p.Key, p.Fence, p.Format = shown.Stored, shown.Fence, engine.RecordFormat
+	shown.Name = NameOf(shown.Stored)
 	// The run that the operator has seen may have ended since, with an outcome. That leaves the fence
 	// unchanged, so compare the status too.
 	now, err := s.Show(ctx, shown.Stored)
 	if err == nil && (now.Fence != shown.Fence || now.Status != shown.Status) {
 		err = fmt.Errorf("%w: it was %s (fence %d), and is %s (fence %d) now", ErrChanged, shown.Status, shown.Fence, now.Status, now.Fence)
 	}
-	if s.Corrects() {
-		p.From = now.State
-	}
 	if err == nil {
-		err = resolve(ctx, r, p)
+		err = f(r, &now)
 	}
 	s.audit(ctx, Change{Action: action, Record: shown, Reason: why, Err: err})
 	return err

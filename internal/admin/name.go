@@ -34,8 +34,8 @@ func storedID(key string) string {
 	return identity.Shorten(key)
 }
 
-// nameOf returns the name of a stored key.
-func nameOf(k driver.Key) Name {
+// NameOf returns the name of a stored key.
+func NameOf(k driver.Key) Name {
 	n := Name{Operation: k.Scope, Key: k.ID}
 	if parts, ok := identity.SplitParts(k.Scope); ok {
 		n.Operation, n.Scopes = parts[0], parts[1:]

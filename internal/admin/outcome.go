@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
@@ -37,14 +38,22 @@ func parseOutcome(stored []byte) (envelope.Outcome, error) {
 	return envelope.Parse(data)
 }
 
-func readOutcome(stored []byte) *Outcome {
+func readOutcome(stored []byte) *Outcome { return readStored(stored, "outcome") }
+
+func readInput(stored []byte) *Outcome { return readStored(stored, "input") }
+
+// readStored reads anything that is stored like an outcome. what is its name in sentences.
+func readStored(stored []byte, what string) *Outcome {
 	o, err := parseOutcome(stored)
+	if err == nil {
+		o.Name, _, err = outcome.CutValues(&o)
+	}
 	if err != nil {
-		return &Outcome{Problem: fmt.Sprintf("The outcome cannot be read: %v.", err)}
+		return &Outcome{Problem: fmt.Sprintf("The %s cannot be read: %v.", what, err)}
 	}
 	if o.Transforms != nil {
-		return &Outcome{Problem: fmt.Sprintf("The program has encrypted or compressed the outcome (%s), so only the program can read it.",
-			strings.Join(o.Transforms, ", "))}
+		return &Outcome{Problem: fmt.Sprintf("The program has encrypted or compressed the %s (%s), so only the program can read it.",
+			what, strings.Join(o.Transforms, ", "))}
 	}
 	shown := &Outcome{Type: o.Name, Codec: o.Codec}
 	switch o.Kind {

@@ -8,12 +8,15 @@ import (
 
 // Overview holds the records of a store that an operator looks at first.
 type Overview struct {
-	Counts  map[string]map[Status]int // by operation, of the records that were read
-	Urgent  []Record                  // unknown ones, then stuck, unfinished and damaged ones; the oldest first
-	Running []Record                  // the oldest first
-	Backlog Backlog
-	Scanned int  // how many records were read
-	Partial bool // the store has more records, so there may be older ones
+	Counts    map[string]map[Status]int // by operation, of the records that were read
+	Urgent    []Record                  // unknown ones, then stuck, unfinished and damaged ones; the oldest first
+	Running   []Record                  // the oldest first
+	Backlog   Backlog
+	Functions []*Function // those of idem.Later with waiting calls or dead letters, by name
+	Scanned   int         // how many records were read
+	Partial   bool        // the store has more records, so there may be older ones
+
+	functions functions
 }
 
 // Overview counts the records, and returns those that are unknown, stuck, unfinished, damaged or running.
@@ -23,12 +26,13 @@ func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 	if err != nil {
 		return Overview{}, err
 	}
-	o := Overview{Counts: make(map[string]map[Status]int)}
+	o := Overview{Counts: make(map[string]map[Status]int), functions: make(functions)}
 	next, err := scan(ctx, l, "", size, o.add)
 	if err != nil {
 		return Overview{}, err
 	}
 	o.Urgent, o.Running, o.Partial = sorted(o.Urgent), sorted(o.Running), next != ""
+	o.Functions = o.functions.sorted()
 	return o, nil
 }
 
@@ -41,6 +45,7 @@ func (o *Overview) add(records []driver.Record) {
 		}
 		found := newRecord(r)
 		o.Backlog.add(r)
+		o.functions.add(r, &found)
 		operation := operationOf(r.Key)
 		if o.Counts[operation] == nil {
 			o.Counts[operation] = make(map[Status]int)

@@ -110,7 +110,7 @@ func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
 	}
 
 	var types []string
-	scoped := len(nameOf(key).Scopes) > 0 || isShortened(key.Scope)
+	scoped := len(NameOf(key).Scopes) > 0 || isShortened(key.Scope)
 	if scoped {
 		types = s.typesIn(ctx, key)
 	}

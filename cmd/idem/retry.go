@@ -1,0 +1,84 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/identity"
+)
+
+func retryCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "retry {KEY | --operation NAME --function NAME}",
+		Short: "Run a waiting call of idem.Later now, or send a dead letter again",
+		Long: `retry makes a waiting call of idem.Later due now. With --function, it does that for all calls that wait for one
+function. A process of your program then runs them, in Operation.Resume.
+
+With the key of a dead letter, retry lets that call wait again. The program must have kept its input, with
+idem.WithDeadLetterInput.
+
+` + findHelp,
+		Example: `  idem retry order-7 --why "the topic exists now"
+  idem retry --operation events --function announce --why "the broker is back"`,
+	}
+	f := addChangeFlags(cmd)
+	function := cmd.Flags().String("function", "", "instead of a key: the name that the program has given to idem.Later")
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		given := cmd.Flags().Changed
+		switch {
+		case !given("function") && len(args) == 0:
+			return errors.New("give a key, or --operation and --function")
+		case !given("function"):
+			return takesKey(cmd, args)
+		case len(args) > 0, given("scope"), given("fence"), given("if-status"):
+			return errors.New("--function selects all waiting calls of a function: leave out the key, --scope, --fence and --if-status")
+		case identity.Blank(*function), identity.Blank(f.record.operation):
+			return errors.New("--function needs a name, and --operation")
+		}
+		return nil
+	}
+
+	withStore(cmd, &f.audit, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+		if len(args) == 0 {
+			return f.retryAll(cmd, s, *function)
+		}
+		r, err := f.find(cmd, s, args[0])
+		switch {
+		case err != nil:
+			return err
+		case r.Status == admin.Running:
+			return admin.ErrRunning
+		case !r.Unsent():
+			return fmt.Errorf("%w: the status of this record is %s", admin.ErrNotUnsent, r.Status)
+		}
+		return f.apply(cmd, &r, "Let Resume run this call now?", "Done. The call is due now, and Operation.Resume runs it.", func(r admin.Record) error {
+			return s.Retry(cmd.Context(), r, f.reason)
+		})
+	})
+	return cmd
+}
+
+// retryAll makes the waiting calls of a function due.
+func (f *changeFlags) retryAll(cmd *cobra.Command, s *admin.Store, function string) error {
+	operation := f.record.operation
+	if !f.yes {
+		if err := confirm(cmd, fmt.Sprintf("Let Resume run all waiting calls of %q in the operation %q now?", function, operation)); err != nil {
+			return err
+		}
+	}
+
+	n, err := s.RetryAll(cmd.Context(), operation, function, f.reason)
+	switch {
+	case err != nil:
+		return fmt.Errorf("not all calls were made due, only %d: %w", n, err)
+	case n == 0:
+		return fmt.Errorf("%w: no call waits for the function %q in the operation %q; \"idem list --status waiting\" shows the names",
+			errNotConfirmed, function, operation)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Done. Calls that are due now: %s. Operation.Resume runs them.\n", humanize.Comma(int64(n)))
+	return err
+}

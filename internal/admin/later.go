@@ -1,0 +1,87 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/identity"
+)
+
+// Call is what the store knows about a call of idem.Later that has not succeeded.
+type Call struct {
+	StoredAt  time.Time
+	NextTry   time.Time // zero: the call does not wait, or the driver does not tell
+	LastError *Outcome  // nil: none is stored
+	FailedAt  time.Time // when the last error was stored
+	Input     *Outcome  // nil: the call is running, or the driver does not tell
+
+	DeadLetter bool // the call has failed permanently, and its input is kept
+
+	input []byte // the stored form of the input of a dead letter
+}
+
+// overdueAfter is how late a call may be before that needs an explanation.
+const overdueAfter = time.Minute
+
+// Overdue reports whether Resume should have run the call some time ago.
+func (c *Call) Overdue() bool { return !c.NextTry.IsZero() && time.Since(c.NextTry) > overdueAfter }
+
+// WhyOverdue lists the reasons for which a call is [Call.Overdue].
+const WhyOverdue = "No process has taken this call. Check that Resume runs, that a function still has this name (see WithFormerName), " +
+	"and the log for \"not resumed\" and \"resumed calls hang\". A long backlog also delays it."
+
+// Function returns the name of the function of idem.Later that the key belongs to, or "" if it is no such key.
+func (n Name) Function() string {
+	if len(n.Scopes) > 1 && n.Scopes[1] == identity.LaterScope {
+		return n.Scopes[0]
+	}
+	return ""
+}
+
+// isLater reports whether the key is that of a call of idem.Later.
+func isLater(k driver.Key) bool { return NameOf(k).Function() != "" }
+
+// Unsent reports whether the record holds the only copy of a call of idem.Later, which [Store.Retry] can run.
+func (r Record) Unsent() bool { return r.Status == Waiting || r.Call != nil && r.Call.DeadLetter }
+
+// call describes a call of idem.Later. It returns nil if the call has ended, and its input is gone.
+func (s *Store) call(ctx context.Context, seen *driver.InspectResult) (*Call, error) {
+	r := &seen.Record
+	note, err := engine.ReadNote(ctx, s.driver, r)
+	if err != nil {
+		return nil, err
+	}
+
+	c := &Call{StoredAt: time.UnixMicro(r.Generation), NextTry: seen.DueAt}
+	switch {
+	case isDeadLetter(r, &note):
+		c.DeadLetter = true
+		c.input = note.Input
+		c.Input = readInput(note.Input)
+		return c, nil
+	case r.State == driver.StateCompleted, r.State == driver.StateExpired, r.State == driver.StateReleased && !r.Unfinished:
+		return nil, nil //nolint:nilnil // there is nothing to describe
+	case len(seen.Input) > 0:
+		c.Input = readInput(seen.Input)
+	}
+
+	if len(note.Failure) > 0 {
+		c.LastError = readStored(note.Failure, "error")
+		c.FailedAt = note.WrittenAt
+	}
+	// The store learns of the pause only when Resume has looked at the call.
+	pauseEnd := note.WrittenAt.Add(note.Pause)
+	if note.Fence == r.Fence && !seen.Resolved && !c.NextTry.IsZero() && pauseEnd.After(c.NextTry) {
+		c.NextTry = pauseEnd
+	}
+	return c, nil
+}
+
+// isDeadLetter reports whether the note has the input of the run that has ended the call.
+func isDeadLetter(r *driver.Record, note *engine.Note) bool {
+	ended := r.State == driver.StateCompleted && r.Fence == note.Fence
+	reopened := r.State == driver.StateReleased && !r.Unfinished && r.Fence == note.Fence+1 // Retry has stopped half way
+	return len(note.Input) > 0 && (ended || reopened)
+}

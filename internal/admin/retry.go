@@ -1,0 +1,117 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/parallel"
+)
+
+// ErrNotUnsent is returned by [Store.Retry] for a record that is not [Record.Unsent].
+var ErrNotUnsent = errors.New("only a call of idem.Later can be run again, if it is waiting, or is a dead letter whose input was kept " +
+	"(see idem.WithDeadLetterInput)")
+
+// Retry makes a waiting call of idem.Later due now, or lets a dead letter wait again. Operation.Resume then runs it. The
+// parameter shown has the same meaning as in [Store.Resolve]. If the record does not allow the change, Retry returns
+// [ErrNotFound], [ErrChanged], [ErrRunning] or [ErrNotUnsent].
+func (s *Store) Retry(ctx context.Context, shown Record, why Reason) error {
+	return s.change(ctx, "retry", shown, why, func(r driver.Resolver, now *Record) error {
+		switch {
+		case now.Status == Running:
+			return ErrRunning
+		case !now.Unsent():
+			return ErrNotUnsent
+		case !s.Corrects():
+			return s.cannotRetry()
+		case now.Status == Waiting:
+			return resolve(ctx, r, dueNow(now.Stored, now.Fence, now.State))
+		}
+
+		// The note keeps the input until the call has run, so Retry can be repeated if it stops between its requests.
+		if now.State == driver.StateCompleted {
+			if err := resolve(ctx, r, dueNow(now.Stored, now.Fence, now.State)); err != nil {
+				return err
+			}
+		}
+		stored, err := engine.Reschedule(ctx, s.driver, now.Stored, now.Call.input)
+		if err == nil && !stored {
+			return ErrChanged
+		}
+		return err
+	})
+}
+
+// dueNow returns the change that lets a key run without a pause.
+func dueNow(key driver.Key, fence int64, state driver.State) driver.ResolveParams {
+	return driver.ResolveParams{
+		Key: key, Fence: fence, From: state, Action: driver.ResolveNotRun, Retention: driver.RetainForever, Format: engine.RecordFormat,
+	}
+}
+
+func (s *Store) cannotRetry() error {
+	return fmt.Errorf("the driver %s cannot make calls due: %w", s.driver.Capabilities().Name, ErrUnsupported)
+}
+
+// retriesAtOnce is how many records RetryAll changes at the same time.
+const retriesAtOnce = 4
+
+// RetryAll makes all waiting calls of a function of idem.Later due now, and returns how many it has changed. It reads the
+// whole store. It leaves dead letters alone, and the calls that begin to run meanwhile. If a record cannot be changed, it
+// goes on with the others, and returns the first error.
+func (s *Store) RetryAll(ctx context.Context, operation, function string, why Reason) (changed int, err error) {
+	if err := why.check(); err != nil {
+		return 0, err
+	}
+	if function == "" {
+		return 0, ErrNotUnsent
+	}
+	l, listErr := ability[driver.Lister](s, "list")
+	r, changeErr := ability[driver.Resolver](s, "change")
+	if err := cmp.Or(listErr, changeErr); err != nil {
+		return 0, err
+	}
+	if !s.Corrects() {
+		return 0, s.cannotRetry()
+	}
+
+	var first error
+	_, err = scan(ctx, l, "", ScanAll, func(records []driver.Record) {
+		records = slices.DeleteFunc(records, func(found driver.Record) bool {
+			name := NameOf(found.Key)
+			return !found.Unfinished || name.Operation != operation || name.Function() != function
+		})
+		n, err := makeDue(ctx, r, records)
+		changed += n
+		first = cmp.Or(first, err)
+	})
+	err = cmp.Or(err, first)
+
+	about := Record{Name: Name{Operation: operation, Scopes: []string{function}}, Status: Waiting}
+	s.audit(ctx, Change{Action: fmt.Sprintf("retry all (%d calls)", changed), Record: about, Reason: why, Err: err})
+	return changed, err
+}
+
+// makeDue makes the records due that have not changed since they were read.
+func makeDue(ctx context.Context, r driver.Resolver, records []driver.Record) (changed int, first error) {
+	each := make([][]int, len(records))
+	for i := range each {
+		each[i] = []int{i}
+	}
+	results := make([]driver.ResolveResult, len(records))
+	errs := make([]error, len(records))
+	parallel.Groups(each, retriesAtOnce, func(i int) {
+		results[i], errs[i] = r.Resolve(ctx, dueNow(records[i].Key, records[i].Fence, records[i].State))
+	})
+
+	for _, res := range results {
+		if res.Applied {
+			changed++
+		}
+	}
+	return changed, cmp.Or(errs...)
+}
