@@ -168,3 +168,31 @@ func TestHostMustHaveTheRoleThatTheURLAsksFor(t *testing.T) {
 		}
 	}
 }
+
+func TestPoolOfMySQLGetsItsConnectionBackAfterALostCommit(t *testing.T) {
+	t.Parallel()
+	address, proxy := behindProxy(t, testenv.MySQL)
+	store := open(t, address, stores.Options{MaxConnections: 1, Timeout: time.Hour})
+	op := fixtures.Operation(t, "payments", store.Driver, idem.ExactlyOnce)
+
+	var committed, lost bool
+	proxy.Handle(func(m faults.Message) faults.Fault {
+		if m.Direction == faults.ToClient && committed && !lost {
+			lost = true
+			return faults.Stall
+		}
+		committed = committed || m.Direction == faults.ToServer && bytes.HasSuffix(m.Data, []byte("COMMIT"))
+		return faults.Pass
+	})
+	runs := 0
+	pay := func(context.Context) error { runs++; return nil }
+	if err := idem.Do(t.Context(), "pay-42", pay, idem.On(op)); err != nil && !errors.Is(err, idem.ErrOutcomeUnknown) {
+		t.Fatalf("got %v, want a success or an unknown outcome", err)
+	}
+
+	testenv.Must(t, poolOf(store).PingContext(t.Context()))
+	proxy.Handle(nil)
+	if !lost || runs != 1 {
+		t.Errorf("got %d runs, and a lost reply is %v; want one run, and a lost reply", runs, lost)
+	}
+}

@@ -26,7 +26,10 @@ func TestOnAPrivateServer(t *testing.T) {
 	testenv.SkipUnlessAll(t, "killing servers while calls use them")
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		p := newPrivate(t, t.Name()[len("TestOnAPrivateServer/"):])
+		p := testenv.NewPrivate(t, testenv.Name(t.Name()[len("TestOnAPrivateServer/"):]))
+		if p.InContainer() {
+			t.Skip("the server runs in a container, which loses its data when it is killed")
+		}
 		b := s.own(t, p)
 		replaysWriteNothing(t, s, b)
 		if s.family() {
@@ -39,9 +42,9 @@ func TestOnAPrivateServer(t *testing.T) {
 
 // own creates a table on a private server. The table need not be dropped, because the whole server is removed after the
 // test.
-func (s server) own(t *testing.T, p *private) *bundle {
+func (s server) own(t *testing.T, p *testenv.Private) *bundle {
 	t.Helper()
-	b := s.openTable(t, p.dsn, "own")
+	b := s.openTable(t, p.DSN, "own")
 	testenv.Must(t, b.Migrate(t.Context()))
 	b.db.MustExec("CREATE TABLE own_effects (id VARCHAR(300) NOT NULL)")
 	return b
@@ -139,7 +142,7 @@ func largeOutcomes(t *testing.T, b *bundle) {
 }
 
 // serverKilled kills and restarts the server while calls use it.
-func serverKilled(t *testing.T, p *private, b *bundle) {
+func serverKilled(t *testing.T, p *testenv.Private, b *bundle) {
 	t.Helper()
 	const n = 200 // keys for each guarantee
 	for _, g := range []idem.Guarantee{idem.ExactlyOnce, idem.AtMostOnce} {
@@ -170,7 +173,7 @@ type outage struct {
 
 func (o *outage) key(i int) string { return fmt.Sprintf("%v-%d", o.guarantee, i) }
 
-func (o *outage) run(p *private) {
+func (o *outage) run(p *testenv.Private) {
 	o.t.Helper()
 	ctx, cancel := context.WithTimeout(o.t.Context(), 4*time.Minute)
 	defer cancel()
@@ -182,8 +185,8 @@ func (o *outage) run(p *private) {
 		for o.finished.Load() < int64(o.n*(k+1)/(serverKills+1)) && ctx.Err() == nil {
 			time.Sleep(time.Millisecond)
 		}
-		p.kill()
-		p.up()
+		p.Kill()
+		p.Up()
 	}
 	workers.Wait()
 	if o.finished.Load() != int64(o.n) {

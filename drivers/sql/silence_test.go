@@ -38,21 +38,21 @@ func onEachClient(t *testing.T, test func(t *testing.T, s server)) {
 
 // traffic tells what a store sends through a proxy.
 type traffic struct {
-	sent    chan struct{} // gets a value for a message to the server
+	looks   chan struct{} // gets a value when the store asks the server what it is running
 	cancels atomic.Int64  // cancel requests of PostgreSQL
 }
 
 func watchTraffic(p *faults.Proxy) *traffic {
-	w := &traffic{sent: make(chan struct{}, 1)}
+	w := &traffic{looks: make(chan struct{}, 1)}
 	cancelCode := []byte{0x04, 0xd2, 0x16, 0x2e}
 	p.Handle(func(m faults.Message) faults.Fault {
 		switch {
 		case m.Direction != faults.ToServer:
 		case len(m.Data) >= 8 && bytes.Equal(m.Data[4:8], cancelCode):
 			w.cancels.Add(1)
-		default:
+		case bytes.Contains(m.Data, []byte("pg_stat_activity")), bytes.Contains(m.Data, []byte("PROCESSLIST")):
 			select {
-			case w.sent <- struct{}{}:
+			case w.looks <- struct{}{}:
 			default:
 			}
 		}
@@ -61,12 +61,11 @@ func watchTraffic(p *faults.Proxy) *traffic {
 	return w
 }
 
-// awaitChecks returns when the store has asked the server at least n times what it is working on. Nothing else sends
-// messages while a request waits.
+// awaitChecks returns when the store has acted on the answers to n questions.
 func (w *traffic) awaitChecks(n int) {
-	const mostMessages = 4 // of a request or a question
-	for range (n + 1) * mostMessages {
-		<-w.sent
+	const looks = 2 // of a question
+	for range n*looks + 1 {
+		<-w.looks
 	}
 }
 
@@ -141,7 +140,7 @@ func TestRequestThatWaitsForALockKeepsItsConnection(t *testing.T) {
 
 		w := watchTraffic(p)
 		go func() {
-			w.awaitChecks(3)
+			w.awaitChecks(2)
 			unlock()
 		}()
 		res, err := b.Complete(impatient(t), completionOf(claim, "x"))
@@ -213,8 +212,7 @@ func TestOwnTokenIsConfirmedByAWrite(t *testing.T) {
 
 func TestWriteThatWaitsForAStandbyIsNotCancelled(t *testing.T) {
 	t.Parallel()
-	testenv.SkipUnlessAll(t, "a server whose synchronous standby is away")
-	direct := servers["postgres"].own(t, newPrivate(t, "postgres"))
+	direct := servers["postgres"].own(t, testenv.NewPrivate(t, testenv.Postgres))
 	direct.db.MustExec("ALTER SYSTEM SET synchronous_standby_names = 'away'")
 	direct.db.MustExec("SELECT pg_reload_conf()")
 	for warned := false; !warned; { // until the server has read the setting
@@ -229,13 +227,13 @@ func TestWriteThatWaitsForAStandbyIsNotCancelled(t *testing.T) {
 		w := watchTraffic(p)
 		ctx, leave := context.WithCancel(impatient(t))
 		go func() {
-			w.awaitChecks(2)
+			w.awaitChecks(1)
 			leave()
 		}()
 		if _, err := b.Claim(ctx, claimOf(s.driver)); !errors.Is(err, context.Canceled) {
 			t.Fatalf("%s: got %v, want the end of the context", s.driver, err)
 		}
-		w.awaitChecks(4)
+		w.awaitChecks(2)
 
 		res, err := direct.Inspect(t.Context(), driver.InspectParams{Key: key(s.driver)})
 		if err != nil || res.Found || w.cancels.Load() > 0 {
@@ -326,5 +324,33 @@ func TestSemisynchronousReplicationThatCanLoseWritesIsReported(t *testing.T) {
 		if !strings.Contains(got, row.want) || row.want == "" && got != "" {
 			t.Errorf("%+v: got %q", row, got)
 		}
+	}
+}
+
+func TestServerWithoutAFreeConnectionIsAskedThroughThePool(t *testing.T) {
+	t.Parallel()
+	for _, s := range drivers("postgres") {
+		b, p := s.through(t, s.open(t))
+		b.openIdle(3)
+
+		// The first statement is lost. New connections are refused from then on, until the server has been asked.
+		lost, asked := false, false
+		p.Handle(func(m faults.Message) faults.Fault {
+			asked = asked || bytes.Contains(m.Data, []byte("pg_stat_activity"))
+			switch {
+			case m.Direction != faults.ToServer || asked:
+			case bytes.Contains(m.Data, []byte("user\x00")):
+				return faults.CutBefore
+			case !lost && bytes.Contains(m.Data, []byte(b.table)):
+				lost = true
+				return faults.Stall
+			}
+			return faults.Pass
+		})
+		res, err := b.Claim(impatient(t), claimOf("order"))
+		if err != nil || res.Decision != driver.DecisionClaimed {
+			t.Errorf("%s: got %v, %v; want a granted claim", s.driver, res.Decision, err)
+		}
+		p.Cut()
 	}
 }

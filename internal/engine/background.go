@@ -24,24 +24,24 @@ type background struct {
 	idle chan struct{} // closed when no job is left; nil: nobody waits for that
 }
 
-// repeat resends a request, with growing pauses, until the store gives a final answer or
+// repeat sends a request again and again, with growing pauses, until the store gives a final answer or
 // the given deadline passes. Then it calls end with the error of the last request. lease sets the time limits.
 func (b *background) repeat(ctx context.Context, lease time.Duration, until time.Time, send func(context.Context) error, end func(error)) {
 	b.begin()
 	ctx = context.WithoutCancel(ctx)
-	var later func(n int)
-	later = func(n int) {
-		time.AfterFunc(backgroundBackoff.Jittered(n), func() {
+	var later func(n int, pause time.Duration)
+	later = func(n int, pause time.Duration) {
+		time.AfterFunc(pause, func() {
 			err := send(wait.WithSilence(ctx, wait.SilenceOf(lease, n)))
 			if err != nil && !request.IsFinal(err) && time.Now().Before(until) {
-				later(n + 1)
+				later(n+1, backgroundBackoff.Jittered(n))
 				return
 			}
 			defer b.end()
 			end(err)
 		})
 	}
-	later(1)
+	later(1, 0)
 }
 
 // await counts a running request as a job until its reply arrives.

@@ -25,22 +25,11 @@ type revocation struct {
 }
 
 // revoke releases the key of a claim whose reply was lost. The store may have granted
-// the claim, but the function does not run. revoke tries for the grace period, and then continues in the
-// background.
+// the claim, but the function does not run. revoke works in the background, and waits for
+// that for the grace period. It does not cancel a slow request, which would cost a connection.
 func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams) {
 	r := &revocation{call: *c, claim: *claim}
 	ctx = context.WithoutCancel(ctx)
-	soon, cancel := context.WithTimeout(ctx, grace)
-	defer cancel()
-	for try := 1; ; try++ {
-		err := e.revokeOnce(soon, r)
-		if err == nil || request.IsFinal(err) {
-			return
-		}
-		if !wait.Sleep(soon, backoff.Jittered(try)) {
-			break
-		}
-	}
 	end := func(err error) {
 		if err != nil && !errors.Is(err, driver.ErrLost) && r.claim.OnLapse == driver.Uncertain {
 			err = fmt.Errorf("the function did not run, but the key may be blocked until somebody records that with Operation.Resolve: %w", err)
@@ -49,9 +38,15 @@ func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams)
 	}
 	if e.revocations.Add(1) > maxRevocations {
 		e.revocations.Add(-1)
-		end(errors.New("too many other claims have to be revoked"))
+		soon, cancel := context.WithTimeout(ctx, grace)
+		defer cancel()
+		if err := e.revokeOnce(soon, r); err != nil && !request.IsFinal(err) {
+			end(errors.New("too many other claims have to be revoked"))
+		}
 		return
 	}
+
+	ended := make(chan struct{})
 	now := time.Now()
 	late := now.Add(c.Settings.LeaseTTL) // by then, the original claim is assumed to be no longer in transit
 	e.background.repeat(ctx, c.Settings.LeaseTTL, now.Add(longestOutage(c, claim)), func(ctx context.Context) error {
@@ -63,7 +58,9 @@ func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams)
 	}, func(err error) {
 		e.revocations.Add(-1)
 		end(err)
+		close(ended)
 	})
+	wait.For(ctx, ended, grace)
 }
 
 var errTaken = errors.New("another call is running the key")

@@ -2,7 +2,6 @@ package sqlconn
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/idem-go/idem/internal/sockets"
@@ -31,7 +30,7 @@ func (s *socketWait) isLost(a *answer) bool {
 	case a.err != nil: // a refusal counts as something that the server has said
 		return min(time.Since(s.Since()), s.dialer.Sockets.SilentFor()) >= s.dialer.Timeout
 	}
-	return !slices.ContainsFunc(a.sessions, func(running session) bool { return running.ownLogin })
+	return len(a.running(func(running session) bool { return running.ownLogin })) == 0
 }
 
 func (s *socketWait) end() { s.End() }

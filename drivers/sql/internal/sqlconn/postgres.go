@@ -22,16 +22,16 @@ const (
 	markOf = `(CAST(classid AS bigint) << 32) | CAST(objid AS bigint)`
 )
 
-// postgresSessions returns one row about the server, and one for each session that is running a statement or is hidden.
-// The server hides the sessions of other logins, which a pool has while its credentials rotate, but not their locks. It
-// keeps only the beginning of a long statement.
+// postgresSessions returns the role of the server, and each session that is running a statement, is hidden, or may have a
+// mark. The server hides the sessions of other logins, which a pool has while its credentials rotate, but not their
+// locks. It keeps only the beginning of a long statement.
 const postgresSessions = `
 SELECT CASE WHEN pg_is_in_recovery() THEN 'standby'
 		WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') NOT IN ('off', 'local')
 			AND NOT EXISTS (SELECT FROM pg_stat_replication) THEN 'alone' ELSE 'primary' END,
 	s.*
 FROM (SELECT WHERE ` + asLogin + `) AS server LEFT JOIN (
-	SELECT usesysid = login, marks,
+	SELECT usesysid = login, state LIKE 'idle%', marks,
 		CASE WHEN state IS NULL OR state = 'disabled' THEN CASE WHEN on_table THEN transaction ELSE '' END END,
 		CAST(date_part('epoch', clock_timestamp() - query_start) * 1000 AS bigint),
 		CAST(date_part('epoch', clock_timestamp() - coalesce(xact_start, query_start)) * 1000 AS bigint),
@@ -41,11 +41,14 @@ FROM (SELECT WHERE ` + asLogin + `) AS server LEFT JOIN (
 	CROSS JOIN (SELECT usesysid AS login FROM pg_stat_activity WHERE pid = pg_backend_pid()) AS me
 	LEFT JOIN (
 		SELECT pid, min(virtualtransaction) AS transaction,
-			bool_or(relation IN (SELECT oid FROM pg_class WHERE relname = lower('{table}'))) AS on_table,
+			bool_or(relation IN (
+				SELECT oid FROM pg_class WHERE relname = lower('{table}') AND oid = coalesce(CAST(to_regclass('{table}') AS oid), oid)
+			)) AS on_table,
 			string_agg(CASE WHEN ` + isMark + ` THEN CAST(` + markOf + ` AS text) END, ' ') AS marks
 		FROM pg_locks GROUP BY pid
 	) AS locks USING (pid)
-	WHERE datname = current_database() AND pid <> pg_backend_pid() AND usesysid IS NOT NULL AND coalesce(state, '') NOT LIKE 'idle%'
+	WHERE datname = current_database() AND pid <> pg_backend_pid() AND usesysid IS NOT NULL
+		AND (coalesce(state, '') NOT LIKE 'idle%' OR marks IS NOT NULL)
 ) AS s ON TRUE`
 
 var errStandby = errors.New("a standby has answered, which cannot tell what its primary is running")
@@ -54,12 +57,12 @@ func (postgres) sessions(ctx context.Context, c *Conn, table string) (all []sess
 	text := strings.ReplaceAll(postgresSessions, "{table}", table)
 	err = c.Statements(false).Query(ctx, text, nil, func(scan func(...any) error) error {
 		var (
-			role                                            string
-			ownLogin, mayBeOurs, stoppable, waitsForStandby sql.NullBool
-			marks, hidden                                   sql.NullString
-			age, transactionAge                             sql.NullInt64
+			role                                                  string
+			ownLogin, idle, mayBeOurs, stoppable, waitsForStandby sql.NullBool
+			marks, hidden                                         sql.NullString
+			age, transactionAge                                   sql.NullInt64
 		)
-		if err := scan(&role, &ownLogin, &marks, &hidden, &age, &transactionAge, &mayBeOurs, &stoppable, &waitsForStandby); err != nil {
+		if err := scan(&role, &ownLogin, &idle, &marks, &hidden, &age, &transactionAge, &mayBeOurs, &stoppable, &waitsForStandby); err != nil {
 			return err
 		}
 		if role == "standby" {
@@ -68,7 +71,7 @@ func (postgres) sessions(ctx context.Context, c *Conn, table string) (all []sess
 
 		lacksStandby = role == "alone"
 		all = append(all, session{
-			ownLogin: ownLogin.Bool, marks: parseMarks(marks.String), hidden: hidden.String,
+			ownLogin: ownLogin.Bool, idle: idle.Bool, marks: parseMarks(marks.String), hidden: hidden.String,
 			age: time.Duration(age.Int64) * time.Millisecond, transactionAge: time.Duration(transactionAge.Int64) * time.Millisecond,
 			mayBeOurs: mayBeOurs.Bool && !hidden.Valid, stoppable: stoppable.Bool, waitsForStandby: waitsForStandby.Bool,
 		})

@@ -27,7 +27,7 @@ const (
 
 // Server is a kind of database server.
 type Server interface {
-	// sessions returns the other sessions that are running a statement, or may be.
+	// sessions returns the other sessions that may be running a statement, and those that may have a mark.
 	sessions(ctx context.Context, c *Conn, table string) (all []session, lacksStandby bool, err error)
 	// endMarked ends the session that has the mark, if it is idle; see leftover.go. found reports whether there was one.
 	endMarked(ctx context.Context, c *Conn, mark int64) (found bool, err error)
@@ -37,10 +37,11 @@ type Server interface {
 type session struct {
 	seen     time.Time
 	ownLogin bool
+	idle     bool
 	marks    []int64 // see leftover.go; may contain other numbers
 
-	// hidden identifies the transaction of a session whose statement the server does not show. It is empty for other
-	// sessions, and only they have the fields below.
+	// hidden identifies a transaction that uses the table, if the server does not show the statement of its session. Such a
+	// session lacks the fields below.
 	hidden string
 
 	age, transactionAge time.Duration
@@ -65,19 +66,14 @@ func (a *answer) standbyAway() bool {
 	return a.lacksStandby || slices.ContainsFunc(a.sessions, func(s session) bool { return s.waitsForStandby && s.age >= lasting })
 }
 
-// mayHide reports whether the statement of r may run in a hidden session: one whose transaction both looks have found.
-func (a *answer) mayHide(r *request) bool {
-	if r.kind.connects() || r.kind == ofFunction {
-		return false
-	}
-	found := map[string]bool{}
-	for _, s := range a.sessions {
-		if s.hidden != "" && found[s.hidden] {
-			return true
-		}
-		found[s.hidden] = true
-	}
-	return false
+// running returns the sessions that match and are not idle.
+func (a *answer) running(matches func(session) bool) []session {
+	return slices.DeleteFunc(slices.Clone(a.sessions), func(s session) bool { return s.idle || !matches(s) })
+}
+
+// foundTwice reports whether both looks have found the transaction of a hidden session.
+func (a *answer) foundTwice(transaction string) bool {
+	return len(a.running(func(s session) bool { return s.hidden == transaction })) > 1
 }
 
 // ask looks twice at what the server is running. After each look, it calls looked with the answer so far.

@@ -1,6 +1,7 @@
 package sqlconn
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -33,11 +34,12 @@ const abandonedWait = 100 * time.Millisecond
 type request struct {
 	conn  *Conn
 	kind  requestKind
+	mark  int64 // of its transaction; 0: none
 	since time.Time
 	limit time.Duration
 	timer *time.Timer
 
-	firstAnswer time.Time // when the server first answered a question after the limit; only the watchdog uses it
+	firstAnswer *answer // the first one after the limit; only the watchdog uses it
 
 	abandoned atomic.Bool   // nobody waits for the reply
 	tooLong   chan struct{} // closed when the caller has to stop waiting
@@ -50,7 +52,7 @@ type request struct {
 
 // start calls f in a new goroutine, and tells the watchdog if it is silent for longer than limit.
 func (c *Conn) start(kind requestKind, limit time.Duration, f func(context.Context) error) *request {
-	r := &request{conn: c, kind: kind, since: time.Now(), limit: limit, tooLong: make(chan struct{}), done: make(chan struct{})}
+	r := &request{conn: c, kind: kind, mark: c.mark, since: time.Now(), limit: limit, tooLong: make(chan struct{}), done: make(chan struct{})}
 	if kind == opening { // a handshake takes several round trips
 		r.limit += wait.Silence
 	}
@@ -87,41 +89,40 @@ func (r *request) isLost(a *answer) bool {
 	if a.err != nil || a.asked.Before(r.since) || a.answered.Sub(r.since) < r.limit {
 		return false
 	}
-	if r.firstAnswer.IsZero() {
-		r.firstAnswer = a.answered
+	if r.firstAnswer == nil {
+		r.firstAnswer = a
 	}
-	return !a.standbyAway() && !a.mayHide(r) && !slices.ContainsFunc(a.sessions, r.mayRunIn)
-}
-
-// mayRunIn reports whether the session may be running the statement of r. A client does not know its session, least of
-// all behind a pooler.
-func (r *request) mayRunIn(s session) bool {
-	switch {
-	case r.kind.connects():
-		return false
-	case r.kind == ofFunction:
-		return slices.Contains(s.marks, r.conn.mark)
-	}
-
-	// Young statements are the ordinary work of a busy server. And one of r has begun its transaction before the first
-	// answer, so a series of slow statements does not keep a dead connection open.
-	waited := s.seen.Sub(r.since)
-	return s.mayBeOurs && s.age >= min(lasting, waited/2) && s.age <= waited+settle &&
-		(r.firstAnswer.IsZero() || s.seen.Add(-s.transactionAge).Before(r.firstAnswer))
+	return !a.standbyAway() && len(r.runningIn(a)) == 0
 }
 
 // waitsForLock reports whether r may be running, and all statements that can be its own wait for locks.
 func (r *request) waitsForLock(a *answer) bool {
-	found := false
-	for _, s := range a.sessions {
-		if r.mayRunIn(s) {
-			found = true
-			if !s.stoppable {
-				return false
-			}
-		}
+	sessions := r.runningIn(a)
+	return len(sessions) > 0 && !slices.ContainsFunc(sessions, func(s session) bool { return !s.stoppable })
+}
+
+// runningIn returns the sessions that may be running the statement of r. A client does not know its session, least of all
+// behind a pooler, unless its transaction has locked a mark.
+func (r *request) runningIn(a *answer) []session {
+	if r.kind.connects() {
+		return nil
 	}
-	return found && !a.mayHide(r)
+	marked := func(s session) bool { return r.mark != 0 && slices.Contains(s.marks, r.mark) }
+	if r.kind == ofFunction || slices.ContainsFunc(a.sessions, marked) {
+		return a.running(marked)
+	}
+
+	// The statement of r has begun its transaction before the first answer. So a series of slow statements of other
+	// requests does not keep a dead connection open. Young statements are the ordinary work of a busy server.
+	first := cmp.Or(r.firstAnswer, a)
+	return a.running(func(s session) bool {
+		if s.hidden != "" {
+			return first.foundTwice(s.hidden)
+		}
+		waited := s.seen.Sub(r.since)
+		fits := s.age >= min(lasting, waited/2) && s.age <= waited+settle
+		return s.mayBeOurs && fits && (first == a || s.seen.Add(-s.transactionAge).Before(first.answered))
+	})
 }
 
 func (r *request) end() { r.conn.hangUp(ErrSilent) }

@@ -24,8 +24,17 @@ var (
 	// ErrSilent is the error of a request whose connection is dead. The request may have taken effect.
 	ErrSilent = errors.New("the connection went silent, and the server is not working on its request")
 	// ErrTooLong is the error of a request that has been silent for a minute. The request may still take effect.
-	ErrTooLong = errors.New("a request has had no answer for a minute: the server may be out of reach, or wait for a lock or a standby")
+	ErrTooLong error = tooLongError{}
 )
+
+type tooLongError struct{}
+
+func (tooLongError) Error() string {
+	return "a request has had no answer for a minute: the server may be out of reach, or wait for a lock or a standby"
+}
+
+// Timeout tells classifiers that the error is transient.
+func (tooLongError) Timeout() bool { return true }
 
 // replyTime is how long the reply to a statement that has just ended may take.
 const replyTime = settle / 2
