@@ -22,9 +22,10 @@ const (
 	markOf = `(CAST(classid AS bigint) << 32) | CAST(objid AS bigint)`
 )
 
-// postgresSessions returns the role of the server, and each session that is running a statement, is hidden, or may have a
-// mark. The server hides the sessions of other logins, which a pool has while its credentials rotate, but not their
-// locks. It keeps only the beginning of a long statement.
+// postgresSessions returns the role of the server, and each session that is running a statement, is hidden, or may have a mark.
+//
+// The server hides the sessions of other logins, which a pool has while its credentials rotate, but not their locks. It keeps only
+// the beginning of a long statement. And hooks of the pool may choose a table of the same name in another schema.
 const postgresSessions = `
 SELECT CASE WHEN pg_is_in_recovery() THEN 'standby'
 		WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') NOT IN ('off', 'local')
@@ -32,18 +33,17 @@ SELECT CASE WHEN pg_is_in_recovery() THEN 'standby'
 	s.*
 FROM (SELECT WHERE ` + asLogin + `) AS server LEFT JOIN (
 	SELECT usesysid = login, state LIKE 'idle%', marks,
-		CASE WHEN state IS NULL OR state = 'disabled' THEN CASE WHEN on_table THEN transaction ELSE '' END END,
+		CASE WHEN (state IS NULL OR state = 'disabled') AND coalesce(uses_table, uses_name) THEN transaction END,
 		CAST(date_part('epoch', clock_timestamp() - query_start) * 1000 AS bigint),
 		CAST(date_part('epoch', clock_timestamp() - coalesce(xact_start, query_start)) * 1000 AS bigint),
-		query ILIKE '%{table}%' OR query ~* '^(begin|commit|rollback)' OR length(query) >= 1000,
+		uses_name AND (query ILIKE '%{table}%' OR query ILIKE 'commit%' OR length(query) >= 1000),
 		wait_event_type = 'Lock', wait_event = 'SyncRep'
 	FROM pg_stat_activity
 	CROSS JOIN (SELECT usesysid AS login FROM pg_stat_activity WHERE pid = pg_backend_pid()) AS me
 	LEFT JOIN (
 		SELECT pid, min(virtualtransaction) AS transaction,
-			bool_or(relation IN (
-				SELECT oid FROM pg_class WHERE relname = lower('{table}') AND oid = coalesce(CAST(to_regclass('{table}') AS oid), oid)
-			)) AS on_table,
+			bool_or(relation = to_regclass('{table}')) AS uses_table,
+			bool_or(relation IN (SELECT oid FROM pg_class WHERE relname = lower('{table}'))) AS uses_name,
 			string_agg(CASE WHEN ` + isMark + ` THEN CAST(` + markOf + ` AS text) END, ' ') AS marks
 		FROM pg_locks GROUP BY pid
 	) AS locks USING (pid)
@@ -73,7 +73,7 @@ func (postgres) sessions(ctx context.Context, c *Conn, table string) (all []sess
 		all = append(all, session{
 			ownLogin: ownLogin.Bool, idle: idle.Bool, marks: parseMarks(marks.String), hidden: hidden.String,
 			age: time.Duration(age.Int64) * time.Millisecond, transactionAge: time.Duration(transactionAge.Int64) * time.Millisecond,
-			mayBeOurs: mayBeOurs.Bool && !hidden.Valid, stoppable: stoppable.Bool, waitsForStandby: waitsForStandby.Bool,
+			mayBeOurs: mayBeOurs.Bool, stoppable: stoppable.Bool, waitsForStandby: waitsForStandby.Bool,
 		})
 		return nil
 	})

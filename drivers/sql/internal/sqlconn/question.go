@@ -45,7 +45,7 @@ type session struct {
 	hidden string
 
 	age, transactionAge time.Duration
-	mayBeOurs           bool // the statement names the table, or begins or ends a transaction
+	mayBeOurs           bool // the statement uses the table, or ends a transaction that may do so
 	stoppable           bool // stopping it cannot show a commit that a standby lacks
 	waitsForStandby     bool
 }
