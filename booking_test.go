@@ -282,6 +282,20 @@ func TestStepInATransactionOfAnotherStoreSurvivesItsRollback(t *testing.T) {
 	l.want(t, twice(t, orders, func(ctx context.Context, _ bool) error { return l.book(ctx) }), nil, 1)
 }
 
+func TestStepInATransactionOfTheProgramSurvivesTheRollbackOfItsRun(t *testing.T) {
+	t.Parallel()
+	store, db := stores.SQL(t, testenv.Postgres)
+	orders, bookings, runs := operationOn(t, store, idem.ExactlyOnce), stores.Operation(t, "bookings", store, idem.ExactlyOnce), 0
+	testenv.Must(t, twice(t, orders, func(ctx context.Context, _ bool) error {
+		tx := db.MustBeginTx(ctx, nil)
+		_, err := idem.StepOn(store.(*idemsql.Store).Join(ctx, tx), bookings, "book", func(context.Context) (int, error) { runs++; return runs, nil })
+		return errors.Join(err, tx.Commit())
+	}))
+	if runs != 1 {
+		t.Errorf("got %d bookings, want one", runs)
+	}
+}
+
 func TestBookingWithoutProtectionIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

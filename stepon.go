@@ -90,7 +90,7 @@ const unprotectedBookingText = "StepOn is called in a run without protection, wh
 // bookUnstored runs the transaction of a step that has no record; see [stepPath.isStored].
 func bookUnstored[T any](ctx context.Context, op *Operation, step stepPath, fn func(context.Context) (T, error)) (T, error) {
 	run := step.run
-	if op.engine.Joins(run) {
+	if op.engine.Joins(ctx) {
 		// The call provides a savepoint. Its booking is rolled back with the run, and no other run looks for it.
 		return Execute(ctx, step.bookingKey(run.Fence), fn, On(op), WithRetention(run.Settings.MaxLease))
 	}

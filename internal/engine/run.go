@@ -327,15 +327,16 @@ func (r *Run) set(change func()) error {
 	return nil
 }
 
-// Joins reports whether a call of e that the function of r makes is a part of the transaction of r.
-func (e *Engine) Joins(r *Run) bool {
-	if e.tx == nil || r.engine.tx == nil {
+// Joins reports whether a call of e with ctx is a part of the transaction of the run that ctx belongs to.
+func (e *Engine) Joins(ctx context.Context) bool {
+	tx := ctx.Value(driver.TransactionKey{})
+	if tx == nil || followUpsOf(ctx) == nil { // the program has hidden that transaction, or has begun another one
 		return false
 	}
-	if tx, ok := r.Value(driver.TransactionKey{}).(sharedTransaction); ok {
-		return tx.JoinedBy(e.base)
+	if shared, ok := tx.(sharedTransaction); ok {
+		return shared.JoinedBy(e.base)
 	}
-	return r.engine.base == e.base
+	return FromContext(ctx).engine.base == e.base
 }
 
 // sharedTransaction is a transaction that other drivers can join too.
