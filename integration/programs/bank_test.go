@@ -133,7 +133,7 @@ func (b *bank) play(seed uint64) {
 	b.report(seed)
 }
 
-// report fails the test with one payout for each rule that was broken.
+// report fails the test with one payout of each kind for each rule that was broken.
 func (b *bank) report(seed uint64) {
 	var rows []struct{ Payout, Entry string }
 	b.inTransaction(func(ctx context.Context) error {
@@ -152,8 +152,8 @@ func (b *bank) report(seed uint64) {
 	refused := 0
 	for _, p := range b.inOrder {
 		for _, rule := range p.check(entries[p.id]) {
-			if !reported[rule] {
-				reported[rule] = true
+			if finding := fmt.Sprint(p.kind, rule); !reported[finding] {
+				reported[finding] = true
 				b.t.Errorf("%s\nseed %d, with the entries %v: %v", rule, seed, entries[p.id], p)
 			}
 		}
