@@ -12,7 +12,6 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // Record describes what the store keeps about a key. [Operation.Inspect] returns it.
@@ -297,9 +296,7 @@ func (t *target) resolve(ctx context.Context, p driver.ResolveParams) error {
 
 	p.Key = t.stored
 	p.Format = engine.RecordFormat
-	limited, cancel := context.WithTimeout(ctx, wait.Longest) // forgetting a key with many steps takes many requests
-	defer cancel()
-	res, err := r.Resolve(limited, p)
+	res, err := engine.Once(ctx, r.Resolve, p)
 	if err != nil {
 		return t.Error(engine.StoreProblem(ctx, err))
 	}

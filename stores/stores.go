@@ -32,8 +32,8 @@ type Options struct {
 	Existing bool
 	// MaxConnections bounds the pool, if the store has one. Default: [DefaultMaxConnections].
 	MaxConnections int
-	// Timeout is how long a SQL server may be silent. It does not end a statement that the server reports as running.
-	// Default: [DefaultTimeout].
+	// Timeout is how long a statement waits if a SQL server answers nothing at all. It does not end a statement while the
+	// server reports any of the login as running. Default: [DefaultTimeout].
 	Timeout time.Duration
 	// AcceptLostWrites allows AtMostOnce although the store may lose acknowledged writes after a crash.
 	AcceptLostWrites bool

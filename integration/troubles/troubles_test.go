@@ -38,6 +38,8 @@ func withPool(c client) bool   { return !c.multiplexes }
 func onSQL(c client) bool      { return c.server != testenv.Redis && c.server != testenv.Mongo }
 func onPostgres(c client) bool { return c.server == testenv.Postgres }
 
+func canChangeLogin(c client) bool { return onPostgres(c) && c.name != "postgres-url" }
+
 var troubles = []trouble{
 	{name: "full pool", applies: withPool, lasts: long, begin: fillPool},
 	{name: "queue of a pooler", applies: onPostgres, site: siteOptions{pooler: true}, lasts: long, begin: fillPooler},
@@ -49,7 +51,7 @@ var troubles = []trouble{
 	{name: "callers leave a lock wait", applies: onSQL, lasts: long, begin: lockTables, leavers: 2},
 	{name: "lock wait after SET ROLE", applies: onPostgres, site: siteOptions{setRole: true}, lasts: long, begin: lockTables},
 	{name: "slow commit after SET ROLE", applies: onPostgres, site: siteOptions{setRole: true}, lasts: long, begin: delayCommits},
-	{name: "slow commit of a former login", applies: onPostgres, lasts: long, begin: both(replaceLogin, delayCommits)},
+	{name: "slow commit of a former login", applies: canChangeLogin, lasts: long, begin: both(replaceLogin, delayCommits)},
 	{name: "lock wait that is not tracked", applies: onPostgres, site: siteOptions{untracked: true}, lasts: long, begin: lockTables},
 	{name: "standby is away", applies: onPostgres, site: siteOptions{private: true, setRole: true}, lasts: long, begin: loseStandby},
 }

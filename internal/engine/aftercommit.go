@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/engine/request"
 )
 
 var (
@@ -159,9 +159,7 @@ func (e *Engine) endFollowUps(ctx context.Context, task Task, claim driver.Claim
 	ctx = context.WithoutCancel(ctx)
 	var own bool // the record has the outcome of this run
 	ask := func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, wait.Longest)
-		defer cancel()
-		res, err := e.askCommit(ctx, claim)
+		res, err := request.Send(ctx, nil, request.InTransaction, e.askCommit, claim, nil)
 		if errors.Is(err, errNotCommitted) {
 			return nil
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem/internal/engine/request"
 )
 
-// requestTimeout limits work that no caller waits for, and that is not repeated.
-const requestTimeout = request.BackgroundLimit
+// briefLease is the lease of a claim that only changes a record, and runs no function.
+const briefLease = request.BackgroundLimit
 
 // GiveUp marks the outcome of an unfinished key as unknown. The store keeps the input, so Resume can
 // still run the function if the key is later resolved as not run. done is false if the key is not
@@ -28,7 +28,7 @@ func (e *Engine) GiveUp(ctx context.Context, k *driver.UnfinishedKey) (done bool
 // another run of the function.
 func (e *Engine) giveUpByClaim(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	claim := driver.ClaimParams{
-		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: requestTimeout,
+		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: briefLease,
 		OnLapse: driver.Uncertain, Guarantee: e.guarantee, Retention: driver.RetainForever, Format: RecordFormat,
 		KeepSteps: e.keepsSteps,
 	}

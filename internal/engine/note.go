@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome/envelope"
 )
@@ -97,13 +98,18 @@ func DeleteNote(ctx context.Context, d driver.Driver, call driver.Key) error {
 // WriteNote stores the note of a call for the given time. It replaces the note of an earlier run. It never replaces that
 // of a later run, nor the input that the same run has kept.
 func (e *Engine) WriteNote(ctx context.Context, call driver.Key, n *Note, life time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-
 	claim := driver.ClaimParams{
-		Key: NoteKey(call), Token: newToken(), Owner: scheduling, Lease: requestTimeout, OnLapse: driver.TakeOver,
+		Key: NoteKey(call), Token: newToken(), Owner: scheduling, Lease: briefLease, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Retention: min(life, century), Format: RecordFormat,
 	}
+	write := func(ctx context.Context, n *Note) (struct{}, error) {
+		return struct{}{}, e.writeNote(ctx, claim, n, life)
+	}
+	_, err := request.Send(ctx, nil, request.Background, write, n, nil)
+	return err
+}
+
+func (e *Engine) writeNote(ctx context.Context, claim driver.ClaimParams, n *Note, life time.Duration) error {
 	res, err := e.driver.Claim(ctx, claim)
 	switch {
 	case err != nil:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -67,9 +68,7 @@ func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult,
 	if !ok {
 		return driver.ClaimResult{}, &Problem{Reason: Misuse, Err: errNoScheduler}
 	}
-	limited, cancel := context.WithTimeout(ctx, wait.Longest) // it may wait for another transaction, and cannot be sent again
-	defer cancel()
-	record, err := scheduler.Schedule(limited, claim)
+	record, err := request.Send(ctx, nil, request.InTransaction, scheduler.Schedule, claim, nil)
 	if err != nil {
 		return record, StoreProblem(ctx, err)
 	}
@@ -81,7 +80,7 @@ func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult,
 func Reschedule(ctx context.Context, d driver.Driver, key driver.Key, input []byte) (stored bool, err error) {
 	claim := driver.ClaimParams{
 		Key: key, Token: newToken(), Owner: scheduling, Input: input, SameInput: true, KeepSteps: true,
-		Lease: requestTimeout, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce, Retention: StepRetention, Format: RecordFormat,
+		Lease: briefLease, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce, Retention: StepRetention, Format: RecordFormat,
 	}
 	res, err := d.Claim(ctx, claim)
 	if err != nil || res.Decision != driver.DecisionClaimed {

@@ -25,7 +25,7 @@ const (
 	Begin                     // a transaction, until its claim is granted
 	Update                    // its sender repeats it for as long as the lease needs: an outcome, a release, a renewal
 	Once                      // it must not be sent again
-	InTransaction             // it must not be sent again, and uses a transaction of the program
+	InTransaction             // it must not be sent again, nor go on in its transaction after its caller has returned
 	Background                // no caller waits for it, and the next round sends it again
 )
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/engine/request"
 )
 
 const (
@@ -152,9 +153,8 @@ func (r *resumer) isUnanswered(key driver.Key) bool {
 // postpone returns the change that hides a key from [driver.Resumer.Unfinished] for the duration d.
 func (r *resumer) postpone(k *driver.UnfinishedKey, d time.Duration) change {
 	return func(ctx context.Context) (bool, error) {
-		res, err := request(ctx, func(ctx context.Context) (driver.PostponeResult, error) {
-			return r.store.Postpone(ctx, driver.PostponeParams{Key: k.Key, Fence: k.Fence, For: d, Format: engine.RecordFormat})
-		})
+		p := driver.PostponeParams{Key: k.Key, Fence: k.Fence, For: d, Format: engine.RecordFormat}
+		res, err := request.Send(ctx, nil, request.Background, r.store.Postpone, p, nil)
 		return res.Postponed, err
 	}
 }

@@ -161,11 +161,3 @@ func (r *resumer) problem(ctx context.Context, err error) {
 		r.failed(err)
 	}
 }
-
-// request calls send and waits at most requestTimeout for the reply, even if send ignores its context.
-func request[R any](ctx context.Context, send func(context.Context) (R, error)) (R, error) {
-	const requestTimeout = 10 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	return wait.Request(ctx, func() (R, error) { return send(ctx) })
-}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/request"
 )
 
 const (
@@ -127,9 +128,8 @@ func (s *search) page(ctx context.Context, at cursor) (p page, err error) {
 	if !s.once.IsZero() { // Once must end, although calls fail again and new ones arrive
 		minIdle = time.Since(s.once) - clockSlack
 	}
-	res, err := request(ctx, func(ctx context.Context) (driver.UnfinishedResult, error) {
-		return s.store.Unfinished(ctx, driver.UnfinishedParams{Scope: s.f.Scope, Limit: at.limit(), From: at.from})
-	})
+	params := driver.UnfinishedParams{Scope: s.f.Scope, Limit: at.limit(), From: at.from}
+	res, err := request.Send(ctx, nil, request.Background, s.store.Unfinished, params, nil)
 	if err != nil || len(res.Keys) == 0 {
 		return p, err
 	}
