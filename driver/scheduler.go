@@ -10,7 +10,7 @@ type Scheduler interface {
 	//
 	// Schedule decides as [Driver.Claim] does. If the claim is granted, it releases the key in the same transaction, as
 	// with [ReleaseParams.Unfinished] and [ReleaseParams.NotBegun]; of the result, only Decision is then needed. Otherwise
-	// it changes nothing, and returns the answer of Claim.
+	// it changes nothing, and returns the answer of Claim. It may leave a released key as it is if that has the same Input.
 	//
 	// If another transaction has written the key, Schedule waits for it, or returns [ErrConflict] or a [DecisionInFlight]
 	// without an Input. It returns [ErrInvalid] if ctx carries no transaction that the store can write in. It may be called

@@ -1,16 +1,23 @@
 package idemmongo_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/idem-go/idem"
 	idemmongo "github.com/idem-go/idem/drivers/mongo"
+	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/backlog"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // copyCalls adds n copies of each waiting call.
@@ -47,4 +54,36 @@ func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 			return n
 		}}
 	})
+}
+
+func TestOpenTransactionThatRepeatsCallsDoesNotHoldThemUp(t *testing.T) {
+	t.Parallel()
+	const calls = 10
+	a := newApp(t, at(t, testenv.Mongo))
+	op := stores.Operation(t, "events", a.store, idem.AtLeastOnce)
+	var sent atomic.Int64
+	publish, err := idem.Later(op, "publish", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
+		if run, _ := idem.FromContext(ctx); run.Number() == 1 {
+			return errors.New("the broker is down")
+		}
+		sent.Add(1)
+		return nil
+	})
+	testenv.Must(t, err)
+	publishAll := func(ctx context.Context) {
+		for i := range calls {
+			testenv.Must(t, publish(ctx, fmt.Sprint(i)))
+		}
+		testenv.Must(t, op.Drain(t.Context()))
+	}
+	publishAll(t.Context())
+
+	testenv.Must(t, call(t.Context(), "repeats", func(ctx context.Context) error {
+		publishAll(ctx)
+		return op.ResumeOnce(resume.OneRound(t.Context()))
+	}, a.exactly))
+	testenv.Must(t, op.Drain(t.Context()))
+	if got := sent.Load(); got != calls {
+		t.Errorf("%d calls were sent, want %d", got, calls)
+	}
 }

@@ -43,6 +43,13 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 
 // claim claims the key. If it is granted, waited is how long it may have waited; see [longWait].
 func (q request) claim(ctx context.Context, p *driver.ClaimParams) (res driver.ClaimResult, waited time.Duration, err error) {
+	return q.claimUnless(ctx, p, func(*entry) bool { return false })
+}
+
+// claimUnless is like claim, but does not write if skip returns true for the record that the claim would replace.
+func (q request) claimUnless(
+	ctx context.Context, p *driver.ClaimParams, skip func(*entry) bool,
+) (res driver.ClaimResult, waited time.Duration, err error) {
 	for {
 		sent := time.Now()
 		e, inserted, err := q.insertOrRead(ctx, p)
@@ -59,7 +66,7 @@ func (q request) claim(ctx context.Context, p *driver.ClaimParams) (res driver.C
 		}
 
 		claimed, err := record.Claim(e.Record, p, e.clock)
-		if !claimed.Changed {
+		if !claimed.Changed || skip(e) {
 			return claimed.Answer, 0, err
 		}
 		replaced, err := q.replace(ctx, e, &claimed.Record)

@@ -1,6 +1,7 @@
 package idemmongo
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -41,8 +42,13 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (res driver.
 }
 
 func (q request) schedule(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	res, _, err := q.claim(ctx, p)
-	if err != nil || res.Decision != driver.DecisionClaimed {
+	// A write would lock a call that waits already, and Postpone cannot pass over a lock.
+	waits := false
+	res, _, err := q.claimUnless(ctx, p, func(e *entry) bool {
+		waits = e.State == driver.StateReleased && bytes.Equal(e.Input(), p.Input)
+		return waits
+	})
+	if err != nil || res.Decision != driver.DecisionClaimed || waits {
 		return res, err
 	}
 	_, err = q.release(ctx, record.Scheduling(p))

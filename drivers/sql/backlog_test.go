@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -136,8 +137,8 @@ func TestVerifyPrintsTheIndexThatMigrateDoesNotAdd(t *testing.T) {
 			if i < 0 {
 				return ""
 			}
-			_, statements, _ := strings.Cut(res.Warnings[i], "run: ")
-			return statements
+			_, statement, _ := strings.Cut(res.Warnings[i], "run: ")
+			return statement
 		}
 		if got := advice(); got != "" {
 			t.Errorf("a new table lacks an index: %s", got)
@@ -148,13 +149,11 @@ func TestVerifyPrintsTheIndexThatMigrateDoesNotAdd(t *testing.T) {
 		} else {
 			o.exec("DROP INDEX {table}_due")
 		}
-		statements := advice()
-		if statements == "" {
+		statement := advice()
+		if statement == "" {
 			t.Fatal("Verify does not notice that the index is missing, or Migrate has added it")
 		}
-		for statement := range strings.SplitSeq(strings.TrimSuffix(statements, ";"), "; ") {
-			o.exec(statement)
-		}
+		o.exec(statement)
 		if got := advice(); got != "" {
 			t.Errorf("after its advice was followed, Verify says: %s", got)
 		}
@@ -198,6 +197,70 @@ func TestLockedCallsDelayNoOther(t *testing.T) {
 		testenv.Must(t, errors.Join(tx.Rollback(), op.ResumeOnce(resume.OneRound(t.Context()))))
 		if got := sent.Load(); got != locked+free {
 			t.Errorf("after the transaction, %d calls were sent, want %d", got, locked+free)
+		}
+	})
+}
+
+// The statistics of the server know only the scope of the backlog, or none at all.
+func TestSearchReadsNoCallsOfAnotherFunction(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+		for _, analyze := range []bool{true, false} {
+			o := newOutboxTable(t, name)
+			o.analyze = analyze
+			for i := range 40 {
+				o.leaveWaiting(fmt.Sprint("call ", i, "."))
+			}
+			o.copy(40)
+
+			resumer, _ := driver.As[driver.Resumer](o.Driver)
+			for _, scope := range []string{key("").Scope, "idle"} {
+				const searches, limit = 8, 50 // PostgreSQL may change its plan in the sixth
+				reads := o.reads(func() {
+					for range searches {
+						testenv.Must(t, testenv.ErrorOf(resumer.Unfinished(t.Context(), driver.UnfinishedParams{Scope: scope, Limit: limit})))
+					}
+				})
+				if reads > searches*3*limit {
+					t.Errorf("analyzed: %v: a search of %q reads %d rows, want about %d", analyze, scope, reads/searches, limit)
+				}
+			}
+		}
+	})
+}
+
+func (o *outboxTable) leaveWaiting(id string) driver.PostponeParams {
+	o.t.Helper()
+	p := claimOf(id)
+	p.Input = []byte("input")
+	granted, err := o.Driver.Claim(o.t.Context(), p)
+	testenv.Must(o.t, err)
+	testenv.Must(o.t, testenv.ErrorOf(o.Driver.Release(o.t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true})))
+	return driver.PostponeParams{Key: p.Key, Fence: granted.Fence, For: time.Hour, Format: p.Format}
+}
+
+func TestUnfinishedKeysAreFoundAndPostponedWithoutTheIndexAndWithSafeUpdates(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+		o := newOutboxTable(t, name)
+		resumer, _ := driver.As[driver.Resumer](o.Driver)
+		testenv.Must(t, testenv.ErrorOf(resumer.Unfinished(t.Context(), driver.UnfinishedParams{Scope: "with the index", Limit: 1})))
+		if name == testenv.Postgres {
+			o.exec("DROP INDEX {table}_due")
+		} else {
+			o.exec("DROP INDEX {table}_due ON {table}")
+			o.exec("SET sql_safe_updates = 1")
+		}
+		first := o.leaveWaiting("first")
+		o.leaveWaiting("second")
+
+		for _, want := range []bool{true, false} {
+			if res, err := resumer.Postpone(t.Context(), first); err != nil || res.Postponed != want {
+				t.Errorf("Postpone returned %+v and %v, want %v", res, err, want)
+			}
+		}
+		if res, err := resumer.Unfinished(t.Context(), driver.UnfinishedParams{Scope: first.Key.Scope, Limit: 5}); err != nil || len(res.Keys) != 1 {
+			t.Errorf("Unfinished returned %d keys and %v, want the second", len(res.Keys), err)
 		}
 	})
 }

@@ -64,6 +64,10 @@ const (
 	// which it is due. stDueAt returns that time for a key.
 	stUnfinished
 	stDueAt
+	// stHasDueIndex returns 0 if the table lacks the index of unfinished keys, as those of earlier versions do.
+	// stUnfinishedByIndex is stUnfinished for a table that has it. Only MySQL and MariaDB have that statement.
+	stHasDueIndex
+	stUnfinishedByIndex
 	// stCount returns the number of the records of a scope that are unfinished or can become so, and the age of the oldest.
 	stCount
 	// stPostpone postpones a record returned by stUnfinished, if it has not changed since it was read, and is not locked.
@@ -161,8 +165,5 @@ type dialect struct {
 	migrateLock                           string // a query that takes the migration lock and returns 1; if empty, migrateBegin takes the lock
 	migrateBegin, migrateEnd, migrateUndo []string
 	versioned                             string // a query that returns 1 if the schema version table exists, otherwise 0
-
-	// The index of unfinished keys is optional, because tables that earlier versions have created lack it.
-	hasDueIndex string // a query that returns 0 if the table lacks it
-	addDueIndex string
+	addDueIndex                           string // see stHasDueIndex
 }

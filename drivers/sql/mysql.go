@@ -49,9 +49,6 @@ var mysql = dialect{
 	migrateUndo: []string{`DO RELEASE_LOCK(` + mysqlMigration + `)`},
 	versioned: `SELECT count(*) FROM information_schema.tables
 	WHERE table_schema = DATABASE() AND table_name = '{table}_version'`,
-
-	hasDueIndex: `SELECT count(*) FROM information_schema.statistics
-	WHERE table_schema = DATABASE() AND table_name = '{table}' AND index_name = '{table}_due'`,
 	addDueIndex: `CREATE INDEX {table}_due ON {table} (scope, purge_at) ALGORITHM = INPLACE LOCK = NONE`,
 
 	templates: [statementCount]string{
@@ -125,6 +122,12 @@ ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 		// With the primary key, the server would read all finished records of the scope.
 		stUnfinished: `SELECT ` + dueAt + `, scope, id, {record} FROM {table} IGNORE INDEX (PRIMARY) WHERE ` + isDueFrom + ` AND scope = :scope
 ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
+
+		// Left to itself, MariaDB may use only the scope in that index, and read the finished records too.
+		stUnfinishedByIndex: `SELECT ` + dueAt + `, scope, id, {record} FROM {table} FORCE INDEX ({table}_due) WHERE ` + isDueFrom + `
+AND scope = :scope ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
+		stHasDueIndex: `SELECT count(*) FROM information_schema.statistics
+WHERE table_schema = DATABASE() AND table_name = '{table}' AND index_name = '{table}_due'`,
 
 		stPostpone: `
 UPDATE (

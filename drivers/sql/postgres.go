@@ -43,10 +43,7 @@ var postgres = dialect{
 	migrateEnd:   []string{`COMMIT`},
 	migrateUndo:  []string{`ROLLBACK`},
 	versioned:    `SELECT count(*) FROM pg_class WHERE oid = to_regclass('{table}_version')`,
-
-	hasDueIndex: `SELECT count(*) FROM pg_index WHERE indrelid = to_regclass('{table}') AND indexrelid = to_regclass('{table}_due') AND indisvalid`,
-	addDueIndex: `DROP INDEX CONCURRENTLY IF EXISTS {table}_due; ` + // a build that was interrupted leaves an invalid index
-		`CREATE INDEX CONCURRENTLY {table}_due ON {table} (scope, purge_at) WHERE purge_at < 0`,
+	addDueIndex:  `CREATE INDEX CONCURRENTLY {table}_due ON {table} (scope, (` + dueAt + `)) WHERE ` + dueAt + ` > 0`,
 
 	templates: [statementCount]string{
 		stRead: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
@@ -131,8 +128,20 @@ ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 		stList: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 
 		stCount: countToResume + ` AND scope = :scope`,
-		stUnfinished: `SELECT ` + dueAt + `, scope, id, {record} FROM {table} WHERE ` + isDueFrom + ` AND scope = :scope
-ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
+
+		// The server runs only one half. Given a choice, it would take the index of purge_at whenever its statistics know only
+		// one scope, so the first half has expressions that only the other index has. It also hides the limit, so that the server
+		// never prefers to sort what it takes for a few rows.
+		stUnfinished: `
+(SELECT ` + dueAt + `, scope, id, {record} FROM {table}
+	WHERE (` + postgresHasDueIndex + `) > 0 AND scope = :scope AND ` + dueAt + ` > 0 AND ` + dueAt + ` BETWEEN -CAST(:until AS bigint) AND {started}
+	ORDER BY 1 LIMIT (SELECT CAST(:limit AS bigint)))
+UNION ALL
+(SELECT ` + dueAt + `, scope, id, {record} FROM {table}
+	WHERE (` + postgresHasDueIndex + `) = 0 AND scope = :scope AND ` + isDueFrom + `
+	ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit)`,
+
+		stHasDueIndex: postgresHasDueIndex,
 
 		stPostpone: `
 UPDATE {table} SET purge_at = ` + postgresPurgeAt(`{now}`) + `
@@ -144,6 +153,8 @@ RETURNING claimed_at`, // the plus keeps the server from searching an index of p
 }
 
 const (
+	postgresHasDueIndex = `SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('{table}_due') AND indisvalid`
+
 	// postgresIdle sets how long the transaction may be idle, unless the server already has a limit. Without a limit, the
 	// transaction of a client that has disappeared would lock its key until the server notices.
 	postgresIdle = `CASE WHEN CAST(:idle AS text) IS NOT NULL AND current_setting('idle_in_transaction_session_timeout') = '0'

@@ -45,9 +45,7 @@ var sqlite = dialect{
 	migrateEnd:   []string{`COMMIT`},
 	migrateUndo:  []string{`ROLLBACK`},
 	versioned:    `SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{table}_version'`,
-
-	hasDueIndex: `SELECT count(*) FROM sqlite_master WHERE type = 'index' AND name = '{table}_due'`,
-	addDueIndex: `CREATE INDEX {table}_due ON {table} (` + sqliteScope + `, purge_at) WHERE purge_at < 0`,
+	addDueIndex:  `CREATE INDEX {table}_due ON {table} (` + sqliteScope + `, purge_at) WHERE purge_at < 0`,
 
 	templates: [statementCount]string{
 		stRead: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
@@ -106,6 +104,8 @@ ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 		stCount: countToResume + ` AND ` + sqliteScope + ` = :scope`,
 		stUnfinished: `SELECT ` + dueAt + `, scope, id, {record} FROM {table} WHERE ` + isDueFrom + ` AND ` + sqliteScope + ` = :scope
 ORDER BY ` + longestUnfinishedFirst + ` LIMIT :limit`,
+
+		stHasDueIndex: `SELECT count(*) FROM sqlite_master WHERE type = 'index' AND name = '{table}_due'`,
 
 		stPostpone: `
 UPDATE {table} SET purge_at = ` + purgeAt(`{now}`) + `

@@ -34,7 +34,8 @@ type Store struct {
 	config     config
 	maxOutcome int // in bytes
 
-	hadFirstFormat atomic.Pointer[bool] // nil: not known yet
+	hadFirstFormat atomic.Pointer[bool]       // nil: not known yet
+	dueIndex       atomic.Pointer[indexCheck] // the same
 
 	catchUp *sqlconn.Setting      // nil unless the server is a node of a cluster with several primaries
 	home    atomic.Pointer[Store] // see findHome

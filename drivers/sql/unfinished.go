@@ -3,6 +3,7 @@ package idemsql
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	rules "github.com/idem-go/idem/internal/record"
@@ -16,7 +17,6 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	a := &args{pScope: []byte(p.Scope), pLimit: int64(p.Limit)}
 	a.dueFrom(int64(clockAt(0, s.dialect.unit).TimeOf(p.From)))
 	err = s.reading(ctx, func() error {
-		res.Keys = nil
 		if p.Count {
 			var total, age int64
 			if _, err := (session{Store: s}).queryRow(ctx, stCount, a, &total, &age); err != nil {
@@ -24,23 +24,65 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 			}
 			res.Total, res.Oldest = int(total), duration(max(age, 0))
 		}
-		var due int64
-		add := s.withKeys(func(k driver.Key, r *record) {
-			seen, c := r.decoded()
-			seen.ResumeAt = rules.Time(due)
-			found := seen.ShowUnfinished(k, c) // also return a damaged record, so that the caller reports it
-			found.Key = k
-			found.Fence = r.fence
-			res.Keys = append(res.Keys, found)
-		})
-		return session{Store: s}.query(ctx, stUnfinished, a, func(scan func(...any) error) error {
-			return add(func(columns ...any) error { return scan(append([]any{&due}, columns...)...) })
-		})
+		res.Keys, err = s.dueKeys(ctx, a)
+		return err
 	})
 	if err != nil {
 		return driver.UnfinishedResult{}, s.failed("list unfinished keys", err)
 	}
 	return res, nil
+}
+
+// dueKeys returns the keys that stUnfinished finds.
+func (s *Store) dueKeys(ctx context.Context, a *args) ([]driver.UnfinishedKey, error) {
+	if s.mayForceDueIndex(ctx) {
+		keys, err := s.scanDueKeys(ctx, stUnfinishedByIndex, a)
+		if err == nil || ctx.Err() != nil {
+			return keys, err
+		}
+		s.dueIndex.Store(&indexCheck{at: time.Now()}) // it may have been dropped
+	}
+	return s.scanDueKeys(ctx, stUnfinished, a)
+}
+
+// indexCheck says whether the table had the index of unfinished keys at a time. It decides only how fast a search is.
+type indexCheck struct {
+	found bool
+	at    time.Time
+}
+
+// mayForceDueIndex reports whether the dialect has stUnfinishedByIndex, and the table its index. While the index is
+// missing, it asks the server once a minute.
+func (s *Store) mayForceDueIndex(ctx context.Context) bool {
+	if s.dialect.templates[stUnfinishedByIndex] == "" {
+		return false
+	}
+	if last := s.dueIndex.Load(); last != nil && (last.found || time.Since(last.at) < time.Minute) {
+		return last.found
+	}
+
+	var n int64
+	_, err := session{Store: s}.queryRow(ctx, stHasDueIndex, new(args), &n)
+	if err == nil {
+		s.dueIndex.Store(&indexCheck{found: n > 0, at: time.Now()})
+	}
+	return n > 0
+}
+
+func (s *Store) scanDueKeys(ctx context.Context, id statementID, a *args) (keys []driver.UnfinishedKey, err error) {
+	var due int64
+	add := s.withKeys(func(k driver.Key, r *record) {
+		seen, c := r.decoded()
+		seen.ResumeAt = rules.Time(due)
+		found := seen.ShowUnfinished(k, c) // also return a damaged record, so that the caller reports it
+		found.Key = k
+		found.Fence = r.fence
+		keys = append(keys, found)
+	})
+	err = session{Store: s}.query(ctx, id, a, func(scan func(...any) error) error {
+		return add(func(columns ...any) error { return scan(append([]any{&due}, columns...)...) })
+	})
+	return keys, err
 }
 
 // Postpone implements [driver.Resumer] with one statement.

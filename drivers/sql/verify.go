@@ -110,7 +110,7 @@ func (v *verification) onConn(ctx context.Context) error {
 	if err := v.dialect.settings(ctx, v); err != nil {
 		return err
 	}
-	if err := v.dueIndex(ctx); err != nil {
+	if err := v.checkDueIndex(ctx); err != nil {
 		return err
 	}
 	if v.dialect.singleWriter { // a write would wait for running transactions
@@ -126,10 +126,10 @@ func (v *verification) onConn(ctx context.Context) error {
 	return v.tryWrites(ctx)
 }
 
-// dueIndex warns if the table lacks the index of unfinished keys. Migrate does not add it, because that can take long.
-func (v *verification) dueIndex(ctx context.Context) error {
+// checkDueIndex warns if the table lacks the index of unfinished keys. Migrate does not add it, because that can take long.
+func (v *verification) checkDueIndex(ctx context.Context) error {
 	var found int
-	if err := v.conn.QueryRowContext(ctx, v.replaceTable(v.dialect.hasDueIndex)).Scan(&found); err != nil {
+	if err := v.conn.QueryRowContext(ctx, v.statements[stHasDueIndex].sql).Scan(&found); err != nil {
 		return err
 	}
 	if found == 0 {
