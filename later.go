@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -107,8 +108,9 @@ func (w *wrapped[In, Out]) registerFormerName(given *Operation, name string) err
 	if !w.op.resumables.add(f) {
 		return errNameTaken
 	}
-	given.expect(name, expectation{given: given, used: w.op, later: true})
-	return nil
+	result, err := w.op.resultType(reflect.TypeFor[Out](), &w.op.defaults)
+	given.expect(name, expectation{result: result, given: given, used: w.op, later: true})
+	return err
 }
 
 // WithDeadLetterInput keeps the input of a call of [Later] that has failed permanently, for as long as its failure is
