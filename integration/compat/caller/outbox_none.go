@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-var ofOutbox, ofScopes map[string]scenario
+var ofOutbox, ofNotes, ofScopes map[string]scenario
 
 func openKV(context.Context, string) driver.Driver {
 	panic("this version has no driver for stores of keys and values")

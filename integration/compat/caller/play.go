@@ -50,6 +50,7 @@ func playAll(ctx context.Context, at place, first bool, names []string) map[stri
 		names = slices.Sorted(maps.Keys(all))
 	}
 	maps.Copy(all, ofNewerRecords)
+	maps.Copy(all, ofNotes)
 	maps.Copy(all, ofScopes)
 
 	for _, name := range names {
