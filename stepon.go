@@ -120,9 +120,10 @@ func (p stepPath) bookingRetention() time.Duration {
 // finished, another request can take over its key, and must not get that booking.
 func (p stepPath) sameRequest() []ExecuteOption {
 	outer := callOf(p.run)
-	opts := []ExecuteOption{fingerprintOption(func([]byte) (identity.Fingerprints, error) {
+	opts := make([]ExecuteOption, 0, 1+len(outer.former.ofProgram))
+	opts = append(opts, fingerprintOption(func([]byte) (identity.Fingerprints, error) {
 		return identity.Fingerprints{Current: p.run.Fingerprint, Former: outer.former.ofLibrary}, nil
-	})}
+	}))
 	for _, former := range outer.former.ofProgram {
 		opts = append(opts, WithFormerFingerprint(func() ExecuteOption {
 			option := former()

@@ -32,8 +32,8 @@ func backendOf(t *testing.T, place stores.Place) *sqlx.DB {
 func dumpKV(t *testing.T, place stores.Place) map[string]string {
 	t.Helper()
 	var rows []struct {
-		Name  string
-		Value []byte
+		Name  string `db:"name"`
+		Value []byte `db:"value"`
 	}
 	testenv.Must(t, backendOf(t, place).Select(&rows, "SELECT name, value FROM pairs"))
 

@@ -135,7 +135,10 @@ func (b *bank) play(seed uint64) {
 
 // report fails the test with one payout of each kind for each rule that was broken.
 func (b *bank) report(seed uint64) {
-	var rows []struct{ Payout, Entry string }
+	var rows []struct {
+		Payout string `db:"payout"`
+		Entry  string `db:"entry"`
+	}
 	b.inTransaction(func(ctx context.Context) error {
 		tx, _ := idemsql.Tx(ctx)
 		return tx.SelectContext(ctx, &rows, "SELECT payout, entry FROM "+b.table)
@@ -198,14 +201,12 @@ func (b *bank) drain() {
 	}
 }
 
-// resume runs Resume until it has seen all keys that are due.
+// resume runs the unfinished calls that are due.
 func (b *bank) resume() {
 	var all sync.WaitGroup
 	for _, op := range []*idem.Operation{b.operations[resumed], b.operations[reconciled], b.operations[scheduled], b.events} {
-		ctx, stop := context.WithCancel(b.t.Context())
 		all.Go(func() {
-			defer stop()
-			if err := op.Resume(context.WithValue(ctx, stopKey{}, stop)); err != nil {
+			if err := op.ResumeOnce(b.t.Context()); err != nil {
 				b.t.Error(err)
 			}
 		})
@@ -224,7 +225,7 @@ func (b *bank) pass(d time.Duration) {
 			testenv.Must(b.t, err)
 		}
 	}
-	b.start(&troubled{unreliable{Driver: keys}}, &troubled{unreliable{Driver: ledger}})
+	b.start(&troubled{keys}, &troubled{ledger})
 	for _, p := range b.inOrder {
 		if d > 0 {
 			p.notef("%v pass", d)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -71,10 +72,10 @@ type payoutTrouble struct {
 }
 
 func newPayout(seed uint64, i int) *payout {
-	digit := func(bit int) string { return fmt.Sprint(1 + i>>bit&1) }
+	digit := func(bit int) string { return strconv.Itoa(1 + i>>bit&1) }
 	p := &payout{
 		id: fmt.Sprint("payout-", i), kind: payoutKind(i/8) % payoutKinds, random: rand.New(rand.NewPCG(seed, uint64(i)+1)),
-		tenant: [3]string{digit(0), digit(1), digit(2)}, order: fmt.Sprint(i / 8),
+		tenant: [3]string{digit(0), digit(1), digit(2)}, order: strconv.Itoa(i / 8),
 		doubts: map[string]time.Duration{}, payments: map[string]bool{},
 	}
 	p.lacksFunds = p.random.IntN(20) == 0

@@ -77,7 +77,16 @@ var errNoReply = fmt.Errorf("%w: %w", driver.ErrUnknown, context.Canceled)
 
 // troubled is a store as the callers of payouts use it. A dead caller gets [driver.ErrLost], so that it sends nothing
 // again.
-type troubled struct{ unreliable }
+type troubled struct{ driver.Driver }
+
+func (s *troubled) Unwrap() driver.Driver { return s.Driver }
+
+// Capabilities makes the engine wait for each request, so that none arrives in a later round.
+func (s *troubled) Capabilities() driver.Capabilities {
+	caps := s.Driver.Capabilities()
+	caps.ObeysContext = true
+	return caps
+}
 
 func request[R any](ctx context.Context, name string, send func(context.Context) (R, error)) (none R, _ error) {
 	ctx = context.WithoutCancel(ctx)

@@ -36,7 +36,7 @@ func appendTraces(dst []byte, failure error) []byte {
 	var all Traces
 	walk(failure, func(err error) bool {
 		found := Traces{traceOf(err)}
-		if traced, ok := err.(Traced); ok { //nolint:errorlint // walk unwraps the errors
+		if traced, ok := err.(Traced); ok {
 			found = traced.Traces()
 		}
 		for _, t := range found {
