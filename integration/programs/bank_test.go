@@ -265,6 +265,11 @@ func (b *bank) start(keys, ledger driver.Driver) {
 		return testenv.ErrorOf(b.payOut(ctx, id))
 	})
 	testenv.Must(t, err)
-	b.announce, err = idem.Later(b.events, "announce", idem.KeyOf(func(id string) string { return id }), b.send)
+
+	name, opts := "announce", []idem.WrapOption(nil)
+	if b.now > day { // a deployment has renamed the function
+		name, opts = "publish", []idem.WrapOption{idem.WithFormerName(name)}
+	}
+	b.announce, err = idem.Later(b.events, name, idem.KeyOf(func(id string) string { return id }), b.send, opts...)
 	testenv.Must(t, err)
 }
