@@ -27,7 +27,8 @@ func (r rule) run(t testing.TB, c Config) error {
 		return nil
 	case isTimeout(err):
 		return fmt.Errorf("the backend is too slow, so it is not known whether it keeps this rule: %s\n"+
-			"a request has timed out; look at the load of the store and at the time limits of its client, or run fewer tests at once with -parallel\n%w", r.text, err)
+			"a request has timed out; look at the load of the store and at the time limits of its client, "+
+			"or run fewer tests at once with -parallel\n%w", r.text, err)
 	default:
 		return fmt.Errorf("the backend breaks this rule: %s\n%w", r.text, err)
 	}
