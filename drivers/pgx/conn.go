@@ -77,6 +77,7 @@ func (c *lentConn) detach() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pooled != nil {
+		c.traceRelease(c.conn)
 		c.pooled.Hijack()
 		c.pooled = nil
 		c.detached = true

@@ -11,8 +11,7 @@ import (
 // canPipeline reports whether the store may send BEGIN with the claim, and the outcome with COMMIT. The simple protocol is
 // what programs choose for a pooler that understands little. A tracer that knows no batches would miss the statements.
 func canPipeline(config *pgx.ConnConfig) bool {
-	_, tracesBatches := config.Tracer.(pgx.BatchTracer)
-	return config.DefaultQueryExecMode != pgx.QueryExecModeSimpleProtocol && (config.Tracer == nil || tracesBatches)
+	return config.DefaultQueryExecMode != pgx.QueryExecModeSimpleProtocol && seesBatches(config.Tracer)
 }
 
 // Since pgx 5.12, a batch can begin a transaction. With earlier versions, BEGIN takes a round trip of its own.

@@ -1,0 +1,53 @@
+package idempgx
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// The oldest version of pgx that this package accepts lacks package multitracer and pgxpool.ReleaseTracer. So this file finds
+// their exported names by reflection.
+
+// seesBatches reports whether the tracer, which may be nil, is told of the statements in a batch. A multitracer.Tracer has the
+// methods for that even if the tracers in it do not.
+func seesBatches(tracer pgx.QueryTracer) bool {
+	if _, ok := tracer.(pgx.BatchTracer); !ok {
+		return tracer == nil
+	}
+	return !slices.ContainsFunc(tracersIn(tracer), func(inner pgx.QueryTracer) bool { return !seesBatches(inner) })
+}
+
+// tracersIn returns the tracers of a multitracer.Tracer, or nil.
+func tracersIn(tracer pgx.QueryTracer) []pgx.QueryTracer {
+	multi := reflect.Indirect(reflect.ValueOf(tracer))
+	if multi.Kind() != reflect.Struct {
+		return nil
+	}
+	field, ok := multi.Type().FieldByName("QueryTracers")
+	if !ok {
+		return nil
+	}
+	value, err := multi.FieldByIndexErr(field.Index)
+	if err != nil {
+		return nil
+	}
+	tracers, _ := reflect.TypeAssert[[]pgx.QueryTracer](value)
+	return tracers
+}
+
+// traceRelease tells the tracer of the pool that an acquired connection is no longer held. pgxpool does not do that in Hijack.
+func (p nativePool) traceRelease(conn *pgx.Conn) {
+	tracer := p.pool.Config().ConnConfig.Tracer
+	if tracer == nil {
+		return
+	}
+	trace := reflect.ValueOf(tracer).MethodByName("TraceRelease")
+	if !trace.IsValid() || trace.Type().NumIn() != 2 || trace.Type().In(0) != reflect.TypeOf(p.pool) || trace.Type().In(1).Name() != "TraceReleaseData" {
+		return
+	}
+	data := reflect.New(trace.Type().In(1)).Elem()
+	data.FieldByName("Conn").Set(reflect.ValueOf(conn))
+	trace.Call([]reflect.Value{reflect.ValueOf(p.pool), data})
+}
