@@ -19,6 +19,9 @@ func init() { //nolint:gochecknoinits // the only way to reach the transports wi
 // bridged implements [bridge.Operation].
 type bridged struct{ op *Operation }
 
+// Logger implements [bridge.Operation].
+func (b bridged) Logger() *slog.Logger { return b.op.log() }
+
 // Notify implements [bridge.Operation].
 func (b bridged) Notify(ctx context.Context, k uint8, about bridge.Call, reason error) {
 	b.notify(ctx, NoticeKind(k), about, reason)

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // Alias is the name of an operation. As an option of a call, it selects the operation with this
@@ -97,6 +98,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 	op.wrapped = new(sync.Map)
 	op.resetTypeCache()
 	op.scope, op.nestedScope = identity.JoinScope(op.space), identity.AppendPart("", op.space)
+	traits.Of(d).Log.Adopt(op.logger)
 	op.engine = engine.New(d, g, op.cacheSize)
 	op.stepEngine = engine.New(d, AtLeastOnce, 0)
 	op.resumables = new(resumables)

@@ -157,8 +157,8 @@ func WithLocalCache(n int) OperationOption {
 }
 
 // WithLogger sets the logger for events that somebody may have to act on, such as a lost lease, an
-// outcome that could not be stored, or a function that runs without protection. Default:
-// [slog.Default].
+// outcome that could not be stored, or a function that runs without protection. The store writes its own
+// lines to the logger of the first of its operations that has one. Default: [slog.Default].
 func WithLogger(l *slog.Logger) OperationOption {
 	return operationSetting(func(op *Operation) error { op.logger = l; return errIfNil("WithLogger", l == nil) })
 }

@@ -8,11 +8,13 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // Store is a driver that keeps its records in a [Backend]. It may be used concurrently, and need not be closed.
 type Store struct {
 	config
+	holder
 
 	backend limitedBackend
 	claims  claimCache
@@ -21,6 +23,8 @@ type Store struct {
 
 	revisions atomic.Pointer[revisionKind] // nil until the backend was probed
 }
+
+type holder = traits.Holder
 
 var (
 	_ driver.Driver     = (*Store)(nil)
@@ -48,6 +52,8 @@ func New(backend Backend, opts ...Option) (*Store, error) {
 	}
 
 	s := &Store{config: c, backend: limitedBackend{backend}}
+	s.sweeper.log = new(traits.Log)
+	s.holder = traits.Hold(traits.Traits{Log: s.sweeper.log})
 	s.sweeper.last = s.now().Now
 	s.sweeper.patrolled = make(map[string]string)
 	return s, nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 const (
@@ -20,6 +21,8 @@ const (
 
 // sweeper is the state of the sweeps of one [Store].
 type sweeper struct {
+	log *traits.Log
+
 	mu      sync.Mutex
 	last    record.Time // when the last sweep began, or the store was created
 	running bool
@@ -74,7 +77,7 @@ func (w *sweeper) end(err error) {
 	w.mu.Unlock()
 
 	if repeated {
-		slog.Warn("idemkv: sweeps keep failing, so expired records are not deleted: check the backend", slog.Any("error", err))
+		w.log.Logger().Warn("idemkv: sweeps keep failing, so expired records are not deleted: check the backend", slog.Any("error", err))
 	}
 }
 

@@ -72,10 +72,9 @@ func (l lines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func TestFunctionThatWaitsForItsOwnConnectionIsTold(t *testing.T) { //nolint:paralleltest // it replaces the default logger
-	logged, before := make(lines, 100), slog.Default()
-	slog.SetDefault(slog.New(slog.NewTextHandler(logged, nil)))
-	defer slog.SetDefault(before)
+func TestFunctionThatWaitsForItsOwnConnectionIsTold(t *testing.T) {
+	t.Parallel()
+	logged := make(lines, 100)
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		defer cancel()
@@ -87,7 +86,10 @@ func TestFunctionThatWaitsForItsOwnConnectionIsTold(t *testing.T) { //nolint:par
 	}()
 
 	s := newShop(t)
-	err := s.do(ctx, func(ctx context.Context, _ pgx.Tx) error { return s.pool.Ping(ctx) })
+	var err error
+	s.op, err = idem.NewOperation("shop", s.store, idem.ExactlyOnce, idem.WithLogger(slog.New(slog.NewTextHandler(logged, nil))))
+	testenv.Must(t, err)
+	err = s.do(ctx, func(ctx context.Context, _ pgx.Tx) error { return s.pool.Ping(ctx) })
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want the call to wait until the warning has ended it", err)
 	}

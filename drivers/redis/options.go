@@ -19,9 +19,10 @@ const (
 type Option interface{ apply(c *config) error }
 
 type config struct {
-	prefix     string
-	maxOutcome int
-	risks      map[Risk]bool
+	prefix       string
+	maxOutcome   int
+	risks        map[Risk]bool
+	passiveHooks bool
 
 	replicas    int           // how many replicas must confirm a claim
 	aof         bool          // the claim must be in the append-only file of the master
@@ -61,6 +62,16 @@ func WithPrefix(prefix string) Option {
 			return errors.New("idemredis: WithPrefix: the prefix must not be empty: leave the option out to use the default")
 		}
 		c.prefix = prefix
+		return nil
+	})
+}
+
+// WithPassiveHooks promises that no hook or wrapper of the client chooses a server, a database or a prefix by a value of the
+// context, as those for tracing do not. Concurrent calls then share answers, and with go-redis pipelines. A hook sees a shared
+// pipeline with a context that has no values. Default: they share nothing once a hook has read a value.
+func WithPassiveHooks() Option {
+	return optionFunc(func(c *config) error {
+		c.passiveHooks = true
 		return nil
 	})
 }

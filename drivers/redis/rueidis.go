@@ -14,12 +14,24 @@ import (
 
 // rueidisClient implements [Client] with rueidis. rueidis repeats commands that are marked as reads, and may send
 // them to replicas. So rueidisClient marks no command as a read.
-type rueidisClient struct{ client rueidis.Client }
+type rueidisClient struct {
+	client rueidis.Client
+	place  *traits.Place // nil for a single node
+	log    *traits.Log
+}
+
+func newRueidisClient(client rueidis.Client) rueidisClient {
+	log := new(traits.Log)
+	return rueidisClient{client: client, place: traits.NewPlace("", "idemredis", log), log: log}
+}
 
 // Traits is for [traits.OfClient].
-func (rueidisClient) Traits() traits.Traits { return traits.Traits{NeedsDeadline: true} }
+func (c rueidisClient) Traits() traits.Traits {
+	return traits.Traits{NeedsDeadline: true, Place: c.place, Log: c.log}
+}
 
 func (c rueidisClient) Do(ctx context.Context, commands ...Command) []Reply {
+	ctx = c.place.Observe(ctx)
 	if len(commands) != 1 {
 		return repliesOf(c.client.DoMulti(ctx, buildAll(c.client.B(), commands)...))
 	}
@@ -42,7 +54,7 @@ func (c rueidisClient) leaveReplica(ctx context.Context) {
 func (c rueidisClient) DoOnOneConn(ctx context.Context, commands ...Command) []Reply {
 	conn, release := c.client.Dedicate()
 	defer release()
-	return repliesOf(conn.DoMulti(ctx, buildAll(conn.B(), commands)...))
+	return repliesOf(conn.DoMulti(c.place.Observe(ctx), buildAll(conn.B(), commands)...))
 }
 
 func (c rueidisClient) DoOnNode(ctx context.Context, addr string, commands ...Command) ([]Reply, error) {
@@ -56,7 +68,7 @@ func (c rueidisClient) DoOnNode(ctx context.Context, addr string, commands ...Co
 	if !ok {
 		return nil, fmt.Errorf("the key has moved to %s, which the client does not know yet", addr)
 	}
-	return rueidisClient{node}.DoOnOneConn(ctx, commands...), nil
+	return rueidisClient{client: node}.DoOnOneConn(ctx, commands...), nil
 }
 
 func (c rueidisClient) Nodes(context.Context) (map[string]Client, error) {
@@ -65,7 +77,7 @@ func (c rueidisClient) Nodes(context.Context) (map[string]Client, error) {
 		return nodes, nil
 	}
 	for addr, node := range c.client.Nodes() {
-		nodes[addr] = rueidisClient{node}
+		nodes[addr] = rueidisClient{client: node}
 	}
 	return nodes, nil
 }

@@ -44,7 +44,7 @@ func New(client rueidis.Client, opts ...Option) (*Store, error) {
 	if client == nil {
 		return nil, errors.New("idemredis: the client is nil: open one with rueidis.NewClient")
 	}
-	return NewWithClient(rueidisClient{client}, opts...)
+	return NewWithClient(newRueidisClient(client), opts...)
 }
 
 // NewWithClient is like [New], but accepts any implementation of [Client], for use with other Redis libraries.
@@ -58,6 +58,9 @@ func NewWithClient(client Client, opts ...Option) (*Store, error) {
 	}
 
 	t := traits.OfClient(client)
+	if c.passiveHooks {
+		t.Place.Fix()
+	}
 	if c.waits() {
 		t.ClaimWait = 2 * c.waitTimeout // for the replicas, and then for the disk
 	}

@@ -69,6 +69,8 @@ func (s *Store) startBatches(limits batch.Limits) {
 		s.claims = batch.New(limits, s.onConn(s.readThenInsert()))
 		s.completions = batch.New(limits, s.onConn(s.updateAndCount(mysqlCompletions)))
 	}
+	s.claims.Log = s.log
+	s.completions.Log = s.log
 }
 
 // share offers r to b, which may be nil, and then calls finish to do what no batch has done.

@@ -123,7 +123,8 @@ func (s session) create(ctx context.Context, p *driver.ClaimParams, a *args) (ex
 	var now int64
 	switch {
 	case s.tx != nil && s.dialect.answersInside:
-		now, existing, err = s.readWithNumber(ctx, stClaimInside, a, cmp.Or(s.claimedIn, new([]byte)))
+		site := cmp.Or(s.claimedIn, new(claimSite))
+		now, existing, err = s.readWithNumber(ctx, stClaimInside, a, &site.schema, &site.path)
 		if existing != nil && !decides(existing, p) {
 			existing = nil // taking over needs the lock, and only reread tells whether this transaction has it
 		}

@@ -19,8 +19,9 @@ type session struct {
 	tx   NativeTx      // nil outside a transaction
 	conn *sqlconn.Conn // the connection of tx, if the store has begun it
 
-	claimedIn *[]byte // gets the schema of the table in which a claim is made; may be nil
-	scheduled int64   // how many calls of Schedule the function of tx has made; set for its completion
+	claimedIn *claimSite // gets the place of a claim; may be nil
+	inSchema  string     // names the table with this schema; only for statements in a transaction
+	scheduled int64      // how many calls of Schedule the function of tx has made; set for its completion
 }
 
 // prepare returns the prepared statement, which database/sql prepares again on each connection that it uses. A caller
@@ -110,7 +111,7 @@ func (s session) executor(ctx context.Context, id statementID) (executor, error)
 	p := s.poolOf(ctx)
 	if s.tx != nil {
 		standard, ok := s.tx.(sqlconn.StandardTx)
-		if st := p.prepared[id].Load(); st != nil && ok && !s.config.pgx {
+		if st := p.prepared[id].Load(); st != nil && ok && !s.config.pgx && s.inSchema == "" {
 			return s.inTransaction(sqlconn.Stmt{Stmt: st, Tx: standard.Tx}), nil
 		}
 		return s.inTransaction(s.tx), nil
@@ -172,7 +173,7 @@ func (s session) withExecutor(ctx context.Context, id statementID, f func(execut
 
 // exec runs a statement that returns no rows.
 func (s session) exec(ctx context.Context, id statementID, a *args) (res sql.Result, err error) {
-	st := &s.statements[id]
+	st := s.statement(id)
 	err = s.withExecutor(ctx, id, func(e executor) (err error) {
 		res, err = e.Exec(ctx, st.sql, st.bind(a)...)
 		return err
@@ -182,7 +183,7 @@ func (s session) exec(ctx context.Context, id statementID, a *args) (res sql.Res
 
 // query calls f for each row that the statement returns.
 func (s session) query(ctx context.Context, id statementID, a *args, f func(scan func(...any) error) error) error {
-	st := &s.statements[id]
+	st := s.statement(id)
 	return s.withExecutor(ctx, id, func(e executor) error { return e.Query(ctx, st.sql, st.bind(a), f) })
 }
 

@@ -35,7 +35,7 @@ func (h *holders) lookAfter(s *Store, pause time.Duration) {
 		next := wait.Silence
 		running, size := h.running.Load(), s.stats().MaxOpenConnections
 		if h.ended.Load() == ended && 2*running > int64(size) && s.conns.Exhausted() {
-			slog.Warn("idemsql: all connections of the pool are in use, and no ExactlyOnce function has ended for a while. "+
+			s.log.Logger().Warn("idemsql: all connections of the pool are in use, and no ExactlyOnce function has ended for a while. "+
 				"If these functions use the pool beside their transactions, they wait for each other: "+
 				"let them use their transactions for all statements, also for reads",
 				slog.Int64("functions", running), slog.Int("connections", size), slog.Duration("for", pause))

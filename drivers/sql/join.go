@@ -78,6 +78,7 @@ func (s session) savepoint(
 	}
 	detached := context.WithoutCancel(ctx)
 	inner := &transaction{tx: t.tx, pool: t.pool, on: t.on, depth: t.depth + 1, inRun: true, guarded: t.guarded, turn: make(chan struct{}, 1)}
+	inner.begunBy = t.begunBy
 	inner.used.Store(t.used.Load() || t.marked.Load()) // fn may have got the transaction from its caller
 	defer inner.ended.Store(true)
 	var ran, closed, kept bool
@@ -94,7 +95,7 @@ func (s session) savepoint(
 		}
 		err = s.undo(detached, inner, name, p, err)
 	}()
-	s.claimedIn = new([]byte)
+	s.claimedIn = new(claimSite)
 	if res.Claim, err = s.claim(ctx, p, a, nil); err != nil {
 		return driver.TransactResult{}, s.failed("join", s.conflict(err))
 	}

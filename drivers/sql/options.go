@@ -22,16 +22,17 @@ const (
 type Option interface{ apply(c *config) error }
 
 type config struct {
-	table      string
-	readFirst  bool
-	sweep      int
-	unbatched  bool
-	unprepared bool
-	risks      map[Risk]bool
-	txOptions  *sql.TxOptions
-	second     *sqlx.DB
-	native     NativePool
-	dialer     *sockets.Dialer // set by package stores
+	table        string
+	readFirst    bool
+	sweep        int
+	unbatched    bool
+	passiveHooks bool
+	unprepared   bool
+	risks        map[Risk]bool
+	txOptions    *sql.TxOptions
+	second       *sqlx.DB
+	native       NativePool
+	dialer       *sockets.Dialer // set by package stores
 
 	// pgx is true if the Go driver is pgx. It prepares and caches statements itself. It may also borrow its connections
 	// from a pgxpool, whose limit database/sql does not know.
@@ -110,10 +111,20 @@ func WithoutPreparedStatements() Option {
 }
 
 // WithoutBatches makes each call send its own statements. By default, concurrent calls share statements, unless hooks of
-// the pool read values from their contexts.
+// the pool read values from their contexts; see [WithPassiveHooks].
 func WithoutBatches() Option {
 	return optionFunc(func(c *config) error {
 		c.unbatched = true
+		return nil
+	})
+}
+
+// WithPassiveHooks promises that no hook of the pool or its Go driver chooses a schema, a database or a role by a value of the
+// context, as those for tracing do not. Concurrent calls then share statements and answers. A hook sees a shared statement with
+// a context that has no values. Default: they share nothing once a hook has read a value.
+func WithPassiveHooks() Option {
+	return optionFunc(func(c *config) error {
+		c.passiveHooks = true
 		return nil
 	})
 }

@@ -29,7 +29,7 @@ type ownTx struct {
 	guard commitGuard // nil unless the dialect has one
 	ended bool
 
-	claimedIn []byte // the schema of the table that has the claim; nil: unknown
+	claimedIn claimSite
 
 	unsure bool // the transaction may still be open on the server
 }

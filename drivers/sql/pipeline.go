@@ -25,7 +25,7 @@ const claimGone = "22P02"
 // claim must be known.
 func (o *ownTx) pipelineFor(c *driver.CompleteParams) (pipeline, bool) {
 	pipe, ok := o.tx.(pipeline)
-	return pipe, ok && o.claimedIn != nil && c.To == driver.StateCompleted && o.conn.Err() == nil && pipe.CanCommitWith()
+	return pipe, ok && o.claimedIn.schema != nil && c.To == driver.StateCompleted && o.conn.Err() == nil && pipe.CanCommitWith()
 }
 
 // finishWithCommit is [ownTx.finishThenCommit] with one round trip less.

@@ -24,7 +24,7 @@ func (s *Store) openPools(db *sqlx.DB) {
 	s.conns = sqlconn.NewPool(sqlconn.Config{
 		DB: db, Native: describeNative(c.native), Dialer: c.dialer,
 		Server: s.dialect.server, Table: c.table, Lost: s.dialect.lost,
-		Pgx: c.pgx, Unprepared: c.unprepared, Place: s.place,
+		Pgx: c.pgx, Unprepared: c.unprepared, Place: s.place, Log: s.log,
 	})
 
 	s.second = &s.pool

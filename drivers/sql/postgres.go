@@ -59,8 +59,8 @@ WITH i AS (` + postgresInsert + `
 		SELECT {now} AS n FROM (SELECT ` + postgresLock + ` AS got, ` + postgresIdle + `,
 			pg_try_advisory_xact_lock(CAST(:mark AS bigint)) OFFSET 0) AS l WHERE got OFFSET 0) AS c
 	ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
-SELECT claimed_at, ` + postgresNoRecord + `, ` + postgresSchema + ` FROM i
-UNION ALL SELECT 0, {record}, ` + postgresSchema + ` FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
+SELECT claimed_at, ` + postgresNoRecord + `, ` + postgresClaimSite + ` FROM i
+UNION ALL SELECT 0, {record}, ` + postgresClaimSite + ` FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
 
 		stReadInside: `
 WITH l AS MATERIALIZED (SELECT ` + postgresLock + ` AS got)
@@ -164,8 +164,9 @@ const (
 	// depends on the schema.
 	postgresLock = `pg_try_advisory_xact_lock(CAST(:lock AS bigint) # hashtext(current_schema()))`
 
-	// postgresSchema is the schema of the table that the search_path leads to, quoted if necessary.
-	postgresSchema = `(pg_identify_object(CAST('pg_catalog.pg_class' AS regclass), CAST('{table}' AS regclass), 0)).schema`
+	// postgresClaimSite are the columns of a [claimSite].
+	postgresClaimSite = `(pg_identify_object(CAST('pg_catalog.pg_class' AS regclass), CAST('{table}' AS regclass), 0)).schema, ` + postgresPath
+	postgresPath      = `CAST(current_schemas(FALSE) AS text)`
 
 	postgresNoRecord = `CAST('' AS text), CAST('' AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea)`
 

@@ -34,9 +34,9 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	defer t.leave()
 	t.scheduled.Add(1)
 
-	in := s.inside(t)
-	if !s.place.Varies() {
-		in, _ = in.atHome() // Resume does not look in the table that a changed search_path leads to
+	in, err := s.inside(t).beforePathChanged(ctx, t)
+	if err != nil {
+		return driver.ClaimResult{}, s.failed("schedule", s.conflict(err))
 	}
 	res, err := in.schedule(ctx, &p, t.guarded)
 	if err != nil {

@@ -1,6 +1,7 @@
 package idemsql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -18,10 +19,11 @@ func (s *Store) findHome(ctx context.Context) error {
 	if s.dialect.templates[stLocate] == "" || s.home.Load() != nil {
 		return nil
 	}
-	var schema string
+	var schema, path string
 	err := s.db.QueryRowContext(ctx, s.replaceTable(
-		`SELECT CAST(CAST(relnamespace AS regnamespace) AS text) FROM pg_class WHERE oid = to_regclass('{table}')`)).Scan(&schema)
-	if errors.Is(err, sql.ErrNoRows) || strings.ContainsAny(schema, `:{'\`) { // templates cannot contain such a name
+		`SELECT CAST(CAST(relnamespace AS regnamespace) AS text), `+postgresPath+` FROM pg_class WHERE oid = to_regclass('{table}')`,
+	)).Scan(&schema, &path)
+	if errors.Is(err, sql.ErrNoRows) || !fitsTemplates(schema) {
 		return nil
 	}
 	if err != nil {
@@ -29,7 +31,9 @@ func (s *Store) findHome(ctx context.Context) error {
 	}
 
 	home := &Store{pool: pool{db: s.db, conns: s.conns}, place: s.place, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
+	home.log = s.log
 	home.schema = schema
+	home.path = path
 	home.config.table = schema + "." + s.config.table
 	home.statements = s.dialect.statements(&home.config)
 	home.statements[stLocate].sql = strings.ReplaceAll(home.statements[stLocate].sql, "{unqualified}", s.config.table)
@@ -39,6 +43,15 @@ func (s *Store) findHome(ctx context.Context) error {
 	}
 	s.home.CompareAndSwap(nil, home)
 	return nil
+}
+
+// fitsTemplates reports whether the template of a statement can contain the name.
+func fitsTemplates(name string) bool { return !strings.ContainsAny(name, `:{'\`) }
+
+// claimSite is where a transaction has claimed its key. Its fields are nil if that is not known.
+type claimSite struct {
+	schema []byte // of the table, quoted if necessary
+	path   []byte // the schemas of the search_path at that time, as an array
 }
 
 // atHome returns the session with statements for the home table. If there is none, it returns s and false.
@@ -86,10 +99,10 @@ func (s session) locate(ctx context.Context, p *driver.ClaimParams, a *args) (se
 
 // atClaim returns the session with statements for the table that has the claim. If that is not known, it returns false.
 func (s session) atClaim() (session, bool) {
-	if s.claimedIn == nil || *s.claimedIn == nil {
+	if s.claimedIn == nil || s.claimedIn.schema == nil {
 		return s, false
 	}
-	if home, ok := s.atHome(); ok && home.schema == string(*s.claimedIn) {
+	if home, ok := s.atHome(); ok && home.schema == string(s.claimedIn.schema) {
 		return home, true
 	}
 	return s, true
@@ -106,4 +119,58 @@ func (s session) completeInside(ctx context.Context, c *driver.CompleteParams) (
 		}
 	}
 	return s.complete(ctx, c)
+}
+
+// beforePathChanged returns the session for the table that the search_path led to when t claimed its key. Calls of Later belong
+// there, because Resume does not know a path that a function has set.
+//
+// The application's own transaction does not tell what its path was. Its calls go to the home table, unless the pool may have
+// chosen the path of a tenant.
+func (s session) beforePathChanged(ctx context.Context, t *transaction) (session, error) {
+	home, hasHome := s.atHome()
+	if t.begunBy == nil || t.begunBy.claimedIn.schema == nil {
+		if s.place.Varies() {
+			return s, nil
+		}
+		return home, nil
+	}
+
+	site := t.begunBy.claimedIn
+	schema := string(site.schema)
+	switch {
+	case hasHome && home.path == string(site.path):
+		return home, nil
+	case t.begunBy.config.table != s.config.table:
+		schema = ""
+		err := s.tx.Query(ctx, s.replaceTable(postgresFindInPath), []any{string(site.path)}, func(scan func(...any) error) error {
+			return scan(&schema)
+		})
+		if err != nil {
+			return s, err
+		}
+	}
+
+	if hasHome && (schema == "" || schema == home.schema) {
+		return home, nil
+	}
+	if fitsTemplates(schema) {
+		s.inSchema = schema
+	}
+	return s, nil
+}
+
+// postgresFindInPath returns the first of the given schemas that has the table.
+const postgresFindInPath = `
+SELECT quote_ident(name) FROM unnest(CAST(CAST($1 AS text) AS text[])) WITH ORDINALITY AS path (name, place)
+WHERE to_regclass(quote_ident(name) || '.{table}') IS NOT NULL ORDER BY place LIMIT 1`
+
+// statement returns a statement for the table of the session.
+func (s session) statement(id statementID) *statement {
+	if s.inSchema == "" {
+		return &s.statements[id]
+	}
+	c := s.config
+	c.table = s.inSchema + "." + c.table
+	compiled := s.dialect.compile(cmp.Or(s.dialect.templates[id], portable[id]), &c)
+	return &compiled
 }

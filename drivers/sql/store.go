@@ -29,6 +29,7 @@ type Store struct {
 	holder
 
 	place      *traits.Place
+	log        *traits.Log
 	second     *pool // for renewals and for calls inside transactions; the first pool, unless WithSecondPool set another one
 	dialect    *dialect
 	config     config
@@ -40,6 +41,7 @@ type Store struct {
 	catchUp *sqlconn.Setting      // nil unless the server is a node of a cluster with several primaries
 	home    atomic.Pointer[Store] // see findHome
 	schema  string                // set in a home store
+	path    string                // set in a home store: the schemas of the pool's own search_path
 
 	statements [statementCount]statement
 	runs       runs
@@ -109,9 +111,13 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	}
 	c.pgx = failure.DeclaredIn(pooled.Driver(), "github.com/jackc/pgx")
 	s := &Store{dialect: d, config: c, statements: d.statements(&c)}
-	s.place = traits.NewPlace("")
+	s.log = new(traits.Log)
+	s.place = traits.NewPlace("", "idemsql", s.log)
+	if c.passiveHooks {
+		s.place.Fix()
+	}
 	s.openPools(pooled)
-	s.holder = traits.Hold(traits.Traits{LimitsRequests: true, Place: s.place})
+	s.holder = traits.Hold(traits.Traits{LimitsRequests: true, Place: s.place, Log: s.log})
 	if d.singleWriter {
 		s.writers = make(chan struct{}, 1)
 	}

@@ -133,6 +133,7 @@ func (s *Store) run(
 	defer o.end()
 	res := driver.TransactResult{Claim: claim}
 	t := &transaction{tx: o.tx, pool: s.origin(), on: o.on, inRun: true, guarded: !o.unguarded(), turn: make(chan struct{}, 1)}
+	t.begunBy = o
 	defer t.ended.Store(true)
 	c, err := o.call(ctx, t, claim, p, fn)
 	if err != nil {

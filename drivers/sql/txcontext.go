@@ -20,6 +20,7 @@ type transaction struct {
 	tx      NativeTx
 	pool    origin // stores on this pool can join
 	on      *pool  // the pool on which the transaction began: the store's first or second pool
+	begunBy *ownTx // nil: the application has begun it
 	depth   int    // the number of open savepoints
 	inRun   bool   // the context belongs to an ExactlyOnce function, and was not returned by Join
 	guarded bool   // see [commitGuard]

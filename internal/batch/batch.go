@@ -6,12 +6,13 @@ package batch
 
 import (
 	"context"
-	"log/slog"
 	"runtime"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/idem-go/idem/internal/traits"
 )
 
 const (
@@ -38,6 +39,9 @@ type Limits struct {
 
 // Batcher forms batches. It may be used concurrently.
 type Batcher[T any] struct {
+	// Log is where a panic is reported. It may be nil, and must be set before the first request.
+	Log *traits.Log
+
 	send    Send[T]
 	limits  Limits
 	callers atomic.Int64
@@ -176,7 +180,7 @@ func (b *Batcher[T]) run(ctx context.Context, g *group[T]) {
 func (b *Batcher[T]) sendOrStop(ctx context.Context, g *group[T]) {
 	defer func() {
 		if cause := recover(); cause != nil && !b.stopped.Swap(true) {
-			slog.ErrorContext(ctx, "idem: a shared request has panicked, so calls now send their own: "+
+			b.Log.Logger().ErrorContext(ctx, "idem: a shared request has panicked, so calls now send their own: "+
 				"let the hooks of the client accept a context without values", "panic", cause, "stack", string(debug.Stack()))
 		}
 	}()

@@ -4,6 +4,7 @@ package bridge
 
 import (
 	"context"
+	"log/slog"
 	"time"
 )
 
@@ -11,6 +12,8 @@ import (
 type Operation interface {
 	// Notify sends a notice to the observer of the operation, and logs it at a bounded rate. kind is an idem.NoticeKind.
 	Notify(ctx context.Context, kind uint8, call Call, reason error)
+	// Logger returns the logger of the operation.
+	Logger() *slog.Logger
 	// IsTransient reports whether a mark, a classifier of the program or the default calls err transient. It ignores
 	// idem.ReplayableOnly, which says that of every error that it does not know.
 	IsTransient(err error) bool

@@ -2,6 +2,8 @@ package traits
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,17 +17,31 @@ import (
 // cannot tell why a hook looks: a tracer counts too. It may be used concurrently, and a nil *Place is fixed.
 type Place struct {
 	client string // the import path of the client
-	seen   atomic.Bool
-	varies atomic.Bool
+	option string // the name of the option that calls [Place.Fix]
+	log    *Log
+
+	fixed    bool
+	seen     atomic.Bool
+	read     atomic.Pointer[string] // the type of the first key that the client has looked for; nil: none
+	reported atomic.Bool
 }
 
 // NewPlace returns a Place for a client with the given import path, which may be empty. Keys that the client itself
-// declares do not count.
-func NewPlace(client string) *Place { return &Place{client: client} }
+// declares do not count. driver is the name of the package whose option WithPassiveHooks calls [Place.Fix].
+func NewPlace(client, driver string, log *Log) *Place {
+	return &Place{client: client, option: driver + ".WithPassiveHooks", log: log}
+}
+
+// Fix records the program's promise that no hook chooses a place. Call it before p is used.
+func (p *Place) Fix() {
+	if p != nil {
+		p.fixed = true
+	}
+}
 
 // Observe returns the context to give to the client. Call [Place.Answered] when the client has answered.
 func (p *Place) Observe(ctx context.Context) context.Context {
-	if p == nil {
+	if p == nil || p.fixed {
 		return ctx
 	}
 	return &observed{ctx, p}
@@ -39,11 +55,22 @@ func (p *Place) Answered() {
 }
 
 // Varies reports whether the client has read a value. A call that has got an answer may share it if Varies is false.
-func (p *Place) Varies() bool { return p != nil && p.varies.Load() }
+// The first time that it is true, Varies logs why.
+func (p *Place) Varies() bool {
+	if p == nil || p.read.Load() == nil {
+		return false
+	}
+	if !p.reported.Load() && !p.reported.Swap(true) {
+		p.log.Logger().Info("idem: a hook of the store's client reads values from contexts, so it may choose a tenant by them, "+
+			"and concurrent calls share neither requests nor answers. If the hooks only trace, measure or log, pass "+p.option+" to the store",
+			slog.String("context_key", *p.read.Load()))
+	}
+	return true
+}
 
-// Fixed reports whether the client has answered a request, and has never read a value. Only then may requests be sent
-// with another context than their own.
-func (p *Place) Fixed() bool { return p == nil || p.seen.Load() && !p.varies.Load() }
+// Fixed reports whether the client has answered a request, and has never read a value, or [Place.Fix] was called. Only then
+// may requests be sent with another context than their own.
+func (p *Place) Fixed() bool { return p == nil || p.fixed || p.seen.Load() && !p.Varies() }
 
 type observed struct {
 	context.Context //nolint:containedctx // observed implements context.Context
@@ -53,8 +80,9 @@ type observed struct {
 
 // Value implements [context.Context].
 func (o *observed) Value(key any) any {
-	if key != cancelKey && !o.place.varies.Load() && !o.place.isInternal(key) {
-		o.place.varies.Store(true)
+	if key != cancelKey && o.place.read.Load() == nil && !o.place.isInternal(key) {
+		name := fmt.Sprintf("%T", key)
+		o.place.read.CompareAndSwap(nil, &name)
 	}
 	return o.Context.Value(key)
 }

@@ -18,6 +18,8 @@ type Traits struct {
 	ClaimWait time.Duration
 	// Place says whether the client chooses the place of the records by the context. If it is nil, it does not.
 	Place *Place
+	// Log is where the driver writes its log lines. It is nil if there are none.
+	Log *Log
 }
 
 // Holder gives traits to the driver that embeds it, without adding to its exported names.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -104,7 +103,7 @@ func fetchError(ctx context.Context, err error) error {
 	if !errors.As(err, &session) || errors.As(err, &refusal) && !refusal.Retriable && !moved(err) {
 		return err
 	}
-	slog.WarnContext(ctx, "idemkafka: the consumer has lost its group, and joins it again", "error", err)
+	delivery.Logger(ctx).WarnContext(ctx, "idemkafka: the consumer has lost its group, and joins it again", "error", err)
 	return nil
 }
 
@@ -196,7 +195,7 @@ func (h handler) settle(ctx context.Context, r, last *kgo.Record) bool {
 			if err == nil {
 				return true
 			}
-			slog.ErrorContext(ctx, "idemkafka: a dead letter could not be set aside, so its partition waits", "record", name(), "error", err)
+			delivery.Logger(ctx).ErrorContext(ctx, "idemkafka: a dead letter could not be set aside, so its partition waits", "record", name(), "error", err)
 		}
 		h.client.AllowRebalance() // retries have no limit, and must not block the group
 		wait.Sleep(ctx, cmp.Or(d.Delay, idemqueue.Pause(try)))

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 	"time"
 
@@ -144,7 +143,7 @@ func (r *runner) check(ctx context.Context) error {
 	if errors.Is(err, jetstream.ErrConsumerNotFound) || errors.Is(err, jetstream.ErrStreamNotFound) {
 		return fmt.Errorf("%w: %w", jetstream.ErrConsumerDeleted, err)
 	}
-	slog.WarnContext(ctx, "idemnats: a request for messages had no answer and is repeated; check the server, and the consumer's "+
+	delivery.Logger(ctx).WarnContext(ctx, "idemnats: a request for messages had no answer and is repeated; check the server, and the consumer's "+
 		"MaxWaiting and MaxRequestExpires", "consumer", r.config.Name, "error", err)
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/transports/internal/delivery"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
@@ -84,7 +85,7 @@ func (c *consumer[M, Out]) untilDecided(
 
 	waiting, end := delivery.UntilStop(ctx)
 	defer end()
-	outlast(waiting, try)
+	outlast(waiting, bridge.Of(c.op).Logger(), try)
 	return res, d
 }
 

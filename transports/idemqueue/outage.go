@@ -27,13 +27,13 @@ const (
 // outlast calls try until try returns nil or ctx ends. try returns the result of
 // reasonToKeep. The consumer keeps the message in the meantime, because brokers drop a message that was
 // delivered too often.
-func outlast(ctx context.Context, try func() (outage error)) {
+func outlast(ctx context.Context, logger *slog.Logger, try func() (outage error)) {
 	warned := false
 	for n := 1; ; n++ {
 		err := try()
 		if errors.Is(err, idem.ErrStore) && Pause(n) == longestPause && !warned {
 			warned = true
-			slog.WarnContext(ctx, "idemqueue: the store does not answer; the consumer keeps the message and tries again", "error", err)
+			logger.WarnContext(ctx, "idemqueue: the store does not answer; the consumer keeps the message and tries again", "error", err)
 		}
 		if err == nil || !hasTimeFor(ctx, Pause(n)) || !wait.Sleep(ctx, Pause(n)) {
 			return

@@ -47,7 +47,9 @@ func newPipelined(s single) pipelined {
 			requests[i].replies = []idemredis.Reply{reply}
 		}
 	}
-	return pipelined{s, batch.New(batch.Limits{Lanes: lanes, Few: fewCallers}, send)}
+	batcher := batch.New(batch.Limits{Lanes: lanes, Few: fewCallers}, send)
+	batcher.Log = s.log
+	return pipelined{s, batcher}
 }
 
 func (p pipelined) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {

@@ -44,12 +44,20 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 }
 
 // hooks notices whether the hooks of a client read the context.
-type hooks struct{ place *traits.Place }
+type hooks struct {
+	place *traits.Place
+	log   *traits.Log
+}
 
-func newHooks() hooks { return hooks{place: traits.NewPlace("github.com/redis/go-redis/v9")} }
+func newHooks() hooks {
+	log := new(traits.Log)
+	return hooks{place: traits.NewPlace("github.com/redis/go-redis/v9", "idemredis", log), log: log}
+}
 
 // Traits is for [traits.OfClient].
-func (h hooks) Traits() traits.Traits { return traits.Traits{NeedsDeadline: true, Place: h.place} }
+func (h hooks) Traits() traits.Traits {
+	return traits.Traits{NeedsDeadline: true, Place: h.place, Log: h.log}
+}
 
 // single is a client of one server. Behind Sentinel, that is the current master.
 type single struct {

@@ -27,6 +27,7 @@ type Config struct {
 	Pgx        bool // the Go driver of DB is pgx, which prepares and caches statements itself
 	Unprepared bool
 	Place      *traits.Place
+	Log        *traits.Log
 }
 
 // Pool lends connections. It may be used concurrently.

@@ -121,7 +121,7 @@ func (p *Pool) connectToAsk(ctx context.Context) (c *Conn, release func(), err e
 	err = errNoConnection
 	if connector := p.connector(); connector != nil {
 		db := sql.OpenDB(struct{ sqldriver.Connector }{connector}) // so that db does not close the connector
-		outside := newPool(Config{DB: sqlx.NewDb(db, ""), Server: p.config.Server, Pgx: p.config.Pgx})
+		outside := newPool(Config{DB: sqlx.NewDb(db, ""), Server: p.config.Server, Pgx: p.config.Pgx, Log: p.config.Log})
 		if c, err = outside.Borrow(ctx); err == nil {
 			return c, func() {
 				c.Release()

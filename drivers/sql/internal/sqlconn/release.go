@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	sqldriver "database/sql/driver"
 	"io"
-	"log/slog"
 	"time"
 
 	"github.com/idem-go/idem/internal/wait"
@@ -105,7 +104,8 @@ func (p *Pool) awaitClient(returned <-chan struct{}) {
 	if p.watchdog != nil && !wait.For(context.Background(), returned, wait.Silence) {
 		p.stuck.Add(1)
 		defer p.stuck.Add(-1)
-		slog.Warn("idemsql: the Go driver has not closed a connection that went silent, and the pool still counts it. " + StuckRemedy)
+		p.config.Log.Logger().Warn("idemsql: the Go driver has not closed a connection that went silent, and the pool still counts it. " +
+			StuckRemedy)
 	}
 	<-returned
 }

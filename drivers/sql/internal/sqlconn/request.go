@@ -3,7 +3,6 @@ package sqlconn
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -60,7 +59,8 @@ func (c *Conn) start(kind requestKind, limit time.Duration, f func(context.Conte
 	go func() {
 		defer func() {
 			if r.panicked = recover(); r.panicked != nil && r.abandoned.Load() {
-				slog.ErrorContext(c.ctx, "idemsql: the client has panicked in a request whose call has returned", "panic", r.panicked)
+				c.pool.config.Log.Logger().ErrorContext(c.ctx, "idemsql: the client has panicked in a request whose call has returned",
+					"panic", r.panicked)
 			}
 			r.timer.Stop()
 			close(r.done)
