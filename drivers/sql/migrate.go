@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -118,8 +119,14 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 	}
 	if err != nil {
 		_ = s.execAll(context.WithoutCancel(ctx), conn, s.dialect.migrateUndo)
+		return err
 	}
-	return err
+
+	// Earlier versions of the package need the row. This one does not, so a login that may not write it is no reason to fail.
+	if recorded, _, err := s.recordedVersion(ctx, conn); err == nil && recorded == 0 {
+		_ = s.execAll(ctx, conn, []string{recordFirstVersion})
+	}
+	return nil
 }
 
 var errMigrating = errors.New("another process has been migrating the tables for a minute: try again later")
@@ -159,15 +166,48 @@ func (s *Store) replaceTable(text string) string {
 	return strings.ReplaceAll(text, "{table}", s.config.table)
 }
 
-// version returns the version of the schema, or 0 if there is none.
-func (s *Store) version(ctx context.Context, conn *sql.Conn) (version int, err error) {
+const recordFirstVersion = "INSERT INTO {table}_version (version) VALUES (1)"
+
+// firstColumns are the columns of version 1, except owner; see firstformat.go.
+var firstColumns = []string{
+	"scope", "id", "format", "state", "guarantee", "on_lapse", "took_over", "attempt", "token", "fence", "generation",
+	"claimed_at", "lease_end", "ended_at", "retention", "tombstone", "purge_at", "fingerprint", "outcome",
+}
+
+// version returns the version of the schema, or 0 if there is none. A dump of the schema has no rows, and tests empty
+// all tables. So if the version table is empty, the columns of the other table tell.
+func (s *Store) version(ctx context.Context, conn *sql.Conn) (int, error) {
+	version, hasTable, err := s.recordedVersion(ctx, conn)
+	if err != nil || version > 0 || !hasTable {
+		return version, err
+	}
+
+	columns, err := s.columns(ctx, conn)
+	columns = slices.DeleteFunc(columns, func(name string) bool { return name == "owner" })
+	if err != nil || !slices.Equal(slices.Sorted(slices.Values(columns)), slices.Sorted(slices.Values(firstColumns))) {
+		return 0, err
+	}
+	return 1, nil
+}
+
+// recordedVersion returns what the version table says, or 0.
+func (s *Store) recordedVersion(ctx context.Context, conn *sql.Conn) (version int, hasTable bool, err error) {
 	var tables int
 	err = conn.QueryRowContext(ctx, s.replaceTable(s.dialect.versioned)).Scan(&tables)
 	if err != nil || tables == 0 {
-		return 0, err
+		return 0, false, err
 	}
 	err = conn.QueryRowContext(ctx, "SELECT coalesce(max(version), 0) FROM "+s.config.table+"_version").Scan(&version)
-	return version, err
+	return version, true, err
+}
+
+// noSchema returns the error of Verify if the version is 0.
+func (s *Store) noSchema(ctx context.Context, conn *sql.Conn) error {
+	if columns, err := s.columns(ctx, conn); err == nil && len(columns) > 0 {
+		return unfit("the table %s exists, but not as Migrate makes it: choose another name with WithTable. If it is idem's table after all, "+
+			"create %[1]s_version as Steps does, and run %s", s.config.table, s.replaceTable(recordFirstVersion))
+	}
+	return unfit("there is no table %s: call Migrate, or run what Steps returns", s.config.table)
 }
 
 func (s *Store) checkNotNewer(version int, steps []Step) error {

@@ -2,6 +2,7 @@ package idemsql_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -172,4 +173,46 @@ func TestNamesOfAllTablesAndIndexesBeginWithTheNameOfTheTable(t *testing.T) {
 	}
 	a.mustClaim(claimOf("x"), driver.DecisionClaimed)
 	b.mustClaim(claimOf("x"), driver.DecisionClaimed)
+}
+
+func TestStoreOpensAfterAllTablesWereEmptied(t *testing.T) {
+	t.Parallel()
+	check := func(t *testing.T, b *bundle, table string) {
+		t.Helper()
+		b.db.MustExec("DELETE FROM " + table + "_version")
+		_, err := verify(b.Store)
+		testenv.Must(t, err)
+
+		testenv.Must(t, b.Migrate(t.Context()))
+		b.mustClaim(claimOf("order"), driver.DecisionClaimed)
+		var version int
+		testenv.Must(t, b.db.Get(&version, "SELECT version FROM "+table+"_version"))
+		if version != 1 {
+			t.Errorf("after Migrate, the version is %d, want 1", version)
+		}
+	}
+	check(t, setup(t), idemsql.DefaultTable)
+	onEachClient(t, func(t *testing.T, s server) {
+		t.Helper()
+		b := s.open(t)
+		check(t, b, b.table)
+	})
+}
+
+func TestTableThatOnlyHasTheNameIsRefused(t *testing.T) {
+	t.Parallel()
+	onEachClient(t, func(t *testing.T, s server) {
+		t.Helper()
+		b := s.open(t)
+		b.db.MustExec("DELETE FROM " + b.table + "_version")
+		b.db.MustExec("DROP TABLE " + b.table)
+		b.db.MustExec("CREATE TABLE " + b.table + " (scope int, id int, owner int, outcome int)")
+
+		if _, err := verify(b.Store); !errors.Is(err, driver.ErrUnfit) || !strings.Contains(err.Error(), "WithTable") {
+			t.Errorf("Verify returned %v, want ErrUnfit, and the advice to choose another name", err)
+		}
+		if _, err := idemsql.Open(t.Context(), b.db, s.options(b.table)...); err == nil {
+			t.Error("Open has accepted the table")
+		}
+	})
 }

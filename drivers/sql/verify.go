@@ -102,7 +102,7 @@ func (v *verification) onConn(ctx context.Context) error {
 	}
 	switch last := steps[len(steps)-1].Version; {
 	case version == 0:
-		return unfit("there is no table %s: call Migrate, or run what Steps returns", v.config.table)
+		return v.noSchema(ctx, v.conn)
 	case version < last:
 		return unfit("the schema of %s has version %d, but this program needs version %d: call Migrate",
 			v.config.table, version, last)
