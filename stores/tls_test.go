@@ -3,6 +3,7 @@ package stores_test
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,7 @@ var spellings = []struct {
 	{"localhost", "sslaccept=strict&tlsCAFile=DIR/ca.crt&CLIENT", true},
 	{"127.0.0.1", "sslmode=verify-ca&sslrootcert=DIR/ca.crt&CLIENT", true},
 	{"127.0.0.1", "sslmode=require&CLIENT", true},
+	{"127.0.0.1", "sslmode=require&tlsCertificateKeyFile=DIR/client.pem", true},
 	{"127.0.0.1", "tls=skip-verify&CLIENT", true},
 	{"127.0.0.1", "ssl=true&ssl_cert_reqs=none&CLIENT", true},
 	{"127.0.0.1", `ssl={"rejectUnauthorized":false}&CLIENT`, true},
@@ -183,4 +185,30 @@ func copyMySQLPacket(to io.Writer, from io.Reader) error {
 	}
 	_, err := io.CopyN(to, from, int64(header[0])|int64(header[1])<<8)
 	return err
+}
+
+func TestErrorShowsNoKeyThatStandsInTheURL(t *testing.T) {
+	t.Parallel()
+	fixtures.Each(t, append([]testenv.Name{testenv.Redis}, sqlServers...), func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		dir := testenv.Certificates(t)
+		u, port := serverWithTLS(t, name, dir)
+		u.Host = "localhost:" + port
+		key, err := os.ReadFile(dir + "/other.key")
+		testenv.Must(t, err)
+		lines := strings.Split(strings.TrimSpace(string(key)), "\n")
+		body := lines[1 : len(lines)-1]
+
+		for form, value := range map[string]string{
+			"PEM": string(key), "its body": strings.Join(body, ""), "PEM in base64": base64.StdEncoding.EncodeToString(key),
+		} {
+			for _, more := range []string{"", "&sslinline=true"} {
+				u.RawQuery = "sslmode=require&sslcert=" + dir + "/client.crt&sslkey=" + url.QueryEscape(value) + more
+				_, err := stores.Open(t.Context(), u.String(), stores.Options{Existing: true})
+				if err == nil || strings.Contains(err.Error(), body[0][40:]) || strings.Contains(err.Error(), value[len(value)-60:len(value)-30]) {
+					t.Errorf("%s%s: got %v, want an error without the key", form, more, err)
+				}
+			}
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/url"
+	"reflect"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -40,7 +41,7 @@ type host struct {
 
 func newHost(config *mysql.Config, security tlsurl.Settings) (*host, error) {
 	h := &host{network: config.Net}
-	config.Net = ownNetwork
+	dialOwnSockets(config)
 	unsaid := security.Use == 0 && !security.Wanted()
 
 	var err error
@@ -100,6 +101,19 @@ func (h *host) connect(ctx context.Context, dial sockets.DialFunc) (driver.Conn,
 	}
 	_ = opened.Close()
 	return h.plain.Connect(ctx)
+}
+
+// dialOwnSockets makes the client call dialOwn. The way in which it logs in depends on the network's name being "unix". So an
+// older client, which lacks the field DialFunc, opens such a socket itself.
+func dialOwnSockets(config *mysql.Config) {
+	if config.Net != "unix" {
+		config.Net = ownNetwork
+		return
+	}
+	dial := reflect.ValueOf(func(ctx context.Context, _, address string) (net.Conn, error) { return dialOwn(ctx, address) })
+	if field := reflect.ValueOf(config).Elem().FieldByName("DialFunc"); field.IsValid() && field.Type() == dial.Type() {
+		field.Set(dial)
+	}
 }
 
 // ownNetwork is the name under which the client finds dialOwn. Older clients have no other way to choose a dialer.

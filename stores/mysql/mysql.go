@@ -43,7 +43,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 		AskAfter:  o.Timeout,
 	}
 	if len(configs) > 1 {
-		servers.Suitable = "SELECT @@read_only IN ('0', 'OFF')"
+		servers.Suitable = "SELECT @@read_only IN ('0', 'OFF') AND @@innodb_read_only IN ('0', 'OFF')" // readers of Aurora set the second
 	}
 	for _, config := range configs {
 		h, err := newHost(config, security)

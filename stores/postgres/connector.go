@@ -16,6 +16,7 @@ import (
 	"github.com/lib/pq"
 
 	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/sockets"
 	"github.com/idem-go/idem/internal/wait"
 	"github.com/idem-go/idem/stores"
@@ -94,6 +95,10 @@ func (s settings) withMode(mode string) settings {
 	return changed
 }
 
+// noRuleForClient is the SQLSTATE of a connection that pg_hba.conf does not allow. A wrong password has another one, and is not
+// sent again without TLS.
+const noRuleForClient = "28000"
+
 // connect opens a connection to the only host of s.
 func (s settings) connect(ctx context.Context, dial sockets.DialFunc) (driver.Conn, error) {
 	try := s.withMode(s.firstMode())
@@ -105,6 +110,11 @@ func (s settings) connect(ctx context.Context, dial sockets.DialFunc) (driver.Co
 	}
 	if errors.Is(err, pq.ErrSSLNotSupported) && s.prefersTLS() {
 		return s.withMode("disable").connectOnce(ctx, dial)
+	}
+	if state, _ := failure.State(err); state == noRuleForClient && s.prefersTLS() {
+		if conn, plainErr := s.withMode("disable").connectOnce(ctx, dial); plainErr == nil {
+			return conn, nil
+		}
 	}
 	return conn, err
 }

@@ -146,6 +146,9 @@ func (s settings) forPgx() settings {
 	if s.behindPooler() {
 		kept["default_query_exec_mode"] = "exec"
 	}
+	if cmp.Or(s["sslmode"], os.Getenv("PGSSLMODE")) == "" && cmp.Or(s["sslrootcert"], os.Getenv("PGSSLROOTCERT")) != "" {
+		kept["sslmode"] = "require" // the default of pgx is prefer, which ignores the CA
+	}
 	return kept
 }
 

@@ -1,7 +1,11 @@
 package postgres
 
 import (
+	"bytes"
+	"cmp"
+	"errors"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/idem-go/idem/stores/internal/tlsurl"
@@ -16,7 +20,9 @@ var forClients = []string{
 // TLS themselves, because they also read the environment and the user's files.
 func cutTLS(address string) (settings, string, error) {
 	kept := forClients
-	if _, query, _ := strings.Cut(address, "?"); isRegisteredMode(query) {
+	_, query, _ := strings.Cut(address, "?")
+	parameters, _ := url.ParseQuery(query)
+	if strings.HasPrefix(parameters.Get("sslmode"), "pqgo-") { // a configuration that the program has registered with lib/pq
 		kept = append([]string{"sslmode"}, forClients...)
 	}
 	t, rest, err := tlsurl.Parse(address, kept...)
@@ -25,12 +31,19 @@ func cutTLS(address string) (settings, string, error) {
 	}
 
 	check := t.CheckOr(tlsurl.IfNamedCA)
-	s := settings{"sslmode": modeOf(t, check), "sslcert": t.Certificate, "sslkey": t.Key}
+	s := settings{"sslmode": modeOf(t, check)}
 	if t.Use == tlsurl.Off {
 		return s, rest, nil
 	}
+	s["sslcert"] = t.Certificate
+	s["sslkey"] = cmp.Or(t.Key, ifItHasAKey(t.Certificate))
 	if check != tlsurl.None {
 		s["sslrootcert"] = t.CA
+	}
+
+	inline := slices.ContainsFunc([]string{s["sslcert"], s["sslkey"], s["sslrootcert"]}, tlsurl.IsInline)
+	if inline && parameters.Get("sslinline") != "true" {
+		return nil, "", errInline
 	}
 
 	// lib/pq ignores a file that is missing, and then checks nothing.
@@ -40,10 +53,16 @@ func cutTLS(address string) (settings, string, error) {
 	return s, rest, err
 }
 
-// isRegisteredMode reports whether sslmode names a configuration that the program has registered with lib/pq.
-func isRegisteredMode(query string) bool {
-	parameters, _ := url.ParseQuery(query)
-	return strings.HasPrefix(parameters.Get("sslmode"), "pqgo-")
+// The clients would take such a value for the name of a file, and print it or ignore it.
+var errInline = errors.New("a parameter about TLS contains a certificate or a key instead of the name of its file: " +
+	"name the files, or add sslinline=true and give the contents of all of sslcert, sslkey and sslrootcert")
+
+// ifItHasAKey returns the file of a certificate if that also contains the private key, and otherwise "".
+func ifItHasAKey(certificate string) string {
+	if content, err := tlsurl.Read("the client certificate", certificate); err == nil && bytes.Contains(content, []byte("PRIVATE KEY-----")) {
+		return certificate
+	}
+	return ""
 }
 
 // modeOf returns the sslmode, or "" if the environment decides.

@@ -124,9 +124,12 @@ func (s Settings) keyPair() (tls.Certificate, error) {
 	return pair, nil
 }
 
+// IsInline reports whether a field of [Settings] has the content of a file instead of its name.
+func IsInline(file string) bool { return strings.Contains(file, "-----BEGIN") }
+
 // Read returns the content of a file of [Settings]. what names it in errors.
 func Read(what, file string) ([]byte, error) {
-	if strings.Contains(file, "-----BEGIN") {
+	if IsInline(file) {
 		return []byte(file), nil
 	}
 	content, err := os.ReadFile(file) //nolint:gosec // the URL comes from the operator
