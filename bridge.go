@@ -42,8 +42,9 @@ func (b bridged) notify(ctx context.Context, kind NoticeKind, about bridge.Call,
 		op.log().Warn("idem: "+kind.String()+": there were too many to log each", operation, slog.Int("omitted", omitted))
 	}
 	if b.logLimit(kind).Allow(subject, sumUp) {
-		attrs := []slog.Attr{operation, slog.String("handler", about.Name), slog.String("key", quoteShort(about.Key)), slog.String("error", reason.Error())}
-		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind.String(), append(attrs, more...)...)
+		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind.String(), append([]slog.Attr{
+			operation, slog.String("handler", about.Name), slog.String("key", quoteShort(about.Key)), slog.String("error", reason.Error()),
+		}, more...)...)
 	}
 }
 

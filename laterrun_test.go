@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -217,7 +218,7 @@ func TestProcessThatCannotReadCallsNeitherHidesThemNorIsDelayed(t *testing.T) {
 		store := stores.Memory(t)
 		var backlog []long
 		for i := range 400 {
-			backlog = append(backlog, long{fmt.Sprint(i), "EUR"})
+			backlog = append(backlog, long{strconv.Itoa(i), "EUR"})
 		}
 		leaveWaiting(t, store, func(e long) string { return e.ID }, append(backlog, long{"readable", ""})...)
 		time.Sleep(time.Minute)
@@ -269,7 +270,7 @@ func TestResumeOnceEndsAlthoughCallsBecomeDueAgain(t *testing.T) {
 		store := stores.Memory(t)
 		events := make([]string, 300)
 		for i := range events {
-			events[i] = fmt.Sprint(i)
+			events[i] = strconv.Itoa(i)
 		}
 		leaveWaiting(t, store, strings.Clone, events...)
 		time.Sleep(time.Minute)
@@ -304,7 +305,7 @@ func TestDrainStartsNoQueuedCallAfterHalfOfItsTime(t *testing.T) {
 			})
 			testenv.Must(t, err)
 			for n := range calls {
-				testenv.Must(t, publish(t.Context(), fmt.Sprint(n)))
+				testenv.Must(t, publish(t.Context(), strconv.Itoa(n)))
 			}
 		}
 		registry, err := idem.NewRegistry(ops[0], ops[1])

@@ -90,7 +90,7 @@ func (r *Registry) Verify(ctx context.Context) error {
 func (r *Registry) Drain(ctx context.Context) error {
 	for _, op := range r.ops { // the time of each operation counts from now, not from its turn
 		reopen := op.closeStartsHalfway(ctx)
-		defer reopen()
+		defer reopen() //nolint:gocritic // each stays closed until all are drained
 	}
 	for _, alias := range r.aliases() {
 		if err := r.ops[alias].Drain(ctx); err != nil {

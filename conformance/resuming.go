@@ -457,7 +457,7 @@ func inspectsUnfinished(s *suite) {
 	p := input("waiting", time.Hour)
 	dueAt := func() time.Time {
 		res, err := i.Inspect(s.ctx, driver.InspectParams{Key: p.Key, Unfinished: true})
-		if err != nil || string(res.Input) != string(p.Input) || res.Resolved {
+		if err != nil || !slices.Equal(res.Input, p.Input) || res.Resolved {
 			s.Errorf("Inspect returned the input %q, Resolved %v and %v, want %q", res.Input, res.Resolved, err, p.Input)
 		}
 		return res.DueAt

@@ -53,7 +53,7 @@ func (o *outboxTable) copy(n int) {
 		id, analyze = "id || CAST('%d%s' AS bytea)", "ANALYZE {table}"
 	}
 	o.exec("UPDATE {table} SET purge_at = purge_at + 3600000000 WHERE purge_at < 0")
-	o.exec("CREATE TEMPORARY TABLE {table}_calls AS SELECT * FROM {table} WHERE purge_at < 0")
+	o.exec("CREATE TEMPORARY TABLE {table}_calls AS SELECT scope, id, state, purge_at, " + columns + " FROM {table} WHERE purge_at < 0")
 	for i := range n {
 		insert := "INSERT INTO {table} (scope, id, state, purge_at, " + columns + ") SELECT scope, " + id + ", %s, " + columns + " FROM {table}_calls"
 		o.exec(fmt.Sprintf(insert, i, " waits", fmt.Sprint("state, purge_at - 1800000000 - ", i)))
@@ -95,6 +95,7 @@ func (o *outboxTable) readSoFar() (n int) {
 func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+		t.Helper()
 		for _, analyze := range []bool{true, false}[:testenv.Size(1, 2)] {
 			t.Run(fmt.Sprint("analyzed=", analyze), func(t *testing.T) {
 				backlog.WantConstantCost(t, 20, func() backlog.Store {
@@ -113,8 +114,10 @@ func TestSQLiteFindsUnfinishedKeysByAnIndexAndWithoutSorting(t *testing.T) {
 	store, _ := driver.As[*idemsql.Store](o.Driver)
 	for _, want := range []string{"_due (<expr>=? AND purge_at>? AND purge_at<?)", "_purge (purge_at>? AND purge_at<?)"} {
 		var plan []struct {
-			ID, Parent, NotUsed int
-			Detail              string
+			ID      int    `db:"id"`
+			Parent  int    `db:"parent"`
+			NotUsed int    `db:"notused"`
+			Detail  string `db:"detail"`
 		}
 		testenv.Must(t, o.DB.Select(&plan, "EXPLAIN QUERY PLAN "+idemsql.UnfinishedStatement(store), 0, []byte("s"), 50))
 		if len(plan) != 1 || !strings.HasSuffix(plan[0].Detail, want) {
@@ -127,6 +130,7 @@ func TestSQLiteFindsUnfinishedKeysByAnIndexAndWithoutSorting(t *testing.T) {
 func TestVerifyPrintsTheIndexThatMigrateDoesNotAdd(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+		t.Helper()
 		o := newOutboxTable(t, name)
 		store, _ := driver.As[*idemsql.Store](o.Driver)
 		advice := func() string {
@@ -164,6 +168,7 @@ func TestVerifyPrintsTheIndexThatMigrateDoesNotAdd(t *testing.T) {
 func TestLockedCallsDelayNoOther(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+		t.Helper()
 		const locked, free = 60, 5
 		d, db := stores.SQL(t, name)
 		db.SetMaxOpenConns(5)
@@ -205,6 +210,7 @@ func TestLockedCallsDelayNoOther(t *testing.T) {
 func TestSearchReadsNoCallsOfAnotherFunction(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+		t.Helper()
 		for _, analyze := range []bool{true, false} {
 			o := newOutboxTable(t, name)
 			o.analyze = analyze
@@ -242,6 +248,7 @@ func (o *outboxTable) leaveWaiting(id string) driver.PostponeParams {
 func TestUnfinishedKeysAreFoundAndPostponedWithoutTheIndexAndWithSafeUpdates(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+		t.Helper()
 		o := newOutboxTable(t, name)
 		resumer, _ := driver.As[driver.Resumer](o.Driver)
 		testenv.Must(t, testenv.ErrorOf(resumer.Unfinished(t.Context(), driver.UnfinishedParams{Scope: "with the index", Limit: 1})))

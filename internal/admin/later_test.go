@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -116,6 +117,7 @@ func (o *outbox) wantNoNote(id string) {
 func TestWaitingCallShowsItsLastErrorItsNextTryAndItsInput(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+		t.Helper()
 		o := newOutbox(t, stores.Open(t, name))
 		o.call("e", errors.New("the broker is down"))
 		wantCall := func(attempt int, failure string, pause time.Duration) {
@@ -192,9 +194,10 @@ func TestErrorAndInputAreProtectedLikeResults(t *testing.T) {
 func TestRetryAllMakesTheWaitingCallsOfOneFunctionDue(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+		t.Helper()
 		o := newOutbox(t, stores.Open(t, name), idem.WithDeadLetterInput())
 		for i := range 10 {
-			o.call(fmt.Sprint(i), errNoTopic)
+			o.call(strconv.Itoa(i), errNoTopic)
 		}
 		o.call("dead", idem.Permanent(errNoTopic))
 		o.resume(nil)
@@ -215,6 +218,7 @@ func TestRetryAllMakesTheWaitingCallsOfOneFunctionDue(t *testing.T) {
 func TestKeptDeadLetterIsSentAgainWithoutItsFinishedSteps(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+		t.Helper()
 		o := newOutbox(t, stores.Open(t, name), idem.WithDeadLetterInput(), idem.WithTombstone(time.Hour))
 		charges, failure := 0, idem.Permanent(errNoTopic)
 		o.send = func(ctx context.Context) error {

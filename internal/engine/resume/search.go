@@ -27,7 +27,7 @@ const (
 // can run. A round therefore begins after them, and a second pass reviews them, one page in each round:
 //
 //	earliest                         front                 now
-//	| left ... left ... left ... left | due  due  due  due  |
+//	| keys that were left ........... | keys that can run . |
 //	        ^ review                  ^ main pass
 type search struct {
 	*resumer
