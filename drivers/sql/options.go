@@ -2,6 +2,7 @@ package idemsql
 
 import (
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/sockets"
 )
 
@@ -32,11 +34,16 @@ type config struct {
 	txOptions    *sql.TxOptions
 	second       *sqlx.DB
 	native       NativePool
-	dialer       *sockets.Dialer // set by package stores
+	dialer       *sqlconn.Dialer // set by package stores
 
 	// pgx is true if the Go driver is pgx. It prepares and caches statements itself. It may also borrow its connections
 	// from a pgxpool, whose limit database/sql does not know.
 	pgx bool
+}
+
+// dialed is an option of package stores. The connector is nil if the client dials its own sockets.
+type dialed interface {
+	Dialer() (sqldriver.Connector, sockets.Watched)
 }
 
 type optionFunc func(c *config) error
@@ -52,8 +59,10 @@ func configure(opts []Option) (config, error) {
 		if err := o.apply(&c); err != nil {
 			return c, fmt.Errorf("idemsql: %w", err)
 		}
-		if dialed, ok := o.(sockets.Dialed); ok {
-			c.dialer = dialed.Dialer()
+		if d, ok := o.(dialed); ok {
+			if connector, watched := d.Dialer(); connector != nil {
+				c.dialer = &sqlconn.Dialer{Watched: watched, Connector: connector}
+			}
 		}
 	}
 	return c, nil

@@ -65,13 +65,19 @@ func TestHealthyTroubleIsNoWorseWithIdem(t *testing.T) {
 			}
 			t.Run(tr.name+"/"+c.name, func(t *testing.T) {
 				t.Parallel()
-				var runs sync.WaitGroup
-				runs.Go(func() { t.Run("without idem", func(t *testing.T) { tr.run(t, c, plainCalls) }) })
-				runs.Go(func() { t.Run("with idem", func(t *testing.T) { tr.run(t, c, idemCalls) }) })
-				runs.Wait()
+				tr.compare(t, c)
 			})
 		}
 	}
+}
+
+// compare runs both programs at once, however few tests may run in parallel.
+func (tr trouble) compare(t *testing.T, c client) {
+	t.Helper()
+	var runs sync.WaitGroup
+	runs.Go(func() { t.Run("without idem", func(t *testing.T) { tr.run(t, c, plainCalls) }) })
+	runs.Go(func() { t.Run("with idem", func(t *testing.T) { tr.run(t, c, idemCalls) }) })
+	runs.Wait()
 }
 
 // call is a request of the program.

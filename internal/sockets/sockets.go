@@ -4,8 +4,8 @@ package sockets
 
 import (
 	"context"
-	"database/sql/driver"
 	"errors"
+	"io"
 	"maps"
 	"net"
 	"os"
@@ -28,7 +28,7 @@ type Set struct {
 	answered atomic.Int64          // a moment; see [Set.SilentFor]
 
 	mu     sync.Mutex
-	open   map[*socket]driver.Conn // the value is nil unless a handshake has returned the connection of the socket
+	open   map[*socket]io.Closer // the value is nil unless a handshake has returned the connection of the socket
 	closed bool
 }
 
@@ -56,7 +56,7 @@ func (s *Set) dial(ctx context.Context, network, address string, limit time.Dura
 		return nil, errors.Join(net.ErrClosed, conn.Close())
 	}
 	if s.open == nil {
-		s.open = map[*socket]driver.Conn{}
+		s.open = map[*socket]io.Closer{}
 	}
 	c := s.newSocket(conn)
 	s.open[c] = nil
@@ -66,7 +66,7 @@ func (s *Set) dial(ctx context.Context, network, address string, limit time.Dura
 // Handshake runs connect, and closes its sockets if a server is silent for the limit. It then returns a timeout,
 // whatever the client has made of it. Sockets that are dialled after connect has returned, such as those for cancel
 // requests, keep the limit.
-func (s *Set) Handshake(limit time.Duration, connect func(DialFunc) (driver.Conn, error)) (driver.Conn, error) {
+func Handshake[Conn io.Closer](s *Set, limit time.Duration, connect func(DialFunc) (Conn, error)) (Conn, error) {
 	var dialled atomic.Pointer[socket]
 	conn, err := connect(func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := s.dial(ctx, network, address, limit)
@@ -86,12 +86,12 @@ func (s *Set) Handshake(limit time.Duration, connect func(DialFunc) (driver.Conn
 		s.setOwner(last, conn)
 	default:
 		_ = last.Close() // clients forget it after some errors
-		return nil, last.explain(err)
+		return conn, last.explain(err)
 	}
 	return conn, err
 }
 
-func (s *Set) setOwner(c *socket, owner driver.Conn) {
+func (s *Set) setOwner(c *socket, owner io.Closer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, open := s.open[c]; open {

@@ -1,24 +1,20 @@
 package sockets
 
 import (
-	"database/sql/driver"
 	"io"
 	"time"
 )
 
-// Dialer is what a SQL store is told if it was opened by its URL. It then watches all statements, also those of the program.
-type Dialer struct {
-	Connector driver.Connector // opens connections that no pool counts
-	Sockets   *Set
+// Watched are the sockets of a SQL store that was opened by its URL. The store watches all statements on them, also those of the
+// program.
+type Watched struct {
+	Sockets *Set
 
 	// AskAfter is how long a socket waits before the server is asked what it is running.
 	AskAfter time.Duration
 	// Timeout is how long a socket waits if the server answers nothing at all.
 	Timeout time.Duration
 }
-
-// Dialed is an option of a SQL store that carries a Dialer, which may be nil.
-type Dialed interface{ Dialer() *Dialer }
 
 // watch says what happens when a socket has waited for long.
 type watch struct {
@@ -35,8 +31,8 @@ func (s *Set) Watch(after time.Duration, report func(*Wait)) {
 // SilentFor returns how long ago any socket last got an answer.
 func (s *Set) SilentFor() time.Duration { return now() - moment(s.answered.Load()) }
 
-// Of returns the socket of a connection that [Set.Handshake] has returned, or nil.
-func (s *Set) Of(conn driver.Conn) io.Closer {
+// Of returns the socket of a connection that [Handshake] has returned, or nil.
+func (s *Set) Of(conn io.Closer) io.Closer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c, owner := range s.open {

@@ -31,7 +31,7 @@ type Servers struct {
 	// Insist makes Connect fail if no host is suitable. Otherwise it takes one that answers.
 	Insist bool
 
-	// AskAfter is that of [sockets.Dialer], unless the timeout of the store is shorter.
+	// AskAfter is that of [sockets.Watched], unless the timeout of the store is shorter.
 	AskAfter time.Duration
 
 	sockets sockets.Set
@@ -52,7 +52,8 @@ func (s *Servers) Open(ctx context.Context, source Source, o stores.Options) (st
 
 	source.NewPool = func() (*sql.DB, error) { return sql.OpenDB(s), nil }
 	source.Close = s.sockets.Close
-	source.Dialer = &sockets.Dialer{Connector: patient{s}, Sockets: &s.sockets, AskAfter: min(s.AskAfter, o.Timeout), Timeout: o.Timeout}
+	source.connector = patient{s}
+	source.watched = sockets.Watched{Sockets: &s.sockets, AskAfter: min(s.AskAfter, o.Timeout), Timeout: o.Timeout}
 
 	// A migration may take long, so first find out whether a server answers at all.
 	if err := source.Greet(ctx, GreetWait+time.Duration(len(s.Hosts))*s.Handshake); err != nil {
@@ -115,7 +116,7 @@ func (s *Servers) connect(ctx context.Context, limit time.Duration) (driver.Conn
 }
 
 func (s *Servers) connectTo(ctx context.Context, host *Host, limit time.Duration, suitable string) (driver.Conn, error) {
-	return s.sockets.Handshake(limit, func(dial sockets.DialFunc) (driver.Conn, error) {
+	return sockets.Handshake(&s.sockets, limit, func(dial sockets.DialFunc) (driver.Conn, error) {
 		conn, err := host.Connect(ctx, dial)
 		if err != nil {
 			return nil, err

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"time"
@@ -29,10 +30,12 @@ type Source struct {
 	NewPool    func() (*sql.DB, error)
 	Table      string // empty: the default
 	Unprepared bool
-	Dialer     *sockets.Dialer // nil: the client dials
 
 	// Close calls closePools, and limits how long that takes. nil: no limit.
 	Close func(closePools func() error) error
+
+	connector driver.Connector // opens connections that no pool counts; nil: the client dials its own sockets
+	watched   sockets.Watched
 }
 
 // GreetWait is the usual limit of [Source.Greet].
@@ -128,7 +131,7 @@ func (s Source) pool(size int) (*sql.DB, error) {
 }
 
 func (s Source) options(o stores.Options) []idemsql.Option {
-	opts := []idemsql.Option{dialedTable{idemsql.WithTable(cmp.Or(s.Table, idemsql.DefaultTable)), s.Dialer}}
+	opts := []idemsql.Option{dialedTable{idemsql.WithTable(cmp.Or(s.Table, idemsql.DefaultTable)), s}}
 	if s.Unprepared {
 		opts = append(opts, idemsql.WithoutPreparedStatements())
 	}
@@ -138,12 +141,14 @@ func (s Source) options(o stores.Options) []idemsql.Option {
 	return opts
 }
 
-// dialedTable is the option for the table, and also hands the store its dialer. That is no option for users.
+// dialedTable is the option for the table. It also hands the store its sockets, which is no option for users.
 type dialedTable struct {
 	idemsql.Option
 
-	dialer *sockets.Dialer
+	source Source
 }
 
-// Dialer implements [sockets.Dialed].
-func (d dialedTable) Dialer() *sockets.Dialer { return d.dialer }
+// Dialer is for package idemsql.
+func (d dialedTable) Dialer() (driver.Connector, sockets.Watched) {
+	return d.source.connector, d.source.watched
+}

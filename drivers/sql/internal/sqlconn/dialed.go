@@ -2,13 +2,21 @@ package sqlconn
 
 import (
 	"context"
+	sqldriver "database/sql/driver"
 	"time"
 
 	"github.com/idem-go/idem/internal/sockets"
 )
 
+// Dialer opens the connections of a store that was opened by its URL.
+type Dialer struct {
+	sockets.Watched
+
+	Connector sqldriver.Connector // opens connections that no pool counts
+}
+
 // watchSockets has the watchdog ask about each socket of a store that waits for long, whoever has sent its statement.
-func (w *watchdog) watchSockets(d *sockets.Dialer) {
+func (w *watchdog) watchSockets(d *Dialer) {
 	d.Sockets.Watch(d.AskAfter, func(silent *sockets.Wait) {
 		w.report(context.Background(), &socketWait{Wait: silent, dialer: d})
 	})
@@ -18,7 +26,7 @@ func (w *watchdog) watchSockets(d *sockets.Dialer) {
 type socketWait struct {
 	*sockets.Wait
 
-	dialer *sockets.Dialer
+	dialer *Dialer
 }
 
 func (s *socketWait) over() bool { return s.Over() }

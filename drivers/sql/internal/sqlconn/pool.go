@@ -9,7 +9,6 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
-	"github.com/idem-go/idem/internal/sockets"
 	"github.com/idem-go/idem/internal/traits"
 	"github.com/idem-go/idem/internal/wait"
 )
@@ -17,8 +16,8 @@ import (
 // Config describes a pool and its database.
 type Config struct {
 	DB     *sqlx.DB
-	Native *Native         // nil: all connections come from DB
-	Dialer *sockets.Dialer // nil unless the store was opened by its URL
+	Native *Native // nil: all connections come from DB
+	Dialer *Dialer // nil unless the store was opened by its URL
 
 	Server Server // nil: the database runs in this process
 	Table  string
