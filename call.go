@@ -62,7 +62,9 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Inf
 	c.scope = r.scope
 	c.inherited = r.inherited
 	c.adapter = r.adapter
-	c.reportSharedKey(ctx)
+	if err := c.checkSharedKey(ctx); err != nil {
+		return c.info(), err
+	}
 	if err := keepOuterPath(ctx); err != nil {
 		return c.info(), err
 	}

@@ -31,7 +31,7 @@ import (
 //
 // An error that nobody knows is KindDomain, and is reported with [NoticeUnclassified]. But if the
 // context of the function has ended, such an error is KindInfrastructure. The default learns no
-// further clients: for a function that moves money, use [ReplayableOnly] and name its errors.
+// further clients: for a function that moves money, use [Strict] and name its errors.
 //
 // Under AtLeastOnce, a later run may fail because an earlier one has had its effect. So a failure of
 // a later run is stored only if the program has marked, classified or named it. If only the default
@@ -186,7 +186,7 @@ func (c *call) askProgram(err error) FailureKind {
 		return kind
 	case c.op.format.Knows(err):
 		return KindDomain
-	case kind == kindReplayableOnly:
+	case kind == kindReplayableOnly, c.settings.strict:
 		return KindInfrastructure
 	}
 	return KindUnknown
@@ -234,6 +234,7 @@ func (op *Operation) Classify(err error) FailureKind {
 // IsTransient implements bridge.Operation.
 func (b bridged) IsTransient(err error) bool {
 	s := b.op.defaults
+	s.strict = false
 	if own := s.classifier; own != nil {
 		s.classifier = func(err error) FailureKind {
 			if kind := own(err); kind != kindReplayableOnly {

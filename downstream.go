@@ -47,6 +47,7 @@ func (a *Attempt) StepKey(purpose string, steps ...string) string {
 //
 // Give each request of a function or step its own purpose, such as "charge" or "fee". Without one,
 // the client sends a new key in each run, and the other service acts each time; see [NoticeHazard].
+// [Strict] refuses such a request.
 func ContextWithPurpose(ctx context.Context, purpose string) context.Context {
 	return outgoing.WithPurpose(ctx, strings.Clone(purpose))
 }
@@ -55,15 +56,15 @@ const randomKeyText = "a client of idem sends a random key from inside a run, so
 	"pass the context of the request through idem.ContextWithPurpose"
 
 // OutgoingKey implements [outgoing.Source].
-func (c *call) OutgoingKey(ctx context.Context, purpose string) string {
+func (c *call) OutgoingKey(ctx context.Context, purpose string) (string, error) {
 	if !identity.Blank(purpose) {
 		attempt, _ := FromContext(ctx)
-		return attempt.StepKey(purpose)
+		return attempt.StepKey(purpose), nil
 	}
-	if c.op.guarantee != AtMostOnce {
-		c.reportOnce(ctx, engine.NoticeHazard, randomKeyText)
+	if c.op.guarantee == AtMostOnce {
+		return "", nil
 	}
-	return ""
+	return "", c.refuseIfStrict(ctx, randomKeyText)
 }
 
 // sharePurpose notes that the step p has used a purpose. It reports whether a step beside p has used

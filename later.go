@@ -119,7 +119,7 @@ func (w *wrapped[In, Out]) registerFormerName(given *Operation, name string) err
 // not end, and runs again.
 //
 // Other functions ignore this option. Later returns [ErrConfig] if the driver lacks [driver.FeatureCorrect].
-// Default: the input is deleted when the call ends.
+// Default: the input is deleted when the call ends, unless the operation is [Strict].
 func WithDeadLetterInput() Option {
 	return settingOption(func(s *settings, _ *Operation) error { s.keepsDeadLetters = true; return nil })
 }
@@ -137,7 +137,7 @@ func (op *Operation) checkLater() error {
 	case !op.caps.Features.Has(driver.FeatureFirstInput | driver.FeatureNotBegun):
 		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureFirstInput or driver.FeatureNotBegun: use another driver")
 	case op.defaults.keepsDeadLetters && !op.engine.KeepsNotes():
-		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureCorrect: leave out WithDeadLetterInput, or use another driver")
+		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureCorrect: leave out WithDeadLetterInput and Strict, or use another driver")
 	}
 	return nil
 }
@@ -159,8 +159,9 @@ func (w *wrapped[In, Out]) schedule(ctx context.Context, in In) (context.Context
 	}
 	t.scope = r.scope
 	t.reportIgnored(ctx, r.ignored)
-	t.reportSharedKey(ctx)
-
+	if err := t.checkSharedKey(ctx); err != nil {
+		return ctx, nil, err
+	}
 	if err := keepOuterPath(ctx); err != nil {
 		return ctx, nil, err
 	}

@@ -76,13 +76,14 @@ func WithReconcile(f ReconcileFunc) Option {
 //
 // A request of the earlier run may still be on its way, or its process may only be paused. If it
 // arrives after the [ReconcileFunc] has said [NotRun], the effect happens twice. Choose d longer than
-// such a delay can be. Default: 0, so the next call asks at once.
+// such a delay can be. Default: 0, so the next call asks at once. [Strict] has no default.
 func WithReconcileAfter(d time.Duration) Option {
 	set := settingOption(func(s *settings, op *Operation) error {
 		if op.guarantee == ExactlyOnce {
 			return errors.New("WithReconcileAfter: the database knows what happened to an ExactlyOnce call: leave the option out")
 		}
 		s.ReconcileAfter = d
+		s.delayChosen = true
 		return nil
 	})
 	if d == 0 {

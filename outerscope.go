@@ -29,8 +29,19 @@ func (outerScopeOption) executeOption() {}
 // The call returns [ErrConfig] if no call around it has such a scope. A [Resumable] function refuses
 // the option: make the principal a part of its key instead; see [JoinKey]. Adding the option changes
 // the stored key; see [WithFormerKey]. Default: a nested call inherits nothing, so all principals
-// share its keys; see [NoticeHazard].
+// share its keys. idem then reports [NoticeHazard], and [Strict] refuses the call; see [WithUniqueKeys].
 func WithOuterScope() ExecuteOption { return outerScopeOption{} }
+
+// WithUniqueKeys declares that two principals never use the same key for different requests, for example because
+// the key is the ID of a row in your database. A nested call then needs no scope: it is not reported with
+// [NoticeHazard], and [Strict] accepts it. The option changes no stored key. Do not use it for keys that clients
+// choose: a client that sends the key of another one gets the other's outcome.
+//
+// Default: a nested call without a scope counts as unique if its key is a UUID, or has a scope of the calls around it
+// as one of its parts; see [JoinKey].
+func WithUniqueKeys() Option {
+	return settingOption(func(s *settings, _ *Operation) error { s.uniqueKeys = true; return nil })
+}
 
 var errNoOuterScope = errors.New("WithOuterScope: no call around this one has a principal or a scope: " +
 	"pass on the context that the handler got, or name the principal with WithScope")
@@ -173,18 +184,23 @@ func (c *call) callerScopes() []string {
 }
 
 const sharedKeyText = "a call without a scope is made inside a call that has a principal or a scope, so principals that use the same key " +
-	"get each other's outcome: unless the key is unique across all of them, pass idem.WithOuterScope(), " +
+	"get each other's outcome: if the key is unique across all of them, pass idem.WithUniqueKeys(); otherwise pass idem.WithOuterScope(), " +
 	"or for Resumable and Later, make the principal a part of the key with idem.JoinKey"
 
-// reportSharedKey reports a nested call whose key does not depend on the principal of the calls
-// around it.
-func (c *call) reportSharedKey(ctx context.Context) {
+// checkSharedKey reports a nested call whose key does not depend on the principal of the calls
+// around it. Under [Strict], it also returns an error.
+func (c *call) checkSharedKey(ctx context.Context) error {
+	if c.settings.uniqueKeys {
+		return nil
+	}
 	outer := outerScopes(ctx)
 	if len(outer) == 0 || len(c.callerScopes()) > 0 || identity.IsUUID(c.key) {
-		return
+		return nil
 	}
 	parts, _ := identity.SplitParts(c.key)
-	if !slices.ContainsFunc(parts, func(part string) bool { return slices.Contains(outer, part) }) {
-		c.reportOnce(ctx, engine.NoticeHazard, sharedKeyText)
+	if slices.ContainsFunc(parts, func(part string) bool { return slices.Contains(outer, part) }) {
+		return nil
 	}
+
+	return c.refuseIfStrict(ctx, sharedKeyText)
 }

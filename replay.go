@@ -17,7 +17,7 @@ import (
 // renamed field looks like: it would be replayed as zero. It applies to MessagePack and JSON. Default:
 // the result is returned, and [NoticeIgnoredField] reports the field.
 func WithStrictResults() Option {
-	return settingOption(func(s *settings, _ *Operation) error { s.strict = true; return nil })
+	return settingOption(func(s *settings, _ *Operation) error { s.strictResults = true; return nil })
 }
 
 // replay decodes a stored outcome.
@@ -27,7 +27,7 @@ func (c *call) replay(ctx context.Context, w work, key driver.Key, record *drive
 		return c.fail(ErrUnreadable, err)
 	}
 	if payload, ok := c.typ.Cut(plain); ok {
-		return c.decodeResult(ctx, w, c.settings.codec, payload, c.settings.strict)
+		return c.decodeResult(ctx, w, c.settings.codec, payload, c.settings.strictResults)
 	}
 
 	o, err := envelope.Parse(plain) // a failure, or a result that was omitted or stored with another codec or type name
@@ -56,7 +56,7 @@ func (c *call) replay(ctx context.Context, w work, key driver.Key, record *drive
 	if err != nil {
 		return c.fail(ErrUnreadable, err)
 	}
-	return c.decodeResult(ctx, w, reader, o.Payload, c.settings.strict || match == outcome.Possibly)
+	return c.decodeResult(ctx, w, reader, o.Payload, c.settings.strictResults || match == outcome.Possibly)
 }
 
 // decodeResult decodes a stored result into w. If a field seems to have been renamed, it reports that,

@@ -29,10 +29,13 @@ type settings struct {
 	reconcile  ReconcileFunc
 	owner      func(context.Context) string
 
-	named  bool // the first scope of each call names a function or a handler
-	strict bool // see WithStrictResults
+	named bool // the first scope of each call names a function or a handler
 
+	strict           bool // see Strict
+	strictResults    bool // see WithStrictResults
 	keepsDeadLetters bool // see WithDeadLetterInput
+	uniqueKeys       bool // see WithUniqueKeys
+	delayChosen      bool // WithReconcileAfter was given, possibly with 0
 
 	formerKeys  []formerKeyFunc // see WithFormerKey
 	saved       *savedValues    // see WithResumeValues; nil: none
@@ -165,6 +168,10 @@ func (c *call) apply(ctx context.Context, opts []ExecuteOption) (r request, err 
 func (op *Operation) check(s *settings) error {
 	if s.LeaseTTL > s.MaxLease {
 		return fmt.Errorf("the lease of %v (WithLeaseTTL) is longer than WithMaxLease(%v): lower the first or raise the second", s.LeaseTTL, s.MaxLease)
+	}
+	if s.strict && s.Reconcile && !s.delayChosen {
+		return errors.New("Strict refuses this: WithReconcile would ask at once, while a request of the earlier run may still arrive: " +
+			"add WithReconcileAfter with the longest time for which a request can be on its way, or with 0 if none can")
 	}
 	return nil
 }

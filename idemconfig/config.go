@@ -2,8 +2,8 @@
 // the environment says which store and which guarantee it has:
 //
 //	operations:
-//	  payments: {store: "${DATABASE_URL}", guarantee: exactly-once, retention: 7d}
-//	  emails: {store: "redis://cache", guarantee: at-least-once}
+//	  payments: {store: "${DATABASE_URL}", guarantee: exactly-once, strict: true, retention: 7d}
+//	  emails: {store: "redis://cache", guarantee: at-least-once, strict: true}
 //
 // The program imports the kinds of stores that it may use; see package stores.
 package idemconfig
@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -50,6 +51,8 @@ type Operation struct {
 	Store string `json:"store" yaml:"store"`
 	// Guarantee is at-least-once, at-most-once or exactly-once. It is required.
 	Guarantee string `json:"guarantee" yaml:"guarantee"`
+	// Strict selects [idem.Strict], which every new operation should have.
+	Strict bool `json:"strict" yaml:"strict"`
 
 	Retention        string `json:"retention"        yaml:"retention"`        // see [idem.WithRetention]
 	FailureRetention string `json:"failureRetention" yaml:"failureRetention"` // see [idem.WithFailureRetention]
@@ -62,6 +65,8 @@ type Operation struct {
 	// StoredFailures is "declared" to store only the failures that the program marks, names or classifies as permanent;
 	// see [idem.ReplayableOnly]. Default: "default", which also stores errors that idem does not know.
 	StoredFailures string `json:"storedFailures" yaml:"storedFailures"`
+
+	invalidVariable string // the name of a variable that [FromEnv] could not read
 }
 
 var (
@@ -75,7 +80,7 @@ func FromEnv(aliases ...idem.Alias) Config {
 	c := Config{Store: os.Getenv("IDEM_STORE"), Operations: map[string]Operation{}}
 	for _, alias := range aliases {
 		prefix := "IDEM_" + strings.ToUpper(notInName.ReplaceAllString(string(alias), "_")) + "_"
-		c.Operations[string(alias)] = Operation{
+		o := Operation{
 			Store:            os.Getenv(prefix + "STORE"),
 			Guarantee:        os.Getenv(prefix + "GUARANTEE"),
 			Retention:        os.Getenv(prefix + "RETENTION"),
@@ -87,6 +92,13 @@ func FromEnv(aliases ...idem.Alias) Config {
 			KeySpace:         os.Getenv(prefix + "KEY_SPACE"),
 			StoredFailures:   os.Getenv(prefix + "STORED_FAILURES"),
 		}
+		if text := strings.TrimSpace(os.Getenv(prefix + "STRICT")); text != "" {
+			var err error
+			if o.Strict, err = strconv.ParseBool(text); err != nil {
+				o.invalidVariable = prefix + "STRICT"
+			}
+		}
+		c.Operations[string(alias)] = o
 	}
 	return c
 }
@@ -126,7 +138,12 @@ func (o *Operation) guarantee() (idem.Guarantee, error) {
 // classifier returns the option for StoredFailures, if it needs one.
 func (o *Operation) classifier() ([]idem.OperationOption, error) {
 	switch strings.ToLower(strings.TrimSpace(o.StoredFailures)) {
-	case "", "default":
+	case "":
+		return nil, nil
+	case "default":
+		if o.Strict {
+			return nil, errors.New("strict stores only declared failures: leave out storedFailures")
+		}
 		return nil, nil
 	case "declared":
 		return []idem.OperationOption{idem.WithClassifier(idem.ReplayableOnly)}, nil
@@ -135,7 +152,14 @@ func (o *Operation) classifier() ([]idem.OperationOption, error) {
 }
 
 func (o *Operation) options() ([]idem.OperationOption, error) {
+	if o.invalidVariable != "" {
+		return nil, fmt.Errorf("the environment variable %s must be true or false", o.invalidVariable)
+	}
+
 	var opts []idem.OperationOption
+	if o.Strict {
+		opts = append(opts, idem.Strict())
+	}
 	if o.KeySpace != "" {
 		opts = append(opts, idem.WithKeySpace(o.KeySpace))
 	}

@@ -55,6 +55,41 @@ func wantReceipt(t *testing.T, r *idemconfig.Registry, offered, want string) {
 	}
 }
 
+func TestStrictComesFromAFileOrTheEnvironment(t *testing.T) {
+	t.Setenv("IDEM_STORE", "memory:")
+	t.Setenv("IDEM_PAYMENTS_GUARANTEE", "at-least-once")
+	var file idemconfig.Config
+	testenv.Must(t, json.Unmarshal([]byte(`{"operations": {"payments": {"store": "memory:", "guarantee": "at-least-once", "strict": true}}}`), &file))
+	environment := func(value string) idemconfig.Config {
+		t.Setenv("IDEM_PAYMENTS_STRICT", value)
+		return idemconfig.FromEnv("payments")
+	}
+
+	for name, tt := range map[string]struct {
+		config idemconfig.Config
+		strict bool
+	}{
+		"file": {file, true}, "true": {environment(" True\r"), true}, "false": {environment("false"), false}, "unset": {environment(""), false},
+	} {
+		registry, err := idemconfig.Open(t.Context(), tt.config)
+		testenv.Must(t, err)
+		fail := func(context.Context) (int, error) { return 0, errors.New("unknown") }
+		if res, _ := idem.ExecuteResult(registry.Context(t.Context()), "k", fail, idem.Alias("payments")); res.Recorded == tt.strict {
+			t.Errorf("%s: an unknown error is stored: %v, want %v", name, res.Recorded, !tt.strict)
+		}
+		testenv.Must(t, registry.Close(t.Context()))
+	}
+
+	_, err := idemconfig.Open(t.Context(), environment("ture"))
+	if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "IDEM_PAYMENTS_STRICT must be true or false") {
+		t.Errorf("a typo: got %v, want ErrConfig with the name of the variable", err)
+	}
+	t.Setenv("IDEM_PAYMENTS_STORED_FAILURES", "default")
+	if _, err := idemconfig.Open(t.Context(), environment("true")); !errors.Is(err, idem.ErrConfig) {
+		t.Errorf("strict with the default failures: got %v, want ErrConfig", err)
+	}
+}
+
 type operations = map[string]idemconfig.Operation
 
 func TestOnlyTheEnvironmentChoosesTheStore(t *testing.T) {

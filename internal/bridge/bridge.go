@@ -15,8 +15,10 @@ type Operation interface {
 	// Logger returns the logger of the operation.
 	Logger() *slog.Logger
 	// IsTransient reports whether a mark, a classifier of the program or the default calls err transient. It ignores
-	// idem.ReplayableOnly, which says that of every error that it does not know.
+	// idem.ReplayableOnly and idem.Strict, which say that of every error that they do not know.
 	IsTransient(err error) bool
+	// IsStrict reports whether the operation has idem.Strict.
+	IsStrict() bool
 	// EncodeFailure returns the form in which the operation would store err. named reports whether that form has an
 	// error that the operation names as replayable.
 	EncodeFailure(err error) (stored []byte, named bool)

@@ -11,8 +11,8 @@ import (
 // Source is the task of a run.
 type Source interface {
 	// OutgoingKey returns the key for a request that the run makes with ctx, or "" if the purpose is
-	// blank.
-	OutgoingKey(ctx context.Context, purpose string) string
+	// blank. It returns an error if the request must not be sent with a random key.
+	OutgoingKey(ctx context.Context, purpose string) (string, error)
 }
 
 type purposeKey struct{}
@@ -23,18 +23,18 @@ func WithPurpose(ctx context.Context, purpose string) context.Context {
 }
 
 // Key returns the key for a request. Inside a run, a request with a purpose has the same key in each
-// run. Every other request gets a random key.
-func Key(ctx context.Context) string {
+// run. Every other request gets a random key, or an error if the run refuses that.
+func Key(ctx context.Context) (string, error) {
 	run := engine.FromContext(ctx)
 	if run == nil {
-		return rand.Text()
+		return rand.Text(), nil
 	}
 
 	purpose, _ := ctx.Value(purposeKey{}).(string)
 	if source, ok := run.Task.(Source); ok {
-		if key := source.OutgoingKey(ctx, purpose); key != "" {
-			return key
+		if key, err := source.OutgoingKey(ctx, purpose); key != "" || err != nil {
+			return key, err
 		}
 	}
-	return rand.Text()
+	return rand.Text(), nil
 }

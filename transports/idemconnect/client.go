@@ -28,7 +28,11 @@ func ClientInterceptor(opts ...ClientOption) connect.Interceptor {
 				return nil, invalid
 			}
 			if req.Spec().IsClient && len(req.Header().Values(header)) == 0 {
-				req.Header().Set(header, outgoing.Key(ctx))
+				key, err := outgoing.Key(ctx)
+				if err != nil {
+					return nil, err
+				}
+				req.Header().Set(header, key)
 			}
 			res, err := next(ctx, req)
 			if reason := rpc.ReasonOf(protocol{}.Status(err)); reason != nil {

@@ -31,7 +31,11 @@ func UnaryClientInterceptor(opts ...ClientOption) grpc.UnaryClientInterceptor {
 			return invalid
 		}
 		if md, _ := metadata.FromOutgoingContext(ctx); len(md.Get(entry)) == 0 {
-			ctx = metadata.AppendToOutgoingContext(ctx, entry, outgoing.Key(ctx))
+			key, err := outgoing.Key(ctx)
+			if err != nil {
+				return err
+			}
+			ctx = metadata.AppendToOutgoingContext(ctx, entry, key)
 		}
 		err := invoke(ctx, method, req, reply, cc, opts...)
 		if reason := rpc.ReasonOf(protocol{}.Status(err)); reason != nil {

@@ -12,7 +12,8 @@ import (
 )
 
 // New returns a middleware that runs handlers as calls of the operation op. It returns an error if
-// an option is invalid, or if op cannot store responses.
+// an option is invalid, or if op cannot store responses. If op has [idem.Strict], the options must
+// include [WithPrincipal], [WithoutPrincipal] or [WithWebhook].
 //
 // What happens to the key depends on the guarantee of op:
 //
@@ -56,6 +57,11 @@ func newMiddleware(op *idem.Operation, opts []Option) (*middleware, error) {
 	c, err := newConfig(opts)
 	if err != nil {
 		return nil, err
+	}
+	if c.principal == nil && !c.shared {
+		if err := handler.RequirePrincipal("idemhttp", op); err != nil {
+			return nil, err
+		}
 	}
 	if op, err = handler.Prepare[Response](op); err != nil {
 		return nil, fmt.Errorf("idemhttp: %w", err)

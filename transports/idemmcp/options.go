@@ -75,7 +75,8 @@ func WithComparedArguments(names ...string) Option {
 // the handler again.
 //
 // Default: the UserID of the request's token (see auth.RequireBearerToken of the SDK). Callers
-// over HTTP without a UserID share their keys, and a warning is logged.
+// over HTTP without a UserID share their keys, and a warning is logged. Under [idem.Strict], their
+// calls are refused.
 func WithPrincipal(f func(*mcp.CallToolRequest) (string, error)) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {

@@ -10,9 +10,14 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/transports/internal/handler"
 )
 
-var errNoPrincipal = errors.New("the function of WithPrincipal has returned no principal")
+var (
+	errNoPrincipal = errors.New("the function of WithPrincipal has returned no principal")
+	errNoUser      = errors.New("the request has no user, and the operation is strict: " +
+		"use auth.RequireBearerToken with a UserID or WithPrincipal, or WithoutPrincipal if callers may share keys")
+)
 
 // principalOf returns the principal of the call, or "" if all callers share their keys.
 func (p *protected) principalOf(ctx context.Context, req *mcp.CallToolRequest) (string, error) {
@@ -31,6 +36,9 @@ func (p *protected) principalOf(ctx context.Context, req *mcp.CallToolRequest) (
 	}
 	if req.Extra != nil && req.Extra.TokenInfo != nil && req.Extra.TokenInfo.UserID != "" {
 		return req.Extra.TokenInfo.UserID, nil
+	}
+	if handler.IsStrict(p.op) {
+		return "", errNoUser
 	}
 	p.warn.Do(func() {
 		p.logger.WarnContext(ctx, "idemmcp: requests over HTTP have no user, so all callers share their keys: a caller who guesses the key "+

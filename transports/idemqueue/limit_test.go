@@ -66,6 +66,24 @@ func TestTransientFailuresDoNotCountTowardsTheLimit(t *testing.T) {
 	}
 }
 
+func TestStrictDoesNotSwitchTheLimitOff(t *testing.T) {
+	t.Parallel()
+	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
+		op := stores.Operation(t, "orders", stores.Open(t, testenv.SQLite), g, idem.Strict())
+		c := &consumer{}
+		var err error
+		c.handle, err = idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { c.runs++; return c.end() }, idemqueue.WithMaxFailures(2))
+		testenv.Must(t, err)
+
+		for i, err := range []error{errBroken, idem.Transient(errBroken), context.DeadlineExceeded} {
+			c.end = func() error { return err }
+			c.wants(t, message{Header: "k"}, idemqueue.Retry, i+1)
+		}
+		c.end = func() error { return errBroken }
+		c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 4)
+	}
+}
+
 func TestOutageOfTheStoreDoesNotCountTowardsTheLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

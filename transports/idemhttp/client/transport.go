@@ -119,7 +119,7 @@ func (t *Transport) keyOf(r *http.Request) (string, error) {
 			return key, nil
 		}
 	}
-	return outgoing.Key(r.Context()), nil
+	return outgoing.Key(r.Context())
 }
 
 func closeBody(r *http.Request) {

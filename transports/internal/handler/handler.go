@@ -64,6 +64,22 @@ func ForRedelivery(op *idem.Operation, opts []idem.WrapOption) (*idem.Operation,
 // [idem.ReplayableOnly].
 func IsTransient(op *idem.Operation, err error) bool { return bridge.Of(op).IsTransient(err) }
 
+// IsStrict reports whether op has [idem.Strict].
+func IsStrict(op *idem.Operation) bool { return bridge.Of(op).IsStrict() }
+
+// RequirePrincipal is for a middleware of the package pkg that has neither WithPrincipal nor WithoutPrincipal. It
+// returns [idem.ErrConfig] if op is strict.
+func RequirePrincipal(pkg string, op *idem.Operation) error {
+	if !IsStrict(op) {
+		return nil
+	}
+	return &idem.Error{
+		Reason: idem.ErrConfig, Operation: op.Alias(),
+		Detail: "Strict refuses this: no principal is configured, so a caller who guesses the key of another one gets its answer: " +
+			"pass " + pkg + ".WithPrincipal, or " + pkg + ".WithoutPrincipal if callers may share keys",
+	}
+}
+
 // Run calls handle, unless the key already has an outcome. handle returns the response to store, or
 // the error of [NotStored]. If answered is true, the transport must send the response that handle
 // has just produced. Otherwise it must report err or, if err is nil, send the stored response. The

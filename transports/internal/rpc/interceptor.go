@@ -66,6 +66,11 @@ func New[Req, Res any](
 		if err != nil {
 			return nil, ConfigError(pkg, fmt.Errorf("%s: %w", name, err))
 		}
+		if c.Principal == nil && !c.SharedKeys {
+			if err := handler.RequirePrincipal(pkg, op); err != nil {
+				return nil, err
+			}
+		}
 		i.methods[name] = m
 	}
 	if err := i.setScopes(); err != nil {

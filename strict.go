@@ -1,0 +1,50 @@
+package idem
+
+import (
+	"context"
+	"errors"
+
+	"github.com/idem-go/idem/internal/engine"
+)
+
+// Strict makes the safe choices that are not the defaults. Pass it to every new operation. It works under all
+// guarantees, its place among the options does not matter, and adding or removing it changes no stored key.
+//
+// A strict operation
+//
+//   - stores a failure only if the program has marked, classified or named it as permanent. Every other error is
+//     transient, as with [ReplayableOnly];
+//   - has [WithStrictResults] and [WithDeadLetterInput].
+//
+// It refuses four forms with [ErrConfig], whose text says what to write instead:
+//
+//   - a middleware or interceptor that has neither WithPrincipal nor WithoutPrincipal, when it is built;
+//   - [WithReconcile] without [WithReconcileAfter], when the options are applied;
+//   - a call of this operation that shares its key between the principals of the calls around it, before the call
+//     runs or is stored; see [WithOuterScope] and [WithUniqueKeys];
+//   - a request of idem's clients that would carry a random key out of a run of this operation, before it is sent;
+//     see [ContextWithPurpose]. AtMostOnce allows it, because the function does not run again.
+//
+// The last two do not undo what the function around them has already done. The list will not grow: every other
+// hazard is only reported, with [NoticeHazard].
+func Strict() OperationOption {
+	return operationSetting(func(op *Operation) error {
+		op.defaults.strict = true
+		op.defaults.strictResults = true
+		op.defaults.keepsDeadLetters = true
+		return nil
+	})
+}
+
+// refuseIfStrict reports a hazard, and returns an error if the operation is strict. A refusal is reported too, because the
+// program may ignore the error.
+func (c *call) refuseIfStrict(ctx context.Context, hazard string) error {
+	c.reportOnce(ctx, engine.NoticeHazard, hazard)
+	if !c.settings.strict {
+		return nil
+	}
+	return c.fail(ErrConfig, errors.New("Strict refuses this: "+hazard))
+}
+
+// IsStrict implements bridge.Operation.
+func (b bridged) IsStrict() bool { return b.op.defaults.strict }
