@@ -47,7 +47,8 @@ var troubles = []trouble{
 	{name: "slow commit", applies: onPostgres, lasts: long, begin: delayCommits},
 	{name: "stalled server", applies: anyClient, lasts: long, begin: delayPackets},
 	{name: "late packet", applies: anyClient, lasts: 2 * time.Second, begin: delayOpenConnections},
-	{name: "callers leave a late packet", applies: anyClient, lasts: 2 * time.Second, begin: delayOpenConnections, leavers: 1},
+	// rueidis fails all requests of a connection if one reaches its deadline, also without idem.
+	{name: "callers leave a late packet", applies: withPool, lasts: 2 * time.Second, begin: delayOpenConnections, leavers: 1},
 	{name: "callers leave a lock wait", applies: onSQL, lasts: long, begin: lockTables, leavers: 2},
 	{name: "lock wait after SET ROLE", applies: onPostgres, site: siteOptions{setRole: true}, lasts: long, begin: lockTables},
 	{name: "slow commit after SET ROLE", applies: onPostgres, site: siteOptions{setRole: true}, lasts: long, begin: delayCommits},
