@@ -94,13 +94,14 @@ func TestButtonRunsACallAllCallsOrADeadLetter(t *testing.T) {
 		{"first", "retry", "runs this call now", "is due now", 1},
 		{"dead", "retry", "runs this call now", "is due now", 1},
 		{"first", "retry-all", "runs all waiting calls", "are due now", 2},
+		{"first", "failed", "an unsent event is lost", "failure is recorded", 0},
 		{"first", "forget", "an unsent event is lost", "will never run", 0},
 	} {
 		d, resume := unsent(t)
 		s := open(t, d, console.WithActions(ann))
 		p := pageOf(t, s, c.key)
 		link := "change?" + p.url.RawQuery
-		form := p.form("action", c.action, "why", "the broker is back")
+		form := p.form("action", c.action, "why", "the broker is back", "failure", "given up")
 		if refused := open(t, d).post(link, form); refused.status != http.StatusForbidden {
 			t.Errorf("%+v: a console without actions answers with %d", c, refused.status)
 		}

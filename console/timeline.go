@@ -62,12 +62,16 @@ func place(spans []span) []span {
 	return spans
 }
 
+const day = 24 * time.Hour
+
 func duration(d time.Duration) string {
 	switch {
 	case d < time.Second:
 		return d.Round(time.Millisecond).String()
 	case d < time.Minute:
 		return d.Round(time.Second).String()
+	case d >= 2*day: // whole weeks or months would hide up to half of a retention
+		return humanize.Comma(int64(d/day)) + " days"
 	}
 	return strings.TrimSpace(humanize.RelTime(time.Time{}, time.Time{}.Add(d), "", ""))
 }

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -8,9 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestTimelineSaysHowLongARecordHasExistedAndIsKept(t *testing.T) {
@@ -39,4 +42,14 @@ func TestTimelineSaysHowLongARecordHasExistedAndIsKept(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTimelineCountsALongRetentionInDays(t *testing.T) {
+	t.Parallel()
+	d := stores.Memory(t)
+	op := stores.Operation(t, "payments", d, idem.AtLeastOnce, idem.WithRetention(13*24*time.Hour+12*time.Hour))
+	testenv.Must(t, idem.Do(t.Context(), "kept", func(context.Context) error { return nil }, idem.On(op)))
+	if p := pageOf(t, open(t, d), "kept"); !p.says("kept for another 13 days") {
+		t.Errorf("want 13 days, but got %s", p.body)
+	}
 }

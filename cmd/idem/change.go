@@ -44,16 +44,16 @@ func userName() string {
 	return u.Username
 }
 
-// change finds the record, asks for confirmation, and calls apply.
-func (f *changeFlags) change(cmd *cobra.Command, s *admin.Store, key, question string, apply func(admin.Record) error) error {
-	r, err := f.find(cmd, s, key)
-	if err != nil {
-		return err
-	}
-	return f.apply(cmd, &r, question, doneText, apply)
-}
-
 var doneText = fmt.Sprintf("Done. Programs with a local cache may return the old answer for up to %.0f s.", idem.LocalCacheAge.Seconds())
+
+// warned puts a warning, if there is one, before the question and after the report of the change.
+// A user who passes --yes reads only the report.
+func warned(warning, question string) (warnedQuestion, done string) {
+	if warning == "" {
+		return question, doneText
+	}
+	return warning + " " + question, doneText + "\n" + warning
+}
 
 // apply asks for confirmation, changes the record, and prints done.
 func (f *changeFlags) apply(cmd *cobra.Command, r *admin.Record, question, done string, change func(admin.Record) error) error {
@@ -115,7 +115,7 @@ To run such a call, use idem retry.
 		if err != nil {
 			return err
 		}
-		question, done := "Delete this record, and let the next call run the function again?", doneText
+		question, done := warned(r.ForgetWarning(), "Delete this record, and let the next call run the function again?")
 		if r.Unsent() {
 			question = "This is the only copy of an unsent call of idem.Later; idem retry would run it. Delete it, so that it never runs?"
 			done = "Done. An unsent call of idem.Later is deleted with its input, and will never run."

@@ -135,6 +135,28 @@ func TestRetryLetsResumeRunACallOrAFunction(t *testing.T) {
 	}
 }
 
+func TestRetryPassesOverTheRequestThatHasTheKeyOfItsEvent(t *testing.T) {
+	t.Parallel()
+	address, resume := unsent(t)
+	attempt(t, operation(t, open(t, address), "orders", idem.AtLeastOnce), "dead", nil)
+
+	if got := command(t, "forget", "dead", "--why", "test", "--yes", "--store", address); got.status != exitFailed {
+		t.Errorf("forget: got %+v, want a refusal, because two records have the key", got)
+	}
+	got := command(t, "retry", "dead", "--why", "test", "--yes", "--store", address)
+	if sent := strings.Join(resume(), " "); got.status != exitDone || sent != "dead" {
+		t.Errorf("retry: got %+v and the events %q, want the dead letter", got, sent)
+	}
+}
+
+func TestShowEndsNoLineWithSpaces(t *testing.T) {
+	t.Parallel()
+	address, _ := unsent(t)
+	if out := command(t, "show", "waiting", "--store", address).stdout; out == "" || strings.Contains(out, " \n") {
+		t.Errorf("got %q, want lines without padding", out)
+	}
+}
+
 func TestForgetSaysThatItDeletesAnUnsentEvent(t *testing.T) {
 	t.Parallel()
 	address, _ := unsent(t)

@@ -47,6 +47,7 @@ func newTable(w io.Writer) table.Writer {
 	style.Options = table.OptionsNoBordersAndSeparators
 	style.Box.PaddingLeft, style.Box.PaddingRight = "", "  "
 	t.SetStyle(style)
+	t.SuppressTrailingSpaces() // or one long cell would wrap every line
 	return printableTable{t}
 }
 

@@ -53,7 +53,16 @@ idem.ErrUnreadable until you replace it. The function does not run again.
 			record = s.Correct
 			question = "This replaces the outcome above. " + question
 		}
-		return f.change(cmd, s, args[0], question, func(r admin.Record) error {
+
+		r, err := f.find(cmd, s, args[0])
+		if err != nil {
+			return err
+		}
+		done := doneText
+		if finding.Ends() {
+			question, done = warned(r.EndWarning(), question)
+		}
+		return f.apply(cmd, &r, question, done, func(r admin.Record) error {
 			return withAdvice(record(cmd.Context(), r, finding, f.reason), &r)
 		})
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/identity"
 )
@@ -21,11 +22,14 @@ function. A process of your program then runs them, in Operation.Resume.
 With the key of a dead letter, retry lets that call wait again. The program must have kept its input, with
 idem.WithDeadLetterInput.
 
+An event often has the key of its request. retry passes over records that are not calls of idem.Later.
+
 ` + findHelp,
 		Example: `  idem retry order-7 --why "the topic exists now"
   idem retry --operation events --function announce --why "the broker is back"`,
 	}
 	f := addChangeFlags(cmd)
+	f.record.onlyLater = true
 	function := cmd.Flags().String("function", "", "instead of a key: the name that the program has given to idem.Later")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		given := cmd.Flags().Changed
@@ -52,6 +56,8 @@ idem.WithDeadLetterInput.
 			return err
 		case r.Status == admin.Running:
 			return admin.ErrRunning
+		case r.Status == admin.Unfinished && r.State == driver.StateReleased:
+			return fmt.Errorf("%w; this is an unfinished call, which \"idem resolve --not-run\" resumes at once", admin.ErrNotUnsent)
 		case !r.Unsent():
 			return fmt.Errorf("%w: the status of this record is %s", admin.ErrNotUnsent, r.Status)
 		}

@@ -68,6 +68,8 @@ store has a million records. A change with --operation and --yes needs the scope
 type recordFlags struct {
 	operation string
 	scopes    []string
+
+	onlyLater bool // the command changes only calls of idem.Later, so it passes over other records with the same key
 }
 
 func addRecordFlags(cmd *cobra.Command) *recordFlags {
@@ -99,6 +101,9 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	if err != nil {
 		return admin.Record{}, err
 	}
+	if f.onlyLater {
+		keepLater(&page)
+	}
 	switch len(page.Records) {
 	case 0:
 		return admin.Record{}, admin.ErrNotFound
@@ -110,6 +115,15 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 		names.WriteString("\n  " + flagsOf(&page.Records[i]))
 	}
 	return admin.Record{}, fmt.Errorf("%d records have this key: select one of them with its flags%s", page.Found, names.String())
+}
+
+// keepLater removes the records that are not calls of idem.Later from a page that has such a call.
+// It leaves a page alone that lacks some of the records that were found.
+func keepLater(page *admin.Page) {
+	calls := slices.DeleteFunc(slices.Clone(page.Records), func(r admin.Record) bool { return r.Function() == "" })
+	if len(calls) > 0 && page.Found == len(page.Records) {
+		page.Records, page.Found = calls, len(calls)
+	}
 }
 
 // namesAnother reports whether the flags are the full name of a record other than r.

@@ -49,6 +49,9 @@ func (f Finding) Unchecked() Finding {
 	return f
 }
 
+// Ends reports whether the finding is an outcome, after which the function does not run again.
+func (f Finding) Ends() bool { return f.action == driver.ResolveCompleted }
+
 // FoundSuccess says that the function succeeded. Duplicates get the result, which each program reads
 // into its own type. FoundSuccess returns an error if result is not a single JSON value.
 func FoundSuccess(result []byte) (Finding, error) {

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// withUnfinished adds the resumable call "payout" to a store. It has finished one step, and has then failed.
+func withUnfinished(t *testing.T, address string) {
+	t.Helper()
+	down := idem.Transient(errors.New("the provider is down"))
+	op := operation(t, open(t, address), "payouts", idem.AtLeastOnce)
+	payOut, err := idem.Wrap(op, "pay out", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) (int, error) {
+		_, err := idem.Step(ctx, "reserve", func(context.Context) (int, error) { return 500, nil })
+		return 0, errors.Join(err, down)
+	}, idem.Resumable())
+	testenv.Must(t, err)
+	if _, err := payOut(t.Context(), "payout"); !errors.Is(err, down) {
+		t.Fatalf("got %v, want %v", err, down)
+	}
+}
+
+func TestChangeThatAbandonsWorkSaysSo(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		line, warning string
+		warns         bool
+	}{
+		{"resolve waiting --failed no", "an unsent event is lost", true},
+		{"resolve waiting --succeeded null", "an unsent event is lost", true},
+		{"resolve waiting --not-run", "is lost", false},
+		{"resolve payout --failed no", "nothing undoes the finished ones", true},
+		{"resolve payout --not-run", "undoes", false},
+		{"forget payout", "the next call repeats them", true},
+	} {
+		t.Run(c.line, func(t *testing.T) {
+			t.Parallel()
+			address, _ := unsent(t)
+			withUnfinished(t, address)
+			args := append(strings.Fields(c.line), "--why", "test", "--store", address)
+
+			if got := onTerminal(t, "n\n", args...); got.status != exitNotChanged || strings.Contains(got.stderr, c.warning) != c.warns {
+				t.Errorf("the question: got %+v, want %q in it: %t", got, c.warning, c.warns)
+			}
+			if got := command(t, append(args, "--yes")...); got.status != exitDone || strings.Contains(got.stdout, c.warning) != c.warns {
+				t.Errorf("with --yes: got %+v, want %q in it: %t", got, c.warning, c.warns)
+			}
+		})
+	}
+}
+
+func TestRetryOfAnUnfinishedCallNamesTheCommandThatResumesIt(t *testing.T) {
+	t.Parallel()
+	address := newFile(t)
+	withUnfinished(t, address)
+	got := command(t, "retry", "payout", "--why", "test", "--yes", "--store", address)
+	if got.status != exitNotChanged || !strings.Contains(got.stderr, "idem resolve --not-run") {
+		t.Errorf("got %+v, want no change and a hint about --not-run", got)
+	}
+}

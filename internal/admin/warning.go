@@ -1,0 +1,27 @@
+package admin
+
+// halfDone reports whether the function of the record has begun, and still has to be finished.
+func (r Record) halfDone() bool {
+	return !r.Unsent() && (r.Status == Unfinished || r.Status.Open() && len(r.Steps) > 0)
+}
+
+// EndWarning says what is lost if an operator gives the record an outcome. It returns "" if nothing is.
+func (r Record) EndWarning() string {
+	switch {
+	case r.Unsent():
+		return "This deletes the only copy of a call of idem.Later: the call never runs, and an unsent event is lost."
+	case r.halfDone():
+		return "The function has not finished. Its remaining steps never run, and nothing undoes the finished ones, such as a reservation."
+	}
+	return ""
+}
+
+// ForgetWarning says what is left behind if an operator deletes the record of a function that has not finished.
+// For other records, including those that are [Record.Unsent], it returns "".
+func (r Record) ForgetWarning() string {
+	if !r.halfDone() {
+		return ""
+	}
+	return "The function has not finished, and Resume will not finish it. Nothing undoes its finished steps, such as a reservation, " +
+		"and the next call repeats them."
+}
