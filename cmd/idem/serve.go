@@ -78,6 +78,7 @@ func addServeFlags(flags *pflag.FlagSet, c *gateway.Config) (file *string) {
 	duration(&c.StoreTimeout, "store-timeout", gateway.DefaultStoreTimeout, "how long a request waits for the store before it gets 503")
 	flags.StringSliceVar(&c.TrustedProxies, "trusted-proxies", nil, "the addresses or networks of load balancers whose forwarding headers are passed on")
 	flags.BoolVar(&c.NoCORS, "no-cors", false, "add no CORS headers, because a proxy in front of the gateway does")
+	flags.BoolVar(&c.Strict, "strict", false, "make the safe choices: refuse to start if a protected route has no principal setting")
 	duration(&c.Timeout, "timeout", gateway.DefaultTimeout, "how long the service may send nothing before the gateway gives up its request")
 	duration(&c.Drain, "drain", gateway.DefaultDrain, "how long running requests may take to finish when the gateway stops")
 	text(&c.Policy.Guarantee, "guarantee", "at-least-once", "the guarantee: at-least-once or at-most-once")

@@ -35,6 +35,7 @@ type Config struct {
 	StoreTimeout     time.Duration `yaml:"storeTimeout"`     // how long a request waits for the store; default [DefaultStoreTimeout]
 	TrustedProxies   []string      `yaml:"trustedProxies"`   // addresses and networks whose forwarding headers are passed on
 	NoCORS           bool          `yaml:"noCors"`           // add no CORS headers
+	Strict           bool          `yaml:"strict"`           // see [idem.Strict]
 }
 
 // Policy says how requests are protected.
@@ -171,6 +172,7 @@ func (c Config) Or(other Config) Config {
 	c.StoreConnections = cmp.Or(c.StoreConnections, other.StoreConnections)
 	c.StoreTimeout = cmp.Or(c.StoreTimeout, other.StoreTimeout)
 	c.NoCORS = c.NoCORS || other.NoCORS
+	c.Strict = c.Strict || other.Strict
 	if c.TrustedProxies == nil {
 		c.TrustedProxies = other.TrustedProxies
 	}

@@ -5,12 +5,32 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/idem-go/idem/cmd/idem/internal/gateway"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
+
+func TestStrictRefusesARouteThatHasNotDecidedAboutItsPrincipal(t *testing.T) {
+	t.Parallel()
+	for settings, refused := range map[string]bool{
+		"": true,
+		"routes: [{match: POST /a, principal: none}, {match: POST /b}]":               true,
+		"policy: {principal: X-Tenant}":                                               false,
+		"policy: {principal: none}":                                                   false,
+		"policy: {webhook: 'header:Event-Id'}":                                        false,
+		"routes: [{match: POST /a, principal: none}, {match: POST /b, key: ignored}]": false,
+	} {
+		c, err := gateway.Parse([]byte("upstream: http://127.0.0.1:1\nstrict: true\n" + settings))
+		testenv.Must(t, err)
+		_, err = gateway.New(gateway.Config{}.Or(c).WithDefaults(), stores.Memory(t), slog.New(slog.NewTextHandler(testenv.Quiet(t), nil)))
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "set principal") {
+			t.Errorf("%q: got %v, want a refusal: %v", settings, err, refused)
+		}
+	}
+}
 
 func TestSettingsHaveAnyCaseAndSpaces(t *testing.T) {
 	t.Parallel()

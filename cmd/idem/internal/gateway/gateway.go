@@ -35,6 +35,7 @@ type Gateway struct {
 	ops    map[string]*idem.Operation // the operations, by a description of their route for error messages
 
 	timeout   time.Duration // how long a write to a client may take
+	strict    bool
 	cors      *cors
 	telemetry *idemotel.Telemetry
 	metrics   http.Handler
@@ -56,7 +57,7 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 		return nil, err
 	}
 
-	g := &Gateway{timeout: c.Timeout, byName: map[string]http.Handler{}, ops: map[string]*idem.Operation{}}
+	g := &Gateway{timeout: c.Timeout, strict: c.Strict, byName: map[string]http.Handler{}, ops: map[string]*idem.Operation{}}
 	if !c.NoCORS {
 		g.cors = &cors{}
 	}
@@ -100,8 +101,11 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
-	op, err := idem.NewOperation(alias, g.telemetry.Store(store), guarantee,
-		append(p.operation(), idem.WithLogger(logger), idem.WithObserver(g.telemetry.Observer()))...)
+	settings := append(p.operation(), idem.WithLogger(logger), idem.WithObserver(g.telemetry.Observer()))
+	if g.strict {
+		settings = append(settings, idem.Strict())
+	}
+	op, err := idem.NewOperation(alias, g.telemetry.Store(store), guarantee, settings...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
@@ -116,8 +120,12 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
 	if p.Principal == "" && cmp.Or(p.Webhook, none) == none {
-		logger.Warn(what + " has no principal, so all callers share their keys: a caller who guesses another's key gets the other's " +
-			"response; set principal to the header that says who has sent a request, or to none if callers may share keys")
+		hazard := what + " has no principal, so all callers share their keys: a caller who guesses another's key gets the other's " +
+			"response; set principal to the header that says who has sent a request, or to none if callers may share keys"
+		if g.strict {
+			return nil, fmt.Errorf("strict refuses this: %s", hazard)
+		}
+		logger.Warn(hazard)
 	}
 	protected := protect(g.proxy)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
