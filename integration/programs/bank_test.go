@@ -32,10 +32,12 @@ func TestPayoutPrograms(t *testing.T) {
 		t.Helper()
 		awaitTurn(t)
 		seed := cmp.Or(*seedFlag, 1)
-		for left := cmp.Or(*countFlag, testenv.Size(120, 2_000)); left > 0 && !t.Failed(); left -= bankSize {
+		count := cmp.Or(*countFlag, testenv.Size(240, 2_000))
+		size := min(bankSize, (count+1)/2) // two seeds at least; see isStrict
+		for left := count; left > 0 && !t.Failed(); left -= size {
 			play := func(t *testing.T) {
 				t.Helper()
-				newBank(t, name, seed, min(left, bankSize)).play(seed)
+				newBank(t, name, seed, min(left, size)).play(seed)
 			}
 			if name == stores.InMemory {
 				synctest.Test(t, play)
@@ -51,6 +53,7 @@ func TestPayoutPrograms(t *testing.T) {
 // database, which is also the store of the payouts if that has transactions.
 type bank struct {
 	t       *testing.T
+	strict  bool
 	jump    func(time.Duration) (keys, ledger driver.Driver)
 	now     time.Duration // how much time has passed
 	table   string        // of the entries
@@ -66,7 +69,7 @@ type bank struct {
 
 func newBank(t *testing.T, name testenv.Name, seed uint64, size int) *bank {
 	t.Helper()
-	b := &bank{t: t, table: testenv.UniqueName(), payouts: map[string]*payout{}}
+	b := &bank{t: t, strict: isStrict(seed), table: testenv.UniqueName(), payouts: map[string]*payout{}}
 	for i := range size {
 		p := newPayout(seed, i)
 		b.payouts[p.id] = p
@@ -235,24 +238,33 @@ func (b *bank) pass(d time.Duration) {
 
 func (b *bank) start(keys, ledger driver.Driver) {
 	t := b.t
+	operation := func(alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
+		if b.strict {
+			opts = append(opts, strictOptions(g)...)
+		}
+		return stores.Operation(t, alias, store, g, opts...)
+	}
 	leased := func(alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
-		return stores.Operation(t, alias, store, g, append(opts,
-			idem.WithLeaseTTL(payoutLease), idem.WithMaxLease(payoutLease), idem.WithClassifier(idem.ReplayableOnly),
+		if !b.strict {
+			opts = append(opts, idem.WithClassifier(idem.ReplayableOnly))
+		}
+		return operation(alias, store, g, append(opts,
+			idem.WithLeaseTTL(payoutLease), idem.WithMaxLease(payoutLease),
 			idem.ReplayableSentinel("declined", errDeclined), idem.ReplayableSentinel("funds", errNoFunds),
 			idem.WithResumeValues(saveCaller, b.restoreCaller),
 		)...)
 	}
 	notRun := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.NotRun(), nil })
 
-	b.ledger = stores.Operation(t, "ledger", ledger, idem.ExactlyOnce)
+	b.ledger = operation("ledger", ledger, idem.ExactlyOnce)
 	b.events = leased("events", ledger, idem.AtLeastOnce, idem.WithDeadLetterInput())
-	b.requests = stores.Operation(t, "requests", stores.Memory(t), idem.AtLeastOnce)
+	b.requests = operation("requests", stores.Memory(t), idem.AtLeastOnce)
 	b.operations = [payoutKinds]*idem.Operation{
 		resumed:    leased("resumed", keys, idem.AtLeastOnce),
 		reconciled: leased("reconciled", keys, idem.AtMostOnce, notRun, idem.WithRetention(day)),
 		scheduled:  leased("scheduled", keys, idem.AtLeastOnce),
 		nested:     leased("nested", keys, idem.AtLeastOnce, idem.WithRetention(100*day)),
-		reordered:  stores.Operation(t, "orders", ledger, idem.ExactlyOnce),
+		reordered:  operation("orders", ledger, idem.ExactlyOnce),
 	}
 
 	key := idem.KeyOf(func(id string) string { return b.payouts[id].key() })

@@ -13,7 +13,7 @@
 //   - Nothing followed a transaction that was not committed, and every call of Later that was committed has run.
 //
 // The programs draw every option of package idem, and every method of Attempt from functions, steps and reconcilers. A test
-// fails for one that is neither drawn nor listed with a reason.
+// fails for one that is neither drawn nor listed with a reason. The programs of even seeds have Strict.
 //
 // If a program breaks a rule, the test makes it as short as possible and prints it with its seed. To run it again:
 //

@@ -25,6 +25,7 @@ const (
 	releases        extra = "PolicyRelease"
 	failsOpen       extra = "fail open"
 	withoutOutcomes extra = "without outcomes"
+	strict          extra = "strict"
 )
 
 // declinedError is a failure that an operation can name by its type.
@@ -73,6 +74,19 @@ func extras(g idem.Guarantee, alias string) map[extra]idem.OperationOption {
 		all[failsOpen] = idem.WithFailOpen()
 	}
 	return all
+}
+
+// isStrict reports whether the programs of a seed have [idem.Strict].
+func isStrict(seed uint64) bool { return seed%2 == 0 }
+
+// strictOptions returns what makes an operation of a program strict. The programs share keys between scopes on purpose,
+// and their reconcilers need no delay.
+func strictOptions(g idem.Guarantee) []idem.OperationOption {
+	opts := []idem.OperationOption{idem.Strict(), idem.WithUniqueKeys()}
+	if g != idem.ExactlyOnce {
+		opts = append(opts, idem.WithReconcileAfter(0))
+	}
+	return opts
 }
 
 // newKey is what the keys of an operation that moves begin with in process 1.

@@ -46,10 +46,12 @@ func TestRecoveryPrograms(t *testing.T) {
 		t.Helper()
 		awaitTurn(t)
 		seed := cmp.Or(*seedFlag, 1)
-		for left := cmp.Or(*countFlag, testenv.Size(120, 2_000)); left > 0 && !t.Failed(); left -= cohortSize {
+		count := cmp.Or(*countFlag, testenv.Size(240, 2_000))
+		size := min(cohortSize, (count+1)/2) // two seeds at least; see isStrict
+		for left := count; left > 0 && !t.Failed(); left -= size {
 			play := func(t *testing.T) {
 				t.Helper()
-				newCohort(t, name, seed, min(left, cohortSize)).play(seed)
+				newCohort(t, name, seed, min(left, size)).play(seed)
 			}
 			if name == stores.InMemory {
 				synctest.Test(t, play)
@@ -64,6 +66,7 @@ func TestRecoveryPrograms(t *testing.T) {
 // cohort is a group of payments that go through the same rounds. Between two rounds, minutes or days pass.
 type cohort struct {
 	t        *testing.T
+	strict   bool
 	jump     jumpFunc
 	payments map[string]*payment
 	services [len(setups)]*service
@@ -78,7 +81,7 @@ type service struct {
 
 func newCohort(t *testing.T, name testenv.Name, seed uint64, size int) *cohort {
 	t.Helper()
-	c := &cohort{t: t, jump: newJumpingStore(t, name), payments: map[string]*payment{}}
+	c := &cohort{t: t, strict: isStrict(seed), jump: newJumpingStore(t, name), payments: map[string]*payment{}}
 	for i := range size {
 		p := &payment{id: fmt.Sprint("order-", i), setup: i % len(setups), random: rand.New(rand.NewPCG(seed, uint64(i)+1))}
 		c.payments[p.id] = p
@@ -163,6 +166,9 @@ func (c *cohort) newService(i int, store driver.Driver) *service {
 				p.givenUp = true
 			}
 		}}),
+	}
+	if c.strict {
+		opts = append(opts, strictOptions(setup.guarantee)...)
 	}
 	if setup.reconciles {
 		opts = append(opts, idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.NotRun(), nil }))

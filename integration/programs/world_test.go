@@ -190,6 +190,9 @@ func (w *world) options(n int, o operation) []idem.OperationOption {
 	if o.guarantee != idem.ExactlyOnce {
 		opts = append(opts, idem.WithLeaseTTL(lease))
 	}
+	if o.has(strict) {
+		opts = append(opts, strictOptions(o.guarantee)...)
+	}
 	if o.short {
 		opts = append(opts, idem.WithRetention(soon))
 	}

@@ -143,6 +143,21 @@ func TestEveryTransportSeparatesUsersOrWarns(t *testing.T) {
 	}
 }
 
+func TestStrictRefusesARequestWithoutAUser(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"streamable", "SSE"} {
+		op := operation(t, idem.AtLeastOnce, idem.Strict())
+		var log bytes.Buffer
+		serveOver(t, kind, op, false, idemmcp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))("ann").want(t, true, "Nothing was done")
+		if want := "WithoutPrincipal"; !strings.Contains(log.String(), want) {
+			t.Errorf("%s: the log is %q, want it to name %s", kind, &log, want)
+		}
+
+		serveOver(t, kind, op, true)("ann").want(t, false, "1")
+		serveOver(t, kind, op, false, idemmcp.WithoutPrincipal())("bob").want(t, false, "1")
+	}
+}
+
 func TestRecordWithoutUserIsNeitherReplayedNorRepeatedOverSSE(t *testing.T) {
 	t.Parallel()
 	op := operation(t, idem.AtLeastOnce)
