@@ -15,7 +15,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
+	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func Example() {
 // gets an error instead of the result of the first.
 func ExampleWithFingerprint() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce)
+	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
 	charge := func(context.Context) (string, error) { return "charged", nil }
 
 	type request struct{ Cents int }
@@ -54,8 +54,8 @@ func ExampleWithFingerprint() {
 // the default operation, which is the first argument of NewRegistry.
 func ExampleNewRegistry() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce)
-	mails, _ := idem.NewOperation("mails", store, idem.AtMostOnce)
+	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	mails, _ := idem.NewOperation("mails", store, idem.AtMostOnce, idem.Strict())
 	registry, err := idem.NewRegistry(payments, mails)
 	if err != nil {
 		log.Fatal(err)
@@ -76,7 +76,7 @@ func ExampleNewRegistry() {
 // the finished step.
 func ExampleStep() {
 	store, _ := idemmemory.New()
-	orders, _ := idem.NewOperation("orders", store, idem.AtLeastOnce)
+	orders, _ := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.Strict())
 
 	mailServerIsDown := true
 	for range 2 { // the client retries

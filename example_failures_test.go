@@ -9,11 +9,11 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 )
 
-// By default, idem stores a permanent failure, such as "card declined", and returns it to duplicates. After a transient
+// idem stores a permanent failure, such as "card declined", and returns it to duplicates. After a transient
 // failure, such as a timeout, the next call runs the function again.
 func Example_failures() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce)
+	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
 
 	callTwice := func(key string, failure error) {
 		for range 2 {
@@ -25,7 +25,7 @@ func Example_failures() {
 			fmt.Printf("  %v, replayed: %v\n", err, replayed)
 		}
 	}
-	callTwice("order-7", errors.New("card declined"))
+	callTwice("order-7", idem.Permanent(errors.New("card declined")))
 	callTwice("order-8", context.DeadlineExceeded)
 	// Output:
 	// charging order-7
@@ -41,7 +41,7 @@ func Example_failures() {
 // again. Somebody reads the bank's statement and records the outcome, and the next call returns it.
 func ExampleOperation_Resolve() {
 	store, _ := idemmemory.New()
-	transfers, _ := idem.NewOperation("transfers", store, idem.AtMostOnce)
+	transfers, _ := idem.NewOperation("transfers", store, idem.AtMostOnce, idem.Strict())
 	ctx := context.Background()
 	transfer := func(context.Context) (string, error) {
 		return "", context.DeadlineExceeded // the bank has not answered in time
@@ -67,7 +67,7 @@ func ExampleOperation_Resolve() {
 // write to can refuse the outdated run: it stores the highest fence that it has seen, and refuses lower ones.
 func ExampleAttempt_Fence() {
 	store, _ := idemmemory.New()
-	exports, _ := idem.NewOperation("exports", store, idem.AtLeastOnce)
+	exports, _ := idem.NewOperation("exports", store, idem.AtLeastOnce, idem.Strict())
 
 	highest := int64(0)
 	write := func(fence int64) error { // the other system

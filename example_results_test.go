@@ -15,11 +15,12 @@ import (
 // It asks the bank what happened, stores that outcome and returns it.
 func ExampleWithReconcile() {
 	store, _ := idemmemory.New()
-	transfers, _ := idem.NewOperation("transfers", store, idem.AtMostOnce,
+	transfers, _ := idem.NewOperation("transfers", store, idem.AtMostOnce, idem.Strict(),
 		idem.WithReconcile(func(_ context.Context, key string) (idem.Outcome, error) {
 			fmt.Println("asking the bank for", key)
 			return idem.Succeeded("booked"), nil // or Failed(err), or NotRun()
-		}))
+		}),
+		idem.WithReconcileAfter(0)) // with a real bank, wait until no request can be on its way
 	for range 3 {
 		status, err := idem.Execute(context.Background(), "tx-1", func(context.Context) (string, error) {
 			return "", context.DeadlineExceeded // the bank has not answered in time
@@ -33,23 +34,24 @@ func ExampleWithReconcile() {
 	// "booked", <nil>
 }
 
-// By default, an error that idem does not know is a permanent failure, and duplicates get it. This classifier makes one
-// error transient, so the next call runs the function again.
+// A strict operation stores only the failures that the program declares permanent. This classifier declares one, so a
+// duplicate gets it, and the function does not run again.
 func ExampleWithClassifier() {
-	errLimit := errors.New("rate limit reached")
+	errLimit, errFrozen := errors.New("rate limit reached"), errors.New("the account is frozen")
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.WithClassifier(func(err error) idem.FailureKind {
-		if errors.Is(err, errLimit) {
-			return idem.KindInfrastructure // transient: do not store it
+	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), idem.WithClassifier(func(err error) idem.FailureKind {
+		if errors.Is(err, errFrozen) {
+			return idem.KindDomain // permanent: store it
 		}
 		return idem.KindUnknown // let idem decide
 	}))
-	for _, failure := range []error{errLimit, nil} {
+	for _, failure := range []error{errLimit, errFrozen, nil} {
 		fmt.Println(idem.Do(context.Background(), "order-7", func(context.Context) error { return failure }, idem.On(payments)))
 	}
 	// Output:
 	// rate limit reached
-	// <nil>
+	// the account is frozen
+	// the account is frozen
 }
 
 // Outcomes are encrypted before they are stored. To change the encryption key, put the new one first, and keep the old
@@ -62,7 +64,7 @@ func ExampleWithTransforms() {
 	store, _ := idemmemory.New()
 	issueCard := func(keys ...aead.Key) {
 		encryption, _ := aead.New(keys[0], keys[1:]...)
-		cards, _ := idem.NewOperation("cards", store, idem.AtLeastOnce, idem.WithTransforms(encryption))
+		cards, _ := idem.NewOperation("cards", store, idem.AtLeastOnce, idem.Strict(), idem.WithTransforms(encryption))
 		number, err := idem.Execute(context.Background(), "card-1", func(context.Context) (string, error) {
 			fmt.Println("issuing a card")
 			return "4111", nil
@@ -85,14 +87,14 @@ func ExampleWithTypeName() {
 	type receipt struct{ Cents int }
 	store, _ := idemmemory.New()
 	ctx := context.Background()
-	before, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.WithTypeName[receipt]("receipt"))
+	before, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), idem.WithTypeName[receipt]("receipt"))
 	_, _ = idem.Execute(ctx, "order-7", func(context.Context) (receipt, error) { return receipt{500}, nil }, idem.On(before))
 
 	type receiptV2 struct {
 		Cents    int
 		Currency string
 	}
-	after, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.WithTypeName[receiptV2]("receipt.v2", "receipt"))
+	after, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), idem.WithTypeName[receiptV2]("receipt.v2", "receipt"))
 	got, err := idem.Execute(ctx, "order-7", func(context.Context) (receiptV2, error) { return receiptV2{}, nil }, idem.On(after))
 	fmt.Printf("%+v %v\n", got, err)
 	// Output:

@@ -54,19 +54,19 @@ func Example_testing() {
 	owner := idem.WithOwner(func(context.Context) string { return "shop-1" })
 
 	// Another call is running the key.
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, owner)
+	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), owner)
 	_ = idem.Do(ctx, "order-1", func(context.Context) error {
 		fmt.Println(idem.Do(context.Background(), "order-1", succeed, idem.On(payments)))
 		return nil
 	}, idem.On(payments))
 
 	// The outcome is unknown.
-	transfers, _ := idem.NewOperation("transfers", store, idem.AtMostOnce, owner)
+	transfers, _ := idem.NewOperation("transfers", store, idem.AtMostOnce, idem.Strict(), owner)
 	_ = idem.Do(ctx, "tx-2", func(context.Context) error { return context.DeadlineExceeded }, idem.On(transfers))
 	fmt.Println(idem.Do(ctx, "tx-2", succeed, idem.On(transfers)))
 
 	// The store fails.
-	orders, _ := idem.NewOperation("orders", &faulty{Driver: store, claim: driver.ErrBusy}, idem.AtLeastOnce)
+	orders, _ := idem.NewOperation("orders", &faulty{Driver: store, claim: driver.ErrBusy}, idem.AtLeastOnce, idem.Strict())
 	fmt.Println(idem.Do(ctx, "order-3", succeed, idem.On(orders)))
 	// Output:
 	// idem: payments "order-1": another call is running this key (owner: shop-1); retry in 1s
@@ -82,7 +82,7 @@ func TestLeaseIsLostIfItCannotBeRenewed(t *testing.T) {
 			t.Fatal(err)
 		}
 		unreachable := &faulty{Driver: store, renew: errors.New("connection refused")}
-		payments, err := idem.NewOperation("payments", unreachable, idem.AtLeastOnce, idem.WithLeaseTTL(10*time.Second))
+		payments, err := idem.NewOperation("payments", unreachable, idem.AtLeastOnce, idem.Strict(), idem.WithLeaseTTL(10*time.Second))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +103,7 @@ func TestExpiredKeyIsRefusedWithATombstone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.WithRetention(time.Hour), idem.WithTombstone(time.Hour))
+		payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), idem.WithRetention(time.Hour), idem.WithTombstone(time.Hour))
 		if err != nil {
 			t.Fatal(err)
 		}

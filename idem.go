@@ -7,7 +7,7 @@
 // [AtMostOnce]; see [WithRetention].
 //
 //	store, err := idemmemory.New()
-//	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
+//	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
 //	receipt, err := idem.Execute(ctx, "order-7", func(ctx context.Context) (Receipt, error) {
 //		run, _ := idem.FromContext(ctx)
 //		return gateway.Charge(ctx, run.StepKey("charge"), 500)

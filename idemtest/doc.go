@@ -3,7 +3,7 @@
 // You say how a process builds your service, and which call a client makes:
 //
 //	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-//		payments := p.Operation("payments", idem.AtLeastOnce)
+//		payments := p.Operation("payments", idem.AtLeastOnce, idem.Strict())
 //		charge := p.Effect("charge", idemtest.Keyed())
 //		return idemtest.Func(func(ctx context.Context) (string, error) {
 //			return Pay(ctx, payments, charge.Do, "order-7")

@@ -28,7 +28,7 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	payments, err := idem.NewOperation("payments", store, idem.ExactlyOnce)
+	payments, err := idem.NewOperation("payments", store, idem.ExactlyOnce, idem.Strict())
 	if err != nil {
 		panic(err)
 	}

@@ -36,19 +36,19 @@ type bank struct {
 }
 
 func newBank(store driver.Driver, o outside) *bank {
-	named := idem.WithClassifier(idem.ReplayableOnly) // only these errors end a request
+	// Only these errors end a request.
 	funds, declined := idem.ReplayableSentinel("funds", errFunds), idem.ReplayableSentinel("declined", errDeclined)
 	lease := idem.WithLeaseTTL(5 * time.Second) // how long the work of a dead process waits
 
 	b := &bank{outside: o}
-	b.ledger = must(idem.NewOperation("transfers", store, idem.ExactlyOnce))
-	b.payouts = must(idem.NewOperation("payouts", store, idem.AtLeastOnce, lease, named, funds, declined))
-	b.events = must(idem.NewOperation("events", store, idem.AtLeastOnce, lease))
+	b.ledger = must(idem.NewOperation("transfers", store, idem.ExactlyOnce, idem.Strict()))
+	b.payouts = must(idem.NewOperation("payouts", store, idem.AtLeastOnce, idem.Strict(), lease, funds, declined))
+	b.events = must(idem.NewOperation("events", store, idem.AtLeastOnce, idem.Strict(), lease))
 
 	b.announce = must(idem.Later(b.events, "announce", idem.KeyOf(transferID), func(ctx context.Context, t db.Transfer) error {
 		run, _ := idem.FromContext(ctx)
 		return b.send(ctx, run.StepKey("broker"), t)
-	}))
+	}, idem.WithUniqueKeys())) // no two customers have a transfer with the same ID
 	b.payOutOnce = must(idem.Wrap(b.payouts, "pay out", payoutKey, b.payOut, idem.Resumable()))
 	return b
 }

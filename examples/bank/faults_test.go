@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -20,6 +21,24 @@ func TestDebitIsRolledBackIfTheCreditFails(t *testing.T) {
 	if err := d.audit(t.Context(), 0, 0); err != nil || w.Code != http.StatusNotFound {
 		t.Errorf("got the status %d and %v, want 404 and nil", w.Code, err)
 	}
+}
+
+func TestOrdersLogNoWarning(t *testing.T) { //nolint:paralleltest // it sets the default logger
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(testenv.Quiet(t), nil)))
+	d := newDatabase(t)
+	b := newBank(d.store, outside{
+		send:   func(context.Context, string, db.Transfer) error { return nil },
+		pay:    func(context.Context, string, order) error { return nil },
+		forget: func(context.Context, string) {},
+	})
+
+	for range 2 {
+		b.routes(nil).ServeHTTP(httptest.NewRecorder(), request(t.Context(), testenv.Nobody+"/transfers", "k", "bob"))
+		b.routes(nil).ServeHTTP(httptest.NewRecorder(), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
+	}
+	testenv.Must(t, b.events.Drain(t.Context()))
+	testenv.Must(t, d.audit(t.Context(), 1, 1))
 }
 
 // emptied makes idemtest use the database, and reset it for each schedule.

@@ -3,7 +3,7 @@
 //
 //	backend, err := boltdriver.New(db)
 //	store, err := idemkv.New(backend, idemkv.WithClockSkew(0)) // only one process can open the file
-//	payments, err := idem.NewOperation("payments", store, idem.AtMostOnce)
+//	payments, err := idem.NewOperation("payments", store, idem.AtMostOnce, idem.Strict())
 package boltdriver
 
 import (

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // mainEnv is an environment variable that makes the test binary run the program.
@@ -24,7 +26,7 @@ func TestGuaranteeDecidesWhatARetryDoes(t *testing.T) {
 	t.Parallel()
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), mainEnv+"=yes", "GORACE=atexit_sleep_ms=10", "TMPDIR="+t.TempDir())
-	cmd.Stderr = os.Stderr
+	cmd.Stderr = testenv.Quiet(t)
 	got, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)

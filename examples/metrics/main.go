@@ -34,12 +34,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	store, err := idemmemory.New()
-	if err != nil {
-		log.Fatal(err)
-	}
-	payments, err := idem.NewOperation("payments", telemetry.Store(store), idem.AtLeastOnce,
-		idem.WithObserver(telemetry.Observer()), idem.WithOwner(idemotel.Owner))
+	payments, err := newPayments(telemetry)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -60,17 +55,30 @@ func export(registry prometheus.Registerer) (*idemotel.Telemetry, error) {
 	return idemotel.New(idemotel.WithMeterProvider(metric.NewMeterProvider(metric.WithReader(reader))))
 }
 
+// newPayments returns an operation that reports its calls, and the requests to its store.
+func newPayments(telemetry *idemotel.Telemetry) (*idem.Operation, error) {
+	store, err := idemmemory.New()
+	if err != nil {
+		return nil, err
+	}
+	return idem.NewOperation("payments", telemetry.Store(store), idem.AtLeastOnce, idem.Strict(),
+		idem.WithObserver(telemetry.Observer()), idem.WithOwner(idemotel.Owner))
+}
+
 // takePayments takes up to ten payments a second. About half of them are duplicates.
 func takePayments(payments *idem.Operation) {
 	for n := 2; ; n++ {
 		key := "pay-" + strconv.Itoa(rand.IntN(n)) //nolint:gosec // the number is not secret
-		_, err := idem.Execute(context.Background(), key, func(context.Context) (string, error) {
-			time.Sleep(rand.N(50 * time.Millisecond)) //nolint:gosec // the number is not secret
-			return "a receipt", nil
-		}, idem.On(payments))
-		if err != nil {
+		if err := pay(context.Background(), payments, key); err != nil {
 			log.Print(err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
+}
+
+func pay(ctx context.Context, payments *idem.Operation, key string) error {
+	return idem.Do(ctx, key, func(context.Context) error {
+		time.Sleep(rand.N(50 * time.Millisecond)) //nolint:gosec // the number is not secret
+		return nil
+	}, idem.On(payments))
 }

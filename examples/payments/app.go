@@ -78,7 +78,7 @@ func open(ctx context.Context, database string) (*app, error) {
 // middleware returns the operation for a guarantee, and the middleware that makes payments safe
 // to retry. After a double-click, the second request waits for the response to the first one.
 func middleware(store driver.Driver, g idem.Guarantee) (*idem.Operation, func(http.Handler) http.Handler, error) {
-	opts := []idem.OperationOption{idem.WithWait(5 * time.Second)}
+	opts := []idem.OperationOption{idem.Strict(), idem.WithWait(5 * time.Second)}
 	if g != idem.ExactlyOnce { // an ExactlyOnce operation has no lease
 		opts = append(opts, idem.WithLeaseTTL(lease))
 	}

@@ -35,7 +35,7 @@ func start(t *testing.T) string {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-listen", "127.0.0.1:0", "-db", filepath.Join(t.TempDir(), "payments.db"))
 	cmd.Env = append(os.Environ(), mainEnv+"=yes", "GORACE=atexit_sleep_ms=10")
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.Stderr = os.Stderr
+	cmd.Stderr = testenv.Quiet(t)
 	out, err := cmd.StdoutPipe()
 	testenv.Must(t, err)
 	testenv.Must(t, cmd.Start())

@@ -41,7 +41,7 @@ func openCharges(ctx context.Context, db *sqlx.DB, file string, g idem.Guarantee
 // charge charges an order. It must not run twice for the same order.
 func (c *charges) charge(ctx context.Context, o order) (receipt, error) {
 	if o.Item == "poison" {
-		return receipt{}, errDeclined
+		return receipt{}, idem.Permanent(errDeclined) // duplicates get this answer too
 	}
 	if err := c.effect(ctx, o); err != nil {
 		return receipt{}, err

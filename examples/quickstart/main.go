@@ -87,7 +87,7 @@ func newOperation(ctx context.Context, db *sqlx.DB, guarantee idem.Guarantee) (*
 	if err != nil {
 		return nil, err
 	}
-	opts := []idem.OperationOption{idem.WithWait(2 * lease)}
+	opts := []idem.OperationOption{idem.Strict(), idem.WithWait(2 * lease)}
 	if guarantee != idem.ExactlyOnce { // an ExactlyOnce operation has no lease: its transaction ends with the process
 		opts = append(opts, idem.WithLeaseTTL(lease))
 	}

@@ -88,5 +88,8 @@ func quickstart(t *testing.T, args ...string) string {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
 	cmd.Env = append(os.Environ(), "QUICKSTART_CHILD=1", "GORACE=atexit_sleep_ms=10")
 	out, _ := cmd.CombinedOutput() // the crash ends it with an error
+	if strings.Contains(string(out), "WARN") {
+		t.Errorf("%q has logged a warning:\n%s", args, out)
+	}
 	return string(out)
 }

@@ -19,7 +19,7 @@ func TestPaymentIsFinishedAfterEveryFault(t *testing.T) {
 			return services[service].Do(ctx, key)
 		}}
 
-		payments := p.Operation("payments", idem.AtLeastOnce)
+		payments := p.Operation("payments", idem.AtLeastOnce, idem.Strict())
 		pay, err := idem.Wrap(payments, "pay", idem.KeyOf(func(o Order) string { return o.ID }), s.pay, idem.Resumable())
 		p.Must(err)
 		p.Resume(payments)

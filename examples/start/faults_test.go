@@ -20,7 +20,7 @@ func TestPaymentIsBookedOnceAfterEveryFault(t *testing.T) {
 	t.Parallel()
 	var db *sqlx.DB
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		protect, err := idemhttp.New(p.Operation("payments", idem.ExactlyOnce), idemhttp.WithoutPrincipal())
+		protect, err := idemhttp.New(p.Operation("payments", idem.ExactlyOnce, idem.Strict()), idemhttp.WithoutPrincipal())
 		p.Must(err)
 		r := httptest.NewRequest(http.MethodPost, "/payments", strings.NewReader(`{"cents": 500}`))
 		r.Header.Set("Idempotency-Key", "pay-42")

@@ -29,7 +29,7 @@ func main() {
 
 	store, err := idemsql.Open(ctx, db) // creates the tables that idem needs
 	check(err)
-	payments, err := idem.NewOperation("payments", store, idem.ExactlyOnce)
+	payments, err := idem.NewOperation("payments", store, idem.ExactlyOnce, idem.Strict())
 	check(err)
 	check(payments.Verify(ctx))                                         // fails if the settings of the database cannot uphold ExactlyOnce
 	protect, err := idemhttp.New(payments, idemhttp.WithoutPrincipal()) // all clients share their keys

@@ -126,7 +126,7 @@ func start(t *testing.T, program, url string) (*exec.Cmd, *bufio.Reader) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program)
 	cmd.Env = append(os.Environ(), "DATABASE_URL="+url)
-	cmd.Stderr = t.Output()
+	cmd.Stderr = testenv.Quiet(t)
 	out, err := cmd.StdoutPipe()
 	testenv.Must(t, err)
 	testenv.Must(t, cmd.Start())

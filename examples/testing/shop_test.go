@@ -21,7 +21,7 @@ import (
 func TestPaymentSurvivesEveryFault(t *testing.T) {
 	t.Parallel()
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		payments := p.Operation("payments", idem.AtLeastOnce)
+		payments := p.Operation("payments", idem.AtLeastOnce, idem.Strict())
 		charge := p.Effect("charge", idemtest.Keyed())
 		ship := p.Effect("ship", idemtest.Keyed())
 
@@ -56,7 +56,7 @@ func TestDepositIsBookedOnce(t *testing.T) {
 	})
 
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		protect, err := idemhttp.New(p.Operation("deposits", idem.ExactlyOnce), idemhttp.WithoutPrincipal())
+		protect, err := idemhttp.New(p.Operation("deposits", idem.ExactlyOnce, idem.Strict()), idemhttp.WithoutPrincipal())
 		p.Must(err)
 		request := httptest.NewRequest(http.MethodPost, "/deposits?cents=500", http.NoBody)
 		request.Header.Set("Idempotency-Key", "deposit-7")

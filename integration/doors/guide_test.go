@@ -19,7 +19,7 @@ func TestFiberChargesOnce(t *testing.T) {
 	t.Parallel()
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		charge := p.Effect("charge", idemtest.Keyed())
-		protect, err := idemhttp.New(p.Operation("payments", idem.AtLeastOnce), idemhttp.WithoutPrincipal())
+		protect, err := idemhttp.New(p.Operation("payments", idem.AtLeastOnce, idem.Strict()), idemhttp.WithoutPrincipal())
 		p.Must(err)
 
 		app := fiber.New()

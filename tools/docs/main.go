@@ -1,5 +1,6 @@
 // Command docs checks the Markdown files of the repository: links to other files and their headings,
-// lists, Go code, and spelling. `make lint-docs` runs it. With -write it writes llms.txt, as `make llms` does.
+// lists, Go code, and spelling. It also checks that the guides and the examples use idem.Strict.
+// `make lint-docs` runs it. With -write it writes llms.txt, as `make llms` does.
 package main
 
 import (
@@ -51,6 +52,11 @@ func run(root string, write bool) error {
 	if err != nil {
 		return err
 	}
+	lax, err := checkStrict(docs)
+	if err != nil {
+		return err
+	}
+	problems = append(problems, lax...)
 	if old, err := os.ReadFile(llmsFile); err != nil || !bytes.Equal(old, reference) {
 		problems = append(problems, llmsFile+" is not up to date: run make llms")
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 func Example() {
-	payments := must(idem.NewOperation("payments", must(idemmemory.New()), idem.AtLeastOnce))
+	payments := must(idem.NewOperation("payments", must(idemmemory.New()), idem.AtLeastOnce, idem.Strict()))
 	protect := must(idemhttp.New(payments, idemgin.WithPrincipal(func(c *gin.Context) (string, error) {
 		return c.GetString("user"), nil
 	})))

@@ -4,6 +4,7 @@ package guide
 
 import (
 	"context"
+	"time"
 
 	"github.com/idem-go/idem"
 )

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestCodeThatIsNotStrictOrWouldBeRefusedIsFound(t *testing.T) {
+	t.Parallel()
+	for code, want := range map[string]string{
+		`idem.NewOperation("a", store, g)`:                             "needs Strict",
+		`opts := []O{wait}; idem.NewOperation("a", store, g, opts...)`: "needs Strict",
+		`idemhttp.New(op)`:                                "needs WithPrincipal",
+		`idem.Later(op, "a", key, f)`:                     "needs WithUniqueKeys",
+		`idem.WithReconcile(f)`:                           "needs WithReconcileAfter",
+		`idem.NewOperation("a", store, g, idem.Strict())`: "",
+		`opts := []O{idem.Strict()}; idem.NewOperation("a", store, g, opts...)`: "",
+	} {
+		got := strings.Join(missingOptions("a.go", []byte("package a\nfunc _() { "+code+" }")), "\n")
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s has the problems %q, want %q", code, got, want)
+		}
+	}
+}
+
+// The tests of the programs in examples/ read their logs themselves.
+func TestExamplesOfTheReferenceLogNoWarning(t *testing.T) {
+	t.Chdir("../..")
+	paths, err := exampleFiles()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var packages []string
+	for _, path := range paths {
+		source, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text := string(source); strings.Contains(text, "// Output:") && strings.Contains(text, "idem.NewOperation(") {
+			packages = append(packages, "./"+filepath.Dir(path))
+		}
+	}
+	slices.Sort(packages)
+
+	args := append([]string{"test", "-v", "-vet=off", "-run", "^Example"}, slices.Compact(packages)...)
+	out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
+	if text := string(out); err != nil || !strings.Contains(text, "--- PASS: Example") || strings.Contains(text, " WARN ") || strings.Contains(text, " ERROR ") {
+		t.Errorf("got %v and this output, want examples that pass without a warning:\n%s", err, out)
+	}
+}
