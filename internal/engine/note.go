@@ -96,17 +96,28 @@ func DeleteNote(ctx context.Context, d driver.Driver, call driver.Key) error {
 }
 
 // WriteNote stores the note of a call for the given time. It replaces the note of an earlier run. It never replaces that
-// of a later run, nor the input that the same run has kept.
+// of a later run, nor the input that the same run has kept. It stores nothing about a call that has ended or was
+// forgotten while its run was frozen, because nobody would delete that.
 func (e *Engine) WriteNote(ctx context.Context, call driver.Key, n *Note, life time.Duration) error {
 	claim := driver.ClaimParams{
 		Key: NoteKey(call), Token: newToken(), Owner: scheduling, Lease: briefLease, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Retention: min(life, century), Format: RecordFormat,
 	}
 	write := func(ctx context.Context, n *Note) (struct{}, error) {
+		seen, err := Inspect(ctx, e.given, call)
+		if err != nil || hasEnded(&seen, n.Fence) {
+			return struct{}{}, err
+		}
 		return struct{}{}, e.writeNote(ctx, claim, n, life)
 	}
-	_, err := request.Send(ctx, nil, request.Background, write, n, nil)
+	_, err := request.Send(driver.HideTransactions(ctx), nil, request.Background, write, n, nil) // a snapshot may lack the call
 	return err
+}
+
+// hasEnded reports whether the generation of the run with the given fence has an outcome, or is gone.
+func hasEnded(seen *driver.InspectResult, fence int64) bool {
+	r := &seen.Record
+	return !seen.Found || r.Generation > fence || r.State == driver.StateCompleted || r.State == driver.StateExpired
 }
 
 func (e *Engine) writeNote(ctx context.Context, claim driver.ClaimParams, n *Note, life time.Duration) error {
@@ -140,8 +151,9 @@ var errNoteBusy = errors.New("another run is writing about the same call")
 
 // KeepsNotes reports whether the driver can do all that [Engine.WriteNote] needs.
 func (e *Engine) KeepsNotes() bool {
+	_, inspects := driver.As[driver.Inspector](e.given)
 	_, resolves := driver.As[driver.Resolver](e.given)
-	return resolves && e.caps.Features.Has(driver.FeatureCorrect)
+	return inspects && resolves && e.caps.Features.Has(driver.FeatureCorrect)
 }
 
 // keepDeadLetter stores the input of a call whose failure is about to replace it. It returns false if the call must stay
