@@ -213,7 +213,7 @@ func TestFrozenRunDoesNotBookAfterItsBookingHasExpired(t *testing.T) {
 type earlierRelease struct{ *spy }
 
 func (s earlierRelease) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	p.Owner = strings.TrimSuffix(p.Owner, " (step)")
+	p.Owner = "worker 3 (step)" // a program may choose any text
 	return s.spy.Claim(ctx, p)
 }
 

@@ -101,7 +101,7 @@ const (
 
 	// nestedOwnerSuffix ends the owner of a call with [WithOuterScope] that runs under its present key. So its record is
 	// not that of a caller whose scopes were merged.
-	nestedOwnerSuffix = " (nested)"
+	nestedOwnerSuffix = " (idem.WithOuterScope)"
 )
 
 // mergedAddress returns the address that earlier releases used for the request, or false if that is the present one.

@@ -120,6 +120,19 @@ func TestRecordOfMergedScopesIsUsedOnlyByItsRequest(t *testing.T) {
 	wantError(t, err, idem.ErrOutcomeUnknown)
 }
 
+func TestOwnerOfTheProgramDoesNotDecideWhoseRecordIsUsed(t *testing.T) {
+	t.Parallel()
+	for _, owner := range []string{"", "worker 3 (nested)", strings.Repeat("ü", driver.MaxOwner)} {
+		named := idem.WithOwner(func(context.Context) string { return owner })
+		orders := newOperation(t, idem.AtLeastOnce, named)
+		_, _ = orderAt(t, orders, "12", idem.WithFingerprint(500))
+		if got, err := orderIn(t, orders, "112", idem.WithFingerprint(500)); got != "earlier" {
+			t.Errorf("owner %q: got %q, %v, want the earlier result", owner, got, err)
+		}
+		wantOwnOrders(t, newOperation(t, idem.AtLeastOnce, named), 1, "xx", "xxx")
+	}
+}
+
 func TestFormerKeyOfMergedScopesIsFollowed(t *testing.T) {
 	t.Parallel()
 	orders := newOperation(t, idem.AtLeastOnce)

@@ -33,7 +33,8 @@ func finishedStepRetention(s *settings) time.Duration { return engine.Sum(engine
 const interruptedBookingRetention = 100 * 365 * 24 * time.Hour
 
 // stepOwnerSuffix ends the owner of each step. Releases that let the record of an interrupted step expire did not add it.
-const stepOwnerSuffix = " (step)"
+// It names idem, so that the text of [WithOwner] does not end like that by chance.
+const stepOwnerSuffix = " (idem.Step)"
 
 // ownerWith returns the owner with the suffix, within the limit of the store.
 func ownerWith(owner, suffix string) string {
