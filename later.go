@@ -118,6 +118,9 @@ func (w *wrapped[In, Out]) registerFormerName(given *Operation, name string) err
 // or in the console. The input stays encrypted, and [Operation.Forget] erases it. If it cannot be kept, the call does
 // not end, and runs again.
 //
+// The store stops keeping the steps of a call when it ends. So if a dead letter is sent again more than two days after
+// its call was stored, a [Step] without a record returns [ErrOutcomeUnknown], and the call must be finished by hand.
+//
 // Other functions ignore this option. Later returns [ErrConfig] if the driver lacks [driver.FeatureCorrect].
 // Default: the input is deleted when the call ends, unless the operation is [Strict].
 func WithDeadLetterInput() Option {

@@ -21,6 +21,7 @@ import (
 // finished. The booking is kept for two days longer than an outcome of the function would be. If a run was
 // interrupted inside the step longer ago than that, and there is no booking, StepOn returns [ErrOutcomeUnknown]
 // and does not run fn. [Operation.Forget] does not remove the booking, so let fn return an ID instead of personal data.
+// Nor does it remove the record of an interrupted step, which has the key, so use a key that names no person.
 //
 // If the store has not confirmed the commit, for example because the caller has left, StepOn returns
 // ErrOutcomeUnknown too. The step then counts as work done, so a [Resumable] call is resumed.
