@@ -11,10 +11,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/outgoing"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -351,4 +353,72 @@ func TestStrictRefusesAMiddlewareThatHasNotDecidedAboutItsPrincipal(t *testing.T
 			}
 		}
 	})
+}
+
+func TestRefusalUndoesNothingAndTheCorrectedProgramGoesOn(t *testing.T) {
+	t.Parallel()
+	for g, want := range map[idem.Guarantee]error{idem.AtLeastOnce: nil, idem.AtMostOnce: idem.ErrOutcomeUnknown} {
+		store := stores.Memory(t)
+		requests, _ := strictOperation(t, "requests", store, g)
+		orders, _ := strictOperation(t, "orders", store, idem.AtLeastOnce)
+		charges := 0
+		pay := func(opts ...idem.ExecuteOption) error {
+			return idem.Do(t.Context(), "request", func(ctx context.Context) error {
+				_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { charges++; return charges, nil })
+				testenv.Must(t, err)
+				return idem.Permanent(idem.Do(ctx, "1001", func(context.Context) error { return nil }, append(opts, idem.On(orders))...))
+			}, idem.On(requests), idem.WithScope("ann"))
+		}
+
+		wantRefusal(t, pay())
+		if err := pay(idem.WithOuterScope()); !errors.Is(err, want) || charges != 1 {
+			t.Errorf("%v: the corrected program got %v after %d charges, want %v after one", g, err, charges, want)
+		}
+	}
+}
+
+func TestRefusalInACallOfLaterDoesNotEndThatCall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		events, _ := strictOperation(t, "events", stores.Memory(t), idem.AtLeastOnce)
+		var refusals atomic.Int64
+		sent := make(chan string, 1)
+		announce, err := idem.Later(events, "announce", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
+			if refusals.Load() == 2 { // the program has been corrected
+				ctx = idem.ContextWithPurpose(ctx, "broker")
+			}
+			key, err := outgoing.Key(ctx)
+			if err != nil {
+				refusals.Add(1)
+				return idem.Permanent(err)
+			}
+			sent <- key
+			return nil
+		})
+		testenv.Must(t, err)
+		testenv.Must(t, announce(t.Context(), "1001"))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		_ = events.Resume(ctx)
+		if len(sent) != 1 || refusals.Load() != 2 {
+			t.Errorf("got %d events after %d refusals, want one after two", len(sent), refusals.Load())
+		}
+	})
+}
+
+func TestStrictStoresTheReplayedFailureOfANestedCallOnlyIfItIsNamed(t *testing.T) {
+	t.Parallel()
+	named := idem.ReplayableSentinel("declined", errDeclined)
+	for failure, want := range map[error]bool{errDeclined: true, idem.Permanent(io.EOF): false} {
+		orders, requests := newOperation(t, idem.AtLeastOnce, idem.Strict(), named), newOperation(t, idem.AtLeastOnce, idem.Strict(), named)
+		order := func(ctx context.Context) (int, error) {
+			return idem.Execute(ctx, "1001", func(context.Context) (int, error) { return 0, failure }, idem.On(orders))
+		}
+		first, _ := idem.ExecuteResult(t.Context(), "first", order, idem.On(requests))
+		second, _ := idem.ExecuteResult(t.Context(), "second", order, idem.On(requests))
+		if !first.Recorded || second.Recorded != want {
+			t.Errorf("%v is stored: %v, and its replay: %v; want true and %v", failure, first.Recorded, second.Recorded, want)
+		}
+	}
 }
