@@ -36,6 +36,9 @@ func newOutboxTable(t *testing.T, name testenv.Name) *outboxTable {
 	place := stores.NewPlace(t, name)
 	o := &outboxTable{Store: place.Open(t), t: t, name: name, table: place.Table}
 	o.DB.SetMaxOpenConns(1)
+	if name == testenv.Postgres {
+		o.exec("ALTER TABLE {table} SET (autovacuum_enabled = off)") // otherwise the plans depend on how long the test takes
+	}
 	return o
 }
 
@@ -64,7 +67,7 @@ func (o *outboxTable) copy(n int) {
 	}
 }
 
-// reads returns how many rows and entries of indexes the server reads during f.
+// reads returns how many rows the server reads during f.
 func (o *outboxTable) reads(f func()) int {
 	before := o.readSoFar()
 	f()
@@ -76,8 +79,8 @@ func (o *outboxTable) readSoFar() (n int) {
 		if _, err := o.DB.ExecContext(o.t.Context(), "SELECT pg_stat_force_next_flush()"); err != nil {
 			o.t.Skipf("counting needs PostgreSQL 15: %v", err)
 		}
-		testenv.Must(o.t, o.DB.Get(&n, `SELECT seq_tup_read + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes i WHERE i.relid = t.relid)
-			FROM pg_stat_user_tables t WHERE relname = $1`, o.table))
+		// Entries of indexes are not counted: those of old versions of a row are read for as long as any other test has a transaction open.
+		testenv.Must(o.t, o.DB.Get(&n, `SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = $1`, o.table))
 		return n
 	}
 
