@@ -170,7 +170,7 @@ func (op *Operation) keyAt(address firstformat.Address) driver.Key {
 
 // inspectKey reads the record of a key at which the call may have to run.
 func (c *call) inspectKey(ctx context.Context, key driver.Key) (driver.InspectResult, error) {
-	res, err := engine.Inspect(ctx, c.op.driver, key)
+	res, err := c.op.engine.Inspect(ctx, key)
 	if err != nil {
 		return driver.InspectResult{}, c.Error(engine.StoreProblem(ctx, err))
 	}

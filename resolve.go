@@ -178,7 +178,7 @@ func (t *target) inspect(ctx context.Context) (driver.Record, bool, error) {
 	if _, ok := driver.As[driver.Inspector](t.op.driver); !ok {
 		return driver.Record{}, false, t.unsupported("driver.Inspector")
 	}
-	res, err := engine.Inspect(ctx, t.op.driver, t.stored)
+	res, err := t.op.engine.Inspect(ctx, t.stored)
 	if err != nil {
 		return driver.Record{}, false, t.Error(engine.StoreProblem(ctx, err))
 	}

@@ -214,3 +214,23 @@ func TestForgetWithoutADeadlineEndsIfTheStoreStaysSilent(t *testing.T) {
 		wantError(t, op.Forget(t.Context(), "pay-42"), idem.ErrStore)
 	})
 }
+
+func TestInspectionsOfASlowStoreShareTheirFurtherRequests(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const callers = 20
+		store := &crowded{spy: newSpy(t)}
+		op := operationOn(t, store, idem.AtMostOnce)
+		ctx, cancel := context.WithTimeout(t.Context(), 9*time.Second)
+		defer cancel()
+
+		var all sync.WaitGroup
+		for i := range callers {
+			all.Go(func() { _, _, _ = op.Inspect(ctx, strconv.Itoa(i)) })
+		}
+		all.Wait()
+		if reads := store.reads.Load(); reads > 2*callers+5 {
+			t.Errorf("got %d reads for %d callers, want two each, and at most 5 more", reads, callers)
+		}
+	})
+}

@@ -52,12 +52,23 @@ func (d *limited) Renew(ctx context.Context, p driver.RenewParams) (driver.Renew
 }
 
 // Inspect reads a record for a call.
+func (e *Engine) Inspect(ctx context.Context, key driver.Key) (driver.InspectResult, error) {
+	if e.driver.store == nil {
+		return Inspect(ctx, e.given, key)
+	}
+	return inspect(ctx, e.given, e.driver.store, key)
+}
+
+// Inspect is [Engine.Inspect] for reads that are few, because each has a probe of its own.
 func Inspect(ctx context.Context, d driver.Driver, key driver.Key) (driver.InspectResult, error) {
+	return inspect(ctx, d, request.NewStore(d, Base(d)), key)
+}
+
+func inspect(ctx context.Context, d driver.Driver, store *request.Store, key driver.Key) (driver.InspectResult, error) {
 	inspector, ok := driver.As[driver.Inspector](d)
 	if !ok {
 		return driver.InspectResult{}, errors.ErrUnsupported
 	}
-	store := request.NewStore(d, Base(d))
 	return request.Send(wait.WithSilence(ctx, wait.Silence), store, request.Read, inspector.Inspect, driver.InspectParams{Key: key}, nil)
 }
 
