@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -43,7 +43,7 @@ type program struct {
 	hold  func(*testing.T) (release func()) // takes a connection of the pool
 }
 
-// client is a way to reach a server. Its own time limits are longer than any trouble.
+// client is a way to reach a server. Its own limits for requests are longer than any trouble.
 type client struct {
 	name        string
 	server      testenv.Name
@@ -55,6 +55,7 @@ var clients = []client{
 	{name: "lib-pq", server: testenv.Postgres, open: openSQL("postgres", "&binary_parameters=yes")},
 	{name: "pgx-stdlib", server: testenv.Postgres, open: openSQL("pgx", "&default_query_exec_mode=exec")},
 	{name: "pgxpool", server: testenv.Postgres, open: openPgxpool},
+	{name: "pgxpool-behind-stdlib", server: testenv.Postgres, open: openPgxpoolBehindSQL},
 	{name: "postgres-url", server: testenv.Postgres, open: openURL},
 	{name: "mysql", server: testenv.MySQL, open: openSQL("mysql", "")},
 	{name: "mysql-url", server: testenv.MySQL, open: openURL},
@@ -114,6 +115,9 @@ func openSQL(driverName, forPooler string) func(*testing.T, *program) {
 			dsn += forPooler
 			opts = append(opts, idemsql.WithoutPreparedStatements())
 		}
+		if driverName == "postgres" { // as the guide says: nothing else ends a handshake of lib/pq
+			dsn += "&connect_timeout=10"
+		}
 
 		db := openAdmin(t, driverName, dsn)
 		db.SetMaxOpenConns(poolSize)
@@ -165,7 +169,7 @@ func (p *program) useSQL(store *idemsql.Store) {
 	}
 }
 
-func openPgxpool(t *testing.T, p *program) {
+func (p *program) newPgxpool(t *testing.T) *pgxpool.Pool {
 	t.Helper()
 	address := p.site.url(p.relay.addr) + "&pool_max_conns=" + strconv.Itoa(poolSize)
 	if p.site.pooled {
@@ -174,6 +178,25 @@ func openPgxpool(t *testing.T, p *program) {
 	pool, err := pgxpool.New(context.Background(), address)
 	testenv.Must(t, err)
 	t.Cleanup(pool.Close)
+	return pool
+}
+
+func openPgxpoolBehindSQL(t *testing.T, p *program) {
+	t.Helper()
+	db := stdlib.OpenDBFromPool(p.newPgxpool(t))
+	t.Cleanup(func() { _ = db.Close() })
+	var opts []idemsql.Option
+	if p.site.pooled {
+		opts = append(opts, idemsql.WithoutPreparedStatements())
+	}
+	store, err := idemsql.Open(t.Context(), db, opts...)
+	testenv.Must(t, err)
+	p.useSQL(store)
+}
+
+func openPgxpool(t *testing.T, p *program) {
+	t.Helper()
+	pool := p.newPgxpool(t)
 	store, err := idempgx.Open(t.Context(), pool)
 	testenv.Must(t, err)
 	t.Cleanup(func() { _ = store.Close() })

@@ -61,7 +61,7 @@ func (c *Conn) connect(ctx context.Context) error {
 	p := c.pool
 	kind := pinging
 	switch stats := p.Stats(); {
-	case stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections:
+	case stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections, p.behind.exhausted():
 		kind = queueing
 	case stats.Idle == 0:
 		kind = opening

@@ -3,6 +3,7 @@ package sqlconn
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,7 +33,8 @@ type Config struct {
 // Pool lends connections. It may be used concurrently.
 type Pool struct {
 	config Config
-	other  *Pool // the store's other pool; may be nil
+	other  *Pool       // the store's other pool; may be nil
+	behind *poolBehind // may be nil
 
 	queue    queue
 	known    knownConns
@@ -68,6 +70,9 @@ func (p *Pool) AddSecond(db *sqlx.DB) *Pool {
 
 func newPool(c Config) *Pool {
 	p := &Pool{config: c}
+	if c.Pgx && c.Native == nil {
+		p.behind = poolBehindOf(connectorIn(c.DB.DB))
+	}
 	p.queue.size = func() int { return p.Stats().MaxOpenConnections }
 	p.pings = make(chan struct{}, max(p.queue.size()/2, 1))
 	return p
@@ -85,6 +90,14 @@ func (p *Pool) Stats() sql.DBStats {
 func (p *Pool) Exhausted() bool {
 	stats := p.Stats()
 	return stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections
+}
+
+// closed reports whether the program has closed the pool, or the store of a native one. database/sql tells that before it
+// looks at the context, and has no method for it.
+func (p *Pool) closed() bool {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	return !errors.Is(p.config.DB.PingContext(ended), context.Canceled)
 }
 
 // Remote reports whether a network may lie between the store and the database.

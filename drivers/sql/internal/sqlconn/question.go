@@ -23,6 +23,8 @@ const (
 	lasting = settle * 9 / 10
 	// questionTime is how long a question may take.
 	questionTime = 2 * wait.Silence
+	// pgxCloseTime is how long pgx keeps a connection open after it has given up a statement that the server does not end.
+	pgxCloseTime = 15 * time.Second
 )
 
 // Server is a kind of database server.
@@ -57,7 +59,8 @@ type answer struct {
 	sessions     []session
 	lacksStandby bool // commits need a standby, and none is connected
 
-	err error // why the answer is missing or incomplete
+	err    error // why the answer is missing or incomplete
+	queued bool  // a look was given up, so it may still stand in the queue of a pooler
 }
 
 // standbyAway reports whether commits wait for a standby. pgx closes no connection without a cancel request, which ends
@@ -100,6 +103,7 @@ func (p *Pool) ask(ctx context.Context, looked func(*answer)) (a *answer) {
 		sessions, lacksStandby, err := p.config.Server.sessions(ctx, c, p.config.Table)
 		if err != nil {
 			a.err = err
+			a.queued = c.abandoned != nil && c.pool.watchdog == nil
 			return a
 		}
 		for _, s := range sessions {
@@ -149,6 +153,8 @@ func (p *Pool) connector() sqldriver.Connector {
 		return c.Dialer.Connector
 	case c.Native != nil && c.Native.Connector != nil:
 		return c.Native.Connector()
+	case p.behind != nil:
+		return p.behind.connector
 	}
 	return connectorIn(p.config.DB.DB)
 }

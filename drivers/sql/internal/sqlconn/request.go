@@ -127,6 +127,18 @@ func (r *request) runningIn(a *answer) []session {
 
 func (r *request) end() { r.conn.hangUp(ErrSilent) }
 
+// leavePool makes a pool stop counting the connection of r if nobody waits for the reply, because Close of pgxpool waits for
+// all its connections. It cancels no statement, which may be waiting for a standby.
+func (r *request) leavePool() {
+	switch b := r.conn.ready.Load(); {
+	case !r.abandoned.Load() || r.over():
+	case r.kind.connects():
+		r.end()
+	case b != nil && b.lent.Detach != nil:
+		b.lent.Detach()
+	}
+}
+
 func (r *request) askAgain() {
 	if r.kind == ofFunction {
 		time.AfterFunc(r.limit, r.report)

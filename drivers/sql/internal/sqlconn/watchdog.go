@@ -82,6 +82,9 @@ func (w *watchdog) check(ctx context.Context) {
 		}
 		a := w.pool.ask(ctx, w.stopLockWaits)
 		time.Sleep(replyTime)
+		if a.queued && w.pool.config.Pgx { // or the connections of several questions would be open at once
+			time.Sleep(pgxCloseTime)
+		}
 		a.answered = time.Now()
 		w.asking.Unlock()
 
@@ -125,11 +128,16 @@ func (w *watchdog) judge(ctx context.Context, a *answer) {
 	w.mu.Unlock()
 
 	var lost []suspect
+	closed := w.pool.closed()
 	for s := range suspects {
+		if r, ok := s.(*request); ok && closed {
+			r.leavePool()
+		}
 		switch {
 		case s.over():
 		case s.isLost(a):
 			lost = append(lost, s)
+		case closed && a.err != nil: // or a closed store would go on dialling for as long as the socket lasts
 		default:
 			s.askAgain()
 		}
@@ -137,6 +145,7 @@ func (w *watchdog) judge(ctx context.Context, a *answer) {
 
 	if len(lost) > 0 && a.err == nil {
 		w.pool.DiscardIdle(ctx) // first, so that the next tries get new connections
+		w.pool.behind.discardIdle()
 	}
 	for _, s := range lost {
 		if !s.over() {

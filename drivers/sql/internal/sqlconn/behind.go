@@ -1,0 +1,83 @@
+package sqlconn
+
+import (
+	sqldriver "database/sql/driver"
+	"reflect"
+)
+
+// poolBehind is the pgxpool.Pool behind a sql.DB that stdlib.OpenDBFromPool has made. The connector of such a sql.DB only
+// borrows from that pool, so a question would wait for the dead connections that it is about. This package must not import pgx.
+type poolBehind struct {
+	pool      reflect.Value
+	connector sqldriver.Connector // opens connections as the pool does, but outside it
+}
+
+// poolBehindOf returns the pool from which a connector of pgx borrows. It returns nil if there is none, or if pgx has changed.
+// A test fails then.
+func poolBehindOf(connector sqldriver.Connector) (behind *poolBehind) {
+	defer func() {
+		if recover() != nil { // that is how reflect reports a missing field or method, and another type
+			behind = nil
+		}
+	}()
+
+	copied := reflect.New(reflect.TypeOf(connector)).Elem()
+	copied.Set(reflect.ValueOf(connector))
+	if copied.Kind() != reflect.Struct || !copied.FieldByName("pool").IsValid() {
+		return nil
+	}
+	private := copied.FieldByName("pool")
+	field := reflect.NewAt(private.Type(), private.Addr().UnsafePointer()).Elem()
+	if field.IsNil() {
+		return nil
+	}
+	behind = &poolBehind{pool: reflect.ValueOf(field.Interface())}
+	field.SetZero() // the copy then dials
+
+	config := behind.pool.MethodByName("Config").Call(nil)[0].Elem()
+	copied.FieldByName("ConnConfig").Set(config.FieldByName("ConnConfig").Elem())
+	for _, name := range []string{"BeforeConnect", "AfterConnect"} { // the connector calls both, even if they are nil
+		hook := copied.FieldByName(name)
+		noError := []reflect.Value{reflect.Zero(reflect.TypeFor[error]())}
+		hook.Set(reflect.MakeFunc(hook.Type(), func([]reflect.Value) []reflect.Value { return noError }))
+	}
+	if hook := config.FieldByName("BeforeConnect"); !hook.IsNil() {
+		copied.FieldByName("BeforeConnect").Set(hook)
+	}
+	behind.connector, _ = reflect.TypeAssert[sqldriver.Connector](copied)
+	if behind.stat() == nil {
+		return nil
+	}
+	return behind
+}
+
+// poolStat is a pgxpool.Stat.
+type poolStat interface {
+	MaxConns() int32
+	AcquiredConns() int32
+	IdleConns() int32
+}
+
+func (b *poolBehind) stat() poolStat {
+	stat, _ := reflect.TypeAssert[poolStat](b.pool.MethodByName("Stat").Call(nil)[0])
+	return stat
+}
+
+// exhausted reports whether there is such a pool, and all its connections are in use.
+func (b *poolBehind) exhausted() bool {
+	if b == nil {
+		return false
+	}
+	stat := b.stat()
+	return stat.AcquiredConns() >= stat.MaxConns()
+}
+
+// discardIdle closes the idle connections, if there are any. The others are then closed when their users release them.
+func (b *poolBehind) discardIdle() {
+	if b == nil {
+		return
+	}
+	if pool, ok := reflect.TypeAssert[interface{ Reset() }](b.pool); ok && b.stat().IdleConns() > 0 {
+		pool.Reset()
+	}
+}
