@@ -184,8 +184,8 @@ func (c *call) callerScopes() []string {
 }
 
 const sharedKeyText = "a call without a scope is made inside a call that has a principal or a scope, so principals that use the same key " +
-	"get each other's outcome: if the key is unique across all of them, pass idem.WithUniqueKeys(); otherwise pass idem.WithOuterScope(), " +
-	"or for Resumable and Later, make the principal a part of the key with idem.JoinKey"
+	"get each other's outcome: if the key is unique across all of them, pass idem.WithUniqueKeys(); otherwise make the principal " +
+	"a part of the key with idem.JoinKey, or except for Resumable and Later, pass idem.WithOuterScope()"
 
 // checkSharedKey reports a nested call whose key does not depend on the principal of the calls
 // around it. Under [Strict], it also returns an error.

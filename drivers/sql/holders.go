@@ -37,7 +37,7 @@ func (h *holders) lookAfter(s *Store, pause time.Duration) {
 		if h.ended.Load() == ended && 2*running > int64(size) && s.conns.Exhausted() {
 			s.log.Logger().Warn("idemsql: all connections of the pool are in use, and no ExactlyOnce function has ended for a while. "+
 				"If these functions use the pool beside their transactions, they wait for each other: "+
-				"let them use their transactions for all statements, also for reads",
+				"let them use their transactions for all statements, also for reads. Otherwise they wait for a lock or a silent server",
 				slog.Int64("functions", running), slog.Int("connections", size), slog.Duration("for", pause))
 			next = wait.Longest
 		}
