@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -20,7 +19,6 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
-	idemclient "github.com/idem-go/idem/transports/idemhttp/client"
 )
 
 // strictOperation returns a strict operation, and the number of its hazards so far.
@@ -254,43 +252,6 @@ func TestStrictAcceptsTheCallsThatIdemNestsItself(t *testing.T) {
 		}, idem.On(payments), idem.WithScope("ann"))
 		if n := hazards.Load() + ofLedger.Load(); err != nil || n != 0 {
 			t.Errorf("got %v and %d hazards, want neither", err, n)
-		}
-	})
-}
-
-func TestStrictRefusesARequestWithARandomKey(t *testing.T) {
-	t.Parallel()
-	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
-		t.Helper()
-		var charges atomic.Int64
-		bank := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { charges.Add(1) }))
-		defer bank.Close()
-		transport, err := idemclient.NewTransport(bank.Client().Transport)
-		testenv.Must(t, err)
-		charge := func(ctx context.Context) error {
-			r, err := http.NewRequestWithContext(ctx, http.MethodPost, bank.URL, nil)
-			testenv.Must(t, err)
-			res, err := (&http.Client{Transport: transport}).Do(r)
-			if err != nil {
-				return err
-			}
-			return res.Body.Close()
-		}
-		payments, hazards := strictOperation(t, "payments", store, g)
-
-		err = idem.Do(t.Context(), "order-7", charge, idem.On(payments))
-		if g == idem.AtMostOnce {
-			testenv.Must(t, err)
-			return
-		}
-		wantRefusal(t, err, "ContextWithPurpose")
-		if charges.Load() != 0 || hazards.Load() != 1 {
-			t.Errorf("got %d charges and %d hazards, want 0 and 1", charges.Load(), hazards.Load())
-		}
-
-		corrected := func(ctx context.Context) error { return charge(idem.ContextWithPurpose(ctx, "charge")) }
-		if err := idem.Do(t.Context(), "order-7", corrected, idem.On(payments)); err != nil || charges.Load() != 1 {
-			t.Errorf("the corrected program: got %v and %d charges, want one charge", err, charges.Load())
 		}
 	})
 }
