@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,7 +18,6 @@ import (
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/backlog"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // copyCalls adds n copies of each waiting call.
@@ -60,7 +60,8 @@ func TestOpenTransactionThatRepeatsCallsDoesNotHoldThemUp(t *testing.T) {
 	t.Parallel()
 	const calls = 10
 	a := newApp(t, at(t, testenv.Mongo))
-	op := stores.Operation(t, "events", a.store, idem.AtLeastOnce)
+	op, err := idem.NewOperation("events", a.store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	testenv.Must(t, err)
 	var sent atomic.Int64
 	publish, err := idem.Later(op, "publish", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
 		if run, _ := idem.FromContext(ctx); run.Number() == 1 {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"net/url"
 	"strconv"
 	"sync"
@@ -20,7 +21,6 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	fixtures "github.com/idem-go/idem/internal/testenv/stores"
 )
 
 const farPoolSize = 4
@@ -28,7 +28,9 @@ const farPoolSize = 4
 // farPool returns a pool whose connections lead through a proxy, and the options of a store with a new table.
 func farPool(t *testing.T) (*pgxpool.Pool, *faults.Proxy, []idemsql.Option) {
 	t.Helper()
-	table := fixtures.NewPlace(t, testenv.Postgres).Table
+	table := testenv.UniqueName()
+	admin := newPool(t, testenv.Backend(t, testenv.Postgres))
+	t.Cleanup(func() { exec(t, admin, "DROP TABLE IF EXISTS "+table+", "+table+"_version") })
 	address, err := url.Parse(testenv.Backend(t, testenv.Postgres) + "&pool_max_conns=" + strconv.Itoa(farPoolSize))
 	testenv.Must(t, err)
 	proxy, err := faults.NewProxy(address.Host)
@@ -58,7 +60,8 @@ func fill(t *testing.T, pool *pgxpool.Pool) (release func()) {
 
 func leasedCalls(t *testing.T, store driver.Driver) func(ctx context.Context, key string) error {
 	t.Helper()
-	op := fixtures.Operation(t, "orders", store, idem.AtLeastOnce)
+	op, err := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	testenv.Must(t, err)
 	return func(ctx context.Context, key string) error {
 		return idem.Do(ctx, key, func(context.Context) error { return nil }, idem.On(op))
 	}
@@ -110,7 +113,8 @@ func TestPoolClosesAlthoughARequestHasNoAnswer(t *testing.T) {
 	t.Parallel()
 	pool, proxy, opts := farPool(t)
 	store := openStore(t, pool, opts...)
-	op := fixtures.Operation(t, "orders", store, idem.ExactlyOnce)
+	op, err := idem.NewOperation("orders", store, idem.ExactlyOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	testenv.Must(t, err)
 
 	pool.Reset()
 	var session uint32 // of the only connection

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,7 +14,6 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // Functions is how many functions share the calls.
@@ -48,7 +48,8 @@ func readsPerCall(t *testing.T, s Store, calls, copies int) float64 {
 	store := &firstPages{Driver: s.Driver}
 	store.Resumer, _ = driver.As[driver.Resumer](s.Driver)
 	store.left.Store(int64(calls))
-	op := stores.Operation(t, "events", store, idem.AtLeastOnce)
+	op, err := idem.NewOperation("events", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	testenv.Must(t, err)
 	for f := range Functions {
 		publish, err := idem.Later(op, fmt.Sprint("publish ", f), idem.KeyOf(strings.Clone), func(context.Context, string) error {
 			if !up.Load() {

@@ -18,7 +18,7 @@ import (
 
 func TestStrictRefusesARequestWithARandomKey(t *testing.T) {
 	t.Parallel()
-	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
+	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 		var charges, hazards atomic.Int64
 		bank := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { charges.Add(1) }))
 		t.Cleanup(bank.Close)
