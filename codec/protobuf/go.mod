@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261226015203-c475d39a5ce1
+require github.com/idem-go/idem v0.0.0-20261226064700-84f8b035d30a
 
 require google.golang.org/protobuf v1.33.0
 

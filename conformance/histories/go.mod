@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/anishathalye/porcupine v1.0.0
-	github.com/idem-go/idem v0.0.0-20261226015203-c475d39a5ce1
+	github.com/idem-go/idem v0.0.0-20261226064700-84f8b035d30a
 	github.com/jackc/pgx/v5 v5.3.0
 	pgregory.net/rapid v1.1.0
 )
