@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -73,7 +74,7 @@ func TestOpenTransactionThatRepeatsCallsDoesNotHoldThemUp(t *testing.T) {
 	testenv.Must(t, err)
 	publishAll := func(ctx context.Context) {
 		for i := range calls {
-			testenv.Must(t, publish(ctx, fmt.Sprint(i)))
+			testenv.Must(t, publish(ctx, strconv.Itoa(i)))
 		}
 		testenv.Must(t, op.Drain(t.Context()))
 	}

@@ -2,6 +2,7 @@ package idemmongo
 
 import (
 	"context"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
@@ -17,18 +18,14 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 	}
 
 	return do(ctx, s, "list unfinished keys", func(ctx context.Context, q request) (res driver.UnfinishedResult, err error) {
-		filter := bson.D{field(fieldScope, []byte(p.Scope)), field(fieldResumeAt, exists)}
 		if p.Count {
-			if res, err = q.count(ctx, filter); err != nil {
+			if res, err = q.count(ctx, dueFrom(p.Scope, time.Time{})); err != nil {
 				return res, err
 			}
 		}
-		if !p.From.IsZero() {
-			filter = bson.D{field(fieldScope, []byte(p.Scope)), field(fieldResumeAt, doc("$gte", instant(clockAt(0).TimeOf(p.From))))}
-		}
 		earliest := options.Find().SetProjection(q.withClock()).SetSort(doc(fieldResumeAt, 1)).SetBatchSize(inputsAtOnce)
 
-		for reading, err := range q.find(ctx, filter, earliest) {
+		for reading, err := range q.find(ctx, dueFrom(p.Scope, p.From), earliest) {
 			if err != nil {
 				return res, err
 			}
@@ -43,6 +40,14 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 		}
 		return res, nil
 	})
+}
+
+// dueFrom returns the filter for the records of a scope that have an input, and become due at from or later. from may be zero.
+func dueFrom(scope string, from time.Time) bson.D {
+	if from.IsZero() {
+		return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, exists)}
+	}
+	return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, doc("$gte", instant(clockAt(0).TimeOf(from))))}
 }
 
 // count returns a result without keys, for the records that match the filter.

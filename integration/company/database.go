@@ -88,7 +88,7 @@ func (d *Database) exec(tb testing.TB, statements string) {
 }
 
 // forClient matches the lines of a dump that are for the command-line client, or that would change the session for good.
-var forClient = regexp.MustCompile(`(?m)^(\\|/\*M!999999|SELECT pg_catalog.set_config|SET ).*$`)
+var forClient = regexp.MustCompile(`(?m)^(\\|/\*M!9{6}|SELECT pg_catalog.set_config|SET ).*$`)
 
 // makeDump creates the tables of a store, and dumps them with the command.
 func (d *Database) makeDump(tb testing.TB, command string, args ...string) {

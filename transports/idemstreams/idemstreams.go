@@ -168,7 +168,8 @@ func (c Consumer) claimed(ctx context.Context, answer []rueidis.RedisMessage) (e
 		trimmed, err = c.dropTrimmed(ctx)
 	}
 	if len(trimmed) > 0 {
-		delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: entries were deleted before they were acknowledged; trim the stream less", "stream", c.Stream, "ids", trimmed)
+		delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: entries were deleted before they were acknowledged; trim the stream less",
+			"stream", c.Stream, "ids", trimmed)
 	}
 	return entries, err
 }
@@ -228,7 +229,8 @@ func (c Consumer) tell(ctx context.Context, e Entry, d idemqueue.Decision) error
 		}
 		err := c.Client.Do(ctx, add.Build()).Error()
 		if isFull(err) { // continue, so that the stream can be worked off and trimmed
-			delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: the server is full, so a dead letter stays pending", "stream", c.Stream, "id", e.ID, "error", d.Err)
+			delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: the server is full, so a dead letter stays pending",
+				"stream", c.Stream, "id", e.ID, "error", d.Err)
 			return nil
 		}
 		if err != nil {

@@ -25,7 +25,7 @@ func TestStrictRefusesARequestWithARandomKey(t *testing.T) {
 		transport, err := idemclient.NewTransport(bank.Client().Transport)
 		testenv.Must(t, err)
 		charge := func(ctx context.Context) error {
-			r, err := http.NewRequestWithContext(ctx, http.MethodPost, bank.URL, nil)
+			r, err := http.NewRequestWithContext(ctx, http.MethodPost, bank.URL, http.NoBody)
 			testenv.Must(t, err)
 			res, err := (&http.Client{Transport: transport}).Do(r)
 			if err != nil {
