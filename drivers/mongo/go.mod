@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261226064700-84f8b035d30a
+require github.com/idem-go/idem v0.0.0-20261226070425-868d0d858ca7
 
 require go.mongodb.org/mongo-driver/v2 v2.6.0
 

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gin-gonic/gin v1.9.1
-	github.com/idem-go/idem v0.0.0-20261226064700-84f8b035d30a
+	github.com/idem-go/idem v0.0.0-20261226070425-868d0d858ca7
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemriver
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261226064700-84f8b035d30a
+	github.com/idem-go/idem v0.0.0-20261226070425-868d0d858ca7
 	github.com/riverqueue/river v0.25.0
 	github.com/riverqueue/river/rivertype v0.25.0
 )
