@@ -41,7 +41,7 @@ func (b *background) repeat(ctx context.Context, lease time.Duration, until time
 			end(err)
 		})
 	}
-	later(1, 0)
+	later(1, backgroundBackoff.Jittered(1))
 }
 
 // await counts a running request as a job until its reply arrives.

@@ -30,6 +30,14 @@ type revocation struct {
 func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams) {
 	r := &revocation{call: *c, claim: *claim}
 	ctx = context.WithoutCancel(ctx)
+	if e.caps.Ephemeral { // such a driver has no connections, and its requests have no other limit
+		soon, cancel := context.WithTimeout(ctx, grace)
+		defer cancel()
+		if err := e.revokeOnce(soon, r); err == nil || request.IsFinal(err) {
+			return
+		}
+	}
+
 	end := func(err error) {
 		if err != nil && !errors.Is(err, driver.ErrLost) && r.claim.OnLapse == driver.Uncertain {
 			err = fmt.Errorf("the function did not run, but the key may be blocked until somebody records that with Operation.Resolve: %w", err)
@@ -60,7 +68,9 @@ func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams)
 		end(err)
 		close(ended)
 	})
-	wait.For(ctx, ended, grace)
+	if !e.caps.Ephemeral {
+		wait.For(ctx, ended, grace)
+	}
 }
 
 var errTaken = errors.New("another call is running the key")

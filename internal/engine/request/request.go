@@ -89,6 +89,10 @@ func Send[P, R any](
 		return call(limited, l.await, send, p)
 	}
 
+	if s == nil && l.retries == 0 {
+		return send(ctx, p)
+	}
+
 	began, limit, failures := time.Now(), wait.SilenceIn(ctx), 0
 	for try := 1; ; try++ {
 		res, err := sendOnce(ctx, s, limit, l.await, send, p)
