@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261226070425-868d0d858ca7
+require github.com/idem-go/idem v0.0.0-20261226072710-76cdf0e2b8bd
 
 require go.mongodb.org/mongo-driver/v2 v2.6.0
 

@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/etcd
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261226070425-868d0d858ca7
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261226070425-868d0d858ca7
+	github.com/idem-go/idem v0.0.0-20261226072710-76cdf0e2b8bd
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261226072710-76cdf0e2b8bd
 	go.etcd.io/etcd/client/v3 v3.7.5
 	go.uber.org/zap v1.27.1
 )
