@@ -8,10 +8,10 @@ require (
 	github.com/jackc/pgx/v5 v5.3.0
 	github.com/jmoiron/sqlx v1.3.5
 	github.com/lib/pq v1.10.9
-	github.com/redis/rueidis v1.0.56
+	github.com/redis/rueidis v1.0.55
 	github.com/vmihailenco/msgpack/v5 v5.4.0
 	go.uber.org/goleak v1.3.0
-	modernc.org/sqlite v1.49.0
+	modernc.org/sqlite v1.50.1
 	pgregory.net/rapid v1.1.0
 )
 
@@ -26,7 +26,7 @@ require (
 	golang.org/x/crypto v0.6.0 // indirect
 	golang.org/x/sys v0.42.0 // indirect
 	golang.org/x/text v0.23.0 // indirect
-	modernc.org/libc v1.72.0 // indirect
+	modernc.org/libc v1.72.3 // indirect
 	modernc.org/mathutil v1.7.1 // indirect
 	modernc.org/memory v1.11.0 // indirect
 )

@@ -13,3 +13,6 @@ require (
 )
 
 replace github.com/idem-go/idem => ../..
+
+// Not every module proxy has v5.0.0. Programs ignore this line, so their version of echo stays as it is.
+replace github.com/labstack/echo/v5 v5.0.0 => github.com/labstack/echo/v5 v5.3.1

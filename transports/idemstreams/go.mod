@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/idem-go/idem v0.0.0-20261226072710-76cdf0e2b8bd
-	github.com/redis/rueidis v1.0.56
+	github.com/redis/rueidis v1.0.55
 )
 
 require (
@@ -19,10 +19,10 @@ require (
 	github.com/vmihailenco/msgpack/v5 v5.4.0 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 	golang.org/x/sys v0.42.0 // indirect
-	modernc.org/libc v1.72.0 // indirect
+	modernc.org/libc v1.72.3 // indirect
 	modernc.org/mathutil v1.7.1 // indirect
 	modernc.org/memory v1.11.0 // indirect
-	modernc.org/sqlite v1.49.0 // indirect
+	modernc.org/sqlite v1.50.1 // indirect
 )
 
 replace github.com/idem-go/idem => ../..

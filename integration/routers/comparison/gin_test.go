@@ -12,7 +12,6 @@ import (
 	"github.com/gin-contrib/requestid"
 	"github.com/gin-contrib/sessions"
 	"github.com/gin-contrib/sessions/cookie"
-	"github.com/gin-contrib/timeout"
 	"github.com/gin-gonic/gin"
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 
@@ -46,7 +45,7 @@ var ginKit = kit[gin.HandlerFunc, gin.HandlerFunc]{
 		"compression": always(gzip.Gzip(gzip.BestSpeed)),
 		"request ID":  always(requestid.New()),
 		"sessions":    always(sessions.Sessions("session", cookie.NewStore([]byte("secret")))),
-		"timeout":     always(timeout.New(timeout.WithTimeout(time.Hour))),
+		"timeout":     always(ginTimeout(time.Hour, nil)),
 		"tracing": always[gin.HandlerFunc](func(c *gin.Context) {
 			otelhttp.NewHandler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				c.Request = r

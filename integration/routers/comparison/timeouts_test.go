@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	gintimeout "github.com/gin-contrib/timeout"
 	"github.com/gin-gonic/gin"
 	"github.com/gofiber/fiber/v3"
 	"github.com/gofiber/fiber/v3/middleware/timeout"
@@ -82,12 +81,12 @@ func slowFiber(inside bool, respond fiber.Handler) func(*slowPayment) applicatio
 
 func slowGin(inside bool) func(*slowPayment) application {
 	return func(p *slowPayment) application {
-		expired := make(chan struct{}) // the timeout copies the context without a lock, so the chain waits for that
-		expiring := gintimeout.New(gintimeout.WithTimeout(time.Nanosecond), gintimeout.WithResponse(func(c *gin.Context) {
+		expired := make(chan struct{}) // the chain goes on only after the time has run out
+		expiring := ginTimeout(time.Nanosecond, func(c *gin.Context) {
 			close(expired)
 			<-p.begun
 			c.String(http.StatusRequestTimeout, "too late")
-		}))
+		})
 		chain := []gin.HandlersChain{{expiring, func(*gin.Context) { <-expired }}, {idemgin.Middleware(p.protect)}}
 		if p.charges.Load() > 0 { // the retry is in time
 			chain[0] = nil
@@ -124,7 +123,8 @@ func slowEcho4(recycled bool) func(*slowPayment) application {
 	}
 }
 
-func TestAnswerOfATimeoutIsNotThatOfTheHandler(t *testing.T) { //nolint:paralleltest // gin's timeout has a global variable
+func TestAnswerOfATimeoutIsNotThatOfTheHandler(t *testing.T) {
+	t.Parallel()
 	paid := func(c fiber.Ctx) error { return c.SendString("paid") }
 	created := func(c fiber.Ctx) error { return c.Status(http.StatusCreated).SendString("paid") }
 	for name, c := range map[string]struct {
