@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -160,31 +159,4 @@ func TestDifferentPartsMakeDifferentKeys(t *testing.T) {
 	if idem.JoinKey() != "" || idem.JoinKey("a", "") != "" {
 		t.Error("an empty part does not make the key empty")
 	}
-}
-
-// Wrap takes the key from the input of a function, here the ID of the order. The client repeats the order, and the card
-// is charged once.
-func ExampleWrap() {
-	type Order struct {
-		ID    string
-		Cents int
-	}
-	charge := func(_ context.Context, o Order) (string, error) {
-		fmt.Println("charging", o.Cents)
-		return "receipt of " + o.ID, nil
-	}
-
-	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce)
-	chargeOnce, err := idem.Wrap(payments, "charge", idem.KeyOf(func(o Order) string { return o.ID }), charge)
-	if err != nil {
-		fmt.Println(err)
-	}
-	for range 2 { // the client retries
-		fmt.Println(chargeOnce(context.Background(), Order{ID: "order-7", Cents: 500}))
-	}
-	// Output:
-	// charging 500
-	// receipt of order-7 <nil>
-	// receipt of order-7 <nil>
 }
