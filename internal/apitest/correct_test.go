@@ -1,0 +1,87 @@
+package apitest_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+func TestCorrectReplacesOnlyTheOutcomeThatWasSeen(t *testing.T) {
+	t.Parallel()
+	op := newOperation(t, idem.AtMostOnce, idem.WithLocalCache(10))
+	pay := new(checkout).halfDone(t, op)
+	unknown := cartRecord(t, op, driver.StateUncertain)
+	testenv.Must(t, op.Resolve(t.Context(), firstCart.ID, idem.Succeeded(5), inCheckout))
+	_, _ = pay(t.Context(), firstCart) // fills the cache
+	wrong := cartRecord(t, op, driver.StateCompleted)
+
+	correct := func(result int, opts ...idem.KeyOption) error {
+		return op.Correct(t.Context(), firstCart.ID, idem.Succeeded(result), append(opts, inCheckout)...)
+	}
+	wantError(t, correct(1), idem.ErrConfig)
+	wantError(t, correct(2, idem.IfUnchanged(unknown)), idem.ErrConfig)
+	testenv.Must(t, correct(501, idem.IfUnchanged(wrong)))
+	wantError(t, correct(3, idem.IfUnchanged(wrong)), idem.ErrConfig)
+	if got, err := pay(t.Context(), firstCart); got != 501 || err != nil {
+		t.Errorf("got %d, %v; want 501", got, err)
+	}
+}
+
+func TestFailureThatWasNoneRunsAgainWithoutItsFinishedSteps(t *testing.T) {
+	t.Parallel()
+	op := newOperation(t, idem.AtLeastOnce, idem.WithClassifier(func(error) idem.FailureKind { return idem.KindDomain }))
+	c := new(checkout)
+	pay := c.halfDone(t, op)
+
+	seen := cartRecord(t, op, driver.StateCompleted)
+	testenv.Must(t, op.Correct(t.Context(), firstCart.ID, idem.NotRun(), inCheckout, idem.IfUnchanged(seen)))
+	_, err := pay(t.Context(), firstCart)
+	testenv.Must(t, err)
+	c.wantOneCharge(t)
+}
+
+func TestResolveRefusesAResultOfAnotherType(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	op := operationOn(t, store, idem.AtMostOnce)
+	_, _ = idem.Execute(t.Context(), "pay-42", (&charge{err: context.DeadlineExceeded}).run, idem.On(op))
+	wantError(t, op.Resolve(t.Context(), "pay-42", idem.Succeeded("booked")), idem.ErrConfig)
+
+	new(checkout).halfDone(t, op)
+	restarted := operationOn(t, store, idem.AtMostOnce)
+	_, err := idem.Wrap(restarted, "checkout", cartID, new(checkout).run)
+	testenv.Must(t, err)
+	wantError(t, restarted.Resolve(t.Context(), firstCart.ID, idem.Succeeded("booked"), inCheckout), idem.ErrConfig)
+}
+
+func TestResolveEndsAnUnfinishedCallWithTheRetentionOfItsFunction(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		op := newOperation(t, idem.AtLeastOnce)
+		new(checkout).halfDone(t, op, idem.Resumable(), idem.WithRetention(week))
+		testenv.Must(t, op.Resolve(t.Context(), firstCart.ID, idem.Failed(errDeclined), inCheckout))
+		if left := cartRecord(t, op, driver.StateCompleted).LifeLeft; left != week {
+			t.Errorf("the outcome is kept for %v, want %v", left, week)
+		}
+	})
+}
+
+func TestForgetLeavesAnOutcomeThatArrivedAfterTheLook(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	op := operationOn(t, store, idem.AtMostOnce)
+	other := operationOn(t, store, idem.AtMostOnce)
+	new(checkout).halfDone(t, op)
+	seen := cartRecord(t, op, driver.StateUncertain)
+	testenv.Must(t, other.Resolve(t.Context(), firstCart.ID, idem.Succeeded(500), inCheckout))
+
+	wantError(t, op.Forget(t.Context(), firstCart.ID, inCheckout, idem.IfFence(seen.Fence)), idem.ErrConfig)
+	wantError(t, other.Forget(t.Context(), firstCart.ID, inCheckout, idem.IfUnchanged(seen)), idem.ErrConfig)
+	seen = cartRecord(t, op, driver.StateCompleted)
+	testenv.Must(t, op.Forget(t.Context(), firstCart.ID, inCheckout, idem.IfFence(seen.Fence)))
+}

@@ -1,0 +1,262 @@
+package apitest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// unknown makes the outcome of pay-42 unknown.
+func unknown(t *testing.T, op *idem.Operation) {
+	t.Helper()
+	_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.DeadlineExceeded }, idem.On(op))
+}
+
+func notRun(after time.Duration) idem.Option {
+	return idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { time.Sleep(after); return idem.NotRun(), nil })
+}
+
+func TestAtMostOnceRunsOnceAlthoughTheReconcilerLosesItsLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pay := newSpy(t), new(charge)
+		unknown(t, operationOn(t, store, idem.AtMostOnce))
+		store.set(&store.renews, fails)
+		var wg sync.WaitGroup
+		wg.Go(func() { // process A: the bank replies after a minute, but the lease is lost after 30 s
+			_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce, notRun(time.Minute))))
+		})
+		time.Sleep(40 * time.Second)
+		_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce, notRun(0)))) // process B
+		if wg.Wait(); pay.runs.Load() != 1 {
+			t.Errorf("AtMostOnce charged %d times", pay.runs.Load())
+		}
+	})
+}
+
+func TestAtMostOnceFunctionDoesNotBeginAfterItsLeaseHasExpired(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pay := newSpy(t), &charge{err: context.DeadlineExceeded} // the card is charged, but the reply is lost
+		op := operationOn(t, store, idem.AtMostOnce)
+		late := func(_ context.Context, do func() error) error { err := do(); time.Sleep(19 * time.Second); return err }
+		store.claims = []hook{late, late, late} // the third try, at 15 s, is the first whose limit is long enough
+		var wg sync.WaitGroup
+		wg.Go(func() { _, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)) })
+		time.Sleep(32 * time.Second)
+		rec, _, _ := op.Inspect(t.Context(), "pay-42") // the outcome is unknown; the bank says that nothing was charged
+		wg.Wait()
+		_ = op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfFence(rec.Fence))
+		_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
+		if pay.runs.Load() > 1 {
+			t.Errorf("AtMostOnce charged %d times, although IfFence was used", pay.runs.Load())
+		}
+	})
+}
+
+func TestFailureFoundByReconcileIsReturnedAlthoughItIsTooLargeToStore(t *testing.T) {
+	t.Parallel()
+	store, pay := newSpy(t), new(charge)
+	op := operationOn(t, store, idem.AtMostOnce)
+	unknown(t, op)
+	var n atomic.Int64
+	store.set(&store.completes, func(_ context.Context, do func() error) error {
+		if n.Add(1) == 1 {
+			return driver.ErrTooLarge
+		}
+		return do()
+	})
+	_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op),
+		idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Failed(errDeclined), nil }))
+	if errors.Is(err, idem.ErrResultOmitted) {
+		t.Error("the payment was declined, but the caller gets the error", err)
+	}
+}
+
+func TestWaitingCallDoesNotGetAnOutcomeThatTheStoreHasRefused(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pay := newSpy(t), new(charge)
+		op := operationOn(t, store, idem.AtMostOnce)
+		unknown(t, op)
+		store.set(&store.renews, fails)
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op), idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) {
+				time.Sleep(time.Minute)
+				return idem.Succeeded(receipt{ID: "stale"}), nil
+			}))
+		})
+		synctest.Wait()
+		wg.Go(func() {
+			res, err := idem.ExecuteResult(t.Context(), "pay-42", pay.run, idem.On(op), idem.WithWait(time.Hour))
+			if res.Value.ID != "resolved" {
+				t.Errorf("got %+v, %v, which is not the outcome in the store", res, err)
+			}
+		})
+		time.Sleep(45 * time.Second)
+		other := operationOn(t, store, idem.AtMostOnce) // another process
+		testenv.Must(t, other.Resolve(t.Context(), "pay-42", idem.Succeeded(receipt{ID: "resolved"})))
+		wg.Wait()
+	})
+}
+
+func TestHalfCommittedTransactionIsAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	l := newLedger(t)
+	l.hooks = []transactHook{committed, func(func() (driver.TransactResult, error)) (driver.TransactResult, error) {
+		return driver.TransactResult{Claim: driver.ClaimResult{Decision: driver.DecisionUncertain, Own: true, Fence: 1, Attempt: 1}}, nil
+	}}
+	res, err := idem.ExecuteResult(t.Context(), "pay-42", book, idem.On(operationOn(t, l, idem.ExactlyOnce)))
+	if !errors.Is(err, idem.ErrOutcomeUnknown) {
+		t.Errorf("%+v, %v", res, err)
+	}
+}
+
+func TestKeyIsNotBlockedIfTheObserverPanics(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for _, at := range []string{"claim", "complete"} {
+			store, pay := newSpy(t), new(charge)
+			op := operationOn(t, store, idem.AtMostOnce, idem.WithObserver(idem.Observer{Notice: func(context.Context, idem.Notice) { panic("observer") }}))
+			if at == "claim" {
+				store.claims = []hook{loses}
+			} else {
+				store.set(&store.completes, fails)
+			}
+			func() {
+				defer func() { _ = recover() }()
+				_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
+			}()
+			store.set(&store.completes, nil)
+			time.Sleep(time.Hour)
+			if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce))); err != nil {
+				t.Errorf("%s: %v, after %d runs", at, err, pay.runs.Load())
+			}
+		}
+	})
+}
+
+// rolledBack is a store that rolls back the first transaction and loses the reply to its COMMIT.
+type rolledBack struct {
+	*ledger
+
+	once sync.Once
+}
+
+func (r *rolledBack) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+	first := false
+	r.once.Do(func() { first = true })
+	if !first {
+		return r.ledger.Transact(ctx, p, fn)
+	}
+	_, err = r.ledger.Transact(ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+		_, err := fn(ctx, c)
+		return driver.CompleteParams{}, errors.Join(errCut, err)
+	})
+	return res, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
+}
+
+func TestRepeatedTransactionHasTheDeadlineOfTheCaller(t *testing.T) {
+	t.Parallel()
+	runs := 0
+	_, err := idem.Execute(t.Context(), "pay-42", func(ctx context.Context) (receipt, error) {
+		if _, limited := ctx.Deadline(); limited {
+			t.Error("the function has a deadline, although the caller has none")
+		}
+		runs++
+		return book(ctx)
+	}, idem.On(operationOn(t, &rolledBack{ledger: newLedger(t)}, idem.ExactlyOnce)))
+	if err != nil || runs != 2 {
+		t.Errorf("%v after %d runs", err, runs)
+	}
+}
+
+func TestOptionsOfOneCallDoNotMakeAWaitingCallFail(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pay := newSpy(t), new(charge)
+		store.claims = []hook{after(100 * time.Millisecond)}
+		store.set(&store.renews, after(100*time.Millisecond))
+		op := operationOn(t, store, idem.AtLeastOnce)
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op), idem.WithLeaseTTL(50*time.Millisecond))
+		})
+		synctest.Wait()
+		if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)); err != nil {
+			t.Error("the call has a lease of 30 s, and fails with", err)
+		}
+		wg.Wait()
+	})
+}
+
+// lateClaim is a store that receives the first claim half a second after its caller has given up.
+type lateClaim struct {
+	*spy
+
+	n atomic.Int64
+}
+
+func (l *lateClaim) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	if l.n.Add(1) > 1 {
+		return l.spy.Claim(ctx, p)
+	}
+	<-ctx.Done()
+	time.AfterFunc(500*time.Millisecond, func() { _, _ = l.spy.Claim(context.Background(), p) })
+	return driver.ClaimResult{}, ctx.Err()
+}
+
+func TestClaimThatArrivesLateDoesNotBlockTheKey(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := &lateClaim{spy: newSpy(t)}
+		process := func() *idem.Operation {
+			return operationOn(t, store, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
+		}
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			defer cancel()
+			_ = idem.Do(ctx, "pay-42", func(context.Context) error { return nil }, idem.On(process()))
+		})
+		time.Sleep(50 * time.Millisecond)
+		_ = idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
+			time.Sleep(300 * time.Millisecond)
+			a, _ := idem.FromContext(ctx)
+			return a.DoNotRecord() // the next call runs the function
+		}, idem.On(process()))
+		wg.Wait()
+		time.Sleep(time.Hour)
+		if err := idem.Do(t.Context(), "pay-42", func(context.Context) error { return nil }, idem.On(process())); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestFunctionRunsWithFailOpenAlthoughTheStoreDoesNotAnswer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		hang := func(ctx context.Context, _ func() error) error { <-ctx.Done(); return ctx.Err() }
+		store, pay := newSpy(t), new(charge)
+		store.claims = []hook{hang, hang, hang, hang}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		op := operationOn(t, store, idem.AtLeastOnce, idem.WithFailOpen())
+		if _, err := idem.Execute(ctx, "pay-42", pay.run, idem.On(op)); err != nil || pay.runs.Load() != 1 {
+			t.Errorf("%v after %d runs", err, pay.runs.Load())
+		}
+		if err := op.Drain(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}

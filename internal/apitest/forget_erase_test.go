@@ -1,0 +1,73 @@
+package apitest_test
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+const homeAddress = "7 Garden Row"
+
+func lookUpAddress(ctx context.Context) (string, error) {
+	return idem.Step(ctx, "look up", func(context.Context) (string, error) { return homeAddress, nil })
+}
+
+func TestForgetLeavesNoResultInTheStore(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, stores.Durable, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		place := stores.NewPlace(t, name)
+		store := place.Open(t).Driver
+
+		for _, retention := range []time.Duration{time.Hour, time.Millisecond} {
+			op := stores.Operation(t, "orders", store, idem.AtLeastOnce, idem.WithRetention(retention))
+			testenv.Must(t, testenv.ErrorOf(idem.Execute(t.Context(), "order-7", lookUpAddress, idem.On(op))))
+			for found := retention < time.Hour; found; { // until the record has expired
+				var err error
+				_, found, err = op.Inspect(t.Context(), "order-7")
+				testenv.Must(t, err)
+			}
+			if !place.Contains(t, []byte(homeAddress)) {
+				t.Fatal("the store does not have the address before Forget")
+			}
+
+			testenv.Must(t, op.Forget(t.Context(), "order-7"))
+			if place.Contains(t, []byte(homeAddress)) {
+				t.Errorf("with a retention of %v, the store still has the address", retention)
+			}
+		}
+	})
+}
+
+func TestLaterCallsEraseAnExpiredResultAndKeepItsTombstone(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, stores.Durable, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		for _, g := range stores.Guarantees(name) {
+			place := stores.NewPlace(t, name)
+			store := place.Open(t, idemsql.WithSweep(4)).Driver
+			op := stores.Operation(t, "orders", store, g, idem.WithRetention(time.Millisecond), idem.WithTombstone(idem.RetainForever))
+			order := func(key, address string) error {
+				return testenv.ErrorOf(idem.Execute(t.Context(), key, func(context.Context) (string, error) { return address, nil }, idem.On(op)))
+			}
+			testenv.Must(t, order("order-7", homeAddress))
+
+			for i := 0; place.Contains(t, []byte(homeAddress)); i++ {
+				if i == 1000 {
+					t.Fatalf("%v: the store still has the address after %d calls", g, i)
+				}
+				testenv.Must(t, order(strconv.Itoa(i), "elsewhere"))
+			}
+			if err := order("order-7", homeAddress); !errors.Is(err, idem.ErrKeyExpired) {
+				t.Errorf("%v: got %v, want ErrKeyExpired", g, err)
+			}
+		}
+	})
+}

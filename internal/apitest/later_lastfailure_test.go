@@ -1,0 +1,70 @@
+package apitest_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// storesText reports whether an outcome in the store contains the text.
+func storesText(t *testing.T, store driver.Lister, text string) bool {
+	t.Helper()
+	res, err := store.List(t.Context(), driver.ListParams{Limit: 100})
+	testenv.Must(t, err)
+	for i := range res.Records {
+		if strings.Contains(string(res.Records[i].Outcome), text) {
+			return true
+		}
+	}
+	return false
+}
+
+func TestFrozenRunOfLaterLeavesNothingAboutACallThatHasEnded(t *testing.T) {
+	t.Parallel()
+	const address = "ann@example.com"
+	errMailbox := errors.New("no mailbox for " + address)
+	scope := idem.WithScope("mail")
+	endings := map[string]func(context.Context, *idem.Operation) error{
+		"forgotten":      func(ctx context.Context, op *idem.Operation) error { return op.Forget(ctx, "k", scope) },
+		"run by another": func(ctx context.Context, op *idem.Operation) error { return op.ResumeOnce(ctx) },
+		"ended by hand": func(ctx context.Context, op *idem.Operation) error {
+			return op.Resolve(ctx, "k", idem.Failed(errDeclined), scope)
+		},
+	}
+	for name, end := range endings {
+		for note, failure := range map[string]error{"error": errMailbox, "input": idem.Permanent(errMailbox)} {
+			t.Run(name+"/"+note, func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					store, wake := newSpy(t), make(chan struct{})
+					later := func(fn func(context.Context, string) error) (*idem.Operation, func(context.Context, string) error) {
+						op := stores.Operation(t, "events", store, idem.AtLeastOnce, idem.WithDeadLetterInput())
+						mail, err := idem.Later(op, "mail", func(string) (string, error) { return "k", nil }, fn)
+						testenv.Must(t, err)
+						return op, mail
+					}
+					frozen, mail := later(func(context.Context, string) error { <-wake; return failure })
+					other, _ := later(func(context.Context, string) error { return nil })
+					store.set(&store.renews, fails)
+					testenv.Must(t, mail(t.Context(), address))
+
+					time.Sleep(time.Hour)
+					testenv.Must(t, end(t.Context(), other))
+					close(wake)
+					testenv.Must(t, frozen.Drain(t.Context()))
+					if storesText(t, store, address) {
+						t.Error("the store has the address again")
+					}
+				})
+			})
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package apitest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+type codeError int
+
+func (codeError) Error() string { return "declined" }
+
+// replayedFailure returns what the second run gets from a step whose failure the first run has gone past.
+func replayedFailure(t *testing.T, op *idem.Operation, failure error) (replayed error) {
+	t.Helper()
+	testenv.Must(t, twice(t, op, func(ctx context.Context, first bool) error {
+		replayed = new(stepLog).step(ctx, "north", onlyIf(first, failure))
+		return new(stepLog).step(ctx, "south", nil)
+	}))
+	return replayed
+}
+
+func TestLaterRunFindsTheErrorsOfAMarkedFailure(t *testing.T) {
+	t.Parallel()
+	failure := idem.Permanent(errors.Join(fmt.Errorf("north: %w", errDeclined), &fs.PathError{Op: "open", Err: io.EOF}))
+	replayed := replayedFailure(t, newOperation(t, idem.AtLeastOnce), failure)
+
+	for target, want := range map[error]bool{errDeclined: true, io.EOF: true, io.ErrUnexpectedEOF: false, codeError(1): false, nil: false} {
+		if errors.Is(replayed, target) != want {
+			t.Errorf("errors.Is(%q, %T %[2]v) is %v, want %v", replayed, target, !want, want)
+		}
+	}
+}
+
+func TestErrorsOfAFailureAreFoundThroughTheStepAroundIt(t *testing.T) {
+	t.Parallel()
+	op, j := newOperation(t, idem.AtLeastOnce), new(stepLog)
+	var replayed error
+	for run := range 3 {
+		_ = idem.Do(t.Context(), "k", func(ctx context.Context) error {
+			_, replayed = idem.Step(ctx, "fulfil", func(ctx context.Context) (bool, error) {
+				err := j.step(ctx, "ship", idem.Permanent(errDeclined))
+				if clean := j.step(ctx, "clean up", onlyIf(run == 0, context.DeadlineExceeded)); clean != nil {
+					return false, clean
+				}
+				return false, err
+			})
+			if errors.Is(replayed, errDeclined) {
+				testenv.Must(t, j.step(ctx, "refund", nil))
+			}
+			return context.DeadlineExceeded
+		}, idem.On(op))
+	}
+	if !errors.Is(replayed, errDeclined) {
+		t.Errorf("the last run got %v, want %v", replayed, errDeclined)
+	}
+}
+
+func TestHiddenTextLeavesNoTrace(t *testing.T) {
+	t.Parallel()
+	if replayed := replayedFailure(t, newOperation(t, idem.AtLeastOnce, idem.WithoutErrorText()), idem.Permanent(errDeclined)); errors.Is(replayed, errDeclined) {
+		t.Errorf("%v is recognised, so a hash of its text is stored", replayed)
+	}
+}
+
+func TestTracesDoNotDisplaceANamedError(t *testing.T) {
+	t.Parallel()
+	op := newOperation(t, idem.AtLeastOnce, idem.WithMaxResultSize(80), idem.Replayable[codeError]("code"))
+	replayed := replayedFailure(t, op, fmt.Errorf("%s: %w", strings.Repeat("x", 50), codeError(7)))
+	if code := codeError(0); !errors.As(replayed, &code) || code != 7 {
+		t.Errorf("got the code %d from %v, want 7", code, replayed)
+	}
+}
+
+func TestOutcomeOfAKeyHasNoTraces(t *testing.T) {
+	t.Parallel()
+	op := newOperation(t, idem.AtLeastOnce)
+	_ = idem.Do(t.Context(), "k", failWith(idem.Permanent(errDeclined)), idem.On(op))
+	if err := idem.Do(t.Context(), "k", nothing, idem.On(op)); err == nil || errors.Is(err, errDeclined) {
+		t.Errorf("the duplicate got %v, want only the text of the failure", err)
+	}
+}

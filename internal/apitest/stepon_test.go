@@ -1,0 +1,108 @@
+package apitest_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// losesSteps is a store that does not record steps while lossy is set, as if the process had died before that.
+type losesSteps struct {
+	*spy
+
+	lossy bool
+	keep  time.Duration // how long the store would keep the last claim after its lease
+}
+
+func (s *losesSteps) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	s.keep = p.Retention
+	return s.spy.Claim(ctx, p)
+}
+
+func (s *losesSteps) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+	if s.lossy && strings.HasSuffix(p.Key.Scope, "0:,") {
+		_, err := s.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: s.keep})
+		return driver.CompleteResult{}, errors.Join(err, driver.ErrLost)
+	}
+	return s.spy.Complete(ctx, p)
+}
+
+func TestBookingIsNotRepeatedIfItsStepWasNotRecorded(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		payments := operationOn(t, &losesSteps{spy: newSpy(t), lossy: true}, idem.AtLeastOnce)
+		bookings, runs := stores.Operation(t, "bookings", stores.Open(t, name), idem.ExactlyOnce), 0
+		testenv.Must(t, twice(t, payments, func(ctx context.Context, _ bool) error {
+			for i, step := range []string{"reserve", "book"} {
+				got, err := idem.StepOn(ctx, bookings, step, func(context.Context) (int, error) { runs++; return runs, nil })
+				if got != i+1 || err != nil {
+					t.Errorf("%s returned %d, %v, want %d", step, got, err, i+1)
+				}
+			}
+			return nil
+		}))
+	})
+}
+
+// inMemoryTransactions gives the memory store, which follows the clock of package synctest, transactions that hold one record.
+type inMemoryTransactions struct{ *spy }
+
+func (s inMemoryTransactions) Capabilities() driver.Capabilities {
+	caps := s.spy.Capabilities()
+	caps.Guarantees = driver.GuaranteeSet(idem.ExactlyOnce)
+	return caps
+}
+
+func (s inMemoryTransactions) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+	p.Claim.Guarantee = idem.AtLeastOnce
+	if res.Claim, err = s.Claim(ctx, p.Claim); err != nil || res.Claim.Decision != driver.DecisionClaimed {
+		return res, err
+	}
+	outcome, err := fn(ctx, res.Claim)
+	if err != nil {
+		_, _ = s.Release(ctx, driver.ReleaseParams{Key: p.Claim.Key, Token: p.Claim.Token})
+		return res, err
+	}
+	res.Complete, err = s.Complete(ctx, outcome)
+	return res, err
+}
+
+func TestBookingIsNeverRepeatedHoweverLongItsKeyRuns(t *testing.T) {
+	t.Parallel()
+	for _, lossy := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			payments := operationOn(t, &losesSteps{spy: newSpy(t), lossy: lossy}, idem.AtLeastOnce)
+			bookings, runs := stores.Operation(t, "bookings", inMemoryTransactions{newSpy(t)}, idem.ExactlyOnce), 0
+			var err error
+			for range 10 {
+				err = idem.Do(t.Context(), "k", func(ctx context.Context) error {
+					_, err := idem.StepOn(ctx, bookings, "book", func(context.Context) (int, error) { runs++; return runs, nil })
+					return errors.Join(err, context.DeadlineExceeded)
+				}, idem.On(payments))
+				time.Sleep(23 * time.Hour)
+			}
+
+			if runs != 1 || errors.Is(err, idem.ErrOutcomeUnknown) != lossy {
+				t.Errorf("step lost: %v: got %d bookings and %v, want one booking", lossy, runs, err)
+			}
+		})
+	}
+}
+
+func TestStepOnNeedsATransaction(t *testing.T) {
+	t.Parallel()
+	op := newOperation(t, idem.AtLeastOnce)
+	wantError(t, idem.Do(t.Context(), "k", func(ctx context.Context) error {
+		_, err := idem.StepOn(ctx, op, "book", func(context.Context) (int, error) { return 1, nil })
+		return err
+	}, idem.On(op)), idem.ErrConfig)
+}

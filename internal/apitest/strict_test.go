@@ -1,0 +1,385 @@
+package apitest_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/outgoing"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+// strictOperation returns a strict operation, and the number of its hazards so far.
+func strictOperation(t *testing.T, alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) (*idem.Operation, *atomic.Int64) {
+	t.Helper()
+	hazards := new(atomic.Int64)
+	count := idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
+		if n.Kind == idem.NoticeHazard {
+			hazards.Add(1)
+		}
+	}})
+	return stores.Operation(t, alias, store, g, append(opts, idem.Strict(), count, idem.WithLogger(slog.New(slog.DiscardHandler)))...), hazards
+}
+
+func wantRefusal(t *testing.T, err error, remedies ...string) {
+	t.Helper()
+	if !errors.Is(err, idem.ErrConfig) {
+		t.Fatalf("got %v, want ErrConfig", err)
+	}
+	t.Log(err)
+	for _, text := range append(remedies, "Strict") {
+		if !strings.Contains(err.Error(), text) {
+			t.Errorf("got %q, want it to name %s", err, text)
+		}
+	}
+}
+
+func underEachGuarantee(t *testing.T, test func(t *testing.T, store driver.Driver, g idem.Guarantee)) {
+	t.Helper()
+	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
+		t.Run(g.String(), func(t *testing.T) {
+			t.Parallel()
+			test(t, stores.Open(t, testenv.SQLite), g)
+		})
+	}
+}
+
+func TestStrictStoresOnlyDeclaredFailuresInAnyOrderOfOptions(t *testing.T) {
+	t.Parallel()
+	errClassified, errOfCopy, errOfCall := errors.New("classified"), errors.New("of the copy"), errors.New("of the call")
+	permanent := func(target error) idem.Option {
+		return idem.WithClassifier(func(err error) idem.FailureKind {
+			if errors.Is(err, target) {
+				return idem.KindDomain
+			}
+			return idem.KindUnknown
+		})
+	}
+
+	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
+		for place := range 3 {
+			opts := []idem.OperationOption{permanent(errClassified), idem.ReplayableSentinel("declined", errDeclined)}
+			op, err := newOperation(t, g, slices.Insert(opts, place, idem.Strict())...).With(permanent(errOfCopy))
+			testenv.Must(t, err)
+
+			for failure, want := range map[error]bool{
+				errClassified: true, errOfCopy: true, errOfCall: true, errDeclined: true, idem.Permanent(io.EOF): true, errors.New("unknown"): false,
+			} {
+				fail := func(context.Context) (int, error) { return 0, failure }
+				inStep := func(ctx context.Context) (int, error) { return idem.Step(ctx, "charge", fail) }
+				for where, fn := range map[string]func(context.Context) (int, error){"function": fail, "step": inStep} {
+					res, _ := idem.ExecuteResult(t.Context(), where+failure.Error(), fn, idem.On(op), permanent(errOfCall))
+					if res.Recorded != want {
+						t.Errorf("%v, Strict at %d: %q of a %s is stored: %v, want %v", g, place, failure, where, res.Recorded, want)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestStrictRefusesAResultWithARenamedField(t *testing.T) {
+	t.Parallel()
+	type before struct{ Cents int }
+	type after struct{ Amount int }
+	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
+		t.Helper()
+		op := operationOn(t, store, g, idem.Strict(), idem.WithTypeName[before]("receipt"), idem.WithTypeName[after]("receipt"))
+		_, err := idem.Execute(t.Context(), "k", func(context.Context) (before, error) { return before{500}, nil }, idem.On(op))
+		testenv.Must(t, err)
+		if got, err := idem.Execute(t.Context(), "k", func(context.Context) (after, error) { return after{}, nil }, idem.On(op)); !errors.Is(err, idem.ErrUnreadable) {
+			t.Errorf("got %+v, %v; want ErrUnreadable", got, err)
+		}
+	})
+}
+
+func TestStrictKeepsTheInputOfADeadLetter(t *testing.T) {
+	t.Parallel()
+	for _, strict := range []bool{false, true} {
+		place := stores.NewPlace(t, testenv.SQLite)
+		var opts []idem.OperationOption
+		if strict {
+			opts = append(opts, idem.Strict())
+		}
+		events := operationOn(t, place.Open(t).Driver, idem.AtLeastOnce, opts...)
+		announce, err := idem.Later(events, "announce", idem.KeyOf(func(string) string { return "k" }), func(context.Context, string) error {
+			return idem.Permanent(errDeclined)
+		})
+		testenv.Must(t, err)
+		testenv.Must(t, announce(t.Context(), "the text of the event"))
+		testenv.Must(t, events.Drain(t.Context()))
+		if kept := place.Contains(t, []byte("the text of the event")); kept != strict {
+			t.Errorf("strict: %v, but the input is kept: %v", strict, kept)
+		}
+	}
+}
+
+func TestAddingOrRemovingStrictKeepsAllRecords(t *testing.T) {
+	t.Parallel()
+	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
+		t.Helper()
+		plain, strict := operationOn(t, store, g), operationOn(t, store, g, idem.Strict(), idem.WithUniqueKeys())
+		for key, ops := range map[string][]*idem.Operation{"added": {plain, strict}, "removed": {strict, plain}} {
+			runs := 0
+			for _, op := range ops {
+				got, err := idem.Execute(t.Context(), key, func(context.Context) (int, error) { runs++; return runs, nil },
+					idem.On(op), idem.WithScope("ann"), idem.WithFingerprint(500))
+				if got != 1 || err != nil {
+					t.Errorf("%s: got %d, %v; want the result of the first run", key, got, err)
+				}
+			}
+		}
+	})
+}
+
+func TestAddingStrictKeepsAStoredFailureAndTheStepsOfARun(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	plain, strict := operationOn(t, store, idem.AtLeastOnce), operationOn(t, store, idem.AtLeastOnce, idem.Strict())
+	_ = idem.Do(t.Context(), "failed", func(context.Context) error { return errDeclined }, idem.On(plain))
+	if err := idem.Do(t.Context(), "failed", func(context.Context) error { return nil }, idem.On(strict)); !errors.As(err, new(*idem.ReplayedError)) {
+		t.Errorf("got %v, want the stored failure", err)
+	}
+
+	charges := 0
+	var keys []string
+	for _, op := range []*idem.Operation{plain, strict, plain} {
+		_ = idem.Do(t.Context(), "half done", func(ctx context.Context) error {
+			run, _ := idem.FromContext(ctx)
+			keys = append(keys, run.StepKey("ship"))
+			_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { charges++; return charges, nil })
+			return errors.Join(err, idem.Transient(io.EOF))
+		}, idem.On(op))
+	}
+	if charges != 1 || len(keys) != 3 || len(slices.Compact(keys)) != 1 {
+		t.Errorf("got %d charges and the keys %q; want one charge, and one key in three runs", charges, keys)
+	}
+}
+
+func TestStrictRefusesANestedCallThatSharesItsKey(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		option  idem.ExecuteOption
+		key     func(tenant string) string
+		refused bool
+	}{
+		"shared":         {idem.WithWait(0), func(string) string { return "1001" }, true},
+		"WithOuterScope": {idem.WithOuterScope(), func(string) string { return "1001" }, false},
+		"JoinKey":        {idem.WithWait(0), func(tenant string) string { return idem.JoinKey(tenant, "1001") }, false},
+		"WithUniqueKeys": {idem.WithUniqueKeys(), func(tenant string) string { return "order of " + tenant }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
+				t.Helper()
+				requests := newOperation(t, idem.AtLeastOnce)
+				orders, hazards := strictOperation(t, "orders", store, g)
+				effects := 0
+				for _, tenant := range []string{"ann", "bob", "ann"} {
+					res, err := idem.ExecuteResult(t.Context(), "request", func(ctx context.Context) (string, error) {
+						return idem.Execute(ctx, tt.key(tenant), func(context.Context) (string, error) { effects++; return tenant, nil }, idem.On(orders), tt.option)
+					}, idem.On(requests), idem.WithScope(tenant))
+
+					if !tt.refused {
+						if res.Value != tenant || err != nil {
+							t.Errorf("%s got %q, %v", tenant, res.Value, err)
+						}
+						continue
+					}
+					wantRefusal(t, err, "WithOuterScope", "WithUniqueKeys")
+					if res.Recorded {
+						t.Error("the refusal is stored, so the corrected program cannot answer the request")
+					}
+				}
+				if tt.refused && (effects != 0 || hazards.Load() != 1) || !tt.refused && (effects != 2 || hazards.Load() != 0) {
+					t.Errorf("got %d effects and %d hazards; want 0 and 1 after a refusal, otherwise 2 and 0", effects, hazards.Load())
+				}
+			})
+		})
+	}
+}
+
+func TestStrictRefusesACallOfLaterThatSharesItsKey(t *testing.T) {
+	t.Parallel()
+	store := stores.Open(t, testenv.SQLite)
+	payments, _ := strictOperation(t, "payments", store, idem.ExactlyOnce)
+	var published atomic.Int64
+	pay := func(opts ...idem.WrapOption) (hazards int64, _ error) {
+		events, reported := strictOperation(t, "events", store, idem.AtLeastOnce)
+		announce, err := idem.Later(events, "announce", idem.KeyOf(func(id int) int { return id }), func(context.Context, int) error {
+			published.Add(1)
+			return nil
+		}, opts...)
+		testenv.Must(t, err)
+		err = idem.Do(t.Context(), "request", func(ctx context.Context) error { return announce(ctx, 1001) }, idem.On(payments), idem.WithScope("ann"))
+		testenv.Must(t, events.Drain(t.Context()))
+		return reported.Load(), err
+	}
+
+	_, err := pay()
+	wantRefusal(t, err, "WithUniqueKeys", "JoinKey")
+	if published.Load() != 0 {
+		t.Errorf("got %d events before the refusal, want 0", published.Load())
+	}
+	if hazards, err := pay(idem.WithUniqueKeys()); err != nil || hazards != 0 || published.Load() != 1 {
+		t.Errorf("the corrected program: got %v, %d hazards and %d events; want one event", err, hazards, published.Load())
+	}
+}
+
+func TestStrictAcceptsTheCallsThatIdemNestsItself(t *testing.T) {
+	t.Parallel()
+	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
+		t.Helper()
+		payments, hazards := strictOperation(t, "payments", store, g)
+		ledger, ofLedger := strictOperation(t, "ledger", store, idem.ExactlyOnce)
+		one := func(context.Context) (int, error) { return 1, nil }
+		err := idem.Do(t.Context(), "request", func(ctx context.Context) error {
+			_, stepErr := idem.Step(ctx, "charge", one)
+			_, bookErr := idem.StepOn(ctx, ledger, "book", one)
+			return errors.Join(stepErr, bookErr)
+		}, idem.On(payments), idem.WithScope("ann"))
+		if n := hazards.Load() + ofLedger.Load(); err != nil || n != 0 {
+			t.Errorf("got %v and %d hazards, want neither", err, n)
+		}
+	})
+}
+
+func TestStrictRefusesAReconcilerWithoutADelay(t *testing.T) {
+	t.Parallel()
+	reconcile := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.NotRun(), nil })
+	effects := 0
+	charge := func(context.Context, string) (int, error) { effects++; return effects, nil }
+	strict := newOperation(t, idem.AtMostOnce, idem.Strict())
+
+	for name, program := range map[string]func(a, b idem.Option) error{
+		"NewOperation": func(a, b idem.Option) error {
+			_, err := idem.NewOperation("payments", stores.Memory(t), idem.AtMostOnce, a, idem.Strict(), b)
+			return err
+		},
+		"With": func(a, b idem.Option) error {
+			_, err := strict.With(a, b)
+			return err
+		},
+		"Wrap": func(a, b idem.Option) error {
+			_, err := idem.Wrap(strict, "charge", idem.KeyOf(strings.Clone), charge, a, b)
+			return err
+		},
+		"Execute": func(a, b idem.Option) error {
+			_, err := idem.Execute(t.Context(), "k", func(ctx context.Context) (int, error) { return charge(ctx, "k") }, idem.On(strict), a, b)
+			return err
+		},
+	} {
+		effects = 0
+		wantRefusal(t, program(reconcile, idem.WithWait(0)), "WithReconcileAfter")
+		wantRefusal(t, program(idem.WithWait(0), reconcile), "WithReconcileAfter")
+		if effects != 0 {
+			t.Errorf("%s: got %d effects before the refusal, want 0", name, effects)
+		}
+		if err := errors.Join(program(reconcile, idem.WithReconcileAfter(time.Minute)), program(idem.WithReconcileAfter(0), reconcile)); err != nil {
+			t.Errorf("%s: the corrected program: %v", name, err)
+		}
+	}
+}
+
+func TestStrictRefusesAMiddlewareThatHasNotDecidedAboutItsPrincipal(t *testing.T) {
+	t.Parallel()
+	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
+		t.Helper()
+		op, err := operationOn(t, store, g, idem.Strict()).With(idem.WithRetention(time.Hour))
+		testenv.Must(t, err)
+		_, err = idemhttp.New(op)
+		wantRefusal(t, err, "idemhttp.WithPrincipal", "idemhttp.WithoutPrincipal")
+		_, err = idemhttp.StatusHandler(op, "POST /payments")
+		wantRefusal(t, err, "idemhttp.WithPrincipal")
+
+		for _, decided := range []idemhttp.Option{
+			idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "ann", nil }),
+			idemhttp.WithoutPrincipal(),
+			idemhttp.WithWebhook(idemhttp.KeyFromHeader("Webhook-Id")),
+		} {
+			if _, err := idemhttp.New(op, decided); err != nil {
+				t.Errorf("the corrected program: %v", err)
+			}
+		}
+	})
+}
+
+func TestRefusalUndoesNothingAndTheCorrectedProgramGoesOn(t *testing.T) {
+	t.Parallel()
+	for g, want := range map[idem.Guarantee]error{idem.AtLeastOnce: nil, idem.AtMostOnce: idem.ErrOutcomeUnknown} {
+		store := stores.Memory(t)
+		requests, _ := strictOperation(t, "requests", store, g)
+		orders, _ := strictOperation(t, "orders", store, idem.AtLeastOnce)
+		charges := 0
+		pay := func(opts ...idem.ExecuteOption) error {
+			return idem.Do(t.Context(), "request", func(ctx context.Context) error {
+				_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { charges++; return charges, nil })
+				testenv.Must(t, err)
+				return idem.Permanent(idem.Do(ctx, "1001", func(context.Context) error { return nil }, append(opts, idem.On(orders))...))
+			}, idem.On(requests), idem.WithScope("ann"))
+		}
+
+		wantRefusal(t, pay())
+		if err := pay(idem.WithOuterScope()); !errors.Is(err, want) || charges != 1 {
+			t.Errorf("%v: the corrected program got %v after %d charges, want %v after one", g, err, charges, want)
+		}
+	}
+}
+
+func TestRefusalInACallOfLaterDoesNotEndThatCall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		events, _ := strictOperation(t, "events", stores.Memory(t), idem.AtLeastOnce)
+		var refusals atomic.Int64
+		sent := make(chan string, 1)
+		announce, err := idem.Later(events, "announce", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
+			if refusals.Load() == 2 { // the program has been corrected
+				ctx = idem.ContextWithPurpose(ctx, "broker")
+			}
+			key, err := outgoing.Key(ctx)
+			if err != nil {
+				refusals.Add(1)
+				return idem.Permanent(err)
+			}
+			sent <- key
+			return nil
+		})
+		testenv.Must(t, err)
+		testenv.Must(t, announce(t.Context(), "1001"))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		_ = events.Resume(ctx)
+		if len(sent) != 1 || refusals.Load() != 2 {
+			t.Errorf("got %d events after %d refusals, want one after two", len(sent), refusals.Load())
+		}
+	})
+}
+
+func TestStrictStoresTheReplayedFailureOfANestedCallOnlyIfItIsNamed(t *testing.T) {
+	t.Parallel()
+	named := idem.ReplayableSentinel("declined", errDeclined)
+	for failure, want := range map[error]bool{errDeclined: true, idem.Permanent(io.EOF): false} {
+		orders, requests := newOperation(t, idem.AtLeastOnce, idem.Strict(), named), newOperation(t, idem.AtLeastOnce, idem.Strict(), named)
+		order := func(ctx context.Context) (int, error) {
+			return idem.Execute(ctx, "1001", func(context.Context) (int, error) { return 0, failure }, idem.On(orders))
+		}
+		first, _ := idem.ExecuteResult(t.Context(), "first", order, idem.On(requests))
+		second, _ := idem.ExecuteResult(t.Context(), "second", order, idem.On(requests))
+		if !first.Recorded || second.Recorded != want {
+			t.Errorf("%v is stored: %v, and its replay: %v; want true and %v", failure, first.Recorded, second.Recorded, want)
+		}
+	}
+}
