@@ -1,15 +1,16 @@
 package idem
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"reflect"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 )
@@ -34,227 +35,158 @@ type call struct {
 	runTime   time.Duration // how long the function ran
 }
 
-// execute checks the key, the function and the options, and then runs w for the key.
-func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Info, error) {
-	c := w.common()
-	c.key = strings.Clone(key) // some frameworks reuse the bytes of their strings
-	if err := c.findOperation(ctx, opts); err != nil {
-		return c.info(), err
-	}
-	r, err := c.apply(ctx, opts)
-	if err != nil {
-		return c.info(), c.fail(ErrConfig, err)
-	}
-	if r.orphaned {
-		return c.info(), c.fail(ErrConfig, errNoOuterScope)
-	}
-	if !w.callable() {
-		return c.info(), c.fail(ErrConfig, errors.New("the function must not be nil"))
-	}
-	if identity.Blank(c.key) {
-		return c.info(), c.fail(ErrInvalidKey, errors.New("the key is blank: use a key that names the request, for example the number of an order"))
-	}
-	if c.typ, err = c.op.resultType(w.resultType(), c.settings); err != nil {
-		return c.info(), c.fail(ErrConfig, err)
-	}
-	c.reportIgnored(ctx, r.ignored)
-	c.former = r.former
-	c.scope = r.scope
-	c.inherited = r.inherited
-	c.adapter = r.adapter
-	if err := c.checkSharedKey(ctx); err != nil {
-		return c.info(), err
-	}
-	if err := keepOuterPath(ctx); err != nil {
-		return c.info(), err
-	}
-	if c.asked, err = c.locate(ctx, &r); err != nil {
-		return c.info(), err
-	}
-	if err := c.op.engine.CheckNesting(ctx, c.asked.Key); err != nil {
-		return c.info(), c.fail(ErrConfig, err)
-	}
-	c.asked.Settings = &c.settings.Settings
-	c.asked.Task = w
+// task is a function and its result. It embeds [call], which holds the parts that do not depend on
+// the type of the result.
+type task[T any] struct {
+	call
 
-	var ownerSuffix string
-	if r.inherited != (span{}) && c.asked.Key == r.storedKey(c.op, c.key) {
-		ownerSuffix = nestedOwnerSuffix
-	}
-	return c.observe(ctx, w, &c.asked, ownerSuffix)
+	fn    func(context.Context) (T, error)
+	value T
 }
 
-// locate returns which record the call uses, and what the call stores in it.
-func (c *call) locate(ctx context.Context, r *request) (engine.Call, error) {
-	if c.wrap != nil && c.wrap.resumed != nil {
-		k := c.wrap.resumed // this version of the program may compute another fingerprint
-		if k.Fence == 0 {   // Later has stored the call, in a savepoint that may have been rolled back
-			return engine.Call{Key: k.Key, Scheduled: k.Input, Resumed: true}, nil
-		}
-		return engine.Call{Key: k.Key, Fingerprint: k.Fingerprint, Generation: k.Generation, Input: k.Input, Resumable: true, Resumed: true}, nil
-	}
-
-	ec := engine.Call{Key: r.storedKey(c.op, c.key), Fingerprint: r.fingerprint}
-	record, found, err := c.followFirstFormat(ctx, ec.Key, r)
-	if err != nil && !c.settings.FailOpen {
-		return ec, err
-	}
-	if found { // it has no input, because Resume does not look in that scope
-		ec.Key = record.Key
-		ec.Generation = record.Generation // if the record expires now, duplicates use the present key
-		return ec, nil
-	}
-
-	ec.Key, err = c.followFormerKeys(ctx, ec.Key, r)
-	if err != nil && (!c.settings.FailOpen || !errors.Is(err, ErrStore)) {
-		return ec, err
-	}
-	if c.wrap != nil && c.wrap.input != nil {
-		ec.Resumable = true
-		ec.Input = c.encodeInput(ctx, ec.Key)
-	}
-	return ec, nil
+// work is the interface of a task[T] for code that does not know T.
+type work interface {
+	engine.Task
+	common() *call
+	callable() bool
+	result() any // a pointer to the value
+	resultType() reflect.Type
+	reset()
 }
 
-// observe runs the call, and calls the Begin and End functions of its [Observer].
-func (c *call) observe(ctx context.Context, w work, ec *engine.Call, ownerSuffix string) (info Info, err error) {
-	info = c.info()
-	if begin := c.settings.observer.Begin; begin != nil {
-		if observed := begin(ctx, info); observed != nil {
-			ctx = observed
-		}
-	}
-	if end := c.settings.observer.End; end != nil {
-		c.timed = true
+// Run implements [engine.Task].
+func (t *task[T]) Run(ctx context.Context) (err error) {
+	if t.timed {
 		began := time.Now()
-		defer func() {
-			info.RunTime = c.runTime
-			end(ctx, info, err, time.Since(began))
-		}()
+		defer func() { t.runTime += time.Since(began) }()
 	}
-	ec.Owner = ownerWith(c.settings.describeOwner(ctx), ownerSuffix) // ctx may carry a span that Begin started
-	info, a, err := c.run(ctx, c.op.engine, w, ec)
-	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
-		c.op.expectations.resultTypes.put(runID{ec.Key, a.Record.Fence}, c.typ)
+	if t.op.withoutOutcomes {
+		dropOutcome(ctx)
 	}
-	return info, err
+	t.value, err = t.fn(ctx)
+	return err
 }
 
-// run passes the call to the engine, and turns the engine's answer into a result or an error.
-func (c *call) run(ctx context.Context, e *engine.Engine, w work, ec *engine.Call) (Info, engine.Answer, error) {
-	a, err := c.ask(ctx, e, ec)
-	info := c.info()
-	info.Fence, info.Attempt, info.Owner, info.Recorded = a.Record.Fence, a.Record.Attempt, a.Record.Owner, a.Recorded
-	if a.Record.Decision != driver.DecisionUncertain {
-		info.CompletedAt = a.Record.CompletedAt
-	}
-	if a.Ran {
-		info.Ran, info.Owner = true, ec.Owner
-		info.NoEffect = a.NoEffect
-		return info, a, err
-	}
-	w.reset() // the function may have set a result in a transaction that was rolled back
-	if err != nil {
-		return info, a, err
-	}
-	if !driver.SameFingerprint(a.Record.Fingerprint, ec.Fingerprint) {
-		info.Recorded = false
-		return info, a, c.mismatch()
-	}
-	if bytes.Equal(a.Record.Outcome, movedOutcome) {
-		info.Recorded = false
-		return info, a, c.moved(ctx)
-	}
-	info.Replayed = a.Record.Decision == driver.DecisionCompleted
-	return info, a, c.answer(ctx, w, ec.Key, &a.Record)
+// Encode implements [engine.Task].
+func (t *task[T]) Encode(key driver.Key, failure error, short bool) []byte {
+	return t.encode(key, &t.value, failure, short)
 }
 
-// ask passes the call to the engine. If the record has a former fingerprint of the request, ask
-// puts that fingerprint into ec and asks again, so the engine and the drivers compare only one.
-func (c *call) ask(ctx context.Context, e *engine.Engine, ec *engine.Call) (engine.Answer, error) {
-	a, err := e.Execute(ctx, ec)
-	if err == nil && isMergedMark(a.Record.Outcome, a.Record.Owner) {
-		if err := c.removeMergedMark(ctx, ec.Key, a.Record.Fence); err != nil {
-			return engine.Answer{}, err
+func (t *task[T]) common() *call            { return &t.call }
+func (t *task[T]) callable() bool           { return t.fn != nil }
+func (t *task[T]) result() any              { return &t.value }
+func (t *task[T]) resultType() reflect.Type { return reflect.TypeFor[T]() }
+
+func (t *task[T]) reset() {
+	var zero T
+	t.value = zero
+}
+
+// request holds the options that identify a call, such as its scope and fingerprint.
+type request struct {
+	scope       string // the stored form of the nested scopes, before it is shortened; empty: none
+	fingerprint []byte
+	former      formerFingerprints
+	orphaned    bool     // the call has WithOuterScope, but there is no scope to inherit
+	inherited   span     // the scopes that WithOuterScope has added
+	ignored     []string // see [identity.Fingerprints]
+	fence       int64
+	state       driver.State // set by IfUnchanged
+	adapter     OutcomeAdapter
+	firstFormat firstformat.Option
+}
+
+// add adds the option o to the request. It ignores options that do not set a field of the request.
+func (r *request) add(o any, op *Operation) (err error) {
+	switch o := o.(type) {
+	case scopeOption:
+		if o == "" {
+			return errors.New("WithScope: the scope is empty: leave the option out")
 		}
-		a, err = e.Execute(ctx, ec)
-	}
-	if err != nil || a.Ran || driver.SameFingerprint(a.Record.Fingerprint, ec.Fingerprint) {
-		return a, err
-	}
-
-	same, err := c.former.contain(a.Record.Fingerprint, c.op.fingerprintKey)
-	if err != nil {
-		return engine.Answer{}, c.fail(ErrConfig, err)
-	}
-	if !same {
-		return a, nil
-	}
-
-	current := ec.Fingerprint
-	ec.Fingerprint = a.Record.Fingerprint
-	if a.Record.Decision == driver.DecisionCompleted {
-		return a, nil
-	}
-	a, err = e.Execute(ctx, ec)
-	if err != nil || a.Ran || !bytes.Equal(a.Record.Fingerprint, current) {
-		return a, err
-	}
-
-	// The record was removed, and a duplicate has made a new one.
-	ec.Fingerprint = current
-	return e.Execute(ctx, ec)
-}
-
-// answer turns a record of the store into what a duplicate gets. It decodes the stored result into
-// w, or returns an error.
-func (c *call) answer(ctx context.Context, w work, key driver.Key, record *driver.ClaimResult) error {
-	switch record.Decision {
-	case driver.DecisionInFlight:
-		return c.inProgress(record)
-	case driver.DecisionUncertain:
-		e := c.fail(ErrOutcomeUnknown, nil)
-		e.Since, e.Attempt, e.Owner = record.ClaimedAt, record.Attempt, record.Owner
-		if c.settings.Reconcile && c.settings.ReconcileAfter > 0 {
-			e.RetryAfter = max(c.settings.UntilReconciling(record), time.Millisecond)
-			e.Detail = "the function may have run, and it is too early to ask what happened; see WithReconcileAfter"
-			return e
+		r.scope = identity.AppendPart(cmp.Or(r.scope, op.nestedScope), string(o))
+	case fenceOption:
+		if o <= 0 {
+			return fmt.Errorf("IfFence(%d): a fence is above 0: take it from the result of Inspect", o)
 		}
-		e.Final = true
-		e.Detail = "the function may have run; find out what happened, and call Operation.Resolve"
-		return e
-	case driver.DecisionExpired:
-		return c.fail(ErrKeyExpired, nil)
-	case driver.DecisionCompleted:
-		return c.replay(ctx, w, key, record)
-	default:
-		return c.fail(ErrStore, fmt.Errorf("the driver has a mistake: it answered a claim with %v", record.Decision))
+		r.fence = int64(o)
+	case firstformat.Option:
+		r.firstFormat = o
+	case unchangedOption:
+		if o.fence <= 0 || o.state == 0 {
+			return errors.New("IfUnchanged: the record is empty: pass one that Inspect has found")
+		}
+		r.fence = o.fence
+		r.state = o.state
+	case adapterOption:
+		r.adapter = OutcomeAdapter(o)
+		err = errIfNil("WithOutcomeAdapter", o == nil)
+	case fingerprintOption:
+		var found identity.Fingerprints
+		found, err = o(op.fingerprintKey)
+		r.fingerprint, r.former.ofLibrary = found.Current, found.Former
+		r.ignored = found.Ignored
+	case formerFingerprintOption:
+		r.former.ofProgram = append(r.former.ofProgram, o)
+		err = errIfNil("WithFormerFingerprint", o == nil)
 	}
+	return err
 }
 
-// encode returns the bytes to store for an outcome: the failure if there is one, otherwise the
-// value.
-func (c *call) encode(key driver.Key, value any, failed error, short bool) (stored []byte) {
-	f := &c.op.format
-	var whole bool
-	var err error
-	switch {
-	case failed != nil && c.parent != nil:
-		stored, err = f.StepFailure(key, c.settings.codec, failed, short)
-	case failed != nil:
-		stored, err = f.Failure(key, c.settings.codec, failed, short)
-	case short:
-		return f.Omitted(key)
-	default:
-		stored, whole, err = f.Result(key, c.settings.codec, c.typ, value)
+// findOperation sets the operation of the call: the one passed to [On], or one from the registry
+// in ctx.
+func (c *call) findOperation(ctx context.Context, opts []ExecuteOption) (err error) {
+	var alias Alias
+	for _, o := range opts {
+		switch o := o.(type) {
+		case onOption:
+			if !o.op.built() || c.op != nil {
+				return c.fail(ErrConfig, errors.New("On takes one operation, which must be made by NewOperation and not nil"))
+			}
+			c.op = o.op
+		case Alias:
+			if o == "" || alias != "" {
+				return c.fail(ErrConfig, errors.New("pass one alias, which is not empty"))
+			}
+			alias = o
+		}
 	}
-	if whole {
-		c.reportLoss(key, c.typ, value, stored)
+	if c.op != nil && alias != "" {
+		return c.fail(ErrConfig, errors.New("the call has both On and an alias: leave one out"))
 	}
-	if err != nil {
-		c.Notify(context.Background(), engine.Notice{
-			Kind: engine.NoticeNotRecorded, Err: fmt.Errorf("the outcome cannot be encoded, so only the success is stored: %w", err),
-		})
+	if c.op == nil {
+		c.op, err = find(ctx, alias)
 	}
-	return stored
+	return err
+}
+
+// apply applies the options of the call. Options that change a setting work on a copy of the
+// settings of the operation.
+func (c *call) apply(ctx context.Context, opts []ExecuteOption) (r request, err error) {
+	c.settings = &c.op.defaults
+	for _, o := range opts {
+		switch o := o.(type) {
+		case nil:
+			err = errNilOption
+		case settingOption:
+			if c.settings == &c.op.defaults {
+				changed := c.op.defaults
+				c.settings = &changed
+			}
+			err = o(c.settings, c.op)
+		case outerScopeOption:
+			r.inherit(outerScopes(ctx), c.op)
+		default:
+			err = r.add(o, c.op)
+		}
+		if err != nil {
+			return r, err
+		}
+	}
+	if r.fence != 0 {
+		return r, errors.New("IfFence is for Resolve and Forget: leave it out")
+	}
+	if c.settings == &c.op.defaults {
+		return r, nil
+	}
+	return r, c.op.check(c.settings)
 }

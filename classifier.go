@@ -107,6 +107,21 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	return verdict
 }
 
+// reportUnclassified reports that err is stored although nobody has classified it.
+func (c *call) reportUnclassified(ctx context.Context, err error) {
+	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
+	c.reportOnce(ctx, engine.NoticeUnclassified, "idem does not know this error of type "+name+", and stores it as a permanent failure: "+
+		"return idem.Transient(err) if a retry may succeed and idem.Permanent(err) if not, or use WithClassifier")
+}
+
+// reportDoubt reports that err is not stored, because an earlier run may have caused it.
+func (c *call) reportDoubt(ctx context.Context, err error) {
+	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
+	c.reportOnce(ctx, engine.NoticeUnclassified, "idem does not store this error of type "+name+
+		", because an earlier run of the key may have had its effect: "+
+		"if the error proves that the request has failed, return idem.Permanent(err), or name it with idem.Replayable")
+}
+
 // verdictOf returns what a failure of a function that ran with ctx means. See [call.classify] for the
 // other arguments.
 func verdictOf(ctx context.Context, kind FailureKind, declared bool) engine.Verdict {
@@ -231,33 +246,7 @@ func (op *Operation) Classify(err error) FailureKind {
 	return cmp.Or(kind, KindDomain)
 }
 
-// IsTransient implements bridge.Operation.
-func (b bridged) IsTransient(err error) bool {
-	s := b.op.defaults
-	s.strict = false
-	if own := s.classifier; own != nil {
-		s.classifier = func(err error) FailureKind {
-			if kind := own(err); kind != kindReplayableOnly {
-				return kind
-			}
-			return KindUnknown
-		}
-	}
-	c := call{op: b.op, settings: &s}
-	kind, _ := c.classify(context.Background(), err)
-	return kind == KindInfrastructure
-}
-
 // Records reports whether the operation stores err if a function returns it, and replays it to
 // duplicates. Only failures of [KindDomain] are stored, and none under ExactlyOnce, [PolicyRelease]
 // or [PolicyHold]. Inside a function, use [Operation.RecordsContext].
 func (op *Operation) Records(err error) bool { return op.RecordsContext(context.Background(), err) }
-
-// RecordsContext is like [Operation.Records], for a function that runs with the context ctx. It
-// also returns false if the end of ctx or an earlier run of the key may have caused the failure, and
-// it sends [NoticeUnclassified]. Transports call it to decide whether to store their response to a
-// failure.
-func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
-	c := call{op: op, settings: &op.defaults}
-	return c.stores(engine.DeclaredAnswer, nil) && c.stores(c.Judge(ctx, err), op.runIn(ctx))
-}

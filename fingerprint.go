@@ -2,9 +2,12 @@ package idem
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 )
 
@@ -46,6 +49,21 @@ func WithFingerprintBytes(b []byte) ExecuteOption {
 // may be given more than once. Default: none.
 func WithFormerFingerprint(former func() ExecuteOption) ExecuteOption {
 	return formerFingerprintOption(former)
+}
+
+// WithFingerprintKey computes fingerprints with HMAC-SHA256 and the given secret. Without the
+// secret, somebody who can read the store cannot check whether a guessed request was sent. The
+// secret must have at least 16 bytes. You can change it at any time, because fingerprints that were
+// made with different secrets are not compared. Default: SHA-256 without a key.
+func WithFingerprintKey(secret []byte) OperationOption {
+	const shortest = 16
+	return operationSetting(func(op *Operation) error {
+		if len(secret) < shortest {
+			return fmt.Errorf("WithFingerprintKey: the secret has %d bytes: use at least %d random ones", len(secret), shortest)
+		}
+		op.fingerprintKey = slices.Clone(secret)
+		return nil
+	})
 }
 
 // fingerprintOfInput is [WithFingerprint], but also accepts the name of a message's method; see [WithInputFingerprint].
@@ -106,4 +124,11 @@ func (f *formerFingerprints) contain(stored, secret []byte) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// reportIgnored reports the parts of a request that its fingerprint does not cover.
+func (c *call) reportIgnored(ctx context.Context, ignored []string) {
+	for _, text := range ignored {
+		c.reportOnce(ctx, engine.NoticeIgnoredField, text)
+	}
 }

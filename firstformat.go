@@ -8,7 +8,6 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/firstformat"
-	"github.com/idem-go/idem/internal/identity"
 )
 
 // WithFirstFormat sets whether calls look for records of the first format, which kept the keys of
@@ -161,18 +160,4 @@ func (c *call) isFirstFormat(ctx context.Context, record *driver.Record) (bool, 
 		return false, c.Error(problem)
 	}
 	return first, nil
-}
-
-// keyAt returns the stored form of an address.
-func (op *Operation) keyAt(address firstformat.Address) driver.Key {
-	return driver.Key{Scope: identity.JoinScope(op.space, address.Scopes...), ID: identity.Shorten(address.Key)}
-}
-
-// inspectKey reads the record of a key at which the call may have to run.
-func (c *call) inspectKey(ctx context.Context, key driver.Key) (driver.InspectResult, error) {
-	res, err := c.op.engine.Inspect(ctx, key)
-	if err != nil {
-		return driver.InspectResult{}, c.Error(engine.StoreProblem(ctx, err))
-	}
-	return res, nil
 }

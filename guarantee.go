@@ -1,6 +1,7 @@
 package idem
 
 import (
+	"fmt"
 	"strconv"
 
 	"github.com/idem-go/idem/driver"
@@ -78,4 +79,21 @@ func (p FailurePolicy) String() string {
 	default:
 		return "FailurePolicy(" + strconv.Itoa(int(p)) + ")"
 	}
+}
+
+// WithFailurePolicy sets what happens to the key when the function fails. Only AtLeastOnce
+// operations accept it. Default: [DefaultFailurePolicy].
+func WithFailurePolicy(p FailurePolicy) Option {
+	return settingOption(func(s *settings, op *Operation) error {
+		switch {
+		case op.guarantee != AtLeastOnce:
+			return fmt.Errorf("WithFailurePolicy is for AtLeastOnce, and this operation is %v: leave the option out", op.guarantee)
+		case p < PolicyCache || p > PolicyHold:
+			return fmt.Errorf("%v is not a policy: use PolicyCache, PolicyRelease or PolicyHold", p)
+		case p == PolicyHold && !op.caps.Guarantees.Has(AtMostOnce):
+			return fmt.Errorf("PolicyHold needs a driver that supports AtMostOnce, and %s does not: use another policy or another driver", op.caps.Name)
+		}
+		s.Policy = engine.Policy(p)
+		return nil
+	})
 }

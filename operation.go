@@ -146,16 +146,6 @@ func (op *Operation) checkDefaults() error {
 	return op.check(&op.defaults)
 }
 
-// resetTypeCache gives op an empty cache of result types if its codec has changed. A cache is valid
-// for only one codec.
-func (op *Operation) resetTypeCache() {
-	if !op.defaults.ownCodec {
-		op.defaults.ownCodec, op.types = true, new(sync.Map) // WithCodec in a call clears ownCodec
-	}
-}
-
-var errNilOption = errors.New("an option must not be nil")
-
 // checkDriver returns an error if the driver cannot be used for the operation.
 func (op *Operation) checkDriver() error {
 	d, caps, g := op.driver, &op.caps, op.guarantee
@@ -184,10 +174,6 @@ func (op *Operation) Alias() Alias { return op.alias }
 
 // Guarantee returns the guarantee of the operation.
 func (op *Operation) Guarantee() Guarantee { return op.guarantee }
-
-// FailurePolicy returns the policy that decides what happens to a key when the function fails. It
-// has a meaning only for AtLeastOnce operations.
-func (op *Operation) FailurePolicy() FailurePolicy { return FailurePolicy(op.defaults.Policy) }
 
 // Driver returns the driver that keeps the records of the operation.
 func (op *Operation) Driver() driver.Driver { return op.driver }
@@ -235,13 +221,6 @@ func (op *Operation) verify(ctx context.Context, used driver.Guarantees) error {
 		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+w, slog.String("operation", string(op.alias)))
 	}
 	return nil
-}
-
-func (op *Operation) log() *slog.Logger {
-	if op.logger != nil {
-		return op.logger
-	}
-	return slog.Default()
 }
 
 // overlaps reports whether the two operations may share records.

@@ -1,13 +1,14 @@
 package idem
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 )
 
@@ -61,23 +62,52 @@ func (fenceOption) wrapOption()        {}
 func (fenceOption) executeOption()     {}
 func (fenceOption) keyOption()         {}
 
+// operationSetting is an option of [NewOperation] that a call cannot override.
+type operationSetting func(op *Operation) error
+
+func (operationSetting) operationOption() {}
+
+// settings holds the options that an operation sets as defaults, and that a call can override.
+type settings struct {
+	engine.Settings
+
+	classifier ClassifierFunc
+	codec      codec.Codec
+	ownCodec   bool          // no call has changed the codec, so Operation.types is valid for it
+	readers    []codec.Codec // further codecs that can decode stored results
+	observer   Observer
+	reconcile  ReconcileFunc
+	owner      func(context.Context) string
+
+	named bool // the first scope of each call names a function or a handler
+
+	strict           bool // see Strict
+	strictResults    bool // see WithStrictResults
+	keepsDeadLetters bool // see WithDeadLetterInput
+	uniqueKeys       bool // see WithUniqueKeys
+	delayChosen      bool // WithReconcileAfter was given, possibly with 0
+
+	formerKeys  []formerKeyFunc // see WithFormerKey
+	saved       *savedValues    // see WithResumeValues; nil: none
+	firstFormat *bool           // see WithFirstFormat; nil: ask the store
+}
+
+// The defaults of the options.
+const (
+	DefaultLeaseTTL      = 30 * time.Second
+	DefaultMaxLease      = time.Hour
+	DefaultRetention     = 24 * time.Hour
+	DefaultWait          = time.Duration(0)
+	DefaultFailurePolicy = PolicyCache
+	DefaultMaxResultSize = 1 << 20 // bytes
+
+	// RetainForever is the retention of an outcome that never expires.
+	RetainForever = driver.RetainForever
+)
+
 // On selects the operation of the call. Use either On or an [Alias]: a call with both returns
 // [ErrConfig].
 func On(op *Operation) ExecuteOption { return onOption{op} }
-
-// WithScope puts the key in a namespace, for example one per customer: the same key in two scopes
-// identifies two different requests. If WithScope is given more than once, the scopes are nested in
-// that order. s must not be empty. Default: no scope.
-func WithScope(s string) KeyOption { return scopeOption(s) }
-
-// IfFence makes [Operation.Resolve] and [Operation.Forget] change the record only if it still has
-// the fence n. Take n from [Operation.Inspect]: this keeps you from overwriting a run that began
-// after you inspected the record. [Execute] refuses this option. Default: the fence that the record
-// has now.
-//
-// A run keeps its fence when it stores its outcome. Forget notices such an outcome only if this
-// operation has recently inspected the record; [IfUnchanged] always does.
-func IfFence(n int64) KeyOption { return fenceOption(n) }
 
 // WithLeaseTTL sets how long a lease lasts unless it is renewed, at least 1 ms. While the function
 // runs, idem renews the lease each time a third of it has passed. If the process dies, the lease
@@ -132,6 +162,20 @@ func WithFailureRetention(d time.Duration) Option {
 	})
 }
 
+// WithTombstone sets how long the store remembers that a key has run, after its outcome has
+// expired. During that time a duplicate gets [ErrKeyExpired], and the function does not run again.
+// A driver with [driver.FeatureErase] erases the outcome when it has expired.
+// Default: the key is forgotten with its outcome, and the next call runs the function.
+func WithTombstone(d time.Duration) OperationOption {
+	return operationSetting(func(op *Operation) error {
+		if !op.caps.Features.Has(driver.FeatureTombstone) {
+			return fmt.Errorf("WithTombstone needs a driver that supports tombstones, and %s does not: leave it out or use another driver", op.caps.Name)
+		}
+		op.defaults.Tombstone = d
+		return checkDuration("WithTombstone", d)
+	})
+}
+
 // WithWait sets how long a call waits for the outcome if another call is running the key. After
 // that it returns [ErrInProgress], or [ErrOutcomeUnknown] under AtMostOnce. Default: [DefaultWait],
 // which does not wait.
@@ -173,41 +217,6 @@ func durationOption(name string, d time.Duration, set settingOption) Option {
 	})
 }
 
-// WithFailurePolicy sets what happens to the key when the function fails. Only AtLeastOnce
-// operations accept it. Default: [DefaultFailurePolicy].
-func WithFailurePolicy(p FailurePolicy) Option {
-	return settingOption(func(s *settings, op *Operation) error {
-		switch {
-		case op.guarantee != AtLeastOnce:
-			return fmt.Errorf("WithFailurePolicy is for AtLeastOnce, and this operation is %v: leave the option out", op.guarantee)
-		case p < PolicyCache || p > PolicyHold:
-			return fmt.Errorf("%v is not a policy: use PolicyCache, PolicyRelease or PolicyHold", p)
-		case p == PolicyHold && !op.caps.Guarantees.Has(AtMostOnce):
-			return fmt.Errorf("PolicyHold needs a driver that supports AtMostOnce, and %s does not: use another policy or another driver", op.caps.Name)
-		}
-		s.Policy = engine.Policy(p)
-		return nil
-	})
-}
-
-// WithCodec sets the codecs for results. The first codec encodes new results. Any further codecs
-// only decode results that are already stored. Results stored with a codec of package codec can
-// always be read. Default: codec.MessagePack().
-func WithCodec(write codec.Codec, read ...codec.Codec) Option {
-	return settingOption(func(s *settings, _ *Operation) error {
-		for _, c := range append([]codec.Codec{write}, read...) {
-			if c == nil {
-				return errIfNil("WithCodec", true)
-			}
-			if c.Name() == "" {
-				return fmt.Errorf("WithCodec: the codec %T has no name: its method Name must return one that no other codec uses", c)
-			}
-		}
-		s.codec, s.readers, s.ownCodec = write, slices.Clone(read), false
-		return nil
-	})
-}
-
 // WithFailOpen runs the function even if the store fails, for example because it does not answer
 // within 5 seconds or a table is missing. The function then runs without protection: duplicates can
 // run too, and no outcome is stored. Only AtLeastOnce operations accept this option. Default: off;
@@ -220,6 +229,54 @@ func WithFailOpen() Option {
 		s.FailOpen = true
 		return nil
 	})
+}
+
+// LocalCacheAge is how long an operation with [WithLocalCache] may return an outcome from memory
+// before it asks the store again: one minute. So a process may return an outcome for up to a minute
+// after another process has deleted it with [Operation.Forget].
+const LocalCacheAge = engine.LocalCacheAge
+
+// WithLocalCache keeps up to n outcomes of at most 16 KiB in memory, so that duplicates in this
+// process do not ask the store. An outcome is kept in memory for at most [LocalCacheAge], and no
+// longer than in the store. Fingerprints are still compared. The cache knows only keys: if the client
+// of the store chooses a tenant by the context, add the tenant with [WithScope].
+//
+// [Operation.Forget] and [Operation.Resolve] remove an outcome from the cache of their own
+// operation at once. Other operations and other processes may return the old outcome for up to
+// LocalCacheAge. Default: off.
+func WithLocalCache(n int) OperationOption {
+	return operationSetting(func(op *Operation) error {
+		if n < 1 {
+			return fmt.Errorf("WithLocalCache(%d): pass the number of outcomes to keep, at least 1", n)
+		}
+		op.cacheSize = n
+		return nil
+	})
+}
+
+// check returns an error if options contradict each other.
+func (op *Operation) check(s *settings) error {
+	if s.LeaseTTL > s.MaxLease {
+		return fmt.Errorf("the lease of %v (WithLeaseTTL) is longer than WithMaxLease(%v): lower the first or raise the second", s.LeaseTTL, s.MaxLease)
+	}
+	if s.strict && s.Reconcile && !s.delayChosen {
+		return errors.New("Strict refuses this: WithReconcile would ask at once, while a request of the earlier run may still arrive: " +
+			"add WithReconcileAfter with the longest time for which a request can be on its way, or with 0 if none can")
+	}
+	return nil
+}
+
+// checkDuration returns an error if the duration is shorter than 1 ms. That usually means that
+// the unit was forgotten: WithLeaseTTL(30) is 30 ns.
+func checkDuration(option string, d time.Duration) error {
+	const shortest = time.Millisecond
+	switch {
+	case d <= 0:
+		return fmt.Errorf("%s(%v): pass a duration of at least %v", option, d, shortest)
+	case d < shortest:
+		return fmt.Errorf("%s(%v): shorter than %v; was the unit forgotten (%d*time.Second)?", option, d, shortest, d)
+	}
+	return nil
 }
 
 // cloneStrings returns a copy of list that shares no bytes with it.
@@ -237,3 +294,5 @@ func errIfNil(option string, isNil bool) error {
 	}
 	return nil
 }
+
+var errNilOption = errors.New("an option must not be nil")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"time"
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
@@ -18,6 +20,32 @@ import (
 // the result is returned, and [NoticeIgnoredField] reports the field.
 func WithStrictResults() Option {
 	return settingOption(func(s *settings, _ *Operation) error { s.strictResults = true; return nil })
+}
+
+// answer turns a record of the store into what a duplicate gets. It decodes the stored result into
+// w, or returns an error.
+func (c *call) answer(ctx context.Context, w work, key driver.Key, record *driver.ClaimResult) error {
+	switch record.Decision {
+	case driver.DecisionInFlight:
+		return c.inProgress(record)
+	case driver.DecisionUncertain:
+		e := c.fail(ErrOutcomeUnknown, nil)
+		e.Since, e.Attempt, e.Owner = record.ClaimedAt, record.Attempt, record.Owner
+		if c.settings.Reconcile && c.settings.ReconcileAfter > 0 {
+			e.RetryAfter = max(c.settings.UntilReconciling(record), time.Millisecond)
+			e.Detail = "the function may have run, and it is too early to ask what happened; see WithReconcileAfter"
+			return e
+		}
+		e.Final = true
+		e.Detail = "the function may have run; find out what happened, and call Operation.Resolve"
+		return e
+	case driver.DecisionExpired:
+		return c.fail(ErrKeyExpired, nil)
+	case driver.DecisionCompleted:
+		return c.replay(ctx, w, key, record)
+	default:
+		return c.fail(ErrStore, fmt.Errorf("the driver has a mistake: it answered a claim with %v", record.Decision))
+	}
 }
 
 // replay decodes a stored outcome.
@@ -86,4 +114,33 @@ func (c *call) decode(w work, f func(v any) error) error {
 		return c.fail(ErrUnreadable, err)
 	}
 	return nil
+}
+
+// readerOf returns the codec that can decode the stored result o, and how certain it is that o has the
+// type t. It returns an error if o has another type, or if the codec is not known.
+func (s *settings) readerOf(o *envelope.Outcome, t *outcome.Type) (codec.Codec, outcome.Match, error) {
+	c, ok := s.reader(o.Codec)
+	match := t.Match(o.Name)
+	switch {
+	case match == outcome.Other:
+		return nil, match, fmt.Errorf("the stored result has the type %s, but the call returns a %s", o.Name, t.Name)
+	case !ok:
+		return nil, match, fmt.Errorf("the result was stored with the codec %q: add it to WithCodec", o.Codec)
+	}
+	return c, match, nil
+}
+
+// reader returns the codec with the given name.
+func (s *settings) reader(name string) (codec.Codec, bool) {
+	for _, c := range append([]codec.Codec{s.codec}, s.readers...) {
+		if c.Name() == name {
+			return c, true
+		}
+	}
+	for _, c := range [...]codec.Codec{codec.MessagePack(), codec.JSON(), codec.Raw()} {
+		if c.Name() == name {
+			return c, true
+		}
+	}
+	return nil, false
 }

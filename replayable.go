@@ -74,6 +74,14 @@ func ReplayableSentinel(name string, target error) OperationOption {
 	return replayable(r)
 }
 
+// WithoutErrorText keeps the texts of failures out of the store, for example because they contain
+// personal data. A duplicate then gets a failure without its text. The failure wraps only the
+// errors that the operation names with [Replayable] or [ReplayableSentinel]. The fields of those
+// errors are still stored. Default: texts are stored.
+func WithoutErrorText() OperationOption {
+	return operationSetting(func(op *Operation) error { op.format.HideText = true; return nil })
+}
+
 // unmarshaler returns an unmarshaler that decodes into *e, or nil if the type has no method
 // UnmarshalBinary. If E is a pointer type with this method, unmarshaler first sets *e to a new
 // value.

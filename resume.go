@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,32 +13,9 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/engine/resume"
-	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 )
-
-// MaxResumableInput is the largest encoded input of a call that can be resumed: 64 KiB.
-const MaxResumableInput = 64 << 10
-
-type resumableOption struct{}
-
-func (resumableOption) wrapOption() {}
-
-// Resumable makes it possible to finish calls that were left unfinished. A call is unfinished if its process has died.
-// It is also unfinished if it completed a [Step] and then ended with a failure that was not stored, for example
-// because the client disconnected. The input of each call is stored until the call has an outcome. [Operation.Resume]
-// runs the functions of unfinished calls again. It does not repeat finished steps.
-//
-// An unfinished call keeps its first input: a call with the same key and another input returns [ErrMismatch]. If both
-// have the same fingerprint (see [WithInputFingerprint]), the function continues with the first input instead.
-//
-// Resumable needs a [driver.Resumer]. Operations with [WithFailOpen] refuse it. So do ExactlyOnce operations,
-// which leave nothing unfinished.
-// Under AtMostOnce or [PolicyHold], Resumable needs [WithReconcile]: Resume runs the function again
-// only if the [ReconcileFunc] returns [NotRun]. A call whose encoded input is larger than [MaxResumableInput] runs, but
-// cannot be resumed. Default: an unfinished call runs again only if somebody repeats it.
-func Resumable() WrapOption { return resumableOption{} }
 
 // Resume finishes the unfinished calls of [Resumable] functions, and the calls of [Later], until ctx ends. Then it waits for the functions that
 // it has called, and returns nil. Call it in a goroutine, in any process that has wrapped the functions; several
@@ -135,58 +111,6 @@ func (r *resumables) add(f resume.Function) bool {
 	return true
 }
 
-// register adds the function to those that [Operation.Resume] runs again. r holds the options of its calls.
-func (w *wrapped[In, Out]) register(r *request) error {
-	op := w.op
-	w.scopes = scopesIn(r.scope)
-	form := "Resumable"
-	if isLater(w.scopes) {
-		form = "Later"
-		if err := op.checkLater(); err != nil {
-			return configError(op.alias, "Later: %w", err)
-		}
-		op.defaults.Policy = engine.PolicyCache // only that ends a call after a permanent error
-		op.defaults.KeepInput = op.defaults.keepsDeadLetters
-	}
-	if err := op.checkResumable(reflect.TypeFor[In]()); err != nil {
-		return configError(op.alias, "%s: %w", form, err)
-	}
-	if r.orphaned {
-		return configError(op.alias, "%s: Resume cannot find the keys of WithOuterScope: make the principal a part of the key, with JoinKey", form)
-	}
-
-	formers, err := w.formerKeysOf("any")
-	if err != nil {
-		return configError(op.alias, "%s: %w", form, err)
-	}
-	scopes := []string{r.storedKey(op, "any").Scope}
-	for _, former := range formers {
-		if !slices.Contains(scopes, former.Scope) {
-			scopes = append(scopes, former.Scope)
-		}
-	}
-	for _, scope := range scopes {
-		if !op.resumables.add(w.resumer(scope)) {
-			return configError(op.alias, "%s: %w", form, errNameTaken)
-		}
-	}
-	return nil
-}
-
-var errNameTaken = errors.New("another function has or had this name, so both have the same keys: rename one")
-
-// formerKeysOf returns the stored forms of the former keys of a call.
-func (w *wrapped[In, Out]) formerKeysOf(key string) (keys []driver.Key, _ error) {
-	for _, former := range w.op.defaults.formerKeys {
-		address, err := former.addressOf(firstformat.Address{Key: key, Scopes: w.scopes})
-		if err != nil {
-			return nil, err
-		}
-		keys = append(keys, w.op.keyAt(address))
-	}
-	return keys, nil
-}
-
 // resumer returns what [resume.Run] needs to finish the calls of the function in a scope.
 func (w *wrapped[In, Out]) resumer(scope string) resume.Function {
 	op := w.op
@@ -204,25 +128,6 @@ func (w *wrapped[In, Out]) resumer(scope string) resume.Function {
 			op.notifyOf(ctx, k, w.keyOf(k), engine.NoticeNotResumed, reason)
 		},
 	}
-}
-
-// checkResumable returns an error if functions with this type of input cannot be resumed.
-func (op *Operation) checkResumable(input reflect.Type) error {
-	_, stores := driver.As[driver.Resumer](op.driver)
-	switch s := &op.defaults; {
-	case op.guarantee == ExactlyOnce:
-		return errors.New("an ExactlyOnce call leaves nothing unfinished: leave the option out")
-	case (op.guarantee == AtMostOnce || s.Policy == engine.PolicyHold) && !s.Reconcile:
-		return errors.New("after a crash, somebody has to find out what happened before this function may run again: add WithReconcile")
-	case s.FailOpen:
-		return errors.New("WithFailOpen does not store the steps of a function that runs without protection: leave one of the options out")
-	case !stores:
-		return fmt.Errorf("the driver %s cannot find unfinished keys: use a driver that implements driver.Resumer", op.caps.Name)
-	}
-	if _, err := op.resultType(input, &op.defaults); err != nil {
-		return fmt.Errorf("the input cannot be stored: %w", err)
-	}
-	return nil
 }
 
 // read returns the stored input of an unfinished key, the key that was given to the call, and the saved values of its

@@ -45,6 +45,3 @@ func (c *call) refuseIfStrict(ctx context.Context, hazard string) error {
 	}
 	return c.fail(ErrConfig, errors.New("Strict refuses this: "+hazard))
 }
-
-// IsStrict implements bridge.Operation.
-func (b bridged) IsStrict() bool { return b.op.defaults.strict }

@@ -4,44 +4,12 @@ import (
 	"context"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
-	"github.com/idem-go/idem/internal/parallel"
 )
-
-// KeyFunc returns the key of an input. [Wrap] takes one, and so do packages idemqueue and
-// idemevent. For an input without a key, return "". The text of an ID that was never set, such as
-// the nil UUID, is a key that all such inputs share; idem reports it with [NoticeHazard].
-type KeyFunc[In any] func(in In) (string, error)
-
-// KeyOf returns a [KeyFunc] for inputs that contain their key. Its argument extracts the key, which
-// is a string or an integer:
-//
-//	idem.KeyOf(func(o Order) int64 { return o.ID })
-//
-// If the key is empty, 0 or an unset ID such as the nil UUID, the call returns [ErrInvalidKey].
-// Write the KeyFunc yourself if it can fail, or if the key has several parts; see [JoinKey].
-func KeyOf[In any, K ~string | ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64](
-	part func(in In) K,
-) KeyFunc[In] {
-	return func(in In) (string, error) {
-		switch v := reflect.ValueOf(part(in)); {
-		case v.IsZero(), v.Kind() == reflect.String && identity.Unset(v.String()):
-			return "", nil
-		case v.CanInt():
-			return strconv.FormatInt(v.Int(), 10), nil
-		case v.CanUint():
-			return strconv.FormatUint(v.Uint(), 10), nil
-		default:
-			return v.String(), nil
-		}
-	}
-}
 
 type inputFingerprintOption struct{ fields []string }
 
@@ -78,34 +46,6 @@ func Wrap[In, Out any](
 		res, err := w.call(ctx, in, k, err, nil)
 		return res.Value, err
 	}, nil
-}
-
-// WrapResult is like [Wrap], but the returned function also returns the [Info] of the call, as
-// [ExecuteResult] does. A transport needs it to tell the errors of a call apart: if Info.Ran is
-// true, the error is the one that fn returned, even if it is the [*Error] of a call that fn made.
-func WrapResult[In, Out any](
-	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
-) (func(context.Context, In) (Result[Out], error), error) {
-	w, err := newWrapped("Wrap", op, name, key, fn, opts)
-	if err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context, in In) (Result[Out], error) {
-		k, err := w.key(in)
-		return w.call(ctx, in, k, err, nil)
-	}, nil
-}
-
-// CheckResultType returns [ErrConfig] if op cannot store results of type T. [Wrap] makes this check
-// itself. Call it at the start of a program or a transport that uses [Execute].
-func CheckResultType[T any](op *Operation) error {
-	if !op.built() {
-		return configError("", "the operation is nil or was not made by NewOperation: make one")
-	}
-	if _, err := op.resultType(reflect.TypeFor[T](), &op.defaults); err != nil {
-		return configError(op.alias, "%w", err)
-	}
-	return nil
 }
 
 // wrapped is a function that was given to [Wrap] or [WrapBatch], with the options of its calls.
@@ -179,20 +119,6 @@ func newWrapped[In, Out any](
 	return w, err
 }
 
-// reportingUnset returns a key function that reports IDs which were never set. It does not refuse them as [KeyOf] does,
-// because a program may mean such a key, for example a counter with leading zeros, and may have records under it.
-func reportingUnset[In any](op *Operation, name string, of KeyFunc[In]) KeyFunc[In] {
-	return func(in In) (string, error) {
-		key, err := of(in)
-		if err == nil && identity.Unset(key) {
-			c := call{op: op, settings: &op.defaults, key: key}
-			c.reportOnce(context.Background(), engine.NoticeHazard, "the key function of "+strconv.Quote(name)+" has returned an ID that was never set, "+
-				`so all such inputs count as duplicates of the first: use idem.KeyOf, which refuses them, or return "" for them`)
-		}
-		return key, err
-	}
-}
-
 // wrapCall is what a wrapped function tells its call, besides the options.
 type wrapCall struct {
 	input       any                   // a pointer to the input; nil: the function is not Resumable
@@ -231,20 +157,6 @@ func (w *wrapped[In, Out]) optionsFor(in In) []ExecuteOption {
 	return append(slices.Clip(w.opts), fingerprintOfInput(in, w.fingerprint.fields))
 }
 
-// JoinKey joins several parts, such as a customer and an order, into one key. Different parts
-// always give different keys: ("a:b", "c") and ("a", "b:c") do not collide. If there are no parts,
-// or if one is empty, JoinKey returns "", and a call with that key returns [ErrInvalidKey].
-func JoinKey(parts ...string) string {
-	key := ""
-	for _, part := range parts {
-		if part == "" {
-			return ""
-		}
-		key = identity.AppendPart(key, part)
-	}
-	return key
-}
-
 // maxConcurrent is how many keys of a batch [WrapBatch] handles at the same time.
 const maxConcurrent = 32
 
@@ -272,32 +184,6 @@ func WrapBatch[In, Out any](
 		outs := make([]Out, len(results))
 		for i := range results {
 			outs[i] = results[i].Value
-		}
-		return outs, errs
-	}, nil
-}
-
-// WrapBatchResult is like [WrapBatch], but returns the [Info] of each call too; see [WrapResult].
-func WrapBatchResult[In, Out any](
-	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
-) (func(context.Context, []In) ([]Result[Out], []error), error) {
-	w, err := newWrapped("Wrap", op, name, key, fn, opts)
-	if err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context, ins []In) ([]Result[Out], []error) {
-		outs, errs := make([]Result[Out], len(ins)), make([]error, len(ins))
-		keys, keyErrs := make([]string, len(ins)), make([]error, len(ins))
-		for i, in := range ins {
-			keys[i], keyErrs[i] = w.key(in)
-		}
-		handle := func(i int) { outs[i], errs[i] = w.call(ctx, ins[i], keys[i], keyErrs[i], nil) }
-		if op.guarantee == ExactlyOnce {
-			for i := range ins {
-				handle(i)
-			}
-		} else {
-			parallel.Groups(sameKeys(keys), maxConcurrent, handle)
 		}
 		return outs, errs
 	}, nil

@@ -1,17 +1,19 @@
 package idem
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"slices"
 
-	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 )
+
+// WithScope puts the key in a namespace, for example one per customer: the same key in two scopes
+// identifies two different requests. If WithScope is given more than once, the scopes are nested in
+// that order. s must not be empty. Default: no scope.
+func WithScope(s string) KeyOption { return scopeOption(s) }
 
 type outerScopeOption struct{}
 
@@ -45,6 +47,15 @@ func WithUniqueKeys() Option {
 
 var errNoOuterScope = errors.New("WithOuterScope: no call around this one has a principal or a scope: " +
 	"pass on the context that the handler got, or name the principal with WithScope")
+
+// scopesIn returns the scopes in the field scope of a [request], outermost first.
+func scopesIn(scope string) []string {
+	parts, ok := identity.SplitParts(scope)
+	if !ok {
+		return nil
+	}
+	return parts[1:] // the first part is the key space
+}
 
 // span is a range of the scopes of a call.
 type span struct{ from, to int }
@@ -89,86 +100,6 @@ func collectScopes(ctx context.Context) (scopes []string, repeating bool) {
 		repeating = false
 	}
 	return append(scopes, own...), repeating
-}
-
-// Earlier releases inherited only the first of equal scopes. So callers with the scopes 1, 1, 2 and 1, 2, 1 shared the
-// merged key with the scopes 1, 2. For them it is a former key, but it is still the present key of a caller with the
-// scopes 1, 2. Two owners keep these callers out of each other's way.
-const (
-	// mergedOwner is the owner of the claim that marks a merged key as moved. The mark only keeps earlier releases away: a
-	// call whose present key it is removes the mark.
-	mergedOwner = "idem.WithOuterScope"
-
-	// nestedOwnerSuffix ends the owner of a call with [WithOuterScope] that runs under its present key. So its record is
-	// not that of a caller whose scopes were merged.
-	nestedOwnerSuffix = " (idem.WithOuterScope)"
-)
-
-// mergedAddress returns the address that earlier releases used for the request, or false if that is the present one.
-func (r *request) mergedAddress(key string) (firstformat.Address, bool) {
-	if r.inherited.to-r.inherited.from < 2 {
-		return firstformat.Address{}, false
-	}
-
-	address := r.address(key)
-	inherited := address.Scopes[r.inherited.from:r.inherited.to]
-	var distinct []string
-	for _, scope := range inherited {
-		if !slices.Contains(distinct, scope) {
-			distinct = append(distinct, scope)
-		}
-	}
-	address.Scopes = slices.Concat(address.Scopes[:r.inherited.from], distinct, address.Scopes[r.inherited.to:])
-	return address, len(distinct) < len(inherited)
-}
-
-const mergedScopesText = "WithOuterScope inherits equal scopes, and the driver is not a driver.Inspector, so they count only once, " +
-	"and callers with the scopes 1, 1, 2 and 1, 2, 1 get each other's outcome: give each kind of ID a prefix, such as \"team-1\""
-
-// followMergedKey returns the key under which a call with [WithOuterScope] runs; see [call.followFormerKeys].
-func (c *call) followMergedKey(ctx context.Context, present driver.Key, r *request) (driver.Key, error) {
-	merged, differs := r.mergedAddress(c.key)
-	if !differs {
-		return present, nil
-	}
-	if _, ok := driver.As[driver.Inspector](c.op.driver); !ok {
-		c.reportOnce(ctx, engine.NoticeHazard, mergedScopesText)
-		return c.op.keyAt(merged), nil
-	}
-
-	addresses := []firstformat.Address{merged}
-	for _, f := range c.settings.formerKeys {
-		former, err := f.addressOf(merged)
-		if err != nil {
-			return present, c.fail(ErrConfig, err)
-		}
-		addresses = append(addresses, former)
-	}
-	for _, address := range addresses {
-		place := formerPlace{key: c.op.keyAt(address), sharing: mergedScopes}
-		if key, err := c.followFormerKey(ctx, place, present, r); err != nil || key != present {
-			return key, err
-		}
-	}
-	return present, nil
-}
-
-// isMergedMark reports whether a record only says that a caller whose scopes were merged has moved.
-func isMergedMark(outcome []byte, owner string) bool {
-	return owner == mergedOwner && bytes.Equal(outcome, movedOutcome)
-}
-
-// removeMergedMark frees the key of a call, whose record is such a mark. It leaves the record alone if it has changed.
-func (c *call) removeMergedMark(ctx context.Context, key driver.Key, fence int64) error {
-	if c.op.guarantee != ExactlyOnce { // the claim would wait for the transaction
-		ctx = driver.HideTransactions(ctx)
-	}
-	defer c.op.engine.Forget(key)
-	_, err := engine.Resolve(ctx, c.op.driver, driver.ResolveParams{Key: key, Fence: fence, Action: driver.ResolveForget, Format: engine.RecordFormat})
-	if err != nil {
-		return c.Error(engine.StoreProblem(ctx, err))
-	}
-	return nil
 }
 
 // callerScopes returns the scopes of the call, without the name of its function or handler.

@@ -1,0 +1,155 @@
+package idem
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/outgoing"
+)
+
+// Attempt is one run of an operation's function. [FromContext] returns it. Call its methods only
+// while the function runs. They may be called concurrently.
+type Attempt struct {
+	run  *engine.Run
+	step string // the path of the step whose context was passed to FromContext; empty: none
+}
+
+// FromContext returns the run that ctx belongs to. If calls are nested, it returns the innermost
+// run. ok is false if ctx does not belong to a run.
+func FromContext(ctx context.Context) (a *Attempt, ok bool) {
+	run := engine.FromContext(ctx)
+	if run == nil {
+		return nil, false
+	}
+	return &Attempt{run: run, step: stepIn(ctx, run).path}, true
+}
+
+// call returns the call that the run belongs to.
+func (a *Attempt) call() *call { return callOf(a.run) }
+
+func callOf(run *engine.Run) *call { return run.Task.(work).common() } //nolint:forcetypeassert // this package runs nothing else
+
+// Operation returns the alias of the operation.
+func (a *Attempt) Operation() Alias { return a.call().op.alias }
+
+// Key returns the key that was given to the call. Do not pass it on to other services, because two
+// customers may use the same key; see [Attempt.DownstreamKey].
+func (a *Attempt) Key() string { return a.call().key }
+
+// Fence returns the fencing token of the run: a number that is higher than that of every earlier
+// run of the key. With it, another system can refuse the writes of a run that has lost its lease:
+// it stores the fence with each write, and refuses a write whose fence is lower than the stored
+// one. (See M. Kleppmann, "How to do distributed locking", 2016.) The fence is 0 if the function
+// runs without protection; see [WithFailOpen].
+func (a *Attempt) Fence() int64 { return a.run.Fence }
+
+// Number returns the number of this run of the key, starting with 1. It can be 1 although the
+// function has run before: runs that were rolled back are not counted, and the count begins again
+// when the record has expired or was deleted. It is 0 if the function runs without protection; see
+// [WithFailOpen].
+func (a *Attempt) Number() int { return a.run.Attempt }
+
+// Retain sets how long the outcome of this run is kept, instead of [WithRetention] and
+// [WithFailureRetention]. It returns [ErrConfig] if d is shorter than 1 ms, or if the function has
+// returned.
+func (a *Attempt) Retain(d time.Duration) error {
+	if err := checkDuration("Retain", d); err != nil {
+		return a.call().fail(ErrConfig, err)
+	}
+	return a.run.Retain(d)
+}
+
+// DoNotRecord makes the call return its result without storing it. Under AtLeastOnce, the next call
+// runs the function again. Under AtMostOnce, the outcome of the key becomes unknown. DoNotRecord
+// returns [ErrConfig] if the function has already returned. Under ExactlyOnce it always returns
+// ErrConfig: to roll the transaction back, return an error from the function.
+func (a *Attempt) DoNotRecord() error {
+	if a.call().op.guarantee == ExactlyOnce {
+		return a.call().fail(ErrConfig, errors.New("DoNotRecord cannot be used under ExactlyOnce: return an error to roll the transaction back"))
+	}
+	return a.run.DoNotRecord()
+}
+
+// NoEffect declares that this run has changed nothing, apart from its finished steps: for example,
+// the connection to the provider could not be opened. Whatever the function returns is not stored,
+// and the next call runs the function again, even under AtMostOnce. A timeout does not prove that
+// there was no effect. NoEffect returns [ErrConfig] if the function has already returned. Under
+// ExactlyOnce it always returns ErrConfig: return an error to roll the transaction back.
+//
+// NoEffect does not count if another [Step] may have had an effect: one that fails later, or that has
+// failed before the step which calls NoEffect, with an error that is not permanent.
+//
+// In a [ReconcileFunc], NoEffect changes nothing, and neither does [Attempt.DoNotRecord].
+func (a *Attempt) NoEffect() error {
+	if a.call().op.guarantee == ExactlyOnce {
+		return a.call().fail(ErrConfig, errors.New("NoEffect cannot be used under ExactlyOnce: return an error to roll the transaction back"))
+	}
+	return a.run.NoEffect(a.step)
+}
+
+// DownstreamKey returns a key to pass on to another service, such as a payment provider, which then
+// recognises a repeated request. It is the same in each run of the function for the key, and
+// different for other keys, scopes and operations. It has the form of a UUID. The purpose
+// distinguishes several requests that one function makes, for example "charge" and "fee".
+//
+// All steps of a function get the same key for the same purpose. In code that may run inside a
+// [Step], use [Attempt.StepKey].
+//
+// If two programs have operations with the same name and share an account at the other service,
+// give the operations different key spaces; see [WithKeySpace].
+func (a *Attempt) DownstreamKey(purpose string) string {
+	if c := a.call(); a.step != "" && c.steps.sharePurpose(stepPath{a.run, a.step}, purpose) {
+		c.reportOnce(a.run, engine.NoticeHazard, sharedPurposeText)
+	}
+	return identity.DownstreamKey(a.run.Key, purpose, nil)
+}
+
+const sharedPurposeText = "two steps have asked for a DownstreamKey with the same purpose, so a provider takes the second request " +
+	"for a repetition of the first: use Attempt.StepKey, unless both steps mean the same request"
+
+// StepKey is like [Attempt.DownstreamKey], but the key also depends on the step whose context was
+// passed to [FromContext]. So two steps that make the same kind of request send different keys.
+// Outside of steps, both methods return the same key.
+//
+// To compute the key of a step from outside of it, for example in a [ReconcileFunc], pass its name
+// in steps. For a nested step, pass all names, outermost first.
+func (a *Attempt) StepKey(purpose string, steps ...string) string {
+	names, _ := identity.SplitParts(a.step)
+	return identity.DownstreamKey(a.run.Key, purpose, append(names, steps...))
+}
+
+// ContextWithPurpose returns a context for one request of idem's clients for HTTP, gRPC and Connect.
+// Inside a run, the client then sends [Attempt.StepKey] of the purpose, which is the same in each run.
+// Outside of a run, it sends a random key, as it does without a purpose. A key that the request
+// already has takes precedence.
+//
+// Give each request of a function or step its own purpose, such as "charge" or "fee". Without one,
+// the client sends a new key in each run, and the other service acts each time; see [NoticeHazard].
+// [Strict] refuses such a request.
+func ContextWithPurpose(ctx context.Context, purpose string) context.Context {
+	return outgoing.WithPurpose(ctx, strings.Clone(purpose))
+}
+
+const randomKeyText = "a client of idem sends a random key from inside a run, so the other service acts again in the next run: " +
+	"pass the context of the request through idem.ContextWithPurpose"
+
+// sharePurpose notes that the step p has used a purpose. It reports whether a step beside p has used
+// it first.
+func (s *steps) sharePurpose(p stepPath, purpose string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first, used := s.purposes[purpose]
+	if used && first.run == p.run {
+		return !first.contains(p) && !p.contains(first)
+	}
+
+	if s.purposes == nil {
+		s.purposes = map[string]stepPath{}
+	}
+	s.purposes[strings.Clone(purpose)] = p
+	return false
+}

@@ -1,0 +1,148 @@
+package idem
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/firstformat"
+	"github.com/idem-go/idem/internal/identity"
+)
+
+// ask passes the call to the engine. If the record has a former fingerprint of the request, ask
+// puts that fingerprint into ec and asks again, so the engine and the drivers compare only one.
+func (c *call) ask(ctx context.Context, e *engine.Engine, ec *engine.Call) (engine.Answer, error) {
+	a, err := e.Execute(ctx, ec)
+	if err == nil && isMergedMark(a.Record.Outcome, a.Record.Owner) {
+		if err := c.removeMergedMark(ctx, ec.Key, a.Record.Fence); err != nil {
+			return engine.Answer{}, err
+		}
+		a, err = e.Execute(ctx, ec)
+	}
+	if err != nil || a.Ran || driver.SameFingerprint(a.Record.Fingerprint, ec.Fingerprint) {
+		return a, err
+	}
+
+	same, err := c.former.contain(a.Record.Fingerprint, c.op.fingerprintKey)
+	if err != nil {
+		return engine.Answer{}, c.fail(ErrConfig, err)
+	}
+	if !same {
+		return a, nil
+	}
+
+	current := ec.Fingerprint
+	ec.Fingerprint = a.Record.Fingerprint
+	if a.Record.Decision == driver.DecisionCompleted {
+		return a, nil
+	}
+	a, err = e.Execute(ctx, ec)
+	if err != nil || a.Ran || !bytes.Equal(a.Record.Fingerprint, current) {
+		return a, err
+	}
+
+	// The record was removed, and a duplicate has made a new one.
+	ec.Fingerprint = current
+	return e.Execute(ctx, ec)
+}
+
+// Earlier releases inherited only the first of equal scopes. So callers with the scopes 1, 1, 2 and 1, 2, 1 shared the
+// merged key with the scopes 1, 2. For them it is a former key, but it is still the present key of a caller with the
+// scopes 1, 2. Two owners keep these callers out of each other's way.
+const (
+	// mergedOwner is the owner of the claim that marks a merged key as moved. The mark only keeps earlier releases away: a
+	// call whose present key it is removes the mark.
+	mergedOwner = "idem.WithOuterScope"
+
+	// nestedOwnerSuffix ends the owner of a call with [WithOuterScope] that runs under its present key. So its record is
+	// not that of a caller whose scopes were merged.
+	nestedOwnerSuffix = " (idem.WithOuterScope)"
+)
+
+// mergedAddress returns the address that earlier releases used for the request, or false if that is the present one.
+func (r *request) mergedAddress(key string) (firstformat.Address, bool) {
+	if r.inherited.to-r.inherited.from < 2 {
+		return firstformat.Address{}, false
+	}
+
+	address := r.address(key)
+	inherited := address.Scopes[r.inherited.from:r.inherited.to]
+	var distinct []string
+	for _, scope := range inherited {
+		if !slices.Contains(distinct, scope) {
+			distinct = append(distinct, scope)
+		}
+	}
+	address.Scopes = slices.Concat(address.Scopes[:r.inherited.from], distinct, address.Scopes[r.inherited.to:])
+	return address, len(distinct) < len(inherited)
+}
+
+const mergedScopesText = "WithOuterScope inherits equal scopes, and the driver is not a driver.Inspector, so they count only once, " +
+	"and callers with the scopes 1, 1, 2 and 1, 2, 1 get each other's outcome: give each kind of ID a prefix, such as \"team-1\""
+
+// followMergedKey returns the key under which a call with [WithOuterScope] runs; see [call.followFormerKeys].
+func (c *call) followMergedKey(ctx context.Context, present driver.Key, r *request) (driver.Key, error) {
+	merged, differs := r.mergedAddress(c.key)
+	if !differs {
+		return present, nil
+	}
+	if _, ok := driver.As[driver.Inspector](c.op.driver); !ok {
+		c.reportOnce(ctx, engine.NoticeHazard, mergedScopesText)
+		return c.op.keyAt(merged), nil
+	}
+
+	addresses := []firstformat.Address{merged}
+	for _, f := range c.settings.formerKeys {
+		former, err := f.addressOf(merged)
+		if err != nil {
+			return present, c.fail(ErrConfig, err)
+		}
+		addresses = append(addresses, former)
+	}
+	for _, address := range addresses {
+		place := formerPlace{key: c.op.keyAt(address), sharing: mergedScopes}
+		if key, err := c.followFormerKey(ctx, place, present, r); err != nil || key != present {
+			return key, err
+		}
+	}
+	return present, nil
+}
+
+// isMergedMark reports whether a record only says that a caller whose scopes were merged has moved.
+func isMergedMark(outcome []byte, owner string) bool {
+	return owner == mergedOwner && bytes.Equal(outcome, movedOutcome)
+}
+
+// removeMergedMark frees the key of a call, whose record is such a mark. It leaves the record alone if it has changed.
+func (c *call) removeMergedMark(ctx context.Context, key driver.Key, fence int64) error {
+	if c.op.guarantee != ExactlyOnce { // the claim would wait for the transaction
+		ctx = driver.HideTransactions(ctx)
+	}
+	defer c.op.engine.Forget(key)
+	_, err := engine.Resolve(ctx, c.op.driver, driver.ResolveParams{Key: key, Fence: fence, Action: driver.ResolveForget, Format: engine.RecordFormat})
+	if err != nil {
+		return c.Error(engine.StoreProblem(ctx, err))
+	}
+	return nil
+}
+
+// address returns the key with the scopes of the request.
+func (r *request) address(key string) firstformat.Address {
+	return firstformat.Address{Key: key, Scopes: scopesIn(r.scope)}
+}
+
+// keyAt returns the stored form of an address.
+func (op *Operation) keyAt(address firstformat.Address) driver.Key {
+	return driver.Key{Scope: identity.JoinScope(op.space, address.Scopes...), ID: identity.Shorten(address.Key)}
+}
+
+// inspectKey reads the record of a key at which the call may have to run.
+func (c *call) inspectKey(ctx context.Context, key driver.Key) (driver.InspectResult, error) {
+	res, err := c.op.engine.Inspect(ctx, key)
+	if err != nil {
+		return driver.InspectResult{}, c.Error(engine.StoreProblem(ctx, err))
+	}
+	return res, nil
+}

@@ -1,0 +1,52 @@
+// Package idem makes operations safe to retry.
+//
+// A client that gets no response to a payment sends the payment again. A message broker may deliver
+// a message twice. A process may die after it has charged a card. [Execute] runs a function under a
+// key that names the request, and stores the outcome. A later call with the same key gets the
+// stored outcome, and its function does not run. Outcomes are kept for 24 hours, and for ever under
+// [AtMostOnce]; see [WithRetention].
+//
+//	store, err := idemmemory.New()
+//	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+//	receipt, err := idem.Execute(ctx, "order-7", func(ctx context.Context) (Receipt, error) {
+//		run, _ := idem.FromContext(ctx)
+//		return gateway.Charge(ctx, run.StepKey("charge"), 500)
+//	}, idem.On(payments))
+//
+// # Guarantees
+//
+// A process can die after the function has charged the card, and before the result is stored. No
+// library can prevent that. The guarantee of the operation decides what happens next:
+//
+//   - [AtLeastOnce]: when the lease of the dead process has expired, the next call runs the
+//     function again. So the function must be safe to run twice. For example, it passes a key on to
+//     the payment provider, which then recognises a repeated charge; see [Attempt.StepKey].
+//   - [AtMostOnce]: the function does not run again. Calls return [ErrOutcomeUnknown] until
+//     somebody finds out what happened and records it with [Operation.Resolve]. [WithReconcile] can
+//     automate this.
+//   - [ExactlyOnce]: idem's record and the function's writes in the call's transaction are
+//     committed or rolled back together. After a rollback, the next call runs the function. Other
+//     effects are not rolled back.
+//
+// # Functions, steps and events
+//
+// [Wrap] gives a function its protection once, and takes the key from each input. Inside a function,
+// [Step] remembers what has finished, so that a second run goes on after it, and [StepOn] does so in a
+// transaction. [Resumable] lets another process finish a call whose own has died. [AfterCommit] and
+// [Later] run what must follow a commit.
+//
+// # Packages
+//
+// The packages under drivers/ keep the records: drivers/memory in one process, drivers/sql in a
+// database, drivers/mongo in MongoDB, drivers/redis in Redis or Valkey.
+// The packages under transports/ protect HTTP requests,
+// gRPC and Connect calls, messages and events. Package idemtest crashes your own code at every point,
+// in an ordinary test. To write a driver, see package driver; package conformance tests it.
+//
+// # Known limits
+//
+// The guarantees hold only as long as the store keeps the writes that it has acknowledged.
+// [Operation.Verify] checks the settings of the store. If a process loses its lease while the
+// function runs, the context of the function is cancelled. A function that ignores its context then
+// continues, possibly at the same time as the run of another process.
+package idem

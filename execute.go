@@ -1,0 +1,218 @@
+package idem
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/identity"
+)
+
+// Execute runs fn, stores its outcome under the key, and returns it. If the key already has an
+// outcome, Execute returns that outcome and does not run fn. How often fn can run for one key
+// depends on the guarantee of the operation; see [AtLeastOnce], [AtMostOnce] and [ExactlyOnce]. The
+// [FailurePolicy] decides which failures are stored. If another call is running the key, Execute
+// returns [ErrInProgress] ([ErrOutcomeUnknown] under AtMostOnce), or waits; see [WithWait].
+//
+// The option [On] selects the operation. Without it, Execute takes the operation from the registry
+// in ctx: the one that an [Alias] in opts names, or the default operation. See
+// [ContextWithRegistry].
+//
+// The context of fn carries the [Attempt]; see [FromContext]. It is cancelled when ctx is
+// cancelled, unless the call has [WithoutCancel]. It is also cancelled if the lease cannot be
+// renewed, or after an hour ([WithMaxLease]); the cause is then [ErrLeaseLost]. If ctx ends while
+// fn runs and fn succeeds all the same, its result is still stored.
+//
+// Execute returns one of three kinds of error:
+//
+//   - An [*Error] means that there is no result to return. To find out why, use [errors.Is] with a
+//     reason such as [ErrInProgress]. If fn returns the *Error of another call that it made,
+//     Execute returns that error unchanged. Its fields Operation and Key say which call it is
+//     about.
+//   - A [*ReplayedError] is the stored failure of an earlier run.
+//   - Any other error is the one that fn returned, unchanged. Execute then also returns the value
+//     that fn returned. Under ExactlyOnce, the error can also come from the database, if it refused
+//     to commit fn's writes.
+//
+// Execute checks the options and the key before it asks the store. If fn panics or calls
+// [runtime.Goexit], Execute handles that as a failure of [KindBug], and then lets the panic or the
+// exit continue.
+//
+// Execute waits for fn and for the function of [WithReconcile], even if ctx has ended. Apart from
+// that, it returns at most 100 ms after the end of ctx. If the store has not confirmed the outcome
+// by then, Execute returns the result of fn, and continues to store the outcome in the background;
+// see [Operation.Drain]. Under ExactlyOnce, it returns [ErrOutcomeUnknown] instead, and Error.Final
+// is false, because the database may or may not have committed the transaction.
+// An ExactlyOnce call inside a transaction waits until the store no longer uses that transaction.
+//
+// Execute may be called concurrently.
+func Execute[T any](ctx context.Context, key string, fn func(context.Context) (T, error), opts ...ExecuteOption) (T, error) {
+	t := task[T]{fn: fn}
+	_, err := execute(ctx, key, &t, opts)
+	return t.value, err
+}
+
+// Result is the value that a call returns, together with information about the call.
+type Result[T any] struct {
+	Info
+
+	Value T
+}
+
+// ExecuteResult is like [Execute], but also returns the [Info] of the call. The Info is set even if
+// the call returns an error.
+func ExecuteResult[T any](ctx context.Context, key string, fn func(context.Context) (T, error), opts ...ExecuteOption) (Result[T], error) {
+	t := task[T]{fn: fn}
+	info, err := execute(ctx, key, &t, opts)
+	return Result[T]{Value: t.value, Info: info}, err
+}
+
+// Do is like [Execute], for a function that returns only an error. If the key has a stored result, for
+// example from an earlier version of the function, Do ignores it and returns nil.
+func Do(ctx context.Context, key string, fn func(context.Context) error, opts ...ExecuteOption) error {
+	t := task[struct{}]{}
+	if fn != nil {
+		t.fn = func(ctx context.Context) (struct{}, error) { return struct{}{}, fn(ctx) }
+	}
+	_, err := execute(ctx, key, &t, opts)
+	return err
+}
+
+// execute checks the key, the function and the options, and then runs w for the key.
+func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Info, error) {
+	c := w.common()
+	c.key = strings.Clone(key) // some frameworks reuse the bytes of their strings
+	if err := c.findOperation(ctx, opts); err != nil {
+		return c.info(), err
+	}
+	r, err := c.apply(ctx, opts)
+	if err != nil {
+		return c.info(), c.fail(ErrConfig, err)
+	}
+	if r.orphaned {
+		return c.info(), c.fail(ErrConfig, errNoOuterScope)
+	}
+	if !w.callable() {
+		return c.info(), c.fail(ErrConfig, errors.New("the function must not be nil"))
+	}
+	if identity.Blank(c.key) {
+		return c.info(), c.fail(ErrInvalidKey, errors.New("the key is blank: use a key that names the request, for example the number of an order"))
+	}
+	if c.typ, err = c.op.resultType(w.resultType(), c.settings); err != nil {
+		return c.info(), c.fail(ErrConfig, err)
+	}
+	c.reportIgnored(ctx, r.ignored)
+	c.former = r.former
+	c.scope = r.scope
+	c.inherited = r.inherited
+	c.adapter = r.adapter
+	if err := c.checkSharedKey(ctx); err != nil {
+		return c.info(), err
+	}
+	if err := keepOuterPath(ctx); err != nil {
+		return c.info(), err
+	}
+	if c.asked, err = c.locate(ctx, &r); err != nil {
+		return c.info(), err
+	}
+	if err := c.op.engine.CheckNesting(ctx, c.asked.Key); err != nil {
+		return c.info(), c.fail(ErrConfig, err)
+	}
+	c.asked.Settings = &c.settings.Settings
+	c.asked.Task = w
+
+	var ownerSuffix string
+	if r.inherited != (span{}) && c.asked.Key == r.storedKey(c.op, c.key) {
+		ownerSuffix = nestedOwnerSuffix
+	}
+	return c.observe(ctx, w, &c.asked, ownerSuffix)
+}
+
+// locate returns which record the call uses, and what the call stores in it.
+func (c *call) locate(ctx context.Context, r *request) (engine.Call, error) {
+	if c.wrap != nil && c.wrap.resumed != nil {
+		k := c.wrap.resumed // this version of the program may compute another fingerprint
+		if k.Fence == 0 {   // Later has stored the call, in a savepoint that may have been rolled back
+			return engine.Call{Key: k.Key, Scheduled: k.Input, Resumed: true}, nil
+		}
+		return engine.Call{Key: k.Key, Fingerprint: k.Fingerprint, Generation: k.Generation, Input: k.Input, Resumable: true, Resumed: true}, nil
+	}
+
+	ec := engine.Call{Key: r.storedKey(c.op, c.key), Fingerprint: r.fingerprint}
+	record, found, err := c.followFirstFormat(ctx, ec.Key, r)
+	if err != nil && !c.settings.FailOpen {
+		return ec, err
+	}
+	if found { // it has no input, because Resume does not look in that scope
+		ec.Key = record.Key
+		ec.Generation = record.Generation // if the record expires now, duplicates use the present key
+		return ec, nil
+	}
+
+	ec.Key, err = c.followFormerKeys(ctx, ec.Key, r)
+	if err != nil && (!c.settings.FailOpen || !errors.Is(err, ErrStore)) {
+		return ec, err
+	}
+	if c.wrap != nil && c.wrap.input != nil {
+		ec.Resumable = true
+		ec.Input = c.encodeInput(ctx, ec.Key)
+	}
+	return ec, nil
+}
+
+// observe runs the call, and calls the Begin and End functions of its [Observer].
+func (c *call) observe(ctx context.Context, w work, ec *engine.Call, ownerSuffix string) (info Info, err error) {
+	info = c.info()
+	if begin := c.settings.observer.Begin; begin != nil {
+		if observed := begin(ctx, info); observed != nil {
+			ctx = observed
+		}
+	}
+	if end := c.settings.observer.End; end != nil {
+		c.timed = true
+		began := time.Now()
+		defer func() {
+			info.RunTime = c.runTime
+			end(ctx, info, err, time.Since(began))
+		}()
+	}
+	ec.Owner = ownerWith(c.settings.describeOwner(ctx), ownerSuffix) // ctx may carry a span that Begin started
+	info, a, err := c.run(ctx, c.op.engine, w, ec)
+	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
+		c.op.expectations.resultTypes.put(runID{ec.Key, a.Record.Fence}, c.typ)
+	}
+	return info, err
+}
+
+// run passes the call to the engine, and turns the engine's answer into a result or an error.
+func (c *call) run(ctx context.Context, e *engine.Engine, w work, ec *engine.Call) (Info, engine.Answer, error) {
+	a, err := c.ask(ctx, e, ec)
+	info := c.info()
+	info.Fence, info.Attempt, info.Owner, info.Recorded = a.Record.Fence, a.Record.Attempt, a.Record.Owner, a.Recorded
+	if a.Record.Decision != driver.DecisionUncertain {
+		info.CompletedAt = a.Record.CompletedAt
+	}
+	if a.Ran {
+		info.Ran, info.Owner = true, ec.Owner
+		info.NoEffect = a.NoEffect
+		return info, a, err
+	}
+	w.reset() // the function may have set a result in a transaction that was rolled back
+	if err != nil {
+		return info, a, err
+	}
+	if !driver.SameFingerprint(a.Record.Fingerprint, ec.Fingerprint) {
+		info.Recorded = false
+		return info, a, c.mismatch()
+	}
+	if bytes.Equal(a.Record.Outcome, movedOutcome) {
+		info.Recorded = false
+		return info, a, c.moved(ctx)
+	}
+	info.Replayed = a.Record.Decision == driver.DecisionCompleted
+	return info, a, c.answer(ctx, w, ec.Key, &a.Record)
+}

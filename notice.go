@@ -1,0 +1,182 @@
+package idem
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/ratelog"
+)
+
+// Notice reports an event during a call.
+type Notice struct {
+	Kind NoticeKind
+	Info Info
+	Err  error // may be nil
+}
+
+// NoticeKind says which event a [Notice] reports.
+type NoticeKind uint8
+
+// The kinds of notices.
+const (
+	NoticeWaiting     = NoticeKind(engine.NoticeWaiting)     // the call waits, because another call is running the key
+	NoticeTakeover    = NoticeKind(engine.NoticeTakeover)    // the call takes over a key whose lease has expired, or that was left unfinished
+	NoticeLeaseLost   = NoticeKind(engine.NoticeLeaseLost)   // the lease ended while the function ran
+	NoticeNotRecorded = NoticeKind(engine.NoticeNotRecorded) // the outcome could not be stored, or the key could not be released
+	NoticeFailedOpen  = NoticeKind(engine.NoticeFailedOpen)  // the store failed, and the function runs without protection
+	NoticeRetry       = NoticeKind(engine.NoticeRetry)       // a request to the store failed and is repeated
+	NoticeResumed     = NoticeKind(engine.NoticeResumed)     // [Operation.Resume] runs an unfinished function again
+	NoticeNotResumed  = NoticeKind(engine.NoticeNotResumed)  // an unfinished function cannot be resumed, or the input of a call was not stored
+
+	// NoticeUnclassified says that a failure is stored as permanent only because idem does not know
+	// its error, or that the failure of a later run is not stored because the program has not
+	// classified it. Each is sent once for each operation and type of error; see [ClassifierFunc].
+	NoticeUnclassified = NoticeKind(engine.NoticeUnclassified)
+
+	// NoticeIgnoredField says that a field of a request is not compared, or that a field of a result
+	// is not stored. It is sent once for each operation and field.
+	NoticeIgnoredField = NoticeKind(engine.NoticeIgnoredField)
+
+	// NoticeTransaction says that an ExactlyOnce function has succeeded, but its effect and its
+	// outcome were not in one transaction. Either the function has committed the transaction, or it
+	// has never asked for it, or, on PostgreSQL, it has written nothing in it. The last two are
+	// reported once for each operation; a function that had nothing to write is right. It is also sent
+	// once if an AtLeastOnce or AtMostOnce function uses a MongoDB transaction of its caller, and each
+	// time that a function of [AfterCommit] panics or is refused.
+	NoticeTransaction = NoticeKind(engine.NoticeTransaction)
+
+	// NoticeHazard says that the program uses a form that can repeat an effect, or give one caller
+	// the answer of another. Its error says what to write instead. Each form is reported once for
+	// each operation.
+	NoticeHazard = NoticeKind(engine.NoticeHazard)
+)
+
+// The kinds of notices about messages, which package idemqueue and the adapters for brokers send after the call. Err is
+// the reason. Each notice reaches the [Observer]. The log gets at most 100 lines of each kind in 10 seconds for an
+// operation, and then one with the number of the others.
+const (
+	// NoticeDeadLetter says that a message is set aside, or that its handler has rejected it. It also says that a call
+	// of [Later] has failed permanently.
+	NoticeDeadLetter NoticeKind = 64 + iota
+
+	// NoticeUnknownAcknowledged says that a message or an event counts as done although its handler may not have
+	// finished, because an AtMostOnce function never runs again.
+	NoticeUnknownAcknowledged
+
+	// NoticeRepeatedFailure says that a message has failed again, and will be delivered again. It is logged once in 10
+	// seconds for each key. A message without a key cannot be recognised, so each of its failures is reported. So is each
+	// failure of a call of [Later] that is tried again.
+	NoticeRepeatedFailure
+)
+
+// String returns the kind as a short phrase.
+func (k NoticeKind) String() string {
+	switch k {
+	case NoticeWaiting:
+		return "waiting"
+	case NoticeTakeover:
+		return "takeover"
+	case NoticeLeaseLost:
+		return "lease lost"
+	case NoticeNotRecorded:
+		return "outcome not recorded"
+	case NoticeFailedOpen:
+		return "failed open"
+	case NoticeRetry:
+		return "retry"
+	case NoticeResumed:
+		return "resumed"
+	case NoticeNotResumed:
+		return "not resumed"
+	case NoticeUnclassified:
+		return "unclassified error"
+	case NoticeIgnoredField:
+		return "ignored field"
+	case NoticeTransaction:
+		return "misused transaction"
+	case NoticeHazard:
+		return "hazard"
+	case NoticeDeadLetter:
+		return "dead letter"
+	case NoticeUnknownAcknowledged:
+		return "unknown outcome acknowledged"
+	case NoticeRepeatedFailure:
+		return "repeated failure"
+	default:
+		return "notice"
+	}
+}
+
+// Notify implements [engine.Task]. It also logs the events that somebody may have to act on.
+func (c *call) Notify(ctx context.Context, n engine.Notice) {
+	info := c.info()
+	info.Fence, info.Attempt, info.Owner = n.Fence, n.Attempt, n.Owner
+	kind := NoticeKind(n.Kind)
+	if simulation := engine.SimulationOf(ctx); simulation != nil {
+		simulation.Notify(n)
+	}
+	c.op.sendNotice(ctx, c.settings.observer, Notice{Kind: kind, Info: info, Err: n.Err})
+	if kind == NoticeWaiting || kind == NoticeTakeover || kind == NoticeRetry || kind == NoticeResumed {
+		return
+	}
+	attrs := []slog.Attr{
+		slog.String("operation", string(info.Operation)),
+		slog.String("key", quoteShort(info.Key)),
+		slog.Int64("fence", info.Fence),
+	}
+	if n.Err != nil {
+		attrs = append(attrs, slog.String("error", n.Err.Error()))
+	}
+	c.op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind.String(), attrs...)
+}
+
+// sendNotice sends n to the observer. It recovers from a panic there, because the engine still has to store the
+// outcome or release the key.
+func (op *Operation) sendNotice(ctx context.Context, to Observer, n Notice) {
+	if to.Notice == nil {
+		return
+	}
+	if err := outcome.Guard(func() error { to.Notice(ctx, n); return nil }); err != nil {
+		op.log().LogAttrs(ctx, slog.LevelError, "idem: the function Observer.Notice panicked", slog.String("error", err.Error()))
+	}
+}
+
+// reportOnce sends a notice about something that idem cannot know, unless the operation has sent
+// the same text before. The text names types and fields, but no data, so there are few such texts.
+func (c *call) reportOnce(ctx context.Context, kind engine.NoticeKind, text string) {
+	if _, reported := c.op.reported.LoadOrStore(text, true); !reported {
+		cmp.Or(c.parent, c).Notify(ctx, engine.Notice{Kind: kind, Err: errors.New(text)})
+	}
+}
+
+// notify sends a notice, and logs it with further attributes.
+func (b bridged) notify(ctx context.Context, kind NoticeKind, about bridge.Call, reason error, more ...slog.Attr) {
+	op := b.op
+	info := Info{Operation: op.alias, Guarantee: op.guarantee, Key: about.Key, Fence: about.Fence, Attempt: about.Attempt}
+	op.sendNotice(ctx, op.defaults.observer, Notice{Kind: kind, Info: info, Err: reason})
+
+	subject := "" // each message that is dropped gets a line
+	if kind == NoticeRepeatedFailure {
+		subject = JoinKey(about.Name, about.Key)
+	}
+	operation := slog.String("operation", string(op.alias))
+	sumUp := func(omitted int) {
+		op.log().Warn("idem: "+kind.String()+": there were too many to log each", operation, slog.Int("omitted", omitted))
+	}
+	if b.logLimit(kind).Allow(subject, sumUp) {
+		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind.String(), append([]slog.Attr{
+			operation, slog.String("handler", about.Name), slog.String("key", quoteShort(about.Key)), slog.String("error", reason.Error()),
+		}, more...)...)
+	}
+}
+
+// logLimit returns the limit for the notices of one kind, so that a flood of one kind does not hide another.
+func (b bridged) logLimit(kind NoticeKind) *ratelog.Limit {
+	limit, _ := b.op.reported.LoadOrStore(kind, new(ratelog.Limit))
+	return limit.(*ratelog.Limit) //nolint:forcetypeassert // nothing else is stored under a kind
+}

@@ -1,0 +1,268 @@
+package idem
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/outcome/envelope"
+)
+
+// MaxResumableInput is the largest encoded input of a call that can be resumed: 64 KiB.
+const MaxResumableInput = 64 << 10
+
+type resumableOption struct{}
+
+func (resumableOption) wrapOption() {}
+
+// Resumable makes it possible to finish calls that were left unfinished. A call is unfinished if its process has died.
+// It is also unfinished if it completed a [Step] and then ended with a failure that was not stored, for example
+// because the client disconnected. The input of each call is stored until the call has an outcome. [Operation.Resume]
+// runs the functions of unfinished calls again. It does not repeat finished steps.
+//
+// An unfinished call keeps its first input: a call with the same key and another input returns [ErrMismatch]. If both
+// have the same fingerprint (see [WithInputFingerprint]), the function continues with the first input instead.
+//
+// Resumable needs a [driver.Resumer]. Operations with [WithFailOpen] refuse it. So do ExactlyOnce operations,
+// which leave nothing unfinished.
+// Under AtMostOnce or [PolicyHold], Resumable needs [WithReconcile]: Resume runs the function again
+// only if the [ReconcileFunc] returns [NotRun]. A call whose encoded input is larger than [MaxResumableInput] runs, but
+// cannot be resumed. Default: an unfinished call runs again only if somebody repeats it.
+func Resumable() WrapOption { return resumableOption{} }
+
+// WithResumeValues gives a resumed function the values of its caller's context that the program
+// chooses, such as the tenant or the trace. Each call of a [Resumable] function stores what save
+// returns with its input. Before [Operation.Resume] runs the function again, it passes those values
+// to restore, and uses the context that restore returns. If restore fails, the function does not run,
+// and Resume tries again later. If save has returned no values, restore is not called.
+//
+// The values count towards [MaxResumableInput], and are encrypted like the input. A process without
+// this option leaves a call with saved values to other processes, and so does an older version of
+// idem. Both functions may be called concurrently. Default: a resumed function has only the values
+// of the context that was given to Resume.
+func WithResumeValues(
+	save func(ctx context.Context) map[string]string,
+	restore func(ctx context.Context, values map[string]string) (context.Context, error),
+) Option {
+	return settingOption(func(s *settings, _ *Operation) error {
+		s.saved = &savedValues{save: save, restore: restore}
+		return errIfNil("WithResumeValues", save == nil || restore == nil)
+	})
+}
+
+// savedValues holds the arguments of [WithResumeValues]. A nil pointer saves nothing.
+type savedValues struct {
+	save    func(context.Context) map[string]string
+	restore func(context.Context, map[string]string) (context.Context, error)
+}
+
+func (s *savedValues) saveFrom(ctx context.Context) map[string]string {
+	if s == nil {
+		return nil
+	}
+	return s.save(ctx)
+}
+
+func (s *savedValues) restoreTo(ctx context.Context, values map[string]string) (context.Context, error) {
+	if len(values) == 0 {
+		return ctx, nil
+	}
+	restored, err := s.restore(ctx, values)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("the values of the caller cannot be restored: %w", err)
+	case restored == nil:
+		return nil, errors.New("the function restore of WithResumeValues has returned a nil context")
+	}
+	return restored, nil
+}
+
+// register adds the function to those that [Operation.Resume] runs again. r holds the options of its calls.
+func (w *wrapped[In, Out]) register(r *request) error {
+	op := w.op
+	w.scopes = scopesIn(r.scope)
+	form := "Resumable"
+	if isLater(w.scopes) {
+		form = "Later"
+		if err := op.checkLater(); err != nil {
+			return configError(op.alias, "Later: %w", err)
+		}
+		op.defaults.Policy = engine.PolicyCache // only that ends a call after a permanent error
+		op.defaults.KeepInput = op.defaults.keepsDeadLetters
+	}
+	if err := op.checkResumable(reflect.TypeFor[In]()); err != nil {
+		return configError(op.alias, "%s: %w", form, err)
+	}
+	if r.orphaned {
+		return configError(op.alias, "%s: Resume cannot find the keys of WithOuterScope: make the principal a part of the key, with JoinKey", form)
+	}
+
+	formers, err := w.formerKeysOf("any")
+	if err != nil {
+		return configError(op.alias, "%s: %w", form, err)
+	}
+	scopes := []string{r.storedKey(op, "any").Scope}
+	for _, former := range formers {
+		if !slices.Contains(scopes, former.Scope) {
+			scopes = append(scopes, former.Scope)
+		}
+	}
+	for _, scope := range scopes {
+		if !op.resumables.add(w.resumer(scope)) {
+			return configError(op.alias, "%s: %w", form, errNameTaken)
+		}
+	}
+	return nil
+}
+
+var errNameTaken = errors.New("another function has or had this name, so both have the same keys: rename one")
+
+// checkResumable returns an error if functions with this type of input cannot be resumed.
+func (op *Operation) checkResumable(input reflect.Type) error {
+	_, stores := driver.As[driver.Resumer](op.driver)
+	switch s := &op.defaults; {
+	case op.guarantee == ExactlyOnce:
+		return errors.New("an ExactlyOnce call leaves nothing unfinished: leave the option out")
+	case (op.guarantee == AtMostOnce || s.Policy == engine.PolicyHold) && !s.Reconcile:
+		return errors.New("after a crash, somebody has to find out what happened before this function may run again: add WithReconcile")
+	case s.FailOpen:
+		return errors.New("WithFailOpen does not store the steps of a function that runs without protection: leave one of the options out")
+	case !stores:
+		return fmt.Errorf("the driver %s cannot find unfinished keys: use a driver that implements driver.Resumer", op.caps.Name)
+	}
+	if _, err := op.resultType(input, &op.defaults); err != nil {
+		return fmt.Errorf("the input cannot be stored: %w", err)
+	}
+	return nil
+}
+
+// reportLostInput notifies the observer if the input of the running call could not be stored.
+func (c *call) reportLostInput(ctx context.Context) {
+	if err := c.wrap.notStored; err != nil {
+		run := engine.FromContext(ctx)
+		err = fmt.Errorf("the input of the call is not stored, so Resume cannot finish the call if the process dies: %w", err)
+		c.Notify(ctx, engine.Notice{Kind: engine.NoticeNotResumed, Fence: run.Fence, Attempt: run.Attempt, Err: err})
+	}
+}
+
+// encodeInput returns the stored form of the input with the saved values of ctx, or nil if it cannot be stored.
+func (c *call) encodeInput(ctx context.Context, key driver.Key) []byte {
+	input := c.wrap.input
+	t, err := c.op.resultType(reflect.TypeOf(input).Elem(), &c.op.defaults)
+	if err == nil {
+		t = t.WithValues(c.settings.saved.saveFrom(ctx))
+		var stored []byte
+		var whole bool
+		stored, whole, err = c.op.format.Result(inputKey(key), c.op.defaults.codec, t, input)
+		if whole && len(stored) <= MaxResumableInput {
+			c.reportLoss(inputKey(key), t, input, stored)
+			return stored
+		}
+	}
+	if err == nil {
+		err = fmt.Errorf("it is larger than %d bytes, or than WithMaxResultSize or the store allows", MaxResumableInput)
+	}
+	c.wrap.notStored = err
+	return nil
+}
+
+// AdoptInput implements [engine.Task].
+func (c *call) AdoptInput(key driver.Key, stored []byte, sameRequest bool) error {
+	own := reflect.ValueOf(c.wrap.input).Elem()
+	first := reflect.New(own.Type())
+	err := outcome.Guard(func() error {
+		_, err := c.op.decodeInput(key, stored, first.Interface()) // the call has the values of its own caller
+		return err
+	})
+	if err != nil {
+		e := c.fail(ErrInProgress, err)
+		e.Detail = "the key has an unfinished call, which is left to a process that can read its input"
+		return e
+	}
+
+	switch differs := outcome.Guard(func() error { return c.op.compareInputs(first.Interface(), c.wrap.input) }); {
+	case differs == nil:
+	case sameRequest:
+		own.Set(first.Elem())
+	default:
+		e := c.mismatch()
+		e.Detail = "the key has an unfinished call with another input: " + e.Detail
+		return e
+	}
+	c.wrap.notStored = nil
+	return nil
+}
+
+var errInputsDiffer = errors.New("the inputs differ")
+
+// compareInputs returns nil if own would equal first, a decoded input, after it was stored. Both are pointers.
+func (op *Operation) compareInputs(first, own any) error {
+	codec := op.defaults.codec
+	encoded, err := codec.Append(nil, own)
+	if err != nil {
+		return err
+	}
+	if other, err := codec.Append(nil, first); err == nil && bytes.Equal(encoded, other) {
+		return nil
+	}
+
+	// A codec need not write the entries of a map in the same order each time.
+	decoded := reflect.New(reflect.TypeOf(own).Elem()).Interface()
+	if err := codec.Decode(encoded, decoded); err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(first, decoded) {
+		return errInputsDiffer
+	}
+	return nil
+}
+
+// decodeInput decodes an input that encodeInput has returned, and returns the values that were saved with it. It returns
+// an error if the type of in cannot hold all of the input, or if the operation cannot restore the values.
+func (op *Operation) decodeInput(key driver.Key, stored []byte, in any) (values map[string]string, err error) {
+	t, err := op.resultType(reflect.TypeOf(in).Elem(), &op.defaults)
+	if err != nil {
+		return nil, err
+	}
+	plain, err := op.format.Open(inputKey(key), stored)
+	if err != nil {
+		return nil, err
+	}
+	o, err := envelope.Parse(plain)
+	if err != nil {
+		return nil, err
+	}
+	o.Name, values, err = outcome.CutValues(&o)
+	if err != nil {
+		return nil, err
+	}
+	if len(values) > 0 && op.defaults.saved == nil {
+		return nil, errors.New("it has saved values of its caller's context: add WithResumeValues")
+	}
+
+	codec, _, err := op.defaults.readerOf(&o, t)
+	if err != nil {
+		return nil, err
+	}
+	if err := codec.Decode(o.Payload, in); err != nil {
+		return nil, err
+	}
+	again, err := codec.Append(nil, in)
+	if err != nil {
+		return nil, err
+	}
+	return values, outcome.CheckWhole(o.Codec, o.Payload, again)
+}
+
+// inputKey returns the key that transforms get for an input. It differs from the key that they get for the outcome, so
+// that an encrypted input cannot be passed off as an outcome.
+func inputKey(k driver.Key) driver.Key {
+	return driver.Key{Scope: identity.JoinScope(k.Scope, "input"), ID: k.ID}
+}

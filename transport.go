@@ -1,0 +1,242 @@
+package idem
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"reflect"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/outcome/envelope"
+	"github.com/idem-go/idem/internal/parallel"
+)
+
+// WrapResult is like [Wrap], but the returned function also returns the [Info] of the call, as
+// [ExecuteResult] does. A transport needs it to tell the errors of a call apart: if Info.Ran is
+// true, the error is the one that fn returned, even if it is the [*Error] of a call that fn made.
+func WrapResult[In, Out any](
+	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
+) (func(context.Context, In) (Result[Out], error), error) {
+	w, err := newWrapped("Wrap", op, name, key, fn, opts)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, in In) (Result[Out], error) {
+		k, err := w.key(in)
+		return w.call(ctx, in, k, err, nil)
+	}, nil
+}
+
+// WrapBatchResult is like [WrapBatch], but returns the [Info] of each call too; see [WrapResult].
+func WrapBatchResult[In, Out any](
+	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
+) (func(context.Context, []In) ([]Result[Out], []error), error) {
+	w, err := newWrapped("Wrap", op, name, key, fn, opts)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, ins []In) ([]Result[Out], []error) {
+		outs, errs := make([]Result[Out], len(ins)), make([]error, len(ins))
+		keys, keyErrs := make([]string, len(ins)), make([]error, len(ins))
+		for i, in := range ins {
+			keys[i], keyErrs[i] = w.key(in)
+		}
+		handle := func(i int) { outs[i], errs[i] = w.call(ctx, ins[i], keys[i], keyErrs[i], nil) }
+		if op.guarantee == ExactlyOnce {
+			for i := range ins {
+				handle(i)
+			}
+		} else {
+			parallel.Groups(sameKeys(keys), maxConcurrent, handle)
+		}
+		return outs, errs
+	}, nil
+}
+
+// CheckResultType returns [ErrConfig] if op cannot store results of type T. [Wrap] makes this check
+// itself. Call it at the start of a program or a transport that uses [Execute].
+func CheckResultType[T any](op *Operation) error {
+	if !op.built() {
+		return configError("", "the operation is nil or was not made by NewOperation: make one")
+	}
+	if _, err := op.resultType(reflect.TypeFor[T](), &op.defaults); err != nil {
+		return configError(op.alias, "%w", err)
+	}
+	return nil
+}
+
+// RecordsContext is like [Operation.Records], for a function that runs with the context ctx. It
+// also returns false if the end of ctx or an earlier run of the key may have caused the failure, and
+// it sends [NoticeUnclassified]. Transports call it to decide whether to store their response to a
+// failure.
+func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
+	c := call{op: op, settings: &op.defaults}
+	return c.stores(engine.DeclaredAnswer, nil) && c.stores(c.Judge(ctx, err), op.runIn(ctx))
+}
+
+// FailurePolicy returns the policy that decides what happens to a key when the function fails. It
+// has a meaning only for AtLeastOnce operations.
+func (op *Operation) FailurePolicy() FailurePolicy { return FailurePolicy(op.defaults.Policy) }
+
+// OutcomeAdapter is for transports that store the answers of handlers in a type of their own. It
+// gets the argument of [Succeeded] or of [Failed], and returns the result that the transport would
+// have stored. It returns an error if the handler cannot have given that answer, and nil, nil to
+// leave the outcome as it is.
+//
+// A call also passes a stored failure to the adapter, as a [*ReplayedError], and a result that an
+// operator has entered, as an [encoding/json.RawMessage].
+type OutcomeAdapter func(value any, failure error) (result any, err error)
+
+type adapterOption OutcomeAdapter
+
+func (adapterOption) wrapOption()    {}
+func (adapterOption) executeOption() {}
+func (adapterOption) keyOption()     {}
+
+// WithOutcomeAdapter sets the adapter for a key whose scope has none; see [AdaptOutcomes]. Default:
+// outcomes are stored as they are given.
+func WithOutcomeAdapter(f OutcomeAdapter) KeyOption { return adapterOption(f) }
+
+// AdaptOutcomes sets the adapter for all keys of op whose first scope has the given name. It returns
+// [ErrConfig] if an argument is nil.
+func AdaptOutcomes(op *Operation, scope string, f OutcomeAdapter) error {
+	if !op.built() || f == nil {
+		return configError("", "AdaptOutcomes needs an operation that was made by NewOperation, and an adapter")
+	}
+	op.expect(scope, expectation{adapter: f})
+	return nil
+}
+
+// adapt returns the result that the adapter of the key makes of o, or nil if o stays as it is.
+func (c *call) adapt(key driver.Key, o Outcome) (result any, err error) {
+	adapter := c.op.expectations.of(key).adapter
+	if adapter == nil {
+		adapter = c.adapter
+	}
+	if adapter != nil {
+		err = outcome.Guard(func() (err error) {
+			result, err = adapter(o.value, o.err)
+			return err
+		})
+	}
+	return result, err
+}
+
+// replayAdapted sets the result of w to what the adapter makes of a stored outcome. If that is not a
+// result of the call's type, it calls unadapted instead.
+func (c *call) replayAdapted(w work, key driver.Key, o Outcome, unadapted func() error) error {
+	result, err := c.adapt(key, o)
+	if err != nil {
+		return c.fail(ErrUnreadable, err)
+	}
+	if reflect.TypeOf(result) != w.resultType() {
+		return unadapted()
+	}
+	reflect.ValueOf(w.result()).Elem().Set(reflect.ValueOf(result))
+	return nil
+}
+
+func init() { //nolint:gochecknoinits // the only way to reach the transports without an exported name
+	bridge.Of = func(op any) bridge.Operation { return bridged{op.(*Operation)} } //nolint:forcetypeassert,reassign // see bridge.Of
+}
+
+// bridged implements [bridge.Operation].
+type bridged struct{ op *Operation }
+
+// Logger implements [bridge.Operation].
+func (b bridged) Logger() *slog.Logger { return b.op.log() }
+
+// Notify implements [bridge.Operation].
+func (b bridged) Notify(ctx context.Context, k uint8, about bridge.Call, reason error) {
+	b.notify(ctx, NoticeKind(k), about, reason)
+}
+
+// IsTransient implements bridge.Operation.
+func (b bridged) IsTransient(err error) bool {
+	s := b.op.defaults
+	s.strict = false
+	if own := s.classifier; own != nil {
+		s.classifier = func(err error) FailureKind {
+			if kind := own(err); kind != kindReplayableOnly {
+				return kind
+			}
+			return KindUnknown
+		}
+	}
+	c := call{op: b.op, settings: &s}
+	kind, _ := c.classify(context.Background(), err)
+	return kind == KindInfrastructure
+}
+
+// IsStrict implements bridge.Operation.
+func (b bridged) IsStrict() bool { return b.op.defaults.strict }
+
+// Abandon implements [bridge.Operation].
+func (bridged) Abandon(ctx context.Context) {
+	if a, ok := FromContext(ctx); ok {
+		_ = a.run.Abandon() // fails only after the run
+	}
+}
+
+// Backlogs implements [bridge.Operation].
+func (b bridged) Backlogs(ctx context.Context) (all []bridge.Backlog, err error) {
+	for _, f := range b.op.resumables.list() {
+		if !f.Scheduled {
+			continue
+		}
+		store, ok := driver.As[driver.Resumer](b.op.driver)
+		if !ok || !b.op.caps.Features.Has(driver.FeatureCount) {
+			return nil, fmt.Errorf("the driver %s lacks driver.FeatureCount: %w", b.op.caps.Name, errors.ErrUnsupported)
+		}
+		res, err := store.Unfinished(ctx, driver.UnfinishedParams{Scope: f.Scope, Limit: 1, Count: true})
+		if err != nil {
+			return all, err
+		}
+		all = append(all, bridge.Backlog{Name: f.Name, Calls: res.Total, Oldest: res.Oldest})
+	}
+	return all, nil
+}
+
+// EncodeFailure implements [bridge.Operation].
+func (b bridged) EncodeFailure(err error) (stored []byte, named bool) {
+	stored, _ = b.op.format.Failure(driver.Key{}, b.op.defaults.codec, err, false) // after an error, stored has no details
+	return stored, b.decodeFailure(stored).Err != nil
+}
+
+// DecodeFailure implements [bridge.Operation].
+func (b bridged) DecodeFailure(stored []byte) error { return b.decodeFailure(stored) }
+
+// decodeFailure returns what can be read of a stored failure.
+func (b bridged) decodeFailure(stored []byte) *ReplayedError {
+	plain, err := b.op.format.Open(driver.Key{}, stored)
+	if err != nil {
+		return &ReplayedError{}
+	}
+	o, err := envelope.Parse(plain)
+	if err != nil {
+		return &ReplayedError{}
+	}
+
+	replayed := &ReplayedError{Name: o.Name, Message: o.Text}
+	if codec, ok := b.op.defaults.reader(o.Codec); ok {
+		replayed.Err = b.op.format.DecodeErrors(codec, o.Payload)
+	}
+	return replayed
+}
+
+// OutgoingKey implements [outgoing.Source].
+func (c *call) OutgoingKey(ctx context.Context, purpose string) (string, error) {
+	if !identity.Blank(purpose) {
+		attempt, _ := FromContext(ctx)
+		return attempt.StepKey(purpose), nil
+	}
+	if c.op.guarantee == AtMostOnce {
+		return "", nil
+	}
+	return "", c.refuseIfStrict(ctx, randomKeyText)
+}
