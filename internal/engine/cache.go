@@ -1,10 +1,6 @@
 package engine
 
 import (
-	"context"
-	"crypto/rand"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -40,31 +36,4 @@ func (e *Engine) remember(key driver.Key, record *driver.ClaimResult, asked cach
 		return
 	}
 	e.cache.Put(key, *record, asked.at.Add(min(record.LifeLeft, LocalCacheAge)), asked.version)
-}
-
-// StoreProblem turns an error of the driver into the problem of the call.
-func StoreProblem(ctx context.Context, err error) *Problem {
-	switch {
-	case isAny(err, driver.ErrCorrupt, driver.ErrNewerFormat):
-		return &Problem{Reason: Unreadable, Err: err}
-	case isAny(err, driver.ErrNested, driver.ErrInvalid):
-		return &Problem{Reason: Misuse, Err: err}
-	case ctx.Err() != nil && !errors.Is(err, ctx.Err()):
-		err = fmt.Errorf("%w: %w", ctx.Err(), err)
-	}
-	return &Problem{Reason: StoreFailed, Err: err}
-}
-
-func newToken() (t driver.Token) {
-	_, _ = rand.Read(t[:]) // never fails
-	return t
-}
-
-func isAny(err error, targets ...error) bool {
-	for _, t := range targets {
-		if errors.Is(err, t) {
-			return true
-		}
-	}
-	return false
 }

@@ -2,12 +2,16 @@ package engine
 
 import (
 	"context"
+	"crypto/rand"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/request"
 	"github.com/idem-go/idem/internal/wait"
 )
+
+// briefLease is the lease of a claim that only changes a record, and runs no function.
+const briefLease = request.BackgroundLimit
 
 // claim claims the key. If the reply is lost, it sends the claim again with the same token. If no reply arrives at all,
 // the store may have granted the claim, so claim revokes it. sent is the time of the try that was answered.
@@ -32,6 +36,49 @@ func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (res
 		e.revoke(ctx, c, p) // an earlier request may still arrive, after the other call has released the key
 	}
 	return res, sent, nil
+}
+
+// claimParams returns the claim of the call. When the call reconciles an unknown outcome, unknownFence is the fence of
+// that record. Otherwise it is 0.
+func (e *Engine) claimParams(c *Call, unknownFence int64) driver.ClaimParams {
+	s := c.Settings
+	p := driver.ClaimParams{
+		Key:         c.Key,
+		Token:       newToken(),
+		Fingerprint: c.Fingerprint,
+		Owner:       c.Owner,
+		Lease:       e.leaseTTL(s),
+		OnLapse:     driver.TakeOver,
+		Guarantee:   e.guarantee,
+		Retention:   s.abandoned(),
+		Over:        unknownFence,
+		Input:       c.Input,
+		SameInput:   c.Resumable && e.caps.Features.Has(driver.FeatureFirstInput),
+		KeepSteps:   e.keepsSteps && c.Step == nil && e.tx == nil,
+		Format:      RecordFormat,
+	}
+	switch {
+	case e.guarantee == driver.ExactlyOnce: // the claim is visible without an outcome only if the function itself has committed the transaction
+		p.OnLapse = driver.Uncertain
+	case e.guarantee == driver.AtMostOnce, s.Policy == PolicyHold, unknownFence != 0:
+		p.OnLapse, p.Retention = driver.Uncertain, e.unknownRetention(s, c.Input)
+	}
+	return p
+}
+
+// leaseTTL returns how long a lease lasts. An ephemeral store loses its records when this process ends, so a crash
+// cannot leave a lease behind. With such a store, the lease lasts as long as WithMaxLease allows, and needs no
+// renewal.
+func (e *Engine) leaseTTL(s *Settings) time.Duration {
+	if e.caps.Ephemeral {
+		return s.MaxLease
+	}
+	return s.LeaseTTL
+}
+
+func newToken() (t driver.Token) {
+	_, _ = rand.Read(t[:]) // never fails
+	return t
 }
 
 // renewIfShort renews the lease if the reply to the claim was so slow that less than half of the lease is left. It

@@ -85,3 +85,15 @@ func Resolve(ctx context.Context, d driver.Driver, p driver.ResolveParams) (driv
 func Once[P, R any](ctx context.Context, send func(context.Context, P) (R, error), p P) (R, error) {
 	return request.Send(ctx, nil, request.Once, send, p, nil)
 }
+
+// Base returns the driver that d wraps, removing every layer of wrapping, or d itself if it wraps
+// none.
+func Base(d driver.Driver) driver.Driver {
+	for {
+		w, ok := d.(interface{ Unwrap() driver.Driver })
+		if !ok || w.Unwrap() == nil {
+			return d
+		}
+		d = w.Unwrap()
+	}
+}

@@ -147,18 +147,6 @@ func New(d driver.Driver, g driver.Guarantee, cached int) *Engine {
 	return e
 }
 
-// Base returns the driver that d wraps, removing every layer of wrapping, or d itself if it wraps
-// none.
-func Base(d driver.Driver) driver.Driver {
-	for {
-		w, ok := d.(interface{ Unwrap() driver.Driver })
-		if !ok || w.Unwrap() == nil {
-			return d
-		}
-		d = w.Unwrap()
-	}
-}
-
 // Forget removes the key from memory. Calls that begin afterwards ask the store.
 func (e *Engine) Forget(key driver.Key) {
 	e.calls.Forget(key)
@@ -175,60 +163,4 @@ func (e *Engine) Drain(ctx context.Context) (left int) { return e.background.wai
 func (e *Engine) Track() (done func()) {
 	e.background.begin()
 	return e.background.end
-}
-
-// Reason says why a call has no result to return.
-type Reason uint8
-
-// The reasons.
-const (
-	InProgress     Reason = iota + 1 // another call is running the key
-	OutcomeUnknown                   // the function may have run, and its outcome is not stored
-	StoreFailed                      // the function did not run, or its transaction was rolled back
-	LeaseLost                        // the lease ended while the function ran
-	Unreadable                       // the record was written by another version, or is damaged
-	Misuse                           // the program has a mistake
-)
-
-// Problem says why a call has no result to return. [Task.Error] turns it into the error for the
-// caller.
-type Problem struct { //nolint:errname // Execute turns it into another error
-	Reason     Reason
-	Detail     string
-	Err        error
-	RetryAfter time.Duration      // 0: no hint, or the hint is derived from Record
-	Final      bool               // OutcomeUnknown: the outcome stays unknown until somebody records it
-	Record     driver.ClaimResult // InProgress: describes the other call, as far as it is known
-}
-
-// Error implements the error interface, so that functions of this package can return a Problem as
-// their error.
-func (p *Problem) Error() string { return p.Detail }
-
-// NoticeKind is the kind of an event.
-type NoticeKind uint8
-
-// The kinds of events.
-const (
-	NoticeWaiting      NoticeKind = iota + 1 // the call waits, because another call is running the key
-	NoticeTakeover                           // the call takes over a key whose lease has expired, or that was left unfinished
-	NoticeLeaseLost                          // the lease ended while the function ran
-	NoticeNotRecorded                        // the outcome could not be stored, or the key could not be released
-	NoticeFailedOpen                         // the store has failed, and the function runs without protection
-	NoticeRetry                              // a request to the store has failed and is repeated
-	NoticeResumed                            // an unfinished function runs again
-	NoticeNotResumed                         // an unfinished function cannot be resumed, or the input of a call was not stored
-	NoticeUnclassified                       // a failure is stored although nobody has classified it
-	NoticeIgnoredField                       // a part of a request is not compared, or a part of a result is not stored
-	NoticeTransaction                        // a function has not used its transaction, has committed it, or has used another one
-	NoticeHazard                             // the program uses a form that can repeat an effect, or give an answer to another caller
-)
-
-// Notice is an event during a call.
-type Notice struct {
-	Kind    NoticeKind
-	Fence   int64  // the fence of the run; 0: there is no run
-	Attempt int    // the number of the run; 0: there is no run
-	Owner   string // the other process that runs or ran the key; empty: this call runs it, or the owner is not known
-	Err     error
 }

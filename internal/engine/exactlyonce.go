@@ -186,21 +186,9 @@ func (e *Engine) runInTransaction(
 	return t
 }
 
-var errUnused = errors.New("the ExactlyOnce function has succeeded without asking for its transaction, " +
-	"so what it has written can be written twice: write with idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool, " +
-	"or on MongoDB with the context of the function")
-
 // ErrWroteNothing is the reason of a [NoticeTransaction] that a right function can cause too.
 var ErrWroteNothing = errors.New("the ExactlyOnce function has succeeded, but has written nothing in its transaction, " +
 	"except perhaps calls of Later: that is right if it had nothing else to write, but what it has written on the pool can be written twice")
-
-// reportUnused reports the first function that has succeeded without asking for the transaction in ctx.
-func (e *Engine) reportUnused(ctx context.Context, task Task) {
-	tx, watched := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction)
-	if watched && !tx.Used() && !e.misuseReported.Swap(true) {
-		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: errUnused})
-	}
-}
 
 // reportEmpty reports the first transaction in which the function has written nothing. A function that has not even asked for
 // it is a worse sign, so that is still reported afterwards.

@@ -116,14 +116,6 @@ func (e *Engine) uncounted(ran bool) bool {
 	return !ran && e.caps.Features.Has(driver.FeatureNotBegun)
 }
 
-// RetentionOf returns how long a failure is kept, or a result if failure is nil.
-func (s *Settings) RetentionOf(failure error) time.Duration {
-	if failure != nil && s.FailureRetention > 0 {
-		return s.FailureRetention
-	}
-	return s.Retention
-}
-
 // completed returns the record that a duplicate gets from the store after the outcome was stored.
 func completed(record driver.ClaimResult, c *Call, outcome []byte, res driver.CompleteResult) driver.ClaimResult {
 	record.Decision, record.Owner = driver.DecisionCompleted, c.Owner

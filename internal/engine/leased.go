@@ -3,25 +3,12 @@ package engine
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/inflight"
-)
-
-const (
-	// StepRetention is the minimum time for which the store keeps the finished steps and the record of a key that
-	// has no outcome.
-	StepRetention = 24 * time.Hour
-
-	// StepLife is the minimum time for which every driver, and every earlier version, keeps a finished step.
-	StepLife = 2 * StepRetention
-
-	century = 100 * 365 * 24 * time.Hour // stands for "for ever" where a driver needs a limit
-
-	// openAfter is how long a call with WithFailOpen waits for the store before it runs the function without
-	// protection.
-	openAfter = 5 * time.Second
+	"github.com/idem-go/idem/internal/engine/lease"
 )
 
 // leased claims the key with a lease, and runs the function if the claim is granted. AtLeastOnce and AtMostOnce differ
@@ -76,75 +63,75 @@ func (e *Engine) blockedByInput(c *Call, record *driver.ClaimResult) bool {
 	return idle && driver.SameFingerprint(record.Fingerprint, c.Fingerprint) || e.reconciles(c, record)
 }
 
-// claimParams returns the claim of the call. When the call reconciles an unknown outcome, unknownFence is the fence of
-// that record. Otherwise it is 0.
-func (e *Engine) claimParams(c *Call, unknownFence int64) driver.ClaimParams {
-	s := c.Settings
-	p := driver.ClaimParams{
-		Key:         c.Key,
-		Token:       newToken(),
-		Fingerprint: c.Fingerprint,
-		Owner:       c.Owner,
-		Lease:       e.leaseTTL(s),
-		OnLapse:     driver.TakeOver,
-		Guarantee:   e.guarantee,
-		Retention:   s.abandoned(),
-		Over:        unknownFence,
-		Input:       c.Input,
-		SameInput:   c.Resumable && e.caps.Features.Has(driver.FeatureFirstInput),
-		KeepSteps:   e.keepsSteps && c.Step == nil && e.tx == nil,
-		Format:      RecordFormat,
+// runClaimed runs the function, because the claim was granted. Then it stores the outcome or releases the key.
+func (e *Engine) runClaimed(
+	ctx context.Context, c *Call, own *inflight.Work[progress], claim *driver.ClaimParams, granted *driver.ClaimResult, leaseEnd time.Time,
+) (a Answer, err error) {
+	a.Record = *granted
+	run := e.newRun(ctx, c, granted)
+	end := runEnd{ending: NotStarted}
+	if claim.Over != 0 {
+		end.ending = NotResolved
 	}
-	switch {
-	case e.guarantee == driver.ExactlyOnce: // the claim is visible without an outcome only if the function itself has committed the transaction
-		p.OnLapse = driver.Uncertain
-	case e.guarantee == driver.AtMostOnce, s.Policy == PolicyHold, unknownFence != 0:
-		p.OnLapse, p.Retention = driver.Uncertain, e.unknownRetention(s, c.Input)
+	defer func() { // runs even after a panic or runtime.Goexit
+		a = e.settle(ctx, c, claim, end, run.stop().halfDone, a)
+		a.NoEffect = a.Ran && end.ending == NotStarted
+		run.wait()
+		if end.ending == FailedInDoubt {
+			a, err = e.leaveToCaller(ctx, c, a, err)
+		}
+	}()
+
+	if c.Generation != 0 && granted.Generation != c.Generation {
+		return a, &Problem{Reason: StoreFailed, Detail: "the record was deleted or has expired since Resume found it"}
 	}
-	return p
+	if c.Scheduled != nil && !bytes.Equal(granted.Input, c.Scheduled) {
+		return a, ErrNotScheduled
+	}
+	if granted.TookOver && claim.Over == 0 && granted.Attempt != 1 { // before its first run, a key had no owner
+		c.Task.Notify(ctx, Notice{Kind: NoticeTakeover, Fence: granted.Fence, Attempt: granted.Attempt})
+	}
+	if ctx.Err() != nil {
+		return a, contextEnded(ctx, StoreFailed, "the context ended before the function ran")
+	}
+	if leaseEnd, err = e.renewIfShort(ctx, claim, leaseEnd); err != nil {
+		return a, err
+	}
+	e.calls.Report(own, progress{run: run})
+	run.holds(claim.Token, leaseEnd)
+
+	if claim.Over != 0 {
+		end, err = run.reconcile()
+		if err != nil || end.ending == Resolved {
+			return a, err
+		}
+	}
+	if c.Step != nil && !FromContext(ctx).mayBeginStep(granted.ClaimedAt) {
+		return a, &Problem{Reason: OutcomeUnknown, Final: true, Detail: fmt.Sprintf(stepExpired, c.Step.Name)}
+	}
+
+	a.Ran = true
+	verdict := NoAnswer // unless the function returns
+	defer func() { end = run.end(verdict, err) }()
+	if err = c.Task.Run(run); err == nil {
+		verdict = Success
+	} else {
+		verdict = c.Task.Judge(run, err)
+	}
+	return a, err
 }
 
-// leaseTTL returns how long a lease lasts. An ephemeral store loses its records when this process ends, so a crash
-// cannot leave a lease behind. With such a store, the lease lasts as long as WithMaxLease allows, and needs no
-// renewal.
-func (e *Engine) leaseTTL(s *Settings) time.Duration {
-	if e.caps.Ephemeral {
-		return s.MaxLease
-	}
-	return s.LeaseTTL
-}
+const stepExpired = "the step %q may have finished more than two days ago, and the store did not keep the steps of this key: " +
+	"finish the request by hand and call Operation.Resolve, or call Operation.Forget to run all steps again"
 
-// unknownRetention returns how long an unknown outcome is kept. It is at least StepRetention: if somebody finds out
-// that the function has not run, the next run needs the finished steps. An unknown outcome leaves no tombstone, because
-// a tombstone means that the function has run. A key with an input waits for Resume, and does not expire.
-func (e *Engine) unknownRetention(s *Settings, input []byte) time.Duration {
-	if e.guarantee != driver.AtMostOnce || len(input) > 0 {
-		return driver.RetainForever
-	}
-	return s.HalfDoneRetention()
-}
-
-// HalfDoneRetention returns how long a key without an outcome is kept if it may have finished steps. A retry that
-// would get a stored outcome must also find those steps.
-func (s *Settings) HalfDoneRetention() time.Duration {
-	if s.Retention == driver.RetainForever || s.Tombstone == driver.RetainForever {
-		return driver.RetainForever
-	}
-	return max(Sum(s.Retention, s.Tombstone), StepRetention)
-}
-
-// abandoned returns how long the store keeps the record of a process that has died, after its lease has expired. The
-// next run needs the record to find the finished steps. The duration covers the retention and the tombstone, so a SQL
-// store need not update the row's entry in the purge index when it stores the outcome.
-func (s *Settings) abandoned() time.Duration {
-	return max(Sum(StepRetention, s.MaxLease), min(s.HalfDoneRetention(), century))
-}
-
-// Sum adds two durations. If the sum is too large for a duration, Sum returns the longest one that is not
-// [driver.RetainForever].
-func Sum(a, b time.Duration) time.Duration {
-	if a >= driver.RetainForever-b {
-		return driver.RetainForever - 1
-	}
-	return a + b
+// unprotected runs the function without a claim, because the store has failed and the call has WithFailOpen. Duplicates
+// can run at the same time.
+func (e *Engine) unprotected(ctx context.Context, c *Call, own *inflight.Work[progress], problem *Problem) (Answer, error) {
+	c.Task.Notify(ctx, Notice{Kind: NoticeFailedOpen, Err: c.Task.Error(problem)})
+	run := e.newRun(ctx, c, &driver.ClaimResult{})
+	e.calls.Report(own, progress{run: run})
+	defer run.stop()
+	limit := time.AfterFunc(c.Settings.MaxLease, func() { run.lose(lease.ErrMaxLease) })
+	defer limit.Stop()
+	return Answer{Ran: true}, c.Task.Run(run)
 }

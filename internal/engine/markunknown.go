@@ -8,9 +8,6 @@ import (
 	"github.com/idem-go/idem/internal/engine/request"
 )
 
-// briefLease is the lease of a claim that only changes a record, and runs no function.
-const briefLease = request.BackgroundLimit
-
 // GiveUp marks the outcome of an unfinished key as unknown. The store keeps the input, so Resume can
 // still run the function if the key is later resolved as not run. done is false if the key is not
 // unfinished any more.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -103,20 +102,6 @@ func (r *Run) Value(key any) any {
 		r.reportForeign(s)
 	}
 	return value
-}
-
-// session is what the client of MongoDB keeps in a context.
-type session interface{ TransactionRunning() bool }
-
-var errForeign = errors.New("the function uses a MongoDB transaction of its caller, whose rollback would undo the effect " +
-	"but keep the outcome: call idem outside the transaction, or pass its context through FindTransaction of a MongoDB store")
-
-// reportForeign reports the first function that finds a transaction which no driver has hidden.
-func (r *Run) reportForeign(s session) {
-	hidden := reflect.ValueOf(s).IsZero()
-	if !hidden && s.TransactionRunning() && !r.engine.misuseReported.Swap(true) {
-		r.Task.Notify(r.Parent, Notice{Kind: NoticeTransaction, Fence: r.Fence, Attempt: r.Attempt, Err: errForeign})
-	}
 }
 
 // Done implements [context.Context].
@@ -326,21 +311,6 @@ func (r *Run) set(change func()) error {
 	change()
 	return nil
 }
-
-// Joins reports whether a call of e with ctx is a part of the transaction of the run that ctx belongs to.
-func (e *Engine) Joins(ctx context.Context) bool {
-	tx := ctx.Value(driver.TransactionKey{})
-	if tx == nil || followUpsOf(ctx) == nil { // the program has hidden that transaction, or has begun another one
-		return false
-	}
-	if shared, ok := tx.(sharedTransaction); ok {
-		return shared.JoinedBy(e.base)
-	}
-	return FromContext(ctx).engine.base == e.base
-}
-
-// sharedTransaction is a transaction that other drivers can join too.
-type sharedTransaction interface{ JoinedBy(d driver.Driver) bool }
 
 // CheckNesting returns an error if a call of the key would deadlock with an enclosing run in ctx.
 // That happens if the run has the same key, or if its transaction blocks the call's writes to the

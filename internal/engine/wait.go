@@ -1,10 +1,69 @@
 package engine
 
 import (
+	"context"
 	"reflect"
 	"sync"
 	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
+
+const (
+	// While another process runs the key, the call asks the store again after a pause. The first
+	// pause is firstPause. Each later pause is 50% longer, up to longestPause.
+	firstPause   = 10 * time.Millisecond
+	longestPause = 100 * time.Millisecond
+
+	// firstAnswer is how long a follower waits for the store's first reply to its leader (see
+	// progress). WithWait can extend this time.
+	firstAnswer = time.Second
+
+	// retryAfter is the default RetryAfter, used when the engine cannot tell how long the key will
+	// stay busy.
+	retryAfter = time.Second
+)
+
+// waiting says how long a call waits for another one that is running its key.
+type waiting struct {
+	until    time.Time // zero: the call does not wait
+	notified bool      // NoticeWaiting has been sent
+}
+
+// keepWaiting reports whether the call should wait and ask the store again.
+func (w *waiting) keepWaiting(c *Call, record *driver.ClaimResult) bool {
+	return record.Decision == driver.DecisionInFlight && !w.until.IsZero() &&
+		driver.SameFingerprint(record.Fingerprint, c.Fingerprint) && time.Now().Before(w.until)
+}
+
+// notify tells the task once that the call waits.
+func (w *waiting) notify(ctx context.Context, c *Call, record *driver.ClaimResult) {
+	if !w.notified {
+		w.notified = true
+		c.Task.Notify(ctx, Notice{Kind: NoticeWaiting, Fence: record.Fence, Attempt: record.Attempt, Owner: record.Owner})
+	}
+}
+
+// nextPause returns how long to wait before the store is asked again. The pause ends at the latest
+// when the wait of the call is over, or when the lease of the other call expires.
+func nextPause(pause time.Duration, record *driver.ClaimResult, deadline time.Time) time.Duration {
+	pause = min(wait.Jitter(pause), time.Until(deadline))
+	if record.LeaseLeft > 0 {
+		pause = min(pause, record.LeaseLeft+time.Millisecond)
+	}
+	return pause
+}
+
+// endedWaiting returns the problem of a call whose context has ended while another call was running
+// the key. record describes the other call. It may be nil.
+func endedWaiting(ctx context.Context, record *driver.ClaimResult) *Problem {
+	p := contextEnded(ctx, InProgress, "the context ended while waiting")
+	if record != nil {
+		p.Record = *record
+	}
+	return p
+}
 
 const (
 	// pausePerWaiter limits the waiters of a store to about 500 polls a second in total.

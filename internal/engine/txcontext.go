@@ -1,0 +1,50 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"reflect"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// Joins reports whether a call of e with ctx is a part of the transaction of the run that ctx belongs to.
+func (e *Engine) Joins(ctx context.Context) bool {
+	tx := ctx.Value(driver.TransactionKey{})
+	if tx == nil || followUpsOf(ctx) == nil { // the program has hidden that transaction, or has begun another one
+		return false
+	}
+	if shared, ok := tx.(sharedTransaction); ok {
+		return shared.JoinedBy(e.base)
+	}
+	return FromContext(ctx).engine.base == e.base
+}
+
+// sharedTransaction is a transaction that other drivers can join too.
+type sharedTransaction interface{ JoinedBy(d driver.Driver) bool }
+
+// session is what the client of MongoDB keeps in a context.
+type session interface{ TransactionRunning() bool }
+
+var errForeign = errors.New("the function uses a MongoDB transaction of its caller, whose rollback would undo the effect " +
+	"but keep the outcome: call idem outside the transaction, or pass its context through FindTransaction of a MongoDB store")
+
+// reportForeign reports the first function that finds a transaction which no driver has hidden.
+func (r *Run) reportForeign(s session) {
+	hidden := reflect.ValueOf(s).IsZero()
+	if !hidden && s.TransactionRunning() && !r.engine.misuseReported.Swap(true) {
+		r.Task.Notify(r.Parent, Notice{Kind: NoticeTransaction, Fence: r.Fence, Attempt: r.Attempt, Err: errForeign})
+	}
+}
+
+var errUnused = errors.New("the ExactlyOnce function has succeeded without asking for its transaction, " +
+	"so what it has written can be written twice: write with idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool, " +
+	"or on MongoDB with the context of the function")
+
+// reportUnused reports the first function that has succeeded without asking for the transaction in ctx.
+func (e *Engine) reportUnused(ctx context.Context, task Task) {
+	tx, watched := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction)
+	if watched && !tx.Used() && !e.misuseReported.Swap(true) {
+		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: errUnused})
+	}
+}
