@@ -93,14 +93,14 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 
 	running := callOf(run)
 	switch {
-	case verdict != engine.NoAnswer && running.steps.strayed(run):
+	case verdict != engine.NotPermanent && running.steps.strayed(run):
 		running.reportOnce(ctx, engine.NoticeHazard, strayedText)
-		return engine.NoAnswer
-	case verdict == engine.AssumedAnswer && isLater(scopesIn(running.scope)): // each failure is reported anyway
-		return engine.NoAnswer
-	case verdict != engine.AssumedAnswer || !c.stores(engine.DeclaredAnswer, run):
+		return engine.NotPermanent
+	case verdict == engine.AssumedPermanent && isLater(scopesIn(running.scope)): // each failure is reported anyway
+		return engine.NotPermanent
+	case verdict != engine.AssumedPermanent || !c.stores(engine.DeclaredPermanent, run):
 	case !c.stores(verdict, run):
-		running.reportDoubt(ctx, err)
+		running.reportAmbiguous(ctx, err)
 	case kind == KindUnknown:
 		running.reportUnclassified(ctx, err)
 	}
@@ -114,8 +114,8 @@ func (c *call) reportUnclassified(ctx context.Context, err error) {
 		"return idem.Transient(err) if a retry may succeed and idem.Permanent(err) if not, or use WithClassifier")
 }
 
-// reportDoubt reports that err is not stored, because an earlier run may have caused it.
-func (c *call) reportDoubt(ctx context.Context, err error) {
+// reportAmbiguous reports that err is not stored, because an earlier run may have caused it.
+func (c *call) reportAmbiguous(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
 	c.reportOnce(ctx, engine.NoticeUnclassified, "idem does not store this error of type "+name+
 		", because an earlier run of the key may have had its effect: "+
@@ -127,13 +127,13 @@ func (c *call) reportDoubt(ctx context.Context, err error) {
 func verdictOf(ctx context.Context, kind FailureKind, declared bool) engine.Verdict {
 	switch {
 	case kind == KindDomain && declared:
-		return engine.DeclaredAnswer
+		return engine.DeclaredPermanent
 	case kind == KindDomain:
-		return engine.AssumedAnswer
+		return engine.AssumedPermanent
 	case kind == KindUnknown && !failure.Ended(ctx): // otherwise the error may be the interruption in other words
-		return engine.AssumedAnswer
+		return engine.AssumedPermanent
 	}
-	return engine.NoAnswer
+	return engine.NotPermanent
 }
 
 // runIn returns the innermost run that ctx belongs to, or nil if that is not a run of op.

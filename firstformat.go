@@ -100,14 +100,14 @@ func (t *target) followFirstFormat(ctx context.Context, r *request) error {
 	if found {
 		_, isFunction := t.op.wrapped.Load(address.Scopes[0])
 		t.stored = record.Key
-		t.doubtful = r.firstFormat == nil && !isFunction && r.fence == 0
+		t.perhapsAnotherCall = r.firstFormat == nil && !isFunction && r.fence == 0
 	}
 	return err
 }
 
-// errDoubtful is the error of Forget if the first scope may be a customer, not the name of a function.
-var errDoubtful = errors.New("the key has a record of the first format, which does not have the first scope and may belong to another call: " +
-	"look at it with Inspect, and pass its fence with IfFence")
+// errPerhapsAnotherCall is the error of Forget if the first scope may be a customer, not the name of a function.
+var errPerhapsAnotherCall = errors.New("the key has a record of the first format, which does not have the first scope " +
+	"and may belong to another call: look at it with Inspect, and pass its fence with IfFence")
 
 func (c *call) looksForFirstFormat(ctx context.Context) bool {
 	if c.settings.firstFormat != nil {

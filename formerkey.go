@@ -254,7 +254,7 @@ func (t markTask) Run(ctx context.Context) error {
 func (markTask) Encode(driver.Key, error, bool) []byte { return movedOutcome }
 
 // Judge implements [engine.Task].
-func (markTask) Judge(context.Context, error) engine.Verdict { return engine.NoAnswer }
+func (markTask) Judge(context.Context, error) engine.Verdict { return engine.NotPermanent }
 
 // followFormerKey makes the record of the former key the target, if the request runs there. It does not
 // follow a key that callers have shared, because it has no fingerprint to compare.

@@ -146,7 +146,7 @@ func (op *Operation) checkLater() error {
 		return errors.New("WithFormerKey cannot look into the caller's transaction: keep the keys of the function, and rename it with WithFormerName")
 	case !op.caps.Features.Has(driver.FeatureFirstInput | driver.FeatureNotBegun):
 		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureFirstInput or driver.FeatureNotBegun: use another driver")
-	case op.defaults.keepsDeadLetters && !op.engine.KeepsNotes():
+	case op.defaults.keepsDeadLetters && !op.engine.KeepsLastFailures():
 		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureCorrect: leave out WithDeadLetterInput and Strict, or use another driver")
 	}
 	return nil
@@ -319,7 +319,7 @@ const maxErrorText = 4 << 10
 
 // storeLastError stores why a call is still waiting. run describes the run that has failed.
 func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey, run *Info, failure error) {
-	if _, ofIdem := errs.As[*Error](failure); ofIdem && !run.Ran || !op.engine.KeepsNotes() {
+	if _, ofIdem := errs.As[*Error](failure); ofIdem && !run.Ran || !op.engine.KeepsLastFailures() {
 		return // the store has failed, or another process has the key
 	}
 	fence, attempt := run.Fence, run.Attempt
@@ -334,24 +334,24 @@ func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey
 	format := op.format
 	format.Errors = nil // nobody replays this error
 	format.MaxResult = maxErrorText
-	note := engine.Note{Fence: fence}
-	note.Failure, _ = format.Failure(engine.NoteKey(k.Key), op.defaults.codec, failure, false) // after an error, it has no text
+	last := engine.LastFailure{Fence: fence}
+	last.Failure, _ = format.Failure(engine.LastFailureKey(k.Key), op.defaults.codec, failure, false) // after an error, it has no text
 	if attempt > k.Attempt {
-		note.Pause = resume.ScheduledPause(op.defaults.LeaseTTL, attempt)
+		last.Pause = resume.ScheduledPause(op.defaults.LeaseTTL, attempt)
 	}
-	op.logNote(ctx, "stored", op.engine.WriteNote(ctx, k.Key, &note, engine.NoteLife))
+	op.logLastFailure(ctx, "stored", op.engine.WriteLastFailure(ctx, k.Key, &last, engine.LastFailureRetention))
 }
 
 // dropLastError deletes the last error of a call that has ended, if it can have one.
 func (op *Operation) dropLastError(ctx context.Context, k *driver.UnfinishedKey, run *Info) {
 	mayHaveFailedToRestore := k.Fence != 0 && op.defaults.saved != nil // that is no attempt
-	if op.engine.KeepsNotes() && (run.Attempt > 1 || mayHaveFailedToRestore) {
-		op.logNote(ctx, "deleted", engine.DeleteNote(ctx, op.driver, k.Key))
+	if op.engine.KeepsLastFailures() && (run.Attempt > 1 || mayHaveFailedToRestore) {
+		op.logLastFailure(ctx, "deleted", engine.DeleteLastFailure(ctx, op.driver, k.Key))
 	}
 }
 
-// logNote logs that the last error of a call could not be stored or deleted, unless err is nil. The call does not depend on that.
-func (op *Operation) logNote(ctx context.Context, verb string, err error) {
+// logLastFailure logs that the last error of a call could not be stored or deleted, unless err is nil. The call does not depend on that.
+func (op *Operation) logLastFailure(ctx context.Context, verb string, err error) {
 	text := "idem: the last error of a call of Later could not be " + verb
 	if err != nil && (bridged{op}).logLimit(NoticeNotRecorded).Allow(text, func(int) {}) {
 		op.log().LogAttrs(ctx, slog.LevelWarn, text, slog.String("operation", string(op.alias)), slog.String("error", err.Error()))

@@ -128,13 +128,13 @@ func (op *Operation) Forget(ctx context.Context, key string, opts ...KeyOption) 
 	if err != nil {
 		return err
 	}
-	if t.doubtful {
-		return t.fail(ErrConfig, errDoubtful)
+	if t.perhapsAnotherCall {
+		return t.fail(ErrConfig, errPerhapsAnotherCall)
 	}
 	if err := t.forget(ctx); err != nil {
 		return err
 	}
-	return t.deleteNote(ctx)
+	return t.deleteLastFailure(ctx)
 }
 
 // target is the record that [Operation.Inspect], Resolve or Forget reads or changes.
@@ -145,9 +145,9 @@ type target struct {
 	fence  int64        // the fence that the record must have; 0: any
 	state  driver.State // the same for its state
 
-	expected expectation // of the present key
-	doubtful bool        // see errDoubtful
-	later    bool        // the key is that of a call of Later
+	expected           expectation // of the present key
+	perhapsAnotherCall bool        // see errPerhapsAnotherCall
+	later              bool        // the key is that of a call of Later
 }
 
 func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (*target, error) {
@@ -254,15 +254,15 @@ func (t *target) record(ctx context.Context, o Outcome, replace bool) (err error
 	if err := t.resolve(ctx, p); err != nil {
 		return err
 	}
-	return t.deleteNote(ctx)
+	return t.deleteLastFailure(ctx)
 }
 
-// deleteNote deletes the last error or the kept input of a call of [Later].
-func (t *target) deleteNote(ctx context.Context) error {
+// deleteLastFailure deletes the last error or the kept input of a call of [Later].
+func (t *target) deleteLastFailure(ctx context.Context) error {
 	if !t.later {
 		return nil
 	}
-	if err := engine.DeleteNote(ctx, t.op.driver, t.stored); err != nil {
+	if err := engine.DeleteLastFailure(ctx, t.op.driver, t.stored); err != nil {
 		e := t.fail(ErrStore, err)
 		e.Detail = "the record is changed, but the last error or the kept input of the call may still be in the store"
 		return e

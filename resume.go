@@ -118,7 +118,7 @@ func (w *wrapped[In, Out]) resumer(scope string) resume.Function {
 		Name: w.scopes[0], Scope: scope, Lease: op.defaults.LeaseTTL, ReconcileAfter: op.defaults.ReconcileAfter,
 		Scheduled: isLater(w.scopes), Prepare: w.prepare, Track: op.engine.Track,
 		GiveUp: func(ctx context.Context, k *driver.UnfinishedKey, reason error) error {
-			done, err := op.engine.GiveUp(ctx, k)
+			done, err := op.engine.MarkUnknown(ctx, k)
 			if done {
 				op.notifyOf(ctx, k, w.keyOf(k), engine.NoticeNotResumed, reason)
 			}

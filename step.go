@@ -172,7 +172,7 @@ func runStep(ctx context.Context, name string, w work) (err error) {
 	case !parent.steps.add(step):
 		return c.fail(ErrConfig, fmt.Errorf("the step %q runs twice in this run: give each its own name", name))
 	}
-	verdict := engine.NoAnswer
+	verdict := engine.NotPermanent
 	end := run.BeginStep(step.path)
 	defer func() {
 		end(verdict) // runs even after a panic, which the function may recover
@@ -308,7 +308,7 @@ func (s stepTask) Run(ctx context.Context) error {
 }
 
 // Judge implements [engine.Task]. The policy alone decides whether the failure of a step is stored.
-func (stepTask) Judge(context.Context, error) engine.Verdict { return engine.DeclaredAnswer }
+func (stepTask) Judge(context.Context, error) engine.Verdict { return engine.DeclaredPermanent }
 
 // Notify implements [engine.Task]. The observer of the call learns of a step that was not stored.
 func (s stepTask) Notify(ctx context.Context, n engine.Notice) {

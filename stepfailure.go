@@ -43,7 +43,7 @@ func (c *call) keepPath(ctx context.Context, step stepPath, w work) (engine.Verd
 			err = c.passOver(ctx, f)
 		}
 		if err != nil {
-			return engine.NoAnswer, err
+			return engine.NotPermanent, err
 		}
 	}
 	c.steps.dropFailures(step, false)
@@ -54,16 +54,16 @@ func (c *call) keepPath(ctx context.Context, step stepPath, w work) (engine.Verd
 		return engine.Success, nil
 	}
 
-	verdict := engine.NoAnswer
+	verdict := engine.NotPermanent
 	f := &stepFailure{step: step, err: err}
 	if _, replayed := err.(*ReplayedError); replayed && !a.Ran { //nolint:errorlint // a wrapped error belongs to another call
-		verdict = engine.DeclaredAnswer
+		verdict = engine.DeclaredPermanent
 		f.replayed = true
 		f.err = Permanent(c.withTraces(err, step, a.Record.Outcome))
 	} else if a.Ran {
 		kind, declared := c.classify(ctx, err)
 		verdict = verdictOf(ctx, kind, declared)
-		f.declared = verdict == engine.DeclaredAnswer
+		f.declared = verdict == engine.DeclaredPermanent
 		f.repeated = step.run.FollowsRun() && a.Record.Attempt > 1
 	}
 	c.steps.addFailure(f)

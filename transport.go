@@ -76,7 +76,7 @@ func CheckResultType[T any](op *Operation) error {
 // failure.
 func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
 	c := call{op: op, settings: &op.defaults}
-	return c.stores(engine.DeclaredAnswer, nil) && c.stores(c.Judge(ctx, err), op.runIn(ctx))
+	return c.stores(engine.DeclaredPermanent, nil) && c.stores(c.Judge(ctx, err), op.runIn(ctx))
 }
 
 // FailurePolicy returns the policy that decides what happens to a key when the function fails. It

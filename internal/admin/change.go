@@ -123,7 +123,7 @@ func (s *Store) apply(ctx context.Context, action string, shown Record, p driver
 		if err := resolve(ctx, r, p); err != nil || !isLater(p.Key) || p.Action == driver.ResolveNotRun {
 			return err
 		}
-		if err := engine.DeleteNote(ctx, s.driver, p.Key); err != nil {
+		if err := engine.DeleteLastFailure(ctx, s.driver, p.Key); err != nil {
 			return fmt.Errorf("the record is changed, but the last error or the kept input of the call may still be in the store: %w", err)
 		}
 		return nil

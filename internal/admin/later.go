@@ -49,17 +49,17 @@ func (r Record) Unsent() bool { return r.Status == Waiting || r.Call != nil && r
 // call describes a call of idem.Later. It returns nil if the call has ended, and its input is gone.
 func (s *Store) call(ctx context.Context, seen *driver.InspectResult) (*Call, error) {
 	r := &seen.Record
-	note, err := engine.ReadNote(ctx, s.driver, r)
+	last, err := engine.ReadLastFailure(ctx, s.driver, r)
 	if err != nil {
 		return nil, err
 	}
 
 	c := &Call{StoredAt: time.UnixMicro(r.Generation), NextTry: seen.DueAt}
 	switch {
-	case isDeadLetter(r, &note):
+	case isDeadLetter(r, &last):
 		c.DeadLetter = true
-		c.input = note.Input
-		c.Input = readInput(note.Input)
+		c.input = last.Input
+		c.Input = readInput(last.Input)
 		return c, nil
 	case r.State == driver.StateCompleted, r.State == driver.StateExpired, r.State == driver.StateReleased && !r.Unfinished:
 		return nil, nil //nolint:nilnil // there is nothing to describe
@@ -67,21 +67,21 @@ func (s *Store) call(ctx context.Context, seen *driver.InspectResult) (*Call, er
 		c.Input = readInput(seen.Input)
 	}
 
-	if len(note.Failure) > 0 {
-		c.LastError = readStored(note.Failure, "error")
-		c.FailedAt = note.WrittenAt
+	if len(last.Failure) > 0 {
+		c.LastError = readStored(last.Failure, "error")
+		c.FailedAt = last.WrittenAt
 	}
 	// The store learns of the pause only when Resume has looked at the call.
-	pauseEnd := note.WrittenAt.Add(note.Pause)
-	if note.Fence == r.Fence && !seen.Resolved && !c.NextTry.IsZero() && pauseEnd.After(c.NextTry) {
+	pauseEnd := last.WrittenAt.Add(last.Pause)
+	if last.Fence == r.Fence && !seen.Resolved && !c.NextTry.IsZero() && pauseEnd.After(c.NextTry) {
 		c.NextTry = pauseEnd
 	}
 	return c, nil
 }
 
-// isDeadLetter reports whether the note has the input of the run that has ended the call.
-func isDeadLetter(r *driver.Record, note *engine.Note) bool {
-	ended := r.State == driver.StateCompleted && r.Fence == note.Fence
-	reopened := r.State == driver.StateReleased && !r.Unfinished && r.Fence == note.Fence+1 // Retry has stopped half way
-	return len(note.Input) > 0 && (ended || reopened)
+// isDeadLetter reports whether the last failure has the input of the run that has ended the call.
+func isDeadLetter(r *driver.Record, last *engine.LastFailure) bool {
+	ended := r.State == driver.StateCompleted && r.Fence == last.Fence
+	reopened := r.State == driver.StateReleased && !r.Unfinished && r.Fence == last.Fence+1 // Retry has stopped half way
+	return len(last.Input) > 0 && (ended || reopened)
 }

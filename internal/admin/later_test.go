@@ -99,17 +99,17 @@ func (o *outbox) wantSent(n int64) {
 	}
 }
 
-// note returns the stored bytes of the note of a call.
-func (o *outbox) note(id string) string {
+// lastFailure returns the stored bytes of the last failure of a call.
+func (o *outbox) lastFailure(id string) string {
 	o.t.Helper()
-	res, err := engine.Inspect(o.t.Context(), o.driver, engine.NoteKey(keyOfEvent(id)))
+	res, err := engine.Inspect(o.t.Context(), o.driver, engine.LastFailureKey(keyOfEvent(id)))
 	testenv.Must(o.t, err)
 	return string(res.Record.Outcome)
 }
 
-func (o *outbox) wantNoNote(id string) {
+func (o *outbox) wantNoLastFailure(id string) {
 	o.t.Helper()
-	if got := o.note(id); got != "" {
+	if got := o.lastFailure(id); got != "" {
 		o.t.Errorf("the store still has %q about %s", got, id)
 	}
 }
@@ -143,7 +143,7 @@ func TestWaitingCallShowsItsLastErrorItsNextTryAndItsInput(t *testing.T) {
 		o.retry("e")
 		o.resume(nil)
 		o.wantSent(1)
-		o.wantNoNote("e")
+		o.wantNoLastFailure("e")
 	})
 }
 
@@ -174,7 +174,7 @@ func TestErrorAndInputAreProtectedLikeResults(t *testing.T) {
 	o := newOutbox(t, stores.Memory(t), idem.WithTransforms(encrypt), idem.WithDeadLetterInput())
 	o.call("waiting", errNoTopic)
 	o.call("dead", idem.Permanent(errNoTopic))
-	if stored := o.note("waiting") + o.note("dead"); strings.Contains(stored, "topic") || strings.Contains(stored, "kettle") {
+	if stored := o.lastFailure("waiting") + o.lastFailure("dead"); strings.Contains(stored, "topic") || strings.Contains(stored, "kettle") {
 		t.Errorf("the store has %q", stored)
 	}
 	if c := o.show("waiting").Call; !strings.Contains(c.LastError.Problem, "encrypted") || !strings.Contains(c.Input.Problem, "encrypted") {
@@ -186,7 +186,7 @@ func TestErrorAndInputAreProtectedLikeResults(t *testing.T) {
 
 	o = newOutbox(t, stores.Memory(t), idem.WithoutErrorText())
 	o.call("waiting", errNoTopic)
-	if stored := o.note("waiting"); stored == "" || strings.Contains(stored, "topic") {
+	if stored := o.lastFailure("waiting"); stored == "" || strings.Contains(stored, "topic") {
 		t.Errorf("with WithoutErrorText, the store has %q", stored)
 	}
 }
@@ -238,7 +238,7 @@ func TestKeptDeadLetterIsSentAgainWithoutItsFinishedSteps(t *testing.T) {
 			o.resumeAfterATick()
 		}
 		o.wantSent(1)
-		o.wantNoNote("e")
+		o.wantNoLastFailure("e")
 		if charges != 1 {
 			t.Errorf("the first step has run %d times, want once", charges)
 		}
@@ -252,7 +252,7 @@ func TestOnlyAnUnsentCallCanBeRetried(t *testing.T) {
 	o.call("dead", errNoTopic)
 	o.retry("dead")
 	o.resume(idem.Permanent(errNoTopic))
-	o.wantNoNote("dead")
+	o.wantNoLastFailure("dead")
 	for _, id := range []string{"sent", "dead"} {
 		if err := o.Retry(t.Context(), o.show(id), byAnn); !errors.Is(err, admin.ErrNotUnsent) {
 			t.Errorf("%s: got %v, want ErrNotUnsent", id, err)
@@ -318,7 +318,7 @@ func TestForgettingOrEndingACallErasesItsErrorAndInput(t *testing.T) {
 			id := fmt.Sprint(name, i)
 			o.call(id, failure)
 			testenv.Must(t, end(id))
-			o.wantNoNote(id)
+			o.wantNoLastFailure(id)
 		}
 	}
 }
@@ -341,6 +341,6 @@ func TestDeadLetterIsKeptForItsRetentionAndAnErrorForWeeks(t *testing.T) {
 		o.wantSent(2)
 
 		time.Sleep(2 * time.Hour)
-		o.wantNoNote("expires")
+		o.wantNoLastFailure("expires")
 	})
 }

@@ -32,7 +32,7 @@ func (s *Store) Retry(ctx context.Context, shown Record, why Reason) error {
 			return resolve(ctx, r, dueNow(now.Stored, now.Fence, now.State))
 		}
 
-		// The note keeps the input until the call has run, so Retry can be repeated if it stops between its requests.
+		// The last failure keeps the input until the call has run, so Retry can be repeated if it stops between its requests.
 		if now.State == driver.StateCompleted {
 			if err := resolve(ctx, r, dueNow(now.Stored, now.Fence, now.State)); err != nil {
 				return err

@@ -19,28 +19,28 @@ var (
 	errRolledBack = errors.New("the transaction of the context was not committed")
 )
 
-// followUps are the functions that wait for the commit of one run of an ExactlyOnce function. A nested run has its own, so
+// commitHooks are the functions that wait for the commit of one run of an ExactlyOnce function. A nested run has its own, so
 // that the rollback of its savepoint drops no others.
-type followUps struct {
-	outer  *followUps // of the run whose transaction this one has joined; nil: none
-	unseen bool       // the transaction belongs to the program
+type commitHooks struct {
+	outer  *commitHooks // of the run whose transaction this one has joined; nil: none
+	unseen bool         // the transaction belongs to the program
 
 	mu      sync.Mutex
 	waiting []func()
 	late    func(func()) error // takes the functions that arrive after the run has ended; nil: it has not ended
 }
 
-// newFollowUps returns the list for a run. caller is the context of its call.
-func newFollowUps(caller context.Context, joined bool) *followUps {
+// newCommitHooks returns the list for a run. caller is the context of its call.
+func newCommitHooks(caller context.Context, joined bool) *commitHooks {
 	if !joined {
-		return new(followUps)
+		return new(commitHooks)
 	}
-	outer := followUpsOf(caller)
-	return &followUps{outer: outer, unseen: outer == nil || outer.unseen}
+	outer := commitHooksOf(caller)
+	return &commitHooks{outer: outer, unseen: outer == nil || outer.unseen}
 }
 
-// followUpsOf returns the list for the innermost transaction of ctx, or nil if that is not the transaction of a run.
-func followUpsOf(ctx context.Context) *followUps {
+// commitHooksOf returns the list for the innermost transaction of ctx, or nil if that is not the transaction of a run.
+func commitHooksOf(ctx context.Context) *commitHooks {
 	run := FromContext(ctx)
 	if run == nil || run.after == nil {
 		return nil
@@ -52,7 +52,7 @@ func followUpsOf(ctx context.Context) *followUps {
 	return run.after
 }
 
-func (l *followUps) add(f func()) error {
+func (l *commitHooks) add(f func()) error {
 	l.mu.Lock()
 	late := l.late
 	if late == nil {
@@ -67,7 +67,7 @@ func (l *followUps) add(f func()) error {
 }
 
 // end passes the waiting functions, and all later ones, to take. l may be nil.
-func (l *followUps) end(take func(func()) error) {
+func (l *commitHooks) end(take func(func()) error) {
 	if l == nil {
 		return
 	}
@@ -82,7 +82,7 @@ func (l *followUps) end(take func(func()) error) {
 }
 
 // keep runs the functions, because their run has succeeded. Those of a joined run wait for the run around it.
-func (l *followUps) keep() {
+func (l *commitHooks) keep() {
 	if l != nil && l.outer != nil {
 		l.end(l.outer.add)
 		return
@@ -94,9 +94,9 @@ func (l *followUps) keep() {
 }
 
 // drop drops the functions, because their run was rolled back.
-func (l *followUps) drop() { l.end(func(func()) error { return errRolledBack }) }
+func (l *commitHooks) drop() { l.end(func(func()) error { return errRolledBack }) }
 
-func (l *followUps) isEmpty() bool {
+func (l *commitHooks) isEmpty() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.waiting) == 0
@@ -112,7 +112,7 @@ func AfterCommit(ctx context.Context, f func(context.Context)) error {
 		return nil
 	}
 
-	l := followUpsOf(ctx)
+	l := commitHooksOf(ctx)
 	if l == nil || l.unseen {
 		return errUnseenCommit
 	}
@@ -145,10 +145,10 @@ func AfterAnyCommit(ctx context.Context, f func()) {
 	}
 }
 
-// endFollowUps handles the functions of a transaction that has ended with an error. If it may have been committed, for
+// endCommitHooks handles the functions of a transaction that has ended with an error. If it may have been committed, for
 // example because the caller has left during the commit, the engine finds that out in the background, for up to
 // outcomeOutage.
-func (e *Engine) endFollowUps(ctx context.Context, task Task, claim driver.ClaimParams, t *transaction) {
+func (e *Engine) endCommitHooks(ctx context.Context, task Task, claim driver.ClaimParams, t *transaction) {
 	after, lost := t.after, t.err
 	mayBeCommitted := t.ran && t.failure == nil && !t.joined && errors.Is(lost, driver.ErrUnknown) && !errors.Is(lost, errNotCommitted)
 	if !mayBeCommitted || after.isEmpty() {

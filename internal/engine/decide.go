@@ -18,10 +18,10 @@ type Verdict uint8
 
 // The verdicts.
 const (
-	NoAnswer       Verdict = iota // a transient failure, a bug, a panic or runtime.Goexit
-	Success                       // the function returned no error
-	AssumedAnswer                 // a failure that only the default classifier takes for permanent
-	DeclaredAnswer                // a failure that the program has marked, named or classified as permanent
+	NotPermanent      Verdict = iota // a transient failure, a bug, a panic or runtime.Goexit
+	Success                          // the function returned no error
+	AssumedPermanent                 // a failure that only the default classifier takes for permanent
+	DeclaredPermanent                // a failure that the program has marked, named or classified as permanent
 )
 
 // Facts are all that is known about a run whose function has ended.
@@ -44,10 +44,10 @@ func (f Facts) Ending() Ending {
 		return Unrecorded
 	case f.Verdict == Success:
 		return Succeeded
-	case f.Verdict == NoAnswer, f.Unrecorded:
+	case f.Verdict == NotPermanent, f.Unrecorded:
 		return Failed
-	case f.Verdict == AssumedAnswer && f.FollowsRun:
-		return FailedInDoubt
+	case f.Verdict == AssumedPermanent && f.FollowsRun:
+		return FailedAmbiguously
 	}
 	return FailedDomain
 }
@@ -57,14 +57,14 @@ type Ending uint8
 
 // The endings.
 const (
-	NotStarted    Ending = iota // the function was not called, or it called Run.NoEffect
-	Succeeded                   // it returned no error
-	Unrecorded                  // it returned no error, and has called DoNotRecord
-	FailedDomain                // it failed, and another run would fail in the same way
-	FailedInDoubt               // it seems to have failed in that way, but the effect of an earlier run may be the reason
-	Failed                      // it failed in any other way, including a panic or runtime.Goexit
-	NotResolved                 // it is not known how an earlier run, or one of its steps, ended
-	Resolved                    // WithReconcile found out how an earlier run ended
+	NotStarted        Ending = iota // the function was not called, or it called Run.NoEffect
+	Succeeded                       // it returned no error
+	Unrecorded                      // it returned no error, and has called DoNotRecord
+	FailedDomain                    // it failed, and another run would fail in the same way
+	FailedAmbiguously               // it seems to have failed in that way, but the effect of an earlier run may be the reason
+	Failed                          // it failed in any other way, including a panic or runtime.Goexit
+	NotResolved                     // it is not known how an earlier run, or one of its steps, ended
+	Resolved                        // WithReconcile found out how an earlier run ended
 )
 
 // Action is what happens to a key.
@@ -94,7 +94,7 @@ func Decide(g driver.Guarantee, p Policy, e Ending) Action {
 		return Store
 	case e == Succeeded, e == FailedDomain && p == PolicyCache:
 		return Store
-	case e == FailedInDoubt && g == driver.AtMostOnce: // somebody has found that the earlier run had no effect
+	case e == FailedAmbiguously && g == driver.AtMostOnce: // somebody has found that the earlier run had no effect
 		return Store
 	case g == driver.AtMostOnce, p == PolicyHold && e != Unrecorded:
 		return Hold

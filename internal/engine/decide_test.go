@@ -32,7 +32,7 @@ var endings = []struct {
 	{"succeeds", engine.Succeeded, [5]engine.Action{engine.Store, engine.Store, engine.Store, engine.Store, engine.Store}},
 	{"succeeds and calls `DoNotRecord`", engine.Unrecorded, [5]engine.Action{engine.Release, engine.Release, engine.Release, engine.Hold, engine.Rollback}},
 	{"fails permanently (`KindDomain`)", engine.FailedDomain, [5]engine.Action{engine.Store, engine.Release, engine.Hold, engine.Store, engine.Rollback}},
-	{"fails permanently in a [later run](#failures-of-later-runs), by the default classifier alone", engine.FailedInDoubt, [5]engine.Action{engine.Release, engine.Release, engine.Hold, engine.Store, engine.Rollback}},
+	{"fails permanently in a [later run](#failures-of-later-runs), by the default classifier alone", engine.FailedAmbiguously, [5]engine.Action{engine.Release, engine.Release, engine.Hold, engine.Store, engine.Rollback}},
 	{"fails in any other way, or panics", engine.Failed, [5]engine.Action{engine.Release, engine.Release, engine.Hold, engine.Hold, engine.Rollback}},
 	{"is not called, because the context has ended", engine.NotStarted, [5]engine.Action{engine.Release, engine.Release, engine.Release, engine.Release, engine.Rollback}},
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// limited sends one try of a request, whose limit [wait.SilenceIn] finds in its context. It keeps the methods of the driver
+// limitedDriver sends one try of a request, whose limit [wait.SilenceIn] finds in its context. It keeps the methods of the driver
 // as values, which would otherwise be allocated for each request.
-type limited struct {
+type limitedDriver struct {
 	store     *request.Store // nil if the driver is ephemeral
 	claimWait time.Duration  // see [traits.Traits]
 
@@ -23,8 +23,8 @@ type limited struct {
 	renew    func(context.Context, driver.RenewParams) (driver.RenewResult, error)
 }
 
-func newLimited(d driver.Driver) *limited {
-	l := &limited{claimWait: traits.Of(d).ClaimWait, claim: d.Claim, complete: d.Complete, release: d.Release, renew: d.Renew}
+func newLimitedDriver(d driver.Driver) *limitedDriver {
+	l := &limitedDriver{claimWait: traits.Of(d).ClaimWait, claim: d.Claim, complete: d.Complete, release: d.Release, renew: d.Renew}
 	if !d.Capabilities().Ephemeral {
 		l.store = request.NewStore(d, Base(d))
 	}
@@ -32,22 +32,22 @@ func newLimited(d driver.Driver) *limited {
 }
 
 // Claim is [driver.Driver.Claim].
-func (d *limited) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+func (d *limitedDriver) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	return request.Send(wait.WithSilence(ctx, wait.SilenceIn(ctx)+d.claimWait), d.store, request.Update, d.claim, p, nil)
 }
 
 // Complete is [driver.Driver.Complete].
-func (d *limited) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+func (d *limitedDriver) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
 	return request.Send(ctx, d.store, request.Update, d.complete, p, nil)
 }
 
 // Release is [driver.Driver.Release].
-func (d *limited) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
+func (d *limitedDriver) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
 	return request.Send(ctx, d.store, request.Update, d.release, p, nil)
 }
 
 // Renew is [driver.Driver.Renew].
-func (d *limited) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
+func (d *limitedDriver) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
 	return request.Send(ctx, d.store, request.Update, d.renew, p, nil)
 }
 

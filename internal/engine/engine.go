@@ -6,12 +6,12 @@
 //
 // A call goes through these files, in this order:
 //
-//   - answer.go returns an outcome from memory, or waits for another call of the key in this
-//     process.
-//   - leased.go claims the key, and claimed.go runs the function. For ExactlyOnce, transact.go does
-//     both.
+//   - execute.go returns an outcome from memory, or asks the store. A call whose key is running in this
+//     process waits for it in follow.go instead.
+//   - leased.go claims the key (claim.go) and runs the function. For ExactlyOnce, exactlyonce.go does
+//     both in a transaction of the driver (transactor.go).
 //   - decide.go decides what happens to the key, given how the function has ended.
-//   - settle.go tells the store to do that.
+//   - finish.go makes the request that says so, and update.go sends it until the store confirms it.
 package engine
 
 import (
@@ -41,7 +41,7 @@ type Settings struct {
 	FailOpen         bool // run the function without protection if the store fails
 	WithoutCancel    bool // the end of the caller's context does not cancel the function
 	Reconcile        bool // call Task.Reconcile for a key with an unknown outcome
-	KeepInput        bool // the input of a call is kept in a [Note] if its failure is stored
+	KeepInput        bool // the input of a call is kept in a [LastFailure] if its failure is stored
 
 	ReconcileAfter time.Duration // how long the outcome must have been unknown for that
 }
@@ -101,12 +101,12 @@ type Answer struct {
 	// Record is the store's answer to the claim. If the function ran, Record describes that run.
 	Record driver.ClaimResult
 
-	after *followUps // what has waited for the commit; nil: nothing
+	after *commitHooks // what has waited for the commit; nil: nothing
 }
 
 // Engine runs the calls of one operation. It may be used concurrently.
 type Engine struct {
-	driver     *limited
+	driver     *limitedDriver
 	place      *traits.Place
 	given      driver.Driver // the driver with its optional interfaces
 	base       driver.Driver // the driver without its wrappers; see Base
@@ -133,7 +133,7 @@ type group = inflight.Group[driver.Key, progress]
 // the maximum number of outcomes kept in memory; 0 disables the cache. For ExactlyOnce, d must be a
 // [driver.Transactor].
 func New(d driver.Driver, g driver.Guarantee, cached int) *Engine {
-	e := &Engine{driver: newLimited(d), given: d, base: Base(d), caps: d.Capabilities(), guarantee: g}
+	e := &Engine{driver: newLimitedDriver(d), given: d, base: Base(d), caps: d.Capabilities(), guarantee: g}
 	_, e.keepsSteps = driver.As[driver.StepKeeper](d)
 	e.finder, _ = driver.As[driver.TransactionFinder](d)
 	e.simulation = simulationIn(d)

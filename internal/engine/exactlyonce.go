@@ -37,18 +37,18 @@ type transaction struct {
 	joined  bool   // the transaction belongs to the caller, who commits it or rolls it back
 	outcome []byte // the stored form of the result
 
-	after *followUps // nil if the function was not called
+	after *commitHooks // nil if the function was not called
 }
 
-// transact runs the function of an ExactlyOnce call. The claim, what the function writes to the
-// database, and its outcome are one transaction. If the database rolls it back, transact runs the
+// executeInTransaction runs the function of an ExactlyOnce call. The claim, what the function writes to the
+// database, and its outcome are one transaction. If the database rolls it back, executeInTransaction runs the
 // function again; see maxRuns.
-func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progress]) (Answer, error) {
+func (e *Engine) executeInTransaction(ctx context.Context, c *Call, own *inflight.Work[progress]) (Answer, error) {
 	claim, short := e.claimParams(c, 0), false
 	for runs := 1; ; runs++ {
 		asked := e.markCache()
 		t := e.runInTransaction(ctx, c, own, claim, short)
-		e.settleCommit(ctx, c.Task, claim, &t)
+		e.confirmCommit(ctx, c.Task, claim, &t)
 		if t.err == nil {
 			e.reportEmpty(ctx, c.Task, &t)
 			a := e.answerOf(c, &t, ctx.Value(driver.TransactionKey{}) != nil, asked)
@@ -59,7 +59,7 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 			}
 			return a, nil
 		}
-		e.endFollowUps(ctx, c.Task, claim, &t)
+		e.endCommitHooks(ctx, c.Task, claim, &t)
 		if errors.Is(t.err, driver.ErrCommitted) && !errors.Is(t.err, driver.ErrUnknown) {
 			return Answer{Record: t.res.Claim}, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
@@ -77,8 +77,8 @@ func (e *Engine) transact(ctx context.Context, c *Call, own *inflight.Work[progr
 	}
 }
 
-// settleCommit updates t if the store has not said whether its transaction was committed.
-func (e *Engine) settleCommit(ctx context.Context, task Task, claim driver.ClaimParams, t *transaction) {
+// confirmCommit updates t if the store has not said whether its transaction was committed.
+func (e *Engine) confirmCommit(ctx context.Context, task Task, claim driver.ClaimParams, t *transaction) {
 	if !t.ran || t.failure != nil || t.joined || !errors.Is(t.err, driver.ErrUnknown) {
 		return
 	}
@@ -109,7 +109,7 @@ func (t *transaction) retryOrError(ctx context.Context, c *Call, short, last boo
 			return false, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
 		return false, &Problem{Reason: OutcomeUnknown, RetryAfter: retryAfter, Detail: "the store has not confirmed the end of the transaction", Err: t.err}
-	case !request.IsFinal(t.err) && c.Task.Judge(ctx, t.err) != NoAnswer: // what the function wrote violates a constraint
+	case !request.IsFinal(t.err) && c.Task.Judge(ctx, t.err) != NotPermanent: // what the function wrote violates a constraint
 		return false, t.err
 	}
 	return false, StoreProblem(ctx, t.err)
@@ -141,7 +141,7 @@ var errStillOpen = errors.New("a transaction of the key is still open")
 
 // askCommit claims the key once more. It returns errNotCommitted if the key is free, and nil if the key has a record.
 func (e *Engine) askCommit(ctx context.Context, claim driver.ClaimParams) (driver.TransactResult, error) {
-	res, err := e.beginTransaction(ctx, claim, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
+	res, err := e.transact(ctx, claim, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
 		return driver.CompleteParams{}, errNotCommitted
 	})
 	if err == nil && res.Claim.Decision == driver.DecisionInFlight {
@@ -155,7 +155,7 @@ func (e *Engine) runInTransaction(
 	ctx context.Context, call *Call, own *inflight.Work[progress], claim driver.ClaimParams, short bool,
 ) (t transaction) {
 	c := *call // otherwise the closure would move every call to the heap, even under the other guarantees
-	t.res, t.err = e.beginTransaction(ctx, claim, func(tx context.Context, granted driver.ClaimResult) (driver.CompleteParams, error) {
+	t.res, t.err = e.transact(ctx, claim, func(tx context.Context, granted driver.ClaimResult) (driver.CompleteParams, error) {
 		if ctx.Err() != nil {
 			return driver.CompleteParams{}, ctx.Err()
 		}
@@ -164,7 +164,7 @@ func (e *Engine) runInTransaction(
 		}
 		run := e.newRun(tx, &c, &granted)
 		defer run.stop()
-		t.after = newFollowUps(ctx, granted.Joined)
+		t.after = newCommitHooks(ctx, granted.Joined)
 		run.after = t.after
 		e.calls.Report(own, progress{run: run})
 		t.ran, t.joined = true, granted.Joined

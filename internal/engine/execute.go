@@ -94,9 +94,9 @@ func (e *Engine) lead(ctx context.Context, c *Call, own *inflight.Work[progress]
 			pause = min(pause*3/2, longestPause)
 		}
 		if e.tx != nil {
-			a, err = e.transact(ctx, c, own)
+			a, err = e.executeInTransaction(ctx, c, own)
 		} else {
-			a, err = e.leased(ctx, c, own)
+			a, err = e.executeWithLease(ctx, c, own)
 		}
 		if err != nil || a.Ran || !w.keepWaiting(c, &a.Record) {
 			return a, err

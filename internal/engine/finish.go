@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// runEnd describes how a claim ended. [Engine.settle] uses it to update the store.
+// runEnd describes how a claim ended. [Engine.finishClaim] uses it to update the store.
 type runEnd struct {
 	ending    Ending
 	failure   error         // what the function has returned, or WithReconcile has found
@@ -19,16 +19,16 @@ type runEnd struct {
 	rolledBack bool // see [Run.RolledBack]
 }
 
-// settle ends a claim. It decides whether the outcome is stored, the key is released, or the outcome becomes unknown,
-// and tells the store. It returns the given Answer, updated with the store's reply. halfDone is explained at [runNotes].
-func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams, end runEnd, halfDone bool, a Answer) Answer {
-	s := keyUpdate{failure: end.failure, fence: a.Record.Fence, attempt: a.Record.Attempt, giveUp: longestOutage(c, claim)}
+// finishClaim ends a claim. It decides whether the outcome is stored, the key is released, or the outcome becomes unknown,
+// and tells the store. It returns the given Answer, updated with the store's reply. halfDone is explained at [runState].
+func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimParams, end runEnd, halfDone bool, a Answer) Answer {
+	s := keyUpdate{failure: end.failure, fence: a.Record.Fence, attempt: a.Record.Attempt, reportAfter: longestOutage(c, claim)}
 	s.Key, s.Token, s.Format = c.Key, claim.Token, RecordFormat
 	s.release = e.releaseParams(c, claim, &a.Record, halfDone, a.Ran && !end.rolledBack)
 	switch end.ending {
 	case Unrecorded: // the function has finished, so there is nothing to resume
 		s.release.Unfinished = false
-	case FailedInDoubt: // an earlier run may have had its effect, even without a step
+	case FailedAmbiguously: // an earlier run may have had its effect, even without a step
 		s.release.Unfinished = true
 	default:
 	}
@@ -58,7 +58,7 @@ func (e *Engine) settle(ctx context.Context, c *Call, claim *driver.ClaimParams,
 	case Rollback:
 	}
 	asked := e.markCache()
-	res, done := e.send(ctx, c, &s)
+	res, done := e.sendUpdate(ctx, c, &s)
 	a.Record.CompletedAt = res.CompletedAt
 	if s.To == driver.StateCompleted && (done || end.ending == Resolved) { // the caller gets what WithReconcile found, even if it was not stored
 		a.Recorded = done
@@ -81,7 +81,7 @@ func (e *Engine) letLapse(ctx context.Context, release driver.ReleaseParams, lea
 	})
 }
 
-// releaseParams returns the request that releases a granted claim. halfDone is explained at [runNotes]. ran reports
+// releaseParams returns the request that releases a granted claim. halfDone is explained at [runState]. ran reports
 // whether the function was called.
 func (e *Engine) releaseParams(c *Call, claim *driver.ClaimParams, granted *driver.ClaimResult, halfDone, ran bool) driver.ReleaseParams {
 	p := driver.ReleaseParams{Key: c.Key, Token: claim.Token, Keep: StepRetention, Unfinished: halfDone, NotBegun: e.uncounted(ran)}

@@ -11,10 +11,10 @@ import (
 	"github.com/idem-go/idem/internal/engine/lease"
 )
 
-// leased claims the key with a lease, and runs the function if the claim is granted. AtLeastOnce and AtMostOnce differ
+// executeWithLease claims the key with a lease, and runs the function if the claim is granted. AtLeastOnce and AtMostOnce differ
 // in what happens when the lease expires: either the next claim is granted, or the outcome of the key is unknown.
 // ClaimParams.OnLapse selects the behaviour.
-func (e *Engine) leased(ctx context.Context, c *Call, own *inflight.Work[progress]) (Answer, error) {
+func (e *Engine) executeWithLease(ctx context.Context, c *Call, own *inflight.Work[progress]) (Answer, error) {
 	if c.Settings.WithoutCancel { // Drain waits for the function
 		e.background.begin()
 		defer e.background.end()
@@ -28,7 +28,7 @@ func (e *Engine) leased(ctx context.Context, c *Call, own *inflight.Work[progres
 	}
 	record, sent, problem := e.claim(asking, c, &claim)
 	if problem != nil && c.Settings.FailOpen && problem.Reason == StoreFailed && ctx.Err() == nil {
-		return e.unprotected(ctx, c, own, problem)
+		return e.runUnprotected(ctx, c, own, problem)
 	}
 	if problem == nil && e.blockedByInput(c, &record) {
 		sameRequest := len(c.Fingerprint) > 0 && bytes.Equal(c.Fingerprint, record.Fingerprint)
@@ -74,10 +74,10 @@ func (e *Engine) runClaimed(
 		end.ending = NotResolved
 	}
 	defer func() { // runs even after a panic or runtime.Goexit
-		a = e.settle(ctx, c, claim, end, run.stop().halfDone, a)
+		a = e.finishClaim(ctx, c, claim, end, run.stop().halfDone, a)
 		a.NoEffect = a.Ran && end.ending == NotStarted
 		run.wait()
-		if end.ending == FailedInDoubt {
+		if end.ending == FailedAmbiguously {
 			a, err = e.leaveToCaller(ctx, c, a, err)
 		}
 	}()
@@ -98,7 +98,7 @@ func (e *Engine) runClaimed(
 		return a, err
 	}
 	e.calls.Report(own, progress{run: run})
-	run.holds(claim.Token, leaseEnd)
+	run.setLease(claim.Token, leaseEnd)
 
 	if claim.Over != 0 {
 		end, err = run.reconcile()
@@ -111,7 +111,7 @@ func (e *Engine) runClaimed(
 	}
 
 	a.Ran = true
-	verdict := NoAnswer // unless the function returns
+	verdict := NotPermanent // unless the function returns
 	defer func() { end = run.end(verdict, err) }()
 	if err = c.Task.Run(run); err == nil {
 		verdict = Success
@@ -124,9 +124,9 @@ func (e *Engine) runClaimed(
 const stepExpired = "the step %q may have finished more than two days ago, and the store did not keep the steps of this key: " +
 	"finish the request by hand and call Operation.Resolve, or call Operation.Forget to run all steps again"
 
-// unprotected runs the function without a claim, because the store has failed and the call has WithFailOpen. Duplicates
+// runUnprotected runs the function without a claim, because the store has failed and the call has WithFailOpen. Duplicates
 // can run at the same time.
-func (e *Engine) unprotected(ctx context.Context, c *Call, own *inflight.Work[progress], problem *Problem) (Answer, error) {
+func (e *Engine) runUnprotected(ctx context.Context, c *Call, own *inflight.Work[progress], problem *Problem) (Answer, error) {
 	c.Task.Notify(ctx, Notice{Kind: NoticeFailedOpen, Err: c.Task.Error(problem)})
 	run := e.newRun(ctx, c, &driver.ClaimResult{})
 	e.calls.Report(own, progress{run: run})

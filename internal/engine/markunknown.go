@@ -8,22 +8,22 @@ import (
 	"github.com/idem-go/idem/internal/engine/request"
 )
 
-// GiveUp marks the outcome of an unfinished key as unknown. The store keeps the input, so Resume can
+// MarkUnknown marks the outcome of an unfinished key as unknown. The store keeps the input, so Resume can
 // still run the function if the key is later resolved as not run. done is false if the key is not
 // unfinished any more.
-func (e *Engine) GiveUp(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
+func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	r, ok := driver.As[driver.Resolver](e.given)
 	if !ok || !e.caps.Features.Has(driver.FeatureCorrect) || k.State == 0 {
-		return request.Send(ctx, nil, request.Background, e.giveUpByClaim, k, nil)
+		return request.Send(ctx, nil, request.Background, e.markUnknownByClaim, k, nil)
 	}
 	p := driver.ResolveParams{Key: k.Key, Fence: k.Fence, From: k.State, Action: driver.ResolveGiveUp, Format: RecordFormat}
 	res, err := request.Send(ctx, nil, request.Background, r.Resolve, p, nil)
 	return res.Applied, err
 }
 
-// giveUpByClaim works with every driver, and with a record that has expired. The claim looks like
+// markUnknownByClaim works with every driver, and with a record that has expired. The claim looks like
 // another run of the function.
-func (e *Engine) giveUpByClaim(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
+func (e *Engine) markUnknownByClaim(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	claim := driver.ClaimParams{
 		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: briefLease,
 		OnLapse: driver.Uncertain, Guarantee: e.guarantee, Retention: driver.RetainForever, Format: RecordFormat,

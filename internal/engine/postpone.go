@@ -12,7 +12,7 @@ import (
 // untilRetried is how long a key that waits for its caller is hidden from Resume.
 const untilRetried = century
 
-// leaveToCaller keeps Resume from finishing a call that has ended with [FailedInDoubt]. The caller
+// leaveToCaller keeps Resume from finishing a call that has ended with [FailedAmbiguously]. The caller
 // takes the failure for the answer, and may pay in another way. The key stays unfinished, so a retry
 // or an operator can continue it.
 //
@@ -20,7 +20,7 @@ const untilRetried = century
 // the store has confirmed that Resume leaves the key alone.
 func (e *Engine) leaveToCaller(ctx context.Context, c *Call, a Answer, failure error) (Answer, error) {
 	if outer := FromContext(ctx); outer != nil { // its function probably returns the same error, which it must not store either
-		outer.nestedDoubt.Store(true)
+		outer.nestedAmbiguous.Store(true)
 	}
 
 	resumer, resumes := driver.As[driver.Resumer](e.given)

@@ -26,10 +26,10 @@ type Run struct {
 	ClaimedAt  time.Time
 
 	engine    *Engine
-	deadline  time.Time  // when the other calls of the key stop waiting for the run; zero: never
-	stepsKept bool       // see [driver.ClaimResult]
-	tookOver  bool       // see [driver.ClaimResult]
-	after     *followUps // nil unless the run has a transaction
+	deadline  time.Time    // when the other calls of the key stop waiting for the run; zero: never
+	stepsKept bool         // see [driver.ClaimResult]
+	tookOver  bool         // see [driver.ClaimResult]
+	after     *commitHooks // nil unless the run has a transaction
 	token     driver.Token
 	leaseEnd  time.Time // when the lease ends if it is not renewed; zero: there is no lease
 
@@ -37,16 +37,16 @@ type Run struct {
 	keeper *lease.Keeper
 	ended  bool
 	steps  int // how many steps are running
-	notes  runNotes
+	state  runState
 
-	noEffectIn []string // for each call of NoEffect, the path of its step
-	stepDoubt  bool     // a step has failed without an answer, and without a call of NoEffect
+	noEffectIn        []string // for each call of NoEffect, the path of its step
+	stepMayHaveEffect bool     // a step has failed, not permanently, and without a call of NoEffect
 
-	nestedDoubt atomic.Bool // a nested call has ended with [FailedInDoubt]
+	nestedAmbiguous atomic.Bool // a nested call has ended with [FailedAmbiguously]
 }
 
-// runNotes is what a function has told its run, besides its result.
-type runNotes struct {
+// runState is what a function and its steps have told their run, besides the result.
+type runState struct {
 	retention   time.Duration // the argument of Retain; 0: use the settings
 	unrecorded  bool          // the function has called DoNotRecord
 	noEffect    bool          // see [Run.hadNoEffect]; set by stop
@@ -81,7 +81,7 @@ func (e *Engine) newRun(ctx context.Context, c *Call, claim *driver.ClaimResult)
 	r := &Run{
 		Context: lazyctx.Context{Parent: ctx}, Call: *c, engine: e,
 		Fence: claim.Fence, Generation: claim.Generation, Attempt: claim.Attempt, ClaimedAt: claim.ClaimedAt,
-		notes: runNotes{halfDone: claim.TookOver}, tookOver: claim.TookOver, stepsKept: claim.StepsKept,
+		state: runState{halfDone: claim.TookOver}, tookOver: claim.TookOver, stepsKept: claim.StepsKept,
 	}
 	if e.tx == nil {
 		r.deadline = time.Now().Add(c.Settings.MaxLease)
@@ -98,7 +98,7 @@ func (r *Run) Value(key any) any {
 		return r
 	}
 	value := r.Context.Value(key)
-	if s, ok := value.(session); ok && r.engine.tx == nil {
+	if s, ok := value.(mongoSession); ok && r.engine.tx == nil {
 		r.reportForeign(s)
 	}
 	return value
@@ -121,7 +121,7 @@ func (r *Run) Err() error {
 	return r.Context.Err()
 }
 
-// watchLease starts to watch the lease of an ephemeral driver; see [Run.holds]. If the lease of
+// watchLease starts to watch the lease of an ephemeral driver; see [Run.setLease]. If the lease of
 // any driver is already over, watchLease returns only after the context is cancelled, so that the function does
 // not continue while another call runs its key.
 func (r *Run) watchLease() {
@@ -130,10 +130,10 @@ func (r *Run) watchLease() {
 	}
 }
 
-// holds records the token and the expiry time of the run's lease, and starts to renew the lease.
+// setLease records the token and the expiry time of the run's lease, and starts to renew the lease.
 // With an ephemeral driver, the lease lasts as long as the function may run, and needs no renewal.
 // In that case keepLease is called lazily, by [Run.Done] or [Run.Err].
-func (r *Run) holds(token driver.Token, end time.Time) {
+func (r *Run) setLease(token driver.Token, end time.Time) {
 	r.mu.Lock()
 	r.token, r.leaseEnd = token, end
 	r.mu.Unlock()
@@ -174,34 +174,34 @@ func (r *Run) lose(cause error) {
 	r.Task.Notify(r, Notice{Kind: NoticeLeaseLost, Fence: r.Fence, Attempt: r.Attempt, Err: err})
 }
 
-// stop ends the run, because its function has returned. The returned notes count a running step as
+// stop ends the run, because its function has returned. The returned state counts a running step as
 // finished, because the step may still take effect.
-func (r *Run) stop() runNotes {
+func (r *Run) stop() runState {
 	r.mu.Lock()
 	r.ended = true
 	if r.keeper != nil {
 		r.keeper.Stop()
 	}
-	notes := r.notes
-	notes.halfDone = notes.halfDone || r.steps > 0
-	notes.noEffect = r.hadNoEffect()
+	state := r.state
+	state.halfDone = state.halfDone || r.steps > 0
+	state.noEffect = r.hadNoEffect()
 	r.mu.Unlock()
 	r.Cancel(nil)
-	return notes
+	return state
 }
 
 // end stops the run, and returns how it has ended. failure is the error of the function.
 func (r *Run) end(v Verdict, failure error) runEnd {
-	notes := r.stop()
+	state := r.stop()
 	facts := Facts{
 		Verdict: v, FollowsRun: r.FollowsRun(),
-		NoEffect: notes.noEffect, Unrecorded: notes.unrecorded, StepUnknown: notes.stepUnknown,
+		NoEffect: state.noEffect, Unrecorded: state.unrecorded, StepUnknown: state.stepUnknown,
 	}
-	return runEnd{ending: facts.Ending(), failure: failure, retention: notes.retention, abandoned: notes.abandoned, rolledBack: notes.rolledBack}
+	return runEnd{ending: facts.Ending(), failure: failure, retention: state.retention, abandoned: state.abandoned, rolledBack: state.rolledBack}
 }
 
 // FollowsRun reports whether an earlier run of the key, or of a nested call that has failed, may have had its effect.
-func (r *Run) FollowsRun() bool { return r.Attempt > 1 || r.tookOver || r.nestedDoubt.Load() }
+func (r *Run) FollowsRun() bool { return r.Attempt > 1 || r.tookOver || r.nestedAmbiguous.Load() }
 
 // wait waits until the goroutine that renews the lease of a stopped run has ended.
 func (r *Run) wait() {
@@ -222,8 +222,8 @@ func (r *Run) BeginStep(path string) (end func(Verdict)) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.steps--
-		r.notes.halfDone = r.notes.halfDone || v == Success
-		r.stepDoubt = r.stepDoubt || v == NoAnswer && !slices.ContainsFunc(r.noEffectIn[before:], covers)
+		r.state.halfDone = r.state.halfDone || v == Success
+		r.stepMayHaveEffect = r.stepMayHaveEffect || v == NotPermanent && !slices.ContainsFunc(r.noEffectIn[before:], covers)
 	}
 }
 
@@ -242,7 +242,7 @@ func (r *Run) mayBeginStep(now time.Time) bool {
 func (r *Run) RefuseStep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.notes.stepUnknown = true
+	r.state.stepUnknown = true
 }
 
 // MayHaveEffect tells the run that a part of its work may have been done. If its key is released, it stays unfinished,
@@ -250,7 +250,7 @@ func (r *Run) RefuseStep() {
 func (r *Run) MayHaveEffect() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.notes.halfDone = true
+	r.state.halfDone = true
 }
 
 // RolledBack tells the run that none of its work has been done. If its key is released, the run does not count as an
@@ -258,8 +258,8 @@ func (r *Run) MayHaveEffect() {
 func (r *Run) RolledBack() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.notes.halfDone = r.tookOver
-	r.notes.rolledBack = true
+	r.state.halfDone = r.tookOver
+	r.state.rolledBack = true
 }
 
 // Ended reports whether the function has returned.
@@ -271,7 +271,7 @@ func (r *Run) Ended() bool {
 
 // DoNotRecord makes the run end without storing its outcome. It returns an error if the function
 // has returned.
-func (r *Run) DoNotRecord() error { return r.set(func() { r.notes.unrecorded = true }) }
+func (r *Run) DoNotRecord() error { return r.set(func() { r.state.unrecorded = true }) }
 
 // NoEffect declares that the function has had no effect. When the function returns, its key is
 // released, even under AtMostOnce. step is the path of the step that says so, or "". A step cannot speak
@@ -280,27 +280,27 @@ func (r *Run) DoNotRecord() error { return r.set(func() { r.notes.unrecorded = t
 func (r *Run) NoEffect(step string) error {
 	return r.set(func() {
 		r.noEffectIn = append(r.noEffectIn, step)
-		r.stepDoubt = r.stepDoubt && r.steps > 0
+		r.stepMayHaveEffect = r.stepMayHaveEffect && r.steps > 0
 	})
 }
 
 // hadNoEffect reports whether [Run.NoEffect] counts. The caller holds the mutex.
-func (r *Run) hadNoEffect() bool { return len(r.noEffectIn) > 0 && !r.stepDoubt }
+func (r *Run) hadNoEffect() bool { return len(r.noEffectIn) > 0 && !r.stepMayHaveEffect }
 
 // Abandon declares that work which the function has begun continues after its return, out of its reach. A key that
 // would be released then stays claimed until its lease expires, as after a crash.
-func (r *Run) Abandon() error { return r.set(func() { r.notes.abandoned = true }) }
+func (r *Run) Abandon() error { return r.set(func() { r.state.abandoned = true }) }
 
 // StoresNothing reports whether the function has called NoEffect or DoNotRecord.
 func (r *Run) StoresNothing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.hadNoEffect() || r.notes.unrecorded
+	return r.hadNoEffect() || r.state.unrecorded
 }
 
 // Retain sets how long the outcome of the run is kept. It returns an error if the function has
 // returned.
-func (r *Run) Retain(d time.Duration) error { return r.set(func() { r.notes.retention = d }) }
+func (r *Run) Retain(d time.Duration) error { return r.set(func() { r.state.retention = d }) }
 
 func (r *Run) set(change func()) error {
 	r.mu.Lock()

@@ -59,7 +59,7 @@ func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult,
 	if ctx.Value(driver.TransactionKey{}) == nil {
 		record, _, problem := e.claim(ctx, c, &claim)
 		if problem == nil && record.Decision == driver.DecisionClaimed { // if the release fails, the key is unfinished when its lease expires
-			e.settle(ctx, c, &claim, runEnd{ending: NotStarted}, true, Answer{Record: record})
+			e.finishClaim(ctx, c, &claim, runEnd{ending: NotStarted}, true, Answer{Record: record})
 		}
 		return record, problem
 	}

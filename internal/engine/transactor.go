@@ -31,14 +31,14 @@ type begun struct {
 	leave   func() // tells the driver that the caller no longer waits to run the function
 }
 
-// beginTransaction runs fn in a transaction of the driver. The driver works in its own
+// transact runs fn in a transaction of the driver. The driver works in its own
 // goroutine, so that the call returns soon after the end of ctx, even if the server does
 // not answer. fn runs in the goroutine of the caller, so that the caller can recover its
 // panics. If the store is silent before fn has been called, the transaction begins again.
 //
 // A call that may have joined a transaction waits for the driver. Otherwise the caller could
 // commit half of the call, or use a session while the driver still does.
-func (e *Engine) beginTransaction(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
 	var t begun
 	joined := ctx.Value(driver.TransactionKey{}) != nil // until the driver has told
 	if joined {
@@ -56,7 +56,7 @@ func (e *Engine) beginTransaction(ctx context.Context, claim driver.ClaimParams,
 
 	if t.grant != nil {
 		joined = t.grant.claim.Joined
-		t.grant.run(ctx, fn, t.replies)
+		t.grant.call(ctx, fn, t.replies)
 	}
 	r, ok := receiveReply(ctx, t.replies, joined)
 	if !ok { // the transaction may be committing right now
@@ -114,10 +114,10 @@ func receiveReply(ctx context.Context, replies <-chan wait.Reply[driver.Transact
 	return wait.Receive(ctx, replies)
 }
 
-// run runs the function. If it panics or calls runtime.Goexit, run waits until the
+// call calls the function. If it panics or calls runtime.Goexit, call waits until the
 // driver has rolled back the transaction, and then lets the panic or the exit
 // continue.
-func (g *grant) run(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
+func (g *grant) call(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
 	end, returned := functionEnd{err: errAborted}, false
 	defer func() {
 		g.ended <- end

@@ -11,7 +11,7 @@ import (
 // Joins reports whether a call of e with ctx is a part of the transaction of the run that ctx belongs to.
 func (e *Engine) Joins(ctx context.Context) bool {
 	tx := ctx.Value(driver.TransactionKey{})
-	if tx == nil || followUpsOf(ctx) == nil { // the program has hidden that transaction, or has begun another one
+	if tx == nil || commitHooksOf(ctx) == nil { // the program has hidden that transaction, or has begun another one
 		return false
 	}
 	if shared, ok := tx.(sharedTransaction); ok {
@@ -23,14 +23,14 @@ func (e *Engine) Joins(ctx context.Context) bool {
 // sharedTransaction is a transaction that other drivers can join too.
 type sharedTransaction interface{ JoinedBy(d driver.Driver) bool }
 
-// session is what the client of MongoDB keeps in a context.
-type session interface{ TransactionRunning() bool }
+// mongoSession is what the client of MongoDB keeps in a context.
+type mongoSession interface{ TransactionRunning() bool }
 
 var errForeign = errors.New("the function uses a MongoDB transaction of its caller, whose rollback would undo the effect " +
 	"but keep the outcome: call idem outside the transaction, or pass its context through FindTransaction of a MongoDB store")
 
 // reportForeign reports the first function that finds a transaction which no driver has hidden.
-func (r *Run) reportForeign(s session) {
+func (r *Run) reportForeign(s mongoSession) {
 	hidden := reflect.ValueOf(s).IsZero()
 	if !hidden && s.TransactionRunning() && !r.engine.misuseReported.Swap(true) {
 		r.Task.Notify(r.Parent, Notice{Kind: NoticeTransaction, Fence: r.Fence, Attempt: r.Attempt, Err: errForeign})

@@ -26,11 +26,11 @@ func withGrace(ctx context.Context, until time.Time) (context.Context, context.C
 type keyUpdate struct {
 	driver.CompleteParams
 
-	failure error                // the failure in Outcome; nil: Outcome holds a result
-	release driver.ReleaseParams // the request if To is zero
-	fence   int64                // the fence of the run
-	attempt int                  // the number of the run
-	giveUp  time.Duration        // how long the store may fail before that is reported; see [longestOutage]
+	failure     error                // the failure in Outcome; nil: Outcome holds a result
+	release     driver.ReleaseParams // the request if To is zero
+	fence       int64                // the fence of the run
+	attempt     int                  // the number of the run
+	reportAfter time.Duration        // how long the store may fail before that is reported; see [longestOutage]
 }
 
 // outlastsLease reports whether a claim has consequences after its lease has expired: the outcome of the key becomes
@@ -52,11 +52,11 @@ func longestOutage(c *Call, claim *driver.ClaimParams) time.Duration {
 	return c.Settings.LeaseTTL
 }
 
-// send sends the update to the store, and repeats it while the store fails. It returns when the store has confirmed the
+// sendUpdate sends the update to the store, and repeats it while the store fails. It returns when the store has confirmed the
 // update, when LeaseTTL has passed, or one grace period after the end of ctx. done reports whether the store has
-// confirmed it. If send returns without a reply, the engine keeps retrying in the background; see [outcomeOutage].
+// confirmed it. If sendUpdate returns without a reply, the engine keeps retrying in the background; see [outcomeOutage].
 // It does not repeat a request after an error that would stay the same, such as [driver.ErrLost].
-func (e *Engine) send(ctx context.Context, c *Call, s *keyUpdate) (res driver.CompleteResult, done bool) {
+func (e *Engine) sendUpdate(ctx context.Context, c *Call, s *keyUpdate) (res driver.CompleteResult, done bool) {
 	if e.caps.Ephemeral { // such a driver replies at once, so a context with a deadline would only cost time
 		if res, err := e.sendOnce(context.WithoutCancel(ctx), c, s); err == nil {
 			return res, true
@@ -79,19 +79,19 @@ func (e *Engine) send(ctx context.Context, c *Call, s *keyUpdate) (res driver.Co
 }
 
 // sendLater repeats the update in the background. It was first sent at the time began, and has last failed with err.
-// After s.giveUp, sendLater reports the failure and stops, unless the update is an outcome; see [outcomeOutage].
+// After s.reportAfter, sendLater reports the failure and stops, unless the update is an outcome; see [outcomeOutage].
 func (e *Engine) sendLater(ctx context.Context, c Call, s keyUpdate, began time.Time, err error) {
 	reported := false
 	report := func(err error, last bool) {
-		if err != nil && !reported && (last || time.Since(began) >= s.giveUp) {
+		if err != nil && !reported && (last || time.Since(began) >= s.reportAfter) {
 			reported = true
 			e.confirmed(ctx, &c, &s, err)
 		}
 	}
 
-	until := began.Add(s.giveUp)
+	until := began.Add(s.reportAfter)
 	if s.To != 0 {
-		until = began.Add(max(s.giveUp, outcomeOutage))
+		until = began.Add(max(s.reportAfter, outcomeOutage))
 	}
 	report(err, false)
 	if !time.Now().Before(until) {
