@@ -210,9 +210,7 @@ func (c *call) markMoved(ctx context.Context, key driver.Key, owner string, atte
 	s.observer = Observer{}
 
 	t := task[struct{}]{fn: func(ctx context.Context) (struct{}, error) {
-		if tx, ok := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction); ok {
-			tx.MarkUsed()
-		}
+		engine.MarkTransactionUsed(ctx)
 		if engine.FromContext(ctx).Attempt > attempts+1 {
 			return struct{}{}, errFormerKeyUsed
 		}

@@ -45,8 +45,8 @@ func commitHooksOf(ctx context.Context) *commitHooks {
 	if run == nil || run.after == nil {
 		return nil
 	}
-	tx := ctx.Value(driver.TransactionKey{})
-	if !reflect.ValueOf(tx).Comparable() || tx != run.Value(driver.TransactionKey{}) {
+	tx := transactionOf(ctx)
+	if !reflect.ValueOf(tx).Comparable() || tx != transactionOf(run) {
 		return nil
 	}
 	return run.after
@@ -107,7 +107,7 @@ func (l *commitHooks) isEmpty() bool {
 // commit cannot be seen, or because the transaction was rolled back already.
 func AfterCommit(ctx context.Context, f func(context.Context)) error {
 	after := context.WithoutCancel(ctx)
-	if ctx.Value(driver.TransactionKey{}) == nil {
+	if !inTransaction(ctx) {
 		f(after)
 		return nil
 	}
@@ -133,7 +133,7 @@ func reportPanic(ctx context.Context) {
 // AfterAnyCommit calls f after the commit of the innermost transaction of ctx whose commit can be seen, or at once if ctx
 // has no transaction. It does not call f if there is no such transaction.
 func AfterAnyCommit(ctx context.Context, f func()) {
-	if ctx.Value(driver.TransactionKey{}) == nil {
+	if !inTransaction(ctx) {
 		f()
 		return
 	}

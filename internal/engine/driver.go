@@ -86,6 +86,27 @@ func Once[P, R any](ctx context.Context, send func(context.Context, P) (R, error
 	return request.Send(ctx, nil, request.Once, send, p, nil)
 }
 
+// enter begins a call: it returns the result of [Engine.prepareContext]. Call leave when the call returns.
+func (e *Engine) enter(ctx context.Context) (_ context.Context, leave func()) {
+	leave = func() {}
+	if e.simulation != nil {
+		leave = e.simulation.Begin(ctx)
+	}
+	return e.prepareContext(ctx), leave
+}
+
+// prepareContext adds to the context of a caller what only the driver knows: the transaction that the program has begun
+// with its client, and the [Simulation] that the driver belongs to.
+func (e *Engine) prepareContext(ctx context.Context) context.Context {
+	if e.simulation != nil {
+		ctx = WithSimulation(ctx, e.simulation)
+	}
+	if e.finder != nil {
+		ctx = e.finder.FindTransaction(ctx)
+	}
+	return ctx
+}
+
 // Base returns the driver that d wraps, removing every layer of wrapping, or d itself if it wraps
 // none.
 func Base(d driver.Driver) driver.Driver {

@@ -51,7 +51,7 @@ func (e *Engine) executeInTransaction(ctx context.Context, c *Call, own *infligh
 		e.confirmCommit(ctx, c.Task, claim, &t)
 		if t.err == nil {
 			e.reportEmpty(ctx, c.Task, &t)
-			a := e.answerOf(c, &t, ctx.Value(driver.TransactionKey{}) != nil, asked)
+			a := e.answerOf(c, &t, inTransaction(ctx), asked)
 			if a.Ran {
 				a.after = t.after
 			} else {

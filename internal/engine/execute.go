@@ -6,19 +6,13 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/inflight"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // Execute runs the task for the key, or returns the outcome that the key has already.
 func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
-	if e.simulation != nil {
-		end := e.simulation.Begin(ctx)
-		defer end()
-		ctx = WithSimulation(ctx, e.simulation)
-	}
-	if e.finder != nil {
-		ctx = e.finder.FindTransaction(ctx)
-	}
+	ctx, leave := e.enter(ctx)
+	defer leave()
+
 	a, err := e.execute(ctx, c)
 	a.after.keep()                   // only now, so that duplicates do not wait for these functions
 	if p, ok := err.(*Problem); ok { //nolint:errorlint // a wrapped problem belongs to another call
@@ -27,6 +21,7 @@ func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
 	return a, err
 }
 
+// execute finds the answer in the cache, gets it from another call of the key in this process, or asks the store.
 func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 	if ctx.Err() != nil {
 		return Answer{}, contextEnded(ctx, StoreFailed, "the context ended before the call")
@@ -40,7 +35,7 @@ func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 	if c.Settings.Wait > 0 {
 		w.until = time.Now().Add(c.Settings.Wait)
 	}
-	if e.tx != nil && ctx.Value(driver.TransactionKey{}) != nil {
+	if e.tx != nil && inTransaction(ctx) {
 		// The call sees uncommitted changes of the transaction, so it must not share its answer.
 		return e.lead(ctx, c, nil, driver.ClaimResult{}, &w)
 	}
@@ -49,7 +44,7 @@ func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 		own := new(inflight.Work[progress])
 		leader := e.calls.Join(c.Key, own)
 		if leader == nil {
-			return e.leadOthers(ctx, c, own, last, &w)
+			return e.lead(ctx, c, own, last, &w)
 		}
 		a, done, err := e.follow(ctx, c, leader, &w)
 		if done {
@@ -61,45 +56,38 @@ func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 	return e.lead(ctx, c, nil, driver.ClaimResult{}, &w)
 }
 
-// leadOthers calls lead, and then reports the answer to the followers.
-func (e *Engine) leadOthers(
-	ctx context.Context, c *Call, own *inflight.Work[progress], last driver.ClaimResult, w *waiting,
-) (a Answer, err error) {
-	defer func() {
-		e.calls.Leave(c.Key, own, func() progress { return e.lastProgress(ctx, c, a, err) })
-	}()
-	return e.lead(ctx, c, own, last, w)
-}
-
 // lead claims the key, and runs the function if the claim is granted. While another call runs the
-// key, lead repeats the claim until this call's wait is over. The parameter last is the store's
-// latest reply to the previous leader, if there was one.
+// key, lead repeats the claim until this call's wait is over. Then it reports the answer to its
+// followers; own is nil if it can have none. The parameter last is the store's latest reply to the
+// previous leader, if there was one.
 func (e *Engine) lead(ctx context.Context, c *Call, own *inflight.Work[progress], last driver.ClaimResult, w *waiting) (a Answer, err error) {
-	a.Record = last
+	if own != nil {
+		defer func() { // after a panic, a and err are zero, so the followers ask the store
+			e.calls.Leave(c.Key, own, func() progress { return e.lastProgress(ctx, c, a, err) })
+		}()
+	}
+
 	pause := firstPause
 	if last.Decision != 0 {
 		pause = longestPause
 	}
 	for {
-		if w.keepWaiting(c, &a.Record) {
-			w.notify(ctx, c, &a.Record)
-			record := a.Record
-			e.calls.Report(own, progress{record: &record})
-			shortest, leave := e.joinWaiters()
-			awake := wait.Sleep(ctx, nextPause(max(pause, shortest), &a.Record, w.until))
-			leave()
-			if !awake {
-				return a, endedWaiting(ctx, &a.Record)
+		if w.keepWaiting(c, &last) {
+			if !e.sleep(ctx, c, own, last, w, pause) {
+				return Answer{Record: last}, endedWaiting(ctx, &last)
 			}
 			pause = min(pause*3/2, longestPause)
 		}
+
+		var answer Answer
 		if e.tx != nil {
-			a, err = e.executeInTransaction(ctx, c, own)
+			answer, err = e.executeInTransaction(ctx, c, own)
 		} else {
-			a, err = e.executeWithLease(ctx, c, own)
+			answer, err = e.executeWithLease(ctx, c, own)
 		}
-		if err != nil || a.Ran || !w.keepWaiting(c, &a.Record) {
-			return a, err
+		if err != nil || answer.Ran || !w.keepWaiting(c, &answer.Record) {
+			return answer, err
 		}
+		last = answer.Record
 	}
 }

@@ -26,12 +26,7 @@ const (
 //
 // The returned context carries the transaction in the form that the engine knows, and the [Simulation] if there is one.
 func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver.ClaimResult, error) {
-	if e.simulation != nil {
-		ctx = WithSimulation(ctx, e.simulation)
-	}
-	if e.finder != nil {
-		ctx = e.finder.FindTransaction(ctx)
-	}
+	ctx = e.prepareContext(ctx)
 	c.Owner = scheduling
 
 	for try := 1; ; try++ {
@@ -56,7 +51,7 @@ func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver
 
 func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult, *Problem) {
 	claim := e.claimParams(c, 0)
-	if ctx.Value(driver.TransactionKey{}) == nil {
+	if !inTransaction(ctx) {
 		record, _, problem := e.claim(ctx, c, &claim)
 		if problem == nil && record.Decision == driver.DecisionClaimed { // if the release fails, the key is unfinished when its lease expires
 			e.finishClaim(ctx, c, &claim, runEnd{ending: NotStarted}, true, Answer{Record: record})

@@ -40,7 +40,7 @@ type begun struct {
 // commit half of the call, or use a session while the driver still does.
 func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
 	var t begun
-	joined := ctx.Value(driver.TransactionKey{}) != nil // until the driver has told
+	joined := inTransaction(ctx) // until the driver has told
 	if joined {
 		t, err = e.begin(ctx, ctx, claim)
 	} else {

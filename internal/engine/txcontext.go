@@ -8,9 +8,18 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
+// A context carries its innermost open transaction under [driver.TransactionKey]. Only this file reads that key. A
+// transaction that the program has begun is there only after [Engine.prepareContext].
+
+// transactionOf returns the driver's value for the innermost open transaction of ctx, or nil.
+func transactionOf(ctx context.Context) any { return ctx.Value(driver.TransactionKey{}) }
+
+// inTransaction reports whether ctx carries an open transaction.
+func inTransaction(ctx context.Context) bool { return transactionOf(ctx) != nil }
+
 // Joins reports whether a call of e with ctx is a part of the transaction of the run that ctx belongs to.
 func (e *Engine) Joins(ctx context.Context) bool {
-	tx := ctx.Value(driver.TransactionKey{})
+	tx := transactionOf(ctx)
 	if tx == nil || commitHooksOf(ctx) == nil { // the program has hidden that transaction, or has begun another one
 		return false
 	}
@@ -37,13 +46,20 @@ func (r *Run) reportForeign(s mongoSession) {
 	}
 }
 
+// MarkTransactionUsed declares that the function of ctx need not ask for its transaction; see [Engine.reportUnused].
+func MarkTransactionUsed(ctx context.Context) {
+	if tx, watched := transactionOf(ctx).(driver.WatchedTransaction); watched {
+		tx.MarkUsed()
+	}
+}
+
 var errUnused = errors.New("the ExactlyOnce function has succeeded without asking for its transaction, " +
 	"so what it has written can be written twice: write with idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool, " +
 	"or on MongoDB with the context of the function")
 
 // reportUnused reports the first function that has succeeded without asking for the transaction in ctx.
 func (e *Engine) reportUnused(ctx context.Context, task Task) {
-	tx, watched := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction)
+	tx, watched := transactionOf(ctx).(driver.WatchedTransaction)
 	if watched && !tx.Used() && !e.misuseReported.Swap(true) {
 		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: errUnused})
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/inflight"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -43,6 +44,17 @@ func (w *waiting) notify(ctx context.Context, c *Call, record *driver.ClaimResul
 		w.notified = true
 		c.Task.Notify(ctx, Notice{Kind: NoticeWaiting, Fence: record.Fence, Attempt: record.Attempt, Owner: record.Owner})
 	}
+}
+
+// sleep pauses a leader between two claims, while the call that record describes runs the key. It returns false if ctx
+// has ended.
+func (e *Engine) sleep(ctx context.Context, c *Call, own *inflight.Work[progress], record driver.ClaimResult, w *waiting, pause time.Duration) bool {
+	w.notify(ctx, c, &record)
+	e.calls.Report(own, progress{record: &record})
+
+	shortest, leave := e.joinWaiters()
+	defer leave()
+	return wait.Sleep(ctx, nextPause(max(pause, shortest), &record, w.until))
 }
 
 // nextPause returns how long to wait before the store is asked again. The pause ends at the latest
