@@ -3,6 +3,7 @@ package idem
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/idem-go/idem/driver"
@@ -11,20 +12,79 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// ask passes the call to the engine. If the record has a former fingerprint of the request, ask
-// puts that fingerprint into ec and asks again, so the engine and the drivers compare only one.
-func (c *call) ask(ctx context.Context, e *engine.Engine, ec *engine.Call) (engine.Answer, error) {
-	a, err := e.Execute(ctx, ec)
-	if err == nil && isMergedMark(a.Record.Outcome, a.Record.Owner) {
-		if err := c.removeMergedMark(ctx, ec.Key, a.Record.Fence); err != nil {
-			return engine.Answer{}, err
-		}
-		a, err = e.Execute(ctx, ec)
+// An earlier version of idem or of the program may have stored a request under another key, or with another fingerprint.
+// A call meets all such cases here: followEarlierVersions chooses its record, and acceptEarlierVersions looks at a record
+// that it has not written. The cases are
+//
+//   - the first format, in firstformat.go;
+//   - [WithFormerKey], in formerkey.go;
+//   - former fingerprints, and the merged scopes of [WithOuterScope], in this file.
+
+// location says which record a call uses.
+type location struct {
+	key          driver.Key
+	generation   int64  // see [engine.Call]
+	withoutInput bool   // the call stores no input, because Resume does not look in that scope
+	ownerSuffix  string // see nestedOwnerSuffix
+}
+
+// followEarlierVersions returns the record of a call. It has the present key, unless an earlier version has stored the
+// request under another one.
+func (c *call) followEarlierVersions(ctx context.Context, present driver.Key, r *request) (location, error) {
+	record, found, err := c.followFirstFormat(ctx, present, r)
+	if err != nil && !c.settings.FailOpen {
+		return location{}, err
 	}
-	if err != nil || a.Ran || driver.SameFingerprint(a.Record.Fingerprint, ec.Fingerprint) {
-		return a, err
+	if found { // if the record expires now, its generation changes, and duplicates use the present key
+		return location{key: record.Key, generation: record.Generation, withoutInput: true}, nil
 	}
 
+	key, err := c.followFormerKeys(ctx, present, r)
+	if err != nil && (!c.settings.FailOpen || !errors.Is(err, ErrStore)) {
+		return location{}, err
+	}
+	if key == present && r.inherited != (span{}) {
+		return location{key: key, ownerSuffix: nestedOwnerSuffix}, nil
+	}
+	return location{key: key}, nil
+}
+
+// followEarlierVersions makes the record under which an earlier version has stored the request the target, if there is
+// one.
+func (t *target) followEarlierVersions(ctx context.Context, r *request) error {
+	present := t.stored
+	if err := t.followFirstFormat(ctx, r); err != nil || t.stored != present {
+		return err
+	}
+	return t.followFormerKey(ctx, r)
+}
+
+// acceptEarlierVersions gets the answer of the engine to a call whose function has not run. It returns that answer, unless
+// the record has a former fingerprint of the request, or only says that a request has moved.
+func (c *call) acceptEarlierVersions(ctx context.Context, e *engine.Engine, asked *engine.Call, a engine.Answer) (_ engine.Answer, err error) {
+	if isMergedMark(a.Record.Outcome, a.Record.Owner) {
+		if err := c.removeMergedMark(ctx, asked.Key, a.Record.Fence); err != nil {
+			return engine.Answer{}, err
+		}
+		if a, err = e.Execute(ctx, asked); err != nil || a.Ran {
+			return a, err
+		}
+	}
+	if !driver.SameFingerprint(a.Record.Fingerprint, asked.Fingerprint) {
+		if a, err = c.useFormerFingerprint(ctx, e, asked, a); err != nil || a.Ran {
+			return a, err
+		}
+	}
+	if driver.SameFingerprint(a.Record.Fingerprint, asked.Fingerprint) && bytes.Equal(a.Record.Outcome, movedOutcome) {
+		a.Recorded = false
+		return a, c.moved(ctx)
+	}
+	return a, nil
+}
+
+// useFormerFingerprint gets an answer whose record has another fingerprint. If that is a former one of the request, it
+// puts it into asked and asks again, so the engine and the drivers compare only one.
+func (c *call) useFormerFingerprint(ctx context.Context, e *engine.Engine, asked *engine.Call, a engine.Answer) (engine.Answer, error) {
 	same, err := c.former.contain(a.Record.Fingerprint, c.op.fingerprintKey)
 	if err != nil {
 		return engine.Answer{}, c.fail(ErrConfig, err)
@@ -33,19 +93,19 @@ func (c *call) ask(ctx context.Context, e *engine.Engine, ec *engine.Call) (engi
 		return a, nil
 	}
 
-	current := ec.Fingerprint
-	ec.Fingerprint = a.Record.Fingerprint
+	current := asked.Fingerprint
+	asked.Fingerprint = a.Record.Fingerprint
 	if a.Record.Decision == driver.DecisionCompleted {
 		return a, nil
 	}
-	a, err = e.Execute(ctx, ec)
+	a, err = e.Execute(ctx, asked)
 	if err != nil || a.Ran || !bytes.Equal(a.Record.Fingerprint, current) {
 		return a, err
 	}
 
 	// The record was removed, and a duplicate has made a new one.
-	ec.Fingerprint = current
-	return e.Execute(ctx, ec)
+	asked.Fingerprint = current
+	return e.Execute(ctx, asked)
 }
 
 // Earlier releases inherited only the first of equal scopes. So callers with the scopes 1, 1, 2 and 1, 2, 1 shared the

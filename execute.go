@@ -1,7 +1,6 @@
 package idem
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"strings"
@@ -82,96 +81,25 @@ func Do(ctx context.Context, key string, fn func(context.Context) error, opts ..
 	return err
 }
 
-// execute checks the key, the function and the options, and then runs w for the key.
-func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (Info, error) {
+// execute runs w for the key: it checks the call, finds its record, and passes it to the engine between Begin and End of
+// its [Observer].
+func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (info Info, err error) {
 	c := w.common()
 	c.key = strings.Clone(key) // some frameworks reuse the bytes of their strings
-	if err := c.findOperation(ctx, opts); err != nil {
-		return c.info(), err
-	}
-	r, err := c.apply(ctx, opts)
+	r, err := c.prepare(ctx, w, opts)
 	if err != nil {
-		return c.info(), c.fail(ErrConfig, err)
-	}
-	if r.orphaned {
-		return c.info(), c.fail(ErrConfig, errNoOuterScope)
-	}
-	if !w.callable() {
-		return c.info(), c.fail(ErrConfig, errors.New("the function must not be nil"))
-	}
-	if identity.Blank(c.key) {
-		return c.info(), c.fail(ErrInvalidKey, errors.New("the key is blank: use a key that names the request, for example the number of an order"))
-	}
-	if c.typ, err = c.op.resultType(w.resultType(), c.settings); err != nil {
-		return c.info(), c.fail(ErrConfig, err)
-	}
-	c.reportIgnored(ctx, r.ignored)
-	c.former = r.former
-	c.scope = r.scope
-	c.inherited = r.inherited
-	c.adapter = r.adapter
-	if err := c.checkSharedKey(ctx); err != nil {
 		return c.info(), err
 	}
-	if err := keepOuterPath(ctx); err != nil {
+	asked, ownerSuffix, err := c.locate(ctx, &r)
+	if err != nil {
 		return c.info(), err
 	}
-	if c.asked, err = c.locate(ctx, &r); err != nil {
-		return c.info(), err
-	}
-	if err := c.op.engine.CheckNesting(ctx, c.asked.Key); err != nil {
+	if err := c.op.engine.CheckNesting(ctx, asked.Key); err != nil {
 		return c.info(), c.fail(ErrConfig, err)
 	}
-	c.asked.Settings = &c.settings.Settings
-	c.asked.Task = w
 
-	var ownerSuffix string
-	if r.inherited != (span{}) && c.asked.Key == r.storedKey(c.op, c.key) {
-		ownerSuffix = nestedOwnerSuffix
-	}
-	return c.observe(ctx, w, &c.asked, ownerSuffix)
-}
-
-// locate returns which record the call uses, and what the call stores in it.
-func (c *call) locate(ctx context.Context, r *request) (engine.Call, error) {
-	if c.wrap != nil && c.wrap.resumed != nil {
-		k := c.wrap.resumed // this version of the program may compute another fingerprint
-		if k.Fence == 0 {   // Later has stored the call, in a savepoint that may have been rolled back
-			return engine.Call{Key: k.Key, Scheduled: k.Input, Resumed: true}, nil
-		}
-		return engine.Call{Key: k.Key, Fingerprint: k.Fingerprint, Generation: k.Generation, Input: k.Input, Resumable: true, Resumed: true}, nil
-	}
-
-	ec := engine.Call{Key: r.storedKey(c.op, c.key), Fingerprint: r.fingerprint}
-	record, found, err := c.followFirstFormat(ctx, ec.Key, r)
-	if err != nil && !c.settings.FailOpen {
-		return ec, err
-	}
-	if found { // it has no input, because Resume does not look in that scope
-		ec.Key = record.Key
-		ec.Generation = record.Generation // if the record expires now, duplicates use the present key
-		return ec, nil
-	}
-
-	ec.Key, err = c.followFormerKeys(ctx, ec.Key, r)
-	if err != nil && (!c.settings.FailOpen || !errors.Is(err, ErrStore)) {
-		return ec, err
-	}
-	if c.wrap != nil && c.wrap.input != nil {
-		ec.Resumable = true
-		ec.Input = c.encodeInput(ctx, ec.Key)
-	}
-	return ec, nil
-}
-
-// observe runs the call, and calls the Begin and End functions of its [Observer].
-func (c *call) observe(ctx context.Context, w work, ec *engine.Call, ownerSuffix string) (info Info, err error) {
 	info = c.info()
-	if begin := c.settings.observer.Begin; begin != nil {
-		if observed := begin(ctx, info); observed != nil {
-			ctx = observed
-		}
-	}
+	ctx = c.settings.observer.begin(ctx, info)
 	if end := c.settings.observer.End; end != nil {
 		c.timed = true
 		began := time.Now()
@@ -180,39 +108,98 @@ func (c *call) observe(ctx context.Context, w work, ec *engine.Call, ownerSuffix
 			end(ctx, info, err, time.Since(began))
 		}()
 	}
-	ec.Owner = ownerWith(c.settings.describeOwner(ctx), ownerSuffix) // ctx may carry a span that Begin started
-	info, a, err := c.run(ctx, c.op.engine, w, ec)
+
+	c.asked = asked
+	c.asked.Owner = ownerWith(c.settings.describeOwner(ctx), ownerSuffix) // ctx may carry a span that Begin started
+	c.asked.Settings = &c.settings.Settings
+	c.asked.Task = w
+	info, a, err := c.callEngine(ctx, c.op.engine, w, &c.asked)
 	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
-		c.op.expectations.resultTypes.put(runID{ec.Key, a.Record.Fence}, c.typ)
+		c.op.expectations.resultTypes.put(runID{c.asked.Key, a.Record.Fence}, c.typ) // for Resolve
 	}
 	return info, err
 }
 
-// run passes the call to the engine, and turns the engine's answer into a result or an error.
-func (c *call) run(ctx context.Context, e *engine.Engine, w work, ec *engine.Call) (Info, engine.Answer, error) {
-	a, err := c.ask(ctx, e, ec)
+// prepare applies the options, and checks them, the key and the function.
+func (c *call) prepare(ctx context.Context, w work, opts []ExecuteOption) (r request, err error) {
+	if err := c.findOperation(ctx, opts); err != nil {
+		return r, err
+	}
+	if r, err = c.apply(ctx, opts); err != nil {
+		return r, c.fail(ErrConfig, err)
+	}
+	if r.orphaned {
+		return r, c.fail(ErrConfig, errNoOuterScope)
+	}
+	if !w.callable() {
+		return r, c.fail(ErrConfig, errors.New("the function must not be nil"))
+	}
+	if identity.Blank(c.key) {
+		return r, c.fail(ErrInvalidKey, errors.New("the key is blank: use a key that names the request, for example the number of an order"))
+	}
+	if c.typ, err = c.op.resultType(w.resultType(), c.settings); err != nil {
+		return r, c.fail(ErrConfig, err)
+	}
+
+	c.reportIgnored(ctx, r.ignored)
+	c.former = r.former
+	c.scope = r.scope
+	c.inherited = r.inherited
+	c.adapter = r.adapter
+	if err := c.checkSharedKey(ctx); err != nil {
+		return r, err
+	}
+	return r, keepOuterPath(ctx)
+}
+
+// locate returns which record the call uses, and what the call stores in it.
+func (c *call) locate(ctx context.Context, r *request) (asked engine.Call, ownerSuffix string, err error) {
+	if c.wrap != nil && c.wrap.resumed != nil {
+		return resumedCall(c.wrap.resumed), "", nil
+	}
+
+	at, err := c.followEarlierVersions(ctx, r.storedKey(c.op, c.key), r)
+	if err != nil {
+		return engine.Call{}, "", err
+	}
+	asked = engine.Call{Key: at.key, Generation: at.generation, Fingerprint: r.fingerprint}
+	if c.wrap != nil && c.wrap.input != nil && !at.withoutInput {
+		asked.Resumable = true
+		asked.Input = c.encodeInput(ctx, at.key)
+	}
+	return asked, at.ownerSuffix, nil
+}
+
+// callEngine passes the call to the engine, and turns the engine's answer into a result or an error.
+func (c *call) callEngine(ctx context.Context, e *engine.Engine, w work, asked *engine.Call) (Info, engine.Answer, error) {
+	a, err := e.Execute(ctx, asked)
+	if err == nil && !a.Ran {
+		a, err = c.acceptEarlierVersions(ctx, e, asked, a)
+	}
+
 	info := c.info()
-	info.Fence, info.Attempt, info.Owner, info.Recorded = a.Record.Fence, a.Record.Attempt, a.Record.Owner, a.Recorded
+	info.Fence = a.Record.Fence
+	info.Attempt = a.Record.Attempt
+	info.Owner = a.Record.Owner
+	info.Recorded = a.Recorded
 	if a.Record.Decision != driver.DecisionUncertain {
 		info.CompletedAt = a.Record.CompletedAt
 	}
 	if a.Ran {
-		info.Ran, info.Owner = true, ec.Owner
+		info.Ran = true
+		info.Owner = asked.Owner
 		info.NoEffect = a.NoEffect
 		return info, a, err
 	}
+
 	w.reset() // the function may have set a result in a transaction that was rolled back
 	if err != nil {
 		return info, a, err
 	}
-	if !driver.SameFingerprint(a.Record.Fingerprint, ec.Fingerprint) {
+	if !driver.SameFingerprint(a.Record.Fingerprint, asked.Fingerprint) {
 		info.Recorded = false
 		return info, a, c.mismatch()
 	}
-	if bytes.Equal(a.Record.Outcome, movedOutcome) {
-		info.Recorded = false
-		return info, a, c.moved(ctx)
-	}
 	info.Replayed = a.Record.Decision == driver.DecisionCompleted
-	return info, a, c.answer(ctx, w, ec.Key, &a.Record)
+	return info, a, c.answer(ctx, w, asked.Key, &a.Record)
 }

@@ -42,6 +42,17 @@ type Observer struct {
 	End func(ctx context.Context, info Info, err error, took time.Duration)
 }
 
+// begin calls Begin, and returns the context for the call.
+func (o *Observer) begin(ctx context.Context, info Info) context.Context {
+	if o.Begin == nil {
+		return ctx
+	}
+	if observed := o.Begin(ctx, info); observed != nil {
+		return observed
+	}
+	return ctx
+}
+
 // WithObserver sets the functions that idem calls during each call, for example to count or trace
 // it. Default: none.
 func WithObserver(o Observer) Option {

@@ -39,8 +39,7 @@ type KeyOption interface {
 	keyOption()
 }
 
-// The type of an option decides which functions accept it. operationSetting, an [OperationOption],
-// is in operationoptions.go.
+// The type of an option decides which functions accept it.
 type (
 	settingOption func(s *settings, op *Operation) error // an Option
 	onOption      struct{ op *Operation }                // an ExecuteOption

@@ -177,12 +177,7 @@ func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (
 		t.stored.Scope = identity.JoinScope(op.space, slices.Insert(scopes, 1, identity.LaterScope)...)
 		return t, nil
 	}
-
-	present := t.stored
-	if err := t.followFirstFormat(ctx, &r); err != nil || t.stored != present {
-		return t, err
-	}
-	return t, t.followFormerKey(ctx, &r)
+	return t, t.followEarlierVersions(ctx, &r)
 }
 
 func (t *target) inspect(ctx context.Context) (driver.Record, bool, error) {

@@ -186,6 +186,15 @@ func (w *wrapped[In, Out]) runStored(
 	return res, err
 }
 
+// resumedCall returns what the engine is asked for a key that runs from its stored input. It takes the fingerprint from
+// the record, because this version of the program may compute another one.
+func resumedCall(k *driver.UnfinishedKey) engine.Call {
+	if k.Fence == 0 { // Later has stored the call, in a savepoint that may have been rolled back
+		return engine.Call{Key: k.Key, Scheduled: k.Input, Resumed: true}
+	}
+	return engine.Call{Key: k.Key, Fingerprint: k.Fingerprint, Generation: k.Generation, Input: k.Input, Resumable: true, Resumed: true}
+}
+
 // keyOf returns the key that was given to the call. If the input cannot be read, it returns the stored form of the key,
 // which may be shortened.
 func (w *wrapped[In, Out]) keyOf(k *driver.UnfinishedKey) string {

@@ -246,7 +246,7 @@ func storeStep(ctx context.Context, step stepPath, w work, policy engine.Policy)
 	if policy == engine.PolicyCache {
 		of.Name = identity.Shorten(name + " (failed)")
 	}
-	_, a, err = c.run(ctx, c.op.stepEngine, w, &engine.Call{
+	_, a, err = c.callEngine(ctx, c.op.stepEngine, w, &engine.Call{
 		Key: key, Fingerprint: run.Fingerprint, Owner: ownerWith(run.Owner, stepOwnerSuffix),
 		Settings: &s.Settings, Task: stepTask{w, run, of.Name}, Step: of,
 	})
