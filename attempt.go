@@ -8,7 +8,6 @@ import (
 
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
-	"github.com/idem-go/idem/internal/outgoing"
 )
 
 // Attempt is one run of an operation's function. [FromContext] returns it. Call its methods only
@@ -131,11 +130,10 @@ func (a *Attempt) StepKey(purpose string, steps ...string) string {
 // the client sends a new key in each run, and the other service acts each time; see [NoticeHazard].
 // [Strict] refuses such a request.
 func ContextWithPurpose(ctx context.Context, purpose string) context.Context {
-	return outgoing.WithPurpose(ctx, strings.Clone(purpose))
+	return context.WithValue(ctx, purposeKey{}, strings.Clone(purpose))
 }
 
-const randomKeyText = "a client of idem sends a random key from inside a run, so the other service acts again in the next run: " +
-	"pass the context of the request through idem.ContextWithPurpose"
+type purposeKey struct{}
 
 // sharePurpose notes that the step p has used a purpose. It reports whether a step beside p has used
 // it first.

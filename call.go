@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 )
@@ -93,7 +93,7 @@ type request struct {
 	fence       int64
 	state       driver.State // set by IfUnchanged
 	adapter     OutcomeAdapter
-	firstFormat firstformat.Option
+	firstFormat bridge.FirstFormatOption
 }
 
 // add adds the option o to the request. It ignores options that do not set a field of the request.
@@ -109,7 +109,7 @@ func (r *request) add(o any, op *Operation) (err error) {
 			return fmt.Errorf("IfFence(%d): a fence is above 0: take it from the result of Inspect", o)
 		}
 		r.fence = int64(o)
-	case firstformat.Option:
+	case bridge.FirstFormatOption:
 		r.firstFormat = o
 	case unchangedOption:
 		if o.fence <= 0 || o.state == 0 {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 )
 
@@ -122,9 +121,9 @@ const (
 )
 
 // mergedAddress returns the address that earlier releases used for the request, or false if that is the present one.
-func (r *request) mergedAddress(key string) (firstformat.Address, bool) {
+func (r *request) mergedAddress(key string) (identity.Address, bool) {
 	if r.inherited.to-r.inherited.from < 2 {
-		return firstformat.Address{}, false
+		return identity.Address{}, false
 	}
 
 	address := r.address(key)
@@ -153,7 +152,7 @@ func (c *call) followMergedKey(ctx context.Context, present driver.Key, r *reque
 		return c.op.keyAt(merged), nil
 	}
 
-	addresses := []firstformat.Address{merged}
+	addresses := []identity.Address{merged}
 	for _, f := range c.settings.formerKeys {
 		former, err := f.addressOf(merged)
 		if err != nil {
@@ -189,12 +188,12 @@ func (c *call) removeMergedMark(ctx context.Context, key driver.Key, fence int64
 }
 
 // address returns the key with the scopes of the request.
-func (r *request) address(key string) firstformat.Address {
-	return firstformat.Address{Key: key, Scopes: scopesIn(r.scope)}
+func (r *request) address(key string) identity.Address {
+	return identity.Address{Key: key, Scopes: scopesIn(r.scope)}
 }
 
 // keyAt returns the stored form of an address.
-func (op *Operation) keyAt(address firstformat.Address) driver.Key {
+func (op *Operation) keyAt(address identity.Address) driver.Key {
 	return driver.Key{Scope: identity.JoinScope(op.space, address.Scopes...), ID: identity.Shorten(address.Key)}
 }
 

@@ -6,8 +6,10 @@ import (
 	"log/slog"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/firstformat"
+	"github.com/idem-go/idem/internal/identity"
 )
 
 // WithFirstFormat sets whether calls look for records of the first format, which kept the keys of
@@ -28,25 +30,25 @@ func WithFirstFormat(look bool) Option {
 
 // nameless finds the record of a wrapped function, whose name was not part of the scope.
 type nameless struct {
-	input firstformat.Input // nil: the key was the same
+	input bridge.FirstFormatInput // nil: the key was the same
 }
 
-// FirstFormatAddresses implements [firstformat.Option].
-func (n nameless) FirstFormatAddresses(present firstformat.Address) []firstformat.Address {
-	former := firstformat.Address{Key: present.Key, Scopes: present.Scopes[1:]}
+// FirstFormatAddresses implements [bridge.FirstFormatOption].
+func (n nameless) FirstFormatAddresses(present identity.Address) []identity.Address {
+	former := identity.Address{Key: present.Key, Scopes: present.Scopes[1:]}
 	if n.input != nil {
 		former.Key = n.input.FirstFormatKey(present.Key)
 	}
-	return []firstformat.Address{former}
+	return []identity.Address{former}
 }
 
 // firstFormatInput returns the input of a wrapped function if it had another key in the first format,
 // and otherwise nil.
-func firstFormatInput[In any](in In) firstformat.Input {
-	if _, ok := any((*In)(nil)).(firstformat.Input); !ok { // asking in itself would allocate
+func firstFormatInput[In any](in In) bridge.FirstFormatInput {
+	if _, ok := any((*In)(nil)).(bridge.FirstFormatInput); !ok { // asking in itself would allocate
 		return nil
 	}
-	input, _ := any(in).(firstformat.Input)
+	input, _ := any(in).(bridge.FirstFormatInput)
 	return input
 }
 
@@ -119,7 +121,7 @@ func (c *call) looksForFirstFormat(ctx context.Context) bool {
 
 // findFirstFormat returns the record of the first format at one of the addresses. A record under the
 // present key takes precedence.
-func (c *call) findFirstFormat(ctx context.Context, present driver.Key, addresses []firstformat.Address) (driver.Record, bool, error) {
+func (c *call) findFirstFormat(ctx context.Context, present driver.Key, addresses []identity.Address) (driver.Record, bool, error) {
 	for _, address := range addresses {
 		key := c.op.keyAt(address)
 		if key == present {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/firstformat"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 )
@@ -55,7 +54,7 @@ func WithFormerKey(former func(key string, scopes []string) (formerKey string, f
 type formerKeyFunc func(key string, scopes []string) (string, []string)
 
 // addressOf returns the former address of a request.
-func (f formerKeyFunc) addressOf(present firstformat.Address) (former firstformat.Address, err error) {
+func (f formerKeyFunc) addressOf(present identity.Address) (former identity.Address, err error) {
 	err = outcome.Guard(func() error {
 		former.Key, former.Scopes = f(present.Key, slices.Clone(present.Scopes))
 		if identity.Blank(former.Key) || slices.Contains(former.Scopes, "") {
@@ -291,7 +290,7 @@ func (t *target) followFormerKey(ctx context.Context, r *request) error {
 // formerKeysOf returns the stored forms of the former keys of a call.
 func (w *wrapped[In, Out]) formerKeysOf(key string) (keys []driver.Key, _ error) {
 	for _, former := range w.op.defaults.formerKeys {
-		address, err := former.addressOf(firstformat.Address{Key: key, Scopes: w.scopes})
+		address, err := former.addressOf(identity.Address{Key: key, Scopes: w.scopes})
 		if err != nil {
 			return nil, err
 		}
@@ -312,7 +311,7 @@ const (
 
 // sharingOf returns the sharing of the former address that f has returned for present. The last n scopes of present
 // identify the caller.
-func (f formerKeyFunc) sharingOf(present, former firstformat.Address, n int) sharing {
+func (f formerKeyFunc) sharingOf(present, former identity.Address, n int) sharing {
 	var inKey []int // the indexes of the scopes that are not among the former ones
 	unmatched := slices.Clone(former.Scopes)
 	for i := len(present.Scopes) - n; i < len(present.Scopes); i++ {
@@ -339,7 +338,7 @@ func (f formerKeyFunc) sharingOf(present, former firstformat.Address, n int) sha
 }
 
 // putsIntoKey reports whether the former key follows the scope with the index i, if that is changed.
-func (f formerKeyFunc) putsIntoKey(present, former firstformat.Address, i int) bool {
+func (f formerKeyFunc) putsIntoKey(present, former identity.Address, i int) bool {
 	present.Scopes = slices.Clone(present.Scopes)
 	present.Scopes[i] += "0"
 	other, err := f.addressOf(present)
@@ -348,7 +347,7 @@ func (f formerKeyFunc) putsIntoKey(present, former firstformat.Address, i int) b
 
 // isJoined reports whether a former key consists of the present key, the scopes with the given indexes, and separators.
 // A function that returns such a key may have taken the scopes from variables of the program.
-func isJoined(formerKey string, present firstformat.Address, indexes []int) bool {
+func isJoined(formerKey string, present identity.Address, indexes []int) bool {
 	if parts, ok := identity.SplitParts(formerKey); ok {
 		formerKey = strings.Join(parts, ":")
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/errs"
@@ -293,14 +292,14 @@ func (w *wrapped[In, Out]) storedKey(stored driver.Key, in In) string {
 func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey, in In, key string, values map[string]string) {
 	op := w.op
 	res, err := w.runStored(ctx, k, in, key, values)
-	about := bridge.Call{Name: w.scopes[0], Key: key, Fence: res.Fence, Attempt: res.Attempt}
+	about := Info{Key: key, Fence: res.Fence, Attempt: res.Attempt}
 	switch {
 	case res.Replayed, errors.Is(err, engine.ErrNotScheduled):
 	case !res.Ran && errors.Is(err, ErrInProgress): // Resume was faster
 	case err == nil:
 		op.dropLastError(ctx, k, &res.Info)
 	case res.Recorded:
-		bridged{op}.notify(ctx, NoticeDeadLetter, about, err)
+		op.notifyOfDelivery(ctx, w.scopes[0], Notice{Kind: NoticeDeadLetter, Info: about, Err: err})
 		if !op.defaults.KeepInput {
 			op.dropLastError(ctx, k, &res.Info)
 		}
@@ -310,7 +309,7 @@ func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey
 		if op.resumables.resuming.Load() == 0 {
 			hint = append(hint, slog.String("hint", "Resume does not run in this process: the call waits until one calls Resume or ResumeOnce"))
 		}
-		bridged{op}.notify(ctx, NoticeRepeatedFailure, about, err, hint...)
+		op.notifyOfDelivery(ctx, w.scopes[0], Notice{Kind: NoticeRepeatedFailure, Info: about, Err: err}, hint...)
 	}
 }
 
@@ -353,7 +352,7 @@ func (op *Operation) dropLastError(ctx context.Context, k *driver.UnfinishedKey,
 // logLastFailure logs that the last error of a call could not be stored or deleted, unless err is nil. The call does not depend on that.
 func (op *Operation) logLastFailure(ctx context.Context, verb string, err error) {
 	text := "idem: the last error of a call of Later could not be " + verb
-	if err != nil && (bridged{op}).logLimit(NoticeNotRecorded).Allow(text, func(int) {}) {
+	if err != nil && op.logLimit(NoticeNotRecorded).Allow(text, func(int) {}) {
 		op.log().LogAttrs(ctx, slog.LevelWarn, text, slog.String("operation", string(op.alias)), slog.String("error", err.Error()))
 	}
 }

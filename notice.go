@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/ratelog"
@@ -154,29 +153,31 @@ func (c *call) reportOnce(ctx context.Context, kind engine.NoticeKind, text stri
 	}
 }
 
-// notify sends a notice, and logs it with further attributes.
-func (b bridged) notify(ctx context.Context, kind NoticeKind, about bridge.Call, reason error, more ...slog.Attr) {
-	op := b.op
-	info := Info{Operation: op.alias, Guarantee: op.guarantee, Key: about.Key, Fence: about.Fence, Attempt: about.Attempt}
-	op.sendNotice(ctx, op.defaults.observer, Notice{Kind: kind, Info: info, Err: reason})
+// notifyOfDelivery sends a notice about a message or a call of [Later], and logs it at a bounded rate with further
+// attributes. handler names the function. The notice need not name the operation.
+func (op *Operation) notifyOfDelivery(ctx context.Context, handler string, n Notice, more ...slog.Attr) {
+	n.Info.Operation = op.alias
+	n.Info.Guarantee = op.guarantee
+	op.sendNotice(ctx, op.defaults.observer, n)
 
 	subject := "" // each message that is dropped gets a line
-	if kind == NoticeRepeatedFailure {
-		subject = JoinKey(about.Name, about.Key)
+	if n.Kind == NoticeRepeatedFailure {
+		subject = JoinKey(handler, n.Info.Key)
 	}
 	operation := slog.String("operation", string(op.alias))
+	kind := n.Kind.String()
 	sumUp := func(omitted int) {
-		op.log().Warn("idem: "+kind.String()+": there were too many to log each", operation, slog.Int("omitted", omitted))
+		op.log().Warn("idem: "+kind+": there were too many to log each", operation, slog.Int("omitted", omitted))
 	}
-	if b.logLimit(kind).Allow(subject, sumUp) {
-		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind.String(), append([]slog.Attr{
-			operation, slog.String("handler", about.Name), slog.String("key", quoteShort(about.Key)), slog.String("error", reason.Error()),
+	if op.logLimit(n.Kind).Allow(subject, sumUp) {
+		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind, append([]slog.Attr{
+			operation, slog.String("handler", handler), slog.String("key", quoteShort(n.Info.Key)), slog.String("error", n.Err.Error()),
 		}, more...)...)
 	}
 }
 
 // logLimit returns the limit for the notices of one kind, so that a flood of one kind does not hide another.
-func (b bridged) logLimit(kind NoticeKind) *ratelog.Limit {
-	limit, _ := b.op.reported.LoadOrStore(kind, new(ratelog.Limit))
+func (op *Operation) logLimit(kind NoticeKind) *ratelog.Limit {
+	limit, _ := op.reported.LoadOrStore(kind, new(ratelog.Limit))
 	return limit.(*ratelog.Limit) //nolint:forcetypeassert // nothing else is stored under a kind
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
@@ -120,7 +121,7 @@ func (op *Operation) With(opts ...Option) (*Operation, error) {
 		switch o := o.(type) {
 		case settingOption:
 			err = o(&changed.defaults, op)
-		case identity.NamedScope:
+		case bridge.NamedScope:
 			changed.defaults.named = true
 		default:
 			err = errNilOption

@@ -143,6 +143,7 @@ func (c *call) replayAdapted(w work, key driver.Key, o Outcome, unadapted func()
 
 func init() { //nolint:gochecknoinits // the only way to reach the transports without an exported name
 	bridge.Of = func(op any) bridge.Operation { return bridged{op.(*Operation)} } //nolint:forcetypeassert,reassign // see bridge.Of
+	bridge.KeyOfRun = keyOfRun                                                    //nolint:reassign // see bridge.KeyOfRun
 }
 
 // bridged implements [bridge.Operation].
@@ -153,10 +154,11 @@ func (b bridged) Logger() *slog.Logger { return b.op.log() }
 
 // Notify implements [bridge.Operation].
 func (b bridged) Notify(ctx context.Context, k uint8, about bridge.Call, reason error) {
-	b.notify(ctx, NoticeKind(k), about, reason)
+	info := Info{Key: about.Key, Fence: about.Fence, Attempt: about.Attempt}
+	b.op.notifyOfDelivery(ctx, about.Name, Notice{Kind: NoticeKind(k), Info: info, Err: reason})
 }
 
-// IsTransient implements bridge.Operation.
+// IsTransient implements [bridge.Operation].
 func (b bridged) IsTransient(err error) bool {
 	s := b.op.defaults
 	s.strict = false
@@ -173,7 +175,7 @@ func (b bridged) IsTransient(err error) bool {
 	return kind == KindInfrastructure
 }
 
-// IsStrict implements bridge.Operation.
+// IsStrict implements [bridge.Operation].
 func (b bridged) IsStrict() bool { return b.op.defaults.strict }
 
 // Abandon implements [bridge.Operation].
@@ -229,14 +231,22 @@ func (b bridged) decodeFailure(stored []byte) *ReplayedError {
 	return replayed
 }
 
-// OutgoingKey implements [outgoing.Source].
-func (c *call) OutgoingKey(ctx context.Context, purpose string) (string, error) {
-	if !identity.Blank(purpose) {
-		attempt, _ := FromContext(ctx)
+// keyOfRun implements [bridge.KeyOfRun].
+func keyOfRun(ctx context.Context) (string, error) {
+	attempt, ok := FromContext(ctx)
+	if !ok || attempt.run.Step != nil { // the function of a step gets the run around it, never that of the step's record
+		return "", nil
+	}
+	if purpose, _ := ctx.Value(purposeKey{}).(string); !identity.Blank(purpose) {
 		return attempt.StepKey(purpose), nil
 	}
+
+	c := attempt.call()
 	if c.op.guarantee == AtMostOnce {
 		return "", nil
 	}
 	return "", c.refuseIfStrict(ctx, randomKeyText)
 }
+
+const randomKeyText = "a client of idem sends a random key from inside a run, so the other service acts again in the next run: " +
+	"pass the context of the request through idem.ContextWithPurpose"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/firstformat"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/identity"
 )
 
@@ -121,9 +121,9 @@ func newWrapped[In, Out any](
 
 // wrapCall is what a wrapped function tells its call, besides the options.
 type wrapCall struct {
-	input       any                   // a pointer to the input; nil: the function is not Resumable
-	resumed     *driver.UnfinishedKey // the key that Resume runs again; nil: the call has a caller
-	firstFormat firstformat.Input     // see [nameless]
+	input       any                     // a pointer to the input; nil: the function is not Resumable
+	resumed     *driver.UnfinishedKey   // the key that Resume runs again; nil: the call has a caller
+	firstFormat bridge.FirstFormatInput // see [nameless]
 
 	notStored error // why the input could not be stored
 }

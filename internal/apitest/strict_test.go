@@ -15,7 +15,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/outgoing"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -348,7 +348,7 @@ func TestRefusalInACallOfLaterDoesNotEndThatCall(t *testing.T) {
 			if refusals.Load() == 2 { // the program has been corrected
 				ctx = idem.ContextWithPurpose(ctx, "broker")
 			}
-			key, err := outgoing.Key(ctx)
+			key, err := bridge.OutgoingKey(ctx)
 			if err != nil {
 				refusals.Add(1)
 				return idem.Permanent(err)

@@ -1,5 +1,8 @@
-// Package bridge gives the transports of this project what they need from an operation, and what users do not. Package
-// idem implements it.
+// Package bridge is the only private channel between package idem and the transports of this project. It has what they need
+// and users do not:
+//
+//   - [Operation] and [OutgoingKey], which package idem implements and transports call;
+//   - the interfaces in options.go, which transports implement and package idem looks for.
 package bridge
 
 import (

@@ -1,5 +1,5 @@
-// Package firstformat has what stores and transports tell package idem about records of the first
-// format. That format kept the keys of wrapped functions and HTTP routes in other scopes; see
+// Package firstformat has what stores tell package idem about records of the first format.
+// That format kept the keys of wrapped functions and HTTP routes in other scopes; see
 // docs/compatibility.md.
 package firstformat
 
@@ -21,24 +21,6 @@ type Judge interface {
 	// IsFirstFormat reports whether a record without an owner is one of the first format. It returns an
 	// error if it cannot tell.
 	IsFirstFormat(ctx context.Context, r driver.Record) (bool, error)
-}
-
-// Address is a key with its scopes, outermost first.
-type Address struct {
-	Key    string
-	Scopes []string
-}
-
-// Option is an option of a call that knows where the first format kept the record of the call.
-type Option interface {
-	// FirstFormatAddresses returns the places to look at, given the present key and scopes.
-	FirstFormatAddresses(present Address) []Address
-}
-
-// Input is the input of a wrapped function that had another key in the first format.
-type Input interface {
-	// FirstFormatKey returns the former key, given the present one.
-	FirstFormatKey(key string) string
 }
 
 // TypeNames returns the names under which the first format stored results of the named type.

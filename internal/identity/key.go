@@ -91,3 +91,9 @@ func Unset(key string) bool { return strings.Contains(key, "00000000") && unsetI
 // LaterScope follows the name of a function of idem.Later in the scopes of its keys. No function of a version without
 // Later has it, so no such version resumes or gives up these calls.
 const LaterScope = "idem.Later"
+
+// Address is a key with its scopes, outermost first, as the program has given them.
+type Address struct {
+	Key    string
+	Scopes []string
+}

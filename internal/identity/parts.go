@@ -26,7 +26,3 @@ func SplitParts(s string) (parts []string, ok bool) {
 	}
 	return parts, len(parts) > 0
 }
-
-// NamedScope is implemented by an option that transports pass to idem.Operation.With. It says that
-// the first scope of each call names a handler. Only the further scopes identify the caller.
-type NamedScope interface{ FirstScopeIsName() }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/firstformat"
+	"github.com/idem-go/idem/internal/identity"
 )
 
 // In the first format, the scope of a request had the pattern of its route instead of its path, the fingerprint began
@@ -42,16 +42,16 @@ func (f *firstFormatRequest) fingerprint() idem.ExecuteOption {
 	return idem.WithFingerprintBytes(append(route, encodeRequest(header, f.query, f.body)...))
 }
 
-// FirstFormatAddresses implements [firstformat.Option].
-func (f *firstFormatRequest) FirstFormatAddresses(present firstformat.Address) []firstformat.Address {
+// FirstFormatAddresses implements [bridge.FirstFormatOption].
+func (f *firstFormatRequest) FirstFormatAddresses(present identity.Address) []identity.Address {
 	former := inScope(present, scopeOf(f.method, cmp.Or(f.request.Pattern, f.path)))
-	addresses := []firstformat.Address{former}
+	addresses := []identity.Address{former}
 
 	for _, keyOf := range f.config.otherKeys {
 		r := f.request.Clone(f.request.Context())
 		r.Body = newBody(f.body)
 		if key, err := keyOf(r); err == nil && key != "" && key != present.Key {
-			addresses = append(addresses, firstformat.Address{Key: key, Scopes: former.Scopes})
+			addresses = append(addresses, identity.Address{Key: key, Scopes: former.Scopes})
 		}
 	}
 	return addresses
@@ -65,8 +65,8 @@ type firstFormatRoute struct {
 	paths  []string
 }
 
-// FirstFormatAddresses implements [firstformat.Option]. A pattern may or may not begin with the method.
-func (f firstFormatRoute) FirstFormatAddresses(present firstformat.Address) (addresses []firstformat.Address) {
+// FirstFormatAddresses implements [bridge.FirstFormatOption]. A pattern may or may not begin with the method.
+func (f firstFormatRoute) FirstFormatAddresses(present identity.Address) (addresses []identity.Address) {
 	for _, path := range f.paths {
 		route := scopeOf(f.method, path)
 		addresses = append(addresses, inScope(present, route), inScope(present, scopeOf(f.method, route)))
@@ -75,7 +75,7 @@ func (f firstFormatRoute) FirstFormatAddresses(present firstformat.Address) (add
 }
 
 // inScope replaces the outermost scope of an address.
-func inScope(address firstformat.Address, scope string) firstformat.Address {
+func inScope(address identity.Address, scope string) identity.Address {
 	address.Scopes = slices.Concat([]string{scope}, address.Scopes[1:])
 	return address
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/outgoing"
 )
 
 // Transport is an [http.RoundTripper] that adds an idempotency key to POST, PUT, PATCH and DELETE
@@ -97,7 +97,7 @@ func (t *Transport) CloseIdleConnections() {
 }
 
 // keyOf returns the key from the header or the context of the request. After a redirect, it returns
-// the key of the original request. Otherwise [outgoing.Key] chooses one.
+// the key of the original request. Otherwise [bridge.OutgoingKey] chooses one.
 func (t *Transport) keyOf(r *http.Request) (string, error) {
 	switch lines := r.Header.Values(t.keyHeader); len(lines) {
 	case 0:
@@ -119,7 +119,7 @@ func (t *Transport) keyOf(r *http.Request) (string, error) {
 			return key, nil
 		}
 	}
-	return outgoing.Key(r.Context())
+	return bridge.OutgoingKey(r.Context())
 }
 
 func closeBody(r *http.Request) {

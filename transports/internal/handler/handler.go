@@ -11,7 +11,6 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/bridge"
-	"github.com/idem-go/idem/internal/identity"
 )
 
 // Prepare returns a copy of op for use with [Run]. Except under ExactlyOnce, the handler continues
@@ -29,14 +28,14 @@ func Prepare[R any](op *idem.Operation) (*idem.Operation, error) {
 	return op, idem.CheckResultType[R](op)
 }
 
-// namedScope implements [identity.NamedScope].
+// namedScope implements [bridge.NamedScope].
 type namedScope struct {
 	idem.Option // nil; it makes this type an option
 }
 
-var _ identity.NamedScope = namedScope{}
+var _ bridge.NamedScope = namedScope{}
 
-// FirstScopeIsName implements [identity.NamedScope].
+// FirstScopeIsName implements [bridge.NamedScope].
 func (namedScope) FirstScopeIsName() {}
 
 // ForRedelivery returns a copy of op for messages or events, which are delivered again after a
