@@ -13,50 +13,7 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/outcome/envelope"
-	"github.com/idem-go/idem/internal/parallel"
 )
-
-// WrapResult is like [Wrap], but the returned function also returns the [Info] of the call, as
-// [ExecuteResult] does. A transport needs it to tell the errors of a call apart: if Info.Ran is
-// true, the error is the one that fn returned, even if it is the [*Error] of a call that fn made.
-func WrapResult[In, Out any](
-	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
-) (func(context.Context, In) (Result[Out], error), error) {
-	w, err := newWrapped("Wrap", op, name, key, fn, opts)
-	if err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context, in In) (Result[Out], error) {
-		k, err := w.key(in)
-		return w.call(ctx, in, k, err, nil)
-	}, nil
-}
-
-// WrapBatchResult is like [WrapBatch], but returns the [Info] of each call too; see [WrapResult].
-func WrapBatchResult[In, Out any](
-	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
-) (func(context.Context, []In) ([]Result[Out], []error), error) {
-	w, err := newWrapped("Wrap", op, name, key, fn, opts)
-	if err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context, ins []In) ([]Result[Out], []error) {
-		outs, errs := make([]Result[Out], len(ins)), make([]error, len(ins))
-		keys, keyErrs := make([]string, len(ins)), make([]error, len(ins))
-		for i, in := range ins {
-			keys[i], keyErrs[i] = w.key(in)
-		}
-		handle := func(i int) { outs[i], errs[i] = w.call(ctx, ins[i], keys[i], keyErrs[i], nil) }
-		if op.guarantee == ExactlyOnce {
-			for i := range ins {
-				handle(i)
-			}
-		} else {
-			parallel.Groups(sameKeys(keys), maxConcurrent, handle)
-		}
-		return outs, errs
-	}, nil
-}
 
 // CheckResultType returns [ErrConfig] if op cannot store results of type T. [Wrap] makes this check
 // itself. Call it at the start of a program or a transport that uses [Execute].

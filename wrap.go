@@ -9,6 +9,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/parallel"
 )
 
 type inputFingerprintOption struct{ fields []string }
@@ -45,6 +46,22 @@ func Wrap[In, Out any](
 		k, err := w.key(in)
 		res, err := w.call(ctx, in, k, err, nil)
 		return res.Value, err
+	}, nil
+}
+
+// WrapResult is like [Wrap], but the returned function also returns the [Info] of the call, as
+// [ExecuteResult] does. A transport needs it to tell the errors of a call apart: if Info.Ran is
+// true, the error is the one that fn returned, even if it is the [*Error] of a call that fn made.
+func WrapResult[In, Out any](
+	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
+) (func(context.Context, In) (Result[Out], error), error) {
+	w, err := newWrapped("Wrap", op, name, key, fn, opts)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, in In) (Result[Out], error) {
+		k, err := w.key(in)
+		return w.call(ctx, in, k, err, nil)
 	}, nil
 }
 
@@ -184,6 +201,32 @@ func WrapBatch[In, Out any](
 		outs := make([]Out, len(results))
 		for i := range results {
 			outs[i] = results[i].Value
+		}
+		return outs, errs
+	}, nil
+}
+
+// WrapBatchResult is like [WrapBatch], but returns the [Info] of each call too; see [WrapResult].
+func WrapBatchResult[In, Out any](
+	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts ...WrapOption,
+) (func(context.Context, []In) ([]Result[Out], []error), error) {
+	w, err := newWrapped("Wrap", op, name, key, fn, opts)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, ins []In) ([]Result[Out], []error) {
+		outs, errs := make([]Result[Out], len(ins)), make([]error, len(ins))
+		keys, keyErrs := make([]string, len(ins)), make([]error, len(ins))
+		for i, in := range ins {
+			keys[i], keyErrs[i] = w.key(in)
+		}
+		handle := func(i int) { outs[i], errs[i] = w.call(ctx, ins[i], keys[i], keyErrs[i], nil) }
+		if op.guarantee == ExactlyOnce {
+			for i := range ins {
+				handle(i)
+			}
+		} else {
+			parallel.Groups(sameKeys(keys), maxConcurrent, handle)
 		}
 		return outs, errs
 	}, nil
