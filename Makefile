@@ -59,6 +59,16 @@ test-mongo: ## Run the part of test-all that uses MongoDB
 	@IDEM_TEST_ALL=1 scripts/services run $(MONGO_SERVERS) -- go test -race -count=1 -p=1 -parallel=16 -timeout=60m $(ARGS) \
 		./drivers/mongo/... ./integration/mongodb ./integration/programs ./integration/processes ./cmd/idem
 
+# The tests of the root are in internal/apitest, so `go test -cover .` counts only its examples.
+# To count only some tests: make cover COVER='. ./internal/apitest'
+COVER ?= ./...
+.PHONY: cover
+cover: ## Test the main module without servers, and print the coverage of the root, the engine and all of it
+	@mkdir -p bin
+	@go test -vet=off -coverpkg=./... -coverprofile=bin/cover.out $(ARGS) $(COVER) | sed 's/coverage: .*//'
+	@total() { go tool cover -func=<(grep -E "^mode:|^github.com/idem-go/idem/$$1" bin/cover.out) | awk 'END { print $$NF }'; }; \
+	echo "root $$(total '[^/]+:'), engine $$(total internal/engine/), main module $$(total '')"
+
 .PHONY: compat
 compat: ## Check that the programs and records of released commits still work, and on main that the modules are pinned
 	@$(WITH_SERVERS) $(filter-out rabbitmq,$(MORE_SERVERS)) -- go test -vet=off -count=1 -timeout=20m ./integration/compat $(ARGS)

@@ -1,3 +1,4 @@
+// Package apitest_test tests package idem through its API. `make cover` measures how much of that package the tests reach.
 package apitest_test
 
 import (
