@@ -33,7 +33,7 @@ func TestCheckFailsOnlyAfterAChangeOfTheProduct(t *testing.T) {
 	t.Parallel()
 	dir, _ := clone(t)
 	for change, outdates := range map[string]bool{
-		"echo >>wrap_test.go":                                         false,
+		"echo >>example_test.go":                                      false,
 		"echo >>drivers/redis/scripts/claim.lua":                      true,
 		"echo >>transports/internal/rpc/doc.go":                       true,
 		"go mod edit -require=example.com/new@v1.0.0 idemotel/go.mod": true,
@@ -52,8 +52,8 @@ func TestPinIsOneCommitUnlessARequiredVersionDoesNotExist(t *testing.T) {
 	testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
 
 	for change, want := range map[string]string{
-		"echo >>README.md": "0",
-		"echo >>idem.go":   "1",
+		"echo >>README.md":  "0",
+		"echo >>execute.go": "1",
 		"go mod edit -require=" + rootPath + "@v0.0.0 transports/internal/rpc/go.mod": "2",
 	} {
 		before := shell(t, dir, nil, change+" && git commit --quiet --all --message change && git rev-parse HEAD")
@@ -83,7 +83,7 @@ func TestEachModuleCanBeInstalledFromMainAfterARelease(t *testing.T) {
 	dir, origin := clone(t)
 	var commands strings.Builder
 	testenv.Must(t, run(t.Context(), dir, "v1.99.0", &commands))
-	shell(t, dir, nil, commands.String()+"echo >>idem.go && git commit --all --message change")
+	shell(t, dir, nil, commands.String()+"echo >>execute.go && git commit --all --message change")
 	testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
 	shell(t, dir, nil, "git push origin main")
 
