@@ -1,5 +1,17 @@
 // Package idem makes operations safe to retry.
 //
+// Nearly every program needs only these names:
+//
+//   - [NewOperation] makes an operation from a store, the option [Strict], and one of the guarantees
+//     [AtLeastOnce], [AtMostOnce] and [ExactlyOnce]. [Operation.Verify] checks the store at the start.
+//   - [Execute] runs a function under a key, [On] that operation. [WithScope] keeps the keys of
+//     customers apart, and [WithRetention] says how long outcomes are kept.
+//   - [Error] says why a call has no result. [Permanent] marks a failure that is to be stored.
+//   - [FromContext] and [Attempt.StepKey] give the function a key to pass on to another service.
+//   - [Later] stores work that must follow a commit, and [Operation.Resume] finishes it after a crash.
+//
+// # A first call
+//
 // A client that gets no response to a payment sends the payment again. A message broker may deliver
 // a message twice. A process may die after it has charged a card. [Execute] runs a function under a
 // key that names the request, and stores the outcome. A later call with the same key gets the

@@ -49,7 +49,7 @@ func ExampleWrap() {
 	}
 
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce)
+	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
 	chargeOnce, err := idem.Wrap(payments, "charge", idem.KeyOf(func(o Order) string { return o.ID }), charge)
 	if err != nil {
 		fmt.Println(err)

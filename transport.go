@@ -15,8 +15,9 @@ import (
 	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
-// CheckResultType returns [ErrConfig] if op cannot store results of type T. [Wrap] makes this check
-// itself. Call it at the start of a program or a transport that uses [Execute].
+// CheckResultType, mainly for authors of transports, returns [ErrConfig] if op cannot store results
+// of type T. [Wrap] makes this check itself. Call it at the start of a program or a transport
+// that uses [Execute].
 func CheckResultType[T any](op *Operation) error {
 	if !op.built() {
 		return configError("", "the operation is nil or was not made by NewOperation: make one")
@@ -27,23 +28,23 @@ func CheckResultType[T any](op *Operation) error {
 	return nil
 }
 
-// RecordsContext is like [Operation.Records], for a function that runs with the context ctx. It
-// also returns false if the end of ctx or an earlier run of the key may have caused the failure, and
-// it sends [NoticeUnclassified]. Transports call it to decide whether to store their response to a
-// failure.
+// RecordsContext, for authors of transports, is like [Operation.Records] for a function that runs
+// with the context ctx. It also returns false if the end of ctx or an earlier run of the key may have
+// caused the failure, and it sends [NoticeUnclassified]. Transports call it to decide whether to
+// store their response to a failure.
 func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
 	c := call{op: op, settings: &op.defaults}
 	return c.stores(engine.DeclaredPermanent, nil) && c.stores(c.Judge(ctx, err), op.runIn(ctx))
 }
 
-// FailurePolicy returns the policy that decides what happens to a key when the function fails. It
-// has a meaning only for AtLeastOnce operations.
+// FailurePolicy, for authors of transports, returns the policy that decides what happens to a key
+// when the function fails. It has a meaning only for AtLeastOnce operations.
 func (op *Operation) FailurePolicy() FailurePolicy { return FailurePolicy(op.defaults.Policy) }
 
-// OutcomeAdapter is for transports that store the answers of handlers in a type of their own. It
-// gets the argument of [Succeeded] or of [Failed], and returns the result that the transport would
-// have stored. It returns an error if the handler cannot have given that answer, and nil, nil to
-// leave the outcome as it is.
+// OutcomeAdapter is for authors of transports that store the answers of handlers in a type of their
+// own. It gets the argument of [Succeeded] or of [Failed], and returns the result that the transport
+// would have stored. It returns an error if the handler cannot have given that answer, and nil, nil
+// to leave the outcome as it is.
 //
 // A call also passes a stored failure to the adapter, as a [*ReplayedError], and a result that an
 // operator has entered, as an [encoding/json.RawMessage].
@@ -55,12 +56,12 @@ func (adapterOption) wrapOption()    {}
 func (adapterOption) executeOption() {}
 func (adapterOption) keyOption()     {}
 
-// WithOutcomeAdapter sets the adapter for a key whose scope has none; see [AdaptOutcomes]. Default:
-// outcomes are stored as they are given.
+// WithOutcomeAdapter, for authors of transports, sets the adapter for a key whose scope has none; see
+// [AdaptOutcomes]. Default: outcomes are stored as they are given.
 func WithOutcomeAdapter(f OutcomeAdapter) KeyOption { return adapterOption(f) }
 
-// AdaptOutcomes sets the adapter for all keys of op whose first scope has the given name. It returns
-// [ErrConfig] if an argument is nil.
+// AdaptOutcomes, for authors of transports, sets the adapter for all keys of op whose first scope has
+// the given name. It returns [ErrConfig] if an argument is nil.
 func AdaptOutcomes(op *Operation, scope string, f OutcomeAdapter) error {
 	if !op.built() || f == nil {
 		return configError("", "AdaptOutcomes needs an operation that was made by NewOperation, and an adapter")
