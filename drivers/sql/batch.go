@@ -1,13 +1,15 @@
 package idemsql
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/failure"
@@ -20,29 +22,15 @@ import (
 const (
 	lanes      = 2 // for claims, and as many for completions
 	fewCallers = 32
-	maxBatched = 4 << 10 // the largest outcome or input in a batch, in bytes
 
-	maxBatchedReplay = 64 << 10 // the largest outcome or input that a batch returns, in bytes
-	largestBatch     = 1 << 20  // more than the bytes of any batch
+	maxBatched   = 4 << 10 // the largest outcome or input in a batch, in bytes
+	largestBatch = 1 << 20 // more than the bytes of any batch
 )
 
-// request is a statement that may join a batch.
-type request struct {
-	id   statementID // stClaim or stComplete
-	key  driver.Key
-	args *args
-
-	at       int64   // the time of the committed write; 0: none
-	existing *record // what a claim has found
-	unsure   bool    // the batch failed, but may have been committed
-}
-
-func (r *request) answered() bool { return r.at != 0 || r.existing != nil }
-
-type batcher = batch.Batcher[*request]
+type batcher = batch.Batcher[*dialect.Member]
 
 func (s *Store) batchLimits() batch.Limits {
-	if s.dialect.singleWriter {
+	if s.dialect.SingleWriter {
 		return batch.Limits{Lanes: 1, Few: 1}
 	}
 	return batch.Limits{Lanes: lanes, Few: fewCallers}
@@ -55,110 +43,77 @@ func (s *Store) startBatches(limits batch.Limits) {
 	}
 
 	s.spareConns = make(chan *batchConn)
-	switch s.dialect {
-	case &sqlite:
+	if s.dialect.SingleWriter {
 		s.claims = batch.New(limits, s.commitTogether)
 		s.completions = s.claims
-	case &postgres:
-		s.claims = batch.New(limits, s.onConn(s.withArrays(postgresClaims)))
-		s.completions = batch.New(limits, s.onConn(s.withArrays(postgresCompletions)))
-	case &mariadb:
-		s.claims = batch.New(limits, s.onConn(s.insertReturning()))
-		s.completions = batch.New(limits, s.onConn(s.updateAndCount(mariadbCompletions)))
-	case &mysql:
-		s.claims = batch.New(limits, s.onConn(s.readThenInsert()))
-		s.completions = batch.New(limits, s.onConn(s.updateAndCount(mysqlCompletions)))
+	} else {
+		claims, completions := s.dialect.Batches(s.dialect, s.config.table)
+		s.claims = batch.New(limits, s.onConn(claims))
+		s.completions = batch.New(limits, s.onConn(completions))
 	}
 	s.claims.Log = s.log
 	s.completions.Log = s.log
 }
 
-// share offers r to b, which may be nil, and then calls finish to do what no batch has done.
-func (s *Store) share(ctx context.Context, b *batcher, r *request, finish func() error) error {
-	outcome, _ := r.args[pOutcome].([]byte)
+// share offers m to b, which may be nil, and then calls finish to do what no batch has done.
+func (s *Store) share(ctx context.Context, b *batcher, m *dialect.Member, finish func() error) error {
+	outcome, _ := m.Args[param.Outcome].([]byte)
 	if b == nil || !s.place.Fixed() || len(outcome) > maxBatched || transactionIn(ctx, openKey{}) != nil {
 		return finish()
 	}
 
 	var err error
-	if ended := b.Do(ctx, r, func() { err = finish() }); ended != nil {
+	if ended := b.Do(ctx, m, func() { err = finish() }); ended != nil {
 		return fmt.Errorf("%w: %w", driver.ErrUnknown, ended)
 	}
-	if r.unsure && (s.is(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
+	if m.Unsure && (s.is(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
 		return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 	}
 	return err
 }
 
-// sharedStatement answers requests with distinct keys, sorted by byKey.
-type sharedStatement func(ctx context.Context, c *batchConn, requests []*request) error
-
-// onConn waits for a connection before it takes the requests, so that a call that ends meanwhile changes nothing.
-func (s *Store) onConn(run sharedStatement) batch.Send[*request] {
-	return func(ctx context.Context, take func() []*request) {
+// onConn waits for a connection before it takes the members, so that a call that ends meanwhile changes nothing.
+func (s *Store) onConn(run dialect.Batch) batch.Send[*dialect.Member] {
+	return func(ctx context.Context, take func() []*dialect.Member) {
 		c, err := s.takeBatchConn(ctx)
 		if err != nil {
 			return
 		}
-		requests := take()
-		defer endBatch(&requests, func(panicked bool) { s.releaseBatchConn(c, panicked || err != nil || ctx.Err() != nil) })
+		members := take()
+		defer endBatch(&members, func(panicked bool) { s.releaseBatchConn(c, panicked || err != nil || ctx.Err() != nil) })
 
-		if len(requests) == 0 {
+		if len(members) == 0 {
 			return
 		}
-		slices.SortFunc(requests, func(a, b *request) int { return byKey(a, b.key) }) // prevents deadlocks
-		requests = slices.CompactFunc(requests, func(a, b *request) bool { return a.key == b.key })
+		slices.SortFunc(members, func(a, b *dialect.Member) int { return dialect.ByKey(a, b.Key) }) // prevents deadlocks
+		members = slices.CompactFunc(members, func(a, b *dialect.Member) bool { return a.Key == b.Key })
 
-		if err = run(ctx, c, requests); err != nil {
-			discardAnswers(requests, !s.is(err, failure.Refused))
+		if err = run(ctx, c.Statements(true), members); err != nil {
+			discardAnswers(members, !s.is(err, failure.Refused))
 			return
 		}
-		s.keepAnswers(requests)
+		s.keepAnswers(members)
 	}
 }
 
 // endBatch is deferred, and calls release. After a panic, for example of a tracer, it also discards the answers.
-func endBatch(requests *[]*request, release func(panicked bool)) {
+func endBatch(members *[]*dialect.Member, release func(panicked bool)) {
 	cause := recover()
 	release(cause != nil)
 	if cause != nil {
-		discardAnswers(*requests, true)
+		discardAnswers(*members, true)
 		panic(cause)
 	}
 }
 
-// queryAnswers runs a statement whose rows have the place of a member, counted from 1, then the time of its write or
-// recordExists, and then a record.
-func (s *Store) queryAnswers(ctx context.Context, c *batchConn, text string, values []any, requests []*request) error {
-	var place, at int64
-	row := record{unit: s.dialect.unit}
-	columns := append([]any{&place, &at}, row.columns()...)
-	return c.Statements(true).Query(ctx, text, values, func(scan func(...any) error) error {
-		if err := scan(columns...); err != nil {
-			return err
-		}
-		r := requests[place-1]
-		r.at = at
-		if at == recordExists {
-			found := row
-			r.existing = &found
-		}
-		return nil
-	})
-}
-
-func byKey(r *request, k driver.Key) int {
-	return cmp.Or(cmp.Compare(r.key.Scope, k.Scope), cmp.Compare(r.key.ID, k.ID))
-}
-
 // keepAnswers is called after the commit. It drops the records whose outcomes were cut off.
-func (s *Store) keepAnswers(requests []*request) {
+func (s *Store) keepAnswers(members []*dialect.Member) {
 	answered := 0
-	for _, r := range requests {
-		if r.existing != nil && len(r.existing.outcome) > maxBatchedReplay {
-			r.existing = nil
+	for _, m := range members {
+		if m.Existing != nil && len(m.Existing.Outcome) > dialect.MaxBatchedReplay {
+			m.Existing = nil
 		}
-		if r.answered() {
+		if m.Answered() {
 			answered++
 		}
 	}
@@ -166,20 +121,20 @@ func (s *Store) keepAnswers(requests []*request) {
 }
 
 // discardAnswers is called after an error, because rows arrive before their commit.
-func discardAnswers(requests []*request, unsure bool) {
-	for _, r := range requests {
-		r.at = 0
-		r.existing = nil
-		r.unsure = unsure
+func discardAnswers(members []*dialect.Member, unsure bool) {
+	for _, m := range members {
+		m.At = 0
+		m.Existing = nil
+		m.Unsure = unsure
 	}
 }
 
-// commitTogether runs the requests in one transaction, so that SQLite waits for the disk only once.
-func (s *Store) commitTogether(ctx context.Context, take func() []*request) {
-	if s.enter(ctx) != nil {
+// commitTogether runs the members in one transaction, so that SQLite waits for the disk only once.
+func (s *Store) commitTogether(ctx context.Context, take func() []*dialect.Member) {
+	if s.lockWriter(ctx) != nil {
 		return
 	}
-	defer s.leave()
+	defer s.unlockWriter()
 	if s.prepareInside(ctx, &s.pool) != nil {
 		return
 	}
@@ -187,8 +142,8 @@ func (s *Store) commitTogether(ctx context.Context, take func() []*request) {
 	if err != nil {
 		return
 	}
-	var requests []*request
-	defer endBatch(&requests, func(panicked bool) {
+	var members []*dialect.Member
+	defer endBatch(&members, func(panicked bool) {
 		if panicked {
 			sqlconn.CloseAfterPanic(conn.Conn)
 			return
@@ -202,23 +157,23 @@ func (s *Store) commitTogether(ctx context.Context, take func() []*request) {
 		return
 	}
 
-	in := session{Store: s, tx: sqlconn.StandardTx{Tx: tx}}
-	requests = take()
-	for _, r := range requests {
-		id := r.id
-		if id == stClaim {
-			id = stClaimInside
+	in := executor{Store: s, tx: sqlconn.StandardTx{Tx: tx}}
+	members = take()
+	for _, m := range members {
+		id := m.Statement
+		if id == stmt.Claim {
+			id = stmt.ClaimInside
 		}
-		if r.at, _, err = in.write(ctx, id, r.args); err != nil {
+		if m.At, _, err = in.write(ctx, id, m.Args); err != nil {
 			_ = tx.Rollback()
-			discardAnswers(requests, false)
+			discardAnswers(members, false)
 			return
 		}
 	}
 	if err := tx.Commit(); err != nil {
 		_, _ = conn.ExecContext(ctx, "ROLLBACK") // a refused COMMIT leaves the transaction open
-		discardAnswers(requests, !s.is(err, failure.Refused))
+		discardAnswers(members, !s.is(err, failure.Refused))
 		return
 	}
-	s.keepAnswers(requests)
+	s.keepAnswers(members)
 }

@@ -32,7 +32,7 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.Change(ctx, s.dialect.inBatches); err != nil {
+	if err := c.Change(ctx, s.dialect.InBatches); err != nil {
 		return nil, err
 	}
 	return &batchConn{Conn: c, since: time.Now()}, nil
@@ -41,7 +41,7 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 // releaseBatchConn offers c to the next batch, unless its batch has failed or others may be waiting for a connection.
 // It does not wait for the server.
 func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
-	if s.dialect.inBatches == nil {
+	if s.dialect.InBatches == nil {
 		c.Release()
 		return
 	}
@@ -60,4 +60,4 @@ func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
 }
 
 // closeBatchConn gives c back to the pool as it was.
-func (s *Store) closeBatchConn(c *batchConn) { c.Restore(context.Background(), s.dialect.inBatches) }
+func (s *Store) closeBatchConn(c *batchConn) { c.Restore(context.Background(), s.dialect.InBatches) }

@@ -6,6 +6,10 @@ import (
 	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	rules "github.com/idem-go/idem/internal/record"
 )
 
@@ -35,46 +39,46 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 }
 
 func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	in := session{Store: s}
-	a := s.claimArgs(p)
-	var seen *record
-	if s.dialect.singleWriter { // a replay must not wait for the writer
+	in := executor{Store: s}
+	a := row.ClaimArgs(p, s.dialect.Unit)
+	var seen *row.Record
+	if s.dialect.SingleWriter { // a replay must not wait for the writer
 		var res driver.ClaimResult
 		var err error
 		if seen, res, err = in.lookUp(ctx, p, a); err != nil || res.Decision != 0 {
 			return res, err
 		}
 	}
-	if res, ok := s.runs.inFlight(p.Key, s.dialect.unit); ok && !s.place.Varies() {
+	if res, ok := s.local.inFlight(p.Key, s.dialect.Unit); ok && !s.place.Varies() {
 		return res, nil
 	}
 	var res driver.ClaimResult
-	r := &request{id: stClaim, key: p.Key, args: a, existing: seen}
+	r := &dialect.Member{Statement: stmt.Claim, Key: p.Key, Args: a, Existing: seen}
 	claims := s.claims
 	if seen != nil {
 		claims = nil // a batch takes over no key
 	}
 	err := s.share(ctx, claims, r, func() (err error) {
-		if r.at != 0 {
-			res = s.granted(p, r.at)
+		if r.At != 0 {
+			res = s.granted(p, r.At)
 			return nil
 		}
-		res, err = in.claimAlone(ctx, p, a, r.existing)
+		res, err = in.claimAlone(ctx, p, a, r.Existing)
 		return err
 	})
 	return res, err
 }
 
 // claimAlone does what no batch has done for a claim. seen is the record that was read before, or nil.
-func (s session) claimAlone(ctx context.Context, p *driver.ClaimParams, a *args, seen *record) (res driver.ClaimResult, err error) {
-	// Reading first saves nothing if the claim statement itself returns the existing record (dialect.answers).
-	if seen == nil && s.config.readFirst && !s.dialect.answers && !s.dialect.singleWriter {
+func (s executor) claimAlone(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
+	// Reading first saves nothing if the claim statement itself returns the existing record (Dialect.Answers).
+	if seen == nil && s.config.readFirst && !s.dialect.Answers && !s.dialect.SingleWriter {
 		if seen, res, err = s.lookUp(ctx, p, a); err != nil || res.Decision != 0 {
 			return res, err
 		}
 	}
 
-	err = s.writing(ctx, newPatience(), func() (err error) {
+	err = s.writing(ctx, newRetryBudget(), func() (err error) {
 		res, err = s.claim(ctx, p, a, seen)
 		return err
 	})
@@ -83,7 +87,7 @@ func (s session) claimAlone(ctx context.Context, p *driver.ClaimParams, a *args,
 
 // lookUp reads the record of the key. If the record alone determines the result of the claim, lookUp returns that
 // result. Otherwise the decision is 0, and the caller may try to claim the key.
-func (s session) lookUp(ctx context.Context, p *driver.ClaimParams, a *args) (seen *record, res driver.ClaimResult, err error) {
+func (s executor) lookUp(ctx context.Context, p *driver.ClaimParams, a *row.Args) (seen *row.Record, res driver.ClaimResult, err error) {
 	read := func() (err error) {
 		seen, err = s.read(ctx, a)
 		return err
@@ -96,13 +100,13 @@ func (s session) lookUp(ctx context.Context, p *driver.ClaimParams, a *args) (se
 	if err != nil || seen == nil {
 		return nil, res, err
 	}
-	v, err := judge(seen, p)
-	return seen, v.answer, err
+	v, err := row.Judge(seen, p)
+	return seen, v.Answer, err
 }
 
 // claim claims the key. seen is the record that the caller has read, or nil if the caller found none or did not look.
 // In a transaction, seen must be nil, because the statement that creates a record also locks the key.
-func (s session) claim(ctx context.Context, p *driver.ClaimParams, a *args, seen *record) (driver.ClaimResult, error) {
+func (s executor) claim(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (driver.ClaimResult, error) {
 	for range claimTries {
 		var res driver.ClaimResult
 		var err error
@@ -119,29 +123,29 @@ func (s session) claim(ctx context.Context, p *driver.ClaimParams, a *args, seen
 }
 
 // create inserts a record for the key. If the key already has a record, create returns it instead.
-func (s session) create(ctx context.Context, p *driver.ClaimParams, a *args) (existing *record, res driver.ClaimResult, err error) {
+func (s executor) create(ctx context.Context, p *driver.ClaimParams, a *row.Args) (existing *row.Record, res driver.ClaimResult, err error) {
 	var now int64
 	switch {
-	case s.tx != nil && s.dialect.answersInside:
+	case s.tx != nil && s.dialect.AnswersInside:
 		site := cmp.Or(s.claimedIn, new(claimSite))
-		now, existing, err = s.readWithNumber(ctx, stClaimInside, a, &site.schema, &site.path)
+		now, existing, err = s.readWithNumber(ctx, stmt.ClaimInside, a, &site.schema, &site.path)
 		if existing != nil && !decides(existing, p) {
 			existing = nil // taking over needs the lock, and only reread tells whether this transaction has it
 		}
 	case s.tx != nil:
-		now, _, err = s.write(ctx, stClaimInside, a)
-	case s.dialect.answers:
-		now, existing, err = s.readWithNumber(ctx, stClaim, a)
+		now, _, err = s.write(ctx, stmt.ClaimInside, a)
+	case s.dialect.Answers:
+		now, existing, err = s.readWithNumber(ctx, stmt.Claim, a)
 	default:
-		now, _, err = s.write(ctx, stClaim, a)
+		now, _, err = s.write(ctx, stmt.Claim, a)
 	}
-	if err == nil && now == recordExists && existing == nil {
+	if err == nil && now == stmt.RecordExists && existing == nil {
 		now, existing, err = s.reread(ctx, a)
 	}
 	switch {
-	case err != nil, now == recordExists:
+	case err != nil, now == stmt.RecordExists:
 		return existing, res, err
-	case now == lockedElsewhere:
+	case now == stmt.LockedElsewhere:
 		res, err = s.answerLockedElsewhere(ctx, p, a)
 		return nil, res, err
 	}
@@ -149,14 +153,14 @@ func (s session) create(ctx context.Context, p *driver.ClaimParams, a *args) (ex
 }
 
 // decides reports whether the record alone determines the result of the claim.
-func decides(r *record, p *driver.ClaimParams) bool {
-	v, err := judge(r, p)
-	return err != nil || v.answer.Decision != 0
+func decides(r *row.Record, p *driver.ClaimParams) bool {
+	v, err := row.Judge(r, p)
+	return err != nil || v.Answer.Decision != 0
 }
 
 // answerLockedElsewhere answers a claim of a key that another transaction has locked. The other transaction may be a duplicate
 // that only reads the outcome. So answerLockedElsewhere reads the record, and returns its outcome if there is one.
-func (s session) answerLockedElsewhere(ctx context.Context, p *driver.ClaimParams, a *args) (driver.ClaimResult, error) {
+func (s executor) answerLockedElsewhere(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
 	_, res, err := s.lookUp(ctx, p, a)
 	if err == nil && res.Decision == 0 {
 		res.Decision = driver.DecisionInFlight
@@ -165,49 +169,51 @@ func (s session) answerLockedElsewhere(ctx context.Context, p *driver.ClaimParam
 }
 
 // reread reads the record after a write that had no effect, because the record exists or has changed. It returns
-// lockedElsewhere if another transaction has locked the key.
-func (s session) reread(ctx context.Context, a *args) (n int64, r *record, err error) {
+// stmt.LockedElsewhere if another transaction has locked the key.
+func (s executor) reread(ctx context.Context, a *row.Args) (n int64, r *row.Record, err error) {
 	if s.tx != nil {
-		return s.readWithNumber(ctx, stReadInside, a)
+		return s.readWithNumber(ctx, stmt.ReadInside, a)
 	}
 	r, err = s.read(ctx, a)
-	return recordExists, r, err
+	return stmt.RecordExists, r, err
 }
 
 // take claims a key that already has a record; seen is that record as last read. If the record alone determines the
 // result, take writes nothing. If the record has changed since it was read, take returns the new record, and the caller
 // tries again.
-func (s session) take(ctx context.Context, p *driver.ClaimParams, a *args, seen *record) (changed *record, res driver.ClaimResult, err error) {
-	v, err := judge(seen, p)
-	if err != nil || v.answer.Decision != 0 {
-		return nil, v.answer, err
+func (s executor) take(
+	ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record,
+) (changed *row.Record, res driver.ClaimResult, err error) {
+	v, err := row.Judge(seen, p)
+	if err != nil || v.Answer.Decision != 0 {
+		return nil, v.Answer, err
 	}
-	if v.otherRequest {
-		steps, err := s.finishedSteps(ctx, p.Key, seen.generation)
+	if v.OtherRequest {
+		steps, err := s.finishedSteps(ctx, p.Key, seen.Generation)
 		if err != nil {
 			return nil, res, err
 		}
 		if len(steps) > 0 {
-			res, err = judgeWithSteps(seen, p)
+			res, err = row.JudgeWithSteps(seen, p)
 			return nil, res, err
 		}
 	}
 
-	before, c := seen.decoded()
-	next := rules.Grant(before, v.state, p, c).Record
+	before, c := seen.Decoded()
+	next := rules.Grant(before, v.State, p, c).Record
 	b := *a
-	b.ifUnchanged(seen, v.from, v.until)
-	b[pFresh] = flag(v.state == rules.Free)
-	b[pTookOver] = flag(next.TookOver)
-	b[pFingerprint] = blob(next.Fingerprint)
-	b.setMarks(marksOf(&next))
-	b.setUnfinished(next.Input())
-	now, done, err := s.write(ctx, stTake, &b)
+	b.IfUnchanged(seen, v.From, v.Until)
+	b[param.Fresh] = row.Flag(v.State == rules.Free)
+	b[param.TookOver] = row.Flag(next.TookOver)
+	b[param.Fingerprint] = row.Blob(next.Fingerprint)
+	b.SetMarks(row.MarksOf(&next))
+	b.SetUnfinished(next.Input())
+	now, done, err := s.write(ctx, stmt.Take, &b)
 	switch {
 	case err != nil:
 		return nil, res, err
 	case done:
-		return nil, rules.Grant(before, v.state, p, clockAt(now, s.dialect.unit)).Answer, nil
+		return nil, rules.Grant(before, v.State, p, row.ClockAt(now, s.dialect.Unit)).Answer, nil
 	}
 	_, changed, err = s.reread(ctx, a)
 	return changed, res, err
@@ -215,5 +221,5 @@ func (s session) take(ctx context.Context, p *driver.ClaimParams, a *args, seen 
 
 // granted returns the answer to the claim of a key without a record, which was granted at the time now.
 func (s *Store) granted(p *driver.ClaimParams, now int64) driver.ClaimResult {
-	return rules.Grant(rules.Record{}, rules.Free, p, clockAt(now, s.dialect.unit)).Answer
+	return rules.Grant(rules.Record{}, rules.Free, p, row.ClockAt(now, s.dialect.Unit)).Answer
 }

@@ -10,6 +10,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -38,16 +39,16 @@ func TestClaimDoesNotTakeOverARecordThatHasChangedSinceItWasRead(t *testing.T) {
 	if _, err := s.Claim(t.Context(), old); err != nil {
 		t.Fatal(err)
 	}
-	in, a := session{Store: s}, s.claimArgs(&next)
+	in, a := executor{Store: s}, row.ClaimArgs(&next, s.dialect.Unit)
 	seen, err := in.read(t.Context(), a)
-	for err == nil && seen.now <= seen.leaseEnd.Int64 {
+	for err == nil && seen.Now <= seen.LeaseEnd.Int64 {
 		seen, err = in.read(t.Context(), a)
 	}
 	testenv.Must(t, err)
-	for what, change := range map[string]func(r *record){
-		"another fence":     func(r *record) { r.fence++ },
-		"another state":     func(r *record) { r.state = driver.StateReleased; r.endedAt = r.leaseEnd },
-		"another lease end": func(r *record) { r.leaseEnd.Int64-- },
+	for what, change := range map[string]func(r *row.Record){
+		"another fence":     func(r *row.Record) { r.Fence++ },
+		"another state":     func(r *row.Record) { r.State = driver.StateReleased; r.EndedAt = r.LeaseEnd },
+		"another lease end": func(r *row.Record) { r.LeaseEnd.Int64-- },
 	} {
 		r := *seen
 		change(&r)
@@ -68,10 +69,10 @@ func TestClaimDoesNotTakeOverALeaseThatTheDatabaseConsidersValid(t *testing.T) {
 	if _, err := s.Claim(t.Context(), old); err != nil {
 		t.Fatal(err)
 	}
-	in, a := session{Store: s}, s.claimArgs(&next)
+	in, a := executor{Store: s}, row.ClaimArgs(&next, s.dialect.Unit)
 	seen, err := in.read(t.Context(), a)
 	testenv.Must(t, err)
-	seen.now += int64(2 * time.Hour / time.Microsecond)
+	seen.Now += int64(2 * time.Hour / time.Microsecond)
 	if _, res, err := in.take(t.Context(), &next, a, seen); err != nil || res.Decision != 0 {
 		t.Errorf("a lease was taken over before its end: %+v, %v", res, err)
 	}

@@ -2,12 +2,15 @@ package idemsql
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	rules "github.com/idem-go/idem/internal/record"
 	"github.com/idem-go/idem/internal/wait"
 )
@@ -25,18 +28,18 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 
 	ctx = wait.WithSilence(ctx, wait.SilenceIn(ctx)+sendTime(p.Outcome))
 
-	r := &request{id: stComplete, key: p.Key, args: s.completeArgs(&p)}
+	r := &dialect.Member{Statement: stmt.Complete, Key: p.Key, Args: row.CompleteArgs(&p, s.dialect.Unit)}
 	completions := s.completions
 	if p.To != driver.StateCompleted || p.Step != nil || outlivesOutcome(p.Retention, p.Tombstone) {
 		completions = nil // these need several statements
 	}
 	err := s.share(ctx, completions, r, func() error {
-		if r.at != 0 {
-			res = s.completed(&p, r.at)
+		if r.At != 0 {
+			res = s.completed(&p, r.At)
 			return nil
 		}
-		return s.writing(ctx, newPatience(), func() (err error) {
-			res, err = session{Store: s}.completeWith(ctx, &p, r.args)
+		return s.writing(ctx, newRetryBudget(), func() (err error) {
+			res, err = executor{Store: s}.completeWith(ctx, &p, r.Args)
 			return err
 		})
 	})
@@ -57,34 +60,15 @@ func sendTime(outcome []byte) time.Duration {
 
 // completed returns the answer to a completion that was written at the time now.
 func (s *Store) completed(p *driver.CompleteParams, now int64) driver.CompleteResult {
-	return driver.CompleteResult{CompletedAt: clock(now), LifeLeft: driver.RoundUp(p.Retention, s.dialect.unit)}
+	return driver.CompleteResult{CompletedAt: row.Time(now), LifeLeft: driver.RoundUp(p.Retention, s.dialect.Unit)}
 }
 
-// change validates the parameters and runs f, which changes a record outside of any other transaction.
-func change[P interface{ Validate() error }, R any](ctx context.Context, s *Store, what string, p P, w patience, f func() (R, error)) (R, error) {
-	var none, res R
-	if err := p.Validate(); err != nil {
-		return none, err
-	}
-	if err := s.refuseNested(ctx); err != nil {
-		return none, err
-	}
-	err := s.writing(ctx, w, func() (err error) {
-		res, err = f()
-		return err
-	})
-	if err != nil {
-		return none, s.failed(what, err)
-	}
-	return res, nil
-}
-
-func (s session) complete(ctx context.Context, p *driver.CompleteParams) (driver.CompleteResult, error) {
-	return s.completeWith(ctx, p, s.completeArgs(p))
+func (s executor) complete(ctx context.Context, p *driver.CompleteParams) (driver.CompleteResult, error) {
+	return s.completeWith(ctx, p, row.CompleteArgs(p, s.dialect.Unit))
 }
 
 // completeWith is complete for a caller that has the result of completeArgs already.
-func (s session) completeWith(ctx context.Context, p *driver.CompleteParams, a *args) (driver.CompleteResult, error) {
+func (s executor) completeWith(ctx context.Context, p *driver.CompleteParams, a *row.Args) (driver.CompleteResult, error) {
 	if err := s.checkSize(p); err != nil {
 		return driver.CompleteResult{}, err
 	}
@@ -95,16 +79,16 @@ func (s session) completeWith(ctx context.Context, p *driver.CompleteParams, a *
 	if done {
 		return s.completedAlone(p, now), nil
 	}
-	r, err := s.readOwn(ctx, keyArgs(p.Key), p.Token)
+	r, err := s.readOwn(ctx, row.KeyArgs(p.Key), p.Token)
 	switch {
 	case err != nil:
 		return driver.CompleteResult{}, err
-	case r.format > int64(p.Format):
+	case r.Format > int64(p.Format):
 		return driver.CompleteResult{}, driver.ErrNewerFormat
-	case r.state != driver.StateCompleted && r.state != driver.StateUncertain:
+	case r.State != driver.StateCompleted && r.State != driver.StateUncertain:
 		return driver.CompleteResult{}, driver.ErrLost
 	}
-	seen, c := r.decoded()
+	seen, c := r.Decoded()
 	repeated, err := rules.Complete(seen, p, c)
 	return repeated.Answer, err
 }
@@ -116,54 +100,55 @@ func (s *Store) checkSize(p *driver.CompleteParams) error {
 	return nil
 }
 
-// completedAlone is [Store.completed] for the number that stComplete has returned; see postgresComplete.
-func (s session) completedAlone(p *driver.CompleteParams, n int64) driver.CompleteResult {
+// completedAlone is [Store.completed] for the number that stmt.Complete has returned. It is negative if the server knows that
+// the function has written nothing.
+func (s executor) completedAlone(p *driver.CompleteParams, n int64) driver.CompleteResult {
 	res := s.completed(p, max(n, -n))
 	res.WroteNothing = n < 0 && s.tx != nil
 	return res
 }
 
 // writeCompletion ends the claim, and returns the time. done is false if the key is not claimed with the token.
-func (s session) writeCompletion(ctx context.Context, p *driver.CompleteParams, a *args) (now int64, done bool, err error) {
+func (s executor) writeCompletion(ctx context.Context, p *driver.CompleteParams, a *row.Args) (now int64, done bool, err error) {
 	if p.To == driver.StateUncertain {
 		return s.writeUncertain(ctx, p)
 	}
 	if err := s.beforeOutcome(ctx, p, a); err != nil {
 		return 0, false, err
 	}
-	return s.write(ctx, stComplete, a)
+	return s.write(ctx, stmt.Complete, a)
 }
 
-// beforeOutcome writes the rows that an outcome needs beside its record, and completes the arguments of stComplete.
-func (s session) beforeOutcome(ctx context.Context, p *driver.CompleteParams, a *args) error {
+// beforeOutcome writes the rows that an outcome needs beside its record, and completes the arguments of stmt.Complete.
+func (s executor) beforeOutcome(ctx context.Context, p *driver.CompleteParams, a *row.Args) error {
 	if p.Step != nil {
 		if err := s.addLink(ctx, p); err != nil {
 			return err
 		}
-		a.setLife(s.dialect, driver.RetainForever, 0)
+		a.SetLife(s.dialect.Unit, driver.RetainForever, 0)
 	}
-	a[pWrites] = 1 + s.scheduled
+	a[param.Writes] = 1 + s.scheduled
 	return s.addReminder(ctx, p.Key, string(p.Token[:]), p.Retention, p.Tombstone)
 }
 
 // writeUncertain is writeCompletion for an unknown outcome. It reads the record first, because most of it is kept.
-func (s session) writeUncertain(ctx context.Context, p *driver.CompleteParams) (now int64, done bool, err error) {
+func (s executor) writeUncertain(ctx context.Context, p *driver.CompleteParams) (now int64, done bool, err error) {
 	for range claimTries {
-		r, err := s.readOwn(ctx, keyArgs(p.Key), p.Token)
-		if err != nil || r.state != driver.StateClaimed || r.format > int64(p.Format) {
+		r, err := s.readOwn(ctx, row.KeyArgs(p.Key), p.Token)
+		if err != nil || r.State != driver.StateClaimed || r.Format > int64(p.Format) {
 			return 0, false, err
 		}
-		if err := r.check(); err != nil {
+		if err := r.Check(); err != nil {
 			return 0, false, err
 		}
 
-		seen, c := r.decoded()
+		seen, c := r.Decoded()
 		completed, err := rules.Complete(seen, p, c)
 		if err != nil {
 			return 0, false, err
 		}
-		a := s.rewriteArgs(p.Key, r, &completed.Record)
-		if now, done, err := s.write(ctx, stResolve, a); err != nil || done {
+		a := row.RewriteArgs(p.Key, r, &completed.Record)
+		if now, done, err := s.write(ctx, stmt.Resolve, a); err != nil || done {
 			return now, done, err
 		}
 	}
@@ -173,71 +158,13 @@ func (s session) writeUncertain(ctx context.Context, p *driver.CompleteParams) (
 var errKeepsChanging = fmt.Errorf("%w: the record changed %d times in the meantime", driver.ErrConflict, claimTries)
 
 // readOwn returns the record, or [driver.ErrLost] if the record is missing or has a different token.
-func (s session) readOwn(ctx context.Context, a *args, token driver.Token) (*record, error) {
+func (s executor) readOwn(ctx context.Context, a *row.Args, token driver.Token) (*row.Record, error) {
 	r, err := s.read(ctx, a)
 	if err != nil {
 		return nil, err
 	}
-	if r == nil || !bytes.Equal(r.token, token[:]) {
+	if r == nil || !bytes.Equal(r.Token, token[:]) {
 		return nil, driver.ErrLost
 	}
 	return r, nil
-}
-
-// Release implements [driver.Driver].
-func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
-	a := ownerArgs(p.Key, p.Token)
-	a.setReleased(s.dialect, p.Keep)
-	a[pUncounted] = flag(p.NotBegun)
-	return change(ctx, s, "release", p, newPatience(), func() (res driver.ReleaseResult, err error) {
-		in := session{Store: s}
-		_, done, err := in.write(ctx, stRelease, a)
-		if done || err != nil {
-			return res, err
-		}
-		return res, in.releaseInput(ctx, a, &p)
-	})
-}
-
-// releaseInput releases a claim whose record stores the function's input for resuming. Repeating a release is not an
-// error. In any other case in which p.Token does not hold the claim, it returns [driver.ErrLost].
-func (s session) releaseInput(ctx context.Context, a *args, p *driver.ReleaseParams) error {
-	for range claimTries {
-		r, err := s.readOwn(ctx, a, p.Token)
-		if err != nil {
-			return err
-		}
-		seen, c := r.decoded()
-		released, err := rules.Release(seen, p, c)
-		if !released.Changed {
-			return err
-		}
-		if seen.Input() == nil { // stRelease has refused the record
-			return driver.ErrLost
-		}
-
-		b := s.rewriteArgs(p.Key, r, &released.Record)
-		if _, done, err := s.write(ctx, stResolve, b); err != nil || done {
-			return err
-		}
-	}
-	return errKeepsChanging
-}
-
-// Renew implements [driver.Driver].
-func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
-	a := ownerArgs(p.Key, p.Token)
-	a[pLease] = s.dialect.us(p.Lease)
-	return change(ctx, s, "renew", p, newPatience(), func() (driver.RenewResult, error) {
-		in := session{Store: s, on: s.second}
-		left, done, err := in.write(ctx, stRenew, a)
-		if err != nil || done {
-			return driver.RenewResult{LeaseLeft: duration(left)}, err
-		}
-		r, err := in.readOwn(ctx, a, p.Token)
-		if err == nil {
-			err = r.check()
-		}
-		return driver.RenewResult{}, cmp.Or(err, driver.ErrLost)
-	})
 }

@@ -6,6 +6,9 @@ import (
 	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 )
 
 // confirm makes sure that a failover cannot undo what an earlier request with this token has written. A caller that
@@ -18,17 +21,17 @@ func (s *Store) confirm(ctx context.Context, k driver.Key, token driver.Token) e
 	if !s.conns.Remote() {
 		return nil
 	}
-	err := s.retry(ctx, newPatience(), func() error {
+	err := s.retry(ctx, newRetryBudget(), func() error {
 		o, err := s.beginTx(ctx, s.poolFor(ctx))
 		if err != nil {
 			return err
 		}
 		defer o.end()
 
-		a := ownerArgs(k, token)
+		a := row.OwnerArgs(k, token)
 		for _, step := range [...]int64{1, -1} {
-			a[pRaise] = step
-			res, err := o.session().exec(ctx, stTouch, a)
+			a[param.Raise] = step
+			res, err := o.executor().exec(ctx, stmt.Touch, a)
 			if err != nil {
 				return err
 			}

@@ -1,101 +1,109 @@
 package idemsql
 
 import (
+	"cmp"
 	"context"
-	"regexp"
+	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/jmoiron/sqlx"
 
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/mysql"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/postgres"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/sqlite"
 	"github.com/idem-go/idem/internal/failure"
 )
 
+// Dialect is a database system.
+type Dialect uint8
+
+// The supported database systems.
+const (
+	SQLite     Dialect = 1
+	PostgreSQL Dialect = 2
+	MySQL      Dialect = 3
+	MariaDB    Dialect = 4
+)
+
+// dialects is the list of the databases. A server is offered to them in this order. MySQL does not name itself in its
+// version, so it comes after all others that answer its query.
+var dialects = []struct {
+	name Dialect
+	spec *dialect.Dialect
+}{
+	{PostgreSQL, &postgres.Dialect},
+	{MariaDB, &mysql.MariaDB},
+	{MySQL, &mysql.Dialect},
+	{SQLite, &sqlite.Dialect},
+}
+
+// String returns the name of the database.
+func (d Dialect) String() string {
+	if s := d.spec(); s != nil {
+		return s.Title
+	}
+	return "Dialect(" + strconv.Itoa(int(d)) + ")"
+}
+
+// spec returns what the package knows of the dialect, or nil if there is no such dialect.
+func (d Dialect) spec() *dialect.Dialect {
+	for _, known := range dialects {
+		if known.name == d {
+			return known.spec
+		}
+	}
+	return nil
+}
+
 // detect returns the dialect of the server that db is connected to. It returns an error if the server is not supported.
-func detect(ctx context.Context, db *sqlx.DB) (*dialect, error) {
+func detect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	// While another process switches a new SQLite file to its write-ahead log, connecting fails without waiting.
-	for p := newPatience(); ; {
+	for budget := newRetryBudget(); ; {
 		d, err := askDialect(ctx, db)
-		if err == nil || sqlite.kindOf(err) != failure.Refused {
-			return d, err
+		if err == nil || sqlite.Dialect.KindOf(err) != failure.Refused {
+			return d, postgres.Dialect.Explained(err)
 		}
-		if err := p.wait(ctx, err); err != nil {
+		if err := budget.wait(ctx, err); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func askDialect(ctx context.Context, db *sqlx.DB) (*dialect, error) {
-	var version string
-	if err := db.QueryRowContext(ctx, "SELECT version()").Scan(&version); err != nil {
-		if db.QueryRowContext(ctx, "SELECT sqlite_version()").Scan(&version) != nil {
+// askDialect asks for the version in the ways of all dialects. If none works, it returns the first error.
+func askDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
+	var asked []string
+	var first error
+	for _, known := range dialects {
+		query := known.spec.VersionQuery
+		if slices.Contains(asked, query) {
+			continue
+		}
+		asked = append(asked, query)
+
+		var version string
+		err := db.QueryRowContext(ctx, query).Scan(&version)
+		if err == nil {
+			return dialectOf(query, version)
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, first
+}
+
+// dialectOf returns the dialect of a server that answers the query with this version.
+func dialectOf(query, version string) (*dialect.Dialect, error) {
+	for _, known := range dialects {
+		if known.spec.VersionQuery != query {
+			continue
+		}
+		recognised, err := known.spec.Recognises(version)
+		if err != nil {
 			return nil, err
 		}
-		return &sqlite, sqlite.checkVersion(version)
-	}
-	d, err := dialectOf(version)
-	if err != nil {
-		return nil, err
-	}
-	return d, d.checkVersion(version)
-}
-
-// dialectOf returns the dialect of a server that returns this version.
-func dialectOf(version string) (*dialect, error) {
-	const keep = "Keep the records in PostgreSQL, MySQL or MariaDB."
-	switch {
-	case strings.Contains(version, "CockroachDB"), strings.Contains(version, "-YB-"):
-		return nil, unfit("The server is %s. It uses the protocol of PostgreSQL, but idem is not tested there, "+
-			"and needs advisory locks that work as in PostgreSQL. "+keep, version)
-	case strings.Contains(version, "TiDB"):
-		return nil, unfit("The server is TiDB (%s). It uses the protocol of MySQL, but LAST_INSERT_ID(expr) and SYSDATE work differently, "+
-			"so that several claims of a key would be granted. "+keep, version)
-	case strings.HasPrefix(version, "PostgreSQL"):
-		return &postgres, nil
-	case strings.Contains(version, "MariaDB"):
-		return &mariadb, nil
-	}
-	return &mysql, nil
-}
-
-// Some versions of MariaDB return "5.5.5-" before their version, for old replicas.
-var versionNumber = regexp.MustCompile(`^(?:PostgreSQL |5\.5\.5-)?(\d+)(?:\.(\d+))?`)
-
-// checkVersion returns an error if the server is too old.
-func (d *dialect) checkVersion(version string) error {
-	if number := versionNumber.FindStringSubmatch(version); number != nil {
-		major, _ := strconv.Atoi(number[1])
-		minor, _ := strconv.Atoi(number[2]) // 0 if there is none
-		if major > d.oldest[0] || major == d.oldest[0] && minor >= d.oldest[1] {
-			return nil
+		if recognised {
+			return known.spec, known.spec.CheckVersion(version)
 		}
 	}
-	return unfit("The server is %s %s. Version %d.%d or later is needed.", d.title, version, d.oldest[0], d.oldest[1])
-}
-
-// overhead is the maximum size of a statement without its outcome, in bytes.
-const overhead = 16 << 10
-
-// askSettings reads the settings that every call depends on.
-func (s *Store) askSettings(ctx context.Context) error {
-	s.maxOutcome = s.dialect.maxOutcome
-	if s.dialect.schema != mysqlSchema {
-		return s.findHome(ctx)
-	}
-	var packet, autocommit int
-	if err := s.db.QueryRowContext(ctx, "SELECT @@max_allowed_packet, @@autocommit").Scan(&packet, &autocommit); err != nil {
-		return err
-	}
-	if autocommit == 0 {
-		return unfit("With autocommit=0, no record would be committed. Leave autocommit out of the DSN and of the server's settings, or set it to 1.")
-	}
-	most := packet - overhead
-	if s.config.unprepared {
-		most = packet/2 - overhead // each byte may have to be escaped
-	}
-	s.maxOutcome = min(s.maxOutcome, max(most, 0))
-
-	variables, err := mysqlVariables(ctx, s.db)
-	s.catchUp = catchUpFor(variables)
-	return err
+	return nil, dialect.Unfit("The server has the version %s, which idem does not know. %s", version, dialect.UseASupportedServer)
 }

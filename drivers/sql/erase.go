@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	"github.com/idem-go/idem/internal/identity"
 )
 
@@ -25,15 +28,15 @@ type reminder struct {
 
 // addReminder inserts the reminder for an outcome that is about to be stored, if it needs one. unique is different for
 // each outcome of the key.
-func (s session) addReminder(ctx context.Context, k driver.Key, unique string, retention, tombstone time.Duration) error {
+func (s executor) addReminder(ctx context.Context, k driver.Key, unique string, retention, tombstone time.Duration) error {
 	if !outlivesOutcome(retention, tombstone) {
 		return nil
 	}
-	a := ownerArgs(driver.Key{Scope: linkScope, ID: "~" + digest(identity.JoinParts(unique, k.Scope, k.ID))}, noOwner)
-	a[pFormat] = int64(1)
-	a[pOutcome] = []byte(identity.JoinParts(k.Scope, k.ID))
-	a.remindAfter(s.dialect.us(retention))
-	_, err := s.exec(ctx, stLink, a)
+	a := row.OwnerArgs(driver.Key{Scope: linkScope, ID: "~" + digest(identity.JoinParts(unique, k.Scope, k.ID))}, row.NoOwner)
+	a[param.Format] = int64(1)
+	a[param.Outcome] = []byte(identity.JoinParts(k.Scope, k.ID))
+	a.RemindAfter(s.dialect.Micros(retention))
+	_, err := s.exec(ctx, stmt.Link, a)
 	return err
 }
 
@@ -43,13 +46,13 @@ func outlivesOutcome(retention, tombstone time.Duration) bool {
 }
 
 // eraseOutcomes handles reminders until it has erased limit outcomes, or no reminder is due.
-func (s session) eraseOutcomes(ctx context.Context, limit int) (erased int, err error) {
+func (s executor) eraseOutcomes(ctx context.Context, limit int) (erased int, err error) {
 	for erased < limit {
 		asked := min(limit-erased, keysAtOnce)
 		var due []reminder
-		err := s.each(ctx, stReminders, &args{pLimit: int64(asked)}, func(k driver.Key, r *record) {
-			m := reminder{row: k, age: r.now - r.claimedAt}
-			if parts, _ := identity.SplitParts(string(r.outcome)); len(parts) == 2 {
+		err := s.each(ctx, stmt.Reminders, &row.Args{param.Limit: int64(asked)}, func(k driver.Key, r *row.Record) {
+			m := reminder{row: k, age: r.Now - r.ClaimedAt}
+			if parts, _ := identity.SplitParts(string(r.Outcome)); len(parts) == 2 {
 				m.of = driver.Key{Scope: parts[0], ID: parts[1]}
 			}
 			due = append(due, m)
@@ -68,7 +71,7 @@ func (s session) eraseOutcomes(ctx context.Context, limit int) (erased int, err 
 }
 
 // eraseDue erases the outcomes of the reminders that have expired, and postpones those that will.
-func (s session) eraseDue(ctx context.Context, due []reminder) (int, error) {
+func (s executor) eraseDue(ctx context.Context, due []reminder) (int, error) {
 	keys := make([]driver.Key, len(due))
 	for i, m := range due {
 		keys[i] = m.of
@@ -81,10 +84,10 @@ func (s session) eraseDue(ctx context.Context, due []reminder) (int, error) {
 	var expired, done []driver.Key
 	for _, m := range due {
 		r := records[m.of]
-		if r != nil && r.hasExpiredOutcome() {
+		if r != nil && r.HasExpiredOutcome() {
 			expired = append(expired, m.of)
 		} else if after, again := m.next(r); again {
-			if err := s.changeKeys(ctx, `UPDATE {table} SET `+remindAgainAfter(after), []driver.Key{m.row}); err != nil {
+			if err := s.changeKeys(ctx, `UPDATE {table} SET `+row.RemindAgainAfter(after), []driver.Key{m.row}); err != nil {
 				return 0, err
 			}
 			continue
@@ -92,44 +95,38 @@ func (s session) eraseDue(ctx context.Context, due []reminder) (int, error) {
 		done = append(done, m.row)
 	}
 
-	if err := s.changeKeys(ctx, `UPDATE {table} SET `+eraseExpiredOutcome, expired); err != nil {
+	if err := s.changeKeys(ctx, `UPDATE {table} SET `+row.EraseExpiredOutcome, expired); err != nil {
 		return 0, err
 	}
 	return len(expired), s.changeKeys(ctx, `DELETE FROM {table}`, done)
 }
 
-func (r *record) hasExpiredOutcome() bool {
-	seen, c := r.decoded()
-	state, _ := seen.StateAt(c)
-	return !r.garbled && r.state == driver.StateCompleted && state != driver.StateCompleted
-}
-
 // next returns after how many µs to look again at the record r, which may be nil and has no expired outcome.
-func (m reminder) next(r *record) (after int64, again bool) {
+func (m reminder) next(r *row.Record) (after int64, again bool) {
 	switch {
-	case r == nil || r.garbled:
+	case r == nil || r.Garbled:
 		return 0, false
-	case r.state == driver.StateCompleted && r.retention.Valid:
-		return r.base() + r.retention.Int64 - r.now + 1, true
+	case r.State == driver.StateCompleted && r.Retention.Valid:
+		return r.Base() + r.Retention.Int64 - r.Now + 1, true
 	}
-	return lookAgainAfter.Microseconds(), r.state == driver.StateClaimed || m.age < fenceMemory
+	return lookAgainAfter.Microseconds(), r.State == driver.StateClaimed || m.age < row.FenceMemory
 }
 
 // erase removes the outcome of the record r, whose retention is over, and its steps if that is asked for.
-func (s session) erase(ctx context.Context, k driver.Key, r *record, steps bool) error {
-	if r.state == driver.StateCompleted {
-		if err := s.changeKeys(ctx, `UPDATE {table} SET `+eraseExpiredOutcome, []driver.Key{k}); err != nil {
+func (s executor) erase(ctx context.Context, k driver.Key, r *row.Record, steps bool) error {
+	if r.State == driver.StateCompleted {
+		if err := s.changeKeys(ctx, `UPDATE {table} SET `+row.EraseExpiredOutcome, []driver.Key{k}); err != nil {
 			return err
 		}
 	}
 	if !steps {
 		return nil
 	}
-	return s.eraseSteps(ctx, k, r.generation)
+	return s.eraseSteps(ctx, k, r.Generation)
 }
 
 // eraseSteps deletes the steps of a generation that has ended, and their links.
-func (s session) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
+func (s executor) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
 	links, err := s.linksOf(ctx, k, generation)
 	if err != nil {
 		return err

@@ -7,20 +7,12 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 )
 
 // A table of the first format has the schema version 1, but no column owner. Migrate adds that column at the end. In a
 // table that was created with it, owner comes before outcome. So the order of the columns tells whether a table was
 // used with the first format, even if another tool has added the column.
-
-// firstFormatSQL has, for each schema, the type of the column owner, and a query for the names of all columns. The query
-// asks the catalog, which needs no lock on the table.
-var firstFormatSQL = map[string]struct{ ownerType, columns string }{
-	"sqlite":   {"BLOB", `SELECT name FROM pragma_table_info('{table}') ORDER BY cid`},
-	"postgres": {"bytea", `SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass('{table}') AND attnum > 0 ORDER BY attnum`},
-	mysqlSchema: {"VARBINARY(128)", `SELECT column_name FROM information_schema.columns
-		WHERE table_schema = DATABASE() AND table_name = '{table}' ORDER BY ordinal_position` + allRows},
-}
 
 // MayHaveFirstFormat reports whether the table may have records of the first format; see idem.WithFirstFormat. It sends
 // no request.
@@ -76,13 +68,13 @@ func (s *Store) migrateFirstFormat(ctx context.Context, conn *sql.Conn) error {
 // verifyFirstFormat refuses a table of the first format that was not migrated.
 func (s *Store) verifyFirstFormat(ctx context.Context, conn *sql.Conn) error {
 	if columns, err := s.columns(ctx, conn); err == nil && lacksOwner(columns) { // other checks explain a table that cannot be read
-		return unfit("the table %s has the first format: call Migrate, or run %s", s.config.table, s.addOwner())
+		return dialect.Unfit("the table %s has the first format: call Migrate, or run %s", s.config.table, s.addOwner())
 	}
 	return nil
 }
 
 func (s *Store) addOwner() string {
-	return "ALTER TABLE " + s.config.table + " ADD COLUMN owner " + firstFormatSQL[s.dialect.schema].ownerType
+	return "ALTER TABLE " + s.config.table + " ADD COLUMN owner " + s.dialect.Schema.OwnerType
 }
 
 func lacksOwner(columns []string) bool { return len(columns) > 0 && !slices.Contains(columns, "owner") }
@@ -93,7 +85,7 @@ func beganAsFirstFormat(columns []string) bool {
 
 // columns returns the names of the table's columns in their order, or none if there is no table.
 func (s *Store) columns(ctx context.Context, conn *sql.Conn) (names []string, err error) {
-	rows, err := conn.QueryContext(ctx, s.replaceTable(firstFormatSQL[s.dialect.schema].columns))
+	rows, err := conn.QueryContext(ctx, s.replaceTable(s.dialect.Schema.Columns))
 	if err != nil {
 		return nil, err
 	}

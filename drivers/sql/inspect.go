@@ -8,24 +8,27 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	rules "github.com/idem-go/idem/internal/record"
 )
 
 // Inspect implements [driver.Inspector] with one read, or two with p.Unfinished, and takes no lock. If ctx carries a
 // transaction of this store's pool, Inspect reads inside that transaction.
 func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
-	in := s.txSession(ctx)
-	var r *record
+	in := s.executorIn(ctx)
+	var r *row.Record
 	var due int64
 	err := s.reading(ctx, func() (err error) {
-		r, err = in.read(ctx, keyArgs(p.Key))
+		r, err = in.read(ctx, row.KeyArgs(p.Key))
 		if err == nil && p.Unfinished {
-			_, err = in.queryRow(ctx, stDueAt, keyArgs(p.Key), &due)
+			_, err = in.queryRow(ctx, stmt.DueAt, row.KeyArgs(p.Key), &due)
 		}
 		return err
 	})
 	if err == nil && r != nil {
-		err = r.check()
+		err = r.Check()
 	}
 	if err != nil {
 		return driver.InspectResult{}, s.failed("inspect", err)
@@ -34,15 +37,9 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 		return driver.InspectResult{}, nil
 	}
 
-	seen, c := r.decoded()
+	seen, c := r.Decoded()
 	seen.ResumeAt = rules.Time(due)
 	return seen.Inspect(&p, c), nil
-}
-
-// show converts r to a [driver.Record]. found is false if both the retention and the tombstone have expired.
-func (r *record) show(k driver.Key) (rec driver.Record, found bool) {
-	seen, c := r.decoded()
-	return seen.Show(k, c)
 }
 
 // List implements [driver.Lister]. It returns the records in the order of their keys. It skips expired records and
@@ -59,11 +56,11 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 	if p.After == "" {
 		after.Scope = p.Scope // the empty ID comes before all others
 	}
-	in, a := s.txSession(ctx), keyArgs(after)
-	a[pLimit] = int64(p.Limit)
-	a[pCut] = int64(math.MaxInt32 - 1)
+	in, a := s.executorIn(ctx), row.KeyArgs(after)
+	a[param.Limit] = int64(p.Limit)
+	a[param.Cut] = int64(math.MaxInt32 - 1)
 	if p.MaxOutcome > 0 {
-		a[pCut] = int64(min(p.MaxOutcome, math.MaxInt32-1))
+		a[param.Cut] = int64(min(p.MaxOutcome, math.MaxInt32-1))
 	}
 	err = s.reading(ctx, func() (err error) {
 		res, err = in.page(ctx, a, &p)
@@ -75,15 +72,15 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 	return res, nil
 }
 
-func (s session) page(ctx context.Context, a *args, p *driver.ListParams) (res driver.ListResult, err error) {
+func (s executor) page(ctx context.Context, a *row.Args, p *driver.ListParams) (res driver.ListResult, err error) {
 	var last driver.Key
 	rows := 0
-	err = s.each(ctx, stList, a, func(k driver.Key, r *record) {
+	err = s.each(ctx, stmt.List, a, func(k driver.Key, r *row.Record) {
 		last = k
 		rows++
-		rec, found := r.show(last)
-		if r.check() != nil {
-			rec, found = driver.Record{Key: last, Fence: r.fence, Format: int(r.format)}, true
+		rec, found := r.Show(last)
+		if r.Check() != nil {
+			rec, found = driver.Record{Key: last, Fence: r.Fence, Format: int(r.Format)}, true
 		}
 		if found && k.Scope != linkScope && (p.State == 0 || p.State == rec.State) && (p.Scope == "" || p.Scope == last.Scope) {
 			res.Records = append(res.Records, rec)

@@ -8,6 +8,8 @@ import (
 	"strconv"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	"github.com/idem-go/idem/internal/failure"
 )
 
@@ -34,12 +36,12 @@ func (t *transaction) JoinedBy(d driver.Driver) bool {
 
 // refuseNested returns an error if the call would wait for a transaction in its own context.
 func (s *Store) refuseNested(ctx context.Context) error {
-	if !s.dialect.singleWriter {
+	if !s.dialect.SingleWriter {
 		return nil
 	}
 	for t := transactionIn(ctx, openKey{}); t != nil; t = transactionIn(t.Context, openKey{}) {
 		if t.pool == s.origin() {
-			return fmt.Errorf("idemsql: %s allows one writer at a time: %w", s.dialect.title, driver.ErrNested)
+			return fmt.Errorf("idemsql: %s allows one writer at a time: %w", s.dialect.Title, driver.ErrNested)
 		}
 	}
 	return nil
@@ -47,14 +49,14 @@ func (s *Store) refuseNested(ctx context.Context) error {
 
 // join runs fn in a savepoint of an open transaction.
 func (s *Store) join(ctx context.Context, t *transaction, p *driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
-	if err := t.enter(ctx); err != nil {
+	if err := t.lock(ctx); err != nil {
 		return driver.TransactResult{}, s.failed("join", err)
 	}
-	defer t.leave()
+	defer t.unlock()
 	t.joined.Store(true)
 	in, a := s.inside(t), s.lockingArgs(p)
-	if !s.dialect.lockEndsWithTx && !t.guarded {
-		a[pLock] = nil // nobody would release the lock
+	if !s.dialect.LockEndsWithTx && !t.guarded {
+		a[param.Lock] = nil // nobody would release the lock
 	}
 	// Read first, because a claim would lock the key until the transaction ends, even if there is an outcome to replay.
 	in, res, err := in.locate(ctx, p, a)
@@ -68,8 +70,8 @@ func (s *Store) join(ctx context.Context, t *transaction, p *driver.ClaimParams,
 	return in.savepoint(ctx, t, p, a, fn)
 }
 
-func (s session) savepoint(
-	ctx context.Context, t *transaction, p *driver.ClaimParams, a *args, fn driver.TransactFunc,
+func (s executor) savepoint(
+	ctx context.Context, t *transaction, p *driver.ClaimParams, a *row.Args, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
 	// Savepoints are numbered, because on some databases a savepoint ends an earlier one with the same name.
 	name := "idem_" + strconv.Itoa(t.depth)
@@ -77,7 +79,7 @@ func (s session) savepoint(
 		return res, s.failed("join", s.conflict(err))
 	}
 	detached := context.WithoutCancel(ctx)
-	inner := &transaction{tx: t.tx, pool: t.pool, on: t.on, depth: t.depth + 1, inRun: true, guarded: t.guarded, turn: make(chan struct{}, 1)}
+	inner := &transaction{tx: t.tx, pool: t.pool, on: t.on, depth: t.depth + 1, inRun: true, guarded: t.guarded, busy: make(chan struct{}, 1)}
 	inner.begunBy = t.begunBy
 	inner.used.Store(t.used.Load() || t.marked.Load()) // fn may have got the transaction from its caller
 	defer inner.ended.Store(true)
@@ -125,7 +127,7 @@ func (s session) savepoint(
 }
 
 // rollbackTo undoes and ends a savepoint. After an error, the whole transaction is broken, so its commit will fail.
-func (s session) rollbackTo(ctx context.Context, name string) error {
+func (s executor) rollbackTo(ctx context.Context, name string) error {
 	if _, err := s.tx.Exec(ctx, "ROLLBACK TO SAVEPOINT "+name); err != nil {
 		return err
 	}
@@ -135,7 +137,7 @@ func (s session) rollbackTo(ctx context.Context, name string) error {
 
 // undo rolls back the savepoint of a function that ran in t, and has failed with cause or panicked. If that is too late
 // for some of its writes, undo blocks the key. It returns the error for the call.
-func (s session) undo(ctx context.Context, t *transaction, name string, p *driver.ClaimParams, cause error) error {
+func (s executor) undo(ctx context.Context, t *transaction, name string, p *driver.ClaimParams, cause error) error {
 	wentOn := s.wentOn(ctx, t, cause) // ask first, because the rollback is a statement too
 
 	switch err := s.rollbackTo(ctx, name); {
@@ -155,23 +157,23 @@ func (s *Store) conflict(err error) error {
 	return err
 }
 
-// txSession returns a session in the transaction that ctx carries, if this store can join it, and otherwise a session
+// executorIn returns an executor in the transaction that ctx carries, if this store can join it, and otherwise an executor
 // on the pool.
-func (s *Store) txSession(ctx context.Context) session {
+func (s *Store) executorIn(ctx context.Context) executor {
 	if t := s.joinable(ctx); t != nil {
 		return s.inside(t)
 	}
-	return session{Store: s}
+	return executor{Store: s}
 }
 
-// inside returns a session for the statements of this store in the transaction. Another store may have begun the
-// transaction on a second pool that this store does not use. In that case, the session uses no prepared statements.
-func (s *Store) inside(t *transaction) session {
+// inside returns an executor for the statements of this store in the transaction. Another store may have begun the
+// transaction on a second pool that this store does not use. In that case, the executor uses no prepared statements.
+func (s *Store) inside(t *transaction) executor {
 	on := &pool{}
 	for _, p := range []*pool{&s.pool, s.second} {
 		if p == t.on || p.db.DB == t.on.db.DB {
 			on = p
 		}
 	}
-	return session{Store: s, on: on, tx: t.tx}
+	return executor{Store: s, on: on, tx: t.tx}
 }

@@ -9,14 +9,15 @@ import (
 	"github.com/idem-go/idem/internal/traits"
 )
 
-// runs contains the ExactlyOnce calls of this process that are running, by their keys. A duplicate gets its answer
+// localClaims contains the ExactlyOnce calls of this process that are running, by their keys. A duplicate gets its answer
 // from here, so it needs no connection. That is only right while a key names one record; see [traits.Place].
-type runs struct {
+type localClaims struct {
 	mu    sync.Mutex
-	byKey map[driver.Key]*run
+	byKey map[driver.Key]*localClaim
 }
 
-type run struct {
+// localClaim is the claim of one transaction, from before it is sent until the transaction has ended.
+type localClaim struct {
 	granted chan struct{} // closed when the claim is granted
 	ended   chan struct{} // closed when the transaction has ended
 
@@ -26,79 +27,83 @@ type run struct {
 	until time.Time
 }
 
-// add returns a new run if no other transaction of this process has claimed the key.
-// Otherwise it returns the run of that transaction. While another call is claiming the key, add waits for the result.
-func (rs *runs) add(ctx context.Context, k driver.Key, place *traits.Place) (own, other *run, err error) {
+// add returns a new entry if no other transaction of this process has claimed the key.
+// Otherwise it returns the entry of that transaction. While another call is claiming the key, add waits for the result.
+func (l *localClaims) add(ctx context.Context, k driver.Key, place *traits.Place) (own, othelocal *localClaim, err error) {
 	for !place.Varies() {
-		rs.mu.Lock()
-		r := rs.byKey[k]
-		if r == nil {
-			r = newRun()
-			if rs.byKey == nil {
-				rs.byKey = map[driver.Key]*run{}
+		l.mu.Lock()
+		c := l.byKey[k]
+		if c == nil {
+			c = newLocalClaim()
+			if l.byKey == nil {
+				l.byKey = map[driver.Key]*localClaim{}
 			}
-			rs.byKey[k] = r
-			rs.mu.Unlock()
-			return r, nil, nil
+			l.byKey[k] = c
+			l.mu.Unlock()
+			return c, nil, nil
 		}
-		rs.mu.Unlock()
+		l.mu.Unlock()
 		select {
-		case <-r.granted:
+		case <-c.granted:
 			if !place.Varies() {
-				return nil, r, nil
+				return nil, c, nil
 			}
-		case <-r.ended:
+		case <-c.ended:
 		case <-ctx.Done():
 			return nil, nil, ctx.Err()
 		}
 	}
-	return newRun(), nil, nil
+	return newLocalClaim(), nil, nil
 }
 
-func newRun() *run { return &run{granted: make(chan struct{}), ended: make(chan struct{})} }
+func newLocalClaim() *localClaim {
+	return &localClaim{granted: make(chan struct{}), ended: make(chan struct{})}
+}
 
-// remove ends a run.
-func (rs *runs) remove(k driver.Key, r *run) {
-	rs.mu.Lock()
-	if rs.byKey[k] == r {
-		delete(rs.byKey, k)
+// remove ends an entry.
+func (l *localClaims) remove(k driver.Key, c *localClaim) {
+	l.mu.Lock()
+	if l.byKey[k] == c {
+		delete(l.byKey, k)
 	}
-	rs.mu.Unlock()
-	close(r.ended)
+	l.mu.Unlock()
+	close(c.ended)
 }
 
 // inFlight returns the result for a duplicate while a transaction of this store is running the key. ok is false if
 // there is no such transaction.
-func (rs *runs) inFlight(k driver.Key, unit time.Duration) (res driver.ClaimResult, ok bool) {
-	rs.mu.Lock()
-	r := rs.byKey[k]
-	rs.mu.Unlock()
-	if r == nil {
+func (l *localClaims) inFlight(k driver.Key, unit time.Duration) (res driver.ClaimResult, ok bool) {
+	l.mu.Lock()
+	c := l.byKey[k]
+	l.mu.Unlock()
+	if c == nil {
 		return res, false
 	}
 	select {
-	case <-r.granted:
-		return r.answer(unit), true
+	case <-c.granted:
+		return c.answer(unit), true
 	default:
 		return res, false
 	}
 }
 
 // grant makes the granted claim visible to other calls of the key.
-func (r *run) grant(c driver.ClaimResult, p *driver.ClaimParams) {
-	r.claim, r.owner, r.until = c, p.Owner, time.Now().Add(p.Lease)
-	close(r.granted)
+func (c *localClaim) grant(res driver.ClaimResult, p *driver.ClaimParams) {
+	c.claim = res
+	c.owner = p.Owner
+	c.until = time.Now().Add(p.Lease)
+	close(c.granted)
 }
 
 // answer returns the answer to other claims of the key. A transaction has no lease, so LeaseLeft is an estimate: the
 // time that would remain if the requested lease had been granted.
-func (r *run) answer(unit time.Duration) driver.ClaimResult {
+func (c *localClaim) answer(unit time.Duration) driver.ClaimResult {
 	return driver.ClaimResult{
 		Decision:  driver.DecisionInFlight,
-		Owner:     r.owner,
-		LeaseLeft: max(driver.RoundUp(time.Until(r.until), unit), unit),
-		OnLapse:   r.claim.OnLapse,
-		Format:    r.claim.Format,
-		ClaimedAt: r.claim.ClaimedAt,
+		Owner:     c.owner,
+		LeaseLeft: max(driver.RoundUp(time.Until(c.until), unit), unit),
+		OnLapse:   c.claim.OnLapse,
+		Format:    c.claim.Format,
+		ClaimedAt: c.claim.ClaimedAt,
 	}
 }

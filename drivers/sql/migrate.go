@@ -4,20 +4,13 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"embed"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 )
-
-//go:embed schema
-var schema embed.FS
 
 // Step is a change of the schema. Its columns never change after its release. It may gain an index that the store can do
 // without; [Store.Verify] names the statement that adds it to an existing table.
@@ -39,43 +32,12 @@ func Steps(d Dialect, opts ...Option) ([]Step, error) {
 	if d.spec() == nil {
 		return nil, fmt.Errorf("idemsql: Steps(%v): use SQLite, PostgreSQL, MySQL or MariaDB", d)
 	}
-	return d.spec().steps(c.table), nil
-}
 
-// steps reads the steps from schema/<dialect>/<version>_<name>.up.sql and .down.sql.
-func (d *dialect) steps(table string) []Step {
-	files, err := fs.Glob(schema, path.Join("schema", d.schema, "*.up.sql"))
-	if err != nil || len(files) == 0 {
-		panic("idemsql: the files of the schema are missing") // cannot happen: the files are embedded
+	var steps []Step
+	for _, step := range d.spec().Schema.Steps(c.table) {
+		steps = append(steps, Step(step))
 	}
-	steps := make([]Step, len(files))
-	for i, up := range files { // in the order of their names
-		number, name, _ := strings.Cut(strings.TrimSuffix(path.Base(up), ".up.sql"), "_")
-		version, err := strconv.Atoi(number)
-		if err != nil {
-			panic(err)
-		}
-		steps[i] = Step{
-			Version: version, Name: name,
-			Up:   statementsOf(up, table),
-			Down: statementsOf(strings.TrimSuffix(up, ".up.sql")+".down.sql", table),
-		}
-	}
-	return steps
-}
-
-// statementsOf reads the statements of a file. Each ends with a semicolon at the end of a line.
-func statementsOf(file, table string) (list []string) {
-	text, err := schema.ReadFile(file)
-	if err != nil {
-		panic(err)
-	}
-	for s := range strings.SplitSeq(strings.ReplaceAll(string(text), "{table}", table), ";\n") {
-		if s = strings.TrimSpace(s); s != "" {
-			list = append(list, s)
-		}
-	}
-	return list
+	return steps, nil
 }
 
 // Migrate creates the tables of the store, or updates them for this version of the package. It does nothing if they
@@ -85,7 +47,7 @@ func (s *Store) Migrate(ctx context.Context) error {
 	if err := s.refuseNested(ctx); err != nil {
 		return err
 	}
-	if err := s.writing(ctx, newPatience(), func() error { return s.migrate(ctx) }); err != nil {
+	if err := s.writing(ctx, newRetryBudget(), func() error { return s.migrate(ctx) }); err != nil {
 		return s.failed("migrate", err)
 	}
 	if err := s.findHome(ctx); err != nil {
@@ -104,21 +66,21 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 	if err := s.catchUp.Start(ctx, conn); err != nil {
 		return err
 	}
-	if query := s.replaceTable(s.dialect.migrateLock); query != "" {
+	if query := s.replaceTable(s.dialect.Schema.Lock); query != "" {
 		var got sql.NullInt64
 		if err := conn.QueryRowContext(ctx, query).Scan(&got); err != nil || got.Int64 != 1 {
 			return cmp.Or(err, errMigrating)
 		}
 	}
-	err = s.execAll(ctx, conn, s.dialect.migrateBegin)
+	err = s.execAll(ctx, conn, s.dialect.Schema.Begin)
 	if err == nil {
 		err = s.migrateOn(ctx, conn)
 	}
 	if err == nil {
-		err = s.execAll(ctx, conn, s.dialect.migrateEnd)
+		err = s.execAll(ctx, conn, s.dialect.Schema.End)
 	}
 	if err != nil {
-		_ = s.execAll(context.WithoutCancel(ctx), conn, s.dialect.migrateUndo)
+		_ = s.execAll(context.WithoutCancel(ctx), conn, s.dialect.Schema.Undo)
 		return err
 	}
 
@@ -136,7 +98,7 @@ func (s *Store) migrateOn(ctx context.Context, conn *sql.Conn) error {
 	if err != nil {
 		return err
 	}
-	steps := s.dialect.steps(s.config.table)
+	steps := s.dialect.Schema.Steps(s.config.table)
 	if err := s.checkNotNewer(version, steps); err != nil {
 		return err
 	}
@@ -162,9 +124,7 @@ func (s *Store) execAll(ctx context.Context, conn *sql.Conn, statements []string
 	return nil
 }
 
-func (s *Store) replaceTable(text string) string {
-	return strings.ReplaceAll(text, "{table}", s.config.table)
-}
+func (s *Store) replaceTable(text string) string { return dialect.WithTable(text, s.config.table) }
 
 const recordFirstVersion = "INSERT INTO {table}_version (version) VALUES (1)"
 
@@ -193,7 +153,7 @@ func (s *Store) version(ctx context.Context, conn *sql.Conn) (int, error) {
 // recordedVersion returns what the version table says, or 0.
 func (s *Store) recordedVersion(ctx context.Context, conn *sql.Conn) (version int, hasTable bool, err error) {
 	var tables int
-	err = conn.QueryRowContext(ctx, s.replaceTable(s.dialect.versioned)).Scan(&tables)
+	err = conn.QueryRowContext(ctx, s.replaceTable(s.dialect.Schema.Versioned)).Scan(&tables)
 	if err != nil || tables == 0 {
 		return 0, false, err
 	}
@@ -204,13 +164,13 @@ func (s *Store) recordedVersion(ctx context.Context, conn *sql.Conn) (version in
 // noSchema returns the error of Verify if the version is 0.
 func (s *Store) noSchema(ctx context.Context, conn *sql.Conn) error {
 	if columns, err := s.columns(ctx, conn); err == nil && len(columns) > 0 {
-		return unfit("the table %s exists, but not as Migrate makes it: choose another name with WithTable. If it is idem's table after all, "+
+		return dialect.Unfit("the table %s exists, but not as Migrate makes it: choose another name with WithTable. If it is idem's table after all, "+
 			"create %[1]s_version as Steps does, and run %s", s.config.table, s.replaceTable(recordFirstVersion))
 	}
-	return unfit("there is no table %s: call Migrate, or run what Steps returns", s.config.table)
+	return dialect.Unfit("there is no table %s: call Migrate, or run what Steps returns", s.config.table)
 }
 
-func (s *Store) checkNotNewer(version int, steps []Step) error {
+func (s *Store) checkNotNewer(version int, steps []dialect.Step) error {
 	if last := steps[len(steps)-1].Version; version > last {
 		return fmt.Errorf("%w: %w: the schema of %s has version %d, but this program only knows version %d: update the program",
 			driver.ErrUnfit, driver.ErrNewerFormat, s.config.table, version, last)

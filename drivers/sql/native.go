@@ -122,7 +122,7 @@ func (s *Store) JoinNative(ctx context.Context, tx NativeTx) context.Context {
 	if t := transactionIn(ctx, driver.TransactionKey{}); t != nil && sameTx(t.tx, tx) {
 		return ctx
 	}
-	t := &transaction{tx: tx, pool: s.origin(), on: &s.pool, turn: make(chan struct{}, 1)}
+	t := &transaction{tx: tx, pool: s.origin(), on: &s.pool, busy: make(chan struct{}, 1)}
 	t.MarkUsed() // the caller has it already
 	return t.into(ctx)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/wait"
 )
@@ -26,7 +27,7 @@ type ownTx struct {
 	on    *pool
 	conn  *sqlconn.Conn
 	tx    NativeTx
-	guard commitGuard // nil unless the dialect has one
+	guard dialect.Guard // nil unless the dialect has one
 	ended bool
 
 	claimedIn claimSite
@@ -71,11 +72,11 @@ func (o *ownTx) begin(ctx context.Context) error {
 	if !o.conns.Remote() { // BEGIN waits for the lock of the file, with the context of the transaction
 		defer context.AfterFunc(ctx, c.Cancel)()
 	}
-	if o.dialect.guard != nil {
-		guard := o.dialect.guard()
+	if o.dialect.NewGuard != nil {
+		guard := o.dialect.NewGuard()
 		o.guard = guard
 		err := c.Do(ctx, func(ctx context.Context) error {
-			return errors.Join(o.catchUp.Start(ctx, c.SQL().Conn), guard.start(ctx, c.SQL()))
+			return errors.Join(o.catchUp.Start(ctx, c.SQL().Conn), guard.Start(ctx, c.SQL()))
 		})
 		if err != nil {
 			c.Discard()
@@ -89,15 +90,15 @@ func (o *ownTx) begin(ctx context.Context) error {
 	}
 	o.tx = tx
 	if o.guard != nil {
-		if err := o.guard.begun(c.Context(), o.tx); err != nil {
+		if err := o.guard.Begun(c.Context(), o.tx); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-func (o *ownTx) session() session {
-	return session{Store: o.Store, on: o.on, tx: o.tx, conn: o.conn, claimedIn: &o.claimedIn}
+func (o *ownTx) executor() executor {
+	return executor{Store: o.Store, on: o.on, tx: o.tx, conn: o.conn, claimedIn: &o.claimedIn}
 }
 
 // armGuard is called before a function gets the transaction.
@@ -106,7 +107,7 @@ func (o *ownTx) armGuard(ctx context.Context) error {
 	if guard == nil {
 		return nil
 	}
-	return o.conn.Do(ctx, func(ctx context.Context) error { return guard.arm(ctx, tx) })
+	return o.conn.Do(ctx, func(ctx context.Context) error { return guard.Arm(ctx, tx) })
 }
 
 // finishing returns the context for completing and committing, which go on after the caller's context has ended. On a
@@ -122,7 +123,7 @@ func (o *ownTx) finishing(lease time.Duration) (ctx context.Context, stop func()
 // commit commits the transaction.
 func (o *ownTx) commit(ctx context.Context) error {
 	if o.guard != nil {
-		o.guard.allow()
+		o.guard.Allow()
 	}
 	return o.afterCommit(o.conn.Do(ctx, o.tx.Commit))
 }
@@ -188,7 +189,7 @@ func (o *ownTx) stopGuard() error {
 
 	c, guard := o.conn, o.guard
 	return c.Do(ctx, func(ctx context.Context) error {
-		if err := guard.stop(ctx, c.SQL()); err != nil {
+		if err := guard.Stop(ctx, c.SQL()); err != nil {
 			return err
 		}
 		o.catchUp.Stop(ctx, c.SQL().Conn)

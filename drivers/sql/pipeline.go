@@ -5,11 +5,13 @@ import (
 	"context"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/internal/failure"
 )
 
 // pipeline is a [NativeTx] that can send its last statement together with COMMIT. The server skips the COMMIT if the
-// statement fails, but not if it merely changes no row. So the outcome is stored with stCompleteOrFail.
+// statement fails, but not if it merely changes no row. So the outcome is stored with stmt.CompleteOrFail.
 type pipeline interface {
 	// CanCommitWith reports whether CommitWith may be called now.
 	CanCommitWith() bool
@@ -17,9 +19,6 @@ type pipeline interface {
 	// answer, and the transaction has to be rolled back. Any other failure is a commitErr, and ends the use of the transaction.
 	CommitWith(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) (queryErr, commitErr error)
 }
-
-// claimGone is the SQLSTATE of a stCompleteOrFail that has changed no record: invalid_text_representation.
-const claimGone = "22P02"
 
 // pipelineFor returns the transaction if c can be sent with its COMMIT. The statement gets no second try, so the table of the
 // claim must be known.
@@ -30,10 +29,10 @@ func (o *ownTx) pipelineFor(c *driver.CompleteParams) (pipeline, bool) {
 
 // finishWithCommit is [ownTx.finishThenCommit] with one round trip less.
 func (o *ownTx) finishWithCommit(
-	ctx context.Context, pipe pipeline, in session, p *driver.ClaimParams, c *driver.CompleteParams,
+	ctx context.Context, pipe pipeline, in executor, p *driver.ClaimParams, c *driver.CompleteParams,
 ) (driver.CompleteResult, error) {
 	in, _ = in.atClaim()
-	a := o.completeArgs(c)
+	a := row.CompleteArgs(c, o.dialect.Unit)
 	err := cmp.Or(checkCompletion(p, c), o.checkSize(c))
 	if err == nil {
 		err = o.completionError(in.beforeOutcome(ctx, c, a))
@@ -42,19 +41,19 @@ func (o *ownTx) finishWithCommit(
 		return driver.CompleteResult{}, o.failed("complete", err)
 	}
 
-	st := &in.statements[stCompleteOrFail]
+	st := &in.statements[stmt.CompleteOrFail]
 	var reply struct { // read only after the request has returned
 		n       int64
 		refused bool
 	}
 	err = o.conn.Do(ctx, func(ctx context.Context) error {
-		queryErr, commitErr := pipe.CommitWith(ctx, st.sql, st.bind(a), func(scan func(...any) error) error { return scan(&reply.n) })
+		queryErr, commitErr := pipe.CommitWith(ctx, st.SQL, st.Bind(a), func(scan func(...any) error) error { return scan(&reply.n) })
 		reply.refused = queryErr != nil
 		return cmp.Or(queryErr, commitErr)
 	})
 
 	if o.conn.Err() == nil && reply.refused {
-		if state, _ := failure.State(err); state == claimGone {
+		if state, _ := failure.State(err); state == o.dialect.Native.ClaimGone {
 			err = driver.ErrLost
 		}
 		return driver.CompleteResult{}, o.failed("complete", o.completionError(err))

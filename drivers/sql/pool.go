@@ -7,13 +7,14 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // pool is a connection pool and its prepared statements.
 type pool struct {
 	db       *sqlx.DB
-	prepared [statementCount]atomic.Pointer[sql.Stmt] // for transactions, and for SQLite
+	prepared [stmt.Total]atomic.Pointer[sql.Stmt] // for transactions, and for SQLite
 	conns    *sqlconn.Pool
 }
 
@@ -23,7 +24,7 @@ func (s *Store) openPools(db *sqlx.DB) {
 	s.db = db
 	s.conns = sqlconn.NewPool(sqlconn.Config{
 		DB: db, Native: describeNative(c.native), Dialer: c.dialer,
-		Server: s.dialect.server, Table: c.table, Lost: s.dialect.lost,
+		Server: s.dialect.Server, Table: c.table, Lost: s.dialect.Lost,
 		Pgx: c.pgx, Unprepared: c.unprepared, Place: s.place, Log: s.log,
 	})
 
@@ -39,4 +40,13 @@ func (p *pool) borrow(ctx context.Context) (*sqlconn.Conn, error) {
 	defer cancel()
 	c, err := p.conns.Borrow(waiting)
 	return c, explainWaitInside(waiting, err)
+}
+
+// poolFor returns the pool for a call. Inside a transaction, that is the second pool, because functions may hold all
+// connections of the first one.
+func (s *Store) poolFor(ctx context.Context) *pool {
+	if transactionIn(ctx, openKey{}) != nil {
+		return s.second
+	}
+	return &s.pool
 }

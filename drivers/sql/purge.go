@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 )
 
 const (
@@ -24,13 +27,13 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 		return driver.PurgeResult{}, err
 	}
 	var res driver.PurgeResult
-	err := s.writing(ctx, newPatience(), func() error {
-		purged, err := session{Store: s}.purge(ctx, p.Limit-res.Purged)
+	err := s.writing(ctx, newRetryBudget(), func() error {
+		purged, err := executor{Store: s}.purge(ctx, p.Limit-res.Purged)
 		res.Purged += purged
 		if err != nil {
 			return err
 		}
-		erased, err := session{Store: s}.eraseOutcomes(ctx, p.Limit-res.Erased)
+		erased, err := executor{Store: s}.eraseOutcomes(ctx, p.Limit-res.Erased)
 		res.Erased += erased
 		return err
 	})
@@ -41,7 +44,7 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 }
 
 // purge deletes up to limit records. Steps come last, because their keys have to be deleted first.
-func (s session) purge(ctx context.Context, limit int) (int, error) {
+func (s executor) purge(ctx context.Context, limit int) (int, error) {
 	n, err := s.purgeRecords(ctx, limit)
 	if err != nil {
 		return 0, err
@@ -51,7 +54,7 @@ func (s session) purge(ctx context.Context, limit int) (int, error) {
 }
 
 // sweepOnce deletes twice as many expired records as claims add between two sweeps, and erases as many outcomes.
-func (s session) sweepOnce(ctx context.Context) error {
+func (s executor) sweepOnce(ctx context.Context) error {
 	if _, err := s.purge(ctx, 2*s.config.sweep); err != nil {
 		return err
 	}
@@ -59,8 +62,8 @@ func (s session) sweepOnce(ctx context.Context) error {
 	return err
 }
 
-func (s session) purgeRecords(ctx context.Context, limit int) (int, error) {
-	res, err := s.exec(ctx, stPurge, &args{pLimit: int64(limit)})
+func (s executor) purgeRecords(ctx context.Context, limit int) (int, error) {
+	res, err := s.exec(ctx, stmt.Purge, &row.Args{param.Limit: int64(limit)})
 	if err != nil {
 		return 0, err
 	}
@@ -84,16 +87,16 @@ func (s *Store) sweep(ctx context.Context) {
 func (s *Store) sweepNow(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, sweepTime)
 	defer cancel()
-	if s.enter(ctx) != nil {
+	if s.lockWriter(ctx) != nil {
 		return
 	}
-	defer s.leave()
+	defer s.unlockWriter()
 
-	if s.dialect.singleWriter {
+	if s.dialect.SingleWriter {
 		ctx, cancel = context.WithTimeout(ctx, sweepWait)
 		defer cancel()
 	}
-	_ = session{Store: s}.sweepOnce(ctx)
+	_ = executor{Store: s}.sweepOnce(ctx)
 }
 
 // sweepJoined is sweep for a claim in a joined transaction. That transaction must not fail or hold locks because of a
@@ -101,10 +104,10 @@ func (s *Store) sweepNow(ctx context.Context) {
 //
 // With a single writer, the transaction has the only lock already, and other connections may never get their turn. The
 // sweep is then a part of the transaction, and its error is returned, because it may have caused a rollback.
-func (s session) sweepJoined(ctx context.Context) error {
+func (s executor) sweepJoined(ctx context.Context) error {
 	switch {
 	case !s.sweepIsDue():
-	case s.dialect.singleWriter:
+	case s.dialect.SingleWriter:
 		return s.sweepOnce(context.WithoutCancel(ctx))
 	case s.sweeping.CompareAndSwap(false, true):
 		go func() { //nolint:contextcheck,gosec // ctx carries the transaction

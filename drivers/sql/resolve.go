@@ -7,6 +7,9 @@ import (
 	"strconv"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	rules "github.com/idem-go/idem/internal/record"
 )
 
@@ -14,7 +17,7 @@ import (
 // the record has changed in between. If ctx carries a transaction of this store's pool, the change is a part of that
 // transaction.
 func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.ResolveResult, error) {
-	if in := s.txSession(ctx); in.tx != nil { // so that it sees what the transaction has written
+	if in := s.executorIn(ctx); in.tx != nil { // so that it sees what the transaction has written
 		if err := p.Validate(); err != nil {
 			return driver.ResolveResult{}, err
 		}
@@ -24,19 +27,19 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 		}
 		return res, nil
 	}
-	once := newPatience()
+	once := newRetryBudget()
 	once.lost = 0 // if the reply is lost, a second try could not tell whether the first one took effect
 	return change(ctx, s, "resolve", p, once, func() (driver.ResolveResult, error) {
-		return session{Store: s}.resolve(ctx, &p)
+		return executor{Store: s}.resolve(ctx, &p)
 	})
 }
 
-func (s session) resolve(ctx context.Context, p *driver.ResolveParams) (driver.ResolveResult, error) {
+func (s executor) resolve(ctx context.Context, p *driver.ResolveParams) (driver.ResolveResult, error) {
 	if len(p.Outcome) > s.maxOutcome {
 		return driver.ResolveResult{}, fmt.Errorf("%w: %d bytes", driver.ErrTooLarge, len(p.Outcome))
 	}
 	for range claimTries {
-		r, err := s.read(ctx, keyArgs(p.Key))
+		r, err := s.read(ctx, row.KeyArgs(p.Key))
 		if err != nil {
 			return driver.ResolveResult{}, err
 		}
@@ -50,18 +53,18 @@ func (s session) resolve(ctx context.Context, p *driver.ResolveParams) (driver.R
 var errChanged = errors.New("the record has changed since it was read")
 
 // resolveRecord applies the action to the record r, which may be nil. It returns errChanged if r is outdated.
-func (s session) resolveRecord(ctx context.Context, p *driver.ResolveParams, r *record) (driver.ResolveResult, error) {
+func (s executor) resolveRecord(ctx context.Context, p *driver.ResolveParams, r *row.Record) (driver.ResolveResult, error) {
 	if r == nil {
 		return driver.ResolveResult{Applied: p.AppliesTo(rules.Free)}, nil
 	}
-	if err := r.checkFor(p.Format); err != nil {
+	if err := r.CheckFor(p.Format); err != nil {
 		if p.Action == driver.ResolveDiscard && errors.Is(err, driver.ErrCorrupt) {
 			return s.discard(ctx, p.Key, r)
 		}
 		return driver.ResolveResult{}, err
 	}
 
-	seen, c := r.decoded()
+	seen, c := r.Decoded()
 	resolved, eraseSteps, err := rules.Resolve(seen, p, c)
 	switch {
 	case p.Action == driver.ResolveErase && resolved.Answer.Applied, eraseSteps && !resolved.Changed:
@@ -79,26 +82,26 @@ func (s session) resolveRecord(ctx context.Context, p *driver.ResolveParams, r *
 }
 
 // writeResolution changes the record r, and the rows that belong to it. done is false if the record has changed.
-func (s session) writeResolution(ctx context.Context, p *driver.ResolveParams, r *record, a *args) (done bool, err error) {
+func (s executor) writeResolution(ctx context.Context, p *driver.ResolveParams, r *row.Record, a *row.Args) (done bool, err error) {
 	if p.Action == driver.ResolveCompleted {
-		if err := s.addReminder(ctx, p.Key, strconv.FormatInt(r.now, 10), p.Retention, p.Tombstone); err != nil {
+		if err := s.addReminder(ctx, p.Key, strconv.FormatInt(r.Now, 10), p.Retention, p.Tombstone); err != nil {
 			return false, err
 		}
 	}
-	if _, done, err = s.write(ctx, stResolve, a); err != nil || !done || p.Action != driver.ResolveForget {
+	if _, done, err = s.write(ctx, stmt.Resolve, a); err != nil || !done || p.Action != driver.ResolveForget {
 		return done, err
 	}
 
 	// The steps come last, because a key that can still run needs them.
-	return true, s.eraseSteps(ctx, p.Key, r.generation)
+	return true, s.eraseSteps(ctx, p.Key, r.Generation)
 }
 
 // discard deletes the damaged record r.
-func (s session) discard(ctx context.Context, k driver.Key, r *record) (driver.ResolveResult, error) {
-	a := keyArgs(k)
-	a[pToken] = r.token
-	a[pFence] = r.fence
-	res, err := s.exec(ctx, stDiscard, a)
+func (s executor) discard(ctx context.Context, k driver.Key, r *row.Record) (driver.ResolveResult, error) {
+	a := row.KeyArgs(k)
+	a[param.Token] = r.Token
+	a[param.Fence] = r.Fence
+	res, err := s.exec(ctx, stmt.Discard, a)
 	if err != nil {
 		return driver.ResolveResult{}, err
 	}
@@ -111,18 +114,18 @@ func (s session) discard(ctx context.Context, k driver.Key, r *record) (driver.R
 }
 
 // resolveArgs returns the arguments that replace the record r by next, for as long as the action applies to r.
-func (s *Store) resolveArgs(p *driver.ResolveParams, r *record, next *rules.Record) *args {
-	a := s.rewriteArgs(p.Key, r, next)
+func (s *Store) resolveArgs(p *driver.ResolveParams, r *row.Record, next *rules.Record) *row.Args {
+	a := row.RewriteArgs(p.Key, r, next)
 	if p.Action == driver.ResolveRetain {
-		a[pEnded] = r.base()
+		a[param.Ended] = r.Base()
 	} else {
-		a[pFormat] = int64(p.Format)
+		a[param.Format] = int64(p.Format)
 	}
 
-	_, from, until := r.period()
+	_, from, until := r.Period()
 	if p.Action == driver.ResolveForget {
-		until = forever
+		until = row.Forever
 	}
-	a.ifUnchanged(r, from, until)
+	a.IfUnchanged(r, from, until)
 	return a
 }

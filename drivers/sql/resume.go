@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	rules "github.com/idem-go/idem/internal/record"
 )
 
@@ -14,15 +17,15 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	if p.Limit <= 0 {
 		return res, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
 	}
-	a := &args{pScope: []byte(p.Scope), pLimit: int64(p.Limit)}
-	a.dueFrom(int64(clockAt(0, s.dialect.unit).TimeOf(p.From)))
+	a := &row.Args{param.Scope: []byte(p.Scope), param.Limit: int64(p.Limit)}
+	a.DueFrom(int64(row.ClockAt(0, s.dialect.Unit).TimeOf(p.From)))
 	err = s.reading(ctx, func() error {
 		if p.Count {
 			var total, age int64
-			if _, err := (session{Store: s}).queryRow(ctx, stCount, a, &total, &age); err != nil {
+			if _, err := (executor{Store: s}).queryRow(ctx, stmt.Count, a, &total, &age); err != nil {
 				return err
 			}
-			res.Total, res.Oldest = int(total), duration(max(age, 0))
+			res.Total, res.Oldest = int(total), row.Duration(max(age, 0))
 		}
 		res.Keys, err = s.dueKeys(ctx, a)
 		return err
@@ -33,16 +36,16 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	return res, nil
 }
 
-// dueKeys returns the keys that stUnfinished finds.
-func (s *Store) dueKeys(ctx context.Context, a *args) ([]driver.UnfinishedKey, error) {
+// dueKeys returns the keys that stmt.Unfinished finds.
+func (s *Store) dueKeys(ctx context.Context, a *row.Args) ([]driver.UnfinishedKey, error) {
 	if s.mayForceDueIndex(ctx) {
-		keys, err := s.scanDueKeys(ctx, stUnfinishedByIndex, a)
+		keys, err := s.scanDueKeys(ctx, stmt.UnfinishedByIndex, a)
 		if err == nil || ctx.Err() != nil {
 			return keys, err
 		}
 		s.dueIndex.Store(&indexCheck{at: time.Now()}) // it may have been dropped
 	}
-	return s.scanDueKeys(ctx, stUnfinished, a)
+	return s.scanDueKeys(ctx, stmt.Unfinished, a)
 }
 
 // indexCheck says whether the table had the index of unfinished keys at a time. It decides only how fast a search is.
@@ -51,10 +54,10 @@ type indexCheck struct {
 	at    time.Time
 }
 
-// mayForceDueIndex reports whether the dialect has stUnfinishedByIndex, and the table its index. While the index is
+// mayForceDueIndex reports whether the dialect has stmt.UnfinishedByIndex, and the table its index. While the index is
 // missing, it asks the server once a minute.
 func (s *Store) mayForceDueIndex(ctx context.Context) bool {
-	if s.dialect.templates[stUnfinishedByIndex] == "" {
+	if s.dialect.Templates[stmt.UnfinishedByIndex] == "" {
 		return false
 	}
 	if last := s.dueIndex.Load(); last != nil && (last.found || time.Since(last.at) < time.Minute) {
@@ -62,24 +65,24 @@ func (s *Store) mayForceDueIndex(ctx context.Context) bool {
 	}
 
 	var n int64
-	_, err := session{Store: s}.queryRow(ctx, stHasDueIndex, new(args), &n)
+	_, err := executor{Store: s}.queryRow(ctx, stmt.HasDueIndex, new(row.Args), &n)
 	if err == nil {
 		s.dueIndex.Store(&indexCheck{found: n > 0, at: time.Now()})
 	}
 	return n > 0
 }
 
-func (s *Store) scanDueKeys(ctx context.Context, id statementID, a *args) (keys []driver.UnfinishedKey, err error) {
+func (s *Store) scanDueKeys(ctx context.Context, id stmt.ID, a *row.Args) (keys []driver.UnfinishedKey, err error) {
 	var due int64
-	add := s.withKeys(func(k driver.Key, r *record) {
-		seen, c := r.decoded()
+	add := row.ScanKeyed(s.dialect.Unit, func(k driver.Key, r *row.Record) {
+		seen, c := r.Decoded()
 		seen.ResumeAt = rules.Time(due)
 		found := seen.ShowUnfinished(k, c) // also return a damaged record, so that the caller reports it
 		found.Key = k
-		found.Fence = r.fence
+		found.Fence = r.Fence
 		keys = append(keys, found)
 	})
-	err = session{Store: s}.query(ctx, id, a, func(scan func(...any) error) error {
+	err = executor{Store: s}.query(ctx, id, a, func(scan func(...any) error) error {
 		return add(func(columns ...any) error { return scan(append([]any{&due}, columns...)...) })
 	})
 	return keys, err
@@ -87,12 +90,12 @@ func (s *Store) scanDueKeys(ctx context.Context, id statementID, a *args) (keys 
 
 // Postpone implements [driver.Resumer] with one statement.
 func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (driver.PostponeResult, error) {
-	a := keyArgs(p.Key)
-	a[pFence] = p.Fence
-	a[pFormat] = int64(p.Format)
-	a.resumeAfter(s.dialect.us(p.For))
-	return change(ctx, s, "postpone", p, newPatience(), func() (driver.PostponeResult, error) {
-		_, done, err := session{Store: s}.write(ctx, stPostpone, a)
+	a := row.KeyArgs(p.Key)
+	a[param.Fence] = p.Fence
+	a[param.Format] = int64(p.Format)
+	a.ResumeAfter(s.dialect.Micros(p.For))
+	return change(ctx, s, "postpone", p, newRetryBudget(), func() (driver.PostponeResult, error) {
+		_, done, err := executor{Store: s}.write(ctx, stmt.Postpone, a)
 		return driver.PostponeResult{Postponed: done}, err
 	})
 }

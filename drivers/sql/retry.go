@@ -28,8 +28,8 @@ const lostTries = 3
 // readOnlyTries is how many times a request is sent again on a new connection, because the server only reads.
 const readOnlyTries = 2
 
-// patience says how long one call keeps trying.
-type patience struct {
+// retryBudget says how long one call keeps trying.
+type retryBudget struct {
 	until    time.Time // zero: no other writer has blocked the call yet
 	pauses   int       // how many pauses the call has made
 	lost     int       // how many more connections may break
@@ -37,15 +37,15 @@ type patience struct {
 	unsure   bool      // a connection broke, so an earlier try may have changed something
 }
 
-func newPatience() patience { return patience{lost: lostTries} }
+func newRetryBudget() retryBudget { return retryBudget{lost: lostTries} }
 
 // wait pauses after a try that failed because of other writers.
-func (p *patience) wait(ctx context.Context, cause error) error {
-	d := p.nextPause()
-	if p.until.IsZero() {
-		p.until = time.Now().Add(BusyWait)
+func (b *retryBudget) wait(ctx context.Context, cause error) error {
+	d := b.nextPause()
+	if b.until.IsZero() {
+		b.until = time.Now().Add(BusyWait)
 	}
-	if time.Now().Add(d).After(p.until) {
+	if time.Now().Add(d).After(b.until) {
 		return fmt.Errorf("%w for %v: %w", driver.ErrBusy, BusyWait, cause)
 	}
 	if !wait.Sleep(ctx, d) {
@@ -55,43 +55,43 @@ func (p *patience) wait(ctx context.Context, cause error) error {
 }
 
 // reconnect reports whether to try again after a connection broke. idle is the number of idle connections in the pool.
-func (p *patience) reconnect(ctx context.Context, idle int) bool {
-	if p.lost == 0 || ctx.Err() != nil {
+func (b *retryBudget) reconnect(ctx context.Context, idle int) bool {
+	if b.lost == 0 || ctx.Err() != nil {
 		return false
 	}
-	if !p.unsure {
-		p.lost += idle
+	if !b.unsure {
+		b.lost += idle
 	}
-	p.lost--
-	p.unsure = true
-	return p.lost >= lostTries || wait.Sleep(ctx, p.nextPause())
+	b.lost--
+	b.unsure = true
+	return b.lost >= lostTries || wait.Sleep(ctx, b.nextPause())
 }
 
-func (p *patience) nextPause() time.Duration {
-	p.pauses++
-	return backoff.Jittered(p.pauses)
+func (b *retryBudget) nextPause() time.Duration {
+	b.pauses++
+	return backoff.Jittered(b.pauses)
 }
 
 // retry calls f again if it fails because of another writer, a broken connection or a read-only server.
-func (s *Store) retry(ctx context.Context, p patience, f func() error) error {
+func (s *Store) retry(ctx context.Context, b retryBudget, f func() error) error {
 	for {
 		err := f()
 		if err != nil && ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 			err = errors.Join(ctx.Err(), err) // servers report a cancelled statement with their own errors, not the context's
 		}
-		if err != nil && s.lost(err) && p.reconnect(ctx, max(s.stats().Idle, s.second.db.Stats().Idle)) {
+		if err != nil && s.dialect.Lost(err) && b.reconnect(ctx, max(s.stats().Idle, s.second.db.Stats().Idle)) {
 			continue
 		}
-		if _, ok := errs.As[sqlconn.ReadOnlyError](err); ok && p.readOnly < readOnlyTries && ctx.Err() == nil {
-			p.readOnly++
+		if _, ok := errs.As[sqlconn.ReadOnlyError](err); ok && b.readOnly < readOnlyTries && ctx.Err() == nil {
+			b.readOnly++
 			continue
 		}
 		if err != nil && s.is(err, failure.Refused) {
-			if err = p.wait(ctx, err); err == nil {
+			if err = b.wait(ctx, err); err == nil {
 				continue
 			}
 		}
-		if p.unsure && (s.is(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
+		if b.unsure && (s.is(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
 			err = fmt.Errorf("%w: %w", driver.ErrUnknown, err) // the last try has changed nothing, but an earlier one may have
 		}
 		return err
@@ -100,55 +100,35 @@ func (s *Store) retry(ctx context.Context, p patience, f func() error) error {
 
 // reading runs the read f with [Store.retry].
 func (s *Store) reading(ctx context.Context, f func() error) error {
-	return s.retry(ctx, newPatience(), f)
+	return s.retry(ctx, newRetryBudget(), f)
 }
 
 // writing waits until the call may write, and then runs f with [Store.retry].
-func (s *Store) writing(ctx context.Context, p patience, f func() error) error {
-	if err := s.enter(ctx); err != nil {
+func (s *Store) writing(ctx context.Context, b retryBudget, f func() error) error {
+	if err := s.lockWriter(ctx); err != nil {
 		return err
 	}
-	defer s.leave()
-	return s.retry(ctx, p, f)
+	defer s.unlockWriter()
+	return s.retry(ctx, b, f)
 }
 
-// writerWait is how long a call waits for the other writers of this store.
-const writerWait = time.Minute
-
-var errWriters = errors.New("idemsql: other calls of this store are writing")
-
-// enter waits until no other call of this store writes, if the database allows only one writer at a time. Waiting calls
-// hold no connection, and continue in the order in which they arrived. SQLite's own lock would not respect that order.
-func (s *Store) enter(ctx context.Context) error {
-	if s.tryEnter() {
-		return nil
+// change validates the parameters and runs f, which changes a record outside of any other transaction.
+func change[P interface{ Validate() error }, R any](
+	ctx context.Context, s *Store, what string, p P, b retryBudget, f func() (R, error),
+) (R, error) {
+	var none, res R
+	if err := p.Validate(); err != nil {
+		return none, err
 	}
-	t := time.NewTimer(writerWait)
-	defer t.Stop()
-	select {
-	case s.writers <- struct{}{}:
-		return nil
-	case <-t.C:
-		return fmt.Errorf("%w for %v: %w", driver.ErrBusy, writerWait, errWriters)
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %w: %w", driver.ErrBusy, ctx.Err(), errWriters)
+	if err := s.refuseNested(ctx); err != nil {
+		return none, err
 	}
-}
-
-func (s *Store) tryEnter() bool {
-	if s.writers == nil {
-		return true
+	err := s.writing(ctx, b, func() (err error) {
+		res, err = f()
+		return err
+	})
+	if err != nil {
+		return none, s.failed(what, err)
 	}
-	select {
-	case s.writers <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
-func (s *Store) leave() {
-	if s.writers != nil {
-		<-s.writers
-	}
+	return res, nil
 }

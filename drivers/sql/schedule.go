@@ -4,6 +4,9 @@ import (
 	"context"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	rules "github.com/idem-go/idem/internal/record"
 )
 
@@ -28,10 +31,10 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	if t.ended.Load() {
 		return driver.ClaimResult{}, errTransactionOver
 	}
-	if err := t.enter(ctx); err != nil {
+	if err := t.lock(ctx); err != nil {
 		return driver.ClaimResult{}, s.failed("schedule", err)
 	}
-	defer t.leave()
+	defer t.unlock()
 	t.scheduled.Add(1)
 
 	in, err := s.inside(t).beforePathChanged(ctx, t)
@@ -45,14 +48,14 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	return res, nil
 }
 
-// schedule stores the call in the transaction of the session. guarded is explained at [transaction].
-func (s session) schedule(ctx context.Context, p *driver.ClaimParams, guarded bool) (driver.ClaimResult, error) {
+// schedule stores the call in the transaction of the executor. guarded is explained at [transaction].
+func (s executor) schedule(ctx context.Context, p *driver.ClaimParams, guarded bool) (driver.ClaimResult, error) {
 	a := s.lockingArgs(p)
-	if !s.dialect.lockEndsWithTx && !guarded {
-		a[pLock] = nil // nobody would release the lock
+	if !s.dialect.LockEndsWithTx && !guarded {
+		a[param.Lock] = nil // nobody would release the lock
 	}
-	now, _, err := s.write(ctx, stSchedule, a)
-	if err != nil || now != recordExists {
+	now, _, err := s.write(ctx, stmt.Schedule, a)
+	if err != nil || now != stmt.RecordExists {
 		return driver.ClaimResult{Decision: driver.DecisionClaimed}, err
 	}
 
@@ -60,5 +63,5 @@ func (s session) schedule(ctx context.Context, p *driver.ClaimParams, guarded bo
 	if err != nil || res.Decision != driver.DecisionClaimed {
 		return res, err
 	}
-	return res, s.releaseInput(ctx, ownerArgs(p.Key, p.Token), rules.Scheduling(p))
+	return res, s.releaseInput(ctx, row.OwnerArgs(p.Key, p.Token), rules.Scheduling(p))
 }

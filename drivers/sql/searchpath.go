@@ -1,28 +1,28 @@
 package idemsql
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
 )
 
 // On PostgreSQL, a transaction may change its search_path, for example to the schema of a tenant. A claim uses the table
 // that the path leads to, so each tenant can have one. If the path leads to none, and after the function has run, the
 // store needs its home: the table that the pool's own path leads to, named with its schema.
 
-// findHome sets s.home if the database is PostgreSQL and the table exists.
+// findHome sets s.home if the database has a search path and the table exists.
 func (s *Store) findHome(ctx context.Context) error {
-	if s.dialect.templates[stLocate] == "" || s.home.Load() != nil {
+	if s.dialect.SearchPath == nil || s.home.Load() != nil {
 		return nil
 	}
 	var schema, path string
-	err := s.db.QueryRowContext(ctx, s.replaceTable(
-		`SELECT CAST(CAST(relnamespace AS regnamespace) AS text), `+postgresPath+` FROM pg_class WHERE oid = to_regclass('{table}')`,
-	)).Scan(&schema, &path)
+	err := s.db.QueryRowContext(ctx, s.replaceTable(s.dialect.SearchPath.Home)).Scan(&schema, &path)
 	if errors.Is(err, sql.ErrNoRows) || !fitsTemplates(schema) {
 		return nil
 	}
@@ -35,8 +35,8 @@ func (s *Store) findHome(ctx context.Context) error {
 	home.schema = schema
 	home.path = path
 	home.config.table = schema + "." + s.config.table
-	home.statements = s.dialect.statements(&home.config)
-	home.statements[stLocate].sql = strings.ReplaceAll(home.statements[stLocate].sql, "{unqualified}", s.config.table)
+	home.statements = s.dialect.Statements(home.config.table)
+	home.statements[stmt.Locate].SQL = strings.ReplaceAll(home.statements[stmt.Locate].SQL, "{unqualified}", s.config.table)
 	home.second = &home.pool
 	if s.second != &s.pool {
 		home.second = &pool{db: s.second.db, conns: s.second.conns}
@@ -54,8 +54,8 @@ type claimSite struct {
 	path   []byte // the schemas of the search_path at that time, as an array
 }
 
-// atHome returns the session with statements for the home table. If there is none, it returns s and false.
-func (s session) atHome() (session, bool) {
+// atHome returns the executor with statements for the home table. If there is none, it returns s and false.
+func (s executor) atHome() (executor, bool) {
 	home := s.home.Load()
 	if home == nil {
 		return s, false
@@ -70,35 +70,29 @@ func (s session) atHome() (session, bool) {
 	return s, true
 }
 
-// stLocate returns one of these numbers if the path does not lead to the home table.
-const (
-	pathHasNoTable    = 1
-	pathHasOtherTable = 2
-)
-
-// locate is [session.lookUp] for a joined transaction. It also returns the session in which to claim the key.
-func (s session) locate(ctx context.Context, p *driver.ClaimParams, a *args) (session, driver.ClaimResult, error) {
+// locate is [executor.lookUp] for a joined transaction. It also returns the executor in which to claim the key.
+func (s executor) locate(ctx context.Context, p *driver.ClaimParams, a *row.Args) (executor, driver.ClaimResult, error) {
 	if home, ok := s.atHome(); ok {
-		n, seen, err := home.readWithNumber(ctx, stLocate, a)
+		n, seen, err := home.readWithNumber(ctx, stmt.Locate, a)
 		switch {
 		case err != nil:
 			return s, driver.ClaimResult{}, err
-		case n == pathHasNoTable:
+		case n == stmt.PathHasNoTable:
 			s = home
-		case n == pathHasOtherTable:
+		case n == stmt.PathHasOtherTable:
 		case seen == nil:
 			return s, driver.ClaimResult{}, nil
 		default:
-			v, err := judge(seen, p)
-			return s, v.answer, err
+			v, err := row.Judge(seen, p)
+			return s, v.Answer, err
 		}
 	}
 	_, res, err := s.lookUp(ctx, p, a)
 	return s, res, err
 }
 
-// atClaim returns the session with statements for the table that has the claim. If that is not known, it returns false.
-func (s session) atClaim() (session, bool) {
+// atClaim returns the executor with statements for the table that has the claim. If that is not known, it returns false.
+func (s executor) atClaim() (executor, bool) {
 	if s.claimedIn == nil || s.claimedIn.schema == nil {
 		return s, false
 	}
@@ -109,7 +103,7 @@ func (s session) atClaim() (session, bool) {
 }
 
 // completeInside stores the outcome in the table that has the claim.
-func (s session) completeInside(ctx context.Context, c *driver.CompleteParams) (driver.CompleteResult, error) {
+func (s executor) completeInside(ctx context.Context, c *driver.CompleteParams) (driver.CompleteResult, error) {
 	if at, ok := s.atClaim(); ok {
 		return at.complete(ctx, c)
 	}
@@ -121,12 +115,12 @@ func (s session) completeInside(ctx context.Context, c *driver.CompleteParams) (
 	return s.complete(ctx, c)
 }
 
-// beforePathChanged returns the session for the table that the search_path led to when t claimed its key. Calls of Later belong
+// beforePathChanged returns the executor for the table that the search_path led to when t claimed its key. Calls of Later belong
 // there, because Resume does not know a path that a function has set.
 //
 // The application's own transaction does not tell what its path was. Its calls go to the home table, unless the pool may have
 // chosen the path of a tenant.
-func (s session) beforePathChanged(ctx context.Context, t *transaction) (session, error) {
+func (s executor) beforePathChanged(ctx context.Context, t *transaction) (executor, error) {
 	home, hasHome := s.atHome()
 	if t.begunBy == nil || t.begunBy.claimedIn.schema == nil {
 		if s.place.Varies() {
@@ -142,7 +136,7 @@ func (s session) beforePathChanged(ctx context.Context, t *transaction) (session
 		return home, nil
 	case t.begunBy.config.table != s.config.table:
 		schema = ""
-		err := s.tx.Query(ctx, s.replaceTable(postgresFindInPath), []any{string(site.path)}, func(scan func(...any) error) error {
+		err := s.tx.Query(ctx, s.replaceTable(s.dialect.SearchPath.Find), []any{string(site.path)}, func(scan func(...any) error) error {
 			return scan(&schema)
 		})
 		if err != nil {
@@ -159,18 +153,11 @@ func (s session) beforePathChanged(ctx context.Context, t *transaction) (session
 	return s, nil
 }
 
-// postgresFindInPath returns the first of the given schemas that has the table.
-const postgresFindInPath = `
-SELECT quote_ident(name) FROM unnest(CAST(CAST($1 AS text) AS text[])) WITH ORDINALITY AS path (name, place)
-WHERE to_regclass(quote_ident(name) || '.{table}') IS NOT NULL ORDER BY place LIMIT 1`
-
-// statement returns a statement for the table of the session.
-func (s session) statement(id statementID) *statement {
+// statement returns a statement for the table of the executor.
+func (s executor) statement(id stmt.ID) *dialect.Statement {
 	if s.inSchema == "" {
 		return &s.statements[id]
 	}
-	c := s.config
-	c.table = s.inSchema + "." + c.table
-	compiled := s.dialect.compile(cmp.Or(s.dialect.templates[id], portable[id]), &c)
+	compiled := s.dialect.Statement(id, s.inSchema+"."+s.config.table)
 	return &compiled
 }

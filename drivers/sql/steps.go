@@ -9,6 +9,9 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	"github.com/idem-go/idem/internal/identity"
 )
 
@@ -44,24 +47,24 @@ func digest(s string) string {
 }
 
 // addLink inserts the link of the step that p completes. If the link exists, it gets the new name of the step.
-func (s session) addLink(ctx context.Context, p *driver.CompleteParams) error {
+func (s executor) addLink(ctx context.Context, p *driver.CompleteParams) error {
 	of := p.Step
-	a := ownerArgs(driver.Key{Scope: linkScope, ID: linkPrefix(of.Key, of.Generation) + digest(p.Key.String())}, p.Token)
-	a[pFormat] = int64(p.Format)
-	a[pOutcome] = []byte(identity.JoinParts(of.Key.Scope, of.Key.ID, strconv.FormatInt(of.Generation, 10), of.Name, p.Key.Scope, p.Key.ID))
-	a[pKeep] = s.dialect.us(max(p.Retention, driver.FenceMemory))
-	_, err := s.exec(ctx, stLink, a)
+	a := row.OwnerArgs(driver.Key{Scope: linkScope, ID: linkPrefix(of.Key, of.Generation) + digest(p.Key.String())}, p.Token)
+	a[param.Format] = int64(p.Format)
+	a[param.Outcome] = []byte(identity.JoinParts(of.Key.Scope, of.Key.ID, strconv.FormatInt(of.Generation, 10), of.Name, p.Key.Scope, p.Key.ID))
+	a[param.Keep] = s.dialect.Micros(max(p.Retention, driver.FenceMemory))
+	_, err := s.exec(ctx, stmt.Link, a)
 	return err
 }
 
 // links returns the links that a statement finds. A damaged link names no step and no key.
-func (s session) links(ctx context.Context, id statementID, a *args) (links []link, err error) {
-	err = s.each(ctx, id, a, func(k driver.Key, r *record) {
+func (s executor) links(ctx context.Context, id stmt.ID, a *row.Args) (links []link, err error) {
+	err = s.each(ctx, id, a, func(k driver.Key, r *row.Record) {
 		if k.Scope != linkScope {
 			return
 		}
 		l := link{row: k}
-		if parts, _ := identity.SplitParts(string(r.outcome)); len(parts) == 6 {
+		if parts, _ := identity.SplitParts(string(r.Outcome)); len(parts) == 6 {
 			l.Key = driver.Key{Scope: parts[0], ID: parts[1]}
 			l.Generation, _ = strconv.ParseInt(parts[2], 10, 64)
 			l.Name = parts[3]
@@ -78,7 +81,7 @@ func (s session) links(ctx context.Context, id statementID, a *args) (links []li
 // Steps implements [driver.StepKeeper]. It reads the links, and then the records of the steps without their results.
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
 	err = s.reading(ctx, func() (err error) {
-		res.Steps, err = s.txSession(ctx).finishedSteps(ctx, p.Key, p.Generation)
+		res.Steps, err = s.executorIn(ctx).finishedSteps(ctx, p.Key, p.Generation)
 		return err
 	})
 	if err != nil {
@@ -88,14 +91,14 @@ func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.Ste
 }
 
 // linksOf returns the links of a generation.
-func (s session) linksOf(ctx context.Context, k driver.Key, generation int64) ([]link, error) {
+func (s executor) linksOf(ctx context.Context, k driver.Key, generation int64) ([]link, error) {
 	prefix := linkPrefix(k, generation)
-	a := keyArgs(driver.Key{Scope: linkScope, ID: prefix})
-	a[pBefore] = []byte(prefix + "~")
-	return s.links(ctx, stLinks, a)
+	a := row.KeyArgs(driver.Key{Scope: linkScope, ID: prefix})
+	a[param.Before] = []byte(prefix + "~")
+	return s.links(ctx, stmt.Links, a)
 }
 
-func (s session) finishedSteps(ctx context.Context, k driver.Key, generation int64) (steps []driver.Step, err error) {
+func (s executor) finishedSteps(ctx context.Context, k driver.Key, generation int64) (steps []driver.Step, err error) {
 	links, err := s.linksOf(ctx, k, generation)
 	if err != nil {
 		return nil, err
@@ -111,8 +114,8 @@ func (s session) finishedSteps(ctx context.Context, k driver.Key, generation int
 			return nil, err
 		}
 		for _, l := range some {
-			if r := records[l.step]; r != nil && r.state == driver.StateCompleted {
-				steps = append(steps, driver.Step{Name: l.Name, CompletedAt: clock(r.base())})
+			if r := records[l.step]; r != nil && r.State == driver.StateCompleted {
+				steps = append(steps, driver.Step{Name: l.Name, CompletedAt: row.Time(r.Base())})
 			}
 		}
 	}
@@ -120,10 +123,10 @@ func (s session) finishedSteps(ctx context.Context, k driver.Key, generation int
 }
 
 // purgeSteps reviews links until it has deleted limit steps, or no link is due. It returns how many it has deleted.
-func (s session) purgeSteps(ctx context.Context, limit int) (purged int, err error) {
+func (s executor) purgeSteps(ctx context.Context, limit int) (purged int, err error) {
 	for purged < limit {
 		asked := min(limit-purged, keysAtOnce)
-		links, err := s.links(ctx, stLinksToReview, &args{pLimit: int64(asked)})
+		links, err := s.links(ctx, stmt.LinksToReview, &row.Args{param.Limit: int64(asked)})
 		if err != nil || len(links) == 0 {
 			return purged, err
 		}
@@ -138,7 +141,7 @@ func (s session) purgeSteps(ctx context.Context, limit int) (purged int, err err
 }
 
 // review deletes the steps whose generations have ended, and postpones the other links.
-func (s session) review(ctx context.Context, links []link) (purged int, err error) {
+func (s executor) review(ctx context.Context, links []link) (purged int, err error) {
 	keys := make([]driver.Key, len(links))
 	for i, l := range links {
 		keys[i] = l.Key
@@ -150,7 +153,7 @@ func (s session) review(ctx context.Context, links []link) (purged int, err erro
 
 	var open, ended []driver.Key
 	for _, l := range links {
-		if r := records[l.Key]; r != nil && r.mayRunAgain(l.Generation) {
+		if r := records[l.Key]; r != nil && r.MayRunAgain(l.Generation) {
 			open = append(open, l.row)
 		} else {
 			ended = append(ended, l.row, l.step)
@@ -159,11 +162,5 @@ func (s session) review(ctx context.Context, links []link) (purged int, err erro
 	if err := s.changeKeys(ctx, `DELETE FROM {table}`, ended); err != nil {
 		return 0, err
 	}
-	return len(links) - len(open), s.changeKeys(ctx, `UPDATE {table} SET `+reviewTomorrow, open)
-}
-
-// mayRunAgain reports whether the generation may still be open. An expired record counts until it is purged, and a
-// damaged one until it is forgotten.
-func (r *record) mayRunAgain(generation int64) bool {
-	return r.garbled || r.generation == generation && r.state != driver.StateCompleted
+	return len(links) - len(open), s.changeKeys(ctx, `UPDATE {table} SET `+row.ReviewTomorrow, open)
 }

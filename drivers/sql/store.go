@@ -11,6 +11,8 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/failure"
@@ -31,7 +33,7 @@ type Store struct {
 	place      *traits.Place
 	log        *traits.Log
 	second     *pool // for renewals and for calls inside transactions; the first pool, unless WithSecondPool set another one
-	dialect    *dialect
+	dialect    *dialect.Dialect
 	config     config
 	maxOutcome int // in bytes
 
@@ -43,9 +45,9 @@ type Store struct {
 	schema  string                // set in a home store
 	path    string                // set in a home store: the schemas of the pool's own search_path
 
-	statements [statementCount]statement
-	runs       runs
-	holders    holders
+	statements [stmt.Total]dialect.Statement
+	local      localClaims
+	starvation starvationWatch
 	sweeping   atomic.Bool   // a sweep runs in the background
 	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 
@@ -101,16 +103,16 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	}
 	d, err := detect(ctx, pooled)
 	if err != nil {
-		return nil, fmt.Errorf("idemsql: connect: %w", poolerError(err))
+		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
 	if pooled.DriverName() == "" {
-		pooled = sqlx.NewDb(pooled.DB, d.name) // sqlx needs the name for the placeholders of named queries
+		pooled = sqlx.NewDb(pooled.DB, d.Name) // sqlx needs the name for the placeholders of named queries
 	}
-	if c.native != nil && d != &postgres {
-		return nil, fmt.Errorf("idemsql: WithNativePool needs PostgreSQL, but the database is %s", d.title)
+	if c.native != nil && d.Native == nil {
+		return nil, fmt.Errorf("idemsql: WithNativePool needs PostgreSQL, but the database is %s", d.Title)
 	}
 	c.pgx = failure.DeclaredIn(pooled.Driver(), "github.com/jackc/pgx")
-	s := &Store{dialect: d, config: c, statements: d.statements(&c)}
+	s := &Store{dialect: d, config: c, statements: d.Statements(c.table)}
 	s.log = new(traits.Log)
 	s.place = traits.NewPlace("", "idemsql", s.log)
 	if c.passiveHooks {
@@ -118,7 +120,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	}
 	s.openPools(pooled)
 	s.holder = traits.Hold(traits.Traits{LimitsRequests: true, Place: s.place, Log: s.log})
-	if d.singleWriter {
+	if d.SingleWriter {
 		s.writers = make(chan struct{}, 1)
 	}
 	if err := s.askSettings(s.place.Observe(ctx)); err != nil {
@@ -131,6 +133,20 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	}
 	s.startBatches(s.probe.Force(s.batchLimits()))
 	return s, nil
+}
+
+// askSettings reads the settings that every call depends on.
+func (s *Store) askSettings(ctx context.Context) error {
+	s.maxOutcome = s.dialect.MaxOutcome
+	if ask := s.dialect.AskSettings; ask != nil {
+		settings, err := ask(ctx, s.db.DB, s.config.unprepared)
+		if err != nil {
+			return err
+		}
+		s.maxOutcome = min(s.maxOutcome, settings.MaxOutcome)
+		s.catchUp = settings.CatchUp
+	}
+	return s.findHome(ctx)
 }
 
 func wrap[T DB](db T) *sqlx.DB {
@@ -150,13 +166,13 @@ func (s *Store) DB() *sqlx.DB { return s.db }
 func (s *Store) Capabilities() driver.Capabilities {
 	return driver.Capabilities{
 		Contract:        driver.ContractVersion,
-		Name:            s.dialect.name,
+		Name:            s.dialect.Name,
 		Guarantees:      driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce),
 		Shared:          true,
-		SingleWriter:    s.dialect.singleWriter,
+		SingleWriter:    s.dialect.SingleWriter,
 		InFlightVisible: false,            // other transactions cannot see what is not committed
 		ObeysContext:    s.conns.Remote(), // SQLite waits for its busy timeout
-		ClockPrecision:  s.dialect.unit,
+		ClockPrecision:  s.dialect.Unit,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
 			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,
 	}

@@ -7,7 +7,8 @@ import (
 	"fmt"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/failure"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 )
 
 // Transact implements [driver.Transactor]. It begins a transaction, claims the key, calls fn, completes the record and
@@ -26,14 +27,14 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	if err := s.refuseNested(ctx); err != nil {
 		return driver.TransactResult{}, err
 	}
-	r, other, err := s.runs.add(ctx, p.Claim.Key, s.place)
+	local, other, err := s.local.add(ctx, p.Claim.Key, s.place)
 	if err != nil {
 		return driver.TransactResult{}, s.failed("transact", err)
 	}
 	if other != nil {
-		return driver.TransactResult{Claim: other.answer(s.dialect.unit)}, nil
+		return driver.TransactResult{Claim: other.answer(s.dialect.Unit)}, nil
 	}
-	res, err := s.runAlone(ctx, &p.Claim, r, fn)
+	res, err := s.transactOnce(ctx, &p.Claim, local, fn)
 	if err == nil && res.Claim.Decision == driver.DecisionClaimed {
 		s.sweep(ctx)
 	}
@@ -45,14 +46,14 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	return res, err
 }
 
-// runAlone runs the transaction. Until it returns, r stays in s.runs, so that this Store can
+// transactOnce runs the transaction. Until it returns, local stays in s.local, so that this Store can
 // answer duplicates without asking the database.
-func (s *Store) runAlone(ctx context.Context, p *driver.ClaimParams, r *run, fn driver.TransactFunc) (driver.TransactResult, error) {
-	defer s.runs.remove(p.Key, r)
+func (s *Store) transactOnce(ctx context.Context, p *driver.ClaimParams, local *localClaim, fn driver.TransactFunc) (driver.TransactResult, error) {
+	defer s.local.remove(p.Key, local)
 	a := s.lockingArgs(p)
-	a[pIdle] = idleLimit
-	if s.config.readFirst || s.dialect.singleWriter {
-		_, res, err := session{Store: s}.lookUp(ctx, p, a)
+	a[param.Idle] = idleLimit
+	if s.config.readFirst || s.dialect.SingleWriter {
+		_, res, err := executor{Store: s}.lookUp(ctx, p, a)
 		if err != nil {
 			return driver.TransactResult{}, s.failed("transact", err)
 		}
@@ -60,21 +61,21 @@ func (s *Store) runAlone(ctx context.Context, p *driver.ClaimParams, r *run, fn 
 			return driver.TransactResult{Claim: res}, nil
 		}
 	}
-	return s.transact(ctx, p, a, r, fn)
+	return s.transact(ctx, p, a, local, fn)
 }
 
 // transact runs the transaction. If the database has one writer at a time, no other call of
 // this store writes until transact returns.
 func (s *Store) transact(
-	ctx context.Context, p *driver.ClaimParams, a *args, r *run, fn driver.TransactFunc,
+	ctx context.Context, p *driver.ClaimParams, a *row.Args, local *localClaim, fn driver.TransactFunc,
 ) (driver.TransactResult, error) {
-	if err := s.enter(ctx); err != nil {
+	if err := s.lockWriter(ctx); err != nil {
 		return driver.TransactResult{}, s.failed("transact", err)
 	}
-	defer s.leave()
+	defer s.unlockWriter()
 	var o *ownTx
 	var claim driver.ClaimResult
-	err := s.retry(ctx, newPatience(), func() (err error) {
+	err := s.retry(ctx, newRetryBudget(), func() (err error) {
 		o, claim, err = s.beginClaimed(ctx, p, a)
 		return err
 	})
@@ -84,13 +85,13 @@ func (s *Store) transact(
 	if claim.Decision != driver.DecisionClaimed {
 		return driver.TransactResult{Claim: claim}, nil
 	}
-	r.grant(claim, p)
-	return s.run(ctx, o, claim, p, fn)
+	local.grant(claim, p)
+	return s.runAndCommit(ctx, o, claim, p, fn)
 }
 
 // beginClaimed begins a transaction and claims the key in it. If the claim is not granted, it
 // ends the transaction.
-func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *args) (*ownTx, driver.ClaimResult, error) {
+func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *row.Args) (*ownTx, driver.ClaimResult, error) {
 	waiting, cancel := limitWaitInside(ctx)
 	defer cancel()
 	on := s.poolFor(ctx)
@@ -102,9 +103,9 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *args
 		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
 	}
 	if on.conns.Remote() {
-		a[pMark] = o.conn.NewMark()
+		a[param.Mark] = o.conn.NewMark()
 	}
-	claim, err := o.session().claim(ctx, p, a, nil)
+	claim, err := o.executor().claim(ctx, p, a, nil)
 	if err == nil && claim.Decision == driver.DecisionClaimed && !claim.Own {
 		if err = o.armGuard(ctx); err == nil {
 			return o, claim, nil
@@ -117,6 +118,15 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *args
 	return nil, claim, err
 }
 
+// lockingArgs returns the arguments of a claim in a transaction.
+func (s *Store) lockingArgs(p *driver.ClaimParams) *row.Args {
+	a := row.ClaimArgs(p, s.dialect.Unit)
+	if s.dialect.LockOf != nil {
+		a[param.Lock] = s.dialect.LockOf(s.config.table, p.Key)
+	}
+	return a
+}
+
 // partlyCommitted marks the outcome as unknown. It is called if an earlier transaction of the same call committed the
 // claim without an outcome. That happens if the function commits its transaction, or sends a statement that does so. A
 // part of the effect was committed too, so the function must not run again.
@@ -126,13 +136,13 @@ func (s *Store) partlyCommitted(ctx context.Context, p *driver.ClaimParams, clai
 	return claim
 }
 
-// run calls fn, stores the outcome and commits. The transaction has ended when run returns or panics.
-func (s *Store) run(
+// runAndCommit calls fn, stores the outcome and commits. The transaction has ended when it returns or panics.
+func (s *Store) runAndCommit(
 	ctx context.Context, o *ownTx, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (driver.TransactResult, error) {
 	defer o.end()
 	res := driver.TransactResult{Claim: claim}
-	t := &transaction{tx: o.tx, pool: s.origin(), on: o.on, inRun: true, guarded: !o.unguarded(), turn: make(chan struct{}, 1)}
+	t := &transaction{tx: o.tx, pool: s.origin(), on: o.on, inRun: true, guarded: !o.unguarded(), busy: make(chan struct{}, 1)}
 	t.begunBy = o
 	defer t.ended.Store(true)
 	c, err := o.call(ctx, t, claim, p, fn)
@@ -145,7 +155,7 @@ func (s *Store) run(
 	finishing, stop := o.finishing(p.Lease)
 	defer stop()
 	o.conn.Extend(sendTime(c.Outcome))
-	in := o.session()
+	in := o.executor()
 	in.scheduled = t.scheduled.Load()
 	if pipe, ok := o.pipelineFor(&c); ok {
 		res.Complete, err = o.finishWithCommit(finishing, pipe, in, p, &c)
@@ -154,29 +164,6 @@ func (s *Store) run(
 	}
 	res.Complete.WroteNothing = err == nil && t.wroteNothing(res.Complete.WroteNothing)
 	return res, err
-}
-
-// finishThenCommit stores the outcome, and then commits. finishing is the result of [ownTx.finishing].
-func (o *ownTx) finishThenCommit(
-	ctx, finishing context.Context, in session, p *driver.ClaimParams, c *driver.CompleteParams,
-) (driver.CompleteResult, error) {
-	res, err := in.finish(finishing, p, c)
-	if errors.Is(err, sql.ErrTxDone) && o.conn.Context().Err() == nil {
-		o.end() // otherwise there may be no connection for what follows
-		err = o.endedByFunction(ctx, c)
-	}
-	if errors.Is(err, errHidden) && o.unguarded() {
-		o.end()
-		err = session{Store: o.Store}.blockEscaped(ctx, p, err)
-	}
-	if err != nil {
-		return res, o.failed("complete", err)
-	}
-
-	if err := o.commit(finishing); err != nil {
-		return res, o.failed("commit", o.commitError(err))
-	}
-	return res, nil
 }
 
 // call calls fn. If fn fails or panics, call ends the transaction.
@@ -197,13 +184,13 @@ func (o *ownTx) call(
 			err = o.blockIfCommitted(ctx, p, err)
 		case ended != nil && o.unguarded(): // SQLite refuses a rollback after its own
 			o.end()
-			err = session{Store: o.Store}.blockEscaped(ctx, p, err)
+			err = executor{Store: o.Store}.blockEscaped(ctx, p, err)
 		}
 	}()
 
 	defer o.conn.WatchFunction(ctx)()
-	o.holders.enter(o.Store)
-	defer o.holders.leave()
+	o.starvation.enter(o.Store)
+	defer o.starvation.leave()
 	if c, err = fn(t.into(ctx), claim); err != nil {
 		return c, o.conflict(withSeenConflict(o.tx, err))
 	}
@@ -225,7 +212,7 @@ func (s *Store) blockIfCommitted(ctx context.Context, p *driver.ClaimParams, cau
 
 // markUnknown marks the outcome of a committed claim as unknown. If it fails, that happens when the lease expires.
 func (s *Store) markUnknown(ctx context.Context, p *driver.ClaimParams) error {
-	_, err := session{Store: s}.complete(ctx, unknownOutcome(p))
+	_, err := executor{Store: s}.complete(ctx, unknownOutcome(p))
 	return err
 }
 
@@ -233,88 +220,5 @@ func unknownOutcome(p *driver.ClaimParams) *driver.CompleteParams {
 	return &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}
 }
 
-// unguarded reports whether the connection needs a commitGuard that could not be installed.
-func (o *ownTx) unguarded() bool { return o.guard != nil && !o.guard.holds() }
-
-// finish stores the outcome in the transaction.
-func (s session) finish(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams) (driver.CompleteResult, error) {
-	if err := checkCompletion(p, c); err != nil {
-		return driver.CompleteResult{}, err
-	}
-	res, err := s.completeInside(ctx, c)
-	return res, s.completionError(err)
-}
-
-// checkCompletion returns an error unless c is a valid completion of the claim p.
-func checkCompletion(p *driver.ClaimParams, c *driver.CompleteParams) error {
-	if err := c.Validate(); err != nil {
-		return err
-	}
-	if c.Key != p.Key || c.Token != p.Token {
-		return fmt.Errorf("%w: the key and the token of the completion must be those of the claim", driver.ErrInvalid)
-	}
-	return nil
-}
-
-// completionError returns the error for an outcome that could not be stored in a transaction. err may be nil.
-func (s *Store) completionError(err error) error {
-	switch {
-	case errors.Is(err, driver.ErrLost), s.is(err, failure.Aborted):
-		return errHidden
-	case err != nil && (s.is(err, failure.Refused) || s.lost(err)):
-		return fmt.Errorf("%w: %w", driver.ErrConflict, err) // nothing was committed
-	}
-	return err
-}
-
-var (
-	// errHidden does not wrap [driver.ErrConflict], because the function would probably fail in the same way again.
-	errHidden = errors.New("a statement of the function failed, and the database has rolled everything back, " +
-		"but the function returned no error: return the errors of your statements")
-
-	errEnded = errors.New("the function has committed its transaction or rolled it back: do not call Commit or Rollback, because idem does that")
-)
-
-// endedByFunction is called if the function has ended its transaction. If the function has committed it,
-// endedByFunction stores the outcome, and returns an error that wraps [driver.ErrUnknown]. That error makes the engine
-// repeat the claim, which returns the stored outcome.
-func (s *Store) endedByFunction(ctx context.Context, c *driver.CompleteParams) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWait)
-	defer cancel()
-	switch _, err := (session{Store: s}).complete(ctx, c); {
-	case err == nil:
-		return fmt.Errorf("%w: %w", driver.ErrUnknown, driver.ErrCommitted)
-	case errors.Is(err, driver.ErrLost):
-		return errEnded
-	default:
-		return errors.Join(errEnded, err)
-	}
-}
-
-// commitError returns the error for a failed COMMIT.
-func (s *Store) commitError(err error) error {
-	switch {
-	case s.is(err, failure.Refused), errors.Is(err, sql.ErrTxDone): // the second: completing took too long, see finishing
-		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
-	case s.refusedCommit(err):
-		return err
-	}
-	return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
-}
-
-// refusedCommit reports whether err is the database's answer that it has not committed: because of another transaction,
-// a deferred constraint or trigger, or a full file of SQLite. After any other error, the transaction may have been
-// committed or not.
-func (s *Store) refusedCommit(err error) bool {
-	switch s.dialect.kindOf(err) {
-	case failure.Refused, failure.Constraint, failure.Rejected:
-		return true
-	case failure.Full:
-		return s.dialect.singleWriter
-	case failure.Lost, failure.Unavailable:
-		return false
-	default: // a trigger can raise any code
-		_, answered := failure.State(err)
-		return answered
-	}
-}
+// unguarded reports whether the connection needs a dialect.Guard that could not be installed.
+func (o *ownTx) unguarded() bool { return o.guard != nil && !o.guard.Holds() }

@@ -9,6 +9,8 @@ import (
 // Probe lets a test force the requests of a store into batches, and see that they were answered there. Stores outside
 // tests have a nil *Probe, which does nothing.
 type Probe struct {
+	OnlyFull bool // requests wait until they fill a batch; set it before the store is opened
+
 	shared atomic.Int64
 }
 
@@ -29,6 +31,9 @@ func ProbeIn(ctx context.Context) *Probe {
 func (p *Probe) Force(usual Limits) Limits {
 	if p == nil {
 		return usual
+	}
+	if p.OnlyFull {
+		return Limits{}
 	}
 	return Limits{Lanes: usual.Lanes, Linger: time.Millisecond}
 }

@@ -1,10 +1,11 @@
-package idemsql
+package row
 
 import (
 	"bytes"
 	"database/sql"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	rules "github.com/idem-go/idem/internal/record"
@@ -20,30 +21,30 @@ func TestJudge(t *testing.T) {
 	var mine, theirs driver.Token
 	mine[0], theirs[0] = 1, 2
 	a, b := []byte("v001a"), []byte("v001b")
-	base := func(state driver.State, change func(r *record)) *record {
-		r := &record{
-			format: 1, state: state, guarantee: 1, onLapse: driver.TakeOver, token: theirs[:], fence: 7,
-			generation: 5, attempt: 2, fingerprint: a, claimedAt: now, retention: us(0), tombstone: us(0), now: now,
-			unit: sqlite.unit,
+	base := func(state driver.State, change func(r *Record)) *Record {
+		r := &Record{
+			Format: 1, State: state, Guarantee: 1, OnLapse: driver.TakeOver, Token: theirs[:], Fence: 7,
+			Generation: 5, Attempt: 2, Fingerprint: a, ClaimedAt: now, Retention: us(0), Tombstone: us(0), Now: now,
+			Unit: time.Millisecond,
 		}
 		if state == driver.StateCompleted {
-			r.outcome = []byte("x")
+			r.Outcome = []byte("x")
 		}
 		change(r)
 		return r
 	}
-	claimed := func(end int64) func(*record) { return func(r *record) { r.leaseEnd = us(end) } }
-	atMostOnce := func(end int64, retention sql.NullInt64) func(*record) {
-		return func(r *record) {
-			r.leaseEnd, r.onLapse, r.retention = us(end), driver.Uncertain, retention
+	claimed := func(end int64) func(*Record) { return func(r *Record) { r.LeaseEnd = us(end) } }
+	atMostOnce := func(end int64, retention sql.NullInt64) func(*Record) {
+		return func(r *Record) {
+			r.LeaseEnd, r.OnLapse, r.Retention = us(end), driver.Uncertain, retention
 		}
 	}
-	ended := func(at, retention, tombstone int64) func(*record) {
-		return func(r *record) { r.endedAt, r.retention, r.tombstone = us(at), us(retention), us(tombstone) }
+	ended := func(at, retention, tombstone int64) func(*Record) {
+		return func(r *Record) { r.EndedAt, r.Retention, r.Tombstone = us(at), us(retention), us(tombstone) }
 	}
 	const take = driver.Decision(0)
 	for what, c := range map[string]struct {
-		r           *record
+		r           *Record
 		fingerprint []byte
 		over        int64
 		want        driver.Decision
@@ -55,8 +56,8 @@ func TestJudge(t *testing.T) {
 		"an expired lease":                    {base(driver.StateClaimed, claimed(now-unit)), a, 0, take, false, true, a},
 		"expired, without a fingerprint":      {base(driver.StateClaimed, claimed(now-unit)), nil, 0, take, false, true, a},
 		"expired, another request":            {base(driver.StateClaimed, claimed(now-unit)), b, 0, driver.DecisionInFlight, false, false, nil},
-		"expired for FenceMemory":             {base(driver.StateClaimed, claimed(now-fenceMemory)), b, 0, driver.DecisionInFlight, false, false, nil},
-		"expired for longer than FenceMemory": {base(driver.StateClaimed, claimed(now-fenceMemory-unit)), b, 0, take, false, true, b},
+		"expired for FenceMemory":             {base(driver.StateClaimed, claimed(now-FenceMemory)), b, 0, driver.DecisionInFlight, false, false, nil},
+		"expired for longer than FenceMemory": {base(driver.StateClaimed, claimed(now-FenceMemory-unit)), b, 0, take, false, true, b},
 		"AtMostOnce, expired lease":           {base(driver.StateClaimed, atMostOnce(now-unit, sql.NullInt64{})), a, 0, driver.DecisionUncertain, false, false, nil},
 		"AtMostOnce, expired lease, Over":     {base(driver.StateClaimed, atMostOnce(now-unit, sql.NullInt64{})), b, 7, take, false, true, b},
 		"AtMostOnce, lease, Over":             {base(driver.StateClaimed, atMostOnce(now, sql.NullInt64{})), a, 7, driver.DecisionInFlight, false, false, nil},
@@ -70,38 +71,38 @@ func TestJudge(t *testing.T) {
 		"released":                            {base(driver.StateReleased, ended(now, unit, 0)), a, 0, take, false, false, a},
 		"released, without a fingerprint":     {base(driver.StateReleased, ended(now, unit, 0)), nil, 0, take, false, false, a},
 		"released, another request":           {base(driver.StateReleased, ended(now-unit, unit, 0)), b, 0, driver.DecisionInFlight, false, false, nil},
-		"released for longer than that":       {base(driver.StateReleased, ended(now-fenceMemory-unit, 2*fenceMemory, 0)), b, 0, take, false, false, b},
+		"released for longer than that":       {base(driver.StateReleased, ended(now-FenceMemory-unit, 2*FenceMemory, 0)), b, 0, take, false, false, b},
 		"released, expired":                   {base(driver.StateReleased, ended(now-2*unit, unit, 0)), b, 0, take, true, false, b},
 	} {
 		p := &driver.ClaimParams{Token: mine, Fingerprint: c.fingerprint, Over: c.over, Format: 1}
-		v, err := judge(c.r, p)
-		if err != nil || v.answer.Decision != c.want {
-			t.Errorf("%s: the decision is %v, %v; want %v", what, v.answer.Decision, err, c.want)
+		v, err := Judge(c.r, p)
+		if err != nil || v.Answer.Decision != c.want {
+			t.Errorf("%s: the decision is %v, %v; want %v", what, v.Answer.Decision, err, c.want)
 			continue
 		}
 		if c.want != take {
-			if live := v.answer.LeaseLeft > 0 || v.answer.LifeLeft > 0; !live && c.want != driver.DecisionInFlight {
-				t.Errorf("%s: the answer says that nothing is left of the state: %+v", what, v.answer)
+			if live := v.Answer.LeaseLeft > 0 || v.Answer.LifeLeft > 0; !live && c.want != driver.DecisionInFlight {
+				t.Errorf("%s: the answer says that nothing is left of the state: %+v", what, v.Answer)
 			}
 			continue
 		}
-		seen, clock := c.r.decoded()
-		next := rules.Grant(seen, v.state, p, clock).Record
-		fresh := v.state == rules.Free
+		seen, Time := c.r.Decoded()
+		next := rules.Grant(seen, v.State, p, Time).Record
+		fresh := v.State == rules.Free
 		if fresh != c.fresh || next.TookOver != c.took || !bytes.Equal(next.Fingerprint, c.keeps) {
 			t.Errorf("%s: wrong verdict: fresh %v, took over %v, fingerprint %q", what, fresh, next.TookOver, next.Fingerprint)
 		}
-		if now <= v.from || now > v.until {
-			t.Errorf("%s: the verdict is not valid now, but from %d until %d", what, v.from-now, v.until-now)
+		if now <= v.From || now > v.Until {
+			t.Errorf("%s: the verdict is not valid now, but from %d until %d", what, v.From-now, v.Until-now)
 		}
 		// The verdict must be valid for as long as judge would return the same one, and not longer.
-		for _, at := range []int64{v.from, v.until + 1} {
-			if at <= 0 || at == forever || v.until == forever && at != v.from {
+		for _, at := range []int64{v.From, v.Until + 1} {
+			if at <= 0 || at == Forever || v.Until == Forever && at != v.From {
 				continue
 			}
 			other := *c.r
-			other.now = at
-			if w, err := judge(&other, p); err == nil && w.answer.Decision == take && (w.state == rules.Free) == fresh {
+			other.Now = at
+			if w, err := Judge(&other, p); err == nil && w.Answer.Decision == take && (w.State == rules.Free) == fresh {
 				t.Errorf("%s: judge returns the same verdict at %d, but the verdict is not valid then", what, at-now)
 			}
 		}
@@ -112,16 +113,16 @@ func TestJudgeRecognisesTheTokenOfAClaim(t *testing.T) {
 	t.Parallel()
 	var mine driver.Token
 	mine[0] = 1
-	r := record{
-		format: 1, state: driver.StateClaimed, onLapse: driver.TakeOver, token: mine[:], fence: 7,
-		leaseEnd: us(1), now: 100, unit: sqlite.unit,
+	r := Record{
+		Format: 1, State: driver.StateClaimed, OnLapse: driver.TakeOver, Token: mine[:], Fence: 7,
+		LeaseEnd: us(1), Now: 100, Unit: time.Millisecond,
 	}
 	p := &driver.ClaimParams{Token: mine, Format: 1}
-	if v, err := judge(&r, p); err != nil || v.answer.Decision != driver.DecisionClaimed || !v.answer.Own {
-		t.Errorf("a repeated claim whose lease has expired got %+v, %v", v.answer, err)
+	if v, err := Judge(&r, p); err != nil || v.Answer.Decision != driver.DecisionClaimed || !v.Answer.Own {
+		t.Errorf("a repeated claim whose lease has expired got %+v, %v", v.Answer, err)
 	}
-	r.state, r.leaseEnd, r.endedAt = driver.StateReleased, sql.NullInt64{}, us(1)
-	if _, err := judge(&r, p); !errors.Is(err, driver.ErrLost) {
+	r.State, r.LeaseEnd, r.EndedAt = driver.StateReleased, sql.NullInt64{}, us(1)
+	if _, err := Judge(&r, p); !errors.Is(err, driver.ErrLost) {
 		t.Errorf("a repeated claim after its release got %v, want ErrLost", err)
 	}
 }

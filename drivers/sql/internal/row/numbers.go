@@ -1,22 +1,39 @@
-package idemsql
+package row
 
 import (
 	"database/sql"
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 )
 
-// columns returns the destinations for scanning the columns of {record}.
-func (r *record) columns() []any {
-	return []any{numbers{r}, &r.token, &r.fingerprint, &r.owner, &r.outcome}
+// Columns returns the destinations for scanning the columns of {record}.
+func (r *Record) Columns() []any {
+	return []any{numbers{r}, &r.Token, &r.Fingerprint, &r.Owner, &r.Outcome}
+}
+
+// Numbers returns the destination for scanning {numbers}.
+func (r *Record) Numbers() sql.Scanner { return numbers{r} }
+
+// ScanKeyed returns a function that scans a key and its {record}, and passes them to f. unit is [Record.Unit].
+func ScanKeyed(unit time.Duration, f func(driver.Key, *Record)) func(scan func(...any) error) error {
+	return func(scan func(...any) error) error {
+		var scope, id []byte // pgx cannot scan a bytea into a string
+		r := &Record{Unit: unit}
+		err := scan(append([]any{&scope, &id}, r.Columns()...)...)
+		if err == nil {
+			f(driver.Key{Scope: string(scope), ID: string(id)}, r)
+		}
+		return err
+	}
 }
 
 // numbers scans all numbers of a record from one column of text. With a column for each number, most of the time of a
 // read would be spent on handling those columns.
-type numbers struct{ *record }
+type numbers struct{ *Record }
 
 // Scan implements [sql.Scanner]. It returns no error if a number cannot be read, because the format of the record has
 // to be checked first. It sets garbled instead.
@@ -28,20 +45,20 @@ func (n numbers) Scan(src any) error {
 	case []byte:
 		text = string(src)
 	}
-	r := n.record
+	r := n.Record
 	f := fields{rest: text}
-	r.format = f.number()
-	r.state = driver.State(f.small())
-	r.guarantee = driver.Guarantee(f.small())
-	r.onLapse = driver.OnLapse(f.small())
-	r.fence, r.generation, r.attempt = f.number(), f.number(), int(f.number())
-	r.tookOver = f.number() != 0
-	r.claimedAt = f.number()
-	r.leaseEnd, r.endedAt = f.nullable(), f.nullable()
-	r.retention = f.nullable()
-	r.tombstone, r.marks = splitMarks(f.nullable())
-	r.now = f.number()
-	r.garbled = f.bad || f.rest != ""
+	r.Format = f.number()
+	r.State = driver.State(f.small())
+	r.Guarantee = driver.Guarantee(f.small())
+	r.OnLapse = driver.OnLapse(f.small())
+	r.Fence, r.Generation, r.Attempt = f.number(), f.number(), int(f.number())
+	r.TookOver = f.number() != 0
+	r.ClaimedAt = f.number()
+	r.LeaseEnd, r.EndedAt = f.nullable(), f.nullable()
+	r.Retention = f.nullable()
+	r.Tombstone, r.marks = splitMarks(f.nullable())
+	r.Now = f.number()
+	r.Garbled = f.bad || f.rest != ""
 	return nil
 }
 

@@ -1,4 +1,6 @@
-package idemsql
+// Package row says how a record is kept in a row of the table: it decodes rows, and computes the arguments that write them.
+// It sends nothing, and knows no dialect.
+package row
 
 import (
 	"database/sql"
@@ -10,60 +12,60 @@ import (
 	rules "github.com/idem-go/idem/internal/record"
 )
 
-// forever is the largest time, in µs. As an expiry time, it means "never".
-const forever = math.MaxInt64
+// Forever is the largest time, in µs. As an expiry time, it means "never".
+const Forever = math.MaxInt64
 
-// fenceMemory is [driver.FenceMemory] in µs.
-const fenceMemory = int64(driver.FenceMemory / time.Microsecond)
+// FenceMemory is [driver.FenceMemory] in µs.
+const FenceMemory = int64(driver.FenceMemory / time.Microsecond)
 
-// record is a row of the table, and the time at which it was read. Times and durations are in µs.
-type record struct {
-	format               int64
-	state                driver.State
-	guarantee            driver.Guarantee
-	onLapse              driver.OnLapse
-	token                []byte
-	fence, generation    int64
-	attempt              int
-	tookOver             bool
-	fingerprint          []byte
-	owner                []byte
-	claimedAt            int64
-	leaseEnd, endedAt    sql.NullInt64
-	retention, tombstone sql.NullInt64 // NULL: for ever
-	marks                marks
-	outcome              []byte
-	now                  int64
-	garbled              bool // a number could not be read
+// Record is a row of the table, and the time at which it was read. Times and durations are in µs.
+type Record struct {
+	Format               int64
+	State                driver.State
+	Guarantee            driver.Guarantee
+	OnLapse              driver.OnLapse
+	Token                []byte
+	Fence, Generation    int64
+	Attempt              int
+	TookOver             bool
+	Fingerprint          []byte
+	Owner                []byte
+	ClaimedAt            int64
+	LeaseEnd, EndedAt    sql.NullInt64
+	Retention, Tombstone sql.NullInt64 // NULL: for ever
+	marks                Marks
+	Outcome              []byte
+	Now                  int64
+	Garbled              bool // a number could not be read
 
-	unit time.Duration // the resolution of the database's clock
+	Unit time.Duration // the resolution of the database's clock
 }
 
-// checkFor is like check, and returns [driver.ErrNewerFormat] if a call with the given format must not judge the record.
-func (r *record) checkFor(format int) error {
-	if r.format > int64(format) {
+// CheckFor is like [Record.Check], and returns [driver.ErrNewerFormat] if a call with the given format must not judge the record.
+func (r *Record) CheckFor(format int) error {
+	if r.Format > int64(format) {
 		return driver.ErrNewerFormat
 	}
-	return r.check()
+	return r.Check()
 }
 
-// check returns an error that wraps [driver.ErrCorrupt] if this package cannot have written the record.
-func (r *record) check() error {
+// Check returns an error that wraps [driver.ErrCorrupt] if this package cannot have written the record.
+func (r *Record) Check() error {
 	var bad string
-	switch claimed := r.state == driver.StateClaimed; {
-	case r.garbled:
+	switch claimed := r.State == driver.StateClaimed; {
+	case r.Garbled:
 		bad = "damaged: a number cannot be parsed"
-	case !claimed && r.state != driver.StateCompleted && r.state != driver.StateUncertain && r.state != driver.StateReleased:
+	case !claimed && r.State != driver.StateCompleted && r.State != driver.StateUncertain && r.State != driver.StateReleased:
 		bad = "in no known state"
-	case claimed && !r.leaseEnd.Valid:
+	case claimed && !r.LeaseEnd.Valid:
 		bad = "claimed, but its lease has no end"
-	case !claimed && !r.endedAt.Valid:
+	case !claimed && !r.EndedAt.Valid:
 		bad = "not claimed, but has no time at which it ended"
-	case r.state == driver.StateCompleted && len(r.outcome) == 0:
+	case r.State == driver.StateCompleted && len(r.Outcome) == 0:
 		bad = "completed, but has no outcome"
-	case r.onLapse != driver.TakeOver && r.onLapse != driver.Uncertain:
+	case r.OnLapse != driver.TakeOver && r.OnLapse != driver.Uncertain:
 		bad = "damaged: on_lapse is unknown"
-	case len(r.token) != len(driver.Token{}) || r.fence <= 0 || r.format <= 0:
+	case len(r.Token) != len(driver.Token{}) || r.Fence <= 0 || r.Format <= 0:
 		bad = "damaged: the token, the fence or the format is missing"
 	default:
 		return nil
@@ -71,41 +73,41 @@ func (r *record) check() error {
 	return fmt.Errorf("%w: it is %s", driver.ErrCorrupt, bad)
 }
 
-// base returns the time at which the retention begins: the end of the lease, or the time at which the record was
+// Base returns the time at which the retention begins: the end of the lease, or the time at which the record was
 // completed or released.
-func (r *record) base() int64 {
-	if r.state == driver.StateClaimed {
-		return r.leaseEnd.Int64
+func (r *Record) Base() int64 {
+	if r.State == driver.StateClaimed {
+		return r.LeaseEnd.Int64
 	}
-	return r.endedAt.Int64
+	return r.EndedAt.Int64
 }
 
-// decoded returns the record as the rules know it, and the time at which it was read. The row does not tell whether the
+// Decoded returns the record as the rules know it, and the time at which it was read. The row does not tell whether the
 // key has steps, nor when it is due.
-func (r *record) decoded() (rules.Record, rules.Clock) {
+func (r *Record) Decoded() (rules.Record, rules.Clock) {
 	d := rules.Record{
-		Fence:       r.fence,
-		Generation:  r.generation,
-		Attempt:     rules.Clamp(r.attempt),
-		Format:      rules.Clamp(r.format),
-		Fingerprint: r.fingerprint,
-		Payload:     r.outcome,
-		ClaimedAt:   rules.Time(r.claimedAt),
-		End:         rules.Time(r.base()),
-		Retention:   span(r.retention),
-		State:       r.state,
-		Guarantee:   r.guarantee,
-		OnLapse:     r.onLapse,
-		TookOver:    r.tookOver,
+		Fence:       r.Fence,
+		Generation:  r.Generation,
+		Attempt:     rules.Clamp(r.Attempt),
+		Format:      rules.Clamp(r.Format),
+		Fingerprint: r.Fingerprint,
+		Payload:     r.Outcome,
+		ClaimedAt:   rules.Time(r.ClaimedAt),
+		End:         rules.Time(r.Base()),
+		Retention:   span(r.Retention),
+		State:       r.State,
+		Guarantee:   r.Guarantee,
+		OnLapse:     r.OnLapse,
+		TookOver:    r.TookOver,
 		StepsKept:   r.marks&markStepsKept != 0,
 		Resolved:    r.resolved(),
 	}
-	copy(d.Token[:], r.token)
-	if r.state != driver.StateReleased { // a released record has neither, whatever its columns say
-		d.Owner = string(r.owner)
-		d.Tombstone = span(r.tombstone)
+	copy(d.Token[:], r.Token)
+	if r.State != driver.StateReleased { // a released record has neither, whatever its columns say
+		d.Owner = string(r.Owner)
+		d.Tombstone = span(r.Tombstone)
 	}
-	return d, clockAt(r.now, r.unit)
+	return d, ClockAt(r.Now, r.Unit)
 }
 
 func span(column sql.NullInt64) rules.Span {
@@ -115,26 +117,47 @@ func span(column sql.NullInt64) rules.Span {
 	return rules.Span(column.Int64)
 }
 
-// clockAt returns the database's clock, which has the given resolution, when it shows the time now.
-func clockAt(now int64, resolution time.Duration) rules.Clock {
+// ClockAt returns the database's clock, which has the given resolution, when it shows the time now.
+func ClockAt(now int64, resolution time.Duration) rules.Clock {
 	return rules.Clock{Now: rules.Time(now), Unit: time.Microsecond, Tick: resolution}
 }
 
-func clock(us int64) time.Time { return time.UnixMicro(us).UTC() }
+// Time converts a time in µs since 1970.
+func Time(us int64) time.Time { return time.UnixMicro(us).UTC() }
 
-// micros returns a duration in µs, or nil if it never ends.
-func (d *dialect) micros(t time.Duration) any {
+// Micros returns a duration in µs, rounded up to the unit of the database's clock.
+func Micros(t, unit time.Duration) int64 {
+	return int64(driver.RoundUp(t, unit) / time.Microsecond)
+}
+
+// microsOrNull is like [Micros], but returns nil for a duration that never ends.
+func microsOrNull(t, unit time.Duration) any {
 	if t == driver.RetainForever {
 		return nil
 	}
-	return d.us(t)
+	return Micros(t, unit)
 }
 
-// us returns a duration in µs, rounded up to the unit of the clock.
-func (d *dialect) us(t time.Duration) int64 {
-	return int64(driver.RoundUp(t, d.unit) / time.Microsecond)
-}
-
-func duration(us int64) time.Duration {
+// Duration converts µs.
+func Duration(us int64) time.Duration {
 	return time.Duration(us) * time.Microsecond
+}
+
+// Show converts r to a [driver.Record]. found is false if both the retention and the tombstone have expired.
+func (r *Record) Show(k driver.Key) (rec driver.Record, found bool) {
+	seen, c := r.Decoded()
+	return seen.Show(k, c)
+}
+
+// HasExpiredOutcome reports whether the record still has an outcome whose retention is over.
+func (r *Record) HasExpiredOutcome() bool {
+	seen, c := r.Decoded()
+	state, _ := seen.StateAt(c)
+	return !r.Garbled && r.State == driver.StateCompleted && state != driver.StateCompleted
+}
+
+// MayRunAgain reports whether the generation may still be open. An expired record counts until it is purged, and a
+// damaged one until it is forgotten.
+func (r *Record) MayRunAgain(generation int64) bool {
+	return r.Garbled || r.Generation == generation && r.State != driver.StateCompleted
 }

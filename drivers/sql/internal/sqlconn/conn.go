@@ -102,6 +102,11 @@ func (c *Conn) Do(ctx context.Context, f func(context.Context) error) error {
 	return c.do(ctx, inSession, f)
 }
 
+// DoAlone is like Do for a request that leaves the session as it was.
+func (c *Conn) DoAlone(ctx context.Context, f func(context.Context) error) error {
+	return c.do(ctx, alone, f)
+}
+
 func (c *Conn) do(ctx context.Context, kind requestKind, f func(context.Context) error) error {
 	if !c.pool.Remote() {
 		return f(c.pool.config.Place.Observe(ctx))

@@ -38,7 +38,7 @@ func (s *socketWait) isLost(a *answer) bool {
 	case a.err != nil: // a refusal counts as something that the server has said
 		return min(time.Since(s.Since()), s.dialer.Sockets.SilentFor()) >= s.dialer.Timeout
 	}
-	return len(a.running(func(running session) bool { return running.ownLogin })) == 0
+	return len(a.running(func(running Session) bool { return running.OwnLogin })) == 0
 }
 
 func (s *socketWait) end() { s.End() }

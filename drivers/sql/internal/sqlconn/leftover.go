@@ -69,5 +69,5 @@ func (p *Pool) endMarked(ctx context.Context, mark int64) (found bool, err error
 		return false, err
 	}
 	defer c.Release()
-	return p.config.Server.endMarked(ctx, c, mark)
+	return p.config.Server.EndMarked(ctx, c, mark)
 }

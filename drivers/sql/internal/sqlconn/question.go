@@ -27,36 +27,11 @@ const (
 	pgxCloseTime = 15 * time.Second
 )
 
-// Server is a kind of database server.
-type Server interface {
-	// sessions returns the other sessions that may be running a statement, and those that may have a mark.
-	sessions(ctx context.Context, c *Conn, table string) (all []session, lacksStandby bool, err error)
-	// endMarked ends the session that has the mark, if it is idle; see leftover.go. found reports whether there was one.
-	endMarked(ctx context.Context, c *Conn, mark int64) (found bool, err error)
-}
-
-// session is a session of the server, as one look has found it.
-type session struct {
-	seen     time.Time
-	ownLogin bool
-	idle     bool
-	marks    []int64 // see leftover.go; may contain other numbers
-
-	// hidden identifies a transaction that uses the table, if the server does not show the statement of its session. Such a
-	// session lacks the fields below.
-	hidden string
-
-	age, transactionAge time.Duration
-	mayBeOurs           bool // the statement uses the table, or ends a transaction that may do so
-	stoppable           bool // stopping it cannot show a commit that a standby lacks
-	waitsForStandby     bool
-}
-
 // answer is what the server has said in the looks of a question.
 type answer struct {
 	asked, answered time.Time
 
-	sessions     []session
+	sessions     []Session
 	lacksStandby bool // commits need a standby, and none is connected
 
 	err    error // why the answer is missing or incomplete
@@ -66,17 +41,17 @@ type answer struct {
 // standbyAway reports whether commits wait for a standby. pgx closes no connection without a cancel request, which ends
 // such a wait.
 func (a *answer) standbyAway() bool {
-	return a.lacksStandby || slices.ContainsFunc(a.sessions, func(s session) bool { return s.waitsForStandby && s.age >= lasting })
+	return a.lacksStandby || slices.ContainsFunc(a.sessions, func(s Session) bool { return s.WaitsForStandby && s.Age >= lasting })
 }
 
 // running returns the sessions that match and are not idle.
-func (a *answer) running(matches func(session) bool) []session {
-	return slices.DeleteFunc(slices.Clone(a.sessions), func(s session) bool { return s.idle || !matches(s) })
+func (a *answer) running(matches func(Session) bool) []Session {
+	return slices.DeleteFunc(slices.Clone(a.sessions), func(s Session) bool { return s.Idle || !matches(s) })
 }
 
 // foundTwice reports whether both looks have found the transaction of a hidden session.
 func (a *answer) foundTwice(transaction string) bool {
-	return len(a.running(func(s session) bool { return s.hidden == transaction })) > 1
+	return len(a.running(func(s Session) bool { return s.Hidden == transaction })) > 1
 }
 
 // ask looks twice at what the server is running. After each look, it calls looked with the answer so far.
@@ -100,7 +75,7 @@ func (p *Pool) ask(ctx context.Context, looked func(*answer)) (a *answer) {
 
 	for look := range 2 {
 		time.Sleep(time.Duration(look) * settle)
-		sessions, lacksStandby, err := p.config.Server.sessions(ctx, c, p.config.Table)
+		sessions, lacksStandby, err := p.config.Server.Sessions(ctx, c, p.config.Table)
 		if err != nil {
 			a.err = err
 			a.queued = c.abandoned != nil && c.pool.watchdog == nil

@@ -98,16 +98,16 @@ func (r *request) isLost(a *answer) bool {
 // waitsForLock reports whether r may be running, and all statements that can be its own wait for locks.
 func (r *request) waitsForLock(a *answer) bool {
 	sessions := r.runningIn(a)
-	return len(sessions) > 0 && !slices.ContainsFunc(sessions, func(s session) bool { return !s.stoppable })
+	return len(sessions) > 0 && !slices.ContainsFunc(sessions, func(s Session) bool { return !s.Stoppable })
 }
 
 // runningIn returns the sessions that may be running the statement of r. A client does not know its session, least of all
 // behind a pooler, unless its transaction has locked a mark.
-func (r *request) runningIn(a *answer) []session {
+func (r *request) runningIn(a *answer) []Session {
 	if r.kind.connects() {
 		return nil
 	}
-	marked := func(s session) bool { return r.mark != 0 && slices.Contains(s.marks, r.mark) }
+	marked := func(s Session) bool { return r.mark != 0 && slices.Contains(s.Marks, r.mark) }
 	if r.kind == ofFunction || slices.ContainsFunc(a.sessions, marked) {
 		return a.running(marked)
 	}
@@ -115,13 +115,13 @@ func (r *request) runningIn(a *answer) []session {
 	// The statement of r has begun its transaction before the first answer. So a series of slow statements of other
 	// requests does not keep a dead connection open. Young statements are the ordinary work of a busy server.
 	first := cmp.Or(r.firstAnswer, a)
-	return a.running(func(s session) bool {
-		if s.hidden != "" {
-			return first.foundTwice(s.hidden)
+	return a.running(func(s Session) bool {
+		if s.Hidden != "" {
+			return first.foundTwice(s.Hidden)
 		}
 		waited := s.seen.Sub(r.since)
-		fits := s.age >= min(lasting, waited/2) && s.age <= waited+settle
-		return s.mayBeOurs && fits && (first == a || s.seen.Add(-s.transactionAge).Before(first.answered))
+		fits := s.Age >= min(lasting, waited/2) && s.Age <= waited+settle
+		return s.MayBeOurs && fits && (first == a || s.seen.Add(-s.TransactionAge).Before(first.answered))
 	})
 }
 

@@ -1,4 +1,4 @@
-package idemsql_test
+package sqltest_test
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/sqlite"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/backlog"
@@ -114,7 +116,6 @@ func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 func TestSQLiteFindsUnfinishedKeysByAnIndexAndWithoutSorting(t *testing.T) {
 	t.Parallel()
 	o := newOutboxTable(t, testenv.SQLite)
-	store, _ := driver.As[*idemsql.Store](o.Driver)
 	for _, want := range []string{"_due (<expr>=? AND purge_at>? AND purge_at<?)", "_purge (purge_at>? AND purge_at<?)"} {
 		var plan []struct {
 			ID      int    `db:"id"`
@@ -122,7 +123,7 @@ func TestSQLiteFindsUnfinishedKeysByAnIndexAndWithoutSorting(t *testing.T) {
 			NotUsed int    `db:"notused"`
 			Detail  string `db:"detail"`
 		}
-		testenv.Must(t, o.DB.Select(&plan, "EXPLAIN QUERY PLAN "+idemsql.UnfinishedStatement(store), 0, []byte("s"), 50))
+		testenv.Must(t, o.DB.Select(&plan, "EXPLAIN QUERY PLAN "+sqlite.Dialect.Statement(stmt.Unfinished, o.table).SQL, 0, []byte("s"), 50))
 		if len(plan) != 1 || !strings.HasSuffix(plan[0].Detail, want) {
 			t.Errorf("got the plan %+v, want one search of the index %s", plan, want)
 		}

@@ -1,6 +1,7 @@
-package idemsql_test
+package sqltest_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -34,6 +35,15 @@ func members(prefix string) []driver.ClaimParams {
 		all[i] = p
 	}
 	return all
+}
+
+// onlyFullBatches replaces the store of b by one whose requests wait until they fill a batch.
+func (b *bundle) onlyFullBatches() {
+	probe := cmp.Or(batch.ProbeIn(b.t.Context()), new(batch.Probe))
+	probe.OnlyFull = true
+	store, err := idemsql.New(probe.Into(b.t.Context()), b.db, b.opts...)
+	testenv.Must(b.t, err)
+	b.Store = store
 }
 
 func atOnce(claims []driver.ClaimParams, f func(driver.ClaimParams)) {
@@ -82,7 +92,7 @@ func TestBatchesWriteTheSameRowsAsSingleStatements(t *testing.T) {
 	t.Parallel()
 	compare := func(t *testing.T, batched, single *bundle) {
 		t.Helper()
-		idemsql.OnlyFullBatches(batched.Store)
+		batched.onlyFullBatches()
 		claims := members("k")
 		for _, f := range []func(*bundle, driver.ClaimParams){(*bundle).claimNew, (*bundle).completeWithID, (*bundle).replayID} {
 			atOnce(claims, func(p driver.ClaimParams) { f(batched, p) })
@@ -113,7 +123,7 @@ func TestABatchTakesFewRoundTrips(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, proxy := s.through(t, s.open(t))
-			idemsql.OnlyFullBatches(b.Store)
+			b.onlyFullBatches()
 			claims := members("k")
 			most := 4
 			if s.backend == testenv.MySQL {
@@ -135,7 +145,7 @@ func TestABatchGrantsAKeyOnce(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		b := s.open(t)
-		idemsql.OnlyFullBatches(b.Store)
+		b.onlyFullBatches()
 		var granted atomic.Int64
 		atOnce(members("k"), func(driver.ClaimParams) {
 			if res, _ := b.Claim(t.Context(), claimOf("same")); res.Decision == driver.DecisionClaimed {
@@ -153,7 +163,7 @@ func TestALockedMemberDoesNotStallItsBatch(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		b := s.open(t)
-		idemsql.OnlyFullBatches(b.Store)
+		b.onlyFullBatches()
 		claims := members("k")
 		locked := claims[batch.Size-1]
 		for i, f := range []func(driver.ClaimParams){b.claimNew, b.completeWithID} {
@@ -182,7 +192,7 @@ func TestMembersGetTheirAnswersIfTheReplyToABatchIsLost(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		b, proxy := s.through(t, s.open(t))
-		idemsql.OnlyFullBatches(b.Store)
+		b.onlyFullBatches()
 		for reply := range 2 { // the first is that to the preparation
 			claims := members(fmt.Sprint("cut", reply))
 			for _, f := range []func(driver.ClaimParams){b.claimNew, b.completeWithID, b.replayID} {
@@ -206,7 +216,7 @@ func TestALockedGapDoesNotStallABatch(t *testing.T) {
 			t.Parallel()
 			b := servers[name].open(t)
 			b.claimNew(claimOf("y"))
-			idemsql.OnlyFullBatches(b.Store)
+			b.onlyFullBatches()
 			tx := b.db.MustBegin()
 			tx.MustExec(`DELETE FROM ` + b.table + ` WHERE scope = 'payments' AND id = 'z'`)
 			watchdog := time.AfterFunc(40*time.Second, func() { _ = tx.Rollback() })
@@ -229,7 +239,7 @@ func TestABatchRestoresTheLockTimeoutOfItsConnection(t *testing.T) {
 	s.params = "&innodb_lock_wait_timeout=17"
 	b := s.open(testenv.ForceBatches(t)(t))
 	b.db.SetMaxOpenConns(1)
-	idemsql.OnlyFullBatches(b.Store)
+	b.onlyFullBatches()
 	atOnce(members("k"), b.claimNew)
 
 	var got int
@@ -244,7 +254,7 @@ func TestEachCompletionOfABatchGetsItsOwnAnswer(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		b := s.open(t)
-		idemsql.OnlyFullBatches(b.Store)
+		b.onlyFullBatches()
 		claims := members("k")
 		atOnce(claims, b.claimNew)
 		repeated, lost := &claims[1], &claims[2]
@@ -324,7 +334,7 @@ func TestBatchesConform(t *testing.T) {
 func TestAFailingMemberOfAGroupCommitFailsAlone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	idemsql.OnlyFullBatches(b.Store)
+	b.onlyFullBatches()
 	b.db.MustExec(`CREATE TRIGGER refuse BEFORE INSERT ON idem_records WHEN (SELECT count(*) FROM idem_records) = 63
 		BEGIN SELECT RAISE(ROLLBACK, 'refused'); END`)
 	var failed atomic.Int64

@@ -1,4 +1,4 @@
-package idemsql_test
+package sqltest_test
 
 import (
 	"cmp"
@@ -92,7 +92,7 @@ func batchProcess(k killSpec) error {
 	if err != nil {
 		return err
 	}
-	probe := new(batch.Probe)
+	probe := &batch.Probe{OnlyFull: true}
 	ctx := probe.Into(context.Background())
 	r := &recorder{Connector: connector}
 	db := sqlx.NewDb(sql.OpenDB(r), cmp.Or(k.Driver, "sqlite"))
@@ -101,7 +101,6 @@ func batchProcess(k killSpec) error {
 	if err != nil {
 		return err
 	}
-	idemsql.OnlyFullBatches(store)
 
 	crasher := faults.CrasherFromEnv()
 	var reached sync.Map

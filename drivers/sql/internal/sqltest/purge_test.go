@@ -1,4 +1,4 @@
-package idemsql_test
+package sqltest_test
 
 import (
 	"errors"
@@ -11,6 +11,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/sqlite"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -80,7 +82,7 @@ func TestPurgeUsesTheIndex(t *testing.T) {
 	s.fill(1000)
 	s.db.MustExec("ANALYZE")
 	var plan []string
-	rows, err := s.db.Queryx("EXPLAIN QUERY PLAN "+idemsql.PurgeStatement(s.Store), 10)
+	rows, err := s.db.Queryx("EXPLAIN QUERY PLAN "+sqlite.Dialect.Statement(stmt.Purge, idemsql.DefaultTable).SQL, 10)
 	testenv.Must(t, err)
 	defer rows.Close()
 	for rows.Next() {

@@ -1,4 +1,4 @@
-package idemsql_test
+package sqltest_test
 
 import (
 	"bytes"

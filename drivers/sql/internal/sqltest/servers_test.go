@@ -1,4 +1,4 @@
-package idemsql_test
+package sqltest_test
 
 import (
 	"context"
@@ -101,9 +101,10 @@ func (s server) openTable(t testing.TB, dsn, table string, opts ...idemsql.Optio
 	db := s.pool(t, dsn)
 	db.SetMaxOpenConns(20)
 	t.Cleanup(func() { _ = db.Close() })
-	store, err := idemsql.New(t.Context(), db, append(s.options(table), opts...)...)
+	opts = append(s.options(table), opts...)
+	store, err := idemsql.New(t.Context(), db, opts...)
 	testenv.Must(t, err)
-	return &bundle{Store: store, t: t, db: db, path: dsn, table: table}
+	return &bundle{Store: store, t: t, db: db, path: dsn, table: table, opts: opts}
 }
 
 // pool opens a pool. By default, pgx pings a connection that was idle for a second. pool turns that off, because

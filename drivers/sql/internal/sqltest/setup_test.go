@@ -1,4 +1,4 @@
-package idemsql_test
+package sqltest_test
 
 import (
 	"context"
@@ -53,6 +53,7 @@ type bundle struct {
 	db    *sqlx.DB
 	path  string // the path of the SQLite file, or the DSN of the server
 	table string // only on servers
+	opts  []idemsql.Option
 }
 
 func setup(t testing.TB, opts ...idemsql.Option) *bundle {
@@ -75,12 +76,13 @@ func setupDSN(t testing.TB, path, dsn string, opts ...idemsql.Option) *bundle {
 
 func setupPool(t testing.TB, path string, db *sqlx.DB, opts ...idemsql.Option) *bundle {
 	t.Helper()
-	s, err := idemsql.New(t.Context(), db, append([]idemsql.Option{idemsql.WithSweep(0)}, opts...)...)
+	opts = append([]idemsql.Option{idemsql.WithSweep(0)}, opts...)
+	s, err := idemsql.New(t.Context(), db, opts...)
 	testenv.Must(t, err)
 	testenv.Must(t, s.Migrate(t.Context()))
 	_, err = db.ExecContext(t.Context(), "CREATE TABLE IF NOT EXISTS effects (id TEXT NOT NULL)")
 	testenv.Must(t, err)
-	return &bundle{Store: s, t: t, db: db, path: path}
+	return &bundle{Store: s, t: t, db: db, path: path, opts: opts}
 }
 
 func key(id string) driver.Key { return driver.Key{Scope: "payments", ID: id} }

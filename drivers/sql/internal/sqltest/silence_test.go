@@ -1,4 +1,4 @@
-package idemsql_test
+package sqltest_test
 
 import (
 	"bytes"
@@ -14,7 +14,6 @@ import (
 
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
-	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/wait"
 )
@@ -283,46 +282,6 @@ func TestRefusalOfADeferredTriggerIsAnAnswer(t *testing.T) {
 			if err == nil || errors.Is(err, driver.ErrUnknown) || errors.Is(err, driver.ErrConflict) {
 				t.Errorf("%s, %s: got %v, want the error of the trigger, which is neither unknown nor a conflict", s.driver, code, err)
 			}
-		}
-	}
-}
-
-func TestSettingOfSynchronousStandbysIsUnderstood(t *testing.T) {
-	t.Parallel()
-	for setting, want := range map[string]string{
-		"":                       "0 []",
-		"one":                    "1 [one]",
-		"one, two":               "1 [one two]",
-		"*":                      "1 [*]",
-		"2 (one,two)":            "2 [one two]",
-		"any 1 (one, two)":       "1 [one two]",
-		`FIRST 2 ("a, ""b", c)`:  `2 [a, "b c]`,
-		` ANY 3 ( a , b , c )  `: "3 [a b c]",
-	} {
-		if got := idemsql.ParseStandbys(setting); got != want {
-			t.Errorf("%q: got %s, want %s", setting, got, want)
-		}
-	}
-}
-
-func TestSemisynchronousReplicationThatCanLoseWritesIsReported(t *testing.T) {
-	t.Parallel()
-	for _, row := range []struct {
-		prefix, waitPoint, timeout string
-		replicas                   int
-		want                       string
-	}{
-		{"source", "AFTER_SYNC", "4294967295", 1, ""},
-		{"source", "AFTER_SYNC", "10000", 1, "rpl_semi_sync_source_timeout=10000"},
-		{"master", "AFTER_COMMIT", "4294967295", 1, "rpl_semi_sync_master_wait_point"},
-		{"master", "AFTER_SYNC", "4294967295", 2, "only some of the replicas"},
-		{"other", "", "", 1, "asynchronous replica"},
-	} {
-		prefix := "rpl_semi_sync_" + row.prefix + "_"
-		variables := map[string]string{prefix + "enabled": "ON", prefix + "wait_point": row.waitPoint, prefix + "timeout": row.timeout}
-		got := strings.Join(idemsql.SemisynchronousRisks(variables, row.replicas), " ")
-		if !strings.Contains(got, row.want) || row.want == "" && got != "" {
-			t.Errorf("%+v: got %q", row, got)
 		}
 	}
 }

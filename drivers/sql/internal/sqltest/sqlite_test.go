@@ -1,4 +1,4 @@
-package idemsql_test
+package sqltest_test
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // matrix is the file with the expected results of the conformance suite.
-const matrix = "../../conformance/REPORT.md"
+const matrix = "../../../../conformance/REPORT.md"
 
 func TestConformance(t *testing.T) {
 	t.Parallel()

@@ -1,4 +1,4 @@
-package idemsql_test
+package sqltest_test
 
 import (
 	"net/url"
@@ -38,7 +38,8 @@ func (s server) through(t testing.TB, b *bundle, opts ...idemsql.Option) (*bundl
 	db := s.pool(t, with(p.Addr()))
 	db.SetMaxOpenConns(1)
 	t.Cleanup(func() { _ = db.Close() })
-	store, err := idemsql.New(t.Context(), db, append(s.options(b.table), opts...)...)
+	opts = append(s.options(b.table), opts...)
+	store, err := idemsql.New(t.Context(), db, opts...)
 	testenv.Must(t, err)
-	return &bundle{Store: store, t: t, db: db, path: b.path, table: b.table}, p
+	return &bundle{Store: store, t: t, db: db, path: b.path, table: b.table, opts: opts}, p
 }

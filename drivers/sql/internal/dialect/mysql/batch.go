@@ -1,4 +1,4 @@
-package idemsql
+package mysql
 
 import (
 	"bytes"
@@ -10,97 +10,108 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // In these statements, {members} is a table with a row for each member of the batch, and a :parameter is a column of
 // that table. The order of joins and the index are fixed, because a scan would lock the rows of other keys.
 const (
-	mysqlOwnRow = ` STRAIGHT_JOIN {table} AS t FORCE INDEX (PRIMARY) ON t.scope = :scope AND t.id = :id`
-	mysqlHeld   = ` WHERE t.state = 1 AND t.token = :token AND t.format <= :format`
+	ownRow = ` STRAIGHT_JOIN {table} AS t FORCE INDEX (PRIMARY) ON t.scope = :scope AND t.id = :id`
+	held   = ` WHERE t.state = 1 AND t.token = :token AND t.format <= :format`
 
-	// mysqlShortRecord is {record} with enough of the outcome to see whether it is above maxBatchedReplay.
-	mysqlShortRecord = `{numbers}, token, fingerprint, owner, LEFT(outcome, {replay} + 1)`
+	// shortRecord is {record} with enough of the outcome to see whether it is above dialect.MaxBatchedReplay.
+	shortRecord = `{numbers}, token, fingerprint, owner, LEFT(outcome, {replay} + 1)`
 
-	// mysqlReads fails at once if a row is locked, even one that is not committed yet.
-	mysqlReads = `SELECT place, 0, ` + mysqlShortRecord + ` FROM {members}` + mysqlOwnRow + ` FOR SHARE OF t NOWAIT`
+	// batchReads fails at once if a row is locked, even one that is not committed yet.
+	batchReads = `SELECT place, 0, ` + shortRecord + ` FROM {members}` + ownRow + ` FOR SHARE OF t NOWAIT`
 
-	// mysqlCompleted returns the time at which each member's token has completed its key.
-	mysqlCompleted = `SELECT place, ended_at, {numbers}, token, fingerprint, owner, NULL FROM {members}` + mysqlOwnRow + `
+	// batchCompleted returns the time at which each member's token has completed its key.
+	batchCompleted = `SELECT place, ended_at, {numbers}, token, fingerprint, owner, NULL FROM {members}` + ownRow + `
 WHERE t.state = :to AND t.token = :token`
 )
 
 var (
-	// mysqlInserts creates all records, or fails.
-	mysqlInserts = `
-INSERT INTO {table} (` + mysqlColumns + `)
+	// batchInserts creates all records, or fails.
+	batchInserts = `
+INSERT INTO {table} (` + claimColumns + `)
 SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID({started}), {started}, 1, 0,
-	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + purgeAt(`{started} + :lease`) + `, :outcome
+	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + row.PurgeAt(`{started} + :lease`) + `, :outcome
 FROM {members}`
 
 	// With several tables, the order of assignments is not defined. So none uses the result of another.
-	mysqlSetOutcome = `
+	setOutcome = `
 SET ended_at = LAST_INSERT_ID({started}),
-	purge_at = IF(purge_at - {started} - :keep BETWEEN 0 AND :keep DIV 8, purge_at, ` + purgeAt(`{started}`) + `),
+	purge_at = IF(purge_at - {started} - :keep BETWEEN 0 AND :keep DIV 8, purge_at, ` + row.PurgeAt(`{started}`) + `),
 	state = :to, format = :format, outcome = :outcome, lease_end = NULL, retention = :retention, tombstone = :tombstone`
 
 	//nolint:unqueryvet // the columns are those of {members}
 	mysqlCompletions = `
 UPDATE /*+ SET_VAR(sql_safe_updates = 0) NO_MERGE(b) */
-	(SELECT b.* FROM {members}` + mysqlOwnRow + ` FOR UPDATE OF t SKIP LOCKED) AS b` + mysqlOwnRow + mysqlSetOutcome + mysqlHeld
+	(SELECT b.* FROM {members}` + ownRow + ` FOR UPDATE OF t SKIP LOCKED) AS b` + ownRow + setOutcome + held
 
-	mariadbClaims = `SET STATEMENT innodb_lock_wait_timeout = 0 FOR` + mysqlInserts + `
-ON DUPLICATE KEY UPDATE fence = {table}.fence RETURNING scope, id, ` + mysqlShortRecord
+	mariadbClaims = `SET STATEMENT innodb_lock_wait_timeout = 0 FOR` + batchInserts + `
+ON DUPLICATE KEY UPDATE fence = {table}.fence RETURNING scope, id, ` + shortRecord
 
 	mariadbCompletions = `SET STATEMENT innodb_lock_wait_timeout = 0, sql_safe_updates = 0 FOR
-UPDATE {members}` + mysqlOwnRow + mysqlSetOutcome + mysqlHeld
+UPDATE {members}` + ownRow + setOutcome + held
 )
 
-// mysqlShortWaits limits the waits that MySQL's batches cannot refuse: for a locked gap of an index, and for a row that
-// was inserted after mysqlReads. MySQL has no shorter limit, and none for a single statement.
-var mysqlShortWaits = sqlconn.Setting{
+// shortWaits limits the waits that MySQL's batches cannot refuse: for a locked gap of an index, and for a row that
+// was inserted after batchReads. MySQL has no shorter limit, and none for a single statement.
+var shortWaits = sqlconn.Setting{
 	On:  `SET @idem_lock_wait = @@SESSION.innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = 1`,
 	Off: `SET SESSION innodb_lock_wait_timeout = @idem_lock_wait, @idem_lock_wait = NULL`,
 }
 
-// readThenInsert claims keys on MySQL, whose INSERT can neither return records nor refuse to wait.
-func (s *Store) readThenInsert() sharedStatement {
-	reads := s.compileForMembers(mysqlReads)
-	inserts := s.compileForMembers(mysqlInserts)
+func batchesOfMySQL(d *dialect.Dialect, table string) (claims, completions dialect.Batch) {
+	return readThenInsert(d, table), updateAndCount(d, table, mysqlCompletions)
+}
 
-	return func(ctx context.Context, c *batchConn, requests []*request) error {
-		if err := s.queryAnswers(ctx, c, reads.sql, reads.bindMembers(requests), requests); err != nil {
+func batchesOfMariaDB(d *dialect.Dialect, table string) (claims, completions dialect.Batch) {
+	return insertReturning(d, table), updateAndCount(d, table, mariadbCompletions)
+}
+
+// readThenInsert claims keys on MySQL, whose INSERT can neither return records nor refuse to wait.
+func readThenInsert(d *dialect.Dialect, table string) dialect.Batch {
+	reads := compileForMembers(d, table, batchReads)
+	inserts := compileForMembers(d, table, batchInserts)
+
+	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
+		if err := d.QueryAnswers(ctx, conn, reads.sql, reads.bindMembers(members), members); err != nil {
 			return err
 		}
-		absent := slices.DeleteFunc(slices.Clone(requests), (*request).answered)
+		absent := slices.DeleteFunc(slices.Clone(members), (*dialect.Member).Answered)
 		if len(absent) == 0 {
 			return nil
 		}
 
-		at, _, err := inserts.writeMembers(ctx, c, absent)
-		for _, r := range absent {
-			r.at = at
+		at, _, err := inserts.writeMembers(ctx, conn, absent)
+		for _, m := range absent {
+			m.At = at
 		}
 		return err
 	}
 }
 
 // insertReturning claims keys on MariaDB.
-func (s *Store) insertReturning() sharedStatement {
-	claims := s.compileForMembers(mariadbClaims)
+func insertReturning(d *dialect.Dialect, table string) dialect.Batch {
+	claims := compileForMembers(d, table, mariadbClaims)
 
-	return func(ctx context.Context, c *batchConn, requests []*request) error {
-		return c.Statements(true).Query(ctx, claims.sql, claims.bindMembers(requests), s.withKeys(func(k driver.Key, found *record) {
-			i, ok := slices.BinarySearchFunc(requests, k, byKey)
+	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
+		return conn.Query(ctx, claims.sql, claims.bindMembers(members), row.ScanKeyed(d.Unit, func(k driver.Key, found *row.Record) {
+			i, ok := slices.BinarySearchFunc(members, k, dialect.ByKey)
 			if !ok {
 				return
 			}
 
-			r := requests[i]
-			if token, _ := r.args[pToken].([]byte); found.claimedAt == found.now && bytes.Equal(found.token, token) {
-				r.at = found.claimedAt
+			m := members[i]
+			if token, _ := m.Args[param.Token].([]byte); found.ClaimedAt == found.Now && bytes.Equal(found.Token, token) {
+				m.At = found.ClaimedAt
 			} else {
-				r.existing = found
+				m.Existing = found
 			}
 		}))
 	}
@@ -108,28 +119,28 @@ func (s *Store) insertReturning() sharedStatement {
 
 // updateAndCount completes keys. An UPDATE only says how many rows it has changed. If some are missing, a second
 // statement finds out which.
-func (s *Store) updateAndCount(template string) sharedStatement {
-	completions := s.compileForMembers(template)
-	completed := s.compileForMembers(mysqlCompleted)
+func updateAndCount(d *dialect.Dialect, table, template string) dialect.Batch {
+	completions := compileForMembers(d, table, template)
+	completed := compileForMembers(d, table, batchCompleted)
 
-	return func(ctx context.Context, c *batchConn, requests []*request) error {
-		at, changed, err := completions.writeMembers(ctx, c, requests)
+	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
+		at, changed, err := completions.writeMembers(ctx, conn, members)
 		if err != nil || changed == 0 {
 			return err
 		}
-		if changed == int64(len(requests)) {
-			for _, r := range requests {
-				r.at = at
+		if changed == int64(len(members)) {
+			for _, m := range members {
+				m.At = at
 			}
 			return nil
 		}
 
-		if s.queryAnswers(ctx, c, completed.sql, completed.bindMembers(requests), requests) != nil {
+		if d.QueryAnswers(ctx, conn, completed.sql, completed.bindMembers(members), members) != nil {
 			return driver.ErrUnknown // whatever the error says, the UPDATE was committed
 		}
-		for _, r := range requests {
-			if r.at != at {
-				r.at = 0
+		for _, m := range members {
+			if m.At != at {
+				m.At = 0
 			}
 		}
 		return nil
@@ -140,21 +151,21 @@ func (s *Store) updateAndCount(template string) sharedStatement {
 // batches, and contains no data.
 type membersStatement struct {
 	sql    string
-	fields []param
+	fields []param.Param
 }
 
 // binaryParams are sent as hexadecimal text. All other parameters of a batch are numbers.
-var binaryParams = []param{pScope, pID, pToken, pFingerprint, pOwner, pOutcome}
+var binaryParams = []param.Param{param.Scope, param.ID, param.Token, param.Fingerprint, param.Owner, param.Outcome}
 
-func (s *Store) compileForMembers(template string) membersStatement {
-	fields := s.dialect.compile(template, &s.config).order
+func compileForMembers(d *dialect.Dialect, table, template string) membersStatement {
+	fields := d.Compile(template, table).Order
 	slices.Sort(fields)
 	fields = slices.Compact(fields)
 
 	columns := make([]string, 0, len(fields))
 	values := map[string]string{}
 	for _, p := range fields {
-		name := paramNames[p]
+		name := p.Name()
 		kind, value := "BIGINT", "b.new_"+name
 		if slices.Contains(binaryParams, p) {
 			kind, value = "TEXT CHARACTER SET latin1", "UNHEX("+value+")"
@@ -163,26 +174,26 @@ func (s *Store) compileForMembers(template string) membersStatement {
 		values[":"+name] = value
 	}
 
-	template = placeholder.ReplaceAllStringFunc(template, func(name string) string { return values[name] })
+	template = dialect.Placeholder.ReplaceAllStringFunc(template, func(name string) string { return values[name] })
 	members := "JSON_TABLE(CONVERT(? USING utf8mb4), '$[*]' COLUMNS (place FOR ORDINALITY, " + strings.Join(columns, ", ") + ")) AS b"
 	template = strings.Replace(template, "{members}", members, 1)
-	return membersStatement{sql: s.dialect.compile(template, &s.config).sql, fields: fields}
+	return membersStatement{sql: d.Compile(template, table).SQL, fields: fields}
 }
 
 // bindMembers returns the arguments of the statement. A field that is left out is NULL.
-func (st membersStatement) bindMembers(requests []*request) []any {
+func (st membersStatement) bindMembers(members []*dialect.Member) []any {
 	const usualField = 32 // bytes
-	text := make([]byte, 0, usualField*len(st.fields)*len(requests))
+	text := make([]byte, 0, usualField*len(st.fields)*len(members))
 
 	text = append(text, '[')
-	for _, r := range requests {
+	for _, m := range members {
 		text = append(text, '{')
 		for _, p := range st.fields {
-			if r.args[p] == nil {
+			if m.Args[p] == nil {
 				continue
 			}
-			text = append(text, `"`+paramNames[p]+`":`...)
-			switch v := r.args[p].(type) {
+			text = append(text, `"`+p.Name()+`":`...)
+			switch v := m.Args[p].(type) {
 			case int64:
 				text = strconv.AppendInt(text, v, 10)
 			case []byte:
@@ -200,8 +211,8 @@ func (st membersStatement) bindMembers(requests []*request) []any {
 }
 
 // writeMembers runs the statement, and returns its time and the number of rows that it has changed.
-func (st membersStatement) writeMembers(ctx context.Context, c *batchConn, requests []*request) (at, changed int64, err error) {
-	res, err := c.Statements(true).Exec(ctx, st.sql, st.bindMembers(requests)...)
+func (st membersStatement) writeMembers(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) (at, changed int64, err error) {
+	res, err := conn.Exec(ctx, st.sql, st.bindMembers(members)...)
 	if err != nil {
 		return 0, 0, err
 	}

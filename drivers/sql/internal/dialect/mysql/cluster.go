@@ -1,10 +1,7 @@
-package idemsql
+package mysql
 
 import (
-	"context"
-	"database/sql"
 	"strconv"
-	"strings"
 
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
@@ -28,36 +25,4 @@ func catchUpFor(variables map[string]string) *sqlconn.Setting {
 		return &sqlconn.Setting{On: group + "'BEFORE'", Off: group + "'" + level + "'"}
 	}
 	return nil
-}
-
-// The values of a switch in SHOW VARIABLES.
-const (
-	switchedOn  = "ON"
-	switchedOff = "OFF"
-)
-
-// querier is a pool or a connection.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}
-
-// mysqlVariables returns those of the session's variables for replication and durability that the server has.
-func mysqlVariables(ctx context.Context, q querier) (map[string]string, error) {
-	rows, err := q.QueryContext(ctx, `SHOW VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_sync_wait',
-		'group_replication_single_primary_mode', 'group_replication_consistency',
-		'innodb_doublewrite') OR Variable_name LIKE 'rpl_semi_sync%'`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	variables := map[string]string{}
-	for rows.Next() {
-		var name, value string
-		if err := rows.Scan(&name, &value); err != nil {
-			return nil, err
-		}
-		variables[name] = strings.ToUpper(value)
-	}
-	return variables, rows.Err()
 }

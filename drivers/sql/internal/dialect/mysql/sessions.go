@@ -1,4 +1,4 @@
-package sqlconn
+package mysql
 
 import (
 	"cmp"
@@ -10,12 +10,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// MySQL is MySQL or MariaDB.
-var MySQL Server = mysql{}
-
-type mysql struct{}
+// server implements [sqlconn.Server].
+type server struct{}
 
 // It is not information_schema.processlist, because MySQL fails there while any session runs a statement with binary data.
 const processList = "SHOW FULL PROCESSLIST"
@@ -26,10 +26,10 @@ var (
 	errOtherList = errors.New("the list of processes lacks the session that has asked for it, so a proxy has answered")
 )
 
-func (mysql) sessions(ctx context.Context, c *Conn, table string) (all []session, lacksStandby bool, err error) {
-	var processes []mysqlProcess
-	err = c.do(ctx, alone, func(ctx context.Context) (err error) {
-		processes, err = mysqlProcesses(ctx, c.sql.Conn)
+func (server) Sessions(ctx context.Context, c *sqlconn.Conn, table string) (all []sqlconn.Session, lacksStandby bool, err error) {
+	var processes []process
+	err = c.DoAlone(ctx, func(ctx context.Context) (err error) {
+		processes, err = listProcesses(ctx, c.SQL().Conn)
 		return err
 	})
 	if err != nil {
@@ -41,7 +41,7 @@ func (mysql) sessions(ctx context.Context, c *Conn, table string) (all []session
 	if err != nil {
 		return nil, false, err
 	}
-	own := slices.IndexFunc(processes, func(p mysqlProcess) bool { return p.id == id })
+	own := slices.IndexFunc(processes, func(p process) bool { return p.id == id })
 	if own < 0 {
 		return nil, false, errOtherList
 	}
@@ -52,53 +52,42 @@ func (mysql) sessions(ctx context.Context, c *Conn, table string) (all []session
 		}
 		control := controlsTransaction.MatchString(p.text)
 		running := slices.Contains([]string{"Query", "Execute", "Prepare"}, p.command)
-		all = append(all, session{
-			ownLogin:       p.user == processes[own].user,
-			age:            p.age,
-			transactionAge: p.age + time.Second, // ages are whole seconds
-			mayBeOurs:      running && (control || p.text == "" || strings.Contains(p.text, table)),
-			stoppable:      !control, // the client only closes its connection, which does not end the wait for a replica
+		all = append(all, sqlconn.Session{
+			OwnLogin:       p.user == processes[own].user,
+			Age:            p.age,
+			TransactionAge: p.age + time.Second, // ages are whole seconds
+			MayBeOurs:      running && (control || p.text == "" || strings.Contains(p.text, table)),
+			Stoppable:      !control, // the client only closes its connection, which does not end the wait for a replica
 		})
 	}
 	return all, false, nil
 }
 
-func (mysql) endMarked(ctx context.Context, c *Conn, mark int64) (bool, error) {
+func (server) EndMarked(ctx context.Context, c *sqlconn.Conn, mark int64) (bool, error) {
 	var id sql.NullString
-	err := c.do(ctx, alone, func(ctx context.Context) error {
-		err := c.sql.QueryRowContext(ctx, `SELECT IS_USED_LOCK('idem:`+strconv.FormatInt(mark, 10)+`')`).Scan(&id)
+	err := c.DoAlone(ctx, func(ctx context.Context) error {
+		err := c.SQL().QueryRowContext(ctx, `SELECT IS_USED_LOCK('idem:`+strconv.FormatInt(mark, 10)+`')`).Scan(&id)
 		if err != nil || !id.Valid {
 			return err
 		}
 
-		processes, err := mysqlProcesses(ctx, c.sql.Conn)
-		if slices.ContainsFunc(processes, func(p mysqlProcess) bool { return p.id == id.String && p.command == "Sleep" }) {
-			_, err = c.sql.ExecContext(ctx, "KILL CONNECTION "+id.String)
+		processes, err := listProcesses(ctx, c.SQL().Conn)
+		if slices.ContainsFunc(processes, func(p process) bool { return p.id == id.String && p.command == "Sleep" }) {
+			_, err = c.SQL().ExecContext(ctx, "KILL CONNECTION "+id.String)
 		}
 		return err
 	})
 	return err == nil && id.Valid, err
 }
 
-// MySQLReplicas returns how many replicas are connected to the server. Only a user with the privilege PROCESS sees any.
-func MySQLReplicas(ctx context.Context, conn *sql.Conn) (replicas int) {
-	processes, _ := mysqlProcesses(ctx, conn) // some servers hide the list
-	for _, p := range processes {
-		if strings.HasPrefix(p.command, "Binlog Dump") {
-			replicas++
-		}
-	}
-	return replicas
-}
-
-// mysqlProcess is a session of MySQL.
-type mysqlProcess struct {
+// process is a session of MySQL.
+type process struct {
 	id, user, command, text string
 	age                     time.Duration // in whole seconds
 }
 
-// mysqlProcesses returns the sessions that the user may see.
-func mysqlProcesses(ctx context.Context, conn *sql.Conn) (all []mysqlProcess, err error) {
+// listProcesses returns the sessions that the user may see.
+func listProcesses(ctx context.Context, conn *sql.Conn) (all []process, err error) {
 	rows, err := conn.QueryContext(ctx, processList)
 	if err != nil {
 		return nil, err
@@ -119,7 +108,7 @@ func mysqlProcesses(ctx context.Context, conn *sql.Conn) (all []mysqlProcess, er
 			return nil, err
 		}
 		age, _ := time.ParseDuration(values["Time"].String + "s")
-		all = append(all, mysqlProcess{
+		all = append(all, process{
 			id: values["Id"].String, user: values["User"].String, command: values["Command"].String, text: values["Info"].String, age: age,
 		})
 	}

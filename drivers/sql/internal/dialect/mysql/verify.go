@@ -1,4 +1,4 @@
-package idemsql
+package mysql
 
 import (
 	"context"
@@ -7,40 +7,41 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 )
 
-// mysqlSettings checks whether the server can lose acknowledged commits
+// verify checks whether the server can lose acknowledged commits
 // (https://dev.mysql.com/doc/refman/8.4/en/innodb-parameters.html#sysvar_innodb_flush_log_at_trx_commit,
 // https://dev.mysql.com/doc/refman/8.4/en/replication-options-binary-log.html#sysvar_sync_binlog).
-func mysqlSettings(ctx context.Context, v *verification) error {
+func verify(ctx context.Context, v *dialect.Verification) error {
 	var engine, mode, readOnly string
 	var flush, logBin, sync int
-	err := v.conn.QueryRowContext(ctx, `SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, @@sync_binlog,
+	err := v.Conn.QueryRowContext(ctx, `SELECT @@innodb_flush_log_at_trx_commit, @@log_bin, @@sync_binlog,
 		@@global.read_only, @@sql_mode`).Scan(&flush, &logBin, &sync, &readOnly, &mode)
 	if err != nil {
 		return err
 	}
-	err = v.conn.QueryRowContext(ctx, `SELECT COALESCE(MAX(engine), '') FROM information_schema.tables
-		WHERE table_schema = DATABASE() AND table_name = ?`, v.config.table).Scan(&engine)
+	err = v.Conn.QueryRowContext(ctx, `SELECT COALESCE(MAX(engine), '') FROM information_schema.tables
+		WHERE table_schema = DATABASE() AND table_name = ?`, v.Table).Scan(&engine)
 	switch {
 	case err != nil:
 		return err
 	case !strings.EqualFold(engine, "InnoDB"):
-		return unfit("The engine of the table %s is %s, which has no transactions. Run ALTER TABLE %s ENGINE = InnoDB.",
-			v.config.table, engine, v.config.table)
+		return dialect.Unfit("The engine of the table %s is %s, which has no transactions. Run ALTER TABLE %s ENGINE = InnoDB.",
+			v.Table, engine, v.Table)
 	case strings.Contains(mode, "SIMULTANEOUS_ASSIGNMENT"):
-		return unfit("sql_mode contains SIMULTANEOUS_ASSIGNMENT, with which the statements of idem do not work. Remove it.")
+		return dialect.Unfit("sql_mode contains SIMULTANEOUS_ASSIGNMENT, with which the statements of idem do not work. Remove it.")
 	case strings.Contains(mode, "EMPTY_STRING_IS_NULL"):
-		return unfit("sql_mode contains EMPTY_STRING_IS_NULL, with which idem cannot read its records. Remove it.")
+		return dialect.Unfit("sql_mode contains EMPTY_STRING_IS_NULL, with which idem cannot read its records. Remove it.")
 	}
-	if err := v.mysqlRisks(ctx); err != nil {
+	if err := checkRisks(ctx, v); err != nil {
 		return err
 	}
 	if readOnly != "0" && readOnly != "OFF" { // MariaDB 12 returns names instead of numbers
-		v.warnf("The server is read-only. Calls fail, unless the user has the privilege to write.")
+		v.Warnf("The server is read-only. Calls fail, unless the user has the privilege to write.")
 	}
 	if logBin != 0 {
-		if err := v.binlog(ctx); err != nil {
+		if err := checkBinlog(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -48,43 +49,43 @@ func mysqlSettings(ctx context.Context, v *verification) error {
 		return nil
 	}
 	const text = "With innodb_flush_log_at_trx_commit=%d and sync_binlog=%d, a crash of the server may undo "
-	if v.guarantees.Has(driver.AtMostOnce) {
-		return v.refusef(text+"acknowledged claims. Then AtMostOnce functions run again. Set both to 1.", flush, sync)
+	if v.Guarantees.Has(driver.AtMostOnce) {
+		return v.Refusef(text+"acknowledged claims. Then AtMostOnce functions run again. Set both to 1.", flush, sync)
 	}
-	v.warnf(text+"the latest outcomes. Then their functions run again. Set both to 1.", flush, sync)
+	v.Warnf(text+"the latest outcomes. Then their functions run again. Set both to 1.", flush, sync)
 	return nil
 }
 
-// mysqlRisks warns of ways to lose records in a failover or through a torn page.
-func (v *verification) mysqlRisks(ctx context.Context) error {
-	variables, err := mysqlVariables(ctx, v.conn)
+// checkRisks warns of ways to lose records in a failover or through a torn page.
+func checkRisks(ctx context.Context, v *dialect.Verification) error {
+	variables, err := readVariables(ctx, v.Conn)
 	if err != nil {
 		return err
 	}
 	if doublewrite := variables["innodb_doublewrite"]; doublewrite == switchedOff || doublewrite == "DETECT_ONLY" {
-		v.warnf("With innodb_doublewrite=%s, a power failure may damage records, unless the storage writes pages atomically.", doublewrite)
+		v.Warnf("With innodb_doublewrite=%s, a power failure may damage records, unless the storage writes pages atomically.", doublewrite)
 	}
 	if variables["group_replication_single_primary_mode"] == switchedOn && variables["group_replication_consistency"] == "EVENTUAL" {
-		v.warnf("With group_replication_consistency=EVENTUAL, a new primary answers before it has applied the latest claims. " +
+		v.Warnf("With group_replication_consistency=EVENTUAL, a new primary answers before it has applied the latest claims. " +
 			"Then their outcomes are not stored. Set it to BEFORE_ON_PRIMARY_FAILOVER.")
 	}
 
-	v.mysqlReplicas(ctx, variables)
+	checkReplicas(ctx, v, variables)
 	return nil
 }
 
-// binlog returns an error if the binary log contains statements instead of rows. Replicas repeat these statements, but
+// checkBinlog returns an error if the binary log contains statements instead of rows. Replicas repeat these statements, but
 // GET_LOCK and the clock return other values there
 // (https://dev.mysql.com/doc/refman/8.4/en/replication-rbr-safe-unsafe.html).
-func (v *verification) binlog(ctx context.Context) error {
+func checkBinlog(ctx context.Context, v *dialect.Verification) error {
 	var name, format string
-	err := v.conn.QueryRowContext(ctx, `SHOW VARIABLES LIKE 'binlog_format'`).Scan(&name, &format)
+	err := v.Conn.QueryRowContext(ctx, `SHOW VARIABLES LIKE 'binlog_format'`).Scan(&name, &format)
 	switch {
 	case errors.Is(err, sql.ErrNoRows): // this version always logs rows
 		return nil
 	case err != nil || format != "STATEMENT":
 		return err
 	}
-	return v.refusef("With binlog_format=STATEMENT, the records on replicas differ from those on the server. " +
+	return v.Refusef("With binlog_format=STATEMENT, the records on replicas differ from those on the server. " +
 		"Set it to ROW.")
 }

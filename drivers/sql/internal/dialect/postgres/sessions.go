@@ -1,4 +1,4 @@
-package sqlconn
+package postgres
 
 import (
 	"context"
@@ -7,12 +7,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// Postgres is PostgreSQL.
-var Postgres Server = postgres{}
-
-type postgres struct{}
+// server implements [sqlconn.Server].
+type server struct{}
 
 const (
 	// asLogin is a condition that undoes SET ROLE for one statement, because a role does not see the sessions of its members.
@@ -22,11 +23,11 @@ const (
 	markOf = `(CAST(classid AS bigint) << 32) | CAST(objid AS bigint)`
 )
 
-// postgresSessions returns the role of the server, and each session that is running a statement, is hidden, or may have a mark.
+// sessionsQuery returns the role of the server, and each session that is running a statement, is hidden, or may have a mark.
 //
 // The server hides the sessions of other logins, which a pool has while its credentials rotate, but not their locks. It keeps only
 // the beginning of a long statement. And hooks of the pool may choose a table of the same name in another schema.
-const postgresSessions = `
+const sessionsQuery = `
 SELECT CASE WHEN pg_is_in_recovery() THEN 'standby'
 		WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') NOT IN ('off', 'local')
 			AND NOT EXISTS (SELECT FROM pg_stat_replication) THEN 'alone' ELSE 'primary' END,
@@ -53,8 +54,8 @@ FROM (SELECT WHERE ` + asLogin + `) AS server LEFT JOIN (
 
 var errStandby = errors.New("a standby has answered, which cannot tell what its primary is running")
 
-func (postgres) sessions(ctx context.Context, c *Conn, table string) (all []session, lacksStandby bool, err error) {
-	text := strings.ReplaceAll(postgresSessions, "{table}", table)
+func (server) Sessions(ctx context.Context, c *sqlconn.Conn, table string) (all []sqlconn.Session, lacksStandby bool, err error) {
+	text := dialect.WithTable(sessionsQuery, table)
 	err = c.Statements(false).Query(ctx, text, nil, func(scan func(...any) error) error {
 		var (
 			role                                                  string
@@ -70,10 +71,10 @@ func (postgres) sessions(ctx context.Context, c *Conn, table string) (all []sess
 		}
 
 		lacksStandby = role == "alone"
-		all = append(all, session{
-			ownLogin: ownLogin.Bool, idle: idle.Bool, marks: parseMarks(marks.String), hidden: hidden.String,
-			age: time.Duration(age.Int64) * time.Millisecond, transactionAge: time.Duration(transactionAge.Int64) * time.Millisecond,
-			mayBeOurs: mayBeOurs.Bool, stoppable: stoppable.Bool, waitsForStandby: waitsForStandby.Bool,
+		all = append(all, sqlconn.Session{
+			OwnLogin: ownLogin.Bool, Idle: idle.Bool, Marks: parseMarks(marks.String), Hidden: hidden.String,
+			Age: time.Duration(age.Int64) * time.Millisecond, TransactionAge: time.Duration(transactionAge.Int64) * time.Millisecond,
+			MayBeOurs: mayBeOurs.Bool, Stoppable: stoppable.Bool, WaitsForStandby: waitsForStandby.Bool,
 		})
 		return nil
 	})
@@ -89,7 +90,7 @@ func parseMarks(list string) (marks []int64) {
 	return marks
 }
 
-func (postgres) endMarked(ctx context.Context, c *Conn, mark int64) (found bool, err error) {
+func (server) EndMarked(ctx context.Context, c *sqlconn.Conn, mark int64) (found bool, err error) {
 	text := `
 SELECT CASE WHEN state LIKE 'idle in transaction%' THEN pg_terminate_backend(pid) END FROM pg_locks JOIN pg_stat_activity USING (pid)
 WHERE ` + asLogin + ` AND ` + isMark + ` AND ` + markOf + ` = ` + strconv.FormatInt(mark, 10)

@@ -1,4 +1,4 @@
-package idemsql
+package postgres
 
 import (
 	"context"
@@ -9,80 +9,81 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// postgresSettings checks whether the server can lose acknowledged commits
+// verify checks whether the server can lose acknowledged commits
 // (https://www.postgresql.org/docs/current/runtime-config-wal.html).
-func postgresSettings(ctx context.Context, v *verification) error {
+func verify(ctx context.Context, v *dialect.Verification) error {
 	var commit, fsync string
 	var recovery bool
-	err := v.conn.QueryRowContext(ctx, `SELECT current_setting('synchronous_commit'), current_setting('fsync'),
+	err := v.Conn.QueryRowContext(ctx, `SELECT current_setting('synchronous_commit'), current_setting('fsync'),
 		pg_is_in_recovery()`).Scan(&commit, &fsync, &recovery)
 	switch {
 	case err != nil:
 		return err
 	case recovery:
-		return unfit("The server is a standby, which accepts no writes. Connect to the primary.")
+		return dialect.Unfit("The server is a standby, which accepts no writes. Connect to the primary.")
 	}
-	if err := v.postgresRisks(ctx); err != nil {
+	if err := checkRisks(ctx, v); err != nil {
 		return err
 	}
-	if err := v.readsErrors(ctx); err != nil {
+	if err := checkErrors(ctx, v); err != nil {
 		return err
 	}
-	if err := v.pooler(ctx); err != nil || commit != "off" && fsync == "on" {
+	if err := checkPooler(ctx, v); err != nil || commit != "off" && fsync == "on" {
 		return err
 	}
 	const text = "With synchronous_commit=%s and fsync=%s, a crash of the server may undo "
-	if v.guarantees.Has(driver.AtMostOnce) {
-		return v.refusef(text+"acknowledged claims. Then AtMostOnce functions run again. Set both to on.", commit, fsync)
+	if v.Guarantees.Has(driver.AtMostOnce) {
+		return v.Refusef(text+"acknowledged claims. Then AtMostOnce functions run again. Set both to on.", commit, fsync)
 	}
-	v.warnf(text+"the latest outcomes. Then their functions run again. Set both to on.", commit, fsync)
+	v.Warnf(text+"the latest outcomes. Then their functions run again. Set both to on.", commit, fsync)
 	return nil
 }
 
-// readsErrors refuses a Go driver whose errors do not show their SQLSTATE. A deadlock would then be stored as an outcome
+// checkErrors refuses a Go driver whose errors do not show their SQLSTATE. A deadlock would then be stored as an outcome
 // instead of being repeated. It provokes an error, which the server logs, only with a driver that it does not know.
-func (v *verification) readsErrors(ctx context.Context) error {
-	if v.config.pgx || failure.DeclaredIn(v.db.Driver(), "github.com/lib/pq") {
+func checkErrors(ctx context.Context, v *dialect.Verification) error {
+	if v.Pgx || failure.DeclaredIn(v.DB.Driver(), "github.com/lib/pq") {
 		return nil
 	}
-	_, err := v.conn.ExecContext(ctx, `SELECT 1 / 0 -- idem checks that it can read the errors of this client`)
+	_, err := v.Conn.ExecContext(ctx, `SELECT 1 / 0 -- idem checks that it can read the errors of this client`)
 	if _, readable := failure.State(err); readable || err == nil {
 		return nil
 	}
-	if ctx.Err() != nil || v.lost(err) {
+	if ctx.Err() != nil || v.Dialect.Lost(err) {
 		return err
 	}
-	return unfit("The errors of the Go driver %T do not show their SQLSTATE, so idem cannot tell a deadlock from a failure of your function. "+
-		"Use lib/pq, pgx or bun's pgdriver, and let wrappers keep the errors of the driver.", v.db.Driver())
+	return dialect.Unfit("The errors of the Go driver %T do not show their SQLSTATE, so idem cannot tell a deadlock from a failure of your function. "+
+		"Use lib/pq, pgx or bun's pgdriver, and let wrappers keep the errors of the driver.", v.DB.Driver())
 }
 
-// postgresRisks warns of ways to lose records that do not depend on how commits are flushed.
-func (v *verification) postgresRisks(ctx context.Context) error {
+// checkRisks warns of ways to lose records that do not depend on how commits are flushed.
+func checkRisks(ctx context.Context, v *dialect.Verification) error {
 	var unlogged, tornPages, filtered bool
-	err := v.conn.QueryRowContext(ctx, v.replaceTable(`
+	err := v.Conn.QueryRowContext(ctx, dialect.WithTable(`
 SELECT relpersistence <> 'p', current_setting('full_page_writes') = 'off', row_security_active(oid)
-FROM pg_class WHERE oid = to_regclass('{table}')`)).Scan(&unlogged, &tornPages, &filtered)
+FROM pg_class WHERE oid = to_regclass('{table}')`, v.Table)).Scan(&unlogged, &tornPages, &filtered)
 	if errors.Is(err, sql.ErrNoRows) {
-		return unfit("there is no table %s, although it has a version table: restore it", v.config.table)
+		return dialect.Unfit("there is no table %s, although it has a version table: restore it", v.Table)
 	}
 	if err != nil {
 		return err
 	}
 
-	if err := v.postgresStandbys(ctx); err != nil {
-		v.warnf("It is not known whether the server has an asynchronous standby (%v).", err)
+	if err := checkStandbys(ctx, v); err != nil {
+		v.Warnf("It is not known whether the server has an asynchronous standby (%v).", err)
 	}
 	if unlogged {
-		v.warnf("The table %s is not logged, so a crash empties it, and functions run again. Run ALTER TABLE %[1]s SET LOGGED.", v.config.table)
+		v.Warnf("The table %s is not logged, so a crash empties it, and functions run again. Run ALTER TABLE %[1]s SET LOGGED.", v.Table)
 	}
 	if tornPages {
-		v.warnf("With full_page_writes=off, a power failure may damage records, unless the storage writes pages atomically.")
+		v.Warnf("With full_page_writes=off, a power failure may damage records, unless the storage writes pages atomically.")
 	}
 	if filtered {
-		v.warnf("Row-level security applies to the table %s. Calls fail or lose their outcomes unless its policies allow every row.", v.config.table)
+		v.Warnf("Row-level security applies to the table %s. Calls fail or lose their outcomes unless its policies allow every row.", v.Table)
 	}
 	return nil
 }
@@ -91,14 +92,14 @@ const poolerAdvice = "There is a connection pooler in transaction mode, such as 
 	"and prepared statements do not work through it. Use WithoutPreparedStatements, " +
 	"and add binary_parameters=yes to the DSN of lib/pq, or default_query_exec_mode=exec to that of pgx."
 
-// pooler returns an error if a connection pooler in transaction mode breaks prepared statements. It recognises such a
+// checkPooler returns an error if a connection pooler in transaction mode breaks prepared statements. It recognises such a
 // pooler if two connections get the same session. Prepared statements may work nevertheless, because some poolers
 // prepare them again in each session.
-func (v *verification) pooler(ctx context.Context) error {
-	if stats := v.stats(); stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections {
+func checkPooler(ctx context.Context, v *dialect.Verification) error {
+	if stats := v.Stats(); stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections {
 		return nil // there is no second connection
 	}
-	probe, err := v.probeFirst(ctx)
+	probe, err := probeFirst(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -107,8 +108,8 @@ func (v *verification) pooler(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if shared && v.config.unprepared && failure.DeclaredIn(v.db.Driver(), "github.com/lib/pq") {
-		v.warnf("There is a connection pooler in transaction mode. " +
+	if shared && v.Unprepared && failure.DeclaredIn(v.DB.Driver(), "github.com/lib/pq") {
+		v.Warnf("There is a connection pooler in transaction mode. " +
 			"Add binary_parameters=yes to the DSN of lib/pq, unless it is there; idem cannot see it. Without it, some statements fail.")
 	}
 	return nil
@@ -121,7 +122,7 @@ func poolerError(err error) error {
 	// invalid_sql_statement_name, duplicate_prepared_statement, protocol_violation. PgBouncer uses the last one for
 	// all its own errors too, such as a wrong password.
 	if ok && (strings.HasPrefix(state, "26") || state == "42P05" || state == "08P01" && aboutStatement.MatchString(err.Error())) {
-		return unfit("%s (%v)", poolerAdvice, err)
+		return dialect.Unfit("%s (%v)", poolerAdvice, err)
 	}
 	return err
 }
@@ -130,7 +131,7 @@ var aboutStatement = regexp.MustCompile("bind message|prepared statement")
 
 // poolerProbe is a test statement on the first connection.
 type poolerProbe struct {
-	*verification
+	*dialect.Verification
 
 	stmt *sql.Stmt // nil: statements are not prepared
 	pid  int       // the session in which it ran
@@ -138,10 +139,10 @@ type poolerProbe struct {
 
 const poolerStatement = "SELECT pg_backend_pid() + CAST($1 AS integer)"
 
-func (v *verification) probeFirst(ctx context.Context) (p *poolerProbe, err error) {
-	p = &poolerProbe{verification: v}
-	if !v.config.unprepared {
-		if p.stmt, err = v.conn.PrepareContext(ctx, poolerStatement); err != nil {
+func probeFirst(ctx context.Context, v *dialect.Verification) (p *poolerProbe, err error) {
+	p = &poolerProbe{Verification: v}
+	if !v.Unprepared {
+		if p.stmt, err = v.Conn.PrepareContext(ctx, poolerStatement); err != nil {
 			return nil, err
 		}
 	}
@@ -156,7 +157,7 @@ func (p *poolerProbe) run(ctx context.Context) (pid int, err error) {
 	if p.stmt != nil {
 		err = p.stmt.QueryRowContext(ctx, 0).Scan(&pid)
 	} else {
-		err = p.conn.QueryRowContext(ctx, poolerStatement, 0).Scan(&pid)
+		err = p.Conn.QueryRowContext(ctx, poolerStatement, 0).Scan(&pid)
 	}
 	return pid, err
 }
@@ -176,9 +177,9 @@ const otherWait = 3 * time.Second
 func (p *poolerProbe) withOther(ctx context.Context) (shared bool, err error) {
 	waiting, cancel := context.WithTimeout(ctx, otherWait)
 	defer cancel()
-	other, err := p.db.Conn(waiting)
+	other, err := p.DB.Conn(waiting)
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
-		p.warnf("The pool gave no second connection within %v, so idem could not look for a connection pooler.", otherWait)
+		p.Warnf("The pool gave no second connection within %v, so idem could not look for a connection pooler.", otherWait)
 		return false, nil
 	}
 	if err != nil {

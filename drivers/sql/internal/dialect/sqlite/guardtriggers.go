@@ -1,10 +1,12 @@
-package idemsql
+package sqlite
 
 import (
 	"context"
 	"fmt"
 
 	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
 // guardTriggers protect a connection to SQLite whose commit hook is out of reach. They refuse every write unless the
@@ -55,7 +57,7 @@ func (g *guardTriggers) protect(ctx context.Context, c *sqlx.Conn, table string)
 }
 
 // open allows writes for as long as tx lasts.
-func (g *guardTriggers) open(ctx context.Context, tx NativeTx) error {
+func (g *guardTriggers) open(ctx context.Context, tx sqlconn.Tx) error {
 	if !g.hasTable {
 		return nil
 	}

@@ -1,0 +1,31 @@
+package mysql
+
+import (
+	"strings"
+
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+)
+
+// MariaDB is MariaDB 10.6 or later. It supports INSERT … RETURNING, so a claim also returns the existing record.
+var MariaDB = func() dialect.Dialect {
+	d := Dialect
+	d.Name = "mariadb"
+	d.Title = "MariaDB"
+	d.Recognises = func(version string) (bool, error) { return strings.Contains(version, "MariaDB"), nil }
+	d.Oldest = [2]int{10, 6}
+	d.Answers = true
+	d.Batches = batchesOfMariaDB
+	d.InBatches = nil
+	d.Templates[stmt.Purge] = `SET STATEMENT sql_safe_updates = 0 FOR` + d.Templates[stmt.Purge] // MariaDB ignores the hint
+	d.Templates[stmt.Claim] = `
+INSERT INTO {table} (` + claimColumns + `)
+VALUES ` + mariadbValues + `
+ON DUPLICATE KEY UPDATE fence = {table}.fence
+RETURNING IF(claimed_at = {started} AND token = :token, claimed_at, 0), {record}`
+	return d
+}()
+
+var mariadbValues = `(:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {started}, {started}, 1, 0,
+	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + row.PurgeAt(`{started} + :lease`) + `, :outcome)`

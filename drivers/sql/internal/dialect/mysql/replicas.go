@@ -1,0 +1,56 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"strconv"
+	"strings"
+
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+)
+
+// checkReplicas warns of replicas that can lack acknowledged writes. Only a user with the privilege PROCESS sees replicas.
+func checkReplicas(ctx context.Context, v *dialect.Verification, variables map[string]string) {
+	replicas := countReplicas(ctx, v.Conn)
+	v.Warnings = append(v.Warnings, semisynchronousRisks(variables, replicas)...)
+}
+
+// semisynchronousRisks returns the warnings for a server with these variables and this number of replicas
+// (https://dev.mysql.com/doc/refman/8.4/en/replication-semisync.html).
+func semisynchronousRisks(variables map[string]string, replicas int) (warnings []string) {
+	prefix, count := "rpl_semi_sync_source_", "wait_for_replica_count"
+	if variables[prefix+"enabled"] != switchedOn {
+		prefix, count = "rpl_semi_sync_master_", "wait_for_slave_count"
+	}
+	if variables[prefix+"enabled"] != switchedOn {
+		if replicas > 0 {
+			warnings = append(warnings, dialect.AsynchronousReplica+"Use semisynchronous replication.")
+		}
+		return warnings
+	}
+
+	if variables[prefix+"wait_point"] == "AFTER_COMMIT" {
+		warnings = append(warnings, "With "+prefix+"wait_point=AFTER_COMMIT, other calls read an outcome before a replica has it. Set it to AFTER_SYNC.")
+	}
+	const day = 24 * 60 * 60 * 1000 // in ms
+	if ms, err := strconv.ParseUint(variables[prefix+"timeout"], 10, 64); err == nil && ms < day {
+		warnings = append(warnings, "With "+prefix+"timeout="+variables[prefix+"timeout"]+", the server acknowledges writes that no replica has "+
+			"once it has waited that many ms. If a replica is promoted then, functions run again. Set it to 4294967295.")
+	}
+	if needed, _ := strconv.Atoi(variables[prefix+count]); replicas > max(needed, 1) { // MariaDB waits for one
+		warnings = append(warnings, "A commit waits for only some of the replicas. If one is promoted that lacks it, functions run again. "+
+			"Let the failover choose the replica that is furthest ahead.")
+	}
+	return warnings
+}
+
+// countReplicas returns how many replicas are connected to the server. Only a user with the privilege PROCESS sees any.
+func countReplicas(ctx context.Context, conn *sql.Conn) (replicas int) {
+	processes, _ := listProcesses(ctx, conn) // some servers hide the list
+	for _, p := range processes {
+		if strings.HasPrefix(p.command, "Binlog Dump") {
+			replicas++
+		}
+	}
+	return replicas
+}

@@ -1,0 +1,63 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+)
+
+// overhead is the maximum size of a statement without its outcome, in bytes.
+const overhead = 16 << 10
+
+// askSettings reads the settings that every call depends on.
+func askSettings(ctx context.Context, db *sql.DB, unprepared bool) (dialect.Settings, error) {
+	var packet, autocommit int
+	if err := db.QueryRowContext(ctx, "SELECT @@max_allowed_packet, @@autocommit").Scan(&packet, &autocommit); err != nil {
+		return dialect.Settings{}, err
+	}
+	if autocommit == 0 {
+		return dialect.Settings{}, dialect.Unfit("With autocommit=0, no record would be committed. " +
+			"Leave autocommit out of the DSN and of the server's settings, or set it to 1.")
+	}
+	most := packet - overhead
+	if unprepared {
+		most = packet/2 - overhead // each byte may have to be escaped
+	}
+
+	variables, err := readVariables(ctx, db)
+	return dialect.Settings{MaxOutcome: max(most, 0), CatchUp: catchUpFor(variables)}, err
+}
+
+// The values of a switch in SHOW VARIABLES.
+const (
+	switchedOn  = "ON"
+	switchedOff = "OFF"
+)
+
+// querier is a pool or a connection.
+type querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// readVariables returns those of the session's variables for replication and durability that the server has.
+func readVariables(ctx context.Context, q querier) (map[string]string, error) {
+	rows, err := q.QueryContext(ctx, `SHOW VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_sync_wait',
+		'group_replication_single_primary_mode', 'group_replication_consistency',
+		'innodb_doublewrite') OR Variable_name LIKE 'rpl_semi_sync%'`)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	variables := map[string]string{}
+	for rows.Next() {
+		var name, value string
+		if err := rows.Scan(&name, &value); err != nil {
+			return nil, err
+		}
+		variables[name] = strings.ToUpper(value)
+	}
+	return variables, rows.Err()
+}

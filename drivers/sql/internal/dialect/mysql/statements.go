@@ -1,0 +1,120 @@
+package mysql
+
+import (
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+)
+
+// templates are the statements that package stmt describes.
+//
+// MySQL has no RETURNING. A write can return only one number, which it sets with LAST_INSERT_ID(expr). The number is 0
+// if no row was changed (https://dev.mysql.com/doc/refman/8.4/en/information-functions.html#function_last-insert-id).
+// So a claim that finds a record has to read it with another statement. Such a claim writes neither to the redo log nor
+// to the binary log.
+//
+// In an UPDATE the assignments are made from left to right, so the later ones use the
+// columns that the earlier ones have set.
+var templates = [stmt.Total]string{
+	stmt.Read: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
+
+	stmt.Claim: insert + `ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
+
+	// The lock belongs to the connection, see guard. All databases of a server share their locks, so the name
+	// contains the database. Lock names are limited to 64 characters.
+	stmt.ClaimInside: insert + `
+WHERE (:mark IS NULL OR GET_LOCK(CONCAT('idem:', :mark), 0) IS NOT NULL)
+	AND (:lock IS NULL OR GET_LOCK(CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), :lock), 256), 56)), 0) = 1 OR LAST_INSERT_ID(1) = 0)
+ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
+
+	// Without the lock, the read could return an outdated record from the transaction's snapshot.
+	stmt.ReadInside: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id LOCK IN SHARE MODE`,
+
+	stmt.Take: `
+UPDATE {table} SET claimed_at = LAST_INSERT_ID({now}), lease_end = claimed_at + :lease, ended_at = NULL,
+	format = :format, state = 1, guarantee = :guarantee, on_lapse = :on_lapse, token = :token,
+	fence = GREATEST(fence + 1, claimed_at), generation = IF(:fresh = 1, fence, generation),
+	attempt = IF(:fresh = 1, 1, attempt + 1), took_over = :took_over, fingerprint = :fingerprint, owner = :owner,
+	retention = :retention, tombstone = :tombstone, purge_at = ` + row.PurgeAt(`lease_end`) + `, outcome = :outcome
+WHERE ` + unchanged,
+
+	// To avoid an index update, purge_at is left unchanged if that delays the purge by at most an eighth of :keep.
+	stmt.Complete: `
+UPDATE {table} SET ended_at = LAST_INSERT_ID({now}),
+	purge_at = IF(purge_at - ended_at - :keep BETWEEN 0 AND :keep DIV 8, purge_at, ` + row.PurgeAt(`ended_at`) + `),
+	state = :to, format = :format, outcome = :outcome, lease_end = NULL,
+	retention = :retention, tombstone = :tombstone
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format`,
+
+	stmt.Release: `
+UPDATE {table} SET ended_at = LAST_INSERT_ID({now}), purge_at = ended_at + :keep,
+	state = 5, lease_end = NULL, retention = :retention, attempt = attempt - :uncounted, ` + row.KeepOnlyMarks + `
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND ` + row.HasNoInput,
+
+	// attempt does not change: its expression only returns what is left of the lease.
+	stmt.Renew: `
+UPDATE {table} SET lease_end = GREATEST(lease_end, {now} + :lease),
+	purge_at = ` + row.RenewedPurgeAt(`lease_end`, `GREATEST`) + `,
+	attempt = attempt + 0 * LAST_INSERT_ID(GREATEST(lease_end - {now}, 1))
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND lease_end IS NOT NULL`,
+
+	stmt.Resolve: `
+UPDATE {table} SET ended_at = LAST_INSERT_ID(coalesce(:ended, {now})), purge_at = ` + row.PurgeAt(`ended_at`) + `,
+	format = :format, token = :token, outcome = :outcome,
+	retention = :retention, tombstone = :tombstone, state = :to, lease_end = NULL,
+	attempt = attempt - :uncounted, fence = fence + :raise
+WHERE ` + unchanged,
+
+	// SKIP LOCKED, because a purge must not wait for transactions that have claimed a record. STRAIGHT_JOIN, because
+	// otherwise the server may read the whole table.
+	stmt.Purge: `
+DELETE /*+ SET_VAR(sql_safe_updates = 0) */ t
+FROM (SELECT scope, id FROM {table} WHERE ` + row.IsPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED) AS d
+STRAIGHT_JOIN {table} AS t ON t.scope = d.scope AND t.id = d.id`,
+
+	stmt.Schedule: dialect.InsertScheduled + `
+SELECT :scope, :id, :format, 5, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n), n, 0, FALSE, :fingerprint, n, c.n, :tombstone, -n, :outcome
+FROM (SELECT {started} AS n) AS c
+ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
+
+	stmt.Link: dialect.InsertLink + `ON DUPLICATE KEY UPDATE outcome = :outcome`,
+
+	stmt.List: `SELECT scope, id, {head} FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`,
+
+	stmt.Count: dialect.CountToResume + ` AND scope = :scope`,
+
+	// With the primary key, the server would read all finished records of the scope.
+	stmt.Unfinished: `SELECT ` + row.DueAt + `, scope, id, {record} FROM {table} IGNORE INDEX (PRIMARY) WHERE ` + row.IsDueFrom + ` AND scope = :scope
+ORDER BY ` + row.LongestUnfinishedFirst + ` LIMIT :limit`,
+
+	// Left to itself, MariaDB may use only the scope in that index, and read the finished records too.
+	stmt.UnfinishedByIndex: `SELECT ` + row.DueAt + `, scope, id, {record} FROM {table} FORCE INDEX ({table}_due) WHERE ` + row.IsDueFrom + `
+AND scope = :scope ORDER BY ` + row.LongestUnfinishedFirst + ` LIMIT :limit`,
+	stmt.HasDueIndex: `SELECT count(*) FROM information_schema.statistics
+WHERE table_schema = DATABASE() AND table_name = '{table}' AND index_name = '{table}_due'`,
+
+	stmt.Postpone: `
+UPDATE (
+	SELECT scope, id FROM {table} FORCE INDEX (PRIMARY)
+	WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND ` + row.IsUnfinished + ` LIMIT 1 FOR UPDATE SKIP LOCKED) AS d
+STRAIGHT_JOIN {table} AS t ON t.scope = d.scope AND t.id = d.id
+SET t.purge_at = ` + row.PurgeAt(`CAST(LAST_INSERT_ID({now}) AS SIGNED)`),
+}
+
+const (
+	started       = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))`
+	migrationLock = `CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), '.{table}'), 256), 56))`
+	claimColumns  = `scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome`
+
+	// unchanged is true if the record has not changed since it was read.
+	unchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND COALESCE(lease_end, ended_at) = :base
+	AND {now} > :from AND {now} <= :until`
+)
+
+var insert = `
+INSERT INTO {table} (` + claimColumns + `)
+SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n), n, 1, 0,
+	:fingerprint, :owner, n, n + :lease, :retention, :tombstone, ` + row.PurgeAt(`n + :lease`) + `, :outcome
+FROM (SELECT {now} AS n) AS c
+`

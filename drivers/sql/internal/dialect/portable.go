@@ -1,0 +1,35 @@
+package dialect
+
+import (
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+)
+
+// InsertLink is the beginning of stmt.Link. To every other statement, a link is a completed record that never expires.
+const InsertLink = `
+INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	claimed_at, ended_at, tombstone, purge_at, outcome)
+VALUES (:scope, :id, :format, 2, 1, 1, :token, {started}, {started}, 1, FALSE, {started}, {started}, 0, ` + row.ReviewAfterKeep + `, :outcome)
+`
+
+// InsertScheduled is the beginning of stmt.Schedule.
+const InsertScheduled = `
+INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	fingerprint, claimed_at, ended_at, tombstone, purge_at, outcome)
+`
+
+// CountToResume is stmt.Count without the condition on the scope.
+const CountToResume = `SELECT COUNT(*), COALESCE({started} - MIN(generation), 0) FROM {table} WHERE ` + row.IsToResume
+
+// portable holds the statements that are the same in all dialects.
+var portable = [stmt.Total]string{
+	stmt.Discard:       `DELETE FROM {table} WHERE scope = :scope AND id = :id AND (token = :token OR fence = :fence)`,
+	stmt.Touch:         `UPDATE {table} SET attempt = attempt + :raise WHERE scope = :scope AND id = :id AND token = :token`,
+	stmt.DueAt:         `SELECT ` + row.DueAt + ` FROM {table} WHERE scope = :scope AND id = :id AND ` + row.IsToResume,
+	stmt.Links:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + AllRows,
+	stmt.LinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsToReview + ` ORDER BY purge_at LIMIT :limit`,
+	stmt.Reminders:     `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsToRemind + ` ORDER BY purge_at LIMIT :limit`,
+}
+
+// AllRows ends a query whose missing rows would mean something. It overrides MySQL's sql_select_limit.
+const AllRows = ` LIMIT 2147483647`

@@ -1,0 +1,177 @@
+package postgres
+
+import (
+	"strings"
+
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+)
+
+// templates are the statements that package stmt describes.
+//
+// A claim is one statement, which either inserts the record or returns the one that exists. In the second case it
+// changes nothing: it takes no transaction ID, writes no WAL and locks no row
+// (https://www.postgresql.org/docs/current/sql-insert.html#SQL-ON-CONFLICT). If another claim commits at the same
+// moment, the statement returns no row.
+//
+// The clock is clock_timestamp(), because now() returns the beginning of the transaction.
+var templates = [stmt.Total]string{
+	stmt.Read: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
+
+	stmt.Claim: `
+WITH i AS (` + insert + ` FROM (SELECT {now} AS n OFFSET 0) AS c ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
+SELECT claimed_at, ` + noRecord + ` FROM i
+UNION ALL SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
+
+	stmt.ClaimInside: `
+WITH i AS (` + insert + `
+	FROM (
+		SELECT {now} AS n FROM (SELECT ` + lockKey + ` AS got, ` + limitIdle + `,
+			pg_try_advisory_xact_lock(CAST(:mark AS bigint)) OFFSET 0) AS l WHERE got OFFSET 0) AS c
+	ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
+SELECT claimed_at, ` + noRecord + `, ` + claimSite + ` FROM i
+UNION ALL SELECT 0, {record}, ` + claimSite + ` FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
+
+	stmt.ReadInside: `
+WITH l AS MATERIALIZED (SELECT ` + lockKey + ` AS got)
+SELECT 1, ` + noRecord + ` FROM l WHERE NOT got
+UNION ALL SELECT 0, {record} FROM {table}, l WHERE got AND scope = :scope AND id = :id`,
+
+	stmt.Locate: `
+WITH p AS MATERIALIZED (SELECT to_regclass('{unqualified}') AS found, CAST('{table}' AS regclass) AS home)
+SELECT CASE WHEN found IS NULL THEN 1 ELSE 2 END, ` + noRecord + ` FROM p WHERE found IS DISTINCT FROM home
+UNION ALL SELECT 0, {record} FROM {table}, p WHERE found = home AND scope = :scope AND id = :id`,
+
+	// The statement reads the clock after it has locked the row, because it may have to wait for the lock.
+	stmt.Take: `
+WITH l AS MATERIALIZED (SELECT scope, id FROM {table} WHERE ` + unchanged + ` FOR UPDATE),
+c AS MATERIALIZED (SELECT {now} AS n, l.* FROM l)
+UPDATE {table} AS t SET format = CAST(:format AS smallint), state = 1, guarantee = :guarantee, on_lapse = :on_lapse, token = :token,
+	fence = greatest(fence + 1, n),
+	generation = CASE WHEN CAST(:fresh AS bigint) = 1 THEN greatest(fence + 1, n) ELSE generation END,
+	attempt = CASE WHEN CAST(:fresh AS bigint) = 1 THEN 1 ELSE attempt + 1 END,
+	took_over = CAST(:took_over AS bigint) = 1, fingerprint = :fingerprint, owner = :owner,
+	claimed_at = n, lease_end = n + :lease, ended_at = NULL,
+	retention = :retention, tombstone = :tombstone, purge_at = ` + typedPurgeAt(`n + :lease`) + `, outcome = :outcome
+FROM c WHERE t.scope = c.scope AND t.id = c.id AND n > :from AND n <= :until
+RETURNING claimed_at`,
+
+	stmt.Complete: complete,
+
+	// Plain SQL cannot raise an error, except by a cast that fails.
+	stmt.CompleteOrFail: `
+WITH u (n) AS (` + complete + `)
+SELECT CAST(coalesce(CAST(max(n) AS text), 'idem: the transaction has lost its claim') AS bigint) FROM u`,
+
+	stmt.Release: `
+UPDATE {table} SET state = 5, lease_end = NULL, ended_at = {now},
+	retention = :retention, attempt = attempt - :uncounted, ` + row.KeepOnlyMarks + `, purge_at = {now} + :keep
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND ` + row.HasNoInput + `
+RETURNING ended_at`,
+
+	stmt.Renew: `
+UPDATE {table} SET lease_end = greatest(lease_end, {now} + :lease),
+	purge_at = ` + row.RenewedPurgeAt(`greatest(lease_end, {now} + :lease)`, `greatest`) + `
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND lease_end IS NOT NULL
+RETURNING lease_end - {now}`,
+
+	stmt.Resolve: `
+UPDATE {table} SET state = CAST(:to AS smallint), format = :format, token = :token, outcome = :outcome, lease_end = NULL,
+	ended_at = coalesce(:ended, {now}),
+	retention = :retention, tombstone = :tombstone, purge_at = ` + typedPurgeAt(`coalesce(:ended, {now})`) + `,
+	attempt = attempt - :uncounted, fence = fence + :raise
+WHERE ` + unchanged + ` AND {now} > :from AND {now} <= :until
+RETURNING ended_at`,
+
+	stmt.Purge: `
+DELETE FROM {table} WHERE ctid = ANY (ARRAY(
+	SELECT ctid FROM {table} WHERE ` + row.IsPurgeable + ` ORDER BY purge_at LIMIT :limit FOR UPDATE SKIP LOCKED))`,
+
+	stmt.Schedule: dialect.InsertScheduled + `
+SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 5, CAST(:guarantee AS smallint),
+	CAST(:on_lapse AS smallint), CAST(:token AS bytea), {started}, {started}, 0, false,
+	CAST(:fingerprint AS bytea), {started}, {started}, CAST(:tombstone AS bigint), -{started}, CAST(:outcome AS bytea)
+ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
+
+	stmt.Link: dialect.InsertLink + `ON CONFLICT (scope, id) DO UPDATE SET outcome = excluded.outcome`,
+
+	stmt.List: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
+
+	stmt.Count: dialect.CountToResume + ` AND scope = :scope`,
+
+	// The server runs only one half. Given a choice, it would take the index of purge_at whenever its statistics know only
+	// one scope, so the first half has expressions that only the other index has. It also hides the limit, so that the server
+	// never prefers to sort what it takes for a few rows.
+	stmt.Unfinished: `
+(SELECT ` + row.DueAt + `, scope, id, {record} FROM {table}
+	WHERE (` + hasDueIndex + `) > 0 AND scope = :scope AND ` + row.DueAt + ` > 0 AND ` + row.DueAt + ` BETWEEN -CAST(:until AS bigint) AND {started}
+	ORDER BY 1 LIMIT (SELECT CAST(:limit AS bigint)))
+UNION ALL
+(SELECT ` + row.DueAt + `, scope, id, {record} FROM {table}
+	WHERE (` + hasDueIndex + `) = 0 AND scope = :scope AND ` + row.IsDueFrom + `
+	ORDER BY ` + row.LongestUnfinishedFirst + ` LIMIT :limit)`,
+
+	stmt.HasDueIndex: hasDueIndex,
+
+	stmt.Postpone: `
+UPDATE {table} SET purge_at = ` + typedPurgeAt(`{now}`) + `
+WHERE scope = :scope AND id = :id AND EXISTS (
+	SELECT FROM {table} WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND +` + row.IsUnfinished + `
+	FOR UPDATE SKIP LOCKED)
+RETURNING claimed_at`, // the plus keeps the server from searching an index of purge_at
+}
+
+const (
+	hasDueIndex = `SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('{table}_due') AND indisvalid`
+
+	// limitIdle sets how long the transaction may be idle, unless the server already has a limit. Without a limit, the
+	// transaction of a client that has disappeared would lock its key until the server notices.
+	limitIdle = `CASE WHEN CAST(:idle AS text) IS NOT NULL AND current_setting('idle_in_transaction_session_timeout') = '0'
+	THEN set_config('idle_in_transaction_session_timeout', CAST(:idle AS text), true) END`
+
+	// lockKey locks a key without waiting. All schemas of a database share their locks, so the number of the lock
+	// depends on the schema.
+	lockKey = `pg_try_advisory_xact_lock(CAST(:lock AS bigint) # hashtext(current_schema()))`
+
+	// claimSite are the schema of the table, and the search path.
+	claimSite  = `(pg_identify_object(CAST('pg_catalog.pg_class' AS regclass), CAST('{table}' AS regclass), 0)).schema, ` + searchPath
+	searchPath = `CAST(current_schemas(FALSE) AS text)`
+
+	noRecord = `CAST('' AS text), CAST('' AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea)`
+
+	// unchanged is true if the record has not changed since it was read.
+	unchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base`
+)
+
+var insert = `
+INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome)
+SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 1, CAST(:guarantee AS smallint),
+	CAST(:on_lapse AS smallint), CAST(:token AS bytea), n AS fence, n AS generation, 1, false, CAST(:fingerprint AS bytea), CAST(:owner AS bytea),
+	n, n + CAST(:lease AS bigint), CAST(:retention AS bigint), CAST(:tombstone AS bigint),
+	` + typedPurgeAt(`n + CAST(:lease AS bigint)`) + `, CAST(:outcome AS bytea)`
+
+// complete leaves purge_at unchanged if that delays the purge by at most an eighth of :keep, to avoid an index update.
+// cmin counts the earlier statements of the transaction that have written or locked rows. If all of them are the store's
+// own, the time is negated.
+var complete = `
+UPDATE {table} SET state = CAST(:to AS smallint), format = :format, lease_end = NULL, ended_at = {now},
+	outcome = :outcome,
+	retention = :retention, tombstone = :tombstone,
+	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND CAST(:keep AS bigint) / 8 THEN purge_at ELSE ` + typedPurgeAt(`{now}`) + ` END
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format
+RETURNING CASE WHEN CAST(CAST(cmin AS text) AS bigint) = :writes THEN -ended_at ELSE ended_at END`
+
+// typedPurgeAt is [row.PurgeAt] with the types of the parameters, which the server cannot always infer.
+func typedPurgeAt(end string) string {
+	return strings.NewReplacer(":sign", "CAST(:sign AS bigint)", ":keep", "CAST(:keep AS bigint)").Replace(row.PurgeAt(end))
+}
+
+// findHome returns the schema of the table, and the search path.
+const findHome = `SELECT CAST(CAST(relnamespace AS regnamespace) AS text), ` + searchPath + ` FROM pg_class WHERE oid = to_regclass('{table}')`
+
+// findInPath returns the first of the given schemas that has the table.
+const findInPath = `
+SELECT quote_ident(name) FROM unnest(CAST(CAST($1 AS text) AS text[])) WITH ORDINALITY AS path (name, place)
+WHERE to_regclass(quote_ident(name) || '.{table}') IS NOT NULL ORDER BY place LIMIT 1`

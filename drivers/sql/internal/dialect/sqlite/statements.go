@@ -1,0 +1,96 @@
+package sqlite
+
+import (
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+)
+
+// templates are the statements that package stmt describes.
+var templates = [stmt.Total]string{
+	stmt.Read: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
+
+	stmt.Claim: claim, stmt.ClaimInside: claim,
+
+	stmt.ReadInside: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id`,
+	stmt.Take: `
+UPDATE {table} SET format = :format, state = 1, guarantee = :guarantee, on_lapse = :on_lapse, token = :token,
+	fence = max(fence + 1, {now}),
+	generation = CASE WHEN :fresh = 1 THEN max(fence + 1, {now}) ELSE generation END,
+	attempt = CASE WHEN :fresh = 1 THEN 1 ELSE attempt + 1 END,
+	took_over = :took_over, fingerprint = :fingerprint, owner = :owner,
+	claimed_at = {now}, lease_end = {now} + :lease, ended_at = NULL,
+	retention = :retention, tombstone = :tombstone, purge_at = ` + row.PurgeAt(`{now} + :lease`) + `, outcome = :outcome
+WHERE ` + unchanged + `
+RETURNING claimed_at`,
+
+	// To avoid an index update, purge_at is left unchanged if that delays the purge by at most an eighth of :keep.
+	stmt.Complete: `
+UPDATE {table} SET state = :to, format = :format, lease_end = NULL, ended_at = {now},
+	outcome = :outcome,
+	retention = :retention, tombstone = :tombstone,
+	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND :keep / 8 THEN purge_at ELSE ` + row.PurgeAt(`{now}`) + ` END
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format
+RETURNING ended_at`,
+
+	stmt.Release: `
+UPDATE {table} SET state = 5, lease_end = NULL, ended_at = {now},
+	retention = :retention, attempt = attempt - :uncounted, ` + row.KeepOnlyMarks + `, purge_at = {now} + :keep
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND ` + row.HasNoInput + `
+RETURNING ended_at`,
+
+	stmt.Renew: `
+UPDATE {table} SET lease_end = max(lease_end, {now} + :lease), purge_at = ` + row.RenewedPurgeAt(`max(lease_end, {now} + :lease)`, `max`) + `
+WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND lease_end IS NOT NULL
+RETURNING lease_end - {now}`,
+
+	stmt.Resolve: `
+UPDATE {table} SET state = :to, format = :format, token = :token, outcome = :outcome, lease_end = NULL, ended_at = coalesce(:ended, {now}),
+	retention = :retention, tombstone = :tombstone, purge_at = ` + row.PurgeAt(`coalesce(:ended, {now})`) + `,
+	attempt = attempt - :uncounted, fence = fence + :raise
+WHERE ` + unchanged + `
+RETURNING ended_at`,
+
+	stmt.Purge: `DELETE FROM {table} WHERE rowid IN (SELECT rowid FROM {table} WHERE ` + row.IsPurgeable + ` ORDER BY purge_at LIMIT :limit)`,
+
+	stmt.Schedule: dialect.InsertScheduled + `
+VALUES (:scope, :id, :format, 5, :guarantee, :on_lapse, :token, {now}, {now}, 0, 0, :fingerprint, {now}, {now}, :tombstone, -{now}, :outcome)
+ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
+
+	stmt.Link: dialect.InsertLink + `ON CONFLICT (scope, id) DO UPDATE SET outcome = excluded.outcome`,
+
+	stmt.List: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
+
+	stmt.Count: dialect.CountToResume + ` AND ` + indexedScope + ` = :scope`,
+	stmt.Unfinished: `SELECT ` + row.DueAt + `, scope, id, {record} FROM {table} WHERE ` + row.IsDueFrom + ` AND ` + indexedScope + ` = :scope
+ORDER BY ` + row.LongestUnfinishedFirst + ` LIMIT :limit`,
+
+	stmt.HasDueIndex: `SELECT count(*) FROM sqlite_master WHERE type = 'index' AND name = '{table}_due'`,
+
+	stmt.Postpone: `
+UPDATE {table} SET purge_at = ` + row.PurgeAt(`{now}`) + `
+WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND ` + row.IsUnfinished + `
+RETURNING claimed_at`,
+}
+
+const (
+	// The clock has a precision of milliseconds, and shows the same time during a whole statement. SQLite reads it after
+	// the statement has got its locks (https://www.sqlite.org/lang_datefunc.html).
+	now = `(CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)`
+
+	// unchanged is true if the record has not changed since it was read.
+	unchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base
+	AND {now} > :from AND {now} <= :until`
+
+	// indexedScope is the scope as the index of unfinished keys has it. In a table without that index, the cast keeps SQLite
+	// from using the primary key, with which it would read all finished records of the scope.
+	indexedScope = `CAST(scope AS BLOB)`
+)
+
+var claim = `
+INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome)
+VALUES (:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {now}, {now}, 1, 0,
+	:fingerprint, :owner, {now}, {now} + :lease, :retention, :tombstone, ` + row.PurgeAt(`{now} + :lease`) + `, :outcome)
+ON CONFLICT (scope, id) DO NOTHING
+RETURNING claimed_at`

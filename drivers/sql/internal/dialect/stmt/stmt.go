@@ -1,0 +1,80 @@
+// Package stmt lists the statements that the protocol sends, and says what each must do. A dialect has their SQL.
+// The files that the comments name are those of package idemsql.
+package stmt
+
+// ID names a statement.
+type ID int
+
+// The statements.
+const (
+	// Read returns the record of a key, and the database's time.
+	Read ID = iota
+	// Claim inserts a record for a new key, and returns the time of the claim. If there is a record, it returns
+	// RecordExists or no row. If Dialect.Answers is set, it also returns the record.
+	Claim
+	// Take claims a key whose record was read, if the record has not changed since.
+	Take
+	// Complete, Release and Renew change a record that is claimed with :token. Complete stores an outcome.
+	// Release leaves a record with an input alone.
+	Complete
+	Release
+	Renew
+	// Resolve changes a record that was read, if it has not changed since.
+	Resolve
+	// Purge deletes up to :limit records that are not needed any more.
+	Purge
+	// List returns up to :limit records that follow a key, in the order of the keys.
+	List
+	// Unfinished returns up to :limit records of a scope whose functions have to run again, each after the time since
+	// which it is due. DueAt returns that time for a key.
+	Unfinished
+	DueAt
+	// HasDueIndex returns 0 if the table lacks the index of unfinished keys, as those of earlier versions do.
+	// UnfinishedByIndex is Unfinished for a table that has it. Only MySQL and MariaDB have that statement.
+	HasDueIndex
+	UnfinishedByIndex
+	// Count returns the number of the records of a scope that are unfinished or can become so, and the age of the oldest.
+	Count
+	// Postpone postpones a record returned by Unfinished, if it has not changed since it was read, and is not locked.
+	Postpone
+	// Discard deletes a damaged record, unless its token and its fence have changed since it was read.
+	Discard
+	// Touch adds :raise to the attempt of a record that has the token; see confirm.go.
+	Touch
+	// Link inserts a link that is reviewed after :keep, or replaces the name in an existing one; see steps.go.
+	Link
+	// Links returns the links with IDs between :id and :before. LinksToReview returns up to :limit links that are due.
+	Links
+	LinksToReview
+	// Reminders returns up to :limit reminders that are due; see erase.go.
+	Reminders
+
+	// ClaimInside replaces Claim in a transaction. It locks the key without waiting. If it
+	// creates no record, ReadInside returns RecordExists and the committed record, or
+	// LockedElsewhere. If Dialect.AnswersInside is set, ClaimInside also returns the record that exists, even if it
+	// has not got the lock, and the schema of the table.
+	ClaimInside
+	ReadInside
+	// CompleteOrFail is Complete, but fails if it changes no record. Only PostgreSQL has it.
+	CompleteOrFail
+	// Schedule inserts a released record with an input, whose function has not run, and returns the time. If there is a
+	// record, it returns RecordExists or no row.
+	Schedule
+	// Locate is like Read, but notices a changed search_path; see searchpath.go. Only PostgreSQL has it.
+	Locate
+
+	// Total is the number of statements.
+	Total
+)
+
+// A claim statement that creates a record returns the time of the claim. Otherwise it returns one of these numbers.
+const (
+	RecordExists    = 0
+	LockedElsewhere = 1 // another transaction has locked the key
+)
+
+// Locate returns one of these numbers if the search path does not lead to the home table.
+const (
+	PathHasNoTable    = 1
+	PathHasOtherTable = 2
+)

@@ -1,0 +1,93 @@
+// Package param lists the parameters of all statements.
+package param
+
+import "slices"
+
+// Param is a parameter of a statement. Templates refer to it as :name.
+type Param int
+
+// The parameters. Durations are in µs, or nil if they never end.
+const (
+	Scope Param = iota
+	ID
+	Token
+	Fingerprint
+	Owner
+	Format
+	Guarantee
+	OnLapse
+	Lease
+	Retention
+	Tombstone
+	Keep // see row.PurgeAt, also for Sign
+	Sign
+	Outcome
+	To        // the new state
+	TookOver  // 1 or 0
+	Fresh     // 1: a new generation begins
+	Uncounted // 1: the claim does not count as an attempt
+	Raise     // 1: the fence rises
+	Ended     // the new ended_at; nil: now
+
+	// A change takes effect only if the record still has these values, and from < now <= until.
+	Fence
+	State
+	Base
+	From
+	Until
+
+	Lock // see dialect.Dialect.LockOf; nil: the key is not locked
+	Idle // how long the transaction may be idle, in ms as a text; nil: the limit is not changed
+	Mark // see sqlconn.Conn.NewMark; nil: the transaction belongs to the caller
+	Limit
+	Cut    // how many bytes of an outcome {head} returns
+	Before // the ID at which a range ends
+	Writes // how many statements of a transaction are the store's own writes
+
+	// Count is the number of parameters.
+	Count
+)
+
+var names = [Count]string{
+	Scope:       "scope",
+	ID:          "id",
+	Token:       "token",
+	Fingerprint: "fingerprint",
+	Owner:       "owner",
+	Format:      "format",
+	Guarantee:   "guarantee",
+	OnLapse:     "on_lapse",
+	Lease:       "lease",
+	Retention:   "retention",
+	Tombstone:   "tombstone",
+	Keep:        "keep",
+	Sign:        "sign",
+	Outcome:     "outcome",
+	To:          "to",
+	TookOver:    "took_over",
+	Fresh:       "fresh",
+	Uncounted:   "uncounted",
+	Raise:       "raise",
+	Ended:       "ended",
+	Fence:       "fence",
+	State:       "state",
+	Base:        "base",
+	From:        "from",
+	Until:       "until",
+	Lock:        "lock",
+	Idle:        "idle",
+	Mark:        "mark",
+	Limit:       "limit",
+	Cut:         "cut",
+	Before:      "before",
+	Writes:      "writes",
+}
+
+// Name returns the name by which templates refer to p.
+func (p Param) Name() string { return names[p] }
+
+// Named returns the parameter that has the name, if there is one.
+func Named(name string) (Param, bool) {
+	i := slices.Index(names[:], name)
+	return Param(i), i >= 0
+}

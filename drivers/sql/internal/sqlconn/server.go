@@ -1,0 +1,32 @@
+package sqlconn
+
+import (
+	"context"
+	"time"
+)
+
+// Server asks a kind of database server about its sessions. Its dialect implements it.
+type Server interface {
+	// Sessions returns the other sessions that may be running a statement, and those that may have a mark.
+	Sessions(ctx context.Context, c *Conn, table string) (all []Session, lacksStandby bool, err error)
+	// EndMarked ends the session that has the mark, if it is idle; see leftover.go. found reports whether there was one.
+	EndMarked(ctx context.Context, c *Conn, mark int64) (found bool, err error)
+}
+
+// Session is a session of the server, as one look has found it.
+type Session struct {
+	OwnLogin bool
+	Idle     bool
+	Marks    []int64 // see leftover.go; may contain other numbers
+
+	// Hidden identifies a transaction that uses the table, if the server does not show the statement of its session. Such a
+	// session lacks the fields below.
+	Hidden string
+
+	Age, TransactionAge time.Duration
+	MayBeOurs           bool // the statement uses the table, or ends a transaction that may do so
+	Stoppable           bool // stopping it cannot show a commit that a standby lacks
+	WaitsForStandby     bool
+
+	seen time.Time
+}

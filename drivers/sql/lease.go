@@ -1,0 +1,70 @@
+package idemsql
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
+	rules "github.com/idem-go/idem/internal/record"
+)
+
+// Release implements [driver.Driver].
+func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
+	a := row.OwnerArgs(p.Key, p.Token)
+	a.SetReleased(s.dialect.Unit, p.Keep)
+	a[param.Uncounted] = row.Flag(p.NotBegun)
+	return change(ctx, s, "release", p, newRetryBudget(), func() (res driver.ReleaseResult, err error) {
+		in := executor{Store: s}
+		_, done, err := in.write(ctx, stmt.Release, a)
+		if done || err != nil {
+			return res, err
+		}
+		return res, in.releaseInput(ctx, a, &p)
+	})
+}
+
+// releaseInput releases a claim whose record stores the function's input for resuming. Repeating a release is not an
+// error. In any other case in which p.Token does not hold the claim, it returns [driver.ErrLost].
+func (s executor) releaseInput(ctx context.Context, a *row.Args, p *driver.ReleaseParams) error {
+	for range claimTries {
+		r, err := s.readOwn(ctx, a, p.Token)
+		if err != nil {
+			return err
+		}
+		seen, c := r.Decoded()
+		released, err := rules.Release(seen, p, c)
+		if !released.Changed {
+			return err
+		}
+		if seen.Input() == nil { // stmt.Release has refused the record
+			return driver.ErrLost
+		}
+
+		b := row.RewriteArgs(p.Key, r, &released.Record)
+		if _, done, err := s.write(ctx, stmt.Resolve, b); err != nil || done {
+			return err
+		}
+	}
+	return errKeepsChanging
+}
+
+// Renew implements [driver.Driver].
+func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
+	a := row.OwnerArgs(p.Key, p.Token)
+	a[param.Lease] = s.dialect.Micros(p.Lease)
+	return change(ctx, s, "renew", p, newRetryBudget(), func() (driver.RenewResult, error) {
+		in := executor{Store: s, on: s.second}
+		left, done, err := in.write(ctx, stmt.Renew, a)
+		if err != nil || done {
+			return driver.RenewResult{LeaseLeft: row.Duration(left)}, err
+		}
+		r, err := in.readOwn(ctx, a, p.Token)
+		if err == nil {
+			err = r.Check()
+		}
+		return driver.RenewResult{}, cmp.Or(err, driver.ErrLost)
+	})
+}

@@ -1,0 +1,60 @@
+package idemsql
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+)
+
+// prepare returns the prepared statement, which database/sql prepares again on each connection that it uses. A caller
+// that holds a connection must not call prepare, which may need a second connection.
+func (s *Store) prepare(ctx context.Context, p *pool, id stmt.ID) (*sql.Stmt, error) {
+	if st := p.prepared[id].Load(); st != nil {
+		return st, nil
+	}
+	st, err := p.db.PrepareContext(ctx, s.statements[id].SQL)
+	if err != nil {
+		return nil, err
+	}
+	if !p.prepared[id].CompareAndSwap(nil, st) {
+		// Another call was faster. Close waits for whatever its connection runs by now, which may wait for a lock.
+		go func() { _ = st.Close() }()
+		return p.prepared[id].Load(), nil
+	}
+	return st, nil
+}
+
+// preparedInside reports whether the statements of a transaction need not be prepared any more.
+func (s *Store) preparedInside(p *pool) bool {
+	home, _ := executor{Store: s, on: p}.atHome()
+	return s.config.unprepared || s.config.pgx || p.prepared[stmt.Take].Load() != nil && home.on.prepared[stmt.Complete].Load() != nil
+}
+
+// prepareInside prepares the statements of a transaction before it begins.
+func (s *Store) prepareInside(ctx context.Context, p *pool) error {
+	if s.preparedInside(p) {
+		return nil
+	}
+	c, err := p.conns.Reserve(ctx) // the pool chooses the connections
+	if err != nil {
+		return err
+	}
+	defer c.Release()
+
+	home, _ := executor{Store: s, on: p}.atHome()
+	for _, id := range [...]stmt.ID{stmt.ClaimInside, stmt.ReadInside, stmt.Take, stmt.Complete} {
+		in := executor{Store: s, on: p}
+		if id == stmt.Complete {
+			in = home
+		}
+		err := c.Do(ctx, func(ctx context.Context) error {
+			_, err := in.prepare(ctx, in.on, id)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

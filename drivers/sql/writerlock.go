@@ -1,0 +1,51 @@
+package idemsql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// writerWait is how long a call waits for the other writers of this store.
+const writerWait = time.Minute
+
+var errWriters = errors.New("idemsql: other calls of this store are writing")
+
+// lockWriter waits until no other call of this store writes, if the database allows only one writer at a time. Waiting calls
+// hold no connection, and continue in the order in which they arrived. SQLite's own lock would not respect that order.
+func (s *Store) lockWriter(ctx context.Context) error {
+	if s.tryLockWriter() {
+		return nil
+	}
+	t := time.NewTimer(writerWait)
+	defer t.Stop()
+	select {
+	case s.writers <- struct{}{}:
+		return nil
+	case <-t.C:
+		return fmt.Errorf("%w for %v: %w", driver.ErrBusy, writerWait, errWriters)
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w: %w", driver.ErrBusy, ctx.Err(), errWriters)
+	}
+}
+
+func (s *Store) tryLockWriter() bool {
+	if s.writers == nil {
+		return true
+	}
+	select {
+	case s.writers <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (s *Store) unlockWriter() {
+	if s.writers != nil {
+		<-s.writers
+	}
+}
