@@ -55,17 +55,15 @@ func (s *Store) startBatches(limits batch.Limits) {
 	s.completions.Log = s.log
 }
 
-// share offers m to b, which may be nil, and then calls finish to do what no batch has done.
-func (s *Store) share(ctx context.Context, b *batcher, m *dialect.Member, finish func() error) error {
+// mayShare reports whether m may join a batch of b, which may be nil.
+func (s *Store) mayShare(ctx context.Context, b *batcher, m *dialect.Member) bool {
 	outcome, _ := m.Args[param.Outcome].([]byte)
-	if b == nil || !s.place.Fixed() || len(outcome) > maxBatched || transactionIn(ctx, openKey{}) != nil {
-		return finish()
-	}
+	return b != nil && s.place.Fixed() && len(outcome) <= maxBatched && transactionIn(ctx, openKey{}) == nil
+}
 
-	var err error
-	if ended := b.Do(ctx, m, func() { err = finish() }); ended != nil {
-		return fmt.Errorf("%w: %w", driver.ErrUnknown, ended)
-	}
+// afterBatch returns the error of a member that was sent alone, which may be nil. If its batch may have been committed,
+// the error must not promise that nothing has changed.
+func (s *Store) afterBatch(m *dialect.Member, err error) error {
 	if m.Unsure && (s.is(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
 		return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 	}

@@ -52,21 +52,19 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 	if res, ok := s.local.inFlight(p.Key, s.dialect.Unit); ok && !s.place.Varies() {
 		return res, nil
 	}
-	var res driver.ClaimResult
-	r := &dialect.Member{Statement: stmt.Claim, Key: p.Key, Args: a, Existing: seen}
-	claims := s.claims
-	if seen != nil {
-		claims = nil // a batch takes over no key
-	}
-	err := s.share(ctx, claims, r, func() (err error) {
-		if r.At != 0 {
-			res = s.granted(p, r.At)
-			return nil
+
+	m := &dialect.Member{Statement: stmt.Claim, Key: p.Key, Args: a, Existing: seen}
+	if seen == nil && s.mayShare(ctx, s.claims, m) { // a batch takes over no key
+		defer s.claims.Leave()
+		if err := s.claims.Enter(ctx, m); err != nil {
+			return driver.ClaimResult{}, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 		}
-		res, err = in.claimAlone(ctx, p, a, r.Existing)
-		return err
-	})
-	return res, err
+		if m.At != 0 {
+			return s.granted(p, m.At), nil
+		}
+	}
+	res, err := in.claimAlone(ctx, p, a, m.Existing)
+	return res, s.afterBatch(m, err)
 }
 
 // claimAlone does what no batch has done for a claim. seen is the record that was read before, or nil.

@@ -18,31 +18,15 @@ import (
 // Complete implements [driver.Driver]. It stores an outcome with one statement, and with two for a step or a tombstone.
 // If the key is not claimed with the token, another statement reads the record to find out why.
 func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
-	var res driver.CompleteResult
 	if err := p.Validate(); err != nil {
-		return res, err
+		return driver.CompleteResult{}, err
 	}
 	if err := s.refuseNested(ctx); err != nil {
-		return res, err
+		return driver.CompleteResult{}, err
 	}
 
 	ctx = wait.WithSilence(ctx, wait.SilenceIn(ctx)+sendTime(p.Outcome))
-
-	r := &dialect.Member{Statement: stmt.Complete, Key: p.Key, Args: row.CompleteArgs(&p, s.dialect.Unit)}
-	completions := s.completions
-	if p.To != driver.StateCompleted || p.Step != nil || outlivesOutcome(p.Retention, p.Tombstone) {
-		completions = nil // these need several statements
-	}
-	err := s.share(ctx, completions, r, func() error {
-		if r.At != 0 {
-			res = s.completed(&p, r.At)
-			return nil
-		}
-		return s.writing(ctx, newRetryBudget(), func() (err error) {
-			res, err = executor{Store: s}.completeWith(ctx, &p, r.Args)
-			return err
-		})
-	})
+	res, err := s.completeLease(ctx, &p)
 	if err == nil && res.Already {
 		err = s.confirm(ctx, p.Key, p.Token)
 	}
@@ -50,6 +34,26 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		return driver.CompleteResult{}, s.failed("complete", err)
 	}
 	return res, nil
+}
+
+func (s *Store) completeLease(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, err error) {
+	m := &dialect.Member{Statement: stmt.Complete, Key: p.Key, Args: row.CompleteArgs(p, s.dialect.Unit)}
+	oneStatement := p.To == driver.StateCompleted && p.Step == nil && !outlivesOutcome(p.Retention, p.Tombstone)
+	if oneStatement && s.mayShare(ctx, s.completions, m) {
+		defer s.completions.Leave()
+		if err := s.completions.Enter(ctx, m); err != nil {
+			return res, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
+		}
+		if m.At != 0 {
+			return s.completed(p, m.At), nil
+		}
+	}
+
+	err = s.writing(ctx, newRetryBudget(), func() (err error) {
+		res, err = executor{Store: s}.completeWith(ctx, p, m.Args)
+		return err
+	})
+	return res, s.afterBatch(m, err)
 }
 
 // sendTime extends the time limit of a large outcome. While that is on its way, the server looks idle.

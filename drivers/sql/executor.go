@@ -3,8 +3,6 @@ package idemsql
 import (
 	"context"
 	"database/sql"
-	sqldriver "database/sql/driver"
-	"errors"
 	"slices"
 
 	"github.com/idem-go/idem/driver"
@@ -26,106 +24,32 @@ type executor struct {
 	scheduled int64      // how many calls of Schedule the function of tx has made; set for its completion
 }
 
-func (s executor) poolOf(ctx context.Context) *pool {
-	if s.on != nil {
-		return s.on
-	}
-	return s.poolFor(ctx)
-}
-
-// sender runs statements until it is closed.
-type sender struct {
-	sqlconn.Statements
-
-	borrowed *sqlconn.Conn    // a connection that close releases; may be nil
-	from     *sqlconn.Pool    // the pool of borrowed
-	setting  *sqlconn.Setting // what close restores on borrowed; may be nil
-}
-
-func (to sender) close(ctx context.Context) {
-	if to.borrowed != nil {
-		to.borrowed.Restore(ctx, to.setting)
-	}
-}
-
-func (s executor) sender(ctx context.Context, id stmt.ID) (sender, error) {
-	p := s.poolOf(ctx)
-	if s.tx != nil {
-		standard, ok := s.tx.(sqlconn.StandardTx)
-		if st := p.prepared[id].Load(); st != nil && ok && !s.config.pgx && s.inSchema == "" {
-			return s.inTransaction(sqlconn.Stmt{Stmt: st, Tx: standard.Tx}), nil
+// exec runs a statement that returns no rows.
+func (s executor) exec(ctx context.Context, id stmt.ID, a *row.Args) (sql.Result, error) {
+	for try := 1; ; try++ {
+		to, err := s.sender(ctx, id)
+		if err != nil {
+			return nil, err
 		}
-		return s.inTransaction(s.tx), nil
+		res, err := to.execAndClose(ctx, s.statement(id), a)
+		if !to.mayRepeat(ctx, try, err) {
+			return res, err
+		}
 	}
-	if p.conns.Remote() || s.config.unprepared || transactionIn(ctx, openKey{}) != nil {
-		return s.outside(ctx, true)
-	}
-	st, err := s.prepare(ctx, p, id)
-	return sender{Statements: sqlconn.Stmt{Stmt: st, Place: s.place}}, err
 }
 
-// inTransaction returns a sender for statements of the executor's transaction.
-func (s executor) inTransaction(statements sqlconn.Statements) sender {
-	if s.conn == nil { // the transaction belongs to the caller, so the client gets the caller's context
-		return sender{Statements: statements}
-	}
-	return sender{Statements: s.conn.InTransaction(statements)}
-}
-
-// outside returns a sender for a statement outside any transaction. If prepared is false, it sends the text.
-func (s executor) outside(ctx context.Context, prepared bool) (sender, error) {
-	p := s.poolOf(ctx)
-	if transactionIn(ctx, openKey{}) != nil {
-		p = s.second
-	}
-	c, err := p.borrow(ctx)
-	if err != nil {
-		return sender{}, err
-	}
-	if err := c.Change(ctx, s.catchUp); err != nil {
-		return sender{}, err
-	}
-	return sender{Statements: c.Statements(prepared), borrowed: c, from: p.conns, setting: s.catchUp}, nil
-}
-
-// staleTries is how often a statement is sent if its Go driver finds the connection broken, as in database/sql.
-const staleTries = 3
-
-// withSender calls f with a sender for the statement.
-func (s executor) withSender(ctx context.Context, id stmt.ID, f func(sender) error) error {
+// query calls f for each row that the statement returns.
+func (s executor) query(ctx context.Context, id stmt.ID, a *row.Args, f func(scan func(...any) error) error) error {
 	for try := 1; ; try++ {
 		to, err := s.sender(ctx, id)
 		if err != nil {
 			return err
 		}
-		err = func() error {
-			defer to.close(ctx)
-			return f(to)
-		}()
-
-		if !errors.Is(err, sqldriver.ErrBadConn) || to.borrowed == nil || try == staleTries {
+		err = to.queryAndClose(ctx, s.statement(id), a, f)
+		if !to.mayRepeat(ctx, try, err) {
 			return err
 		}
-		if try == staleTries-1 {
-			to.from.DiscardIdle(ctx)
-		}
 	}
-}
-
-// exec runs a statement that returns no rows.
-func (s executor) exec(ctx context.Context, id stmt.ID, a *row.Args) (res sql.Result, err error) {
-	st := s.statement(id)
-	err = s.withSender(ctx, id, func(to sender) (err error) {
-		res, err = to.Exec(ctx, st.SQL, st.Bind(a)...)
-		return err
-	})
-	return res, err
-}
-
-// query calls f for each row that the statement returns.
-func (s executor) query(ctx context.Context, id stmt.ID, a *row.Args, f func(scan func(...any) error) error) error {
-	st := s.statement(id)
-	return s.withSender(ctx, id, func(to sender) error { return to.Query(ctx, st.SQL, st.Bind(a), f) })
 }
 
 // each calls f for each key and record that the statement returns.

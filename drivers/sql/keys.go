@@ -27,14 +27,6 @@ func (s *Store) forKeys(template string, keys []driver.Key) (text string, values
 	return s.dialect.Compile(template, s.config.table).SQL + " WHERE " + strings.Join(conditions, " OR "), values
 }
 
-// textSender returns a sender for a statement that is not prepared.
-func (s executor) textSender(ctx context.Context) (sender, error) {
-	if s.tx != nil {
-		return s.inTransaction(s.tx), nil
-	}
-	return s.outside(ctx, false)
-}
-
 // readKeys returns the records of one or more keys, with only their numbers.
 func (s executor) readKeys(ctx context.Context, keys []driver.Key) (map[driver.Key]*row.Record, error) {
 	to, err := s.textSender(ctx)

@@ -72,19 +72,27 @@ func New[T any](limits Limits, send Send[T]) *Batcher[T] {
 	return &Batcher[T]{send: send, limits: limits, free: limits.Lanes}
 }
 
-// Do calls finish after the request has been in a batch, or instead of that. If the request has no answer, finish is to
-// send it alone.
-//
-// If ctx ends while the request is being sent, Do returns ctx.Err() and does not call finish. The request may still
-// take effect, and the caller must not touch it.
+// Do calls finish between [Batcher.Enter] and [Batcher.Leave], unless Enter returns an error.
 func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
+	defer b.Leave()
+	if err := b.Enter(ctx, request); err != nil {
+		return err
+	}
+	finish()
+	return nil
+}
+
+// Enter returns after the request has been in a batch, or at once if there is no crowd. If the request has no answer, the
+// caller sends it alone. Then it calls [Batcher.Leave], also after an error.
+//
+// If ctx ends while the request is being sent, Enter returns ctx.Err(). The request may still take effect, and the caller
+// must not touch it.
+func (b *Batcher[T]) Enter(ctx context.Context, request T) error {
+	b.callers.Add(1)
 	if ctx.Err() != nil || b.stopped.Load() {
-		finish()
-		return nil // nothing was sent, and finish reports any error
+		return nil // nothing was sent, and sending alone reports any error
 	}
 
-	b.callers.Add(1)
-	defer b.callers.Add(-1)
 	if g, place := b.join(request); g != nil {
 		select {
 		case <-g.done:
@@ -94,10 +102,11 @@ func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
 			}
 		}
 	}
-
-	finish()
 	return nil
 }
+
+// Leave says that a request has its answer, so that it does not count as a part of a crowd any more.
+func (b *Batcher[T]) Leave() { b.callers.Add(-1) }
 
 // join adds the request to the next batch. It returns nil if there is no crowd.
 func (b *Batcher[T]) join(request T) (g *group[T], place int) {
