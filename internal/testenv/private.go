@@ -56,12 +56,12 @@ func (p *Private) Kill() {
 	p.services("kill")
 }
 
-// services runs the script. The test must be in a folder two levels below the root of the checkout.
+// services runs the script.
 func (p *Private) services(verb string) string {
 	p.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join("..", "..", "scripts", "services"), verb, string(p.name))
+	cmd := exec.CommandContext(ctx, p.script(), verb, string(p.name))
 	for _, v := range os.Environ() {
 		if !strings.HasPrefix(v, "IDEM_TEST_") { // otherwise the script would use the shared server
 			cmd.Env = append(cmd.Env, v)
@@ -73,4 +73,19 @@ func (p *Private) services(verb string) string {
 		p.tb.Fatalf("scripts/services %s %s: %v\n%s", verb, p.name, err, out)
 	}
 	return string(out)
+}
+
+// script returns the path of scripts/services, which is in a folder above that of the test.
+func (p *Private) script() string {
+	p.tb.Helper()
+	folder, err := os.Getwd()
+	Must(p.tb, err)
+	for ; folder != filepath.Dir(folder); folder = filepath.Dir(folder) {
+		script := filepath.Join(folder, "scripts", "services")
+		if _, err := os.Stat(script); err == nil {
+			return script
+		}
+	}
+	p.tb.Fatal("the test does not run in a checkout: scripts/services is missing")
+	return ""
 }

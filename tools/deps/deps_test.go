@@ -9,6 +9,7 @@ import (
 	"go/token"
 	"io"
 	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -57,6 +58,14 @@ var rules = map[string]rule{
 	},
 	"conformance": {own: []string{".", "codec", "driver", "internal"}, modules: msgpack, std: []string{"testing"}},
 	"examples":    {own: []string{".", "codec", "driver", "drivers", "transports", "internal"}, modules: []string{""}, std: forbidden},
+
+	// The rooms of the SQL driver; docs/design.md has the picture.
+	"drivers/sql/internal/row":     {own: []string{"driver", "internal/record"}, std: []string{"database/sql"}},
+	"drivers/sql/internal/sqlconn": {own: []string{"driver", "internal"}, modules: []string{"github.com/jmoiron/sqlx"}, std: []string{"database/sql"}},
+	"drivers/sql/internal/dialect": {
+		own:     []string{"driver", "drivers/sql/internal/row", "drivers/sql/internal/sqlconn", "internal"},
+		modules: []string{"github.com/jmoiron/sqlx"}, std: []string{"database/sql"},
+	},
 
 	// A program links only the clients of the stores whose packages it imports.
 	"idemconfig":      {own: []string{".", "codec", "driver", "internal", "stores"}, modules: msgpack},
@@ -125,24 +134,54 @@ func TestSeparateModulesKeepToTheirLayer(t *testing.T) {
 	}
 
 	for folder, packages := range refused {
-		err := filepath.WalkDir(filepath.Join(root, folder), func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
-				return err
+		eachImport(t, folder, func(file, imported string) {
+			if isBelowAny(imported, packages) {
+				t.Errorf("%s must not import %s", file, imported)
 			}
-
-			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
-			testenv.Must(t, err)
-
-			for _, spec := range file.Imports {
-				if imported, _ := relative(strings.Trim(spec.Path.Value, `"`)); isBelowAny(imported, packages) {
-					t.Errorf("%s must not import %s", path, spec.Path.Value)
-				}
-			}
-
-			return nil
 		})
-		testenv.Must(t, err)
 	}
+}
+
+func TestOnlyTheListOfDialectsNamesADatabase(t *testing.T) {
+	t.Parallel()
+
+	const dialects = "drivers/sql/internal/dialect/"
+	listed := 0
+	eachImport(t, "drivers/sql", func(file, imported string) {
+		switch {
+		case !strings.HasPrefix(imported, dialects), imported == dialects+"stmt":
+		case file == "drivers/sql/dialects.go":
+			listed++
+		default:
+			t.Errorf("%s must not import %s: add a field to dialect.Dialect instead", file, imported)
+		}
+	})
+	if listed == 0 {
+		t.Error("drivers/sql/dialects.go imports no database")
+	}
+}
+
+// eachImport calls f for the imports of the files in and below a folder, except those of tests. Both paths are relative to
+// the main module.
+func eachImport(t *testing.T, folder string, f func(file, imported string)) {
+	t.Helper()
+
+	err := fs.WalkDir(os.DirFS(root), folder, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+
+		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root, path), nil, parser.ImportsOnly)
+		testenv.Must(t, err)
+
+		for _, spec := range file.Imports {
+			imported, _ := relative(strings.Trim(spec.Path.Value, `"`))
+			f(path, imported)
+		}
+
+		return nil
+	})
+	testenv.Must(t, err)
 }
 
 func ruleOf(path string) (rule, bool) {
@@ -284,9 +323,11 @@ func TestRules(t *testing.T) {
 		{"drivers/memory", module + "/driver", true},
 		{"drivers/memory", module, false},
 		{"drivers/sql", "database/sql", true},
-		{"drivers/sql/schema", "github.com/jmoiron/sqlx", true},
+		{"drivers/sql/internal/dialect/mysql", "github.com/jmoiron/sqlx", true},
 		{"drivers/sql", module + "/drivers/redis", false},
-		{"drivers/sql", module + "/drivers/sql/schema", true},
+		{"drivers/sql", module + "/drivers/sql/internal/row", true},
+		{"drivers/sql/internal/row", module + "/drivers/sql/internal/dialect", false},
+		{"drivers/sql/internal/sqlconn", module + "/drivers/sql/internal/row", false},
 		{"drivers/sql", "github.com/lib/pq", false},
 		{"drivers/sql", "github.com/go-sql-driver/mysql", false},
 		{"drivers/sql", "modernc.org/sqlite", false},
