@@ -8,7 +8,7 @@ require (
 	github.com/jackc/pgx/v5 v5.3.0
 	github.com/jmoiron/sqlx v1.3.5
 	github.com/lib/pq v1.10.9
-	github.com/redis/rueidis v1.0.55
+	github.com/redis/rueidis v1.0.59
 	github.com/vmihailenco/msgpack/v5 v5.4.0
 	go.uber.org/goleak v1.3.0
 	modernc.org/sqlite v1.50.1

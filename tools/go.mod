@@ -20,7 +20,7 @@ require (
 	github.com/nats-io/nats.go v1.55.0
 	github.com/redis/rueidis v1.0.79
 	github.com/yuin/goldmark v1.8.7
-	go.mongodb.org/mongo-driver/v2 v2.5.0
+	go.mongodb.org/mongo-driver/v2 v2.7.0
 	golang.org/x/mod v0.44.0
 	golang.org/x/tools v0.54.0
 	google.golang.org/grpc v1.85.0

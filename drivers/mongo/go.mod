@@ -4,7 +4,7 @@ go 1.25.0
 
 require github.com/idem-go/idem v0.0.0-20261226072710-76cdf0e2b8bd
 
-require go.mongodb.org/mongo-driver/v2 v2.5.0
+require go.mongodb.org/mongo-driver/v2 v2.7.0
 
 require (
 	github.com/klauspost/compress v1.17.6 // indirect
