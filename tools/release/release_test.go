@@ -53,7 +53,7 @@ func TestPinIsOneCommitUnlessARequiredVersionDoesNotExist(t *testing.T) {
 
 	for change, want := range map[string]string{
 		"echo >>README.md":  "0",
-		"echo >>execute.go": "1",
+		"echo >>idem.go": "1",
 		"go mod edit -require=" + rootPath + "@v0.0.0 transports/internal/rpc/go.mod": "2",
 	} {
 		before := shell(t, dir, nil, change+" && git commit --quiet --all --message change && git rev-parse HEAD")
@@ -83,7 +83,7 @@ func TestEachModuleCanBeInstalledFromMainAfterARelease(t *testing.T) {
 	dir, origin := clone(t)
 	var commands strings.Builder
 	testenv.Must(t, run(t.Context(), dir, "v1.99.0", &commands))
-	shell(t, dir, nil, commands.String()+"echo >>execute.go && git commit --all --message change")
+	shell(t, dir, nil, commands.String()+"echo >>idem.go && git commit --all --message change")
 	testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
 	shell(t, dir, nil, "git push origin main")
 
