@@ -18,9 +18,9 @@ type snippet struct {
 }
 
 // compile type-checks the Go code of all documents, and returns what is wrong with it. Each document with
-// snippets has a package in tools/docs/code. That package declares the names that the snippets assume,
-// such as an operation. These packages have a build tag, because without the snippets they have imports that
-// are not used.
+// snippets has a package in tools/docs/code, at the path that the document has in docs. That package declares
+// the names that the snippets assume, such as an operation. These packages have a build tag, because without
+// the snippets they have imports that are not used.
 func compile(docs map[string]*document) (problems []string, _ error) {
 	root, err := os.Getwd()
 	if err != nil {
@@ -32,7 +32,8 @@ func compile(docs map[string]*document) (problems []string, _ error) {
 		if len(d.snippets) == 0 {
 			continue
 		}
-		dir := filepath.Join(code, strings.ToLower(strings.TrimSuffix(filepath.Base(path), ".md")))
+		page := strings.TrimPrefix(filepath.ToSlash(path), "docs/")
+		dir := filepath.Join(code, strings.ToLower(strings.TrimSuffix(page, ".md")))
 		imports, err := importsOf(filepath.Join(dir, "names.go"))
 		if err != nil {
 			return nil, fmt.Errorf("%s has Go code: declare there what it uses: %w", path, err)

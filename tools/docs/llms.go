@@ -63,8 +63,8 @@ func llms(docs map[string]*document) ([]byte, error) {
 	}
 	b.WriteString("\n## Guides\n\n")
 	for _, path := range slices.Sorted(maps.Keys(docs)) {
-		if filepath.Dir(path) == "docs" {
-			fmt.Fprintf(&b, "- [%s](%s%s)\n", docs[path].title, guides, path)
+		if strings.HasPrefix(filepath.ToSlash(path), "docs/") {
+			fmt.Fprintf(&b, "- [%s](%s%s)\n", docs[path].title, guides, filepath.ToSlash(path))
 		}
 	}
 	return b.Bytes(), nil

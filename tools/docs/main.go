@@ -1,5 +1,6 @@
 // Command docs checks the Markdown files of the repository: links to other files and their headings,
-// lists, Go code, and spelling. It also checks that the guides and the examples use idem.Strict.
+// lists, Go code, and spelling. It also checks that the guides and the examples use idem.Strict and test
+// whether they have a transaction, and that each guide which another file names exists.
 // `make lint-docs` runs it. With -write it writes llms.txt, as `make llms` does.
 package main
 
@@ -57,6 +58,11 @@ func run(root string, write bool) error {
 		return err
 	}
 	problems = append(problems, lax...)
+	missing, err := checkPaths(docs)
+	if err != nil {
+		return err
+	}
+	problems = append(problems, missing...)
 	if old, err := os.ReadFile(llmsFile); err != nil || !bytes.Equal(old, reference) {
 		problems = append(problems, llmsFile+" is not up to date: run make llms")
 	}
@@ -90,7 +96,7 @@ func read(root string) (map[string]*document, error) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && path != "." && (d.Name()[0] == '.' || path == "bin" || d.Name() == "testdata"):
+		case d.IsDir() && isSkipped(path):
 			return filepath.SkipDir
 		case filepath.Ext(path) != ".md":
 			return nil
@@ -99,6 +105,12 @@ func read(root string) (map[string]*document, error) {
 		docs[path] = parse(source)
 		return err
 	})
+}
+
+// isSkipped reports whether a directory is hidden, or has built programs or test data.
+func isSkipped(dir string) bool {
+	name := filepath.Base(dir)
+	return dir != "." && (name[0] == '.' || dir == "bin" || name == "testdata")
 }
 
 func parse(source []byte) *document {

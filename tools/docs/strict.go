@@ -27,12 +27,17 @@ var needs = map[string][]string{
 	"idemconnect.Interceptor":         principals,
 }
 
-// checkStrict returns the calls in the documents and the examples that lack an option; see needs.
+// transactions are the functions whose second result says whether there is a transaction. A reader who ignores it gets a nil
+// pointer after a change of the guarantee.
+var transactions = []string{"idemsql.Tx", "idempgx.Tx", "idemmongo.Database"}
+
+// checkStrict returns the calls in the documents and the examples that lack an option or ignore a result; see needs and
+// transactions.
 func checkStrict(docs map[string]*document) (problems []string, _ error) {
 	for path, d := range docs {
 		for _, s := range d.snippets {
 			if source, err := s.file(path, ""); err == nil { // otherwise compile reports it
-				problems = append(problems, missingOptions(path, source)...)
+				problems = append(problems, unsafeCalls(path, source)...)
 			}
 		}
 	}
@@ -46,7 +51,7 @@ func checkStrict(docs map[string]*document) (problems []string, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		problems = append(problems, missingOptions(path, source)...)
+		problems = append(problems, unsafeCalls(path, source)...)
 	}
 	slices.Sort(problems)
 	return problems, nil
@@ -71,8 +76,8 @@ func exampleFiles() (paths []string, _ error) {
 	return paths, err
 }
 
-// missingOptions returns the calls in a Go file that lack an option.
-func missingOptions(path string, source []byte) (problems []string) {
+// unsafeCalls returns the calls in a Go file that lack an option or ignore a result.
+func unsafeCalls(path string, source []byte) (problems []string) {
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, path, source, parser.SkipObjectResolution)
 	if err != nil {
@@ -85,6 +90,9 @@ func missingOptions(path string, source []byte) (problems []string) {
 		case *ast.AssignStmt:
 			if name, ok := n.Lhs[0].(*ast.Ident); ok {
 				variables[name.Name] = append(variables[name.Name], n.Rhs[0])
+			}
+			if ignoresMissingTransaction(n) {
+				problems = append(problems, fmt.Sprintf("%s: check the second result of %s", files.Position(n.Pos()), types.ExprString(n.Rhs[0])))
 			}
 		case *ast.CallExpr:
 			function := types.ExprString(n.Fun)
@@ -102,6 +110,15 @@ func missingOptions(path string, source []byte) (problems []string) {
 		problems = append(problems, path+": WithReconcile needs WithReconcileAfter")
 	}
 	return problems
+}
+
+// ignoresMissingTransaction reports whether the statement has the form tx, _ := idemsql.Tx(ctx).
+func ignoresMissingTransaction(statement *ast.AssignStmt) bool {
+	call, ok := statement.Rhs[0].(*ast.CallExpr)
+	if !ok || !slices.Contains(transactions, types.ExprString(call.Fun)) {
+		return false
+	}
+	return len(statement.Lhs) == 2 && types.ExprString(statement.Lhs[1]) == "_"
 }
 
 // mentions reports whether the code has one of the names.

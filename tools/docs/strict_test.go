@@ -20,9 +20,24 @@ func TestCodeThatIsNotStrictOrWouldBeRefusedIsFound(t *testing.T) {
 		`idem.NewOperation("a", store, g, idem.Strict())`: "",
 		`opts := []O{idem.Strict()}; idem.NewOperation("a", store, g, opts...)`: "",
 	} {
-		got := strings.Join(missingOptions("a.go", []byte("package a\nfunc _() { "+code+" }")), "\n")
+		got := strings.Join(unsafeCalls("a.go", []byte("package a\nfunc _() { "+code+" }")), "\n")
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s has the problems %q, want %q", code, got, want)
+		}
+	}
+}
+
+func TestCodeThatIgnoresAMissingTransactionIsFound(t *testing.T) {
+	t.Parallel()
+	for code, want := range map[string]int{
+		`tx, _ := idemsql.Tx(ctx)`:                1,
+		`tx, _ = idempgx.Tx(r.Context())`:         1,
+		`db, _ := idemmongo.Database(ctx)`:        1,
+		`tx, ok := idemsql.Tx(ctx)`:               0,
+		`if _, ok := idempgx.Tx(ctx); ok { f() }`: 0,
+	} {
+		if got := unsafeCalls("a.go", []byte("package a\nfunc _() { "+code+" }")); len(got) != want {
+			t.Errorf("%s has the problems %q, want %d", code, got, want)
 		}
 	}
 }

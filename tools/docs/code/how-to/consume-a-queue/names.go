@@ -1,0 +1,33 @@
+//go:build snippets
+
+package guide
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/idemnats"
+	"github.com/idem-go/idem/transports/idemqueue"
+)
+
+type Message struct{}
+
+type Order struct{}
+
+type Entry struct{ Account string }
+
+var (
+	ledger   *idem.Operation
+	key      idem.KeyFunc[Entry]
+	book     func(context.Context, Entry) error
+	consumer jetstream.Consumer
+	charge   func(context.Context, jetstream.Msg) error
+	handle   func(context.Context, Message) idemqueue.Decision
+	ctx      context.Context
+	orders   *idem.Operation
+	err      error
+)

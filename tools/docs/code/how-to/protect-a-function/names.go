@@ -1,0 +1,21 @@
+//go:build snippets
+
+package guide
+
+import (
+	"context"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+)
+
+type Order struct{ ID int64 }
+
+var (
+	ctx         context.Context
+	payments    *idem.Operation
+	store       driver.Driver
+	order       Order
+	charge      func(context.Context) (string, error)
+	chargeOrder func(context.Context, Order) (string, error)
+)

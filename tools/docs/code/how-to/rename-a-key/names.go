@@ -1,0 +1,7 @@
+//go:build snippets
+
+package guide
+
+import (
+	"github.com/idem-go/idem"
+)

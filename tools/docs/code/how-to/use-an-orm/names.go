@@ -1,0 +1,34 @@
+//go:build snippets
+
+package guide
+
+import (
+	"context"
+	"database/sql"
+
+	"entgo.io/ent/dialect"
+	entsql "entgo.io/ent/dialect/sql"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jmoiron/sqlx"
+	"github.com/uptrace/bun"
+	"gorm.io/gorm"
+
+	idempgx "github.com/idem-go/idem/drivers/pgx"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+)
+
+type Manager struct {
+	pool  *pgxpool.Pool
+	store *idempgx.Store
+}
+
+type Conn interface {
+	Begin(ctx context.Context) (pgx.Tx, error)
+}
+
+var (
+	ctx   context.Context
+	store *idemsql.Store
+	pool  *pgxpool.Pool
+)

@@ -1,0 +1,5 @@
+//go:build snippets
+
+package guide
+
+import _ "github.com/jackc/pgx/v5/stdlib"
