@@ -10,68 +10,99 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-func TestGuideShowsThisProgram(t *testing.T) {
+func TestTutorialShowsThisProgram(t *testing.T) {
 	t.Parallel()
-	program, err := os.ReadFile("main.go")
+	tutorial, err := os.ReadFile("../../docs/tutorial.md")
 	testenv.Must(t, err)
-	guide, err := os.ReadFile("../../docs/getting-started.md")
-	testenv.Must(t, err)
-	_, source, _ := strings.Cut(string(program), "\n") // the guide leaves out the first line, which is the package comment
-	if !strings.Contains(string(guide), "```go\n"+source+"```\n") {
-		t.Error("docs/getting-started.md shows another program than main.go")
+	files := []string{"shop.go", "main.go", "shop_test.go"}
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		testenv.Must(t, err)
+		_, code, _ := strings.Cut(string(source), "package main\n") // the tutorial leaves out the package comment
+		if !strings.Contains(string(tutorial), "```go\npackage main\n"+code+"```\n") {
+			t.Errorf("docs/tutorial.md shows another program than %s", file)
+		}
+	}
+	if blocks := strings.Count(string(tutorial), "```go\n"); blocks != len(files) {
+		t.Errorf("docs/tutorial.md has %d blocks of Go code, want %d", blocks, len(files))
 	}
 }
 
-// TestPaymentIsBookedOnceThoughTheServiceIsKilled follows the steps of the guide.
 func TestPaymentIsBookedOnceThoughTheServiceIsKilled(t *testing.T) {
 	t.Parallel()
 	url, db := database(t)
 	address := testenv.Address(t)
-	slow := build(t, address, "	w.WriteHeader(http.StatusCreated)\n", "	fmt.Println(\"booked\")\n	select {}\n")
-	program := build(t, address, "", "")
+	slow := build(t, address, "shop.go", "	w.WriteHeader(http.StatusCreated)\n", "	println(\"before the commit\")\n	select {}\n")
+	program := build(t, address, "shop.go", "", "")
 
-	service, out := start(t, slow, url)
-	booked := make(chan struct{})
-	go func() { // this client gets no response
-		for {
-			_, _, _ = send(address, "order-8")
-			select {
-			case <-booked:
-				return
-			case <-time.After(10 * time.Millisecond): // the service may still be starting
-			}
-		}
+	first := start(t, slow, url, address)
+	gone := make(chan struct{})
+	go func() {
+		defer close(gone)
+		_, _ = send(address, "ann", "order-8") // this client gets no response
 	}()
-	line, err := out.ReadString('\n')
-	testenv.Must(t, err)
-	if close(booked); line != "booked\n" {
-		t.Fatalf("the service printed %q, want \"booked\"", line)
-	}
-	testenv.Must(t, service.Process.Kill())
-	_ = service.Wait()
+	first.await(t, "before the commit")
+	first.kill(t)
+	<-gone
 
-	start(t, program, url)
-	var first string
-	for began := time.Now(); first == ""; time.Sleep(50 * time.Millisecond) {
-		body, _, err := send(address, "order-8")
-		if err == nil && strings.HasPrefix(body, `{"payment":`) { // otherwise the service is starting, or the old transaction is still open
-			first = body
-		} else if time.Since(began) > time.Minute {
-			t.Fatalf("no payment within a minute: the last response was %q, %v", body, err)
-		}
+	start(t, program, url, address)
+	booked := pay(t, address, "ann", "order-8")
+	again := pay(t, address, "ann", "order-8")
+	if again.body != booked.body || !again.replayed {
+		t.Errorf("the duplicate got %+v, want a replay of %+v", again, booked)
 	}
-	again, replayed, err := send(address, "order-8")
-	var rows int
-	testenv.Must(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM payments").Scan(&rows))
-	if err != nil || again != first || replayed != "true" || rows != 1 {
-		t.Errorf("first %q, then %q (replayed: %q), %v; %d payments are booked", first, again, replayed, err, rows)
+	wantPayments(t, db, 1)
+}
+
+func TestEventIsSentThoughTheServiceIsKilledAfterTheCommit(t *testing.T) {
+	t.Parallel()
+	url, db := database(t)
+	address := testenv.Address(t)
+	hanging := build(t, address, "main.go", "	log.Printf(\"event", "	println(\"after the commit\")\n	time.Sleep(time.Hour)\n	log.Printf(\"event")
+	program := build(t, address, "main.go", "", "")
+
+	first := start(t, hanging, url, address)
+	booked := pay(t, address, "ann", "order-8")
+	first.await(t, "after the commit")
+	first.kill(t)
+
+	var p payment
+	testenv.Must(t, json.Unmarshal([]byte(booked.body), &p))
+	start(t, program, url, address).await(t, "payment "+p.ID+" was booked")
+	wantPayments(t, db, 1)
+}
+
+func TestCustomersHaveTheirOwnKeysAndASignalLosesNoEvent(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no SIGTERM")
+	}
+	url, db := database(t)
+	address := testenv.Address(t)
+	running := start(t, build(t, address, "main.go", "", ""), url, address)
+
+	stranger, err := send(address, "", "order-7")
+	if err != nil || stranger.status != http.StatusForbidden {
+		t.Errorf("a request without a customer got %+v, %v, want 403", stranger, err)
+	}
+	pay(t, address, "ann", "order-7")
+	pay(t, address, "bob", "order-7")
+	wantPayments(t, db, 2)
+
+	testenv.Must(t, running.cmd.Process.Signal(syscall.SIGTERM))
+	running.await(t, "was booked")
+	running.await(t, "was booked")
+	if err := running.wait(t); err != nil {
+		t.Errorf("the service has ended with %v, want the status 0", err)
 	}
 }
 
@@ -96,22 +127,39 @@ func database(t *testing.T) (url string, db *sql.DB) {
 	return url, db
 }
 
-// build builds the program with another address. If old is not empty, its first occurrence in the
-// source is replaced.
-func build(t *testing.T, address, old, replacement string) (program string) {
+func wantPayments(t *testing.T, db *sql.DB, want int) {
 	t.Helper()
-	source, err := os.ReadFile("main.go")
-	testenv.Must(t, err)
-	text := strings.ReplaceAll(string(source), "localhost:8080", address)
-	if old != "" {
-		text = strings.Replace(text, old, replacement, 1)
+	var got int
+	testenv.Must(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM payments").Scan(&got))
+	if got != want {
+		t.Errorf("got %d payments, want %d", got, want)
 	}
+}
+
+// build builds the program with another address, and with a short lease for events. If old is not empty, its first
+// occurrence in the file is replaced.
+func build(t *testing.T, address, file, old, replacement string) (program string) {
+	t.Helper()
 	dir := t.TempDir()
-	changed := filepath.Join(dir, "main.go")
-	testenv.Must(t, os.WriteFile(changed, []byte(text), 0o600))
-	original, err := filepath.Abs("main.go")
-	testenv.Must(t, err)
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{original: changed}})
+	always := strings.NewReplacer("localhost:8080", address, "idem.AtLeastOnce,", "idem.AtLeastOnce, idem.WithLeaseTTL(6*time.Second),")
+	replaced := map[string]string{}
+	for _, name := range []string{"main.go", "shop.go"} {
+		source, err := os.ReadFile(name)
+		testenv.Must(t, err)
+		text := always.Replace(string(source))
+		if name == file {
+			if !strings.Contains(text, old) {
+				t.Fatalf("%s does not contain %q", name, old)
+			}
+			text = strings.Replace(text, old, replacement, 1)
+		}
+		original, err := filepath.Abs(name)
+		testenv.Must(t, err)
+		replaced[original] = filepath.Join(dir, name)
+		testenv.Must(t, os.WriteFile(replaced[original], []byte(text), 0o600))
+	}
+
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": replaced})
 	testenv.Must(t, err)
 	testenv.Must(t, os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
 	program = filepath.Join(dir, "shop")
@@ -122,29 +170,103 @@ func build(t *testing.T, address, old, replacement string) (program string) {
 	return program
 }
 
-func start(t *testing.T, program, url string) (*exec.Cmd, *bufio.Reader) {
+// service is a running program. Its test fails if it logs a warning.
+type service struct {
+	cmd *exec.Cmd
+	log *bufio.Scanner
+}
+
+// start returns when the program answers at the address.
+func start(t *testing.T, program, url, address string) service {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program)
 	cmd.Env = append(os.Environ(), "DATABASE_URL="+url)
-	cmd.Stderr = testenv.Quiet(t)
-	out, err := cmd.StdoutPipe()
+	stderr, err := cmd.StderrPipe()
 	testenv.Must(t, err)
 	testenv.Must(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	return cmd, bufio.NewReader(out)
+	s := service{cmd: cmd, log: bufio.NewScanner(stderr)}
+	t.Cleanup(func() { _ = s.wait(t) }) // the end of the test's context has killed it
+
+	s.await(t, "listening on")
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		_, err := send(address, "ann", "") // without a key, nothing is booked
+		if err == nil {
+			return s
+		}
+		if time.Since(began) > time.Minute {
+			t.Fatalf("no response within a minute: %v", err)
+		}
+	}
 }
 
-func send(address, key string) (body, replayed string, err error) {
+// await reads the log up to the next line that contains the text.
+func (s service) await(t *testing.T, text string) {
+	t.Helper()
+	for s.log.Scan() {
+		checkLine(t, s.log.Text())
+		if strings.Contains(s.log.Text(), text) {
+			return
+		}
+	}
+	t.Fatalf("the service has ended without logging %q", text)
+}
+
+func (s service) kill(t *testing.T) {
+	t.Helper()
+	testenv.Must(t, s.cmd.Process.Kill())
+	_ = s.wait(t)
+}
+
+// wait reads the rest of the log, and returns how the program has ended.
+func (s service) wait(t *testing.T) error {
+	t.Helper()
+	for s.log.Scan() {
+		checkLine(t, s.log.Text())
+	}
+	return s.cmd.Wait()
+}
+
+// checkLine fails the test for a warning. It looks for the spaces too, because a random ID can contain the letters.
+func checkLine(t *testing.T, line string) {
+	t.Helper()
+	t.Log(line)
+	if strings.Contains(line, " WARN ") {
+		t.Error("the program has logged a warning")
+	}
+}
+
+type response struct {
+	status   int
+	body     string
+	replayed bool
+}
+
+// pay repeats a request until it has succeeded. The transaction of a killed service may still be open at first.
+func pay(t *testing.T, address, customer, key string) response {
+	t.Helper()
+	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		res, err := send(address, customer, key)
+		if err == nil && res.status == http.StatusCreated {
+			return res
+		}
+		if time.Since(began) > time.Minute {
+			t.Fatalf("no payment within a minute: the last response was %+v, %v", res, err)
+		}
+	}
+}
+
+func send(address, customer, key string) (response, error) {
 	r, err := http.NewRequest(http.MethodPost, "http://"+address+"/payments", strings.NewReader(`{"cents":500}`))
 	if err != nil {
-		return "", "", err
+		return response{}, err
 	}
+	r.Header.Set("X-Customer", customer)
 	r.Header.Set("Idempotency-Key", key)
 	res, err := http.DefaultClient.Do(r)
 	if err != nil {
-		return "", "", err
+		return response{}, err
 	}
 	defer res.Body.Close()
-	all, err := io.ReadAll(res.Body)
-	return string(all), res.Header.Get("Idempotency-Replayed"), err
+	body, err := io.ReadAll(res.Body)
+	return response{status: res.StatusCode, body: string(body), replayed: res.Header.Get("Idempotency-Replayed") == "true"}, err
 }
