@@ -14,7 +14,7 @@ builds:
     goarch: [amd64, arm64]
 
 archives:
-  - files: [LICENSE, docs/command.md]
+  - files: [LICENSE, docs/reference/command.md]
     format_overrides:
       - goos: windows
         formats: [zip]

@@ -20,7 +20,7 @@ import (
 // default.
 //
 // The default recognises the errors of common clients by what they carry, such as an SQLSTATE, an
-// HTTP or gRPC status, or a method Temporary; docs/failures.md lists the clients. It returns
+// HTTP or gRPC status, or a method Temporary; docs/reference/known-errors.md lists the clients. It returns
 //
 //   - KindInfrastructure for context errors, timeouts, network and connection errors, a full or
 //     failing disk, a server that is overloaded, locked or failing, and every error whose method

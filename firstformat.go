@@ -13,7 +13,7 @@ import (
 )
 
 // WithFirstFormat sets whether calls look for records of the first format, which kept the keys of
-// wrapped functions and HTTP routes in other scopes; see docs/compatibility.md. Looking costs a
+// wrapped functions and HTTP routes in other scopes; see docs/internals/formats.md. Looking costs a
 // read for each such call. Pass false when those records have expired, and for a function that was
 // added later: the first format did not store the names of functions, so the new function would get
 // the outcomes of the old ones. Default: the SQL and Redis stores find out whether they were used

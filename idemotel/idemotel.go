@@ -5,7 +5,7 @@
 //		idem.WithObserver(telemetry.Observer()), idem.WithOwner(idemotel.Owner))
 //
 // Each call has a span. If a call returns a stored outcome, its span has a link to the span of
-// the call that ran the function. docs/observability.md describes the metrics and their
+// the call that ran the function. docs/reference/metrics.md describes the metrics and their
 // attributes, and suggests alerts.
 package idemotel
 

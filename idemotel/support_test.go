@@ -40,7 +40,7 @@ func newRecorder(tb testing.TB) *recorder {
 	return r
 }
 
-// operation returns the operation "payments", with telemetry as in docs/observability.md.
+// operation returns the operation "payments", with telemetry as in docs/how-to/monitor.md.
 func (r *recorder) operation(tb testing.TB, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	tb.Helper()
 	op := stores.Operation(tb, "payments", r.Store(d), g,

@@ -12,12 +12,12 @@ import (
 
 func TestFileInTheGuideIsValid(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/gateway.md")
+	guide, err := os.ReadFile("../../docs/how-to/run-the-gateway.md")
 	testenv.Must(t, err)
 	_, rest, found := strings.Cut(string(guide), "```yaml\n")
 	example, _, _ := strings.Cut(rest, "```")
 	if !found {
-		t.Fatal("docs/gateway.md contains no configuration file")
+		t.Fatal("docs/how-to/run-the-gateway.md contains no configuration file")
 	}
 	path := filepath.Join(t.TempDir(), "idem.yaml")
 	testenv.Must(t, os.WriteFile(path, []byte(example), 0o600))

@@ -1,5 +1,5 @@
 // Command idem shows and changes the records of idempotent operations, and makes HTTP services
-// safe to retry. docs/command.md describes it.
+// safe to retry. docs/reference/command.md describes it.
 package main
 
 import (
@@ -24,7 +24,7 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
-// The exit statuses. docs/command.md lists them.
+// The exit statuses. docs/reference/command.md lists them.
 const (
 	exitDone       = 0
 	exitFailed     = 1

@@ -25,7 +25,7 @@ func serveCommand() *cobra.Command {
 		Use:   "serve",
 		Short: "Make the requests of an HTTP service safe to retry",
 		Long: `serve is a reverse proxy for an HTTP service. It supports the Idempotency-Key header, so that clients can safely repeat
-requests. docs/gateway.md describes it.`,
+requests. docs/how-to/run-the-gateway.md describes it.`,
 		Example: "  idem serve --upstream http://127.0.0.1:9000",
 		Args:    takesNone,
 	}

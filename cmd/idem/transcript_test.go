@@ -22,13 +22,13 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// TestTranscriptsInTheGuidesAreTrue runs the commands of docs/command.md.
+// TestTranscriptsInTheGuidesAreTrue runs the commands of docs/reference/command.md.
 func TestTranscriptsInTheGuidesAreTrue(t *testing.T) {
 	t.Parallel()
-	runTranscripts(t, "../../docs/command.md", storeVariable+"="+guideStore(t), "URL="+guideAPI(t))
+	runTranscripts(t, "../../docs/reference/command.md", storeVariable+"="+guideStore(t), "URL="+guideAPI(t))
 }
 
-// TestOperatorResolvesAPaymentAfterTheGatewayWasKilled runs the commands of docs/unknown-outcomes.md.
+// TestOperatorResolvesAPaymentAfterTheGatewayWasKilled runs the commands of docs/how-to/settle-an-unknown-outcome.md.
 // The gateway was killed while the service was working on the payment pay-42.
 func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 	t.Parallel()
@@ -48,7 +48,7 @@ func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 	testenv.Must(t, err)
 	p.endLeases()
 	p.restart()
-	runTranscripts(t, "../../docs/unknown-outcomes.md", storeVariable+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
+	runTranscripts(t, "../../docs/how-to/settle-an-unknown-outcome.md", storeVariable+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
 	if n := arrived(t, service, "/slow"); n != "1" {
 		t.Errorf("the service got the payment %s times, want once", n)
 	}

@@ -73,7 +73,7 @@ func (queryTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.Trace
 
 func (queryTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
-// docs/performance.md contains these numbers. Those of first calls include the function's INSERT.
+// docs/reference/performance.md contains these numbers. Those of first calls include the function's INSERT.
 func TestNumberOfRoundTripsOfExactlyOnce(t *testing.T) {
 	t.Parallel()
 	begin := 1

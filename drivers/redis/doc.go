@@ -10,12 +10,12 @@
 // closes it.
 //
 // The store supports AtLeastOnce and AtMostOnce. Both hold as long as the server keeps the writes that it has
-// acknowledged. [Store.Verify] checks that the server is configured to keep them. docs/redis.md says which writes can
+// acknowledged. [Store.Verify] checks that the server is configured to keep them. docs/reference/redis.md says which writes can
 // be lost, and how to prevent it.
 //
 // Each claim, renewal, completion or release is one script on one key, and uses the clock of the server. A call that
 // runs a function normally takes two round trips. A replay takes one, and writes nothing. Steps and resumable calls also
-// use indexes; see docs/redis.md.
+// use indexes; see docs/reference/redis.md.
 //
 // # Known limits
 //

@@ -36,7 +36,8 @@ func (s *Store) watch(ctx context.Context, k driver.Key, answer *driver.ClaimRes
 
 	leaseEnd := answer.DecidedAt.Add(answer.LeaseLeft).UnixMicro()
 	if _, err := s.askAll(ctx, s.unfinishedIndex(k.Scope).setAt(generation{k, answer.Generation}, leaseEnd, condition...)); err != nil {
-		return opaque("idemredis: claim: the key cannot be indexed for resuming (if a command is refused, see the permissions in docs/redis.md): %v", err)
+		return opaque("idemredis: claim: the key cannot be indexed for resuming "+
+			"(if a command is refused, see the permissions in docs/reference/servers.md): %v", err)
 	}
 	return nil
 }

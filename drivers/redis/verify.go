@@ -13,7 +13,7 @@ import (
 )
 
 // Verify implements [driver.Verifier]. It checks that the client's Redis user may run the scripts, and that the
-// settings of every master can uphold the guarantees. docs/redis.md explains the settings. A master that does not
+// settings of every master can uphold the guarantees. docs/reference/redis.md explains the settings. A master that does not
 // answer is an error for AtMostOnce, and otherwise a warning. Replicas are not checked, so give them the same settings.
 //
 // Verify sends scripts, INFO and CONFIG GET. If the server forbids INFO or CONFIG GET, Verify cannot check the
@@ -63,7 +63,7 @@ func (v *verification) run(ctx context.Context) error {
 	_, err := v.Inspect(ctx, driver.InspectParams{Key: driver.Key{Scope: "verify", ID: "verify"}})
 	switch {
 	case isKind(err, failure.Denied):
-		v.faultf("The user has no permission to run the scripts (%w). Grant the permissions that docs/redis.md lists.", err)
+		v.faultf("The user has no permission to run the scripts (%w). Grant the permissions that docs/reference/servers.md lists.", err)
 		return nil
 	case isKind(err, failure.Wrong):
 		v.faultf("The server does not run scripts as Redis 6.2 does (%w).", err)
@@ -98,7 +98,7 @@ func (v *verification) run(ctx context.Context) error {
 // tryWrites runs the writing commands of a call on a key that is no record, and warns if the server refuses one.
 func (v *verification) tryWrites(ctx context.Context) {
 	if err := v.client.Do(ctx, verifyScript.full(v.prefix+"verify", nil))[0].Err; err != nil {
-		v.warnf("The server refuses a write (%v), so calls fail or lose their outcomes. docs/redis.md lists the permissions.", err)
+		v.warnf("The server refuses a write (%v), so calls fail or lose their outcomes. docs/reference/servers.md lists the permissions.", err)
 	}
 }
 

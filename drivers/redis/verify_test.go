@@ -201,11 +201,11 @@ func TestPermissionsInTheGuideAreEnough(t *testing.T) {
 	testenv.Must(t, b.list(driver.ListParams{Limit: 10}))
 
 	do(t, server.dial(), "ACL", "SETUSER", "app", "-evalsha")
-	if text, unfit := b.verdictOf(driver.AtLeastOnce); !unfit || !strings.Contains(text, "docs/redis.md") {
+	if text, unfit := b.verdictOf(driver.AtLeastOnce); !unfit || !strings.Contains(text, "docs/reference/servers.md") {
 		t.Errorf("without EVALSHA: unfit %v, %q", unfit, text)
 	}
 	do(t, server.dial(), "ACL", "SETUSER", "app", "+evalsha", "resetkeys")
-	if text, unfit := b.verdictOf(driver.AtLeastOnce); !unfit || !strings.Contains(text, "docs/redis.md") {
+	if text, unfit := b.verdictOf(driver.AtLeastOnce); !unfit || !strings.Contains(text, "docs/reference/servers.md") {
 		t.Errorf("without the keys: unfit %v, %q", unfit, text)
 	}
 	op, err := idem.NewOperation("payments", s, idem.AtLeastOnce)

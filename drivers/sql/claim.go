@@ -17,7 +17,7 @@ import (
 // two of its statements.
 const claimTries = 16
 
-// Claim implements [driver.Driver]. docs/performance.md says how many statements it takes on each database.
+// Claim implements [driver.Driver]. docs/reference/performance.md says how many statements it takes on each database.
 func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	if err := p.Validate(); err != nil {
 		return driver.ClaimResult{}, err

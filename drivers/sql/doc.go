@@ -12,15 +12,15 @@
 // It supports all three guarantees. Under ExactlyOnce, the claim, the effect and the outcome are committed in one
 // transaction. The function gets this transaction from its context; see [Tx], [InTx] and [Store.Join].
 //
-// docs/sql.md describes the settings and the privileges for each database. docs/performance.md says how many
-// statements a call takes.
+// docs/reference/sql.md describes the settings for each database, and docs/reference/servers.md the privileges.
+// docs/reference/performance.md says how many statements a call takes.
 //
 // # Known limits
 //
 //   - While functions hold all connections of the pool, leases cannot be renewed, and calls inside transactions fail.
 //     See [WithSecondPool].
 //   - A connection pooler in transaction mode may need [WithoutPreparedStatements] and a setting of the Go driver.
-//     docs/sql.md lists them for each version of PgBouncer.
+//     docs/reference/sql.md lists them for each version of PgBouncer.
 //   - On MySQL and MariaDB, a duplicate waits in the server, for up to innodb_lock_wait_timeout, if either the
 //     duplicate or the original call uses [Store.Join].
 //   - On MySQL and MariaDB, a statement like CREATE TABLE commits what the function has written before.

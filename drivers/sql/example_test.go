@@ -2,6 +2,7 @@ package idemsql_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -35,7 +36,10 @@ func Example() {
 
 	for range 2 { // the client retries
 		fmt.Println(idem.Execute(context.Background(), "order-7", func(ctx context.Context) (id int, err error) {
-			tx, _ := idemsql.Tx(ctx)
+			tx, ok := idemsql.Tx(ctx)
+			if !ok {
+				return 0, errors.New("only an ExactlyOnce operation has a transaction")
+			}
 			err = tx.GetContext(ctx, &id, "INSERT INTO payments (cents) VALUES (500) RETURNING id")
 			return id, err
 		}, idem.On(payments)))

@@ -22,7 +22,7 @@ type Step struct {
 }
 
 // Steps returns the steps that create the tables of a store, for programs that change their schema with a tool other
-// than [Store.Migrate]. docs/sql.md shows how to use them with goose, golang-migrate and Atlas. Only the option
+// than [Store.Migrate]. docs/reference/sql.md shows how to use them with goose, golang-migrate and Atlas. Only the option
 // [WithTable] has an effect.
 func Steps(d Dialect, opts ...Option) ([]Step, error) {
 	c, err := configure(opts)

@@ -1,4 +1,4 @@
-# Alerts for programs that use idemotel. docs/operations.md says what each of them means and what to do first.
+# Alerts for programs that use idemotel. docs/reference/alerts.md says what each of them means and what to do first.
 #
 # severity: critical   calls fail, or a function may run twice: somebody has to act at once
 # severity: warning    somebody should look at it today
@@ -20,7 +20,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.idem_operation }}: nobody knows whether a function has had its effect"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemRunsWithoutProtection
         expr: |
@@ -34,7 +34,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.idem_operation }}: functions run without protection against duplicates"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemOutcomeNotRecorded
         expr: |
@@ -48,7 +48,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.idem_operation }}: a function has run, and the store does not know how it ended"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemOutcomeUnreadable
         expr: |
@@ -62,7 +62,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.idem_operation }}: this version of the program cannot read stored outcomes"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemTransactionMisused
         expr: |
@@ -76,7 +76,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.idem_operation }}: an effect and its outcome may not be in one transaction"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemStoreFailing
         expr: |
@@ -87,7 +87,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.idem_operation }}: {{ $value | humanizePercentage }} of the calls fail because of the store"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemLeaseLost
         expr: |
@@ -101,7 +101,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.idem_operation }}: a function was cancelled because its lease ended"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemNotResumed
         expr: |
@@ -115,7 +115,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.idem_operation }}: an unfinished function cannot be resumed"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemDeadLetter
         expr: |
@@ -129,7 +129,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.idem_operation }}: a message or a call of Later was given up"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemUnknownOutcomeAcknowledged
         expr: |
@@ -143,7 +143,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.idem_operation }}: a message counts as done although its handler may not have finished"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemHazard
         expr: |
@@ -157,7 +157,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.idem_operation }}: the program uses a form that can repeat an effect, or give one caller the answer of another"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemRepeatedFailures
         expr: |
@@ -167,7 +167,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.idem_operation }}: messages or calls of Later keep failing"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemCallsWaiting
         expr: |
@@ -176,7 +176,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.idem_operation }}: a call of {{ $labels.idem_function }} has waited for {{ $value | humanizeDuration }}"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
 
       - alert: IdemStoreSlow
         expr: |
@@ -186,4 +186,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.idem_store }}: one of 100 requests takes longer than {{ $value | humanizeDuration }}"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/operations.md#alerts
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md

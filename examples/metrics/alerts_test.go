@@ -158,13 +158,13 @@ func (p *program) query(t *testing.T, expr string) promql.Vector {
 
 func TestEachAlertIsInTheGuide(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/operations.md")
+	guide, err := os.ReadFile("../../docs/reference/alerts.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range readAlerts(t) {
 		if !strings.Contains(string(guide), "| `"+a.Alert+"` | "+a.Labels["severity"]+" |") {
-			t.Errorf("docs/operations.md does not describe the alert %s with the severity %s", a.Alert, a.Labels["severity"])
+			t.Errorf("docs/reference/alerts.md does not describe the alert %s with the severity %s", a.Alert, a.Labels["severity"])
 		}
 	}
 }

@@ -5,7 +5,7 @@
 //	curl localhost:9464/metrics
 //
 // This folder also contains alerts for Prometheus (alerts.yaml) and a dashboard for Grafana
-// (dashboard.json). You can use them for every program with idemotel; see docs/observability.md.
+// (dashboard.json). You can use them for every program with idemotel; see docs/how-to/monitor.md.
 package main
 
 import (

@@ -16,13 +16,13 @@ func TestGuideShowsCodeThatRuns(t *testing.T) {
 		return string(text)
 	}
 	source := read("shop.go") + read("shop_test.go") + read("../../integration/doors/guide_test.go") // this module does not require Fiber
-	blocks := strings.Split(read("../../docs/testing.md"), "```go\n")[1:]
+	blocks := strings.Split(read("../../docs/how-to/test-crashes.md"), "```go\n")[1:]
 	if len(blocks) == 0 {
-		t.Error("docs/testing.md has no Go code")
+		t.Error("docs/how-to/test-crashes.md has no Go code")
 	}
 	for _, block := range blocks {
 		if code, _, _ := strings.Cut(block, "```"); !strings.Contains(source, code) {
-			t.Errorf("docs/testing.md shows code that no test runs:\n%s", code)
+			t.Errorf("docs/how-to/test-crashes.md shows code that no test runs:\n%s", code)
 		}
 	}
 }

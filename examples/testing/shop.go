@@ -1,4 +1,4 @@
-// Package shop is the code that docs/testing.md tests. The tests of that guide are in shop_test.go.
+// Package shop is the code that docs/how-to/test-crashes.md tests. The tests of that guide are in shop_test.go.
 package shop
 
 import (

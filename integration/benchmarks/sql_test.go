@@ -27,7 +27,7 @@ import (
 // benchmark.
 const recordsEnv = "IDEM_BENCH_RECORDS"
 
-// connections is the size of a pool, as in docs/sql.md.
+// connections is the size of a pool, as in docs/reference/sql.md.
 const connections = 20
 
 type sqlServer struct {

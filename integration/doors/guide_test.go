@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// docs/testing.md shows this test.
+// docs/how-to/test-crashes.md shows this test.
 func TestFiberChargesOnce(t *testing.T) {
 	t.Parallel()
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {

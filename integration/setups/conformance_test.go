@@ -21,7 +21,7 @@ import (
 )
 
 // The SQL stores have WithPassiveHooks. Without it, a leased claim waits in the server for a transaction of its own process,
-// and loses that time from its lease; see docs/sql.md. The random programs run with the option and without it.
+// and loses that time from its lease; see docs/reference/sql.md. The random programs run with the option and without it.
 
 // opener opens a store on a table, or with a prefix.
 type opener func(tb testing.TB, dsn, table string) driver.Driver

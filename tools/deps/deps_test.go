@@ -59,7 +59,7 @@ var rules = map[string]rule{
 	"conformance": {own: []string{".", "codec", "driver", "internal"}, modules: msgpack, std: []string{"testing"}},
 	"examples":    {own: []string{".", "codec", "driver", "drivers", "transports", "internal"}, modules: []string{""}, std: forbidden},
 
-	// The rooms of the SQL driver; docs/design.md has the picture.
+	// The rooms of the SQL driver; docs/internals/design.md has the picture.
 	"drivers/sql/internal/row":     {own: []string{"driver", "internal/record"}, std: []string{"database/sql"}},
 	"drivers/sql/internal/sqlconn": {own: []string{"driver", "internal"}, modules: []string{"github.com/jmoiron/sqlx"}, std: []string{"database/sql"}},
 	"drivers/sql/internal/dialect": {

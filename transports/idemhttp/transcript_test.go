@@ -19,15 +19,18 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// TestTranscriptsInTheGuideAreCorrect runs each command of docs/http.md. It checks that the
+// TestTranscriptsInTheGuideAreCorrect runs each command of the guides to HTTP. It checks that the
 // output contains the lines that the guide shows.
 func TestTranscriptsInTheGuideAreCorrect(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("curl is not installed, so the commands of docs/http.md cannot be run")
+		t.Skip("curl is not installed, so the commands of docs/reference/http.md cannot be run")
 	}
-	guide, err := os.ReadFile("../../docs/http.md")
+	guide, err := os.ReadFile("../../docs/reference/http.md")
 	testenv.Must(t, err)
+	howTo, err := os.ReadFile("../../docs/how-to/serve-http.md")
+	testenv.Must(t, err)
+	guide = append(guide, howTo...)
 	url := serveGuide(t)
 	ran := 0
 	for block := range strings.SplitSeq(string(guide), "```console\n") {

@@ -205,7 +205,7 @@ func judge(t *testing.T, all [][]difference) {
 	}
 	t.Logf("%d combinations, %d differ, %d of them without a known reason", len(all), differing, explained[""])
 
-	guide, err := os.ReadFile("../../../docs/stacks.md")
+	guide, err := os.ReadFile("../../../docs/reference/routers.md")
 	testenv.Must(t, err)
 	for _, l := range limits {
 		t.Logf("%5d: %s", explained[l.row], l.row)
@@ -213,7 +213,7 @@ func judge(t *testing.T, all [][]difference) {
 			t.Errorf("no request shows the limit %q: remove it here and in the guide", l.row)
 		}
 		if !strings.Contains(string(guide), "| "+l.row) {
-			t.Errorf("docs/stacks.md has no row for the limit %q", l.row)
+			t.Errorf("docs/reference/routers.md has no row for the limit %q", l.row)
 		}
 	}
 }

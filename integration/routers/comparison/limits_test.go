@@ -9,7 +9,7 @@ import (
 
 // limit is a difference that idem cannot mend.
 type limit struct {
-	row      string // how its row in the table of docs/stacks.md begins
+	row      string // how its row in the table of docs/reference/routers.md begins
 	explains func(difference) bool
 }
 

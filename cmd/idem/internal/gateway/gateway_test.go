@@ -189,7 +189,7 @@ func TestRefusalBeforeAnyEffectIsNoOutcome(t *testing.T) {
 
 func TestWebhooksOfTheGuideAreForwardedOnce(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../../../docs/gateway.md")
+	guide, err := os.ReadFile("../../../../docs/how-to/run-the-gateway.md")
 	testenv.Must(t, err)
 	_, section, _ := strings.Cut(string(guide), "## Webhooks")
 	_, file, _ := strings.Cut(section, "```yaml\n")

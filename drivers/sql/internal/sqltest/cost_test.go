@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// docs/performance.md contains these numbers.
+// docs/reference/performance.md contains these numbers.
 func TestNumberOfStatementsPerCallOnSQLite(t *testing.T) {
 	t.Parallel()
 	none := func(context.Context) error { return nil }

@@ -14,7 +14,7 @@ import (
 // cost holds the number of round trips for each kind of call, not counting those that write the effect.
 type cost struct{ claim, replay, transaction, transactionReplay, joined, joinedReplay int }
 
-// docs/performance.md contains these numbers.
+// docs/reference/performance.md contains these numbers.
 func TestNumberOfRoundTripsPerCall(t *testing.T) {
 	t.Parallel()
 	readFirst := []idemsql.Option{idemsql.WithReadFirst()}
