@@ -70,12 +70,11 @@ func customerOf(r *http.Request) (string, error) {
 
 // pay books a payment. idem commits its row, its event and its response together.
 func (s *shop) pay(w http.ResponseWriter, r *http.Request) error {
-	var p payment
-	if json.NewDecoder(r.Body).Decode(&p) != nil || p.Cents <= 0 {
+	p, ok := readPayment(r)
+	if !ok {
 		http.Error(w, "cents must be a positive number", http.StatusBadRequest)
 		return nil
 	}
-	p.ID = rand.Text()
 	customer, err := customerOf(r)
 	if err != nil {
 		return err
@@ -97,4 +96,12 @@ func (s *shop) pay(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusCreated)
 	return json.NewEncoder(w).Encode(p)
+}
+
+// readPayment returns the payment of a request, with a new ID, and whether it is valid.
+func readPayment(r *http.Request) (payment, bool) {
+	var p payment
+	err := json.NewDecoder(r.Body).Decode(&p)
+	p.ID = rand.Text()
+	return p, err == nil && p.Cents > 0
 }
