@@ -74,6 +74,7 @@ func (e *Engine) begin(ctx, limit context.Context, claim driver.ClaimParams) (be
 	t := begun{replies: make(chan wait.Reply[driver.TransactResult], 1), leave: leave}
 	asking, done := context.WithCancel(ctx)
 	go func(replies chan<- wait.Reply[driver.TransactResult]) {
+		wait.GrowStack()
 		defer done()
 		p := driver.TransactParams{Claim: claim}
 		res, err := e.tx.Transact(asking, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {

@@ -23,6 +23,7 @@ func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	}
 	replies := make(chan Reply[T], 1)
 	go func() {
+		GrowStack()
 		result, err := send()
 		replies <- Reply[T]{result, err}
 	}()

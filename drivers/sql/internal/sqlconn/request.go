@@ -57,6 +57,7 @@ func (c *Conn) start(kind requestKind, limit time.Duration, f func(context.Conte
 	}
 	r.timer = time.AfterFunc(r.limit, r.report)
 	go func() {
+		wait.GrowStack()
 		defer func() {
 			if r.panicked = recover(); r.panicked != nil && r.abandoned.Load() {
 				c.pool.config.Log.Logger().ErrorContext(c.ctx, "idemsql: the client has panicked in a request whose call has returned",
