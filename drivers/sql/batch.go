@@ -58,12 +58,12 @@ func (s *Store) startBatches(limits batch.Limits) {
 // mayShare reports whether m may join a batch of b, which may be nil.
 func (s *Store) mayShare(ctx context.Context, b *batcher, m *dialect.Member) bool {
 	outcome, _ := m.Args[param.Outcome].([]byte)
-	return b != nil && s.place.Fixed() && len(outcome) <= maxBatched && transactionIn(ctx, openKey{}) == nil
+	return b != nil && s.place.Fixed() && len(outcome) <= maxBatched && transactionIn(ctx, openKey{}) == nil && b.Accepts(ctx)
 }
 
-// afterBatch returns the error of a member that was sent alone, which may be nil. If its batch may have been committed,
+// errorOfMember returns the error of a member that was sent alone, which may be nil. If its batch may have been committed,
 // the error must not promise that nothing has changed.
-func (s *Store) afterBatch(m *dialect.Member, err error) error {
+func (s *Store) errorOfMember(m *dialect.Member, err error) error {
 	if m.Unsure && (s.is(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
 		return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 	}

@@ -32,6 +32,7 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	if err != nil {
 		return driver.ClaimResult{}, s.failed("claim", err)
 	}
+	s.series.count(res.Decision)
 	if res.Decision == driver.DecisionClaimed && !res.Own {
 		s.sweep(ctx)
 	}
@@ -64,16 +65,20 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 		}
 	}
 	res, err := in.claimAlone(ctx, p, a, m.Existing)
-	return res, s.afterBatch(m, err)
+	return res, s.errorOfMember(m, err)
 }
 
 // claimAlone does what no batch has done for a claim. seen is the record that was read before, or nil.
 func (s executor) claimAlone(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
-	// Reading first saves nothing if the claim statement itself returns the existing record (Dialect.Answers).
-	if seen == nil && s.config.readFirst && !s.dialect.Answers && !s.dialect.SingleWriter {
-		if seen, res, err = s.lookUp(ctx, p, a); err != nil || res.Decision != 0 {
-			return res, err
-		}
+	switch {
+	case seen != nil, s.dialect.SingleWriter: // the caller has read
+	case s.config.readFirst && !s.dialect.Answers: // with Answers, the option would cost new keys more than it saves
+		seen, res, err = s.lookUp(ctx, p, a)
+	default:
+		res, err = s.replayByRead(ctx, p)
+	}
+	if err != nil || res.Decision != 0 {
+		return res, err
 	}
 
 	err = s.writing(ctx, newRetryBudget(), func() (err error) {

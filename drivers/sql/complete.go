@@ -53,7 +53,7 @@ func (s *Store) completeLease(ctx context.Context, p *driver.CompleteParams) (re
 		res, err = executor{Store: s}.completeWith(ctx, p, m.Args)
 		return err
 	})
-	return res, s.afterBatch(m, err)
+	return res, s.errorOfMember(m, err)
 }
 
 // sendTime extends the time limit of a large outcome. While that is on its way, the server looks idle.
@@ -81,7 +81,7 @@ func (s executor) completeWith(ctx context.Context, p *driver.CompleteParams, a 
 		return driver.CompleteResult{}, err
 	}
 	if done {
-		return s.completedAlone(p, now), nil
+		return s.completedByStatement(p, now), nil
 	}
 	r, err := s.readOwn(ctx, row.KeyArgs(p.Key), p.Token)
 	switch {
@@ -104,9 +104,9 @@ func (s *Store) checkSize(p *driver.CompleteParams) error {
 	return nil
 }
 
-// completedAlone is [Store.completed] for the number that stmt.Complete has returned. It is negative if the server knows that
+// completedByStatement is [Store.completed] for the number that stmt.Complete has returned. It is negative if the server knows that
 // the function has written nothing.
-func (s executor) completedAlone(p *driver.CompleteParams, n int64) driver.CompleteResult {
+func (s executor) completedByStatement(p *driver.CompleteParams, n int64) driver.CompleteResult {
 	res := s.completed(p, max(n, -n))
 	res.WroteNothing = n < 0 && s.tx != nil
 	return res

@@ -29,7 +29,7 @@ type localClaim struct {
 
 // add returns a new entry if no other transaction of this process has claimed the key.
 // Otherwise it returns the entry of that transaction. While another call is claiming the key, add waits for the result.
-func (l *localClaims) add(ctx context.Context, k driver.Key, place *traits.Place) (own, othelocal *localClaim, err error) {
+func (l *localClaims) add(ctx context.Context, k driver.Key, place *traits.Place) (own, other *localClaim, err error) {
 	for !place.Varies() {
 		l.mu.Lock()
 		c := l.byKey[k]

@@ -61,5 +61,5 @@ func (o *ownTx) finishWithCommit(
 	if err := o.afterCommit(err); err != nil {
 		return driver.CompleteResult{}, o.failed("commit", o.commitError(err))
 	}
-	return in.completedAlone(c, reply.n), nil
+	return in.completedByStatement(c, reply.n), nil
 }

@@ -70,7 +70,7 @@ func (s executor) atHome() (executor, bool) {
 	return s, true
 }
 
-// locate is [executor.lookUp] for a joined transaction. It also returns the executor in which to claim the key.
+// locate is [executor.lookUp] for a joined transaction. It also returns the executor with which to claim the key.
 func (s executor) locate(ctx context.Context, p *driver.ClaimParams, a *row.Args) (executor, driver.ClaimResult, error) {
 	if home, ok := s.atHome(); ok {
 		n, seen, err := home.readWithNumber(ctx, stmt.Locate, a)

@@ -52,7 +52,7 @@ func (to sender) mayRepeat(ctx context.Context, try int, err error) bool {
 	return true
 }
 
-// sender returns the way on which the statement goes: in the transaction, on a borrowed connection, or, on SQLite, through
+// sender returns a sender for the statement: in the transaction, on a borrowed connection, or, on SQLite, through
 // the pool of database/sql.
 func (s executor) sender(ctx context.Context, id stmt.ID) (sender, error) {
 	p := s.poolOf(ctx)

@@ -35,7 +35,8 @@ type Store struct {
 	second     *pool // for renewals and for calls inside transactions; the first pool, unless WithSecondPool set another one
 	dialect    *dialect.Dialect
 	config     config
-	maxOutcome int // in bytes
+	maxOutcome int  // in bytes
+	dirtyReads bool // see [dialect.Settings]
 
 	hadFirstFormat atomic.Pointer[bool]       // nil: not known yet
 	dueIndex       atomic.Pointer[indexCheck] // the same
@@ -48,6 +49,7 @@ type Store struct {
 	statements [stmt.Total]dialect.Statement
 	local      localClaims
 	starvation starvationWatch
+	series     series
 	sweeping   atomic.Bool   // a sweep runs in the background
 	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 
@@ -145,6 +147,7 @@ func (s *Store) askSettings(ctx context.Context) error {
 		}
 		s.maxOutcome = min(s.maxOutcome, settings.MaxOutcome)
 		s.catchUp = settings.CatchUp
+		s.dirtyReads = settings.DirtyReads
 	}
 	return s.findHome(ctx)
 }

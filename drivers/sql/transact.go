@@ -34,7 +34,7 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	if other != nil {
 		return driver.TransactResult{Claim: other.answer(s.dialect.Unit)}, nil
 	}
-	res, err := s.transactOnce(ctx, &p.Claim, local, fn)
+	res, err := s.readOrTransact(ctx, &p.Claim, local, fn)
 	if err == nil && res.Claim.Decision == driver.DecisionClaimed {
 		s.sweep(ctx)
 	}
@@ -46,22 +46,34 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	return res, err
 }
 
-// transactOnce runs the transaction. Until it returns, local stays in s.local, so that this Store can
-// answer duplicates without asking the database.
-func (s *Store) transactOnce(ctx context.Context, p *driver.ClaimParams, local *localClaim, fn driver.TransactFunc) (driver.TransactResult, error) {
+// readOrTransact answers from the record if it can, and otherwise runs the transaction. Until it returns, local stays in
+// s.local, so that this Store can answer duplicates without asking the database.
+func (s *Store) readOrTransact(ctx context.Context, p *driver.ClaimParams, local *localClaim, fn driver.TransactFunc) (driver.TransactResult, error) {
 	defer s.local.remove(p.Key, local)
+	res, err := s.readBeforeTransaction(ctx, p)
+	if err != nil {
+		return driver.TransactResult{}, s.failed("transact", err)
+	}
+	if res.Decision != 0 && res.Decision != driver.DecisionClaimed {
+		s.series.count(res.Decision)
+		return driver.TransactResult{Claim: res}, nil
+	}
+
 	a := s.lockingArgs(p)
 	a[param.Idle] = idleLimit
-	if s.config.readFirst || s.dialect.SingleWriter {
-		_, res, err := executor{Store: s}.lookUp(ctx, p, a)
-		if err != nil {
-			return driver.TransactResult{}, s.failed("transact", err)
-		}
-		if res.Decision != 0 && res.Decision != driver.DecisionClaimed {
-			return driver.TransactResult{Claim: res}, nil
-		}
-	}
 	return s.transact(ctx, p, a, local, fn)
+}
+
+// readBeforeTransaction answers a duplicate without a transaction, where that is likely to pay. Otherwise the decision is 0.
+func (s *Store) readBeforeTransaction(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	switch {
+	case s.config.readFirst, s.dialect.SingleWriter:
+		_, res, err := executor{Store: s}.lookUp(ctx, p, row.KeyArgs(p.Key))
+		return res, err
+	case s.series.running() && s.place.Fixed(): // a hook that reads contexts may choose a tenant's table at BEGIN, which a read would miss
+		return s.replayByRead(ctx, p)
+	}
+	return driver.ClaimResult{}, nil
 }
 
 // transact runs the transaction. If the database has one writer at a time, no other call of
@@ -82,6 +94,7 @@ func (s *Store) transact(
 	if err != nil {
 		return driver.TransactResult{}, s.failed("transact", err)
 	}
+	s.series.count(claim.Decision)
 	if claim.Decision != driver.DecisionClaimed {
 		return driver.TransactResult{Claim: claim}, nil
 	}

@@ -97,8 +97,8 @@ func (v *verification) onConn(ctx context.Context) error {
 	if err := v.checkDueIndex(ctx); err != nil {
 		return err
 	}
-	if v.dialect.SingleWriter { // a write would wait for running transactions
-		return nil
+	if v.dialect.VerifyWrites != nil {
+		return v.dialect.VerifyWrites(ctx, &v.found)
 	}
 	if n := v.conns.Stuck(); n > 0 {
 		v.found.Warnf("The Go driver has not closed %d connections that went silent, and the pool still counts them. %s", n, sqlconn.StuckRemedy)

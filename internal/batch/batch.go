@@ -74,6 +74,11 @@ func New[T any](limits Limits, send Send[T]) *Batcher[T] {
 
 // Do calls finish between [Batcher.Enter] and [Batcher.Leave], unless Enter returns an error.
 func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
+	if !b.Accepts(ctx) {
+		finish() // nothing was sent, and finish reports any error
+		return nil
+	}
+
 	defer b.Leave()
 	if err := b.Enter(ctx, request); err != nil {
 		return err
@@ -82,6 +87,9 @@ func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
 	return nil
 }
 
+// Accepts reports whether a request with this context may enter. Otherwise the caller sends it alone.
+func (b *Batcher[T]) Accepts(ctx context.Context) bool { return ctx.Err() == nil && !b.stopped.Load() }
+
 // Enter returns after the request has been in a batch, or at once if there is no crowd. If the request has no answer, the
 // caller sends it alone. Then it calls [Batcher.Leave], also after an error.
 //
@@ -89,10 +97,6 @@ func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
 // must not touch it.
 func (b *Batcher[T]) Enter(ctx context.Context, request T) error {
 	b.callers.Add(1)
-	if ctx.Err() != nil || b.stopped.Load() {
-		return nil // nothing was sent, and sending alone reports any error
-	}
-
 	if g, place := b.join(request); g != nil {
 		select {
 		case <-g.done:
@@ -105,7 +109,7 @@ func (b *Batcher[T]) Enter(ctx context.Context, request T) error {
 	return nil
 }
 
-// Leave says that a request has its answer, so that it does not count as a part of a crowd any more.
+// Leave ends what Enter began: the caller no longer counts towards a crowd.
 func (b *Batcher[T]) Leave() { b.callers.Add(-1) }
 
 // join adds the request to the next batch. It returns nil if there is no crowd.

@@ -1,7 +1,7 @@
 // Package bridge is the only private channel between package idem and the transports of this project. It has what they need
 // and users do not:
 //
-//   - [Operation] and [OutgoingKey], which package idem implements and transports call;
+//   - [Operation] and [OutgoingKey], by which transports call package idem;
 //   - the interfaces in options.go, which transports implement and package idem looks for.
 package bridge
 

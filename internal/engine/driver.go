@@ -86,13 +86,12 @@ func Once[P, R any](ctx context.Context, send func(context.Context, P) (R, error
 	return request.Send(ctx, nil, request.Once, send, p, nil)
 }
 
-// enter begins a call: it returns the result of [Engine.prepareContext]. Call leave when the call returns.
-func (e *Engine) enter(ctx context.Context) (_ context.Context, leave func()) {
-	leave = func() {}
-	if e.simulation != nil {
-		leave = e.simulation.Begin(ctx)
+// enter tells a [Simulation] that a call begins. Call leave when the call returns.
+func (e *Engine) enter(ctx context.Context) (leave func()) {
+	if e.simulation == nil {
+		return func() {}
 	}
-	return e.prepareContext(ctx), leave
+	return e.simulation.Begin(ctx)
 }
 
 // prepareContext adds to the context of a caller what only the driver knows: the transaction that the program has begun

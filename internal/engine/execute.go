@@ -10,8 +10,9 @@ import (
 
 // Execute runs the task for the key, or returns the outcome that the key has already.
 func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
-	ctx, leave := e.enter(ctx)
+	leave := e.enter(ctx)
 	defer leave()
+	ctx = e.prepareContext(ctx)
 
 	a, err := e.execute(ctx, c)
 	a.after.keep()                   // only now, so that duplicates do not wait for these functions
@@ -57,8 +58,8 @@ func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 }
 
 // lead claims the key, and runs the function if the claim is granted. While another call runs the
-// key, lead repeats the claim until this call's wait is over. Then it reports the answer to its
-// followers; own is nil if it can have none. The parameter last is the store's latest reply to the
+// key, lead repeats the claim until this call's wait is over. At its end, lead reports its answer to
+// the followers of own, which is nil if there can be none. The parameter last is the store's latest reply to the
 // previous leader, if there was one.
 func (e *Engine) lead(ctx context.Context, c *Call, own *inflight.Work[progress], last driver.ClaimResult, w *waiting) (a Answer, err error) {
 	if own != nil {

@@ -29,7 +29,8 @@ type LastFailure struct {
 // LastFailureRetention is how long the error of a waiting call is kept if nobody runs the call again.
 const LastFailureRetention = 30 * 24 * time.Hour
 
-// lastFailureName is the name in the envelope of a last failure. Another layout of the payload needs another name.
+// lastFailureName is the name in the envelope of a last failure. It is stored, so only another layout of the payload gets
+// another name.
 const lastFailureName = "note of a call, version 1"
 
 // LastFailureKey returns the key of the last failure of a call. It has the form of the key of a step, so no list

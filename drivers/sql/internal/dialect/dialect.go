@@ -46,7 +46,7 @@ type Dialect struct {
 	NewGuard       func() Guard                         // nil: the database never ends a transaction by itself
 	WentOn         WentOn                               // set if NewGuard is
 
-	// Batches returns the statements that concurrent calls share. A single writer has none: its calls share a transaction.
+	// Batches returns the statements that concurrent calls share. Only a single writer has none: its calls share a transaction.
 	Batches   func(d *Dialect, table string) (claims, completions Batch)
 	InBatches *sqlconn.Setting // what the connection of a batch needs; may be nil
 
@@ -57,8 +57,10 @@ type Dialect struct {
 	MaxOutcome int // in bytes
 	// AskSettings reads the settings that every call depends on, when a store is created. It may be nil.
 	AskSettings func(ctx context.Context, db *sql.DB, unprepared bool) (Settings, error)
-	// Verify checks the settings of the server. The protocol checks the schema and the privileges.
+	// Verify checks the settings of the server. The protocol checks the schema, the pool and the privileges.
 	Verify func(context.Context, *Verification) error
+	// VerifyWrites replaces the protocol's trial writes and its checks of the pool. It may be nil.
+	VerifyWrites func(context.Context, *Verification) error
 
 	KindOf func(error) failure.Kind
 	// Explain replaces an error of connecting or verifying by advice, or returns it unchanged. It may be nil.
@@ -71,6 +73,7 @@ type Dialect struct {
 type Settings struct {
 	MaxOutcome int              // in bytes
 	CatchUp    *sqlconn.Setting // nil unless the server is a node of a cluster with several primaries
+	DirtyReads bool             // a read can find what is not committed, so it cannot stand in for a claim
 }
 
 // SearchPath has the queries of a database in which a transaction chooses the schemas in which names are looked up.

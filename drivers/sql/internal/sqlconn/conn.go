@@ -102,7 +102,7 @@ func (c *Conn) Do(ctx context.Context, f func(context.Context) error) error {
 	return c.do(ctx, inSession, f)
 }
 
-// DoAlone is like Do for a request that leaves the session as it was.
+// DoAlone is like Do for a statement that is all that the connection was borrowed for.
 func (c *Conn) DoAlone(ctx context.Context, f func(context.Context) error) error {
 	return c.do(ctx, alone, f)
 }

@@ -13,7 +13,10 @@ var MariaDB = func() dialect.Dialect {
 	d := Dialect
 	d.Name = "mariadb"
 	d.Title = "MariaDB"
-	d.Recognises = func(version string) (bool, error) { return strings.Contains(version, "MariaDB"), nil }
+	d.Recognises = func(version string) (bool, error) {
+		likeMySQL, err := recognises(version)
+		return likeMySQL && strings.Contains(version, "MariaDB"), err
+	}
 	d.Oldest = [2]int{10, 6}
 	d.Answers = true
 	d.Batches = batchesOfMariaDB

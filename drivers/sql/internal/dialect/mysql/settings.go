@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"strings"
@@ -27,7 +28,8 @@ func askSettings(ctx context.Context, db *sql.DB, unprepared bool) (dialect.Sett
 	}
 
 	variables, err := readVariables(ctx, db)
-	return dialect.Settings{MaxOutcome: max(most, 0), CatchUp: catchUpFor(variables)}, err
+	isolation := cmp.Or(variables["transaction_isolation"], variables["tx_isolation"]) // MariaDB has the first name since 11.1
+	return dialect.Settings{MaxOutcome: max(most, 0), CatchUp: catchUpFor(variables), DirtyReads: isolation == "READ-UNCOMMITTED"}, err
 }
 
 // The values of a switch in SHOW VARIABLES.
@@ -41,11 +43,11 @@ type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-// readVariables returns those of the session's variables for replication and durability that the server has.
+// readVariables returns those of the session's variables for replication, durability and isolation that the server has.
 func readVariables(ctx context.Context, q querier) (map[string]string, error) {
 	rows, err := q.QueryContext(ctx, `SHOW VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_sync_wait',
 		'group_replication_single_primary_mode', 'group_replication_consistency',
-		'innodb_doublewrite') OR Variable_name LIKE 'rpl_semi_sync%'`)
+		'innodb_doublewrite', 'transaction_isolation', 'tx_isolation') OR Variable_name LIKE 'rpl_semi_sync%'`)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 )
 
-// verify checks whether the server can lose acknowledged commits
+// verify is the part of Store.Verify that is about MySQL and MariaDB. Above all, it checks whether the server can lose
+// acknowledged commits
 // (https://dev.mysql.com/doc/refman/8.4/en/innodb-parameters.html#sysvar_innodb_flush_log_at_trx_commit,
 // https://dev.mysql.com/doc/refman/8.4/en/replication-options-binary-log.html#sysvar_sync_binlog).
 func verify(ctx context.Context, v *dialect.Verification) error {

@@ -134,7 +134,7 @@ const (
 	// depends on the schema.
 	lockKey = `pg_try_advisory_xact_lock(CAST(:lock AS bigint) # hashtext(current_schema()))`
 
-	// claimSite are the schema of the table, and the search path.
+	// claimSite selects the schema of the table, and the search path.
 	claimSite  = `(pg_identify_object(CAST('pg_catalog.pg_class' AS regclass), CAST('{table}' AS regclass), 0)).schema, ` + searchPath
 	searchPath = `CAST(current_schemas(FALSE) AS text)`
 

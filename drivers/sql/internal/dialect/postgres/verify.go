@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// verify checks whether the server can lose acknowledged commits
-// (https://www.postgresql.org/docs/current/runtime-config-wal.html).
+// verify is the part of Store.Verify that is about PostgreSQL. Above all, it checks whether the server can lose
+// acknowledged commits (https://www.postgresql.org/docs/current/runtime-config-wal.html).
 func verify(ctx context.Context, v *dialect.Verification) error {
 	var commit, fsync string
 	var recovery bool

@@ -31,9 +31,10 @@ var Dialect = dialect.Dialect{
 	NewGuard:     func() dialect.Guard { return new(guard) },
 	WentOn:       wentOn,
 
-	MaxOutcome: 1_000_000_000 - 16<<10, // SQLITE_MAX_LENGTH limits the whole row: https://www.sqlite.org/limits.html
-	Verify:     verify,
-	KindOf:     failure.SQLite,
+	MaxOutcome:   1_000_000_000 - 16<<10, // SQLITE_MAX_LENGTH limits the whole row: https://www.sqlite.org/limits.html
+	Verify:       verify,
+	VerifyWrites: checkConn, // a write would wait for running transactions
+	KindOf:       failure.SQLite,
 
 	Schema: dialect.Schema{
 		Files:       schema,

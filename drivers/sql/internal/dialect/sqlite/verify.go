@@ -9,17 +9,9 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 )
 
-// verify is the part of Store.Verify that is about SQLite.
+// verify is the part of Store.Verify that is about SQLite. It checks the settings that decide whether a power failure can
+// undo commits, and how connections wait for locks. See https://www.sqlite.org/pragma.html#pragma_synchronous.
 func verify(ctx context.Context, v *dialect.Verification) error {
-	if err := checkDurability(ctx, v); err != nil {
-		return err
-	}
-	return checkConn(ctx, v)
-}
-
-// checkDurability checks the settings that decide whether a power failure can undo commits, and how connections wait for
-// locks. See https://www.sqlite.org/pragma.html#pragma_synchronous.
-func checkDurability(ctx context.Context, v *dialect.Verification) error {
 	var journal, file string
 	var synchronous, timeout int
 	for pragma, dest := range map[string]any{
