@@ -32,7 +32,7 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	if err != nil {
 		return driver.ClaimResult{}, s.failed("claim", err)
 	}
-	s.series.count(res.Decision)
+	s.leaseSeries.count(res.Decision)
 	if res.Decision == driver.DecisionClaimed && !res.Own {
 		s.sweep(ctx)
 	}
@@ -75,7 +75,7 @@ func (s executor) claimAlone(ctx context.Context, p *driver.ClaimParams, a *row.
 	case s.config.readFirst && !s.dialect.Answers: // with Answers, the option would cost new keys more than it saves
 		seen, res, err = s.lookUp(ctx, p, a)
 	default:
-		res, err = s.replayByRead(ctx, p)
+		res, err = s.replayByRead(ctx, &s.leaseSeries, p)
 	}
 	if err != nil || res.Decision != 0 {
 		return res, err

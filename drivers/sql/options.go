@@ -88,7 +88,8 @@ func WithTable(name string) Option {
 // WithReadFirst makes a call read the record of its key before it claims the key. Use it for operations that get mostly
 // duplicates: it saves requests for each duplicate, and costs one more request for each new key. On MySQL it has an
 // effect on all operations, on PostgreSQL and MariaDB only on ExactlyOnce operations. On SQLite it has none, because
-// the store always reads first. Default: a call claims the key at once. docs/reference/performance.md has the numbers.
+// the store always reads first. Default: a call reads first only after eight replays in a row.
+// docs/reference/performance.md has the numbers.
 func WithReadFirst() Option {
 	return optionFunc(func(c *config) error {
 		c.readFirst = true

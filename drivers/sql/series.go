@@ -32,11 +32,11 @@ func (s *series) count(d driver.Decision) {
 	}
 }
 
-// replayByRead returns the stored outcome of the key, if a series is running and one read finds it. Otherwise the
+// replayByRead returns the stored outcome of the key, if the series is running and one read finds it. Otherwise the
 // decision is 0, and the caller claims the key. The claim has its own tries, so it also follows a read that has failed,
 // unless that has used up the time of the call.
-func (s *Store) replayByRead(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	if !s.series.running() || s.dirtyReads {
+func (s *Store) replayByRead(ctx context.Context, of *series, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	if !of.running() || s.dirtyReads {
 		return driver.ClaimResult{}, nil
 	}
 
@@ -47,7 +47,7 @@ func (s *Store) replayByRead(ctx context.Context, p *driver.ClaimParams) (driver
 		}
 	}
 
-	s.series.count(0) // the claim may fail, and would then not end the series
+	of.count(0) // the claim may fail, and would then not end the series
 	if errors.Is(err, sqlconn.ErrTooLong) || errors.Is(err, errNoSecond) {
 		return driver.ClaimResult{}, err
 	}

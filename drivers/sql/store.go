@@ -49,9 +49,10 @@ type Store struct {
 	statements [stmt.Total]dialect.Statement
 	local      localClaims
 	starvation starvationWatch
-	series     series
 	sweeping   atomic.Bool   // a sweep runs in the background
 	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
+
+	leaseSeries, txSeries series // of Claim, and of Transact
 
 	claims, completions *batcher        // nil: each is sent alone
 	spareConns          chan *batchConn // see releaseBatchConn

@@ -55,7 +55,7 @@ func (s *Store) readOrTransact(ctx context.Context, p *driver.ClaimParams, local
 		return driver.TransactResult{}, s.failed("transact", err)
 	}
 	if res.Decision != 0 && res.Decision != driver.DecisionClaimed {
-		s.series.count(res.Decision)
+		s.txSeries.count(res.Decision)
 		return driver.TransactResult{Claim: res}, nil
 	}
 
@@ -70,8 +70,8 @@ func (s *Store) readBeforeTransaction(ctx context.Context, p *driver.ClaimParams
 	case s.config.readFirst, s.dialect.SingleWriter:
 		_, res, err := executor{Store: s}.lookUp(ctx, p, row.KeyArgs(p.Key))
 		return res, err
-	case s.series.running() && s.place.Fixed(): // a hook that reads contexts may choose a tenant's table at BEGIN, which a read would miss
-		return s.replayByRead(ctx, p)
+	case s.place.Fixed(): // a hook that reads contexts may choose a tenant's table at BEGIN, which a read would miss
+		return s.replayByRead(ctx, &s.txSeries, p)
 	}
 	return driver.ClaimResult{}, nil
 }
@@ -94,7 +94,7 @@ func (s *Store) transact(
 	if err != nil {
 		return driver.TransactResult{}, s.failed("transact", err)
 	}
-	s.series.count(claim.Decision)
+	s.txSeries.count(claim.Decision)
 	if claim.Decision != driver.DecisionClaimed {
 		return driver.TransactResult{Claim: claim}, nil
 	}

@@ -1,8 +1,8 @@
 package testenv
 
 import (
-	"bytes"
 	"io"
+	"regexp"
 	"testing"
 )
 
@@ -10,11 +10,14 @@ import (
 // the program logs a warning.
 func Quiet(tb testing.TB) io.Writer { return quiet{tb} }
 
+// warning matches the level as a word, because random IDs can contain its letters.
+var warning = regexp.MustCompile(`\bWARN(ING)?\b`)
+
 type quiet struct{ tb testing.TB }
 
 // Write implements [io.Writer].
 func (q quiet) Write(text []byte) (int, error) {
-	if bytes.Contains(text, []byte("WARN")) {
+	if warning.Match(text) {
 		q.tb.Error("the program has logged a warning")
 	}
 	return q.tb.Output().Write(text)
