@@ -23,7 +23,10 @@ func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (res
 		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: err})
 		sent = time.Now()
 	}
-	asking := wait.WithSilence(ctx, wait.SilenceOf(p.Lease, 1)+e.driver.claimWait)
+	asking := ctx
+	if e.driver.store != nil {
+		asking = wait.WithSilence(ctx, wait.SilenceOf(p.Lease, 1)+e.driver.claimWait)
+	}
 	res, err := request.Send(asking, e.driver.store, request.Claim, e.driver.claim, *p, retrying)
 	if err != nil {
 		if maybeGranted || request.MayHaveArrived(err) {

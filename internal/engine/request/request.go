@@ -42,6 +42,11 @@ type limits struct {
 	await bool
 }
 
+// mayRepeat reports whether a request is sent again after so many failures, of which err is the last.
+func (l *limits) mayRepeat(failures int, err error) bool {
+	return failures <= l.retries && (MayHaveArrived(err) || errors.Is(err, driver.ErrConflict))
+}
+
 var table = [...]limits{
 	Claim:         {tryFor: wait.Longest, retries: 2},
 	Read:          {tryFor: wait.Longest},
@@ -89,8 +94,8 @@ func Send[P, R any](
 		return call(limited, l.await, send, p)
 	}
 
-	if s == nil && l.retries == 0 {
-		return send(ctx, p)
+	if s == nil {
+		return sendWithoutLimit(ctx, l, send, p, retrying)
 	}
 
 	began, limit, failures := time.Now(), wait.SilenceIn(ctx), 0
@@ -104,7 +109,7 @@ func Send[P, R any](
 		if !silent {
 			failures++
 		}
-		again := silent || failures <= l.retries && (MayHaveArrived(err) || errors.Is(err, driver.ErrConflict))
+		again := silent || l.mayRepeat(failures, err)
 		if !again || time.Since(began) >= l.tryFor || !wait.Sleep(ctx, Backoff.Jittered(try)) {
 			if silent {
 				err = fmt.Errorf("%w within %v: it may be slow or out of reach, or all connections of the client's pool may be in use",
@@ -120,14 +125,26 @@ func Send[P, R any](
 	}
 }
 
+// sendWithoutLimit is Send for a driver that replies at once. Reading the clock and the context would be a tenth of its call.
+func sendWithoutLimit[P, R any](
+	ctx context.Context, l *limits, send func(context.Context, P) (R, error), p P, retrying func(error),
+) (R, error) {
+	for try := 1; ; try++ {
+		res, err := send(ctx, p)
+		if err == nil || !l.mayRepeat(try, err) || !wait.Sleep(ctx, Backoff.Jittered(try)) {
+			return res, err
+		}
+		if retrying != nil {
+			retrying(err)
+		}
+	}
+}
+
 // sendOnce sends one try, which may be silent for the limit.
 func sendOnce[P, R any](
 	ctx context.Context, s *Store, limit time.Duration, await bool, send func(context.Context, P) (R, error), p P,
 ) (R, error) {
-	switch {
-	case s == nil:
-		return send(ctx, p)
-	case s.traits.LimitsRequests:
+	if s.traits.LimitsRequests {
 		return call(wait.WithSilence(ctx, limit), await || s.obeysContext, send, p)
 	}
 
