@@ -60,6 +60,24 @@ func TestReportOfAMisusedTransactionFailsTheTest(t *testing.T) {
 	}
 }
 
+func TestErrorThatAFunctionOfLaterSwallowsIsNamed(t *testing.T) {
+	t.Parallel()
+	got := reports(t, func(p *Process) Call {
+		publish := p.Effect("publish", After(), Keyed())
+		events := p.Operation("events", idem.AtLeastOnce)
+		announce, err := idem.Later(events, "publish", orderKey, func(ctx context.Context, _ string) error {
+			_, _ = send(ctx, publish)
+			return nil
+		})
+		p.Must(err)
+		p.Resume(events)
+		return booking(p, func(ctx context.Context) error { return announce(ctx, "order-7") })
+	})
+	if report := got["outage before publish"]; !strings.Contains(report, "let it return the effect's error") {
+		t.Errorf("got %q, want the advice to return the error", report)
+	}
+}
+
 func TestLaterWithoutResumeIsFound(t *testing.T) {
 	t.Parallel()
 	got := reports(t, func(p *Process) Call {

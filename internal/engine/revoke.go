@@ -25,8 +25,8 @@ type revocation struct {
 }
 
 // revoke releases the key of a claim whose reply was lost. The store may have granted
-// the claim, but the function does not run. revoke works in the background, and waits for
-// that for the grace period. It does not cancel a slow request, which would cost a connection.
+// the claim, but the function does not run. revoke works in the background, and waits up to
+// the grace period for the release. It does not cancel a slow request, which would cost a connection.
 func (e *Engine) revoke(ctx context.Context, c *Call, claim *driver.ClaimParams) {
 	r := &revocation{call: *c, claim: *claim}
 	ctx = context.WithoutCancel(ctx)

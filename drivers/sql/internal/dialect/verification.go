@@ -39,7 +39,7 @@ func (v *Verification) Refusef(format string, a ...any) error {
 	return Unfit(format+" To accept this risk, use WithAcceptedRisk(RiskLostWrites).", a...)
 }
 
-// Unfit returns an error that wraps [driver.ErrUnfit]. No option accepts it.
+// Unfit returns an error that wraps [driver.ErrUnfit]. Use [Verification.Refusef] for a risk that a user may accept.
 func Unfit(format string, a ...any) error {
 	return fmt.Errorf("%w: %s", driver.ErrUnfit, fmt.Sprintf(format, a...))
 }

@@ -16,7 +16,8 @@ import (
 //  2. If the request is overdue, and the answer shows no statement that can be its own, the watchdog closes its connection
 //     and the idle ones.
 //  3. No answer, a hidden session and a standby that is away close nothing. The caller gets an error after a minute.
-//  4. A statement whose caller has left is stopped only if the answer shows that it waits for a lock.
+//  4. A statement whose caller has left is stopped only if the answer shows that it waits for a lock. MySQL does not
+//     show that, so there it is enough that the statement is running and ends no transaction.
 //  5. The wait for a full pool is never timed. The user's statements are not watched, except by [Conn.WatchFunction] and on
 //     a store that was opened by its URL.
 

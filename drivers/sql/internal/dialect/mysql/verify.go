@@ -59,7 +59,7 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 
 // checkRisks warns of ways to lose records in a failover or through a torn page.
 func checkRisks(ctx context.Context, v *dialect.Verification) error {
-	variables, err := readVariables(ctx, v.Conn)
+	variables, err := readVariables(ctx, v.Conn) // only those that its query names
 	if err != nil {
 		return err
 	}
