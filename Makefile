@@ -123,8 +123,13 @@ soak: ## Run all drivers for ten minutes while servers and connections fail, and
 	@scripts/services run $(ALL_SERVERS) -- go -C integration/soak run -race . -for=$(SOAK) $(ARGS)
 
 .PHONY: bench
-bench: ## Run every module's benchmarks against all servers
-	@scripts/services run $(ALL_SERVERS) -- scripts/each-module go test -run='^$$' -bench='$(BENCH)' -benchmem -timeout=60m $(ARGS) ./...
+bench: ## Run every module's benchmarks against all servers, and keep the results in bin/bench.txt
+	@mkdir -p bin
+	@scripts/services run $(ALL_SERVERS) -- scripts/each-module go test -run='^$$' -bench='$(BENCH)' -benchmem -timeout=60m $(ARGS) ./... | tee bin/bench.txt
+
+.PHONY: chart
+chart: ## Draw the chart of the page on performance from bin/bench.txt
+	@go run ./tools/chart bin/bench.txt docs/reference/performance.svg
 
 .PHONY: lint
 lint: lint-go lint-mod lint-scripts lint-docs ## Check the Go code, the module files, the scripts and the documentation

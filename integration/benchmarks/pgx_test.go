@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/integration/company"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -25,7 +26,6 @@ func BenchmarkPgx(b *testing.B) {
 		b.Run(network.name, func(b *testing.B) {
 			db := openPgx(b, delayed(b, testenv.Backend(b, testenv.Postgres), network.delay))
 			once := db.operation(b)
-			readFirst := db.operation(b, idemsql.WithReadFirst())
 			for i := range int64(pgxReplayed) {
 				testenv.Must(b, db.replay(once)(b.Context(), i))
 			}
@@ -39,9 +39,44 @@ func BenchmarkPgx(b *testing.B) {
 				compare("first-to-unprotected", db.first(once), db.unprotected)
 				compare("first-to-pipelines", db.first(once), db.pipelines)
 				compare("replay-to-select", db.replay(once), db.selectOutcome)
-				compare("read-first-to-select", db.replay(readFirst), db.selectOutcome)
+				compare("mixed-to-pipelines", mixed(db.first(once), db.replay(once)), mixed(db.pipelines, db.selectOutcome))
 			}
 		})
+	}
+}
+
+// BenchmarkTraced measures idempgx on a pool with the tracer of otelpgx, beside hand-written statements on the same pool.
+// See compareTurns for the metrics.
+func BenchmarkTraced(b *testing.B) {
+	for _, hooks := range []struct {
+		name string
+		opts []idemsql.Option
+	}{{"default", nil}, {"passive", []idemsql.Option{idemsql.WithPassiveHooks()}}} {
+		b.Run(hooks.name, func(b *testing.B) {
+			dsn := testenv.Backend(b, testenv.Postgres)
+			db := openPgx(b, dsn)
+			db.pool = company.PgxPool(b, dsn+"&pool_max_conns="+strconv.Itoa(connections))
+			store := openPgxStore(b, db.pool, append(hooks.opts, idemsql.WithTable(db.table))...)
+			db.lease = stores.Operation(b, "payments", store, idem.AtLeastOnce)
+			once := stores.Operation(b, "payments", store, idem.ExactlyOnce)
+
+			compare := func(name string, ours, theirs work) {
+				compareCallers(b, name, traced(db.numbered(ours)), traced(db.numbered(theirs)))
+			}
+			compare("first", db.idem("first"), db.insertAndUpdate)
+			compare("exactly-once", db.first(once), db.pipelines)
+			compare("exactly-once-replay", db.replay(once), db.selectOutcome)
+		})
+	}
+}
+
+// traced runs each call in a span, without which otelpgx records nothing.
+func traced(call func(context.Context) error) func(context.Context) error {
+	tracer := company.Traces.Tracer("benchmark")
+	return func(ctx context.Context) error {
+		ctx, span := tracer.Start(ctx, "request")
+		defer span.End()
+		return call(ctx)
 	}
 }
 
@@ -84,9 +119,9 @@ func openPgxStore(b *testing.B, pool *pgxpool.Pool, opts ...idemsql.Option) *ide
 	return store
 }
 
-func (db *pgxDB) operation(b *testing.B, opts ...idemsql.Option) *idem.Operation {
+func (db *pgxDB) operation(b *testing.B) *idem.Operation {
 	b.Helper()
-	store := openPgxStore(b, db.pool, append(opts, idemsql.WithTable(db.table))...)
+	store := openPgxStore(b, db.pool, idemsql.WithTable(db.table))
 	return stores.Operation(b, "orders", store, idem.ExactlyOnce)
 }
 
@@ -138,6 +173,15 @@ func (db *pgxDB) pipelines(ctx context.Context, i int64) error {
 		}
 		return conn.SendBatch(ctx, &complete).Close()
 	})
+}
+
+func (db *pgxDB) insertAndUpdate(ctx context.Context, i int64) error {
+	key := "pay-" + strconv.FormatInt(i, 10)
+	if _, err := db.pool.Exec(ctx, "INSERT INTO "+db.table+"_raw (id) VALUES ($1) ON CONFLICT DO NOTHING", key); err != nil {
+		return err
+	}
+	_, err := db.pool.Exec(ctx, "UPDATE "+db.table+"_raw SET outcome = $1 WHERE id = $2", []byte("outcome"), key)
+	return err
 }
 
 func (db *pgxDB) selectOutcome(ctx context.Context, i int64) error {

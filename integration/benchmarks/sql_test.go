@@ -54,7 +54,8 @@ var networks = []struct {
 }{{"loopback", 0, []int{1, 64}}, {"1ms", time.Millisecond, []int{1}}}
 
 // kinds are the calls that are compared with hand-written statements.
-var kinds = []string{"first", "replay", "exactly-once", "exactly-once-replay"}
+// "mixed" has one replay among twenty calls.
+var kinds = []string{"first", "replay", "mixed", "exactly-once", "exactly-once-replay", "exactly-once-mixed"}
 
 // BenchmarkServers compares idem with the statements that an engineer would write instead. See
 // compareTurns for the metrics.
@@ -68,7 +69,7 @@ func BenchmarkServers(b *testing.B) {
 				if s == pgxStore {
 					store := openPgxStore(b, openPgxPool(b, dsn), idemsql.WithTable(db.table))
 					db.lease = stores.Operation(b, "payments", store, idem.AtLeastOnce)
-					kinds = kinds[:2] // BenchmarkPgx has the others
+					kinds = kinds[:3] // BenchmarkPgx has the others
 				}
 				for _, callers := range network.callers {
 					db.compare(b, callers, kinds)
@@ -105,6 +106,16 @@ func (db *serverDB) compare(b *testing.B, callers int, kinds []string) {
 
 // work makes one call with the i-th key.
 type work func(ctx context.Context, i int64) error
+
+// mixed returns work in which every twentieth call is a replay.
+func mixed(first, replay work) work {
+	return func(ctx context.Context, i int64) error {
+		if i%20 == 0 {
+			return replay(ctx, i)
+		}
+		return first(ctx, i)
+	}
+}
 
 // numbered returns a function that calls f with the next key.
 func (db *serverDB) numbered(f work) func(context.Context) error {
@@ -221,6 +232,10 @@ func (db *serverDB) idem(kind string) work {
 		return err
 	}
 	switch kind {
+	case "mixed":
+		return mixed(first, db.replayIdem)
+	case "exactly-once-mixed":
+		return mixed(db.idem("exactly-once"), db.idem("exactly-once-replay"))
 	case "replay":
 		return db.replayIdem
 	case "exactly-once-replay":
@@ -253,6 +268,10 @@ func (db *serverDB) raw(kind string) work {
 		return db.read.GetContext(ctx, &outcome, sqlKey(i))
 	}
 	switch kind {
+	case "mixed":
+		return mixed(first, replay)
+	case "exactly-once-mixed":
+		return mixed(db.inboxRaw, replay)
 	case "replay", "exactly-once-replay":
 		return replay
 	case "exactly-once":

@@ -2,15 +2,11 @@ package benchmarks_test
 
 import (
 	"context"
-	"net"
-	"regexp"
 	"runtime"
 	"slices"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/idem-go/idem/internal/testenv"
 )
 
 const (
@@ -21,7 +17,7 @@ const (
 
 // compareTurns runs both sides in turns, so that other work on the machine slows both of them.
 // The metric "ratio" is the throughput of the first function divided by that of the second (median
-// of all turns). "ratio-p10" and "ratio-p90" are its 10th and 90th percentiles.
+// of all turns). "ratio-p10" and "ratio-p90" are its 10th and 90th percentiles. "p50-µs" is the median time of a call.
 func compareTurns(b *testing.B, callers int, ours, theirs func(context.Context) error) {
 	b.Helper()
 	new(tally).turn(b, callers, warmUp, ours)
@@ -43,6 +39,8 @@ func compareTurns(b *testing.B, callers int, ours, theirs func(context.Context) 
 	b.ReportMetric(ratios[len(ratios)-1-len(ratios)/10], "ratio-p90")
 	b.ReportMetric(median(our.rates), "calls/s")
 	b.ReportMetric(float64(our.allocs)/float64(len(our.latencies)), "allocs/call")
+	b.ReportMetric(p50(our.latencies), "p50-µs")
+	b.ReportMetric(p50(their.latencies), "their-p50-µs")
 	b.ReportMetric(p99(our.latencies), "p99-ms")
 	b.ReportMetric(p99(their.latencies), "their-p99-ms")
 }
@@ -92,68 +90,14 @@ func (t *tally) turn(b *testing.B, callers int, length time.Duration, f func(con
 	return rate
 }
 
+// p50 returns the median in microseconds.
+func p50(all []time.Duration) float64 {
+	slices.Sort(all)
+	return all[len(all)/2].Seconds() * 1e6
+}
+
 // p99 returns the 99th percentile in milliseconds.
 func p99(all []time.Duration) float64 {
 	slices.Sort(all)
 	return all[len(all)*99/100].Seconds() * 1000
-}
-
-// delayed returns an address (or data source name) that leads to the same server, through a
-// simulated network. trip is the time for a round trip.
-func delayed(b *testing.B, dsn string, trip time.Duration) string {
-	b.Helper()
-	if trip == 0 {
-		return dsn
-	}
-	address := regexp.MustCompile(`127\.0\.0\.1:\d+`)
-	server := address.FindString(dsn)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	testenv.Must(b, err)
-	b.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			conn, err := net.Dial("tcp", server)
-			if err != nil {
-				_ = client.Close()
-				continue
-			}
-			go forward(conn, client, trip/2)
-			go forward(client, conn, trip/2)
-		}
-	}()
-	return address.ReplaceAllString(dsn, l.Addr().String())
-}
-
-// forward copies data from one connection to the other, after a delay. When one of them is
-// closed, it closes the other.
-func forward(to, from net.Conn, delay time.Duration) {
-	type packet struct {
-		data []byte
-		due  time.Time
-	}
-	packets := make(chan packet, 1024)
-	go func() {
-		defer close(packets)
-		buf := make([]byte, 64<<10)
-		for {
-			n, err := from.Read(buf)
-			packets <- packet{slices.Clone(buf[:n]), time.Now().Add(delay)}
-			if err != nil {
-				return
-			}
-		}
-	}()
-	for p := range packets {
-		time.Sleep(time.Until(p.due))
-		if _, err := to.Write(p.data); err != nil {
-			break
-		}
-	}
-	_, _ = to.Close(), from.Close()
-	for range packets { // read the rest, so that the reader can end
-	}
 }

@@ -1,0 +1,81 @@
+package benchmarks_test
+
+import (
+	"net"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// delayed returns an address (or data source name) that leads to the same server, through a
+// simulated network. trip is the time for a round trip.
+func delayed(b *testing.B, dsn string, trip time.Duration) string {
+	b.Helper()
+	if trip == 0 {
+		return dsn
+	}
+	address := regexp.MustCompile(`127\.0\.0\.1:\d+`)
+	server := address.FindString(dsn)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	testenv.Must(b, err)
+	b.Cleanup(func() { _ = l.Close() })
+	go func() {
+		for {
+			client, err := l.Accept()
+			if err != nil {
+				return
+			}
+			conn, err := net.Dial("tcp", server)
+			if err != nil {
+				_ = client.Close()
+				continue
+			}
+			go forward(conn, client, trip/2)
+			go forward(client, conn, trip/2)
+		}
+	}()
+	return address.ReplaceAllString(dsn, l.Addr().String())
+}
+
+// forward copies data from one connection to the other, after a delay. When one of them is
+// closed, it closes the other.
+func forward(to, from net.Conn, delay time.Duration) {
+	type packet struct {
+		data []byte
+		due  time.Time
+	}
+	packets := make(chan packet, 1024)
+	go func() {
+		defer close(packets)
+		buf := make([]byte, 64<<10)
+		for {
+			n, err := from.Read(buf)
+			packets <- packet{slices.Clone(buf[:n]), time.Now().Add(delay)}
+			if err != nil {
+				return
+			}
+		}
+	}()
+	for p := range packets {
+		sleepUntil(p.due)
+		if _, err := to.Write(p.data); err != nil {
+			break
+		}
+	}
+	_, _ = to.Close(), from.Close()
+	for range packets { // read the rest, so that the reader can end
+	}
+}
+
+// sleepUntil lets the kernel wait. In an idle process, the timers of Go would round a short pause up to a millisecond.
+func sleepUntil(due time.Time) {
+	for left := time.Until(due); left > 0; left = time.Until(due) {
+		pause := unix.NsecToTimeval(left.Nanoseconds())
+		_, _ = unix.Select(0, nil, nil, nil, &pause) // a signal ends it early
+	}
+}
