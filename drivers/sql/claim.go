@@ -70,18 +70,20 @@ func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.C
 
 // claimAlone does what no batch has done for a claim. seen is the record that was read before, or nil.
 func (s executor) claimAlone(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
-	switch {
-	case seen != nil, s.dialect.SingleWriter: // the caller has read
-	case s.config.readFirst && !s.dialect.Answers: // with Answers, the option would cost new keys more than it saves
-		seen, res, err = s.lookUp(ctx, p, a)
-	default:
-		res, err = s.replayByRead(ctx, &s.leaseSeries, p)
-	}
-	if err != nil || res.Decision != 0 {
-		return res, err
+	// If the claim returns the existing record (Dialect.Answers), the option would cost new keys more than it saves.
+	readFirst := s.config.readFirst && !s.dialect.Answers && !s.dialect.SingleWriter
+	if seen == nil && readFirst {
+		if seen, res, err = s.lookUp(ctx, p, a); err != nil || res.Decision != 0 {
+			return res, err
+		}
 	}
 
 	err = s.writing(ctx, newRetryBudget(), func() (err error) {
+		if seen == nil && !readFirst {
+			if res, err = s.replayLease(ctx, p); err != nil || res.Decision != 0 {
+				return err
+			}
+		}
 		res, err = s.claim(ctx, p, a, seen)
 		return err
 	})

@@ -22,11 +22,14 @@ func (s *Store) confirm(ctx context.Context, k driver.Key, token driver.Token) e
 		return nil
 	}
 	err := s.retry(ctx, newRetryBudget(), func() error {
-		o, err := s.beginTx(ctx, s.poolFor(ctx))
+		o, err := s.newTx(ctx, s.poolFor(ctx))
 		if err != nil {
 			return err
 		}
 		defer o.end()
+		if err := o.begin(ctx); err != nil {
+			return err
+		}
 
 		a := row.OwnerArgs(k, token)
 		for _, step := range [...]int64{1, -1} {

@@ -35,25 +35,13 @@ type ownTx struct {
 	unsure bool // the transaction may still be open on the server
 }
 
-// beginTx begins a transaction. ctx limits how long that may wait. Its end does not roll the transaction back.
-func (s *Store) beginTx(ctx context.Context, p *pool) (*ownTx, error) {
+// newTx returns a transaction that has its connection, and has not begun. The caller must call end.
+func (s *Store) newTx(ctx context.Context, p *pool) (*ownTx, error) {
 	c, err := s.connForTx(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	o := &ownTx{Store: s, on: p, conn: c}
-	begun := false
-	defer func() {
-		if !begun {
-			o.end()
-		}
-	}()
-
-	if err := o.begin(ctx); err != nil {
-		return nil, err
-	}
-	begun = true
-	return o, nil
+	return &ownTx{Store: s, on: p, conn: c}, nil
 }
 
 // connForTx returns the connection for a transaction. A native pool that lends none chooses it in Begin.
@@ -67,6 +55,7 @@ func (s *Store) connForTx(ctx context.Context, p *pool) (*sqlconn.Conn, error) {
 	return s.conns.Reserve(ctx)
 }
 
+// begin begins the transaction. ctx limits how long that may wait. Its end does not roll the transaction back.
 func (o *ownTx) begin(ctx context.Context) error {
 	c := o.conn
 	if !o.conns.Remote() { // BEGIN waits for the lock of the file, with the context of the transaction

@@ -63,6 +63,9 @@ func (s executor) sender(ctx context.Context, id stmt.ID) (sender, error) {
 		}
 		return s.inTransaction(s.tx), nil
 	}
+	if s.conn != nil { // its transaction has not begun
+		return sender{Statements: s.conn.Statements(true)}, nil
+	}
 	if p.conns.Remote() || s.config.unprepared || transactionIn(ctx, openKey{}) != nil {
 		return s.outside(ctx, true)
 	}

@@ -6,13 +6,14 @@ import (
 	"sync/atomic"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/row"
-	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/failure"
 )
 
 // A storm of retries, or a consumer that is set back, is a series of replays. A read answers a replay in half the time of a
 // claim, and without a transaction. So during a series, a call reads before it claims. The read only ever gives a stored
-// outcome: whatever else it finds, the claim decides as usual.
+// outcome: whatever else it finds, the series ends, and the claim decides as usual. stmt.Replay says when it finds nothing.
 
 // seriesLength is the number of replays in a row after which the store expects another one.
 const seriesLength = 8
@@ -22,33 +23,65 @@ type series struct{ replays atomic.Int32 }
 
 func (s *series) running() bool { return s.replays.Load() >= seriesLength }
 
+func (s *series) end() { s.replays.Store(0) }
+
 // count is called with the decision of each claim. It writes only if the number changes, because all calls share it.
 func (s *series) count(d driver.Decision) {
 	switch n := s.replays.Load(); {
 	case d != driver.DecisionCompleted && n > 0:
-		s.replays.Store(0)
+		s.end()
 	case d == driver.DecisionCompleted && n < seriesLength:
 		s.replays.Add(1)
 	}
 }
 
-// replayByRead returns the stored outcome of the key, if the series is running and one read finds it. Otherwise the
-// decision is 0, and the caller claims the key. The claim has its own tries, so it also follows a read that has failed,
-// unless that has used up the time of the call.
-func (s *Store) replayByRead(ctx context.Context, of *series, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	if !of.running() || s.dirtyReads {
+// mayReplay reports whether a read can stand in for a claim. A node of a cluster would have to catch up first.
+func (s *Store) mayReplay(of *series) bool {
+	return of.running() && s.catchUp == nil && s.statements[stmt.Replay].SQL != ""
+}
+
+// replayLease returns the stored outcome of the key, if a series is running. Otherwise the decision is 0. With a full pool it
+// does not read, because a new key would then wait in line twice.
+func (s executor) replayLease(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	if !s.mayReplay(&s.leaseSeries) || s.poolOf(ctx).conns.Exhausted() {
 		return driver.ClaimResult{}, nil
 	}
+	return s.replay(ctx, &s.leaseSeries, p)
+}
 
-	seen, err := executor{Store: s}.read(ctx, row.KeyArgs(p.Key))
-	if seen != nil {
+// replayBeforeBegin is replayLease for a transaction, on its connection. A hook that reads contexts may choose the table of
+// a tenant at BEGIN, which the read would miss.
+func (o *ownTx) replayBeforeBegin(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	if !o.mayReplay(&o.txSeries) || !o.place.Fixed() || !o.conn.Connected() {
+		return driver.ClaimResult{}, nil
+	}
+	return o.executor().replay(ctx, &o.txSeries, p)
+}
+
+// countClaim adds the claim of a transaction to the series, if a read would have used the same table. It would not if a
+// hook sets a search_path at BEGIN.
+func (o *ownTx) countClaim(d driver.Decision) {
+	home := o.home.Load()
+	if o.dialect.SearchPath != nil && (home == nil || home.schema != string(o.claimedIn.schema)) {
+		o.txSeries.end()
+		return
+	}
+	o.txSeries.count(d)
+}
+
+// replay reads the record, and returns its outcome. If there is none, the series ends, and the decision is 0. It returns only
+// those errors that the claim would meet too. A missing privilege is none, because a hook may grant it at BEGIN.
+func (s executor) replay(ctx context.Context, of *series, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	seen := &row.Record{Unit: s.dialect.Unit}
+	found, err := s.queryRow(ctx, stmt.Replay, row.KeyArgs(p.Key), seen.Columns()...)
+	if found {
 		if v, err := row.Judge(seen, p); err == nil && v.Answer.Decision == driver.DecisionCompleted {
 			return v.Answer, nil
 		}
 	}
 
-	of.count(0) // the claim may fail, and would then not end the series
-	if errors.Is(err, sqlconn.ErrTooLong) || errors.Is(err, errNoSecond) {
+	of.end()
+	if err != nil && (failure.Classify(err) == driver.KindInfrastructure || errors.Is(err, driver.ErrBusy)) {
 		return driver.ClaimResult{}, err
 	}
 	return driver.ClaimResult{}, nil

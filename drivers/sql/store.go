@@ -35,8 +35,7 @@ type Store struct {
 	second     *pool // for renewals and for calls inside transactions; the first pool, unless WithSecondPool set another one
 	dialect    *dialect.Dialect
 	config     config
-	maxOutcome int  // in bytes
-	dirtyReads bool // see [dialect.Settings]
+	maxOutcome int // in bytes
 
 	hadFirstFormat atomic.Pointer[bool]       // nil: not known yet
 	dueIndex       atomic.Pointer[indexCheck] // the same
@@ -148,7 +147,6 @@ func (s *Store) askSettings(ctx context.Context) error {
 		}
 		s.maxOutcome = min(s.maxOutcome, settings.MaxOutcome)
 		s.catchUp = settings.CatchUp
-		s.dirtyReads = settings.DirtyReads
 	}
 	return s.findHome(ctx)
 }

@@ -50,30 +50,18 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 // s.local, so that this Store can answer duplicates without asking the database.
 func (s *Store) readOrTransact(ctx context.Context, p *driver.ClaimParams, local *localClaim, fn driver.TransactFunc) (driver.TransactResult, error) {
 	defer s.local.remove(p.Key, local)
-	res, err := s.readBeforeTransaction(ctx, p)
-	if err != nil {
-		return driver.TransactResult{}, s.failed("transact", err)
-	}
-	if res.Decision != 0 && res.Decision != driver.DecisionClaimed {
-		s.txSeries.count(res.Decision)
-		return driver.TransactResult{Claim: res}, nil
-	}
-
 	a := s.lockingArgs(p)
 	a[param.Idle] = idleLimit
-	return s.transact(ctx, p, a, local, fn)
-}
-
-// readBeforeTransaction answers a duplicate without a transaction, where that is likely to pay. Otherwise the decision is 0.
-func (s *Store) readBeforeTransaction(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	switch {
-	case s.config.readFirst, s.dialect.SingleWriter:
-		_, res, err := executor{Store: s}.lookUp(ctx, p, row.KeyArgs(p.Key))
-		return res, err
-	case s.place.Fixed(): // a hook that reads contexts may choose a tenant's table at BEGIN, which a read would miss
-		return s.replayByRead(ctx, &s.txSeries, p)
+	if s.config.readFirst || s.dialect.SingleWriter {
+		_, res, err := executor{Store: s}.lookUp(ctx, p, a)
+		if err != nil {
+			return driver.TransactResult{}, s.failed("transact", err)
+		}
+		if res.Decision != 0 && res.Decision != driver.DecisionClaimed {
+			return driver.TransactResult{Claim: res}, nil
+		}
 	}
-	return driver.ClaimResult{}, nil
+	return s.transact(ctx, p, a, local, fn)
 }
 
 // transact runs the transaction. If the database has one writer at a time, no other call of
@@ -94,7 +82,6 @@ func (s *Store) transact(
 	if err != nil {
 		return driver.TransactResult{}, s.failed("transact", err)
 	}
-	s.txSeries.count(claim.Decision)
 	if claim.Decision != driver.DecisionClaimed {
 		return driver.TransactResult{Claim: claim}, nil
 	}
@@ -111,20 +98,36 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *row.
 	if err := s.prepareInside(waiting, on); err != nil {
 		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
 	}
-	o, err := s.beginTx(waiting, on)
+	o, err := s.newTx(waiting, on)
 	if err != nil {
+		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
+	}
+	granted := false
+	defer func() {
+		if !granted {
+			o.end()
+		}
+	}()
+
+	if replayed, err := o.replayBeforeBegin(ctx, p); err != nil || replayed.Decision != 0 {
+		return nil, replayed, err
+	}
+	if err := o.begin(waiting); err != nil {
 		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
 	}
 	if on.conns.Remote() {
 		a[param.Mark] = o.conn.NewMark()
 	}
 	claim, err := o.executor().claim(ctx, p, a, nil)
+	o.countClaim(claim.Decision)
 	if err == nil && claim.Decision == driver.DecisionClaimed && !claim.Own {
 		if err = o.armGuard(ctx); err == nil {
+			granted = true
 			return o, claim, nil
 		}
 	}
-	o.end()
+
+	o.end() // otherwise there may be no connection for what follows
 	if err == nil && claim.Decision == driver.DecisionClaimed {
 		claim = s.partlyCommitted(ctx, p, claim)
 	}

@@ -52,8 +52,8 @@ func TestPinIsOneCommitUnlessARequiredVersionDoesNotExist(t *testing.T) {
 	testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
 
 	for change, want := range map[string]string{
-		"echo >>README.md":  "0",
-		"echo >>idem.go": "1",
+		"echo >>README.md": "0",
+		"echo >>idem.go":   "1",
 		"go mod edit -require=" + rootPath + "@v0.0.0 transports/internal/rpc/go.mod": "2",
 	} {
 		before := shell(t, dir, nil, change+" && git commit --quiet --all --message change && git rev-parse HEAD")

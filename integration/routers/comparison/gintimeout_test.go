@@ -2,6 +2,7 @@ package comparison_test
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"net/http"
 	"sync"
@@ -74,7 +75,7 @@ func (h *heldResponse) Write(p []byte) (int, error) {
 	return h.body.Write(p)
 }
 
-func (h *heldResponse) WriteString(s string) (int, error) { return h.Write([]byte(s)) }
+func (h *heldResponse) WriteString(s string) (int, error) { return fmt.Fprint(h, s) }
 
 func (h *heldResponse) Status() int {
 	h.mu.Lock()

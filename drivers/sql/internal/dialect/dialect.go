@@ -73,7 +73,6 @@ type Dialect struct {
 type Settings struct {
 	MaxOutcome int              // in bytes
 	CatchUp    *sqlconn.Setting // nil unless the server is a node of a cluster with several primaries
-	DirtyReads bool             // a read can find what is not committed, so it cannot stand in for a claim
 }
 
 // SearchPath has the queries of a database in which a transaction chooses the schemas in which names are looked up.

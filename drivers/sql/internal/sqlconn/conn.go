@@ -86,6 +86,9 @@ func (c *Conn) connect(ctx context.Context) error {
 // SQL returns the connection of database/sql, or nil if the client is another one. Use it only inside [Conn.Do].
 func (c *Conn) SQL() *sqlx.Conn { return c.sql }
 
+// Connected reports whether c has a connection. One from [Pool.Reserve] has none.
+func (c *Conn) Connected() bool { return c.sql != nil || c.lent.Client != nil }
+
 // Context returns the context that the client gets. It has the values of the borrower's context, and ends when the
 // connection is given up or released.
 func (c *Conn) Context() context.Context { return c.ctx }

@@ -168,19 +168,22 @@ func TestSeriesChangesNoAnswer(t *testing.T) {
 
 func TestSeriesReplaysNothingThatIsNotCommitted(t *testing.T) {
 	t.Parallel()
-	for name, variable := range map[string]string{"mysql": "transaction_isolation", "mariadb": "tx_isolation"} {
+	for _, name := range []string{"mysql", "mariadb"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := servers[name]
-			s.params = "&innodb_lock_wait_timeout=1&" + variable + "=%27READ-UNCOMMITTED%27"
-			b := s.open(t)
-			tx := b.db.MustBegin()
+			s.params = "&innodb_lock_wait_timeout=1"
+			other := s.open(t)
+			tx := other.db.MustBegin()
 			defer tx.Rollback() //nolint:errcheck // nothing was to be committed
-			_, err := withTransaction(b.Join(t.Context(), tx), b, claimOf("open"))
+			_, err := withTransaction(other.Join(t.Context(), tx), other, claimOf("open"))
 			testenv.Must(t, err)
 
+			b := s.openTable(t, other.path, other.table, isolation(sql.LevelReadCommitted)...)
+			b.db.SetMaxOpenConns(1)
 			for kind, call := range callers {
 				call.beginSeries(t.Context(), b)
+				b.db.MustExec("SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED")
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second) // the claim waits for the transaction
 				res, err := call(ctx, b, claimOf("open"))
 				cancel()
@@ -192,56 +195,118 @@ func TestSeriesReplaysNothingThatIsNotCommitted(t *testing.T) {
 	}
 }
 
+// A former primary may have outdated records. The store leaves it when it refuses a write.
+func TestSeriesLeavesAServerThatOnlyReads(t *testing.T) {
+	t.Parallel()
+	b := servers["postgres/pgx"].open(t)
+	b.db.SetMaxOpenConns(1)
+	for kind, call := range callers {
+		call.beginSeries(t.Context(), b)
+		b.db.MustExec("SET default_transaction_read_only = on")
+		_, err := call(t.Context(), b, claimOf("series"))
+		testenv.Must(t, err)
+
+		var readOnly string
+		testenv.Must(t, b.db.Get(&readOnly, "SHOW default_transaction_read_only"))
+		if readOnly != "off" {
+			t.Fatalf("%s: got a replay from the session that only reads, want a new connection", kind)
+		}
+	}
+}
+
+func TestNewKeyEndsASeriesOfTransactionsOnOneConnection(t *testing.T) {
+	t.Parallel()
+	b := servers["postgres"].open(t)
+	caller(withTransaction).beginSeries(t.Context(), b)
+	b.db.SetMaxIdleConns(0) // each connection that is given back is closed, and counted
+	before := b.db.Stats().MaxIdleClosed
+	_, err := withTransaction(t.Context(), b, claimOf("new"))
+	testenv.Must(t, err)
+	if got := b.db.Stats().MaxIdleClosed - before; got != 1 {
+		t.Errorf("got %d connections, want 1: with a full pool, the call would wait in line for each", got)
+	}
+}
+
 type schemaKey struct{}
 
-// schemaAtBegin is a connector whose transactions use the schema that their context names, if any.
-type schemaAtBegin struct{ sqldriver.Connector }
+// hookAtBegin is a connector whose transactions begin with the statement that hook returns, if any.
+type hookAtBegin struct {
+	sqldriver.Connector
 
-func (c schemaAtBegin) Connect(ctx context.Context) (sqldriver.Conn, error) {
+	hook func(context.Context) string
+}
+
+func (c hookAtBegin) Connect(ctx context.Context) (sqldriver.Conn, error) {
 	conn, err := c.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return schemaConn{conn.(fullConn)}, nil
+	return hookedConn{conn.(fullConn), &c}, nil
 }
 
-type schemaConn struct{ fullConn }
+type hookedConn struct {
+	fullConn
 
-func (c schemaConn) BeginTx(ctx context.Context, o sqldriver.TxOptions) (sqldriver.Tx, error) {
+	connector *hookAtBegin
+}
+
+func (c hookedConn) BeginTx(ctx context.Context, o sqldriver.TxOptions) (sqldriver.Tx, error) {
 	tx, err := c.fullConn.BeginTx(ctx, o)
-	if schema, ok := ctx.Value(schemaKey{}).(string); ok && err == nil {
-		_, err = c.ExecContext(ctx, "SET LOCAL search_path = "+schema, nil)
+	if statement := c.connector.hook(ctx); statement != "" && err == nil {
+		_, err = c.ExecContext(ctx, statement, nil)
 	}
 	return tx, err
+}
+
+// withHook opens another store on the table of b.
+func (b *bundle) withHook(hook func(context.Context) string) *bundle {
+	connector, err := pq.NewConnector(b.path)
+	testenv.Must(b.t, err)
+	db := sqlx.NewDb(sql.OpenDB(hookAtBegin{connector, hook}), "postgres")
+	b.t.Cleanup(func() { _ = db.Close() })
+	store, err := idemsql.New(b.t.Context(), db, b.opts...)
+	testenv.Must(b.t, err)
+	return &bundle{Store: store, t: b.t, db: db}
 }
 
 func TestSeriesReplaysNothingOfAnotherTenant(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]
 	home := s.open(t)
-	schema := home.table + "_tenant"
-	home.db.MustExec("CREATE SCHEMA " + schema)
-	t.Cleanup(func() { home.db.MustExec("DROP SCHEMA " + schema + " CASCADE") })
-	testenv.Must(t, s.openTable(t, home.path+"&search_path="+schema, home.table).Migrate(t.Context()))
+	tenant := home.table + "_tenant" // the name of its schema and of its role
+	home.db.MustExec("CREATE SCHEMA " + tenant + "; CREATE ROLE " + tenant)
+	t.Cleanup(func() {
+		home.db.MustExec("DROP SCHEMA " + tenant + " CASCADE; DROP OWNED BY " + tenant + "; DROP ROLE " + tenant)
+	})
+	testenv.Must(t, s.openTable(t, home.path+"&search_path="+tenant, home.table).Migrate(t.Context()))
 
-	connector, err := pq.NewConnector(home.path)
-	testenv.Must(t, err)
-	db := sqlx.NewDb(sql.OpenDB(schemaAtBegin{connector}), "postgres")
-	t.Cleanup(func() { _ = db.Close() })
-	store, err := idemsql.New(t.Context(), db, home.opts...)
-	testenv.Must(t, err)
-	b := &bundle{Store: store, t: t, db: db}
-
-	caller(withLease).beginSeries(t.Context(), b) // the hook has not been called yet
-	ofTenant := context.WithValue(t.Context(), schemaKey{}, schema)
-	if res, err := withTransaction(ofTenant, b, claimOf("series")); err != nil || res.Decision != driver.DecisionClaimed {
-		t.Errorf("after a series of leases: got %v, %v, want the first claim of the tenant", res.Decision, err)
+	check := func(ctx context.Context, b *bundle, what string) {
+		_, err := withTransaction(t.Context(), home, claimOf(what))
+		testenv.Must(t, err)
+		if res, _ := withTransaction(ctx, b, claimOf(what)); res.Decision == driver.DecisionCompleted {
+			t.Errorf("%s: got the outcome of another tenant", what)
+		}
 	}
 
-	_, err = withTransaction(t.Context(), b, claimOf("order"))
-	testenv.Must(t, err)
-	caller(withTransaction).beginSeries(t.Context(), b)
-	if res, err := withTransaction(ofTenant, b, claimOf("order")); err != nil || res.Decision != driver.DecisionClaimed {
-		t.Errorf("after a series of transactions: got %v, %v, want the first claim of the tenant", res.Decision, err)
-	}
+	byContext := home.withHook(func(ctx context.Context) string {
+		if schema, ok := ctx.Value(schemaKey{}).(string); ok {
+			return "SET LOCAL search_path = " + schema
+		}
+		return ""
+	})
+	ofTenant := context.WithValue(t.Context(), schemaKey{}, tenant)
+	caller(withLease).beginSeries(t.Context(), byContext) // the hook has not been called yet
+	check(ofTenant, byContext, "a schema by the context, after leases")
+	caller(withTransaction).beginSeries(t.Context(), byContext)
+	check(ofTenant, byContext, "a schema by the context, after transactions")
+
+	byPool := home.withHook(func(context.Context) string { return "SET LOCAL search_path = " + tenant })
+	caller(withTransaction).beginSeries(t.Context(), byPool)
+	check(t.Context(), byPool, "a schema for the pool")
+
+	home.db.MustExec(fmt.Sprintf(`GRANT ALL ON %[1]s TO %[2]s; ALTER TABLE %[1]s ENABLE ROW LEVEL SECURITY;
+		CREATE POLICY tenant ON %[1]s USING (id = 'series')`, home.table, tenant))
+	byRole := home.withHook(func(context.Context) string { return "SET LOCAL ROLE " + tenant })
+	caller(withTransaction).beginSeries(t.Context(), byRole)
+	check(t.Context(), byRole, "row-level security")
 }

@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"strings"
@@ -28,8 +27,7 @@ func askSettings(ctx context.Context, db *sql.DB, unprepared bool) (dialect.Sett
 	}
 
 	variables, err := readVariables(ctx, db)
-	isolation := cmp.Or(variables["transaction_isolation"], variables["tx_isolation"]) // MariaDB has the first name since 11.1
-	return dialect.Settings{MaxOutcome: max(most, 0), CatchUp: catchUpFor(variables), DirtyReads: isolation == "READ-UNCOMMITTED"}, err
+	return dialect.Settings{MaxOutcome: max(most, 0), CatchUp: catchUpFor(variables)}, err
 }
 
 // The values of a switch in SHOW VARIABLES.
@@ -43,11 +41,11 @@ type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-// readVariables returns those of the session's variables for replication, durability and isolation that the server has.
+// readVariables returns those of the session's variables for replication and durability that the server has.
 func readVariables(ctx context.Context, q querier) (map[string]string, error) {
 	rows, err := q.QueryContext(ctx, `SHOW VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_sync_wait',
 		'group_replication_single_primary_mode', 'group_replication_consistency',
-		'innodb_doublewrite', 'transaction_isolation', 'tx_isolation') OR Variable_name LIKE 'rpl_semi_sync%'`)
+		'innodb_doublewrite') OR Variable_name LIKE 'rpl_semi_sync%'`)
 	if err != nil {
 		return nil, err
 	}

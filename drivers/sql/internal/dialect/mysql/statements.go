@@ -18,6 +18,8 @@ import (
 var templates = [stmt.Total]string{
 	stmt.Read: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
 
+	stmt.Replay: replay(`@@transaction_isolation`),
+
 	stmt.Claim: insert + `ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 
 	// The lock belongs to the connection, see guard. All databases of a server share their locks, so the name
@@ -118,3 +120,10 @@ SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n)
 	:fingerprint, :owner, n, n + :lease, :retention, :tombstone, ` + row.PurgeAt(`n + :lease`) + `, :outcome
 FROM (SELECT {now} AS n) AS c
 `
+
+// replay returns stmt.Replay for a server that has the isolation level in this variable. A switch is a number or a name,
+// depending on the version.
+func replay(isolation string) string {
+	return `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id AND ` + isolation + ` <> 'READ-UNCOMMITTED'
+	AND CONCAT(@@global.read_only) IN ('0', 'OFF') AND CONCAT(@@global.innodb_read_only) IN ('0', 'OFF')`
+}

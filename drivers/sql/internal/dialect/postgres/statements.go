@@ -19,6 +19,10 @@ import (
 var templates = [stmt.Total]string{
 	stmt.Read: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
 
+	// With row-level security, a hook at BEGIN may hide rows from the transaction.
+	stmt.Replay: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id AND current_setting('transaction_read_only') = 'off'
+	AND (SELECT relkind <> 'v' AND NOT relrowsecurity FROM pg_class WHERE oid = CAST('{table}' AS regclass))`,
+
 	stmt.Claim: `
 WITH i AS (` + insert + ` FROM (SELECT {now} AS n OFFSET 0) AS c ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
 SELECT claimed_at, ` + noRecord + ` FROM i

@@ -9,6 +9,9 @@ type ID int
 const (
 	// Read returns the record of a key, and the database's time.
 	Read ID = iota
+	// Replay is Read for a series of replays. It returns no row where a read could find what a claim would not: on a server
+	// that only reads, which may be a former primary, or in a session that sees more than a transaction. A dialect may lack it.
+	Replay
 	// Claim inserts a record for a new key, and returns the time of the claim. If there is a record, it returns
 	// RecordExists or no row. If Dialect.Answers is set, it also returns the record.
 	Claim

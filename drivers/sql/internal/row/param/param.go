@@ -29,7 +29,7 @@ const (
 	Raise     // 1: the fence rises
 	Ended     // the new ended_at; nil: now
 
-	// A change takes effect only if the record still has these values, and from < now <= until.
+	// Fence, State and Base are what the record must still have for a change to take effect, while From < now <= Until.
 	Fence
 	State
 	Base
