@@ -133,7 +133,7 @@ func (s executor) create(ctx context.Context, p *driver.ClaimParams, a *row.Args
 	switch {
 	case s.tx != nil && s.dialect.AnswersInside:
 		site := cmp.Or(s.claimedIn, new(claimSite))
-		now, existing, err = s.readWithNumber(ctx, stmt.ClaimInside, a, &site.schema, &site.path)
+		now, existing, err = s.readWithNumber(ctx, stmt.ClaimInside, a, &site.schema, &site.path, &site.filtered)
 		if existing != nil && !decides(existing, p) {
 			existing = nil // taking over needs the lock, and only reread tells whether this transaction has it
 		}

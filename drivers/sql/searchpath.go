@@ -52,6 +52,8 @@ func fitsTemplates(name string) bool { return !strings.ContainsAny(name, `:{'\`)
 type claimSite struct {
 	schema []byte // of the table, quoted if necessary
 	path   []byte // the schemas of the search_path at that time, as an array
+
+	filtered bool // row-level security applies; known only if the claim has found a record
 }
 
 // atHome returns the executor with statements for the home table. If there is none, it returns s and false.

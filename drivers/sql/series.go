@@ -58,11 +58,11 @@ func (o *ownTx) replayBeforeBegin(ctx context.Context, p *driver.ClaimParams) (d
 	return o.executor().replay(ctx, &o.txSeries, p)
 }
 
-// countClaim adds the claim of a transaction to the series, if a read would have used the same table. It would not if a
-// hook sets a search_path at BEGIN.
+// countClaim adds the claim of a transaction to the series, if a read would have seen the same rows. It may not if a
+// hook at BEGIN sets a search_path, or something that row-level security looks at.
 func (o *ownTx) countClaim(d driver.Decision) {
 	home := o.home.Load()
-	if o.dialect.SearchPath != nil && (home == nil || home.schema != string(o.claimedIn.schema)) {
+	if o.dialect.SearchPath != nil && (home == nil || home.schema != string(o.claimedIn.schema) || o.claimedIn.filtered) {
 		o.txSeries.end()
 		return
 	}

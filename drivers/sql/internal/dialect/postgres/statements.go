@@ -19,9 +19,7 @@ import (
 var templates = [stmt.Total]string{
 	stmt.Read: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
 
-	// With row-level security, a hook at BEGIN may hide rows from the transaction.
-	stmt.Replay: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id AND current_setting('transaction_read_only') = 'off'
-	AND (SELECT relkind <> 'v' AND NOT relrowsecurity FROM pg_class WHERE oid = CAST('{table}' AS regclass))`,
+	stmt.Replay: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id AND current_setting('transaction_read_only') = 'off'`,
 
 	stmt.Claim: `
 WITH i AS (` + insert + ` FROM (SELECT {now} AS n OFFSET 0) AS c ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
@@ -34,8 +32,9 @@ WITH i AS (` + insert + `
 		SELECT {now} AS n FROM (SELECT ` + lockKey + ` AS got, ` + limitIdle + `,
 			pg_try_advisory_xact_lock(CAST(:mark AS bigint)) OFFSET 0) AS l WHERE got OFFSET 0) AS c
 	ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
-SELECT claimed_at, ` + noRecord + `, ` + claimSite + ` FROM i
-UNION ALL SELECT 0, {record}, ` + claimSite + ` FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
+SELECT claimed_at, ` + noRecord + `, ` + claimSite + `, FALSE FROM i
+UNION ALL SELECT 0, {record}, ` + claimSite + `, row_security_active(CAST('{table}' AS regclass))
+FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
 
 	stmt.ReadInside: `
 WITH l AS MATERIALIZED (SELECT ` + lockKey + ` AS got)

@@ -10,7 +10,7 @@ const (
 	// Read returns the record of a key, and the database's time.
 	Read ID = iota
 	// Replay is Read for a series of replays. It returns no row where a read could find what a claim would not: on a server
-	// that only reads, which may be a former primary, or in a session that sees more than a transaction. A dialect may lack it.
+	// that only reads, which may be a former primary, or in a session that sees what is not committed. A dialect may lack it.
 	Replay
 	// Claim inserts a record for a new key, and returns the time of the claim. If there is a record, it returns
 	// RecordExists or no row. If Dialect.Answers is set, it also returns the record.
@@ -55,7 +55,7 @@ const (
 	// ClaimInside replaces Claim in a transaction. It locks the key without waiting. If it
 	// creates no record, ReadInside returns RecordExists and the committed record, or
 	// LockedElsewhere. If Dialect.AnswersInside is set, ClaimInside also returns the record that exists, even if it
-	// has not got the lock, and the schema of the table.
+	// has not got the lock, and the columns of a claimSite; see searchpath.go.
 	ClaimInside
 	ReadInside
 	// CompleteOrFail is Complete, but fails if it changes no record. Only PostgreSQL has it.
