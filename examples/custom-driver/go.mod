@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261226072710-76cdf0e2b8bd
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261226072710-76cdf0e2b8bd
+	github.com/idem-go/idem v0.0.0-20261226093145-f2d2383a797d
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261226093145-f2d2383a797d
 	go.etcd.io/bbolt v1.5.0
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/chromedp/chromedp v0.23.1
-	github.com/idem-go/idem v0.0.0-20261226072710-76cdf0e2b8bd
+	github.com/idem-go/idem v0.0.0-20261226093145-f2d2383a797d
 	github.com/jmoiron/sqlx v1.4.0
 	modernc.org/sqlite v1.62.0
 )

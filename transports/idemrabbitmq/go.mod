@@ -2,7 +2,7 @@ module github.com/idem-go/idem/transports/idemrabbitmq
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261226072710-76cdf0e2b8bd
+require github.com/idem-go/idem v0.0.0-20261226093145-f2d2383a797d
 
 require github.com/rabbitmq/amqp091-go v1.10.0
 

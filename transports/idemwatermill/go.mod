@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/idem-go/idem v0.0.0-20261226072710-76cdf0e2b8bd
+	github.com/idem-go/idem v0.0.0-20261226093145-f2d2383a797d
 	go.uber.org/goleak v1.3.0
 )
 
