@@ -11,8 +11,9 @@ import (
 	"github.com/gin-gonic/gin"
 )
 
-// ginTimeout stands in for the timeout middlewares of gin. It runs the rest of the chain in another goroutine, and holds
-// the response back. If the time runs out first, respond answers instead, and the chain goes on without a client.
+// ginTimeout stands in for the timeout of gin-contrib, which not every module proxy has. It runs the rest of the chain in
+// another goroutine, and holds the response back. If the time runs out first, respond answers instead, and the chain goes
+// on without a client.
 func ginTimeout(limit time.Duration, respond gin.HandlerFunc) gin.HandlerFunc {
 	return func(c *gin.Context) {
 		client := c.Writer
@@ -37,12 +38,12 @@ func ginTimeout(limit time.Duration, respond gin.HandlerFunc) gin.HandlerFunc {
 		case <-time.After(limit):
 			held.drop()
 			respond(late)
-			c.Abort()
+			c.AbortWithStatus(http.StatusRequestTimeout)
 		}
 	}
 }
 
-// heldResponse keeps a response until it is sent or dropped.
+// heldResponse keeps a response until it is sent or dropped. Unlike the writer of gin, it keeps the first status.
 type heldResponse struct {
 	gin.ResponseWriter
 
@@ -59,7 +60,7 @@ func (h *heldResponse) Header() http.Header { return h.header }
 func (h *heldResponse) WriteHeader(status int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.dropped && status > 0 {
+	if !h.dropped && status > 0 && h.status == 0 {
 		h.status = status
 	}
 }
