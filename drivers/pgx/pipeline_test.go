@@ -116,6 +116,29 @@ func TestNumberOfRoundTripsOfExactlyOnce(t *testing.T) {
 	}
 }
 
+func TestSeriesOfReplaysTakesOneRoundTripEach(t *testing.T) {
+	t.Parallel()
+	inEachMode(t, func(t *testing.T, s *shop, proxy *faults.Proxy) {
+		t.Helper()
+		fewest := 100
+		for range 20 { // the series begins after eight replays, and some calls prepare or ping
+			before := proxy.RoundTrips()
+			testenv.Must(t, s.doKey(t.Context(), "old", write))
+			fewest = min(fewest, proxy.RoundTrips()-before)
+		}
+		want := 1
+		if strings.HasSuffix(t.Name(), "describe_exec") {
+			want = 2 // pgx describes each statement first
+		}
+		if fewest != want {
+			t.Errorf("got %d round trips for a replay, want %d", fewest, want)
+		}
+
+		testenv.Must(t, s.doKey(t.Context(), "new", write))
+		s.wantEffects(t, 2)
+	})
+}
+
 func TestNothingIsCommittedUnlessTheOutcomeIsStored(t *testing.T) {
 	t.Parallel()
 	inEachMode(t, func(t *testing.T, s *shop, _ *faults.Proxy) {

@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	sqldriver "database/sql/driver"
 	"fmt"
+	"runtime"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/drift"
 )
@@ -224,6 +228,74 @@ func TestNewKeyEndsASeriesOfTransactionsOnOneConnection(t *testing.T) {
 	testenv.Must(t, err)
 	if got := b.db.Stats().MaxIdleClosed - before; got != 1 {
 		t.Errorf("got %d connections, want 1: with a full pool, the call would wait in line for each", got)
+	}
+}
+
+func TestNewLeaseDoesNotReadFirstWhileThePoolIsFull(t *testing.T) {
+	t.Parallel()
+	b := servers["postgres"].open(t)
+	caller(withLease).beginSeries(t.Context(), b)
+	b.db.SetMaxOpenConns(1)
+	held, err := b.db.Conn(t.Context())
+	testenv.Must(t, err)
+	b.db.SetMaxIdleConns(0) // each connection that is given back is closed, and counted
+	before := b.db.Stats()
+
+	claimed := make(chan error)
+	go func() { claimed <- testenv.ErrorOf(b.Claim(t.Context(), claimOf("new"))) }()
+	for b.db.Stats().WaitCount == before.WaitCount { // database/sql has no event for that
+		runtime.Gosched()
+	}
+	testenv.Must(t, held.Close()) // the waiting claim gets it
+	testenv.Must(t, <-claimed)
+	if got := b.db.Stats().MaxIdleClosed - before.MaxIdleClosed; got != 1 {
+		t.Errorf("got %d connections, want 1: the call would wait in line for each", got)
+	}
+}
+
+// After a timeout of the read, the claim would wait for as long again.
+func TestTimeoutOfTheReadOfASeriesEndsTheCall(t *testing.T) {
+	t.Parallel()
+	home := servers["postgres"].open(t)
+	var begun atomic.Int64
+	b := home.withHook(func(context.Context) string {
+		begun.Add(1)
+		return ""
+	})
+	b.db.SetMaxOpenConns(1)
+	caller(withTransaction).beginSeries(t.Context(), b)
+	_, err := withTransaction(t.Context(), b, claimOf("series")) // prepares the read
+	testenv.Must(t, err)
+
+	lock := home.db.MustBegin()
+	defer lock.Rollback() //nolint:errcheck // nothing was to be committed
+	lock.MustExec("LOCK TABLE " + home.table)
+	b.db.MustExec("SET statement_timeout = 500")
+	before := begun.Load()
+	_, err = withTransaction(t.Context(), b, claimOf("series"))
+	if state, _ := failure.State(err); state != "57014" || begun.Load() != before {
+		t.Errorf("got %v after %d transactions, want the server's timeout after none", err, begun.Load()-before)
+	}
+}
+
+// onlyBegins is the least that a NativePool has to be. It lends no connection on which a series could read.
+type onlyBegins struct{ db *sqlx.DB }
+
+func (p onlyBegins) Stats() sql.DBStats { return p.db.Stats() }
+
+func (p onlyBegins) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.NativeTx, error) {
+	tx, err := p.db.BeginTxx(ctx, o)
+	return struct{ sqlconn.StandardTx }{sqlconn.StandardTx{Tx: tx}}, err
+}
+
+func TestSeriesOnANativePoolThatOnlyBeginsTransactions(t *testing.T) {
+	t.Parallel()
+	s := servers["postgres"]
+	home := s.open(t)
+	b := s.openTable(t, home.path, home.table, idemsql.WithNativePool(onlyBegins{home.db}), idemsql.WithPassiveHooks())
+	caller(withTransaction).beginSeries(t.Context(), b)
+	if res, err := withTransaction(t.Context(), b, claimOf("series")); err != nil || res.Decision != driver.DecisionCompleted {
+		t.Errorf("got %v, %v, want a replay", res.Decision, err)
 	}
 }
 
