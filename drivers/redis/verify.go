@@ -55,8 +55,9 @@ func (v *verification) doubtf(r Risk, format string, args ...any) {
 		return
 	}
 	name := map[Risk]string{RiskLostWrites: "RiskLostWrites", RiskFailover: "RiskFailover"}[r]
-	v.faultf(format+" Otherwise, an AtMostOnce function may run again; if you can accept that, use WithAcceptedRisk(%s).",
-		append(args, name)...)
+	setting := map[Risk]string{RiskLostWrites: "acceptLostWrites", RiskFailover: "acceptFailover"}[r]
+	v.faultf(format+" Otherwise, an AtMostOnce function may run again; if you can accept that, use WithAcceptedRisk(%s), "+
+		"or write \"%s: true\" in the configuration of the gateway or of idemconfig.", append(args, name, setting)...)
 }
 
 func (v *verification) run(ctx context.Context) error {

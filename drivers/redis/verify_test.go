@@ -90,7 +90,7 @@ func TestVerifyChecksTheSettings(t *testing.T) {
 			if unfit != tc.unfit || !strings.Contains(text, tc.text) || tc.text == "" && text != "" {
 				t.Errorf("Verify returned ErrUnfit: %v, and %q; want %v, and a text with %q", unfit, text, tc.unfit, tc.text)
 			}
-			if accept := "WithAcceptedRisk(RiskLostWrites)"; tc.unfit && tc.g == atMostOnce && !strings.Contains(text, accept) {
+			if accept := `WithAcceptedRisk(RiskLostWrites), or write "acceptLostWrites: true"`; tc.unfit && tc.g == atMostOnce && !strings.Contains(text, accept) {
 				t.Errorf("%q does not say how to accept the risk", text)
 			}
 		})
@@ -114,7 +114,7 @@ func TestVerifyChecksReplicas(t *testing.T) {
 		text  string
 	}{
 		"no wait, AtLeastOnce": {nil, driver.AtLeastOnce, false, "WithWaitReplicas(1, …)"},
-		"no wait, AtMostOnce":  {nil, driver.AtMostOnce, true, "WithAcceptedRisk(RiskFailover)"},
+		"no wait, AtMostOnce":  {nil, driver.AtMostOnce, true, `WithAcceptedRisk(RiskFailover), or write "acceptFailover: true"`},
 		"no wait, accepted":    {[]idemredis.Option{idemredis.WithAcceptedRisk(idemredis.RiskFailover)}, driver.AtMostOnce, false, "asynchronous"},
 		"all":                  {[]idemredis.Option{idemredis.WithWaitReplicas(1, time.Second)}, driver.AtMostOnce, false, ""},
 		"too many":             {[]idemredis.Option{idemredis.WithWaitReplicas(2, time.Second)}, driver.AtMostOnce, false, "lower WithWaitReplicas"},

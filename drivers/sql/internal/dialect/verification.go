@@ -36,7 +36,8 @@ func (v *Verification) Refusef(format string, a ...any) error {
 		v.Warnf(format, a...)
 		return nil
 	}
-	return Unfit(format+" To accept this risk, use WithAcceptedRisk(RiskLostWrites).", a...)
+	return Unfit(format+" To accept this risk, use WithAcceptedRisk(RiskLostWrites), "+
+		`or write "acceptLostWrites: true" in the configuration of the gateway or of idemconfig.`, a...)
 }
 
 // Unfit returns an error that wraps [driver.ErrUnfit]. Use [Verification.Refusef] for a risk that a user may accept.
