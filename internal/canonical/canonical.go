@@ -43,6 +43,13 @@ func Append(dst, data []byte) ([]byte, error) {
 	return w.dst, nil
 }
 
+// Room returns a length that the canonical form of data seldom exceeds. A name or a value
+// grows by two bytes, and by one more for each further digit of its length.
+func Room(data []byte) int {
+	values := bytes.Count(data, []byte{','}) + bytes.Count(data, []byte{':'}) + 1
+	return len(data) + min(2*values+len(data)/10, len(data)+2)
+}
+
 // check returns an error if data is not a valid JSON document.
 func check(data []byte) error {
 	if json.Valid(data) {
@@ -61,6 +68,7 @@ func check(data []byte) error {
 type writer struct {
 	doc, dst []byte
 	inner    []container // all objects and arrays, in the order in which they begin
+	wide     []member    // the members of the open objects that have many; all such objects share this memory
 }
 
 // container is an object or an array.
@@ -144,7 +152,13 @@ type member struct {
 
 func (w *writer) object(i, n int) error {
 	var few [8]member // avoids an allocation for most objects
-	members, err := w.members(few[:0], i, n)
+	members, count, err := w.members(few[:0], i, n)
+	if count > len(few) {
+		used := len(w.wide)
+		defer func() { w.wide = w.wide[:used] }()
+		w.wide = slices.Grow(w.wide, count)[:used+count]
+		members, _, err = w.members(w.wide[used:used], i, n)
+	}
 	if err != nil {
 		return err
 	}
@@ -167,18 +181,22 @@ func (w *writer) object(i, n int) error {
 	return nil
 }
 
-// members reads the object that begins at w.doc[i], and appends its members to
-// the given slice. n is the index of the object in w.inner.
-func (w *writer) members(members []member, i, n int) ([]member, error) {
+// members reads the object that begins at w.doc[i], and appends as many of its members as
+// the given slice has room for. count is the number of all members. n is the index of the
+// object in w.inner.
+func (w *writer) members(members []member, i, n int) (_ []member, count int, _ error) {
 	end := w.inner[n].end - 1
 	n++
 	for i = w.space(i + 1); i < end; {
 		name, at, err := w.text(i)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		i = w.space(w.space(at) + 1) // after the colon
-		members = append(members, member{name, i, n})
+		count++
+		if count <= cap(members) {
+			members = append(members, member{name, i, n})
+		}
 		switch w.doc[i] {
 		case '{', '[':
 			i, n = w.inner[n].end, w.inner[n].after
@@ -191,7 +209,7 @@ func (w *writer) members(members []member, i, n int) ([]member, error) {
 			i = w.space(i + 1)
 		}
 	}
-	return members, nil
+	return members, count, nil
 }
 
 // space returns the position after the white space at i.

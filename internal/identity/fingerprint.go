@@ -132,9 +132,10 @@ func isJSON(v any) bool {
 func digest(secret []byte, kind string, data []byte) []byte {
 	prefix := [driver.FingerprintPrefix]byte{fingerprintVersion}
 	if len(secret) == 0 {
-		var onStack [512]byte
-		sum := sha256.Sum256(append(append(onStack[:0], kind...), data...))
-		return append(append(make([]byte, 0, len(prefix)+len(sum)), prefix[:]...), sum[:]...)
+		h := sha256.New()
+		h.Write([]byte(kind))
+		h.Write(data)
+		return h.Sum(append(make([]byte, 0, len(prefix)+sha256.Size), prefix[:]...))
 	}
 	id := sha256.Sum256(append([]byte("idem fingerprint key"), secret...))
 	copy(prefix[1:], id[:])

@@ -19,58 +19,80 @@ type FingerprintFunc func(r *http.Request, body []byte) ([]byte, error)
 // fields with different names does not matter. Other bodies are compared byte by byte.
 func QueryAndBody(r *http.Request, body []byte) ([]byte, error) {
 	_, query := target(r)
-	return queryAndBody(r.Header, query, body), nil
+	return appendQueryAndBody(nil, r.Header, query, body), nil
 }
 
-func queryAndBody(h http.Header, query string, body []byte) []byte {
-	query = canonicalFields(query)
+// appendQueryAndBody appends the fingerprint of [QueryAndBody]. The body may be large, so dst grows only once for it.
+func appendQueryAndBody(dst []byte, h http.Header, query string, body []byte) []byte {
+	if fields, ok := fieldsOf([]byte(query)); ok {
+		query = string(appendFields(nil, fields))
+	}
 
 	switch {
 	case isJSON(h):
 	case h.Get("Content-Encoding") != "":
-		body = withoutTimestamp(body)
+		dst = appendRequest(dst, h, query, body)
+		clearTimestamp(dst[len(dst)-len(body):])
+		return dst
 	case isForm(h):
-		if !bytes.ContainsAny(body, "\"<{\n") { // curl -d labels every document as a form
-			body = []byte(canonicalFields(string(body)))
+		if bytes.ContainsAny(body, "\"<{\n") { // curl -d labels every document as a form
+			break
+		}
+		if fields, ok := fieldsOf(body); ok {
+			return appendFields(appendRequest(dst, h, query, nil), fields)
 		}
 	default:
 		if parts, ok := partsOf(h, body); ok {
-			form := appendPart(appendPart(nil, query), "multipart")
-			for _, p := range parts {
-				form = appendPart(appendPart(form, p.header), p.content)
-			}
-			return form
+			return appendParts(appendPart(appendPart(dst, query), "multipart"), parts)
 		}
 	}
-	return encodeRequest(h, query, body)
+	return appendRequest(dst, h, query, body)
 }
 
-// encodeRequest returns the fingerprint of a query and a body. Only JSON is brought into a
+// appendRequest appends the fingerprint of a query and a body. Only JSON is brought into a
 // canonical form.
-func encodeRequest(h http.Header, query string, body []byte) []byte {
-	form := make([]byte, 0, len(query)+len(body)*3/2+32)
-	form = appendPart(form, query)
-	if isJSON(h) {
-		if all, err := canonical.Append(appendPart(form, "json"), body); err == nil {
-			return all
-		}
+func appendRequest(dst []byte, h http.Header, query string, body []byte) []byte {
+	const labels = 32 // more than the lengths and the name of the kind need
+	if !isJSON(h) {
+		dst = grow(dst, labels+len(query)+len(body))
+		return append(appendPart(appendPart(dst, query), "bytes"), body...)
 	}
-	return append(appendPart(form, "bytes"), body...)
+
+	dst = appendPart(grow(dst, labels+len(query)+canonical.Room(body)), query)
+	if all, err := canonical.Append(appendPart(dst, "json"), body); err == nil {
+		return all
+	}
+	return append(appendPart(dst, "bytes"), body...)
 }
 
-func appendPart(dst []byte, part string) []byte {
+// appendParts appends the parts of a multipart body.
+func appendParts(dst []byte, parts []field) []byte {
+	size := 0
+	for _, p := range parts {
+		size += len(p.header) + len(p.content) + 2*binary.MaxVarintLen32
+	}
+	dst = grow(dst, size)
+	for _, p := range parts {
+		dst = appendPart(appendPart(dst, p.header), p.content)
+	}
+	return dst
+}
+
+func appendPart[T string | []byte](dst []byte, part T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(part))), part...)
 }
 
-// withoutTimestamp clears the time of compression in a gzip header (RFC 1952), which some clients
+// grow returns a copy of dst with room for n more bytes.
+func grow(dst []byte, n int) []byte {
+	return append(make([]byte, 0, len(dst)+n), dst...)
+}
+
+// clearTimestamp clears the time of compression in a gzip header (RFC 1952), which some clients
 // set anew for each try.
-func withoutTimestamp(body []byte) []byte {
-	if len(body) < 8 || !bytes.HasPrefix(body, []byte("\x1f\x8b\x08")) {
-		return body
+func clearTimestamp(body []byte) {
+	if len(body) >= 8 && bytes.HasPrefix(body, []byte("\x1f\x8b\x08")) {
+		clear(body[4:8])
 	}
-	body = bytes.Clone(body)
-	clear(body[4:8])
-	return body
 }
 
 // appendFingerprint appends the options that compare the request with the first one of its key.
@@ -84,16 +106,15 @@ func (c *config) appendFingerprint(opts []idem.ExecuteOption, r *http.Request, s
 		return opts, err
 	}
 
-	fingerprint := queryAndBody(r.Header, query, body)
 	if scope.route != "" { // no query contains a space, so the route cannot be mistaken for one
-		return append(opts, idem.WithFingerprintBytes(append(appendPart(nil, scope.route), fingerprint...))), nil
+		return append(opts, idem.WithFingerprintBytes(appendQueryAndBody(appendPart(nil, scope.route), r.Header, query, body))), nil
 	}
-	opts = append(opts, idem.WithFingerprintBytes(fingerprint))
+	opts = append(opts, idem.WithFingerprintBytes(appendQueryAndBody(nil, r.Header, query, body)))
 
 	// Earlier versions compared queries, forms and multipart bodies byte by byte.
 	if query != "" || !isJSON(r.Header) {
 		opts = append(opts, idem.WithFormerFingerprint(func() idem.ExecuteOption {
-			return idem.WithFingerprintBytes(encodeRequest(r.Header, query, body))
+			return idem.WithFingerprintBytes(appendRequest(nil, r.Header, query, body))
 		}))
 	}
 	return opts, nil

@@ -54,12 +54,12 @@ func (m message) expect(t *testing.T, h http.Handler, want string) {
 	}
 }
 
-func inMemory(t *testing.T) *idem.Operation {
+func inMemory(t testing.TB) *idem.Operation {
 	t.Helper()
 	return teststores.Operation(t, "payments", teststores.Memory(t), idem.AtLeastOnce)
 }
 
-func behind(t *testing.T, op *idem.Operation, h http.Handler, opts ...idemhttp.Option) http.Handler {
+func behind(t testing.TB, op *idem.Operation, h http.Handler, opts ...idemhttp.Option) http.Handler {
 	t.Helper()
 	protect, err := idemhttp.New(op, append(opts, idemhttp.WithoutPrincipal())...)
 	testenv.Must(t, err)

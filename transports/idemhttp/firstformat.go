@@ -39,7 +39,7 @@ func (m *middleware) appendFirstFormat(opts []idem.ExecuteOption, r *http.Reques
 func (f *firstFormatRequest) fingerprint() idem.ExecuteOption {
 	route := appendPart(appendPart(nil, f.method), f.path)
 	header := http.Header{"Content-Type": {f.kind}, "Content-Encoding": {f.coding}}
-	return idem.WithFingerprintBytes(append(route, encodeRequest(header, f.query, f.body)...))
+	return idem.WithFingerprintBytes(appendRequest(route, header, f.query, f.body))
 }
 
 // FirstFormatAddresses implements [bridge.FirstFormatOption].

@@ -2,6 +2,7 @@ package idemhttp
 
 import (
 	"bytes"
+	"encoding/hex"
 	"io"
 	"mime"
 	"mime/multipart"
@@ -14,8 +15,8 @@ import (
 // field is a field of a form or a query, or a part of a multipart body.
 type field struct {
 	name    string
-	header  string // what precedes the content, in a canonical form
-	content string
+	header  []byte // what precedes the content: the name of a field as it was sent, or the headers of a part in a canonical form
+	content []byte // nil for a field without an equals sign
 }
 
 // sortFields sorts fields by name, and keeps the order of those with the same name. It also keeps
@@ -31,61 +32,116 @@ func sortFields(fields []field) {
 // maxFields limits the work for one request. Larger forms are compared byte by byte.
 const maxFields = 10000
 
-// canonicalFields sorts and escapes the fields of a query or a URL-encoded form in a uniform way.
-// It returns the text unchanged if servers could disagree about its fields.
-func canonicalFields(text string) string {
-	if text == "" || strings.Contains(text, ";") || strings.Count(text, "&") >= maxFields {
-		return text
-	}
-
-	var fields []field
-	for pair := range strings.SplitSeq(text, "&") {
-		name, value, hasValue := strings.Cut(pair, "=")
-		name, nameErr := url.QueryUnescape(name)
-		value, valueErr := url.QueryUnescape(value)
-		if nameErr != nil || valueErr != nil {
-			return text
-		}
-		f := field{name: name, header: url.QueryEscape(name), content: url.QueryEscape(value)}
-		if hasValue {
-			f.header += "="
-		}
-		fields = append(fields, f)
-	}
-	sortFields(fields)
-
-	pairs := make([]string, 0, len(fields))
-	for _, f := range fields {
-		pairs = append(pairs, f.header+f.content)
-	}
-	return strings.Join(pairs, "&")
-}
-
-// partsOf returns the parts of a multipart body; those of a form are sorted. ok is false if the
-// body has another type, is malformed, or lacks its final boundary.
-func partsOf(h http.Header, body []byte) (parts []field, ok bool) {
-	kind, params, err := mime.ParseMediaType(h.Get("Content-Type"))
-	if err != nil || !strings.HasPrefix(kind, "multipart/") || !bytes.Contains(body, []byte("--"+params["boundary"]+"--")) {
+// fieldsOf returns the sorted fields of a query or a URL-encoded form. ok is false if there are none, or
+// if servers could disagree about them.
+func fieldsOf(text []byte) (fields []field, ok bool) {
+	count := bytes.Count(text, []byte("&")) + 1
+	if len(text) == 0 || bytes.Contains(text, []byte(";")) || count > maxFields {
 		return nil, false
 	}
 
+	fields = make([]field, 0, count)
+	for pair := range bytes.SplitSeq(text, []byte("&")) {
+		sent, value, _ := bytes.Cut(pair, []byte("="))
+		var name strings.Builder
+		name.Grow(len(sent))
+		if !unescape(sent, func(c byte) { name.WriteByte(c) }) || !unescape(value, func(byte) {}) {
+			return nil, false
+		}
+		fields = append(fields, field{name: name.String(), header: sent, content: value})
+	}
+	sortFields(fields)
+	return fields, true
+}
+
+// appendFields appends the result of fieldsOf, escaped as [url.QueryEscape] does it.
+func appendFields(dst []byte, fields []field) []byte {
+	size := 0
+	count := func(c byte) { size += len(escapes[c]) }
+	for _, f := range fields {
+		unescape(f.header, count)
+		unescape(f.content, count)
+	}
+	dst = grow(dst, size+2*len(fields))
+
+	write := func(c byte) { dst = append(dst, escapes[c]...) }
+	for i, f := range fields {
+		if i > 0 {
+			dst = append(dst, '&')
+		}
+		unescape(f.header, write)
+		if f.content != nil {
+			dst = append(dst, '=')
+			unescape(f.content, write)
+		}
+	}
+	return dst
+}
+
+// escapes has the spelling of each byte in a query.
+var escapes = func() (all [256]string) {
+	for c := range all {
+		all[c] = url.QueryEscape(string([]byte{byte(c)}))
+	}
+	return all
+}()
+
+// unescape calls use for each byte that [url.QueryUnescape] would return, without a copy of the
+// text. It reports whether the text is valid.
+func unescape(text []byte, use func(c byte)) bool {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '+':
+			use(' ')
+		case '%':
+			var c [1]byte
+			if n, _ := hex.Decode(c[:], text[i+1:min(i+3, len(text))]); n == 0 {
+				return false
+			}
+			use(c[0])
+			i += 2
+		default:
+			use(text[i])
+		}
+	}
+	return true
+}
+
+// partsOf returns the parts of a multipart body; those of a form are sorted. See readParts for ok.
+func partsOf(h http.Header, body []byte) (parts []field, ok bool) {
+	var contents bytes.Buffer // of all parts
+	kind, ok := readParts(h, body, func(part *multipart.Part) error {
+		if len(parts) == 0 {
+			contents = *bytes.NewBuffer(make([]byte, 0, len(body)+bytes.MinRead)) // with this room, ReadFrom does not grow it
+		}
+		start := contents.Len()
+		_, err := contents.ReadFrom(part)
+		parts = append(parts, field{name: part.FormName(), header: []byte(url.Values(part.Header).Encode()), content: contents.Bytes()[start:]})
+		return err
+	})
+	if kind == "multipart/form-data" {
+		sortFields(parts)
+	}
+	return parts, ok
+}
+
+// readParts calls read for each part of a multipart body, and returns the type of the body. ok is false if the
+// body has another type, is malformed, or lacks its final boundary.
+func readParts(h http.Header, body []byte, read func(*multipart.Part) error) (kind string, ok bool) {
+	kind, params, err := mime.ParseMediaType(h.Get("Content-Type"))
+	if err != nil || !strings.HasPrefix(kind, "multipart/") || !bytes.Contains(body, []byte("--"+params["boundary"]+"--")) {
+		return "", false
+	}
+
 	reader := multipart.NewReader(bytes.NewReader(body), params["boundary"])
-	for len(parts) < maxFields {
+	for range maxFields {
 		part, err := reader.NextRawPart()
 		if err == io.EOF { //nolint:errorlint // a wrapped io.EOF means that the body ends early
-			if kind == "multipart/form-data" {
-				sortFields(parts)
-			}
-			return parts, true
+			return kind, true
 		}
-		if err != nil {
+		if err != nil || read(part) != nil {
 			break
 		}
-		content, err := io.ReadAll(part)
-		if err != nil {
-			break
-		}
-		parts = append(parts, field{name: part.FormName(), header: url.Values(part.Header).Encode(), content: string(content)})
 	}
-	return nil, false
+	return "", false
 }

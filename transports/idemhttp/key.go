@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io"
+	"mime/multipart"
 	"net/http"
 	"strings"
 
@@ -28,13 +30,17 @@ func KeyFromQuery(name string) KeyFunc {
 // KeyFromForm takes the key from a field of a URL-encoded or multipart form in the body.
 func KeyFromForm(name string) KeyFunc {
 	return func(r *http.Request) (string, error) {
-		if parts, ok := partsOf(r.Header, bodyOf(r)); ok {
-			var values []string
-			for _, p := range parts {
-				if p.name == name {
-					values = append(values, p.content)
-				}
+		var values []string
+		_, ok := readParts(r.Header, bodyOf(r), func(part *multipart.Part) error {
+			if part.FormName() != name {
+				_, err := io.Copy(io.Discard, part)
+				return err
 			}
+			value, err := io.ReadAll(part)
+			values = append(values, string(value))
+			return err
+		})
+		if ok {
 			return only(values)
 		}
 		_ = r.ParseForm() // a form that cannot be parsed has no key

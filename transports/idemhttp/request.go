@@ -6,7 +6,6 @@ import (
 	"io"
 	"mime"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/idem-go/idem/internal/errs"
@@ -65,8 +64,8 @@ func (m *middleware) readBody(r *http.Request) *refusal {
 	if r.ContentLength > m.maxBody {
 		return bodyTooLarge
 	}
-	all, err := readAll(r.Body, int(min(max(r.ContentLength, 0), 64<<10)), m.maxBody) // the announced length may be false
-	if _, outer := errs.As[*http.MaxBytesError](err); outer || int64(len(all)) > m.maxBody {
+	all, err := readAll(r.Body, r.ContentLength, m.maxBody)
+	if _, tooLarge := errs.As[*http.MaxBytesError](err); tooLarge { // also for the limit of another middleware
 		return bodyTooLarge
 	}
 	if err != nil { // the client has left, or another middleware cannot decode what it sent
@@ -83,24 +82,34 @@ func (m *middleware) readBody(r *http.Request) *refusal {
 	return nil
 }
 
-// readAll reads src until its end, or until more than limit bytes are read. expected is the
-// probable length.
-func readAll(src io.Reader, expected int, limit int64) ([]byte, error) {
-	all := make([]byte, 0, expected+1)
-	for int64(len(all)) <= limit {
-		n, err := src.Read(all[len(all):cap(all)])
-		all = all[:len(all)+n]
-		if err != nil {
-			if errors.Is(err, io.EOF) {
-				err = nil
-			}
-			return all, err
+// maxPiece is how much memory a body gets ahead of the bytes that have arrived. Its announced length may be false.
+const maxPiece = 32 << 10
+
+// readAll reads src until its end. After more than limit bytes, it returns an [*http.MaxBytesError].
+// expected is the probable length, or -1. A long body is read in pieces that are joined once,
+// because a growing slice would be copied many times.
+func readAll(src io.Reader, expected, limit int64) ([]byte, error) {
+	var full [][]byte
+	piece := make([]byte, 0, min(max(expected, 0), maxPiece-1)+1) // one more byte, to find the end
+	for total := int64(0); ; {
+		if len(piece) == cap(piece) {
+			full = append(full, piece)
+			piece = make([]byte, 0, min(max(total, bytes.MinRead), maxPiece))
 		}
-		if len(all) == cap(all) {
-			all = slices.Grow(all, max(cap(all), bytes.MinRead))
+		n, err := src.Read(piece[len(piece):cap(piece)])
+		piece = piece[:len(piece)+n]
+		total += int64(n)
+		switch {
+		case total > limit:
+			return nil, &http.MaxBytesError{Limit: limit}
+		case errors.Is(err, io.EOF) && full == nil:
+			return piece, nil
+		case errors.Is(err, io.EOF):
+			return bytes.Join(append(full, piece), nil), nil
+		case err != nil:
+			return nil, err
 		}
 	}
-	return all, nil
 }
 
 func isForm(h http.Header) bool {
