@@ -69,10 +69,7 @@ type Operation struct {
 	invalidVariable string // the name of a variable that [FromEnv] could not read
 }
 
-var (
-	notInName = regexp.MustCompile(`\W`)
-	variable  = regexp.MustCompile(`^\$(?:\{(\w+)\}|(\w+))$`)
-)
+var notInName = regexp.MustCompile(`\W`)
 
 // FromEnv reads the operations with the aliases from the environment. For "payments" it reads IDEM_PAYMENTS_STORE,
 // IDEM_PAYMENTS_GUARANTEE, IDEM_PAYMENTS_MAX_LEASE and so on. IDEM_STORE is the store of operations that name none.
@@ -103,26 +100,16 @@ func FromEnv(aliases ...idem.Alias) Config {
 	return c
 }
 
-// addressOf returns the address for the value of a field Store. Only a whole value can be a variable, because a
-// password may contain a dollar sign.
+// addressOf returns the address for the value of a field Store.
 func addressOf(store string) (string, error) {
 	store = strings.TrimSpace(store)
 	if store == "" {
 		return "", errors.New("it has no store: give it a URL, such as sqlite:idem.db")
 	}
-	match := variable.FindStringSubmatch(store)
-	if match == nil {
-		if strings.Contains(store, "${") {
-			return "", errors.New("a variable must stand for the whole store, as in ${DATABASE_URL}; in a password, write %24 for $")
-		}
-		return store, nil
+	if err := syntax.CheckVariable(store); err != nil {
+		return "", err
 	}
-
-	name := match[1] + match[2]
-	if address := strings.TrimSpace(os.Getenv(name)); address != "" {
-		return address, nil
-	}
-	return "", fmt.Errorf("the environment variable %s is not set: set it to the URL of the store", name)
+	return syntax.StoreAddress(store)
 }
 
 func (o *Operation) guarantee() (idem.Guarantee, error) {

@@ -98,6 +98,7 @@ func TestErrorsAboutTheConfigurationSayWhatToWrite(t *testing.T) {
 		return path
 	}
 	const up = "http://127.0.0.1:9"
+	taken := strings.TrimPrefix(upstream(t), "http://")
 	sqlite := "sqlite:" + filepath.Join(t.TempDir(), "idem.db")
 	for want, args := range map[string][]string{
 		"--upstream http:":                         {},
@@ -117,10 +118,19 @@ func TestErrorsAboutTheConfigurationSayWhatToWrite(t *testing.T) {
 		"xxxxx@127.0.0.1":                          {"--config", file("drain: postgres://u:secret@127.0.0.1:1/d")},
 		"give it with its unit":                    {"--upstream", up, "--store", sqlite, "--timeout", "30ns"},
 		"invalid duration \"soon\"":                {"--config", file("drain: soon")},
+		"512KiB, 10MB or 8MiB":                     {"--config", file("policy: {maxBody: large}")},
+		"write true or false":                      {"--config", file("strict: sure")},
+		"write a whole number":                     {"--config", file("storeConnections: many")},
+		"use text or json":                         {"--upstream", up, "--log-format", "xml"},
+		"IDEM_TEST_NOT_SET is not set":             {"--upstream", up, "--config", file("store: ${IDEM_TEST_NOT_SET}")},
+		"must stand for the whole store":           {"--upstream", up, "--store", "postgres://u:secret@127.0.0.1:1/${NAME}"},
+		`conflicts with the route "POST /{a}/b"`:   {"--upstream", up, "--store", sqlite, "--config", file("routes: [{match: /c}, {match: 'POST /{a}/b'}, {match: 'POST /a/{b}'}]")},
+		"with --listen":                            {"--upstream", up, "--store", sqlite, "--listen", taken},
+		"with --admin":                             {"--upstream", up, "--store", sqlite, "--listen", "127.0.0.1:0", "--admin", taken},
 		"a pattern such as":                        {"--upstream", up, "--store", sqlite, "--config", file("routes:\n  - match: POST payments\n")},
 	} {
 		if got := command(t, append([]string{"serve"}, args...)...); got.status != 1 || !strings.Contains(got.stderr, want) ||
-			strings.Contains(got.stderr, "secret") {
+			strings.Contains(got.stderr, "secret") || strings.Contains(got.stderr, ".go:") || strings.Contains(got.stderr, "Go struct") {
 			t.Errorf("%q: got %+v; want the status 1 and %q", args, got, want)
 		}
 	}

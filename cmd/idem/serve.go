@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/cmd/idem/internal/gateway"
 	"github.com/idem-go/idem/cmd/idem/internal/stores"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/syntax"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
@@ -43,13 +44,38 @@ requests. docs/how-to/run-the-gateway.md describes it.`,
 
 // serve runs a gateway until ctx ends.
 func serve(ctx context.Context, c gateway.Config, stderr io.Writer) error {
-	logger := slog.New(slog.NewTextHandler(stderr, nil))
-	store, err := stores.Open(ctx, c.Store, stores.Options{MaxConnections: c.StoreConnections, Timeout: max(2*c.StoreTimeout, time.Second)})
+	switch c.LogFormat {
+	case "", "text":
+		return runGateway(ctx, c, slog.New(slog.NewTextHandler(stderr, nil)))
+	case "json":
+		logger := slog.New(slog.NewJSONHandler(stderr, &slog.HandlerOptions{ReplaceAttr: durationAsText}))
+		if err := runGateway(ctx, c, logger); err != nil {
+			logger.Error("the gateway has failed", "error", err)
+			return errLogged
+		}
+		return nil
+	}
+	return fmt.Errorf("there is no log format %q: use text or json", c.LogFormat)
+}
+
+// errLogged ends a command that has logged its error, so that no line of plain text follows lines of JSON.
+var errLogged = errors.New("the error is in the log")
+
+// durationAsText writes a duration with its unit, instead of as a number of nanoseconds.
+func durationAsText(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() == slog.KindDuration {
+		return slog.String(a.Key, a.Value.String())
+	}
+	return a
+}
+
+func runGateway(ctx context.Context, c gateway.Config, logger *slog.Logger) error {
+	store, closeStore, err := openGatewayStore(ctx, c, logger)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = store.Close() }()
-	g, err := gateway.New(c, store.Driver, logger)
+	defer func() { _ = closeStore() }()
+	g, err := gateway.New(c, store, logger)
 	if err != nil {
 		return err
 	}
@@ -57,6 +83,29 @@ func serve(ctx context.Context, c gateway.Config, stderr io.Writer) error {
 		return err
 	}
 	return g.Serve(ctx, c, logger)
+}
+
+// openGatewayStore opens the store of a gateway, and logs which one it is.
+func openGatewayStore(ctx context.Context, c gateway.Config, logger *slog.Logger) (_ driver.Driver, closeStore func() error, _ error) {
+	address, err := syntax.StoreAddress(cmp.Or(c.Store, gateway.DefaultStore))
+	if err != nil {
+		return nil, nil, err
+	}
+	store, err := stores.Open(ctx, address, stores.Options{
+		MaxConnections: c.StoreConnections, Timeout: max(2*c.StoreTimeout, time.Second),
+		AcceptLostWrites: c.AcceptLostWrites, AcceptFailover: c.AcceptFailover,
+	})
+	if err != nil {
+		return nil, nil, errors.Join(err, syntax.CheckVariable(c.Store)) // not checked before, because a password may look like a variable
+	}
+
+	if c.Store == "" && c.Strict {
+		logger.Warn("no store is set, so the records are in a local file; replicas must not do that, because each has its own file, "+
+			"and a retry that reaches another replica runs again; set store or "+storeVariable, "store", stores.Name(address))
+	} else {
+		logger.Info("the store is open", "store", stores.Name(address))
+	}
+	return store.Driver, store.Close, nil
 }
 
 // addServeFlags adds the flags that set c, and returns the path of the configuration file.
@@ -79,7 +128,12 @@ func addServeFlags(flags *pflag.FlagSet, c *gateway.Config) (file *string) {
 	flags.StringSliceVar(&c.TrustedProxies, "trusted-proxies", nil, "the addresses or networks of load balancers whose forwarding headers are passed on")
 	flags.BoolVar(&c.NoCORS, "no-cors", false, "add no CORS headers, because a proxy in front of the gateway does")
 	flags.BoolVar(&c.Strict, "strict", false, "make the safe choices: refuse to start if a protected route has no principal setting")
-	duration(&c.Timeout, "timeout", gateway.DefaultTimeout, "how long the service may send nothing before the gateway gives up its request")
+	flags.BoolVar(&c.AcceptLostWrites, "accept-lost-writes", false, "allow at-most-once on a store that may lose acknowledged writes in a crash")
+	flags.BoolVar(&c.AcceptFailover, "accept-failover", false, "allow at-most-once on a store whose replica may take over without all writes")
+	flags.BoolVar(&c.ReuseConnections, "reuse-connections", false,
+		"also send at-most-once requests over idle connections; if the service closes one just then, the outcome is unknown")
+	text(&c.LogFormat, "log-format", "text", "the format of the log: text or json")
+	duration(&c.Timeout, "timeout", gateway.DefaultTimeout, "how long the service, or the body of a request, may send nothing before it is given up")
 	duration(&c.Drain, "drain", gateway.DefaultDrain, "how long running requests may take to finish when the gateway stops")
 	text(&c.Policy.Guarantee, "guarantee", "at-least-once", "the guarantee: at-least-once or at-most-once")
 	text(&c.Policy.Key, "key", "required", "required, optional (requests without a key are not protected) or ignored (no request is protected)")
@@ -92,11 +146,12 @@ func addServeFlags(flags *pflag.FlagSet, c *gateway.Config) (file *string) {
 	text(&c.Policy.Principal, "principal", "none, with a warning",
 		"the header that says who has sent a request, or none if all callers share their keys")
 	duration(&c.Policy.Lease, "lease", idem.DefaultLeaseTTL, "how long the key of a request stays locked if the gateway dies")
-	duration(&c.Policy.Retention, "retention", fmt.Sprint(idem.DefaultRetention, "; at-most-once: for ever"), "how long responses are replayed")
-	duration(&c.Policy.Wait, "wait", "not at all", "how long a duplicate waits for the response to the first request")
-	flags.Int64Var(&c.Policy.MaxBody, "max-body", 0, fmt.Sprintf("the longest request body, in bytes (default %d)", idemhttp.DefaultMaxBody))
-	flags.IntVar(&c.Policy.MaxResponse, "max-response", 0,
-		fmt.Sprintf("the longest response body that is stored, in bytes (default %d)", idemhttp.DefaultMaxResponse))
+	flags.Var(&c.Policy.Retention, "retention",
+		fmt.Sprintf("how long responses are replayed, or forever (default %v; at-most-once: forever)", idem.DefaultRetention))
+	duration(&c.Policy.Wait.Duration, "wait", "not at all", "how long a duplicate waits for the response to the first request")
+	flags.Var(&c.Policy.MaxBody, "max-body", fmt.Sprintf("the longest request body, in bytes or as in 8MiB (default %d)", idemhttp.DefaultMaxBody))
+	flags.Var(&c.Policy.MaxResponse, "max-response",
+		fmt.Sprintf("the longest response body that is stored, in bytes or as in 2MB (default %d)", idemhttp.DefaultMaxResponse))
 	return file
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -59,16 +61,43 @@ func upstream(t *testing.T) string {
 // process is a gateway that runs in a separate process.
 type process struct {
 	t          *testing.T
+	program    string // default: the test binary
 	args       []string
+	env        []string
+	log        testLog
 	cmd        *exec.Cmd
 	over       chan error
 	url, admin string
 }
 
+// testLog is what a process has logged so far.
+type testLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *testLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *testLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
 // start starts a gateway with a new SQLite file, and waits until it is ready.
 func start(t *testing.T, args ...string) *process {
 	t.Helper()
-	p := &process{t: t, args: append([]string{
+	return startWith(t, nil, args...)
+}
+
+// startWith is like start, with more variables in the environment.
+func startWith(t *testing.T, env []string, args ...string) *process {
+	t.Helper()
+	p := &process{t: t, env: env, args: append([]string{
 		"serve", "--listen", testenv.Address(t), "--admin", testenv.Address(t), "--store", newFile(t), "--principal", "none",
 	}, args...)}
 	p.url, p.admin = "http://"+p.args[2], "http://"+p.args[4]
@@ -80,9 +109,12 @@ func start(t *testing.T, args ...string) *process {
 // restart starts the gateway again, with the same store and addresses.
 func (p *process) restart() {
 	p.t.Helper()
-	p.cmd = exec.CommandContext(context.Background(), os.Args[0], p.args...)
-	p.cmd.Env = commandEnviron()
-	p.cmd.Stderr = p.t.Output()
+	self, err := os.Executable()
+	testenv.Must(p.t, err)
+	p.cmd = exec.CommandContext(context.Background(), cmp.Or(p.program, self), p.args...)
+	p.cmd.Env = append(commandEnviron(), p.env...)
+	p.cmd.Dir = p.t.TempDir()
+	p.cmd.Stderr = io.MultiWriter(p.t.Output(), &p.log)
 	testenv.Must(p.t, p.cmd.Start())
 	p.over = make(chan error, 1)
 	go func(cmd *exec.Cmd, over chan error) { over <- cmd.Wait() }(p.cmd, p.over)
@@ -104,6 +136,14 @@ func (p *process) kill() {
 	if p.cmd.Process.Kill() == nil {
 		p.t.Log("the gateway has ended:", <-p.over)
 	}
+}
+
+// stop ends the process as an operator would, and returns its log.
+func (p *process) stop() string {
+	p.t.Helper()
+	testenv.Must(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
+	testenv.Must(p.t, <-p.over)
+	return p.log.String()
 }
 
 // store returns the URL of the store.

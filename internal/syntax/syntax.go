@@ -1,10 +1,12 @@
-// Package syntax reads text files, durations and routes as people write them.
+// Package syntax reads text files, durations, variables and routes as people write them.
 package syntax
 
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -67,6 +69,30 @@ func Duration(text string) (time.Duration, error) {
 		return 0, fmt.Errorf("invalid duration %q: write a number with a unit, such as 30s, 5m, 24h or 7d", text)
 	}
 	return d, nil
+}
+
+var variable = regexp.MustCompile(`^\$(?:\{(\w+)\}|(\w+))$`)
+
+// StoreAddress returns the address for the setting of a store: the value of an environment variable for ${NAME} or $NAME,
+// and otherwise the setting itself. Only a whole setting can be a variable, because a password may contain a dollar sign.
+func StoreAddress(setting string) (string, error) {
+	match := variable.FindStringSubmatch(setting)
+	if match == nil {
+		return setting, nil
+	}
+	name := match[1] + match[2]
+	if address := strings.TrimSpace(os.Getenv(name)); address != "" {
+		return address, nil
+	}
+	return "", fmt.Errorf("the environment variable %s is not set: set it to the URL of the store", name)
+}
+
+// CheckVariable returns an error if only a part of the setting of a store looks like a variable.
+func CheckVariable(setting string) error {
+	if strings.Contains(setting, "${") && !variable.MatchString(setting) {
+		return errors.New("a variable must stand for the whole store, as in ${DATABASE_URL}; in a password, write %24 for $")
+	}
+	return nil
 }
 
 // foreignWildcard matches the wildcards of other routers: :id, <int:id>, [id] and {id:[0-9]+}.

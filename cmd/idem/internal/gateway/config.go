@@ -1,18 +1,14 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/goccy/go-yaml"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/syntax"
@@ -25,7 +21,7 @@ type Config struct {
 	Listen   string        `yaml:"listen"`   // the address for clients; default [DefaultListen]
 	Admin    string        `yaml:"admin"`    // the address for /healthz, /readyz and /metrics; default [DefaultAdmin]
 	Console  bool          `yaml:"console"`  // show the records of the store at /console/ on the admin address
-	Store    string        `yaml:"store"`    // default [DefaultStore]
+	Store    string        `yaml:"store"`    // a URL or ${NAME}; default [DefaultStore]
 	Timeout  time.Duration `yaml:"timeout"`  // how long the service may send nothing; default [DefaultTimeout]
 	Drain    time.Duration `yaml:"drain"`    // how long running requests may take to finish at shutdown; default [DefaultDrain]
 	Policy   Policy        `yaml:"policy"`   // for all routes; a route can override its fields
@@ -36,6 +32,10 @@ type Config struct {
 	TrustedProxies   []string      `yaml:"trustedProxies"`   // addresses and networks whose forwarding headers are passed on
 	NoCORS           bool          `yaml:"noCors"`           // add no CORS headers
 	Strict           bool          `yaml:"strict"`           // see [idem.Strict]
+	AcceptLostWrites bool          `yaml:"acceptLostWrites"` // allow at-most-once on a store that may lose writes in a crash
+	AcceptFailover   bool          `yaml:"acceptFailover"`   // allow at-most-once on a store whose replica may take over without all writes
+	ReuseConnections bool          `yaml:"reuseConnections"` // also send at-most-once requests over idle connections
+	LogFormat        string        `yaml:"logFormat"`        // text (default) or json
 }
 
 // Policy says how requests are protected.
@@ -44,10 +44,10 @@ type Policy struct {
 	Key         string        `yaml:"key"`         // required (default), optional or ignored
 	Principal   string        `yaml:"principal"`   // the header that says who has sent a request; none (default)
 	Lease       time.Duration `yaml:"lease"`       // default [idem.DefaultLeaseTTL]
-	Retention   time.Duration `yaml:"retention"`   // default [idem.DefaultRetention]; at-most-once: for ever
-	Wait        time.Duration `yaml:"wait"`        // how long a duplicate waits for the first request; default: not at all
-	MaxBody     int64         `yaml:"maxBody"`     // in bytes; default [idemhttp.DefaultMaxBody]
-	MaxResponse int           `yaml:"maxResponse"` // in bytes; default [idemhttp.DefaultMaxResponse]
+	Retention   Retention     `yaml:"retention"`   // default [idem.DefaultRetention]; at-most-once: for ever
+	Wait        Wait          `yaml:"wait"`        // how long a duplicate waits for the first request; default: not at all
+	MaxBody     Size          `yaml:"maxBody"`     // default [idemhttp.DefaultMaxBody]
+	MaxResponse Size          `yaml:"maxResponse"` // default [idemhttp.DefaultMaxResponse]
 	KeyFrom     string        `yaml:"keyFrom"`     // where else to look for the key; see [KeySources]
 	Webhook     string        `yaml:"webhook"`     // where the ID of a webhook is; see [KeySources] and [idemhttp.WithWebhook]
 	Compare     string        `yaml:"compare"`     // request (default), content or nothing
@@ -89,49 +89,6 @@ const (
 	none        = "none"
 )
 
-// Parse reads a configuration file. It returns an error if the file contains an unknown field.
-func Parse(file []byte) (Config, error) {
-	var c Config
-	file = bytes.ReplaceAll(syntax.Text(file), []byte("\r\n"), []byte("\n"))
-	if len(bytes.TrimSpace(file)) == 0 {
-		return c, nil
-	}
-	if err := yaml.UnmarshalWithOptions(file, &c, yaml.Strict(), yaml.CustomUnmarshaler(unmarshalDuration)); err != nil {
-		return c, errors.New(withoutSecrets(yaml.FormatError(err, false, false)) + invisibleCause(file)) // the source may have passwords
-	}
-	return c.Tidy(), nil
-}
-
-// invisibleCause returns advice for an invalid file, if it has characters that look like spaces.
-func invisibleCause(file []byte) string {
-	for i, line := range strings.Split(string(file), "\n") {
-		line, _, _ = strings.Cut(line, "#")
-		switch {
-		case strings.Contains(line, "\u00a0"):
-			return fmt.Sprintf("; line %d has a no-break space: replace it with a plain space", i+1)
-		case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
-			return fmt.Sprintf("; line %d is indented with a tab: use spaces", i+1)
-		}
-	}
-	return ""
-}
-
-var secret = regexp.MustCompile(`(?i)([a-z]\w*:(?://)?)\S.*(@)|(password\s*=).*`)
-
-// withoutSecrets hides the credentials of URLs and DSNs in a message. After a typo, any value may end up in one.
-func withoutSecrets(message string) string {
-	return secret.ReplaceAllString(message, "${1}${3}xxxxx${2}")
-}
-
-func unmarshalDuration(d *time.Duration, node []byte) (err error) {
-	var text string
-	if err := yaml.Unmarshal(node, &text); err != nil || text == "" {
-		return err
-	}
-	*d, err = syntax.Duration(text)
-	return err
-}
-
 // Tidy returns c in the spelling of the guides: words are in lower case, and nothing has surrounding spaces. Scope and
 // KeyHost stay as they are, because they are parts of stored keys.
 func (c Config) Tidy() Config {
@@ -139,6 +96,7 @@ func (c Config) Tidy() Config {
 	c.Listen = strings.TrimSpace(c.Listen)
 	c.Admin = strings.TrimSpace(c.Admin)
 	c.Store = strings.TrimSpace(c.Store)
+	c.LogFormat = syntax.Word(c.LogFormat)
 	c.Policy = c.Policy.tidy()
 	c.Routes = slices.Clone(c.Routes)
 	for i := range c.Routes {
@@ -173,6 +131,10 @@ func (c Config) Or(other Config) Config {
 	c.StoreTimeout = cmp.Or(c.StoreTimeout, other.StoreTimeout)
 	c.NoCORS = c.NoCORS || other.NoCORS
 	c.Strict = c.Strict || other.Strict
+	c.AcceptLostWrites = c.AcceptLostWrites || other.AcceptLostWrites
+	c.AcceptFailover = c.AcceptFailover || other.AcceptFailover
+	c.ReuseConnections = c.ReuseConnections || other.ReuseConnections
+	c.LogFormat = cmp.Or(c.LogFormat, other.LogFormat)
 	if c.TrustedProxies == nil {
 		c.TrustedProxies = other.TrustedProxies
 	}
@@ -205,10 +167,11 @@ func (p Policy) or(other Policy) Policy {
 	}
 }
 
-// WithDefaults returns c, with the default for each field that is zero.
+// WithDefaults returns c, with the default for each field that is zero. Store stays empty, so that whoever opens the
+// store can tell that nobody has chosen one.
 func (c Config) WithDefaults() Config {
 	return c.Or(Config{
-		Listen: DefaultListen, Admin: DefaultAdmin, Store: DefaultStore, Timeout: DefaultTimeout, Drain: DefaultDrain,
+		Listen: DefaultListen, Admin: DefaultAdmin, Timeout: DefaultTimeout, Drain: DefaultDrain,
 		StoreConnections: DefaultStoreConnections, StoreTimeout: DefaultStoreTimeout,
 		Policy: Policy{
 			Guarantee: atLeastOnce, Key: required, MaxBody: idemhttp.DefaultMaxBody, MaxResponse: idemhttp.DefaultMaxResponse,
@@ -257,14 +220,14 @@ func (p Policy) guarantee() (idem.Guarantee, error) {
 // operation returns the options for the operation of the policy.
 func (p Policy) operation() []idem.OperationOption {
 	opts := []idem.OperationOption{
-		idem.WithWait(p.Wait),
-		idem.WithMaxResultSize(p.MaxResponse + 64<<10), // leave room for the headers
+		idem.WithWait(p.Wait.Duration),
+		idem.WithMaxResultSize(int(p.MaxResponse) + 64<<10), // leave room for the headers
 	}
 	if p.Lease != 0 {
 		opts = append(opts, idem.WithLeaseTTL(p.Lease))
 	}
 	if p.Retention != 0 {
-		opts = append(opts, idem.WithRetention(p.Retention))
+		opts = append(opts, idem.WithRetention(time.Duration(p.Retention)))
 	}
 	return opts
 }
@@ -272,7 +235,7 @@ func (p Policy) operation() []idem.OperationOption {
 // keyOptions returns the options for the middleware.
 func (p Policy) keyOptions() ([]idemhttp.Option, error) {
 	opts := []idemhttp.Option{
-		idemhttp.WithPrincipal(p.principal), idemhttp.WithMaxBody(p.MaxBody), idemhttp.WithMaxResponse(p.MaxResponse),
+		idemhttp.WithPrincipal(p.principal), idemhttp.WithMaxBody(int64(p.MaxBody)), idemhttp.WithMaxResponse(int(p.MaxResponse)),
 	}
 	switch p.Key {
 	case required:

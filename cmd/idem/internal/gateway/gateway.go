@@ -11,8 +11,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -28,18 +30,32 @@ const alias = "gateway"
 
 // Gateway is the handler for requests. It may be used concurrently.
 type Gateway struct {
-	proxy  http.Handler
-	routes http.ServeMux              // finds the pattern that matches a request; its handlers are not called
-	byName map[string]http.Handler    // the handler of each pattern
-	rest   http.Handler               // the handler for requests that match no pattern
-	ops    map[string]*idem.Operation // the operations, by a description of their route for error messages
+	proxy    http.Handler
+	routes   http.ServeMux           // finds the pattern that matches a request; its handlers are not called
+	patterns []string                // in the order of the configuration
+	byName   map[string]http.Handler // the handler of each pattern
+	rest     http.Handler            // the handler for requests that match no pattern
+	ops      []operation             // one for each protected route
 
-	timeout   time.Duration // how long a write to a client may take
+	store      driver.Driver
+	draining   context.Context //nolint:containedctx // it ends when the gateway begins to stop
+	beginDrain context.CancelFunc
+
+	timeout   time.Duration // how long a read from a client, or a write to it, may take
+	reuse     bool          // see [Config.ReuseConnections]
 	strict    bool
 	cors      *cors
 	telemetry *idemotel.Telemetry
 	metrics   http.Handler
 	console   http.Handler // nil: the console is switched off
+}
+
+// operation is the operation of a route.
+type operation struct {
+	*idem.Operation
+
+	what      string // describes the route, for error messages
+	retention Retention
 }
 
 // New returns a gateway. It returns an error if the configuration is invalid. It does not connect
@@ -57,7 +73,8 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 		return nil, err
 	}
 
-	g := &Gateway{timeout: c.Timeout, strict: c.Strict, byName: map[string]http.Handler{}, ops: map[string]*idem.Operation{}}
+	g := &Gateway{timeout: c.Timeout, reuse: c.ReuseConnections, strict: c.Strict, store: store, byName: map[string]http.Handler{}}
+	g.draining, g.beginDrain = context.WithCancel(context.Background())
 	if !c.NoCORS {
 		g.cors = &cors{}
 	}
@@ -109,7 +126,7 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
-	g.ops[what] = op
+	g.ops = append(g.ops, operation{op, what, p.Retention})
 	opts, err := p.keyOptions()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
@@ -127,30 +144,42 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 		}
 		logger.Warn(hazard)
 	}
-	protected := protect(g.proxy)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet || r.Method == http.MethodHead {
-			protected.ServeHTTP(w, r)
-			return
-		}
-		// The request continues even if its client leaves or stops reading, so that a retry finds the response.
-		ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
-		defer cancel()
-		ctx = context.WithValue(ctx, callKey{}, &call{noEffect: p.NoEffect, cancel: cancel})
-		protected.ServeHTTP(timedWriter{w, g.timeout}, r.WithContext(ctx))
-	}), nil
+	return g.asCall(protect(g.proxy), p), nil
 }
 
-// call is what the store and the proxy need to know about a protected request.
+// asCall returns a handler that passes each request to the middleware, with its [call] and its time limits.
+func (g *Gateway) asCall(protected http.Handler, p Policy) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c := &call{noEffect: p.NoEffect, newConnection: p.Guarantee == atMostOnce && !g.reuse}
+		ctx := r.Context()
+		if r.Method != http.MethodGet && r.Method != http.MethodHead {
+			// The request continues even if its client leaves or stops reading, so that a retry finds the response.
+			ctx = context.WithoutCancel(ctx)
+			w = timedWriter{w, g.timeout}
+		}
+		ctx, c.cancel = context.WithCancel(ctx)
+		defer c.cancel()
+
+		r = r.WithContext(context.WithValue(ctx, callKey{}, c))
+		if r.ContentLength != 0 {
+			r.Body = newTimedUpload(w, r.Body, g.timeout, c)
+		}
+		protected.ServeHTTP(w, r)
+	})
+}
+
+// call is what the store and the proxy need to know about a request on a protected route.
 type call struct {
-	noEffect []int              // see [Policy]
-	cancel   context.CancelFunc // ends the wait for the store, but not the request to the service
-	timedOut sync.Once
+	noEffect      []int              // see [Policy]
+	newConnection bool               // if the request has a key, it must not be sent over an idle connection
+	cancel        context.CancelFunc // ends the wait for the store, but not the request to the service
+	timedOut      sync.Once
+	stalled       atomic.Bool // the client has stopped sending its body
 }
 
 type callKey struct{}
 
-// callOf returns the call of a protected request, or nil.
+// callOf returns the call of a request on a protected route, or nil.
 func callOf(ctx context.Context) *call {
 	c, _ := ctx.Value(callKey{}).(*call)
 	return c
@@ -171,11 +200,18 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.rest.ServeHTTP(w, r)
 }
 
-// Verify checks whether the store can provide the guarantees of all routes.
+// Verify checks whether the store can provide the guarantees of all routes. It checks routes that need the same from the
+// store only once, so that their warnings are not repeated.
 func (g *Gateway) Verify(ctx context.Context) error {
-	for what, op := range g.ops {
+	for i, op := range g.ops {
+		same := func(other operation) bool {
+			return other.Guarantee() == op.Guarantee() && other.retention == op.retention
+		}
+		if slices.ContainsFunc(g.ops[:i], same) {
+			continue
+		}
 		if err := op.Verify(ctx); err != nil {
-			return fmt.Errorf("%s: %w", what, err)
+			return fmt.Errorf("%s: %w", op.what, err)
 		}
 	}
 	return nil

@@ -27,11 +27,7 @@ const (
 // newProxy returns a proxy to the service. It passes on the Host header, but no hop-by-hop
 // headers. It cancels a request if the service sends nothing within the timeout.
 func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *slog.Logger) http.Handler {
-	transport := http.DefaultTransport.(*http.Transport).Clone() //nolint:forcetypeassert // DefaultTransport is an *http.Transport
-	transport.Proxy = nil
-	transport.DisableCompression = true // otherwise it adds Accept-Encoding
-	transport.MaxIdleConnsPerHost = 64
-	return &httputil.ReverseProxy{
+	proxy := &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			setTarget(p, upstream)
 			trusted.forward(p)
@@ -46,6 +42,7 @@ func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *s
 		},
 		ModifyResponse: func(res *http.Response) error {
 			g.cors.response(res, res.Request)
+			streamOf(res.Request.Context()).answered(res)
 			ctx := res.Request.Context()
 			if run, ok := idem.FromContext(ctx); ok && slices.Contains(callOf(ctx).noEffect, res.StatusCode) {
 				return run.NoEffect()
@@ -53,12 +50,42 @@ func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *s
 			return nil
 		},
 		BufferPool: &buffers{},
-		Transport:  &impatient{transport, g.timeout},
+		Transport:  &impatient{newConnections(), g.timeout},
 		ErrorLog:   slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			g.unanswered(w, r, err, logger)
 		},
 	}
+	return g.endingStreams(keepingKey(proxy))
+}
+
+// keepingKey returns a handler whose response has the key that the middleware has set, although the proxy clears the
+// header after an informational response (1xx).
+func keepingKey(proxy http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if key := w.Header()[idemhttp.DefaultKeyHeader]; key != nil {
+			w = keyWriter{w, key}
+		}
+		proxy.ServeHTTP(w, r)
+	})
+}
+
+// keyWriter adds the key to each response that lacks it.
+type keyWriter struct {
+	http.ResponseWriter
+
+	key []string
+}
+
+// Unwrap gives [http.ResponseController] access to the connection.
+func (w keyWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// WriteHeader implements [http.ResponseWriter].
+func (w keyWriter) WriteHeader(status int) {
+	if w.Header()[idemhttp.DefaultKeyHeader] == nil {
+		w.Header()[idemhttp.DefaultKeyHeader] = w.key
+	}
+	w.ResponseWriter.WriteHeader(status)
 }
 
 // setTarget directs the request to the service, with the host, path and query that the client sent.
@@ -105,10 +132,14 @@ func hideKey(h http.Header) {
 // unanswered answers a request that the service has not answered. The outcome is unknown, unless
 // the request did not reach the service.
 func (g *Gateway) unanswered(w http.ResponseWriter, r *http.Request, err error, logger *slog.Logger) {
-	if !errors.Is(err, context.Canceled) {
-		logger.WarnContext(r.Context(), "the upstream did not answer", "error", err)
+	if errors.Is(context.Cause(r.Context()), errDraining) {
+		panic(http.ErrAbortHandler) // a browser opens an event stream again after a broken connection, but not after a 502
+	}
+	if !errors.Is(err, context.Canceled) && !hasStalled(r) {
+		logger.WarnContext(r.Context(), "the upstream did not answer", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
 	if run, ok := idem.FromContext(r.Context()); ok {
+		idemhttp.ReportError(w, r, idem.Transient(err))
 		// NoEffect and DoNotRecord cannot fail while the handler is running.
 		if errors.Is(err, errUnreached) {
 			_ = run.NoEffect()
@@ -121,11 +152,18 @@ func (g *Gateway) unanswered(w http.ResponseWriter, r *http.Request, err error, 
 		status, code = http.StatusGatewayTimeout, "upstream_timeout"
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	g.writeProblem(w, r, idemhttp.Problem{Type: "tag:idem-go,2026:problem:" + code, Title: "The service did not answer", Status: status, Code: code})
+	g.writeProblem(w, r, idemhttp.Problem{Type: problemType + code, Title: "The service did not answer", Status: status, Code: code})
 }
+
+// problemType is the beginning of the type of each problem.
+const problemType = "tag:idem-go,2026:problem:"
 
 // writeProblem sends one of the gateway's own answers.
 func (g *Gateway) writeProblem(w http.ResponseWriter, r *http.Request, p idemhttp.Problem) {
+	if hasStalled(r) { // clients retry after 408, but not after the middleware's 400
+		const code = "body_timeout"
+		p = idemhttp.Problem{Type: problemType + code, Title: "The request body did not arrive in time", Status: http.StatusRequestTimeout, Code: code}
+	}
 	g.cors.problem(w.Header(), r)
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(p.Status)

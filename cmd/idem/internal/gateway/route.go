@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 
@@ -15,19 +16,34 @@ import (
 )
 
 // add registers the handler of a route. It returns an error if the route can never match.
-func (g *Gateway) add(route Route, h http.Handler, logger *slog.Logger) (err error) {
+func (g *Gateway) add(route Route, h http.Handler, logger *slog.Logger) error {
 	pattern, err := route.pattern(logger)
 	if err != nil {
 		return err
 	}
+	if err := register(new(http.ServeMux), pattern); err != nil {
+		return fmt.Errorf("%w: write a pattern such as \"POST /payments/{id}\"", err)
+	}
+	if register(&g.routes, pattern) != nil { // that error names lines of Go code
+		other := slices.IndexFunc(g.patterns, func(other string) bool { return register(new(http.ServeMux), other, pattern) != nil })
+		return fmt.Errorf("it conflicts with the route %q, because some requests match both and neither is more specific: "+
+			"remove one, or make one match only a part of the other's requests", g.patterns[other])
+	}
+	g.patterns = append(g.patterns, pattern)
+	g.byName[pattern] = h
+	return nil
+}
 
+// register adds patterns to a mux, which panics if one is invalid or conflicts with another.
+func register(mux *http.ServeMux, patterns ...string) (err error) {
 	defer func() {
-		if p := recover(); p != nil { // the mux panics if a pattern is invalid
-			err = fmt.Errorf("%v: write a pattern such as \"POST /payments/{id}\"", p)
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%v", p)
 		}
 	}()
-	g.routes.Handle(pattern, h)
-	g.byName[pattern] = h
+	for _, pattern := range patterns {
+		mux.Handle(pattern, http.NotFoundHandler())
+	}
 	return nil
 }
 

@@ -3,30 +3,29 @@ package gateway
 import (
 	"context"
 	"errors"
-	"io"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
-	"sync/atomic"
 	"time"
 )
 
-// Serve answers requests until ctx ends. Then it accepts no new requests, waits up to c.Drain for
-// the running ones, and returns. It returns an error if an address is already in use, or if
-// requests did not finish in time.
+// Serve answers requests until ctx ends. Then it accepts no new requests, ends the event streams of
+// GET requests, waits up to c.Drain for the other running requests, and returns. It returns an
+// error if an address is already in use, or if requests did not finish in time.
 func (g *Gateway) Serve(ctx context.Context, c Config, logger *slog.Logger) error {
 	var listen net.ListenConfig
 	front, err := listen.Listen(ctx, "tcp", c.Listen)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w; choose another address for clients with --listen, or with listen: in the configuration file", err)
 	}
 	back, err := listen.Listen(ctx, "tcp", c.Admin)
 	if err != nil {
-		return errors.Join(err, front.Close())
+		_ = front.Close()
+		return fmt.Errorf("%w; choose another address for /healthz, /readyz and /metrics with --admin, or with admin: in the configuration file", err)
 	}
-	var draining atomic.Bool
 	service := newServer(g, logger)
-	admin := newServer(g.admin(&draining), logger)
+	admin := newServer(g.admin(c, logger), logger)
 	failed := make(chan error, 2)
 	go func() { failed <- service.Serve(front) }()
 	go func() { failed <- admin.Serve(back) }()
@@ -34,7 +33,7 @@ func (g *Gateway) Serve(ctx context.Context, c Config, logger *slog.Logger) erro
 	select {
 	case err = <-failed:
 	case <-ctx.Done():
-		draining.Store(true)
+		g.beginDrain()
 		logger.Info("shutting down", "within", c.Drain)
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Drain)
 		defer cancel()
@@ -63,28 +62,4 @@ func newServer(h http.Handler, logger *slog.Logger) *http.Server {
 		IdleTimeout:       2 * time.Minute,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
 	}
-}
-
-// admin returns the handler for the admin address. /healthz succeeds while the process runs.
-// /readyz succeeds while the gateway accepts requests and its store answers.
-func (g *Gateway) admin(draining *atomic.Bool) http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", g.metrics)
-	if g.console != nil {
-		mux.Handle("/console/", g.console)
-	}
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok\n") })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
-		defer cancel()
-		switch {
-		case draining.Load():
-			http.Error(w, "shutting down", http.StatusServiceUnavailable)
-		case g.Verify(ctx) != nil:
-			http.Error(w, "the store does not answer", http.StatusServiceUnavailable)
-		default:
-			_, _ = io.WriteString(w, "ok\n")
-		}
-	})
-	return mux
 }

@@ -3,25 +3,45 @@ package gateway
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// errSilent is the error for a request that was cancelled because the service sent nothing for too
-// long.
-var errSilent = errors.New("the upstream sent nothing within the timeout")
+// upstreamError says what has happened to a request that the service has not answered.
+type upstreamError struct{ kind, text string }
 
-// errUnreached means that the request was never sent, because the connection or its TLS handshake
-// failed.
-var errUnreached = errors.New("the upstream cannot be reached")
+func (e *upstreamError) Error() string { return e.text }
 
-// impatient is a transport that cancels a request if the service sends neither headers nor more of
-// the body within the time limit. The time to open a connection does not count.
+// ErrorType returns the label of the error in metrics.
+func (e *upstreamError) ErrorType() string { return e.kind }
+
+var (
+	// errSilent means that the request was cancelled because the service sent nothing for too long.
+	errSilent = &upstreamError{"upstream_timeout", "the upstream sent nothing within the timeout"}
+	// errUnreached means that the request was never sent, because the connection or its TLS handshake failed.
+	errUnreached = &upstreamError{"upstream_unreached", "the upstream cannot be reached"}
+	// errBroken means that the service may have read the request.
+	errBroken = &upstreamError{"upstream_broken", "the connection to the upstream ended without a valid response"}
+)
+
+// causedError is an [upstreamError] with the error of the transport.
+type causedError struct {
+	*upstreamError
+
+	cause error
+}
+
+func (e *causedError) Error() string { return e.text + ": " + e.cause.Error() }
+
+func (e *causedError) Unwrap() []error { return []error{e.upstreamError, e.cause} }
+
+// impatient is a transport that cancels a request if the service neither takes more of it nor sends more of
+// the response within the time limit. The time to open a connection does not count.
 type impatient struct {
 	http.RoundTripper
 
@@ -38,8 +58,14 @@ func (t *impatient) RoundTrip(r *http.Request) (*http.Response, error) {
 		connected.Store(true)
 		timer.Reset(t.limit)
 	}}
-	res, err := t.RoundTripper.RoundTrip(r.WithContext(httptrace.WithClientTrace(ctx, sent)))
-	timer.Stop()
+	r = r.WithContext(httptrace.WithClientTrace(ctx, sent))
+	sending := &sentBody{ReadCloser: r.Body, timer: timer, limit: t.limit}
+	if r.Body != nil {
+		r.Body = sending
+	}
+
+	res, err := t.RoundTripper.RoundTrip(r)
+	sending.stopTimer()
 	switch {
 	case err != nil && errors.Is(context.Cause(ctx), errSilent):
 		return nil, errSilent
@@ -47,13 +73,42 @@ func (t *impatient) RoundTrip(r *http.Request) (*http.Response, error) {
 		cancel(nil)
 		// A dial can also fail after GotConn: the transport replaces an idle connection that it could not write to.
 		if op, ok := errors.AsType[*net.OpError](err); !connected.Load() || ok && op.Op == "dial" {
-			err = fmt.Errorf("%w: %w", errUnreached, err)
+			return nil, &causedError{errUnreached, err}
 		}
-		return nil, err
+		return nil, &causedError{errBroken, err}
 	case res.StatusCode != http.StatusSwitchingProtocols: // otherwise the body is the connection itself
 		res.Body = &timedBody{res.Body, timer, t.limit, cancel}
 	}
 	return res, nil
+}
+
+// sentBody is a request body that restarts the timer whenever a part of it is sent, until the response begins.
+type sentBody struct {
+	io.ReadCloser
+
+	timer *time.Timer
+	limit time.Duration
+
+	mu      sync.Mutex
+	stopped bool
+}
+
+// Read implements [io.Reader].
+func (b *sentBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.stopped {
+		b.timer.Reset(b.limit)
+	}
+	return n, err
+}
+
+func (b *sentBody) stopTimer() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stopped = true
+	b.timer.Stop()
 }
 
 // timedBody is a response body that cancels its request if a Read takes longer than the limit.
@@ -76,33 +131,4 @@ func (b *timedBody) Read(p []byte) (int, error) {
 func (b *timedBody) Close() error {
 	defer b.cancel(nil)
 	return b.ReadCloser.Close()
-}
-
-// timedWriter is a response writer whose writes fail if they take longer than the limit. Without
-// it, a client that stops reading would block its key.
-type timedWriter struct {
-	http.ResponseWriter
-
-	limit time.Duration
-}
-
-// Unwrap gives [http.ResponseController] access to the connection.
-func (w timedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
-
-// Write implements [http.ResponseWriter].
-func (w timedWriter) Write(p []byte) (int, error) {
-	w.setDeadline(time.Now().Add(w.limit))
-	defer w.setDeadline(time.Time{})
-	return w.ResponseWriter.Write(p)
-}
-
-// FlushError sends the buffered part of the response. [http.ResponseController] calls it.
-func (w timedWriter) FlushError() error {
-	w.setDeadline(time.Now().Add(w.limit))
-	defer w.setDeadline(time.Time{})
-	return http.NewResponseController(w.ResponseWriter).Flush()
-}
-
-func (w timedWriter) setDeadline(t time.Time) {
-	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(t) // fails only if the connection is closed
 }

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"net/url"
+	"strings"
 
 	_ "github.com/jackc/pgx/v5/stdlib" // for URLs with channel_binding=require
 
@@ -34,6 +37,27 @@ func Open(ctx context.Context, address string, o Options) (stores.Store, error) 
 		return store, unknownKind(u)
 	}
 	return store, err
+}
+
+// Name returns the address of an open store for a log: without its user, its password, and all parameters that do not
+// say where the store is. Those may be secret too.
+func Name(address string) string {
+	u, _ := stores.Parse(address)
+	place, query, _ := strings.Cut(u.Address, "?")
+	if at := strings.LastIndex(place, "@"); at >= 0 && !strings.HasPrefix(u.Scheme, "sqlite") {
+		place = u.Scheme + "://" + place[at+1:]
+	}
+	place, _, _ = strings.Cut(place, ";")
+
+	parameters, _ := url.ParseQuery(query) // it leaves out those that are invalid
+	maps.DeleteFunc(parameters, func(name string, _ []string) bool { return name != "host" && name != "port" && name != "dbname" })
+	if len(parameters) > 0 {
+		place += "?" + parameters.Encode()
+	}
+	if u.Name != "" {
+		place += "#" + u.Name
+	}
+	return place
 }
 
 // IsMongoDB reports whether a URL is one of MongoDB.

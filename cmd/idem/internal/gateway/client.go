@@ -1,0 +1,81 @@
+package gateway
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"time"
+)
+
+// timedUpload is a request body whose reads fail if the client sends nothing within the limit.
+type timedUpload struct {
+	io.ReadCloser
+
+	conn  *http.ResponseController
+	limit time.Duration
+	call  *call
+	ended bool
+}
+
+func newTimedUpload(w http.ResponseWriter, body io.ReadCloser, limit time.Duration, c *call) *timedUpload {
+	u := &timedUpload{ReadCloser: body, conn: http.NewResponseController(w), limit: limit, call: c}
+	u.setDeadline(time.Now().Add(limit)) // if the request is refused unread, the server reads the body before it answers
+	return u
+}
+
+// Read implements [io.Reader].
+func (u *timedUpload) Read(p []byte) (int, error) {
+	if u.ended { // now the server reads, to see whether the client leaves; a deadline would cancel the request
+		return u.ReadCloser.Read(p)
+	}
+	u.setDeadline(time.Now().Add(u.limit))
+	n, err := u.ReadCloser.Read(p)
+	u.ended = err != nil
+	switch {
+	case errors.Is(err, io.EOF):
+		u.setDeadline(time.Time{})
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		u.call.stalled.Store(true)
+	}
+	return n, err
+}
+
+func (u *timedUpload) setDeadline(t time.Time) {
+	_ = u.conn.SetReadDeadline(t) // fails only if the connection is closed
+}
+
+// hasStalled reports whether the client has stopped sending the body of r.
+func hasStalled(r *http.Request) bool {
+	c := callOf(r.Context())
+	return c != nil && c.stalled.Load()
+}
+
+// timedWriter is a response writer whose writes fail if they take longer than the limit. Without
+// it, a client that stops reading would block its key.
+type timedWriter struct {
+	http.ResponseWriter
+
+	limit time.Duration
+}
+
+// Unwrap gives [http.ResponseController] access to the connection.
+func (w timedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// Write implements [http.ResponseWriter].
+func (w timedWriter) Write(p []byte) (int, error) {
+	w.setDeadline(time.Now().Add(w.limit))
+	defer w.setDeadline(time.Time{})
+	return w.ResponseWriter.Write(p)
+}
+
+// FlushError sends the buffered part of the response. [http.ResponseController] calls it.
+func (w timedWriter) FlushError() error {
+	w.setDeadline(time.Now().Add(w.limit))
+	defer w.setDeadline(time.Time{})
+	return http.NewResponseController(w.ResponseWriter).Flush()
+}
+
+func (w timedWriter) setDeadline(t time.Time) {
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(t) // fails only if the connection is closed
+}

@@ -1,0 +1,41 @@
+package gateway
+
+import (
+	"net/http"
+
+	"github.com/idem-go/idem"
+)
+
+// connections is a transport that chooses between an idle connection and a new one.
+//
+// A service closes an idle connection whenever it likes. A request that crosses the close is never read, but the gateway
+// cannot tell that from a crash after the effect. Under at-most-once, its outcome would be unknown.
+type connections struct {
+	pooled, single *http.Transport
+}
+
+func newConnections() *connections {
+	pooled := http.DefaultTransport.(*http.Transport).Clone() //nolint:forcetypeassert // DefaultTransport is an *http.Transport
+	pooled.Proxy = nil
+	pooled.DisableCompression = true // otherwise it adds Accept-Encoding
+	pooled.MaxIdleConnsPerHost = 64
+
+	// DisableKeepAlives would send "Connection: close". A service that refuses an upload unread then resets the connection,
+	// and its answer may be lost.
+	single := &http.Transport{
+		MaxIdleConnsPerHost:   -1,
+		DialContext:           pooled.DialContext, // this also turns off HTTP/2, which shares connections
+		TLSHandshakeTimeout:   pooled.TLSHandshakeTimeout,
+		ExpectContinueTimeout: pooled.ExpectContinueTimeout,
+		DisableCompression:    true,
+	}
+	return &connections{pooled, single}
+}
+
+// RoundTrip implements [http.RoundTripper].
+func (c *connections) RoundTrip(r *http.Request) (*http.Response, error) {
+	if _, hasKey := idem.FromContext(r.Context()); hasKey && callOf(r.Context()).newConnection {
+		return c.single.RoundTrip(r)
+	}
+	return c.pooled.RoundTrip(r)
+}

@@ -1,0 +1,64 @@
+package gateway
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+
+	"github.com/idem-go/idem/internal/syntax"
+)
+
+// Parse reads a configuration file. It returns an error if the file contains an unknown field.
+func Parse(file []byte) (Config, error) {
+	var c Config
+	file = bytes.ReplaceAll(syntax.Text(file), []byte("\r\n"), []byte("\n"))
+	if len(bytes.TrimSpace(file)) == 0 {
+		return c, nil
+	}
+	if err := yaml.UnmarshalWithOptions(file, &c, yaml.Strict(), yaml.CustomUnmarshaler(unmarshalDuration)); err != nil {
+		return c, errors.New(withoutSecrets(explain(err)) + invisibleCause(file))
+	}
+	return c.Tidy(), nil
+}
+
+// kinds says how to write the values of each kind of field.
+var kinds = map[reflect.Kind]string{
+	reflect.Bool:   "true or false",
+	reflect.Int:    "a whole number",
+	reflect.String: "one value, in quotes if it begins with { or [",
+}
+
+// explain returns the text of an error of the YAML library, without the types of Go. It does not quote the file, which
+// may have passwords.
+func explain(err error) string {
+	if e, ok := errors.AsType[*yaml.TypeError](err); ok && e.Token != nil && kinds[e.DstType.Kind()] != "" {
+		return fmt.Sprintf("[%d:%d] the value is invalid: write %s", e.Token.Position.Line, e.Token.Position.Column, kinds[e.DstType.Kind()])
+	}
+	return yaml.FormatError(err, false, false)
+}
+
+// invisibleCause returns advice for an invalid file, if it has characters that look like spaces.
+func invisibleCause(file []byte) string {
+	for i, line := range strings.Split(string(file), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		switch {
+		case strings.Contains(line, "\u00a0"):
+			return fmt.Sprintf("; line %d has a no-break space: replace it with a plain space", i+1)
+		case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
+			return fmt.Sprintf("; line %d is indented with a tab: use spaces", i+1)
+		}
+	}
+	return ""
+}
+
+var secret = regexp.MustCompile(`(?i)([a-z]\w*:(?://)?)\S.*(@)|(password\s*=).*`)
+
+// withoutSecrets hides the credentials of URLs and DSNs in a message. After a typo, any value may end up in one.
+func withoutSecrets(message string) string {
+	return secret.ReplaceAllString(message, "${1}${3}xxxxx${2}")
+}

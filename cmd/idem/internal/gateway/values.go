@@ -1,0 +1,125 @@
+package gateway
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/goccy/go-yaml"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/syntax"
+)
+
+// setFrom calls set with the text of a YAML value, unless that is empty.
+func setFrom(node []byte, set func(text string) error) error {
+	var text string
+	if err := yaml.Unmarshal(node, &text); err != nil || text == "" {
+		return err
+	}
+	return set(text)
+}
+
+func unmarshalDuration(d *time.Duration, node []byte) error {
+	return setFrom(node, func(text string) (err error) {
+		*d, err = syntax.Duration(text)
+		return err
+	})
+}
+
+// Wait is a duration for which a file can state 0, so that a route turns off the wait of the policy.
+type Wait struct {
+	Duration time.Duration
+
+	stated bool
+}
+
+// UnmarshalYAML implements [yaml.BytesUnmarshaler].
+func (w *Wait) UnmarshalYAML(node []byte) error {
+	return setFrom(node, func(text string) (err error) {
+		w.stated = true
+		w.Duration, err = syntax.Duration(text)
+		return err
+	})
+}
+
+// Retention is a duration that can be "forever". It is also the value of a flag.
+type Retention time.Duration
+
+// UnmarshalYAML implements [yaml.BytesUnmarshaler].
+func (r *Retention) UnmarshalYAML(node []byte) error { return setFrom(node, r.Set) }
+
+// Set reads a retention.
+func (r *Retention) Set(text string) error {
+	if word := syntax.Word(text); word == "forever" || word == "for-ever" {
+		*r = Retention(idem.RetainForever)
+		return nil
+	}
+	d, err := syntax.Duration(text)
+	*r = Retention(d)
+	return err
+}
+
+// String is empty for 0, so that the help shows no second default.
+func (r *Retention) String() string {
+	if *r == 0 {
+		return ""
+	}
+	return time.Duration(*r).String()
+}
+
+// Type names the kind of value in the help.
+func (*Retention) Type() string { return "duration" }
+
+// Size is a number of bytes that can be written with a unit: MB is 10^6, and MiB is 2^20. It is also the value of a flag.
+type Size int64
+
+var (
+	sizeWithUnit = regexp.MustCompile(`(?i)^\d+(\.\d+)? ?(b|[kmg](b|i|ib))$`)
+	bareLetter   = regexp.MustCompile(`(?i)^[\d.]+ ?[kmg]$`)
+	mayBeGrouped = regexp.MustCompile(`^[1-9]\d{0,2}\.\d{3}([^\deE]|$)`)
+)
+
+// UnmarshalYAML implements [yaml.BytesUnmarshaler].
+func (s *Size) UnmarshalYAML(node []byte) error {
+	if text, _, _ := strings.Cut(strings.TrimSpace(string(node)), " #"); mayBeGrouped.MatchString(text) { // YAML reads 1.000 as 1
+		return s.Set(text)
+	}
+	return setFrom(node, s.Set)
+}
+
+// Set reads a size. It refuses spellings that mean different sizes to different people.
+func (s *Size) Set(text string) error {
+	size := strings.Join(strings.Fields(text), " ")
+	switch {
+	case bareLetter.MatchString(size):
+		return fmt.Errorf("the unit of the size %q is ambiguous: write kB, MB or GB for powers of 1000, and KiB, MiB or GiB for powers of 1024", text)
+	case mayBeGrouped.MatchString(size):
+		return fmt.Errorf("the point in the size %q may separate thousands: write a whole number, such as 1500kB", text)
+	case sizeWithUnit.MatchString(size):
+		if n, err := humanize.ParseBytes(size); err == nil && n <= math.MaxInt {
+			*s = Size(n)
+			return nil
+		}
+	}
+
+	if n, err := strconv.ParseInt(size, 0, 0); err == nil {
+		*s = Size(n)
+		return nil
+	}
+	if n, err := strconv.ParseFloat(size, 64); err == nil && n == math.Trunc(n) && math.Abs(n) < math.MaxInt { // such as 1e6
+		*s = Size(n)
+		return nil
+	}
+	return fmt.Errorf("invalid size %q: write a number of bytes, or one with a unit, such as 512KiB, 10MB or 8MiB", text)
+}
+
+// String returns the number of bytes.
+func (s *Size) String() string { return strconv.FormatInt(int64(*s), 10) }
+
+// Type names the kind of value in the help.
+func (*Size) Type() string { return "size" }

@@ -1,0 +1,63 @@
+package gateway_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/cmd/idem/internal/gateway"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+func TestSizesCanHaveUnits(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]gateway.Size{
+		"8388608": 8 << 20, `"8388608"`: 8 << 20, "0x800000": 8 << 20, "1_000_000": 1e6, "1e6": 1e6, "1.0e+7": 1e7, "1048576.0": 1 << 20, "": 0,
+		"10mb": 1e7, "10 MB # uploads": 1e7, "8MiB": 8 << 20, "8Mi": 8 << 20, "1.5kB": 1500, "512 kib": 512 << 10, "1\u00a0GB": 1e9, "100B": 100,
+	} {
+		if c, err := gateway.Parse([]byte("policy:\n  maxBody: " + text)); err != nil || c.Policy.MaxBody != want {
+			t.Errorf("%q: got %d, %v, want %d", text, c.Policy.MaxBody, err, want)
+		}
+	}
+	for _, text := range []string{"10M", "1,5MB", "1,000", "1.000", "1.000 # one", "1.500MB", "8.388.608", "1.5", "10 Mbit", "99999999999999GB", ".inf"} {
+		if c, err := gateway.Parse([]byte("policy:\n  maxBody: " + text)); !strings.Contains(fmt.Sprint(err), "write") {
+			t.Errorf("%q: got %d, %v, want an error that says what to write", text, c.Policy.MaxBody, err)
+		}
+	}
+}
+
+func TestRouteCanTurnOffTheWaitOfThePolicy(t *testing.T) {
+	t.Parallel()
+	arrived, finish := make(chan struct{}), make(chan struct{})
+	g := before(t, "policy: {wait: 1h}\nroutes: [{match: POST /, wait: 0s}]", func(http.ResponseWriter, *http.Request) {
+		close(arrived)
+		<-finish
+	})
+	defer close(finish)
+	go send(g, "POST /", "", key)
+	<-arrived
+	wantBody(t, send(g, "POST /", "", key), "in_progress")
+}
+
+func TestOnlyAWaitOfZeroOverridesAnotherSetting(t *testing.T) {
+	t.Parallel()
+	base, err := gateway.Parse([]byte("policy: {wait: 5s, retention: 1h, lease: 1m, maxBody: 100}"))
+	testenv.Must(t, err)
+	for file, want := range map[string]string{
+		"{retention: 0s, lease: 0s, maxBody: 0}": "5s 1h0m0s 1m0s 100",
+		`{wait: "", retention: null}`:            "5s 1h0m0s 1m0s 100",
+		"{wait: null}":                           "5s 1h0m0s 1m0s 100",
+		"{wait: 0}":                              "0s 1h0m0s 1m0s 100",
+		"{retention: Forever}":                   fmt.Sprint("5s ", idem.RetainForever, " 1m0s 100"),
+	} {
+		c, err := gateway.Parse([]byte("policy: " + file))
+		testenv.Must(t, err)
+		p := c.Or(base).Policy
+		if got := fmt.Sprint(p.Wait.Duration, time.Duration(p.Retention), p.Lease, p.MaxBody); got != want {
+			t.Errorf("%s: got %s, want %s", file, got, want)
+		}
+	}
+}
