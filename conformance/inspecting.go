@@ -34,12 +34,13 @@ var inspectingCases = []testCase{
 	},
 	{
 		"inspecting/lists-every-record",
-		"List returns all records of a scope page by page, each at least once, and those of all scopes if none is given.",
+		"List returns all records of a scope page by page, each at least once, and those of all scopes if none is given." +
+			" KeySpace leaves out none of that key space.",
 		needs{declaresLeases, lister}, listsEveryRecord,
 	},
 	{
 		"inspecting/lists-by-state",
-		"List with a state returns the records that are in this state now, and no others.",
+		"List with a state returns the records that are in this state now, and no others. SkipCompleted leaves out only completed records.",
 		needs{declaresLeases, lister}, listsByState,
 	},
 	{
@@ -219,6 +220,23 @@ func listsEveryRecord(s *suite) {
 			}
 		}
 	}
+	listsKeySpace(s)
+}
+
+func listsKeySpace(s *suite) {
+	var want []driver.Key
+	for _, scope := range []string{"3:pay,1:a,", "3:pay,1:b,", "pay"} {
+		p := s.caller()
+		p.Key = driver.Key{Scope: scope, ID: "ID"}
+		s.grant(p)
+		want = append(want, p.Key)
+	}
+	got := s.list(driver.ListParams{KeySpace: "pay", Limit: 2})
+	for _, k := range want {
+		if got[k] != driver.StateClaimed {
+			s.Errorf("List with the key space \"pay\" returned %v, want also %v", got, k)
+		}
+	}
 }
 
 func listsByState(s *suite) {
@@ -257,6 +275,13 @@ func listsByState(s *suite) {
 	}
 	if got := s.list(driver.ListParams{Limit: 2}); !reflect.DeepEqual(got, want) {
 		s.Errorf("List returned %v, want %v", got, want)
+	}
+
+	got := s.list(driver.ListParams{SkipCompleted: true, Limit: 2})
+	for k, state := range want {
+		if state != driver.StateCompleted && got[k] != state {
+			s.Errorf("List with SkipCompleted returned %v, want also %v in %v", got, k, state)
+		}
 	}
 }
 

@@ -58,6 +58,18 @@ var operatingFaults = []fault{
 		res.Records = some
 		return res, err
 	}},
+	{name: "lists one scope of a key space", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+		if p.KeySpace != "" {
+			p.Scope = p.KeySpace
+		}
+		return next(p)
+	}},
+	{name: "skips claims with the completed records", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+		if p.SkipCompleted {
+			p.State = driver.StateUncertain
+		}
+		return next(p)
+	}},
 	{name: "lists pages of no records", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 		p.Limit = max(p.Limit, 1)
 		return next(p)

@@ -163,6 +163,14 @@ type ListParams struct {
 
 	// MaxOutcome allows the driver to return only that many bytes from the beginning of each outcome. 0: whole outcomes.
 	MaxOutcome int
+
+	// SkipCompleted allows the driver to leave out the records that were completed, also if they have expired since or
+	// are damaged. A driver may ignore it.
+	SkipCompleted bool
+
+	// KeySpace allows the driver to leave out the records of other key spaces. The scopes of the key space "pay" are "pay"
+	// and those that begin with "3:pay,", except that long ones are shortened. A driver may ignore it. Empty: all key spaces.
+	KeySpace string
 }
 
 // ListResult is the result of [Lister.List].

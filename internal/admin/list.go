@@ -24,8 +24,11 @@ const (
 // ErrPosition is returned if ListParams.After is not a valid Page.Next cursor.
 var ErrPosition = errors.New("this is not the start of a page: use the value that the previous page shows for its next page")
 
-// scanSize is how many records are read from the driver at a time.
-const scanSize = 500
+// How many records the driver is asked for at a time.
+const (
+	scanSize   = 500
+	sparseSize = 2000 // if it may leave out the completed ones
+)
 
 // ListParams say which records [Store.List] returns.
 type ListParams struct {
@@ -52,7 +55,8 @@ type Page struct {
 //
 // A driver cannot sort its records. So List reads a batch of about p.Scan records, and sorts only that batch.
 // If the store has more records, Partial is true, and paging continues with the next batch once this one is
-// exhausted. The records of steps are left out.
+// exhausted. The records of steps are left out. Records that the driver leaves out because of p.Operation or p.Status
+// do not count as read.
 func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
 	l, err := ability[driver.Lister](s, "list")
 	if err != nil {
@@ -67,7 +71,8 @@ func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
 		return Page{}, errors.New("the limit of a page must be above 0")
 	}
 	var page Page
-	next, err := scan(ctx, l, at.Part, p.Scan, func(records []driver.Record) { page.add(records, &p, at.Last) })
+	part := driver.ListParams{After: at.Part, KeySpace: p.Operation, SkipCompleted: p.Status.neverCompleted()}
+	next, err := scan(ctx, l, part, p.Scan, func(records []driver.Record) { page.add(records, &p, at.Last) })
 	if err != nil {
 		return Page{}, err
 	}
@@ -83,19 +88,31 @@ func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
 	return page, nil
 }
 
-// scan passes records to the callback see, one driver page at a time. It stops at roughly the given size, or
-// reads all records if size is [ScanAll]. It returns where the next scan begins, or "" at the end of the
-// store.
-func scan(ctx context.Context, l driver.Lister, after string, size int, see func([]driver.Record)) (next string, err error) {
-	for next = after; ; size -= scanSize {
-		res, err := l.List(ctx, driver.ListParams{After: next, Limit: scanSize, MaxOutcome: headSize})
+// scan passes the records that p asks for to the callback see, one driver page at a time. It stops at roughly the given
+// size, or reads all records if size is [ScanAll]. It returns where the next scan begins, or "" at the end of the store.
+func scan(ctx context.Context, l driver.Lister, p driver.ListParams, size int, see func([]driver.Record)) (next string, err error) {
+	p.MaxOutcome = headSize
+	p.Limit = scanSize
+	if p.SkipCompleted && (size == ScanAll || size >= sparseSize) {
+		p.Limit = sparseSize
+	}
+
+	for read := 0; ; {
+		res, err := l.List(ctx, p)
 		if err != nil {
 			return "", err
 		}
 		see(res.Records)
-		if next = res.Next; next == "" || size > 0 && size <= scanSize {
-			return next, nil
+
+		if p.SkipCompleted {
+			read += len(res.Records)
+		} else {
+			read += p.Limit
 		}
+		if res.Next == "" || size > 0 && read >= size {
+			return res.Next, nil
+		}
+		p.After = res.Next
 	}
 }
 

@@ -27,7 +27,7 @@ func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 		return Overview{}, err
 	}
 	o := Overview{Counts: make(map[string]map[Status]int), functions: make(functions)}
-	next, err := scan(ctx, l, "", size, o.add)
+	next, err := scan(ctx, l, driver.ListParams{}, size, o.add)
 	if err != nil {
 		return Overview{}, err
 	}

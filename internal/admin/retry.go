@@ -80,7 +80,7 @@ func (s *Store) RetryAll(ctx context.Context, operation, function string, why Re
 	}
 
 	var first error
-	_, err = scan(ctx, l, "", ScanAll, func(records []driver.Record) {
+	_, err = scan(ctx, l, driver.ListParams{KeySpace: operation, SkipCompleted: true}, ScanAll, func(records []driver.Record) {
 		records = slices.DeleteFunc(records, func(found driver.Record) bool {
 			name := NameOf(found.Key)
 			return !found.Unfinished || name.Operation != operation || name.Function() != function

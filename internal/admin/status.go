@@ -90,6 +90,9 @@ func (s Status) Open() bool {
 	return s == Unknown || s == Stuck || s == Unfinished || s == Waiting || s == Released
 }
 
+// neverCompleted reports whether no record that was completed has this status. A damaged record may have been completed.
+func (s Status) neverCompleted() bool { return s.Open() || s == Running }
+
 // Ended reports whether a key with this status has an outcome, or had one.
 func (s Status) Ended() bool { return s == Succeeded || s == Failed || s == Completed || s == Expired }
 

@@ -81,7 +81,15 @@ ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 
 	stmt.Link: dialect.InsertLink + `ON DUPLICATE KEY UPDATE outcome = :outcome`,
 
-	stmt.List: `SELECT scope, id, {head} FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`,
+	stmt.List: `SELECT scope, id, {head} ` + page,
+
+	// The page has no outcomes, because the server copies it into a temporary table.
+	stmt.ListUncompleted: `
+SELECT scope, id, {head} FROM (
+	SELECT scope AS its_scope, id AS its_id, state AS its_state, ROW_NUMBER() OVER (ORDER BY scope, id) AS n
+	FROM (SELECT scope, id, state ` + page + `) AS page) AS numbered
+STRAIGHT_JOIN {table} ON scope = its_scope AND id = its_id
+WHERE its_state <> 2 OR n = :limit ORDER BY n` + dialect.AllRows,
 
 	stmt.Count: dialect.CountToResume + ` AND scope = :scope`,
 
@@ -108,6 +116,8 @@ const (
 	migrationLock = `CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), '.{table}'), 256), 56))`
 	claimColumns  = `scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
 	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome`
+
+	page = `FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`
 
 	// unchanged is true if the record has not changed since it was read.
 	unchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND COALESCE(lease_end, ended_at) = :base

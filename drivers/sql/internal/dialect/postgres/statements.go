@@ -101,6 +101,12 @@ ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 
 	stmt.List: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 
+	stmt.ListUncompleted: `
+SELECT scope, id, {head} FROM (
+	SELECT *, row_number() OVER (ORDER BY scope, id ROWS UNBOUNDED PRECEDING) AS n
+	FROM (SELECT * FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT CAST(:limit AS bigint)) AS page) AS numbered
+WHERE state <> 2 OR n = CAST(:limit AS bigint) ORDER BY scope, id`,
+
 	stmt.Count: dialect.CountToResume + ` AND scope = :scope`,
 
 	// The server runs only one half. Given a choice, it would take the index of purge_at whenever its statistics know only

@@ -61,6 +61,13 @@ ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 
 	stmt.List: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 
+	stmt.ListUncompleted: `
+SELECT scope, id, {head} FROM {table} WHERE rowid IN (
+	SELECT place FROM (SELECT rowid AS place, state FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit) WHERE state <> 2
+	UNION ALL
+	SELECT place FROM (SELECT rowid AS place FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT 1 OFFSET :limit - 1))
+ORDER BY +scope, +id`, // the plus keeps SQLite from reading the whole primary key for its order
+
 	stmt.Count: dialect.CountToResume + ` AND ` + indexedScope + ` = :scope`,
 	stmt.Unfinished: `SELECT ` + row.DueAt + `, scope, id, {record} FROM {table} WHERE ` + row.IsDueFrom + ` AND ` + indexedScope + ` = :scope
 ORDER BY ` + row.LongestUnfinishedFirst + ` LIMIT :limit`,

@@ -28,6 +28,9 @@ const (
 	Purge
 	// List returns up to :limit records that follow a key, in the order of the keys.
 	List
+	// ListUncompleted is List without the completed records. It keeps record number :limit, after which the next page begins.
+	// So it never reads more than :limit rows, however rare the others are.
+	ListUncompleted
 	// Unfinished returns up to :limit records of a scope whose functions have to run again, each after the time since
 	// which it is due. DueAt returns that time for a key.
 	Unfinished

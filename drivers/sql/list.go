@@ -1,0 +1,131 @@
+package idemsql
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
+	"github.com/idem-go/idem/internal/identity"
+)
+
+// List implements [driver.Lister]. It returns the records in the order of their keys. It skips expired records and
+// those that are not in the requested state, so any page can be short or empty, not only the last. For a corrupt
+// record, List returns only the key, the fence and the format.
+//
+// Each page reads at most Limit rows. With SkipCompleted, the server does not send the completed ones among them. With
+// KeySpace, the pages pass over the scopes of other key spaces.
+func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListResult, err error) {
+	if p.Limit <= 0 {
+		return res, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
+	}
+	after, err := parseCursor(p.After)
+	if err != nil {
+		return res, err
+	}
+	if p.After == "" {
+		after.Scope, _ = firstScope(&p, "") // the empty ID comes before all others
+	}
+	in, a := s.executorIn(ctx), row.KeyArgs(after)
+	a[param.Limit] = int64(p.Limit)
+	a[param.Cut] = int64(math.MaxInt32 - 1)
+	if p.MaxOutcome > 0 {
+		a[param.Cut] = int64(min(p.MaxOutcome, math.MaxInt32-1))
+	}
+	err = s.reading(ctx, func() (err error) {
+		res, err = in.page(ctx, a, &p)
+		return err
+	})
+	if err != nil {
+		return driver.ListResult{}, s.failed("list", err)
+	}
+	return res, nil
+}
+
+func (s executor) page(ctx context.Context, a *row.Args, p *driver.ListParams) (res driver.ListResult, err error) {
+	id := stmt.List
+	if p.SkipCompleted {
+		id = stmt.ListUncompleted
+	}
+
+	var last driver.Key
+	rows := 0
+	err = s.each(ctx, id, a, func(k driver.Key, r *row.Record) {
+		last = k
+		rows++
+		if rec, found := listed(p, k, r); found {
+			res.Records = append(res.Records, rec)
+		}
+	})
+	if rows == p.Limit || p.SkipCompleted && rows > 0 {
+		res.Next = cursorAfter(p, last)
+	}
+	return res, err
+}
+
+// listed returns the record of a row, if p asks for it.
+func listed(p *driver.ListParams, k driver.Key, r *row.Record) (rec driver.Record, found bool) {
+	first, ok := firstScope(p, k.Scope)
+	if !ok || first != k.Scope || k.Scope == linkScope || p.SkipCompleted && r.State == driver.StateCompleted {
+		return driver.Record{}, false
+	}
+
+	rec, found = r.Show(k)
+	if r.Check() != nil {
+		rec = driver.Record{Key: k, Fence: r.Fence, Format: int(r.Format)}
+		found = true
+	}
+	return rec, found && (p.State == 0 || p.State == rec.State)
+}
+
+// firstScope returns the first scope that p asks for and that does not sort before from. ok is false if there is none.
+func firstScope(p *driver.ListParams, from string) (scope string, ok bool) {
+	if p.Scope != "" {
+		return p.Scope, p.Scope >= from
+	}
+	if p.KeySpace == "" {
+		return from, true
+	}
+
+	nested := identity.AppendPart("", p.KeySpace)
+	if strings.HasPrefix(from, nested) {
+		return from, true
+	}
+	starts := []string{nested, identity.JoinScope(p.KeySpace), p.KeySpace} // the name may be shortened already
+	starts = slices.DeleteFunc(starts, func(start string) bool { return start < from })
+	if len(starts) == 0 {
+		return "", false
+	}
+	return slices.Min(starts), true
+}
+
+// cursorAfter returns where the page after the row last begins, or "" if p asks for no later row.
+func cursorAfter(p *driver.ListParams, last driver.Key) string {
+	scope, ok := firstScope(p, last.Scope)
+	switch {
+	case !ok:
+		return ""
+	case scope == last.Scope:
+		return last.String()
+	}
+	return driver.Key{Scope: scope}.String()
+}
+
+// parseCursor returns the key after which a page begins. The cursor is the [driver.Key.String] of that key.
+func parseCursor(s string) (driver.Key, error) {
+	if s == "" {
+		return driver.Key{}, nil
+	}
+	length, rest, _ := strings.Cut(s, ":")
+	n, err := strconv.Atoi(length)
+	if err != nil || n < 0 || n >= len(rest) || rest[n] != ':' {
+		return driver.Key{}, fmt.Errorf("%w: After is %q, but must be empty or the Next of another page", driver.ErrInvalid, s)
+	}
+	return driver.Key{Scope: rest[:n], ID: rest[n+1:]}, nil
+}
