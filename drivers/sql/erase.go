@@ -45,29 +45,21 @@ func outlivesOutcome(retention, tombstone time.Duration) bool {
 	return tombstone > 0 && retention != driver.RetainForever
 }
 
-// eraseOutcomes handles reminders until it has erased limit outcomes, or no reminder is due.
-func (s executor) eraseOutcomes(ctx context.Context, limit int) (erased int, err error) {
-	for erased < limit {
-		asked := min(limit-erased, keysAtOnce)
-		var due []reminder
-		err := s.each(ctx, stmt.Reminders, &row.Args{param.Limit: int64(asked)}, func(k driver.Key, r *row.Record) {
-			m := reminder{row: k, age: r.Now - r.ClaimedAt}
-			if parts, _ := identity.SplitParts(string(r.Outcome)); len(parts) == 2 {
-				m.of = driver.Key{Scope: parts[0], ID: parts[1]}
-			}
-			due = append(due, m)
-		})
-		if err != nil || len(due) == 0 {
-			return erased, err
+// handleReminders is the [dueBatch] of reminders. It counts the outcomes that it has erased.
+func (s executor) handleReminders(ctx context.Context, from int64, limit int) (found, erased int, err error) {
+	var due []reminder
+	err = s.each(ctx, stmt.Reminders, &row.Args{param.RemindFrom: from, param.Limit: int64(limit)}, func(k driver.Key, r *row.Record) {
+		m := reminder{row: k, age: r.Now - r.ClaimedAt}
+		if parts, _ := identity.SplitParts(string(r.Outcome)); len(parts) == 2 {
+			m.of = driver.Key{Scope: parts[0], ID: parts[1]}
 		}
-
-		n, err := s.eraseDue(ctx, due)
-		erased += n
-		if err != nil || len(due) < asked {
-			return erased, err
-		}
+		due = append(due, m)
+	})
+	if err != nil || len(due) == 0 {
+		return 0, 0, err
 	}
-	return erased, nil
+	erased, err = s.eraseDue(ctx, due)
+	return len(due), erased, err
 }
 
 // eraseDue erases the outcomes of the reminders that have expired, and postpones those that will.

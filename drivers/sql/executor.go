@@ -17,7 +17,7 @@ type executor struct {
 
 	on   *pool         // nil means the store's main pool
 	tx   NativeTx      // nil outside a transaction
-	conn *sqlconn.Conn // the connection of a transaction of the store, also before it has begun
+	conn *sqlconn.Conn // the connection of a sweep, or of a transaction of the store, also before it has begun
 
 	claimedIn *claimSite // gets the place of a claim; may be nil
 	inSchema  string     // names the table with this schema; only for statements in a transaction

@@ -98,8 +98,8 @@ func WithReadFirst() Option {
 }
 
 // WithSweep makes the store delete some expired records after one in n granted claims, chosen at random. So the table
-// does not grow for ever, even if nobody calls [Store.Purge]. A failed deletion does not fail the claim. If n is 0, the
-// store does not sweep. Default: [DefaultSweep].
+// does not grow for ever, even if nobody calls [Store.Purge]. A failed deletion does not fail the claim. After a deletion that
+// has taken more than a second, sweeps pause for a minute. If n is 0, the store does not sweep. Default: [DefaultSweep].
 func WithSweep(n int) Option {
 	return optionFunc(func(c *config) error {
 		if n < 0 {

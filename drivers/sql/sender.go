@@ -63,7 +63,7 @@ func (s executor) sender(ctx context.Context, id stmt.ID) (sender, error) {
 		}
 		return s.inTransaction(s.tx), nil
 	}
-	if s.conn != nil { // its transaction has not begun
+	if s.conn != nil { // of a sweep, or of a transaction that has not begun
 		return sender{Statements: s.conn.Statements(true)}, nil
 	}
 	if p.conns.Remote() || s.config.unprepared || transactionIn(ctx, openKey{}) != nil {
@@ -101,6 +101,9 @@ func (s executor) outside(ctx context.Context, prepared bool) (sender, error) {
 func (s executor) textSender(ctx context.Context) (sender, error) {
 	if s.tx != nil {
 		return s.inTransaction(s.tx), nil
+	}
+	if s.conn != nil {
+		return sender{Statements: s.conn.Statements(false)}, nil
 	}
 	return s.outside(ctx, false)
 }

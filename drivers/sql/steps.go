@@ -122,22 +122,14 @@ func (s executor) finishedSteps(ctx context.Context, k driver.Key, generation in
 	return steps, nil
 }
 
-// purgeSteps reviews links until it has deleted limit steps, or no link is due. It returns how many it has deleted.
-func (s executor) purgeSteps(ctx context.Context, limit int) (purged int, err error) {
-	for purged < limit {
-		asked := min(limit-purged, keysAtOnce)
-		links, err := s.links(ctx, stmt.LinksToReview, &row.Args{param.Limit: int64(asked)})
-		if err != nil || len(links) == 0 {
-			return purged, err
-		}
-
-		n, err := s.review(ctx, links)
-		purged += n
-		if err != nil || len(links) < asked {
-			return purged, err
-		}
+// reviewLinks is the [dueBatch] of links. It counts the steps that it has deleted.
+func (s executor) reviewLinks(ctx context.Context, from int64, limit int) (found, purged int, err error) {
+	links, err := s.links(ctx, stmt.LinksToReview, &row.Args{param.ReviewFrom: from, param.Limit: int64(limit)})
+	if err != nil || len(links) == 0 {
+		return 0, 0, err
 	}
-	return purged, nil
+	purged, err = s.review(ctx, links)
+	return len(links), purged, err
 }
 
 // review deletes the steps whose generations have ended, and postpones the other links.

@@ -48,7 +48,7 @@ type Store struct {
 	statements [stmt.Total]dialect.Statement
 	local      localClaims
 	starvation starvationWatch
-	sweeping   atomic.Bool   // a sweep runs in the background
+	sweeps     sweeps
 	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 
 	leaseSeries, txSeries series // of Claim, and of Transact

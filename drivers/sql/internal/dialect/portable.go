@@ -29,6 +29,12 @@ var portable = [stmt.Total]string{
 	stmt.Links:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + AllRows,
 	stmt.LinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsToReview + ` ORDER BY purge_at LIMIT :limit`,
 	stmt.Reminders:     `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsToRemind + ` ORDER BY purge_at LIMIT :limit`,
+
+	stmt.EarliestDue: `
+SELECT {started},
+	(SELECT purge_at FROM {table} WHERE ` + row.IsPurgeable + ` ORDER BY purge_at LIMIT 1),
+	(SELECT ` + row.ReviewAt + ` FROM {table} WHERE ` + row.IsToReview + ` ORDER BY purge_at LIMIT 1),
+	(SELECT ` + row.RemindAt + ` FROM {table} WHERE ` + row.IsToRemind + ` ORDER BY purge_at LIMIT 1)`,
 }
 
 // AllRows ends a query whose missing rows would mean something. It overrides MySQL's sql_select_limit.

@@ -31,15 +31,17 @@ const (
 
 // Conditions and assignments for statements.
 const (
-	IsPurgeable  = `purge_at BETWEEN 0 AND {started}`
+	IsPurgeable  = `purge_at BETWEEN :purge_from AND {started}`
 	IsUnfinished = `purge_at BETWEEN -{started} AND -1`
 	IsToResume   = `purge_at < 0`
 	IsDueFrom    = IsToResume + ` AND purge_at BETWEEN -{started} AND :until` // the first half lets the server use a partial index
-	IsToReview   = `purge_at BETWEEN ` + reviewBase + ` AND ` + reviewBase + ` + {started}`
-	IsToRemind   = `purge_at BETWEEN ` + reminderBase + ` AND ` + reminderBase + ` + {started}`
+	IsToReview   = `purge_at BETWEEN ` + reviewBase + ` + :review_from AND ` + reviewBase + ` + {started}`
+	IsToRemind   = `purge_at BETWEEN ` + reminderBase + ` + :remind_from AND ` + reminderBase + ` + {started}`
 	HasNoInput   = `outcome IS NULL`
 
 	DueAt                  = `-purge_at`
+	ReviewAt               = `purge_at - ` + reviewBase
+	RemindAt               = `purge_at - ` + reminderBase
 	LongestUnfinishedFirst = `purge_at DESC`
 
 	ReviewAfterKeep = reviewBase + ` + {started} + :keep`

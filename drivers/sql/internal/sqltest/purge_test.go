@@ -82,7 +82,7 @@ func TestPurgeUsesTheIndex(t *testing.T) {
 	s.fill(1000)
 	s.db.MustExec("ANALYZE")
 	var plan []string
-	rows, err := s.db.Queryx("EXPLAIN QUERY PLAN "+sqlite.Dialect.Statement(stmt.Purge, idemsql.DefaultTable).SQL, 10)
+	rows, err := s.db.Queryx("EXPLAIN QUERY PLAN "+sqlite.Dialect.Statement(stmt.Purge, idemsql.DefaultTable).SQL, 0, 10)
 	testenv.Must(t, err)
 	defer rows.Close()
 	for rows.Next() {

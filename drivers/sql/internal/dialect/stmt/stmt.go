@@ -54,6 +54,9 @@ const (
 	LinksToReview
 	// Reminders returns up to :limit reminders that are due; see erase.go.
 	Reminders
+	// EarliestDue returns the time, and since when the first row of Purge, of LinksToReview and of Reminders has been due.
+	// Each is NULL if there is no such row. It locks nothing.
+	EarliestDue
 
 	// ClaimInside replaces Claim in a transaction. It locks the key without waiting. If it
 	// creates no record, ReadInside returns RecordExists and the committed record, or

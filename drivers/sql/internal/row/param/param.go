@@ -44,6 +44,11 @@ const (
 	Before // the ID at which a range ends
 	Writes // how many statements of a transaction are the store's own writes
 
+	// PurgeFrom, ReviewFrom and RemindFrom leave out the records, links and reminders that were due before these times.
+	PurgeFrom
+	ReviewFrom
+	RemindFrom
+
 	// Count is the number of parameters.
 	Count
 )
@@ -81,6 +86,9 @@ var names = [Count]string{
 	Cut:         "cut",
 	Before:      "before",
 	Writes:      "writes",
+	PurgeFrom:   "purge_from",
+	ReviewFrom:  "review_from",
+	RemindFrom:  "remind_from",
 }
 
 // Name returns the name by which templates refer to p.

@@ -1,0 +1,166 @@
+package idemsql
+
+import (
+	"context"
+	"database/sql"
+	"math/rand/v2"
+	"time"
+
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
+)
+
+const (
+	sweepTime = time.Second           // how long a sweep may wait for a connection, and how long it may take then
+	sweepWait = 50 * time.Millisecond // how long it may take on SQLite, where a sweep waits for other processes
+)
+
+// sweepIsDue returns true with probability 1/n, where n is set by [WithSweep].
+func (s *Store) sweepIsDue() bool {
+	return s.config.sweep > 0 && rand.IntN(s.config.sweep) == 0 //nolint:gosec // nobody gains by knowing when
+}
+
+// sweep is called after a granted claim, and sometimes deletes expired records. It ignores errors, so that they have no
+// effect on the claim.
+func (s *Store) sweep(ctx context.Context) {
+	switch {
+	case !s.sweepIsDue():
+	case s.dialect.SingleWriter:
+		s.sweepFile(ctx)
+	default:
+		s.sweepServer(ctx)
+	}
+}
+
+// sweepJoined is sweep for a claim in a joined transaction. That transaction must not fail or hold locks because of a
+// sweep, and its connection may be the only one of the pool. So the sweep runs in the background.
+//
+// With a single writer, the transaction has the only lock already, and other connections may never get their turn. The
+// sweep is then a part of the transaction, and its error is returned, because it may have caused a rollback.
+func (s executor) sweepJoined(ctx context.Context) error {
+	switch {
+	case !s.sweepIsDue():
+	case s.dialect.SingleWriter:
+		_, err := s.sweepFrom(context.WithoutCancel(ctx), sweepCursor{})
+		return err
+	case s.sweeps.joined.CompareAndSwap(false, true):
+		go func() { //nolint:contextcheck,gosec // ctx carries the transaction
+			defer s.sweeps.joined.Store(false)
+			s.sweepServer(context.Background())
+		}()
+	}
+	return nil
+}
+
+// sweepFile sweeps on SQLite. It needs no cursor, because a deleted row leaves the index at once.
+func (s *Store) sweepFile(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	defer cancel()
+	if s.lockWriter(ctx) != nil {
+		return
+	}
+	defer s.unlockWriter()
+
+	ctx, cancel = context.WithTimeout(ctx, sweepWait)
+	defer cancel()
+	_, _ = executor{Store: s}.sweepFrom(ctx, sweepCursor{})
+}
+
+// sweepServer sweeps on one connection, and waits until the sweep or ctx has ended. The sweep does not end with ctx: its
+// statement would go on anyway, and nobody would notice that it is slow.
+func (s *Store) sweepServer(ctx context.Context) {
+	if s.sweeps.paused() {
+		return
+	}
+	waiting, cancel := context.WithTimeout(ctx, sweepTime)
+	defer cancel()
+	to, err := executor{Store: s}.outside(waiting, true)
+	if err != nil {
+		return
+	}
+	if !s.sweeps.begin(to.from.Stats().MaxOpenConnections) {
+		to.close(waiting)
+		return
+	}
+
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer s.sweeps.end()
+		s.sweepAndClose(context.WithoutCancel(ctx), to)
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+// sweepAndClose sweeps on the connection of to, for at most sweepTime.
+func (s *Store) sweepAndClose(ctx context.Context, to sender) {
+	defer func() {
+		if panicked := recover(); panicked != nil { // no caller could recover it in this goroutine
+			s.log.Logger().ErrorContext(ctx, "idemsql: the client has panicked while expired records were deleted", "panic", panicked)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	defer cancel()
+	defer to.close(ctx)
+
+	var from sweepCursor
+	if !s.place.Varies() { // otherwise each sweep may be in the table of another tenant
+		from = s.sweeps.start()
+	}
+	next, err := executor{Store: s, conn: to.borrowed}.sweepFrom(ctx, from)
+	if err == nil {
+		s.sweeps.advance(from, next)
+	} else if ctx.Err() != nil && s.sweeps.pause() {
+		s.log.Logger().WarnContext(ctx, "idemsql: deleting expired records has taken more than a second, and pauses for a minute. "+
+			"If this recurs, the table grows: look for an old transaction, a slow disk or a trigger", "table", s.config.table)
+	}
+}
+
+// sweepFrom deletes twice as many expired records as claims add between two sweeps, and handles as many reminders. It
+// returns where the next sweep begins. Steps come after records, because their keys have to be deleted first.
+func (s executor) sweepFrom(ctx context.Context, from sweepCursor) (next sweepCursor, err error) {
+	var now int64
+	var record, link, reminder sql.NullInt64
+	a := &row.Args{param.PurgeFrom: from.records, param.ReviewFrom: from.links, param.RemindFrom: from.reminders}
+	if _, err := s.queryRow(ctx, stmt.EarliestDue, a, &now, &record, &link, &reminder); err != nil {
+		return sweepCursor{}, err
+	}
+
+	limit := 2 * s.config.sweep
+	next.records = now
+	purged := 0
+	if record.Valid {
+		if purged, err = s.purgeRecords(ctx, record.Int64, limit); err != nil {
+			return sweepCursor{}, err
+		}
+	}
+	if purged == limit {
+		next.records = record.Int64
+	}
+
+	if next.links, err = sweepBatches(ctx, s.reviewLinks, link, now, limit-purged); err != nil {
+		return sweepCursor{}, err
+	}
+	next.reminders, err = sweepBatches(ctx, s.handleReminders, reminder, now, limit)
+	return next, err
+}
+
+// sweepBatches handles up to limit rows from the earliest one that is due, and returns where the next sweep begins. Rows that
+// are only postponed count too, so that many of them do not make a sweep slow.
+func sweepBatches(ctx context.Context, batch dueBatch, earliest sql.NullInt64, now int64, limit int) (next int64, err error) {
+	if !earliest.Valid {
+		return now, nil
+	}
+	for left := limit; left > 0; left -= keysAtOnce {
+		asked := min(left, keysAtOnce)
+		found, _, err := batch(ctx, earliest.Int64, asked)
+		if err != nil || found < asked {
+			return now, err
+		}
+	}
+	return earliest.Int64, nil
+}
