@@ -382,3 +382,26 @@ func TestSeriesReplaysNothingOfAnotherTenant(t *testing.T) {
 	caller(withTransaction).beginSeries(t.Context(), byRole)
 	check(t.Context(), byRole, "row-level security")
 }
+
+func TestSeriesSeesChangesOnAConnectionWithoutAutocommit(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"mysql", "mariadb"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			direct := servers[name].open(t)
+			b, _ := servers[name].through(t, direct)
+			caller(withTransaction).beginSeries(t.Context(), b)
+			b.db.MustExec("SET autocommit = 0")
+			caller(withTransaction).beginSeries(t.Context(), b)
+
+			p := claimOf("series")
+			fence := direct.mustClaim(p, driver.DecisionCompleted).Fence
+			_, err := direct.Resolve(t.Context(), driver.ResolveParams{Key: p.Key, Fence: fence, Action: driver.ResolveForget, Format: p.Format})
+			testenv.Must(t, err)
+			res, err := withTransaction(t.Context(), b, p)
+			if err != nil || res.Decision != driver.DecisionClaimed {
+				t.Errorf("after the key was forgotten: got %v, %v; want a granted claim", res.Decision, err)
+			}
+		})
+	}
+}

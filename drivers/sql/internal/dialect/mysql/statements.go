@@ -135,5 +135,5 @@ FROM (SELECT {now} AS n) AS c
 // depending on the version.
 func replay(isolation string) string {
 	return `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id AND ` + isolation + ` <> 'READ-UNCOMMITTED'
-	AND CONCAT(@@global.read_only) IN ('0', 'OFF') AND CONCAT(@@global.innodb_read_only) IN ('0', 'OFF')`
+	AND CONCAT(@@autocommit) IN ('1', 'ON') AND CONCAT(@@global.read_only) IN ('0', 'OFF') AND CONCAT(@@global.innodb_read_only) IN ('0', 'OFF')`
 }

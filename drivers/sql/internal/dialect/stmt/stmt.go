@@ -10,7 +10,8 @@ const (
 	// Read returns the record of a key, and the database's time.
 	Read ID = iota
 	// Replay is Read for a series of replays. It returns no row where a read could find what a claim would not: on a server
-	// that only reads, which may be a former primary, or in a session that sees what is not committed. A dialect may lack it.
+	// that only reads, which may be a former primary, in a session that sees what is not committed, or in one without
+	// autocommit, which would keep its snapshot. A dialect may lack it.
 	Replay
 	// Claim inserts a record for a new key, and returns the time of the claim. If there is a record, it returns
 	// RecordExists or no row. If Dialect.Answers is set, it also returns the record.
