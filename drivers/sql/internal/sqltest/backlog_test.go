@@ -161,11 +161,40 @@ func TestVerifyPrintsTheIndexThatMigrateDoesNotAdd(t *testing.T) {
 		if statement == "" {
 			t.Fatal("Verify does not notice that the index is missing, or Migrate has added it")
 		}
-		o.exec(statement)
+		if name == testenv.MySQL || name == testenv.MariaDB {
+			o.wantLockTimeout(statement)
+		}
+		testenv.Must(t, o.execEach(statement))
 		if got := advice(); got != "" {
 			t.Errorf("after its advice was followed, Verify says: %s", got)
 		}
 	})
+}
+
+// execEach runs the statements of a script on the only connection of the store.
+func (o *outboxTable) execEach(script string) error {
+	ctx, cancel := context.WithTimeout(o.t.Context(), 2*time.Minute)
+	defer cancel()
+	for statement := range strings.SplitSeq(strings.TrimSuffix(script, ";"), ";") {
+		if _, err := o.DB.ExecContext(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// wantLockTimeout checks that a script gives up behind an open transaction. While it waits, all calls wait behind it.
+func (o *outboxTable) wantLockTimeout(script string) {
+	o.t.Helper()
+	o.DB.SetMaxOpenConns(2)
+	defer o.DB.SetMaxOpenConns(1)
+	tx := o.DB.MustBegin()
+	defer func() { testenv.Must(o.t, tx.Rollback()) }()
+	tx.MustExec("DELETE FROM " + o.table)
+
+	if err := o.execEach(script); err == nil || !strings.Contains(err.Error(), "Lock wait timeout") {
+		o.t.Errorf("behind an open transaction, %s has returned %v, want that the server gives up", script, err)
+	}
 }
 
 // An open transaction repeats the oldest calls, which locks more than a page of rows.

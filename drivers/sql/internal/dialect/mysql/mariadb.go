@@ -21,6 +21,7 @@ var MariaDB = func() dialect.Dialect {
 	d.Answers = true
 	d.Batches = batchesOfMariaDB
 	d.InBatches = nil
+	d.Schema.AddDueIndex = `SET STATEMENT ` + shortLockWait + ` FOR ` + addDueIndex
 	d.Templates[stmt.Replay] = replay(`@@tx_isolation`)
 	d.Templates[stmt.Purge] = `SET STATEMENT sql_safe_updates = 0 FOR` + d.Templates[stmt.Purge] // MariaDB ignores the hint
 	d.Templates[stmt.Claim] = `

@@ -54,10 +54,17 @@ var Dialect = dialect.Dialect{
 	WHERE table_schema = DATABASE() AND table_name = '{table}_version'`,
 		Columns: `SELECT column_name FROM information_schema.columns
 		WHERE table_schema = DATABASE() AND table_name = '{table}' ORDER BY ordinal_position` + dialect.AllRows,
-		AddDueIndex: `CREATE INDEX {table}_due ON {table} (scope, purge_at) ALGORITHM = INPLACE LOCK = NONE`,
+		AddDueIndex: `SET SESSION ` + shortLockWait + `; ` + addDueIndex,
 		OwnerType:   "VARBINARY(128)",
 	},
 }
+
+// The index needs the metadata lock of the table for a moment. While it waits for that behind an open transaction, all calls
+// wait behind it, by default for a day or a year.
+const (
+	addDueIndex   = `CREATE INDEX {table}_due ON {table} (scope, purge_at) ALGORITHM = INPLACE LOCK = NONE`
+	shortLockWait = `lock_wait_timeout = 5`
+)
 
 //go:embed schema
 var schema embed.FS
