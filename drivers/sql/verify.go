@@ -53,6 +53,7 @@ func (v *verification) run(ctx context.Context) (err error) {
 	if err := errors.Join(err, v.found.Conn.Close()); err != nil {
 		return err
 	}
+	v.checkQuestion(ctx)
 	if err := v.findHome(ctx); err != nil || v.config.unprepared || v.catchUp != nil {
 		return err
 	}
@@ -108,6 +109,17 @@ func (v *verification) onConn(ctx context.Context) error {
 			"Call SetMaxOpenConns and SetMaxIdleConns with the same number, such as 20.")
 	}
 	return v.tryWrites(ctx)
+}
+
+// checkQuestion warns if the server does not tell the store what it is running.
+func (v *verification) checkQuestion(ctx context.Context) {
+	if !v.conns.Remote() {
+		return
+	}
+	if err := v.conns.TryQuestion(ctx); err != nil && ctx.Err() == nil {
+		v.found.Warnf("The server does not show what it is running (%v), so connections that hang are not replaced: calls on them fail "+
+			"after a minute, leases run out, and AtLeastOnce functions may run again. %s", err, v.dialect.Server.Needs())
+	}
 }
 
 // checkDueIndex warns if the table lacks the index of unfinished keys. Migrate does not add it, because that can take long.

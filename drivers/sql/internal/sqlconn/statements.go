@@ -101,7 +101,7 @@ func (w *watched) send(ctx context.Context, text string, f func(context.Context,
 	}
 
 	err := c.do(ctx, w.kind, func(ctx context.Context) error { return f(ctx, client) })
-	if err == nil {
+	if err == nil && !c.asking {
 		c.pool.config.Place.Answered()
 	}
 	return err

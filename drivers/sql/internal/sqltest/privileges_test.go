@@ -17,7 +17,7 @@ import (
 func (s server) restricted(t *testing.T, b *bundle) *bundle {
 	t.Helper()
 	user := "plain_" + strings.ToLower(newID()[:8])
-	dsn := testenv.Backend(t, s.backend)
+	dsn := b.path
 	var statements, undo []string
 	if s.family() {
 		c, err := mysql.ParseDSN(dsn)
