@@ -27,7 +27,7 @@ func newRueidisClient(client rueidis.Client) rueidisClient {
 
 // Traits is for [traits.OfClient].
 func (c rueidisClient) Traits() traits.Traits {
-	return traits.Traits{NeedsDeadline: true, Place: c.place, Log: c.log}
+	return traits.Traits{NeedsDeadline: true, SharesConnections: true, Place: c.place, Log: c.log}
 }
 
 func (c rueidisClient) Do(ctx context.Context, commands ...Command) []Reply {

@@ -14,6 +14,8 @@ type Traits struct {
 	LimitsRequests bool
 	// NeedsDeadline means that the client closes a silent connection only at a deadline, and not after a cancellation.
 	NeedsDeadline bool
+	// SharesConnections means that one connection carries many requests, which may all fail when one reaches its deadline.
+	SharesConnections bool
 	// ClaimWait is how long the store may hold back its answer to a claim on purpose.
 	ClaimWait time.Duration
 	// Place says whether the client chooses the place of the records by the context. If it is nil, it does not.

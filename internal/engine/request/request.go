@@ -40,6 +40,8 @@ type limits struct {
 	retries int
 	// await means that the request is not left running when its context has ended.
 	await bool
+	// forLease means that a lease may run out while the request is silent.
+	forLease bool
 }
 
 // mayRepeat reports whether a request is sent again after so many failures, of which err is the last.
@@ -51,7 +53,7 @@ var table = [...]limits{
 	Claim:         {tryFor: wait.Longest, retries: 2},
 	Read:          {tryFor: wait.Longest},
 	Begin:         {tryFor: wait.Longest, await: true},
-	Update:        {},
+	Update:        {forLease: true},
 	Once:          {fixed: wait.Longest},
 	InTransaction: {fixed: wait.Longest, await: true},
 	Background:    {fixed: BackgroundLimit},
@@ -100,7 +102,7 @@ func Send[P, R any](
 
 	began, limit, failures := time.Now(), wait.SilenceIn(ctx), 0
 	for try := 1; ; try++ {
-		res, err := sendOnce(ctx, s, limit, l.await, send, p)
+		res, err := sendOnce(ctx, s, l, limit, send, p)
 		if err == nil {
 			return res, nil
 		}
@@ -142,21 +144,24 @@ func sendWithoutLimit[P, R any](
 
 // sendOnce sends one try, which may be silent for the limit.
 func sendOnce[P, R any](
-	ctx context.Context, s *Store, limit time.Duration, await bool, send func(context.Context, P) (R, error), p P,
+	ctx context.Context, s *Store, l *limits, limit time.Duration, send func(context.Context, P) (R, error), p P,
 ) (R, error) {
 	if s.traits.LimitsRequests {
-		return call(wait.WithSilence(ctx, limit), await || s.obeysContext, send, p)
+		return call(wait.WithSilence(ctx, limit), l.await || s.obeysContext, send, p)
 	}
 
 	limited, cancel := s.withLimit(ctx, limit)
 	defer cancel()
-	res, err := call(limited, await || s.obeysContext, send, p)
+	res, err := call(limited, l.await || s.obeysContext, send, p)
+	if s.traits.SharesConnections && !HasEnded(limited) && isOthersDeadline(err) {
+		return res, errSilent
+	}
 	if err == nil || IsFinal(err) || HasEnded(ctx) || !HasEnded(limited) && !isTimeout(err) {
 		return res, err
 	}
 
 	silent := HasEnded(limited)
-	s.probe.run(ctx)
+	s.probe.run(ctx, l.forLease)
 	if silent { // the caller's context has not ended, so the error must not say that
 		return res, errSilent
 	}
@@ -205,6 +210,16 @@ func MayHaveArrived(err error) bool {
 func HasEnded(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
+}
+
+// isOthersDeadline reports whether a request whose context has not ended has failed with the deadline of another one. The store
+// has then been silent for that request, which may have been a probe. A timeout of the network has the same error inside.
+func isOthersDeadline(err error) bool {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return false
+	}
+	_, ofNetwork := errs.As[*net.OpError](err)
+	return !ofNetwork
 }
 
 // isTimeout reports whether a limit of the client has ended a request.

@@ -1,0 +1,150 @@
+package apitest_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/traits"
+	"github.com/idem-go/idem/internal/wait"
+)
+
+// pooled is a store whose client has idle connections that are dead. It closes one when a request on it has timed out.
+type pooled struct {
+	*spy
+
+	dead atomic.Int64
+}
+
+func newPooled(t *testing.T) *pooled {
+	t.Helper()
+	p := &pooled{spy: newSpy(t)}
+	p.set(&p.renews, p.send)
+	p.set(&p.completes, p.send)
+	return p
+}
+
+func (p *pooled) send(ctx context.Context, do func() error) error {
+	if p.dead.Add(-1) >= 0 {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return do()
+}
+
+func (p *pooled) Inspect(ctx context.Context, _ driver.InspectParams) (driver.InspectResult, error) {
+	return driver.InspectResult{}, p.send(ctx, func() error { return nil })
+}
+
+func TestLeaseIsKeptEachTimeThatAllIdleConnectionsDie(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		lease time.Duration
+		dead  int64
+	}{{30 * time.Second, 1}, {30 * time.Second, 12}, {30 * time.Second, 48}, {6 * time.Second, 12}} {
+		synctest.Test(t, func(t *testing.T) {
+			store := newPooled(t)
+			op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(c.lease))
+			res, err := idem.ExecuteResult(t.Context(), "pay-42", func(ctx context.Context) (string, error) {
+				for range 3 {
+					store.dead.Store(c.dead)
+					wait.Sleep(ctx, c.lease)
+				}
+				return "paid", context.Cause(ctx)
+			}, idem.On(op))
+			if err != nil || !res.Recorded {
+				t.Errorf("with a lease of %v and %d dead connections: got %+v, %v; want a recorded result", c.lease, c.dead, res, err)
+			}
+		})
+	}
+}
+
+func TestStoreThatStaysSlowGetsTheReadsForALeaseOnlyOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const callers = 20
+		store := &crowded{spy: newSpy(t)}
+		store.set(&store.completes, answersAfter(15*time.Second)) // two tries are silent
+		op := operationOn(t, store, idem.AtMostOnce, idem.WithLeaseTTL(2*time.Minute))
+
+		var all sync.WaitGroup
+		for i := range callers {
+			all.Go(func() {
+				if _, err := idem.Execute(t.Context(), strconv.Itoa(i), new(charge).run, idem.On(op)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+		if reads := store.reads.Load(); reads > 48+5 {
+			t.Errorf("got %d reads, want at most 48 after the first silent tries, and 5 after the second ones", reads)
+		}
+	})
+}
+
+// multiplexed is a store whose client sends many requests on one connection.
+type multiplexed struct {
+	*spy
+	traits.Holder
+}
+
+func TestClaimOutlastsTheDeadlinesOfOtherRequestsOnItsConnection(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pay := multiplexed{newSpy(t), traits.Hold(traits.Traits{SharesConnections: true})}, new(charge)
+		cutOff := func(ctx context.Context, _ func() error) error {
+			wait.Sleep(ctx, time.Second)
+			return context.DeadlineExceeded
+		}
+		store.claims = slices.Repeat([]hook{cutOff}, 10)
+		_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce)))
+		if err != nil || pay.runs.Load() != 1 {
+			t.Errorf("got %v and %d runs, want one run", err, pay.runs.Load())
+		}
+	})
+}
+
+func TestClaimsOfCallersThatHaveLeftAreRevokedOneAtATime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const callers = 8
+		var revoking atomic.Int64
+		revocation := func(_ context.Context, do func() error) error {
+			defer revoking.Add(-1)
+			if n := revoking.Add(1); n > 1 {
+				t.Errorf("%d claims are being revoked at once, want one", n)
+			}
+			time.Sleep(time.Second)
+			return do()
+		}
+		store := newSpy(t)
+		store.claims = append(slices.Repeat([]hook{unanswered}, callers), slices.Repeat([]hook{revocation}, callers)...)
+		op := operationOn(t, store, idem.AtMostOnce)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var all sync.WaitGroup
+		for i := range callers {
+			all.Go(func() {
+				if _, err := idem.Execute(ctx, strconv.Itoa(i), new(charge).run, idem.On(op)); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("got %v, want the end of the context", err)
+				}
+			})
+		}
+		all.Wait()
+
+		testenv.Must(t, op.Drain(t.Context()))
+		if n := store.released.Load(); n != callers {
+			t.Errorf("%d claims were released, want %d", n, callers)
+		}
+	})
+}
