@@ -1,6 +1,7 @@
 package troubles_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -38,6 +39,8 @@ type program struct {
 	relay *relay
 	store driver.Driver
 
+	connections int // of the pool of go-redis or MongoDB
+
 	plain call                              // writes an order without idem
 	write func(context.Context) error       // writes one in the transaction of an ExactlyOnce function; nil: there are none
 	hold  func(*testing.T) (release func()) // takes a connection of the pool
@@ -72,7 +75,7 @@ const (
 
 func (c client) start(t *testing.T, o siteOptions) *program {
 	t.Helper()
-	p := new(program)
+	p := &program{connections: cmp.Or(o.connections, poolSize)}
 	switch {
 	case onPostgres(c):
 		p.site = newPostgresSite(t, o)
@@ -246,7 +249,7 @@ func openGoRedis(t *testing.T, p *program) {
 	o, err := redis.ParseURL(p.throughRelay(t, testenv.Redis))
 	testenv.Must(t, err)
 	o.ContextTimeoutEnabled = true
-	o.PoolSize = poolSize
+	o.PoolSize = p.connections
 	o.PoolTimeout = patience
 	o.ReadTimeout = patience
 	c := redis.NewClient(o)
@@ -271,7 +274,10 @@ func openMongo(t *testing.T, p *program) {
 		t.Skip("the client would find the members of the replica set, and bypass the relay")
 	}
 	holding := make(chan struct{}, poolSize)
-	db := mongotest.Connect(t, address, options.Client().SetMaxPoolSize(poolSize).SetConnectTimeout(patience).SetMonitor(onSleep(holding)))
+	settings := options.Client().SetMaxPoolSize(uint64(p.connections)).SetMonitor(onSleep(holding))
+	settings.SetConnectTimeout(patience)
+	settings.SetServerSelectionTimeout(patience) // it also limits the wait for a connection of the pool
+	db := mongotest.Connect(t, address, settings)
 	orders := mongotest.Create(t, db, mongotest.Name(t, db))
 
 	p.store = mongotest.Store(t, db, mongotest.Name(t, db))

@@ -18,12 +18,15 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// siteOptions are the peculiarities of a site on PostgreSQL.
+// siteOptions are the peculiarities of a site on PostgreSQL, and of the pool of its program.
 type siteOptions struct {
 	private   bool // the server belongs to the test
 	pooler    bool // the program connects through PgBouncer
 	setRole   bool // each session becomes the role that owns the tables
 	untracked bool // the server does not track what the sessions of the program run
+
+	roomyPooler bool // the pooler has one more connection than the pool
+	connections int  // of the pool of go-redis or MongoDB; 0: poolSize
 }
 
 // site is the part of a SQL server that belongs to one program: a schema and a login on PostgreSQL, a database on MySQL.
@@ -31,6 +34,7 @@ type site struct {
 	name     string
 	postgres bool
 	admin    *sql.DB
+	adminDSN string // only on PostgreSQL
 	host     string // what the program connects to
 	database string
 	user     *url.Userinfo
@@ -113,6 +117,7 @@ func newPostgresSite(t *testing.T, o siteOptions) *site {
 	testenv.Must(t, err)
 
 	s := &site{name: testenv.UniqueName(), postgres: true, admin: openAdmin(t, "postgres", dsn), host: u.Host, database: u.Path[1:]}
+	s.adminDSN = dsn
 	s.user = url.UserPassword(s.name+"_login", "secret")
 	s.exec(t, "CREATE ROLE SITE", "CREATE SCHEMA SITE AUTHORIZATION SITE", "CREATE TABLE SITE.orders (id int)", "GRANT ALL ON SITE.orders TO SITE")
 	s.createLogin(t)
@@ -127,8 +132,11 @@ func newPostgresSite(t *testing.T, o siteOptions) *site {
 	if o.untracked {
 		s.exec(t, "ALTER ROLE SITE_login SET track_activities = off")
 	}
-	if o.pooler {
-		s.startPooler(t)
+	switch {
+	case o.pooler && o.roomyPooler:
+		s.startPooler(t, poolerSize+1)
+	case o.pooler:
+		s.startPooler(t, poolerSize)
 	}
 	return s
 }
@@ -155,7 +163,7 @@ ignore_startup_parameters = extra_float_digits
 `
 
 // startPooler puts a PgBouncer in front of the server.
-func (s *site) startPooler(t *testing.T) {
+func (s *site) startPooler(t *testing.T, size int) {
 	t.Helper()
 	testenv.NeedProgram(t, "pgbouncer")
 	dir, err := os.MkdirTemp("", "pooler") //nolint:usetesting // another user must be able to read it
@@ -167,7 +175,7 @@ func (s *site) startPooler(t *testing.T) {
 	testenv.Must(t, err)
 	users, config, listen := filepath.Join(dir, "users"), filepath.Join(dir, "pgbouncer.ini"), testenv.Port(t)
 	testenv.Must(t, os.WriteFile(users, []byte(s.expand(`"SITE_login" "secret"`+"\n")), 0o644))
-	testenv.Must(t, os.WriteFile(config, fmt.Appendf(nil, poolerConfig, s.database, host, port, listen, users, poolerSize), 0o644))
+	testenv.Must(t, os.WriteFile(config, fmt.Appendf(nil, poolerConfig, s.database, host, port, listen, users, size), 0o644))
 
 	args := []string{config}
 	if os.Geteuid() == 0 {
