@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -101,7 +102,37 @@ func (db *serverDB) compare(b *testing.B, callers int, kinds []string) {
 		b.Run(fmt.Sprintf("%s/%d", kind, callers), func(b *testing.B) {
 			compareTurns(b, callers, db.numbered(db.idem(kind)), db.numbered(db.raw(kind)))
 		})
+		if callers == 1 && strings.HasSuffix(kind, "replay") {
+			b.Run("single-"+kind+"/1", func(b *testing.B) { db.compareSingleReplays(b, kind) })
+		}
 	}
+}
+
+// compareSingleReplays measures replays that each follow a first call, so that they never form a series. "ratio" is the
+// median time of the hand-written statement divided by that of idem.
+func (db *serverDB) compareSingleReplays(b *testing.B, kind string) {
+	b.Helper()
+	firstKind := map[string]string{"replay": "first", "exactly-once-replay": "exactly-once"}[kind]
+	measure := func(first, replay work) time.Duration {
+		ctx, cancel := context.WithCancel(b.Context()) // as in a request
+		defer cancel()
+		testenv.Must(b, db.numbered(first)(ctx))
+		began := time.Now()
+		testenv.Must(b, db.numbered(replay)(ctx))
+		return time.Since(began)
+	}
+
+	var ours, theirs []time.Duration
+	for b.Loop() {
+		for began := time.Now(); time.Since(began) < turns*turnTime; {
+			ours = append(ours, measure(db.idem(firstKind), db.idem(kind)))
+			theirs = append(theirs, measure(db.raw(firstKind), db.raw(kind)))
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(p50(theirs)/p50(ours), "ratio")
+	b.ReportMetric(p50(ours), "p50-µs")
+	b.ReportMetric(p50(theirs), "their-p50-µs")
 }
 
 // work makes one call with the i-th key.
@@ -124,7 +155,16 @@ func (db *serverDB) numbered(f work) func(context.Context) error {
 
 var benchTables atomic.Int64
 
+// openServer creates the tables, and stores the outcomes that are replayed.
 func openServer(b *testing.B, driver, dsn string) *serverDB {
+	b.Helper()
+	s := connectServer(b, driver, dsn)
+	s.fill(b)
+	return s
+}
+
+// connectServer creates empty tables.
+func connectServer(b *testing.B, driver, dsn string) *serverDB {
 	b.Helper()
 	db := sqlx.MustOpen(driver, dsn)
 	b.Cleanup(func() { _ = db.Close() })
@@ -165,7 +205,6 @@ func openServer(b *testing.B, driver, dsn string) *serverDB {
 	s.update = prepare("UPDATE " + s.table + "_raw SET outcome = ? WHERE id = ?")
 	s.read = prepare("SELECT outcome FROM " + s.table + "_raw WHERE id = ?")
 	s.effect = prepare("INSERT INTO " + s.table + "_effects (cents) VALUES (?)")
-	s.fill(b)
 	return s
 }
 

@@ -2,9 +2,9 @@ package admin_test
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -50,7 +50,7 @@ func fillRandomly(t *testing.T, d driver.Driver, operations []string) {
 		testenv.Must(t, announce(t.Context(), "event"))
 
 		for i := range 20 {
-			name := admin.Name{Operation: operation, Scopes: scopes[i%len(scopes)], Key: fmt.Sprint(i)}
+			name := admin.Name{Operation: operation, Scopes: scopes[i%len(scopes)], Key: strconv.Itoa(i)}
 			var opts []idem.ExecuteOption
 			for _, scope := range name.Scopes {
 				opts = append(opts, idem.WithScope(scope))
@@ -111,7 +111,7 @@ func TestFiltersFindRecordsBehindManyOthersWithoutGettingThese(t *testing.T) {
 		d, _ := stores.SQL(t, name)
 		events := stores.Operation(t, "events", d, idem.AtLeastOnce)
 		for i := range 100 {
-			run(t, events, fmt.Sprint(i), nil)
+			run(t, events, strconv.Itoa(i), nil)
 		}
 		payments := stores.Operation(t, "payments", d, idem.AtMostOnce)
 		run(t, payments, "scoped", context.DeadlineExceeded, idem.WithScope("tenant")) // sorts before the events
