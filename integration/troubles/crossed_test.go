@@ -131,7 +131,7 @@ func TestCallSucceedsIfAllConnectionsDie(t *testing.T) {
 			die()
 		}
 
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Longest) // by then, a statement times out without any watchdog
 		defer cancel()
 		var effects int
 		res, err := idem.ExecuteResult(ctx, "order", func(ctx context.Context) (string, error) {
