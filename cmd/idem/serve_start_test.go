@@ -44,7 +44,7 @@ func TestNameOfAStoreHasNoSecret(t *testing.T) {
 	for address, want := range map[string]string{
 		"postgres://app:secret@a:1,b:2/shop?sslmode=require#keys": "postgres://a:1,b:2/shop#keys",
 		"postgres://db/shop?user=app&password=se@cret":            "postgres://db/shop",
-		"postgres://app:se?cr#et@db/shop":                        "postgres://db/shop",
+		"postgres://app:se?cr#et@db/shop":                         "postgres://db/shop",
 		"host=db dbname=shop password='se cret'":                  "postgres:///?dbname=shop&host=db",
 		"app:secret@tcp(db:3306)/shop":                            "mysql://db:3306/shop",
 		"redis://secret@cache/2":                                  "redis://cache/2",

@@ -136,7 +136,7 @@ func readParts(h http.Header, body []byte, read func(*multipart.Part) error) (ki
 	reader := multipart.NewReader(bytes.NewReader(body), params["boundary"])
 	for range maxFields {
 		part, err := reader.NextRawPart()
-		if err == io.EOF { //nolint:errorlint // a wrapped io.EOF means that the body ends early
+		if err == io.EOF { // a wrapped io.EOF means that the body ends early
 			return kind, true
 		}
 		if err != nil || read(part) != nil {

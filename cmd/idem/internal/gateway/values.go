@@ -18,8 +18,11 @@ import (
 // setFrom calls set with the text of a YAML value, unless that is empty.
 func setFrom(node []byte, set func(text string) error) error {
 	var text string
-	if err := yaml.Unmarshal(node, &text); err != nil || text == "" {
-		return err
+	if yaml.Unmarshal(node, &text) != nil { // a list or a mapping, which set refuses with its own advice
+		text = strings.TrimSpace(string(node))
+	}
+	if text == "" {
+		return nil
 	}
 	return set(text)
 }

@@ -22,7 +22,7 @@ func TestSizesCanHaveUnits(t *testing.T) {
 			t.Errorf("%q: got %d, %v, want %d", text, c.Policy.MaxBody, err, want)
 		}
 	}
-	for _, text := range []string{"10M", "1,5MB", "1,000", "1.000", "1.000 # one", "1.500MB", "8.388.608", "1.5", "10 Mbit", "99999999999999GB", ".inf"} {
+	for _, text := range []string{"10M", "1,5MB", "1,000", "1.000", "1.000 # one", "1.500MB", "8.388.608", "1.5", "10 Mbit", "99999999999999GB", ".inf", "[1]"} {
 		if c, err := gateway.Parse([]byte("policy:\n  maxBody: " + text)); !strings.Contains(fmt.Sprint(err), "write") {
 			t.Errorf("%q: got %d, %v, want an error that says what to write", text, c.Policy.MaxBody, err)
 		}
