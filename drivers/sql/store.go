@@ -121,7 +121,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 		s.place.Fix()
 	}
 	s.openPools(pooled)
-	s.holder = traits.Hold(traits.Traits{LimitsRequests: true, Place: s.place, Log: s.log})
+	s.holder = traits.Hold(traits.Traits{LimitsRequests: true, SkipsCompleted: true, Place: s.place, Log: s.log})
 	if d.SingleWriter {
 		s.writers = make(chan struct{}, 1)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // The defaults of [ListParams].
@@ -27,7 +28,7 @@ var ErrPosition = errors.New("this is not the start of a page: use the value tha
 // How many records the driver is asked for at a time.
 const (
 	scanSize   = 500
-	sparseSize = 2000 // if it may leave out the completed ones
+	sparseSize = 2000 // if it leaves out the completed ones
 )
 
 // ListParams say which records [Store.List] returns.
@@ -93,7 +94,9 @@ func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
 func scan(ctx context.Context, l driver.Lister, p driver.ListParams, size int, see func([]driver.Record)) (next string, err error) {
 	p.MaxOutcome = headSize
 	p.Limit = scanSize
-	if p.SkipCompleted && (size == ScanAll || size >= sparseSize) {
+	d, isDriver := l.(driver.Driver)
+	sparse := p.SkipCompleted && isDriver && traits.Of(d).SkipsCompleted
+	if sparse && (size == ScanAll || size >= sparseSize) {
 		p.Limit = sparseSize
 	}
 
@@ -104,7 +107,7 @@ func scan(ctx context.Context, l driver.Lister, p driver.ListParams, size int, s
 		}
 		see(res.Records)
 
-		if p.SkipCompleted {
+		if sparse {
 			read += len(res.Records)
 		} else {
 			read += p.Limit

@@ -16,6 +16,8 @@ type Traits struct {
 	NeedsDeadline bool
 	// SharesConnections means that one connection carries many requests, which may all fail when one reaches its deadline.
 	SharesConnections bool
+	// SkipsCompleted means that List obeys [driver.ListParams.SkipCompleted] in the server, so that a short page costs little.
+	SkipsCompleted bool
 	// ClaimWait is how long the store may hold back its answer to a claim on purpose.
 	ClaimWait time.Duration
 	// Place says whether the client chooses the place of the records by the context. If it is nil, it does not.
