@@ -19,6 +19,7 @@ var baselines = []*version{
 	{commit: "e636b79", format: 2, stores: stores.Durable},
 	{commit: "bab3d10", format: 2, stores: append([]testenv.Name{testenv.Mongo}, stores.Durable...)},
 	{commit: "5e5d2ed", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv}, stores.Durable...)},
+	{commit: "5088082", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv}, stores.Durable...)},
 }
 
 // checkout is the code under test.

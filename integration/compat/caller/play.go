@@ -69,6 +69,7 @@ func scenarios() map[string]scenario {
 	maps.Copy(all, ofThisVersion)
 	maps.Copy(all, ofKeptCalls)
 	maps.Copy(all, ofOutbox)
+	maps.Copy(all, ofOperators)
 	return all
 }
 
