@@ -121,7 +121,7 @@ func (s *store) Schedule(ctx context.Context, claim driver.ClaimParams) (driver.
 
 	p.world.update(func() {
 		p.world.scheduled = true
-		p.logf("stores the call%s in the transaction", ofStep(claim.Key))
+		p.logKey(claim.Key, "stores the call%s in the transaction", ofStep(claim.Key))
 	})
 	return scheduler.Schedule(context.WithoutCancel(ctx), claim)
 }

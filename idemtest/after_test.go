@@ -98,3 +98,36 @@ func openSQLite(tb testing.TB) driver.Driver {
 	tb.Helper()
 	return stores.Open(tb, testenv.SQLite)
 }
+
+// mailing sends a mail in a job after a booking. g is the guarantee of the nested call that sends it.
+func mailing(g idem.Guarantee) func(*Process) Call {
+	return func(p *Process) Call {
+		mail := p.Effect("mail", After())
+		events, mails := p.Operation("events", idem.AtLeastOnce), p.Operation("mails", g)
+		announce, err := idem.Later(events, "announce", orderKey, func(ctx context.Context, order string) error {
+			return idem.Do(ctx, order, func(ctx context.Context) error { return testenv.ErrorOf(mail.Do(ctx, "")) }, idem.On(mails))
+		})
+		p.Must(err)
+		p.Resume(events)
+		return booking(p, func(ctx context.Context) error { return announce(ctx, "order-7") })
+	}
+}
+
+func TestEffectIsNotLostWhileItsUnknownOutcomeWaitsForAnOperator(t *testing.T) {
+	t.Parallel()
+	for schedule, report := range reports(t, mailing(idem.AtMostOnce)) {
+		t.Errorf("%s: %s", schedule, report)
+	}
+}
+
+func TestTimelineNamesOperationsAndHidesTheLastErrorOfAJob(t *testing.T) {
+	t.Parallel()
+	report := reports(t, mailing(idem.AtLeastOnce))["timeout after mail"]
+	for text, want := range map[string]bool{
+		"events: releases the key of announce": true, "mails: claims the key": true, "step idem.Later": false, "resolves": false,
+	} {
+		if strings.Contains(report, text) != want {
+			t.Errorf("got %s\nwant %q in it: %v", report, text, want)
+		}
+	}
+}

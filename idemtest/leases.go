@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
 )
 
 // leases makes a lease last for as long as its process acts. In the real store below, each lease expires at once, so no
@@ -43,6 +44,9 @@ func (l *leases) Complete(ctx context.Context, params driver.CompleteParams) (dr
 		what = "records an unknown outcome"
 	}
 	l.process.noteEnd(params.Key, what, err)
+	if err == nil && params.To == driver.StateUncertain {
+		l.process.world.update(func() { l.process.world.unknown[params.Key] = true })
+	}
 	l.process.noteStep(params.Key, true, err)
 	return res, err
 }
@@ -82,7 +86,7 @@ func (p *Process) findOwner(claim driver.ClaimParams) (res driver.ClaimResult, r
 		p.refusals++
 		waits = p.duplicate && p.refusals > 1
 		if p.refusals == 1 {
-			p.logf("finds the key%s in progress", ofStep(claim.Key))
+			p.logKey(claim.Key, "finds the key%s in progress", ofStep(claim.Key))
 		}
 	})
 
@@ -97,6 +101,10 @@ func (p *Process) noteClaim(claim driver.ClaimParams, res driver.ClaimResult) {
 	w.update(func() {
 		w.fences[res.Fence] = true
 		p.uncertain = res.Decision == driver.DecisionUncertain
+		delete(w.unknown, claim.Key)
+		if laterName(claim.Key) != "" {
+			w.bookkeeping[engine.LastFailureKey(claim.Key)] = true
+		}
 		switch step := ofStep(claim.Key); res.Decision {
 		case driver.DecisionClaimed:
 			w.claimed = true
@@ -104,13 +112,14 @@ func (p *Process) noteClaim(claim driver.ClaimParams, res driver.ClaimResult) {
 			w.resumable = w.resumable || laterName(claim.Key) == "" && len(claim.Input) > 0
 			w.owners[claim.Key] = owner{p, claim}
 			if step == "" {
-				p.logf("claims the key")
+				p.logKey(claim.Key, "claims the key")
 			}
 		case driver.DecisionCompleted:
 			w.replayed = w.replayed || step != ""
-			p.logf("finds the outcome%s", step)
+			p.logKey(claim.Key, "finds the outcome%s", step)
 		case driver.DecisionUncertain:
-			p.logf("finds an unknown outcome")
+			w.unknown[claim.Key] = true
+			p.logKey(claim.Key, "finds an unknown outcome%s", step)
 		default:
 		}
 	})
@@ -122,7 +131,7 @@ func (p *Process) noteEnd(key driver.Key, what string, err error) {
 			delete(p.world.owners, key)
 		}
 		if err == nil {
-			p.logf("%s%s", what, ofStep(key))
+			p.logKey(key, "%s%s", what, ofStep(key))
 		}
 	})
 }

@@ -36,15 +36,15 @@ func (s *store) Capabilities() driver.Capabilities {
 
 func (s *store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	s.process.checkWrapper(ctx)
-	return request(ctx, s, "claim"+ofStep(p.Key), driver.Driver.Claim, p)
+	return request(ctx, s, "claim", p.Key, driver.Driver.Claim, p)
 }
 
 func (s *store) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
-	return request(ctx, s, "record"+ofStep(p.Key), driver.Driver.Complete, p)
+	return request(ctx, s, "record", p.Key, driver.Driver.Complete, p)
 }
 
 func (s *store) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
-	return request(ctx, s, "release"+ofStep(p.Key), driver.Driver.Release, p)
+	return request(ctx, s, "release", p.Key, driver.Driver.Release, p)
 }
 
 // Renew has no points, because renewals depend on the clock. A lease lasts until its process dies or pauses.
@@ -60,7 +60,9 @@ func (s *store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	if err := s.process.proceed(ctx); err != nil {
 		return driver.ResolveResult{}, err
 	}
-	s.process.world.update(func() { s.process.logf("resolves the key: %v", p.Action) })
+	if w := s.process.world; !w.isBookkeeping(p.Key) {
+		w.update(func() { s.process.logKey(p.Key, "resolves the key%s: %v", ofStep(p.Key), p.Action) })
+	}
 	return resolver.Resolve(ctx, p)
 }
 
@@ -81,10 +83,17 @@ func (s *store) Verify(ctx context.Context, p driver.VerifyParams) (driver.Verif
 // request sends a request between its points. The store does not see the end of ctx, so that the engine never continues
 // in the background, and each run of a schedule is the same.
 func request[P, R any](
-	ctx context.Context, s *store, name string, send func(driver.Driver, context.Context, P) (R, error), params P,
+	ctx context.Context, s *store, verb string, key driver.Key, send func(driver.Driver, context.Context, P) (R, error), params P,
 ) (none R, err error) {
 	p := s.process
-	name = p.numbered(name)
+	if p.world.isBookkeeping(key) {
+		if err := p.proceed(ctx); err != nil {
+			return none, err
+		}
+		return send(p.world.store, context.WithoutCancel(ctx), params)
+	}
+
+	name := p.numbered(verb + ofStep(key))
 	if _, err := p.reach(ctx, "before "+name); err != nil {
 		return none, err
 	}
@@ -113,6 +122,26 @@ func (s *store) route(name string) driver.Driver {
 		return s.lossy
 	}
 	return s.Driver
+}
+
+// isBookkeeping reports whether the key is that of the last error of a call of idem.Later. Only operators read such a
+// record, so its requests have no points, and are not in the timeline.
+func (w *world) isBookkeeping(key driver.Key) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.bookkeeping[key]
+}
+
+// operationOf returns the key space of a record, which is the alias of its operation by default.
+func operationOf(key driver.Key) string {
+	scopes, ok := identity.SplitParts(key.Scope)
+	switch {
+	case !ok:
+		return key.Scope
+	case len(scopes) == 2 && scopes[1] == "": // a step, whose first part is the scope of its call
+		return operationOf(driver.Key{Scope: scopes[0]})
+	}
+	return scopes[0]
 }
 
 // ofStep returns " of step NAME" if the key is that of a step, " of NAME" if it is that of a call of idem.Later, and

@@ -34,7 +34,9 @@ type world struct {
 	over        bool
 	processes   []*Process
 	owners      map[driver.Key]owner
-	fences      map[int64]bool // those that the store has told
+	fences      map[int64]bool      // those that the store has told
+	unknown     map[driver.Key]bool // the keys whose outcome is unknown, and waits for an operator
+	bookkeeping map[driver.Key]bool // see isBookkeeping
 	effects     map[string]*Effect
 	happened    []occurrence
 	stepEnds    []stepEnd
@@ -67,7 +69,10 @@ func (c *config) play(tb testing.TB, s schedule) *world {
 }
 
 func (c *config) newWorld(store driver.Driver, s schedule) *world {
-	w := &world{config: c, schedule: s, store: store, owners: map[driver.Key]owner{}, fences: map[int64]bool{}, effects: map[string]*Effect{}}
+	w := &world{
+		config: c, schedule: s, store: store, owners: map[driver.Key]owner{}, fences: map[int64]bool{}, effects: map[string]*Effect{},
+		unknown: map[driver.Key]bool{}, bookkeeping: map[driver.Key]bool{},
+	}
 	w.changed.L = &w.mu
 	return w
 }
