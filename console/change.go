@@ -34,7 +34,7 @@ type form struct {
 	Fence               int64 // the fence of the record when the user saw it
 	Status              admin.Status
 	Replace             bool // the user corrects an outcome
-	Unsent              bool // the user has confirmed a change of a record that is [admin.Record.Unsent]
+	Unsent              bool // the user has confirmed a change of a record that is an [admin.Record.OnlyCopy]
 }
 
 func readForm(r *http.Request) form {

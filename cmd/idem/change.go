@@ -16,7 +16,6 @@ import (
 // changeFlags are the flags of the commands that change a record.
 type changeFlags struct {
 	record *recordFlags
-	fence  int64
 	status string
 	yes    bool
 	audit  string
@@ -29,7 +28,6 @@ func addChangeFlags(cmd *cobra.Command) *changeFlags {
 	flags.StringVar(&f.reason.Why, "why", "", "the reason, for the audit log; required")
 	flags.StringVar(&f.reason.Who, "who", userName(), "your name, for the audit log")
 	flags.StringVar(&f.audit, "audit-log", "", "also append the audit log to this file")
-	flags.Int64Var(&f.fence, "fence", 0, "change the record only if it has this fence, which idem show prints")
 	flags.StringVar(&f.status, "if-status", "", "change the record only if it has this status; a run keeps its fence when it ends")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	_ = cmd.MarkFlagRequired("why")
@@ -85,15 +83,25 @@ func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	switch {
 	case err != nil:
 		return r, err
-	case given("fence") && f.fence != r.Fence:
-		return r, fmt.Errorf("%w: its fence is %d now, not %d", admin.ErrChanged, r.Fence, f.fence)
+	case given("fence") && f.record.fence != r.Fence:
+		return r, fmt.Errorf("%w: its fence is %d now, not %d", admin.ErrChanged, r.Fence, f.record.fence)
 	case given("if-status") && f.status != string(r.Status):
 		return r, fmt.Errorf("%w: it is %s now, not %s", admin.ErrChanged, r.Status, f.status)
 	case f.yes && !given("fence") && f.record.namesAnother(&r):
-		return r, fmt.Errorf("%w; a scope has the same key, and these flags select it: %s", admin.ErrNotFound, flagsOf(&r))
+		return r, scopeNeededError(flagsOf(&r))
 	}
 	return r, nil
 }
+
+// scopeNeededError has the flags of a record that a script has not named in full. It may have meant a record without a scope.
+type scopeNeededError string
+
+func (e scopeNeededError) Error() string {
+	return "nothing was changed: this key is in a scope, and with --yes you must name that, or pass --fence. These flags select it: " + string(e)
+}
+
+// Is gives the error the exit status of a record that was not found.
+func (scopeNeededError) Is(target error) bool { return target == admin.ErrNotFound }
 
 func forgetCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -116,9 +124,13 @@ To run such a call, use idem retry.
 			return err
 		}
 		question, done := warned(r.ForgetWarning(), "Delete this record, and let the next call run the function again?")
-		if r.Unsent() {
+		switch {
+		case r.Unsent():
 			question = "This is the only copy of an unsent call of idem.Later; idem retry would run it. Delete it, so that it never runs?"
 			done = "Done. An unsent call of idem.Later is deleted with its input, and will never run."
+		case r.OnlyCopy():
+			question = "This is the only copy of a call of idem.Later, which may not have sent its event. Delete it, so that it never runs again?"
+			done = "Done. The only copy of a call of idem.Later is deleted with its input. If it had not sent its event, that is lost."
 		}
 		return f.apply(cmd, &r, question, done, func(r admin.Record) error {
 			return s.Forget(cmd.Context(), r, f.reason)

@@ -44,7 +44,7 @@ idem.ErrUnreadable until you replace it. The function does not run again.
 		if *unchecked {
 			finding = finding.Unchecked()
 		}
-		if *replace && f.yes && f.fence == 0 {
+		if *replace && f.yes && f.record.fence == 0 {
 			return errors.New("--replace with --yes needs --fence, which idem show prints, so that only the outcome that you saw is replaced")
 		}
 

@@ -39,6 +39,10 @@ func showCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if which.fence != 0 && !which.hasFence(r) {
+			return fmt.Errorf("the record with this key has the fence %d, not %d: it has run again, or is another one; leave out --fence to see it",
+				r.Fence, which.fence)
+		}
 		if cmd.Flags().Changed("purpose") {
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), identity.DownstreamKey(r.Stored, *purpose, *steps))
 			return err
@@ -61,13 +65,15 @@ func takesKey(_ *cobra.Command, args []string) error {
 }
 
 const findHelp = `Without --operation, idem searches the whole store for the key. It also does that if you leave out --scope and the
-operation has the key only in a scope. If there is one such record, idem uses it. The search takes some seconds if the
-store has a million records. A change with --operation and --yes needs the scopes of the record, or its fence.`
+operation has the key only in a scope. If there is one such record, or one with the fence of --fence, idem uses it. The
+search takes some seconds if the store has a million records. A change with --operation and --yes needs the scopes of
+the record, or its fence.`
 
 // recordFlags are the flags that select the record of a key.
 type recordFlags struct {
 	operation string
 	scopes    []string
+	fence     int64
 
 	onlyLater bool // the command changes only calls of idem.Later, so it passes over other records with the same key
 }
@@ -76,8 +82,13 @@ func addRecordFlags(cmd *cobra.Command) *recordFlags {
 	f := new(recordFlags)
 	cmd.Flags().StringVar(&f.operation, "operation", "", "the operation of the key")
 	cmd.Flags().StringArrayVar(&f.scopes, "scope", nil, "a scope of the key; repeat the flag if the key has several scopes, in their order")
+	cmd.Flags().Int64Var(&f.fence, "fence", 0,
+		"the fence that the record must have, from the log or from idem show; it also selects one of several records with this key")
 	return f
 }
+
+// maxCandidates is among how many records with one key a fence can select. Each tenant may have the key "1".
+const maxCandidates = 100_000
 
 // find returns the record of a key. It searches the whole store if the flags do not identify the
 // record.
@@ -97,9 +108,12 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 			return r, err
 		}
 	}
-	page, err := s.List(cmd.Context(), admin.ListParams{Operation: f.operation, Key: key, Scan: admin.ScanAll})
+	page, err := s.List(cmd.Context(), admin.ListParams{Operation: f.operation, Key: key, Scan: admin.ScanAll, Limit: maxCandidates})
 	if err != nil {
 		return admin.Record{}, err
+	}
+	if i := slices.IndexFunc(page.Records, f.hasFence); i >= 0 && !slices.ContainsFunc(page.Records[i+1:], f.hasFence) {
+		return s.Show(cmd.Context(), page.Records[i].Stored)
 	}
 	if f.onlyLater {
 		keepLater(&page)
@@ -111,11 +125,14 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 		return s.Show(cmd.Context(), page.Records[0].Stored)
 	}
 	var names strings.Builder
-	for i := range page.Records {
-		names.WriteString("\n  " + flagsOf(&page.Records[i]))
+	for i := range min(len(page.Records), admin.DefaultLimit) {
+		r := &page.Records[i]
+		fmt.Fprintf(&names, "\n  %s  # %s, fence %d", flagsOf(r), r.Status, r.Fence)
 	}
 	return admin.Record{}, fmt.Errorf("%d records have this key: select one of them with its flags%s", page.Found, names.String())
 }
+
+func (f *recordFlags) hasFence(r admin.Record) bool { return f.fence != 0 && r.Fence == f.fence }
 
 // keepLater removes the records that are not calls of idem.Later from a page that has such a call.
 // It leaves a page alone that lacks some of the records that were found.

@@ -17,7 +17,13 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 	if p.Unfinished && rec.Unfinished {
 		return s.inspectUnfinished(ctx, p.Key, a)
 	}
-	return driver.InspectResult{Found: found, Record: rec}, nil
+
+	res := driver.InspectResult{Found: found, Record: rec}
+	if p.Unfinished && rec.State == driver.StateUncertain {
+		r, _ := decode(a.bytes(2))
+		res.Input = r.input
+	}
+	return res, nil
 }
 
 // show returns the record from the answer of look.lua. It returns false if there is none, or if it has expired.

@@ -344,3 +344,28 @@ func TestDeadLetterIsKeptForItsRetentionAndAnErrorForWeeks(t *testing.T) {
 		o.wantNoLastFailure("expires")
 	})
 }
+
+func TestJobWithAnUnknownOutcomeShowsItsInputAndIsTheOnlyCopy(t *testing.T) {
+	t.Parallel()
+	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		o := newOutbox(t, stores.Open(t, name))
+		o.send = func(ctx context.Context) error {
+			engine.FromContext(ctx).RefuseStep() // as a step does whose record may have expired
+			return errNoTopic
+		}
+		testenv.Must(t, errors.Join(o.publish(t.Context(), event{"e", "blue kettle"}), o.op.Drain(t.Context())))
+
+		r := o.show("e")
+		if r.Status != admin.Unknown || r.Call.Input == nil || !strings.Contains(string(r.Call.Input.Result), "blue kettle") {
+			t.Fatalf("got %+v with %+v, want an unknown outcome with its input", r, r.Call)
+		}
+		if !r.OnlyCopy() || !strings.Contains(r.EndWarning(), "only copy") {
+			t.Errorf("got the warning %q, want one about the only copy", r.EndWarning())
+		}
+
+		testenv.Must(t, o.op.Resolve(t.Context(), "e", idem.NotRun(), idem.WithScope("publish")))
+		o.resume(nil)
+		o.wantSent(1)
+	})
+}

@@ -2,7 +2,7 @@ package admin
 
 // halfDone reports whether the function of the record has begun, and still has to be finished.
 func (r Record) halfDone() bool {
-	return !r.Unsent() && (r.Status == Unfinished || r.Status.Open() && len(r.Steps) > 0)
+	return !r.OnlyCopy() && (r.Status == Unfinished || r.Status.Open() && len(r.Steps) > 0)
 }
 
 // EndWarning says what is lost if an operator gives the record an outcome. It returns "" if nothing is.
@@ -10,6 +10,8 @@ func (r Record) EndWarning() string {
 	switch {
 	case r.Unsent():
 		return "This deletes the only copy of a call of idem.Later: the call never runs, and an unsent event is lost."
+	case r.OnlyCopy():
+		return "This deletes the only copy of a call of idem.Later. What it has not done yet, such as sending its event, is never done."
 	case r.halfDone():
 		return "The function has not finished. Its remaining steps never run, and nothing undoes the finished ones, such as a reservation."
 	}
@@ -17,7 +19,7 @@ func (r Record) EndWarning() string {
 }
 
 // ForgetWarning says what is left behind if an operator deletes the record of a function that has not finished.
-// For other records, including those that are [Record.Unsent], it returns "".
+// For other records, including those that are an [Record.OnlyCopy], it returns "".
 func (r Record) ForgetWarning() string {
 	if !r.halfDone() {
 		return ""

@@ -36,6 +36,9 @@ func (r *Record) ShowUnfinished(k driver.Key, c Clock) driver.UnfinishedKey {
 // Inspect is the rule of [driver.Inspector.Inspect].
 func (r *Record) Inspect(p *driver.InspectParams, c Clock) (res driver.InspectResult) {
 	res.Record, res.Found = r.Show(p.Key, c)
+	if p.Unfinished && res.Record.State == driver.StateUncertain {
+		res.Input = r.Input()
+	}
 	if !p.Unfinished || !res.Record.Unfinished {
 		return res
 	}
