@@ -35,7 +35,8 @@ import (
 //   - A [*ReplayedError] is the stored failure of an earlier run.
 //   - Any other error is the one that fn returned, unchanged. Execute then also returns the value
 //     that fn returned. Under ExactlyOnce, the error can also come from the database, if it refused
-//     to commit fn's writes.
+//     to commit fn's writes. Under AtMostOnce or [PolicyHold], fn may have had its effect despite its
+//     error; [ExecuteResult] then sets Info.LeftUnknown.
 //
 // Execute checks the options and the key before it asks the store. If fn panics or calls
 // [runtime.Goexit], Execute handles that as a failure of [KindBug], and then lets the panic or the
@@ -182,6 +183,7 @@ func (c *call) callEngine(ctx context.Context, e *engine.Engine, w work, asked *
 	info.Attempt = a.Record.Attempt
 	info.Owner = a.Record.Owner
 	info.Recorded = a.Recorded
+	info.LeftUnknown = a.LeftUnknown
 	if a.Record.Decision != driver.DecisionUncertain {
 		info.CompletedAt = a.Record.CompletedAt
 	}

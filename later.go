@@ -299,7 +299,7 @@ func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey
 	case err == nil:
 		op.dropLastError(ctx, k, &res.Info)
 	case res.Recorded:
-		op.notifyOfDelivery(ctx, w.scopes[0], Notice{Kind: NoticeDeadLetter, Info: about, Err: err})
+		op.notifyOfDelivery(ctx, NoticeDeadLetter.String(), w.scopes[0], Notice{Kind: NoticeDeadLetter, Info: about, Err: err})
 		if !op.defaults.KeepInput {
 			op.dropLastError(ctx, k, &res.Info)
 		}
@@ -309,7 +309,11 @@ func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey
 		if op.resumables.resuming.Load() == 0 {
 			hint = append(hint, slog.String("hint", "Resume does not run in this process: the call waits until one calls Resume or ResumeOnce"))
 		}
-		op.notifyOfDelivery(ctx, w.scopes[0], Notice{Kind: NoticeRepeatedFailure, Info: about, Err: err}, hint...)
+		message := NoticeRepeatedFailure.String()
+		if k.Attempt == 0 {
+			message = "a job has failed, and will be tried again"
+		}
+		op.notifyOfDelivery(ctx, message, w.scopes[0], Notice{Kind: NoticeRepeatedFailure, Info: about, Err: err}, hint...)
 	}
 }
 

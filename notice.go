@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/outcome"
@@ -53,6 +55,12 @@ const (
 	// the answer of another. Its error says what to write instead. Each form is reported once for
 	// each operation.
 	NoticeHazard = NoticeKind(engine.NoticeHazard)
+
+	// NoticeOutcomeUnknown says that a run has just left the outcome of its key unknown, for example after a timeout under
+	// AtMostOnce. Err is the cause. Somebody has to find out what happened; see [Operation.Resolve]. A call with
+	// [WithReconcile] only logs this, and sends no notice. The log gets at most 100 such lines in 10 seconds for an
+	// operation, and then one with the number of the others.
+	NoticeOutcomeUnknown = NoticeKind(engine.NoticeOutcomeUnknown)
 )
 
 // The kinds of notices about messages, which package idemqueue and the adapters for brokers send after the call. Err is
@@ -100,6 +108,8 @@ func (k NoticeKind) String() string {
 		return "misused transaction"
 	case NoticeHazard:
 		return "hazard"
+	case NoticeOutcomeUnknown:
+		return "outcome unknown"
 	case NoticeDeadLetter:
 		return "dead letter"
 	case NoticeUnknownAcknowledged:
@@ -113,25 +123,49 @@ func (k NoticeKind) String() string {
 
 // Notify implements [engine.Task]. It also logs the events that somebody may have to act on.
 func (c *call) Notify(ctx context.Context, n engine.Notice) {
-	info := c.info()
-	info.Fence, info.Attempt, info.Owner = n.Fence, n.Attempt, n.Owner
 	kind := NoticeKind(n.Kind)
+	notice := Notice{Kind: kind, Info: c.info(), Err: n.Err}
+	notice.Info.Fence = n.Fence
+	notice.Info.Attempt = n.Attempt
+	notice.Info.Owner = n.Owner
+	notice.Info.LeftUnknown = kind == NoticeOutcomeUnknown
 	if simulation := engine.SimulationOf(ctx); simulation != nil {
 		simulation.Notify(n)
 	}
-	c.op.sendNotice(ctx, c.settings.observer, Notice{Kind: kind, Info: info, Err: n.Err})
-	if kind == NoticeWaiting || kind == NoticeTakeover || kind == NoticeRetry || kind == NoticeResumed {
-		return
+	if kind != NoticeOutcomeUnknown || !c.settings.Reconcile { // a reconciler needs nobody's help
+		c.op.sendNotice(ctx, c.settings.observer, notice)
 	}
+
+	switch {
+	case kind == NoticeWaiting, kind == NoticeTakeover, kind == NoticeRetry, kind == NoticeResumed:
+	case kind != NoticeOutcomeUnknown || c.op.mayLog(kind, ""):
+		c.op.warn(ctx, kind.String(), notice.Info, n.Err)
+	}
+}
+
+// warn logs a warning about a call. It names no scope, because that may be a principal: the fence tells apart the records
+// that have the same key.
+func (op *Operation) warn(ctx context.Context, message string, about Info, cause error, more ...slog.Attr) {
 	attrs := []slog.Attr{
-		slog.String("operation", string(info.Operation)),
-		slog.String("key", quoteShort(info.Key)),
-		slog.Int64("fence", info.Fence),
+		slog.String("operation", string(op.alias)),
+		slog.String("key", keyForLog(about.Key)),
+		slog.Int64("fence", about.Fence),
 	}
-	if n.Err != nil {
-		attrs = append(attrs, slog.String("error", n.Err.Error()))
+	if cause != nil {
+		attrs = append(attrs, slog.String("error", fmt.Sprint(cause))) // fmt recovers if the method Error panics
 	}
-	c.op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind.String(), attrs...)
+	op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+message, append(attrs, more...)...)
+}
+
+// maxKeyInLog is how many bytes of the key a log line contains. The key of a request is never longer.
+const maxKeyInLog = 255
+
+// keyForLog returns the key in the form in which an operator can search for it. The handler of the log escapes it.
+func keyForLog(key string) string {
+	if len(key) <= maxKeyInLog {
+		return key
+	}
+	return strings.ToValidUTF8(key[:maxKeyInLog], "") + "…"
 }
 
 // sendNotice sends n to the observer. It recovers from a panic there, because the engine still has to store the
@@ -153,9 +187,9 @@ func (c *call) reportOnce(ctx context.Context, kind engine.NoticeKind, text stri
 	}
 }
 
-// notifyOfDelivery sends a notice about a message or a call of [Later], and logs it at a bounded rate with further
+// notifyOfDelivery sends a notice about a message or a call of [Later], and logs the message at a bounded rate with further
 // attributes. handler names the function. The notice need not name the operation.
-func (op *Operation) notifyOfDelivery(ctx context.Context, handler string, n Notice, more ...slog.Attr) {
+func (op *Operation) notifyOfDelivery(ctx context.Context, message, handler string, n Notice, more ...slog.Attr) {
 	n.Info.Operation = op.alias
 	n.Info.Guarantee = op.guarantee
 	op.sendNotice(ctx, op.defaults.observer, n)
@@ -164,16 +198,18 @@ func (op *Operation) notifyOfDelivery(ctx context.Context, handler string, n Not
 	if n.Kind == NoticeRepeatedFailure {
 		subject = JoinKey(handler, n.Info.Key)
 	}
-	operation := slog.String("operation", string(op.alias))
-	kind := n.Kind.String()
-	sumUp := func(omitted int) {
-		op.log().Warn("idem: "+kind+": there were too many to log each", operation, slog.Int("omitted", omitted))
+	if op.mayLog(n.Kind, subject) {
+		op.warn(ctx, message, n.Info, n.Err, append([]slog.Attr{slog.String("handler", handler)}, more...)...)
 	}
-	if op.logLimit(n.Kind).Allow(subject, sumUp) {
-		op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+kind, append([]slog.Attr{
-			operation, slog.String("handler", handler), slog.String("key", quoteShort(n.Info.Key)), slog.String("error", n.Err.Error()),
-		}, more...)...)
-	}
+}
+
+// mayLog reports whether the limit for the kind allows another line; see [ratelog.Limit.Allow]. If not, a later line says how
+// many were left out.
+func (op *Operation) mayLog(kind NoticeKind, subject string) bool {
+	return op.logLimit(kind).Allow(subject, func(omitted int) {
+		op.log().Warn("idem: "+kind.String()+": there were too many to log each",
+			slog.String("operation", string(op.alias)), slog.Int("omitted", omitted))
+	})
 }
 
 // logLimit returns the limit for the notices of one kind, so that a flood of one kind does not hide another.

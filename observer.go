@@ -21,6 +21,7 @@ type Info struct {
 	Owner       string        // which process runs or ran the key, see WithOwner; empty: not known
 	Ran         bool          // the function of this call ran, and the call returns its result or error
 	NoEffect    bool          // the function ran and called Attempt.NoEffect, so the next call runs it again
+	LeftUnknown bool          // the function ran and left the outcome of the key unknown: it may have had its effect, whatever its error says
 	Replayed    bool          // the call got a stored outcome; its function did not run
 	Recorded    bool          // the outcome is stored: duplicates get it
 	CompletedAt time.Time     // when the outcome was stored, by the store's clock; zero: it was not stored

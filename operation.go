@@ -203,15 +203,24 @@ func (op *Operation) Drain(ctx context.Context) error {
 // logs a warning for each setting that is a risk but does not break the guarantee. If the driver
 // has nothing to check, Verify returns nil.
 func (op *Operation) Verify(ctx context.Context) error {
-	return op.verify(ctx, driver.GuaranteeSet(op.guarantee))
+	return op.verify(ctx, []*Operation{op})
 }
 
-func (op *Operation) verify(ctx context.Context, used driver.Guarantees) error {
+// verify checks the store of op for all operations that use it.
+func (op *Operation) verify(ctx context.Context, users []*Operation) error {
 	v, ok := driver.As[driver.Verifier](op.driver)
 	if !ok {
 		return nil
 	}
-	res, err := v.Verify(ctx, driver.VerifyParams{Guarantees: used})
+	var used, forever driver.Guarantees
+	for _, user := range users {
+		used |= driver.GuaranteeSet(user.guarantee)
+		if user.defaults.Retention == RetainForever {
+			forever |= driver.GuaranteeSet(user.guarantee)
+		}
+	}
+
+	res, err := v.Verify(ctx, driver.VerifyParams{Guarantees: used, Expiring: used &^ forever})
 	if errors.Is(err, driver.ErrUnfit) {
 		return &Error{Reason: ErrConfig, Operation: op.alias, Err: err}
 	}

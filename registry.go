@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 )
 
@@ -65,8 +64,8 @@ func (r *Registry) Operation(alias Alias) (*Operation, error) {
 // returns the first error.
 func (r *Registry) Verify(ctx context.Context) error {
 	type store struct {
-		op   *Operation
-		used driver.Guarantees
+		op    *Operation
+		users []*Operation
 	}
 	var stores []*store
 	for _, alias := range r.aliases() {
@@ -76,10 +75,10 @@ func (r *Registry) Verify(ctx context.Context) error {
 			i = len(stores)
 			stores = append(stores, &store{op: op})
 		}
-		stores[i].used |= driver.GuaranteeSet(op.guarantee)
+		stores[i].users = append(stores[i].users, op)
 	}
 	for _, s := range stores {
-		if err := s.op.verify(ctx, s.used); err != nil {
+		if err := s.op.verify(ctx, s.users); err != nil {
 			return err
 		}
 	}

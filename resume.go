@@ -165,9 +165,8 @@ func (w *wrapped[In, Out]) prepare(k *driver.UnfinishedKey) (run func(context.Co
 			w.runLater(ctx, k, in, key, values)
 			return
 		}
-		if _, err := w.runStored(ctx, k, in, key, values); err != nil {
-			w.op.log().LogAttrs(ctx, slog.LevelWarn, "idem: a resumed function has failed",
-				slog.String("operation", string(w.op.alias)), slog.String("key", quoteShort(key)), slog.String("error", err.Error()))
+		if res, err := w.runStored(ctx, k, in, key, values); err != nil {
+			w.op.warn(ctx, "a resumed function has failed", Info{Key: key, Fence: res.Fence}, err)
 		}
 	}, nil
 }

@@ -113,7 +113,24 @@ func (b bridged) Logger() *slog.Logger { return b.op.log() }
 // Notify implements [bridge.Operation].
 func (b bridged) Notify(ctx context.Context, k uint8, about bridge.Call, reason error) {
 	info := Info{Key: about.Key, Fence: about.Fence, Attempt: about.Attempt}
-	b.op.notifyOfDelivery(ctx, about.Name, Notice{Kind: NoticeKind(k), Info: info, Err: reason})
+	kind := NoticeKind(k)
+	b.op.notifyOfDelivery(ctx, kind.String(), about.Name, Notice{Kind: kind, Info: info, Err: reason})
+}
+
+// Prospect implements [bridge.Operation].
+func (b bridged) Prospect(ctx context.Context, isOutcome bool) bridge.Prospect {
+	verdict := engine.NotPermanent
+	if isOutcome {
+		verdict = engine.Success
+	}
+	switch b.op.runIn(ctx).ActionAfter(verdict) {
+	case engine.Hold:
+		return bridge.Unknown
+	case engine.Release, engine.Rollback:
+		return bridge.RunsAgain
+	default:
+		return bridge.Stored
+	}
 }
 
 // IsTransient implements [bridge.Operation].

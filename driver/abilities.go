@@ -110,7 +110,9 @@ type Inspector interface {
 type InspectParams struct {
 	Key Key
 
-	Unfinished bool // also set Input, DueAt and Resolved, if Record.Unfinished is true; see [FeatureDueAt]
+	// Unfinished also asks for Input, DueAt and Resolved, if Record.Unfinished is true; see [FeatureDueAt]. A driver
+	// may also set the Input of an uncertain record, so that operators can see it.
+	Unfinished bool
 }
 
 // InspectResult is the result of [Inspector.Inspect].
@@ -295,6 +297,7 @@ type Verifier interface {
 // VerifyParams are the parameters of [Verifier.Verify].
 type VerifyParams struct {
 	Guarantees Guarantees // those that the program uses
+	Expiring   Guarantees // those of them whose operations are all known to have a limited retention
 }
 
 // VerifyResult is the result of [Verifier.Verify].

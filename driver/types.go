@@ -2,7 +2,9 @@ package driver
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -69,6 +71,17 @@ func GuaranteeSet(gs ...Guarantee) Guarantees {
 
 // Has reports whether g is in the set.
 func (s Guarantees) Has(g Guarantee) bool { return g != 0 && s&(1<<g) != 0 }
+
+// String returns the names of the guarantees, separated by commas, or "none".
+func (s Guarantees) String() string {
+	var names []string
+	for g := AtLeastOnce; g <= ExactlyOnce; g++ {
+		if s.Has(g) {
+			names = append(names, g.String())
+		}
+	}
+	return cmp.Or(strings.Join(names, ", "), "none")
+}
 
 // State is the state of a record. Its numbers are stored and never change.
 type State uint8

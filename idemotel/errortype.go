@@ -6,6 +6,8 @@ import (
 	"reflect"
 
 	"go.opentelemetry.io/otel/attribute"
+
+	"github.com/idem-go/idem/internal/bridge"
 )
 
 // errorTypeKey is the attribute of the semantic conventions. Their package would require a recent OpenTelemetry.
@@ -26,8 +28,11 @@ func errorTypeOf(err error) attribute.KeyValue {
 	return errorTypeKey.String(fmt.Sprintf("%T", err))
 }
 
-// onlyCause returns the single error that fmt.Errorf or errors.Join has wrapped, or nil.
+// onlyCause returns the single error that a transport, fmt.Errorf or errors.Join has wrapped, or nil.
 func onlyCause(err error) error {
+	if carrier, ok := err.(bridge.Carrier); ok {
+		return carrier.HandlerError()
+	}
 	name := fmt.Sprintf("%T", err)
 	if name == "*fmt.wrapError" {
 		return errors.Unwrap(err)

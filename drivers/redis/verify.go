@@ -20,7 +20,7 @@ import (
 // settings. For AtMostOnce, that is an error unless [RiskLostWrites] is accepted. With [WithWaitAOF], CONFIG GET is not
 // required.
 func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
-	v := &verification{Store: s, atMostOnce: p.Guarantees.Has(driver.AtMostOnce)}
+	v := &verification{Store: s, atMostOnce: p.Guarantees.Has(driver.AtMostOnce), expiring: p.Expiring.Has(driver.AtMostOnce)}
 	if err := v.run(ctx); err != nil {
 		return driver.VerifyResult{}, failed("verify", err)
 	}
@@ -35,6 +35,7 @@ type verification struct {
 	*Store
 
 	atMostOnce bool
+	expiring   bool   // the AtMostOnce operations have a retention
 	where      string // the address of the node that is being checked; empty without a cluster
 	warnings   []string
 	faults     []error
@@ -161,7 +162,7 @@ func (v *verification) memory(m node) {
 		v.warnf("%.0f %% of the server's memory is used. When it is full, calls with new keys fail. "+
 			"Raise maxmemory, or shorten the retention of your operations.", 100*used/limit)
 	}
-	if limit > 0 && v.atMostOnce {
+	if limit > 0 && v.atMostOnce && !v.expiring {
 		v.warnf("An AtMostOnce operation keeps its keys for ever, unless it has WithRetention. "+
 			"A million keys take about %d MB and the size of their outcomes; at most %.0f MB are free.", recordSize, max(0, limit-used)/1e6)
 	}

@@ -215,3 +215,15 @@ func TestPermissionsInTheGuideAreEnough(t *testing.T) {
 		t.Errorf("a call without permission returned %v", err)
 	}
 }
+
+func TestVerifyAsksForARetentionOnlyIfNoneIsSet(t *testing.T) {
+	t.Parallel()
+	store := setupOn(t, spawn(t, durable...).dial())
+	atMostOnce := driver.GuaranteeSet(driver.AtMostOnce)
+	for expiring, asks := range map[driver.Guarantees]bool{0: true, atMostOnce: false} {
+		res, err := store.Verify(t.Context(), driver.VerifyParams{Guarantees: atMostOnce, Expiring: expiring})
+		if err != nil || slices.ContainsFunc(res.Warnings, forEver.MatchString) != asks {
+			t.Errorf("with a retention for %v: got %q and %v, want a request for one: %v", expiring, res.Warnings, err, asks)
+		}
+	}
+}

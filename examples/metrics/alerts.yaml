@@ -16,6 +16,13 @@ groups:
             idem_call_duration_seconds_count{idem_outcome="unknown"}
             unless idem_call_duration_seconds_count{idem_outcome="unknown"} offset 10m
           ) > 0
+          or
+          sum by (idem_operation) (increase(idem_notices_total{idem_notice="outcome_unknown"}[10m])) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="outcome_unknown"}
+            unless idem_notices_total{idem_notice="outcome_unknown"} offset 10m
+          ) > 0
         labels:
           severity: critical
         annotations:

@@ -46,9 +46,7 @@ type situation struct {
 var situations = map[string]situation{
 	"": {}, // without a problem, no alert fires
 	"IdemOutcomeUnknown": {guarantee: idem.AtMostOnce, run: func(ctx context.Context, op idem.ExecuteOption) {
-		for range 2 {
-			_ = idem.Do(ctx, "pay-1", func(context.Context) error { return context.Canceled }, op)
-		}
+		_ = idem.Do(ctx, "pay-1", func(context.Context) error { return context.Canceled }, op) // nobody retries
 	}},
 	"IdemRunsWithoutProtection": {broken: "Claim", fault: faults.CallFault{Before: true}, opts: []idem.ExecuteOption{idem.WithFailOpen()}},
 	"IdemOutcomeNotRecorded":    {broken: "Complete", fault: faults.CallFault{Before: true}},

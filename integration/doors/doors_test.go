@@ -28,6 +28,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/idemtest"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/idemconnect"
 	"github.com/idem-go/idem/transports/idemecho4"
@@ -47,6 +48,10 @@ type (
 	door func(p *idemtest.Process, op *idem.Operation, fn work) idemtest.Call
 
 	middleware = func(http.Handler) http.Handler
+	// route returns a handler that does the work behind the middleware.
+	route func(protect middleware, fn work) http.Handler
+	// rpc returns a client whose calls lead to fn as a call of op. It returns a replayed failure as an *idem.ReplayedError.
+	rpc func(must func(error), op *idem.Operation, fn work) (call func(context.Context) error)
 )
 
 const (
@@ -56,16 +61,17 @@ const (
 
 var quiet = slog.New(slog.DiscardHandler)
 
-var doors = map[string]door{
-	"net-http":    overHTTP(plain),
-	"HTTP server": overHTTP(served),
-	"chi": overHTTP(func(protect middleware, fn work) http.Handler {
+// routes are the ways from an HTTP request to the work of its handler.
+var routes = map[string]route{
+	"net-http":    plain,
+	"HTTP server": served,
+	"chi": func(protect middleware, fn work) http.Handler {
 		mux := chi.NewRouter()
 		mux.Use(protect)
 		mux.Method(http.MethodPost, "/orders", handlerOf(fn))
 		return mux
-	}),
-	"gin": overHTTP(func(protect middleware, fn work) http.Handler {
+	},
+	"gin": func(protect middleware, fn work) http.Handler {
 		app := gin.New()
 		app.POST("/orders", idemgin.Middleware(protect), func(c *gin.Context) {
 			switch err := fn(c.Request.Context()); {
@@ -76,48 +82,70 @@ var doors = map[string]door{
 			}
 		})
 		return app
-	}),
-	"echo 4": overHTTP(func(protect middleware, fn work) http.Handler {
+	},
+	"echo 4": func(protect middleware, fn work) http.Handler {
 		app := echo4.New()
 		app.POST("/orders", func(c echo4.Context) error {
 			return declinedAs(echo4.ErrPaymentRequired, fn(c.Request().Context()))
 		}, idemecho4.Middleware(protect))
 		return app
-	}),
-	"echo 5": overHTTP(func(protect middleware, fn work) http.Handler {
+	},
+	"echo 5": func(protect middleware, fn work) http.Handler {
 		app := echo5.New()
 		app.POST("/orders", func(c *echo5.Context) error {
 			return declinedAs(echo5.NewHTTPError(http.StatusPaymentRequired, "declined"), fn(c.Request().Context()))
 		}, idemecho5.Middleware(protect))
 		return app
-	}),
-	"Fiber 2": overHTTP(func(protect middleware, fn work) http.Handler {
+	},
+	"Fiber 2": func(protect middleware, fn work) http.Handler {
 		app := fiber2.New()
 		app.Post("/orders", idemfiber2.Middleware(protect), func(c *fiber2.Ctx) error {
 			return declinedAs(fiber2.ErrPaymentRequired, fn(c.UserContext()))
 		})
 		return adaptor2.FiberApp(app)
-	}),
-	"Fiber 3": overHTTP(func(protect middleware, fn work) http.Handler {
+	},
+	"Fiber 3": func(protect middleware, fn work) http.Handler {
 		app := fiber3.New()
 		app.Post("/orders", idemfiber3.Middleware(protect), func(c fiber3.Ctx) error {
 			return declinedAs(fiber3.ErrPaymentRequired, fn(c.Context()))
 		})
 		return adaptor3.FiberApp(app)
-	}),
-	"gRPC":    overGRPC,
-	"Connect": overConnect,
-	"queue":   overQueue,
+	},
 }
 
-func overHTTP(route func(middleware, work) http.Handler) door {
-	return func(p *idemtest.Process, op *idem.Operation, fn work) idemtest.Call {
-		protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
-		p.Must(err)
-		r := httptest.NewRequest(http.MethodPost, "/orders", http.NoBody)
-		r.Header.Set("Idempotency-Key", key)
-		return idemtest.HTTP(route(protect, fn), r)
+var doors = func() map[string]door {
+	all := map[string]door{"gRPC": overRPC(grpcClient), "Connect": overRPC(connectClient), "queue": overQueue}
+	for name, r := range routes {
+		all[name] = overHTTP(r)
 	}
+	return all
+}()
+
+func overHTTP(r route) door {
+	return func(p *idemtest.Process, op *idem.Operation, fn work) idemtest.Call {
+		return idemtest.HTTP(r(protection(p.Must, op), fn), newRequest())
+	}
+}
+
+func overRPC(newClient rpc) door {
+	return func(p *idemtest.Process, op *idem.Operation, fn work) idemtest.Call {
+		return idemtest.Do(newClient(p.Must, op, fn))
+	}
+}
+
+// loggerOf returns the logger of op, so that a transport writes to the same log.
+func loggerOf(op *idem.Operation) *slog.Logger { return bridge.Of(op).Logger() }
+
+func protection(must func(error), op *idem.Operation) middleware {
+	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(loggerOf(op)))
+	must(err)
+	return protect
+}
+
+func newRequest() *http.Request {
+	r := httptest.NewRequest(http.MethodPost, "/orders", http.NoBody)
+	r.Header.Set("Idempotency-Key", key)
+	return r
 }
 
 // declinedAs returns a router's own error in place of errDeclined, which the router would answer with 500.
@@ -137,10 +165,12 @@ func plain(protect middleware, fn work) http.Handler { return protect(handlerOf(
 // served passes a request through a real server.
 func served(protect middleware, fn work) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		server := httptest.NewServer(plain(protect, fn))
+		server := httptest.NewUnstartedServer(plain(protect, fn))
+		server.Config.ErrorLog = log.New(io.Discard, "", 0)
+		server.Start()
 		defer server.Close()
 		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: server.Listener.Addr().String()})
-		proxy.Transport, proxy.ErrorLog = server.Client().Transport, log.New(io.Discard, "", 0)
+		proxy.Transport, proxy.ErrorLog = server.Client().Transport, server.Config.ErrorLog
 		proxy.ServeHTTP(w, r)
 	})
 }
@@ -158,19 +188,33 @@ func (s grpcService) UnaryCall(ctx context.Context, _ *pb.SimpleRequest) (*pb.Si
 	return &pb.SimpleResponse{}, nil
 }
 
-func overGRPC(p *idemtest.Process, op *idem.Operation, fn work) idemtest.Call {
-	protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{procedure: op}, idemgrpc.WithoutPrincipal(), idemgrpc.WithLogger(quiet))
-	p.Must(err)
-	server := grpc.NewServer(grpc.UnaryInterceptor(protect))
+var errPanicked = errors.New("the handler has panicked")
+
+// recoverAs is deferred where a server would end the process after a panic.
+func recoverAs(err *error) {
+	if recover() != nil {
+		*err = errPanicked
+	}
+}
+
+func grpcClient(must func(error), op *idem.Operation, fn work) func(context.Context) error {
+	protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{procedure: op},
+		idemgrpc.WithoutPrincipal(), idemgrpc.WithLogger(loggerOf(op)))
+	must(err)
+	recovery := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (res any, err error) {
+		defer recoverAs(&err)
+		return next(ctx, req)
+	}
+	server := grpc.NewServer(grpc.ChainUnaryInterceptor(recovery, protect))
 	pb.RegisterTestServiceServer(server, grpcService{fn: fn})
 
-	return idemtest.Do(func(ctx context.Context) error {
+	return func(ctx context.Context) error {
 		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
-		p.Must(err)
+		must(err)
 		go func() { _ = server.Serve(listener) }()
 		defer server.Stop()
 		conn, err := grpc.NewClient("passthrough:///"+listener.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-		p.Must(err)
+		must(err)
 		defer func() { _ = conn.Close() }()
 
 		var header metadata.MD
@@ -180,15 +224,17 @@ func overGRPC(p *idemtest.Process, op *idem.Operation, fn work) idemtest.Call {
 			return &idem.ReplayedError{Message: err.Error()}
 		}
 		return err
-	})
+	}
 }
 
-func overConnect(p *idemtest.Process, op *idem.Operation, fn work) idemtest.Call {
-	protect, err := idemconnect.Interceptor(map[string]*idem.Operation{procedure: op}, idemconnect.WithoutPrincipal(), idemconnect.WithLogger(quiet))
-	p.Must(err)
-	handler := connect.NewUnaryHandlerSimple(procedure, grpcService{fn: fn}.UnaryCall, connect.WithInterceptors(protect))
+func connectClient(must func(error), op *idem.Operation, fn work) func(context.Context) error {
+	protect, err := idemconnect.Interceptor(map[string]*idem.Operation{procedure: op},
+		idemconnect.WithoutPrincipal(), idemconnect.WithLogger(loggerOf(op)))
+	must(err)
+	recovery := connect.WithRecover(func(context.Context, connect.Spec, http.Header, any) error { return errPanicked })
+	handler := connect.NewUnaryHandlerSimple(procedure, grpcService{fn: fn}.UnaryCall, recovery, connect.WithInterceptors(protect))
 
-	return idemtest.Do(func(ctx context.Context) error {
+	return func(ctx context.Context) error {
 		server := httptest.NewServer(handler)
 		defer server.Close()
 
@@ -199,7 +245,7 @@ func overConnect(p *idemtest.Process, op *idem.Operation, fn work) idemtest.Call
 			return &idem.ReplayedError{Message: err.Error()}
 		}
 		return err
-	})
+	}
 }
 
 // overQueue gives the handler a context of its own, as the client of a broker does.

@@ -15,6 +15,9 @@ import (
 type Operation interface {
 	// Notify sends a notice to the observer of the operation, and logs it at a bounded rate. kind is an idem.NoticeKind.
 	Notify(ctx context.Context, kind uint8, call Call, reason error)
+	// Prospect returns what becomes of the key if its handler returns now. ctx is the context of the run. isOutcome says
+	// whether the handler returns a response to store, or a transient error.
+	Prospect(ctx context.Context, isOutcome bool) Prospect
 	// Logger returns the logger of the operation.
 	Logger() *slog.Logger
 	// IsTransient reports whether a mark, a classifier of the program or the default calls err transient. It ignores
@@ -33,6 +36,22 @@ type Operation interface {
 	// Backlogs asks the store about each function of idem.Later that the operation has. If the driver cannot count, the
 	// error wraps [errors.ErrUnsupported].
 	Backlogs(ctx context.Context) ([]Backlog, error)
+}
+
+// Prospect is what a retry finds.
+type Prospect uint8
+
+// The prospects.
+const (
+	Stored    Prospect = iota // the outcome of this run
+	RunsAgain                 // a free key, so it runs the handler
+	Unknown                   // an unknown outcome
+)
+
+// Carrier is an error in which a transport hands the failure of a handler to package idem.
+type Carrier interface {
+	// HandlerError returns that failure.
+	HandlerError() error
 }
 
 // Backlog sums up the calls of a function of idem.Later that have no outcome yet.

@@ -61,7 +61,7 @@ func (e *Engine) executeInTransaction(ctx context.Context, c *Call, own *infligh
 		}
 		e.endCommitHooks(ctx, c.Task, claim, &t)
 		if errors.Is(t.err, driver.ErrCommitted) && !errors.Is(t.err, driver.ErrUnknown) {
-			return Answer{Record: t.res.Claim}, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
+			return leftUnknown(ctx, c, Answer{Record: t.res.Claim}, t.err), &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
 		again, err := t.retryOrError(ctx, c, short, runs >= maxRuns || ctx.Err() != nil)
 		if !again && t.failure != nil && !t.joined && errors.Is(t.err, driver.ErrConflict) {

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -17,6 +18,7 @@ type runEnd struct {
 	abandoned bool          // see [Run.Abandon]
 
 	rolledBack bool // see [Run.RolledBack]
+	returned   bool // the function has returned nil
 }
 
 // finishClaim ends a claim. It decides whether the outcome is stored, the key is released, or the outcome becomes unknown,
@@ -58,7 +60,8 @@ func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimPa
 	case Rollback:
 	}
 	asked := e.markCache()
-	res, done := e.sendUpdate(ctx, c, &s)
+	res, err := e.sendUpdate(ctx, c, &s)
+	done := err == nil
 	a.Record.CompletedAt = res.CompletedAt
 	if s.To == driver.StateCompleted && (done || end.ending == Resolved) { // the caller gets what WithReconcile found, even if it was not stored
 		a.Recorded = done
@@ -66,6 +69,9 @@ func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimPa
 	}
 	if a.Recorded {
 		e.remember(c.Key, &a.Record, asked)
+	}
+	if s.To == driver.StateUncertain && a.Ran && !errors.Is(err, driver.ErrLost) { // after ErrLost, the record is that of another run
+		return leftUnknown(ctx, c, a, end.cause())
 	}
 	return a
 }

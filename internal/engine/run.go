@@ -193,11 +193,27 @@ func (r *Run) stop() runState {
 // end stops the run, and returns how it has ended. failure is the error of the function.
 func (r *Run) end(v Verdict, failure error) runEnd {
 	state := r.stop()
+	return runEnd{
+		ending: r.ending(v, state), failure: failure, retention: state.retention,
+		abandoned: state.abandoned, rolledBack: state.rolledBack, returned: v == Success,
+	}
+}
+
+func (r *Run) ending(v Verdict, state runState) Ending {
 	facts := Facts{
 		Verdict: v, FollowsRun: r.FollowsRun(),
 		NoEffect: state.noEffect, Unrecorded: state.unrecorded, StepUnknown: state.stepUnknown,
 	}
-	return runEnd{ending: facts.Ending(), failure: failure, retention: state.retention, abandoned: state.abandoned, rolledBack: state.rolledBack}
+	return facts.Ending()
+}
+
+// ActionAfter returns what happens to the key if the function returns now, with the verdict v.
+func (r *Run) ActionAfter(v Verdict) Action {
+	r.mu.Lock()
+	state := r.state
+	state.noEffect = r.hadNoEffect()
+	r.mu.Unlock()
+	return Decide(r.engine.guarantee, r.Settings.Policy, r.ending(v, state))
 }
 
 // FollowsRun reports whether an earlier run of the key, or of a nested call that has failed, may have had its effect.

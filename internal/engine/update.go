@@ -53,13 +53,13 @@ func longestOutage(c *Call, claim *driver.ClaimParams) time.Duration {
 }
 
 // sendUpdate sends the update to the store, and repeats it while the store fails. It returns when the store has confirmed the
-// update, when LeaseTTL has passed, or one grace period after the end of ctx. done reports whether the store has
+// update, when LeaseTTL has passed, or one grace period after the end of ctx. The error is nil if the store has
 // confirmed it. If sendUpdate returns without a reply, the engine keeps retrying in the background; see [outcomeOutage].
 // It does not repeat a request after an error that would stay the same, such as [driver.ErrLost].
-func (e *Engine) sendUpdate(ctx context.Context, c *Call, s *keyUpdate) (res driver.CompleteResult, done bool) {
+func (e *Engine) sendUpdate(ctx context.Context, c *Call, s *keyUpdate) (driver.CompleteResult, error) {
 	if e.caps.Ephemeral { // such a driver replies at once, so a context with a deadline would only cost time
 		if res, err := e.sendOnce(context.WithoutCancel(ctx), c, s); err == nil {
-			return res, true
+			return res, nil
 		}
 	}
 	began := time.Now()
@@ -68,11 +68,12 @@ func (e *Engine) sendUpdate(ctx context.Context, c *Call, s *keyUpdate) (res dri
 	for try := 1; ; try++ {
 		res, err := e.sendOnce(wait.WithSilence(sending, wait.SilenceOf(c.Settings.LeaseTTL, try)), c, s)
 		if err == nil || request.IsFinal(err) {
-			return res, e.confirmed(ctx, c, s, err)
+			reportUnconfirmed(ctx, c, s, err)
+			return res, err
 		}
 		if !wait.Sleep(sending, backoff.Jittered(try)) {
 			e.sendLater(ctx, *c, *s, began, err)
-			return res, false
+			return res, err
 		}
 		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Fence: s.fence, Attempt: s.attempt, Err: err})
 	}
@@ -85,7 +86,7 @@ func (e *Engine) sendLater(ctx context.Context, c Call, s keyUpdate, began time.
 	report := func(err error, last bool) {
 		if err != nil && !reported && (last || time.Since(began) >= s.reportAfter) {
 			reported = true
-			e.confirmed(ctx, &c, &s, err)
+			reportUnconfirmed(ctx, &c, &s, err)
 		}
 	}
 
@@ -119,17 +120,15 @@ func (e *Engine) sendOnce(ctx context.Context, c *Call, s *keyUpdate) (res drive
 	return res, err
 }
 
-// confirmed reports whether the store has confirmed the update, that is whether err is nil. If not, confirmed notifies
-// the task.
-func (e *Engine) confirmed(ctx context.Context, c *Call, s *keyUpdate, err error) bool {
+// reportUnconfirmed notifies the task that the update has failed with err, unless that is nil.
+func reportUnconfirmed(ctx context.Context, c *Call, s *keyUpdate, err error) {
 	switch {
 	case err == nil:
-		return true
+		return
 	case errors.Is(err, driver.ErrLost):
 		err = c.Task.Error(&Problem{Reason: LeaseLost, Err: err})
 	case s.To == 0:
 		err = fmt.Errorf("the key could not be released, so it is blocked until its lease expires or until somebody records the outcome: %w", err)
 	}
 	c.Task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Fence: s.fence, Attempt: s.attempt, Err: err})
-	return false
 }

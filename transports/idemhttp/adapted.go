@@ -79,7 +79,7 @@ func (x *exchange) afterError(r *http.Request) (Response, error) {
 	switch {
 	case !stores:
 		return Response{}, handler.NotStored(x, x.op, err)
-	case x.keyless:
+	case x.key == "":
 		return Response{}, nil
 	}
 	res.Router = state.encode()

@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/internal/chain"
+	"github.com/idem-go/idem/transports/internal/handler"
 )
 
 // FailureRenderer writes the response for a permanent failure of the handler. It runs inside the
@@ -26,7 +27,11 @@ type FailureRenderer func(w http.ResponseWriter, r *http.Request, err error)
 //     needs a final status (see [WithFinal]);
 //   - after an [*idem.Error] that is retryable or reports an unknown outcome, a problem document
 //     with status 409 or 503, and with Retry-After if a retry may help;
-//   - after any other failure, a problem document with status 500.
+//   - after any other failure, a problem document with status 500. If a retry runs the handler, it
+//     has Retry-After, except after [idem.ErrConfig].
+//
+// If the run leaves the outcome of the key unknown, a problem document with status 500 has the code
+// outcome_unknown instead of failed.
 //
 // What the handler wrote before it failed is discarded. If the client already has a part of it, the
 // connection is aborted, so that the client can tell that the response is incomplete.
@@ -50,7 +55,7 @@ type exchange struct {
 	failure  error    // what the handler returned
 	rendered bool     // the response was written for the failure, so its status says whether it is final
 	cut      bool     // the response is incomplete, so the connection must break
-	keyless  bool     // the request runs in a transaction, but has no key
+	key      string   // empty if the request is not recorded, or runs in a transaction without a key
 
 	silent    bool        // the handler has written nothing to rec
 	succeeded bool        // the handler has written a response that is no failure
@@ -126,7 +131,7 @@ func (x *exchange) answer(w http.ResponseWriter, r *http.Request, err error) {
 		if !x.rec.discard() {
 			x.rendered = true
 			x.cut = !x.rec.complete()
-			x.logger.ErrorContext(r.Context(), "idemhttp: the handler failed after its response was sent", "error", err)
+			x.logger.ErrorContext(r.Context(), "idemhttp: the handler failed after its response was sent", handler.KeyAttr(x.key), "error", err)
 			return
 		}
 		w = &x.rec // w may be a middleware that is still in the middle of the discarded response, for example compressing it
@@ -134,14 +139,15 @@ func (x *exchange) answer(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	switch {
 	case isNested(err):
-		why := x.refusalFor(r, err)
+		why := x.refusalFor(r, x.key, err)
 		why.title = nestedTitles[why.code]
 		x.refuse(w, r, why)
 	case x.renderer != nil && x.op.Classify(err) == idem.KindDomain:
 		x.rendered = true
 		x.renderer(w, r, err)
 	default:
-		x.internalError(w, r, err)
+		x.log(r, x.key, err)
+		x.refuse(w, r, x.refusalAfter(err))
 	}
 }
 

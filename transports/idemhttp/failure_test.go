@@ -116,7 +116,7 @@ func TestOutcomeIsUnknownAfterATimeoutUnderAtMostOnce(t *testing.T) {
 		t.Helper()
 		v := s.Serve(t)
 		v.Handler = failing(v, context.DeadlineExceeded)
-		v.Send(rules.Request{Key: "k"}).WantProblem(t, http.StatusInternalServerError, "failed")
+		v.Send(rules.Request{Key: "k"}).WantProblem(t, http.StatusInternalServerError, "outcome_unknown")
 		v.Send(rules.Request{Key: "k"}).WantProblem(t, http.StatusConflict, "outcome_unknown")
 	})
 }
@@ -230,6 +230,41 @@ func TestClientIsToldToRetryIfTheHandlerLosesItsLease(t *testing.T) {
 			protect(fn).ServeHTTP(res, req)
 			if res.Code != http.StatusServiceUnavailable || res.Header().Get("Retry-After") != "1" {
 				t.Errorf("%s: %d, %v", name, res.Code, res.Header())
+			}
+		})
+	}
+}
+
+func TestAnswerToAFailureSaysWhatARetryFinds(t *testing.T) {
+	t.Parallel()
+	noEffect := func(ctx context.Context) error {
+		run, _ := idem.FromContext(ctx)
+		return errors.Join(run.NoEffect(), context.DeadlineExceeded)
+	}
+	timeout := func(context.Context) error { return context.DeadlineExceeded }
+	misuse := func(ctx context.Context) error { return idem.Do(ctx, "k", nil) }
+
+	for name, c := range map[string]struct {
+		guarantee        idem.Guarantee
+		key              string
+		fail             func(context.Context) error
+		code, retryAfter string
+	}{
+		"no effect under AtMostOnce":   {idem.AtMostOnce, "k", noEffect, "failed", "1"},
+		"ErrConfig":                    {idem.AtLeastOnce, "k", misuse, "failed", ""},
+		"ErrConfig under AtMostOnce":   {idem.AtMostOnce, "k", misuse, "outcome_unknown", ""},
+		"no key":                       {idem.AtMostOnce, "", timeout, "failed", ""},
+		"no key, but in a transaction": {idem.ExactlyOnce, "", timeout, "failed", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			v := rules.Setup{Open: opener(testenv.SQLite), Guarantee: c.guarantee}.Serve(t, idemhttp.WithOptionalKey())
+			v.Handler = idemhttp.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) error { return c.fail(r.Context()) }).ServeHTTP
+
+			got := v.Send(rules.Request{Key: c.key})
+			got.WantProblem(t, http.StatusInternalServerError, c.code)
+			if got.Header.Get("Retry-After") != c.retryAfter {
+				t.Errorf("got Retry-After %q, want %q", got.Header.Get("Retry-After"), c.retryAfter)
 			}
 		})
 	}

@@ -82,7 +82,7 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var few [7]idem.ExecuteOption // avoids an allocation for up to seven options
 	opts := few[:0]
 	if refused == nil && key != "" {
-		opts, refused = m.appendOptions(opts, r)
+		opts, refused = m.appendOptions(opts, r, key)
 	}
 	switch {
 	case refused != nil:
@@ -90,7 +90,7 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case key == "" && m.op.Guarantee() != idem.ExactlyOnce:
 		m.pass(w, r)
 	case m.shim == fiberShim:
-		m.refuse(w, r, m.misconfigured(r, errFiberAdaptor))
+		m.refuse(w, r, m.misconfigured(r, key, errFiberAdaptor))
 	case key == "":
 		m.runWithoutKey(w, r)
 	default:
@@ -107,7 +107,7 @@ func (m *middleware) pass(w http.ResponseWriter, r *http.Request) {
 
 // appendOptions appends the options that select the record of the request, and the fingerprint of
 // the request. It reads the body.
-func (m *middleware) appendOptions(opts []idem.ExecuteOption, r *http.Request) ([]idem.ExecuteOption, *refusal) {
+func (m *middleware) appendOptions(opts []idem.ExecuteOption, r *http.Request, key string) ([]idem.ExecuteOption, *refusal) {
 	if refused := m.readBody(r); refused != nil {
 		return nil, refused
 	}
@@ -123,7 +123,7 @@ func (m *middleware) appendOptions(opts []idem.ExecuteOption, r *http.Request) (
 	}
 	opts, err := m.appendFingerprint(opts, r, scope, query)
 	if err != nil {
-		return nil, m.misconfigured(r, fmt.Errorf("the function of WithFingerprint has failed: %w", err))
+		return nil, m.misconfigured(r, key, fmt.Errorf("the function of WithFingerprint has failed: %w", err))
 	}
 	return m.appendFirstFormat(opts, r), nil
 }
@@ -153,7 +153,7 @@ func (m *middleware) run(w http.ResponseWriter, r *http.Request, key string, opt
 	switch stored, answered, err := m.call(w, r, key, opts); {
 	case answered:
 	case err != nil && (errors.Is(err, errNotRepeated) || !m.rendersStored(err)):
-		m.fail(w, r, err)
+		m.fail(w, r, key, err)
 	case m.authorize != nil && m.authorize(r) != nil:
 		m.refuse(w, r, &refusal{status: http.StatusForbidden, code: "forbidden"})
 	case err != nil:
@@ -170,7 +170,7 @@ func (m *middleware) runWithoutKey(w http.ResponseWriter, r *http.Request) {
 	if answered {
 		return
 	}
-	why := m.refusalFor(r, err)
+	why := m.refusalFor(r, "", err)
 	if errors.Is(err, idem.ErrOutcomeUnknown) {
 		why.retry = 0 // a retry would not be recognised
 	}

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/transports/internal/handler"
 )
 
 // Problem is the body of a response that the middleware sends instead of a response from the
@@ -26,10 +28,11 @@ import (
 //	forbidden           403     the principal is unknown, or may not get the stored response
 //	in_progress         409     the first request is still running; retry after Retry-After
 //	outcome_unknown     409     the first request may have run; retry if there is a Retry-After
+//	outcome_unknown     500     the handler failed, but may have had its effect; it does not run again
 //	key_expired         409     the first request has run; its response is no longer kept
 //	response_omitted    409     the first request has run; its response could not be stored
 //	key_reused          422     the key was used for another request
-//	failed              500     the handler failed, and no renderer turned its error into a response
+//	failed              500     the handler failed; with Retry-After, it is not finished: retry with the same key
 //	response_unreadable 500     this version of the program cannot read the stored response
 //	misconfigured       500     the program uses the middleware incorrectly; its log says how
 //	interrupted         503     the handler lost its lease, or its transaction met a conflict; retry after Retry-After
@@ -83,6 +86,26 @@ func failedRequest() *refusal {
 	return &refusal{status: http.StatusInternalServerError, code: "failed"}
 }
 
+// refusalAfter returns the refusal for a handler that has failed with err, or has panicked if err is nil. It says what a
+// retry finds, because a client that takes the request for declined sends it again with another key.
+func (x *exchange) refusalAfter(err error) *refusal {
+	why := failedRequest()
+	if !x.recorded || x.key == "" {
+		return why
+	}
+
+	prospect := bridge.Of(x.op).Prospect(x, err != nil && x.op.RecordsContext(x, err))
+	failsAgain := err != nil && (x.op.Classify(err) == idem.KindDomain || errors.Is(err, idem.ErrConfig))
+	switch {
+	case prospect == bridge.Unknown:
+		why.code = "outcome_unknown"
+	case prospect == bridge.RunsAgain && !failsAgain:
+		why.title = "The request is not finished; repeat it with the same key"
+		why.retry = time.Second
+	}
+	return why
+}
+
 // refuse sends a problem document instead of a response from the handler.
 func (c *config) refuse(w http.ResponseWriter, r *http.Request, why *refusal) {
 	h := w.Header()
@@ -115,18 +138,18 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 }
 
 // fail answers a request whose call returned no result. The text of the error is only logged.
-func (c *config) fail(w http.ResponseWriter, r *http.Request, err error) {
-	c.refuse(w, r, c.refusalFor(r, err))
+func (c *config) fail(w http.ResponseWriter, r *http.Request, key string, err error) {
+	c.refuse(w, r, c.refusalFor(r, key, err))
 }
 
 // refusalFor returns the refusal for the error of a call, and logs errors on the server's side.
-func (c *config) refusalFor(r *http.Request, err error) *refusal {
+func (c *config) refusalFor(r *http.Request, key string, err error) *refusal {
 	if errors.Is(err, errNotRepeated) {
 		return &refusal{status: http.StatusServiceUnavailable, code: "interrupted", retry: time.Second}
 	}
 	e, ok := errs.As[*idem.Error](err)
 	if !ok {
-		c.log(r, err)
+		c.log(r, key, err)
 		return failedRequest()
 	}
 	a := answers[len(answers)-1]
@@ -134,7 +157,7 @@ func (c *config) refusalFor(r *http.Request, err error) *refusal {
 		a = answers[i]
 	}
 	if a.status >= http.StatusInternalServerError {
-		c.log(r, err)
+		c.log(r, key, err)
 	}
 	retry := e.RetryAfter
 	if a.status == http.StatusServiceUnavailable {
@@ -143,24 +166,18 @@ func (c *config) refusalFor(r *http.Request, err error) *refusal {
 	return &refusal{status: a.status, code: a.code, retry: retry}
 }
 
-// internalError logs the error and answers with the code "failed", which tells the client no
-// details.
-func (c *config) internalError(w http.ResponseWriter, r *http.Request, err error) {
-	c.log(r, err)
-	c.refuse(w, r, failedRequest())
-}
-
 // misconfigured logs a mistake in the program, and returns a refusal that tells the client no
 // details.
-func (c *config) misconfigured(r *http.Request, err error) *refusal {
-	c.log(r, err)
+func (c *config) misconfigured(r *http.Request, key string, err error) *refusal {
+	c.log(r, key, err)
 	return &refusal{status: http.StatusInternalServerError, code: "misconfigured"}
 }
 
-// log logs why a request got no response from the handler. It logs nothing if the client has left.
-func (c *config) log(r *http.Request, err error) {
+// log logs why a request got no response from the handler. It logs nothing if the client has left. key is empty
+// if the request has none.
+func (c *config) log(r *http.Request, key string, err error) {
 	if r.Context().Err() == nil {
-		c.logger.ErrorContext(r.Context(), "idemhttp: the request failed", "method", r.Method, "path", r.URL.Path, "error", err)
+		c.logger.ErrorContext(r.Context(), "idemhttp: the request failed", "method", r.Method, "path", r.URL.Path, handler.KeyAttr(key), "error", err)
 	}
 }
 

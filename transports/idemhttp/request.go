@@ -73,7 +73,7 @@ func (m *middleware) readBody(r *http.Request) *refusal {
 	}
 	if len(all) == 0 && (r.ContentLength > 0 || r.PostForm != nil) { // another middleware has read the body
 		if !isForm(r.Header) || r.PostForm == nil {
-			return m.misconfigured(r, errConsumed)
+			return m.misconfigured(r, "", errConsumed)
 		}
 		all = []byte(r.PostForm.Encode())
 	}

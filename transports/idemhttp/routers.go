@@ -101,7 +101,7 @@ func (x *exchange) checkSilence(r *http.Request, before int) error {
 
 	switch {
 	case written || status != before && status >= http.StatusOK:
-		x.log(r, errBypassed)
+		x.log(r, x.key, errBypassed)
 		x.rec.through = true
 		x.cut = transacts // the response may announce what is about to be rolled back
 		return errBypassed
@@ -109,7 +109,7 @@ func (x *exchange) checkSilence(r *http.Request, before int) error {
 		x.rec.through = true
 		return x.reported
 	case x.shim == echoShim && transacts:
-		x.refuse(&x.rec, r, x.misconfigured(r, errSilentEcho))
+		x.refuse(&x.rec, r, x.misconfigured(r, x.key, errSilentEcho))
 		return errSilentEcho
 	case x.shim == echoShim:
 		x.logger.WarnContext(x, "idemhttp: an empty 200 is stored", "method", r.Method, "path", r.URL.Path, "error", errSilentEcho)
@@ -121,7 +121,7 @@ func (x *exchange) checkSilence(r *http.Request, before int) error {
 func (x *exchange) leaveToRecovery(r *http.Request) {
 	if x.shim == echoShim && x.rec.status != 0 { // echo takes the response for sent, and would end it as an empty 200
 		x.rec.discard()
-		x.refuse(x.rec.w, r, failedRequest())
+		x.refuse(x.rec.w, r, x.refusalAfter(nil))
 		return
 	}
 	if x.rec.hold || x.rec.status != 0 { // the header belongs to a response that is not sent

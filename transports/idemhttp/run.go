@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -14,9 +16,9 @@ import (
 
 // call runs the handler, unless the key has an outcome. answered is true if the client has got its response.
 func (m *middleware) call(w http.ResponseWriter, r *http.Request, key string, opts []idem.ExecuteOption) (stored Response, answered bool, err error) {
-	keyless := key == ""
+	keyless, storedKey := key == "", key
 	if keyless {
-		key, opts = handler.WithoutKey(m.op)
+		storedKey, opts = handler.WithoutKey(m.op)
 	}
 
 	link := chain.From(r.Context())
@@ -27,7 +29,7 @@ func (m *middleware) call(w http.ResponseWriter, r *http.Request, key string, op
 			handBack(r, x.request)
 		}
 	}()
-	stored, answered, err = handler.Run(r.Context(), key, func(ctx context.Context) (Response, error) {
+	stored, answered, err = handler.Run(r.Context(), storedKey, func(ctx context.Context) (Response, error) {
 		previous := x
 		if previous != nil && (keyless || !previous.repeatable()) { // without a key, the body is not kept
 			return Response{}, errNotRepeated
@@ -35,7 +37,7 @@ func (m *middleware) call(w http.ResponseWriter, r *http.Request, key string, op
 		if previous != nil {
 			previous.rec.discard()
 		}
-		x = &exchange{middleware: m, Context: ctx, uri: r.RequestURI, recorded: true, keyless: keyless, link: link}
+		x = &exchange{middleware: m, Context: ctx, uri: r.RequestURI, recorded: true, key: key, link: link}
 		x.rec = newRecorder(w, m.maxResponse, m.op.Guarantee() == idem.ExactlyOnce)
 		return x.serve(r, previous)
 	}, opts...)
@@ -132,10 +134,10 @@ func (x *exchange) afterResponse(r *http.Request, previous *exchange, before int
 	case x.isRoutersAnswer(r, x.rec.status):
 		return Response{}, x.notRouted()
 	case !x.isOutcome() || x.overruled():
-		return Response{}, handler.NotStored(x, x.op, cmp.Or(x.failure, x.reported, errNotFinal))
+		return Response{}, handler.NotStored(x, x.op, cmp.Or(x.failure, x.reported, error(notFinalError(x.rec.status))))
 	case previous != nil && x.didLessThan(previous):
 		return Response{}, errNotRepeated
-	case x.keyless:
+	case x.key == "":
 		return Response{}, nil // nobody can ask for it
 	}
 	res := x.stored(&x.rec)
@@ -144,10 +146,17 @@ func (x *exchange) afterResponse(r *http.Request, previous *exchange, before int
 	return res, nil
 }
 
-var (
-	errInterrupted = errors.New("idemhttp: the context of the handler has ended, so its response may be incomplete")
-	errNotFinal    = errors.New("idemhttp: the response is not stored because of its status or its Retry-After header")
-)
+var errInterrupted = errors.New("idemhttp: the context of the handler has ended, so its response may be incomplete")
+
+// notFinalError is the status of a response that is not the outcome of its key, although the handler has reported no error.
+type notFinalError int
+
+func (e notFinalError) Error() string {
+	return fmt.Sprintf("idemhttp: the response is not stored because of its status %d or its Retry-After header", int(e))
+}
+
+// ErrorType returns the status, which is the error.type of a response by the conventions of OpenTelemetry.
+func (e notFinalError) ErrorType() string { return strconv.Itoa(int(e)) }
 
 // isOutcome reports whether the response is the outcome of the key. If so, duplicates get it.
 func (x *exchange) isOutcome() bool {

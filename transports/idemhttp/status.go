@@ -86,7 +86,7 @@ func (s *statusHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	opts = append(opts, firstFormatRoute{method: s.method, paths: []string{s.protectedPath(r), s.written}})
 	record, found, err := s.op.Inspect(r.Context(), key, opts...)
 	if err != nil {
-		s.fail(w, r, err)
+		s.fail(w, r, key, err)
 		return
 	}
 	status := keyNone

@@ -45,7 +45,7 @@ func newAnswer[Out any](res *mcp.CallToolResult, out Out, err error) answer {
 	}
 	output, err := encodeOutput(out)
 	if err != nil {
-		return textAnswer("The tool has done its work, but its output cannot be encoded. Do not repeat the request.")
+		return textAnswer("response_omitted", "The tool has done its work, but its output cannot be encoded. Do not repeat the request.")
 	}
 	return answer{Result: res, Output: output}
 }
@@ -102,7 +102,15 @@ func (a answer) values() (*mcp.CallToolResult, any, error) {
 	return a.Result, a.Output, nil
 }
 
-// textAnswer returns an error result that a model can read.
-func textAnswer(text string) answer {
-	return answer{Result: &mcp.CallToolResult{IsError: true, Content: []mcp.Content{&mcp.TextContent{Text: text}}}}
+// The entries that this package adds to the _meta of a result.
+const (
+	codeEntry     = "idempotency_code"
+	replayedEntry = "idempotency_replayed"
+)
+
+// textAnswer returns an error result with a text for the model, and a code for programs. The codes are those of package idemhttp.
+func textAnswer(code, text string) answer {
+	return answer{Result: &mcp.CallToolResult{
+		Meta: mcp.Meta{codeEntry: code}, IsError: true, Content: []mcp.Content{&mcp.TextContent{Text: text}},
+	}}
 }

@@ -28,6 +28,10 @@ import (
 // error, the error decides what happens to the key, as in [idem.Execute]. A result that has IsError
 // set but carries no Go error counts as a failure of [idem.KindDomain].
 //
+// If this package answers in place of the handler, the _meta of the result has the entry
+// idempotency_code, such as "in_progress" or "outcome_unknown". A replayed result has the entry
+// idempotency_replayed. docs/reference/mcp.md lists the codes.
+//
 // AddTool does not change tool. It returns an [*idem.Error] whose Reason is [idem.ErrConfig] if an
 // argument is invalid. Like mcp.AddTool, it panics if a schema is invalid.
 func AddTool[In, Out any](
@@ -101,22 +105,22 @@ func (p *protected) call(ctx context.Context, req *mcp.CallToolRequest, in any, 
 	}
 	if principal != "" && p.principal == nil && req.Extra == nil {
 		if err := p.checkUnattributed(ctx, key, principal); err != nil {
-			return p.noAnswer(ctx, err)
+			return p.noAnswer(ctx, key, err)
 		}
 	}
 
 	var first answer
 	stored, answered, err := handler.Run(ctx, key, func(ctx context.Context) ([]byte, error) {
-		first = p.withoutInternals(ctx, run(ctx))
+		first = p.withoutInternals(ctx, key, run(ctx))
 		return first.outcome(ctx, p.op)
 	}, p.options(in, principal)...)
 	switch {
 	case answered:
 		return first
 	case err != nil:
-		return p.noAnswer(ctx, err)
+		return p.noAnswer(ctx, key, err)
 	}
-	return p.replay(ctx, stored)
+	return p.replay(ctx, key, stored)
 }
 
 // key returns the key of a call, or "" if the call has none. Errors are ignored, because the SDK

@@ -107,7 +107,7 @@ func WithoutKey(op *idem.Operation) (key string, opts []idem.ExecuteOption) {
 // cancelled, [Run] returns an error in place of the response. The error tells the client whether a
 // retry can help.
 func NotStored(ctx context.Context, op *idem.Operation, cause error) error {
-	e := &notStoredError{cause: idem.Transient(cause)} // cause may be marked as permanent
+	e := &notStoredError{cause: cause}
 	if ctx.Err() == nil {
 		return e
 	}
@@ -124,8 +124,11 @@ type notStoredError struct {
 	interrupted error // what the client is told; nil: the handler was not interrupted
 }
 
-func (e *notStoredError) Error() string { return e.cause.Error() }
-func (e *notStoredError) Unwrap() error { return e.cause }
+var _ bridge.Carrier = (*notStoredError)(nil)
+
+func (e *notStoredError) Error() string       { return e.cause.Error() }
+func (e *notStoredError) Unwrap() error       { return idem.Transient(e.cause) } // the cause may be marked as permanent
+func (e *notStoredError) HandlerError() error { return e.cause }
 
 func classify(err error) idem.FailureKind {
 	if _, ok := err.(*notStoredError); ok { //nolint:errorlint // see Run

@@ -50,7 +50,7 @@ func (i *Interceptor[Req, Res]) Call(
 	}
 	fingerprint, err := i.fingerprint(ctx, m, req)
 	if err != nil {
-		return res, i.fail(ctx, fmt.Errorf("the request of %s has no fingerprint: %w", name, err))
+		return res, i.fail(ctx, keys[0], fmt.Errorf("the request of %s has no fingerprint: %w", name, err))
 	}
 	opts = append(opts, fingerprint...)
 	return i.run(ctx, m.operation, keys[0], func(ctx context.Context) (Res, error) { return handle(ctx, req) }, opts)
@@ -59,23 +59,27 @@ func (i *Interceptor[Req, Res]) Call(
 // runWithoutKey runs an ExactlyOnce handler in a transaction. If nobody knows whether that was
 // committed, the client is not told to retry, because a retry would not be recognised.
 func (i *Interceptor[Req, Res]) runWithoutKey(ctx context.Context, op *idem.Operation, handle func(context.Context) (Res, error)) (Res, error) {
-	key, opts := handler.WithoutKey(op)
-	res, err := i.run(ctx, op, key, handle, opts)
+	res, err := i.run(ctx, op, "", handle, nil)
 	if e := ReasonOf(i.protocol.Status(err)); e != nil && errors.Is(e, idem.ErrOutcomeUnknown) {
 		return res, i.protocol.Error(newStatus(OutcomeUnknown, ""))
 	}
 	return res, err
 }
 
-// run runs the handler, unless the key already has an outcome.
+// run runs the handler, unless the key already has an outcome. The key is empty if the request has none.
 func (i *Interceptor[Req, Res]) run(
 	ctx context.Context, op *idem.Operation, key string, handle func(context.Context) (Res, error), opts []idem.ExecuteOption,
 ) (none Res, err error) {
+	storedKey := key
+	if key == "" {
+		storedKey, opts = handler.WithoutKey(op)
+	}
+
 	var a answer[Res]
-	stored, answered, err := handler.Run(ctx, key, func(ctx context.Context) (Response, error) {
+	stored, answered, err := handler.Run(ctx, storedKey, func(ctx context.Context) (Response, error) {
 		a = i.answerOf(handle(ctx))
 		if a.failure != nil && a.status.GetCode() == int32(code.Code_INTERNAL) { // the client does not learn the cause
-			i.Logger.ErrorContext(ctx, i.pkg+": the handler failed", "error", a.failure)
+			i.Logger.ErrorContext(ctx, i.pkg+": the handler failed", handler.KeyAttr(key), "error", a.failure)
 		}
 		if !i.isOutcome(ctx, op, a) {
 			return Response{}, handler.NotStored(ctx, op, cmp.Or(a.failure, a.err))
@@ -86,24 +90,24 @@ func (i *Interceptor[Req, Res]) run(
 	case answered:
 		return a.response, a.err
 	case err != nil:
-		return none, i.fail(ctx, err)
+		return none, i.fail(ctx, key, err)
 	}
 	m, s, err := stored.decode()
 	if err != nil {
-		return none, i.fail(ctx, &idem.Error{Reason: idem.ErrUnreadable, Err: err})
+		return none, i.fail(ctx, key, &idem.Error{Reason: idem.ErrUnreadable, Err: err})
 	}
 	return i.protocol.Replay(ctx, m, s)
 }
 
 // fail returns the error for a client that gets no answer from the handler. It logs err if the
 // cause is on the server's side.
-func (i *Interceptor[Req, Res]) fail(ctx context.Context, err error) error {
+func (i *Interceptor[Req, Res]) fail(ctx context.Context, key string, err error) error {
 	s := newStatus(Misconfigured, "")
 	if e, ok := errs.As[*idem.Error](err); ok {
 		s = statusOf(e)
 	}
 	if c := code.Code(s.GetCode()); c == code.Code_INTERNAL || c == code.Code_UNAVAILABLE {
-		i.Logger.ErrorContext(ctx, i.pkg+": the client got no answer of the handler", "error", err)
+		i.Logger.ErrorContext(ctx, i.pkg+": the client got no answer of the handler", handler.KeyAttr(key), "error", err)
 	}
 	return i.protocol.Error(s)
 }

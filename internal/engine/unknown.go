@@ -1,0 +1,31 @@
+package engine
+
+import (
+	"context"
+	"errors"
+)
+
+// The causes of an unknown outcome whose function has returned no error.
+var (
+	errPanicked   = errors.New("the function has panicked, or has ended its goroutine")
+	errUnrecorded = errors.New("the function has called Attempt.DoNotRecord")
+)
+
+// cause returns why a run has not ended with an outcome.
+func (end *runEnd) cause() error {
+	switch {
+	case end.failure != nil:
+		return end.failure
+	case end.returned:
+		return errUnrecorded
+	}
+	return errPanicked
+}
+
+// leftUnknown reports that the run of a has left the outcome of its key unknown, and returns a with that mark. The record
+// does not keep the cause, and there may never be another call of the key, so this is the only trace of both.
+func leftUnknown(ctx context.Context, c *Call, a Answer, cause error) Answer {
+	a.LeftUnknown = true
+	c.Task.Notify(ctx, Notice{Kind: NoticeOutcomeUnknown, Fence: a.Record.Fence, Attempt: a.Record.Attempt, Err: cause})
+	return a
+}
