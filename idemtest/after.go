@@ -67,6 +67,9 @@ func (e *Effect) checkOrder(ctx context.Context) {
 
 // checkFollowers complains about an effect that has not followed what it has to follow.
 func (w *world) checkFollowers() {
+	if len(w.unknown) > 0 { // an operator has yet to find out what is missing
+		return
+	}
 	for _, e := range w.declared() {
 		if e.follows == nil {
 			continue

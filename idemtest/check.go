@@ -133,7 +133,7 @@ func (w *world) checkEnd(last answer, withoutClient int) {
 	}
 
 	w.checkDetour()
-	if last.status != unknown && len(w.unknown) == 0 { // otherwise an operator still has to find out what is missing
+	if last.status != unknown {
 		w.checkFollowers()
 	}
 

@@ -189,14 +189,19 @@ var Answers = []Row{
 		},
 	},
 	{
-		Situation: "the handler is an `idemhttp.HandlerFunc` and returns an error. [Some errors](#handlers-that-return-errors) get another response",
+		Situation: "an [`idemhttp.HandlerFunc`](#handlers-that-return-errors) has failed, and the request is not finished: a retry runs the handler",
+		Status:    500, Code: "failed", Headers: []string{"Idempotency-Key", "Retry-After: 1"}, only: rerunnable,
+		do: failWith(idem.Transient(errors.New("secret"))),
+	},
+	{
+		Situation: "it has failed and left the outcome unknown, under `AtMostOnce` or `PolicyHold`: it may have had its effect",
+		Status:    500, Code: "outcome_unknown", Headers: []string{"Idempotency-Key"}, only: []idem.Guarantee{idem.AtMostOnce},
+		do: failWith(idem.Transient(errors.New("secret"))),
+	},
+	{
+		Situation: "it has failed permanently or with `ErrConfig`, or the request has no key",
 		Status:    500, Code: "failed",
-		do: func(t *testing.T, s Setup) Answer {
-			t.Helper()
-			v := s.Serve(t)
-			v.Handler = idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return errors.New("secret") }).ServeHTTP
-			return v.Send(Request{Key: "k"})
-		},
+		do: failWith(idem.Permanent(errors.New("secret"))),
 	},
 	{
 		Situation: "this version of the program cannot read the stored response",
@@ -283,4 +288,14 @@ func (down) Claim(context.Context, driver.ClaimParams) (driver.ClaimResult, erro
 // Transact implements [driver.Transactor].
 func (down) Transact(context.Context, driver.TransactParams, driver.TransactFunc) (driver.TransactResult, error) {
 	return driver.TransactResult{}, errDown
+}
+
+// failWith returns a situation in which the handler returns err.
+func failWith(err error) func(*testing.T, Setup) Answer {
+	return func(t *testing.T, s Setup) Answer {
+		t.Helper()
+		v := s.Serve(t)
+		v.Handler = idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return err }).ServeHTTP
+		return v.Send(Request{Key: "k"})
+	}
 }
