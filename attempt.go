@@ -104,7 +104,7 @@ func (a *Attempt) DownstreamKey(purpose string) string {
 	if c := a.call(); a.step != "" && c.steps.sharePurpose(stepPath{a.run, a.step}, purpose) {
 		c.reportOnce(a.run, engine.NoticeHazard, sharedPurposeText)
 	}
-	return identity.DownstreamKey(a.run.Key, purpose, nil)
+	return identity.DownstreamKey(lastingKey(a.run), purpose, nil)
 }
 
 const sharedPurposeText = "two steps have asked for a DownstreamKey with the same purpose, so a provider takes the second request " +
@@ -118,7 +118,7 @@ const sharedPurposeText = "two steps have asked for a DownstreamKey with the sam
 // in steps. For a nested step, pass all names, outermost first.
 func (a *Attempt) StepKey(purpose string, steps ...string) string {
 	names, _ := identity.SplitParts(a.step)
-	return identity.DownstreamKey(a.run.Key, purpose, append(names, steps...))
+	return identity.DownstreamKey(lastingKey(a.run), purpose, append(names, steps...))
 }
 
 // ContextWithPurpose returns a context for one request of idem's clients for HTTP, gRPC and Connect.

@@ -30,6 +30,7 @@ type call struct {
 	asked     engine.Call    // what the engine is asked; as a field, it needs no allocation
 	parent    *call          // the call that a step belongs to; nil: the call is not a step
 	books     bool           // the call is a step of [StepOn]
+	lastingID string         // see lastingKey; empty: the ID of the record
 	steps     steps
 	timed     bool          // runTime is measured, because there is an Observer.End
 	runTime   time.Duration // how long the function ran

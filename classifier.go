@@ -107,6 +107,28 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	return verdict
 }
 
+// IsRefusal implements [engine.Task].
+func (c *call) IsRefusal(ctx context.Context, err error) bool {
+	kind, declared := c.lenient().classify(ctx, err)
+	return verdictOf(ctx, kind, declared) != engine.NotPermanent
+}
+
+// lenient returns a call that classifies like c, but without [Strict] and [ReplayableOnly]. Those call every error transient
+// that the program has not declared. That decides what is stored, but says nothing about an outage.
+func (c *call) lenient() *call {
+	s := *c.settings
+	s.strict = false
+	if own := s.classifier; own != nil {
+		s.classifier = func(err error) FailureKind {
+			if kind := own(err); kind != kindReplayableOnly {
+				return kind
+			}
+			return KindUnknown
+		}
+	}
+	return &call{op: c.op, settings: &s}
+}
+
 // reportUnclassified reports that err is stored although nobody has classified it.
 func (c *call) reportUnclassified(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")

@@ -86,7 +86,8 @@ func (formerNameOption) wrapOption() {}
 
 // WithFormerName names what a function of [Later] was called in an earlier version of the program, so that
 // [Operation.Resume] also runs the calls that were stored under that name. They keep their steps and their
-// [Attempt.StepKey]. New calls are stored under the present name, and are not compared with those of the former one.
+// [Attempt.StepKey]. New calls are stored under the present name, and are not compared with those of the former one: a
+// call that is stored under both names runs twice, with two keys to pass on. So rather keep the name.
 //
 // Pass the option once for each former name, and remove it when no call of that name is left. Only Later accepts it.
 // Default: calls that were stored under another name wait until a function has that name.
@@ -207,8 +208,7 @@ const (
 
 // startGate lets [Operation.Drain] leave the queued calls of an operation to Resume.
 type startGate struct {
-	closed   atomic.Int64 // by how many calls of Drain
-	closings atomic.Int64 // how often it was closed so far; a call that was queued before a closing never starts
+	closings atomic.Int64 // how often it was closed so far; only a call that was queued after the last closing starts
 	skipped  atomic.Int64 // how many calls have not started, and were not logged yet
 }
 
@@ -219,7 +219,7 @@ func (op *Operation) enqueue(queue *parallel.Queue, start func()) {
 	done := op.engine.Track()
 	queued := queue.Add(func() {
 		defer done()
-		if gate.closed.Load() > 0 || gate.closings.Load() != closings {
+		if gate.closings.Load() != closings {
 			gate.skipped.Add(1)
 			return
 		}
@@ -230,8 +230,9 @@ func (op *Operation) enqueue(queue *parallel.Queue, start func()) {
 	}
 }
 
-// closeStartsHalfway closes the [startGate] when half of the time until the deadline of ctx has passed.
-func (op *Operation) closeStartsHalfway(ctx context.Context) (reopen func()) {
+// closeStartsHalfway closes the [startGate] when half of the time until the deadline of ctx has passed. Call end when Drain
+// returns.
+func (op *Operation) closeStartsHalfway(ctx context.Context) (end func()) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return func() {}
@@ -239,7 +240,6 @@ func (op *Operation) closeStartsHalfway(ctx context.Context) (reopen func()) {
 	gate := &op.resumables.starts
 	closed := make(chan struct{})
 	closeGate := func() {
-		gate.closed.Add(1)
 		gate.closings.Add(1)
 		close(closed)
 	}
@@ -253,7 +253,6 @@ func (op *Operation) closeStartsHalfway(ctx context.Context) (reopen func()) {
 			closeGate() // Drain had no time at all
 		}
 		<-closed
-		gate.closed.Add(-1)
 		if n := gate.skipped.Swap(0); n > 0 {
 			op.log().LogAttrs(ctx, slog.LevelInfo, "idem: Drain has left calls of Later to Resume",
 				slog.String("operation", string(op.alias)), slog.Int64("calls", n))

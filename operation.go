@@ -181,15 +181,17 @@ func (op *Operation) Driver() driver.Driver { return op.driver }
 
 // Drain waits until the store has confirmed all outcomes that the operation is still storing in the
 // background, and until all resumed functions and those with [WithoutCancel] have returned. Call it before
-// the process ends, when no more calls are made: outcomes that the store has not confirmed by then
+// the process ends or is frozen: outcomes that the store has not confirmed by then
 // can be lost. If the store fails for too long, idem gives up and logs "outcome not recorded";
 // Drain does not return an error for that. If ctx ends first, Drain returns [ErrStore].
 //
-// Drain also waits for the calls of [Later] that this process has queued. If ctx has a deadline, it starts none of them
-// after half of its time. They are stored, so [Operation.Resume] runs them.
+// Drain also waits for the calls of [Later] that this process has queued. If ctx has a deadline, those that are still
+// queued when half of its time has passed do not start. They are stored, so [Operation.Resume] runs them. A call that is
+// queued afterwards starts as usual. Drain may be called concurrently, and while other calls are made: it then waits for
+// those too.
 func (op *Operation) Drain(ctx context.Context) error {
-	reopen := op.closeStartsHalfway(ctx)
-	defer reopen()
+	end := op.closeStartsHalfway(ctx)
+	defer end()
 
 	if left := op.engine.Drain(ctx) + op.stepEngine.Drain(ctx); left > 0 {
 		return &Error{Reason: ErrStore, Operation: op.alias, Detail: fmt.Sprintf("%d functions or requests have not ended yet", left), Err: ctx.Err()}

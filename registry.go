@@ -88,8 +88,8 @@ func (r *Registry) Verify(ctx context.Context) error {
 // Drain calls [Operation.Drain] for each operation in turn, and stops at the first error.
 func (r *Registry) Drain(ctx context.Context) error {
 	for _, op := range r.ops { // the time of each operation counts from now, not from its turn
-		reopen := op.closeStartsHalfway(ctx)
-		defer reopen() //nolint:gocritic // each stays closed until all are drained
+		end := op.closeStartsHalfway(ctx)
+		defer end() //nolint:gocritic // each timer runs until all are drained
 	}
 	for _, alias := range r.aliases() {
 		if err := r.ops[alias].Drain(ctx); err != nil {

@@ -110,8 +110,9 @@ func (op *Operation) Correct(ctx context.Context, key string, o Outcome, opts ..
 // is running the key. It returns nil if there is no record. With [driver.FeatureErase], which all
 // drivers of idem have, it also removes the results of the key's steps.
 //
-// For a call of [Later], pass [WithScope] with the name of its function. If the call is still waiting, Forget deletes
-// its only copy, and it never runs.
+// For a call of [Later], pass [WithScope] with the name of its function. A process that does not have the function looks
+// for such a call if the key has no other record in that scope; it never deletes both. If the call is still waiting,
+// Forget deletes its only copy, and it never runs.
 //
 // To repeat a function whose outcome is unknown, use [Operation.Resolve] with [NotRun] instead. A
 // slow owner may store its outcome at the last moment. Resolve keeps that outcome; Forget deletes it,
@@ -131,6 +132,34 @@ func (op *Operation) Forget(ctx context.Context, key string, opts ...KeyOption) 
 	if t.perhapsAnotherCall {
 		return t.fail(ErrConfig, errPerhapsAnotherCall)
 	}
+	if t.job != (driver.Key{}) && !t.later {
+		return t.forgetRecordOrJob(ctx)
+	}
+	if err := t.forget(ctx); err != nil {
+		return err
+	}
+	return t.deleteLastFailure(ctx)
+}
+
+// forgetRecordOrJob forgets the record of the key, or else the call of [Later] that its first scope may name.
+func (t *target) forgetRecordOrJob(ctx context.Context) error {
+	_, found, err := t.inspect(ctx)
+	if found || errors.Is(err, driver.ErrCorrupt) || errors.Is(err, errors.ErrUnsupported) {
+		return t.forget(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if err := t.erase(ctx); err != nil {
+		return err
+	}
+
+	t.stored, t.later = t.job, true
+	if t.fence != 0 { // the caller has seen a record that is gone, unless that is the call
+		if job, _, err := t.inspect(ctx); err != nil || job.Fence != t.fence {
+			return err
+		}
+	}
 	if err := t.forget(ctx); err != nil {
 		return err
 	}
@@ -148,6 +177,7 @@ type target struct {
 	expected           expectation // of the present key
 	perhapsAnotherCall bool        // see errPerhapsAnotherCall
 	later              bool        // the key is that of a call of Later
+	job                driver.Key  // where such a call is if the first scope names its function; zero: there is no scope
 }
 
 func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (*target, error) {
@@ -173,8 +203,12 @@ func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (
 	t.expected = op.expectations.of(t.stored)
 	scopes := scopesIn(r.scope)
 	t.later = t.expected.later || isLater(scopes)
-	if t.later && !isLater(scopes) { // the caller need not know that scope
-		t.stored.Scope = identity.JoinScope(op.space, slices.Insert(scopes, 1, identity.LaterScope)...)
+	if len(scopes) > 0 && !isLater(scopes) { // the caller need not know that scope
+		ofJob := slices.Concat(scopes[:1], []string{identity.LaterScope}, scopes[1:])
+		t.job = driver.Key{Scope: identity.JoinScope(op.space, ofJob...), ID: t.stored.ID}
+	}
+	if t.later && !isLater(scopes) {
+		t.stored = t.job
 		return t, nil
 	}
 	return t, t.followEarlierVersions(ctx, &r)
@@ -274,8 +308,8 @@ func (t *target) forget(ctx context.Context) error {
 		return err
 	}
 
-	if rec.State == 0 && rec.Fence == 0 && t.op.caps.Features.Has(driver.FeatureErase) { // an expired record may still be in the store
-		return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveErase})
+	if rec.State == 0 && rec.Fence == 0 {
+		return t.erase(ctx)
 	}
 
 	seen := cmp.Or(t.state, t.op.expectations.inspected.get(runID{t.stored, t.fence}), rec.State)
@@ -287,6 +321,14 @@ func (t *target) forget(ctx context.Context) error {
 		p.From = rec.State
 	}
 	return t.resolve(ctx, p)
+}
+
+// erase forgets a key that has no record. An expired one may still be in the store.
+func (t *target) erase(ctx context.Context) error {
+	if !t.op.caps.Features.Has(driver.FeatureErase) {
+		return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveForget}) // sends nothing, but drops the key from the cache
+	}
+	return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveErase})
 }
 
 // resolve changes the record as p says.

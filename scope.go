@@ -39,8 +39,8 @@ func WithOuterScope() ExecuteOption { return outerScopeOption{} }
 // [NoticeHazard], and [Strict] accepts it. The option changes no stored key. Do not use it for keys that clients
 // choose: a client that sends the key of another one gets the other's outcome.
 //
-// Default: a nested call without a scope counts as unique if its key is a UUID, or has a scope of the calls around it
-// as one of its parts; see [JoinKey].
+// Default: a nested call without a scope counts as unique only if its key has a scope of the calls around it as one of
+// its parts (see [JoinKey]), or comes from [Attempt.StepKey]. Any other UUID needs this option.
 func WithUniqueKeys() Option {
 	return settingOption(func(s *settings, _ *Operation) error { s.uniqueKeys = true; return nil })
 }
@@ -118,13 +118,25 @@ const sharedKeyText = "a call without a scope is made inside a call that has a p
 	"get each other's outcome: if the key is unique across all of them, pass idem.WithUniqueKeys(); otherwise make the principal " +
 	"a part of the key with idem.JoinKey, or except for Resumable and Later, pass idem.WithOuterScope()"
 
+// principalsAround returns the scopes that say for whom the runs of ctx work. A resumed run does not work for the caller
+// of [Operation.ResumeOnce].
+func principalsAround(ctx context.Context) (scopes []string) {
+	for run := engine.FromContext(ctx); run != nil; run = engine.FromContext(run.Parent) {
+		scopes = append(scopes, callOf(run).callerScopes()...)
+		if run.Resumed {
+			break
+		}
+	}
+	return slices.DeleteFunc(scopes, func(scope string) bool { return scope == identity.KeylessScope })
+}
+
 // checkSharedKey reports a nested call whose key does not depend on the principal of the calls
 // around it. Under [Strict], it also returns an error.
 func (c *call) checkSharedKey(ctx context.Context) error {
-	if c.settings.uniqueKeys {
+	if c.settings.uniqueKeys || c.wrap != nil && c.wrap.resumed != nil { // a resumed call has its key already
 		return nil
 	}
-	outer := outerScopes(ctx)
+	outer := principalsAround(ctx)
 	if len(outer) == 0 || len(c.callerScopes()) > 0 || identity.IsUUID(c.key) {
 		return nil
 	}

@@ -1,12 +1,14 @@
 package idem
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 )
@@ -93,7 +95,11 @@ func bookUnstored[T any](ctx context.Context, op *Operation, step stepPath, fn f
 	run := step.run
 	if op.engine.Joins(ctx) {
 		// The call provides a savepoint. Its booking is rolled back with the run, and no other run looks for it.
-		return Execute(ctx, step.bookingKey(run.Fence), fn, On(op), WithRetention(run.Settings.MaxLease))
+		// But the keys that fn passes on must be the same in each run, so they do not depend on the fence.
+		t := task[T]{fn: fn}
+		t.lastingID = step.bookingKey(0)
+		_, err := execute(ctx, step.bookingKey(run.Fence), &t, []ExecuteOption{On(op), WithRetention(run.Settings.MaxLease)})
+		return t.value, err
 	}
 
 	if outer := callOf(run); outer.op.guarantee != ExactlyOnce {
@@ -105,7 +111,14 @@ func bookUnstored[T any](ctx context.Context, op *Operation, step stepPath, fn f
 // bookingKey returns the key of the ExactlyOnce call of a step. generation tells apart the requests that have had the
 // key of the run. It is 0 if no record knows which runs belong to one request.
 func (p stepPath) bookingKey(generation int64) string {
-	return identity.UUID(p.run.Key.Scope, p.run.Key.ID, "", strconv.FormatInt(generation, 10), p.path)
+	key := lastingKey(p.run)
+	return identity.UUID(key.Scope, key.ID, "", strconv.FormatInt(generation, 10), p.path)
+}
+
+// lastingKey returns the key from which the keys are derived that a run passes on. It is the key of the run's record, unless
+// that changes from run to run.
+func lastingKey(run *engine.Run) driver.Key {
+	return driver.Key{Scope: run.Key.Scope, ID: cmp.Or(callOf(run).lastingID, run.Key.ID)}
 }
 
 // bookingRetention returns how long the outcome of that call is kept.

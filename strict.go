@@ -23,7 +23,7 @@ import (
 //   - a call of this operation that shares its key between the principals of the calls around it, before the call
 //     runs or is stored; see [WithOuterScope] and [WithUniqueKeys];
 //   - a request of idem's clients that would carry a random key out of a run of this operation, before it is sent;
-//     see [ContextWithPurpose]. AtMostOnce allows it, because the function does not run again.
+//     see [ContextWithPurpose]. AtMostOnce and [AfterCommit] allow it, because they run nothing again.
 //
 // The last two do not undo what the function around them has already done. The list will not grow: every other
 // hazard is only reported, with [NoticeHazard].

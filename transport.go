@@ -34,7 +34,11 @@ func CheckResultType[T any](op *Operation) error {
 // store their response to a failure.
 func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
 	c := call{op: op, settings: &op.defaults}
-	return c.stores(engine.DeclaredPermanent, nil) && c.stores(c.Judge(ctx, err), op.runIn(ctx))
+	return c.records(ctx, err)
+}
+
+func (c *call) records(ctx context.Context, err error) bool {
+	return c.stores(engine.DeclaredPermanent, nil) && c.stores(c.Judge(ctx, err), c.op.runIn(ctx))
 }
 
 // FailurePolicy, for authors of transports, returns the policy that decides what happens to a key
@@ -135,19 +139,17 @@ func (b bridged) Prospect(ctx context.Context, isOutcome bool) bridge.Prospect {
 
 // IsTransient implements [bridge.Operation].
 func (b bridged) IsTransient(err error) bool {
+	c := call{op: b.op, settings: &b.op.defaults}
+	kind, _ := c.lenient().classify(context.Background(), err)
+	return kind == KindInfrastructure
+}
+
+// RecordsAnswer implements [bridge.Operation].
+func (b bridged) RecordsAnswer(ctx context.Context, err error) bool {
 	s := b.op.defaults
 	s.strict = false
-	if own := s.classifier; own != nil {
-		s.classifier = func(err error) FailureKind {
-			if kind := own(err); kind != kindReplayableOnly {
-				return kind
-			}
-			return KindUnknown
-		}
-	}
 	c := call{op: b.op, settings: &s}
-	kind, _ := c.classify(context.Background(), err)
-	return kind == KindInfrastructure
+	return c.records(ctx, err)
 }
 
 // IsStrict implements [bridge.Operation].
@@ -217,7 +219,7 @@ func keyOfRun(ctx context.Context) (string, error) {
 	}
 
 	c := attempt.call()
-	if c.op.guarantee == AtMostOnce {
+	if c.op.guarantee == AtMostOnce || attempt.run.Ended() { // a function of AfterCommit does not run again either
 		return "", nil
 	}
 	return "", c.refuseIfStrict(ctx, randomKeyText)

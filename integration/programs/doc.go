@@ -29,4 +29,8 @@
 // request, also during a commit. Then the faults stop, and an operator follows the guides. Each reservation must be
 // booked or released, each payment booked, and each call of Later must have run or be a dead letter. A step may be
 // refused only if a run was interrupted in it, and its booking may have expired since.
+//
+// TestNestingPrograms takes them as well. Its programs have one thread, so they can be compared: calls, steps, StepOn, jobs and
+// AfterCommit nest in three stores, and fail once. Each must pass on the same key in each run, and the program must do the same
+// with and without Strict.
 package programs

@@ -68,3 +68,32 @@ func TestFrozenRunOfLaterLeavesNothingAboutACallThatHasEnded(t *testing.T) {
 		}
 	}
 }
+
+func TestForgetInAnotherProcessErasesAJobButNeverTwoRecords(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	o := newOutbox(t, store)
+	o.failWith(errBrokerDown)
+	testenv.Must(t, o.publish(t.Context(), "13"))
+	o.want(t)
+
+	eraser, scope := stores.Operation(t, "events", store, idem.AtLeastOnce), idem.WithScope("publish")
+	testenv.Must(t, idem.Do(t.Context(), "13", func(context.Context) error { return nil }, idem.On(eraser), scope))
+	record, _, err := eraser.Inspect(t.Context(), "13", scope)
+	testenv.Must(t, err)
+
+	for i, step := range []struct {
+		opts     []idem.KeyOption
+		jobWaits bool
+	}{
+		{[]idem.KeyOption{scope}, true},                           // deletes the other record
+		{[]idem.KeyOption{scope, idem.IfUnchanged(record)}, true}, // is about that record too
+		{[]idem.KeyOption{scope}, false},
+	} {
+		testenv.Must(t, eraser.Forget(t.Context(), "13", step.opts...))
+		_, waits, err := o.op.Inspect(t.Context(), "13", scope)
+		if err != nil || waits != step.jobWaits || storesText(t, store, errBrokerDown.Error()) != step.jobWaits {
+			t.Errorf("after Forget %d: got a job: %v, and %v; want the job and its error: %v", i+1, waits, err, step.jobWaits)
+		}
+	}
+}

@@ -346,3 +346,27 @@ func TestFailureOfLaterSaysIfNoResumeRuns(t *testing.T) {
 		}
 	})
 }
+
+func TestJobThatIsQueuedInTheSecondHalfOfADrainStarts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		events := stores.Operation(t, "events", stores.Memory(t), idem.AtLeastOnce)
+		var sent atomic.Int64
+		publish, err := idem.Later(events, "publish", idem.KeyOf(time.Duration.String), func(_ context.Context, takes time.Duration) error {
+			time.Sleep(takes)
+			sent.Add(1)
+			return nil
+		})
+		testenv.Must(t, errors.Join(err, publish(t.Context(), 8*time.Second)))
+
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		drained := make(chan error)
+		go func() { drained <- events.Drain(ctx) }()
+		time.Sleep(6 * time.Second)
+		testenv.Must(t, errors.Join(publish(t.Context(), time.Second), events.Drain(t.Context()), <-drained))
+		if sent.Load() != 2 {
+			t.Errorf("%d events were sent, want 2", sent.Load())
+		}
+	})
+}

@@ -3,6 +3,7 @@ package apitest_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -314,4 +315,43 @@ func TestBookingWithoutProtectionIsReported(t *testing.T) {
 			t.Errorf("got %d hazards with protection and %d in all, want 0 and 1", before, hazards)
 		}
 	})
+}
+
+// The first run is rolled back after its provider has got the keys.
+func TestKeysThatStepOnPassesOnAreTheSameInEachRunOfATransaction(t *testing.T) {
+	t.Parallel()
+	store, elsewhere := stores.Open(t, testenv.SQLite), newBookkeeper(t)
+	orders, ledger := stores.Operation(t, "orders", store, idem.ExactlyOnce), stores.Operation(t, "ledger", store, idem.ExactlyOnce)
+	passOn := func(ctx context.Context, keys ...string) []string {
+		run, _ := idem.FromContext(ctx)
+		return append(keys, run.StepKey("charge"), run.DownstreamKey("fee"))
+	}
+
+	var runs [][]string
+	for _, failure := range []error{errCut, nil} {
+		err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
+			keys, err := idem.StepOn(ctx, ledger, "outer", func(ctx context.Context) ([]string, error) {
+				keys, err := idem.StepOn(ctx, ledger, "inner", func(ctx context.Context) ([]string, error) { return passOn(ctx), nil })
+				return passOn(ctx, keys...), errors.Join(err, elsewhere.book(ctx))
+			})
+			runs = append(runs, keys)
+			return errors.Join(err, failure)
+		}, idem.On(orders))
+		if !errors.Is(err, failure) {
+			t.Fatalf("got %v, want %v", err, failure)
+		}
+		<-time.After(2 * store.Capabilities().ClockPrecision) // the next run gets another fence
+	}
+
+	// 5e5d2ed has passed these keys on.
+	want := []string{
+		"490096b8-6bf1-825a-8d82-e982791ba1e8", "9ce6138a-86c6-8e11-80b9-d7434a2e1dd1",
+		"b54f18a3-8187-8a9b-be8c-0ea10595be22", "63d84a36-80e6-8776-8dac-9b3cbccb3e91",
+	}
+	if !slices.Equal(runs[0], want) || !slices.Equal(runs[1], want) {
+		t.Errorf("got the keys %q, want %q in both runs", runs, want)
+	}
+	if elsewhere.commits != 1 {
+		t.Errorf("the step on another store has booked %d times, want once", elsewhere.commits)
+	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -380,6 +381,67 @@ func TestStrictStoresTheReplayedFailureOfANestedCallOnlyIfItIsNamed(t *testing.T
 		second, _ := idem.ExecuteResult(t.Context(), "second", order, idem.On(requests))
 		if !first.Recorded || second.Recorded != want {
 			t.Errorf("%v is stored: %v, and its replay: %v; want true and %v", failure, first.Recorded, second.Recorded, want)
+		}
+	}
+}
+
+func TestResumeOnceInAHandlerDoesNotWorkForItsPrincipal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := stores.Memory(t)
+		events, hazards := strictOperation(t, "events", store, idem.AtLeastOnce)
+		sent, failure := 0, errBrokerDown
+		publish, err := idem.Later(events, "publish", idem.KeyOf(strings.Clone), func(ctx context.Context, event string) error {
+			return idem.Do(ctx, "mail "+event, func(context.Context) error {
+				if failure == nil {
+					sent++
+				}
+				return failure
+			}, idem.On(events))
+		})
+		testenv.Must(t, errors.Join(err, publish(t.Context(), "13"), events.Drain(t.Context())))
+
+		failure = nil
+		time.Sleep(time.Hour)
+		testenv.Must(t, idem.Do(t.Context(), "tick", events.ResumeOnce, idem.On(events), idem.WithScope("scheduler")))
+		if sent != 1 || hazards.Load() != 0 {
+			t.Errorf("got %d events and %d hazards, want 1 and 0", sent, hazards.Load())
+		}
+	})
+}
+
+func TestStrictAllowsARandomKeyOnlyAfterTheCommit(t *testing.T) {
+	t.Parallel()
+	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
+		t.Helper()
+		op, _ := strictOperation(t, "orders", store, g)
+		var refusal error
+		testenv.Must(t, idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
+			return idem.AfterCommit(ctx, func(ctx context.Context) { _, refusal = bridge.OutgoingKey(ctx) })
+		}, idem.On(op)))
+
+		if repeats := g == idem.AtLeastOnce; (refusal != nil) != repeats { // without a transaction, AfterCommit does not wait
+			t.Errorf("got %v, want a refusal: %v", refusal, repeats)
+		}
+	})
+}
+
+func TestViolatedDeferredConstraintIsNoFailureOfTheStore(t *testing.T) {
+	t.Parallel()
+	store, db := stores.SQL(t, testenv.Postgres)
+	seats := testenv.UniqueName()
+	db.MustExec("CREATE TABLE " + seats + " (id integer UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+	defer db.MustExec("DROP TABLE " + seats)
+
+	for name, opts := range map[idem.Alias][]idem.OperationOption{
+		"default": nil, "Strict": {idem.Strict()}, "ReplayableOnly": {idem.WithClassifier(idem.ReplayableOnly)},
+	} {
+		err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
+			tx, _ := idemsql.Tx(ctx)
+			return testenv.ErrorOf(tx.ExecContext(ctx, "INSERT INTO "+seats+" VALUES (7), (7)"))
+		}, idem.On(stores.Operation(t, name, store, idem.ExactlyOnce, opts...)))
+		if err == nil || errors.Is(err, idem.ErrStore) {
+			t.Errorf("%s: got %v, want the error of the database", name, err)
 		}
 	}
 }

@@ -23,6 +23,9 @@ type Operation interface {
 	// IsTransient reports whether a mark, a classifier of the program or the default calls err transient. It ignores
 	// idem.ReplayableOnly and idem.Strict, which say that of every error that they do not know.
 	IsTransient(err error) bool
+	// RecordsAnswer is idem.Operation.RecordsContext for an error that stands for a handler's own negative answer. The
+	// program cannot declare such an error, so idem.Strict does not apply to it.
+	RecordsAnswer(ctx context.Context, err error) bool
 	// IsStrict reports whether the operation has idem.Strict.
 	IsStrict() bool
 	// EncodeFailure returns the form in which the operation would store err. named reports whether that form has an

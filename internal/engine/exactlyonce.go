@@ -109,7 +109,7 @@ func (t *transaction) retryOrError(ctx context.Context, c *Call, short, last boo
 			return false, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
 		return false, &Problem{Reason: OutcomeUnknown, RetryAfter: retryAfter, Detail: "the store has not confirmed the end of the transaction", Err: t.err}
-	case !request.IsFinal(t.err) && c.Task.Judge(ctx, t.err) != NotPermanent: // what the function wrote violates a constraint
+	case !request.IsFinal(t.err) && c.Task.IsRefusal(ctx, t.err): // what the function wrote violates a constraint
 		return false, t.err
 	}
 	return false, StoreProblem(ctx, t.err)

@@ -92,6 +92,9 @@ func Unset(key string) bool { return strings.Contains(key, "00000000") && unsetI
 // Later has it, so no such version resumes or gives up these calls.
 const LaterScope = "idem.Later"
 
+// KeylessScope is the scope in which a transport runs a request or a message that has no key. It names no principal.
+const KeylessScope = "without a key"
+
 // Address is a key with its scopes, outermost first, as the program has given them.
 type Address struct {
 	Key    string

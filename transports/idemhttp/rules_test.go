@@ -30,6 +30,16 @@ func TestRules(t *testing.T) {
 	}
 }
 
+func TestRulesHoldWithStrict(t *testing.T) {
+	t.Parallel()
+	for _, g := range stores.Guarantees(testenv.SQLite) {
+		t.Run(g.String(), func(t *testing.T) {
+			t.Parallel()
+			rules.Setup{Open: opener(testenv.SQLite), Guarantee: g, Options: []idem.OperationOption{idem.Strict()}}.Run(t)
+		})
+	}
+}
+
 // onMemory is the setup for tests in which the store makes no difference.
 var onMemory = rules.Setup{Open: memory, Guarantee: idem.AtLeastOnce}
 

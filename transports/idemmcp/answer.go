@@ -11,6 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -76,10 +77,18 @@ func (a answer) outcome(ctx context.Context, op *idem.Operation) ([]byte, error)
 		return nil, handler.NotStored(ctx, op, a.failure)
 	case a.Result != nil && (a.Result.InputRequests != nil || a.Result.RequestState != ""):
 		return nil, handler.NotStored(ctx, op, errInput)
-	case a.failure != nil && !op.RecordsContext(ctx, a.failure):
+	case a.failure != nil && !a.isRecordedBy(ctx, op):
 		return nil, handler.NotStored(ctx, op, a.failure)
 	}
 	return json.Marshal(a)
+}
+
+// isRecordedBy reports whether op stores the failure of the answer.
+func (a answer) isRecordedBy(ctx context.Context, op *idem.Operation) bool {
+	if errors.Is(a.failure, errResult) {
+		return bridge.Of(op).RecordsAnswer(ctx, a.failure)
+	}
+	return op.RecordsContext(ctx, a.failure)
 }
 
 // isPrecondition reports whether e is one of the protocol's ways to say that the request was not

@@ -96,6 +96,9 @@ func (p *protected) replay(ctx context.Context, key string, stored []byte) (a an
 	if err := json.Unmarshal(stored, &a); err != nil || a.Result == nil && a.Error == nil {
 		return p.noAnswer(ctx, key, &idem.Error{Reason: idem.ErrUnreadable, Err: err})
 	}
+	if err := p.output.check(a.Output); err != nil { // the SDK would answer with an error of the protocol
+		return p.unavailable(ctx, key, "response_unreadable", fmt.Errorf("the stored output no longer fits the schema of the tool: %w", err))
+	}
 	if a.Result != nil {
 		if a.Result.Meta == nil {
 			a.Result.Meta = mcp.Meta{}

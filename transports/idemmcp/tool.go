@@ -59,7 +59,7 @@ func AddTool[In, Out any](
 	if err := idem.AdaptOutcomes(op, tool.Name, adaptOutcome[Out]); err != nil {
 		return err
 	}
-	p := &protected{config: c, name: tool.Name, op: op, keyDescription: keyDescription}
+	p := &protected{config: c, name: tool.Name, op: op, keyDescription: keyDescription, output: outputSchemaOf(listed)}
 	mcp.AddTool(server, listed, func(ctx context.Context, req *mcp.CallToolRequest, in In) (*mcp.CallToolResult, any, error) {
 		return p.call(ctx, req, in, func(ctx context.Context) answer { return newAnswer(fn(ctx, req, in)) }).values()
 	})
@@ -85,6 +85,7 @@ type protected struct {
 	name           string
 	op             *idem.Operation
 	keyDescription string // the description of the argument that contains the key
+	output         outputSchema
 	warn           sync.Once
 }
 

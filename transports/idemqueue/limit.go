@@ -67,6 +67,8 @@ func (l *failureLimit) counts(info idem.Info, err error) bool {
 		return problem.Err != nil && !handler.IsTransient(l.op, problem.Err)
 	case ok && !info.Ran:
 		return errors.Is(err, idem.ErrUnreadable)
+	case ok && problem.Final && errors.Is(problem.Reason, idem.ErrOutcomeUnknown): // a nested call waits for a person
+		return true
 	}
 	return !handler.IsTransient(l.op, err)
 }

@@ -163,3 +163,15 @@ func TestLimitBelowOneIsRefused(t *testing.T) {
 		t.Errorf("got %v, want idem.ErrConfig", err)
 	}
 }
+
+func TestNestedOutcomeCountsTowardsTheLimitIfItIsUnknownForGood(t *testing.T) {
+	t.Parallel()
+	for final, want := range map[bool]idemqueue.Action{false: idemqueue.Retry, true: idemqueue.DeadLetter} {
+		c := consume(t, stores.Memory(t), idem.AtLeastOnce, idemqueue.WithMaxFailures(2))
+		c.end = func() error {
+			return fmt.Errorf("charge: %w", &idem.Error{Reason: idem.ErrOutcomeUnknown, Final: final})
+		}
+		c.wants(t, message{Header: "k"}, idemqueue.Retry, 1)
+		c.wants(t, message{Header: "k"}, want, 2)
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/identity"
 )
 
 // Prepare returns a copy of op for use with [Run]. Except under ExactlyOnce, the handler continues
@@ -96,7 +97,7 @@ func Run[R any](
 // WithoutKey returns the arguments of [Run] for a request that has no key, but needs the transaction
 // of an ExactlyOnce operation. Its record only tells whether a commit without a reply has succeeded.
 func WithoutKey(op *idem.Operation) (key string, opts []idem.ExecuteOption) {
-	return rand.Text(), []idem.ExecuteOption{idem.On(op), idem.WithScope("without a key"), idem.WithRetention(time.Minute)}
+	return rand.Text(), []idem.ExecuteOption{idem.On(op), idem.WithScope(identity.KeylessScope), idem.WithRetention(time.Minute)}
 }
 
 // NotStored returns the error that a handler returns if its response is not the outcome of the key.

@@ -1,0 +1,33 @@
+package doors_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/idem-go/idem"
+)
+
+// Of the differences that docs/reference/strict.md lists, the table has one: an error that the program has not declared.
+func TestStrictDiffersOnlyInUndeclaredErrors(t *testing.T) {
+	t.Parallel()
+	eachCell(t, func(t *testing.T, endingName string, c cell) {
+		t.Helper()
+		strict := c.play(t, idem.Strict())
+		if endingName == undeclared {
+			if strict.stored() || strict.unknown() != c.mode.holds {
+				t.Errorf("the record is %v, want that of a transient error", strict.record.State)
+			}
+			return
+		}
+
+		if usual := c.play(t); strict.behaviour() != usual.behaviour() {
+			t.Errorf("with Strict: %s\nwithout:     %s", strict.behaviour(), usual.behaviour())
+		}
+	})
+}
+
+// behaviour describes what does not depend on the time or on chance.
+func (o *observation) behaviour() string {
+	return fmt.Sprintf("first %+v, then listed as %q with the error types %q; retry %+v, which has run: %v",
+		o.first, o.listed, o.errorTypes, o.retry, o.ranAgain)
+}
