@@ -29,7 +29,8 @@ import (
 // [NotRun] with [Operation.Resolve]. The calls of Later have no such limits.
 //
 // Resume leaves a call alone if its caller has received a failure that looks permanent but was not stored; see
-// [ClassifierFunc]. That caller may have paid in another way. A retry continues such a call, and so does NotRun.
+// [ClassifierFunc]. That caller may have paid in another way. A retry continues such a call, and so does NotRun. Under
+// [Strict], an undeclared error is transient, so Resume does finish its call: tell the caller that it is not finished.
 func (op *Operation) Resume(ctx context.Context) error {
 	store, err := op.resumer("Resume")
 	if err != nil {

@@ -79,7 +79,8 @@ func WithKey(from ...KeyFunc) Option {
 //
 // The ID is the key; the key header is ignored. Deliveries are not compared, because senders change
 // the body between tries. Only a 2xx status is final, because senders repeat a delivery after any
-// other. A principal is not required. Check the signature outside the middleware. Later options
+// other. Under ExactlyOnce, [WithRollback] decides instead, and by default a 3xx is committed and
+// replayed. A principal is not required. Check the signature outside the middleware. Later options
 // override these settings.
 func WithWebhook(id KeyFunc) Option {
 	return optionFunc(func(c *config) error {

@@ -3,11 +3,17 @@
 package guide
 
 import (
+	"errors"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 )
 
-type PaymentDeclined struct{}
+type ProviderError struct{ Type, Code string }
+
+func (*ProviderError) Error() string
+
+type PaymentDeclined struct{ Code string }
 
 func (*PaymentDeclined) Error() string
 
