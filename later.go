@@ -302,6 +302,8 @@ func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey
 		if !op.defaults.KeepInput {
 			op.dropLastError(ctx, k, &res.Info)
 		}
+	case res.LeftUnknown: // the engine has reported that, and the call does not run again
+		op.storeLastError(ctx, k, &res.Info, err)
 	default:
 		op.storeLastError(ctx, k, &res.Info, err)
 		var hint []slog.Attr

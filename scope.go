@@ -85,7 +85,10 @@ func collectScopes(ctx context.Context) (scopes []string, repeating bool) {
 	if run == nil {
 		return nil, true
 	}
-	scopes, repeating = collectScopes(run.Parent)
+	repeating = true
+	if !run.Resumed { // a resumed run has the same keys whoever has called ResumeOnce
+		scopes, repeating = collectScopes(run.Parent)
+	}
 
 	c := callOf(run)
 	own := c.callerScopes()
@@ -118,25 +121,13 @@ const sharedKeyText = "a call without a scope is made inside a call that has a p
 	"get each other's outcome: if the key is unique across all of them, pass idem.WithUniqueKeys(); otherwise make the principal " +
 	"a part of the key with idem.JoinKey, or except for Resumable and Later, pass idem.WithOuterScope()"
 
-// principalsAround returns the scopes that say for whom the runs of ctx work. A resumed run does not work for the caller
-// of [Operation.ResumeOnce].
-func principalsAround(ctx context.Context) (scopes []string) {
-	for run := engine.FromContext(ctx); run != nil; run = engine.FromContext(run.Parent) {
-		scopes = append(scopes, callOf(run).callerScopes()...)
-		if run.Resumed {
-			break
-		}
-	}
-	return slices.DeleteFunc(scopes, func(scope string) bool { return scope == identity.KeylessScope })
-}
-
 // checkSharedKey reports a nested call whose key does not depend on the principal of the calls
 // around it. Under [Strict], it also returns an error.
 func (c *call) checkSharedKey(ctx context.Context) error {
 	if c.settings.uniqueKeys || c.wrap != nil && c.wrap.resumed != nil { // a resumed call has its key already
 		return nil
 	}
-	outer := principalsAround(ctx)
+	outer := slices.DeleteFunc(outerScopes(ctx), func(scope string) bool { return scope == identity.KeylessScope })
 	if len(outer) == 0 || len(c.callerScopes()) > 0 || identity.IsUUID(c.key) {
 		return nil
 	}

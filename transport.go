@@ -111,6 +111,13 @@ func init() { //nolint:gochecknoinits // the only way to reach the transports wi
 // bridged implements [bridge.Operation].
 type bridged struct{ op *Operation }
 
+// IsPermanent implements [bridge.Operation].
+func (b bridged) IsPermanent(ctx context.Context, err error) bool {
+	c := call{op: b.op, settings: &b.op.defaults}
+	facts := engine.Facts{Verdict: c.Judge(ctx, err), FollowsRun: b.op.runIn(ctx).FollowsRun()}
+	return facts.Ending() == engine.FailedDomain
+}
+
 // Logger implements [bridge.Operation].
 func (b bridged) Logger() *slog.Logger { return b.op.log() }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/ratelog"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -157,6 +158,20 @@ func TestOnlyALaterFailureOfAJobIsLoggedAsRepeated(t *testing.T) {
 			t.Errorf("got the log %q, want a first failure and a repeated one", log.Lines())
 		}
 	})
+}
+
+func TestJobWithAnUnknownOutcomeIsNotSaidToRunAgain(t *testing.T) {
+	t.Parallel()
+	var log testenv.Log
+	events := newOperation(t, idem.AtLeastOnce, idem.WithLogger(log.Logger()))
+	publish, err := idem.Later(events, "publish", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
+		engine.FromContext(ctx).RefuseStep() // as a step does whose record may have expired
+		return idem.ErrOutcomeUnknown
+	})
+	testenv.Must(t, errors.Join(err, publish(t.Context(), "13"), events.Drain(t.Context())))
+	if len(log.Lines()) != 1 || len(log.Lines(unknownLine)) != 1 {
+		t.Errorf("got the log %q, want only the unknown outcome", log.Lines())
+	}
 }
 
 // verifier remembers what Verify has asked.

@@ -410,6 +410,28 @@ func TestResumeOnceInAHandlerDoesNotWorkForItsPrincipal(t *testing.T) {
 	})
 }
 
+func TestResumedJobInheritsNoScopeFromTheCallerOfResumeOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		events, _ := strictOperation(t, "events", stores.Memory(t), idem.AtLeastOnce)
+		var charged charge
+		failure := errBrokerDown
+		pay, err := idem.Later(events, "pay", idem.KeyOf(strings.Clone), func(ctx context.Context, order string) error {
+			_, err := idem.Execute(ctx, order, charged.run, idem.On(events), idem.WithOuterScope())
+			return errors.Join(err, failure)
+		}, idem.WithScope("acme"))
+		testenv.Must(t, errors.Join(err, pay(t.Context(), "13"), events.Drain(t.Context())))
+
+		failure = nil
+		time.Sleep(time.Hour)
+		testenv.Must(t, idem.Do(t.Context(), "tick", events.ResumeOnce, idem.On(events), idem.WithScope("scheduler")))
+		job, _, err := events.Inspect(t.Context(), "13", idem.WithScope("pay"), idem.WithScope("acme"))
+		if err != nil || !job.Recorded || charged.runs.Load() != 1 {
+			t.Errorf("got %+v, %v and %d charges, want a finished job and one charge", job, err, charged.runs.Load())
+		}
+	})
+}
+
 func TestStrictAllowsARandomKeyOnlyAfterTheCommit(t *testing.T) {
 	t.Parallel()
 	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {

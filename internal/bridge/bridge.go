@@ -18,6 +18,9 @@ type Operation interface {
 	// Prospect returns what becomes of the key if its handler returns now. ctx is the context of the run. isOutcome says
 	// whether the handler returns a response to store, or a transient error.
 	Prospect(ctx context.Context, isOutcome bool) Prospect
+	// IsPermanent reports whether err is the answer to the request of the run in ctx. If an earlier run may have had its
+	// effect, only an error that the program has declared is.
+	IsPermanent(ctx context.Context, err error) bool
 	// Logger returns the logger of the operation.
 	Logger() *slog.Logger
 	// IsTransient reports whether a mark, a classifier of the program or the default calls err transient. It ignores
@@ -46,9 +49,10 @@ type Prospect uint8
 
 // The prospects.
 const (
-	Stored    Prospect = iota // the outcome of this run
-	RunsAgain                 // a free key, so it runs the handler
-	Unknown                   // an unknown outcome
+	Stored       Prospect = iota // the outcome of this run
+	RunsAgain                    // a free key, so it runs the handler
+	Unknown                      // an unknown outcome
+	Unrecognised                 // nothing, because the request has no key
 )
 
 // Carrier is an error in which a transport hands the failure of a handler to package idem.

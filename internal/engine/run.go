@@ -209,6 +209,9 @@ func (r *Run) ending(v Verdict, state runState) Ending {
 
 // ActionAfter returns what happens to the key if the function returns now, with the verdict v.
 func (r *Run) ActionAfter(v Verdict) Action {
+	if r.Fence == 0 { // a run without protection leaves no record
+		return Release
+	}
 	r.mu.Lock()
 	state := r.state
 	state.noEffect = r.hadNoEffect()

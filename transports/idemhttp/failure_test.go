@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
@@ -268,4 +269,42 @@ func TestAnswerToAFailureSaysWhatARetryFinds(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUndeclaredErrorOfALaterRunIsNotCalledFailed(t *testing.T) {
+	t.Parallel()
+	v := onMemory.Serve(t)
+	for _, failure := range []error{context.DeadlineExceeded, errors.New("already paid")} {
+		v.Handler = idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return failure }).ServeHTTP
+		if got := v.Send(rules.Request{Key: "k"}); got.Header.Get("Retry-After") != "1" || !strings.Contains(got.Body, "not finished") {
+			t.Errorf("%v: got %+v, want to hear that the request is not finished", failure, got)
+		}
+	}
+}
+
+func TestNestedErrorThatLeavesTheKeyUnknownAsksForNoRetry(t *testing.T) {
+	t.Parallel()
+	for reason, status := range map[error]int{
+		idem.ErrStore: http.StatusServiceUnavailable, idem.ErrInProgress: http.StatusConflict, idem.ErrOutcomeUnknown: http.StatusConflict,
+	} {
+		v := rules.Setup{Open: memory, Guarantee: idem.AtMostOnce}.Serve(t)
+		v.Handler = failing(v, &idem.Error{Reason: reason, RetryAfter: time.Second})
+		got := v.Send(rules.Request{Key: "k"})
+		got.WantProblem(t, status, "outcome_unknown")
+		if got.Header.Get("Retry-After") != "" {
+			t.Errorf("%v: got Retry-After, although the handler does not run again", reason)
+		}
+	}
+}
+
+func TestRunWithoutProtectionIsNotCalledUnknown(t *testing.T) {
+	t.Parallel()
+	down := func(t *testing.T) driver.Driver {
+		t.Helper()
+		return faults.Inject(memory(t), func(faults.Call) faults.CallFault { return faults.CallFault{Before: true} })
+	}
+	opts := []idem.OperationOption{idem.WithFailOpen(), idem.WithFailurePolicy(idem.PolicyHold), idem.WithLeaseTTL(time.Second)}
+	v := rules.Setup{Open: down, Guarantee: idem.AtLeastOnce, Options: opts}.Serve(t)
+	v.Handler = failing(v, context.DeadlineExceeded)
+	v.Send(rules.Request{Key: "k"}).WantProblem(t, http.StatusInternalServerError, "failed")
 }

@@ -90,20 +90,40 @@ func failedRequest() *refusal {
 // retry finds, because a client that takes the request for declined sends it again with another key.
 func (x *exchange) refusalAfter(err error) *refusal {
 	why := failedRequest()
-	if !x.recorded || x.key == "" {
+	switch x.prospectAfter(err) {
+	case bridge.Unknown:
+		why.code = "outcome_unknown"
+	case bridge.RunsAgain:
+		if err == nil || !errors.Is(err, idem.ErrConfig) && !bridge.Of(x.op).IsPermanent(x, err) {
+			why.title = "The request is not finished; repeat it with the same key"
+			why.retry = time.Second
+		}
+	default:
+	}
+	return why
+}
+
+// refusalAfterNested returns the refusal for a handler that has returned the error of another call; see [isNested].
+func (x *exchange) refusalAfterNested(r *http.Request, err error) *refusal {
+	why := x.refusalFor(r, x.key, err)
+	why.title = nestedTitles[why.code]
+	if x.prospectAfter(err) != bridge.Unknown {
 		return why
 	}
 
-	prospect := bridge.Of(x.op).Prospect(x, err != nil && x.op.RecordsContext(x, err))
-	failsAgain := err != nil && (x.op.Classify(err) == idem.KindDomain || errors.Is(err, idem.ErrConfig))
-	switch {
-	case prospect == bridge.Unknown:
-		why.code = "outcome_unknown"
-	case prospect == bridge.RunsAgain && !failsAgain:
-		why.title = "The request is not finished; repeat it with the same key"
-		why.retry = time.Second
+	why.retry = 0 // the other call may succeed later, but the handler does not run again
+	if why.code != "outcome_unknown" {
+		why.code, why.title = "outcome_unknown", ""
 	}
 	return why
+}
+
+// prospectAfter returns what a retry finds after the failure err, or after a panic if err is nil.
+func (x *exchange) prospectAfter(err error) bridge.Prospect {
+	if x.key == "" {
+		return bridge.Unrecognised
+	}
+	return bridge.Of(x.op).Prospect(x, err != nil && x.op.RecordsContext(x, err))
 }
 
 // refuse sends a problem document instead of a response from the handler.

@@ -135,10 +135,14 @@ func (g *Gateway) unanswered(w http.ResponseWriter, r *http.Request, err error, 
 	if errors.Is(context.Cause(r.Context()), errDraining) {
 		panic(http.ErrAbortHandler) // a browser opens an event stream again after a broken connection, but not after a 502
 	}
+	run, protected := idem.FromContext(r.Context())
+	if protected {
+		logger = logger.With("key", run.Key())
+	}
 	if !errors.Is(err, context.Canceled) && !hasStalled(r) {
 		logger.WarnContext(r.Context(), "the upstream did not answer", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
-	if run, ok := idem.FromContext(r.Context()); ok {
+	if protected {
 		idemhttp.ReportError(w, r, idem.Transient(err))
 		// NoEffect and DoNotRecord cannot fail while the handler is running.
 		if errors.Is(err, errUnreached) {

@@ -328,3 +328,19 @@ func TestFirstResponseHasTheKeyAfterAnInformationalOne(t *testing.T) {
 		}
 	}
 }
+
+func TestLogNamesTheKeyOfARequestThatTheServiceHasNotAnswered(t *testing.T) {
+	t.Parallel()
+	dies := listen(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	for guarantee, unknown := range map[string]int{"at-least-once": 0, "at-most-once": 1} {
+		var log testenv.Log
+		g, err := configured("policy: {guarantee: "+guarantee+"}", dies, stores.Memory(t), &log)
+		testenv.Must(t, err)
+
+		w := send(g, "POST /pay", "{}", "Idempotency-Key: pay-42")
+		if w.Code != http.StatusBadGateway || len(log.Lines("did not answer", "key=pay-42")) != 1 ||
+			len(log.Lines("outcome unknown", "key=pay-42", "EOF")) != unknown {
+			t.Errorf("%s: got %d and the log %q, want 502, the key, and %d lines about an unknown outcome", guarantee, w.Code, log.Lines(), unknown)
+		}
+	}
+}
