@@ -56,6 +56,7 @@ func (c *cutting) everywhereInBatches(t *testing.T, b *bundle, proxy *faults.Pro
 	direct := c.operation(t, c.shared)
 	for n := 1; ; n++ {
 		proxy.Handle(nil)
+		_ = b.db.PingContext(t.Context()) // the last round may have cut the connection after its last message
 		testenv.Must(t, b.db.PingContext(t.Context()))
 		var hit atomic.Bool
 		proxy.Handle(func(m faults.Message) faults.Fault {
