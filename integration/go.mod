@@ -33,6 +33,7 @@ require (
 	github.com/idem-go/idem/codec/protobuf v0.0.0-20261226093145-f2d2383a797d
 	github.com/idem-go/idem/codec/zstd v0.0.0-20261226093145-f2d2383a797d
 	github.com/idem-go/idem/conformance/histories v0.0.0-20261226093145-f2d2383a797d
+	github.com/idem-go/idem/idemotel v0.0.0-00010101000000-000000000000
 	github.com/idem-go/idem/transports/idemasynq v0.0.0-20261226093145-f2d2383a797d
 	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261226093145-f2d2383a797d
 	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261226093145-f2d2383a797d
@@ -69,6 +70,7 @@ require (
 	go.etcd.io/bbolt v1.5.0
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.72.0
 	go.opentelemetry.io/otel/sdk v1.47.0
+	go.opentelemetry.io/otel/sdk/metric v1.47.0
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
 	golang.org/x/tools v0.54.0
 	google.golang.org/api v0.319.0
