@@ -1,4 +1,4 @@
-// Package idem makes operations safe to retry.
+// Package idem makes operations safe to retry. It deduplicates calls by their idempotency key.
 //
 // Nearly every program needs only these names:
 //

@@ -1,3 +1,41 @@
 //go:build snippets
 
 package guide
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+
+	"github.com/jmoiron/sqlx"
+	"github.com/redis/rueidis"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/conformance/kvtest"
+	"github.com/idem-go/idem/driver"
+	idemkv "github.com/idem-go/idem/drivers/kv"
+	idemredis "github.com/idem-go/idem/drivers/redis"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+)
+
+type (
+	Order        struct{ ID string }
+	CardDeclined struct{}
+)
+
+func (*CardDeclined) Error() string
+
+func charge(context.Context, Order) (string, error)
+func sendMail(context.Context) error
+func newBackend(testing.TB) idemkv.Backend
+
+var (
+	ctx              context.Context
+	store            driver.Driver
+	order            Order
+	ErrAccountClosed error
+	mysqlDSN         string
+	db               *sql.DB
+	client           rueidis.Client
+)

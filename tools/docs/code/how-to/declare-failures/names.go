@@ -21,4 +21,5 @@ var (
 	store     driver.Driver
 	payments  *idem.Operation
 	ErrFrozen error
+	err       error
 )
