@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/outcome"
@@ -101,7 +102,7 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	case verdict != engine.AssumedPermanent || !c.stores(engine.DeclaredPermanent, run):
 	case !c.stores(verdict, run):
 		running.reportAmbiguous(ctx, err)
-	case kind == KindUnknown:
+	case kind == KindUnknown && !errors.Is(err, bridge.ErrErrorResult):
 		running.reportUnclassified(ctx, err)
 	}
 	return verdict
@@ -223,7 +224,7 @@ func (c *call) askProgram(err error) FailureKind {
 		return kind
 	case c.op.format.Knows(err):
 		return KindDomain
-	case kind == kindReplayableOnly, c.settings.strict:
+	case kind == kindReplayableOnly, c.settings.strict && !errors.Is(err, bridge.ErrErrorResult):
 		return KindInfrastructure
 	}
 	return KindUnknown

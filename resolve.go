@@ -50,7 +50,8 @@ func IfUnchanged(seen Record) KeyOption { return unchangedOption{fence: seen.Fen
 func IfFence(n int64) KeyOption { return fenceOption(n) }
 
 // Inspect returns the record of a key, and does not change it. ok is false if the store has no
-// record of the key.
+// record of the key. For a call of [Later], pass [WithScope] with the name of its function. Unlike [Operation.Forget],
+// Inspect finds such a call only in a process that has this function.
 func (op *Operation) Inspect(ctx context.Context, key string, opts ...KeyOption) (rec Record, ok bool, err error) {
 	t, err := op.target(ctx, key, opts)
 	if err != nil {

@@ -34,11 +34,7 @@ func CheckResultType[T any](op *Operation) error {
 // store their response to a failure.
 func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
 	c := call{op: op, settings: &op.defaults}
-	return c.records(ctx, err)
-}
-
-func (c *call) records(ctx context.Context, err error) bool {
-	return c.stores(engine.DeclaredPermanent, nil) && c.stores(c.Judge(ctx, err), c.op.runIn(ctx))
+	return c.stores(engine.DeclaredPermanent, nil) && c.stores(c.Judge(ctx, err), op.runIn(ctx))
 }
 
 // FailurePolicy, for authors of transports, returns the policy that decides what happens to a key
@@ -149,14 +145,6 @@ func (b bridged) IsTransient(err error) bool {
 	c := call{op: b.op, settings: &b.op.defaults}
 	kind, _ := c.lenient().classify(context.Background(), err)
 	return kind == KindInfrastructure
-}
-
-// RecordsAnswer implements [bridge.Operation].
-func (b bridged) RecordsAnswer(ctx context.Context, err error) bool {
-	s := b.op.defaults
-	s.strict = false
-	c := call{op: b.op, settings: &s}
-	return c.records(ctx, err)
 }
 
 // IsStrict implements [bridge.Operation].

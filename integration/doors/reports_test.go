@@ -12,7 +12,7 @@ import (
 
 func TestWhatIdemReportsAgreesWithTheRecord(t *testing.T) {
 	t.Parallel()
-	eachCell(t, func(t *testing.T, _ string, c cell) {
+	eachCell(t, func(t *testing.T, endingName string, c cell) {
 		t.Helper()
 		seen := c.play(t)
 		if !c.ending.answers && (seen.stored() || seen.unknown() != c.mode.holds) {
@@ -20,7 +20,7 @@ func TestWhatIdemReportsAgreesWithTheRecord(t *testing.T) {
 		}
 
 		seen.checkLog(t)
-		seen.checkMetrics(t)
+		seen.checkMetrics(t, endingName)
 		seen.checkList(t)
 		seen.checkRetry(t)
 		seen.checkFirstAnswer(t, c.ending)
@@ -51,8 +51,11 @@ func (o *observation) checkLog(t *testing.T) {
 	}
 }
 
-func (o *observation) checkMetrics(t *testing.T) {
+func (o *observation) checkMetrics(t *testing.T, endingName string) {
 	t.Helper()
+	if o.notices["unclassified_error"] > 0 && endingName != undeclared {
+		t.Errorf("the program has no undeclared error, and the log has %+v", o.log)
+	}
 	if n := o.notices["outcome_unknown"]; n > 1 || (n == 1) != o.unknown() {
 		t.Errorf("the record is %v, and the metrics count %d unknown outcomes", o.record.State, n)
 	}

@@ -124,12 +124,12 @@ func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
 	}
 
 	var res response
-	err := outcome.DecodeFromOperator(f.result, &res)
-	if err == nil {
-		err = res.check()
+	const advice = "the key is that of an HTTP request, so enter the status, the headers and the body"
+	if outcome.DecodeFromOperator(f.result, &res) != nil { // the error would name types of this package
+		return fmt.Errorf("%w: %s", ErrWrongKind, advice)
 	}
-	if err != nil {
-		return fmt.Errorf("%w: the key is that of an HTTP request, so enter the status, the headers and the body: %w", ErrWrongKind, err)
+	if err := res.check(); err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrWrongKind, advice, err)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ package bridge
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 )
@@ -26,9 +27,6 @@ type Operation interface {
 	// IsTransient reports whether a mark, a classifier of the program or the default calls err transient. It ignores
 	// idem.ReplayableOnly and idem.Strict, which say that of every error that they do not know.
 	IsTransient(err error) bool
-	// RecordsAnswer is idem.Operation.RecordsContext for an error that stands for a handler's own negative answer. The
-	// program cannot declare such an error, so idem.Strict does not apply to it.
-	RecordsAnswer(ctx context.Context, err error) bool
 	// IsStrict reports whether the operation has idem.Strict.
 	IsStrict() bool
 	// EncodeFailure returns the form in which the operation would store err. named reports whether that form has an
@@ -54,6 +52,10 @@ const (
 	Unknown                      // an unknown outcome
 	Unrecognised                 // nothing, because the request has no key
 )
+
+// ErrErrorResult stands for the result of an MCP tool that only sets IsError. The program cannot declare this error, so
+// idem.Strict does not ask for that, and neither does the log.
+var ErrErrorResult = errors.New("the tool has returned an error result")
 
 // Carrier is an error in which a transport hands the failure of a handler to package idem.
 type Carrier interface {

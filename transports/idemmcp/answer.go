@@ -24,10 +24,7 @@ type answer struct {
 	failure error // why the tool failed; nil if it succeeded
 }
 
-var (
-	errResult = errors.New("the tool has returned an error result")
-	errInput  = errors.New("the tool asks the client for input")
-)
+var errInput = errors.New("the tool asks the client for input")
 
 // newAnswer returns the answer for the return values of a handler. It is the same answer that the
 // SDK would send.
@@ -42,7 +39,7 @@ func newAnswer[Out any](res *mcp.CallToolResult, out Out, err error) answer {
 		res.SetError(err)
 	}
 	if res.IsError {
-		return answer{Result: res, failure: cmp.Or(res.GetError(), errResult)}
+		return answer{Result: res, failure: cmp.Or(res.GetError(), bridge.ErrErrorResult)}
 	}
 	output, err := encodeOutput(out)
 	if err != nil {
@@ -77,18 +74,10 @@ func (a answer) outcome(ctx context.Context, op *idem.Operation) ([]byte, error)
 		return nil, handler.NotStored(ctx, op, a.failure)
 	case a.Result != nil && (a.Result.InputRequests != nil || a.Result.RequestState != ""):
 		return nil, handler.NotStored(ctx, op, errInput)
-	case a.failure != nil && !a.isRecordedBy(ctx, op):
+	case a.failure != nil && !op.RecordsContext(ctx, a.failure):
 		return nil, handler.NotStored(ctx, op, a.failure)
 	}
 	return json.Marshal(a)
-}
-
-// isRecordedBy reports whether op stores the failure of the answer.
-func (a answer) isRecordedBy(ctx context.Context, op *idem.Operation) bool {
-	if errors.Is(a.failure, errResult) {
-		return bridge.Of(op).RecordsAnswer(ctx, a.failure)
-	}
-	return op.RecordsContext(ctx, a.failure)
 }
 
 // isPrecondition reports whether e is one of the protocol's ways to say that the request was not
