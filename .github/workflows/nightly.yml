@@ -26,6 +26,19 @@ jobs:
       - run: make services-down
         if: always()
 
+  # Without the workspace, each module is checked with the oldest libraries that a user can get.
+  vulnerabilities:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache-dependency-path: "**/go.sum"
+      - run: go install golang.org/x/vuln/cmd/govulncheck@latest
+      - run: GOWORK=off RELEASED=1 scripts/each-module govulncheck ./...
+
   test-mongo:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

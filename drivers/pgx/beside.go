@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// RefuseBesideTransaction is a hook for the field PrepareConn of a pool's configuration, which pgx has since version 5.7.6:
+// RefuseBesideTransaction is a hook for the field PrepareConn of a pool's configuration:
 //
 //	config.PrepareConn = idempgx.RefuseBesideTransaction
 //

@@ -5,10 +5,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 )
-
-// The oldest version of pgx that this package accepts lacks package multitracer and pgxpool.ReleaseTracer. So this file finds
-// their exported names by reflection.
 
 // seesBatches reports whether the tracer, which may be nil, is told of the statements in a batch. A multitracer.Tracer has the
 // methods for that even if the tracers in it do not.
@@ -19,7 +17,8 @@ func seesBatches(tracer pgx.QueryTracer) bool {
 	return !slices.ContainsFunc(tracersIn(tracer), func(inner pgx.QueryTracer) bool { return !seesBatches(inner) })
 }
 
-// tracersIn returns the tracers of a multitracer.Tracer, or nil.
+// tracersIn returns the tracers of a multitracer.Tracer, or nil. A type assertion would miss one that a tracer of the program
+// embeds, so it looks for the exported field.
 func tracersIn(tracer pgx.QueryTracer) []pgx.QueryTracer {
 	multi := reflect.Indirect(reflect.ValueOf(tracer))
 	if multi.Kind() != reflect.Struct {
@@ -39,15 +38,7 @@ func tracersIn(tracer pgx.QueryTracer) []pgx.QueryTracer {
 
 // traceRelease tells the tracer of the pool that an acquired connection is no longer held. pgxpool does not do that in Hijack.
 func (p nativePool) traceRelease(conn *pgx.Conn) {
-	tracer := p.pool.Config().ConnConfig.Tracer
-	if tracer == nil {
-		return
+	if tracer, ok := p.pool.Config().ConnConfig.Tracer.(pgxpool.ReleaseTracer); ok {
+		tracer.TraceRelease(p.pool, pgxpool.TraceReleaseData{Conn: conn})
 	}
-	trace := reflect.ValueOf(tracer).MethodByName("TraceRelease")
-	if !trace.IsValid() || trace.Type().NumIn() != 2 || trace.Type().In(0) != reflect.TypeOf(p.pool) || trace.Type().In(1).Name() != "TraceReleaseData" {
-		return
-	}
-	data := reflect.New(trace.Type().In(1)).Elem()
-	data.FieldByName("Conn").Set(reflect.ValueOf(conn))
-	trace.Call([]reflect.Value{reflect.ValueOf(p.pool), data})
 }
