@@ -110,11 +110,11 @@ func (s *Size) Set(text string) error {
 		}
 	}
 
-	if n, err := strconv.ParseInt(size, 0, 0); err == nil {
+	if n, err := strconv.ParseInt(size, 0, 0); err == nil && n >= 0 {
 		*s = Size(n)
 		return nil
 	}
-	if n, err := strconv.ParseFloat(size, 64); err == nil && n == math.Trunc(n) && math.Abs(n) < math.MaxInt { // such as 1e6
+	if n, err := strconv.ParseFloat(size, 64); err == nil && n == math.Trunc(n) && n >= 0 && n < math.MaxInt { // such as 1e6
 		*s = Size(n)
 		return nil
 	}
