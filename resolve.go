@@ -142,31 +142,6 @@ func (op *Operation) Forget(ctx context.Context, key string, opts ...KeyOption) 
 	return t.deleteLastFailure(ctx)
 }
 
-// forgetRecordOrJob forgets the record of the key, or else the call of [Later] that its first scope may name.
-func (t *target) forgetRecordOrJob(ctx context.Context) error {
-	_, found, err := t.inspect(ctx)
-	if found || errors.Is(err, driver.ErrCorrupt) || errors.Is(err, errors.ErrUnsupported) {
-		return t.forget(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	if err := t.erase(ctx); err != nil {
-		return err
-	}
-
-	t.stored, t.later = t.job, true
-	if t.fence != 0 { // the caller has seen a record that is gone, unless that is the call
-		if job, _, err := t.inspect(ctx); err != nil || job.Fence != t.fence {
-			return err
-		}
-	}
-	if err := t.forget(ctx); err != nil {
-		return err
-	}
-	return t.deleteLastFailure(ctx)
-}
-
 // target is the record that [Operation.Inspect], Resolve or Forget reads or changes.
 type target struct {
 	call
@@ -298,6 +273,31 @@ func (t *target) deleteLastFailure(ctx context.Context) error {
 		return e
 	}
 	return nil
+}
+
+// forgetRecordOrJob forgets the record of the key, or else the call of [Later] that its first scope may name.
+func (t *target) forgetRecordOrJob(ctx context.Context) error {
+	_, found, err := t.inspect(ctx)
+	if found || errors.Is(err, driver.ErrCorrupt) || errors.Is(err, errors.ErrUnsupported) {
+		return t.forget(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if err := t.erase(ctx); err != nil {
+		return err
+	}
+
+	t.stored, t.later = t.job, true
+	if t.fence != 0 { // the caller has seen a record that is gone, unless that is the call
+		if job, _, err := t.inspect(ctx); err != nil || job.Fence != t.fence {
+			return err
+		}
+	}
+	if err := t.forget(ctx); err != nil {
+		return err
+	}
+	return t.deleteLastFailure(ctx)
 }
 
 func (t *target) forget(ctx context.Context) error {

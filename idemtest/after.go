@@ -124,7 +124,7 @@ func (s *store) Schedule(ctx context.Context, claim driver.ClaimParams) (driver.
 
 	p.world.update(func() {
 		p.world.scheduled = true
-		p.logKey(claim.Key, "stores the call%s in the transaction", ofStep(claim.Key))
+		p.logKeyf(claim.Key, "stores the call%s in the transaction", ofStep(claim.Key))
 	})
 	return scheduler.Schedule(context.WithoutCancel(ctx), claim)
 }

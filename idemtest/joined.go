@@ -36,7 +36,7 @@ func (w *world) findCommits() {
 			case committed:
 				w.commit(call.pending)
 			case call.process.dead:
-				call.process.logKey(call.claim.Key, "the joined call is rolled back")
+				call.process.logKeyf(call.claim.Key, "the joined call is rolled back")
 			default:
 				w.joined = append(w.joined, call)
 			}

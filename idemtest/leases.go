@@ -86,7 +86,7 @@ func (p *Process) findOwner(claim driver.ClaimParams) (res driver.ClaimResult, r
 		p.refusals++
 		waits = p.duplicate && p.refusals > 1
 		if p.refusals == 1 {
-			p.logKey(claim.Key, "finds the key%s in progress", ofStep(claim.Key))
+			p.logKeyf(claim.Key, "finds the key%s in progress", ofStep(claim.Key))
 		}
 	})
 
@@ -112,14 +112,14 @@ func (p *Process) noteClaim(claim driver.ClaimParams, res driver.ClaimResult) {
 			w.resumable = w.resumable || laterName(claim.Key) == "" && len(claim.Input) > 0
 			w.owners[claim.Key] = owner{p, claim}
 			if step == "" {
-				p.logKey(claim.Key, "claims the key")
+				p.logKeyf(claim.Key, "claims the key")
 			}
 		case driver.DecisionCompleted:
 			w.replayed = w.replayed || step != ""
-			p.logKey(claim.Key, "finds the outcome%s", step)
+			p.logKeyf(claim.Key, "finds the outcome%s", step)
 		case driver.DecisionUncertain:
 			w.unknown[claim.Key] = true
-			p.logKey(claim.Key, "finds an unknown outcome%s", step)
+			p.logKeyf(claim.Key, "finds an unknown outcome%s", step)
 		default:
 		}
 	})
@@ -131,7 +131,7 @@ func (p *Process) noteEnd(key driver.Key, what string, err error) {
 			delete(p.world.owners, key)
 		}
 		if err == nil {
-			p.logKey(key, "%s%s", what, ofStep(key))
+			p.logKeyf(key, "%s%s", what, ofStep(key))
 		}
 	})
 }

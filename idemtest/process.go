@@ -204,7 +204,7 @@ func (p *Process) logf(format string, args ...any) {
 	p.world.timeline = append(p.world.timeline, fmt.Sprintf("process %d  ", p.number)+fmt.Sprintf(format, args...))
 }
 
-// logKey is like logf for an event of a record, and names its operation.
-func (p *Process) logKey(key driver.Key, format string, args ...any) {
+// logKeyf is like logf for an event of a record, and names its operation.
+func (p *Process) logKeyf(key driver.Key, format string, args ...any) {
 	p.logf("%s: %s", operationOf(key), fmt.Sprintf(format, args...))
 }

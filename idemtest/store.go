@@ -61,7 +61,7 @@ func (s *store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 		return driver.ResolveResult{}, err
 	}
 	if w := s.process.world; !w.isBookkeeping(p.Key) {
-		w.update(func() { s.process.logKey(p.Key, "resolves the key%s: %v", ofStep(p.Key), p.Action) })
+		w.update(func() { s.process.logKeyf(p.Key, "resolves the key%s: %v", ofStep(p.Key), p.Action) })
 	}
 	return resolver.Resolve(ctx, p)
 }

@@ -51,18 +51,10 @@ func mustOf(t *testing.T) func(error) {
 	return func(err error) { testenv.Must(t, err) }
 }
 
-// recovered calls f, and returns errPanicked if it panics.
-func recovered(f func() error) (err error) {
-	defer recoverAs(&err)
-	return f()
-}
-
 func callExecute(t *testing.T, op *idem.Operation, fn work) reply {
 	t.Helper()
-	var res idem.Result[struct{}]
-	err := recovered(func() (err error) {
-		res, err = idem.ExecuteResult(t.Context(), key, func(ctx context.Context) (struct{}, error) { return struct{}{}, fn(ctx) }, idem.On(op))
-		return err
+	res, err := recovered(func() (idem.Result[struct{}], error) {
+		return idem.ExecuteResult(t.Context(), key, func(ctx context.Context) (struct{}, error) { return struct{}{}, fn(ctx) }, idem.On(op))
 	})
 	return reply{status: fmt.Sprintf("%T", err), unknown: errors.Is(err, idem.ErrOutcomeUnknown), replayed: res.Replayed}
 }
@@ -70,11 +62,12 @@ func callExecute(t *testing.T, op *idem.Operation, fn work) reply {
 func post(r route) client {
 	return func(t *testing.T, op *idem.Operation, fn work) reply {
 		t.Helper()
-		w := httptest.NewRecorder()
-		if err := recovered(func() error {
+		w, err := recovered(func() (*httptest.ResponseRecorder, error) {
+			w := httptest.NewRecorder()
 			r(protection(mustOf(t), op), fn).ServeHTTP(w, newRequest())
-			return nil
-		}); err != nil {
+			return w, nil
+		})
+		if err != nil {
 			return reply{status: err.Error()}
 		}
 
@@ -115,11 +108,8 @@ func deliver(t *testing.T, op *idem.Operation, fn work) reply {
 	handle, err := idemqueue.Handler(op, "book", idem.KeyOf(itself), func(ctx context.Context, _ string) error { return fn(ctx) })
 	testenv.Must(t, err)
 
-	var d idemqueue.Decision
-	if err := recovered(func() error {
-		d = handle(t.Context(), key)
-		return nil
-	}); err != nil {
+	d, err := recovered(func() (idemqueue.Decision, error) { return handle(t.Context(), key), nil })
+	if err != nil {
 		return reply{status: err.Error()}
 	}
 	return reply{status: d.Action.String(), unknown: errors.Is(d.Err, idem.ErrOutcomeUnknown), replayed: errors.As(d.Err, new(*idem.ReplayedError))}
@@ -131,9 +121,8 @@ func callTool(declinesInResult bool) client {
 		t.Helper()
 		server := mcp.NewServer(&mcp.Implementation{Name: "shop"}, nil)
 		server.AddReceivingMiddleware(func(next mcp.MethodHandler) mcp.MethodHandler {
-			return func(ctx context.Context, method string, req mcp.Request) (res mcp.Result, err error) {
-				defer recoverAs(&err)
-				return next(ctx, method, req)
+			return func(ctx context.Context, method string, req mcp.Request) (mcp.Result, error) {
+				return recovered(func() (mcp.Result, error) { return next(ctx, method, req) })
 			}
 		})
 		order := func(ctx context.Context, _ *mcp.CallToolRequest, _ struct{}) (*mcp.CallToolResult, struct{}, error) {

@@ -190,20 +190,22 @@ func (s grpcService) UnaryCall(ctx context.Context, _ *pb.SimpleRequest) (*pb.Si
 
 var errPanicked = errors.New("the handler has panicked")
 
-// recoverAs is deferred where a server would end the process after a panic.
-func recoverAs(err *error) {
-	if recover() != nil {
-		*err = errPanicked
-	}
+// recovered calls f, and returns errPanicked if it panics.
+func recovered[T any](f func() (T, error)) (value T, err error) {
+	defer func() {
+		if recover() != nil {
+			err = errPanicked
+		}
+	}()
+	return f()
 }
 
 func grpcClient(must func(error), op *idem.Operation, fn work) func(context.Context) error {
 	protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{procedure: op},
 		idemgrpc.WithoutPrincipal(), idemgrpc.WithLogger(loggerOf(op)))
 	must(err)
-	recovery := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (res any, err error) {
-		defer recoverAs(&err)
-		return next(ctx, req)
+	recovery := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+		return recovered(func() (any, error) { return next(ctx, req) })
 	}
 	server := grpc.NewServer(grpc.ChainUnaryInterceptor(recovery, protect))
 	pb.RegisterTestServiceServer(server, grpcService{fn: fn})

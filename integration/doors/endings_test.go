@@ -116,8 +116,12 @@ type observation struct {
 }
 
 type logLine struct {
-	Level, Msg, Operation, Key, Error string
-	Fence                             int64
+	Level     string `json:"level"`
+	Msg       string `json:"msg"`
+	Operation string `json:"operation"`
+	Key       string `json:"key"`
+	Fence     int64  `json:"fence"`
+	Error     string `json:"error"`
 }
 
 // play sends the request, looks at its traces, and lets another process handle its retry.

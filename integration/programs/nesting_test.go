@@ -99,11 +99,11 @@ func newNode(r *rand.Rand, path string, around nesting) *node {
 }
 
 func (n *node) String() string {
-	text := fmt.Sprintf("%s: %s in store %d, failing with %v\n", n.path, n.form, n.place, n.failure)
+	lines := []string{fmt.Sprintf("%s: %s in store %d, failing with %v", n.path, n.form, n.place, n.failure)}
 	for _, child := range n.children {
-		text += child.String()
+		lines = append(lines, child.String())
 	}
-	return text
+	return strings.Join(lines, "\n")
 }
 
 // nestingPlay is one performance of a program.

@@ -131,7 +131,7 @@ func (x *exchange) answer(w http.ResponseWriter, r *http.Request, err error) {
 		if !x.rec.discard() {
 			x.rendered = true
 			x.cut = !x.rec.complete()
-			x.logger.ErrorContext(r.Context(), "idemhttp: the handler failed after its response was sent", handler.KeyAttr(x.key), "error", err)
+			handler.LoggerFor(x.logger, x.key).ErrorContext(r.Context(), "idemhttp: the handler failed after its response was sent", "error", err)
 			return
 		}
 		w = &x.rec // w may be a middleware that is still in the middle of the discarded response, for example compressing it

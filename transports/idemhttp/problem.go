@@ -48,6 +48,9 @@ type Problem struct {
 // typePrefix is the beginning of every Problem.Type.
 const typePrefix = "tag:idem-go,2026:problem:"
 
+// codeUnknown is the code of an unknown outcome, which has several statuses.
+const codeUnknown = "outcome_unknown"
+
 // titles maps each code to the title of its problem.
 var titles = map[string]string{
 	"key_missing":         "The request needs an idempotency key",
@@ -56,7 +59,7 @@ var titles = map[string]string{
 	"body_too_large":      "The request body is too large",
 	"forbidden":           "The request is not allowed",
 	"in_progress":         "A request with this idempotency key is in progress",
-	"outcome_unknown":     "The outcome of the request with this idempotency key is unknown",
+	codeUnknown:           "The outcome of the request with this idempotency key is unknown",
 	"key_expired":         "The response to this idempotency key is no longer kept",
 	"response_omitted":    "The response to this idempotency key was not kept",
 	"key_reused":          "The idempotency key was used for another request",
@@ -69,8 +72,8 @@ var titles = map[string]string{
 
 // nestedTitles replace titles if the problem is that of a call inside the handler.
 var nestedTitles = map[string]string{
-	"in_progress":     "Another operation that this request needs is in progress",
-	"outcome_unknown": "The outcome of another operation that this request needs is unknown",
+	"in_progress": "Another operation that this request needs is in progress",
+	codeUnknown:   "The outcome of another operation that this request needs is unknown",
 }
 
 // refusal says why the middleware answers a request itself.
@@ -92,7 +95,7 @@ func (x *exchange) refusalAfter(err error) *refusal {
 	why := failedRequest()
 	switch x.prospectAfter(err) {
 	case bridge.Unknown:
-		why.code = "outcome_unknown"
+		why.code = codeUnknown
 	case bridge.RunsAgain:
 		if err == nil || !errors.Is(err, idem.ErrConfig) && !bridge.Of(x.op).IsPermanent(x, err) {
 			why.title = "The request is not finished; repeat it with the same key"
@@ -112,8 +115,8 @@ func (x *exchange) refusalAfterNested(r *http.Request, err error) *refusal {
 	}
 
 	why.retry = 0 // the other call may succeed later, but the handler does not run again
-	if why.code != "outcome_unknown" {
-		why.code, why.title = "outcome_unknown", ""
+	if why.code != codeUnknown {
+		why.code, why.title = codeUnknown, ""
 	}
 	return why
 }
@@ -197,7 +200,7 @@ func (c *config) misconfigured(r *http.Request, key string, err error) *refusal 
 // if the request has none.
 func (c *config) log(r *http.Request, key string, err error) {
 	if r.Context().Err() == nil {
-		c.logger.ErrorContext(r.Context(), "idemhttp: the request failed", "method", r.Method, "path", r.URL.Path, handler.KeyAttr(key), "error", err)
+		handler.LoggerFor(c.logger, key).ErrorContext(r.Context(), "idemhttp: the request failed", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
 }
 
@@ -211,7 +214,7 @@ type answer struct {
 // answers contains the answer for each reason. The last one is for all other reasons.
 var answers = []answer{
 	{idem.ErrInProgress, http.StatusConflict, "in_progress"},
-	{idem.ErrOutcomeUnknown, http.StatusConflict, "outcome_unknown"},
+	{idem.ErrOutcomeUnknown, http.StatusConflict, codeUnknown},
 	{idem.ErrMismatch, http.StatusUnprocessableEntity, "key_reused"},
 	{idem.ErrKeyExpired, http.StatusConflict, "key_expired"},
 	{idem.ErrResultOmitted, http.StatusConflict, "response_omitted"},

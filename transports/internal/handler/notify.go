@@ -14,11 +14,11 @@ func Notify(ctx context.Context, op *idem.Operation, kind idem.NoticeKind, name 
 	bridge.Of(op).Notify(ctx, uint8(kind), bridge.Call{Name: name, Key: info.Key, Fence: info.Fence, Attempt: info.Attempt}, reason)
 }
 
-// KeyAttr returns the attribute by which an operator finds the log lines of a request. If the key is empty, so is the
-// attribute, and the log leaves it out.
-func KeyAttr(key string) slog.Attr {
+// LoggerFor returns a logger whose lines have the key of a request, by which an operator finds them. The key is empty if the
+// request has none.
+func LoggerFor(l *slog.Logger, key string) *slog.Logger {
 	if key == "" {
-		return slog.Attr{}
+		return l
 	}
-	return slog.String("key", key)
+	return l.With("key", key)
 }

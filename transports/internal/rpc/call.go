@@ -79,7 +79,7 @@ func (i *Interceptor[Req, Res]) run(
 	stored, answered, err := handler.Run(ctx, storedKey, func(ctx context.Context) (Response, error) {
 		a = i.answerOf(handle(ctx))
 		if a.failure != nil && a.status.GetCode() == int32(code.Code_INTERNAL) { // the client does not learn the cause
-			i.Logger.ErrorContext(ctx, i.pkg+": the handler failed", handler.KeyAttr(key), "error", a.failure)
+			handler.LoggerFor(i.Logger, key).ErrorContext(ctx, i.pkg+": the handler failed", "error", a.failure)
 		}
 		if !i.isOutcome(ctx, op, a) {
 			return Response{}, handler.NotStored(ctx, op, cmp.Or(a.failure, a.err))
@@ -107,7 +107,7 @@ func (i *Interceptor[Req, Res]) fail(ctx context.Context, key string, err error)
 		s = statusOf(e)
 	}
 	if c := code.Code(s.GetCode()); c == code.Code_INTERNAL || c == code.Code_UNAVAILABLE {
-		i.Logger.ErrorContext(ctx, i.pkg+": the client got no answer of the handler", handler.KeyAttr(key), "error", err)
+		handler.LoggerFor(i.Logger, key).ErrorContext(ctx, i.pkg+": the client got no answer of the handler", "error", err)
 	}
 	return i.protocol.Error(s)
 }
