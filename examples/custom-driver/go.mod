@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261226093145-f2d2383a797d
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261226093145-f2d2383a797d
+	github.com/idem-go/idem v0.0.0-20261226145631-d1978e8db2b2
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261226145631-d1978e8db2b2
 	go.etcd.io/bbolt v1.5.0
 )
 
