@@ -113,6 +113,36 @@ func TestClaimOutlastsTheDeadlinesOfOtherRequestsOnItsConnection(t *testing.T) {
 	})
 }
 
+func TestManyCallersThatLeaveASlowStoreLeaveNoUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const callers = 100 // one after another, their revocations would outlast the lease
+		slow := func(_ context.Context, do func() error) error {
+			time.Sleep(time.Second)
+			return do()
+		}
+		store := newSpy(t)
+		store.claims = slices.Repeat([]hook{unanswered}, callers)
+		store.set(&store.releases, slow)
+		op := operationOn(t, store, idem.AtMostOnce)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		for i := range callers {
+			go func() { _, _ = idem.Execute(ctx, strconv.Itoa(i), new(charge).run, idem.On(op)) }()
+		}
+		time.Sleep(idem.DefaultLeaseTTL + time.Second)
+
+		for i := range callers {
+			if _, err := idem.Execute(t.Context(), strconv.Itoa(i), new(charge).run, idem.On(op)); err != nil {
+				t.Errorf("the function has never run, and its retry gets %v", err)
+				break
+			}
+		}
+		testenv.Must(t, op.Drain(t.Context()))
+	})
+}
+
 func TestClaimsOfCallersThatHaveLeftAreRevokedOneAtATime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
