@@ -12,8 +12,12 @@ import (
 )
 
 const (
-	sweepTime = time.Second           // how long a sweep may wait for a connection, and how long it may take then
+	sweepTime = time.Second           // how long a sweep may wait for a connection, and how long it may take then to delete records
 	sweepWait = 50 * time.Millisecond // how long it may take on SQLite, where a sweep waits for other processes
+
+	// tailTime is how long a sweep may take for steps and tombstones. They need so many round trips that a distant server
+	// would exceed sweepTime although it is healthy.
+	tailTime = 5 * time.Second
 )
 
 // sweepIsDue returns true with probability 1/n, where n is set by [WithSweep].
@@ -42,7 +46,7 @@ func (s executor) sweepJoined(ctx context.Context) error {
 	switch {
 	case !s.sweepIsDue():
 	case s.dialect.SingleWriter:
-		_, err := s.sweepFrom(context.WithoutCancel(ctx), sweepCursor{})
+		_, err := s.sweepFrom(context.WithoutCancel(ctx), sweepCursor{}, func() {})
 		return err
 	case s.sweeps.joined.CompareAndSwap(false, true):
 		go func() { //nolint:contextcheck,gosec // ctx carries the transaction
@@ -64,11 +68,11 @@ func (s *Store) sweepFile(ctx context.Context) {
 
 	ctx, cancel = context.WithTimeout(ctx, sweepWait)
 	defer cancel()
-	_, _ = executor{Store: s}.sweepFrom(ctx, sweepCursor{})
+	_, _ = executor{Store: s}.sweepFrom(ctx, sweepCursor{}, func() {})
 }
 
-// sweepServer sweeps on one connection, and waits until the sweep or ctx has ended. The sweep does not end with ctx: its
-// statement would go on anyway, and nobody would notice that it is slow.
+// sweepServer sweeps on one connection, and waits until the sweep or ctx has ended, for at most sweepTime. The sweep does
+// not end with ctx: its statement would go on anyway, and nobody would notice that it is slow.
 func (s *Store) sweepServer(ctx context.Context) {
 	if s.sweeps.paused() {
 		return
@@ -92,26 +96,29 @@ func (s *Store) sweepServer(ctx context.Context) {
 	}()
 	select {
 	case <-done:
+	case <-time.After(sweepTime):
 	case <-ctx.Done():
 	}
 }
 
-// sweepAndClose sweeps on the connection of to, for at most sweepTime.
+// sweepAndClose sweeps on the connection of to, within sweepTime and then tailTime.
 func (s *Store) sweepAndClose(ctx context.Context, to sender) {
 	defer func() {
 		if panicked := recover(); panicked != nil { // no caller could recover it in this goroutine
 			s.log.Logger().ErrorContext(ctx, "idemsql: the client has panicked while expired records were deleted", "panic", panicked)
 		}
 	}()
-	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	limit := time.AfterFunc(sweepTime, cancel)
+	defer limit.Stop()
 	defer to.close(ctx)
 
 	var from sweepCursor
 	if !s.place.Varies() { // otherwise each sweep may be in the table of another tenant
 		from = s.sweeps.start()
 	}
-	next, err := executor{Store: s, conn: to.borrowed}.sweepFrom(ctx, from)
+	next, err := executor{Store: s, conn: to.borrowed}.sweepFrom(ctx, from, func() { limit.Reset(tailTime) })
 	if err == nil {
 		s.sweeps.advance(from, next)
 	} else if ctx.Err() != nil && s.sweeps.pause() {
@@ -121,8 +128,9 @@ func (s *Store) sweepAndClose(ctx context.Context, to sender) {
 }
 
 // sweepFrom deletes twice as many expired records as claims add between two sweeps, and handles as many reminders. It
-// returns where the next sweep begins. Steps come after records, because their keys have to be deleted first.
-func (s executor) sweepFrom(ctx context.Context, from sweepCursor) (next sweepCursor, err error) {
+// returns where the next sweep begins. Steps come after records, because their keys have to be deleted first. It calls
+// beginTail between the two.
+func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beginTail func()) (next sweepCursor, err error) {
 	var now int64
 	var record, link, reminder sql.NullInt64
 	a := &row.Args{param.PurgeFrom: from.records, param.ReviewFrom: from.links, param.RemindFrom: from.reminders}
@@ -142,6 +150,7 @@ func (s executor) sweepFrom(ctx context.Context, from sweepCursor) (next sweepCu
 		next.records = record.Int64
 	}
 
+	beginTail()
 	if next.links, err = sweepBatches(ctx, s.reviewLinks, link, now, limit-purged); err != nil {
 		return sweepCursor{}, err
 	}
