@@ -62,6 +62,13 @@ func sendTime(outcome []byte) time.Duration {
 	return time.Duration(len(outcome)>>20) * perMiB
 }
 
+// sendTimeInTransaction is sendTime for an ExactlyOnce call. It allows for a link of 50 kB a second, because no lease runs out
+// meanwhile, and a transaction that is given up runs its function again with the same limit.
+func sendTimeInTransaction(outcome []byte) time.Duration {
+	const perByte, longest = 20 * time.Microsecond, 30 * time.Second
+	return max(sendTime(outcome), min(time.Duration(len(outcome))*perByte, longest))
+}
+
 // completed returns the answer to a completion that was written at the time now.
 func (s *Store) completed(p *driver.CompleteParams, now int64) driver.CompleteResult {
 	return driver.CompleteResult{CompletedAt: row.Time(now), LifeLeft: driver.RoundUp(p.Retention, s.dialect.Unit)}

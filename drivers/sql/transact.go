@@ -170,7 +170,7 @@ func (s *Store) runAndCommit(
 	}
 	finishing, stop := o.finishing(p.Lease)
 	defer stop()
-	o.conn.Extend(sendTime(c.Outcome))
+	o.conn.Extend(sendTimeInTransaction(c.Outcome))
 	in := o.executor()
 	in.scheduled = t.scheduled.Load()
 	if pipe, ok := o.pipelineFor(&c); ok {
