@@ -40,7 +40,7 @@ var inspectingCases = []testCase{
 	},
 	{
 		"inspecting/lists-by-state",
-		"List with a state returns the records that are in this state now, and no others. SkipCompleted leaves out only completed records.",
+		"List with a state returns the records that are in this state now, and no others; SkipCompleted leaves out only completed records.",
 		needs{declaresLeases, lister}, listsByState,
 	},
 	{
