@@ -34,7 +34,7 @@ var inspectingCases = []testCase{
 	},
 	{
 		"inspecting/lists-every-record",
-		"List returns all records of a scope page by page, each at least once, and those of all scopes if none is given." +
+		"List returns all records of a scope page by page, each at least once, and those of all scopes if none is given;" +
 			" KeySpace leaves out none of that key space.",
 		needs{declaresLeases, lister}, listsEveryRecord,
 	},
