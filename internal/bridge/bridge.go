@@ -47,10 +47,9 @@ type Prospect uint8
 
 // The prospects.
 const (
-	Stored       Prospect = iota // the outcome of this run
-	RunsAgain                    // a free key, so it runs the handler
-	Unknown                      // an unknown outcome
-	Unrecognised                 // nothing, because the request has no key
+	Stored    Prospect = iota // the outcome of this run
+	RunsAgain                 // a free key, so it runs the handler
+	Unknown                   // an unknown outcome
 )
 
 // ErrErrorResult stands for the result of an MCP tool that only sets IsError. The program cannot declare this error, so

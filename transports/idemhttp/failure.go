@@ -30,8 +30,8 @@ type FailureRenderer func(w http.ResponseWriter, r *http.Request, err error)
 //   - after any other failure, a problem document with status 500. If a retry runs the handler, it
 //     has Retry-After, except after [idem.ErrConfig].
 //
-// If the run leaves the outcome of the key unknown, each of these problem documents has the code
-// outcome_unknown, and no Retry-After.
+// If the run leaves the outcome of the key unknown, a problem document with status 500 has the code
+// outcome_unknown instead of failed.
 //
 // What the handler wrote before it failed is discarded. If the client already has a part of it, the
 // connection is aborted, so that the client can tell that the response is incomplete.
@@ -139,7 +139,9 @@ func (x *exchange) answer(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	switch {
 	case isNested(err):
-		x.refuse(w, r, x.refusalAfterNested(r, err))
+		why := x.refusalFor(r, x.key, err)
+		why.title = nestedTitles[why.code]
+		x.refuse(w, r, why)
 	case x.renderer != nil && x.op.Classify(err) == idem.KindDomain:
 		x.rendered = true
 		x.renderer(w, r, err)

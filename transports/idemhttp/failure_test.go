@@ -282,21 +282,6 @@ func TestUndeclaredErrorOfALaterRunIsNotCalledFailed(t *testing.T) {
 	}
 }
 
-func TestNestedErrorThatLeavesTheKeyUnknownAsksForNoRetry(t *testing.T) {
-	t.Parallel()
-	for reason, status := range map[error]int{
-		idem.ErrStore: http.StatusServiceUnavailable, idem.ErrInProgress: http.StatusConflict, idem.ErrOutcomeUnknown: http.StatusConflict,
-	} {
-		v := rules.Setup{Open: memory, Guarantee: idem.AtMostOnce}.Serve(t)
-		v.Handler = failing(v, &idem.Error{Reason: reason, RetryAfter: time.Second})
-		got := v.Send(rules.Request{Key: "k"})
-		got.WantProblem(t, status, "outcome_unknown")
-		if got.Header.Get("Retry-After") != "" {
-			t.Errorf("%v: got Retry-After, although the handler does not run again", reason)
-		}
-	}
-}
-
 func TestRunWithoutProtectionIsNotCalledUnknown(t *testing.T) {
 	t.Parallel()
 	down := func(t *testing.T) driver.Driver {

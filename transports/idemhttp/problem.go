@@ -93,7 +93,11 @@ func failedRequest() *refusal {
 // retry finds, because a client that takes the request for declined sends it again with another key.
 func (x *exchange) refusalAfter(err error) *refusal {
 	why := failedRequest()
-	switch x.prospectAfter(err) {
+	if x.key == "" {
+		return why
+	}
+
+	switch bridge.Of(x.op).Prospect(x, err != nil && x.op.RecordsContext(x, err)) {
 	case bridge.Unknown:
 		why.code = codeUnknown
 	case bridge.RunsAgain:
@@ -101,32 +105,9 @@ func (x *exchange) refusalAfter(err error) *refusal {
 			why.title = "The request is not finished; repeat it with the same key"
 			why.retry = time.Second
 		}
-	default:
+	case bridge.Stored:
 	}
 	return why
-}
-
-// refusalAfterNested returns the refusal for a handler that has returned the error of another call; see [isNested].
-func (x *exchange) refusalAfterNested(r *http.Request, err error) *refusal {
-	why := x.refusalFor(r, x.key, err)
-	why.title = nestedTitles[why.code]
-	if x.prospectAfter(err) != bridge.Unknown {
-		return why
-	}
-
-	why.retry = 0 // the other call may succeed later, but the handler does not run again
-	if why.code != codeUnknown {
-		why.code, why.title = codeUnknown, ""
-	}
-	return why
-}
-
-// prospectAfter returns what a retry finds after the failure err, or after a panic if err is nil.
-func (x *exchange) prospectAfter(err error) bridge.Prospect {
-	if x.key == "" {
-		return bridge.Unrecognised
-	}
-	return bridge.Of(x.op).Prospect(x, err != nil && x.op.RecordsContext(x, err))
 }
 
 // refuse sends a problem document instead of a response from the handler.
