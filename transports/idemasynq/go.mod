@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20261226151011-b359e1127f29
+	github.com/idem-go/idem v0.0.0-20261226153609-78bae099a471
 )
 
 require (

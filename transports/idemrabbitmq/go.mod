@@ -2,7 +2,7 @@ module github.com/idem-go/idem/transports/idemrabbitmq
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261226151011-b359e1127f29
+require github.com/idem-go/idem v0.0.0-20261226153609-78bae099a471
 
 require github.com/rabbitmq/amqp091-go v1.10.0
 
