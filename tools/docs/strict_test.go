@@ -63,7 +63,14 @@ func TestExamplesOfTheReferenceLogNoWarning(t *testing.T) {
 
 	args := append([]string{"test", "-v", "-vet=off", "-run", "^Example"}, slices.Compact(packages)...)
 	out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
-	if text := string(out); err != nil || !strings.Contains(text, "--- PASS: Example") || strings.Contains(text, " WARN ") || strings.Contains(text, " ERROR ") {
+
+	// The examples of Resolve and WithReconcile leave an outcome unknown on purpose.
+	const expected = " WARN idem: outcome unknown operation=transfers key=tx-1 "
+	if n := strings.Count(string(out), expected); n != 2 {
+		t.Errorf("got %d lines with %q, want 2", n, expected)
+	}
+	text := strings.ReplaceAll(string(out), expected, "")
+	if err != nil || !strings.Contains(text, "--- PASS: Example") || strings.Contains(text, " WARN ") || strings.Contains(text, " ERROR ") {
 		t.Errorf("got %v and this output, want examples that pass without a warning:\n%s", err, out)
 	}
 }
