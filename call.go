@@ -141,7 +141,7 @@ func (c *call) findOperation(ctx context.Context, opts []ExecuteOption) (err err
 		switch o := o.(type) {
 		case onOption:
 			if !o.op.built() || c.op != nil {
-				return c.fail(ErrConfig, errors.New("On takes one operation, which must be made by NewOperation and not nil"))
+				return c.fail(ErrConfig, errors.New("On takes one operation, which must not be nil or a zero value: make it with idem.New"))
 			}
 			c.op = o.op
 		case Alias:

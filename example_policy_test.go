@@ -26,7 +26,7 @@ func ExampleWrap_replayableErrorClassifierAndPolicy() {
 	}
 
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(),
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce,
 		idem.Replayable[*CardError]("card_declined"),
 		idem.WithClassifier(func(err error) idem.FailureKind {
 			if errors.Is(err, errClosed) {

@@ -20,7 +20,7 @@ func (e *DeclinedError) Error() string {
 // in it. Without Replayable, the duplicate would get only the text of the error.
 func ExampleReplayable() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), idem.Replayable[*DeclinedError]("payment_declined"))
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce, idem.Replayable[*DeclinedError]("payment_declined"))
 
 	for range 2 {
 		err := idem.Do(context.Background(), "order-7", func(context.Context) error {

@@ -55,7 +55,7 @@ func countOrders(db *sqlx.DB) (n int) {
 func Example_exactlyOnce() {
 	db, store, remove := openShop()
 	defer remove()
-	orders, _ := idem.NewOperation("orders", store, idem.ExactlyOnce, idem.Strict())
+	orders, _ := idem.New("orders", store, idem.ExactlyOnce)
 
 	for _, failure := range []error{errors.New("out of stock"), nil, nil} {
 		err := idem.Do(context.Background(), "order-7", func(ctx context.Context) error {
@@ -83,8 +83,8 @@ func ExampleRegistry_driverPerAlias() {
 	defer remove()
 	memory, _ := idemmemory.New()
 
-	orders, _ := idem.NewOperation("orders", sqlite, idem.ExactlyOnce, idem.Strict())
-	previews, _ := idem.NewOperation("previews", memory, idem.AtLeastOnce, idem.Strict())
+	orders, _ := idem.New("orders", sqlite, idem.ExactlyOnce)
+	previews, _ := idem.New("previews", memory, idem.AtLeastOnce)
 	registry, _ := idem.NewRegistry(orders, previews)
 	ctx := idem.ContextWithRegistry(context.Background(), registry)
 
@@ -109,8 +109,8 @@ func ExampleRegistry_driverPerAlias() {
 func ExampleLater() {
 	_, store, remove := openShop()
 	defer remove()
-	orders, _ := idem.NewOperation("orders", store, idem.ExactlyOnce, idem.Strict())
-	events, _ := idem.NewOperation("events", store, idem.AtLeastOnce, idem.Strict())
+	orders, _ := idem.New("orders", store, idem.ExactlyOnce)
+	events, _ := idem.New("events", store, idem.AtLeastOnce)
 
 	publish := func(_ context.Context, id string) error { // the job handler
 		fmt.Println("publishing", id)
@@ -144,8 +144,8 @@ func ExampleLater() {
 func ExampleStepOn() {
 	db, store, remove := openShop()
 	defer remove()
-	checkouts, _ := idem.NewOperation("checkouts", store, idem.AtLeastOnce, idem.Strict())
-	orders, _ := idem.NewOperation("orders", store, idem.ExactlyOnce, idem.Strict())
+	checkouts, _ := idem.New("checkouts", store, idem.AtLeastOnce)
+	orders, _ := idem.New("orders", store, idem.ExactlyOnce)
 
 	for _, mailError := range []error{errors.New("the mail server is down"), nil} { // the client retries
 		err := idem.Do(context.Background(), "order-7", func(ctx context.Context) error {

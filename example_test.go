@@ -18,7 +18,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, err := idem.New("payments", store, idem.AtLeastOnce)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func ExampleWrap() {
 	}
 
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
 	chargeOnce, err := idem.Wrap(payments, "charge", idem.KeyOf(func(o Order) string { return o.ID }), charge)
 	if err != nil {
 		fmt.Println(err)
@@ -67,7 +67,7 @@ func ExampleWrap() {
 // gets an error instead of the result of the first.
 func ExampleWithFingerprint() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
 	charge := func(context.Context) (string, error) { return "charged", nil }
 
 	type request struct{ Cents int }
@@ -84,8 +84,8 @@ func ExampleWithFingerprint() {
 // the default operation, which is the first argument of NewRegistry.
 func ExampleNewRegistry() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
-	mails, _ := idem.NewOperation("mails", store, idem.AtMostOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
+	mails, _ := idem.New("mails", store, idem.AtMostOnce)
 	registry, err := idem.NewRegistry(payments, mails)
 	if err != nil {
 		log.Fatal(err)
@@ -106,7 +106,7 @@ func ExampleNewRegistry() {
 // the finished step.
 func ExampleStep() {
 	store, _ := idemmemory.New()
-	orders, _ := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.Strict())
+	orders, _ := idem.New("orders", store, idem.AtLeastOnce)
 
 	mailServerIsDown := true
 	for range 2 { // the client retries
@@ -138,7 +138,7 @@ func ExampleStep() {
 // failure, such as a timeout, the next call runs the function again.
 func Example_failures() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
 
 	callTwice := func(key string, failure error) {
 		for range 2 {
@@ -166,7 +166,7 @@ func Example_failures() {
 // again. Somebody reads the bank's statement and records the outcome, and the next call returns it.
 func ExampleOperation_Resolve() {
 	store, _ := idemmemory.New()
-	transfers, _ := idem.NewOperation("transfers", store, idem.AtMostOnce, idem.Strict())
+	transfers, _ := idem.New("transfers", store, idem.AtMostOnce)
 	ctx := context.Background()
 	transfer := func(context.Context) (string, error) {
 		return "", context.DeadlineExceeded // the bank has not answered in time
@@ -192,7 +192,7 @@ func ExampleOperation_Resolve() {
 // write to can refuse the outdated run: it stores the highest fence that it has seen, and refuses lower ones.
 func ExampleAttempt_Fence() {
 	store, _ := idemmemory.New()
-	exports, _ := idem.NewOperation("exports", store, idem.AtLeastOnce, idem.Strict())
+	exports, _ := idem.New("exports", store, idem.AtLeastOnce)
 
 	highest := int64(0)
 	write := func(fence int64) error { // the other system
@@ -221,7 +221,7 @@ func ExampleAttempt_Fence() {
 // It asks the bank what happened, stores that outcome and returns it.
 func ExampleWithReconcile() {
 	store, _ := idemmemory.New()
-	transfers, _ := idem.NewOperation("transfers", store, idem.AtMostOnce, idem.Strict(),
+	transfers, _ := idem.New("transfers", store, idem.AtMostOnce,
 		idem.WithReconcile(func(_ context.Context, key string) (idem.Outcome, error) {
 			fmt.Println("asking the bank for", key)
 			return idem.Succeeded("booked"), nil // or Failed(err), or NotRun()
@@ -245,7 +245,7 @@ func ExampleWithReconcile() {
 func ExampleWithClassifier() {
 	errLimit, errFrozen := errors.New("rate limit reached"), errors.New("the account is frozen")
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), idem.WithClassifier(func(err error) idem.FailureKind {
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce, idem.WithClassifier(func(err error) idem.FailureKind {
 		if errors.Is(err, errFrozen) {
 			return idem.KindDomain // permanent: store it
 		}
@@ -270,7 +270,7 @@ func ExampleWithTransforms() {
 	store, _ := idemmemory.New()
 	issueCard := func(keys ...aead.Key) {
 		encryption, _ := aead.New(keys[0], keys[1:]...)
-		cards, _ := idem.NewOperation("cards", store, idem.AtLeastOnce, idem.Strict(), idem.WithTransforms(encryption))
+		cards, _ := idem.New("cards", store, idem.AtLeastOnce, idem.WithTransforms(encryption))
 		number, err := idem.Execute(context.Background(), "card-1", func(context.Context) (string, error) {
 			fmt.Println("issuing a card")
 			return "4111", nil
@@ -293,14 +293,14 @@ func ExampleWithTypeName() {
 	type receipt struct{ Cents int }
 	store, _ := idemmemory.New()
 	ctx := context.Background()
-	before, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), idem.WithTypeName[receipt]("receipt"))
+	before, _ := idem.New("payments", store, idem.AtLeastOnce, idem.WithTypeName[receipt]("receipt"))
 	_, _ = idem.Execute(ctx, "order-7", func(context.Context) (receipt, error) { return receipt{500}, nil }, idem.On(before))
 
 	type receiptV2 struct {
 		Cents    int
 		Currency string
 	}
-	after, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), idem.WithTypeName[receiptV2]("receipt.v2", "receipt"))
+	after, _ := idem.New("payments", store, idem.AtLeastOnce, idem.WithTypeName[receiptV2]("receipt.v2", "receipt"))
 	got, err := idem.Execute(ctx, "order-7", func(context.Context) (receiptV2, error) { return receiptV2{}, nil }, idem.On(after))
 	fmt.Printf("%+v %v\n", got, err)
 	// Output:

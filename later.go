@@ -148,7 +148,8 @@ func (op *Operation) checkLater() error {
 	case !op.caps.Features.Has(driver.FeatureFirstInput | driver.FeatureNotBegun):
 		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureFirstInput or driver.FeatureNotBegun: use another driver")
 	case op.defaults.keepsDeadLetters && !op.engine.KeepsLastFailures():
-		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureCorrect: leave out WithDeadLetterInput and Strict, or use another driver")
+		return errors.New("the driver " + op.caps.Name + " lacks driver.FeatureCorrect, so it cannot keep the input of a dead letter: " +
+			"use another driver, or make the operation with idem.NewOperation instead of idem.New, and without Strict and WithDeadLetterInput")
 	}
 	return nil
 }

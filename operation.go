@@ -54,10 +54,24 @@ type Operation struct {
 	wrapped      *sync.Map      // from the name of each wrapped function to whether reportNameless has logged it
 }
 
-// NewOperation returns an operation with the name alias and the guarantee g that keeps its records
-// in d. It returns [ErrConfig] if the driver does not support the guarantee, or if an option is
-// invalid or contradicts another one. It sends nothing to the store; call [Operation.Verify] to
-// check the store.
+// New returns an operation with the name alias and the guarantee g that keeps its records in d. It
+// returns [ErrConfig] if the driver does not support the guarantee, or if an option is invalid or
+// contradicts another one. It sends nothing to the store; call [Operation.Verify] to check the store.
+//
+// The operation stores a failure only if the program has declared it permanent, and it rejects unsafe
+// patterns with an error that says what to write instead. [Strict] lists these choices: New is
+// [NewOperation] with that option.
+func New(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOption) (*Operation, error) {
+	return NewOperation(alias, d, g, append([]OperationOption{Strict()}, opts...)...)
+}
+
+// NewOperation is for existing programs; a new program calls [New]. It has the same arguments and
+// errors, and stores the same keys, but without the option [Strict] its defaults differ:
+//
+//   - An error that the program has not declared is classified by the default of [ClassifierFunc], which
+//     takes an unknown error for permanent. Duplicates then get that error, although a retry might succeed.
+//   - [WithStrictResults] and [WithDeadLetterInput] are off.
+//   - The unsafe patterns that Strict lists are accepted.
 func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOption) (*Operation, error) {
 	if identity.Blank(string(alias)) {
 		return nil, configError("", "the alias %q is blank: name the operation, for example \"payments\"", string(alias))
@@ -113,7 +127,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 // classifier. With returns [ErrConfig] if an option is invalid or contradicts another one.
 func (op *Operation) With(opts ...Option) (*Operation, error) {
 	if !op.built() {
-		return nil, configError("", "the operation is nil or was not made by NewOperation: make one")
+		return nil, configError("", "the operation is nil or a zero value: make one with idem.New")
 	}
 	changed := *op
 	var err error
@@ -167,7 +181,7 @@ func (op *Operation) checkDriver() error {
 	return nil
 }
 
-// built reports whether the operation was made by NewOperation.
+// built reports whether the operation was made by [New] or [NewOperation].
 func (op *Operation) built() bool { return op != nil && op.driver != nil }
 
 // Alias returns the name of the operation.

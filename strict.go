@@ -7,8 +7,9 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 )
 
-// Strict makes the safe choices that are not the defaults. Pass it to every new operation. It works under all
-// guarantees, its place among the options does not matter, and adding or removing it changes no stored key.
+// Strict makes the safe choices that are not the defaults of [NewOperation]. An operation from [New] has it already, and
+// is called strict. The option works under all guarantees, its place among the options does not matter, and adding or
+// removing it changes no stored key.
 //
 // A strict operation
 //
@@ -43,5 +44,5 @@ func (c *call) refuseIfStrict(ctx context.Context, hazard string) error {
 	if !c.settings.strict {
 		return nil
 	}
-	return c.fail(ErrConfig, errors.New("Strict refuses this: "+hazard))
+	return c.fail(ErrConfig, errors.New("idem.New and Strict refuse this: "+hazard))
 }

@@ -20,7 +20,7 @@ import (
 // that uses [Execute].
 func CheckResultType[T any](op *Operation) error {
 	if !op.built() {
-		return configError("", "the operation is nil or was not made by NewOperation: make one")
+		return configError("", "the operation is nil or a zero value: make one with idem.New")
 	}
 	if _, err := op.resultType(reflect.TypeFor[T](), &op.defaults); err != nil {
 		return configError(op.alias, "%w", err)
@@ -65,7 +65,7 @@ func WithOutcomeAdapter(f OutcomeAdapter) KeyOption { return adapterOption(f) }
 // the given name. It returns [ErrConfig] if an argument is nil.
 func AdaptOutcomes(op *Operation, scope string, f OutcomeAdapter) error {
 	if !op.built() || f == nil {
-		return configError("", "AdaptOutcomes needs an operation that was made by NewOperation, and an adapter")
+		return configError("", "AdaptOutcomes needs an adapter, and an operation that is not nil or a zero value: make it with idem.New")
 	}
 	op.expect(scope, expectation{adapter: f})
 	return nil

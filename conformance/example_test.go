@@ -45,7 +45,7 @@ func testConformance(t *testing.T) {
 // the driver in use.
 func ExampleRun() {
 	store := newCountingDriver()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
 
 	for range 2 { // the client retries
 		_ = idem.Do(context.Background(), "order-7", func(context.Context) error {

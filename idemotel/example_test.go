@@ -19,7 +19,7 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	payments, err := idem.NewOperation("payments", telemetry.Store(store), idem.AtLeastOnce, idem.Strict(),
+	payments, err := idem.New("payments", telemetry.Store(store), idem.AtLeastOnce,
 		idem.WithObserver(telemetry.Observer()), idem.WithOwner(idemotel.Owner))
 	if err != nil {
 		panic(err)

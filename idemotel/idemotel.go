@@ -1,7 +1,7 @@
 // Package idemotel reports the calls of idem to OpenTelemetry, as metrics and traces.
 //
 //	telemetry, err := idemotel.New()
-//	payments, err := idem.NewOperation("payments", telemetry.Store(store), idem.AtLeastOnce,
+//	payments, err := idem.New("payments", telemetry.Store(store), idem.AtLeastOnce,
 //		idem.WithObserver(telemetry.Observer()), idem.WithOwner(idemotel.Owner))
 //
 // Each call has a span. If a call returns a stored outcome, its span has a link to the span of

@@ -16,7 +16,7 @@ import (
 // it.
 func (t *Telemetry) Store(d driver.Driver) driver.Driver {
 	if d == nil {
-		return nil // idem.NewOperation returns an error for a nil driver
+		return nil // idem.New returns an error for a nil driver
 	}
 	return &store{Driver: d, requests: t.requests, name: d.Capabilities().Name}
 }

@@ -1,7 +1,7 @@
 // Package aead encrypts stored outcomes, with keys that can be rotated.
 //
 //	ring, err := aead.New(aead.Key{ID: "2026-11", Secret: secret})
-//	op, err := idem.NewOperation("payments", store, g, idem.WithTransforms(ring))
+//	op, err := idem.New("payments", store, g, idem.WithTransforms(ring))
 //
 // Each outcome is encrypted with its own AES-256-GCM key, which is derived from your key and 256
 // random bits with HKDF-SHA256 (RFC 5869). So there is no limit to how many outcomes you may

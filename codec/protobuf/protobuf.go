@@ -1,6 +1,6 @@
 // Package protobuf provides a codec for results that are protobuf messages.
 //
-//	op, err := idem.NewOperation("payments", store, g, idem.WithCodec(protobuf.New()))
+//	op, err := idem.New("payments", store, g, idem.WithCodec(protobuf.New()))
 //	receipt, err := idem.Execute(ctx, key, func(ctx context.Context) (*pb.Receipt, error) { … }, idem.On(op))
 //
 // Results must be pointers to generated messages. Programs with different versions of a message

@@ -1,7 +1,7 @@
 // Package zstd compresses stored outcomes with Zstandard (RFC 8878).
 //
 //	small, err := zstd.New()
-//	op, err := idem.NewOperation("reports", store, g, idem.WithTransforms(small))
+//	op, err := idem.New("reports", store, g, idem.WithTransforms(small))
 //
 // If you also encrypt, compress first. Do not compress outcomes that contain both secrets and
 // data that an attacker can choose: from the compressed length, the attacker could guess the

@@ -66,7 +66,7 @@ func testBackend(t *testing.T) {
 // the driver in use.
 func ExampleRun() {
 	store, _ := idemkv.New(&mapBackend{values: map[string]string{}})
-	payments, _ := idem.NewOperation("payments", store, idem.AtMostOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtMostOnce)
 
 	for range 2 { // the client retries
 		fmt.Println(idem.Execute(context.Background(), "order-7", func(context.Context) (string, error) {

@@ -2,7 +2,7 @@
 // pass it to [New]:
 //
 //	store, err := idemkv.New(backend)
-//	payments, err := idem.NewOperation("payments", store, idem.AtMostOnce, idem.Strict())
+//	payments, err := idem.New("payments", store, idem.AtMostOnce)
 //
 // The driver has AtLeastOnce and AtMostOnce, inspecting, resolving, listing, purging, steps, resuming, and idem.Later
 // outside of transactions. ExactlyOnce needs transactions, and so a driver of its own.

@@ -1,7 +1,7 @@
 // Package idemmemory keeps idempotency records in the memory of the process.
 //
 //	store, err := idemmemory.New()
-//	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
+//	payments, err := idem.New("payments", store, idem.AtLeastOnce)
 //
 // The guarantees hold within this process, until it ends. Other processes do not see the records, so a service with
 // several instances needs another driver. The number of records is limited, see [WithMaxRecords].

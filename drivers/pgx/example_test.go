@@ -27,7 +27,7 @@ func Example() { //nolint:testableexamples // TestExampleRuns runs it, if there 
 	}
 	defer store.Close()
 
-	orders, err := idem.NewOperation("orders", store, idem.ExactlyOnce, idem.Strict())
+	orders, err := idem.New("orders", store, idem.ExactlyOnce)
 	if err != nil {
 		panic(err)
 	}

@@ -3,7 +3,7 @@
 //
 //	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{"127.0.0.1:6379"}})
 //	store, err := idemredis.New(client)
-//	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+//	payments, err := idem.New("payments", store, idem.AtLeastOnce)
 //	err = payments.Verify(ctx)
 //
 // To use a go-redis client, see drivers/redis/goredis. A store uses the client that you have opened, and never

@@ -2,7 +2,7 @@
 //
 //	db, err := sql.Open("pgx", "postgres://…")
 //	store, err := idemsql.Open(ctx, db)
-//	orders, err := idem.NewOperation("orders", store, idem.ExactlyOnce, idem.Strict())
+//	orders, err := idem.New("orders", store, idem.ExactlyOnce)
 //
 // It works with PostgreSQL 13 (through lib/pq or pgx), MySQL 8.0, MariaDB 10.6 (both through
 // go-sql-driver/mysql), SQLite 3.42 (through modernc.org/sqlite), and later versions of them.

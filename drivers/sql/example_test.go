@@ -29,7 +29,7 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	payments, err := idem.NewOperation("payments", store, idem.ExactlyOnce, idem.Strict())
+	payments, err := idem.New("payments", store, idem.ExactlyOnce)
 	if err != nil {
 		panic(err)
 	}

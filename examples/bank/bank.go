@@ -41,9 +41,9 @@ func newBank(store driver.Driver, o outside) *bank {
 	lease := idem.WithLeaseTTL(5 * time.Second) // how long the work of a dead process waits
 
 	b := &bank{outside: o}
-	b.ledger = must(idem.NewOperation("transfers", store, idem.ExactlyOnce, idem.Strict()))
-	b.payouts = must(idem.NewOperation("payouts", store, idem.AtLeastOnce, idem.Strict(), lease, funds, declined))
-	b.events = must(idem.NewOperation("events", store, idem.AtLeastOnce, idem.Strict(), lease))
+	b.ledger = must(idem.New("transfers", store, idem.ExactlyOnce))
+	b.payouts = must(idem.New("payouts", store, idem.AtLeastOnce, lease, funds, declined))
+	b.events = must(idem.New("events", store, idem.AtLeastOnce, lease))
 
 	b.announce = must(idem.Later(b.events, "announce", idem.KeyOf(transferID), func(ctx context.Context, t db.Transfer) error {
 		run, _ := idem.FromContext(ctx)

@@ -3,7 +3,7 @@
 //
 //	backend, err := boltdriver.New(db)
 //	store, err := idemkv.New(backend, idemkv.WithClockSkew(0)) // only one process can open the file
-//	payments, err := idem.NewOperation("payments", store, idem.AtMostOnce, idem.Strict())
+//	payments, err := idem.New("payments", store, idem.AtMostOnce)
 package boltdriver
 
 import (

@@ -2,7 +2,7 @@
 //
 //	backend := etcddriver.New(client, "idem/")
 //	store, err := idemkv.New(backend, idemkv.WithClockSkew(time.Second))
-//	payments, err := idem.NewOperation("payments", store, idem.AtMostOnce, idem.Strict())
+//	payments, err := idem.New("payments", store, idem.AtMostOnce)
 //
 // etcd keeps old values until it compacts them, so start it with --auto-compaction-retention.
 package etcddriver

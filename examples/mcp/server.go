@@ -43,11 +43,11 @@ func serve(ctx context.Context, database string, g idem.Guarantee, crash bool) e
 	if err != nil {
 		return err
 	}
-	opts := []idem.OperationOption{idem.Strict(), idem.WithWait(time.Minute)} // wait until the lease of a killed server expires
+	opts := []idem.OperationOption{idem.WithWait(time.Minute)} // wait until the lease of a killed server expires
 	if crash && g != idem.ExactlyOnce {
 		opts = append(opts, idem.WithLeaseTTL(2*time.Second)) // keep that wait short
 	}
-	payments, err := idem.NewOperation("payments", store, g, opts...)
+	payments, err := idem.New("payments", store, g, opts...)
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func newPayments(telemetry *idemotel.Telemetry) (*idem.Operation, error) {
 	if err != nil {
 		return nil, err
 	}
-	return idem.NewOperation("payments", telemetry.Store(store), idem.AtLeastOnce, idem.Strict(),
+	return idem.New("payments", telemetry.Store(store), idem.AtLeastOnce,
 		idem.WithObserver(telemetry.Observer()), idem.WithOwner(idemotel.Owner))
 }
 

@@ -87,11 +87,11 @@ func newOperation(ctx context.Context, db *sqlx.DB, guarantee idem.Guarantee) (*
 	if err != nil {
 		return nil, err
 	}
-	opts := []idem.OperationOption{idem.Strict(), idem.WithWait(2 * lease)}
+	opts := []idem.OperationOption{idem.WithWait(2 * lease)}
 	if guarantee != idem.ExactlyOnce { // an ExactlyOnce operation has no lease: its transaction ends with the process
 		opts = append(opts, idem.WithLeaseTTL(lease))
 	}
-	op, err := idem.NewOperation("charges", store, guarantee, opts...)
+	op, err := idem.New("charges", store, guarantee, opts...)
 	if err != nil {
 		return nil, err
 	}

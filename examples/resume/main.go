@@ -96,7 +96,7 @@ func newServer(ctx context.Context, name, file string) (*server, error) {
 	}
 	s := &server{name: name, finished: make(chan struct{}, 1)}
 	s.send = s.printRequest
-	s.payments, err = idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict(), idem.WithLeaseTTL(2*time.Second),
+	s.payments, err = idem.New("payments", store, idem.AtLeastOnce, idem.WithLeaseTTL(2*time.Second),
 		idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) { s.finished <- struct{}{} }}))
 	if err != nil {
 		return nil, err

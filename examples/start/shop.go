@@ -32,11 +32,11 @@ type shop struct {
 }
 
 func newShop(store driver.Driver, publish publisher) (*shop, error) {
-	payments, err := idem.NewOperation("payments", store, idem.ExactlyOnce, idem.Strict())
+	payments, err := idem.New("payments", store, idem.ExactlyOnce)
 	if err != nil {
 		return nil, err
 	}
-	events, err := idem.NewOperation("events", store, idem.AtLeastOnce, idem.Strict())
+	events, err := idem.New("events", store, idem.AtLeastOnce)
 	if err != nil {
 		return nil, err
 	}

@@ -52,11 +52,11 @@ type service struct {
 
 func newService(store driver.Driver, p providers) *service {
 	s := &service{providers: p}
-	s.orders = must(idem.NewOperation("orders", store, idem.AtLeastOnce, idem.Strict(),
+	s.orders = must(idem.New("orders", store, idem.AtLeastOnce,
 		idem.ReplayableSentinel("declined", errDeclined), idem.WithRetention(30*24*time.Hour)))
-	s.ledger = must(idem.NewOperation("ledger", store, idem.ExactlyOnce, idem.Strict()))
-	s.jobs = must(idem.NewOperation("jobs", store, idem.AtLeastOnce, idem.Strict()))
-	s.mails = must(idem.NewOperation("mails", store, idem.AtMostOnce, idem.Strict()))
+	s.ledger = must(idem.New("ledger", store, idem.ExactlyOnce))
+	s.jobs = must(idem.New("jobs", store, idem.AtLeastOnce))
+	s.mails = must(idem.New("mails", store, idem.AtMostOnce))
 
 	orderKey := idem.KeyOf(func(o order) string { return idem.JoinKey(o.Customer, o.Key) })
 	s.subscribeOnce = must(idem.Wrap(s.orders, "subscribe", orderKey, s.subscribe,

@@ -36,12 +36,12 @@ type receiver struct {
 
 func (s *receiver) setUp(store driver.Driver) (http.Handler, error) {
 	var err error
-	s.deliveries, err = idem.NewOperation("deliveries", store, idem.ExactlyOnce, idem.Strict(),
+	s.deliveries, err = idem.New("deliveries", store, idem.ExactlyOnce,
 		idem.WithRetention(31*24*time.Hour), idem.WithWait(5*time.Second))
 	if err != nil {
 		return nil, err
 	}
-	s.jobs, err = idem.NewOperation("inbox", store, idem.AtLeastOnce, idem.Strict())
+	s.jobs, err = idem.New("inbox", store, idem.AtLeastOnce)
 	if err != nil {
 		return nil, err
 	}

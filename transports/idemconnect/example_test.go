@@ -18,7 +18,7 @@ import (
 func ExampleInterceptor() {
 	const procedure = pb.TestService_UnaryCall_FullMethodName
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
 	protect, err := idemconnect.Interceptor(map[string]*idem.Operation{procedure: payments}, idemconnect.WithoutPrincipal())
 	if err != nil {
 		fmt.Println(err)

@@ -15,7 +15,7 @@ import (
 )
 
 func Example() {
-	payments := must(idem.NewOperation("payments", must(idemmemory.New()), idem.AtLeastOnce, idem.Strict()))
+	payments := must(idem.New("payments", must(idemmemory.New()), idem.AtLeastOnce))
 	protect := must(idemhttp.New(payments, idemecho4.WithPrincipal(func(c echo.Context) (string, error) {
 		user, _ := c.Get("user").(string)
 		return user, nil

@@ -15,7 +15,7 @@ import (
 )
 
 func Example() {
-	payments := must(idem.NewOperation("payments", must(idemmemory.New()), idem.AtLeastOnce, idem.Strict()))
+	payments := must(idem.New("payments", must(idemmemory.New()), idem.AtLeastOnce))
 	protect := must(idemhttp.New(payments, idemfiber3.WithPrincipal(func(c fiber.Ctx) (string, error) {
 		user, _ := c.Locals("user").(string)
 		return user, nil

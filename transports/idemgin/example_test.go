@@ -15,7 +15,7 @@ import (
 )
 
 func Example() {
-	payments := must(idem.NewOperation("payments", must(idemmemory.New()), idem.AtLeastOnce, idem.Strict()))
+	payments := must(idem.New("payments", must(idemmemory.New()), idem.AtLeastOnce))
 	protect := must(idemhttp.New(payments, idemgin.WithPrincipal(func(c *gin.Context) (string, error) {
 		return c.GetString("user"), nil
 	})))

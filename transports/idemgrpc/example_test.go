@@ -29,7 +29,7 @@ func (charging) UnaryCall(context.Context, *pb.SimpleRequest) (*pb.SimpleRespons
 // A client calls a method twice with the same key.
 func ExampleUnaryServerInterceptor() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
 	protect, err := idemgrpc.UnaryServerInterceptor(
 		map[string]*idem.Operation{pb.TestService_UnaryCall_FullMethodName: payments}, idemgrpc.WithoutPrincipal())
 	if err != nil {
@@ -85,7 +85,7 @@ func (declining) UnaryCall(ctx context.Context, _ *pb.SimpleRequest) (*pb.Simple
 // Two tenants use the same key. A client that is not logged in does not get a stored answer.
 func ExampleWithPrincipal() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
 	protect, err := idemgrpc.UnaryServerInterceptor(
 		map[string]*idem.Operation{pb.TestService_UnaryCall_FullMethodName: payments}, idemgrpc.WithPrincipal(tenantOf))
 	if err != nil {

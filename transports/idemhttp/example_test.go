@@ -17,7 +17,7 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, err := idem.New("payments", store, idem.AtLeastOnce)
 	if err != nil {
 		panic(err)
 	}

@@ -15,7 +15,7 @@ import (
 // A producer sends an order twice. A consumer passes handle to [idemkafka.Run], which calls it for each record.
 func Example() {
 	store, _ := idemmemory.New()
-	orders, _ := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.Strict())
+	orders, _ := idem.New("orders", store, idem.AtLeastOnce)
 	handle, err := idemqueue.Handler(orders, "charge", idemkafka.Header("key"), func(_ context.Context, r *kgo.Record) error {
 		fmt.Println("charging at offset", r.Offset)
 		return nil

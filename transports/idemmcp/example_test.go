@@ -23,7 +23,7 @@ func payInvoice(_ context.Context, _ *mcp.CallToolRequest, in invoice) (*mcp.Cal
 // An agent calls a tool twice with the same key.
 func ExampleAddTool() {
 	store, _ := idemmemory.New()
-	payments, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.Strict())
+	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
 	server := mcp.NewServer(&mcp.Implementation{Name: "payments"}, nil)
 	err := idemmcp.AddTool(server, &mcp.Tool{Name: "pay", Description: "Pays an invoice."}, payments, payInvoice)
 	if err != nil {

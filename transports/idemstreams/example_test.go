@@ -20,7 +20,7 @@ func ExampleConsumer() { //nolint:testableexamples // see above
 	}
 	defer client.Close()
 	store, _ := idemmemory.New()
-	orders, _ := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.Strict())
+	orders, _ := idem.New("orders", store, idem.AtLeastOnce)
 	handle, err := idemqueue.Handler(orders, "charge", idemstreams.Field("idempotency-key"), func(context.Context, idemstreams.Entry) error {
 		return nil // charge the card
 	})

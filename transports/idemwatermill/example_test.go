@@ -18,7 +18,7 @@ import (
 // A message is published twice, and its handler fails at first.
 func ExampleMiddleware() {
 	store, _ := idemmemory.New()
-	orders, _ := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.Strict())
+	orders, _ := idem.New("orders", store, idem.AtLeastOnce)
 	once, err := idemwatermill.Middleware(orders, idemwatermill.Metadata("idempotency-key"))
 	if err != nil {
 		fmt.Println(err)

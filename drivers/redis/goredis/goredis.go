@@ -2,7 +2,7 @@
 //
 //	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379", ContextTimeoutEnabled: true})
 //	store, err := idemgoredis.New(client)
-//	payments, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
+//	payments, err := idem.New("payments", store, idem.AtLeastOnce)
 //
 // [New] returns an [idemredis.Store], so the options and the records are the same as in package idemredis.
 //

@@ -75,7 +75,7 @@ func RequirePrincipal(pkg string, op *idem.Operation) error {
 	}
 	return &idem.Error{
 		Reason: idem.ErrConfig, Operation: op.Alias(),
-		Detail: "Strict refuses this: no principal is configured, so a caller who guesses the key of another one gets its answer: " +
+		Detail: "idem.New and Strict refuse this: no principal is configured, so a caller who guesses the key of another one gets its answer: " +
 			"pass " + pkg + ".WithPrincipal, or " + pkg + ".WithoutPrincipal if callers may share keys",
 	}
 }
