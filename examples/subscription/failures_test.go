@@ -3,9 +3,11 @@ package main
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -15,6 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"modernc.org/sqlite"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
@@ -22,11 +26,20 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
+const address = "office@example.com"
+
 var errOutage = errors.New("the provider is down")
 
 func TestMain(m *testing.M) {
 	testenv.UseMemory()
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // the tests cause thousands of warnings
+	sqlite.MustRegisterScalarFunction("unixepoch", 1, clockOfGo)
 	m.Run()
+}
+
+// clockOfGo replaces the clock of SQLite, so that time passes for the store too when a test sleeps in a synctest bubble.
+func clockOfGo(*sqlite.FunctionContext, []sqldriver.Value) (sqldriver.Value, error) {
+	return float64(time.Now().UnixMilli()) / 1000, nil
 }
 
 func TestDuplicateGetsTheFirstSubscription(t *testing.T) {
@@ -38,7 +51,7 @@ func TestDuplicateGetsTheFirstSubscription(t *testing.T) {
 	if again != first {
 		t.Errorf("the duplicate got %q, want %q", again, first)
 	}
-	f.want(t, 1, "customer", "charge", "mail")
+	f.want(t, 1, "charge", "mail")
 }
 
 func TestOrderIsRememberedForLongerThanTheProviderRemembersItsKey(t *testing.T) {
@@ -62,7 +75,7 @@ func TestDeclinedCardIsReplayedAndNotResumed(t *testing.T) {
 	f.resume(t)
 	f.post(t, "ann", "visa", http.StatusPaymentRequired)
 	f.post(t, "ann", "amex", http.StatusUnprocessableEntity)
-	f.want(t, 0, "customer", "charge")
+	f.want(t, 0, "charge")
 }
 
 func TestKeyOfAnotherOrderIsRejected(t *testing.T) {
@@ -74,7 +87,7 @@ func TestKeyOfAnotherOrderIsRejected(t *testing.T) {
 	f.post(t, "ann", "amex", http.StatusUnprocessableEntity)
 	f.post(t, "ann", "visa", http.StatusCreated)
 	f.post(t, "ann", "amex", http.StatusUnprocessableEntity)
-	f.want(t, 1, "customer", "charge", "charge", "mail")
+	f.want(t, 1, "charge", "charge", "mail")
 }
 
 func TestCustomersHaveTheirOwnKeys(t *testing.T) {
@@ -86,7 +99,7 @@ func TestCustomersHaveTheirOwnKeys(t *testing.T) {
 	if ann == bob {
 		t.Errorf("both customers got %q, want two subscriptions", ann)
 	}
-	f.want(t, 2, "customer", "charge", "mail", "customer", "charge", "mail")
+	f.want(t, 2, "charge", "mail", "charge", "mail")
 }
 
 func TestInvalidOrderReachesNoProvider(t *testing.T) {
@@ -109,24 +122,14 @@ func TestResumeFinishesAFailedChargeWithoutTheClient(t *testing.T) {
 			f.failOnce("charge", failure)
 
 			f.post(t, "ann", "visa", http.StatusServiceUnavailable)
-			f.want(t, 0, "customer", "charge")
+			f.want(t, 0, "charge")
 			f.resume(t)
-			f.want(t, 1, "customer", "charge", "charge", "mail")
+			f.want(t, 1, "charge", "charge", "mail")
 
 			f.post(t, "ann", "visa", http.StatusCreated)
-			f.want(t, 1, "customer", "charge", "charge", "mail")
+			f.want(t, 1, "charge", "charge", "mail")
 		})
 	}
-}
-
-func TestResumeFinishesAnOrderWhoseFirstRequestToTheProviderFails(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	f.failOnce("customer", context.DeadlineExceeded)
-
-	f.post(t, "ann", "visa", http.StatusServiceUnavailable)
-	f.resume(t)
-	f.want(t, 1, "customer", "customer", "charge", "mail")
 }
 
 func TestChargeIsNotRepeatedAfterTheProviderHasForgottenItsKey(t *testing.T) {
@@ -139,12 +142,12 @@ func TestChargeIsNotRepeatedAfterTheProviderHasForgottenItsKey(t *testing.T) {
 		time.Sleep(24 * time.Hour)
 		f.post(t, "ann", "visa", http.StatusServiceUnavailable)
 		f.resume(t)
-		f.want(t, 0, "customer", "charge")
+		f.want(t, 0, "charge")
 
 		refunded := idem.Failed(errors.New("refunded"))
 		testenv.Must(t, f.service.orders.Resolve(t.Context(), idem.JoinKey("ann", "order-7"), refunded, idem.WithScope("subscribe")))
 		f.post(t, "ann", "visa", http.StatusGone)
-		f.want(t, 0, "customer", "charge")
+		f.want(t, 0, "charge")
 	})
 }
 
@@ -156,45 +159,19 @@ func TestResumeFinishesAFailedBooking(t *testing.T) {
 	f.post(t, "ann", "visa", http.StatusServiceUnavailable)
 	must(f.db.ExecContext(t.Context(), schema))
 	f.resume(t)
-	f.want(t, 1, "customer", "charge", "mail")
+	f.want(t, 1, "charge", "mail")
 }
 
-func TestMailThatWasNotSentIsTriedAgain(t *testing.T) {
+func TestMailThatFailsIsTriedAgain(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.failOnce("mail", errNotSent)
+	f.failOnce("mail", errOutage)
 
 	f.post(t, "ann", "visa", http.StatusCreated)
+	f.wantJobFinished(t, false)
 	f.resume(t)
-	f.want(t, 1, "customer", "charge", "mail", "mail")
+	f.want(t, 1, "charge", "mail", "mail")
 	f.wantJobFinished(t, true)
-}
-
-func TestMailThatTimesOutWaitsForAnOperator(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		outcome idem.Outcome
-		calls   []string
-	}{
-		"it was sent":     {idem.Succeeded(nil), []string{"customer", "charge", "mail"}},
-		"it was not sent": {idem.NotRun(), []string{"customer", "charge", "mail", "mail"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f := newFixture(t)
-			f.failOnce("mail", context.DeadlineExceeded)
-
-			id := f.post(t, "ann", "visa", http.StatusCreated)
-			f.resume(t)
-			f.want(t, 1, "customer", "charge", "mail")
-			f.wantJobFinished(t, false)
-
-			testenv.Must(t, f.service.mails.Resolve(t.Context(), id, c.outcome))
-			f.resume(t)
-			f.want(t, 1, c.calls...)
-			f.wantJobFinished(t, true)
-		})
-	}
 }
 
 // fixture is the service on SQLite, with providers that note their calls. Like a real payment provider, they return the
@@ -212,9 +189,8 @@ func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	f := &fixture{db: newDatabase(t), failures: map[string]error{}}
 	f.service = newService(must(idemsql.Open(t.Context(), f.db)), providers{
-		createCustomer: func(_ context.Context, key, _ string) (string, error) { return key, f.call("customer") },
-		charge:         func(_ context.Context, key, _, _ string, _ int64) (string, error) { return key, f.call("charge") },
-		mail:           func(context.Context, string, string) error { return f.call("mail") },
+		charge: func(_ context.Context, key, _ string, _ int64) (string, error) { return key, f.call("charge") },
+		mail:   func(context.Context, string, string) error { return f.call("mail") },
 	})
 	return f
 }
@@ -237,13 +213,7 @@ func (f *fixture) call(name string) error {
 // post sends an order, always with the same key, and waits for the first run of its job. It returns the ID of the subscription.
 func (f *fixture) post(t *testing.T, customer, card string, wantStatus int) string {
 	t.Helper()
-	body := fmt.Sprintf(`{"email":"office@example.com","card":%q}`, card)
-	request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/subscriptions", strings.NewReader(body))
-	request.Header.Set("X-Customer", customer)
-	request.Header.Set("Idempotency-Key", "order-7")
-
-	response := httptest.NewRecorder()
-	f.service.postSubscription(response, request)
+	response := post(t, f.service, customer, card)
 	if response.Code != wantStatus {
 		t.Fatalf("got %d %q, want the status %d", response.Code, response.Body, wantStatus)
 	}
@@ -255,6 +225,19 @@ func (f *fixture) post(t *testing.T, customer, card string, wantStatus int) stri
 	var created map[string]string
 	testenv.Must(t, json.Unmarshal(response.Body.Bytes(), &created))
 	return created["id"]
+}
+
+// post sends an order, always with the same key.
+func post(t *testing.T, s *service, customer, card string) *httptest.ResponseRecorder {
+	t.Helper()
+	body := fmt.Sprintf(`{"email":%q,"card":%q}`, address, card)
+	request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/subscriptions", strings.NewReader(body))
+	request.Header.Set("X-Customer", customer)
+	request.Header.Set("Idempotency-Key", "order-7")
+
+	response := httptest.NewRecorder()
+	s.postSubscription(response, request)
+	return response
 }
 
 // resume runs each unfinished order and job once, without waiting for its backoff.

@@ -8,13 +8,14 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
+const page = "docs/how-to/build-a-paid-service.md"
+
 func TestGuideShowsThisProgram(t *testing.T) {
 	t.Parallel()
-	const page = "docs/how-to/build-a-paid-service.md"
 	guide, err := os.ReadFile("../../" + page)
 	testenv.Must(t, err)
 
-	files := []string{"service.go", "handler.go", "main.go", "service_test.go"}
+	files := []string{"service.go", "providers.go", "handler.go", "main.go"}
 	for _, file := range files {
 		source, err := os.ReadFile(file)
 		testenv.Must(t, err)
@@ -25,5 +26,19 @@ func TestGuideShowsThisProgram(t *testing.T) {
 	}
 	if blocks := strings.Count(string(guide), "```go\n"); blocks != len(files) {
 		t.Errorf("%s has %d blocks of Go code, want %d", page, blocks, len(files))
+	}
+}
+
+func TestGuideShowsTheTestedEndings(t *testing.T) {
+	t.Parallel()
+	guide, err := os.ReadFile("../../" + page)
+	testenv.Must(t, err)
+
+	var rows strings.Builder
+	for _, e := range endings {
+		rows.WriteString("| " + e.name + " | " + e.want + " |\n")
+	}
+	if !strings.Contains(string(guide), "---|\n"+rows.String()+"\n") {
+		t.Errorf("%s has no table with these rows:\n%s", page, &rows)
 	}
 }

@@ -23,7 +23,7 @@ func (s *service) postSubscription(w http.ResponseWriter, r *http.Request) {
 		Card:     body.Card,
 	}
 	if err != nil || !isID(o.Customer) || !isID(o.Key) || o.Email == "" || o.Card == "" {
-		http.Error(w, "send X-Customer and Idempotency-Key (up to 255 bytes), email and card", http.StatusBadRequest)
+		http.Error(w, "send X-Customer, Idempotency-Key, email and card", http.StatusBadRequest)
 		return
 	}
 
@@ -38,8 +38,10 @@ func (s *service) postSubscription(w http.ResponseWriter, r *http.Request) {
 		}
 	case errors.Is(err, errDeclined):
 		http.Error(w, "the card was declined", http.StatusPaymentRequired)
+	case errors.Is(err, errRejected):
+		http.Error(w, "the card is not valid", http.StatusBadRequest)
 	case errors.Is(err, idem.ErrMismatch):
-		http.Error(w, "this key belongs to another order, which may be paid", http.StatusUnprocessableEntity)
+		http.Error(w, "another order has this key, and may be paid", http.StatusUnprocessableEntity)
 	case errors.As(err, &stored): // a failure that an operator has recorded
 		http.Error(w, "the order was cancelled", http.StatusGone)
 	default:

@@ -31,15 +31,10 @@ func run() error {
 	defer db.Close()
 	db.SetMaxOpenConns(20)
 	db.SetMaxIdleConns(20)
-	if _, err := db.ExecContext(ctx, schema); err != nil {
-		return err
-	}
-	store, err := idemsql.Open(ctx, db)
-	if err != nil {
-		return err
-	}
-	s := newService(store, newProviders())
-	err = errors.Join(s.orders.Verify(ctx), s.ledger.Verify(ctx), s.jobs.Verify(ctx), s.mails.Verify(ctx))
+	must(db.ExecContext(ctx, schema))
+	store := must(idemsql.Open(ctx, db))
+	s := newService(store, providers{charge: charge, mail: mail})
+	err := errors.Join(s.orders.Verify(ctx), s.ledger.Verify(ctx), s.jobs.Verify(ctx))
 	if err != nil {
 		return err
 	}
@@ -60,5 +55,5 @@ func run() error {
 	grace, cancel := context.WithTimeout(context.Background(), 35*time.Second)
 	defer cancel()
 	return errors.Join(err, server.Shutdown(grace),
-		s.orders.Drain(grace), s.ledger.Drain(grace), s.jobs.Drain(grace), s.mails.Drain(grace))
+		s.orders.Drain(grace), s.ledger.Drain(grace), s.jobs.Drain(grace))
 }

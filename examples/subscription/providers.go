@@ -2,26 +2,42 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log"
+	"net/http"
+	"strings"
+
+	"github.com/idem-go/idem"
 )
 
-// newProviders stands for the clients of your providers. It only logs, and declines the card "declined".
-func newProviders() providers {
-	return providers{
-		createCustomer: func(_ context.Context, key, email string) (string, error) {
-			log.Printf("customer %q, with the key %s", email, key)
-			return "payer-" + key, nil
-		},
-		charge: func(_ context.Context, key, payerID, card string, cents int64) (string, error) {
-			if card == "declined" {
-				return "", errDeclined
-			}
-			log.Printf("charge of %d cents to %s, with the key %s", cents, payerID, key)
-			return "charge-" + key, nil
-		},
-		mail: func(_ context.Context, to, text string) error {
-			log.Printf("mail to %q: %s", to, text)
-			return nil
-		},
+// chargeError returns the error for the provider's status, and for the field that it blames.
+// errDeclined and errRejected are final, so they must prove that no try with this key has charged.
+func chargeError(status int, field string) error {
+	switch {
+	case status == http.StatusPaymentRequired:
+		return errDeclined
+	case status == http.StatusBadRequest && field == "card":
+		return errRejected
+	default:
+		return fmt.Errorf("the provider has answered %d", status)
 	}
+}
+
+// charge stands for the client of your payment provider.
+func charge(_ context.Context, key, card string, cents int64) (string, error) {
+	if card != "visa" {
+		return "", chargeError(http.StatusBadRequest, "card")
+	}
+	log.Printf("charge of %d cents, with the key %s", cents, key)
+	return "charge-" + key, nil
+}
+
+// mail stands for the client of your mail provider.
+func mail(_ context.Context, to, text string) error {
+	if !strings.Contains(to, "@") {
+		return idem.Permanent(errors.New("the address was refused")) // ends the job
+	}
+	log.Printf("mail to %q: %s", to, text)
+	return nil
 }

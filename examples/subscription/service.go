@@ -11,22 +11,20 @@ import (
 )
 
 const (
-	schema     = "CREATE TABLE IF NOT EXISTS subscriptions (id TEXT PRIMARY KEY, customer TEXT NOT NULL)"
-	priceCents = 900
-
-	// keyLifetime is a little less than the time for which the provider remembers an idempotency key.
-	keyLifetime = 23 * time.Hour
+	schema      = "CREATE TABLE IF NOT EXISTS subscriptions (id TEXT PRIMARY KEY, customer TEXT)"
+	priceCents  = 900
+	keyLifetime = 23 * time.Hour // a little less than the provider remembers an idempotency key
+	retention   = 30 * 24 * time.Hour
 )
 
 var (
 	errDeclined = errors.New("the card was declined")
-	errNotSent  = errors.New("the mail was certainly not sent")
+	errRejected = errors.New("the card is not valid")
 )
 
 type providers struct {
-	createCustomer func(ctx context.Context, key, email string) (id string, err error)
-	charge         func(ctx context.Context, key, payerID, card string, cents int64) (id string, err error)
-	mail           func(ctx context.Context, to, text string) error
+	charge func(ctx context.Context, key, card string, cents int64) (id string, err error)
+	mail   func(ctx context.Context, to, text string) error
 }
 
 type order struct {
@@ -44,7 +42,7 @@ type receipt struct {
 type service struct {
 	providers
 
-	orders, ledger, jobs, mails *idem.Operation
+	orders, ledger, jobs *idem.Operation
 
 	subscribeOnce func(context.Context, order) (string, error)
 	queueReceipt  func(context.Context, receipt) error
@@ -52,11 +50,11 @@ type service struct {
 
 func newService(store driver.Driver, p providers) *service {
 	s := &service{providers: p}
-	s.orders = must(idem.New("orders", store, idem.AtLeastOnce,
-		idem.ReplayableSentinel("declined", errDeclined), idem.WithRetention(30*24*time.Hour)))
+	s.orders = must(idem.New("orders", store, idem.AtLeastOnce, idem.WithRetention(retention),
+		idem.ReplayableSentinel("declined", errDeclined),
+		idem.ReplayableSentinel("rejected", errRejected)))
 	s.ledger = must(idem.New("ledger", store, idem.ExactlyOnce))
-	s.jobs = must(idem.New("jobs", store, idem.AtLeastOnce))
-	s.mails = must(idem.New("mails", store, idem.AtMostOnce))
+	s.jobs = must(idem.New("jobs", store, idem.AtLeastOnce, idem.WithFailureRetention(retention)))
 
 	orderKey := idem.KeyOf(func(o order) string { return idem.JoinKey(o.Customer, o.Key) })
 	s.subscribeOnce = must(idem.Wrap(s.orders, "subscribe", orderKey, s.subscribe,
@@ -75,14 +73,8 @@ func (s *service) subscribe(ctx context.Context, o order) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 
-	began, err := idem.Step(ctx, "begin", func(context.Context) (time.Time, error) { return time.Now(), nil })
-	if err != nil {
-		return "", err
-	}
-
-	payerID, err := idem.Step(ctx, "customer", func(ctx context.Context) (string, error) {
-		attempt, _ := idem.FromContext(ctx)
-		return s.createCustomer(ctx, attempt.StepKey("provider"), o.Email)
+	began, err := idem.Step(ctx, "begin", func(context.Context) (time.Time, error) {
+		return time.Now(), nil
 	})
 	if err != nil {
 		return "", err
@@ -93,19 +85,20 @@ func (s *service) subscribe(ctx context.Context, o order) (string, error) {
 			return "", errors.New("the provider may have forgotten the key, and would charge again")
 		}
 		attempt, _ := idem.FromContext(ctx)
-		return s.charge(ctx, attempt.StepKey("provider"), payerID, o.Card, priceCents)
+		return s.charge(ctx, attempt.StepKey("provider"), o.Card, priceCents)
 	})
 	if err != nil {
 		return "", err
 	}
 
+	// The card is charged now. If this booking can be rejected, it needs a refund step.
 	return idem.StepOn(ctx, s.ledger, "book", func(ctx context.Context) (string, error) {
 		tx, ok := idemsql.Tx(ctx) // a *sqlx.Tx; tx.Tx is the *sql.Tx
 		if !ok {
 			return "", errors.New("the ledger must be ExactlyOnce")
 		}
-		_, err := tx.ExecContext(ctx, "INSERT INTO subscriptions (id, customer) VALUES ($1, $2)", chargeID, o.Customer)
-		if err != nil {
+		const insert = "INSERT INTO subscriptions (id, customer) VALUES ($1, $2)"
+		if _, err := tx.ExecContext(ctx, insert, chargeID, o.Customer); err != nil {
 			return "", err
 		}
 		return chargeID, s.queueReceipt(ctx, receipt{ChargeID: chargeID, Email: o.Email})
@@ -116,15 +109,7 @@ func (s *service) subscribe(ctx context.Context, o order) (string, error) {
 func (s *service) sendReceipt(ctx context.Context, r receipt) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-
-	return idem.Do(ctx, r.ChargeID, func(ctx context.Context) error {
-		err := s.mail(ctx, r.Email, "Your receipt: "+r.ChargeID)
-		if errors.Is(err, errNotSent) {
-			attempt, _ := idem.FromContext(ctx)
-			return errors.Join(err, attempt.NoEffect()) // allows another try
-		}
-		return err
-	}, idem.On(s.mails))
+	return s.mail(ctx, r.Email, "Your receipt: "+r.ChargeID)
 }
 
 func must[T any](value T, err error) T {

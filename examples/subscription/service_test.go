@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -49,21 +48,14 @@ func TestSubscriptionSurvivesEveryFault(t *testing.T) {
 }
 
 func simulatedProviders(p *idemtest.Process) providers {
-	customer := p.Effect("customer", idemtest.Keyed(), idemtest.MayRemain())
-	charge := p.Effect("charge", idemtest.Keyed())
-	mail := p.Effect("mail", idemtest.After()) // must follow the commit
+	charges := p.Effect("charge", idemtest.Keyed())
+	mails := p.Effect("mail", idemtest.After(), idemtest.MayRepeat()) // must follow the commit
 	return providers{
-		createCustomer: func(ctx context.Context, key, _ string) (string, error) {
-			return customer.Do(ctx, key)
-		},
-		charge: func(ctx context.Context, key, _, _ string, _ int64) (string, error) {
-			return charge.Do(ctx, key)
+		charge: func(ctx context.Context, key, _ string, _ int64) (string, error) {
+			return charges.Do(ctx, key)
 		},
 		mail: func(ctx context.Context, _, _ string) error {
-			_, err := mail.Do(ctx, "")
-			if errors.Is(err, idemtest.ErrOutage) {
-				return errNotSent
-			}
+			_, err := mails.Do(ctx, "")
 			return err
 		},
 	}

@@ -1,5 +1,3 @@
 //go:build snippets
 
 package guide
-
-func newProviders() providers { return providers{} }

@@ -21,8 +21,9 @@ var (
 	bank  struct {
 		Charge func(ctx context.Context, key string, order Order) (string, error)
 	}
-	ErrDeclined error
-	provider    struct {
+	ErrDeclined, ErrInvalidCard, errNotSent error
+
+	provider struct {
 		Charge func(ctx context.Context, key string, cents int) (string, error)
 	}
 )
