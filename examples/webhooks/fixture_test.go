@@ -5,90 +5,101 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
+	"time"
 
-	_ "modernc.org/sqlite"
+	"modernc.org/sqlite"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-const paid = `{"type":"paid","order":"7","revision":1}`
+const (
+	secret = "secret"
+	paid   = `{"id":"event-1","type":"paid","order":"7","revision":1,"cents":900}`
+)
 
-var secrets = map[string]string{"ann": "secret of ann", "bob": "secret of bob"}
+func TestMain(m *testing.M) {
+	testenv.UseMemory()
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // the tests cause thousands of warnings
+	sqlite.MustRegisterScalarFunction("unixepoch", 1, clockOfGo)
+	m.Run()
+}
 
-// open returns an empty SQLite database with the inbox, and its store.
-func open(tb testing.TB) (*sql.DB, driver.Driver) {
+// clockOfGo replaces the clock of SQLite, so that time passes for the store too when a test sleeps in a synctest bubble.
+func clockOfGo(*sqlite.FunctionContext, []sqldriver.Value) (sqldriver.Value, error) {
+	return float64(time.Now().UnixMilli()) / 1000, nil
+}
+
+// shop is an SQLite database with the table of the program, and the operation on it.
+type shop struct {
+	db         *sql.DB
+	store      driver.Driver
+	deliveries *idem.Operation
+}
+
+func newShop(tb testing.TB) *shop {
 	tb.Helper()
-	db, err := sql.Open("sqlite", idemsql.SQLiteDSN(filepath.Join(tb.TempDir(), "webhooks.db")))
-	testenv.Must(tb, err)
+	return openShop(tb, filepath.Join(tb.TempDir(), "webhooks.db"))
+}
+
+func openShop(tb testing.TB, file string) *shop {
+	tb.Helper()
+	db := must(sql.Open("sqlite", idemsql.SQLiteDSN(file)))
 	tb.Cleanup(func() { _ = db.Close() })
-	_, err = db.ExecContext(tb.Context(), schema)
-	testenv.Must(tb, err)
-	store, err := idemsql.Open(tb.Context(), db)
-	testenv.Must(tb, err)
-	return db, store
+	must(db.ExecContext(tb.Context(), schema))
+	store := must(idemsql.Open(tb.Context(), db))
+	return &shop{db: db, store: store, deliveries: newDeliveries(store)}
 }
 
-// service is a receiver that remembers the events that it has processed.
-type service struct {
-	*receiver
-
-	handler   http.Handler
-	mu        sync.Mutex
-	processed []string // the hook, a space and the body
+// handler returns the route of the program, with handle in the place of book.
+func (s *shop) handler(handle func(context.Context, event) error) http.Handler {
+	return verify(secret, receive(s.deliveries, handle))
 }
 
-func newService(t *testing.T) *service {
-	t.Helper()
-	db, store := open(t)
-	s := &service{receiver: &receiver{db: db, secrets: secrets}}
-	s.process = func(_ context.Context, _, hook string, body []byte) error {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.processed = append(s.processed, hook+" "+string(body))
-		return nil
+// booked returns the order of each row, sorted.
+func (s *shop) booked(ctx context.Context) []string {
+	var orders string
+	row := s.db.QueryRowContext(ctx, "SELECT coalesce(group_concat(order_id, ' ' ORDER BY order_id), '') FROM payments")
+	if err := row.Scan(&orders); err != nil {
+		panic(err)
 	}
-	var err error
-	s.handler, err = s.setUp(store)
-	testenv.Must(t, err)
-	return s
+	return strings.Fields(orders)
 }
 
-// wantProcessed waits for the jobs, and compares their events in any order.
-func (s *service) wantProcessed(t *testing.T, want ...string) {
+func (s *shop) wantBooked(t *testing.T, want ...string) {
 	t.Helper()
-	testenv.Must(t, s.jobs.Drain(t.Context()))
-	slices.Sort(s.processed)
-	slices.Sort(want)
-	if !slices.Equal(s.processed, want) {
-		t.Errorf("got the events %.100q, want %.100q", s.processed, want)
+	if got := s.booked(t.Context()); !slices.Equal(got, want) {
+		t.Errorf("got payments for the orders %q, want %q", got, want)
 	}
 }
 
-// delivery returns a request that is signed with the secret of the hook.
-func delivery(hook, body string) *http.Request {
-	mac := hmac.New(sha256.New, []byte(secrets[hook]))
+// delivery returns a request that is signed with the secret of the program.
+func delivery(body string) *http.Request { return signed(secret, body) }
+
+func signed(secret, body string) *http.Request {
+	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write([]byte(body))
 	r := httptest.NewRequest(http.MethodPost, "/webhooks", strings.NewReader(body))
-	r.Header.Set("X-Hook", hook)
 	r.Header.Set("X-Signature", hex.EncodeToString(mac.Sum(nil)))
 	return r
 }
 
-// send returns what the sender gets, such as "202", "202 replayed" or "409 in_progress".
+// send returns what the sender gets, such as "204", "204 replayed" or "409 in_progress".
 func send(h http.Handler, r *http.Request) string {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
@@ -118,6 +129,6 @@ func wantAnswer(t *testing.T, got, want string) {
 
 // padded returns the event paid with the given size in bytes.
 func padded(size int) string {
-	const begin, end = `{"type":"paid","order":"7","revision":1,"note":"`, `"}`
+	const begin, end = `{"id":"event-1","type":"paid","order":"7","revision":1,"note":"`, `"}`
 	return begin + strings.Repeat("x", size-len(begin)-len(end)) + end
 }

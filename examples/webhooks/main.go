@@ -1,13 +1,20 @@
-// Command webhooks is the receiver of docs/how-to/receive-webhooks.md. It needs PostgreSQL, and the secret of each hook:
+// Command webhooks is the receiver of docs/how-to/receive-webhooks.md. It needs PostgreSQL, and the secret of the sender:
 //
-//	DATABASE_URL=postgres://localhost/shop WEBHOOK_SECRETS='{"ann":"secret"}' go run .
+//	DATABASE_URL=postgres://localhost/shop WEBHOOK_SECRET=secret go run .
+//
+// The program is this file. Each other file replaces a part of it for another kind of work or sender.
 package main
 
 import (
+	"bytes"
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
 	"database/sql"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"io"
 	"log"
 	"net/http"
 	"os"
@@ -17,8 +24,87 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
+
+const (
+	schema  = "CREATE TABLE IF NOT EXISTS payments (order_id TEXT NOT NULL, cents BIGINT NOT NULL)"
+	maxBody = 1 << 20
+	timeout = 8 * time.Second // less than the sender waits
+)
+
+type event struct {
+	ID    string `json:"id"`
+	Type  string `json:"type"`
+	Order string `json:"order"`
+	Cents int64  `json:"cents"`
+}
+
+// book writes in the transaction that also stores the ID of the event.
+func book(ctx context.Context, e event) error {
+	if e.Type != "paid" {
+		return nil // an error would only make the sender repeat the event
+	}
+	tx, ok := idemsql.Tx(ctx)
+	if !ok {
+		return errors.New("book needs an ExactlyOnce operation")
+	}
+	_, err := tx.ExecContext(ctx, "INSERT INTO payments VALUES ($1, $2)", e.Order, e.Cents)
+	return err
+}
+
+func newDeliveries(store driver.Driver) *idem.Operation {
+	return must(idem.New("deliveries", store, idem.ExactlyOnce,
+		idem.WithRetention(31*24*time.Hour), // longer than the sender can redeliver
+		idem.WithWait(5*time.Second)))       // a simultaneous copy waits for the first
+}
+
+// receive commits one call of handle for each event.
+func receive(deliveries *idem.Operation, handle func(context.Context, event) error) http.Handler {
+	protect := must(idemhttp.New(deliveries,
+		idemhttp.WithWebhook(idemhttp.KeyFromJSON("id")), idemhttp.WithMaxBody(maxBody)))
+
+	handler := idemhttp.HandlerFunc(func(w http.ResponseWriter, r *http.Request) error {
+		var e event
+		if err := json.NewDecoder(r.Body).Decode(&e); err != nil {
+			return err
+		}
+		if err := handle(r.Context(), e); err != nil {
+			return err
+		}
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	})
+	return http.TimeoutHandler(protect(handler), timeout, "")
+}
+
+// verify passes on only the requests that are signed with the secret.
+func verify(secret string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+		if tooLarge := new(http.MaxBytesError); errors.As(err, &tooLarge) {
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+			return
+		}
+		if err != nil {
+			w.WriteHeader(http.StatusBadRequest)
+			return
+		}
+
+		mac := hmac.New(sha256.New, []byte(secret))
+		mac.Write(body)
+		signature, err := hex.DecodeString(r.Header.Get("X-Signature"))
+		if secret == "" || err != nil || !hmac.Equal(signature, mac.Sum(nil)) {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		next.ServeHTTP(w, r)
+	})
+}
 
 func main() {
 	if err := run(); err != nil {
@@ -30,40 +116,28 @@ func run() error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	var secrets map[string]string
-	if json.Unmarshal([]byte(os.Getenv("WEBHOOK_SECRETS")), &secrets) != nil { // the error may quote a part of a secret
-		return errors.New(`set WEBHOOK_SECRETS to the secret of each hook, such as {"ann":"secret"}`)
+	secret := os.Getenv("WEBHOOK_SECRET")
+	if secret == "" {
+		return errors.New("set WEBHOOK_SECRET to the secret with which the sender signs")
 	}
-
-	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
-	if err != nil {
-		return err
-	}
+	db := must(sql.Open("pgx", os.Getenv("DATABASE_URL")))
 	defer db.Close()
 	db.SetMaxOpenConns(20)
 	db.SetMaxIdleConns(20)
-	if _, err := db.ExecContext(ctx, schema); err != nil {
-		return err
-	}
-
-	store, err := idemsql.Open(ctx, db) // creates the tables that idem needs
+	must(db.ExecContext(ctx, schema))
+	store := must(idemsql.Open(ctx, db))
+	deliveries := newDeliveries(store)
+	err := deliveries.Verify(ctx)
 	if err != nil {
 		return err
 	}
-	s := &receiver{db: db, secrets: secrets, process: logEvent}
-	handler, err := s.setUp(store)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(s.deliveries.Verify(ctx), s.jobs.Verify(ctx)); err != nil {
-		return err
-	}
 
-	server := &http.Server{Addr: "localhost:8080", Handler: handler, ReadTimeout: 10 * time.Second}
+	mux := http.NewServeMux()
 	ended := make(chan error, 2)
+	mux.Handle("POST /webhooks", verify(secret, receive(deliveries, book)))
+
+	server := &http.Server{Addr: "localhost:8080", Handler: mux, ReadTimeout: 10 * time.Second}
 	go func() { ended <- server.ListenAndServe() }()
-	go func() { ended <- s.jobs.Resume(ctx) }()
-	log.Println("listening on", server.Addr)
 	select {
 	case <-ctx.Done():
 	case err = <-ended:
@@ -72,11 +146,12 @@ func run() error {
 
 	grace, cancel := context.WithTimeout(context.Background(), 25*time.Second)
 	defer cancel()
-	return errors.Join(err, server.Shutdown(grace), s.deliveries.Drain(grace), s.jobs.Drain(grace))
+	return errors.Join(err, server.Shutdown(grace), deliveries.Drain(grace))
 }
 
-// logEvent stands for your work.
-func logEvent(_ context.Context, key, hook string, body []byte) error {
-	log.Printf("event %s: hook %q has sent %d bytes", key, hook, len(body))
-	return nil
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
 }

@@ -19,23 +19,54 @@ import (
 
 // These tests check the code of the page, and what the page says about other settings than those of the program.
 
+const page = "docs/how-to/receive-webhooks.md"
+
 func TestPageShowsThisProgram(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/how-to/receive-webhooks.md")
-	testenv.Must(t, err)
-	source, err := os.ReadFile("receiver.go")
-	testenv.Must(t, err)
-
-	_, want, _ := strings.Cut(string(source), "\n)\n\n") // the page leaves out the imports
-	var blocks []string
-	for _, rest := range strings.Split(string(page), "```go\n")[1:] {
-		block, _, _ := strings.Cut(rest, "```")
-		if !strings.HasPrefix(block, "idemhttp.WithWebhook(") { // the keys of other senders
-			blocks = append(blocks, block)
+	text := string(must(os.ReadFile("../../" + page)))
+	for _, file := range []string{"main.go", "inbox.go", "array.go", "objectid.go", "eventkey.go"} {
+		_, code, _ := strings.Cut(string(must(os.ReadFile(file))), "package main\n") // the page leaves out the package comment
+		if !strings.Contains(text, "```go\npackage main\n"+code+"```\n") {
+			t.Errorf("%s shows another program than %s", page, file)
 		}
 	}
-	if got := strings.Join(blocks, "\n"); got != want {
-		t.Errorf("the page shows\n%s\nwant receiver.go:\n%s", got, want)
+}
+
+func TestPageShowsTheTestedEndings(t *testing.T) {
+	t.Parallel()
+	var direct, inbox strings.Builder
+	for _, e := range deliveryEndings {
+		direct.WriteString("| " + e.name + " | " + e.want + " |\n")
+	}
+	for _, e := range jobEndings {
+		inbox.WriteString("| " + e.name + " | " + e.want + " |\n")
+	}
+
+	text := string(must(os.ReadFile("../../" + page)))
+	for _, rows := range []string{direct.String(), inbox.String()} {
+		if !strings.Contains(text, "---|\n"+rows+"\n") {
+			t.Errorf("%s has no table with these rows:\n%s", page, rows)
+		}
+	}
+}
+
+func TestIDOutsideTheSignedBodyLetsACapturedRequestRunAgain(t *testing.T) {
+	t.Parallel()
+	deliveries, _ := operations(t)
+	byHeader := verify(secret, protected(t, deliveries, answer(http.StatusAccepted), idemhttp.WithWebhook(idemhttp.KeyFromHeader("X-Delivery"))))
+	byBody := newShop(t).handler(book)
+	for _, c := range []struct {
+		handler  http.Handler
+		id, want string
+	}{
+		{byHeader, "1", "202"},
+		{byHeader, "2", "202"},
+		{byBody, "1", "204"},
+		{byBody, "2", "204 replayed"},
+	} {
+		r := delivery(paid)
+		r.Header.Set("X-Delivery", c.id)
+		wantAnswer(t, send(c.handler, r), c.want)
 	}
 }
 
@@ -48,9 +79,9 @@ func TestByDefaultASimultaneousCopyGets409(t *testing.T) {
 			w.WriteHeader(http.StatusAccepted)
 			return nil
 		})
-		first := sendInBackground(h, delivery("ann", paid))
+		first := sendInBackground(h, delivery(paid))
 		synctest.Wait()
-		wantAnswer(t, send(h, delivery("ann", paid)), "409 in_progress")
+		wantAnswer(t, send(h, delivery(paid)), "409 in_progress")
 		wantAnswer(t, <-first, "202")
 	})
 }
@@ -59,15 +90,15 @@ func TestByDefaultPingsAndLargeBodiesAreRejectedAndHooksShareTheirIDs(t *testing
 	t.Parallel()
 	deliveries, _ := operations(t)
 	h := protected(t, deliveries, answer(http.StatusAccepted))
-	wantAnswer(t, send(h, delivery("ann", `{"type":"ping"}`)), "400 key_missing")
-	wantAnswer(t, send(h, delivery("ann", padded(1<<20+1))), "413 body_too_large")
-	wantAnswer(t, send(h, delivery("ann", padded(1<<20))), "202")
-	wantAnswer(t, send(h, delivery("bob", paid)), "202 replayed")
+	wantAnswer(t, send(h, delivery(`{"type":"ping"}`)), "400 key_missing")
+	wantAnswer(t, send(h, delivery(padded(1<<20+1))), "413 body_too_large")
+	wantAnswer(t, send(h, delivery(padded(1<<20))), "202")
+	wantAnswer(t, send(h, signed("secret of bob", paid)), "202 replayed")
 
-	otherPath := delivery("bob", paid)
+	otherPath := signed("secret of bob", paid)
 	otherPath.RequestURI, otherPath.URL.Path = "/webhooks/bob", "/webhooks/bob"
 	wantAnswer(t, send(h, otherPath), "202")
-	otherQuery := delivery("bob", paid)
+	otherQuery := signed("secret of bob", paid)
 	otherQuery.RequestURI, otherQuery.URL.RawQuery = "/webhooks?hook=bob", "hook=bob"
 	wantAnswer(t, send(h, otherQuery), "202 replayed")
 }
@@ -76,18 +107,18 @@ func TestOptionalKeyLetsEveryCopyWithoutAnIDRun(t *testing.T) {
 	t.Parallel()
 	deliveries, _ := operations(t)
 	h := protected(t, deliveries, answer(http.StatusAccepted), idemhttp.WithOptionalKey())
-	wantAnswer(t, send(h, delivery("ann", `{"type":"paid","order":"7"}`)), "202")
-	wantAnswer(t, send(h, delivery("ann", `{"type":"paid","order":"7"}`)), "202")
+	wantAnswer(t, send(h, delivery(`{"type":"paid","order":"7"}`)), "202")
+	wantAnswer(t, send(h, delivery(`{"type":"paid","order":"7"}`)), "202")
 }
 
 func TestRedirectCommitsUnlessItIsRolledBack(t *testing.T) {
 	t.Parallel()
 	deliveries, _ := operations(t)
 	rollback := idemhttp.WithRollback(func(status int) bool { return status >= 300 })
-	wantAnswer(t, send(protected(t, deliveries, answer(http.StatusNotFound)), delivery("ann", paid)), "404")
-	wantAnswer(t, send(protected(t, deliveries, answer(http.StatusFound), rollback), delivery("ann", paid)), "302")
-	wantAnswer(t, send(protected(t, deliveries, answer(http.StatusFound)), delivery("ann", paid)), "302")
-	wantAnswer(t, send(protected(t, deliveries, answer(http.StatusAccepted)), delivery("ann", paid)), "302 replayed")
+	wantAnswer(t, send(protected(t, deliveries, answer(http.StatusNotFound)), delivery(paid)), "404")
+	wantAnswer(t, send(protected(t, deliveries, answer(http.StatusFound), rollback), delivery(paid)), "302")
+	wantAnswer(t, send(protected(t, deliveries, answer(http.StatusFound)), delivery(paid)), "302")
+	wantAnswer(t, send(protected(t, deliveries, answer(http.StatusAccepted)), delivery(paid)), "302 replayed")
 }
 
 func TestHashOfTheBodyDropsEqualEventsAndRepeatsChangedOnes(t *testing.T) {
@@ -97,9 +128,9 @@ func TestHashOfTheBodyDropsEqualEventsAndRepeatsChangedOnes(t *testing.T) {
 		body, err := io.ReadAll(r.Body)
 		return fmt.Sprintf("%x", sha256.Sum256(body)), err
 	}))
-	wantAnswer(t, send(h, delivery("ann", `{"door":"opened"}`)), "202")
-	wantAnswer(t, send(h, delivery("ann", `{"door":"opened"}`)), "202 replayed")
-	wantAnswer(t, send(h, delivery("ann", `{"door":"opened","try":2}`)), "202")
+	wantAnswer(t, send(h, delivery(`{"door":"opened"}`)), "202")
+	wantAnswer(t, send(h, delivery(`{"door":"opened"}`)), "202 replayed")
+	wantAnswer(t, send(h, delivery(`{"door":"opened","try":2}`)), "202")
 }
 
 func TestBodyIsTooLargeAsTheInputOfAJob(t *testing.T) {
@@ -111,7 +142,7 @@ func TestBodyIsTooLargeAsTheInputOfAJob(t *testing.T) {
 	h := protected(t, deliveries, func(_ http.ResponseWriter, r *http.Request) error {
 		return enqueue(r.Context(), padded(idem.MaxResumableInput))
 	})
-	wantAnswer(t, send(h, delivery("ann", paid)), "500 failed")
+	wantAnswer(t, send(h, delivery(paid)), "500 failed")
 }
 
 func TestKeyOfAJobNeedsTheHookIfItIsTheEventID(t *testing.T) {
@@ -126,8 +157,8 @@ func TestKeyOfAJobNeedsTheHookIfItIsTheEventID(t *testing.T) {
 			}
 			w.WriteHeader(http.StatusAccepted)
 			return nil
-		}, idemhttp.WithPrincipal(func(r *http.Request) (string, error) { return hookOf(r), nil }))
-		wantAnswer(t, send(h, delivery("ann", paid)), want)
+		}, idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "ann", nil }))
+		wantAnswer(t, send(h, delivery(paid)), want)
 		testenv.Must(t, jobs.Drain(t.Context()))
 	}
 }
@@ -135,10 +166,10 @@ func TestKeyOfAJobNeedsTheHookIfItIsTheEventID(t *testing.T) {
 // operations returns the operations of the program with their default settings, on an empty store.
 func operations(t *testing.T) (deliveries, jobs *idem.Operation) {
 	t.Helper()
-	_, store := open(t)
-	deliveries, err := idem.NewOperation("deliveries", store, idem.ExactlyOnce, idem.Strict())
+	store := newShop(t).store
+	deliveries, err := idem.New("deliveries", store, idem.ExactlyOnce)
 	testenv.Must(t, err)
-	jobs, err = idem.NewOperation("jobs", store, idem.AtLeastOnce, idem.Strict())
+	jobs, err = idem.New("jobs", store, idem.AtLeastOnce)
 	testenv.Must(t, err)
 	return deliveries, jobs
 }

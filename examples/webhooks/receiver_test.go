@@ -2,10 +2,11 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -17,55 +18,64 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
+
+func TestEventIsBookedOnceAfterEveryFault(t *testing.T) {
+	t.Parallel()
+	explore(t, func(p *idemtest.Process) idemtest.Call {
+		return idemtest.HTTP(verify(secret, receive(newDeliveries(p.Store()), book)), delivery(paid))
+	})
+}
 
 func TestAcknowledgedEventIsNeverLost(t *testing.T) {
 	t.Parallel()
-	var db *sql.DB
-
-	emptyStore := idemtest.WithStore(func(tb testing.TB) (store driver.Driver) {
-		tb.Helper()
-		db, store = open(tb)
-		return store
-	})
-	emptyInbox := idemtest.WithCheck(func(idemtest.End) error {
-		var rows int
-		err := db.QueryRowContext(t.Context(), "SELECT count(*) FROM inbox").Scan(&rows)
-		if err == nil && rows != 0 {
-			return fmt.Errorf("got %d events in the inbox, want 0", rows)
-		}
-		return err
-	})
-
-	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+	explore(t, func(p *idemtest.Process) idemtest.Call {
 		// The work must follow the commit, and calls a service that recognises a repeated key.
-		work := p.Effect("work", idemtest.After(), idemtest.Keyed())
-		s := &receiver{db: db, secrets: secrets, process: func(ctx context.Context, key, _ string, _ []byte) error {
-			_, err := work.Do(ctx, key)
+		ship := p.Effect("ship", idemtest.After(), idemtest.Keyed())
+		deliveries := newDeliveries(p.Store())
+		in := newInbox(p.Store(), deliveries, func(ctx context.Context, key, _ string) error {
+			_, err := ship.Do(ctx, key)
 			return err
-		}}
-		handler, err := s.setUp(p.Store())
-		p.Must(err)
-		p.Resume(s.jobs)
-		return idemtest.HTTP(handler, delivery("ann", paid))
-	}, emptyStore, emptyInbox)
+		})
+		p.Resume(in.jobs)
+		return idemtest.HTTP(verify(secret, receive(deliveries, in.accept)), delivery(paid))
+	})
+}
+
+// explore tries every fault, and checks that one payment is booked in the end.
+func explore(t *testing.T, start func(*idemtest.Process) idemtest.Call) {
+	t.Helper()
+	var s *shop
+	emptyStore := idemtest.WithStore(func(tb testing.TB) driver.Driver {
+		tb.Helper()
+		s = newShop(tb)
+		return s.store
+	})
+	onePayment := idemtest.WithCheck(func(idemtest.End) error {
+		if rows := len(s.booked(t.Context())); rows != 1 {
+			return fmt.Errorf("got %d payments, want 1", rows)
+		}
+		return nil
+	})
+	idemtest.Explore(t, start, emptyStore, onePayment)
 }
 
 func TestSenderIsAnsweredBeforeTheWorkIsDone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newService(t)
+		s := newShop(t)
 		answered := make(chan struct{})
-		process := s.process
-		s.process = func(ctx context.Context, key, hook string, body []byte) error {
+		in := newInbox(s.store, s.deliveries, func(context.Context, string, string) error {
 			<-answered
-			return process(ctx, key, hook, body)
-		}
+			return nil
+		})
 
-		wantAnswer(t, send(s.handler, delivery("ann", paid)), "202")
-		wantAnswer(t, send(s.handler, delivery("ann", paid)), "202 replayed")
+		wantAnswer(t, send(s.handler(in.accept), delivery(paid)), "204")
+		wantAnswer(t, send(s.handler(in.accept), delivery(paid)), "204 replayed")
 		close(answered)
-		s.wantProcessed(t, "ann "+paid)
+		testenv.Must(t, in.jobs.Drain(t.Context()))
+		s.wantBooked(t, "7")
 	})
 }
 
@@ -76,50 +86,44 @@ func TestSimultaneousCopyWaitsForTheFirst(t *testing.T) {
 		ends                error
 		wantFirst, wantCopy string
 	}{
-		"the first succeeds": {takes: 4 * time.Second, wantFirst: "202", wantCopy: "202 replayed"},
-		"the first fails":    {takes: 4 * time.Second, ends: errors.New("disk full"), wantFirst: "500 failed", wantCopy: "202"},
-		"the first is slow":  {takes: 7 * time.Second, wantFirst: "202", wantCopy: "409 in_progress"},
+		"the first succeeds": {takes: 4 * time.Second, wantFirst: "204", wantCopy: "204 replayed"},
+		"the first fails":    {takes: 4 * time.Second, ends: errors.New("disk full"), wantFirst: "500 failed", wantCopy: "204"},
+		"the first is slow":  {takes: 7 * time.Second, wantFirst: "204", wantCopy: "409 in_progress"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				s := newService(t)
+				s := newShop(t)
 				var runs atomic.Int32
-				enqueue := s.enqueue
-				s.enqueue = func(ctx context.Context, rowID string) error {
+				h := s.handler(func(ctx context.Context, e event) error {
 					if runs.Add(1) > 1 {
-						return enqueue(ctx, rowID)
+						return book(ctx, e)
 					}
 					time.Sleep(c.takes)
-					return errors.Join(enqueue(ctx, rowID), c.ends)
-				}
+					return errors.Join(book(ctx, e), c.ends)
+				})
 
-				first := sendInBackground(s.handler, delivery("ann", paid))
+				first := sendInBackground(h, delivery(paid))
 				synctest.Wait()
-				wantAnswer(t, send(s.handler, delivery("ann", paid)), c.wantCopy)
+				wantAnswer(t, send(h, delivery(paid)), c.wantCopy)
 				wantAnswer(t, <-first, c.wantFirst)
-				s.wantProcessed(t, "ann "+paid)
+				s.wantBooked(t, "7")
 			})
 		})
 	}
 }
 
-func TestOnlyAPingMayLackAnID(t *testing.T) {
+func TestEventMustHaveEachFieldOfItsID(t *testing.T) {
 	t.Parallel()
-	s := newService(t)
-	ping := delivery("ann", `{}`)
-	ping.Header.Set("X-Event", "ping")
-	wantAnswer(t, send(s.handler, ping), "204")
-	wantAnswer(t, send(s.handler, delivery("ann", `{}`)), "400 key_missing")
-	wantAnswer(t, send(s.handler, delivery("ann", `{"type":"paid","order":"7"}`)), "400 key_missing")
-	wantAnswer(t, send(s.handler, delivery("ann", `{"type":`)), "400 key_invalid")
-	s.wantProcessed(t)
+	h := protected(t, newShop(t).deliveries, answer(http.StatusAccepted))
+	wantAnswer(t, send(h, delivery(`{}`)), "400 key_missing")
+	wantAnswer(t, send(h, delivery(`{"type":"paid","order":"7"}`)), "400 key_missing")
+	wantAnswer(t, send(h, delivery(`{"type":`)), "400 key_invalid")
 }
 
 func TestEventsAreDuplicatesOnlyIfAllFieldsOfTheIDAreEqual(t *testing.T) {
 	t.Parallel()
-	s := newService(t)
-	var want []string
+	h := protected(t, newShop(t).deliveries, answer(http.StatusAccepted))
 	for _, body := range []string{
 		paid,
 		`{"type":"refunded","order":"7","revision":1}`,
@@ -128,55 +132,141 @@ func TestEventsAreDuplicatesOnlyIfAllFieldsOfTheIDAreEqual(t *testing.T) {
 		`{"type":"paid:7","order":"8","revision":1}`,
 		`{"type":"paid","order":"7:8","revision":1}`,
 	} {
-		wantAnswer(t, send(s.handler, delivery("ann", body)), "202")
-		want = append(want, "ann "+body)
+		wantAnswer(t, send(h, delivery(body)), "202")
 	}
-	wantAnswer(t, send(s.handler, delivery("ann", `{"type":"paid","order":"7","revision":1,"try":2}`)), "202 replayed")
-	s.wantProcessed(t, want...)
+	wantAnswer(t, send(h, delivery(`{"type":"paid","order":"7","revision":1,"try":2}`)), "202 replayed")
 }
 
 func TestKeyMustBeShortAndPrintableASCII(t *testing.T) {
 	t.Parallel()
-	s := newService(t)
-	for _, order := range []string{"Köln-7", strings.Repeat("7", 255)} {
-		body := fmt.Sprintf(`{"type":"paid","order":%q,"revision":1}`, order)
-		wantAnswer(t, send(s.handler, delivery("ann", body)), "400 key_invalid")
+	s := newShop(t)
+	for _, id := range []string{"Köln-7", strings.Repeat("7", 256)} {
+		body := fmt.Sprintf(`{"id":%q,"type":"paid","order":"7"}`, id)
+		wantAnswer(t, send(s.handler(book), delivery(body)), "400 key_invalid")
 	}
-	s.wantProcessed(t)
+	s.wantBooked(t)
 }
 
 func TestEachHookHasItsOwnEventIDs(t *testing.T) {
 	t.Parallel()
-	s := newService(t)
-	wantAnswer(t, send(s.handler, delivery("ann", paid)), "202")
-	wantAnswer(t, send(s.handler, delivery("bob", paid)), "202")
-	wantAnswer(t, send(s.handler, delivery("bob", paid)), "202 replayed")
-	s.wantProcessed(t, "ann "+paid, "bob "+paid)
+	s := newShop(t)
+	in := newInbox(s.store, s.deliveries, func(context.Context, string, string) error { return nil })
+	mux := http.NewServeMux()
+	for _, hook := range []string{"ann", "bob"} {
+		mux.Handle("POST /webhooks/"+hook, verify("secret of "+hook, receive(s.deliveries, in.accept)))
+	}
+	to := func(hook string) *http.Request {
+		r := signed("secret of "+hook, paid)
+		r.RequestURI, r.URL.Path = "/webhooks/"+hook, "/webhooks/"+hook
+		return r
+	}
+
+	wantAnswer(t, send(mux, to("ann")), "204")
+	wantAnswer(t, send(mux, to("bob")), "204")
+	wantAnswer(t, send(mux, to("bob")), "204 replayed")
+	unknown := to("eve")
+	unknown.Body = io.NopCloser(iotest.ErrReader(errors.New("the body was read"))) // that would be a 400
+	wantAnswer(t, send(mux, unknown), "404")
+	testenv.Must(t, in.jobs.Drain(t.Context()))
+	s.wantBooked(t, "7", "7")
 }
 
-func TestLargeBodyIsProcessedWholeUpToTheLimit(t *testing.T) {
+func TestPrincipalSeparatesHooksOnOneURL(t *testing.T) {
+	t.Parallel()
+	byHook := idemhttp.WithPrincipal(func(r *http.Request) (string, error) { return r.Header.Get("X-Hook"), nil })
+	h := protected(t, newShop(t).deliveries, answer(http.StatusAccepted), byHook)
+	from := func(hook string) *http.Request {
+		r := delivery(paid)
+		r.Header.Set("X-Hook", hook)
+		return r
+	}
+	wantAnswer(t, send(h, from("ann")), "202")
+	wantAnswer(t, send(h, from("bob")), "202")
+	wantAnswer(t, send(h, from("bob")), "202 replayed")
+}
+
+func TestLargeBodyIsProcessedUpToTheLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { // the timeout of the handler does not pass, however slow the machine is
-		s := newService(t)
-		large := padded(testenv.Size(2<<20, maxBody)) // both are above the default limits of idem
-		wantAnswer(t, send(s.handler, delivery("ann", padded(maxBody+1))), "413")
-		wantAnswer(t, send(s.handler, delivery("ann", large)), "202")
-		s.wantProcessed(t, "ann "+large)
+		s := newShop(t)
+		wantAnswer(t, send(s.handler(book), delivery(padded(maxBody+1))), "413")
+		wantAnswer(t, send(s.handler(book), delivery(padded(maxBody))), "204")
+		s.wantBooked(t, "7")
 	})
 }
 
 func TestRequestThatFailsVerificationDoesNotUseUpTheID(t *testing.T) {
 	t.Parallel()
-	s := newService(t)
-	otherSecret := delivery("bob", paid)
-	otherSecret.Header.Set("X-Hook", "ann")
-	unfinished := delivery("ann", paid)
+	s := newShop(t)
+	h := s.handler(book)
+	unfinished := delivery(paid)
 	unfinished.Body = io.NopCloser(iotest.ErrReader(os.ErrDeadlineExceeded))
 
-	wantAnswer(t, send(s.handler, otherSecret), "401")
-	wantAnswer(t, send(s.handler, delivery("a hook without a secret", paid)), "401")
-	wantAnswer(t, send(s.handler, unfinished), "400")
-	wantAnswer(t, send(s.handler, delivery("ann", paid)), "202")
-	wantAnswer(t, send(s.handler, otherSecret), "401")
-	s.wantProcessed(t, "ann "+paid)
+	wantAnswer(t, send(h, signed("another secret", paid)), "401")
+	wantAnswer(t, send(verify("", receive(s.deliveries, book)), signed("", paid)), "401")
+	wantAnswer(t, send(h, unfinished), "400")
+	wantAnswer(t, send(h, delivery(paid)), "204")
+	wantAnswer(t, send(h, signed("another secret", paid)), "401")
+	s.wantBooked(t, "7")
+}
+
+func TestEachEventOfAnArrayIsBookedOnce(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	h := verify(secret, receiveArray(s.deliveries))
+	array := func(orders ...string) *http.Request {
+		var events []string
+		for _, order := range orders {
+			events = append(events, fmt.Sprintf(`{"id":"event-%s","type":"paid","order":%q}`, order, order))
+		}
+		return delivery("[" + strings.Join(events, ",") + "]")
+	}
+
+	must(s.db.ExecContext(t.Context(), "CREATE TRIGGER fail BEFORE INSERT ON payments WHEN NEW.order_id = '2' BEGIN SELECT RAISE(ABORT, 'no'); END"))
+	wantAnswer(t, send(h, array("1", "2", "3")), "500")
+	s.wantBooked(t, "1", "3")
+
+	must(s.db.ExecContext(t.Context(), "DROP TRIGGER fail"))
+	wantAnswer(t, send(h, array("3", "2", "4", "4", "1")), "204")
+	s.wantBooked(t, "1", "2", "3", "4")
+}
+
+func TestEachStateOfAnObjectIsBookedOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		var status string
+		var outage error
+		h := receiveID(s.deliveries, func(_ context.Context, id string) (payment, error) {
+			return payment{ID: id, Status: status, Order: "7"}, outage
+		})
+		notify := func() string {
+			r := httptest.NewRequest(http.MethodPost, "/webhooks", strings.NewReader("id=payment-1"))
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			return send(h, r)
+		}
+
+		status = "pending"
+		wantAnswer(t, notify(), "200")
+		status, outage = "paid", errors.New("the provider is down")
+		wantAnswer(t, notify(), "500")
+		s.wantBooked(t)
+
+		outage = nil
+		wantAnswer(t, notify(), "200")
+		wantAnswer(t, notify(), "200")
+		s.wantBooked(t, "7")
+
+		time.Sleep(365 * 24 * time.Hour)
+		wantAnswer(t, notify(), "200")
+		s.wantBooked(t, "7")
+	})
+}
+
+func TestIDOfAnObjectAsTheKeyDropsItsLaterStates(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	wantAnswer(t, send(s.handler(book), delivery(`{"id":"payment-1","type":"pending","order":"7"}`)), "204")
+	wantAnswer(t, send(s.handler(book), delivery(`{"id":"payment-1","type":"paid","order":"7"}`)), "204 replayed")
+	s.wantBooked(t)
 }

@@ -3,21 +3,21 @@
 package guide
 
 import (
-	"bytes"
 	"context"
-	"crypto/hmac"
-	"crypto/rand"
-	"crypto/sha256"
-	"database/sql"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
-	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+func ship(ctx context.Context, key, order string) error
+
+var (
+	ctx        context.Context
+	store      driver.Driver
+	deliveries *idem.Operation
+	mux        *http.ServeMux
+	ended      chan error
+	secret     string
+	secrets    map[string]string
 )

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+)
+
+type job struct {
+	Key   string
+	Event event
+}
+
+type inbox struct {
+	deliveries, jobs *idem.Operation
+
+	ship    func(ctx context.Context, key, order string) error
+	enqueue func(context.Context, job) error
+}
+
+func newInbox(
+	store driver.Driver, deliveries *idem.Operation,
+	ship func(ctx context.Context, key, order string) error,
+) *inbox {
+	in := &inbox{deliveries: deliveries, ship: ship}
+	in.jobs = must(idem.New("inbox", store, idem.AtLeastOnce,
+		idem.WithFailureRetention(31*24*time.Hour))) // of dead letters
+	key := idem.KeyOf(func(j job) string { return j.Key })
+	in.enqueue = must(idem.Later(in.jobs, "process", key, in.process, idem.WithUniqueKeys()))
+	return in
+}
+
+// accept stores a job in the transaction of the delivery.
+func (in *inbox) accept(ctx context.Context, e event) error {
+	if e.Type != "paid" {
+		return nil
+	}
+	delivery, _ := idem.FromContext(ctx)
+	return in.enqueue(ctx, job{Key: delivery.StepKey("job"), Event: e})
+}
+
+// process is the job handler. It can run more than once.
+func (in *inbox) process(ctx context.Context, j job) error {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+
+	_, err := idem.StepOn(ctx, in.deliveries, "book", func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, book(ctx, j.Event)
+	})
+	if err != nil {
+		return err
+	}
+	attempt, _ := idem.FromContext(ctx)
+	return in.ship(ctx, attempt.StepKey("ship"), j.Event.Order)
+}
