@@ -195,6 +195,7 @@ require (
 	github.com/idem-go/idem/transports/idemfiber2 v0.0.0-20261226180718-26acbf182688
 	github.com/idem-go/idem/transports/idemfiber3 v0.0.0-20261226180718-26acbf182688
 	github.com/idem-go/idem/transports/idemgin v0.0.0-20261226180718-26acbf182688
+	github.com/idem-go/idem/transports/idemhttp/client v0.0.0-20261226180718-26acbf182688
 	github.com/idem-go/idem/transports/idemriver v0.0.0-20261226180718-26acbf182688
 	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261226180718-26acbf182688 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect

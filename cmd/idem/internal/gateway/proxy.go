@@ -24,6 +24,12 @@ const (
 	attemptHeader = "Idempotency-Attempt"
 )
 
+// unreachedHeader marks the 502 of a load balancer that has sent nothing of the request to the service. A status alone
+// cannot say that: a service may send each status that clients retry after an effect too.
+const unreachedHeader = "Idempotency-Unreached"
+
+var errNoInstance = &causedError{errUnreached, errors.New("its load balancer could not connect to the service")}
+
 // newProxy returns a proxy to the service. It passes on the Host header, but no hop-by-hop
 // headers. It cancels a request if the service sends nothing within the timeout.
 func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *slog.Logger) http.Handler {
@@ -41,6 +47,9 @@ func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *s
 			}
 		},
 		ModifyResponse: func(res *http.Response) error {
+			if res.StatusCode == http.StatusBadGateway && res.Header.Get(unreachedHeader) == "true" {
+				return errNoInstance
+			}
 			g.cors.response(res, res.Request)
 			streamOf(res.Request.Context()).answered(res)
 			ctx := res.Request.Context()

@@ -1,0 +1,2 @@
+// Package nginx tests the gateway with a real nginx, which gets the configuration of docs/how-to/run-the-gateway.md.
+package nginx
