@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"crypto/tls"
 	"net/http"
 
 	"github.com/idem-go/idem"
@@ -28,6 +29,11 @@ func newConnections() *connections {
 		TLSHandshakeTimeout:   pooled.TLSHandshakeTimeout,
 		ExpectContinueTimeout: pooled.ExpectContinueTimeout,
 		DisableCompression:    true,
+		TLSClientConfig: &tls.Config{
+			// Without ALPN, a service that speaks only HTTP/2 may answer with an error status, which would be stored.
+			NextProtos:         []string{"http/1.1"},
+			ClientSessionCache: tls.NewLRUClientSessionCache(0),
+		},
 	}
 	return &connections{pooled, single}
 }
