@@ -10,6 +10,10 @@ import (
 	"time"
 )
 
+// errCutOff means that requests did not finish within the drain.
+var errCutOff = errors.New(`requests were still running, and were cut off: "idem list --status running" shows them until their lease ends; ` +
+	`after that, at-least-once requests can be repeated, and "idem list --status unknown" shows the at-most-once requests that you must settle`)
+
 // Serve answers requests until ctx ends. Then it accepts no new requests, ends the event streams of
 // GET requests, waits up to c.Drain for the other running requests, and returns. It returns an
 // error if an address is already in use, or if requests did not finish in time.
@@ -38,7 +42,7 @@ func (g *Gateway) Serve(ctx context.Context, c Config, logger *slog.Logger) erro
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Drain)
 		defer cancel()
 		if err = service.Shutdown(bounded); err != nil {
-			err = errors.New("requests were still running: at-least-once requests can be repeated after their lease; the others have an unknown outcome")
+			err = errCutOff
 		}
 		err = errors.Join(err, g.drain(bounded))
 	}
