@@ -10,6 +10,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 )
 
@@ -22,7 +23,7 @@ var templates = parseTemplates("overview", "records", "record", "confirm", "mess
 func parseTemplates(names ...string) map[string]*template.Template {
 	funcs := template.FuncMap{
 		"ago": humanize.Time, "comma": func(n int) string { return humanize.Comma(int64(n)) }, "link": linkTo,
-		"meaning": func(s admin.Status) string { return meaning[s] }, "text": admin.Printable, "lines": admin.PrintableLines,
+		"meaning": meaningOf, "text": admin.Printable, "lines": admin.PrintableLines,
 		"json": indent, "whyOverdue": func() string { return admin.WhyOverdue },
 		"timeline": timeline, "utc": func(t time.Time) string { return t.UTC().Format(time.DateTime) },
 		"iso": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
@@ -33,6 +34,18 @@ func parseTemplates(names ...string) map[string]*template.Template {
 		pages[name] = template.Must(t.ParseFS(assets, "assets/layout.html", "assets/table.html", "assets/"+name+".html"))
 	}
 	return pages
+}
+
+// meaningOf says what the status of a record means.
+func meaningOf(r admin.Record) string {
+	if r.Status != admin.Released || r.Guarantee != driver.AtMostOnce {
+		return meaning[r.Status]
+	}
+	effect := "no effect"
+	if len(r.Steps) > 0 {
+		effect += " apart from its finished steps"
+	}
+	return "The program or an operator has found that the last run had " + effect + ". The next call runs the function."
 }
 
 // meaning says what a status means for the next call.

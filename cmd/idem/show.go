@@ -237,6 +237,12 @@ func meaningOf(r *admin.Record) string {
 		return "a dead letter of idem.Later; idem retry sends it again"
 	case r.Function() != "" && r.Status == admin.Failed:
 		return "a dead letter of idem.Later; its input was not kept"
+	case r.Status == admin.Released && r.Guarantee == driver.AtMostOnce:
+		effect := "no effect"
+		if len(r.Steps) > 0 {
+			effect += " apart from its finished steps"
+		}
+		return "the program or an operator has found that the last run had " + effect + "; the next call runs the function"
 	}
 	return meaning[r.Status]
 }
