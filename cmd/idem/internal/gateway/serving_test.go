@@ -188,10 +188,30 @@ func TestReadinessIsOneReadAndIsLoggedWhenItChanges(t *testing.T) {
 	}
 }
 
+// earlyDeadlines is the writer of a client whose read deadlines are reached earlier than they say.
+type earlyDeadlines struct {
+	http.ResponseWriter
+
+	by time.Duration
+}
+
+func (w earlyDeadlines) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w earlyDeadlines) SetReadDeadline(t time.Time) error {
+	if !t.IsZero() {
+		t = t.Add(-w.by)
+	}
+	return http.NewResponseController(w.ResponseWriter).SetReadDeadline(t)
+}
+
 func TestBodyThatSendsNothingIsEnded(t *testing.T) {
 	t.Parallel()
-	s := serve(t, "timeout: 50ms\nroutes: [{match: /pay}, {match: /maybe, key: optional}]", stores.Memory(t), func(_ http.ResponseWriter, r *http.Request) {
+	// The timeout also applies to the service, which a slow machine may not reach in a short one.
+	g := before(t, "timeout: 1h\nroutes: [{match: /pay}, {match: /maybe, key: optional}]", func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
+	})
+	url := listen(t, func(w http.ResponseWriter, r *http.Request) {
+		g.ServeHTTP(earlyDeadlines{w, time.Hour - 50*time.Millisecond}, r)
 	})
 	for request, want := range map[string]int{
 		"POST /pay HTTP/1.1\r\nHost: a\r\n" + key + "\r\nContent-Length: 9\r\n\r\n{":                   408,
@@ -199,7 +219,7 @@ func TestBodyThatSendsNothingIsEnded(t *testing.T) {
 		"POST /pay HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n{":                                  400, // it is refused unread
 		"POST /maybe HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n{":                                408,
 	} {
-		conn := begin(t, s.url, request)
+		conn := begin(t, url, request)
 		if status, _, body := finalResponse(t, conn); status != want {
 			t.Errorf("%q: got %d %q, want %d", request, status, body, want)
 		}

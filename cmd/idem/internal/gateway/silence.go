@@ -59,7 +59,7 @@ func (t *impatient) RoundTrip(r *http.Request) (*http.Response, error) {
 		timer.Reset(t.limit)
 	}}
 	r = r.WithContext(httptrace.WithClientTrace(ctx, sent))
-	sending := &sentBody{ReadCloser: r.Body, timer: timer, limit: t.limit}
+	sending := &sentBody{ReadCloser: r.Body, timer: timer, limit: t.limit, hasDeadline: callOf(ctx) != nil}
 	if r.Body != nil {
 		r.Body = sending
 	}
@@ -86,8 +86,9 @@ func (t *impatient) RoundTrip(r *http.Request) (*http.Response, error) {
 type sentBody struct {
 	io.ReadCloser
 
-	timer *time.Timer
-	limit time.Duration
+	timer       *time.Timer
+	limit       time.Duration
+	hasDeadline bool // the body is a [timedUpload], or in memory
 
 	mu      sync.Mutex
 	stopped bool
@@ -95,13 +96,29 @@ type sentBody struct {
 
 // Read implements [io.Reader].
 func (b *sentBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
+	// The timer would fire just before that deadline. HTTP/2 does not wait for this read, so the service would be
+	// blamed for a client that stalls.
+	if b.hasDeadline {
+		b.pauseTimer()
+	}
+	defer b.restartTimer()
+	return b.ReadCloser.Read(p)
+}
+
+func (b *sentBody) pauseTimer() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.stopped {
+		b.timer.Stop()
+	}
+}
+
+func (b *sentBody) restartTimer() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.stopped {
 		b.timer.Reset(b.limit)
 	}
-	return n, err
 }
 
 func (b *sentBody) stopTimer() {
