@@ -29,8 +29,9 @@ A store cannot sort its records, so list reads a part of them and says if there 
 	flags := cmd.Flags()
 	flags.StringVar(&p.Operation, "operation", "", "only the records of this operation")
 	status := flags.String("status", "", "only records with this status: "+strings.Join(statuses(), ", "))
-	flags.IntVar(&p.Limit, "limit", admin.DefaultLimit, "how many records are shown at most")
-	flags.IntVar(&p.Scan, "scan", admin.DefaultScan, "about how many records are read; 0: all")
+	flags.IntVar(&p.Limit, "limit", admin.DefaultLimit, "how many records are shown at most, also with --scan 0 and --json")
+	flags.IntVar(&p.Scan, "scan", admin.DefaultScan,
+		"about how many records are read; 0: all. With --status, a SQL server may read many more to find them")
 	flags.StringVar(&p.After, "after", "", `show the next page: give the value of "next" that --json has printed`)
 	asJSON := flags.Bool("json", false, "print JSON")
 	_ = cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(statuses(), cobra.ShellCompDirectiveNoFileComp))
