@@ -172,6 +172,9 @@ func (op *Operation) checkDriver() error {
 		return fmt.Errorf("values of the driver %T cannot be compared with ==: pass a pointer to the driver", engine.Base(d))
 	case g < AtLeastOnce || g > ExactlyOnce:
 		return fmt.Errorf("%v is not a guarantee: use AtLeastOnce, AtMostOnce or ExactlyOnce", g)
+	case g == ExactlyOnce && traits.Of(d).WhyNoExactlyOnce != "":
+		return fmt.Errorf("the driver %s does not support ExactlyOnce here, because %s: use AtLeastOnce with a unique constraint, or AtMostOnce",
+			caps.Name, traits.Of(d).WhyNoExactlyOnce)
 	case !caps.Guarantees.Has(g):
 		return fmt.Errorf("the driver %s does not support %v: use another guarantee or another driver", caps.Name, g)
 	}

@@ -27,7 +27,7 @@ const (
 )
 
 // dialects is the list of the databases. A server is offered to them in this order. MySQL does not name itself in its
-// version, so it comes after all others that answer its query.
+// version, so it comes after PostgreSQL and MariaDB, which answer the same query. The first entry with a name has its schema.
 var dialects = []struct {
 	name Dialect
 	spec *dialect.Dialect
@@ -35,6 +35,7 @@ var dialects = []struct {
 	{PostgreSQL, &postgres.Dialect},
 	{MariaDB, &mysql.MariaDB},
 	{MySQL, &mysql.Dialect},
+	{MySQL, &mysql.Vitess},
 	{SQLite, &sqlite.Dialect},
 }
 

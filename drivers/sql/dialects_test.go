@@ -26,6 +26,9 @@ func TestDatabaseIsRecognisedByItsVersion(t *testing.T) {
 		"10.11.19-MariaDB-0+deb12":  &mysql.MariaDB,
 		"5.5.5-10.6.21-MariaDB-log": &mysql.MariaDB,
 		"10.5.29-MariaDB":           nil,
+		"8.4.6-Vitess":              &mysql.Vitess,
+		"8.0.31-PlanetScale":        &mysql.Vitess,
+		"5.7.9-vitess-12.0.0":       nil,
 		"none":                      nil,
 	} {
 		d, err := dialectOf("SELECT version()", version)

@@ -9,8 +9,9 @@
 // The package imports none of these Go drivers. It uses the pool that you have opened, and
 // never closes it.
 //
-// It supports all three guarantees. Under ExactlyOnce, the claim, the effect and the outcome are committed in one
-// transaction. The function gets this transaction from its context; see [Tx], [InTx] and [Store.Join].
+// It supports all three guarantees, except ExactlyOnce on Vitess and PlanetScale. Under ExactlyOnce, the claim, the
+// effect and the outcome are committed in one transaction. The function gets this transaction from its context; see [Tx],
+// [InTx] and [Store.Join].
 //
 // docs/reference/sql.md describes the settings for each database, and docs/reference/servers.md the privileges.
 // docs/reference/performance.md says how many statements a call takes.

@@ -121,7 +121,9 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 		s.place.Fix()
 	}
 	s.openPools(pooled)
-	s.holder = traits.Hold(traits.Traits{LimitsRequests: true, SkipsCompleted: true, Place: s.place, Log: s.log})
+	s.holder = traits.Hold(traits.Traits{
+		LimitsRequests: true, SkipsCompleted: true, WhyNoExactlyOnce: d.WhyNoExactlyOnce, Place: s.place, Log: s.log,
+	})
 	if d.SingleWriter {
 		s.writers = make(chan struct{}, 1)
 	}
@@ -166,10 +168,14 @@ func (s *Store) DB() *sqlx.DB { return s.db }
 
 // Capabilities implements [driver.Driver].
 func (s *Store) Capabilities() driver.Capabilities {
+	guarantees := driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce)
+	if s.dialect.WhyNoExactlyOnce == "" {
+		guarantees |= driver.GuaranteeSet(driver.ExactlyOnce)
+	}
 	return driver.Capabilities{
 		Contract:        driver.ContractVersion,
 		Name:            s.dialect.Name,
-		Guarantees:      driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce),
+		Guarantees:      guarantees,
 		Shared:          true,
 		SingleWriter:    s.dialect.SingleWriter,
 		InFlightVisible: false,            // other transactions cannot see what is not committed

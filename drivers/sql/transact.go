@@ -18,6 +18,9 @@ import (
 // Cancelling ctx cancels fn and the steps that precede it. After fn has succeeded, Transact completes the record and
 // commits even if ctx has ended.
 func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	if why := s.dialect.WhyNoExactlyOnce; why != "" {
+		return driver.TransactResult{}, fmt.Errorf("idemsql: transact: %w: %s", errors.ErrUnsupported, why)
+	}
 	if err := p.Claim.Validate(); err != nil {
 		return driver.TransactResult{}, err
 	}

@@ -18,6 +18,8 @@ type Traits struct {
 	SharesConnections bool
 	// SkipsCompleted means that List obeys [driver.ListParams.SkipCompleted] in the server, so that a short page costs little.
 	SkipsCompleted bool
+	// WhyNoExactlyOnce explains why the driver lacks ExactlyOnce on this server, although it has that guarantee on others.
+	WhyNoExactlyOnce string
 	// ClaimWait is how long the store may hold back its answer to a claim on purpose.
 	ClaimWait time.Duration
 	// Place says whether the client chooses the place of the records by the context. If it is nil, it does not.

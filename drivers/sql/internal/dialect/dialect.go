@@ -30,6 +30,8 @@ type Dialect struct {
 	Oldest       [2]int                             // the oldest version that is supported
 	HowToUpgrade string                             // the advice for an older version, if the database is no server
 
+	WhyNoExactlyOnce string // for error messages; empty: the database supports ExactlyOnce
+
 	Now      string        // the time, in µs since 1970
 	Started  string        // the time at which the statement began
 	Unit     time.Duration // the resolution of the clock

@@ -48,8 +48,8 @@ var Dialect = dialect.Dialect{
 	Schema: dialect.Schema{
 		Files: schema,
 		Lock:  `SELECT GET_LOCK(` + migrationLock + `, 60)`,
-		End:   []string{`DO RELEASE_LOCK(` + migrationLock + `)`},
-		Undo:  []string{`DO RELEASE_LOCK(` + migrationLock + `)`},
+		End:   []string{unlockMigration},
+		Undo:  []string{unlockMigration},
 		Versioned: `SELECT count(*) FROM information_schema.tables
 	WHERE table_schema = DATABASE() AND table_name = '{table}_version'`,
 		Columns: `SELECT column_name FROM information_schema.columns
@@ -66,16 +66,19 @@ const (
 	shortLockWait = `lock_wait_timeout = 5`
 )
 
+// unlockMigration is a SELECT, because DO releases nothing on Vitess.
+const unlockMigration = `SELECT RELEASE_LOCK(` + migrationLock + `)`
+
 //go:embed schema
 var schema embed.FS
 
-// recognises accepts any other version, because that of MySQL is only a number.
+// recognises accepts every version that names no other server, because that of MySQL is only a number.
 func recognises(version string) (bool, error) {
 	if strings.Contains(version, "TiDB") {
 		return false, dialect.Unfit("The server is TiDB (%s). It uses the protocol of MySQL, but LAST_INSERT_ID(expr) and SYSDATE work differently, "+
 			"so that several claims of a key would be granted. %s", version, dialect.UseASupportedServer)
 	}
-	return true, nil
+	return !isVitess(version), nil
 }
 
 // lockName returns the key-specific part of a MySQL lock name.
