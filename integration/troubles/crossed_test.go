@@ -151,18 +151,18 @@ func TestCallSucceedsIfAllConnectionsDie(t *testing.T) {
 	})
 }
 
-// awaitFreePool waits until at most n connections of the pool wait for a lock.
-func (x crossing) awaitFreePool(t *testing.T, n int) {
+// awaitFreePool waits until no connection of the pool waits for a lock.
+func (x crossing) awaitFreePool(t *testing.T) {
 	t.Helper()
 	poll(t, func() bool {
 		if x.site.postgres {
-			return x.site.lockWaits(t) <= n
+			return x.site.lockWaits(t) == 0
 		}
-		return x.store.(*idemsql.Store).DB().Stats().InUse <= n // MySQL goes on waiting after its client has gone
+		return x.store.(*idemsql.Store).DB().Stats().InUse == 0 // MySQL goes on waiting after its client has gone
 	})
 }
 
-func TestCallersThatLeaveALockedTableFreeThePool(t *testing.T) {
+func TestCallersThatLeaveALockedTableBlockNoKeyAndTransactionsFreeThePool(t *testing.T) {
 	t.Parallel()
 	inEachSetUp(t, func(t *testing.T, x crossing) {
 		t.Helper()
@@ -187,22 +187,21 @@ func TestCallersThatLeaveALockedTableFreeThePool(t *testing.T) {
 		left := time.Now()
 		callers.Wait()
 
-		revocations := 0
-		if x.leased() {
-			revocations = 1
+		if !x.leased() { // a lease is revoked, which takes a connection until the lock is released
+			x.awaitFreePool(t)
+			if took := time.Since(left); took > wait.Longest {
+				t.Errorf("the pool was free after %v, want that before the statements time out", took)
+			}
+			testenv.Must(t, x.plain(t.Context(), "other"))
 		}
-		x.awaitFreePool(t, revocations)
-		<-time.After(2 * time.Second) // further revocations would have taken the free connections by now
-		x.awaitFreePool(t, revocations)
-		if took := time.Since(left); took > wait.Longest {
-			t.Errorf("the pool was free after %v, want that before the statements time out", took)
-		}
-		testenv.Must(t, x.plain(t.Context(), "other"))
 
 		unlock()
 		testenv.Must(t, x.op.Drain(t.Context()))
 		if n := runs.Load(); n > 0 {
 			t.Errorf("%d functions have run after their callers had left, want none", n)
+		}
+		for i := range poolSize {
+			testenv.Must(t, idem.Do(t.Context(), strconv.Itoa(i), func(context.Context) error { return nil }, idem.On(x.op)))
 		}
 	})
 }

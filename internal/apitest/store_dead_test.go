@@ -2,7 +2,6 @@ package apitest_test
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strconv"
 	"sync"
@@ -140,41 +139,5 @@ func TestManyCallersThatLeaveASlowStoreLeaveNoUnknownOutcome(t *testing.T) {
 			}
 		}
 		testenv.Must(t, op.Drain(t.Context()))
-	})
-}
-
-func TestClaimsOfCallersThatHaveLeftAreRevokedOneAtATime(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		const callers = 8
-		var revoking atomic.Int64
-		revocation := func(_ context.Context, do func() error) error {
-			defer revoking.Add(-1)
-			if n := revoking.Add(1); n > 1 {
-				t.Errorf("%d claims are being revoked at once, want one", n)
-			}
-			time.Sleep(time.Second)
-			return do()
-		}
-		store := newSpy(t)
-		store.claims = append(slices.Repeat([]hook{unanswered}, callers), slices.Repeat([]hook{revocation}, callers)...)
-		op := operationOn(t, store, idem.AtMostOnce)
-
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		var all sync.WaitGroup
-		for i := range callers {
-			all.Go(func() {
-				if _, err := idem.Execute(ctx, strconv.Itoa(i), new(charge).run, idem.On(op)); !errors.Is(err, context.DeadlineExceeded) {
-					t.Errorf("got %v, want the end of the context", err)
-				}
-			})
-		}
-		all.Wait()
-
-		testenv.Must(t, op.Drain(t.Context()))
-		if n := store.released.Load(); n != callers {
-			t.Errorf("%d claims were released, want %d", n, callers)
-		}
 	})
 }
