@@ -65,7 +65,7 @@ func (t *task[T]) Run(ctx context.Context) (err error) {
 		dropOutcome(ctx)
 	}
 	t.value, err = t.fn(ctx)
-	return err
+	return markIfUnfinished(ctx, err)
 }
 
 // Encode implements [engine.Task].
@@ -141,7 +141,7 @@ func (c *call) findOperation(ctx context.Context, opts []ExecuteOption) (err err
 		switch o := o.(type) {
 		case onOption:
 			if !o.op.built() || c.op != nil {
-				return c.fail(ErrConfig, errors.New("On takes one operation, which must not be nil or a zero value: make it with idem.New"))
+				return c.fail(ErrConfig, errors.New("On takes one operation, which must be made by New or NewOperation and not nil"))
 			}
 			c.op = o.op
 		case Alias:

@@ -44,6 +44,9 @@ import (
 // [Permanent] has the kind that it states. A panic is always KindBug, including a panic in a
 // classifier or in a method of the error.
 //
+// An error that joins the permanent failure of one step and the transient failure of another is transient; see [Step]. Outside
+// steps, an [errors.Join] with a registered error is permanent, even if it also holds a timeout: mark that with [Transient].
+//
 // An [*Error] from a nested call is always KindBug if the program must be corrected ([ErrConfig],
 // [ErrInvalidKey], [ErrUnreadable]), and always KindInfrastructure if the nested call may succeed
 // later ([ErrInProgress], [ErrOutcomeUnknown], [ErrStore], [ErrLeaseLost]). If the nested function

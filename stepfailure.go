@@ -19,11 +19,12 @@ import (
 
 // stepFailure is the failure of a step in the present run.
 type stepFailure struct {
-	step     stepPath
-	err      error
-	declared bool // the program has marked, named or classified err as permanent
-	replayed bool // an earlier run has stored it
-	repeated bool // an earlier run has begun the step too, and may have had its effect
+	step      stepPath
+	err       error
+	permanent bool // err is permanent, whether the program has declared that or idem assumes it
+	declared  bool // the program has marked, named or classified err as permanent
+	replayed  bool // an earlier run has stored it
+	repeated  bool // an earlier run has begun the step too, and may have had its effect
 
 	mu     sync.Mutex // held while the failure is being stored
 	passed bool       // the function has gone on to another step
@@ -66,6 +67,7 @@ func (c *call) keepPath(ctx context.Context, step stepPath, w work) (engine.Verd
 		f.declared = verdict == engine.DeclaredPermanent
 		f.repeated = step.run.FollowsRun() && a.Record.Attempt > 1
 	}
+	f.permanent = verdict != engine.NotPermanent
 	c.steps.addFailure(f)
 	return verdict, f.err
 }

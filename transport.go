@@ -20,7 +20,7 @@ import (
 // that uses [Execute].
 func CheckResultType[T any](op *Operation) error {
 	if !op.built() {
-		return configError("", "the operation is nil or a zero value: make one with idem.New")
+		return configError("", "the operation is nil or was not made by New or NewOperation: make one")
 	}
 	if _, err := op.resultType(reflect.TypeFor[T](), &op.defaults); err != nil {
 		return configError(op.alias, "%w", err)
@@ -35,7 +35,7 @@ func CheckResultType[T any](op *Operation) error {
 // authors of transports, which call it to decide whether to store their response to a failure.
 func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
 	c := call{op: op, settings: &op.defaults}
-	return c.stores(engine.DeclaredPermanent, nil) && c.stores(c.Judge(ctx, err), op.runIn(ctx))
+	return c.stores(engine.DeclaredPermanent, nil) && c.stores(c.Judge(ctx, markIfUnfinished(ctx, err)), op.runIn(ctx))
 }
 
 // FailurePolicy, for authors of transports, returns the policy that decides what happens to a key
@@ -65,7 +65,7 @@ func WithOutcomeAdapter(f OutcomeAdapter) KeyOption { return adapterOption(f) }
 // the given name. It returns [ErrConfig] if an argument is nil.
 func AdaptOutcomes(op *Operation, scope string, f OutcomeAdapter) error {
 	if !op.built() || f == nil {
-		return configError("", "AdaptOutcomes needs an adapter, and an operation that is not nil or a zero value: make it with idem.New")
+		return configError("", "AdaptOutcomes needs an operation that was made by New or NewOperation, and an adapter")
 	}
 	op.expect(scope, expectation{adapter: f})
 	return nil
@@ -111,8 +111,13 @@ type bridged struct{ op *Operation }
 // IsPermanent implements [bridge.Operation].
 func (b bridged) IsPermanent(ctx context.Context, err error) bool {
 	c := call{op: b.op, settings: &b.op.defaults}
-	facts := engine.Facts{Verdict: c.Judge(ctx, err), FollowsRun: b.op.runIn(ctx).FollowsRun()}
+	facts := engine.Facts{Verdict: c.Judge(ctx, markIfUnfinished(ctx, err)), FollowsRun: b.op.runIn(ctx).FollowsRun()}
 	return facts.Ending() == engine.FailedDomain
+}
+
+// Classify implements [bridge.Operation].
+func (b bridged) Classify(ctx context.Context, err error) FailureKind {
+	return b.op.Classify(markIfUnfinished(ctx, err))
 }
 
 // Logger implements [bridge.Operation].

@@ -10,6 +10,8 @@ import (
 	"errors"
 	"log/slog"
 	"time"
+
+	"github.com/idem-go/idem/driver"
 )
 
 // Operation is the part of an *idem.Operation that only transports use.
@@ -22,6 +24,8 @@ type Operation interface {
 	// IsPermanent reports whether err is the answer to the request of the run in ctx. If an earlier run may have had its
 	// effect, only an error that the program has declared is.
 	IsPermanent(ctx context.Context, err error) bool
+	// Classify is like idem.Operation.Classify, but also knows which steps of the run in ctx have failed.
+	Classify(ctx context.Context, err error) driver.FailureKind
 	// Logger returns the logger of the operation.
 	Logger() *slog.Logger
 	// IsTransient reports whether a mark, a classifier of the program or the default calls err transient. It ignores

@@ -55,6 +55,20 @@ func outermost(err error, kindOf func(error) driver.FailureKind) driver.FailureK
 	return kind
 }
 
+// Find returns the errors in err that match, including err itself. It does not look inside an error that matches.
+func Find(err error, matches func(error) bool) (found []error) {
+	if err == nil {
+		return nil
+	}
+	if matches(err) {
+		return []error{err}
+	}
+	for _, inner := range wrapped(err) {
+		found = append(found, Find(inner, matches)...)
+	}
+	return found
+}
+
 // wrapped returns the errors that err wraps directly.
 func wrapped(err error) []error {
 	switch err := err.(type) { //nolint:errorlint // this function unwraps one level

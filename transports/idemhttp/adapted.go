@@ -110,7 +110,7 @@ func (x *exchange) mayBeAnswer(err error, status int) bool {
 	case status == 0 && x.op.Guarantee() == idem.AtLeastOnce && x.followsRun(): // the earlier run may be the cause
 		return x.op.RecordsContext(x, err)
 	}
-	return isClientError(status) || x.op.Classify(err) != idem.KindInfrastructure
+	return isClientError(status) || x.classify(err) != idem.KindInfrastructure
 }
 
 func (x *exchange) followsRun() bool {

@@ -40,7 +40,7 @@ func (x *exchange) overruled() bool {
 	if x.reported == nil || isClientError(x.rec.status) {
 		return false
 	}
-	return x.op.Guarantee() == idem.ExactlyOnce || x.op.Classify(x.reported) == idem.KindInfrastructure
+	return x.op.Guarantee() == idem.ExactlyOnce || x.classify(x.reported) == idem.KindInfrastructure
 }
 
 var (
