@@ -274,9 +274,9 @@ func TestAnswerToAFailureSaysWhatARetryFinds(t *testing.T) {
 func TestUndeclaredErrorOfALaterRunIsNotCalledFailed(t *testing.T) {
 	t.Parallel()
 	v := onMemory.Serve(t)
-	for _, failure := range []error{context.DeadlineExceeded, errors.New("already paid")} {
+	for i, failure := range []error{context.DeadlineExceeded, errors.New("already paid")} {
 		v.Handler = idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return failure }).ServeHTTP
-		if got := v.Send(rules.Request{Key: "k"}); got.Header.Get("Retry-After") != "1" || !strings.Contains(got.Body, "not finished") {
+		if got := v.Send(rules.Request{Key: "k"}); got.Header.Get("Retry-After") != []string{"1", "2"}[i] || !strings.Contains(got.Body, "not finished") {
 			t.Errorf("%v: got %+v, want to hear that the request is not finished", failure, got)
 		}
 	}
