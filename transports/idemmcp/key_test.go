@@ -3,6 +3,7 @@ package idemmcp_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"reflect"
 	"strings"
 	"sync/atomic"
@@ -149,4 +150,37 @@ func TestClientsSeeTheKeyAndTheHint(t *testing.T) {
 	if len(list.Tools) != 4 {
 		t.Errorf("the server lists %d tools", len(list.Tools))
 	}
+}
+
+type upload struct {
+	File *struct {
+		ID  string `json:"file_id"`
+		URL string `json:"download_url"`
+	} `json:"file"`
+	Labels map[string]string `json:"labels,omitempty"`
+}
+
+func TestComparedArgumentCanBeAPath(t *testing.T) {
+	t.Parallel()
+	server, op, runs := newServer(), operation(t, idem.AtLeastOnce), new(counter)
+	add := func(paths ...string) error {
+		return idemmcp.AddTool(server, &mcp.Tool{Name: "print"}, op, func(context.Context, *mcp.CallToolRequest, upload) (*mcp.CallToolResult, int64, error) {
+			return nil, runs.Add(1), nil
+		}, idemmcp.WithoutPrincipal(), idemmcp.WithComparedArguments(paths...))
+	}
+	for _, wrong := range []string{"file.id", "files.file_id", "file.", ".file", "file.file_id.more", "labels..tray"} {
+		if err := add(wrong); !errors.Is(err, idem.ErrConfig) {
+			t.Errorf("%s: got %v, want ErrConfig", wrong, err)
+		}
+	}
+
+	testenv.Must(t, add("file.file_id", "labels.tray"))
+	client := serve(t, server)
+	send := func(id, url, tray string) string {
+		return `{"file":{"file_id":"` + id + `","download_url":"` + url + `"},"labels":{"tray":"` + tray + `"},"idempotency_key":"k"}`
+	}
+	call(t, client, "print", send("f1", "first", "a")).want(t, false, "1")
+	call(t, client, "print", send("f1", "second", "a")).want(t, false, "1")
+	call(t, client, "print", send("f2", "first", "a")).want(t, true, "Use a new key for a new request.")
+	call(t, client, "print", send("f1", "first", "b")).want(t, true, "Use a new key for a new request.")
 }

@@ -58,7 +58,7 @@ func WithKeyArgument(name string) Option {
 
 // WithComparedArguments sets which arguments must be the same in a duplicate as in the first
 // call. Leave out arguments that a model may word differently when it repeats a call, such as a
-// comment. Default: all arguments.
+// comment. A name can be a path into an object, such as "file.file_id". Default: all arguments.
 func WithComparedArguments(names ...string) Option {
 	return optionFunc(func(c *config) error {
 		if len(names) == 0 {

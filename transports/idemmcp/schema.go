@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/google/jsonschema-go/jsonschema"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -73,7 +74,7 @@ func (c *config) addKey(input *jsonschema.Schema) (key *jsonschema.Schema, err e
 		return nil, errors.New("the input must be an object: use a struct or a map")
 	}
 	for _, name := range c.compared {
-		if input.Properties[name] == nil {
+		if !hasArgument(input, name) {
 			return nil, fmt.Errorf("WithComparedArguments: the tool has no argument %q", name)
 		}
 	}
@@ -95,4 +96,25 @@ func (c *config) addKey(input *jsonschema.Schema) (key *jsonschema.Schema, err e
 	input.Properties[c.keyArgument] = key
 	input.Required = slices.DeleteFunc(slices.Clone(input.Required), func(name string) bool { return name == c.keyArgument })
 	return key, nil
+}
+
+// hasArgument reports whether the input has an argument with the name, or the name is a path into an argument.
+func hasArgument(input *jsonschema.Schema, name string) bool {
+	first, rest, _ := strings.Cut(name, ".")
+	return input.Properties[name] != nil || input.Properties[first] != nil && mayHaveMember(input.Properties[first], rest)
+}
+
+// mayHaveMember reports whether a value of the schema can have a member at the path. If the schema does not list the members
+// of an object, as for a map, any name is accepted.
+func mayHaveMember(s *jsonschema.Schema, path string) bool {
+	name, rest, deeper := strings.Cut(path, ".")
+	isTyped := s.Type != "" || s.Types != nil
+	switch member := s.Properties[name]; {
+	case name == "", isTyped && s.Type != "object" && !slices.Contains(s.Types, "object"):
+		return false
+	case member == nil:
+		return len(s.Properties) == 0
+	default:
+		return !deeper || mayHaveMember(member, rest)
+	}
 }
