@@ -127,7 +127,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 // classifier. With returns [ErrConfig] if an option is invalid or contradicts another one.
 func (op *Operation) With(opts ...Option) (*Operation, error) {
 	if !op.built() {
-		return nil, configError("", "the operation is nil or a zero value: make one with idem.New")
+		return nil, configError("", "the operation is nil or was not made by New or NewOperation: make one")
 	}
 	changed := *op
 	var err error

@@ -30,7 +30,7 @@ func NewRegistry(def *Operation, others ...*Operation) (*Registry, error) {
 	}
 	for i, op := range all {
 		if !op.built() {
-			return nil, configError("", "an operation of the registry is nil or a zero value: make it with idem.New; only the default may be nil")
+			return nil, configError("", "an operation of the registry is nil or was not made by New or NewOperation: only the default may be nil")
 		}
 		if r.ops[op.alias] != nil {
 			return nil, configError(op.alias, "two operations of the registry have this alias: rename one")

@@ -150,7 +150,7 @@ type target struct {
 
 func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (*target, error) {
 	if !op.built() {
-		return nil, configError("", "the operation is nil or a zero value: make one with idem.New")
+		return nil, configError("", "the operation is nil or was not made by New or NewOperation: make one")
 	}
 	t := &target{call: call{op: op, settings: &op.defaults, key: strings.Clone(key)}}
 	if identity.Blank(key) {

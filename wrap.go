@@ -82,7 +82,7 @@ func newWrapped[In, Out any](
 ) (*wrapped[In, Out], error) {
 	switch {
 	case !op.built():
-		return nil, configError("", "%s: the operation is nil or a zero value: make one with idem.New", caller)
+		return nil, configError("", "%s: the operation is nil or was not made by New or NewOperation: make one", caller)
 	case identity.Blank(name):
 		return nil, configError(op.alias, "%s: the name is blank: say what the function does, for example \"charge\"", caller)
 	case key == nil:

@@ -125,7 +125,7 @@ type Dispatcher[E any] struct {
 // if op is nil.
 func NewDispatcher[E any](op *idem.Operation, opts ...Option[E]) (*Dispatcher[E], error) {
 	if op == nil {
-		return nil, configError("the operation is nil: build one with idem.New")
+		return nil, configError("the operation is nil: build one with idem.New or idem.NewOperation")
 	}
 	return &Dispatcher[E]{op: op, opts: opts, names: map[string]bool{}}, nil
 }

@@ -52,7 +52,7 @@ type middleware struct {
 
 func newMiddleware(op *idem.Operation, opts []Option) (*middleware, error) {
 	if op == nil {
-		return nil, errors.New("idemhttp: the operation is nil: build one with idem.New")
+		return nil, errors.New("idemhttp: the operation is nil: build one with idem.New or idem.NewOperation")
 	}
 	c, err := newConfig(opts)
 	if err != nil {

@@ -95,7 +95,7 @@ func (c *Config[Req]) method(name string, op *idem.Operation) (method, error) {
 	}
 	switch {
 	case op == nil:
-		return m, errors.New("the operation is nil: build one with idem.New")
+		return m, errors.New("the operation is nil: build one with idem.New or idem.NewOperation")
 	case !found:
 		return m, errors.New("there is no such method: write /package.Service/Method, as in the generated constant, and import the " +
 			"generated package (with gRPC, WithServices describes a service that has no proto file)")
