@@ -25,7 +25,10 @@ import (
 // called the job handler. If the context of the returned function carries a transaction, the job is stored
 // in that transaction. After the commit, fn runs in a goroutine; after a rollback, it never runs. Without a
 // transaction, the job is stored and started at once. If fn fails or its process dies,
-// [Operation.Resume] runs it again, so the program must call that too. Jobs run in no particular order.
+// [Operation.Resume] runs it again, so the program must call that too.
+//
+// Despite its name, Later does not delay a job, and jobs run in no particular order. For jobs that are delayed,
+// ordered or recurring, use a job queue.
 //
 // op must be an AtLeastOnce operation on the store of the transaction. Its name, key and options are
 // those of [Wrap] with [Resumable], except [WithFormerKey]; see [WithFormerName]. The key must name the

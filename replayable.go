@@ -77,7 +77,8 @@ func ReplayableSentinel(name string, target error) OperationOption {
 // WithoutErrorText keeps the texts of failures out of the store, for example because they contain
 // personal data. A duplicate then gets a failure without its text. The failure wraps only the
 // errors that the operation names with [Replayable] or [ReplayableSentinel]. The fields of those
-// errors are still stored. Default: texts are stored.
+// errors are still stored. The option does not change the log: for example, the line "outcome unknown"
+// has the whole text of the error. Default: texts are stored.
 func WithoutErrorText() OperationOption {
 	return operationSetting(func(op *Operation) error { op.format.HideText = true; return nil })
 }

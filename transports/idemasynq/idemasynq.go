@@ -46,7 +46,8 @@ func Header(name string) idem.KeyFunc[*asynq.Task] {
 }
 
 // TaskID takes the key from the ID of the task. Use it if your producers choose the IDs
-// (asynq.TaskID).
+// (asynq.TaskID). The ID must be new for each piece of work: a periodic task with a fixed ID runs only
+// once, and is dropped as a duplicate in the later periods.
 func TaskID(t *asynq.Task) (string, error) {
 	if w := t.ResultWriter(); w != nil {
 		return w.TaskID(), nil

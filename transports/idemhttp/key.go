@@ -16,6 +16,9 @@ import (
 
 // KeyFunc returns the key of a request, or "" if the request has no key. It can read the request's
 // body. If it returns an error, the client gets 400, and the error is logged.
+//
+// To read a multipart form, use FormValue both in the function and in the handler. If either uses
+// MultipartReader, the handler gets no form.
 type KeyFunc func(*http.Request) (string, error)
 
 // KeyFromHeader takes the key from a header, such as X-GitHub-Delivery. The whole value is the key.

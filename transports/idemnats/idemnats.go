@@ -26,7 +26,8 @@ func MessageID(m jetstream.Msg) (string, error) { return m.Headers().Get(nats.Ms
 
 // Settle tells the server what the handler decided about a message: to acknowledge it, to deliver
 // it again after the delay, or never to deliver it again. JetStream has no queue for dead
-// letters; it publishes an advisory instead.
+// letters; it publishes an advisory instead. If the retention of the stream is WorkQueue or Interest,
+// the server then deletes the message.
 //
 // [Run] calls Settle. If you fetch messages yourself, call InProgress on each unsettled message
 // before its AckWait expires, even if it still waits in the client's buffer.

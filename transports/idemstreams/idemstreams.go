@@ -47,7 +47,8 @@ func Field(name string) idem.KeyFunc[Entry] {
 }
 
 // ID takes the key from the entry's ID. The ID is the same in all deliveries of an entry, but not
-// if the producer adds the entry twice.
+// if the producer adds the entry twice. An ID is unique only in its stream, so give the handler of each stream
+// its own name. Otherwise an entry is dropped as the duplicate of one in the other stream.
 func ID(e Entry) (string, error) { return e.ID, nil }
 
 // Consumer is one consumer of a consumer group. It handles one entry after the other.
