@@ -9,17 +9,20 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 )
 
-// CardError is the provider's answer to a payment that it declines.
-type CardError struct{ Code string }
+// CardDeclined is the provider's answer to a payment that it declines.
+type CardDeclined struct{ Code string }
 
-func (e *CardError) Error() string { return "card declined: " + e.Code }
+func (e *CardDeclined) Error() string { return "card declined: " + e.Code }
 
 // Three options decide what a duplicate gets after a failure. A replayable error is permanent, and keeps its type in a
-// replay. The classifier declares other errors permanent. The failure policy stores permanent failures, and lets a retry
-// run the function again after all others.
+// replay. The classifier makes an exception for a decline that says "try again". The failure policy stores permanent
+// failures, and lets a retry run the function again after all others.
 func ExampleWrap_replayableErrorClassifierAndPolicy() {
-	errClosed := errors.New("account closed")
-	failures := map[string]error{"order-1": &CardError{Code: "expired"}, "order-2": errClosed, "order-3": errors.New("provider is down")}
+	failures := map[string]error{
+		"order-1": &CardDeclined{Code: "expired"},
+		"order-2": &CardDeclined{Code: "try_again"},
+		"order-3": errors.New("provider is down"),
+	}
 	charge := func(_ context.Context, order string) (string, error) {
 		fmt.Println("charging", order)
 		return "", failures[order]
@@ -27,27 +30,38 @@ func ExampleWrap_replayableErrorClassifierAndPolicy() {
 
 	store, _ := idemmemory.New()
 	payments, _ := idem.New("payments", store, idem.AtLeastOnce,
-		idem.Replayable[*CardError]("card_declined"),
+		idem.Replayable[*CardDeclined]("card_declined"), // errors.As finds it in a replay too
 		idem.WithClassifier(func(err error) idem.FailureKind {
-			if errors.Is(err, errClosed) {
-				return idem.KindDomain // permanent
+			var declined *CardDeclined
+			if errors.As(err, &declined) && declined.Code == "try_again" {
+				return idem.KindInfrastructure // transient: a retry runs charge again
 			}
-			return idem.KindUnknown // under Strict, all other errors are transient
+			return idem.KindUnknown // other declines are permanent, and all other errors transient
 		}),
 		idem.WithFailurePolicy(idem.PolicyCache))
 	chargeOnce, _ := idem.Wrap(payments, "charge", idem.KeyOf(func(order string) string { return order }), charge)
 
 	for _, order := range []string{"order-1", "order-2", "order-3"} {
-		_, _ = chargeOnce(context.Background(), order)
-		_, err := chargeOnce(context.Background(), order) // the client retries
-		fmt.Printf("  retry: %v (a *CardError: %v)\n", err, errors.As(err, new(*CardError)))
+		for _, call := range []string{"first call", "duplicate"} {
+			_, err := chargeOnce(context.Background(), order)
+			var declined *CardDeclined
+			if errors.As(err, &declined) {
+				fmt.Printf("  %s: declined with the code %s\n", call, declined.Code)
+			} else {
+				fmt.Printf("  %s: %v\n", call, err)
+			}
+		}
 	}
 	// Output:
 	// charging order-1
-	//   retry: card declined: expired (a *CardError: true)
+	//   first call: declined with the code expired
+	//   duplicate: declined with the code expired
 	// charging order-2
-	//   retry: account closed (a *CardError: false)
+	//   first call: declined with the code try_again
+	// charging order-2
+	//   duplicate: declined with the code try_again
 	// charging order-3
+	//   first call: provider is down
 	// charging order-3
-	//   retry: provider is down (a *CardError: false)
+	//   duplicate: provider is down
 }

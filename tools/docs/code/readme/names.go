@@ -21,7 +21,7 @@ import (
 
 type (
 	Order        struct{ ID string }
-	CardDeclined struct{}
+	CardDeclined struct{ Code string }
 )
 
 func (*CardDeclined) Error() string
@@ -32,11 +32,10 @@ func insertOrder(context.Context, *sqlx.Tx) (int64, error)
 func newBackend(testing.TB) idemkv.Backend
 
 var (
-	ctx              context.Context
-	store            driver.Driver
-	order            Order
-	ErrAccountClosed error
-	mysqlDSN         string
-	db               *sql.DB
-	client           rueidis.Client
+	ctx      context.Context
+	store    driver.Driver
+	order    Order
+	mysqlDSN string
+	db       *sql.DB
+	client   rueidis.Client
 )
