@@ -3,7 +3,8 @@
 // You say how a process builds your service, and which call a client makes:
 //
 //	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-//		payments := p.Operation("payments", idem.AtLeastOnce, idem.Strict())
+//		payments, err := idem.New("payments", p.Store(), idem.AtLeastOnce)
+//		p.Must(err)
 //		charge := p.Effect("charge", idemtest.Keyed())
 //		return idemtest.Func(func(ctx context.Context) (string, error) {
 //			return Pay(ctx, payments, charge.Do, "order-7")
@@ -11,7 +12,8 @@
 //	})
 //
 // [Explore] makes the call once to find its points: before and after each effect and each request to the store. Then it
-// tries each [Fault] at each point, lets the client retry on a new process, and checks the end.
+// tries each [Fault] at each point, lets the client retry on a new process, and checks the end. The operation logs a warning for
+// many of the faults; to hide them, give it a logger that discards them with [idem.WithLogger].
 //
 // # What a simulated crash cannot stop
 //

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 
 	"github.com/idem-go/idem"
@@ -19,7 +20,9 @@ func TestPaymentIsFinishedAfterEveryFault(t *testing.T) {
 			return services[service].Do(ctx, key)
 		}}
 
-		payments := p.Operation("payments", idem.AtLeastOnce, idem.Strict())
+		quiet := idem.WithLogger(slog.New(slog.DiscardHandler))
+		payments, err := idem.New("payments", p.Store(), idem.AtLeastOnce, quiet)
+		p.Must(err)
 		pay, err := idem.Wrap(payments, "pay", idem.KeyOf(func(o Order) string { return o.ID }), s.pay, idem.Resumable())
 		p.Must(err)
 		p.Resume(payments)

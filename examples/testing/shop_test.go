@@ -3,6 +3,7 @@ package shop
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -18,10 +19,14 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
+// quiet hides the warnings about the simulated faults.
+var quiet = idem.WithLogger(slog.New(slog.DiscardHandler))
+
 func TestPaymentSurvivesEveryFault(t *testing.T) {
 	t.Parallel()
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		payments := p.Operation("payments", idem.AtLeastOnce, idem.Strict())
+		payments, err := idem.New("payments", p.Store(), idem.AtLeastOnce, quiet)
+		p.Must(err)
 		charge := p.Effect("charge", idemtest.Keyed())
 		ship := p.Effect("ship", idemtest.Keyed())
 
@@ -56,7 +61,9 @@ func TestDepositIsBookedOnce(t *testing.T) {
 	})
 
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		protect, err := idemhttp.New(p.Operation("deposits", idem.ExactlyOnce, idem.Strict()), idemhttp.WithoutPrincipal())
+		deposits, err := idem.New("deposits", p.Store(), idem.ExactlyOnce, quiet)
+		p.Must(err)
+		protect, err := idemhttp.New(deposits, idemhttp.WithoutPrincipal())
 		p.Must(err)
 		request := httptest.NewRequest(http.MethodPost, "/deposits?cents=500", http.NoBody)
 		request.Header.Set("Idempotency-Key", "deposit-7")

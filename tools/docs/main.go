@@ -1,5 +1,5 @@
 // Command docs checks the Markdown files of the repository: links to other files and their headings,
-// lists, Go code, and spelling. It also checks that the guides and the examples use idem.Strict and test
+// lists, Go code, and spelling. It also checks that the guides and the examples use idem.New and test
 // whether they have a transaction, and that each guide which another file names exists.
 // `make lint-docs` runs it. With -write it writes llms.txt, as `make llms` does.
 package main
@@ -53,11 +53,11 @@ func run(root string, write bool) error {
 	if err != nil {
 		return err
 	}
-	lax, err := checkStrict(docs)
+	unsafe, err := checkStrict(docs)
 	if err != nil {
 		return err
 	}
-	problems = append(problems, lax...)
+	problems = append(problems, unsafe...)
 	missing, err := checkPaths(docs)
 	if err != nil {
 		return err

@@ -15,11 +15,11 @@ import (
 
 var principals = []string{"WithPrincipal", "WithoutPrincipal", "WithWebhook"}
 
-// needs maps a function to the options of which each of its calls must have one. Readers copy guides and examples, so
-// these use idem.Strict, and nothing that it would refuse.
+// lax are the functions whose operations are not strict by default. Readers copy guides and examples, so these call idem.New.
+var lax = []string{"idem.NewOperation", "p.Operation"} // p is an idemtest.Process
+
+// needs maps a function to the options of which each of its calls must have one, because a strict operation would refuse it.
 var needs = map[string][]string{
-	"idem.NewOperation":               {"Strict"},
-	"p.Operation":                     {"Strict"}, // of idemtest
 	"idem.Later":                      {"WithUniqueKeys", "JoinKey"},
 	"idemhttp.New":                    principals,
 	"idemhttp.StatusHandler":          principals,
@@ -31,8 +31,8 @@ var needs = map[string][]string{
 // pointer after a change of the guarantee.
 var transactions = []string{"idemsql.Tx", "idempgx.Tx", "idemmongo.Database"}
 
-// checkStrict returns the calls in the documents and the examples that lack an option or ignore a result; see needs and
-// transactions.
+// checkStrict returns the calls in the documents and the examples that are lax, lack an option or ignore a result; see
+// lax, needs and transactions.
 func checkStrict(docs map[string]*document) (problems []string, _ error) {
 	for path, d := range docs {
 		for _, s := range d.snippets {
@@ -76,7 +76,7 @@ func exampleFiles() (paths []string, _ error) {
 	return paths, err
 }
 
-// unsafeCalls returns the calls in a Go file that lack an option or ignore a result.
+// unsafeCalls returns the calls in a Go file that are lax, lack an option or ignore a result.
 func unsafeCalls(path string, source []byte) (problems []string) {
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, path, source, parser.SkipObjectResolution)
@@ -96,6 +96,9 @@ func unsafeCalls(path string, source []byte) (problems []string) {
 			}
 		case *ast.CallExpr:
 			function := types.ExprString(n.Fun)
+			if slices.Contains(lax, function) {
+				problems = append(problems, fmt.Sprintf("%s: call idem.New instead of %s", files.Position(n.Pos()), function))
+			}
 			has := func(arg ast.Expr) bool {
 				return mentions(arg, needs[function]) ||
 					slices.ContainsFunc(variables[types.ExprString(arg)], func(value ast.Expr) bool { return mentions(value, needs[function]) })

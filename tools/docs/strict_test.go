@@ -12,13 +12,15 @@ import (
 func TestCodeThatIsNotStrictOrWouldBeRefusedIsFound(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[string]string{
-		`idem.NewOperation("a", store, g)`:                             "needs Strict",
-		`opts := []O{wait}; idem.NewOperation("a", store, g, opts...)`: "needs Strict",
-		`idemhttp.New(op)`:                                "needs WithPrincipal",
-		`idem.Later(op, "a", key, f)`:                     "needs WithUniqueKeys",
-		`idem.WithReconcile(f)`:                           "needs WithReconcileAfter",
-		`idem.NewOperation("a", store, g, idem.Strict())`: "",
-		`opts := []O{idem.Strict()}; idem.NewOperation("a", store, g, opts...)`: "",
+		`idem.NewOperation("a", store, g)`:                                    "call idem.New",
+		`idem.NewOperation("a", store, g, idem.Strict())`:                     "call idem.New",
+		`p.Operation("a", g, idem.Strict())`:                                  "call idem.New",
+		`idemhttp.New(op)`:                                                    "needs WithPrincipal",
+		`opts := []O{wait}; idemhttp.New(op, opts...)`:                        "needs WithPrincipal",
+		`idem.Later(op, "a", key, f)`:                                         "needs WithUniqueKeys",
+		`idem.WithReconcile(f)`:                                               "needs WithReconcileAfter",
+		`idem.New("a", store, g)`:                                             "",
+		`opts := []O{idemhttp.WithoutPrincipal()}; idemhttp.New(op, opts...)`: "",
 	} {
 		got := strings.Join(unsafeCalls("a.go", []byte("package a\nfunc _() { "+code+" }")), "\n")
 		if !strings.Contains(got, want) || want == "" && got != "" {
@@ -55,7 +57,7 @@ func TestExamplesOfTheReferenceLogNoWarning(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if text := string(source); strings.Contains(text, "// Output:") && strings.Contains(text, "idem.NewOperation(") {
+		if text := string(source); strings.Contains(text, "// Output:") && strings.Contains(text, "idem.New(") {
 			packages = append(packages, "./"+filepath.Dir(path))
 		}
 	}
