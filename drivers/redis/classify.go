@@ -7,9 +7,9 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// failed adds the name of the failed call to err. If package driver has an error for this kind of failure, the result
+// wrapError adds the name of the failed call to err. If package driver has an error for this kind of failure, the result
 // wraps it too.
-func failed(what string, err error) error {
+func wrapError(operation string, err error) error {
 	switch failure.Redis(err) {
 	case failure.Refused:
 		err = fmt.Errorf("%w: %w", driver.ErrConflict, err)
@@ -19,5 +19,5 @@ func failed(what string, err error) error {
 		err = fmt.Errorf("%w: %w", driver.ErrTooLarge, err)
 	default:
 	}
-	return fmt.Errorf("idemredis: %s: %w", what, err)
+	return fmt.Errorf("idemredis: %s: %w", operation, err)
 }

@@ -51,8 +51,8 @@ type Reply struct {
 	Err   error // a client error, or an error containing the text of the server's error reply
 }
 
-// asText returns a value as a string, or "" if it is not a string.
-func asText(value any) string {
+// asString returns a value as a string, or "" if it is not a string.
+func asString(value any) string {
 	s, _ := value.(string)
 	return s
 }

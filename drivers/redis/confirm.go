@@ -12,57 +12,57 @@ import (
 )
 
 const (
-	// replyTime is how long the store waits for the reply to WAIT, in addition to WAIT's own timeout.
-	replyTime = 5 * time.Second
-	// undoTime is how long it may take to release a claim that was not confirmed.
-	undoTime = 5 * time.Second
-	// keepUndone is how long the record of such a claim is kept. It equals idem.StepRetention, because the next run needs
+	// waitReplyMargin is how long the store waits for the reply to WAIT, in addition to WAIT's own timeout.
+	waitReplyMargin = 5 * time.Second
+	// undoClaimTimeout is how long it may take to release a claim that was not confirmed.
+	undoClaimTimeout = 5 * time.Second
+	// undoneClaimRetention is how long the record of such a claim is kept. It equals idem.StepRetention, because the next run needs
 	// the record to find the finished steps.
-	keepUndone = 24 * time.Hour
+	undoneClaimRetention = 24 * time.Hour
 )
 
-// claimConfirmed claims the key. If the claim is granted, claimConfirmed waits until the replicas or the disk have it.
+// claimAndConfirm claims the key. If the claim is granted, claimAndConfirm waits until the replicas or the disk have it.
 //
 // WAIT only waits for writes of its own connection. So the claim is sent again, over a connection that no other call
 // uses. This time it writes one byte, which does not change the record. Replicas receive all writes in order, so a
 // replica that has this byte also has the claim.
-func (s *Store) claimConfirmed(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+func (s *Store) claimAndConfirm(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	first, err := s.claim(ctx, p)
 	if err != nil || first.Decision != driver.DecisionClaimed {
 		return first, err
 	}
-	again, err := s.confirm(ctx, p)
+	again, err := s.confirmClaim(ctx, p)
 	switch {
 	case err != nil:
-		return driver.ClaimResult{}, s.undo(ctx, p, &first, err)
+		return driver.ClaimResult{}, s.undoClaim(ctx, p, &first, err)
 	case again.Own && again.Fence == first.Fence:
 		return first, nil
 	case again.Decision == driver.DecisionClaimed && len(again.Input) > 0:
-		err = s.watch(ctx, p.Key, &again)
+		err = s.addToUnfinishedIndex(ctx, p.Key, &again)
 	}
 	return again, err // the first claim was lost in a failover
 }
 
-// confirm sends the claim again, and waits until the replicas or the disk have it.
-func (s *Store) confirm(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	ctx, cancel := s.confirming(ctx)
+// confirmClaim sends the claim again, and waits until the replicas or the disk have it.
+func (s *Store) confirmClaim(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	ctx, cancel := s.confirmationContext(ctx)
 	defer cancel()
-	key, args := s.physical(p.Key), claimArgs(nil, p, true)
-	replies := s.doOnOwner(ctx, s.confirmed(claimScript.command(key, args)))
-	if noScript(replies[0]) {
-		replies = s.doOnOwner(ctx, s.confirmed(claimScript.full(key, args)))
+	key, args := s.redisKey(p.Key), claimArgs(nil, p, true)
+	replies := s.doOnKeyMaster(ctx, s.withWaitCommands(claimScript.evalSHACommand(key, args)))
+	if isNoScriptError(replies[0]) {
+		replies = s.doOnKeyMaster(ctx, s.withWaitCommands(claimScript.evalCommand(key, args)))
 	}
-	a, err := parse(replies[0])
-	res, err := claimed(a, err, p)
+	a, err := parseScriptReply(replies[0])
+	res, err := parseClaimResult(a, err, p)
 	if err != nil || res.Decision != driver.DecisionClaimed {
 		return res, err
 	}
-	return res, s.checkConfirmed(replies[1:])
+	return res, s.checkWaitReplies(replies[1:])
 }
 
-// doOnOwner sends the commands over one connection to the node that has the key. If the slot of the key is moving or has
+// doOnKeyMaster sends the commands over one connection to the node that has the key. If the slot of the key is moving or has
 // moved, the first node names another one, and all commands are sent again.
-func (s *Store) doOnOwner(ctx context.Context, commands []Command) []Reply {
+func (s *Store) doOnKeyMaster(ctx context.Context, commands []Command) []Reply {
 	replies := s.client.DoOnOneConn(ctx, commands...)
 	client, ok := s.client.(Redirector)
 	for range maxRedirections {
@@ -84,11 +84,11 @@ func (s *Store) doOnOwner(ctx context.Context, commands []Command) []Reply {
 
 const maxRedirections = 3
 
-// confirming returns the context for a confirmation. It always has a deadline, because without one rueidis may need
+// confirmationContext returns the context for a confirmation. It always has a deadline, because without one rueidis may need
 // another round trip. It respects the deadline of ctx, but is not cancelled when ctx is.
-func (s *Store) confirming(ctx context.Context) (context.Context, context.CancelFunc) {
-	deadline := time.Now().Add(s.waitTimeout + replyTime)
-	if s.replicas > 0 && s.aof { // WAITAOF begins when WAIT has ended
+func (s *Store) confirmationContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline := time.Now().Add(s.waitTimeout + waitReplyMargin)
+	if s.waitReplicas > 0 && s.waitAOF { // WAITAOF begins when WAIT has ended
 		deadline = deadline.Add(s.waitTimeout)
 	}
 	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
@@ -97,31 +97,31 @@ func (s *Store) confirming(ctx context.Context) (context.Context, context.Cancel
 	return context.WithDeadline(context.WithoutCancel(ctx), deadline)
 }
 
-// confirmed returns the commands that send a claim and wait for its confirmation.
-func (s *Store) confirmed(claim Command) []Command {
+// withWaitCommands returns the commands that send a claim and wait for its confirmation.
+func (s *Store) withWaitCommands(claim Command) []Command {
 	commands := []Command{claim}
 	timeout := strconv.FormatInt(int64((s.waitTimeout+time.Millisecond-1)/time.Millisecond), 10)
-	if s.replicas > 0 {
-		commands = append(commands, Command{"WAIT", strconv.Itoa(s.replicas), timeout})
+	if s.waitReplicas > 0 {
+		commands = append(commands, Command{"WAIT", strconv.Itoa(s.waitReplicas), timeout})
 	}
-	if s.aof {
+	if s.waitAOF {
 		commands = append(commands, Command{"WAITAOF", "1", "0", timeout}) // the disk of the master, and of no replica
 	}
 	return commands
 }
 
-// checkConfirmed returns an error if the claim has reached fewer replicas than [WithWaitReplicas] requires, or if
+// checkWaitReplies returns an error if the claim has reached fewer replicas than [WithWaitReplicas] requires, or if
 // [WithWaitAOF] is set and the claim has not reached the append-only file.
-func (s *Store) checkConfirmed(replies []Reply) error {
-	if s.replicas > 0 {
+func (s *Store) checkWaitReplies(replies []Reply) error {
+	if s.waitReplicas > 0 {
 		if err := replies[0].Err; err != nil {
 			return fmt.Errorf("waiting for replicas: %w", err)
 		}
-		if n, _ := replies[0].Value.(int64); n < int64(s.replicas) {
-			return fmt.Errorf("%d of %d replicas confirmed the claim within %v", n, s.replicas, s.waitTimeout)
+		if n, _ := replies[0].Value.(int64); n < int64(s.waitReplicas) {
+			return fmt.Errorf("%d of %d replicas confirmed the claim within %v", n, s.waitReplicas, s.waitTimeout)
 		}
 	}
-	if s.aof {
+	if s.waitAOF {
 		reply := replies[len(replies)-1]
 		if reply.Err != nil {
 			return fmt.Errorf("waiting for the append-only file: %w", reply.Err)
@@ -133,14 +133,14 @@ func (s *Store) checkConfirmed(replies []Reply) error {
 	return nil
 }
 
-// undo undoes a claim that was not confirmed, and returns the error for the caller. The error wraps [driver.ErrBusy]
+// undoClaim undoes a claim that was not confirmed, and returns the error for the caller. The error wraps [driver.ErrBusy]
 // only if the claim was undone, because ErrBusy promises that nothing has changed.
-func (s *Store) undo(ctx context.Context, p *driver.ClaimParams, granted *driver.ClaimResult, cause error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTime)
+func (s *Store) undoClaim(ctx context.Context, p *driver.ClaimParams, granted *driver.ClaimResult, cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoClaimTimeout)
 	defer cancel()
 	var err error
 	if p.Over == 0 {
-		keep := keepUndone
+		keep := undoneClaimRetention
 		if granted.Attempt > 1 {
 			keep = max(keep, p.Retention)
 		}
@@ -152,24 +152,24 @@ func (s *Store) undo(ctx context.Context, p *driver.ClaimParams, granted *driver
 		})
 	}
 	if err != nil {
-		return opaque("idemredis: claim: it was not confirmed (%v), and could not be released (%v)", cause, err)
+		return opaqueErrorf("idemredis: claim: it was not confirmed (%v), and could not be released (%v)", cause, err)
 	}
-	return fmt.Errorf("idemredis: claim: released, because it was not confirmed: %w: %w", driver.ErrBusy, opaque("%v", cause))
+	return fmt.Errorf("idemredis: claim: released, because it was not confirmed: %w: %w", driver.ErrBusy, opaqueErrorf("%v", cause))
 }
 
 // opaqueError has the text of other errors, but does not wrap them, because a wrapped error such as [driver.ErrBusy]
 // would wrongly promise that the claim changed nothing. It wraps only context errors.
 type opaqueError struct {
-	text    string
-	context error
+	text       string
+	contextErr error
 }
 
-func opaque(format string, causes ...any) error {
+func opaqueErrorf(format string, causes ...any) error {
 	e := &opaqueError{text: fmt.Sprintf(format, causes...)}
 	for _, c := range causes {
 		for _, end := range [...]error{context.Canceled, context.DeadlineExceeded} {
 			if err, ok := c.(error); ok && errors.Is(err, end) {
-				e.context = end
+				e.contextErr = end
 			}
 		}
 	}
@@ -178,4 +178,4 @@ func opaque(format string, causes ...any) error {
 
 func (e *opaqueError) Error() string { return e.text }
 
-func (e *opaqueError) Unwrap() error { return e.context }
+func (e *opaqueError) Unwrap() error { return e.contextErr }

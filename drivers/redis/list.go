@@ -14,12 +14,12 @@ import (
 
 // The bounds on the COUNT argument of SCAN.
 const (
-	minScan = 100
-	maxScan = 1000
+	minScanCount = 100
+	maxScanCount = 1000
 )
 
-// cursor says where the next page of a listing begins.
-type cursor struct {
+// listCursor says where the next page of a listing begins.
+type listCursor struct {
 	Masters string   `json:"m"` // identifies the masters that are listed
 	Done    int      `json:"d"` // how many masters have been read
 	Scan    uint64   `json:"s"` // the cursor of SCAN on the next master
@@ -35,7 +35,7 @@ type cursor struct {
 // newer version, and values that are not records.
 func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResult, error) {
 	if p.Limit < 1 {
-		return driver.ListResult{}, invalid("Limit is %d, but must be above 0", p.Limit)
+		return driver.ListResult{}, invalidParamsf("Limit is %d, but must be above 0", p.Limit)
 	}
 	at, err := parseCursor(p.After)
 	if err != nil {
@@ -43,104 +43,104 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResul
 	}
 	masters, err := s.masters(ctx)
 	if err != nil {
-		return driver.ListResult{}, failed("list", err)
+		return driver.ListResult{}, wrapError("list", err)
 	}
-	if id := identity(masters); at.Masters != id {
-		at = cursor{Masters: id}
+	if id := mastersFingerprint(masters); at.Masters != id {
+		at = listCursor{Masters: id}
 	}
-	l := &listing{Store: s, p: p, at: at, masters: masters}
-	if err := l.page(ctx); err != nil {
-		return driver.ListResult{}, failed("list", err)
+	l := &pageReader{Store: s, params: p, cursor: at, masters: masters}
+	if err := l.readPage(ctx); err != nil {
+		return driver.ListResult{}, wrapError("list", err)
 	}
-	return driver.ListResult{Records: l.records, Next: l.next()}, nil
+	return driver.ListResult{Records: l.records, Next: l.nextCursor()}, nil
 }
 
-// listing collects the records of one page.
-type listing struct {
+// pageReader collects the records of one page.
+type pageReader struct {
 	*Store
 
-	p       driver.ListParams
-	at      cursor
+	params  driver.ListParams
+	cursor  listCursor
 	masters []node
 	records []driver.Record
 }
 
-func (l *listing) page(ctx context.Context) error {
-	for len(l.records) < l.p.Limit {
-		if len(l.at.Keys) == 0 {
-			if l.at.Done >= len(l.masters) {
+func (l *pageReader) readPage(ctx context.Context) error {
+	for len(l.records) < l.params.Limit {
+		if len(l.cursor.Keys) == 0 {
+			if l.cursor.Done >= len(l.masters) {
 				return nil
 			}
-			if err := l.scan(ctx); err != nil {
+			if err := l.scanKeys(ctx); err != nil {
 				return err
 			}
 			continue
 		}
-		n := min(len(l.at.Keys), l.p.Limit-len(l.records))
-		if err := l.look(ctx, l.at.Keys[:n]); err != nil {
+		n := min(len(l.cursor.Keys), l.params.Limit-len(l.records))
+		if err := l.readRecords(ctx, l.cursor.Keys[:n]); err != nil {
 			return err
 		}
-		l.at.Keys = l.at.Keys[n:]
+		l.cursor.Keys = l.cursor.Keys[n:]
 	}
 	return nil
 }
 
-// scan sends one SCAN, and stores the returned keys in l.at.Keys.
-func (l *listing) scan(ctx context.Context) error {
-	c := l.masters[l.at.Done].client
-	pattern := glob(l.prefix) + "[1-9]*"
-	if l.p.Scope != "" {
-		pattern = glob(l.prefix+strconv.Itoa(len(l.p.Scope))+":"+l.p.Scope+":") + "*"
+// scanKeys sends one SCAN, and stores the returned keys in l.at.Keys.
+func (l *pageReader) scanKeys(ctx context.Context) error {
+	c := l.masters[l.cursor.Done].client
+	pattern := escapeGlob(l.prefix) + "[1-9]*"
+	if l.params.Scope != "" {
+		pattern = escapeGlob(l.prefix+strconv.Itoa(len(l.params.Scope))+":"+l.params.Scope+":") + "*"
 	}
-	count := min(max(l.p.Limit, minScan), maxScan)
-	reply := c.Do(ctx, Command{"SCAN", strconv.FormatUint(l.at.Scan, 10), "MATCH", pattern, "COUNT", strconv.Itoa(count)})[0]
+	count := min(max(l.params.Limit, minScanCount), maxScanCount)
+	reply := c.Do(ctx, Command{"SCAN", strconv.FormatUint(l.cursor.Scan, 10), "MATCH", pattern, "COUNT", strconv.Itoa(count)})[0]
 	if reply.Err != nil {
 		return reply.Err
 	}
-	next, keys, err := scanned(reply)
+	next, keys, err := parseScanReply(reply)
 	if err != nil {
 		return err
 	}
 	slices.Sort(keys)
-	l.at.Keys = slices.Compact(keys)
-	l.at.Scan = next
+	l.cursor.Keys = slices.Compact(keys)
+	l.cursor.Scan = next
 	if next == 0 {
-		l.at.Done++
+		l.cursor.Done++
 	}
 	return nil
 }
 
-// scanned returns the next cursor and the keys from a reply to SCAN.
-func scanned(r Reply) (next uint64, keys []string, err error) {
+// parseScanReply returns the next cursor and the keys from a reply to SCAN.
+func parseScanReply(r Reply) (next uint64, keys []string, err error) {
 	parts := asList(r.Value)
 	if len(parts) != 2 {
 		return 0, nil, fmt.Errorf("unexpected reply to SCAN: %v", r.Value)
 	}
 	for _, key := range asList(parts[1]) {
-		keys = append(keys, asText(key))
+		keys = append(keys, asString(key))
 	}
-	next, err = strconv.ParseUint(asText(parts[0]), 10, 64)
+	next, err = strconv.ParseUint(asString(parts[0]), 10, 64)
 	return next, keys, err
 }
 
-// look reads the records of the keys. It uses the client of the store, which knows on which node each key is.
-func (l *listing) look(ctx context.Context, physical []string) error {
+// readRecords reads the records of the keys. It uses the client of the store, which knows on which node each key is.
+func (l *pageReader) readRecords(ctx context.Context, redisKeys []string) error {
 	var args []string
-	if l.p.MaxOutcome > 0 {
-		args = []string{strconv.Itoa(min(l.p.MaxOutcome, 1<<30))}
+	if l.params.MaxOutcome > 0 {
+		args = []string{strconv.Itoa(min(l.params.MaxOutcome, 1<<30))}
 	}
-	var requests []request
+	var requests []scriptRequest
 	var names []driver.Key
-	for _, name := range physical {
+	for _, name := range redisKeys {
 		if k, ok := parseKey(strings.TrimPrefix(name, l.prefix)); ok {
-			requests = append(requests, lookScript.on(name, args...))
+			requests = append(requests, inspectScript.request(name, args...))
 			names = append(names, k)
 		}
 	}
-	for i, reply := range sendAll(ctx, l.client, requests) {
-		a, err := parse(reply)
+	for i, reply := range sendScripts(ctx, l.client, requests) {
+		a, err := parseScriptReply(reply)
 		switch {
-		case a.verdict == verdictCorrupt && string(a.bytes(0)) == magic && l.p.State == 0:
+		case a.verdict == verdictCorrupt && string(a.bytesAt(0)) == recordMagic && l.params.State == 0:
 			l.records = append(l.records, driver.Record{Key: names[i]})
 			continue
 		case isUnreadable(err):
@@ -148,28 +148,28 @@ func (l *listing) look(ctx context.Context, physical []string) error {
 		case err != nil:
 			return err
 		}
-		if rec, ok := show(names[i], a); ok && (l.p.State == 0 || rec.State == l.p.State) {
+		if rec, ok := parseInspectReply(names[i], a); ok && (l.params.State == 0 || rec.State == l.params.State) {
 			l.records = append(l.records, rec)
 		}
 	}
 	return nil
 }
 
-// next returns the cursor of the next page, or "" if this was the last one.
-func (l *listing) next() string {
-	if len(l.at.Keys) == 0 && l.at.Done >= len(l.masters) {
+// nextCursor returns the cursor of the next page, or "" if this was the last one.
+func (l *pageReader) nextCursor() string {
+	if len(l.cursor.Keys) == 0 && l.cursor.Done >= len(l.masters) {
 		return ""
 	}
-	for i, k := range l.at.Keys {
-		l.at.Keys[i] = base64.StdEncoding.EncodeToString([]byte(k))
+	for i, k := range l.cursor.Keys {
+		l.cursor.Keys[i] = base64.StdEncoding.EncodeToString([]byte(k))
 	}
-	b, _ := json.Marshal(l.at) //nolint:errchkjson // numbers and strings of ASCII
+	b, _ := json.Marshal(l.cursor) //nolint:errchkjson // numbers and strings of ASCII
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-func parseCursor(s string) (at cursor, err error) {
+func parseCursor(s string) (at listCursor, err error) {
 	if s == "" {
-		return cursor{}, nil
+		return listCursor{}, nil
 	}
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	if err == nil {
@@ -183,13 +183,13 @@ func parseCursor(s string) (at cursor, err error) {
 		at.Keys[i] = string(b)
 	}
 	if err != nil || at.Done < 0 {
-		return cursor{}, invalid("After must be empty or the Next of another page")
+		return listCursor{}, invalidParamsf("After must be empty or the Next of another page")
 	}
 	return at, nil
 }
 
-// glob returns a pattern for SCAN that matches only s.
-func glob(s string) string {
+// escapeGlob returns a pattern for SCAN that matches only s.
+func escapeGlob(s string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(s)
 }
 

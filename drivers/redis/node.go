@@ -15,10 +15,10 @@ import (
 
 // node is one server.
 type node struct {
-	addr   string
-	client Client
-	info   map[string]string // the fields of INFO
-	noInfo error             // why the server refuses INFO, or nil
+	addr    string
+	client  Client
+	info    map[string]string // the fields of INFO
+	infoErr error             // why the server refuses INFO, or nil
 }
 
 // errMasterDown means that a part of a cluster's records cannot be read.
@@ -32,14 +32,14 @@ func (s *Store) masters(ctx context.Context) ([]node, error) {
 		return nil, err
 	}
 	if len(clients) == 0 { // no cluster
-		n, err := describe(ctx, "", s.client)
+		n, err := inspectNode(ctx, "", s.client)
 		return []node{n}, err
 	}
 
 	var nodes []node
 	failures := map[string]error{}
 	for _, addr := range slices.Sorted(maps.Keys(clients)) {
-		if n, err := describe(ctx, addr, clients[addr]); err != nil {
+		if n, err := inspectNode(ctx, addr, clients[addr]); err != nil {
 			failures[addr] = err
 		} else {
 			nodes = append(nodes, n)
@@ -53,7 +53,7 @@ func (s *Store) masters(ctx context.Context) ([]node, error) {
 	// A node that is down may be a replica, or may have been replaced. Only the slots say whether it is needed.
 	owners, known := slotOwners(ctx, nodes[0].client)
 	nodes = slices.DeleteFunc(nodes, func(n node) bool {
-		return n.info["role"] != "master" && (n.noInfo == nil || !slices.Contains(owners, n.addr))
+		return n.info["role"] != "master" && (n.infoErr == nil || !slices.Contains(owners, n.addr))
 	})
 	ownerFailed := slices.ContainsFunc(owners, func(addr string) bool { return failures[addr] != nil })
 	if ownerFailed || len(nodes) < max(len(owners), 1) || !known && causes != nil {
@@ -62,11 +62,11 @@ func (s *Store) masters(ctx context.Context) ([]node, error) {
 	return nodes, nil
 }
 
-// describe asks a server about itself. It is no error if the server forbids that.
-func describe(ctx context.Context, addr string, c Client) (node, error) {
+// inspectNode asks a server about itself. It is no error if the server forbids that.
+func inspectNode(ctx context.Context, addr string, c Client) (node, error) {
 	info, err := readInfo(ctx, c)
-	if isKind(err, failure.Denied) || isKind(err, failure.Wrong) {
-		return node{addr: addr, client: c, noInfo: err}, nil
+	if isErrorKind(err, failure.Denied) || isErrorKind(err, failure.Wrong) {
+		return node{addr: addr, client: c, infoErr: err}, nil
 	}
 	return node{addr: addr, client: c, info: info}, err
 }
@@ -78,15 +78,15 @@ func slotOwners(ctx context.Context, c Client) (addrs []string, known bool) {
 	for _, slots := range asList(reply.Value) { // the first slot, the last one, the master, and its replicas
 		if fields := asList(slots); len(fields) > 2 && len(asList(fields[2])) > 1 {
 			master := asList(fields[2])
-			addrs = append(addrs, net.JoinHostPort(asText(master[0]), fmt.Sprint(master[1])))
+			addrs = append(addrs, net.JoinHostPort(asString(master[0]), fmt.Sprint(master[1])))
 		}
 	}
 	slices.Sort(addrs)
 	return slices.Compact(addrs), reply.Err == nil
 }
 
-// identity returns a string that changes when a master is replaced or restarted.
-func identity(masters []node) string {
+// mastersFingerprint returns a string that changes when a master is replaced or restarted.
+func mastersFingerprint(masters []node) string {
 	var b strings.Builder
 	for _, m := range masters {
 		b.WriteString(cmp.Or(m.info["run_id"], m.addr))
@@ -107,7 +107,7 @@ func readInfo(ctx context.Context, c Client) (map[string]string, error) {
 		if reply.Err != nil {
 			return info, reply.Err
 		}
-		for line := range strings.SplitSeq(asText(reply.Value), "\r\n") {
+		for line := range strings.SplitSeq(asString(reply.Value), "\r\n") {
 			if field, value, ok := strings.Cut(line, ":"); ok {
 				info[field] = value
 			}

@@ -12,32 +12,32 @@ const (
 	DefaultPrefix = "idem:"
 	// DefaultMaxOutcome is the largest outcome, in bytes, that fits into a Redis string together with the rest of the
 	// record. See https://redis.io/docs/latest/develop/data-types/strings/#limits.
-	DefaultMaxOutcome = 512<<20 - headSize - math.MaxUint16
+	DefaultMaxOutcome = 512<<20 - headerSize - math.MaxUint16
 )
 
 // Option configures a [Store].
 type Option interface{ apply(c *config) error }
 
 type config struct {
-	prefix       string
-	maxOutcome   int
-	risks        map[Risk]bool
-	passiveHooks bool
+	prefix        string
+	maxOutcome    int
+	acceptedRisks map[Risk]bool
+	passiveHooks  bool
 
-	replicas    int           // how many replicas must confirm a claim
-	aof         bool          // the claim must be in the append-only file of the master
-	waitTimeout time.Duration // how long a claim waits for both
+	waitReplicas int           // how many replicas must confirm a claim
+	waitAOF      bool          // the claim must be in the append-only file of the master
+	waitTimeout  time.Duration // how long a claim waits for both
 }
 
-// waits reports whether a claim has to be confirmed.
-func (c *config) waits() bool { return c.replicas > 0 || c.aof }
+// confirmsClaims reports whether a claim has to be confirmed.
+func (c *config) confirmsClaims() bool { return c.waitReplicas > 0 || c.waitAOF }
 
 type optionFunc func(c *config) error
 
 func (f optionFunc) apply(c *config) error { return f(c) }
 
 func configure(opts []Option) (config, error) {
-	c := config{prefix: DefaultPrefix, maxOutcome: DefaultMaxOutcome, risks: map[Risk]bool{}}
+	c := config{prefix: DefaultPrefix, maxOutcome: DefaultMaxOutcome, acceptedRisks: map[Risk]bool{}}
 	for _, o := range opts {
 		if o == nil {
 			return c, errors.New("idemredis: an option must not be nil")
@@ -103,8 +103,8 @@ func WithWaitReplicas(n int, timeout time.Duration) Option {
 		if n < 1 {
 			return fmt.Errorf("idemredis: WithWaitReplicas(%d): use 1 or more, or leave the option out", n)
 		}
-		c.replicas = n
-		return c.wait(timeout)
+		c.waitReplicas = n
+		return c.raiseWaitTimeout(timeout)
 	})
 }
 
@@ -118,14 +118,14 @@ func WithWaitReplicas(n int, timeout time.Duration) Option {
 // starts up to a second later, so allow a few seconds. With appendfsync no, every claim times out.
 func WithWaitAOF(timeout time.Duration) Option {
 	return optionFunc(func(c *config) error {
-		c.aof = true
-		return c.wait(timeout)
+		c.waitAOF = true
+		return c.raiseWaitTimeout(timeout)
 	})
 }
 
-// wait raises the timeout that WAIT and WAITAOF share. It refuses less than a millisecond, because Redis counts in
+// raiseWaitTimeout raises the timeout that WAIT and WAITAOF share. It refuses less than a millisecond, because Redis counts in
 // milliseconds and treats 0 as no timeout.
-func (c *config) wait(timeout time.Duration) error {
+func (c *config) raiseWaitTimeout(timeout time.Duration) error {
 	if timeout < time.Millisecond {
 		return fmt.Errorf("idemredis: the timeout for the confirmation of a claim is %v: use 1 ms or more", timeout)
 	}
@@ -155,7 +155,7 @@ func WithAcceptedRisk(r Risk) Option {
 		if r != RiskLostWrites && r != RiskFailover {
 			return fmt.Errorf("idemredis: WithAcceptedRisk(%d): use RiskLostWrites or RiskFailover", r)
 		}
-		c.risks[r] = true
+		c.acceptedRisks[r] = true
 		return nil
 	})
 }

@@ -18,17 +18,17 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		return s.completeStep(ctx, p)
 	}
 	a, err := s.complete(ctx, &p)
-	if err == nil && !a.alone {
+	if err == nil && !a.isBareNumber {
 		s.updateIndexes(ctx, p.Key, a, p.To == driver.StateCompleted)
 	}
-	return completed(a, err, &p)
+	return parseCompleteResult(a, err, &p)
 }
 
-func (s *Store) complete(ctx context.Context, p *driver.CompleteParams) (answer, error) {
-	if p.To == driver.StateCompleted && outlivesOutcome(p.Retention, p.Tombstone) {
-		return s.completeWithEntry(ctx, p)
+func (s *Store) complete(ctx context.Context, p *driver.CompleteParams) (scriptReply, error) {
+	if p.To == driver.StateCompleted && needsOutcomeErasure(p.Retention, p.Tombstone) {
+		return s.completeAndScheduleErase(ctx, p)
 	}
-	return completeScript.run(ctx, s.client, s.physical(p.Key), completeArgs(make([]string, 0, 2), p))
+	return completeScript.run(ctx, s.client, s.redisKey(p.Key), completeArgs(make([]string, 0, 2), p))
 }
 
 func (s *Store) checkCompletion(p *driver.CompleteParams) error {
@@ -38,12 +38,12 @@ func (s *Store) checkCompletion(p *driver.CompleteParams) error {
 	return s.checkOutcome("complete", p.Outcome, p.Format)
 }
 
-func (s *Store) checkOutcome(what string, outcome []byte, format int) error {
+func (s *Store) checkOutcome(operation string, outcome []byte, format int) error {
 	switch {
 	case format > math.MaxInt32:
-		return invalid("the format is %d, but may be up to %d", format, math.MaxInt32)
+		return invalidParamsf("the format is %d, but may be up to %d", format, math.MaxInt32)
 	case len(outcome) > s.maxOutcome:
-		return failed(what, driver.ErrTooLarge)
+		return wrapError(operation, driver.ErrTooLarge)
 	}
 	return nil
 }
@@ -58,21 +58,21 @@ func completeArgs(args []string, p *driver.CompleteParams) []string {
 	b = appendMicros(b, p.Tombstone)
 	args = append(args, string(b), string(p.Outcome))
 	if p.To == driver.StateUncertain {
-		args = append(args, flag(p.Unfinished), flag(p.NotBegun))
+		args = append(args, boolArg(p.Unfinished), boolArg(p.NotBegun))
 	}
 	return args
 }
 
-func completed(a answer, err error, p *driver.CompleteParams) (driver.CompleteResult, error) {
+func parseCompleteResult(a scriptReply, err error, p *driver.CompleteParams) (driver.CompleteResult, error) {
 	if err != nil {
-		return driver.CompleteResult{}, failed("complete", err)
+		return driver.CompleteResult{}, wrapError("complete", err)
 	}
 	if a.verdict == verdictOK {
-		return driver.CompleteResult{CompletedAt: clock(cmp.Or(a.number, a.int(0))), LifeLeft: driver.RoundUp(p.Retention, precision)}, nil
+		return driver.CompleteResult{CompletedAt: microsToTime(cmp.Or(a.number, a.intAt(0))), LifeLeft: driver.RoundUp(p.Retention, clockPrecision)}, nil
 	}
 	return driver.CompleteResult{
-		CompletedAt: clock(a.int(2)),
-		LifeLeft:    left(a.int(0), a.int(1)),
+		CompletedAt: microsToTime(a.intAt(2)),
+		LifeLeft:    timeLeft(a.intAt(0), a.intAt(1)),
 		Already:     a.verdict == verdictAlready,
 	}, nil
 }
@@ -82,10 +82,10 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 	if err := p.Validate(); err != nil {
 		return driver.ReleaseResult{}, err
 	}
-	args := []string{string(p.Token[:]), micros(p.Keep), flag(p.Unfinished), flag(p.NotBegun)}
-	a, err := releaseScript.run(ctx, s.client, s.physical(p.Key), args)
+	args := []string{string(p.Token[:]), microsArg(p.Keep), boolArg(p.Unfinished), boolArg(p.NotBegun)}
+	a, err := releaseScript.run(ctx, s.client, s.redisKey(p.Key), args)
 	if err != nil {
-		return driver.ReleaseResult{}, failed("release", err)
+		return driver.ReleaseResult{}, wrapError("release", err)
 	}
 	s.updateIndexes(ctx, p.Key, a, false)
 	return driver.ReleaseResult{}, nil
@@ -96,16 +96,16 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	if err := p.Validate(); err != nil {
 		return driver.RenewResult{}, err
 	}
-	return renewed(renewScript.run(ctx, s.client, s.physical(p.Key), renewArgs(&p)))
+	return parseRenewResult(renewScript.run(ctx, s.client, s.redisKey(p.Key), renewArgs(&p)))
 }
 
 func renewArgs(p *driver.RenewParams) []string {
-	return []string{string(p.Token[:]), micros(p.Lease)}
+	return []string{string(p.Token[:]), microsArg(p.Lease)}
 }
 
-func renewed(a answer, err error) (driver.RenewResult, error) {
+func parseRenewResult(a scriptReply, err error) (driver.RenewResult, error) {
 	if err != nil {
-		return driver.RenewResult{}, failed("renew", err)
+		return driver.RenewResult{}, wrapError("renew", err)
 	}
-	return driver.RenewResult{LeaseLeft: left(a.int(0), a.int(1))}, nil
+	return driver.RenewResult{LeaseLeft: timeLeft(a.intAt(0), a.intAt(1))}, nil
 }

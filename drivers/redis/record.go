@@ -25,10 +25,10 @@ import (
 //	11  attempt                  83  owner, its length
 //	15  format
 const (
-	magic           = "idem"
-	layout          = 1
-	layoutWithInput = 2
-	headSize        = 84
+	recordMagic            = "idem"
+	layoutVersion          = 1
+	layoutVersionWithInput = 2
+	headerSize             = 84
 )
 
 // The flags of a record; the same numbers are in state.lua. A version that knows only the first one removes the others
@@ -44,101 +44,101 @@ const (
 
 // The scripts use these values for a time or a duration that has no limit.
 const (
-	never   = 1 << 53 // for a time
-	forever = -1      // for a duration
+	neverMicros   = 1 << 53 // for a time
+	foreverMicros = -1      // for a duration
 )
 
 // record is a record that a script has returned. The script has checked that it is valid.
 type record struct {
-	state       driver.State // as stored; the script returns the current state separately
-	onLapse     driver.OnLapse
-	guarantee   driver.Guarantee
-	flags       byte
-	attempt     int
-	format      int
-	token       driver.Token
-	fence       int64
-	generation  int64
-	claimedAt   int64
-	end         int64
-	retention   int64
-	tombstone   int64
-	fingerprint []byte
-	owner       []byte
-	outcome     []byte
-	input       []byte
+	state               driver.State // as stored; the script returns the current state separately
+	onLapse             driver.OnLapse
+	guarantee           driver.Guarantee
+	flags               byte
+	attempt             int
+	format              int
+	token               driver.Token
+	fence               int64
+	generation          int64
+	claimedAt           int64
+	leaseEndOrChangedAt int64
+	retention           int64
+	tombstone           int64
+	fingerprint         []byte
+	owner               []byte
+	outcome             []byte
+	input               []byte
 }
 
-// decode decodes a record. ok is false if b is too short to be one.
-func decode(b []byte) (r record, ok bool) {
-	if len(b) < headSize {
+// decodeRecord decodes a record. ok is false if b is too short to be one.
+func decodeRecord(b []byte) (r record, ok bool) {
+	if len(b) < headerSize {
 		return record{}, false
 	}
-	ownerAt := headSize + int(binary.BigEndian.Uint16(b[9:]))
+	ownerAt := headerSize + int(binary.BigEndian.Uint16(b[9:]))
 	outcomeAt := ownerAt + int(b[83])
 	if len(b) < outcomeAt {
 		return record{}, false
 	}
 	r = record{
-		state:       driver.State(b[5]),
-		onLapse:     driver.OnLapse(b[6]),
-		guarantee:   driver.Guarantee(b[7]),
-		flags:       b[8],
-		attempt:     int(binary.BigEndian.Uint32(b[11:])),
-		format:      int(binary.BigEndian.Uint32(b[15:])),
-		token:       driver.Token(b[19:35]),
-		fence:       number(b[35:]),
-		generation:  number(b[43:]),
-		claimedAt:   number(b[51:]),
-		end:         number(b[59:]),
-		retention:   number(b[67:]),
-		tombstone:   number(b[75:]),
-		fingerprint: b[headSize:ownerAt:ownerAt],
-		owner:       b[ownerAt:outcomeAt],
-		outcome:     b[outcomeAt:],
+		state:               driver.State(b[5]),
+		onLapse:             driver.OnLapse(b[6]),
+		guarantee:           driver.Guarantee(b[7]),
+		flags:               b[8],
+		attempt:             int(binary.BigEndian.Uint32(b[11:])),
+		format:              int(binary.BigEndian.Uint32(b[15:])),
+		token:               driver.Token(b[19:35]),
+		fence:               decodeInt64(b[35:]),
+		generation:          decodeInt64(b[43:]),
+		claimedAt:           decodeInt64(b[51:]),
+		leaseEndOrChangedAt: decodeInt64(b[59:]),
+		retention:           decodeInt64(b[67:]),
+		tombstone:           decodeInt64(b[75:]),
+		fingerprint:         b[headerSize:ownerAt:ownerAt],
+		owner:               b[ownerAt:outcomeAt],
+		outcome:             b[outcomeAt:],
 	}
-	if r.has(flagNoAttempt) {
+	if r.hasFlag(flagNoAttempt) {
 		r.attempt = 0
 	}
-	if b[4] == layoutWithInput {
+	if b[4] == layoutVersionWithInput {
 		r.input = r.outcome
 		r.outcome = nil
 	}
 	return r, true
 }
 
-func (r *record) has(flag byte) bool { return r.flags&flag != 0 }
+func (r *record) hasFlag(flag byte) bool { return r.flags&flag != 0 }
 
-// head is what the first headSize bytes of a record say about its entries in indexes.
-type head struct {
+// recordHeader is what the first headerSize bytes of a record say about its entries in indexes.
+type recordHeader struct {
 	generation int64
 	hasInput   bool
 	hasSteps   bool
 }
 
-// decodeHead returns the zero head if b is too short.
-func decodeHead(b []byte) head {
-	if len(b) < headSize {
-		return head{}
+// decodeHeader returns the zero head if b is too short.
+func decodeHeader(b []byte) recordHeader {
+	if len(b) < headerSize {
+		return recordHeader{}
 	}
-	return head{generation: number(b[43:]), hasInput: b[4] == layoutWithInput, hasSteps: b[8]&flagHasSteps != 0}
+	return recordHeader{generation: decodeInt64(b[43:]), hasInput: b[4] == layoutVersionWithInput, hasSteps: b[8]&flagHasSteps != 0}
 }
 
-// pack returns the record of a newly claimed key in two parts. The script adds the fields between them, which depend on
+// encodeNewRecord returns the record of a newly claimed key in two parts. The script adds the fields between them, which depend on
 // the server's clock: the fence, the generation, the time of the claim and the end of the lease.
-func pack(p *driver.ClaimParams) (before, behind string) {
+func encodeNewRecord(p *driver.ClaimParams) (prefix, suffix string) {
 	const at = 35
-	version := byte(layout)
+	version := byte(layoutVersion)
 	if len(p.Input) > 0 {
-		version = layoutWithInput
+		version = layoutVersionWithInput
 	}
 	var flags byte
 	if p.KeepSteps {
 		flags = flagStepsKept
 	}
 
-	b := make([]byte, 0, headSize-32+len(p.Fingerprint)+len(p.Owner)+len(p.Input))
-	b = append(b, magic...)
+	b := make([]byte, 0, headerSize-32+len(p.Fingerprint)+len(p.Owner)+len(p.Input))
+	b = append(b, recordMagic...)
 	b = append(b, version, byte(driver.StateClaimed), byte(p.OnLapse), byte(p.Guarantee), flags)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(p.Fingerprint))) //nolint:gosec // checkClaim limits it
 	b = binary.BigEndian.AppendUint32(b, 1)
@@ -154,32 +154,32 @@ func pack(p *driver.ClaimParams) (before, behind string) {
 	return s[:at], s[at:]
 }
 
-func number(b []byte) int64 {
+func decodeInt64(b []byte) int64 {
 	return int64(binary.BigEndian.Uint64(b)) //nolint:gosec // it was an int64 when it was stored
 }
 
-// inMicros returns d in µs, rounded up. For [driver.RetainForever], it returns the constant forever.
-func inMicros(d time.Duration) int64 {
+// toMicros returns d in µs, rounded up. For [driver.RetainForever], it returns the constant forever.
+func toMicros(d time.Duration) int64 {
 	if d == driver.RetainForever {
-		return forever
+		return foreverMicros
 	}
-	return int64(driver.RoundUp(d, precision) / precision)
+	return int64(driver.RoundUp(d, clockPrecision) / clockPrecision)
 }
 
 func appendMicros(b []byte, d time.Duration) []byte {
-	return binary.BigEndian.AppendUint64(b, uint64(inMicros(d))) //nolint:gosec // number converts it back
+	return binary.BigEndian.AppendUint64(b, uint64(toMicros(d))) //nolint:gosec // number converts it back
 }
 
-// micros returns a duration as an argument of a script.
-func micros(d time.Duration) string { return strconv.FormatInt(inMicros(d), 10) }
+// microsArg returns a duration as an argument of a script.
+func microsArg(d time.Duration) string { return strconv.FormatInt(toMicros(d), 10) }
 
-// left returns the time from now until the given time.
-func left(now, until int64) time.Duration {
+// timeLeft returns the time from now until the given time.
+func timeLeft(now, until int64) time.Duration {
 	d := until - now
-	if until >= never || d > math.MaxInt64/int64(precision) {
+	if until >= neverMicros || d > math.MaxInt64/int64(clockPrecision) {
 		return driver.RetainForever
 	}
-	return time.Duration(max(d, 0)) * precision
+	return time.Duration(max(d, 0)) * clockPrecision
 }
 
-func clock(t int64) time.Time { return time.UnixMicro(t).UTC() }
+func microsToTime(t int64) time.Time { return time.UnixMicro(t).UTC() }

@@ -9,30 +9,30 @@ import (
 
 // Inspect implements [driver.Inspector].
 func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
-	a, err := lookScript.run(ctx, s.client, s.physical(p.Key), nil)
+	a, err := inspectScript.run(ctx, s.client, s.redisKey(p.Key), nil)
 	if err != nil {
-		return driver.InspectResult{}, failed("inspect", err)
+		return driver.InspectResult{}, wrapError("inspect", err)
 	}
-	rec, found := show(p.Key, a)
+	rec, found := parseInspectReply(p.Key, a)
 	if p.Unfinished && rec.Unfinished {
 		return s.inspectUnfinished(ctx, p.Key, a)
 	}
 
 	res := driver.InspectResult{Found: found, Record: rec}
 	if p.Unfinished && rec.State == driver.StateUncertain {
-		r, _ := decode(a.bytes(2))
+		r, _ := decodeRecord(a.bytesAt(2))
 		res.Input = r.input
 	}
 	return res, nil
 }
 
-// show returns the record from the answer of look.lua. It returns false if there is none, or if it has expired.
-func show(k driver.Key, a answer) (driver.Record, bool) {
-	r, ok := decode(a.bytes(2))
+// parseInspectReply returns the record from the answer of look.lua. It returns false if there is none, or if it has expired.
+func parseInspectReply(k driver.Key, a scriptReply) (driver.Record, bool) {
+	r, ok := decodeRecord(a.bytesAt(2))
 	if a.verdict == 0 || !ok {
 		return driver.Record{}, false
 	}
-	now, until := a.int(0), a.int(1)
+	now, until := a.intAt(0), a.intAt(1)
 	rec := driver.Record{
 		Key:         k,
 		State:       driver.State(a.verdict), //nolint:gosec // the numbers of states are small
@@ -44,16 +44,16 @@ func show(k driver.Key, a answer) (driver.Record, bool) {
 		Owner:       string(r.owner),
 		Fingerprint: r.fingerprint,
 		Format:      r.format,
-		ClaimedAt:   clock(r.claimedAt),
+		ClaimedAt:   microsToTime(r.claimedAt),
 	}
 	rec.Unfinished = len(r.input) > 0 && (rec.State == driver.StateReleased || rec.State == driver.StateClaimed && now >= until)
 	if rec.State == driver.StateClaimed {
-		rec.LeaseLeft = left(now, until)
+		rec.LeaseLeft = timeLeft(now, until)
 		return rec, true
 	}
-	rec.LifeLeft = left(now, until)
+	rec.LifeLeft = timeLeft(now, until)
 	if rec.State != driver.StateReleased {
-		rec.CompletedAt = clock(r.end)
+		rec.CompletedAt = microsToTime(r.leaseEndOrChangedAt)
 	}
 	if rec.State == driver.StateCompleted {
 		rec.Outcome = r.outcome
@@ -75,30 +75,30 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	}
 	a, err := apply(ctx, &p)
 	if err != nil {
-		return driver.ResolveResult{}, failed("resolve", err)
+		return driver.ResolveResult{}, wrapError("resolve", err)
 	}
 	if a.verdict == verdictOK {
 		return driver.ResolveResult{Applied: true}, nil
 	}
-	res := driver.ResolveResult{State: driver.State(a.int(2)), Fence: a.int(3)} //nolint:gosec // the numbers of states are small
+	res := driver.ResolveResult{State: driver.State(a.intAt(2)), Fence: a.intAt(3)} //nolint:gosec // the numbers of states are small
 	if res.State == driver.StateClaimed {
-		res.LeaseLeft = left(a.int(0), a.int(1))
+		res.LeaseLeft = timeLeft(a.intAt(0), a.intAt(1))
 	}
 	return res, nil
 }
 
 // resolve changes the record, and then what belongs to it.
-func (s *Store) resolve(ctx context.Context, p *driver.ResolveParams) (answer, error) {
+func (s *Store) resolve(ctx context.Context, p *driver.ResolveParams) (scriptReply, error) {
 	script := resolveScript
 	if p.Action == driver.ResolveDiscard {
 		script = discardScript
 	}
-	a, err := script.run(ctx, s.client, s.physical(p.Key), []string{
+	a, err := script.run(ctx, s.client, s.redisKey(p.Key), []string{
 		strconv.FormatInt(p.Fence, 10),
 		strconv.Itoa(int(p.Action)),
 		string(p.Outcome),
-		micros(p.Retention),
-		micros(p.Tombstone),
+		microsArg(p.Retention),
+		microsArg(p.Tombstone),
 		strconv.Itoa(p.Format),
 		strconv.Itoa(int(p.From)),
 	})
@@ -109,9 +109,9 @@ func (s *Store) resolve(ctx context.Context, p *driver.ResolveParams) (answer, e
 	s.updateIndexes(ctx, p.Key, a, p.Action == driver.ResolveCompleted || p.Action == driver.ResolveForget)
 	switch {
 	case p.Action == driver.ResolveForget:
-		err = s.eraseSteps(ctx, generation{p.Key, decodeHead(a.bytes(1)).generation})
-	case p.Action == driver.ResolveCompleted && outlivesOutcome(p.Retention, p.Tombstone):
-		_, _ = s.askAll(ctx, s.eraseIndex().setAfter(generation{p.Key, p.Fence}, p.Retention)) // as in completeWithEntry
+		err = s.eraseSteps(ctx, keyGeneration{p.Key, decodeHeader(a.bytesAt(1)).generation})
+	case p.Action == driver.ResolveCompleted && needsOutcomeErasure(p.Retention, p.Tombstone):
+		_, _ = s.runScripts(ctx, s.eraseIndex().setDueAfter(keyGeneration{p.Key, p.Fence}, p.Retention)) // as in completeAndScheduleErase
 	}
 	return a, err
 }

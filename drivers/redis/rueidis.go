@@ -33,18 +33,18 @@ func (c rueidisClient) Traits() traits.Traits {
 func (c rueidisClient) Do(ctx context.Context, commands ...Command) []Reply {
 	ctx = c.place.Observe(ctx)
 	if len(commands) != 1 {
-		return repliesOf(c.client.DoMulti(ctx, buildAll(c.client.B(), commands)...))
+		return toReplies(c.client.DoMulti(ctx, buildCommands(c.client.B(), commands)...))
 	}
-	reply := replyOf(c.client.Do(ctx, build(c.client.B(), commands[0])))
+	reply := toReply(c.client.Do(ctx, buildCommand(c.client.B(), commands[0])))
 	if refusal, ok := rueidis.IsRedisErr(reply.Err); ok && strings.Contains(refusal.Error(), "READONLY ") {
-		c.leaveReplica(ctx)
+		c.disconnectFromReplica(ctx)
 	}
 	return []Reply{reply}
 }
 
-// leaveReplica makes a server that only reads close a connection, because a new one may lead to the new master. rueidis
+// disconnectFromReplica makes a server that only reads close a connection, because a new one may lead to the new master. rueidis
 // finds that master by itself in a cluster and behind Sentinel, but not behind one address.
-func (c rueidisClient) leaveReplica(ctx context.Context) {
+func (c rueidisClient) disconnectFromReplica(ctx context.Context) {
 	if c.client.Mode() == rueidis.ClientModeStandalone {
 		c.client.Do(ctx, c.client.B().Quit().Build())
 	}
@@ -54,14 +54,14 @@ func (c rueidisClient) leaveReplica(ctx context.Context) {
 func (c rueidisClient) DoOnOneConn(ctx context.Context, commands ...Command) []Reply {
 	conn, release := c.client.Dedicate()
 	defer release()
-	return repliesOf(conn.DoMulti(c.place.Observe(ctx), buildAll(conn.B(), commands)...))
+	return toReplies(conn.DoMulti(c.place.Observe(ctx), buildCommands(conn.B(), commands)...))
 }
 
 func (c rueidisClient) DoOnNode(ctx context.Context, addr string, commands ...Command) ([]Reply, error) {
 	for _, command := range commands {
 		// rueidis keeps forgetting a node that has no slots. It learns the node again when it follows a redirection.
 		if key := command.Key(); key > 0 && c.client.Nodes()[addr] == nil {
-			c.Do(ctx, onKey("EVAL", "return 0", command[key], nil))
+			c.Do(ctx, newScriptCommand("EVAL", "return 0", command[key], nil))
 		}
 	}
 	node, ok := c.client.Nodes()[addr]
@@ -84,7 +84,7 @@ func (c rueidisClient) Nodes(context.Context) (map[string]Client, error) {
 
 func (c rueidisClient) Addrs() []string { return slices.Collect(maps.Keys(c.client.Nodes())) }
 
-func build(b rueidis.Builder, c Command) rueidis.Completed {
+func buildCommand(b rueidis.Builder, c Command) rueidis.Completed {
 	key := c.Key()
 	switch {
 	case key > 0:
@@ -96,23 +96,23 @@ func build(b rueidis.Builder, c Command) rueidis.Completed {
 	}
 }
 
-func buildAll(b rueidis.Builder, commands []Command) []rueidis.Completed {
+func buildCommands(b rueidis.Builder, commands []Command) []rueidis.Completed {
 	built := make([]rueidis.Completed, len(commands))
 	for i, c := range commands {
-		built[i] = build(b, c)
+		built[i] = buildCommand(b, c)
 	}
 	return built
 }
 
-func repliesOf(results []rueidis.RedisResult) []Reply {
+func toReplies(results []rueidis.RedisResult) []Reply {
 	replies := make([]Reply, len(results))
 	for i, res := range results {
-		replies[i] = replyOf(res)
+		replies[i] = toReply(res)
 	}
 	return replies
 }
 
-func replyOf(res rueidis.RedisResult) Reply {
+func toReply(res rueidis.RedisResult) Reply {
 	value, err := res.ToAny()
 	return Reply{Value: value, Err: err}
 }

@@ -14,59 +14,59 @@ import (
 // an entry in an index, and each step that finishes reviews some entries that are due.
 
 const (
-	reviewsPerStep = 2 // more than the one entry that a step can add
-	reviewPause    = 24 * time.Hour
+	reviewsPerStep     = 2 // more than the one entry that a step can add
+	stepReviewInterval = 24 * time.Hour
 )
 
-func (s *Store) reviewIndex() index { return index(s.prefix + "~review:") }
+func (s *Store) stepReviewIndex() dueIndex { return dueIndex(s.prefix + "~review:") }
 
-// stepList returns the Redis key of the hash. Its fields are the keys of the steps. A value is the retention of the
+// stepListKey returns the Redis key of the hash. Its fields are the keys of the steps. A value is the retention of the
 // step in ms, a colon, and its name.
-func (s *Store) stepList(g generation) string { return s.prefix + "~steps:" + g.String() }
+func (s *Store) stepListKey(g keyGeneration) string { return s.prefix + "~steps:" + g.String() }
 
 // listedStep is an entry of that hash.
 type listedStep struct {
-	physical  string
-	retention int64 // in ms
-	name      string
+	redisKey        string
+	retentionMillis int64 // in ms
+	name            string
 }
 
 // completeStep completes the record of a step, in two round trips. If the user has no permission for the hash and the
 // index, the step expires after its retention, and its key no longer claims that its steps are kept.
 func (s *Store) completeStep(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
-	g := generation{p.Step.Key, p.Step.Generation}
+	g := keyGeneration{p.Step.Key, p.Step.Generation}
 	retention := max(p.Retention, driver.FenceMemory)
-	answers, err := s.askAll(ctx,
-		s.reviewIndex().due(g.shard(), reviewsPerStep),
-		s.reviewIndex().setAfter(g, retention),
-		stepsScript.on(s.stepList(g), "add", p.Key.String(), strconv.FormatInt(retention.Milliseconds(), 10)+":"+p.Step.Name))
+	answers, err := s.runScripts(ctx,
+		s.stepReviewIndex().listDue(g.shard(), reviewsPerStep),
+		s.stepReviewIndex().setDueAfter(g, retention),
+		stepsScript.request(s.stepListKey(g), "add", p.Key.String(), strconv.FormatInt(retention.Milliseconds(), 10)+":"+p.Step.Name))
 	kept := err == nil
 	if !kept && !isDeniedInScript(err) {
-		return driver.CompleteResult{}, failed("complete", err)
+		return driver.CompleteResult{}, wrapError("complete", err)
 	}
 	if kept {
 		p.Retention = driver.RetainForever
 	}
 
-	replies := sendAll(ctx, s.client, []request{
-		completeScript.on(s.physical(p.Key), completeArgs(nil, &p)...),
-		markScript.on(s.physical(g.key), strconv.FormatInt(g.number, 10), flag(kept)),
+	replies := sendScripts(ctx, s.client, []scriptRequest{
+		completeScript.request(s.redisKey(p.Key), completeArgs(nil, &p)...),
+		markHasStepsScript.request(s.redisKey(g.key), strconv.FormatInt(g.number, 10), boolArg(kept)),
 	})
-	marked, err := parse(replies[1])
+	marked, err := parseScriptReply(replies[1])
 	if err != nil && !isUnreadable(err) {
-		return driver.CompleteResult{}, opaque("idemredis: complete: %v", err)
+		return driver.CompleteResult{}, opaqueErrorf("idemredis: complete: %v", err)
 	}
 
 	if kept { // after an error, the entries stay due
 		if marked.verdict == verdictRefused {
 			_ = s.expireSteps(ctx, g)
 		}
-		for _, e := range entries(answers[0]) {
-			_ = s.review(ctx, e.generation)
+		for _, e := range parseIndexEntries(answers[0]) {
+			_ = s.expireStepsIfEnded(ctx, e.keyGeneration)
 		}
 	}
-	a, err := parse(replies[0])
-	return completed(a, err, &p)
+	a, err := parseScriptReply(replies[0])
+	return parseCompleteResult(a, err, &p)
 }
 
 // isDeniedInScript reports whether a script has failed because the user may not run one of its commands. The text of
@@ -76,70 +76,70 @@ func isDeniedInScript(err error) bool {
 	return strings.Contains(text, "NOPERM") || strings.Contains(text, "ACL failure") || strings.Contains(text, "The user executing the script")
 }
 
-// review lets the steps of a generation expire if it has ended, and otherwise postpones its entry.
-func (s *Store) review(ctx context.Context, g generation) error {
-	a, err := lookScript.run(ctx, s.client, s.physical(g.key), []string{"1"})
+// expireStepsIfEnded lets the steps of a generation expire if it has ended, and otherwise postpones its entry.
+func (s *Store) expireStepsIfEnded(ctx context.Context, g keyGeneration) error {
+	a, err := inspectScript.run(ctx, s.client, s.redisKey(g.key), []string{"1"})
 	if err != nil && !isUnreadable(err) {
 		return err
 	}
-	if r, _ := decode(a.bytes(2)); err == nil && (r.generation != g.number || r.state == driver.StateCompleted) {
+	if r, _ := decodeRecord(a.bytesAt(2)); err == nil && (r.generation != g.number || r.state == driver.StateCompleted) {
 		return s.expireSteps(ctx, g)
 	}
-	_, err = s.askAll(ctx, s.reviewIndex().setAfter(g, reviewPause))
+	_, err = s.runScripts(ctx, s.stepReviewIndex().setDueAfter(g, stepReviewInterval))
 	return err
 }
 
 // expireSteps lets the steps of a generation expire after their retention. It removes the entry in the index last, so
 // that a review repeats the work if it is interrupted.
-func (s *Store) expireSteps(ctx context.Context, g generation) error {
+func (s *Store) expireSteps(ctx context.Context, g keyGeneration) error {
 	steps, err := s.listedSteps(ctx, g)
 	if err != nil {
 		return err
 	}
 
 	var longest int64
-	requests := make([]request, len(steps))
+	requests := make([]scriptRequest, len(steps))
 	for i, st := range steps {
-		requests[i] = stepsScript.on(st.physical, "expire", strconv.FormatInt(st.retention, 10))
-		longest = max(longest, st.retention)
+		requests[i] = stepsScript.request(st.redisKey, "expire", strconv.FormatInt(st.retentionMillis, 10))
+		longest = max(longest, st.retentionMillis)
 	}
-	if _, err := s.askAll(ctx, requests...); err != nil {
+	if _, err := s.runScripts(ctx, requests...); err != nil {
 		return err
 	}
 
-	_, err = s.askAll(ctx, stepsScript.on(s.stepList(g), "expire", strconv.FormatInt(longest, 10)), s.reviewIndex().remove(g))
+	_, err = s.runScripts(ctx, stepsScript.request(s.stepListKey(g), "expire", strconv.FormatInt(longest, 10)), s.stepReviewIndex().remove(g))
 	return err
 }
 
-func (s *Store) listedSteps(ctx context.Context, g generation) (steps []listedStep, err error) {
-	a, err := stepsScript.run(ctx, s.client, s.stepList(g), []string{"list"})
+func (s *Store) listedSteps(ctx context.Context, g keyGeneration) (steps []listedStep, err error) {
+	a, err := stepsScript.run(ctx, s.client, s.stepListKey(g), []string{"list"})
 	for _, pair := range a.pairs() {
 		digits, name, _ := strings.Cut(pair[1], ":")
 		retention, _ := strconv.ParseInt(digits, 10, 64)
-		steps = append(steps, listedStep{physical: s.prefix + pair[0], retention: retention, name: name})
+		steps = append(steps, listedStep{redisKey: s.prefix + pair[0], retentionMillis: retention, name: name})
 	}
 	return steps, err
 }
 
 // Steps implements [driver.StepKeeper].
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
-	steps, err := s.listedSteps(ctx, generation{p.Key, p.Generation})
+	steps, err := s.listedSteps(ctx, keyGeneration{p.Key, p.Generation})
 	if err != nil {
-		return res, failed("list steps", err)
+		return res, wrapError("list steps", err)
 	}
 
-	looks := make([]request, len(steps))
+	looks := make([]scriptRequest, len(steps))
 	for i, st := range steps {
-		looks[i] = lookScript.on(st.physical, "1")
+		looks[i] = inspectScript.request(st.redisKey, "1")
 	}
-	answers, err := s.askAll(ctx, looks...)
+	answers, err := s.runScripts(ctx, looks...)
 	if err != nil {
-		return res, failed("list steps", err)
+		return res, wrapError("list steps", err)
 	}
 
 	for i, a := range answers {
-		if r, _ := decode(a.bytes(2)); r.state == driver.StateCompleted {
-			res.Steps = append(res.Steps, driver.Step{Name: steps[i].name, CompletedAt: clock(r.end)})
+		if r, _ := decodeRecord(a.bytesAt(2)); r.state == driver.StateCompleted {
+			res.Steps = append(res.Steps, driver.Step{Name: steps[i].name, CompletedAt: microsToTime(r.leaseEndOrChangedAt)})
 		}
 	}
 	return res, nil

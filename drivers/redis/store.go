@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/traits"
 )
 
-// precision is the unit of the server's clock.
-const precision = time.Microsecond
+// clockPrecision is the unit of the server's clock.
+const clockPrecision = time.Microsecond
 
 // Store keeps idempotency records in Redis. It may be used concurrently. Stores with the same prefix on the same server
 // share their records. A Store need not be closed.
@@ -61,7 +61,7 @@ func NewWithClient(client Client, opts ...Option) (*Store, error) {
 	if c.passiveHooks {
 		t.Place.Fix()
 	}
-	if c.waits() {
+	if c.confirmsClaims() {
 		t.ClaimWait = 2 * c.waitTimeout // for the replicas, and then for the disk
 	}
 	return &Store{config: c, holder: traits.Hold(t), client: client}, nil
@@ -77,15 +77,15 @@ func (s *Store) Capabilities() driver.Capabilities {
 		InFlightVisible: true,
 		MaxOutcome:      s.maxOutcome,
 		ObeysContext:    false, // both clients can keep waiting after a context is cancelled
-		ClockPrecision:  precision,
+		ClockPrecision:  clockPrecision,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
 			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,
 	}
 }
 
-// physical returns the Redis key of a record.
-func (s *Store) physical(k driver.Key) string { return s.prefix + k.String() }
+// redisKey returns the Redis key of a record.
+func (s *Store) redisKey(k driver.Key) string { return s.prefix + k.String() }
 
-func invalid(format string, args ...any) error {
+func invalidParamsf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{driver.ErrInvalid}, args...)...)
 }

@@ -20,12 +20,12 @@ import (
 // settings. For AtMostOnce, that is an error unless [RiskLostWrites] is accepted. With [WithWaitAOF], CONFIG GET is not
 // required.
 func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
-	v := &verification{Store: s, atMostOnce: p.Guarantees.Has(driver.AtMostOnce), expiring: p.Expiring.Has(driver.AtMostOnce)}
+	v := &verification{Store: s, atMostOnce: p.Guarantees.Has(driver.AtMostOnce), hasRetention: p.Expiring.Has(driver.AtMostOnce)}
 	if err := v.run(ctx); err != nil {
-		return driver.VerifyResult{}, failed("verify", err)
+		return driver.VerifyResult{}, wrapError("verify", err)
 	}
-	if len(v.faults) > 0 {
-		return driver.VerifyResult{}, fmt.Errorf("idemredis: %w: %w", driver.ErrUnfit, errors.Join(v.faults...))
+	if len(v.errs) > 0 {
+		return driver.VerifyResult{}, fmt.Errorf("idemredis: %w: %w", driver.ErrUnfit, errors.Join(v.errs...))
 	}
 	return driver.VerifyResult{Warnings: v.warnings}, nil
 }
@@ -34,64 +34,64 @@ func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.Verif
 type verification struct {
 	*Store
 
-	atMostOnce bool
-	expiring   bool   // the AtMostOnce operations have a retention
-	where      string // the address of the node that is being checked; empty without a cluster
-	warnings   []string
-	faults     []error
+	atMostOnce   bool
+	hasRetention bool   // the AtMostOnce operations have a retention
+	nodePrefix   string // the address of the node that is being checked; empty without a cluster
+	warnings     []string
+	errs         []error
 }
 
 func (v *verification) warnf(format string, args ...any) {
-	v.warnings = append(v.warnings, v.where+fmt.Sprintf(format, args...))
+	v.warnings = append(v.warnings, v.nodePrefix+fmt.Sprintf(format, args...))
 }
 
-func (v *verification) faultf(format string, args ...any) {
-	v.faults = append(v.faults, fmt.Errorf(v.where+format, args...))
+func (v *verification) errorf(format string, args ...any) {
+	v.errs = append(v.errs, fmt.Errorf(v.nodePrefix+format, args...))
 }
 
-// doubtf adds an error if the guarantee is AtMostOnce and the risk is not accepted. Otherwise it adds a warning.
-func (v *verification) doubtf(r Risk, format string, args ...any) {
-	if !v.atMostOnce || v.risks[r] {
+// reportRiskf adds an error if the guarantee is AtMostOnce and the risk is not accepted. Otherwise it adds a warning.
+func (v *verification) reportRiskf(r Risk, format string, args ...any) {
+	if !v.atMostOnce || v.acceptedRisks[r] {
 		v.warnf(format, args...)
 		return
 	}
 	name := map[Risk]string{RiskLostWrites: "RiskLostWrites", RiskFailover: "RiskFailover"}[r]
 	setting := map[Risk]string{RiskLostWrites: "acceptLostWrites", RiskFailover: "acceptFailover"}[r]
-	v.faultf(format+" Otherwise, an AtMostOnce function may run again; if you can accept that, use WithAcceptedRisk(%s), "+
+	v.errorf(format+" Otherwise, an AtMostOnce function may run again; if you can accept that, use WithAcceptedRisk(%s), "+
 		"or write \"%s: true\" in the configuration of the gateway or of idemconfig.", append(args, name, setting)...)
 }
 
 func (v *verification) run(ctx context.Context) error {
 	_, err := v.Inspect(ctx, driver.InspectParams{Key: driver.Key{Scope: "verify", ID: "verify"}})
 	switch {
-	case isKind(err, failure.Denied):
-		v.faultf("The user has no permission to run the scripts (%w). Grant the permissions that docs/reference/servers.md lists.", err)
+	case isErrorKind(err, failure.Denied):
+		v.errorf("The user has no permission to run the scripts (%w). Grant the permissions that docs/reference/servers.md lists.", err)
 		return nil
-	case isKind(err, failure.Wrong):
-		v.faultf("The server does not run scripts as Redis 6.2 does (%w).", err)
+	case isErrorKind(err, failure.Wrong):
+		v.errorf("The server does not run scripts as Redis 6.2 does (%w).", err)
 		return nil
 	case err != nil && !errors.Is(err, driver.ErrCorrupt) && !errors.Is(err, driver.ErrNewerFormat):
 		return err
 	}
 	masters, err := v.masters(ctx)
 	switch {
-	case errors.Is(err, errMasterDown) && (!v.atMostOnce || v.risks[RiskLostWrites]):
+	case errors.Is(err, errMasterDown) && (!v.atMostOnce || v.acceptedRisks[RiskLostWrites]):
 		v.warnf("Not all settings were checked, and calls with some keys fail: %v.", err)
 	case err != nil:
 		return err
 	}
 	for _, m := range masters {
-		v.where = ""
+		v.nodePrefix = ""
 		if m.addr != "" {
-			v.where = m.addr + ": "
+			v.nodePrefix = m.addr + ": "
 		}
-		if err := v.check(ctx, m); err != nil {
+		if err := v.checkNode(ctx, m); err != nil {
 			return err
 		}
 	}
 
-	if len(v.faults) == 0 { // a write to a replica would make the store close its connection
-		v.where = ""
+	if len(v.errs) == 0 { // a write to a replica would make the store close its connection
+		v.nodePrefix = ""
 		v.tryWrites(ctx)
 	}
 	return nil
@@ -99,44 +99,44 @@ func (v *verification) run(ctx context.Context) error {
 
 // tryWrites runs the writing commands of a call on a key that is no record, and warns if the server refuses one.
 func (v *verification) tryWrites(ctx context.Context) {
-	if err := v.client.Do(ctx, verifyScript.full(v.prefix+"verify", nil))[0].Err; err != nil {
+	if err := v.client.Do(ctx, verifyScript.evalCommand(v.prefix+"verify", nil))[0].Err; err != nil {
 		v.warnf("The server refuses a write (%v), so calls fail or lose their outcomes. docs/reference/servers.md lists the permissions.", err)
 	}
 }
 
-func isKind(err error, k failure.Kind) bool { return failure.Redis(err) == k }
+func isErrorKind(err error, k failure.Kind) bool { return failure.Redis(err) == k }
 
-func (v *verification) check(ctx context.Context, m node) error {
-	if m.noInfo != nil {
-		v.doubtf(RiskLostWrites, "The server forbids INFO (%v), so its version and settings cannot be checked. Allow INFO.", m.noInfo)
+func (v *verification) checkNode(ctx context.Context, m node) error {
+	if m.infoErr != nil {
+		v.reportRiskf(RiskLostWrites, "The server forbids INFO (%v), so its version and settings cannot be checked. Allow INFO.", m.infoErr)
 		return nil //nolint:nilerr // doubtf has reported it
 	}
 	if role := m.info["role"]; role != "" && role != "master" {
-		v.faultf("The server is a replica, which accepts no writes. Connect to its master.")
+		v.errorf("The server is a replica, which accepts no writes. Connect to its master.")
 		return nil
 	}
-	v.version(m)
-	v.memory(m)
-	v.replication(m)
-	return v.persistence(ctx, m)
+	v.checkVersion(m)
+	v.checkMemory(m)
+	v.checkReplication(m)
+	return v.checkPersistence(ctx, m)
 }
 
-// version checks that the server is Redis 6.2 or newer. The scripts use SET with PXAT, which older versions do not have
+// checkVersion checks that the server is Redis 6.2 or newer. The scripts use SET with PXAT, which older versions do not have
 // (https://redis.io/docs/latest/commands/set/#history).
-func (v *verification) version(m node) {
+func (v *verification) checkVersion(m node) {
 	version := m.info["redis_version"] // Valkey returns the version of Redis with which it is compatible
 	switch {
 	case version == "":
 		v.warnf("The version of the server is not known. It must be Redis 6.2 or newer, or Valkey.")
-	case older(version, 6, 2):
-		v.faultf("Redis %s is too old. Use 6.2 or newer, or Valkey.", version)
-	case v.aof && older(version, 7, 2) && m.info["valkey_version"] == "":
-		v.faultf("Redis %s does not have WAITAOF. Use 7.2 or newer, or leave WithWaitAOF out.", version)
+	case isOlderVersion(version, 6, 2):
+		v.errorf("Redis %s is too old. Use 6.2 or newer, or Valkey.", version)
+	case v.waitAOF && isOlderVersion(version, 7, 2) && m.info["valkey_version"] == "":
+		v.errorf("Redis %s does not have WAITAOF. Use 7.2 or newer, or leave WithWaitAOF out.", version)
 	}
 }
 
-// older reports whether a version is below major.minor. It returns false if it cannot parse the version.
-func older(version string, major, minor int) bool {
+// isOlderVersion reports whether a version is below major.minor. It returns false if it cannot parse the version.
+func isOlderVersion(version string, major, minor int) bool {
 	first, rest, _ := strings.Cut(version, ".")
 	second, _, _ := strings.Cut(rest, ".")
 	a, errA := strconv.Atoi(first)
@@ -144,58 +144,58 @@ func older(version string, major, minor int) bool {
 	return errA == nil && errB == nil && (a < major || a == major && b < minor)
 }
 
-// nearlyFull is the share of used memory above which Verify returns a warning.
-const nearlyFull = 0.9
+// memoryWarningRatio is the share of used memory above which Verify returns a warning.
+const memoryWarningRatio = 0.9
 
-// memory checks whether the server deletes records when its memory is full, and whether its memory is nearly full.
+// checkMemory checks whether the server deletes records when its memory is full, and whether its memory is nearly full.
 // See https://redis.io/docs/latest/develop/reference/eviction/.
-func (v *verification) memory(m node) {
-	used, limit := field(m, "used_memory"), field(m, "maxmemory")
+func (v *verification) checkMemory(m node) {
+	used, limit := infoNumber(m, "used_memory"), infoNumber(m, "maxmemory")
 	if policy := m.info["maxmemory_policy"]; limit > 0 && policy != "noeviction" {
-		v.doubtf(RiskLostWrites, "With maxmemory-policy %s, the server deletes records when its memory is full, and calls with their keys run again. "+
+		v.reportRiskf(RiskLostWrites, "With maxmemory-policy %s, the server deletes records when its memory is full, and calls with their keys run again. "+
 			"Set maxmemory-policy noeviction.", policy)
 	}
 	if limit == 0 {
-		limit = field(m, "total_system_memory")
+		limit = infoNumber(m, "total_system_memory")
 	}
-	if limit > 0 && used > nearlyFull*limit {
+	if limit > 0 && used > memoryWarningRatio*limit {
 		v.warnf("%.0f %% of the server's memory is used. When it is full, calls with new keys fail. "+
 			"Raise maxmemory, or shorten the retention of your operations.", 100*used/limit)
 	}
-	if limit > 0 && v.atMostOnce && !v.expiring {
+	if limit > 0 && v.atMostOnce && !v.hasRetention {
 		v.warnf("An AtMostOnce operation keeps its keys for ever, unless it has WithRetention. "+
-			"A million keys take about %d MB and the size of their outcomes; at most %.0f MB are free.", recordSize, max(0, limit-used)/1e6)
+			"A million keys take about %d MB and the size of their outcomes; at most %.0f MB are free.", recordOverheadBytes, max(0, limit-used)/1e6)
 	}
 }
 
-// recordSize is the memory that the server needs for a record without its outcome, in bytes.
-const recordSize = 300
+// recordOverheadBytes is the memory that the server needs for a record without its outcome, in bytes.
+const recordOverheadBytes = 300
 
-// replication checks whether a failover can lose claims. See
+// checkReplication checks whether a failover can lose claims. See
 // https://redis.io/docs/latest/operate/oss_and_stack/management/replication/.
-func (v *verification) replication(m node) {
-	replicas := int(field(m, "connected_slaves"))
+func (v *verification) checkReplication(m node) {
+	replicas := int(infoNumber(m, "connected_slaves"))
 	switch {
-	case replicas < v.replicas:
+	case replicas < v.waitReplicas:
 		v.warnf("Only %d replicas are connected, but WithWaitReplicas needs %d, so no function can run. Connect more, or lower WithWaitReplicas.",
-			replicas, v.replicas)
-	case replicas > 0 && v.replicas == 0:
-		v.doubtf(RiskFailover, "Replication is asynchronous: a failover may lose the latest claims and outcomes. "+
+			replicas, v.waitReplicas)
+	case replicas > 0 && v.waitReplicas == 0:
+		v.reportRiskf(RiskFailover, "Replication is asynchronous: a failover may lose the latest claims and outcomes. "+
 			"Use WithWaitReplicas(%d, …).", replicas)
-	case replicas > v.replicas:
+	case replicas > v.waitReplicas:
 		v.warnf("Claims wait for %d of %d replicas. If another one is promoted, the latest claims may be lost. "+
-			"Use WithWaitReplicas(%d, …).", v.replicas, replicas, replicas)
+			"Use WithWaitReplicas(%d, …).", v.waitReplicas, replicas, replicas)
 	}
 }
 
-// persistence checks whether a restart or a power failure can lose records. See
+// checkPersistence checks whether a restart or a power failure can lose records. See
 // https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/.
-func (v *verification) persistence(ctx context.Context, m node) error {
+func (v *verification) checkPersistence(ctx context.Context, m node) error {
 	if enabled := m.info["aof_enabled"]; enabled != "1" {
-		v.doubtf(RiskLostWrites, "The server has no append-only file, so a restart deletes records. "+
+		v.reportRiskf(RiskLostWrites, "The server has no append-only file, so a restart deletes records. "+
 			"Set appendonly yes and appendfsync always.")
-		if v.aof && enabled == "0" {
-			v.faultf("WithWaitAOF needs an append-only file. Set appendonly yes, or leave the option out.")
+		if v.waitAOF && enabled == "0" {
+			v.errorf("WithWaitAOF needs an append-only file. Set appendonly yes, or leave the option out.")
 		}
 		return nil
 	}
@@ -204,12 +204,12 @@ func (v *verification) persistence(ctx context.Context, m node) error {
 	}
 	fsync, err := configGet(ctx, m.client, "appendfsync")
 	switch {
-	case isKind(err, failure.Denied), isKind(err, failure.Wrong), err == nil && fsync == "":
+	case isErrorKind(err, failure.Denied), isErrorKind(err, failure.Wrong), err == nil && fsync == "":
 		fsync = "not known, because the server forbids CONFIG GET"
 	case err != nil:
 		return err
 	}
-	v.syncing(fsync)
+	v.checkAppendFsync(fsync)
 
 	if pauses, _ := configGet(ctx, m.client, "no-appendfsync-on-rewrite"); pauses == "yes" { // errors are reported above
 		v.warnf("With no-appendfsync-on-rewrite yes, nothing is synced during a rewrite or a snapshot. A power failure may then " +
@@ -218,29 +218,29 @@ func (v *verification) persistence(ctx context.Context, m node) error {
 	return nil
 }
 
-// syncing checks the setting appendfsync. WAITAOF does not start a sync; it waits for the next one.
-func (v *verification) syncing(fsync string) {
+// checkAppendFsync checks the setting appendfsync. WAITAOF does not start a sync; it waits for the next one.
+func (v *verification) checkAppendFsync(fsync string) {
 	const everySecond = "everysec"
 	switch {
 	case fsync == "always":
-	case v.aof && fsync == "no":
-		v.faultf("With appendfsync no, the server never syncs, so every claim with WithWaitAOF times out. Set appendfsync always.")
-	case v.aof && fsync == everySecond && v.waitTimeout < time.Second:
-		v.faultf("With appendfsync everysec, claims wait up to a second, but WithWaitAOF allows %v. Allow 3s, or set appendfsync always.", v.waitTimeout)
-	case v.aof && fsync == everySecond:
+	case v.waitAOF && fsync == "no":
+		v.errorf("With appendfsync no, the server never syncs, so every claim with WithWaitAOF times out. Set appendfsync always.")
+	case v.waitAOF && fsync == everySecond && v.waitTimeout < time.Second:
+		v.errorf("With appendfsync everysec, claims wait up to a second, but WithWaitAOF allows %v. Allow 3s, or set appendfsync always.", v.waitTimeout)
+	case v.waitAOF && fsync == everySecond:
 		v.warnf("With appendfsync everysec, WithWaitAOF delays each function by up to a second. Set appendfsync always to avoid that.")
-	case v.aof:
+	case v.waitAOF:
 		v.warnf("appendfsync is %s. If it is no, every claim with WithWaitAOF times out.", fsync)
-	case v.replicas > 0 && fsync == everySecond:
+	case v.waitReplicas > 0 && fsync == everySecond:
 		v.warnf("appendfsync is %s. If the master loses power and restarts before a replica is promoted, "+
 			"the writes of the last second may be lost.", fsync)
 	default:
-		v.doubtf(RiskLostWrites, "appendfsync is %s. A power failure may lose the latest claims and outcomes. "+
+		v.reportRiskf(RiskLostWrites, "appendfsync is %s. A power failure may lose the latest claims and outcomes. "+
 			"Set appendfsync always, or use WithWaitAOF with everysec.", fsync)
 	}
 }
 
-func field(m node, name string) float64 {
+func infoNumber(m node, name string) float64 {
 	n, _ := strconv.ParseFloat(m.info[name], 64) // 0 if there is no such field
 	return n
 }
@@ -250,12 +250,12 @@ func configGet(ctx context.Context, c Client, name string) (string, error) {
 	switch values := reply.Value.(type) { // RESP2 has no maps
 	case []any:
 		if len(values) == 2 { // the name and the value
-			return asText(values[1]), nil
+			return asString(values[1]), nil
 		}
 	case map[string]any:
-		return asText(values[name]), nil
+		return asString(values[name]), nil
 	case map[any]any:
-		return asText(values[name]), nil
+		return asString(values[name]), nil
 	}
 	return "", reply.Err
 }
