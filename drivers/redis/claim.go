@@ -74,7 +74,7 @@ func boolArg(b bool) string {
 	return "0"
 }
 
-// parseClaimResult returns the result of a claim from the script's answer.
+// parseClaimResult converts the reply of claim.lua, or the error of running it, to the result of a claim.
 func parseClaimResult(a scriptReply, err error, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	if err != nil {
 		return driver.ClaimResult{}, wrapError("claim", err)

@@ -16,8 +16,8 @@ const (
 	waitReplyMargin = 5 * time.Second
 	// undoClaimTimeout is how long it may take to release a claim that was not confirmed.
 	undoClaimTimeout = 5 * time.Second
-	// undoneClaimRetention is how long the record of such a claim is kept. It equals idem.StepRetention, because the next run needs
-	// the record to find the finished steps.
+	// undoneClaimRetention is how long the record of an unconfirmed claim is kept after its release. It equals idem.StepRetention,
+	// because the next run needs the record to find the finished steps.
 	undoneClaimRetention = 24 * time.Hour
 )
 
@@ -60,8 +60,8 @@ func (s *Store) confirmClaim(ctx context.Context, p *driver.ClaimParams) (driver
 	return res, s.checkWaitReplies(replies[1:])
 }
 
-// doOnKeyMaster sends the commands over one connection to the node that has the key. If the slot of the key is moving or has
-// moved, the first node names another one, and all commands are sent again.
+// doOnKeyMaster sends the commands over one connection to the master that has the key. If that node replies with an ASK or MOVED
+// redirection, all commands are sent again to the node that it names.
 func (s *Store) doOnKeyMaster(ctx context.Context, commands []Command) []Reply {
 	replies := s.client.DoOnOneConn(ctx, commands...)
 	client, ok := s.client.(Redirector)
@@ -97,7 +97,7 @@ func (s *Store) confirmationContext(ctx context.Context) (context.Context, conte
 	return context.WithDeadline(context.WithoutCancel(ctx), deadline)
 }
 
-// withWaitCommands returns the commands that send a claim and wait for its confirmation.
+// withWaitCommands returns the claim command, followed by WAIT and WAITAOF as configured.
 func (s *Store) withWaitCommands(claim Command) []Command {
 	commands := []Command{claim}
 	timeout := strconv.FormatInt(int64((s.waitTimeout+time.Millisecond-1)/time.Millisecond), 10)
@@ -145,7 +145,7 @@ func (s *Store) undoClaim(ctx context.Context, p *driver.ClaimParams, granted *d
 			keep = max(keep, p.Retention)
 		}
 		_, err = s.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: keep, NotBegun: true})
-	} else { // the record was uncertain before, and must be so again
+	} else { // the record was uncertain before the claim, so restore that state
 		_, err = s.Complete(ctx, driver.CompleteParams{
 			Key: p.Key, Token: p.Token, To: driver.StateUncertain, NotBegun: true, Unfinished: len(granted.Input) > 0,
 			Retention: p.Retention, Tombstone: p.Tombstone, Format: p.Format,

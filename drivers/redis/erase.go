@@ -10,26 +10,27 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// A record with a tombstone outlives its outcome. So each such outcome has an entry in an index, and each call that adds
-// an entry erases some outcomes that are due. The number of an entry only makes it unique.
+// A record with a tombstone is kept longer than its outcome, which must be erased when the retention ends. So the record gets an
+// entry in the erase index, and each call that adds an entry erases some outcomes that are due. In this index, the generation
+// number only makes an entry unique.
 
 const (
 	erasuresPerCompletion = 2 // more than the one entry that a completion adds
 	eraseBatchSize        = 256
 
-	// eraseRecheckDelay is the pause for an entry whose completion has not arrived yet.
+	// eraseRecheckDelay postpones the entry of a record whose completion has not arrived yet.
 	eraseRecheckDelay = time.Minute
 )
 
 func (s *Store) eraseIndex() dueIndex { return dueIndex(s.prefix + "~erase:") }
 
-// needsOutcomeErasure reports whether a record with these times has to be erased.
+// needsOutcomeErasure reports whether a record with this retention and tombstone is kept longer than its outcome.
 func needsOutcomeErasure(retention, tombstone time.Duration) bool {
 	return tombstone > 0 && retention != driver.RetainForever
 }
 
-// completeAndScheduleErase completes a record, and adds its entry in the same round trip. It ignores the errors of the index,
-// because the outcome is more important.
+// completeAndScheduleErase completes a record, and adds it to the erase index in the same round trip. It ignores the errors of the
+// index, because storing the outcome is more important.
 func (s *Store) completeAndScheduleErase(ctx context.Context, p *driver.CompleteParams) (scriptReply, error) {
 	g := keyGeneration{p.Key, int64(binary.BigEndian.Uint32(p.Token[:]))}
 	replies := sendScripts(ctx, s.client, []scriptRequest{
@@ -73,7 +74,7 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.Pur
 func (s *Store) eraseDue(ctx context.Context, due []indexEntry) (erased int, err error) {
 	requests := make([]scriptRequest, len(due))
 	for i, e := range due {
-		requests[i] = eraseScript.request(s.redisKey(e.key), strconv.Itoa(math.MaxInt32)) // each format has an outcome that expires
+		requests[i] = eraseScript.request(s.redisKey(e.key), strconv.Itoa(math.MaxInt32)) // outcomes expire in every format, so accept any
 	}
 
 	changes := make([]scriptRequest, len(due))
@@ -91,7 +92,7 @@ func (s *Store) eraseDue(ctx context.Context, due []indexEntry) (erased int, err
 	return erased, err
 }
 
-// indexUpdateAfterErase returns the change of an entry, given the answer of erase.lua.
+// indexUpdateAfterErase returns the request that postpones or removes an entry, given the reply of erase.lua.
 func (s *Store) indexUpdateAfterErase(e indexEntry, a scriptReply) scriptRequest {
 	until, state := a.intAt(1), a.intAt(2)
 	switch {
@@ -112,8 +113,8 @@ func (s *Store) erase(ctx context.Context, p *driver.ResolveParams) (scriptReply
 	return a, s.eraseSteps(ctx, keyGeneration{p.Key, decodeHeader(a.bytesAt(1)).generation})
 }
 
-// eraseSteps deletes the steps of a generation that has ended, and then their list. A user who may not read the list has
-// stored no step in it.
+// eraseSteps deletes the steps of a generation that has ended, and then their list. It ignores a permission error, because a Redis
+// user who may not read the list cannot have added a step to it.
 func (s *Store) eraseSteps(ctx context.Context, g keyGeneration) error {
 	steps, err := s.listedSteps(ctx, g)
 	if err != nil && isDeniedInScript(err) || err == nil && len(steps) == 0 {

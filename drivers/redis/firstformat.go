@@ -10,14 +10,14 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Redis has no schema that tells whether a store was used with the first format. So the keys are searched once, and the
-// answer is noted under the key firstFormatMarkerKey for all later processes.
+// Redis has no schema that tells whether a store was used with the first format. So the keys are searched once, and the result is
+// stored under the key firstFormatMarkerKey for all later processes.
 const (
 	firstFormatMarkerKey = "first-format"
 	firstFormatFound     = "yes"
 	firstFormatAbsent    = "no"
 
-	firstFormatSearchDenied = "unsearchable" // the answer of a process that may not search; it is never noted
+	firstFormatSearchDenied = "unsearchable" // the result in a process that may not scan; never stored
 )
 
 var (
@@ -25,7 +25,7 @@ var (
 	firstFormatMarkerScript = newScript("firstformat_note.lua")
 )
 
-// firstFormatSearch is the state of the search.
+// firstFormatSearch is the progress of the search for records of the first format.
 type firstFormatSearch struct {
 	result atomic.Pointer[string] // nil: not known yet
 
@@ -39,7 +39,7 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 	search := &s.firstFormat
 	if search.result.Load() == nil && search.mu.TryLock() {
 		done := make(chan struct{})
-		go func() { // some clients ignore the context while the server is silent
+		go func() { // some clients ignore the context while a request hangs
 			defer close(done)
 			defer search.mu.Unlock()
 
@@ -73,7 +73,7 @@ func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error
 	if probe.Err != nil {
 		return false, probe.Err
 	}
-	// A process notes that it has found such a record before it rewrites it. So the note is read after the record.
+	// A process sets the marker before it rewrites a record of the first format. So the marker is read after the record.
 	var found []string
 	if probe.Value == int64(1) {
 		found = []string{firstFormatFound}
@@ -133,7 +133,7 @@ func (s *Store) searchFirstFormat(ctx context.Context) (string, error) {
 	return s.syncFirstFormatMarker(ctx, firstFormatAbsent)
 }
 
-// syncFirstFormatMarker returns the noted answer, after it has stored the given one.
+// syncFirstFormatMarker stores newValue in the marker, if one is given, and returns the value of the marker.
 func (s *Store) syncFirstFormatMarker(ctx context.Context, newValue ...string) (string, error) {
 	reply := s.client.Do(ctx, firstFormatMarkerScript.evalCommand(s.prefix+firstFormatMarkerKey, newValue))[0]
 	return asString(reply.Value), reply.Err

@@ -13,13 +13,14 @@ import (
 // indexShards is the number of sorted sets in an index, so that the nodes of a cluster share the work. It never changes.
 const indexShards = 16
 
-// dueIndex says when to look at generations of keys. Its value is the common prefix of its sorted sets.
+// dueIndex is a schedule of key generations, each with the time at which its record must be checked. It consists of sorted sets,
+// and its value is their common key prefix.
 //
-// In a cluster, a script cannot change a record and an index together. So an entry is only a reminder: whoever finds
-// it due reads the record, and then acts, moves the entry or removes it.
+// In a cluster, a script cannot change a record and an index together. So an entry is only a hint: a caller that finds it due reads
+// the record, and then acts on the record, postpones the entry or removes it.
 type dueIndex string
 
-// keyGeneration is one generation of a key.
+// keyGeneration identifies one generation of a key: its life from the first claim until it expires or is forgotten.
 type keyGeneration struct {
 	key    driver.Key
 	number int64
@@ -36,7 +37,7 @@ type indexEntry struct {
 	dueAt int64 // when it is due, in µs since 1970
 }
 
-// The conditions that an entry is due, and that there is none.
+// Conditions for changing an entry: only if it is due, or only if it does not exist.
 const (
 	ifDue     = "due"
 	ifMissing = "missing"
@@ -45,7 +46,7 @@ const (
 // ifUnchanged returns the condition that nobody has moved the entry since it was read.
 func (e indexEntry) ifUnchanged() string { return strconv.FormatInt(e.dueAt, 10) }
 
-// listDue asks for the entries of a shard that are due; see [parseIndexEntries].
+// listDue returns a request for the entries of a shard that are due; see [parseIndexEntries].
 func (x dueIndex) listDue(shard, limit int) scriptRequest {
 	return indexScript.request(string(x)+strconv.Itoa(shard), "due", strconv.Itoa(limit))
 }
@@ -55,18 +56,18 @@ func (x dueIndex) listDueFrom(shard, limit int, from int64) scriptRequest {
 	return indexScript.request(string(x)+strconv.Itoa(shard), "due", strconv.Itoa(limit), strconv.FormatInt(from, 10))
 }
 
-// findDueTime asks when the entry of g is due. The answer is 0 if there is none.
+// findDueTime returns a request for the time at which the entry of g is due. The reply is 0 if g has no entry.
 func (x dueIndex) findDueTime(g keyGeneration) scriptRequest {
 	return x.entryRequest("find", g, "", nil)
 }
 
-// count asks for the number of entries of a shard, and for the age of its oldest generation in µs.
+// count returns a request for the number of entries in a shard, and for the age of its oldest generation in µs.
 func (x dueIndex) count(shard int) scriptRequest {
 	return indexScript.request(string(x)+strconv.Itoa(shard), "count")
 }
 
-// setDueAt, setDueAfter and remove change the entry of g. If there is a condition that does not hold, the verdict is
-// verdictRefused.
+// setDueAt, setDueAfter and remove return requests that change the entry of g. If a condition is given and does not hold, the
+// verdict is verdictRefused.
 func (x dueIndex) setDueAt(g keyGeneration, at int64, condition ...string) scriptRequest {
 	return x.entryRequest("at", g, strconv.FormatInt(at, 10), condition)
 }
@@ -98,7 +99,7 @@ func parseIndexEntries(answers ...scriptReply) (all []indexEntry) {
 	return all
 }
 
-// updateIndexes is called after a script has changed a record. Its answer has the time and the former head of the
+// updateIndexes is called after a script has changed a record. The reply a has the server's time and the previous header of the
 // record. ended means that the generation has ended. Errors are ignored, because the entries become due anyway.
 func (s *Store) updateIndexes(ctx context.Context, k driver.Key, a scriptReply, ended bool) {
 	before := decodeHeader(a.bytesAt(1))

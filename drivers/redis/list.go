@@ -85,7 +85,7 @@ func (l *pageReader) readPage(ctx context.Context) error {
 	return nil
 }
 
-// scanKeys sends one SCAN, and stores the returned keys in l.at.Keys.
+// scanKeys sends one SCAN, and stores the returned keys in l.cursor.Keys.
 func (l *pageReader) scanKeys(ctx context.Context) error {
 	c := l.masters[l.cursor.Done].client
 	pattern := escapeGlob(l.prefix) + "[1-9]*"

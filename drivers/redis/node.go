@@ -62,7 +62,7 @@ func (s *Store) masters(ctx context.Context) ([]node, error) {
 	return nodes, nil
 }
 
-// inspectNode asks a server about itself. It is no error if the server forbids that.
+// inspectNode reads the INFO of a server. If the server forbids INFO, the error goes into the field infoErr instead.
 func inspectNode(ctx context.Context, addr string, c Client) (node, error) {
 	info, err := readInfo(ctx, c)
 	if isErrorKind(err, failure.Denied) || isErrorKind(err, failure.Wrong) {
@@ -71,8 +71,8 @@ func inspectNode(ctx context.Context, addr string, c Client) (node, error) {
 	return node{addr: addr, client: c, info: info}, err
 }
 
-// slotOwners returns the addresses of the masters that have slots, as the cluster announces them. known is false if the
-// node does not tell.
+// slotOwners returns the addresses of the masters that have slots, as the cluster announces them. known is false if CLUSTER SLOTS
+// fails.
 func slotOwners(ctx context.Context, c Client) (addrs []string, known bool) {
 	reply := c.Do(ctx, Command{"CLUSTER", "SLOTS"})[0]
 	for _, slots := range asList(reply.Value) { // the first slot, the last one, the master, and its replicas

@@ -31,8 +31,8 @@ const (
 	headerSize             = 84
 )
 
-// The flags of a record; the same numbers are in state.lua. A version that knows only the first one removes the others
-// when it claims the key.
+// The flags of a record; the same numbers are in state.lua. Older versions of idem know only flagTookOver, and clear the other
+// flags when they claim the key.
 const (
 	flagTookOver  byte = 1 << iota
 	flagStepsKept      // see [driver.ClaimResult.StepsKept]
@@ -109,14 +109,14 @@ func decodeRecord(b []byte) (r record, ok bool) {
 
 func (r *record) hasFlag(flag byte) bool { return r.flags&flag != 0 }
 
-// recordHeader is what the first headerSize bytes of a record say about its entries in indexes.
+// recordHeader has the fields of a record's header that determine its index entries.
 type recordHeader struct {
 	generation int64
 	hasInput   bool
 	hasSteps   bool
 }
 
-// decodeHeader returns the zero head if b is too short.
+// decodeHeader returns the zero header if b is too short.
 func decodeHeader(b []byte) recordHeader {
 	if len(b) < headerSize {
 		return recordHeader{}
@@ -158,7 +158,7 @@ func decodeInt64(b []byte) int64 {
 	return int64(binary.BigEndian.Uint64(b)) //nolint:gosec // it was an int64 when it was stored
 }
 
-// toMicros returns d in µs, rounded up. For [driver.RetainForever], it returns the constant forever.
+// toMicros returns d in µs, rounded up. For [driver.RetainForever], it returns foreverMicros.
 func toMicros(d time.Duration) int64 {
 	if d == driver.RetainForever {
 		return foreverMicros
@@ -167,7 +167,7 @@ func toMicros(d time.Duration) int64 {
 }
 
 func appendMicros(b []byte, d time.Duration) []byte {
-	return binary.BigEndian.AppendUint64(b, uint64(toMicros(d))) //nolint:gosec // number converts it back
+	return binary.BigEndian.AppendUint64(b, uint64(toMicros(d))) //nolint:gosec // decodeInt64 converts it back
 }
 
 // microsArg returns a duration as an argument of a script.

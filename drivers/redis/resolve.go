@@ -26,7 +26,7 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 	return res, nil
 }
 
-// parseInspectReply returns the record from the answer of look.lua. It returns false if there is none, or if it has expired.
+// parseInspectReply returns the record in a reply of look.lua. It returns false if the record is missing or has expired.
 func parseInspectReply(k driver.Key, a scriptReply) (driver.Record, bool) {
 	r, ok := decodeRecord(a.bytesAt(2))
 	if a.verdict == 0 || !ok {
@@ -87,7 +87,7 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	return res, nil
 }
 
-// resolve changes the record, and then what belongs to it.
+// resolve changes the record, and then updates its index entries and its steps.
 func (s *Store) resolve(ctx context.Context, p *driver.ResolveParams) (scriptReply, error) {
 	script := resolveScript
 	if p.Action == driver.ResolveDiscard {

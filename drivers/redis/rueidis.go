@@ -42,8 +42,8 @@ func (c rueidisClient) Do(ctx context.Context, commands ...Command) []Reply {
 	return []Reply{reply}
 }
 
-// disconnectFromReplica makes a server that only reads close a connection, because a new one may lead to the new master. rueidis
-// finds that master by itself in a cluster and behind Sentinel, but not behind one address.
+// disconnectFromReplica closes a connection to a read-only server, because a new connection may reach the new master. rueidis
+// follows a failover in a cluster and behind Sentinel, but not behind a single address.
 func (c rueidisClient) disconnectFromReplica(ctx context.Context) {
 	if c.client.Mode() == rueidis.ClientModeStandalone {
 		c.client.Do(ctx, c.client.B().Quit().Build())

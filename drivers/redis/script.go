@@ -136,7 +136,7 @@ func isNoScriptError(r Reply) bool {
 	return r.Err != nil && strings.Contains(r.Err.Error(), "NOSCRIPT ")
 }
 
-// verdict is the first value of an answer: a [driver.State], or one of the constants below.
+// verdict is the first value of a script's reply: a [driver.State], or one of the constants below.
 type verdict int64
 
 // The same numbers are in state.lua.
@@ -150,19 +150,19 @@ const (
 	verdictCorrupt verdict = 16
 )
 
-// scriptReply is the answer of a script.
+// scriptReply is the parsed reply of a script.
 type scriptReply struct {
 	verdict verdict
 	values  []any // the other values, of type int64 or string
 
-	// For the most frequent answers, a script returns one number instead of a list, because that takes the server less
-	// time. For such an answer, the field alone is true, and verdict is verdictOK.
+	// For the most frequent replies, a script returns one number instead of a list, because that takes the server less time. Then
+	// isBareNumber is true, and verdict is verdictOK.
 	isBareNumber bool
 	number       int64
 }
 
-// parseScriptReply returns the answer of a script. It converts verdictLost, verdictNewer and verdictCorrupt to the matching errors
-// of package driver.
+// parseScriptReply parses the reply of a script. It converts verdictLost, verdictNewer and verdictCorrupt to the matching errors of
+// package driver.
 func parseScriptReply(r Reply) (scriptReply, error) {
 	if r.Err != nil {
 		return scriptReply{}, r.Err

@@ -9,9 +9,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// The record of a finished step does not expire, and a hash lists it among the steps of its generation. Whoever ends the
-// generation lets the steps expire. A generation can also end unnoticed, for example because its key expires. So it has
-// an entry in an index, and each step that finishes reviews some entries that are due.
+// The record of a finished step has no expiry, and a hash lists the steps of each generation. The call that ends the generation
+// sets the expiry of its steps. A generation can also end unnoticed, for example when its key expires. So each generation with
+// steps has an entry in the review index, and each step that finishes checks some entries that are due.
 
 const (
 	reviewsPerStep     = 2 // more than the one entry that a step can add
@@ -20,19 +20,19 @@ const (
 
 func (s *Store) stepReviewIndex() dueIndex { return dueIndex(s.prefix + "~review:") }
 
-// stepListKey returns the Redis key of the hash. Its fields are the keys of the steps. A value is the retention of the
-// step in ms, a colon, and its name.
+// stepListKey returns the Redis key of the hash that lists the steps of g. Its fields are the keys of the steps. A value is the
+// retention of the step in ms, a colon, and its name.
 func (s *Store) stepListKey(g keyGeneration) string { return s.prefix + "~steps:" + g.String() }
 
-// listedStep is an entry of that hash.
+// listedStep is an entry of the hash that lists the steps of a generation.
 type listedStep struct {
 	redisKey        string
-	retentionMillis int64 // in ms
+	retentionMillis int64
 	name            string
 }
 
-// completeStep completes the record of a step, in two round trips. If the user has no permission for the hash and the
-// index, the step expires after its retention, and its key no longer claims that its steps are kept.
+// completeStep completes the record of a step, in two round trips. If the Redis user has no permission for the step list and the
+// index, the step expires after its retention, and flagStepsKept is cleared in the record of its parent key.
 func (s *Store) completeStep(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
 	g := keyGeneration{p.Step.Key, p.Step.Generation}
 	retention := max(p.Retention, driver.FenceMemory)

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// blockedKeyRecheckDelay is the pause between two looks at a key that somebody has to resolve, or whose record is damaged.
+// blockedKeyRecheckDelay postpones the index entry of a key that an operator must resolve, or whose record is damaged.
 const blockedKeyRecheckDelay = time.Hour
 
 // unfinishedIndex returns the index of the keys of a scope that have an input. An entry is due when its key may have
@@ -22,8 +22,8 @@ func (s *Store) unfinishedIndex(scope string) dueIndex {
 
 // addToUnfinishedIndex adds a key with an input to its index, after a claim. The function does not begin before that has succeeded.
 //
-// The caller of a claim that was refused counts on Resume to finish a key that nobody holds. But the last owner may have
-// died before it added the key, so watch adds that too.
+// A caller whose claim was refused relies on Resume to finish a key whose lease has expired. The previous owner may have died
+// before it indexed the key, so the key is added in that case too.
 func (s *Store) addToUnfinishedIndex(ctx context.Context, k driver.Key, claim *driver.ClaimResult) error {
 	var condition []string
 	switch {
@@ -130,8 +130,8 @@ func isUnreadable(err error) bool {
 	return errors.Is(err, driver.ErrCorrupt) || errors.Is(err, driver.ErrNewerFormat)
 }
 
-// fixStaleEntry moves or removes the entry of a key that is not unfinished. a is the answer of look.lua. A claim changes
-// the entry after the record, so the condition protects the entry of a claim that came after the look.
+// fixStaleEntry returns a request that postpones or removes the entry of a key that is not unfinished. a is the reply of look.lua.
+// A claim updates the entry after the record, so the condition protects the entry of a claim that came after the record was read.
 func (x dueIndex) fixStaleEntry(e indexEntry, a scriptReply) scriptRequest {
 	r, readable := decodeRecord(a.bytesAt(2))
 	switch {
@@ -143,7 +143,7 @@ func (x dueIndex) fixStaleEntry(e indexEntry, a scriptReply) scriptRequest {
 	return x.setDueAfter(e.keyGeneration, blockedKeyRecheckDelay, e.ifUnchanged())
 }
 
-// parseUnfinishedKey returns the key in an answer of look.lua. ok is false if it is not unfinished.
+// parseUnfinishedKey returns the key in a reply of look.lua. ok is false if the key is not unfinished.
 func parseUnfinishedKey(key driver.Key, a scriptReply) (k driver.UnfinishedKey, ok bool) {
 	rec, found := parseInspectReply(key, a)
 	r, _ := decodeRecord(a.bytesAt(2))
@@ -162,7 +162,7 @@ func parseUnfinishedKey(key driver.Key, a scriptReply) (k driver.UnfinishedKey, 
 	}, true
 }
 
-// inspectUnfinished is Inspect for an unfinished key. a is the answer of look.lua.
+// inspectUnfinished is Inspect for an unfinished key. a is the reply of look.lua.
 func (s *Store) inspectUnfinished(ctx context.Context, key driver.Key, a scriptReply) (driver.InspectResult, error) {
 	k, _ := parseUnfinishedKey(key, a)
 	answers, err := s.runScripts(ctx, s.unfinishedIndex(key.Scope).findDueTime(keyGeneration{key, k.Generation}))

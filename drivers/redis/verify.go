@@ -36,7 +36,7 @@ type verification struct {
 
 	atMostOnce   bool
 	hasRetention bool   // the AtMostOnce operations have a retention
-	nodePrefix   string // the address of the node that is being checked; empty without a cluster
+	nodePrefix   string // "address: " of the node being checked, to prefix messages; empty without a cluster
 	warnings     []string
 	errs         []error
 }
@@ -97,7 +97,7 @@ func (v *verification) run(ctx context.Context) error {
 	return nil
 }
 
-// tryWrites runs the writing commands of a call on a key that is no record, and warns if the server refuses one.
+// tryWrites runs the write commands of a call on a scratch key, and warns if the server refuses one.
 func (v *verification) tryWrites(ctx context.Context) {
 	if err := v.client.Do(ctx, verifyScript.evalCommand(v.prefix+"verify", nil))[0].Err; err != nil {
 		v.warnf("The server refuses a write (%v), so calls fail or lose their outcomes. docs/reference/servers.md lists the permissions.", err)
@@ -109,7 +109,7 @@ func isErrorKind(err error, k failure.Kind) bool { return failure.Redis(err) == 
 func (v *verification) checkNode(ctx context.Context, m node) error {
 	if m.infoErr != nil {
 		v.reportRiskf(RiskLostWrites, "The server forbids INFO (%v), so its version and settings cannot be checked. Allow INFO.", m.infoErr)
-		return nil //nolint:nilerr // doubtf has reported it
+		return nil //nolint:nilerr // reportRiskf has reported the error
 	}
 	if role := m.info["role"]; role != "" && role != "master" {
 		v.errorf("The server is a replica, which accepts no writes. Connect to its master.")
