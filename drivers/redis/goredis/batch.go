@@ -10,27 +10,27 @@ import (
 )
 
 const (
-	lanes      = 2
-	fewCallers = 32
-	maxBatched = 16 << 10 // the largest command that shares a pipeline, in bytes
+	maxConcurrentPipelines = 2
+	minCallersToBatch      = 32
+	maxBatchedCommandSize  = 16 << 10 // the largest command that shares a pipeline, in bytes
 )
 
-// pipelined is a client of one server that sends the commands of concurrent calls in one pipeline. A cluster has no
+// pipeliningClient is a client of one server that sends the commands of concurrent calls in one pipeline. A cluster has no
 // such client, because a pipeline would wait for its slowest node.
-type pipelined struct {
-	single
+type pipeliningClient struct {
+	singleNodeClient
 
-	batcher *batch.Batcher[*request]
+	batcher *batch.Batcher[*batchedCommand]
 }
 
-type request struct {
+type batchedCommand struct {
 	command  idemredis.Command
 	deadline time.Time
 	replies  []idemredis.Reply // nil: the command was not sent
 }
 
-func newPipelined(s single) pipelined {
-	send := func(ctx context.Context, take func() []*request) {
+func newPipeliningClient(s singleNodeClient) pipeliningClient {
+	send := func(ctx context.Context, take func() []*batchedCommand) {
 		requests := take()
 		commands := make([]idemredis.Command, len(requests))
 		var deadline time.Time // of the member that waits longest
@@ -43,21 +43,21 @@ func newPipelined(s single) pipelined {
 
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		for i, reply := range pipeline(s.place.Observe(ctx), s.client, commands) {
+		for i, reply := range sendPipeline(s.place.Observe(ctx), s.client, commands) {
 			requests[i].replies = []idemredis.Reply{reply}
 		}
 	}
-	batcher := batch.New(batch.Limits{Lanes: lanes, Few: fewCallers}, send)
+	batcher := batch.New(batch.Limits{Lanes: maxConcurrentPipelines, Few: minCallersToBatch}, send)
 	batcher.Log = s.log
-	return pipelined{s, batcher}
+	return pipeliningClient{s, batcher}
 }
 
-func (p pipelined) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
-	if len(commands) != 1 || commands[0].Key() == 0 || size(commands[0]) > maxBatched {
-		return p.single.Do(ctx, commands...)
+func (p pipeliningClient) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+	if len(commands) != 1 || commands[0].Key() == 0 || commandSize(commands[0]) > maxBatchedCommandSize {
+		return p.singleNodeClient.Do(ctx, commands...)
 	}
 	if !p.place.Fixed() {
-		replies := p.single.Do(ctx, commands...)
+		replies := p.singleNodeClient.Do(ctx, commands...)
 		if replies[0].Err == nil {
 			p.place.Answered()
 		}
@@ -68,10 +68,10 @@ func (p pipelined) Do(ctx context.Context, commands ...idemredis.Command) []idem
 	if !ok {
 		deadline = time.Now().Add(wait.Longest)
 	}
-	r := &request{command: commands[0], deadline: deadline}
+	r := &batchedCommand{command: commands[0], deadline: deadline}
 	err := p.batcher.Do(ctx, r, func() {
 		if r.replies == nil {
-			r.replies = p.single.Do(ctx, commands...)
+			r.replies = p.singleNodeClient.Do(ctx, commands...)
 		}
 	})
 	if err != nil {
@@ -80,7 +80,7 @@ func (p pipelined) Do(ctx context.Context, commands ...idemredis.Command) []idem
 	return r.replies
 }
 
-func size(command idemredis.Command) (bytes int) {
+func commandSize(command idemredis.Command) (bytes int) {
 	for _, word := range command {
 		bytes += len(word)
 	}

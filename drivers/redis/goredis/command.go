@@ -8,33 +8,33 @@ import (
 	idemredis "github.com/idem-go/idem/drivers/redis"
 )
 
-// once is a command that go-redis sends only once. By default, go-redis sends a command up to four times and returns
+// noRetryCmd is a command that go-redis sends only once. By default, go-redis sends a command up to four times and returns
 // the last error. If a claim was granted but the reply was lost, the error of a retry would wrongly suggest that the
 // claim had failed.
-type once struct{ *redis.Cmd }
+type noRetryCmd struct{ *redis.Cmd }
 
 // NoRetry implements [redis.Cmder].
-func (once) NoRetry() bool { return true }
+func (noRetryCmd) NoRetry() bool { return true }
 
-func newCommand(ctx context.Context, c idemredis.Command) once {
+func newCommand(ctx context.Context, c idemredis.Command) noRetryCmd {
 	words := make([]any, len(c))
 	for i, word := range c {
 		words[i] = word
 	}
-	return once{redis.NewCmd(ctx, words...)}
+	return noRetryCmd{redis.NewCmd(ctx, words...)}
 }
 
-func do(ctx context.Context, client redis.UniversalClient, commands []idemredis.Command) []idemredis.Reply {
+func sendCommands(ctx context.Context, client redis.UniversalClient, commands []idemredis.Command) []idemredis.Reply {
 	if len(commands) > 1 {
-		return pipeline(ctx, client, commands)
+		return sendPipeline(ctx, client, commands)
 	}
 	command := newCommand(ctx, commands[0])
 	_ = client.Process(ctx, command) // the command also contains the error
-	return []idemredis.Reply{replyOf(command)}
+	return []idemredis.Reply{toReply(command)}
 }
 
-func pipeline(ctx context.Context, client redis.UniversalClient, commands []idemredis.Command) []idemredis.Reply {
-	sent := make([]once, len(commands))
+func sendPipeline(ctx context.Context, client redis.UniversalClient, commands []idemredis.Command) []idemredis.Reply {
+	sent := make([]noRetryCmd, len(commands))
 	pipe := client.Pipeline()
 	for i, c := range commands {
 		sent[i] = newCommand(ctx, c)
@@ -43,7 +43,7 @@ func pipeline(ctx context.Context, client redis.UniversalClient, commands []idem
 	_, err := pipe.Exec(ctx)
 	replies := make([]idemredis.Reply, len(sent))
 	for i, command := range sent {
-		replies[i] = replyOf(command)
+		replies[i] = toReply(command)
 		if replies[i].Value == nil && replies[i].Err == nil {
 			replies[i].Err = err // the server has refused the connection, for example its password
 		}
@@ -51,7 +51,7 @@ func pipeline(ctx context.Context, client redis.UniversalClient, commands []idem
 	return replies
 }
 
-func replyOf(command once) idemredis.Reply {
+func toReply(command noRetryCmd) idemredis.Reply {
 	value, err := command.Result()
 	return idemredis.Reply{Value: value, Err: err}
 }

@@ -30,11 +30,11 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 	switch c := client.(type) {
 	case *redis.Client:
 		if c != nil {
-			return idemredis.NewWithClient(newPipelined(single{client: c, hooks: newHooks()}), opts...)
+			return idemredis.NewWithClient(newPipeliningClient(singleNodeClient{client: c, hookObserver: newHookObserver()}), opts...)
 		}
 	case *redis.ClusterClient:
 		if c != nil {
-			return idemredis.NewWithClient(cluster{client: c, hooks: newHooks()}, opts...)
+			return idemredis.NewWithClient(clusterClient{client: c, hookObserver: newHookObserver()}, opts...)
 		}
 	case nil:
 	default:
@@ -43,64 +43,64 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 	return nil, errors.New("idemgoredis: the client is nil: open one with redis.NewClient or redis.NewClusterClient")
 }
 
-// hooks notices whether the hooks of a client read the context.
-type hooks struct {
+// hookObserver notices whether the hooks of a client read the context.
+type hookObserver struct {
 	place *traits.Place
 	log   *traits.Log
 }
 
-func newHooks() hooks {
+func newHookObserver() hookObserver {
 	log := new(traits.Log)
-	return hooks{place: traits.NewPlace("github.com/redis/go-redis/v9", "idemredis", log), log: log}
+	return hookObserver{place: traits.NewPlace("github.com/redis/go-redis/v9", "idemredis", log), log: log}
 }
 
 // Traits is for [traits.OfClient].
-func (h hooks) Traits() traits.Traits {
+func (h hookObserver) Traits() traits.Traits {
 	return traits.Traits{NeedsDeadline: true, Place: h.place, Log: h.log}
 }
 
-// single is a client of one server. Behind Sentinel, that is the current master.
-type single struct {
-	hooks
+// singleNodeClient is a client of one server. Behind Sentinel, that is the current master.
+type singleNodeClient struct {
+	hookObserver
 
 	client *redis.Client
 }
 
-func (s single) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
-	return do(s.place.Observe(ctx), s.client, commands)
+func (s singleNodeClient) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+	return sendCommands(s.place.Observe(ctx), s.client, commands)
 }
 
 // DoOnOneConn uses a pipeline, which runs on a single connection. The reply to WAIT may take until the deadline of the
 // context, so the client's timeout is set to match that deadline.
-func (s single) DoOnOneConn(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+func (s singleNodeClient) DoOnOneConn(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
 	client := s.client
 	if deadline, ok := ctx.Deadline(); ok {
 		client = client.WithTimeout(max(time.Until(deadline), time.Millisecond))
 	}
-	return pipeline(ctx, client, commands)
+	return sendPipeline(ctx, client, commands)
 }
 
-func (s single) Nodes(context.Context) (map[string]idemredis.Client, error) {
+func (s singleNodeClient) Nodes(context.Context) (map[string]idemredis.Client, error) {
 	return map[string]idemredis.Client{}, nil
 }
 
 // Addrs returns "FailoverClient" for all clients behind Sentinel, so any two of them seem to use the same server.
-func (s single) Addrs() []string { return []string{s.client.Options().Addr} }
+func (s singleNodeClient) Addrs() []string { return []string{s.client.Options().Addr} }
 
-// cluster is a client of a cluster.
-type cluster struct {
-	hooks
+// clusterClient is a client of a cluster.
+type clusterClient struct {
+	hookObserver
 
 	client *redis.ClusterClient
 }
 
-func (c cluster) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
-	return do(c.place.Observe(ctx), c.client, commands)
+func (c clusterClient) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+	return sendCommands(c.place.Observe(ctx), c.client, commands)
 }
 
 // DoOnOneConn uses the client of the key's master, because the cluster client would send a command without a key, such
 // as WAIT, to an arbitrary node.
-func (c cluster) DoOnOneConn(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+func (c clusterClient) DoOnOneConn(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
 	node, err := c.client.MasterForKey(ctx, commands[0][commands[0].Key()])
 	if err != nil {
 		replies := make([]idemredis.Reply, len(commands))
@@ -109,11 +109,11 @@ func (c cluster) DoOnOneConn(ctx context.Context, commands ...idemredis.Command)
 		}
 		return replies
 	}
-	return single{client: node}.DoOnOneConn(ctx, commands...)
+	return singleNodeClient{client: node}.DoOnOneConn(ctx, commands...)
 }
 
 // DoOnNode opens a connection with the options of another node, because go-redis gives no access to a node without slots.
-func (c cluster) DoOnNode(ctx context.Context, addr string, commands ...idemredis.Command) ([]idemredis.Reply, error) {
+func (c clusterClient) DoOnNode(ctx context.Context, addr string, commands ...idemredis.Command) ([]idemredis.Reply, error) {
 	other, err := c.client.MasterForKey(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -125,19 +125,19 @@ func (c cluster) DoOnNode(ctx context.Context, addr string, commands ...idemredi
 
 	node := c.client.Options().NewClient(&options)
 	defer node.Close()
-	return single{client: node}.DoOnOneConn(ctx, commands...), nil
+	return singleNodeClient{client: node}.DoOnOneConn(ctx, commands...), nil
 }
 
-func (c cluster) Nodes(ctx context.Context) (map[string]idemredis.Client, error) {
+func (c clusterClient) Nodes(ctx context.Context) (map[string]idemredis.Client, error) {
 	var mu sync.Mutex
 	nodes := make(map[string]idemredis.Client)
 	err := c.client.ForEachMaster(ctx, func(_ context.Context, node *redis.Client) error {
 		mu.Lock()
 		defer mu.Unlock()
-		nodes[node.Options().Addr] = single{client: node}
+		nodes[node.Options().Addr] = singleNodeClient{client: node}
 		return nil
 	})
 	return nodes, err
 }
 
-func (c cluster) Addrs() []string { return c.client.Options().Addrs }
+func (c clusterClient) Addrs() []string { return c.client.Options().Addrs }
