@@ -15,8 +15,8 @@ const (
 	maxBatchedCommandSize  = 16 << 10 // the largest command that shares a pipeline, in bytes
 )
 
-// pipeliningClient is a client of one server that sends the commands of concurrent calls in one pipeline. A cluster has no
-// such client, because a pipeline would wait for its slowest node.
+// pipeliningClient is a client of one server that sends the commands of concurrent calls in one pipeline. It is not used for a
+// cluster, because a pipeline would wait for its slowest node.
 type pipeliningClient struct {
 	singleNodeClient
 
@@ -33,7 +33,7 @@ func newPipeliningClient(s singleNodeClient) pipeliningClient {
 	send := func(ctx context.Context, take func() []*batchedCommand) {
 		requests := take()
 		commands := make([]idemredis.Command, len(requests))
-		var deadline time.Time // of the member that waits longest
+		var deadline time.Time // the latest deadline of the requests
 		for i, r := range requests {
 			commands[i] = r.command
 			if r.deadline.After(deadline) {
