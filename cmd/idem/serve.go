@@ -123,7 +123,7 @@ func addServeFlags(flags *pflag.FlagSet, c *gateway.Config) (file *string) {
 	flags.BoolVar(&c.Console, "console", false, "also show the records of the store at /console/ on the admin address, to everybody who can reach it")
 	text(&c.Store, "store", "$"+storeVariable+", or "+gateway.DefaultStore, "the store: "+stores.Forms)
 	flags.IntVar(&c.StoreConnections, "store-connections", 0,
-		fmt.Sprintf("the largest number of connections to a SQL store (default %d)", gateway.DefaultStoreConnections))
+		fmt.Sprintf("the largest number of connections to a SQL or MongoDB store (default %d)", gateway.DefaultStoreConnections))
 	duration(&c.StoreTimeout, "store-timeout", gateway.DefaultStoreTimeout, "how long a request waits for the store before it gets 503")
 	flags.StringSliceVar(&c.TrustedProxies, "trusted-proxies", nil, "the addresses or networks of load balancers whose forwarding headers are passed on")
 	flags.BoolVar(&c.NoCORS, "no-cors", false, "add no CORS headers, because a proxy in front of the gateway does")
