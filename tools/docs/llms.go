@@ -32,17 +32,20 @@ Rules for programs that use idem:
 
 - Create each idem.Operation with idem.New, once, when the program starts, and call Operation.Verify. Do not use idem.NewOperation in new code.
 - A key must be the same when a request is repeated, and different for each new request. Never make it inside the call.
-- Give each middleware and interceptor a principal, such as the logged-in customer, with WithPrincipal. Otherwise one customer could get another's response.
-  Pass WithoutPrincipal only if all callers may share keys. Elsewhere, make a key that a client chooses with idem.JoinKey(customer, key).
+- Give each middleware and interceptor a principal, such as the logged-in customer, with WithPrincipal. Otherwise one customer could get
+  another's response. Pass WithoutPrincipal only if all callers may share keys.
+- Outside a middleware, make a key that a client chooses with idem.JoinKey(customer, key).
 - Choose ExactlyOnce only if the function writes nothing but the store's own database, through idemsql.Tx or idemsql.InTx.
 - Pass Attempt.StepKey("charge") on to payment providers, not Attempt.Key. Use another purpose for each request that one function makes.
 - Under ExactlyOnce, idem commits after the function. Publish events with idem.Later, and drop cache entries with idem.AfterCommit.
-- If the program uses idem.Later or idem.Resumable, run Operation.Resume in a goroutine. Nothing else retries a job or finishes a call whose client has gone.
+- If the program uses idem.Later or idem.Resumable, run Operation.Resume in a goroutine. It retries failed jobs, and finishes the
+  calls whose client has gone.
 - To book in the database inside an AtLeastOnce function, use idem.StepOn.
 - Inside the function, use the context that it gets.
 - Check errors with errors.Is(err, idem.ErrInProgress) and the like. ErrInProgress means: retry after Error.RetryAfter.
 - Return transient errors as they are, so that a retry runs the function again. Do not turn them into results.
-- An error is transient unless the program declares it permanent. Register final answers, such as a decline, with idem.Replayable or idem.ReplayableSentinel.
+- An error is transient unless the program declares it permanent. Register final answers, such as a decline, with idem.Replayable or
+  idem.ReplayableSentinel.
 - Names that are given to operations, Wrap, Step, handlers and listeners are stored. Do not change them.
 - Call Operation.Drain before the program exits.
 `
