@@ -26,7 +26,8 @@ const (
 	// transaction. With drivers/sql, the function gets the transaction from idemsql.Tx. If the
 	// process dies before the commit, the database rolls all of it back, and the next call runs the
 	// function. After a deadlock, the function runs again within the same call. Effects outside the
-	// transaction are not rolled back, even if they are writes to the same database.
+	// transaction are not rolled back, even if they are writes to the same database. Package
+	// [github.com/idem-go/idem/drivers/sql] has an example.
 	ExactlyOnce = driver.ExactlyOnce
 )
 

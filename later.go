@@ -48,6 +48,8 @@ import (
 // has passed to Join, Resume starts the job. A transaction that the program begins without Join is
 // invisible to idem: the job is then stored even if that is rolled back. The returned function may be
 // called concurrently.
+//
+// Package [github.com/idem-go/idem/drivers/sql] has an example.
 func Later[In any](
 	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) error, opts ...WrapOption,
 ) (func(context.Context, In) error, error) {

@@ -1,6 +1,7 @@
 package idemmemory_test
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"testing"
@@ -10,7 +11,6 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv/leaks"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }
@@ -85,15 +85,25 @@ type store struct {
 
 func setup(t testing.TB, maxRecords int) *store {
 	t.Helper()
-	s := stores.Memory(t, idemmemory.WithMaxRecords(maxRecords))
+	s, err := idemmemory.New(idemmemory.WithMaxRecords(maxRecords))
+	if err != nil {
+		t.Fatal(err)
+	}
 	return &store{Store: s, t: t, tokens: make(map[string]driver.Token)}
 }
 
 func key(id string) driver.Key { return driver.Key{Scope: "scope", ID: id} }
 
+// newToken returns a random token. The tests of this package do not import internal/testenv/stores, because go mod tidy would
+// then download the clients of all stores for each user of this package.
+func newToken() (token driver.Token) {
+	_, _ = rand.Read(token[:]) // never fails
+	return token
+}
+
 func params(id string) driver.ClaimParams {
 	return driver.ClaimParams{
-		Key: key(id), Token: stores.NewToken(), Lease: lease, OnLapse: driver.TakeOver,
+		Key: key(id), Token: newToken(), Lease: lease, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Format: 1,
 	}
 }

@@ -1,4 +1,4 @@
-package idem_test
+package idemsql_test
 
 import (
 	"context"
@@ -78,7 +78,7 @@ func Example_exactlyOnce() {
 
 // Each operation has its own driver and guarantee, and a call names only the alias. Here, the records of orders are kept in
 // SQLite, and those of previews in memory.
-func ExampleRegistry_driverPerAlias() {
+func Example_driverPerAlias() {
 	_, sqlite, remove := openShop() // idemsql.Open on a *sqlx.DB
 	defer remove()
 	memory, _ := idemmemory.New()
@@ -106,7 +106,7 @@ func ExampleRegistry_driverPerAlias() {
 
 // Later is a transactional outbox: the job is stored in the transaction that inserts the order, and its handler runs after
 // the commit. The first order is rolled back, so its event is never published.
-func ExampleLater() {
+func Example_later() {
 	_, store, remove := openShop()
 	defer remove()
 	orders, _ := idem.New("orders", store, idem.ExactlyOnce)
@@ -141,7 +141,7 @@ func ExampleLater() {
 // A saga charges the card, inserts the order and sends a receipt. The mail server is down, so the function runs a second
 // time. Both finished steps are skipped. StepOn would insert the order only once even if the process died right after
 // the commit.
-func ExampleStepOn() {
+func Example_stepOn() {
 	db, store, remove := openShop()
 	defer remove()
 	checkouts, _ := idem.New("checkouts", store, idem.AtLeastOnce)
