@@ -132,8 +132,8 @@ func (s *store) check(t *testing.T) {
 var programs atomic.Int64
 
 // run runs a program. If the program breaks a rule while the machine or the store is stalled, the
-// program is run again. So it is, once, if it runs out of time: MongoDB can keep the transaction of a
-// broken connection for longer than a program may take.
+// program is run again, and the violation counts only if no run passes. It is also run again, once, if it runs
+// out of time: MongoDB can keep the transaction of a broken connection for longer than a program may take.
 func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (violation string) {
 	t.Helper()
 	for try := range repeats {
@@ -147,8 +147,7 @@ func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) 
 			return violation
 		}
 	}
-	t.Logf("seed %d: the machine is too slow to find out whether this is a violation: %s", seed, violation)
-	return ""
+	return fmt.Sprintf("%s\n(in all %d runs, but the machine or the store was stalled in each)", violation, repeats)
 }
 
 // runOnce runs a program, with new names for its keys.
