@@ -18,13 +18,13 @@ GOLANGCI_LINT := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 GOTESTSUM_VERSION := v1.13.0
 GOTESTSUM := $(CURDIR)/bin/gotestsum-$(GOTESTSUM_VERSION)
 
-# The servers for `make test`, for `make test-more`, and for `make test-all` and the long runs.
+# The servers for `make test`, for `make test-more`, and for the long runs.
 MONGO_SERVERS := mongo mongo-replicas mongo-sharded
 SERVERS := postgres mysql redis
 MORE_SERVERS := $(SERVERS) mariadb rabbitmq $(firstword $(MONGO_SERVERS))
 ALL_SERVERS := $(MORE_SERVERS) pgbouncer redis-cluster redis-sentinel valkey galera $(filter mongo-%,$(MONGO_SERVERS))
 
-# The modules for `make test-more`: "all", or "others" to leave out the main module, which `make test` has tested.
+# The modules for `make test-more`: "all", "main", or "others" than the main module.
 MODULES := all
 
 # In CI, a server that cannot be started is a failure. Elsewhere its tests are left out, and listed at the end.
@@ -46,18 +46,18 @@ test: $(GOTESTSUM) ## Test the library on SQLite, PostgreSQL, MySQL and Redis; t
 .PHONY: test-more
 test-more: $(GOTESTSUM) ## Test every module, with other people's libraries and one version of each server
 	@NEXT='`make test-all` adds clusters, killed servers and long runs.' \
-		$(TEST) $(MODULES) $(MORE_SERVERS) -- -timeout=25m $(ARGS)
+		IDEM_TEST_MORE=1 $(TEST) $(MODULES) $(MORE_SERVERS) -- -timeout=25m $(ARGS)
 
+# `go run ./tools/parts` lists the parts. To run only some: make test-all PARTS='sql mongo'
+PARTS ?=
 .PHONY: test-all
 test-all: RACE = 1
-test-all: $(GOTESTSUM) ## Test everything, with all servers, killed processes, failovers and long runs of the brokers
-	@IDEM_TEST_ALL=1 $(TEST) all $(ALL_SERVERS) -- -timeout=60m $(ARGS)
-	@go -C examples/metrics test ./... # outside the workspace: Prometheus takes minutes to compile
+test-all: $(GOTESTSUM) ## Test everything, part by part, with all servers, killed processes and failovers (PARTS=sql)
+	@GOTESTSUM=$(GOTESTSUM) RACE=$(RACE) scripts/test-all $(PARTS) -- -timeout=45m $(ARGS)
 
 .PHONY: test-mongo
-test-mongo: ## Run the part of test-all that uses MongoDB
-	@IDEM_TEST_ALL=1 scripts/services run $(MONGO_SERVERS) -- go test -race -count=1 -p=1 -parallel=16 -timeout=60m $(ARGS) \
-		./drivers/mongo/... ./integration/mongodb ./integration/programs ./integration/processes ./cmd/idem
+test-mongo: ## Run the parts of test-all that use MongoDB's replica sets and shards
+	@$(MAKE) --no-print-directory test-all PARTS='mongo programs'
 
 # The tests of the root are in internal/apitest, so `go test -cover .` counts only its examples.
 # To count only some tests: make cover COVER='. ./internal/apitest'
@@ -77,7 +77,7 @@ compat: ## Check that the programs and records of released commits still work, a
 # The workspace selects the newest version of each library, because integration/go.mod requires it.
 .PHONY: test-oldest
 test-oldest: ## Test the released modules with the oldest versions of libraries that they allow
-	@GOWORK=off RELEASED=1 $(WITH_SERVERS) $(MORE_SERVERS) -- scripts/each-module go test -count=1 -parallel=16 -timeout=25m $(ARGS) ./...
+	@GOWORK=off RELEASED=1 IDEM_TEST_MORE=1 $(WITH_SERVERS) $(MORE_SERVERS) -- scripts/each-module go test -count=1 -parallel=16 -timeout=25m $(ARGS) ./...
 
 .PHONY: platforms
 platforms: ## Compile the released modules for 32 bits, Windows and macOS
@@ -147,7 +147,7 @@ lint-mod:
 .PHONY: lint-scripts
 lint-scripts:
 	@if command -v shellcheck >/dev/null; then \
-		shellcheck --external-sources --check-sourced scripts/services scripts/services.d/rabbitmq scripts/test scripts/tidy integration/compat/unpack.sh scripts/each-module scripts/release model/run.sh .ci/run; \
+		shellcheck --external-sources --check-sourced scripts/services scripts/services.d/rabbitmq scripts/test scripts/test-all scripts/install-programs scripts/tidy integration/compat/unpack.sh scripts/each-module scripts/release model/run.sh .ci/run; \
 	else \
 		echo "shellcheck is not installed: the scripts are not checked" >&2; \
 	fi

@@ -5,7 +5,7 @@
 
 services:
   postgres:
-    image: postgres:17.5
+    image: postgres:${IDEM_COMPOSE_POSTGRES_VERSION:-17.5} # not newer than pg_dump; see postgres_compose
     command: ["-c", "max_connections=400", "-c", "max_prepared_transactions=20"]
     environment:
       POSTGRES_USER: idem

@@ -15,26 +15,32 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
         include:
-          - {target: test-more RACE=1, go: stable}
-          - {target: compat, go: stable}
-          - {target: lint, go: stable}
-          - {target: platforms, go: stable}
+          - {target: test-more RACE=1, go: "1.26"}
+          - {target: compat, go: "1.26"}
+          - {target: lint, go: "1.26"}
+          - {target: platforms, go: "1.26"}
           - {target: test-oldest, go: "1.25"}
+    # As root on Debian, the servers and their clients come from the same packages, so pg_dump fits its server.
+    container:
+      image: golang:${{ matrix.go }}-bookworm
+      options: --init --shm-size=6g
+    env:
+      GOTOOLCHAIN: auto # the program that starts MongoDB needs the Go of go.work
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # make compat builds released commits, and on main checks the pin
-      - uses: actions/setup-go@v6
+      - run: git config --global --add safe.directory '*'
+      - uses: mamba-org/setup-micromamba@v2 # for MongoDB, which Debian lacks
         with:
-          go-version: ${{ matrix.go }}
-          cache-dependency-path: "**/go.sum"
-      # The shared servers run in Docker. Some tests start a Redis or an etcd of their own.
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-server etcd-server
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: scripts/install-programs
       - run: make ${{ matrix.target }}
       - run: make services-down
         if: always()

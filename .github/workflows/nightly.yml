@@ -11,7 +11,11 @@ permissions:
 jobs:
   test-all:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [core, sql, sql-conformance, drivers, mongo, transports, outages, programs, compat, metrics]
     # These tests kill their servers, so scripts/services must start them from packages, which it installs as root on Debian.
     container:
       image: golang:1.26-bookworm
@@ -21,10 +25,12 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
-      - run: apt-get update && apt-get install --yes --no-install-recommends nodejs chromium etcd-server
-      - run: make test-all MONGO_SERVERS= # Debian has no MongoDB
-      - run: make services-down
-        if: always()
+      - uses: mamba-org/setup-micromamba@v2 # for MongoDB, which Debian lacks
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: scripts/install-programs
+      - run: make test-all PARTS=${{ matrix.part }}
 
   # Without the workspace, each module is checked with the oldest libraries that a user can get.
   vulnerabilities:
@@ -38,21 +44,3 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: go install golang.org/x/vuln/cmd/govulncheck@latest
       - run: GOWORK=off RELEASED=1 scripts/each-module govulncheck ./...
-
-  test-mongo:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-          cache-dependency-path: "**/go.sum"
-      # The shared servers run in Docker. Tests that kill servers start their own, with the programs of the image.
-      - run: |
-          docker create --name programs mongo:8.0-noble
-          sudo docker cp programs:/usr/bin/mongod /usr/local/bin
-          sudo docker cp programs:/usr/bin/mongos /usr/local/bin
-      - run: make test-mongo
-      - run: make services-down
-        if: always()

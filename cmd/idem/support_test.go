@@ -43,11 +43,8 @@ func TestMain(m *testing.M) {
 // upstream starts the service, which is written in Python, and returns its URL.
 func upstream(t *testing.T) string {
 	t.Helper()
-	python, err := exec.LookPath("python3")
-	if err != nil {
-		t.Skip("python3 is not installed, so the service behind the gateway cannot run")
-	}
-	cmd := exec.CommandContext(t.Context(), python, "testdata/upstream.py", "0")
+	testenv.NeedProgram(t, "python3")
+	cmd := exec.CommandContext(t.Context(), "python3", "testdata/upstream.py", "0")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	testenv.Must(t, err)

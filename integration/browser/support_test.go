@@ -43,7 +43,7 @@ func openBrowser(t *testing.T) browser {
 		}
 	}
 	if path == "" {
-		t.Skip("there is no browser: install the package chromium")
+		testenv.NeedProgram(t, "chromium") // ends the test
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path), chromedp.UserDataDir(t.TempDir()), chromedp.StartTimeout(patience))

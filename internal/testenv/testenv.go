@@ -64,6 +64,19 @@ func SkipUnlessAll(tb testing.TB, why string) {
 	}
 }
 
+// moreVariable is set by `make test-more`.
+const moreVariable = "IDEM_TEST_MORE"
+
+// SkipUnlessMore skips the test unless `make test-more` or `make test-all` runs it. It is for tests that would make a newcomer
+// wait, because they build programs or wait for real timeouts. The skip message includes the given reason.
+func SkipUnlessMore(tb testing.TB, why string) {
+	tb.Helper()
+
+	if !All() && os.Getenv(moreVariable) == "" {
+		tb.Skipf("only in `make test-more`: %s", why)
+	}
+}
+
 // UseMemory makes the tests of a package keep their temporary files in memory, if the system has /dev/shm. Call it in
 // TestMain of packages that use SQLite: waiting for commits to reach a disk can make a test a hundred times slower.
 func UseMemory() {

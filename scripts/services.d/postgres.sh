@@ -13,6 +13,13 @@ postgres_path() {
   PATH=$bin:$PATH
 }
 
+# pg_dump refuses a newer server, so the container gets the version of an older pg_dump.
+postgres_compose() {
+  local major
+  major=$(pg_dump --version 2>/dev/null | sed -nE 's/^[^0-9]*([0-9]+).*/\1/p') || return 0
+  if [ "$major" -ge 13 ] && [ "$major" -lt 17 ]; then export IDEM_COMPOSE_POSTGRES_VERSION=$major; fi
+}
+
 postgres_install() {
   postgres_path
   need postgres postgres postgresql

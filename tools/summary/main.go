@@ -1,9 +1,11 @@
 // Command summary reads the events of `go test -json`. It prints why tests were skipped, with one line for each reason,
-// and then how many tests passed, failed and were skipped.
+// and then how many tests passed, failed and were skipped. With -complete, it fails if a test was skipped for lack of a
+// server or a program.
 package main
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"log"
@@ -15,11 +17,17 @@ import (
 )
 
 func main() {
+	complete := flag.Bool("complete", false, "fail if a test was skipped for lack of a server or a program")
+	flag.Parse()
+
 	s, err := read(os.Stdin)
 	if err != nil {
 		log.Fatal("the events of go test cannot be read: ", err)
 	}
 	fmt.Print(s)
+	if *complete && s.lacksServers() {
+		log.Fatal("tests were skipped for lack of a server or a program: add it to the part in tools/parts")
+	}
 }
 
 // summary counts tests and subtests.
@@ -64,6 +72,16 @@ func read(from io.Reader) (summary, error) {
 		}
 	}
 	return s, nil
+}
+
+// lacksServers reports whether package testenv has skipped a test, because a server or a program is not available.
+func (s summary) lacksServers() bool {
+	for why := range s.reasons {
+		if strings.HasPrefix(why, "testenv: ") {
+			return true
+		}
+	}
+	return false
 }
 
 func (s summary) String() string {

@@ -26,3 +26,13 @@ func TestEachFailureCountsOnceEvenIfNoTestHasRun(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestSkipForLackOfAServerIsToldFromOthers(t *testing.T) {
+	t.Parallel()
+
+	for why, want := range map[string]bool{"testenv: IDEM_TEST_GALERA is not set": true, "needs ExactlyOnce": false} {
+		if got := (summary{reasons: map[string]int{why: 1}}).lacksServers(); got != want {
+			t.Errorf("%s: got %v, want %v", why, got, want)
+		}
+	}
+}

@@ -23,9 +23,7 @@ import (
 // output contains the lines that the guide shows.
 func TestTranscriptsInTheGuideAreCorrect(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("curl is not installed, so the commands of docs/reference/http.md cannot be run")
-	}
+	testenv.NeedProgram(t, "curl")
 	guide, err := os.ReadFile("../../docs/reference/http.md")
 	testenv.Must(t, err)
 	howTo, err := os.ReadFile("../../docs/how-to/serve-http.md")

@@ -21,7 +21,11 @@ func TestRealClientRepeatsAnUploadAfterACutConnection(t *testing.T) {
 	for _, program := range []string{"node", "chromium"} {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()
-			testenv.NeedProgram(t, program)
+			if program == "node" {
+				testenv.NeedProgram(t, "node")
+			} else {
+				testenv.NeedProgram(t, "chromium")
+			}
 
 			var payments atomic.Int32
 			g := before(t, "", func(w http.ResponseWriter, r *http.Request) { // it knows nothing of keys

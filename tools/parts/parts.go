@@ -1,0 +1,71 @@
+package main
+
+import (
+	"path"
+	"slices"
+)
+
+// part is a share of `make test-all` that takes about a quarter of an hour at most, on two cores.
+type part struct {
+	name    string
+	servers []string // names of scripts/services
+
+	// folders select the packages in and below them. A package belongs to the parts that name the nearest folder above it.
+	folders []string
+	// run and skip are the patterns of go test. They divide the tests of a folder that two parts name.
+	run, skip string
+	// workspace is the folder of another go.work that has the packages; empty: that of the repository.
+	workspace string
+}
+
+// The servers that several parts need.
+var (
+	usualServers = []string{"postgres", "mysql", "mariadb", "redis"}
+	sqlServers   = []string{"postgres", "mysql", "mariadb", "pgbouncer", "galera"}
+	mongoServers = []string{"mongo", "mongo-replicas", "mongo-sharded"}
+)
+
+// parts lists the parts. The job test-all in .github/workflows/nightly.yml names them too.
+var parts = []part{
+	{name: "core", servers: with(usualServers, "pgbouncer"), folders: []string{"."}},
+	{name: "sql", servers: with(sqlServers, "redis"), folders: []string{"drivers/sql"}, skip: "Conform"},
+	{name: "sql-conformance", servers: sqlServers, folders: []string{"drivers/sql"}, run: "Conform"},
+	{
+		name: "drivers", servers: []string{"postgres", "pgbouncer", "redis", "redis-cluster", "redis-sentinel", "valkey"},
+		folders: []string{"drivers/pgx", "drivers/redis"},
+	},
+	{name: "mongo", servers: with(usualServers, mongoServers...), folders: []string{"drivers/mongo", "integration/mongodb", "cmd"}},
+	{name: "transports", servers: with(usualServers, "rabbitmq"), folders: []string{"transports", "integration"}},
+	{
+		name: "outages", servers: with(usualServers, "redis-cluster", "redis-sentinel", "mongo"),
+		folders: []string{"integration/troubles", "integration/processes", "integration/soak"},
+	},
+	{
+		name: "programs", servers: with(with(usualServers, "pgbouncer"), mongoServers...),
+		folders: []string{"integration/programs", "conformance/histories"},
+	},
+	{name: "compat", servers: with(usualServers, "mongo"), folders: []string{"integration/compat"}},
+	{name: "metrics", folders: []string{"examples/metrics"}, workspace: "examples/metrics"},
+}
+
+func with(servers []string, more ...string) []string { return slices.Concat(servers, more) }
+
+// partsOf returns the parts that test the package in a folder of the repository.
+func partsOf(folder string) (found []part) {
+	for {
+		for _, p := range parts {
+			if slices.Contains(p.folders, folder) {
+				found = append(found, p)
+			}
+		}
+		if found != nil || folder == "." {
+			return found
+		}
+		folder = path.Dir(folder)
+	}
+}
+
+// has reports whether the part tests the package in a folder of the repository.
+func (p part) has(folder string) bool {
+	return slices.ContainsFunc(partsOf(folder), func(other part) bool { return other.name == p.name })
+}
