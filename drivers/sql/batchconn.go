@@ -32,7 +32,7 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.Change(ctx, s.dialect.InBatches); err != nil {
+	if err := c.ApplySetting(ctx, s.dialect.InBatches); err != nil {
 		return nil, err
 	}
 	return &batchConn{Conn: c, since: time.Now()}, nil
@@ -60,4 +60,6 @@ func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
 }
 
 // closeBatchConn gives c back to the pool as it was.
-func (s *Store) closeBatchConn(c *batchConn) { c.Restore(context.Background(), s.dialect.InBatches) }
+func (s *Store) closeBatchConn(c *batchConn) {
+	c.RestoreAndRelease(context.Background(), s.dialect.InBatches)
+}

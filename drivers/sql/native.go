@@ -66,12 +66,12 @@ func describeNative(p NativePool) *sqlconn.Native {
 	}
 	if l, ok := p.(lender); ok {
 		native.DiscardIdle = l.DiscardIdle
-		native.Lend = func(ctx context.Context) (sqlconn.Lent, error) {
+		native.Lend = func(ctx context.Context) (sqlconn.NativeConn, error) {
 			conn, release, detach, err := l.Lend(ctx)
 			if err != nil {
-				return sqlconn.Lent{}, err
+				return sqlconn.NativeConn{}, err
 			}
-			return sqlconn.Lent{Client: nativeClient{conn}, Release: release, Detach: detach}, nil
+			return sqlconn.NativeConn{Client: nativeClient{conn}, Release: release, Detach: detach}, nil
 		}
 	}
 	return native

@@ -30,7 +30,7 @@ func (s *Store) openPools(db *sqlx.DB) {
 
 	s.second = &s.pool
 	if c.second != nil {
-		s.second = &pool{db: c.second, conns: s.conns.AddSecond(c.second)}
+		s.second = &pool{db: c.second, conns: s.conns.AddSecondPool(c.second)}
 	}
 }
 

@@ -23,7 +23,7 @@ type sender struct {
 
 func (to sender) close(ctx context.Context) {
 	if to.borrowed != nil {
-		to.borrowed.Restore(ctx, to.setting)
+		to.borrowed.RestoreAndRelease(ctx, to.setting)
 	}
 }
 
@@ -91,7 +91,7 @@ func (s executor) outside(ctx context.Context, prepared bool) (sender, error) {
 	if err != nil {
 		return sender{}, err
 	}
-	if err := c.Change(ctx, s.catchUp); err != nil {
+	if err := c.ApplySetting(ctx, s.catchUp); err != nil {
 		return sender{}, err
 	}
 	return sender{Statements: c.Statements(prepared), borrowed: c, from: p.conns, setting: s.catchUp}, nil

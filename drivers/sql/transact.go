@@ -119,7 +119,7 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *row.
 		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
 	}
 	if on.conns.Remote() {
-		a[param.Mark] = o.conn.NewMark()
+		a[param.Mark] = o.conn.NewTxLockID()
 	}
 	claim, err := o.executor().claim(ctx, p, a, nil)
 	o.countClaim(claim.Decision)
@@ -173,7 +173,7 @@ func (s *Store) runAndCommit(
 	}
 	finishing, stop := o.finishing(p.Lease)
 	defer stop()
-	o.conn.Extend(sendTimeInTransaction(c.Outcome))
+	o.conn.ExtendHangTimeout(sendTimeInTransaction(c.Outcome))
 	in := o.executor()
 	in.scheduled = t.scheduled.Load()
 	if pipe, ok := o.pipelineFor(&c); ok {

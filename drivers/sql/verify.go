@@ -116,9 +116,9 @@ func (v *verification) checkQuestion(ctx context.Context) {
 	if !v.conns.Remote() {
 		return
 	}
-	if err := v.conns.TryQuestion(ctx); err != nil && ctx.Err() == nil {
+	if err := v.conns.TrySessionCheck(ctx); err != nil && ctx.Err() == nil {
 		v.found.Warnf("The server does not show what it is running (%v), so connections that hang are not replaced: calls on them fail "+
-			"after a minute, leases run out, and AtLeastOnce functions may run again. %s", err, v.dialect.Server.Needs())
+			"after a minute, leases run out, and AtLeastOnce functions may run again. %s", err, v.dialect.Server.Requirements())
 	}
 }
 

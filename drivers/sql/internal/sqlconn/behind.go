@@ -5,19 +5,19 @@ import (
 	"reflect"
 )
 
-// poolBehind is the pgxpool.Pool behind a sql.DB that stdlib.OpenDBFromPool has made. The connector of such a sql.DB only
+// underlyingPgxPool is the pgxpool.Pool behind a sql.DB that stdlib.OpenDBFromPool has made. The connector of such a sql.DB only
 // borrows from that pool, so a question would wait for the dead connections that it is about. This package must not import pgx.
-type poolBehind struct {
+type underlyingPgxPool struct {
 	pool      reflect.Value
 	connector sqldriver.Connector // opens connections as the pool does, but outside it
 }
 
-// poolBehindOf returns the pool from which a connector of pgx borrows. It returns nil if there is none, or if pgx has changed.
+// findUnderlyingPgxPool returns the pool from which a connector of pgx borrows. It returns nil if there is none, or if pgx has changed.
 // A test fails then.
-func poolBehindOf(connector sqldriver.Connector) (behind *poolBehind) {
+func findUnderlyingPgxPool(connector sqldriver.Connector) (underlying *underlyingPgxPool) {
 	defer func() {
 		if recover() != nil { // that is how reflect reports a missing field or method, and another type
-			behind = nil
+			underlying = nil
 		}
 	}()
 
@@ -31,10 +31,10 @@ func poolBehindOf(connector sqldriver.Connector) (behind *poolBehind) {
 	if field.IsNil() {
 		return nil
 	}
-	behind = &poolBehind{pool: reflect.ValueOf(field.Interface())}
+	underlying = &underlyingPgxPool{pool: reflect.ValueOf(field.Interface())}
 	field.SetZero() // the copy then dials
 
-	config := behind.pool.MethodByName("Config").Call(nil)[0].Elem()
+	config := underlying.pool.MethodByName("Config").Call(nil)[0].Elem()
 	copied.FieldByName("ConnConfig").Set(config.FieldByName("ConnConfig").Elem())
 	for _, name := range []string{"BeforeConnect", "AfterConnect"} { // the connector calls both, even if they are nil
 		hook := copied.FieldByName(name)
@@ -44,27 +44,27 @@ func poolBehindOf(connector sqldriver.Connector) (behind *poolBehind) {
 	if hook := config.FieldByName("BeforeConnect"); !hook.IsNil() {
 		copied.FieldByName("BeforeConnect").Set(hook)
 	}
-	behind.connector, _ = reflect.TypeAssert[sqldriver.Connector](copied)
-	if behind.stat() == nil {
+	underlying.connector, _ = reflect.TypeAssert[sqldriver.Connector](copied)
+	if underlying.stat() == nil {
 		return nil
 	}
-	return behind
+	return underlying
 }
 
-// poolStat is a pgxpool.Stat.
-type poolStat interface {
+// pgxPoolStat is a pgxpool.Stat.
+type pgxPoolStat interface {
 	MaxConns() int32
 	AcquiredConns() int32
 	IdleConns() int32
 }
 
-func (b *poolBehind) stat() poolStat {
-	stat, _ := reflect.TypeAssert[poolStat](b.pool.MethodByName("Stat").Call(nil)[0])
+func (b *underlyingPgxPool) stat() pgxPoolStat {
+	stat, _ := reflect.TypeAssert[pgxPoolStat](b.pool.MethodByName("Stat").Call(nil)[0])
 	return stat
 }
 
 // exhausted reports whether there is such a pool, and all its connections are in use.
-func (b *poolBehind) exhausted() bool {
+func (b *underlyingPgxPool) exhausted() bool {
 	if b == nil {
 		return false
 	}
@@ -73,7 +73,7 @@ func (b *poolBehind) exhausted() bool {
 }
 
 // discardIdle closes the idle connections, if there are any. The others are then closed when their users release them.
-func (b *poolBehind) discardIdle() {
+func (b *underlyingPgxPool) discardIdle() {
 	if b == nil {
 		return
 	}

@@ -18,29 +18,29 @@ type Dialer struct {
 // watchSockets has the watchdog ask about each socket of a store that waits for long, whoever has sent its statement.
 func (w *watchdog) watchSockets(d *Dialer) {
 	d.Sockets.Watch(d.AskAfter, func(silent *sockets.Wait) {
-		w.report(context.Background(), &socketWait{Wait: silent, dialer: d})
+		w.addStalled(context.Background(), &socketWait{Wait: silent, dialer: d})
 	})
 }
 
-// socketWait is the [suspect] for a socket. Its statement may be any, so neither text nor age tells which one it is.
+// socketWait is the [stalledWait] for a socket. Its statement may be any, so neither text nor age tells which one it is.
 type socketWait struct {
 	*sockets.Wait
 
 	dialer *Dialer
 }
 
-func (s *socketWait) over() bool { return s.Over() }
+func (s *socketWait) isDone() bool { return s.Over() }
 
-func (s *socketWait) isLost(a *answer) bool {
+func (s *socketWait) isConnDead(report *sessionReport) bool {
 	switch {
-	case a.asked.Before(s.Since()):
+	case report.startedAt.Before(s.Since()):
 		return false
-	case a.err != nil: // a refusal counts as something that the server has said
+	case report.err != nil: // a refusal counts as something that the server has said
 		return min(time.Since(s.Since()), s.dialer.Sockets.SilentFor()) >= s.dialer.Timeout
 	}
-	return len(a.running(func(running Session) bool { return running.OwnLogin })) == 0
+	return len(report.activeSessions(func(running Session) bool { return running.SameUser })) == 0
 }
 
-func (s *socketWait) end() { s.End() }
+func (s *socketWait) closeConn() { s.End() }
 
-func (s *socketWait) askAgain() { s.ReportAgain(min(s.dialer.AskAfter, questionTime)) }
+func (s *socketWait) scheduleRecheck() { s.ReportAgain(min(s.dialer.AskAfter, sessionCheckTimeout)) }

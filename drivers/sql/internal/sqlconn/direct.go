@@ -13,23 +13,23 @@ import (
 // The types of this file give statements to the Go driver directly. database/sql would start a goroutine for each query, to
 // watch a context that the driver watches too.
 
-// preparedOn runs a prepared statement on its connection. It ignores the text that it gets.
-type preparedOn struct {
+// preparedStmtRunner runs a prepared statement on its connection. It ignores the text that it gets.
+type preparedStmtRunner struct {
 	conn *sql.Conn
 	stmt driverStmt
 }
 
-func (p preparedOn) Exec(ctx context.Context, _ string, args ...any) (res sql.Result, err error) {
+func (p preparedStmtRunner) Exec(ctx context.Context, _ string, args ...any) (res sql.Result, err error) {
 	err = p.conn.Raw(func(any) (err error) {
-		res, err = p.stmt.ExecContext(ctx, numbered(args))
+		res, err = p.stmt.ExecContext(ctx, toNamedValues(args))
 		return err
 	})
 	return res, err
 }
 
-func (p preparedOn) Query(ctx context.Context, _ string, args []any, row func(scan func(...any) error) error) error {
+func (p preparedStmtRunner) Query(ctx context.Context, _ string, args []any, row func(scan func(...any) error) error) error {
 	return p.conn.Raw(func(any) error {
-		rows, err := p.stmt.QueryContext(ctx, numbered(args))
+		rows, err := p.stmt.QueryContext(ctx, toNamedValues(args))
 		if err != nil {
 			return err
 		}
@@ -37,27 +37,27 @@ func (p preparedOn) Query(ctx context.Context, _ string, args []any, row func(sc
 	})
 }
 
-// textOn sends the text of a statement on a connection. It is for pgx, which prepares and caches statements itself.
-type textOn struct{ conn *sql.Conn }
+// pgxTextRunner sends the text of a statement on a connection. It is for pgx, which prepares and caches statements itself.
+type pgxTextRunner struct{ conn *sql.Conn }
 
-func (t textOn) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+func (t pgxTextRunner) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
 	return t.conn.ExecContext(ctx, text, args...)
 }
 
-func (t textOn) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+func (t pgxTextRunner) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
 	err := t.conn.Raw(func(inner any) error {
 		queryer, ok := inner.(sqldriver.QueryerContext)
 		if !ok {
 			return sqldriver.ErrSkip
 		}
-		rows, err := queryer.QueryContext(ctx, text, numbered(args))
+		rows, err := queryer.QueryContext(ctx, text, toNamedValues(args))
 		if err != nil {
 			return err
 		}
 		return readRows(rows, row)
 	})
 	if errors.Is(err, sqldriver.ErrSkip) { // a wrapper of the connection needs database/sql to prepare the statement
-		return standard{t.conn}.Query(ctx, text, args, row)
+		return sqlRunner{t.conn}.Query(ctx, text, args, row)
 	}
 	return err
 }
@@ -80,7 +80,7 @@ func readRows(rows sqldriver.Rows, row func(scan func(...any) error) error) (err
 	}
 }
 
-func numbered(args []any) []sqldriver.NamedValue {
+func toNamedValues(args []any) []sqldriver.NamedValue {
 	values := make([]sqldriver.NamedValue, len(args))
 	for i, arg := range args {
 		values[i] = sqldriver.NamedValue{Ordinal: i + 1, Value: arg}

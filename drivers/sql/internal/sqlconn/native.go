@@ -14,7 +14,7 @@ type Native struct {
 	Stats func() sql.DBStats
 
 	// Lend returns one connection, and DiscardIdle closes the idle ones. Both are nil if the pool lends none.
-	Lend        func(context.Context) (Lent, error)
+	Lend        func(context.Context) (NativeConn, error)
 	DiscardIdle func(context.Context)
 
 	// Connector opens connections that the pool does not count. It may be nil.
@@ -28,24 +28,24 @@ type Client interface {
 	Statements() Statements
 }
 
-// Lent is a connection of a [Native] pool.
-type Lent struct {
+// NativeConn is a connection of a [Native] pool.
+type NativeConn struct {
 	Client
 
 	// Release gives the connection back. Detach makes the pool forget it at once, and Release close it.
 	Release, Detach func()
 }
 
-// lend returns a connection of the native pool. pgxpool pings a connection that has been idle, and if that one is dead,
+// acquireNativeConn returns a connection of the native pool. pgxpool pings a connection that has been idle, and if that one is dead,
 // goes on counting it for 15 s. So only half of the pool may be pinged at a time.
-func (p *Pool) lend(ctx context.Context) (Lent, error) {
+func (p *Pool) acquireNativeConn(ctx context.Context) (NativeConn, error) {
 	if p.Stats().Idle > 0 {
 		select {
-		case p.pings <- struct{}{}:
+		case p.pingSlots <- struct{}{}:
 		case <-ctx.Done():
-			return Lent{}, ctx.Err()
+			return NativeConn{}, ctx.Err()
 		}
-		defer func() { <-p.pings }()
+		defer func() { <-p.pingSlots }()
 	}
 	return p.config.Native.Lend(ctx)
 }

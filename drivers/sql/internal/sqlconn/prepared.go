@@ -14,20 +14,20 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// knownConns keeps statements prepared on each connection. A sql.Stmt does that too, but it chooses its connection
+// connCache keeps statements prepared on each connection. A sql.Stmt does that too, but it chooses its connection
 // itself, and the store could then not close one that is silent or read-only.
-type knownConns struct {
-	mu    sync.Mutex
-	byKey map[any]*knownConn // by the connection of the Go driver
-	uses  int64
-	peak  int // the most connections that the pool was seen to have
+type connCache struct {
+	mu            sync.Mutex
+	byDriverConn  map[any]*cachedConn // by the connection of the Go driver
+	useCounter    int64
+	peakOpenConns int // the most connections that the pool was seen to have
 }
 
-// knownConn is what the store keeps about a connection. Only the borrower of the connection uses prepared.
-type knownConn struct {
-	key      any
-	lastUse  int64
-	prepared map[string]driverStmt // by their text; a nil value: the Go driver needs the text
+// cachedConn is what the store keeps about a connection. Only the borrower of the connection uses prepared.
+type cachedConn struct {
+	driverConn any
+	lastUse    int64
+	prepared   map[string]driverStmt // by their text; a nil value: the Go driver needs the text
 
 	// socket ends a wait for a reply that the end of a context does not end: any wait of lib/pq, and that of MySQL's client for
 	// a COMMIT. It is nil unless the client is lib/pq, or the store has dialled the connection.
@@ -41,29 +41,29 @@ type driverStmt interface {
 	sqldriver.StmtQueryContext
 }
 
-// of returns what is known about a connection of the pool, or nil if connections of its Go driver cannot be told apart.
-func (ks *knownConns) of(conn *sql.Conn, config *Config) (k *knownConn) {
+// lookup returns what is known about a connection of the pool, or nil if connections of its Go driver cannot be told apart.
+func (cc *connCache) lookup(conn *sql.Conn, config *Config) (k *cachedConn) {
 	_ = conn.Raw(func(inner any) error {
-		ks.mu.Lock()
-		defer ks.mu.Unlock()
+		cc.mu.Lock()
+		defer cc.mu.Unlock()
 		if t := reflect.TypeOf(inner); t.Kind() != reflect.Pointer && !reflect.ValueOf(inner).Comparable() {
 			return nil
 		}
-		if k = ks.byKey[inner]; k == nil {
-			k = newKnownConn(inner, config)
+		if k = cc.byDriverConn[inner]; k == nil {
+			k = newCachedConn(inner, config)
 		}
-		ks.uses++
-		k.lastUse = ks.uses
+		cc.useCounter++
+		k.lastUse = cc.useCounter
 		return nil
 	})
 	if k != nil && len(k.prepared) == 0 {
-		ks.add(k, config.DB.Stats().OpenConnections)
+		cc.add(k, config.DB.Stats().OpenConnections)
 	}
 	return k
 }
 
-func newKnownConn(inner any, config *Config) *knownConn {
-	k := &knownConn{key: inner, prepared: map[string]driverStmt{}, socket: pqConnIn(inner)}
+func newCachedConn(inner any, config *Config) *cachedConn {
+	k := &cachedConn{driverConn: inner, prepared: map[string]driverStmt{}, socket: unwrapPQConn(inner)}
 	k.ignoresContext = k.socket != nil
 	if conn, ok := inner.(sqldriver.Conn); ok && k.socket == nil && config.Dialer != nil {
 		k.socket = config.Dialer.Sockets.Of(conn)
@@ -73,32 +73,32 @@ func newKnownConn(inner any, config *Config) *knownConn {
 
 // add adds a connection. database/sql does not tell when it closes one, so add forgets those that have been unused for
 // longest, once there are many more than the pool has ever had.
-func (ks *knownConns) add(k *knownConn, open int) {
+func (cc *connCache) add(k *cachedConn, open int) {
 	const spare = 32
 
-	ks.mu.Lock()
-	defer ks.mu.Unlock()
-	if ks.byKey == nil {
-		ks.byKey = map[any]*knownConn{}
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	if cc.byDriverConn == nil {
+		cc.byDriverConn = map[any]*cachedConn{}
 	}
-	ks.byKey[k.key] = k
-	ks.peak = max(ks.peak, open)
-	if len(ks.byKey) > 2*ks.peak+spare {
-		all := slices.Collect(maps.Values(ks.byKey))
-		delete(ks.byKey, slices.MinFunc(all, func(a, b *knownConn) int { return cmp.Compare(a.lastUse, b.lastUse) }).key)
+	cc.byDriverConn[k.driverConn] = k
+	cc.peakOpenConns = max(cc.peakOpenConns, open)
+	if len(cc.byDriverConn) > 2*cc.peakOpenConns+spare {
+		all := slices.Collect(maps.Values(cc.byDriverConn))
+		delete(cc.byDriverConn, slices.MinFunc(all, func(a, b *cachedConn) int { return cmp.Compare(a.lastUse, b.lastUse) }).driverConn)
 	}
 }
 
-func (ks *knownConns) forget(k *knownConn) {
+func (cc *connCache) forget(k *cachedConn) {
 	if k != nil {
-		ks.mu.Lock()
-		defer ks.mu.Unlock()
-		delete(ks.byKey, k.key)
+		cc.mu.Lock()
+		defer cc.mu.Unlock()
+		delete(cc.byDriverConn, k.driverConn)
 	}
 }
 
-// pqConnIn returns the connection of lib/pq that conn is or wraps, or nil.
-func pqConnIn(conn any) io.Closer {
+// unwrapPQConn returns the connection of lib/pq that conn is or wraps, or nil.
+func unwrapPQConn(conn any) io.Closer {
 	for range MaxWrappers {
 		if failure.DeclaredIn(conn, "github.com/lib/pq") {
 			closer, _ := conn.(io.Closer)
@@ -114,18 +114,18 @@ func pqConnIn(conn any) io.Closer {
 
 // prepare returns the statement with this text, and prepares it if necessary. It returns nil if the text has to be sent.
 func (c *Conn) prepare(ctx context.Context, text string) (driverStmt, error) {
-	if _, ok := c.known.prepared[text]; !ok {
-		err := c.do(ctx, alone, func(ctx context.Context) error {
-			return c.sql.Raw(func(inner any) error { return c.known.prepare(ctx, inner, text) })
+	if _, ok := c.cached.prepared[text]; !ok {
+		err := c.doRequest(ctx, kindAutocommit, func(ctx context.Context) error {
+			return c.sql.Raw(func(inner any) error { return c.cached.prepare(ctx, inner, text) })
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	return c.known.prepared[text], nil
+	return c.cached.prepared[text], nil
 }
 
-func (k *knownConn) prepare(ctx context.Context, conn any, text string) (err error) {
+func (c *cachedConn) prepare(ctx context.Context, conn any, text string) (err error) {
 	var st sqldriver.Stmt
 	switch conn := conn.(type) {
 	case sqldriver.ConnPrepareContext:
@@ -138,7 +138,7 @@ func (k *knownConn) prepare(ctx context.Context, conn any, text string) (err err
 	}
 
 	usable, ok := st.(driverStmt)
-	k.prepared[text] = usable
+	c.prepared[text] = usable
 	if !ok {
 		return st.Close()
 	}

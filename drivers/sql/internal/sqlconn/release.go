@@ -11,17 +11,17 @@ import (
 )
 
 // Discard makes Release close the connection.
-func (c *Conn) Discard() { c.unfit.Store(true) }
+func (c *Conn) Discard() { c.discarded.Store(true) }
 
 // Discarded reports whether Release will close the connection.
-func (c *Conn) Discarded() bool { return c.unfit.Load() }
+func (c *Conn) Discarded() bool { return c.discarded.Load() }
 
-// closeTime is how long a client may take to close a connection. After that, its slot is free without it.
-const closeTime = 250 * time.Millisecond
+// slotReleaseDelay is how long a client may take to close a connection. After that, its slot is free without it.
+const slotReleaseDelay = 250 * time.Millisecond
 
-// hangUp gives up the connection. Its request returns cause. Only pgx then asks the server to stop the statement.
-func (c *Conn) hangUp(cause error) {
-	c.giveUp(cause, func() {
+// abort gives up the connection. Its request returns cause. Only pgx then asks the server to stop the statement.
+func (c *Conn) abort(cause error) {
+	c.abortWith(cause, func() {
 		if socket := c.socket(); socket != nil {
 			go socket.Close()
 		} else {
@@ -30,9 +30,9 @@ func (c *Conn) hangUp(cause error) {
 	})
 }
 
-// interrupt gives up the connection, and asks the server to stop its statement.
-func (c *Conn) interrupt() {
-	c.giveUp(errAbandoned, func() {
+// abortAndCancelQuery gives up the connection, and asks the server to stop its statement.
+func (c *Conn) abortAndCancelQuery() {
+	c.abortWith(errAbandoned, func() {
 		c.cancel()
 		if socket := c.socket(); socket != nil { // lib/pq sends no cancel request once its socket is closed
 			time.AfterFunc(wait.Silence/2, func() { _ = socket.Close() })
@@ -40,39 +40,39 @@ func (c *Conn) interrupt() {
 	})
 }
 
-func (c *Conn) giveUp(cause error, end func()) {
-	c.hangOnce.Do(func() {
+func (c *Conn) abortWith(cause error, closeConn func()) {
+	c.abortOnce.Do(func() {
 		c.Discard()
-		c.cause = cause
-		close(c.hungUp)
-		time.AfterFunc(closeTime, c.freeSlot)
-		end()
+		c.abortErr = cause
+		close(c.aborted)
+		time.AfterFunc(slotReleaseDelay, c.freeSlot)
+		closeConn()
 	})
 }
 
 // freeSlot lets the next request into the pool, unless that has happened.
 func (c *Conn) freeSlot() {
 	if c.hasSlot.Swap(false) {
-		c.pool.queue.leave()
+		c.pool.queue.releaseSlot()
 	}
 }
 
 // socket returns what closes the connection while a request is waiting on it, or nil if only the end of a context does that.
 func (c *Conn) socket() io.Closer {
-	if b := c.ready.Load(); b != nil && b.known != nil {
-		return b.known.socket
+	if b := c.published.Load(); b != nil && b.cached != nil {
+		return b.cached.socket
 	}
 	return nil
 }
 
 // Release gives the connection back to the pool, or closes it. It does not wait for an abandoned request.
 func (c *Conn) Release() {
-	if r := c.abandoned; r != nil {
-		go c.closeAfter(r)
+	if r := c.abandonedRequest; r != nil {
+		go c.closeAfterRequest(r)
 		return
 	}
-	if c.readOnly {
-		c.pool.leaveReadOnly(context.WithoutCancel(c.ctx))
+	if c.sawReadOnlyError {
+		c.pool.discardIdleAfterReadOnly(context.WithoutCancel(c.ctx))
 	}
 	c.close()
 }
@@ -80,30 +80,30 @@ func (c *Conn) Release() {
 // StuckRemedy says how to free a connection that its client does not give up.
 const StuckRemedy = "Set readTimeout in the DSN of MySQL, or connect_timeout in that of PostgreSQL."
 
-// closeAfter closes the connection when its abandoned request has returned.
-func (c *Conn) closeAfter(r *request) {
+// closeAfterRequest closes the connection when its abandoned request has returned.
+func (c *Conn) closeAfterRequest(r *request) {
 	select {
 	case <-r.done:
-	case <-c.hungUp:
-		c.pool.awaitClient(r.done)
+	case <-c.aborted:
+		c.pool.awaitAbortedRequest(r.done)
 	}
 
-	if r.err != nil || !r.kind.connects() && r.kind != alone { // the state of the session is not known
+	if r.err != nil || !r.kind.acquiresConn() && r.kind != kindAutocommit { // the state of the session is not known
 		c.Discard()
 	}
-	if r.panicked != nil && c.sql != nil { // database/sql may still hold a lock of the connection
+	if r.panicValue != nil && c.sql != nil { // database/sql may still hold a lock of the connection
 		c.Discard()
 		c.freeSlot()
-		closeInner(c.sql.Conn)
+		closeDriverConn(c.sql.Conn)
 	}
 	c.close()
 }
 
-// awaitClient waits until the client has returned from a request whose connection was given up.
-func (p *Pool) awaitClient(returned <-chan struct{}) {
+// awaitAbortedRequest waits until the client has returned from a request whose connection was given up.
+func (p *Pool) awaitAbortedRequest(returned <-chan struct{}) {
 	if p.watchdog != nil && !wait.For(context.Background(), returned, wait.Silence) {
-		p.stuck.Add(1)
-		defer p.stuck.Add(-1)
+		p.stuckConns.Add(1)
+		defer p.stuckConns.Add(-1)
 		p.config.Log.Logger().Warn("idemsql: the Go driver has not closed a connection that went silent, and the pool still counts it. " +
 			StuckRemedy)
 	}
@@ -115,20 +115,20 @@ func (c *Conn) close() {
 	defer c.cancel()
 
 	if c.Discarded() {
-		c.closeUnfit()
+		c.closeDiscarded()
 	}
 	switch {
 	case c.sql != nil:
 		_ = c.sql.Close()
-	case c.lent.Release != nil:
-		c.lent.Release()
+	case c.nativeConn.Release != nil:
+		c.nativeConn.Release()
 	}
 }
 
-// closeUnfit closes the connection without waiting for the server.
-func (c *Conn) closeUnfit() {
-	if c.lent.Detach != nil {
-		c.lent.Detach()
+// closeDiscarded closes the connection without waiting for the server.
+func (c *Conn) closeDiscarded() {
+	if c.nativeConn.Detach != nil {
+		c.nativeConn.Detach()
 		return
 	}
 	if socket := c.socket(); socket != nil {
@@ -140,20 +140,20 @@ func (c *Conn) closeUnfit() {
 		_ = c.tx.Rollback(c.ctx) // database/sql keeps the connection until its transaction has ended
 	}
 	if c.sql != nil {
-		c.pool.known.forget(c.known)
-		discard(c.sql.Conn)
+		c.pool.connCache.forget(c.cached)
+		discardConn(c.sql.Conn)
 	}
 }
 
 // CloseAfterPanic closes a connection on which the client has panicked. database/sql may still hold a lock of it, for which
 // Close would wait for ever.
 func CloseAfterPanic(conn *sql.Conn) {
-	closeInner(conn)
-	go discard(conn)
+	closeDriverConn(conn)
+	go discardConn(conn)
 }
 
-// closeInner closes the connection of the Go driver, and leaves conn open.
-func closeInner(conn *sql.Conn) {
+// closeDriverConn closes the connection of the Go driver, and leaves conn open.
+func closeDriverConn(conn *sql.Conn) {
 	_ = conn.Raw(func(inner any) error {
 		if closer, ok := inner.(io.Closer); ok {
 			_ = closer.Close()
@@ -162,7 +162,7 @@ func closeInner(conn *sql.Conn) {
 	})
 }
 
-// discard closes a connection, so that the pool does not use it again.
-func discard(conn *sql.Conn) {
+// discardConn closes a connection, so that the pool does not use it again.
+func discardConn(conn *sql.Conn) {
 	_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
 }

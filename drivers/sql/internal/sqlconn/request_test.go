@@ -8,27 +8,27 @@ import (
 func TestStatementIsStoppedOnlyIfThatEndsNoWaitForAStandby(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	waiting := Session{MayBeOurs: true, Stoppable: true, Age: time.Second, seen: now}
-	working := Session{MayBeOurs: true, Age: time.Second, seen: now}
-	hiddenWaiting := Session{Hidden: "1/1", Stoppable: true}
-	hiddenWorking := Session{Hidden: "2/1"}
+	waiting := Session{MayBeOurs: true, SafeToCancel: true, Age: time.Second, sampledAt: now}
+	working := Session{MayBeOurs: true, Age: time.Second, sampledAt: now}
+	hiddenWaiting := Session{HiddenTxID: "1/1", SafeToCancel: true}
+	hiddenWorking := Session{HiddenTxID: "2/1"}
 
 	for name, c := range map[string]struct {
-		answer answer
+		answer sessionReport
 		want   bool // for a statement that can commit
 	}{
-		"a sign of life":                    {answer{}, false},
-		"a lock wait":                       {answer{sessions: []Session{waiting}}, true},
-		"a lock wait, without the standby":  {answer{sessions: []Session{waiting}, lacksStandby: true}, false},
-		"a lock wait, and work":             {answer{sessions: []Session{waiting, working}}, false},
-		"a hidden lock wait":                {answer{sessions: []Session{hiddenWaiting, hiddenWaiting}}, true},
-		"a hidden lock wait, seen once":     {answer{sessions: []Session{hiddenWaiting}}, false},
-		"a hidden lock wait, and new work":  {answer{sessions: []Session{hiddenWaiting, hiddenWaiting, hiddenWorking}}, false},
-		"a lock wait, and long hidden work": {answer{sessions: []Session{waiting, hiddenWorking, hiddenWorking}}, false},
+		"a sign of life":                    {sessionReport{}, false},
+		"a lock wait":                       {sessionReport{sessions: []Session{waiting}}, true},
+		"a lock wait, without the standby":  {sessionReport{sessions: []Session{waiting}, lacksStandby: true}, false},
+		"a lock wait, and work":             {sessionReport{sessions: []Session{waiting, working}}, false},
+		"a hidden lock wait":                {sessionReport{sessions: []Session{hiddenWaiting, hiddenWaiting}}, true},
+		"a hidden lock wait, seen once":     {sessionReport{sessions: []Session{hiddenWaiting}}, false},
+		"a hidden lock wait, and new work":  {sessionReport{sessions: []Session{hiddenWaiting, hiddenWaiting, hiddenWorking}}, false},
+		"a lock wait, and long hidden work": {sessionReport{sessions: []Session{waiting, hiddenWorking, hiddenWorking}}, false},
 	} {
-		for kind, want := range map[requestKind]bool{alone: c.want, committing: c.want, beginning: true, inSession: true} {
-			r := &request{kind: kind, since: now.Add(-time.Second)}
-			if got := r.mayStop(&c.answer); got != want {
+		for kind, want := range map[requestKind]bool{kindAutocommit: c.want, kindCommit: c.want, kindBegin: true, kindInSession: true} {
+			r := &request{kind: kind, startedAt: now.Add(-time.Second)}
+			if got := r.isSafeToCancel(&c.answer); got != want {
 				t.Errorf("%s, request of kind %d: got %v, want %v", name, kind, got, want)
 			}
 		}

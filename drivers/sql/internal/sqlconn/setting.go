@@ -25,12 +25,12 @@ func (s *Setting) Stop(ctx context.Context, conn *sql.Conn) {
 		return
 	}
 	if _, err := conn.ExecContext(ctx, s.Off); err != nil {
-		discard(conn)
+		discardConn(conn)
 	}
 }
 
-// Change is [Setting.Start] for a borrowed connection. If it fails, it releases the connection.
-func (c *Conn) Change(ctx context.Context, s *Setting) error {
+// ApplySetting is [Setting.Start] for a borrowed connection. If it fails, it releases the connection.
+func (c *Conn) ApplySetting(ctx context.Context, s *Setting) error {
 	if s == nil {
 		return nil
 	}
@@ -47,8 +47,8 @@ func (c *Conn) Change(ctx context.Context, s *Setting) error {
 	return err
 }
 
-// Restore undoes Change, and releases the connection.
-func (c *Conn) Restore(ctx context.Context, s *Setting) {
+// RestoreAndRelease undoes Change, and releases the connection.
+func (c *Conn) RestoreAndRelease(ctx context.Context, s *Setting) {
 	defer c.Release()
 	if s == nil || c.Discarded() {
 		return

@@ -28,33 +28,33 @@ type Tx interface {
 // Statements returns what runs statements on c, outside a transaction. prepared allows it to prepare them.
 func (c *Conn) Statements(prepared bool) Statements {
 	config := &c.pool.config
-	w := &watched{conn: c, kind: alone}
-	switch native := c.native(); {
+	w := &watchedStatements{conn: c, kind: kindAutocommit}
+	switch native := c.nativeClient(); {
 	case native != nil && native.Statements() != nil:
 		w.client = native.Statements()
 	case prepared && config.Pgx:
-		w.client = textOn{c.sql.Conn}
+		w.client = pgxTextRunner{c.sql.Conn}
 	default:
-		w.client = standard{c.sql}
-		w.prepared = prepared && c.known != nil && !config.Unprepared
+		w.client = sqlRunner{c.sql}
+		w.usePrepared = prepared && c.cached != nil && !config.Unprepared
 	}
 	return w
 }
 
 // InTransaction returns what runs the statements of tx as requests of c. tx belongs to the transaction of c.
 func (c *Conn) InTransaction(tx Statements) Statements {
-	return &watched{conn: c, kind: inSession, client: tx}
+	return &watchedStatements{conn: c, kind: kindInSession, client: tx}
 }
 
-// watched sends statements as requests of a connection.
-type watched struct {
-	conn     *Conn
-	kind     requestKind
-	client   Statements
-	prepared bool // the texts are prepared on conn
+// watchedStatements sends statements as requests of a connection.
+type watchedStatements struct {
+	conn        *Conn
+	kind        requestKind
+	client      Statements
+	usePrepared bool // the texts are prepared on conn
 }
 
-func (w *watched) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+func (w *watchedStatements) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
 	var res sql.Result
 	err := w.send(ctx, text, func(ctx context.Context, client Statements) (err error) {
 		res, err = client.Exec(ctx, text, args...)
@@ -66,7 +66,7 @@ func (w *watched) Exec(ctx context.Context, text string, args ...any) (sql.Resul
 	return res, nil
 }
 
-func (w *watched) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+func (w *watchedStatements) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
 	var mu sync.Mutex
 	returned := false
 	defer func() {
@@ -88,20 +88,20 @@ func (w *watched) Query(ctx context.Context, text string, args []any, row func(s
 }
 
 // send calls f with a client that is ready for the text, and with the context for that client.
-func (w *watched) send(ctx context.Context, text string, f func(context.Context, Statements) error) error {
+func (w *watchedStatements) send(ctx context.Context, text string, f func(context.Context, Statements) error) error {
 	c, client := w.conn, w.client
-	if w.prepared {
+	if w.usePrepared {
 		st, err := c.prepare(ctx, text)
 		if err != nil {
 			return err
 		}
 		if st != nil {
-			client = preparedOn{conn: c.sql.Conn, stmt: st}
+			client = preparedStmtRunner{conn: c.sql.Conn, stmt: st}
 		}
 	}
 
-	err := c.do(ctx, w.kind, func(ctx context.Context) error { return f(ctx, client) })
-	if err == nil && !c.asking {
+	err := c.doRequest(ctx, w.kind, func(ctx context.Context) error { return f(ctx, client) })
+	if err == nil && !c.forSessionCheck {
 		c.pool.config.Place.Answered()
 	}
 	return err
@@ -117,7 +117,7 @@ func (t StandardTx) Exec(ctx context.Context, text string, args ...any) (sql.Res
 
 // Query implements [Statements].
 func (t StandardTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
-	return standard{t.Tx}.Query(ctx, text, args, row)
+	return sqlRunner{t.Tx}.Query(ctx, text, args, row)
 }
 
 // Commit implements [Tx].
@@ -126,20 +126,20 @@ func (t StandardTx) Commit(context.Context) error { return t.Tx.Commit() }
 // Rollback implements [Tx].
 func (t StandardTx) Rollback(context.Context) error { return t.Tx.Rollback() }
 
-// standard sends the texts of statements to a connection or a transaction of database/sql.
-type standard struct {
-	to interface {
+// sqlRunner sends the texts of statements to a connection or a transaction of database/sql.
+type sqlRunner struct {
+	connOrTx interface {
 		QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 		ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	}
 }
 
-func (s standard) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
-	return s.to.ExecContext(ctx, text, args...)
+func (s sqlRunner) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
+	return s.connOrTx.ExecContext(ctx, text, args...)
 }
 
-func (s standard) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
-	rows, err := s.to.QueryContext(ctx, text, args...)
+func (s sqlRunner) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
+	rows, err := s.connOrTx.QueryContext(ctx, text, args...)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ type Stmt struct {
 // Exec implements [Statements].
 func (s Stmt) Exec(ctx context.Context, _ string, args ...any) (sql.Result, error) {
 	ctx = s.Place.Observe(ctx)
-	res, err := s.bound(ctx).ExecContext(ctx, args...)
+	res, err := s.stmtForTx(ctx).ExecContext(ctx, args...)
 	if err == nil {
 		s.Place.Answered()
 	}
@@ -166,7 +166,7 @@ func (s Stmt) Exec(ctx context.Context, _ string, args ...any) (sql.Result, erro
 // Query implements [Statements].
 func (s Stmt) Query(ctx context.Context, _ string, args []any, row func(scan func(...any) error) error) error {
 	ctx = s.Place.Observe(ctx)
-	rows, err := s.bound(ctx).QueryContext(ctx, args...)
+	rows, err := s.stmtForTx(ctx).QueryContext(ctx, args...)
 	if err == nil {
 		err = eachRow(rows, row)
 	}
@@ -176,7 +176,7 @@ func (s Stmt) Query(ctx context.Context, _ string, args []any, row func(scan fun
 	return err
 }
 
-func (s Stmt) bound(ctx context.Context) *sql.Stmt {
+func (s Stmt) stmtForTx(ctx context.Context) *sql.Stmt {
 	if s.Tx != nil {
 		return s.Tx.StmtContext(ctx, s.Stmt) // it is closed with the transaction
 	}

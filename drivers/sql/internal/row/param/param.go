@@ -38,7 +38,7 @@ const (
 
 	Lock // see dialect.Dialect.LockOf; nil: the key is not locked
 	Idle // how long the transaction may be idle, in ms as a text; nil: the limit is not changed
-	Mark // see sqlconn.Conn.NewMark; nil: the transaction belongs to the caller
+	Mark // see sqlconn.Conn.NewTxLockID; nil: the transaction belongs to the caller
 	Limit
 	Cut    // how many bytes of an outcome {head} returns
 	Before // the ID at which a range ends
