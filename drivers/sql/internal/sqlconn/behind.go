@@ -5,18 +5,18 @@ import (
 	"reflect"
 )
 
-// underlyingPgxPool is the pgxpool.Pool behind a sql.DB that stdlib.OpenDBFromPool has made. The connector of such a sql.DB only
-// borrows from that pool, so a question would wait for the dead connections that it is about. This package must not import pgx.
+// underlyingPgxPool is the pgxpool.Pool behind a sql.DB that stdlib.OpenDBFromPool has made. The connector of that sql.DB only
+// borrows from the pool, so a session check would wait for the very connections that hang. This package must not import pgx.
 type underlyingPgxPool struct {
 	pool      reflect.Value
 	connector sqldriver.Connector // opens connections as the pool does, but outside it
 }
 
-// findUnderlyingPgxPool returns the pool from which a connector of pgx borrows. It returns nil if there is none, or if pgx has changed.
-// A test fails then.
+// findUnderlyingPgxPool returns the pool from which a pgx connector borrows. It returns nil if the connector has no pool, or if the
+// private fields of pgx have changed, which a test detects.
 func findUnderlyingPgxPool(connector sqldriver.Connector) (underlying *underlyingPgxPool) {
 	defer func() {
-		if recover() != nil { // that is how reflect reports a missing field or method, and another type
+		if recover() != nil { // reflect panics if a field or method is missing, or has another type
 			underlying = nil
 		}
 	}()
@@ -32,7 +32,7 @@ func findUnderlyingPgxPool(connector sqldriver.Connector) (underlying *underlyin
 		return nil
 	}
 	underlying = &underlyingPgxPool{pool: reflect.ValueOf(field.Interface())}
-	field.SetZero() // the copy then dials
+	field.SetZero() // without a pool, the copied connector dials new connections
 
 	config := underlying.pool.MethodByName("Config").Call(nil)[0].Elem()
 	copied.FieldByName("ConnConfig").Set(config.FieldByName("ConnConfig").Elem())
@@ -63,7 +63,7 @@ func (b *underlyingPgxPool) stat() pgxPoolStat {
 	return stat
 }
 
-// exhausted reports whether there is such a pool, and all its connections are in use.
+// exhausted reports whether all connections of the pool are in use. It returns false if b is nil.
 func (b *underlyingPgxPool) exhausted() bool {
 	if b == nil {
 		return false

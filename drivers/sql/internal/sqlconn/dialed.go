@@ -15,14 +15,14 @@ type Dialer struct {
 	Connector sqldriver.Connector // opens connections that no pool counts
 }
 
-// watchSockets has the watchdog ask about each socket of a store that waits for long, whoever has sent its statement.
+// watchSockets reports each socket of d that waits too long for a reply to the watchdog, even if the user sent the statement.
 func (w *watchdog) watchSockets(d *Dialer) {
 	d.Sockets.Watch(d.AskAfter, func(silent *sockets.Wait) {
 		w.addStalled(context.Background(), &socketWait{Wait: silent, dialer: d})
 	})
 }
 
-// socketWait is the [stalledWait] for a socket. Its statement may be any, so neither text nor age tells which one it is.
+// socketWait is the [stalledWait] of a socket. Its statement is unknown, so it cannot be matched to a session by text or age.
 type socketWait struct {
 	*sockets.Wait
 
@@ -35,7 +35,7 @@ func (s *socketWait) isConnDead(report *sessionReport) bool {
 	switch {
 	case report.startedAt.Before(s.Since()):
 		return false
-	case report.err != nil: // a refusal counts as something that the server has said
+	case report.err != nil: // the check failed; an error from the server counts as traffic in SilentFor
 		return min(time.Since(s.Since()), s.dialer.Sockets.SilentFor()) >= s.dialer.Timeout
 	}
 	return len(report.activeSessions(func(running Session) bool { return running.SameUser })) == 0

@@ -13,7 +13,7 @@ import (
 // The types of this file give statements to the Go driver directly. database/sql would start a goroutine for each query, to
 // watch a context that the driver watches too.
 
-// preparedStmtRunner runs a prepared statement on its connection. It ignores the text that it gets.
+// preparedStmtRunner runs one prepared statement on its connection. Its methods ignore their text argument.
 type preparedStmtRunner struct {
 	conn *sql.Conn
 	stmt driverStmt

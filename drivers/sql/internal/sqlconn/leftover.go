@@ -12,12 +12,12 @@ import (
 )
 
 // If the connection of a transaction dies silently, the server keeps the transaction and the lock on its key, for
-// minutes or hours. So each transaction of the store also locks a random number, its mark. By that, another connection
-// finds the session and ends it. A session that is running a statement is left alone, because it may be committing.
+// minutes or hours. So each transaction of the store also locks a random number, its lock ID. Another connection uses that ID to
+// find the orphaned session and kill it. A session that is running a statement is left alone, because it may be committing.
 
 const (
-	orphanKillWait    = 2 * time.Second  // how long a call waits for the end of its transaction
-	orphanKillTimeout = 15 * time.Minute // how long the store tries in the background
+	orphanKillWait    = 2 * time.Second  // how long a call waits for its orphaned transaction to be killed
+	orphanKillTimeout = 15 * time.Minute // how long the store keeps trying in the background
 )
 
 var orphanKillBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: wait.Silence}
@@ -28,8 +28,8 @@ func (c *Conn) NewTxLockID() int64 {
 	return c.txLockID
 }
 
-// KillOrphanedTx ends the transaction of c on the server, in the background, if it has a mark. Call it after Release has
-// closed the connection. If the server is known to answer, KillOrphanedTx waits a moment, because the next try needs the key.
+// KillOrphanedTx kills the transaction of c on the server, in the background, if it has a lock ID. Call it after Release has closed
+// the connection. If the server is known to be reachable, KillOrphanedTx waits briefly, because the retry needs the key.
 func (c *Conn) KillOrphanedTx() {
 	if c.txLockID == 0 {
 		return
@@ -56,13 +56,13 @@ func (c *Conn) KillOrphanedTx() {
 	}
 }
 
-// isNetworkError reports whether err comes from the network, and not from a refusal or a closed pool.
+// isNetworkError reports whether err comes from the network, and not from the server or a closed pool.
 func (p *Pool) isNetworkError(err error) bool {
 	_, network := errs.As[net.Error](err)
 	return err != nil && (network || p.config.Lost(err) || errors.Is(err, ErrTooLong))
 }
 
-// killIdleSession ends the session that has the mark, if it is idle. found reports whether there was such a session.
+// killIdleSession kills the session that holds txLockID, if it is idle. found reports whether any session held the lock.
 func (p *Pool) killIdleSession(ctx context.Context, txLockID int64) (found bool, err error) {
 	c, err := p.Borrow(ctx)
 	if err != nil {

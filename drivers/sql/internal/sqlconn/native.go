@@ -8,12 +8,12 @@ import (
 
 // Native is a pool of a client other than database/sql.
 type Native struct {
-	// Pool leaves the choice of the connection to the client. Its Statements may be nil: those outside transactions then go
-	// through database/sql.
+	// Pool runs each request on a connection that the client chooses. If its Statements returns nil, statements outside transactions
+	// go through database/sql.
 	Pool  Client
 	Stats func() sql.DBStats
 
-	// Lend returns one connection, and DiscardIdle closes the idle ones. Both are nil if the pool lends none.
+	// Lend acquires one connection, and DiscardIdle closes the idle ones. Both are nil if the pool does not hand out connections.
 	Lend        func(context.Context) (NativeConn, error)
 	DiscardIdle func(context.Context)
 
@@ -24,7 +24,7 @@ type Native struct {
 // Client is a pool or a connection of a native client.
 type Client interface {
 	Begin(ctx context.Context, o *sql.TxOptions) (Tx, error)
-	// Statements returns what runs statements outside transactions.
+	// Statements returns the runner for statements outside transactions.
 	Statements() Statements
 }
 
@@ -32,12 +32,12 @@ type Client interface {
 type NativeConn struct {
 	Client
 
-	// Release gives the connection back. Detach makes the pool forget it at once, and Release close it.
+	// Release returns the connection to the pool. Detach removes it from the pool at once, so that Release closes it.
 	Release, Detach func()
 }
 
-// acquireNativeConn returns a connection of the native pool. pgxpool pings a connection that has been idle, and if that one is dead,
-// goes on counting it for 15 s. So only half of the pool may be pinged at a time.
+// acquireNativeConn returns a connection of the native pool. pgxpool pings a connection that has been idle, and keeps counting a
+// dead one for 15 s. So only half of the pool may be pinged at a time.
 func (p *Pool) acquireNativeConn(ctx context.Context) (NativeConn, error) {
 	if p.Stats().Idle > 0 {
 		select {

@@ -15,22 +15,22 @@ import (
 )
 
 // connCache keeps statements prepared on each connection. A sql.Stmt does that too, but it chooses its connection
-// itself, and the store could then not close one that is silent or read-only.
+// itself, and the store could then not close a connection that hangs or is read-only.
 type connCache struct {
 	mu            sync.Mutex
 	byDriverConn  map[any]*cachedConn // by the connection of the Go driver
-	useCounter    int64
-	peakOpenConns int // the most connections that the pool was seen to have
+	useCounter    int64               // counts lookups, as the clock for lastUse
+	peakOpenConns int                 // the most connections that the pool was seen to have
 }
 
-// cachedConn is what the store keeps about a connection. Only the borrower of the connection uses prepared.
+// cachedConn holds the prepared statements and the socket of one connection. Only the connection's borrower uses prepared.
 type cachedConn struct {
 	driverConn any
 	lastUse    int64
-	prepared   map[string]driverStmt // by their text; a nil value: the Go driver needs the text
+	prepared   map[string]driverStmt // by SQL text; a nil value means that the text has to be sent
 
-	// socket ends a wait for a reply that the end of a context does not end: any wait of lib/pq, and that of MySQL's client for
-	// a COMMIT. It is nil unless the client is lib/pq, or the store has dialled the connection.
+	// socket is closed to interrupt a wait that ignores its context: any wait of lib/pq, and the MySQL client's wait for a COMMIT. It
+	// is nil unless the client is lib/pq, or the store has dialled the connection.
 	socket         io.Closer
 	ignoresContext bool // the client is lib/pq
 }
@@ -41,7 +41,8 @@ type driverStmt interface {
 	sqldriver.StmtQueryContext
 }
 
-// lookup returns what is known about a connection of the pool, or nil if connections of its Go driver cannot be told apart.
+// lookup returns the cache entry of conn, and creates it if necessary. It returns nil if the Go driver's connections are not
+// comparable.
 func (cc *connCache) lookup(conn *sql.Conn, config *Config) (k *cachedConn) {
 	_ = conn.Raw(func(inner any) error {
 		cc.mu.Lock()
@@ -71,8 +72,8 @@ func newCachedConn(inner any, config *Config) *cachedConn {
 	return k
 }
 
-// add adds a connection. database/sql does not tell when it closes one, so add forgets those that have been unused for
-// longest, once there are many more than the pool has ever had.
+// add caches a connection. database/sql does not report when it closes a connection, so add evicts the least recently used entry
+// once the cache is much larger than the pool has ever been.
 func (cc *connCache) add(k *cachedConn, open int) {
 	const spare = 32
 

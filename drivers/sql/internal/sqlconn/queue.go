@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// slotQueue lets no more requests into a pool than it has connections. The others wait for a slot, in the order of their
-// arrival. Batches have a line of their own, which gets every other slot, because many callers wait for each of them.
+// slotQueue admits no more requests to a pool than it has connections. The others wait for a slot, in the order of their arrival.
+// Batches wait in a separate list, which gets every second slot, because many callers wait for each batch.
 //
 // database/sql opens the connections for its own waiters in one goroutine and without a time limit, so a single
 // handshake that gets no answer would block them all for ever.
@@ -16,11 +16,11 @@ type slotQueue struct {
 
 	mu           sync.Mutex
 	slotsInUse   int
-	waiters      [2]list.List // of chan struct{}, which is closed when its waiter has a slot
-	nextPriority priority     // the line that gets the next slot, unless it is empty
+	waiters      [2]list.List // by priority; each element is a chan struct{} that is closed to grant a slot
+	nextPriority priority     // the list that gets the next slot, unless it is empty
 }
 
-// priority is the index of a line of waiters.
+// priority selects the list in which a request waits for a slot.
 type priority uint8
 
 const (

@@ -16,10 +16,10 @@ func (c *Conn) Discard() { c.discarded.Store(true) }
 // Discarded reports whether Release will close the connection.
 func (c *Conn) Discarded() bool { return c.discarded.Load() }
 
-// slotReleaseDelay is how long a client may take to close a connection. After that, its slot is free without it.
+// slotReleaseDelay is how long a client may take to close an aborted connection. After that, the slot is released anyway.
 const slotReleaseDelay = 250 * time.Millisecond
 
-// abort gives up the connection. Its request returns cause. Only pgx then asks the server to stop the statement.
+// abort closes the connection, and makes its pending request return cause. Only pgx also asks the server to cancel the statement.
 func (c *Conn) abort(cause error) {
 	c.abortWith(cause, func() {
 		if socket := c.socket(); socket != nil {
@@ -30,7 +30,7 @@ func (c *Conn) abort(cause error) {
 	})
 }
 
-// abortAndCancelQuery gives up the connection, and asks the server to stop its statement.
+// abortAndCancelQuery closes the connection, and asks the server to cancel its statement.
 func (c *Conn) abortAndCancelQuery() {
 	c.abortWith(errAbandoned, func() {
 		c.cancel()
@@ -50,14 +50,14 @@ func (c *Conn) abortWith(cause error, closeConn func()) {
 	})
 }
 
-// freeSlot lets the next request into the pool, unless that has happened.
+// freeSlot releases the connection's slot in the pool's queue. Further calls do nothing.
 func (c *Conn) freeSlot() {
 	if c.hasSlot.Swap(false) {
 		c.pool.queue.releaseSlot()
 	}
 }
 
-// socket returns what closes the connection while a request is waiting on it, or nil if only the end of a context does that.
+// socket returns the closer that interrupts a pending request, or nil if only cancelling the context can interrupt it.
 func (c *Conn) socket() io.Closer {
 	if b := c.published.Load(); b != nil && b.cached != nil {
 		return b.cached.socket
@@ -77,7 +77,7 @@ func (c *Conn) Release() {
 	c.close()
 }
 
-// StuckRemedy says how to free a connection that its client does not give up.
+// StuckRemedy tells the user how to make the client close a connection that hangs.
 const StuckRemedy = "Set readTimeout in the DSN of MySQL, or connect_timeout in that of PostgreSQL."
 
 // closeAfterRequest closes the connection when its abandoned request has returned.
@@ -99,7 +99,7 @@ func (c *Conn) closeAfterRequest(r *request) {
 	c.close()
 }
 
-// awaitAbortedRequest waits until the client has returned from a request whose connection was given up.
+// awaitAbortedRequest waits until the client returns from a request on an aborted connection, and warns if that takes long.
 func (p *Pool) awaitAbortedRequest(returned <-chan struct{}) {
 	if p.watchdog != nil && !wait.For(context.Background(), returned, wait.Silence) {
 		p.stuckConns.Add(1)

@@ -5,26 +5,26 @@ import (
 	"time"
 )
 
-// Server asks a kind of database server about its sessions. Its dialect implements it.
+// Server lists and kills the sessions of a database server. Each dialect with a server implements it.
 type Server interface {
-	// Sessions returns the other sessions that may be running a statement, and those that may have a mark.
+	// Sessions returns the other sessions that may be running a statement, or may hold a lock ID.
 	Sessions(ctx context.Context, c *Conn, table string) (all []Session, lacksStandby bool, err error)
-	// Requirements says what Sessions needs to work, as advice to the administrator.
+	// Requirements says which privileges and settings Sessions needs, as advice to the administrator.
 	Requirements() string
-	// KillIdleSession ends the session that has the mark, if it is idle; see leftover.go. found reports whether there was one.
+	// KillIdleSession kills the session that holds txLockID, if it is idle; see orphan.go. found reports whether any session held it.
 	KillIdleSession(ctx context.Context, c *Conn, txLockID int64) (found bool, err error)
 }
 
-// Session is a session of the server, as one look has found it.
+// Session is a session of the server, as seen in one sample.
 type Session struct {
 	SameUser  bool
 	Idle      bool
-	TxLockIDs []int64 // see leftover.go; may contain other numbers
+	TxLockIDs []int64 // the numbers that the session has locked, which may include the user's; see orphan.go
 
-	SafeToCancel bool // stopping it cannot show a commit that a standby lacks
+	SafeToCancel bool // cancelling the statement cannot expose a commit that a standby lacks
 
-	// HiddenTxID identifies a transaction that uses the table, and writes or waits for a lock, if the server does not show the
-	// statement of its session. Such a session lacks the fields below.
+	// HiddenTxID is set if the server hides the session's statement, and its transaction uses the table and writes or waits for a
+	// lock. It identifies that transaction. A hidden session lacks the fields below.
 	HiddenTxID string
 
 	Age, TransactionAge time.Duration

@@ -47,7 +47,7 @@ func (c *Conn) ApplySetting(ctx context.Context, s *Setting) error {
 	return err
 }
 
-// RestoreAndRelease undoes Change, and releases the connection.
+// RestoreAndRelease undoes ApplySetting, and releases the connection.
 func (c *Conn) RestoreAndRelease(ctx context.Context, s *Setting) {
 	defer c.Release()
 	if s == nil || c.Discarded() {

@@ -14,7 +14,7 @@ import (
 type Statements interface {
 	// Exec runs a statement that returns no rows.
 	Exec(ctx context.Context, text string, args ...any) (sql.Result, error)
-	// Query calls row for each row that the statement returns, but never after it has returned itself.
+	// Query calls row for each row that the statement returns. It never calls row after Query has returned.
 	Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error
 }
 
@@ -25,7 +25,7 @@ type Tx interface {
 	Rollback(ctx context.Context) error
 }
 
-// Statements returns what runs statements on c, outside a transaction. prepared allows it to prepare them.
+// Statements returns a runner for statements on c, outside a transaction. If prepared is true, the runner may prepare them.
 func (c *Conn) Statements(prepared bool) Statements {
 	config := &c.pool.config
 	w := &watchedStatements{conn: c, kind: kindAutocommit}
@@ -41,17 +41,17 @@ func (c *Conn) Statements(prepared bool) Statements {
 	return w
 }
 
-// InTransaction returns what runs the statements of tx as requests of c. tx belongs to the transaction of c.
+// InTransaction wraps tx so that the watchdog watches its statements. tx must belong to the transaction of c.
 func (c *Conn) InTransaction(tx Statements) Statements {
 	return &watchedStatements{conn: c, kind: kindInSession, client: tx}
 }
 
-// watchedStatements sends statements as requests of a connection.
+// watchedStatements sends each statement as a request of conn, so that the watchdog notices if it hangs.
 type watchedStatements struct {
 	conn        *Conn
 	kind        requestKind
 	client      Statements
-	usePrepared bool // the texts are prepared on conn
+	usePrepared bool // prepare the statements on conn, and reuse them
 }
 
 func (w *watchedStatements) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
@@ -87,7 +87,7 @@ func (w *watchedStatements) Query(ctx context.Context, text string, args []any, 
 	})
 }
 
-// send calls f with a client that is ready for the text, and with the context for that client.
+// send prepares text if necessary, and calls f as a request of the connection, with the client that runs text.
 func (w *watchedStatements) send(ctx context.Context, text string, f func(context.Context, Statements) error) error {
 	c, client := w.conn, w.client
 	if w.usePrepared {
