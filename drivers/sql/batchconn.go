@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	batchConnIdle = 5 * time.Millisecond // how long a connection waits for the next batch
-	batchConnLife = time.Second          // after this time, the pool gets it back in any case
+	batchConnMaxIdleTime = 5 * time.Millisecond // how long a connection waits for the next batch
+	batchConnMaxLifetime = time.Second          // after this time, the pool gets it back in any case
 )
 
 // batchConn is a connection on which batches run. On MySQL it takes a round trip to set one up, and another to restore
@@ -17,13 +17,13 @@ const (
 type batchConn struct {
 	*sqlconn.Conn
 
-	since time.Time
+	borrowedAt time.Time
 }
 
 // takeBatchConn returns the connection of a batch that has just ended, or one from the pool.
 func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 	select {
-	case c := <-s.spareConns:
+	case c := <-s.idleBatchConns:
 		return c, nil
 	default:
 	}
@@ -35,7 +35,7 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 	if err := c.ApplySetting(ctx, s.dialect.InBatches); err != nil {
 		return nil, err
 	}
-	return &batchConn{Conn: c, since: time.Now()}, nil
+	return &batchConn{Conn: c, borrowedAt: time.Now()}, nil
 }
 
 // releaseBatchConn offers c to the next batch, unless its batch has failed or others may be waiting for a connection.
@@ -45,15 +45,15 @@ func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
 		c.Release()
 		return
 	}
-	if failed || c.Err() != nil || s.conns.Exhausted() || time.Since(c.since) > batchConnLife {
+	if failed || c.Err() != nil || s.conns.Exhausted() || time.Since(c.borrowedAt) > batchConnMaxLifetime {
 		go s.closeBatchConn(c)
 		return
 	}
 
 	go func() {
 		select {
-		case s.spareConns <- c:
-		case <-time.After(batchConnIdle):
+		case s.idleBatchConns <- c:
+		case <-time.After(batchConnMaxIdleTime):
 			s.closeBatchConn(c)
 		}
 	}()

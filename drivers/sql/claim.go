@@ -13,74 +13,74 @@ import (
 	rules "github.com/idem-go/idem/internal/record"
 )
 
-// claimTries limits how often a claim starts again because the record has changed between
+// maxRecordChangeRetries limits how often a claim starts again because the record has changed between
 // two of its statements.
-const claimTries = 16
+const maxRecordChangeRetries = 16
 
 // Claim implements [driver.Driver]. docs/reference/performance.md says how many statements it takes on each database.
 func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	if err := p.Validate(); err != nil {
 		return driver.ClaimResult{}, err
 	}
-	if err := s.refuseNested(ctx); err != nil {
+	if err := s.checkNotNestedInWriter(ctx); err != nil {
 		return driver.ClaimResult{}, err
 	}
-	res, err := s.claimLease(ctx, &p)
+	res, err := s.claimOutsideTx(ctx, &p)
 	if err == nil && res.Own {
-		err = s.confirm(ctx, p.Key, p.Token)
+		err = s.confirmReplicated(ctx, p.Key, p.Token)
 	}
 	if err != nil {
-		return driver.ClaimResult{}, s.failed("claim", err)
+		return driver.ClaimResult{}, s.wrapError("claim", err)
 	}
-	s.leaseSeries.count(res.Decision)
+	s.leaseReplayStreak.record(res.Decision)
 	if res.Decision == driver.DecisionClaimed && !res.Own {
-		s.sweep(ctx)
+		s.maybeSweep(ctx)
 	}
 	return res, nil
 }
 
-func (s *Store) claimLease(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+func (s *Store) claimOutsideTx(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	in := executor{Store: s}
 	a := row.ClaimArgs(p, s.dialect.Unit)
 	var seen *row.Record
 	if s.dialect.SingleWriter { // a replay must not wait for the writer
 		var res driver.ClaimResult
 		var err error
-		if seen, res, err = in.lookUp(ctx, p, a); err != nil || res.Decision != 0 {
+		if seen, res, err = in.decideByReading(ctx, p, a); err != nil || res.Decision != 0 {
 			return res, err
 		}
 	}
-	if res, ok := s.local.inFlight(p.Key, s.dialect.Unit); ok && !s.place.Varies() {
+	if res, ok := s.localClaims.resultIfInFlight(p.Key, s.dialect.Unit); ok && !s.tenancy.Varies() {
 		return res, nil
 	}
 
 	m := &dialect.Member{Statement: stmt.Claim, Key: p.Key, Args: a, Existing: seen}
-	if seen == nil && s.mayShare(ctx, s.claims, m) { // a batch takes over no key
-		defer s.claims.Leave()
-		if err := s.claims.Enter(ctx, m); err != nil {
+	if seen == nil && s.canJoinBatch(ctx, s.claimBatcher, m) { // a batch takes over no key
+		defer s.claimBatcher.Leave()
+		if err := s.claimBatcher.Enter(ctx, m); err != nil {
 			return driver.ClaimResult{}, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 		}
 		if m.At != 0 {
-			return s.granted(p, m.At), nil
+			return s.newKeyClaimResult(p, m.At), nil
 		}
 	}
-	res, err := in.claimAlone(ctx, p, a, m.Existing)
-	return res, s.errorOfMember(m, err)
+	res, err := in.claimUnbatched(ctx, p, a, m.Existing)
+	return res, s.wrapErrorAfterBatch(m, err)
 }
 
-// claimAlone does what no batch has done for a claim. seen is the record that was read before, or nil.
-func (s executor) claimAlone(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
+// claimUnbatched does what no batch has done for a claim. seen is the record that was read before, or nil.
+func (s executor) claimUnbatched(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
 	// If the claim returns the existing record (Dialect.Answers), the option would cost new keys more than it saves.
 	readFirst := s.config.readFirst && !s.dialect.Answers && !s.dialect.SingleWriter
 	if seen == nil && readFirst {
-		if seen, res, err = s.lookUp(ctx, p, a); err != nil || res.Decision != 0 {
+		if seen, res, err = s.decideByReading(ctx, p, a); err != nil || res.Decision != 0 {
 			return res, err
 		}
 	}
 
-	err = s.writing(ctx, newRetryBudget(), func() (err error) {
+	err = s.retryWrite(ctx, newRetryBudget(), func() (err error) {
 		if seen == nil && !readFirst {
-			if res, err = s.replayLease(ctx, p); err != nil || res.Decision != 0 {
+			if res, err = s.tryReplayOutsideTx(ctx, p); err != nil || res.Decision != 0 {
 				return err
 			}
 		}
@@ -90,17 +90,17 @@ func (s executor) claimAlone(ctx context.Context, p *driver.ClaimParams, a *row.
 	return res, err
 }
 
-// lookUp reads the record of the key. If the record alone determines the result of the claim, lookUp returns that
+// decideByReading reads the record of the key. If the record alone determines the result of the claim, decideByReading returns that
 // result. Otherwise the decision is 0, and the caller may try to claim the key.
-func (s executor) lookUp(ctx context.Context, p *driver.ClaimParams, a *row.Args) (seen *row.Record, res driver.ClaimResult, err error) {
+func (s executor) decideByReading(ctx context.Context, p *driver.ClaimParams, a *row.Args) (seen *row.Record, res driver.ClaimResult, err error) {
 	read := func() (err error) {
-		seen, err = s.read(ctx, a)
+		seen, err = s.readRecord(ctx, a)
 		return err
 	}
 	if s.tx != nil { // after an error, the transaction cannot continue
 		err = read()
 	} else {
-		err = s.reading(ctx, read)
+		err = s.retryRead(ctx, read)
 	}
 	if err != nil || seen == nil {
 		return nil, res, err
@@ -112,37 +112,37 @@ func (s executor) lookUp(ctx context.Context, p *driver.ClaimParams, a *row.Args
 // claim claims the key. seen is the record that the caller has read, or nil if the caller found none or did not look.
 // In a transaction, seen must be nil, because the statement that creates a record also locks the key.
 func (s executor) claim(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (driver.ClaimResult, error) {
-	for range claimTries {
+	for range maxRecordChangeRetries {
 		var res driver.ClaimResult
 		var err error
 		if seen == nil {
-			seen, res, err = s.create(ctx, p, a)
+			seen, res, err = s.insertClaim(ctx, p, a)
 		} else {
-			seen, res, err = s.take(ctx, p, a, seen)
+			seen, res, err = s.claimExisting(ctx, p, a, seen)
 		}
 		if err != nil || res.Decision != 0 {
 			return res, err
 		}
 	}
-	return driver.ClaimResult{}, fmt.Errorf("%w: the record changed %d times during the claim", driver.ErrConflict, claimTries)
+	return driver.ClaimResult{}, fmt.Errorf("%w: the record changed %d times during the claim", driver.ErrConflict, maxRecordChangeRetries)
 }
 
-// create inserts a record for the key. If the key already has a record, create returns it instead.
-func (s executor) create(ctx context.Context, p *driver.ClaimParams, a *row.Args) (existing *row.Record, res driver.ClaimResult, err error) {
+// insertClaim inserts a record for the key. If the key already has a record, it returns it instead.
+func (s executor) insertClaim(ctx context.Context, p *driver.ClaimParams, a *row.Args) (existing *row.Record, res driver.ClaimResult, err error) {
 	var now int64
 	switch {
 	case s.tx != nil && s.dialect.AnswersInside:
-		site := cmp.Or(s.claimedIn, new(claimSite))
-		now, existing, err = s.readWithNumber(ctx, stmt.ClaimInside, a, &site.schema, &site.path, &site.filtered)
-		if existing != nil && !decides(existing, p) {
+		site := cmp.Or(s.claimSite, new(claimSite))
+		now, existing, err = s.readStatusAndRecord(ctx, stmt.ClaimInside, a, &site.schema, &site.searchPath, &site.hasRowSecurity)
+		if existing != nil && !recordDecidesClaim(existing, p) {
 			existing = nil // taking over needs the lock, and only reread tells whether this transaction has it
 		}
 	case s.tx != nil:
-		now, _, err = s.write(ctx, stmt.ClaimInside, a)
+		now, _, err = s.writeRecord(ctx, stmt.ClaimInside, a)
 	case s.dialect.Answers:
-		now, existing, err = s.readWithNumber(ctx, stmt.Claim, a)
+		now, existing, err = s.readStatusAndRecord(ctx, stmt.Claim, a)
 	default:
-		now, _, err = s.write(ctx, stmt.Claim, a)
+		now, _, err = s.writeRecord(ctx, stmt.Claim, a)
 	}
 	if err == nil && now == stmt.RecordExists && existing == nil {
 		now, existing, err = s.reread(ctx, a)
@@ -151,22 +151,22 @@ func (s executor) create(ctx context.Context, p *driver.ClaimParams, a *row.Args
 	case err != nil, now == stmt.RecordExists:
 		return existing, res, err
 	case now == stmt.LockedElsewhere:
-		res, err = s.answerLockedElsewhere(ctx, p, a)
+		res, err = s.resultForLockedKey(ctx, p, a)
 		return nil, res, err
 	}
-	return nil, s.granted(p, now), nil
+	return nil, s.newKeyClaimResult(p, now), nil
 }
 
-// decides reports whether the record alone determines the result of the claim.
-func decides(r *row.Record, p *driver.ClaimParams) bool {
+// recordDecidesClaim reports whether the record alone determines the result of the claim.
+func recordDecidesClaim(r *row.Record, p *driver.ClaimParams) bool {
 	v, err := row.Judge(r, p)
 	return err != nil || v.Answer.Decision != 0
 }
 
-// answerLockedElsewhere answers a claim of a key that another transaction has locked. The other transaction may be a duplicate
-// that only reads the outcome. So answerLockedElsewhere reads the record, and returns its outcome if there is one.
-func (s executor) answerLockedElsewhere(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
-	_, res, err := s.lookUp(ctx, p, a)
+// resultForLockedKey answers a claim of a key that another transaction has locked. The other transaction may be a duplicate
+// that only reads the outcome. So resultForLockedKey reads the record, and returns its outcome if there is one.
+func (s executor) resultForLockedKey(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
+	_, res, err := s.decideByReading(ctx, p, a)
 	if err == nil && res.Decision == 0 {
 		res.Decision = driver.DecisionInFlight
 	}
@@ -177,16 +177,16 @@ func (s executor) answerLockedElsewhere(ctx context.Context, p *driver.ClaimPara
 // stmt.LockedElsewhere if another transaction has locked the key.
 func (s executor) reread(ctx context.Context, a *row.Args) (n int64, r *row.Record, err error) {
 	if s.tx != nil {
-		return s.readWithNumber(ctx, stmt.ReadInside, a)
+		return s.readStatusAndRecord(ctx, stmt.ReadInside, a)
 	}
-	r, err = s.read(ctx, a)
+	r, err = s.readRecord(ctx, a)
 	return stmt.RecordExists, r, err
 }
 
-// take claims a key that already has a record; seen is that record as last read. If the record alone determines the
-// result, take writes nothing. If the record has changed since it was read, take returns the new record, and the caller
+// claimExisting claims a key that already has a record; seen is that record as last read. If the record alone determines the
+// result, it writes nothing. If the record has changed since it was read, it returns the new record, and the caller
 // tries again.
-func (s executor) take(
+func (s executor) claimExisting(
 	ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record,
 ) (changed *row.Record, res driver.ClaimResult, err error) {
 	v, err := row.Judge(seen, p)
@@ -213,7 +213,7 @@ func (s executor) take(
 	b[param.Fingerprint] = row.Blob(next.Fingerprint)
 	b.SetMarks(row.MarksOf(&next))
 	b.SetUnfinished(next.Input())
-	now, done, err := s.write(ctx, stmt.Take, &b)
+	now, done, err := s.writeRecord(ctx, stmt.Take, &b)
 	switch {
 	case err != nil:
 		return nil, res, err
@@ -224,7 +224,7 @@ func (s executor) take(
 	return changed, res, err
 }
 
-// granted returns the answer to the claim of a key without a record, which was granted at the time now.
-func (s *Store) granted(p *driver.ClaimParams, now int64) driver.ClaimResult {
+// newKeyClaimResult returns the answer to the claim of a key without a record, which was granted at the time now.
+func (s *Store) newKeyClaimResult(p *driver.ClaimParams, now int64) driver.ClaimResult {
 	return rules.Grant(rules.Record{}, rules.Free, p, row.ClockAt(now, s.dialect.Unit)).Answer
 }

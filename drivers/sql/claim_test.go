@@ -40,9 +40,9 @@ func TestClaimDoesNotTakeOverARecordThatHasChangedSinceItWasRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	in, a := executor{Store: s}, row.ClaimArgs(&next, s.dialect.Unit)
-	seen, err := in.read(t.Context(), a)
+	seen, err := in.readRecord(t.Context(), a)
 	for err == nil && seen.Now <= seen.LeaseEnd.Int64 {
-		seen, err = in.read(t.Context(), a)
+		seen, err = in.readRecord(t.Context(), a)
 	}
 	testenv.Must(t, err)
 	for what, change := range map[string]func(r *row.Record){
@@ -52,11 +52,11 @@ func TestClaimDoesNotTakeOverARecordThatHasChangedSinceItWasRead(t *testing.T) {
 	} {
 		r := *seen
 		change(&r)
-		if changed, res, err := in.take(t.Context(), &next, a, &r); err != nil || res.Decision != 0 || changed == nil {
+		if changed, res, err := in.claimExisting(t.Context(), &next, a, &r); err != nil || res.Decision != 0 || changed == nil {
 			t.Errorf("%s: the record was taken over: %+v, %v", what, res, err)
 		}
 	}
-	if _, res, err := in.take(t.Context(), &next, a, seen); err != nil || res.Decision != driver.DecisionClaimed {
+	if _, res, err := in.claimExisting(t.Context(), &next, a, seen); err != nil || res.Decision != driver.DecisionClaimed {
 		t.Errorf("the record has not changed, but was not taken over: %+v, %v", res, err)
 	}
 }
@@ -70,10 +70,10 @@ func TestClaimDoesNotTakeOverALeaseThatTheDatabaseConsidersValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	in, a := executor{Store: s}, row.ClaimArgs(&next, s.dialect.Unit)
-	seen, err := in.read(t.Context(), a)
+	seen, err := in.readRecord(t.Context(), a)
 	testenv.Must(t, err)
 	seen.Now += int64(2 * time.Hour / time.Microsecond)
-	if _, res, err := in.take(t.Context(), &next, a, seen); err != nil || res.Decision != 0 {
+	if _, res, err := in.claimExisting(t.Context(), &next, a, seen); err != nil || res.Decision != 0 {
 		t.Errorf("a lease was taken over before its end: %+v, %v", res, err)
 	}
 }

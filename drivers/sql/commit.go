@@ -10,35 +10,35 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// finishThenCommit stores the outcome, and then commits. finishing is the result of [ownTx.finishing].
-func (o *ownTx) finishThenCommit(
-	ctx, finishing context.Context, in executor, p *driver.ClaimParams, c *driver.CompleteParams,
+// completeThenCommit stores the outcome, and then commits. finishing is the result of [ownedTx.commitContext].
+func (o *ownedTx) completeThenCommit(
+	ctx, commitCtx context.Context, in executor, p *driver.ClaimParams, c *driver.CompleteParams,
 ) (driver.CompleteResult, error) {
-	res, err := in.finish(finishing, p, c)
+	res, err := in.completeInTx(commitCtx, p, c)
 	if errors.Is(err, sql.ErrTxDone) && o.conn.Context().Err() == nil {
 		o.end() // otherwise there may be no connection for what follows
-		err = o.endedByFunction(ctx, c)
+		err = o.handleTxEndedByFunction(ctx, c)
 	}
-	if errors.Is(err, errHidden) && o.unguarded() {
+	if errors.Is(err, errIgnoredStatementFailure) && o.lacksGuard() {
 		o.end()
-		err = executor{Store: o.Store}.blockEscaped(ctx, p, err)
+		err = executor{Store: o.Store}.blockKeyAfterEscapedWrites(ctx, p, err)
 	}
 	if err != nil {
-		return res, o.failed("complete", err)
+		return res, o.wrapError("complete", err)
 	}
 
-	if err := o.commit(finishing); err != nil {
-		return res, o.failed("commit", o.commitError(err))
+	if err := o.commit(commitCtx); err != nil {
+		return res, o.wrapError("commit", o.commitError(err))
 	}
 	return res, nil
 }
 
-// finish stores the outcome in the transaction.
-func (s executor) finish(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams) (driver.CompleteResult, error) {
+// completeInTx stores the outcome in the transaction.
+func (s executor) completeInTx(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams) (driver.CompleteResult, error) {
 	if err := checkCompletion(p, c); err != nil {
 		return driver.CompleteResult{}, err
 	}
-	res, err := s.completeInside(ctx, c)
+	res, err := s.completeInClaimTable(ctx, c)
 	return res, s.completionError(err)
 }
 
@@ -56,53 +56,54 @@ func checkCompletion(p *driver.ClaimParams, c *driver.CompleteParams) error {
 // completionError returns the error for an outcome that could not be stored in a transaction. err may be nil.
 func (s *Store) completionError(err error) error {
 	switch {
-	case errors.Is(err, driver.ErrLost), s.is(err, failure.Aborted):
-		return errHidden
-	case err != nil && (s.is(err, failure.Refused) || s.dialect.Lost(err)):
+	case errors.Is(err, driver.ErrLost), s.isErrorKind(err, failure.Aborted):
+		return errIgnoredStatementFailure
+	case err != nil && (s.isErrorKind(err, failure.Refused) || s.dialect.Lost(err)):
 		return fmt.Errorf("%w: %w", driver.ErrConflict, err) // nothing was committed
 	}
 	return err
 }
 
 var (
-	// errHidden does not wrap [driver.ErrConflict], because the function would probably fail in the same way again.
-	errHidden = errors.New("a statement of the function failed, and the database has rolled everything back, " +
+	// errIgnoredStatementFailure does not wrap [driver.ErrConflict], because the function would probably fail in the same way again.
+	errIgnoredStatementFailure = errors.New("a statement of the function failed, and the database has rolled everything back, " +
 		"but the function returned no error: return the errors of your statements")
 
-	errEnded = errors.New("the function has committed its transaction or rolled it back: do not call Commit or Rollback, because idem does that")
+	errTxEndedByFunction = errors.New("the function has committed its transaction or rolled it back: " +
+		"do not call Commit or Rollback, because idem does that")
 )
 
-// endedByFunction is called if the function has ended its transaction. If the function has committed it,
-// endedByFunction stores the outcome, and returns an error that wraps [driver.ErrUnknown]. That error makes the engine
+// handleTxEndedByFunction is called if the function has ended its transaction. If the function has committed it,
+// handleTxEndedByFunction stores the outcome, and returns an error that wraps [driver.ErrUnknown]. That error makes the engine
 // repeat the claim, which returns the stored outcome.
-func (s *Store) endedByFunction(ctx context.Context, c *driver.CompleteParams) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWait)
+func (s *Store) handleTxEndedByFunction(ctx context.Context, c *driver.CompleteParams) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), minCommitTimeout)
 	defer cancel()
 	switch _, err := (executor{Store: s}).complete(ctx, c); {
 	case err == nil:
 		return fmt.Errorf("%w: %w", driver.ErrUnknown, driver.ErrCommitted)
 	case errors.Is(err, driver.ErrLost):
-		return errEnded
+		return errTxEndedByFunction
 	default:
-		return errors.Join(errEnded, err)
+		return errors.Join(errTxEndedByFunction, err)
 	}
 }
 
 // commitError returns the error for a failed COMMIT.
 func (s *Store) commitError(err error) error {
 	switch {
-	case s.is(err, failure.Refused), errors.Is(err, sql.ErrTxDone): // the second: completing took too long, see finishing
+	case s.isErrorKind(err, failure.Refused), errors.Is(err, sql.ErrTxDone): // the second: completing took too long, see commitContext
 		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
-	case s.refusedCommit(err):
+	case s.isCommitRejected(err):
 		return err
 	}
 	return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 }
 
-// refusedCommit reports whether err is the database's answer that it has not committed: because of another transaction,
+// isCommitRejected reports whether err is the database's answer that it has not committed: because of another transaction,
 // a deferred constraint or trigger, or a full file of SQLite. After any other error, the transaction may have been
 // committed or not.
-func (s *Store) refusedCommit(err error) bool {
+func (s *Store) isCommitRejected(err error) bool {
 	switch s.dialect.KindOf(err) {
 	case failure.Refused, failure.Constraint, failure.Rejected:
 		return true

@@ -21,66 +21,66 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	if err := p.Validate(); err != nil {
 		return driver.CompleteResult{}, err
 	}
-	if err := s.refuseNested(ctx); err != nil {
+	if err := s.checkNotNestedInWriter(ctx); err != nil {
 		return driver.CompleteResult{}, err
 	}
 
-	ctx = wait.WithSilence(ctx, wait.SilenceIn(ctx)+sendTime(p.Outcome))
-	res, err := s.completeLease(ctx, &p)
+	ctx = wait.WithSilence(ctx, wait.SilenceIn(ctx)+uploadAllowance(p.Outcome))
+	res, err := s.completeOutsideTx(ctx, &p)
 	if err == nil && res.Already {
-		err = s.confirm(ctx, p.Key, p.Token)
+		err = s.confirmReplicated(ctx, p.Key, p.Token)
 	}
 	if err != nil {
-		return driver.CompleteResult{}, s.failed("complete", err)
+		return driver.CompleteResult{}, s.wrapError("complete", err)
 	}
 	return res, nil
 }
 
-func (s *Store) completeLease(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, err error) {
+func (s *Store) completeOutsideTx(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, err error) {
 	m := &dialect.Member{Statement: stmt.Complete, Key: p.Key, Args: row.CompleteArgs(p, s.dialect.Unit)}
-	oneStatement := p.To == driver.StateCompleted && p.Step == nil && !outlivesOutcome(p.Retention, p.Tombstone)
-	if oneStatement && s.mayShare(ctx, s.completions, m) {
-		defer s.completions.Leave()
-		if err := s.completions.Enter(ctx, m); err != nil {
+	oneStatement := p.To == driver.StateCompleted && p.Step == nil && !needsOutcomeErasure(p.Retention, p.Tombstone)
+	if oneStatement && s.canJoinBatch(ctx, s.completionBatcher, m) {
+		defer s.completionBatcher.Leave()
+		if err := s.completionBatcher.Enter(ctx, m); err != nil {
 			return res, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 		}
 		if m.At != 0 {
-			return s.completed(p, m.At), nil
+			return s.newCompleteResult(p, m.At), nil
 		}
 	}
 
-	err = s.writing(ctx, newRetryBudget(), func() (err error) {
-		res, err = executor{Store: s}.completeWith(ctx, p, m.Args)
+	err = s.retryWrite(ctx, newRetryBudget(), func() (err error) {
+		res, err = executor{Store: s}.completeWithArgs(ctx, p, m.Args)
 		return err
 	})
-	return res, s.errorOfMember(m, err)
+	return res, s.wrapErrorAfterBatch(m, err)
 }
 
-// sendTime extends the time limit of a large outcome. While that is on its way, the server looks idle.
-func sendTime(outcome []byte) time.Duration {
+// uploadAllowance extends the time limit of a large outcome. While that is on its way, the server looks idle.
+func uploadAllowance(outcome []byte) time.Duration {
 	const perMiB = 3 * time.Second
 	return time.Duration(len(outcome)>>20) * perMiB
 }
 
-// sendTimeInTransaction is sendTime for an ExactlyOnce call. It allows for a link of 50 kB a second, because no lease runs out
+// uploadAllowanceInTx is uploadAllowance for an ExactlyOnce call. It allows for a link of 50 kB a second, because no lease runs out
 // meanwhile, and a transaction that is given up runs its function again with the same limit.
-func sendTimeInTransaction(outcome []byte) time.Duration {
+func uploadAllowanceInTx(outcome []byte) time.Duration {
 	const perByte, longest = 20 * time.Microsecond, 30 * time.Second
-	return max(sendTime(outcome), min(time.Duration(len(outcome))*perByte, longest))
+	return max(uploadAllowance(outcome), min(time.Duration(len(outcome))*perByte, longest))
 }
 
-// completed returns the answer to a completion that was written at the time now.
-func (s *Store) completed(p *driver.CompleteParams, now int64) driver.CompleteResult {
+// newCompleteResult returns the answer to a completion that was written at the time now.
+func (s *Store) newCompleteResult(p *driver.CompleteParams, now int64) driver.CompleteResult {
 	return driver.CompleteResult{CompletedAt: row.Time(now), LifeLeft: driver.RoundUp(p.Retention, s.dialect.Unit)}
 }
 
 func (s executor) complete(ctx context.Context, p *driver.CompleteParams) (driver.CompleteResult, error) {
-	return s.completeWith(ctx, p, row.CompleteArgs(p, s.dialect.Unit))
+	return s.completeWithArgs(ctx, p, row.CompleteArgs(p, s.dialect.Unit))
 }
 
-// completeWith is complete for a caller that has the result of completeArgs already.
-func (s executor) completeWith(ctx context.Context, p *driver.CompleteParams, a *row.Args) (driver.CompleteResult, error) {
-	if err := s.checkSize(p); err != nil {
+// completeWithArgs is complete for a caller that has the result of completeArgs already.
+func (s executor) completeWithArgs(ctx context.Context, p *driver.CompleteParams, a *row.Args) (driver.CompleteResult, error) {
+	if err := s.checkOutcomeSize(p); err != nil {
 		return driver.CompleteResult{}, err
 	}
 	now, done, err := s.writeCompletion(ctx, p, a)
@@ -88,9 +88,9 @@ func (s executor) completeWith(ctx context.Context, p *driver.CompleteParams, a 
 		return driver.CompleteResult{}, err
 	}
 	if done {
-		return s.completedByStatement(p, now), nil
+		return s.decodeCompleteResult(p, now), nil
 	}
-	r, err := s.readOwn(ctx, row.KeyArgs(p.Key), p.Token)
+	r, err := s.readOwnedRecord(ctx, row.KeyArgs(p.Key), p.Token)
 	switch {
 	case err != nil:
 		return driver.CompleteResult{}, err
@@ -104,17 +104,17 @@ func (s executor) completeWith(ctx context.Context, p *driver.CompleteParams, a 
 	return repeated.Answer, err
 }
 
-func (s *Store) checkSize(p *driver.CompleteParams) error {
+func (s *Store) checkOutcomeSize(p *driver.CompleteParams) error {
 	if len(p.Outcome) > s.maxOutcome {
 		return fmt.Errorf("%w: %d bytes", driver.ErrTooLarge, len(p.Outcome))
 	}
 	return nil
 }
 
-// completedByStatement is [Store.completed] for the number that stmt.Complete has returned. It is negative if the server knows that
+// decodeCompleteResult is [Store.newCompleteResult] for the number that stmt.Complete has returned. It is negative if the server knows that
 // the function has written nothing.
-func (s executor) completedByStatement(p *driver.CompleteParams, n int64) driver.CompleteResult {
-	res := s.completed(p, max(n, -n))
+func (s executor) decodeCompleteResult(p *driver.CompleteParams, n int64) driver.CompleteResult {
+	res := s.newCompleteResult(p, max(n, -n))
 	res.WroteNothing = n < 0 && s.tx != nil
 	return res
 }
@@ -124,28 +124,28 @@ func (s executor) writeCompletion(ctx context.Context, p *driver.CompleteParams,
 	if p.To == driver.StateUncertain {
 		return s.writeUncertain(ctx, p)
 	}
-	if err := s.beforeOutcome(ctx, p, a); err != nil {
+	if err := s.prepareCompletion(ctx, p, a); err != nil {
 		return 0, false, err
 	}
-	return s.write(ctx, stmt.Complete, a)
+	return s.writeRecord(ctx, stmt.Complete, a)
 }
 
-// beforeOutcome writes the rows that an outcome needs beside its record, and completes the arguments of stmt.Complete.
-func (s executor) beforeOutcome(ctx context.Context, p *driver.CompleteParams, a *row.Args) error {
+// prepareCompletion writes the rows that an outcome needs beside its record, and completes the arguments of stmt.Complete.
+func (s executor) prepareCompletion(ctx context.Context, p *driver.CompleteParams, a *row.Args) error {
 	if p.Step != nil {
-		if err := s.addLink(ctx, p); err != nil {
+		if err := s.addStepLink(ctx, p); err != nil {
 			return err
 		}
 		a.SetLife(s.dialect.Unit, driver.RetainForever, 0)
 	}
-	a[param.Writes] = 1 + s.scheduled
-	return s.addReminder(ctx, p.Key, string(p.Token[:]), p.Retention, p.Tombstone)
+	a[param.Writes] = 1 + s.scheduledJobs
+	return s.addEraseTask(ctx, p.Key, string(p.Token[:]), p.Retention, p.Tombstone)
 }
 
 // writeUncertain is writeCompletion for an unknown outcome. It reads the record first, because most of it is kept.
 func (s executor) writeUncertain(ctx context.Context, p *driver.CompleteParams) (now int64, done bool, err error) {
-	for range claimTries {
-		r, err := s.readOwn(ctx, row.KeyArgs(p.Key), p.Token)
+	for range maxRecordChangeRetries {
+		r, err := s.readOwnedRecord(ctx, row.KeyArgs(p.Key), p.Token)
 		if err != nil || r.State != driver.StateClaimed || r.Format > int64(p.Format) {
 			return 0, false, err
 		}
@@ -159,18 +159,18 @@ func (s executor) writeUncertain(ctx context.Context, p *driver.CompleteParams) 
 			return 0, false, err
 		}
 		a := row.RewriteArgs(p.Key, r, &completed.Record)
-		if now, done, err := s.write(ctx, stmt.Resolve, a); err != nil || done {
+		if now, done, err := s.writeRecord(ctx, stmt.Resolve, a); err != nil || done {
 			return now, done, err
 		}
 	}
-	return 0, false, errKeepsChanging
+	return 0, false, errRecordKeepsChanging
 }
 
-var errKeepsChanging = fmt.Errorf("%w: the record changed %d times in the meantime", driver.ErrConflict, claimTries)
+var errRecordKeepsChanging = fmt.Errorf("%w: the record changed %d times in the meantime", driver.ErrConflict, maxRecordChangeRetries)
 
-// readOwn returns the record, or [driver.ErrLost] if the record is missing or has a different token.
-func (s executor) readOwn(ctx context.Context, a *row.Args, token driver.Token) (*row.Record, error) {
-	r, err := s.read(ctx, a)
+// readOwnedRecord returns the record, or [driver.ErrLost] if the record is missing or has a different token.
+func (s executor) readOwnedRecord(ctx context.Context, a *row.Args, token driver.Token) (*row.Record, error) {
+	r, err := s.readRecord(ctx, a)
 	if err != nil {
 		return nil, err
 	}

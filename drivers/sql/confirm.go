@@ -11,13 +11,13 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 )
 
-// confirm makes sure that a failover cannot undo what an earlier request with this token has written. A caller that
+// confirmReplicated makes sure that a failover cannot undo what an earlier request with this token has written. A caller that
 // finds its own token has only read it: the server shows a commit whose wait for a synchronous standby was cancelled or
 // whose session was ended, although no standby has it. Standbys get commits in order, so the acknowledgement of a later
 // write confirms the earlier one.
 //
-// MySQL does not log a write that changes nothing, so confirm changes the record and changes it back.
-func (s *Store) confirm(ctx context.Context, k driver.Key, token driver.Token) error {
+// MySQL does not log a write that changes nothing, so confirmReplicated changes the record and changes it back.
+func (s *Store) confirmReplicated(ctx context.Context, k driver.Key, token driver.Token) error {
 	if !s.conns.Remote() {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (s *Store) confirm(ctx context.Context, k driver.Key, token driver.Token) e
 				return err
 			}
 			if n, err := res.RowsAffected(); err != nil || n == 0 {
-				return errKeepsChanging
+				return errRecordKeepsChanging
 			}
 		}
 		return o.commit(ctx)

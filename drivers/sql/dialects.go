@@ -41,14 +41,14 @@ var dialects = []struct {
 
 // String returns the name of the database.
 func (d Dialect) String() string {
-	if s := d.spec(); s != nil {
+	if s := d.definition(); s != nil {
 		return s.Title
 	}
 	return "Dialect(" + strconv.Itoa(int(d)) + ")"
 }
 
-// spec returns what the package knows of the dialect, or nil if there is no such dialect.
-func (d Dialect) spec() *dialect.Dialect {
+// definition returns what the package knows of the dialect, or nil if there is no such dialect.
+func (d Dialect) definition() *dialect.Dialect {
 	for _, known := range dialects {
 		if known.name == d {
 			return known.spec
@@ -57,22 +57,22 @@ func (d Dialect) spec() *dialect.Dialect {
 	return nil
 }
 
-// detect returns the dialect of the server that db is connected to. It returns an error if the server is not supported.
-func detect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
+// detectDialect returns the dialect of the server that db is connected to. It returns an error if the server is not supported.
+func detectDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	// While another process switches a new SQLite file to its write-ahead log, connecting fails without waiting.
 	for budget := newRetryBudget(); ; {
-		d, err := askDialect(ctx, db)
+		d, err := queryDialect(ctx, db)
 		if err == nil || sqlite.Dialect.KindOf(err) != failure.Refused {
 			return d, postgres.Dialect.Explained(err)
 		}
-		if err := budget.wait(ctx, err); err != nil {
+		if err := budget.backOffWhileBusy(ctx, err); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// askDialect asks for the version in the ways of all dialects. If none works, it returns the first error.
-func askDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
+// queryDialect asks for the version in the ways of all dialects. If none works, it returns the first error.
+func queryDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	var asked []string
 	var first error
 	for _, known := range dialects {
@@ -85,15 +85,15 @@ func askDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 		var version string
 		err := db.QueryRowContext(ctx, query).Scan(&version)
 		if err == nil {
-			return dialectOf(query, version)
+			return dialectForVersion(query, version)
 		}
 		first = cmp.Or(first, err)
 	}
 	return nil, first
 }
 
-// dialectOf returns the dialect of a server that answers the query with this version.
-func dialectOf(query, version string) (*dialect.Dialect, error) {
+// dialectForVersion returns the dialect of a server that answers the query with this version.
+func dialectForVersion(query, version string) (*dialect.Dialect, error) {
 	for _, known := range dialects {
 		if known.spec.VersionQuery != query {
 			continue

@@ -31,7 +31,7 @@ func TestDatabaseIsRecognisedByItsVersion(t *testing.T) {
 		"5.7.9-vitess-12.0.0":       nil,
 		"none":                      nil,
 	} {
-		d, err := dialectOf("SELECT version()", version)
+		d, err := dialectForVersion("SELECT version()", version)
 		if want == nil && !errors.Is(err, driver.ErrUnfit) || want != nil && (err != nil || d != want) {
 			t.Errorf("%s is recognised as %v, %v", version, d, err)
 		}
@@ -44,7 +44,7 @@ func TestErrorForAnOldDatabaseSaysWhatToUpgrade(t *testing.T) {
 		{"SELECT version()", "5.7.44-log", "Upgrade the server"},
 		{"SELECT sqlite_version()", "3.34.0", "your Go driver"},
 	} {
-		if _, err := dialectOf(c.query, c.version); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := dialectForVersion(c.query, c.version); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want an error with %q", c.version, err, c.want)
 		}
 	}

@@ -16,23 +16,23 @@ import (
 // reminder, is written before the outcome. When the reminder is due, a purge erases the outcome and deletes the reminder.
 // Reminders are in the scope of links, which earlier versions hide too.
 
-// lookAgainAfter is the pause for a reminder whose outcome has not arrived yet.
-const lookAgainAfter = time.Minute
+// eraseRecheckDelay is the pause for a reminder whose outcome has not arrived yet.
+const eraseRecheckDelay = time.Minute
 
-// reminder says that the outcome of a key may be due.
-type reminder struct {
-	row driver.Key // of the reminder itself
-	of  driver.Key
-	age int64 // in µs
+// eraseTask says that the outcome of a key may be due.
+type eraseTask struct {
+	rowKey    driver.Key // of the reminder itself
+	recordKey driver.Key
+	ageMicros int64 // in µs
 }
 
-// addReminder inserts the reminder for an outcome that is about to be stored, if it needs one. unique is different for
+// addEraseTask inserts the reminder for an outcome that is about to be stored, if it needs one. unique is different for
 // each outcome of the key.
-func (s executor) addReminder(ctx context.Context, k driver.Key, unique string, retention, tombstone time.Duration) error {
-	if !outlivesOutcome(retention, tombstone) {
+func (s executor) addEraseTask(ctx context.Context, k driver.Key, unique string, retention, tombstone time.Duration) error {
+	if !needsOutcomeErasure(retention, tombstone) {
 		return nil
 	}
-	a := row.OwnerArgs(driver.Key{Scope: linkScope, ID: "~" + digest(identity.JoinParts(unique, k.Scope, k.ID))}, row.NoOwner)
+	a := row.OwnerArgs(driver.Key{Scope: stepLinkScope, ID: "~" + shortHash(identity.JoinParts(unique, k.Scope, k.ID))}, row.NoOwner)
 	a[param.Format] = int64(1)
 	a[param.Outcome] = []byte(identity.JoinParts(k.Scope, k.ID))
 	a.RemindAfter(s.dialect.Micros(retention))
@@ -40,18 +40,18 @@ func (s executor) addReminder(ctx context.Context, k driver.Key, unique string, 
 	return err
 }
 
-// outlivesOutcome reports whether a record with these times has to be erased.
-func outlivesOutcome(retention, tombstone time.Duration) bool {
+// needsOutcomeErasure reports whether a record with these times has to be erased.
+func needsOutcomeErasure(retention, tombstone time.Duration) bool {
 	return tombstone > 0 && retention != driver.RetainForever
 }
 
-// handleReminders is the [dueBatch] of reminders. It counts the outcomes that it has erased.
-func (s executor) handleReminders(ctx context.Context, from int64, limit int) (found, erased int, err error) {
-	var due []reminder
-	err = s.each(ctx, stmt.Reminders, &row.Args{param.RemindFrom: from, param.Limit: int64(limit)}, func(k driver.Key, r *row.Record) {
-		m := reminder{row: k, age: r.Now - r.ClaimedAt}
+// runEraseTasks is the [dueRowHandler] of reminders. It counts the outcomes that it has erased.
+func (s executor) runEraseTasks(ctx context.Context, from int64, limit int) (found, erased int, err error) {
+	var due []eraseTask
+	err = s.forEachRecord(ctx, stmt.Reminders, &row.Args{param.RemindFrom: from, param.Limit: int64(limit)}, func(k driver.Key, r *row.Record) {
+		m := eraseTask{rowKey: k, ageMicros: r.Now - r.ClaimedAt}
 		if parts, _ := identity.SplitParts(string(r.Outcome)); len(parts) == 2 {
-			m.of = driver.Key{Scope: parts[0], ID: parts[1]}
+			m.recordKey = driver.Key{Scope: parts[0], ID: parts[1]}
 		}
 		due = append(due, m)
 	})
@@ -63,51 +63,51 @@ func (s executor) handleReminders(ctx context.Context, from int64, limit int) (f
 }
 
 // eraseDue erases the outcomes of the reminders that have expired, and postpones those that will.
-func (s executor) eraseDue(ctx context.Context, due []reminder) (int, error) {
+func (s executor) eraseDue(ctx context.Context, due []eraseTask) (int, error) {
 	keys := make([]driver.Key, len(due))
 	for i, m := range due {
-		keys[i] = m.of
+		keys[i] = m.recordKey
 	}
-	records, err := s.readKeys(ctx, keys)
+	records, err := s.readRecordsByKeys(ctx, keys)
 	if err != nil {
 		return 0, err
 	}
 
 	var expired, done []driver.Key
 	for _, m := range due {
-		r := records[m.of]
+		r := records[m.recordKey]
 		if r != nil && r.HasExpiredOutcome() {
-			expired = append(expired, m.of)
-		} else if after, again := m.next(r); again {
-			if err := s.changeKeys(ctx, `UPDATE {table} SET `+row.RemindAgainAfter(after), []driver.Key{m.row}); err != nil {
+			expired = append(expired, m.recordKey)
+		} else if after, again := m.nextCheck(r); again {
+			if err := s.execForKeys(ctx, `UPDATE {table} SET `+row.RemindAgainAfter(after), []driver.Key{m.rowKey}); err != nil {
 				return 0, err
 			}
 			continue
 		}
-		done = append(done, m.row)
+		done = append(done, m.rowKey)
 	}
 
-	if err := s.changeKeys(ctx, `UPDATE {table} SET `+row.EraseExpiredOutcome, expired); err != nil {
+	if err := s.execForKeys(ctx, `UPDATE {table} SET `+row.EraseExpiredOutcome, expired); err != nil {
 		return 0, err
 	}
-	return len(expired), s.changeKeys(ctx, `DELETE FROM {table}`, done)
+	return len(expired), s.execForKeys(ctx, `DELETE FROM {table}`, done)
 }
 
-// next returns after how many µs to look again at the record r, which may be nil and has no expired outcome.
-func (m reminder) next(r *row.Record) (after int64, again bool) {
+// nextCheck returns after how many µs to look again at the record r, which may be nil and has no expired outcome.
+func (m eraseTask) nextCheck(r *row.Record) (after int64, again bool) {
 	switch {
 	case r == nil || r.Garbled:
 		return 0, false
 	case r.State == driver.StateCompleted && r.Retention.Valid:
 		return r.Base() + r.Retention.Int64 - r.Now + 1, true
 	}
-	return lookAgainAfter.Microseconds(), r.State == driver.StateClaimed || m.age < row.FenceMemory
+	return eraseRecheckDelay.Microseconds(), r.State == driver.StateClaimed || m.ageMicros < row.FenceMemory
 }
 
 // erase removes the outcome of the record r, whose retention is over, and its steps if that is asked for.
 func (s executor) erase(ctx context.Context, k driver.Key, r *row.Record, steps bool) error {
 	if r.State == driver.StateCompleted {
-		if err := s.changeKeys(ctx, `UPDATE {table} SET `+row.EraseExpiredOutcome, []driver.Key{k}); err != nil {
+		if err := s.execForKeys(ctx, `UPDATE {table} SET `+row.EraseExpiredOutcome, []driver.Key{k}); err != nil {
 			return err
 		}
 	}
@@ -119,16 +119,16 @@ func (s executor) erase(ctx context.Context, k driver.Key, r *row.Record, steps 
 
 // eraseSteps deletes the steps of a generation that has ended, and their links.
 func (s executor) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
-	links, err := s.linksOf(ctx, k, generation)
+	links, err := s.stepLinksOfGeneration(ctx, k, generation)
 	if err != nil {
 		return err
 	}
-	for some := range slices.Chunk(links, keysAtOnce) {
+	for some := range slices.Chunk(links, maxKeysPerStatement) {
 		var rows []driver.Key
 		for _, l := range some {
-			rows = append(rows, l.row, l.step)
+			rows = append(rows, l.rowKey, l.stepKey)
 		}
-		if err := s.changeKeys(ctx, `DELETE FROM {table}`, rows); err != nil {
+		if err := s.execForKeys(ctx, `DELETE FROM {table}`, rows); err != nil {
 			return err
 		}
 	}

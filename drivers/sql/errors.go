@@ -8,14 +8,14 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-func (s *Store) is(err error, k failure.Kind) bool { return s.dialect.KindOf(err) == k }
+func (s *Store) isErrorKind(err error, k failure.Kind) bool { return s.dialect.KindOf(err) == k }
 
-// missingSchema matches the errors of all dialects for a table or a column that does not exist.
-var missingSchema = regexp.MustCompile(`no such (table|column)|has no column|Unknown column|(relation|column|Table) .* does(n't| not) exist`)
+// missingSchemaPattern matches the errors of all dialects for a table or a column that does not exist.
+var missingSchemaPattern = regexp.MustCompile(`no such (table|column)|has no column|Unknown column|(relation|column|Table) .* does(n't| not) exist`)
 
-// failed adds the name of the failed call to err. If package driver has an error for this kind of failure, the result
+// wrapError adds the name of the failed call to err. If package driver has an error for this kind of failure, the result
 // wraps it too.
-func (s *Store) failed(what string, err error) error {
+func (s *Store) wrapError(operation string, err error) error {
 	switch s.dialect.KindOf(err) {
 	case failure.Full:
 		err = fmt.Errorf("%w: %w", driver.ErrBusy, err)
@@ -25,9 +25,9 @@ func (s *Store) failed(what string, err error) error {
 		if failure.ReadOnly(err) {
 			err = fmt.Errorf("%w (if the server is a standby or a replica, connect to the primary)", err)
 		}
-		if what != "migrate" && missingSchema.MatchString(err.Error()) {
+		if operation != "migrate" && missingSchemaPattern.MatchString(err.Error()) {
 			err = fmt.Errorf("%w (if the table is missing or old, call Migrate or run idem migrate)", err)
 		}
 	}
-	return fmt.Errorf("idemsql: %s: %w", what, err)
+	return fmt.Errorf("idemsql: %s: %w", operation, err)
 }

@@ -24,34 +24,34 @@ func (escapedError) Error() string {
 // Is makes errors.Is return true for [driver.ErrCommitted].
 func (escapedError) Is(target error) bool { return target == driver.ErrCommitted }
 
-// blockEscaped marks the outcome as unknown, so that a retry does not repeat writes that have escaped. It returns the
+// blockKeyAfterEscapedWrites marks the outcome as unknown, so that a retry does not repeat writes that have escaped. It returns the
 // error for the call, which has failed with cause.
-func (s executor) blockEscaped(ctx context.Context, p *driver.ClaimParams, cause error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWait)
+func (s executor) blockKeyAfterEscapedWrites(ctx context.Context, p *driver.ClaimParams, cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), minCommitTimeout)
 	defer cancel()
 
 	claim, err := s.claim(ctx, p, row.ClaimArgs(p, s.dialect.Unit), nil)
 	if err == nil && claim.Decision == driver.DecisionClaimed {
-		_, err = s.complete(ctx, unknownOutcome(p))
+		_, err = s.complete(ctx, unknownOutcomeParams(p))
 	}
 	if err != nil {
 		cause = errors.Join(cause, fmt.Errorf("the key could not be blocked: %w", err))
 	}
 
-	if cause == nil || errors.Is(cause, errHidden) {
+	if cause == nil || errors.Is(cause, errIgnoredStatementFailure) {
 		return escapedError{}
 	}
 	return fmt.Errorf("%w: %w", escapedError{}, cause)
 }
 
-// wentOn reports whether writes of a function that has failed with cause may have escaped, should t turn out to be
+// mayHaveWrittenAfterRollback reports whether writes of a function that has failed with cause may have escaped, should t turn out to be
 // rolled back.
-func (s executor) wentOn(ctx context.Context, t *transaction, cause error) bool {
+func (s executor) mayHaveWrittenAfterRollback(ctx context.Context, t *txContext, cause error) bool {
 	switch {
 	case s.dialect.NewGuard == nil, t.guarded:
 		return false
-	case errors.Is(cause, errHidden):
+	case errors.Is(cause, errIgnoredStatementFailure):
 		return true
 	}
-	return s.dialect.WentOn(ctx, s.tx, t.joined.Load() || t.scheduled.Load() > 0 || errors.Is(cause, driver.ErrConflict))
+	return s.dialect.WentOn(ctx, s.tx, t.joined.Load() || t.scheduledJobs.Load() > 0 || errors.Is(cause, driver.ErrConflict))
 }

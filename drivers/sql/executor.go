@@ -15,24 +15,24 @@ import (
 type executor struct {
 	*Store
 
-	on   *pool         // nil means the store's main pool
-	tx   NativeTx      // nil outside a transaction
-	conn *sqlconn.Conn // the connection of a sweep, or of a transaction of the store, also before it has begun
+	targetPool *pool         // nil means the store's main pool
+	tx         NativeTx      // nil outside a transaction
+	conn       *sqlconn.Conn // the connection of a sweep, or of a transaction of the store, also before it has begun
 
-	claimedIn *claimSite // gets the place of a claim; may be nil
-	inSchema  string     // names the table with this schema; only for statements in a transaction
-	scheduled int64      // how many calls of Schedule the function of tx has made; set for its completion
+	claimSite     *claimSite // gets the place of a claim; may be nil
+	tableSchema   string     // names the table with this schema; only for statements in a transaction
+	scheduledJobs int64      // how many calls of Schedule the function of tx has made; set for its completion
 }
 
 // exec runs a statement that returns no rows.
 func (s executor) exec(ctx context.Context, id stmt.ID, a *row.Args) (sql.Result, error) {
 	for try := 1; ; try++ {
-		to, err := s.sender(ctx, id)
+		to, err := s.senderFor(ctx, id)
 		if err != nil {
 			return nil, err
 		}
 		res, err := to.execAndClose(ctx, s.statement(id), a)
-		if !to.mayRepeat(ctx, try, err) {
+		if !to.shouldRetryBadConn(ctx, try, err) {
 			return res, err
 		}
 	}
@@ -41,19 +41,19 @@ func (s executor) exec(ctx context.Context, id stmt.ID, a *row.Args) (sql.Result
 // query calls f for each row that the statement returns.
 func (s executor) query(ctx context.Context, id stmt.ID, a *row.Args, f func(scan func(...any) error) error) error {
 	for try := 1; ; try++ {
-		to, err := s.sender(ctx, id)
+		to, err := s.senderFor(ctx, id)
 		if err != nil {
 			return err
 		}
 		err = to.queryAndClose(ctx, s.statement(id), a, f)
-		if !to.mayRepeat(ctx, try, err) {
+		if !to.shouldRetryBadConn(ctx, try, err) {
 			return err
 		}
 	}
 }
 
-// each calls f for each key and record that the statement returns.
-func (s executor) each(ctx context.Context, id stmt.ID, a *row.Args, f func(driver.Key, *row.Record)) error {
+// forEachRecord calls f for each key and record that the statement returns.
+func (s executor) forEachRecord(ctx context.Context, id stmt.ID, a *row.Args, f func(driver.Key, *row.Record)) error {
 	return s.query(ctx, id, a, row.ScanKeyed(s.dialect.Unit, f))
 }
 
@@ -66,10 +66,10 @@ func (s executor) queryRow(ctx context.Context, id stmt.ID, a *row.Args, columns
 	return found && err == nil, err
 }
 
-// write runs a statement that changes a record. If the record was changed, n is the number that the statement returns,
+// writeRecord runs a statement that changes a record. If the record was changed, n is the number that the statement returns,
 // which is never 0: what is left of the lease for stmt.Renew, and a time by the database's clock for other statements.
 // done is false if the record was not in the state that the statement needs.
-func (s executor) write(ctx context.Context, id stmt.ID, a *row.Args) (n int64, done bool, err error) {
+func (s executor) writeRecord(ctx context.Context, id stmt.ID, a *row.Args) (n int64, done bool, err error) {
 	if !s.dialect.InsertIDs {
 		done, err = s.queryRow(ctx, id, a, &n)
 		return n, done, err
@@ -82,8 +82,8 @@ func (s executor) write(ctx context.Context, id stmt.ID, a *row.Args) (n int64, 
 	return n, n != 0, err
 }
 
-// read returns the key's record, or nil if there is none.
-func (s executor) read(ctx context.Context, a *row.Args) (*row.Record, error) {
+// readRecord returns the key's record, or nil if there is none.
+func (s executor) readRecord(ctx context.Context, a *row.Args) (*row.Record, error) {
 	r := &row.Record{Unit: s.dialect.Unit}
 	found, err := s.queryRow(ctx, stmt.Read, a, r.Columns()...)
 	if !found {
@@ -92,9 +92,9 @@ func (s executor) read(ctx context.Context, a *row.Args) (*row.Record, error) {
 	return r, nil
 }
 
-// readWithNumber runs a statement whose row has a number n, a record, and perhaps more columns. n is the time of a new
+// readStatusAndRecord runs a statement whose row has a number n, a record, and perhaps more columns. n is the time of a new
 // claim, stmt.RecordExists or stmt.LockedElsewhere. r is nil if n is not stmt.RecordExists, or if there is no row.
-func (s executor) readWithNumber(ctx context.Context, id stmt.ID, a *row.Args, more ...any) (n int64, r *row.Record, err error) {
+func (s executor) readStatusAndRecord(ctx context.Context, id stmt.ID, a *row.Args, more ...any) (n int64, r *row.Record, err error) {
 	r = &row.Record{Unit: s.dialect.Unit}
 	found, err := s.queryRow(ctx, id, a, slices.Concat([]any{&n}, r.Columns(), more)...)
 	if !found || n != stmt.RecordExists {

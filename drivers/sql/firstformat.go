@@ -26,7 +26,7 @@ func (s *Store) MayHaveFirstFormat(context.Context) bool {
 func (s *Store) IsFirstFormat(ctx context.Context, _ driver.Record) (bool, error) {
 	if s.hadFirstFormat.Load() == nil {
 		if err := s.detectFirstFormat(ctx); err != nil {
-			return false, s.failed("look at the table", err)
+			return false, s.wrapError("look at the table", err)
 		}
 	}
 	return *s.hadFirstFormat.Load(), nil
@@ -40,52 +40,54 @@ func (s *Store) detectFirstFormat(ctx context.Context) error {
 	}
 	defer conn.Close()
 
-	columns, err := s.columns(ctx, conn)
+	columns, err := s.tableColumns(ctx, conn)
 	if err == nil {
-		s.noteFirstFormat(columns)
+		s.setHadFirstFormat(columns)
 	}
 	return err
 }
 
-func (s *Store) noteFirstFormat(columns []string) {
+func (s *Store) setHadFirstFormat(columns []string) {
 	had := beganAsFirstFormat(columns)
 	s.hadFirstFormat.Store(&had)
 }
 
 // migrateFirstFormat adds the column owner if the table exists without it.
 func (s *Store) migrateFirstFormat(ctx context.Context, conn *sql.Conn) error {
-	columns, err := s.columns(ctx, conn)
+	columns, err := s.tableColumns(ctx, conn)
 	if err != nil {
 		return err
 	}
-	s.noteFirstFormat(columns)
-	if !lacksOwner(columns) {
+	s.setHadFirstFormat(columns)
+	if !lacksOwnerColumn(columns) {
 		return nil
 	}
-	return s.execAll(ctx, conn, []string{s.addOwner()})
+	return s.execAll(ctx, conn, []string{s.addOwnerColumnSQL()})
 }
 
 // verifyFirstFormat refuses a table of the first format that was not migrated.
 func (s *Store) verifyFirstFormat(ctx context.Context, conn *sql.Conn) error {
-	if columns, err := s.columns(ctx, conn); err == nil && lacksOwner(columns) { // other checks explain a table that cannot be read
-		return dialect.Unfit("the table %s has the first format: call Migrate, or run %s", s.config.table, s.addOwner())
+	if columns, err := s.tableColumns(ctx, conn); err == nil && lacksOwnerColumn(columns) { // other checks explain a table that cannot be read
+		return dialect.Unfit("the table %s has the first format: call Migrate, or run %s", s.config.table, s.addOwnerColumnSQL())
 	}
 	return nil
 }
 
-func (s *Store) addOwner() string {
+func (s *Store) addOwnerColumnSQL() string {
 	return "ALTER TABLE " + s.config.table + " ADD COLUMN owner " + s.dialect.Schema.OwnerType
 }
 
-func lacksOwner(columns []string) bool { return len(columns) > 0 && !slices.Contains(columns, "owner") }
-
-func beganAsFirstFormat(columns []string) bool {
-	return lacksOwner(columns) || slices.Index(columns, "owner") > slices.Index(columns, "outcome")
+func lacksOwnerColumn(columns []string) bool {
+	return len(columns) > 0 && !slices.Contains(columns, "owner")
 }
 
-// columns returns the names of the table's columns in their order, or none if there is no table.
-func (s *Store) columns(ctx context.Context, conn *sql.Conn) (names []string, err error) {
-	rows, err := conn.QueryContext(ctx, s.replaceTable(s.dialect.Schema.Columns))
+func beganAsFirstFormat(columns []string) bool {
+	return lacksOwnerColumn(columns) || slices.Index(columns, "owner") > slices.Index(columns, "outcome")
+}
+
+// tableColumns returns the names of the table's columns in their order, or none if there is no table.
+func (s *Store) tableColumns(ctx context.Context, conn *sql.Conn) (names []string, err error) {
+	rows, err := conn.QueryContext(ctx, s.expandTableName(s.dialect.Schema.Columns))
 	if err != nil {
 		return nil, err
 	}

@@ -12,11 +12,11 @@ import (
 // Inspect implements [driver.Inspector] with one read, or two with p.Unfinished, and takes no lock. If ctx carries a
 // transaction of this store's pool, Inspect reads inside that transaction.
 func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
-	in := s.executorIn(ctx)
+	in := s.executorFromContext(ctx)
 	var r *row.Record
 	var due int64
-	err := s.reading(ctx, func() (err error) {
-		r, err = in.read(ctx, row.KeyArgs(p.Key))
+	err := s.retryRead(ctx, func() (err error) {
+		r, err = in.readRecord(ctx, row.KeyArgs(p.Key))
 		if err == nil && p.Unfinished {
 			_, err = in.queryRow(ctx, stmt.DueAt, row.KeyArgs(p.Key), &due)
 		}
@@ -26,7 +26,7 @@ func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.Ins
 		err = r.Check()
 	}
 	if err != nil {
-		return driver.InspectResult{}, s.failed("inspect", err)
+		return driver.InspectResult{}, s.wrapError("inspect", err)
 	}
 	if r == nil {
 		return driver.InspectResult{}, nil

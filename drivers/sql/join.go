@@ -13,15 +13,15 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// joinable returns the innermost transaction in ctx that was begun on this store's pool, or nil. The search stops at an
+// joinableTx returns the innermost transaction in ctx that was begun on this store's pool, or nil. The search stops at an
 // ExactlyOnce function whose store uses another pool. The transaction of that function is committed separately, so its
 // calls must not be rolled back with an outer transaction.
-func (s *Store) joinable(ctx context.Context) *transaction {
-	for t := transactionIn(ctx, driver.TransactionKey{}); t != nil; t = transactionIn(t.Context, driver.TransactionKey{}) {
-		if t.pool == s.origin() {
+func (s *Store) joinableTx(ctx context.Context) *txContext {
+	for t := txFromContext(ctx, driver.TransactionKey{}); t != nil; t = txFromContext(t.Context, driver.TransactionKey{}) {
+		if t.poolID == s.poolIdentity() {
 			return t
 		}
-		if t.inRun {
+		if t.inExactlyOnceFunction {
 			break
 		}
 	}
@@ -29,18 +29,18 @@ func (s *Store) joinable(ctx context.Context) *transaction {
 }
 
 // JoinedBy tells the engine whether the calls of d join the transaction.
-func (t *transaction) JoinedBy(d driver.Driver) bool {
-	store, ok := d.(interface{ origin() origin })
-	return ok && store.origin() == t.pool
+func (t *txContext) JoinedBy(d driver.Driver) bool {
+	store, ok := d.(interface{ poolIdentity() poolIdentity })
+	return ok && store.poolIdentity() == t.poolID
 }
 
-// refuseNested returns an error if the call would wait for a transaction in its own context.
-func (s *Store) refuseNested(ctx context.Context) error {
+// checkNotNestedInWriter returns an error if the call would wait for a transaction in its own context.
+func (s *Store) checkNotNestedInWriter(ctx context.Context) error {
 	if !s.dialect.SingleWriter {
 		return nil
 	}
-	for t := transactionIn(ctx, openKey{}); t != nil; t = transactionIn(t.Context, openKey{}) {
-		if t.pool == s.origin() {
+	for t := txFromContext(ctx, openTxKey{}); t != nil; t = txFromContext(t.Context, openTxKey{}) {
+		if t.poolID == s.poolIdentity() {
 			return fmt.Errorf("idemsql: %s allows one writer at a time: %w", s.dialect.Title, driver.ErrNested)
 		}
 	}
@@ -48,40 +48,43 @@ func (s *Store) refuseNested(ctx context.Context) error {
 }
 
 // join runs fn in a savepoint of an open transaction.
-func (s *Store) join(ctx context.Context, t *transaction, p *driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+func (s *Store) join(ctx context.Context, t *txContext, p *driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
 	if err := t.lock(ctx); err != nil {
-		return driver.TransactResult{}, s.failed("join", err)
+		return driver.TransactResult{}, s.wrapError("join", err)
 	}
 	defer t.unlock()
 	t.joined.Store(true)
-	in, a := s.inside(t), s.lockingArgs(p)
+	in, a := s.executorForTx(t), s.txClaimArgs(p)
 	if !s.dialect.LockEndsWithTx && !t.guarded {
 		a[param.Lock] = nil // nobody would release the lock
 	}
 	// Read first, because a claim would lock the key until the transaction ends, even if there is an outcome to replay.
-	in, res, err := in.locate(ctx, p, a)
+	in, res, err := in.locateTableAndRead(ctx, p, a)
 	if err != nil {
-		return driver.TransactResult{}, s.failed("join", s.conflict(err))
+		return driver.TransactResult{}, s.wrapError("join", s.wrapConflict(err))
 	}
 	if res.Decision != 0 && res.Decision != driver.DecisionClaimed {
 		res.Joined = true
 		return driver.TransactResult{Claim: res}, nil
 	}
-	return in.savepoint(ctx, t, p, a, fn)
+	return in.runInSavepoint(ctx, t, p, a, fn)
 }
 
-func (s executor) savepoint(
-	ctx context.Context, t *transaction, p *driver.ClaimParams, a *row.Args, fn driver.TransactFunc,
+func (s executor) runInSavepoint(
+	ctx context.Context, t *txContext, p *driver.ClaimParams, a *row.Args, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
 	// Savepoints are numbered, because on some databases a savepoint ends an earlier one with the same name.
-	name := "idem_" + strconv.Itoa(t.depth)
+	name := "idem_" + strconv.Itoa(t.savepointDepth)
 	if _, err := s.tx.Exec(ctx, "SAVEPOINT "+name); err != nil {
-		return res, s.failed("join", s.conflict(err))
+		return res, s.wrapError("join", s.wrapConflict(err))
 	}
 	detached := context.WithoutCancel(ctx)
-	inner := &transaction{tx: t.tx, pool: t.pool, on: t.on, depth: t.depth + 1, inRun: true, guarded: t.guarded, busy: make(chan struct{}, 1)}
+	inner := &txContext{
+		tx: t.tx, poolID: t.poolID, txPool: t.txPool, savepointDepth: t.savepointDepth + 1,
+		inExactlyOnceFunction: true, guarded: t.guarded, callLock: make(chan struct{}, 1),
+	}
 	inner.begunBy = t.begunBy
-	inner.used.Store(t.used.Load() || t.marked.Load()) // fn may have got the transaction from its caller
+	inner.handedOut.Store(t.handedOut.Load() || t.markedUsed.Load()) // fn may have got the transaction from its caller
 	defer inner.ended.Store(true)
 	var ran, closed, kept bool
 	defer func() {
@@ -93,34 +96,34 @@ func (s executor) savepoint(
 			return
 		}
 		if !closed {
-			_ = inner.close()
+			_ = inner.blockFurtherCalls()
 		}
-		err = s.undo(detached, inner, name, p, err)
+		err = s.rollbackFailedFunction(detached, inner, name, p, err)
 	}()
-	s.claimedIn = new(claimSite)
+	s.claimSite = new(claimSite)
 	if res.Claim, err = s.claim(ctx, p, a, nil); err != nil {
-		return driver.TransactResult{}, s.failed("join", s.conflict(err))
+		return driver.TransactResult{}, s.wrapError("join", s.wrapConflict(err))
 	}
 	res.Claim.Joined = true
 	if res.Claim.Decision == driver.DecisionClaimed {
-		if err := s.sweepJoined(ctx); err != nil {
-			return driver.TransactResult{}, s.failed("join", s.conflict(err))
+		if err := s.maybeSweepInJoinedTx(ctx); err != nil {
+			return driver.TransactResult{}, s.wrapError("join", s.wrapConflict(err))
 		}
 		ran = true
-		c, err := fn(inner.into(driver.HideTransactions(ctx)), res.Claim)
+		c, err := fn(inner.withParent(driver.HideTransactions(ctx)), res.Claim)
 		if err != nil {
-			return res, s.conflict(err)
+			return res, s.wrapConflict(err)
 		}
 		closed = true
-		if err := inner.close(); err != nil {
-			return res, s.failed("complete", err)
+		if err := inner.blockFurtherCalls(); err != nil {
+			return res, s.wrapError("complete", err)
 		}
-		if res.Complete, err = s.finish(detached, p, &c); err != nil {
-			return res, s.failed("complete", err)
+		if res.Complete, err = s.completeInTx(detached, p, &c); err != nil {
+			return res, s.wrapError("complete", err)
 		}
 	}
 	if _, err := s.tx.Exec(detached, "RELEASE SAVEPOINT "+name); err != nil {
-		return res, s.failed("join", err)
+		return res, s.wrapError("join", err)
 	}
 	kept = true
 	return res, nil
@@ -135,45 +138,45 @@ func (s executor) rollbackTo(ctx context.Context, name string) error {
 	return err
 }
 
-// undo rolls back the savepoint of a function that ran in t, and has failed with cause or panicked. If that is too late
+// rollbackFailedFunction rolls back the savepoint of a function that ran in t, and has failed with cause or panicked. If that is too late
 // for some of its writes, undo blocks the key. It returns the error for the call.
-func (s executor) undo(ctx context.Context, t *transaction, name string, p *driver.ClaimParams, cause error) error {
-	wentOn := s.wentOn(ctx, t, cause) // ask first, because the rollback is a statement too
+func (s executor) rollbackFailedFunction(ctx context.Context, t *txContext, name string, p *driver.ClaimParams, cause error) error {
+	wentOn := s.mayHaveWrittenAfterRollback(ctx, t, cause) // ask first, because the rollback is a statement too
 
 	switch err := s.rollbackTo(ctx, name); {
 	case errors.Is(err, sql.ErrTxDone):
 		return s.blockIfCommitted(ctx, p, cause)
 	case err != nil && wentOn:
-		return s.blockEscaped(ctx, p, cause)
+		return s.blockKeyAfterEscapedWrites(ctx, p, cause)
 	}
 	return cause
 }
 
-// conflict adds [driver.ErrConflict] to an error after which the transaction can be repeated.
-func (s *Store) conflict(err error) error {
-	if s.is(err, failure.Refused) {
+// wrapConflict adds [driver.ErrConflict] to an error after which the transaction can be repeated.
+func (s *Store) wrapConflict(err error) error {
+	if s.isErrorKind(err, failure.Refused) {
 		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
 	}
 	return err
 }
 
-// executorIn returns an executor in the transaction that ctx carries, if this store can join it, and otherwise an executor
+// executorFromContext returns an executor in the transaction that ctx carries, if this store can join it, and otherwise an executor
 // on the pool.
-func (s *Store) executorIn(ctx context.Context) executor {
-	if t := s.joinable(ctx); t != nil {
-		return s.inside(t)
+func (s *Store) executorFromContext(ctx context.Context) executor {
+	if t := s.joinableTx(ctx); t != nil {
+		return s.executorForTx(t)
 	}
 	return executor{Store: s}
 }
 
-// inside returns an executor for the statements of this store in the transaction. Another store may have begun the
+// executorForTx returns an executor for the statements of this store in the transaction. Another store may have begun the
 // transaction on a second pool that this store does not use. In that case, the executor uses no prepared statements.
-func (s *Store) inside(t *transaction) executor {
+func (s *Store) executorForTx(t *txContext) executor {
 	on := &pool{}
-	for _, p := range []*pool{&s.pool, s.second} {
-		if p == t.on || p.db.DB == t.on.db.DB {
+	for _, p := range []*pool{&s.pool, s.secondPool} {
+		if p == t.txPool || p.db.DB == t.txPool.db.DB {
 			on = p
 		}
 	}
-	return executor{Store: s, on: on, tx: t.tx}
+	return executor{Store: s, targetPool: on, tx: t.tx}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 )
 
-// forKeys compiles a template that has no parameters, and adds a condition that selects the keys.
-func (s *Store) forKeys(template string, keys []driver.Key) (text string, values []any) {
+// compileForKeys compiles a template that has no parameters, and adds a condition that selects the keys.
+func (s *Store) compileForKeys(template string, keys []driver.Key) (text string, values []any) {
 	bind := func(value string) string {
 		values = append(values, []byte(value))
 		if s.dialect.Numbered == "" {
@@ -27,15 +27,15 @@ func (s *Store) forKeys(template string, keys []driver.Key) (text string, values
 	return s.dialect.Compile(template, s.config.table).SQL + " WHERE " + strings.Join(conditions, " OR "), values
 }
 
-// readKeys returns the records of one or more keys, with only their numbers.
-func (s executor) readKeys(ctx context.Context, keys []driver.Key) (map[driver.Key]*row.Record, error) {
-	to, err := s.textSender(ctx)
+// readRecordsByKeys returns the records of one or more keys, with only their numbers.
+func (s executor) readRecordsByKeys(ctx context.Context, keys []driver.Key) (map[driver.Key]*row.Record, error) {
+	to, err := s.unpreparedSender(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer to.close(ctx)
 
-	text, values := s.forKeys(`SELECT scope, id, {numbers} FROM {table}`, keys)
+	text, values := s.compileForKeys(`SELECT scope, id, {numbers} FROM {table}`, keys)
 	records := make(map[driver.Key]*row.Record)
 	err = to.Query(ctx, text+dialect.AllRows, values, func(scan func(...any) error) error {
 		var scope, id []byte // pgx cannot scan a bytea into a string
@@ -49,18 +49,18 @@ func (s executor) readKeys(ctx context.Context, keys []driver.Key) (map[driver.K
 	return records, err
 }
 
-// changeKeys applies an UPDATE or a DELETE to the rows of the keys.
-func (s executor) changeKeys(ctx context.Context, template string, keys []driver.Key) error {
+// execForKeys applies an UPDATE or a DELETE to the rows of the keys.
+func (s executor) execForKeys(ctx context.Context, template string, keys []driver.Key) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	to, err := s.textSender(ctx)
+	to, err := s.unpreparedSender(ctx)
 	if err != nil {
 		return err
 	}
 	defer to.close(ctx)
 
-	text, values := s.forKeys(template, keys)
+	text, values := s.compileForKeys(template, keys)
 	_, err = to.Exec(ctx, text, values...)
 	return err
 }

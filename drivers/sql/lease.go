@@ -16,21 +16,21 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 	a := row.OwnerArgs(p.Key, p.Token)
 	a.SetReleased(s.dialect.Unit, p.Keep)
 	a[param.Uncounted] = row.Flag(p.NotBegun)
-	return change(ctx, s, "release", p, newRetryBudget(), func() (res driver.ReleaseResult, err error) {
+	return validateAndWrite(ctx, s, "release", p, newRetryBudget(), func() (res driver.ReleaseResult, err error) {
 		in := executor{Store: s}
-		_, done, err := in.write(ctx, stmt.Release, a)
+		_, done, err := in.writeRecord(ctx, stmt.Release, a)
 		if done || err != nil {
 			return res, err
 		}
-		return res, in.releaseInput(ctx, a, &p)
+		return res, in.releaseWithInput(ctx, a, &p)
 	})
 }
 
-// releaseInput releases a claim whose record stores the function's input for resuming. Repeating a release is not an
+// releaseWithInput releases a claim whose record stores the function's input for resuming. Repeating a release is not an
 // error. In any other case in which p.Token does not hold the claim, it returns [driver.ErrLost].
-func (s executor) releaseInput(ctx context.Context, a *row.Args, p *driver.ReleaseParams) error {
-	for range claimTries {
-		r, err := s.readOwn(ctx, a, p.Token)
+func (s executor) releaseWithInput(ctx context.Context, a *row.Args, p *driver.ReleaseParams) error {
+	for range maxRecordChangeRetries {
+		r, err := s.readOwnedRecord(ctx, a, p.Token)
 		if err != nil {
 			return err
 		}
@@ -44,24 +44,24 @@ func (s executor) releaseInput(ctx context.Context, a *row.Args, p *driver.Relea
 		}
 
 		b := row.RewriteArgs(p.Key, r, &released.Record)
-		if _, done, err := s.write(ctx, stmt.Resolve, b); err != nil || done {
+		if _, done, err := s.writeRecord(ctx, stmt.Resolve, b); err != nil || done {
 			return err
 		}
 	}
-	return errKeepsChanging
+	return errRecordKeepsChanging
 }
 
 // Renew implements [driver.Driver].
 func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
 	a := row.OwnerArgs(p.Key, p.Token)
 	a[param.Lease] = s.dialect.Micros(p.Lease)
-	return change(ctx, s, "renew", p, newRetryBudget(), func() (driver.RenewResult, error) {
-		in := executor{Store: s, on: s.second}
-		left, done, err := in.write(ctx, stmt.Renew, a)
+	return validateAndWrite(ctx, s, "renew", p, newRetryBudget(), func() (driver.RenewResult, error) {
+		in := executor{Store: s, targetPool: s.secondPool}
+		left, done, err := in.writeRecord(ctx, stmt.Renew, a)
 		if err != nil || done {
 			return driver.RenewResult{LeaseLeft: row.Duration(left)}, err
 		}
-		r, err := in.readOwn(ctx, a, p.Token)
+		r, err := in.readOwnedRecord(ctx, a, p.Token)
 		if err == nil {
 			err = r.Check()
 		}

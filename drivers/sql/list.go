@@ -30,25 +30,25 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 		return res, err
 	}
 	if p.After == "" {
-		after.Scope, _ = firstScope(&p, "") // the empty ID comes before all others
+		after.Scope, _ = nextRequestedScope(&p, "") // the empty ID comes before all others
 	}
-	in, a := s.executorIn(ctx), row.KeyArgs(after)
+	in, a := s.executorFromContext(ctx), row.KeyArgs(after)
 	a[param.Limit] = int64(p.Limit)
 	a[param.Cut] = int64(math.MaxInt32 - 1)
 	if p.MaxOutcome > 0 {
 		a[param.Cut] = int64(min(p.MaxOutcome, math.MaxInt32-1))
 	}
-	err = s.reading(ctx, func() (err error) {
-		res, err = in.page(ctx, a, &p)
+	err = s.retryRead(ctx, func() (err error) {
+		res, err = in.readPage(ctx, a, &p)
 		return err
 	})
 	if err != nil {
-		return driver.ListResult{}, s.failed("list", err)
+		return driver.ListResult{}, s.wrapError("list", err)
 	}
 	return res, nil
 }
 
-func (s executor) page(ctx context.Context, a *row.Args, p *driver.ListParams) (res driver.ListResult, err error) {
+func (s executor) readPage(ctx context.Context, a *row.Args, p *driver.ListParams) (res driver.ListResult, err error) {
 	id := stmt.List
 	if p.SkipCompleted {
 		id = stmt.ListUncompleted
@@ -56,10 +56,10 @@ func (s executor) page(ctx context.Context, a *row.Args, p *driver.ListParams) (
 
 	var last driver.Key
 	rows := 0
-	err = s.each(ctx, id, a, func(k driver.Key, r *row.Record) {
+	err = s.forEachRecord(ctx, id, a, func(k driver.Key, r *row.Record) {
 		last = k
 		rows++
-		if rec, found := listed(p, k, r); found {
+		if rec, found := recordIfRequested(p, k, r); found {
 			res.Records = append(res.Records, rec)
 		}
 	})
@@ -69,10 +69,10 @@ func (s executor) page(ctx context.Context, a *row.Args, p *driver.ListParams) (
 	return res, err
 }
 
-// listed returns the record of a row, if p asks for it.
-func listed(p *driver.ListParams, k driver.Key, r *row.Record) (rec driver.Record, found bool) {
-	first, ok := firstScope(p, k.Scope)
-	if !ok || first != k.Scope || k.Scope == linkScope || p.SkipCompleted && r.State == driver.StateCompleted {
+// recordIfRequested returns the record of a row, if p asks for it.
+func recordIfRequested(p *driver.ListParams, k driver.Key, r *row.Record) (rec driver.Record, found bool) {
+	first, ok := nextRequestedScope(p, k.Scope)
+	if !ok || first != k.Scope || k.Scope == stepLinkScope || p.SkipCompleted && r.State == driver.StateCompleted {
 		return driver.Record{}, false
 	}
 
@@ -84,8 +84,8 @@ func listed(p *driver.ListParams, k driver.Key, r *row.Record) (rec driver.Recor
 	return rec, found && (p.State == 0 || p.State == rec.State)
 }
 
-// firstScope returns the first scope that p asks for and that does not sort before from. ok is false if there is none.
-func firstScope(p *driver.ListParams, from string) (scope string, ok bool) {
+// nextRequestedScope returns the first scope that p asks for and that does not sort before from. ok is false if there is none.
+func nextRequestedScope(p *driver.ListParams, from string) (scope string, ok bool) {
 	if p.Scope != "" {
 		return p.Scope, p.Scope >= from
 	}
@@ -107,7 +107,7 @@ func firstScope(p *driver.ListParams, from string) (scope string, ok bool) {
 
 // cursorAfter returns where the page after the row last begins, or "" if p asks for no later row.
 func cursorAfter(p *driver.ListParams, last driver.Key) string {
-	scope, ok := firstScope(p, last.Scope)
+	scope, ok := nextRequestedScope(p, last.Scope)
 	switch {
 	case !ok:
 		return ""

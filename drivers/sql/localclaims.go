@@ -22,9 +22,9 @@ type localClaim struct {
 	ended   chan struct{} // closed when the transaction has ended
 
 	// These are set before granted is closed.
-	claim driver.ClaimResult
-	owner string
-	until time.Time
+	result       driver.ClaimResult
+	owner        string
+	estimatedEnd time.Time
 }
 
 // add returns a new entry if no other transaction of this process has claimed the key.
@@ -70,9 +70,9 @@ func (l *localClaims) remove(k driver.Key, c *localClaim) {
 	close(c.ended)
 }
 
-// inFlight returns the result for a duplicate while a transaction of this store is running the key. ok is false if
+// resultIfInFlight returns the result for a duplicate while a transaction of this store is running the key. ok is false if
 // there is no such transaction.
-func (l *localClaims) inFlight(k driver.Key, unit time.Duration) (res driver.ClaimResult, ok bool) {
+func (l *localClaims) resultIfInFlight(k driver.Key, unit time.Duration) (res driver.ClaimResult, ok bool) {
 	l.mu.Lock()
 	c := l.byKey[k]
 	l.mu.Unlock()
@@ -81,7 +81,7 @@ func (l *localClaims) inFlight(k driver.Key, unit time.Duration) (res driver.Cla
 	}
 	select {
 	case <-c.granted:
-		return c.answer(unit), true
+		return c.inFlightResult(unit), true
 	default:
 		return res, false
 	}
@@ -89,21 +89,21 @@ func (l *localClaims) inFlight(k driver.Key, unit time.Duration) (res driver.Cla
 
 // grant makes the granted claim visible to other calls of the key.
 func (c *localClaim) grant(res driver.ClaimResult, p *driver.ClaimParams) {
-	c.claim = res
+	c.result = res
 	c.owner = p.Owner
-	c.until = time.Now().Add(p.Lease)
+	c.estimatedEnd = time.Now().Add(p.Lease)
 	close(c.granted)
 }
 
-// answer returns the answer to other claims of the key. A transaction has no lease, so LeaseLeft is an estimate: the
+// inFlightResult returns the answer to other claims of the key. A transaction has no lease, so LeaseLeft is an estimate: the
 // time that would remain if the requested lease had been granted.
-func (c *localClaim) answer(unit time.Duration) driver.ClaimResult {
+func (c *localClaim) inFlightResult(unit time.Duration) driver.ClaimResult {
 	return driver.ClaimResult{
 		Decision:  driver.DecisionInFlight,
 		Owner:     c.owner,
-		LeaseLeft: max(driver.RoundUp(time.Until(c.until), unit), unit),
-		OnLapse:   c.claim.OnLapse,
-		Format:    c.claim.Format,
-		ClaimedAt: c.claim.ClaimedAt,
+		LeaseLeft: max(driver.RoundUp(time.Until(c.estimatedEnd), unit), unit),
+		OnLapse:   c.result.OnLapse,
+		Format:    c.result.Format,
+		ClaimedAt: c.result.ClaimedAt,
 	}
 }

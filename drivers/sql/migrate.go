@@ -29,12 +29,12 @@ func Steps(d Dialect, opts ...Option) ([]Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.spec() == nil {
+	if d.definition() == nil {
 		return nil, fmt.Errorf("idemsql: Steps(%v): use SQLite, PostgreSQL, MySQL or MariaDB", d)
 	}
 
 	var steps []Step
-	for _, step := range d.spec().Schema.Steps(c.table) {
+	for _, step := range d.definition().Schema.Steps(c.table) {
 		steps = append(steps, Step(step))
 	}
 	return steps, nil
@@ -44,14 +44,14 @@ func Steps(d Dialect, opts ...Option) ([]Step, error) {
 // are up to date. If a later version of the package has updated the tables, Migrate changes nothing, and returns an
 // error that wraps [driver.ErrUnfit]. Several processes may call it at the same time.
 func (s *Store) Migrate(ctx context.Context) error {
-	if err := s.refuseNested(ctx); err != nil {
+	if err := s.checkNotNestedInWriter(ctx); err != nil {
 		return err
 	}
-	if err := s.writing(ctx, newRetryBudget(), func() error { return s.migrate(ctx) }); err != nil {
-		return s.failed("migrate", err)
+	if err := s.retryWrite(ctx, newRetryBudget(), func() error { return s.migrate(ctx) }); err != nil {
+		return s.wrapError("migrate", err)
 	}
-	if err := s.findHome(ctx); err != nil {
-		return s.failed("migrate", err)
+	if err := s.initSchemaStore(ctx); err != nil {
+		return s.wrapError("migrate", err)
 	}
 	return nil
 }
@@ -62,11 +62,11 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, conn.Close()) }()
-	defer s.catchUp.Stop(ctx, conn)
-	if err := s.catchUp.Start(ctx, conn); err != nil {
+	defer s.clusterSyncSetting.Stop(ctx, conn)
+	if err := s.clusterSyncSetting.Start(ctx, conn); err != nil {
 		return err
 	}
-	if query := s.replaceTable(s.dialect.Schema.Lock); query != "" {
+	if query := s.expandTableName(s.dialect.Schema.Lock); query != "" {
 		var got sql.NullInt64
 		if err := conn.QueryRowContext(ctx, query).Scan(&got); err != nil || got.Int64 != 1 {
 			return cmp.Or(err, errMigrating)
@@ -86,7 +86,7 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 
 	// Earlier versions of the package need the row. This one does not, so a login that may not write it is no reason to fail.
 	if recorded, _, err := s.recordedVersion(ctx, conn); err == nil && recorded == 0 {
-		_ = s.execAll(ctx, conn, []string{recordFirstVersion})
+		_ = s.execAll(ctx, conn, []string{insertFirstVersionSQL})
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 var errMigrating = errors.New("another process has been migrating the tables for a minute: try again later")
 
 func (s *Store) migrateOn(ctx context.Context, conn *sql.Conn) error {
-	version, err := s.version(ctx, conn)
+	version, err := s.schemaVersion(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -117,34 +117,34 @@ func (s *Store) migrateOn(ctx context.Context, conn *sql.Conn) error {
 
 func (s *Store) execAll(ctx context.Context, conn *sql.Conn, statements []string) error {
 	for _, statement := range statements {
-		if _, err := conn.ExecContext(ctx, s.replaceTable(statement)); err != nil {
+		if _, err := conn.ExecContext(ctx, s.expandTableName(statement)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) replaceTable(text string) string { return dialect.WithTable(text, s.config.table) }
+func (s *Store) expandTableName(text string) string { return dialect.WithTable(text, s.config.table) }
 
-const recordFirstVersion = "INSERT INTO {table}_version (version) VALUES (1)"
+const insertFirstVersionSQL = "INSERT INTO {table}_version (version) VALUES (1)"
 
-// firstColumns are the columns of version 1, except owner; see firstformat.go.
-var firstColumns = []string{
+// version1Columns are the columns of version 1, except owner; see firstformat.go.
+var version1Columns = []string{
 	"scope", "id", "format", "state", "guarantee", "on_lapse", "took_over", "attempt", "token", "fence", "generation",
 	"claimed_at", "lease_end", "ended_at", "retention", "tombstone", "purge_at", "fingerprint", "outcome",
 }
 
-// version returns the version of the schema, or 0 if there is none. A dump of the schema has no rows, and tests empty
+// schemaVersion returns the version of the schema, or 0 if there is none. A dump of the schema has no rows, and tests empty
 // all tables. So if the version table is empty, the columns of the other table tell.
-func (s *Store) version(ctx context.Context, conn *sql.Conn) (int, error) {
+func (s *Store) schemaVersion(ctx context.Context, conn *sql.Conn) (int, error) {
 	version, hasTable, err := s.recordedVersion(ctx, conn)
 	if err != nil || version > 0 || !hasTable {
 		return version, err
 	}
 
-	columns, err := s.columns(ctx, conn)
+	columns, err := s.tableColumns(ctx, conn)
 	columns = slices.DeleteFunc(columns, func(name string) bool { return name == "owner" })
-	if err != nil || !slices.Equal(slices.Sorted(slices.Values(columns)), slices.Sorted(slices.Values(firstColumns))) {
+	if err != nil || !slices.Equal(slices.Sorted(slices.Values(columns)), slices.Sorted(slices.Values(version1Columns))) {
 		return 0, err
 	}
 	return 1, nil
@@ -153,7 +153,7 @@ func (s *Store) version(ctx context.Context, conn *sql.Conn) (int, error) {
 // recordedVersion returns what the version table says, or 0.
 func (s *Store) recordedVersion(ctx context.Context, conn *sql.Conn) (version int, hasTable bool, err error) {
 	var tables int
-	err = conn.QueryRowContext(ctx, s.replaceTable(s.dialect.Schema.Versioned)).Scan(&tables)
+	err = conn.QueryRowContext(ctx, s.expandTableName(s.dialect.Schema.Versioned)).Scan(&tables)
 	if err != nil || tables == 0 {
 		return 0, false, err
 	}
@@ -161,11 +161,11 @@ func (s *Store) recordedVersion(ctx context.Context, conn *sql.Conn) (version in
 	return version, true, err
 }
 
-// noSchema returns the error of Verify if the version is 0.
-func (s *Store) noSchema(ctx context.Context, conn *sql.Conn) error {
-	if columns, err := s.columns(ctx, conn); err == nil && len(columns) > 0 {
+// missingSchemaError returns the error of Verify if the version is 0.
+func (s *Store) missingSchemaError(ctx context.Context, conn *sql.Conn) error {
+	if columns, err := s.tableColumns(ctx, conn); err == nil && len(columns) > 0 {
 		return dialect.Unfit("the table %s exists, but not as Migrate makes it: choose another name with WithTable. If it is idem's table after all, "+
-			"create %[1]s_version as Steps does, and run %s", s.config.table, s.replaceTable(recordFirstVersion))
+			"create %[1]s_version as Steps does, and run %s", s.config.table, s.expandTableName(insertFirstVersionSQL))
 	}
 	return dialect.Unfit("there is no table %s: call Migrate, or run what Steps returns", s.config.table)
 }

@@ -33,16 +33,16 @@ type NativeTx interface {
 	Rollback(ctx context.Context) error
 }
 
-// withSeenConflict adds [driver.ErrConflict] to the error of a function if its transaction has met a conflict.
-func withSeenConflict(tx NativeTx, err error) error {
+// wrapIfTxConflicted adds [driver.ErrConflict] to the error of a function if its transaction has met a conflict.
+func wrapIfTxConflicted(tx NativeTx, err error) error {
 	if watched, ok := tx.(interface{ Conflicted() bool }); ok && watched.Conflicted() {
 		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
 	}
 	return err
 }
 
-// lender is a [NativePool] that lends single connections, so that the store can give up one that is silent.
-type lender interface {
+// connLender is a [NativePool] that lends single connections, so that the store can give up one that is silent.
+type connLender interface {
 	// Lend returns a pool of one connection, which also runs statements. release gives the connection back. detach makes
 	// the pool forget it at once, and release close it. Only detach may be called while the connection is in use.
 	Lend(ctx context.Context) (conn NativePool, release, detach func(), err error)
@@ -50,21 +50,21 @@ type lender interface {
 	DiscardIdle(ctx context.Context)
 }
 
-// opener is a [NativePool] that can open a connection which it does not count.
-type opener interface {
+// connectorProvider is a [NativePool] that can open a connection which it does not count.
+type connectorProvider interface {
 	Connector() sqldriver.Connector
 }
 
-// describeNative returns what p can do, or nil if p is nil.
-func describeNative(p NativePool) *sqlconn.Native {
+// adaptNativePool returns what p can do, or nil if p is nil.
+func adaptNativePool(p NativePool) *sqlconn.Native {
 	if p == nil {
 		return nil
 	}
 	native := &sqlconn.Native{Pool: nativeClient{p}, Stats: p.Stats}
-	if o, ok := p.(opener); ok {
+	if o, ok := p.(connectorProvider); ok {
 		native.Connector = o.Connector
 	}
-	if l, ok := p.(lender); ok {
+	if l, ok := p.(connLender); ok {
 		native.DiscardIdle = l.DiscardIdle
 		native.Lend = func(ctx context.Context) (sqlconn.NativeConn, error) {
 			conn, release, detach, err := l.Lend(ctx)
@@ -96,21 +96,21 @@ func WithNativePool(p NativePool) Option {
 		if p == nil {
 			return errors.New("WithNativePool: the pool must not be nil")
 		}
-		c.native = p
+		c.nativePool = p
 		return nil
 	})
 }
 
 // Native is [Tx] for a store with a [NativePool].
 func Native(ctx context.Context) (NativeTx, bool) {
-	t := transactionIn(ctx, driver.TransactionKey{})
+	t := txFromContext(ctx, driver.TransactionKey{})
 	if t == nil {
 		return nil, false
 	}
 	if _, standard := t.tx.(sqlconn.StandardTx); standard {
 		return nil, false
 	}
-	t.used.Store(true)
+	t.handedOut.Store(true)
 	return t.tx, true
 }
 
@@ -119,12 +119,12 @@ func (s *Store) JoinNative(ctx context.Context, tx NativeTx) context.Context {
 	if tx == nil {
 		panic("idemsql: JoinNative: the transaction must not be nil")
 	}
-	if t := transactionIn(ctx, driver.TransactionKey{}); t != nil && sameTx(t.tx, tx) {
+	if t := txFromContext(ctx, driver.TransactionKey{}); t != nil && sameTx(t.tx, tx) {
 		return ctx
 	}
-	t := &transaction{tx: tx, pool: s.origin(), on: &s.pool, busy: make(chan struct{}, 1)}
+	t := &txContext{tx: tx, poolID: s.poolIdentity(), txPool: &s.pool, callLock: make(chan struct{}, 1)}
 	t.MarkUsed() // the caller has it already
-	return t.into(ctx)
+	return t.withParent(ctx)
 }
 
 func sameTx(a, b NativeTx) bool {
@@ -133,18 +133,18 @@ func sameTx(a, b NativeTx) bool {
 	return a == b || firstIsStandard && secondIsStandard && first.Tx.Tx == second.Tx.Tx
 }
 
-// origin identifies the pool of a store. Only one field is set.
-type origin struct {
+// poolIdentity identifies the pool of a store. Only one field is set.
+type poolIdentity struct {
 	db     *sql.DB
 	native NativePool
 }
 
-func (s *Store) origin() origin {
-	if s.config.native != nil {
-		return origin{native: s.config.native}
+func (s *Store) poolIdentity() poolIdentity {
+	if s.config.nativePool != nil {
+		return poolIdentity{native: s.config.nativePool}
 	}
-	return origin{db: s.db.DB}
+	return poolIdentity{db: s.db.DB}
 }
 
-// stats describes the connections of the first pool.
-func (s *Store) stats() sql.DBStats { return s.conns.Stats() }
+// poolStats describes the connections of the first pool.
+func (s *Store) poolStats() sql.DBStats { return s.conns.Stats() }

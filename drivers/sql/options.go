@@ -24,25 +24,25 @@ const (
 type Option interface{ apply(c *config) error }
 
 type config struct {
-	table        string
-	readFirst    bool
-	sweep        int
-	unbatched    bool
-	passiveHooks bool
-	unprepared   bool
-	risks        map[Risk]bool
-	txOptions    *sql.TxOptions
-	second       *sqlx.DB
-	native       NativePool
-	dialer       *sqlconn.Dialer // set by package stores
+	table         string
+	readFirst     bool
+	sweepEvery    int
+	unbatched     bool
+	passiveHooks  bool
+	unprepared    bool
+	acceptedRisks map[Risk]bool
+	txOptions     *sql.TxOptions
+	secondDB      *sqlx.DB
+	nativePool    NativePool
+	dialer        *sqlconn.Dialer // set by package stores
 
-	// pgx is true if the Go driver is pgx. It prepares and caches statements itself. It may also borrow its connections
+	// isPgx is true if the Go driver is pgx. It prepares and caches statements itself. It may also borrow its connections
 	// from a pgxpool, whose limit database/sql does not know.
-	pgx bool
+	isPgx bool
 }
 
-// dialed is an option of package stores. The connector is nil if the client dials its own sockets.
-type dialed interface {
+// dialerOption is an option of package stores. The connector is nil if the client dials its own sockets.
+type dialerOption interface {
 	Dialer() (sqldriver.Connector, sockets.Watched)
 }
 
@@ -51,7 +51,7 @@ type optionFunc func(c *config) error
 func (f optionFunc) apply(c *config) error { return f(c) }
 
 func configure(opts []Option) (config, error) {
-	c := config{table: DefaultTable, sweep: DefaultSweep, risks: map[Risk]bool{}}
+	c := config{table: DefaultTable, sweepEvery: DefaultSweep, acceptedRisks: map[Risk]bool{}}
 	for _, o := range opts {
 		if o == nil {
 			return c, errors.New("idemsql: an option must not be nil")
@@ -59,7 +59,7 @@ func configure(opts []Option) (config, error) {
 		if err := o.apply(&c); err != nil {
 			return c, fmt.Errorf("idemsql: %w", err)
 		}
-		if d, ok := o.(dialed); ok {
+		if d, ok := o.(dialerOption); ok {
 			if connector, watched := d.Dialer(); connector != nil {
 				c.dialer = &sqlconn.Dialer{Watched: watched, Connector: connector}
 			}
@@ -70,14 +70,14 @@ func configure(opts []Option) (config, error) {
 
 // PostgreSQL has the lowest limit for the length of a name, 63 bytes. The longest name derived from the table name is
 // NAME_version_pkey, which PostgreSQL gives to an index.
-var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,47}$`)
+var tableNamePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,47}$`)
 
 // WithTable sets the name of the table. It can have up to 48 ASCII letters, digits and underscores, and must not begin
 // with a digit or with "sqlite_". The name is also the prefix of the names of the index and the schema version table.
 // Default: [DefaultTable].
 func WithTable(name string) Option {
 	return optionFunc(func(c *config) error {
-		if !identifier.MatchString(name) || strings.HasPrefix(strings.ToLower(name), "sqlite_") {
+		if !tableNamePattern.MatchString(name) || strings.HasPrefix(strings.ToLower(name), "sqlite_") {
 			return fmt.Errorf("WithTable(%q): use up to 48 letters, digits and underscores, and do not begin with a digit or with sqlite_", name)
 		}
 		c.table = name
@@ -105,7 +105,7 @@ func WithSweep(n int) Option {
 		if n < 0 {
 			return fmt.Errorf("WithSweep(%d): use 0 or more", n)
 		}
-		c.sweep = n
+		c.sweepEvery = n
 		return nil
 	})
 }
@@ -158,7 +158,7 @@ func WithTxOptions(o sql.TxOptions) Option {
 // store uses the first pool for everything, and a call inside a transaction fails if it gets no connection within 10 s.
 func WithSecondPool[T DB](db T) Option {
 	return optionFunc(func(c *config) error {
-		if c.second = wrap(db); c.second == nil || c.second.DB == nil {
+		if c.secondDB = toSqlxDB(db); c.secondDB == nil || c.secondDB.DB == nil {
 			return errors.New("WithSecondPool: the pool must not be nil")
 		}
 		return nil
@@ -180,7 +180,7 @@ func WithAcceptedRisk(r Risk) Option {
 		if r != RiskLostWrites {
 			return fmt.Errorf("WithAcceptedRisk(%d): use RiskLostWrites", r)
 		}
-		c.risks[r] = true
+		c.acceptedRisks[r] = true
 		return nil
 	})
 }

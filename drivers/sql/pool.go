@@ -23,30 +23,30 @@ func (s *Store) openPools(db *sqlx.DB) {
 	c := &s.config
 	s.db = db
 	s.conns = sqlconn.NewPool(sqlconn.Config{
-		DB: db, Native: describeNative(c.native), Dialer: c.dialer,
+		DB: db, Native: adaptNativePool(c.nativePool), Dialer: c.dialer,
 		Server: s.dialect.Server, Table: c.table, Lost: s.dialect.Lost,
-		Pgx: c.pgx, Unprepared: c.unprepared, Place: s.place, Log: s.log,
+		Pgx: c.isPgx, Unprepared: c.unprepared, Place: s.tenancy, Log: s.log,
 	})
 
-	s.second = &s.pool
-	if c.second != nil {
-		s.second = &pool{db: c.second, conns: s.conns.AddSecondPool(c.second)}
+	s.secondPool = &s.pool
+	if c.secondDB != nil {
+		s.secondPool = &pool{db: c.secondDB, conns: s.conns.AddSecondPool(c.secondDB)}
 	}
 }
 
-// borrow returns a connection, which the caller must release. Inside a transaction, it waits for at most waitInside.
+// borrow returns a connection, which the caller must release. Inside a transaction, it waits for at most nestedConnTimeout.
 func (p *pool) borrow(ctx context.Context) (*sqlconn.Conn, error) {
-	waiting, cancel := limitWaitInside(ctx)
+	waiting, cancel := withNestedConnTimeout(ctx)
 	defer cancel()
 	c, err := p.conns.Borrow(waiting)
-	return c, explainWaitInside(waiting, err)
+	return c, explainNestedConnTimeout(waiting, err)
 }
 
 // poolFor returns the pool for a call. Inside a transaction, that is the second pool, because functions may hold all
 // connections of the first one.
 func (s *Store) poolFor(ctx context.Context) *pool {
-	if transactionIn(ctx, openKey{}) != nil {
-		return s.second
+	if txFromContext(ctx, openTxKey{}) != nil {
+		return s.secondPool
 	}
 	return &s.pool
 }

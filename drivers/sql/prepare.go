@@ -25,15 +25,15 @@ func (s *Store) prepare(ctx context.Context, p *pool, id stmt.ID) (*sql.Stmt, er
 	return st, nil
 }
 
-// preparedInside reports whether the statements of a transaction need not be prepared any more.
-func (s *Store) preparedInside(p *pool) bool {
-	home, _ := executor{Store: s, on: p}.atHome()
-	return s.config.unprepared || s.config.pgx || p.prepared[stmt.Take].Load() != nil && home.on.prepared[stmt.Complete].Load() != nil
+// txStatementsPrepared reports whether the statements of a transaction need not be prepared any more.
+func (s *Store) txStatementsPrepared(p *pool) bool {
+	home, _ := executor{Store: s, targetPool: p}.forSchemaStore()
+	return s.config.unprepared || s.config.isPgx || p.prepared[stmt.Take].Load() != nil && home.targetPool.prepared[stmt.Complete].Load() != nil
 }
 
-// prepareInside prepares the statements of a transaction before it begins.
-func (s *Store) prepareInside(ctx context.Context, p *pool) error {
-	if s.preparedInside(p) {
+// prepareTxStatements prepares the statements of a transaction before it begins.
+func (s *Store) prepareTxStatements(ctx context.Context, p *pool) error {
+	if s.txStatementsPrepared(p) {
 		return nil
 	}
 	c, err := p.conns.Reserve(ctx) // the pool chooses the connections
@@ -42,14 +42,14 @@ func (s *Store) prepareInside(ctx context.Context, p *pool) error {
 	}
 	defer c.Release()
 
-	home, _ := executor{Store: s, on: p}.atHome()
+	home, _ := executor{Store: s, targetPool: p}.forSchemaStore()
 	for _, id := range [...]stmt.ID{stmt.ClaimInside, stmt.ReadInside, stmt.Take, stmt.Complete} {
-		in := executor{Store: s, on: p}
+		in := executor{Store: s, targetPool: p}
 		if id == stmt.Complete {
 			in = home
 		}
 		err := c.Do(ctx, func(ctx context.Context) error {
-			_, err := in.prepare(ctx, in.on, id)
+			_, err := in.prepare(ctx, in.targetPool, id)
 			return err
 		})
 		if err != nil {

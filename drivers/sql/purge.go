@@ -17,22 +17,22 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	if p.Limit <= 0 {
 		return driver.PurgeResult{}, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
 	}
-	if err := s.refuseNested(ctx); err != nil {
+	if err := s.checkNotNestedInWriter(ctx); err != nil {
 		return driver.PurgeResult{}, err
 	}
 	var res driver.PurgeResult
-	err := s.writing(ctx, newRetryBudget(), func() error {
+	err := s.retryWrite(ctx, newRetryBudget(), func() error {
 		purged, err := executor{Store: s}.purge(ctx, p.Limit-res.Purged)
 		res.Purged += purged
 		if err != nil {
 			return err
 		}
-		erased, err := purgeBatches(ctx, executor{Store: s}.handleReminders, p.Limit-res.Erased)
+		erased, err := purgeBatches(ctx, executor{Store: s}.runEraseTasks, p.Limit-res.Erased)
 		res.Erased += erased
 		return err
 	})
 	if err != nil {
-		return driver.PurgeResult{}, s.failed("purge", err)
+		return driver.PurgeResult{}, s.wrapError("purge", err)
 	}
 	return res, nil
 }
@@ -43,7 +43,7 @@ func (s executor) purge(ctx context.Context, limit int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	steps, err := purgeBatches(ctx, s.reviewLinks, limit-n)
+	steps, err := purgeBatches(ctx, s.purgeDueSteps, limit-n)
 	return n + steps, err
 }
 
@@ -57,14 +57,14 @@ func (s executor) purgeRecords(ctx context.Context, from int64, limit int) (int,
 	return int(n), err
 }
 
-// dueBatch handles up to limit rows that became due at the time from or later; limit is at most keysAtOnce. Each row that it
+// dueRowHandler handles up to limit rows that became due at the time from or later; limit is at most maxKeysPerStatement. Each row that it
 // has found is then deleted or postponed. It counts some of them for [driver.PurgeResult].
-type dueBatch func(ctx context.Context, from int64, limit int) (found, counted int, err error)
+type dueRowHandler func(ctx context.Context, from int64, limit int) (found, counted int, err error)
 
 // purgeBatches handles due rows until it has counted limit, or none is left.
-func purgeBatches(ctx context.Context, batch dueBatch, limit int) (counted int, err error) {
+func purgeBatches(ctx context.Context, batch dueRowHandler, limit int) (counted int, err error) {
 	for counted < limit {
-		asked := min(limit-counted, keysAtOnce)
+		asked := min(limit-counted, maxKeysPerStatement)
 		found, n, err := batch(ctx, 0, asked)
 		counted += n
 		if err != nil || found < asked {

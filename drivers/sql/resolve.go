@@ -17,19 +17,19 @@ import (
 // the record has changed in between. If ctx carries a transaction of this store's pool, the change is a part of that
 // transaction.
 func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.ResolveResult, error) {
-	if in := s.executorIn(ctx); in.tx != nil { // so that it sees what the transaction has written
+	if in := s.executorFromContext(ctx); in.tx != nil { // so that it sees what the transaction has written
 		if err := p.Validate(); err != nil {
 			return driver.ResolveResult{}, err
 		}
 		res, err := in.resolve(ctx, &p)
 		if err != nil {
-			return driver.ResolveResult{}, s.failed("resolve", s.conflict(err))
+			return driver.ResolveResult{}, s.wrapError("resolve", s.wrapConflict(err))
 		}
 		return res, nil
 	}
 	once := newRetryBudget()
-	once.lost = 0 // if the reply is lost, a second try could not tell whether the first one took effect
-	return change(ctx, s, "resolve", p, once, func() (driver.ResolveResult, error) {
+	once.reconnectsLeft = 0 // if the reply is lost, a second try could not tell whether the first one took effect
+	return validateAndWrite(ctx, s, "resolve", p, once, func() (driver.ResolveResult, error) {
 		return executor{Store: s}.resolve(ctx, &p)
 	})
 }
@@ -38,21 +38,21 @@ func (s executor) resolve(ctx context.Context, p *driver.ResolveParams) (driver.
 	if len(p.Outcome) > s.maxOutcome {
 		return driver.ResolveResult{}, fmt.Errorf("%w: %d bytes", driver.ErrTooLarge, len(p.Outcome))
 	}
-	for range claimTries {
-		r, err := s.read(ctx, row.KeyArgs(p.Key))
+	for range maxRecordChangeRetries {
+		r, err := s.readRecord(ctx, row.KeyArgs(p.Key))
 		if err != nil {
 			return driver.ResolveResult{}, err
 		}
-		if res, err := s.resolveRecord(ctx, p, r); !errors.Is(err, errChanged) {
+		if res, err := s.resolveRecord(ctx, p, r); !errors.Is(err, errRecordChanged) {
 			return res, err
 		}
 	}
-	return driver.ResolveResult{}, errKeepsChanging
+	return driver.ResolveResult{}, errRecordKeepsChanging
 }
 
-var errChanged = errors.New("the record has changed since it was read")
+var errRecordChanged = errors.New("the record has changed since it was read")
 
-// resolveRecord applies the action to the record r, which may be nil. It returns errChanged if r is outdated.
+// resolveRecord applies the action to the record r, which may be nil. It returns errRecordChanged if r is outdated.
 func (s executor) resolveRecord(ctx context.Context, p *driver.ResolveParams, r *row.Record) (driver.ResolveResult, error) {
 	if r == nil {
 		return driver.ResolveResult{Applied: p.AppliesTo(rules.Free)}, nil
@@ -76,7 +76,7 @@ func (s executor) resolveRecord(ctx context.Context, p *driver.ResolveParams, r 
 	a := s.resolveArgs(p, r, &resolved.Record)
 	done, err := s.writeResolution(ctx, p, r, a)
 	if err == nil && !done {
-		err = errChanged
+		err = errRecordChanged
 	}
 	return driver.ResolveResult{Applied: done}, err
 }
@@ -84,11 +84,11 @@ func (s executor) resolveRecord(ctx context.Context, p *driver.ResolveParams, r 
 // writeResolution changes the record r, and the rows that belong to it. done is false if the record has changed.
 func (s executor) writeResolution(ctx context.Context, p *driver.ResolveParams, r *row.Record, a *row.Args) (done bool, err error) {
 	if p.Action == driver.ResolveCompleted {
-		if err := s.addReminder(ctx, p.Key, strconv.FormatInt(r.Now, 10), p.Retention, p.Tombstone); err != nil {
+		if err := s.addEraseTask(ctx, p.Key, strconv.FormatInt(r.Now, 10), p.Retention, p.Tombstone); err != nil {
 			return false, err
 		}
 	}
-	if _, done, err = s.write(ctx, stmt.Resolve, a); err != nil || !done || p.Action != driver.ResolveForget {
+	if _, done, err = s.writeRecord(ctx, stmt.Resolve, a); err != nil || !done || p.Action != driver.ResolveForget {
 		return done, err
 	}
 

@@ -18,34 +18,34 @@ import (
 // and on SQLite a call first waits for up to a minute until no other call of the same Store is writing.
 const BusyWait = 10 * time.Second
 
-// backoff gives the pauses between tries.
-var backoff = wait.Backoff{First: 750 * time.Microsecond, Longest: 40 * time.Millisecond}
+// retryBackoff gives the pauses between tries.
+var retryBackoff = wait.Backoff{First: 750 * time.Microsecond, Longest: 40 * time.Millisecond}
 
-// lostTries is how many times a request is sent again after its connection broke. If the server is down, the caller
+// maxBrokenConnRetries is how many times a request is sent again after its connection broke. If the server is down, the caller
 // should get the error soon. Each idle connection adds a try, because whatever broke one may have broken them all.
-const lostTries = 3
+const maxBrokenConnRetries = 3
 
-// readOnlyTries is how many times a request is sent again on a new connection, because the server only reads.
-const readOnlyTries = 2
+// maxReadOnlyRetries is how many times a request is sent again on a new connection, because the server only reads.
+const maxReadOnlyRetries = 2
 
 // retryBudget says how long one call keeps trying.
 type retryBudget struct {
-	until    time.Time // zero: no other writer has blocked the call yet
-	pauses   int       // how many pauses the call has made
-	lost     int       // how many more connections may break
-	readOnly int       // how many connections have led to a server that only reads
-	unsure   bool      // a connection broke, so an earlier try may have changed something
+	busyDeadline    time.Time // zero: no other writer has blocked the call yet
+	pauses          int       // how many pauses the call has made
+	reconnectsLeft  int       // how many more connections may break
+	readOnlyRetries int       // how many connections have led to a server that only reads
+	mayHaveWritten  bool      // a connection broke, so an earlier try may have changed something
 }
 
-func newRetryBudget() retryBudget { return retryBudget{lost: lostTries} }
+func newRetryBudget() retryBudget { return retryBudget{reconnectsLeft: maxBrokenConnRetries} }
 
-// wait pauses after a try that failed because of other writers.
-func (b *retryBudget) wait(ctx context.Context, cause error) error {
+// backOffWhileBusy pauses after a try that failed because of other writers.
+func (b *retryBudget) backOffWhileBusy(ctx context.Context, cause error) error {
 	d := b.nextPause()
-	if b.until.IsZero() {
-		b.until = time.Now().Add(BusyWait)
+	if b.busyDeadline.IsZero() {
+		b.busyDeadline = time.Now().Add(BusyWait)
 	}
-	if time.Now().Add(d).After(b.until) {
+	if time.Now().Add(d).After(b.busyDeadline) {
 		return fmt.Errorf("%w for %v: %w", driver.ErrBusy, BusyWait, cause)
 	}
 	if !wait.Sleep(ctx, d) {
@@ -54,22 +54,22 @@ func (b *retryBudget) wait(ctx context.Context, cause error) error {
 	return nil
 }
 
-// reconnect reports whether to try again after a connection broke. idle is the number of idle connections in the pool.
-func (b *retryBudget) reconnect(ctx context.Context, idle int) bool {
-	if b.lost == 0 || ctx.Err() != nil {
+// allowReconnect reports whether to try again after a connection broke. idle is the number of idle connections in the pool.
+func (b *retryBudget) allowReconnect(ctx context.Context, idle int) bool {
+	if b.reconnectsLeft == 0 || ctx.Err() != nil {
 		return false
 	}
-	if !b.unsure {
-		b.lost += idle
+	if !b.mayHaveWritten {
+		b.reconnectsLeft += idle
 	}
-	b.lost--
-	b.unsure = true
-	return b.lost >= lostTries || wait.Sleep(ctx, b.nextPause())
+	b.reconnectsLeft--
+	b.mayHaveWritten = true
+	return b.reconnectsLeft >= maxBrokenConnRetries || wait.Sleep(ctx, b.nextPause())
 }
 
 func (b *retryBudget) nextPause() time.Duration {
 	b.pauses++
-	return backoff.Jittered(b.pauses)
+	return retryBackoff.Jittered(b.pauses)
 }
 
 // retry calls f again if it fails because of another writer, a broken connection or a read-only server.
@@ -79,32 +79,32 @@ func (s *Store) retry(ctx context.Context, b retryBudget, f func() error) error 
 		if err != nil && ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 			err = errors.Join(ctx.Err(), err) // servers report a cancelled statement with their own errors, not the context's
 		}
-		if err != nil && s.dialect.Lost(err) && b.reconnect(ctx, max(s.stats().Idle, s.second.db.Stats().Idle)) {
+		if err != nil && s.dialect.Lost(err) && b.allowReconnect(ctx, max(s.poolStats().Idle, s.secondPool.db.Stats().Idle)) {
 			continue
 		}
-		if _, ok := errs.As[sqlconn.ReadOnlyError](err); ok && b.readOnly < readOnlyTries && ctx.Err() == nil {
-			b.readOnly++
+		if _, ok := errs.As[sqlconn.ReadOnlyError](err); ok && b.readOnlyRetries < maxReadOnlyRetries && ctx.Err() == nil {
+			b.readOnlyRetries++
 			continue
 		}
-		if err != nil && s.is(err, failure.Refused) {
-			if err = b.wait(ctx, err); err == nil {
+		if err != nil && s.isErrorKind(err, failure.Refused) {
+			if err = b.backOffWhileBusy(ctx, err); err == nil {
 				continue
 			}
 		}
-		if b.unsure && (s.is(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
+		if b.mayHaveWritten && (s.isErrorKind(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
 			err = fmt.Errorf("%w: %w", driver.ErrUnknown, err) // the last try has changed nothing, but an earlier one may have
 		}
 		return err
 	}
 }
 
-// reading runs the read f with [Store.retry].
-func (s *Store) reading(ctx context.Context, f func() error) error {
+// retryRead runs the read f with [Store.retry].
+func (s *Store) retryRead(ctx context.Context, f func() error) error {
 	return s.retry(ctx, newRetryBudget(), f)
 }
 
-// writing waits until the call may write, and then runs f with [Store.retry].
-func (s *Store) writing(ctx context.Context, b retryBudget, f func() error) error {
+// retryWrite waits until the call may write, and then runs f with [Store.retry].
+func (s *Store) retryWrite(ctx context.Context, b retryBudget, f func() error) error {
 	if err := s.lockWriter(ctx); err != nil {
 		return err
 	}
@@ -112,23 +112,23 @@ func (s *Store) writing(ctx context.Context, b retryBudget, f func() error) erro
 	return s.retry(ctx, b, f)
 }
 
-// change validates the parameters and runs f, which changes a record outside of any other transaction.
-func change[P interface{ Validate() error }, R any](
-	ctx context.Context, s *Store, what string, p P, b retryBudget, f func() (R, error),
+// validateAndWrite validates the parameters and runs f, which changes a record outside of any other transaction.
+func validateAndWrite[P interface{ Validate() error }, R any](
+	ctx context.Context, s *Store, operation string, p P, b retryBudget, f func() (R, error),
 ) (R, error) {
 	var none, res R
 	if err := p.Validate(); err != nil {
 		return none, err
 	}
-	if err := s.refuseNested(ctx); err != nil {
+	if err := s.checkNotNestedInWriter(ctx); err != nil {
 		return none, err
 	}
-	err := s.writing(ctx, b, func() (err error) {
+	err := s.retryWrite(ctx, b, func() (err error) {
 		res, err = f()
 		return err
 	})
 	if err != nil {
-		return none, s.failed(what, err)
+		return none, s.wrapError(operation, err)
 	}
 	return res, nil
 }

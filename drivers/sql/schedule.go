@@ -15,7 +15,7 @@ var _ driver.Scheduler = (*Store)(nil)
 const errOtherTransaction = misuse("idemsql: the transaction of the context was not begun on the pool of this store: " +
 	"give Later an operation on the store of the ExactlyOnce operation")
 
-const errTransactionOver = misuse("idemsql: the transaction of the context has ended: " +
+const errTransactionEnded = misuse("idemsql: the transaction of the context has ended: " +
 	"call the function that Later returns before the ExactlyOnce function returns")
 
 // Schedule implements [driver.Scheduler]. For a new key, it takes one statement. On MySQL and MariaDB, it changes what
@@ -24,37 +24,37 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	if err := p.Validate(); err != nil {
 		return driver.ClaimResult{}, err
 	}
-	t := s.joinable(ctx)
+	t := s.joinableTx(ctx)
 	if t == nil {
 		return driver.ClaimResult{}, errOtherTransaction
 	}
 	if t.ended.Load() {
-		return driver.ClaimResult{}, errTransactionOver
+		return driver.ClaimResult{}, errTransactionEnded
 	}
 	if err := t.lock(ctx); err != nil {
-		return driver.ClaimResult{}, s.failed("schedule", err)
+		return driver.ClaimResult{}, s.wrapError("schedule", err)
 	}
 	defer t.unlock()
-	t.scheduled.Add(1)
+	t.scheduledJobs.Add(1)
 
-	in, err := s.inside(t).beforePathChanged(ctx, t)
+	in, err := s.executorForTx(t).forOriginalSearchPath(ctx, t)
 	if err != nil {
-		return driver.ClaimResult{}, s.failed("schedule", s.conflict(err))
+		return driver.ClaimResult{}, s.wrapError("schedule", s.wrapConflict(err))
 	}
 	res, err := in.schedule(ctx, &p, t.guarded)
 	if err != nil {
-		return driver.ClaimResult{}, s.failed("schedule", s.conflict(err))
+		return driver.ClaimResult{}, s.wrapError("schedule", s.wrapConflict(err))
 	}
 	return res, nil
 }
 
-// schedule stores the call in the transaction of the executor. guarded is explained at [transaction].
+// schedule stores the call in the transaction of the executor. guarded is explained at [txContext].
 func (s executor) schedule(ctx context.Context, p *driver.ClaimParams, guarded bool) (driver.ClaimResult, error) {
-	a := s.lockingArgs(p)
+	a := s.txClaimArgs(p)
 	if !s.dialect.LockEndsWithTx && !guarded {
 		a[param.Lock] = nil // nobody would release the lock
 	}
-	now, _, err := s.write(ctx, stmt.Schedule, a)
+	now, _, err := s.writeRecord(ctx, stmt.Schedule, a)
 	if err != nil || now != stmt.RecordExists {
 		return driver.ClaimResult{Decision: driver.DecisionClaimed}, err
 	}
@@ -63,5 +63,5 @@ func (s executor) schedule(ctx context.Context, p *driver.ClaimParams, guarded b
 	if err != nil || res.Decision != driver.DecisionClaimed {
 		return res, err
 	}
-	return res, s.releaseInput(ctx, row.OwnerArgs(p.Key, p.Token), rules.Scheduling(p))
+	return res, s.releaseWithInput(ctx, row.OwnerArgs(p.Key, p.Token), rules.Scheduling(p))
 }

@@ -16,66 +16,66 @@ import (
 // that the path leads to, so each tenant can have one. If the path leads to none, and after the function has run, the
 // store needs its home: the table that the pool's own path leads to, named with its schema.
 
-// findHome sets s.home if the database has a search path and the table exists.
-func (s *Store) findHome(ctx context.Context) error {
-	if s.dialect.SearchPath == nil || s.home.Load() != nil {
+// initSchemaStore sets s.schemaStore if the database has a search path and the table exists.
+func (s *Store) initSchemaStore(ctx context.Context) error {
+	if s.dialect.SearchPath == nil || s.schemaStore.Load() != nil {
 		return nil
 	}
 	var schema, path string
-	err := s.db.QueryRowContext(ctx, s.replaceTable(s.dialect.SearchPath.Home)).Scan(&schema, &path)
-	if errors.Is(err, sql.ErrNoRows) || !fitsTemplates(schema) {
+	err := s.db.QueryRowContext(ctx, s.expandTableName(s.dialect.SearchPath.Home)).Scan(&schema, &path)
+	if errors.Is(err, sql.ErrNoRows) || !isSafeInTemplate(schema) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 
-	home := &Store{pool: pool{db: s.db, conns: s.conns}, place: s.place, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
+	home := &Store{pool: pool{db: s.db, conns: s.conns}, tenancy: s.tenancy, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
 	home.log = s.log
 	home.schema = schema
-	home.path = path
+	home.searchPath = path
 	home.config.table = schema + "." + s.config.table
 	home.statements = s.dialect.Statements(home.config.table)
 	home.statements[stmt.Locate].SQL = strings.ReplaceAll(home.statements[stmt.Locate].SQL, "{unqualified}", s.config.table)
-	home.second = &home.pool
-	if s.second != &s.pool {
-		home.second = &pool{db: s.second.db, conns: s.second.conns}
+	home.secondPool = &home.pool
+	if s.secondPool != &s.pool {
+		home.secondPool = &pool{db: s.secondPool.db, conns: s.secondPool.conns}
 	}
-	s.home.CompareAndSwap(nil, home)
+	s.schemaStore.CompareAndSwap(nil, home)
 	return nil
 }
 
-// fitsTemplates reports whether the template of a statement can contain the name.
-func fitsTemplates(name string) bool { return !strings.ContainsAny(name, `:{'\`) }
+// isSafeInTemplate reports whether the template of a statement can contain the name.
+func isSafeInTemplate(name string) bool { return !strings.ContainsAny(name, `:{'\`) }
 
 // claimSite is where a transaction has claimed its key. Its fields are nil if that is not known.
 type claimSite struct {
-	schema []byte // of the table, quoted if necessary
-	path   []byte // the schemas of the search_path at that time, as an array
+	schema     []byte // of the table, quoted if necessary
+	searchPath []byte // the schemas of the search_path at that time, as an array
 
-	filtered bool // row-level security applies; known only if the claim has found a record
+	hasRowSecurity bool // row-level security applies; known only if the claim has found a record
 }
 
-// atHome returns the executor with statements for the home table. If there is none, it returns s and false.
-func (s executor) atHome() (executor, bool) {
-	home := s.home.Load()
+// forSchemaStore returns the executor with statements for the home table. If there is none, it returns s and false.
+func (s executor) forSchemaStore() (executor, bool) {
+	home := s.schemaStore.Load()
 	if home == nil {
 		return s, false
 	}
-	switch s.on {
+	switch s.targetPool {
 	case &s.pool:
-		s.on = &home.pool
-	case s.second:
-		s.on = home.second
+		s.targetPool = &home.pool
+	case s.secondPool:
+		s.targetPool = home.secondPool
 	}
 	s.Store = home
 	return s, true
 }
 
-// locate is [executor.lookUp] for a joined transaction. It also returns the executor with which to claim the key.
-func (s executor) locate(ctx context.Context, p *driver.ClaimParams, a *row.Args) (executor, driver.ClaimResult, error) {
-	if home, ok := s.atHome(); ok {
-		n, seen, err := home.readWithNumber(ctx, stmt.Locate, a)
+// locateTableAndRead is [executor.decideByReading] for a joined transaction. It also returns the executor with which to claim the key.
+func (s executor) locateTableAndRead(ctx context.Context, p *driver.ClaimParams, a *row.Args) (executor, driver.ClaimResult, error) {
+	if home, ok := s.forSchemaStore(); ok {
+		n, seen, err := home.readStatusAndRecord(ctx, stmt.Locate, a)
 		switch {
 		case err != nil:
 			return s, driver.ClaimResult{}, err
@@ -89,27 +89,27 @@ func (s executor) locate(ctx context.Context, p *driver.ClaimParams, a *row.Args
 			return s, v.Answer, err
 		}
 	}
-	_, res, err := s.lookUp(ctx, p, a)
+	_, res, err := s.decideByReading(ctx, p, a)
 	return s, res, err
 }
 
-// atClaim returns the executor with statements for the table that has the claim. If that is not known, it returns false.
-func (s executor) atClaim() (executor, bool) {
-	if s.claimedIn == nil || s.claimedIn.schema == nil {
+// forClaimTable returns the executor with statements for the table that has the claim. If that is not known, it returns false.
+func (s executor) forClaimTable() (executor, bool) {
+	if s.claimSite == nil || s.claimSite.schema == nil {
 		return s, false
 	}
-	if home, ok := s.atHome(); ok && home.schema == string(s.claimedIn.schema) {
+	if home, ok := s.forSchemaStore(); ok && home.schema == string(s.claimSite.schema) {
 		return home, true
 	}
 	return s, true
 }
 
-// completeInside stores the outcome in the table that has the claim.
-func (s executor) completeInside(ctx context.Context, c *driver.CompleteParams) (driver.CompleteResult, error) {
-	if at, ok := s.atClaim(); ok {
+// completeInClaimTable stores the outcome in the table that has the claim.
+func (s executor) completeInClaimTable(ctx context.Context, c *driver.CompleteParams) (driver.CompleteResult, error) {
+	if at, ok := s.forClaimTable(); ok {
 		return at.complete(ctx, c)
 	}
-	if home, ok := s.atHome(); ok {
+	if home, ok := s.forSchemaStore(); ok {
 		if res, err := home.complete(ctx, c); !errors.Is(err, driver.ErrLost) {
 			return res, err
 		}
@@ -117,28 +117,28 @@ func (s executor) completeInside(ctx context.Context, c *driver.CompleteParams) 
 	return s.complete(ctx, c)
 }
 
-// beforePathChanged returns the executor for the table that the search_path led to when t claimed its key. Calls of Later belong
+// forOriginalSearchPath returns the executor for the table that the search_path led to when t claimed its key. Calls of Later belong
 // there, because Resume does not know a path that a function has set.
 //
 // The application's own transaction does not tell what its path was. Its calls go to the home table, unless the pool may have
 // chosen the path of a tenant.
-func (s executor) beforePathChanged(ctx context.Context, t *transaction) (executor, error) {
-	home, hasHome := s.atHome()
-	if t.begunBy == nil || t.begunBy.claimedIn.schema == nil {
-		if s.place.Varies() {
+func (s executor) forOriginalSearchPath(ctx context.Context, t *txContext) (executor, error) {
+	home, hasHome := s.forSchemaStore()
+	if t.begunBy == nil || t.begunBy.claimSite.schema == nil {
+		if s.tenancy.Varies() {
 			return s, nil
 		}
 		return home, nil
 	}
 
-	site := t.begunBy.claimedIn
+	site := t.begunBy.claimSite
 	schema := string(site.schema)
 	switch {
-	case hasHome && home.path == string(site.path):
+	case hasHome && home.searchPath == string(site.searchPath):
 		return home, nil
 	case t.begunBy.config.table != s.config.table:
 		schema = ""
-		err := s.tx.Query(ctx, s.replaceTable(s.dialect.SearchPath.Find), []any{string(site.path)}, func(scan func(...any) error) error {
+		err := s.tx.Query(ctx, s.expandTableName(s.dialect.SearchPath.Find), []any{string(site.searchPath)}, func(scan func(...any) error) error {
 			return scan(&schema)
 		})
 		if err != nil {
@@ -149,17 +149,17 @@ func (s executor) beforePathChanged(ctx context.Context, t *transaction) (execut
 	if hasHome && (schema == "" || schema == home.schema) {
 		return home, nil
 	}
-	if fitsTemplates(schema) {
-		s.inSchema = schema
+	if isSafeInTemplate(schema) {
+		s.tableSchema = schema
 	}
 	return s, nil
 }
 
 // statement returns a statement for the table of the executor.
 func (s executor) statement(id stmt.ID) *dialect.Statement {
-	if s.inSchema == "" {
+	if s.tableSchema == "" {
 		return &s.statements[id]
 	}
-	compiled := s.dialect.Statement(id, s.inSchema+"."+s.config.table)
+	compiled := s.dialect.Statement(id, s.tableSchema+"."+s.config.table)
 	return &compiled
 }

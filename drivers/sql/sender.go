@@ -12,105 +12,105 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// sender runs statements until it is closed.
-type sender struct {
+// statementSender runs statements until it is closed.
+type statementSender struct {
 	sqlconn.Statements
 
 	borrowed *sqlconn.Conn    // a connection that close releases; may be nil
-	from     *sqlconn.Pool    // the pool of borrowed
+	pool     *sqlconn.Pool    // the pool of borrowed
 	setting  *sqlconn.Setting // what close restores on borrowed; may be nil
 }
 
-func (to sender) close(ctx context.Context) {
-	if to.borrowed != nil {
-		to.borrowed.RestoreAndRelease(ctx, to.setting)
+func (s statementSender) close(ctx context.Context) {
+	if s.borrowed != nil {
+		s.borrowed.RestoreAndRelease(ctx, s.setting)
 	}
 }
 
-func (to sender) execAndClose(ctx context.Context, st *dialect.Statement, a *row.Args) (sql.Result, error) {
-	defer to.close(ctx)
-	return to.Exec(ctx, st.SQL, st.Bind(a)...)
+func (s statementSender) execAndClose(ctx context.Context, st *dialect.Statement, a *row.Args) (sql.Result, error) {
+	defer s.close(ctx)
+	return s.Exec(ctx, st.SQL, st.Bind(a)...)
 }
 
-func (to sender) queryAndClose(ctx context.Context, st *dialect.Statement, a *row.Args, f func(scan func(...any) error) error) error {
-	defer to.close(ctx)
-	return to.Query(ctx, st.SQL, st.Bind(a), f)
+func (s statementSender) queryAndClose(ctx context.Context, st *dialect.Statement, a *row.Args, f func(scan func(...any) error) error) error {
+	defer s.close(ctx)
+	return s.Query(ctx, st.SQL, st.Bind(a), f)
 }
 
-// staleTries is how often a statement is sent if its Go driver finds the connection broken, as in database/sql.
-const staleTries = 3
+// maxBadConnTries is how often a statement is sent if its Go driver finds the connection broken, as in database/sql.
+const maxBadConnTries = 3
 
-// mayRepeat reports whether to send the statement again after this try has ended with err. Before the last try, it
+// shouldRetryBadConn reports whether to send the statement again after this try has ended with err. Before the last try, it
 // closes the idle connections.
-func (to sender) mayRepeat(ctx context.Context, try int, err error) bool {
-	if !errors.Is(err, sqldriver.ErrBadConn) || to.borrowed == nil || try == staleTries {
+func (s statementSender) shouldRetryBadConn(ctx context.Context, try int, err error) bool {
+	if !errors.Is(err, sqldriver.ErrBadConn) || s.borrowed == nil || try == maxBadConnTries {
 		return false
 	}
-	if try == staleTries-1 {
-		to.from.DiscardIdle(ctx)
+	if try == maxBadConnTries-1 {
+		s.pool.DiscardIdle(ctx)
 	}
 	return true
 }
 
-// sender returns a sender for the statement: in the transaction, on a borrowed connection, or, on SQLite, through
+// senderFor returns a sender for the statement: in the transaction, on a borrowed connection, or, on SQLite, through
 // the pool of database/sql.
-func (s executor) sender(ctx context.Context, id stmt.ID) (sender, error) {
-	p := s.poolOf(ctx)
+func (s executor) senderFor(ctx context.Context, id stmt.ID) (statementSender, error) {
+	p := s.choosePool(ctx)
 	if s.tx != nil {
 		standard, ok := s.tx.(sqlconn.StandardTx)
-		if st := p.prepared[id].Load(); st != nil && ok && !s.config.pgx && s.inSchema == "" {
-			return s.inTransaction(sqlconn.Stmt{Stmt: st, Tx: standard.Tx}), nil
+		if st := p.prepared[id].Load(); st != nil && ok && !s.config.isPgx && s.tableSchema == "" {
+			return s.txSender(sqlconn.Stmt{Stmt: st, Tx: standard.Tx}), nil
 		}
-		return s.inTransaction(s.tx), nil
+		return s.txSender(s.tx), nil
 	}
 	if s.conn != nil { // of a sweep, or of a transaction that has not begun
-		return sender{Statements: s.conn.Statements(true)}, nil
+		return statementSender{Statements: s.conn.Statements(true)}, nil
 	}
-	if p.conns.Remote() || s.config.unprepared || transactionIn(ctx, openKey{}) != nil {
-		return s.outside(ctx, true)
+	if p.conns.Remote() || s.config.unprepared || txFromContext(ctx, openTxKey{}) != nil {
+		return s.borrowSender(ctx, true)
 	}
 	st, err := s.prepare(ctx, p, id)
-	return sender{Statements: sqlconn.Stmt{Stmt: st, Place: s.place}}, err
+	return statementSender{Statements: sqlconn.Stmt{Stmt: st, Place: s.tenancy}}, err
 }
 
-// inTransaction returns a sender for statements of the executor's transaction.
-func (s executor) inTransaction(statements sqlconn.Statements) sender {
+// txSender returns a sender for statements of the executor's transaction.
+func (s executor) txSender(statements sqlconn.Statements) statementSender {
 	if s.conn == nil { // the transaction belongs to the caller, so the client gets the caller's context
-		return sender{Statements: statements}
+		return statementSender{Statements: statements}
 	}
-	return sender{Statements: s.conn.InTransaction(statements)}
+	return statementSender{Statements: s.conn.InTransaction(statements)}
 }
 
-// outside returns a sender for a statement outside any transaction. If prepared is false, it sends the text.
-func (s executor) outside(ctx context.Context, prepared bool) (sender, error) {
-	p := s.poolOf(ctx)
-	if transactionIn(ctx, openKey{}) != nil {
-		p = s.second
+// borrowSender returns a sender for a statement outside any transaction. If prepared is false, it sends the text.
+func (s executor) borrowSender(ctx context.Context, prepared bool) (statementSender, error) {
+	p := s.choosePool(ctx)
+	if txFromContext(ctx, openTxKey{}) != nil {
+		p = s.secondPool
 	}
 	c, err := p.borrow(ctx)
 	if err != nil {
-		return sender{}, err
+		return statementSender{}, err
 	}
-	if err := c.ApplySetting(ctx, s.catchUp); err != nil {
-		return sender{}, err
+	if err := c.ApplySetting(ctx, s.clusterSyncSetting); err != nil {
+		return statementSender{}, err
 	}
-	return sender{Statements: c.Statements(prepared), borrowed: c, from: p.conns, setting: s.catchUp}, nil
+	return statementSender{Statements: c.Statements(prepared), borrowed: c, pool: p.conns, setting: s.clusterSyncSetting}, nil
 }
 
-// textSender returns a sender for a statement that is not prepared.
-func (s executor) textSender(ctx context.Context) (sender, error) {
+// unpreparedSender returns a sender for a statement that is not prepared.
+func (s executor) unpreparedSender(ctx context.Context) (statementSender, error) {
 	if s.tx != nil {
-		return s.inTransaction(s.tx), nil
+		return s.txSender(s.tx), nil
 	}
 	if s.conn != nil {
-		return sender{Statements: s.conn.Statements(false)}, nil
+		return statementSender{Statements: s.conn.Statements(false)}, nil
 	}
-	return s.outside(ctx, false)
+	return s.borrowSender(ctx, false)
 }
 
-func (s executor) poolOf(ctx context.Context) *pool {
-	if s.on != nil {
-		return s.on
+func (s executor) choosePool(ctx context.Context) *pool {
+	if s.targetPool != nil {
+		return s.targetPool
 	}
 	return s.poolFor(ctx)
 }

@@ -15,63 +15,63 @@ import (
 // claim, and without a transaction. So during a series, a call reads before it claims. The read only ever gives a stored
 // outcome: whatever else it finds, the series ends, and the claim decides as usual. stmt.Replay says when it finds nothing.
 
-// seriesLength is the number of replays in a row after which the store expects another one.
-const seriesLength = 8
+// replayStreakThreshold is the number of replays in a row after which the store expects another one.
+const replayStreakThreshold = 8
 
-// series counts the replays in a row, up to about seriesLength.
-type series struct{ replays atomic.Int32 }
+// replayStreak counts the replays in a row, up to about replayStreakThreshold.
+type replayStreak struct{ replays atomic.Int32 }
 
-func (s *series) running() bool { return s.replays.Load() >= seriesLength }
+func (s *replayStreak) isActive() bool { return s.replays.Load() >= replayStreakThreshold }
 
-func (s *series) end() { s.replays.Store(0) }
+func (s *replayStreak) reset() { s.replays.Store(0) }
 
-// count is called with the decision of each claim. It writes only if the number changes, because all calls share it.
-func (s *series) count(d driver.Decision) {
+// record is called with the decision of each claim. It writes only if the number changes, because all calls share it.
+func (s *replayStreak) record(d driver.Decision) {
 	switch n := s.replays.Load(); {
 	case d != driver.DecisionCompleted && n > 0:
-		s.end()
-	case d == driver.DecisionCompleted && n < seriesLength:
+		s.reset()
+	case d == driver.DecisionCompleted && n < replayStreakThreshold:
 		s.replays.Add(1)
 	}
 }
 
-// mayReplay reports whether a read can stand in for a claim. A node of a cluster would have to catch up first.
-func (s *Store) mayReplay(of *series) bool {
-	return of.running() && s.catchUp == nil && s.statements[stmt.Replay].SQL != ""
+// expectsReplay reports whether a read can stand in for a claim. A node of a cluster would have to catch up first.
+func (s *Store) expectsReplay(streak *replayStreak) bool {
+	return streak.isActive() && s.clusterSyncSetting == nil && s.statements[stmt.Replay].SQL != ""
 }
 
-// replayLease returns the stored outcome of the key, if a series is running. Otherwise the decision is 0. With a full pool it
+// tryReplayOutsideTx returns the stored outcome of the key, if a series is running. Otherwise the decision is 0. With a full pool it
 // does not read, because a new key would then wait in line twice.
-func (s executor) replayLease(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	if !s.mayReplay(&s.leaseSeries) || s.poolOf(ctx).conns.Exhausted() {
+func (s executor) tryReplayOutsideTx(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	if !s.expectsReplay(&s.leaseReplayStreak) || s.choosePool(ctx).conns.Exhausted() {
 		return driver.ClaimResult{}, nil
 	}
-	return s.replay(ctx, &s.leaseSeries, p)
+	return s.readStoredOutcome(ctx, &s.leaseReplayStreak, p)
 }
 
-// replayBeforeBegin is replayLease for a transaction, on its connection. A hook that reads contexts may choose the table of
+// tryReplayBeforeBegin is tryReplayOutsideTx for a transaction, on its connection. A hook that reads contexts may choose the table of
 // a tenant at BEGIN, which the read would miss.
-func (o *ownTx) replayBeforeBegin(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	if !o.mayReplay(&o.txSeries) || !o.place.Fixed() || !o.conn.Connected() {
+func (o *ownedTx) tryReplayBeforeBegin(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	if !o.expectsReplay(&o.txReplayStreak) || !o.tenancy.Fixed() || !o.conn.Connected() {
 		return driver.ClaimResult{}, nil
 	}
-	return o.executor().replay(ctx, &o.txSeries, p)
+	return o.executor().readStoredOutcome(ctx, &o.txReplayStreak, p)
 }
 
-// countClaim adds the claim of a transaction to the series, if a read would have seen the same rows. It may not if a
+// updateReplayStreak adds the claim of a transaction to the series, if a read would have seen the same rows. It may not if a
 // hook at BEGIN sets a search_path, or something that row-level security looks at.
-func (o *ownTx) countClaim(d driver.Decision) {
-	home := o.home.Load()
-	if o.dialect.SearchPath != nil && (home == nil || home.schema != string(o.claimedIn.schema) || o.claimedIn.filtered) {
-		o.txSeries.end()
+func (o *ownedTx) updateReplayStreak(d driver.Decision) {
+	home := o.schemaStore.Load()
+	if o.dialect.SearchPath != nil && (home == nil || home.schema != string(o.claimSite.schema) || o.claimSite.hasRowSecurity) {
+		o.txReplayStreak.reset()
 		return
 	}
-	o.txSeries.count(d)
+	o.txReplayStreak.record(d)
 }
 
-// replay reads the record, and returns its outcome. If there is none, the series ends, and the decision is 0. It returns only
+// readStoredOutcome reads the record, and returns its outcome. If there is none, the series ends, and the decision is 0. It returns only
 // those errors that the claim would meet too. A missing privilege is none, because a hook may grant it at BEGIN.
-func (s executor) replay(ctx context.Context, of *series, p *driver.ClaimParams) (driver.ClaimResult, error) {
+func (s executor) readStoredOutcome(ctx context.Context, streak *replayStreak, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	seen := &row.Record{Unit: s.dialect.Unit}
 	found, err := s.queryRow(ctx, stmt.Replay, row.KeyArgs(p.Key), seen.Columns()...)
 	if found {
@@ -80,7 +80,7 @@ func (s executor) replay(ctx context.Context, of *series, p *driver.ClaimParams)
 		}
 	}
 
-	of.end()
+	streak.reset()
 	if err != nil && (failure.Classify(err) == driver.KindInfrastructure || errors.Is(err, driver.ErrBusy)) {
 		return driver.ClaimResult{}, err
 	}

@@ -12,28 +12,28 @@ import (
 // they can take all its connections and wait for each other. The store cannot see their statements, so it warns when the
 // pool stays full and none of them ends.
 type starvationWatch struct {
-	running atomic.Int64
-	ended   atomic.Int64
-	watched atomic.Bool // a timer is set
+	running  atomic.Int64
+	ended    atomic.Int64
+	timerSet atomic.Bool // a timer is set
 }
 
-func (w *starvationWatch) enter(s *Store) {
+func (w *starvationWatch) functionStarted(s *Store) {
 	w.running.Add(1)
-	if s.conns.Remote() && w.watched.CompareAndSwap(false, true) {
-		w.lookAfter(s, wait.Silence)
+	if s.conns.Remote() && w.timerSet.CompareAndSwap(false, true) {
+		w.scheduleCheck(s, wait.Silence)
 	}
 }
 
-func (w *starvationWatch) leave() {
+func (w *starvationWatch) functionEnded() {
 	w.ended.Add(1)
 	w.running.Add(-1)
 }
 
-func (w *starvationWatch) lookAfter(s *Store, pause time.Duration) {
+func (w *starvationWatch) scheduleCheck(s *Store, pause time.Duration) {
 	ended := w.ended.Load()
 	time.AfterFunc(pause, func() {
 		next := wait.Silence
-		running, size := w.running.Load(), s.stats().MaxOpenConnections
+		running, size := w.running.Load(), s.poolStats().MaxOpenConnections
 		if w.ended.Load() == ended && 2*running > int64(size) && s.conns.Exhausted() {
 			s.log.Logger().Warn("idemsql: all connections of the pool are in use, and no ExactlyOnce function has ended for a while. "+
 				"If these functions use the pool beside their transactions, they wait for each other: "+
@@ -42,9 +42,9 @@ func (w *starvationWatch) lookAfter(s *Store, pause time.Duration) {
 			next = wait.Longest
 		}
 
-		w.watched.Store(false)
-		if w.running.Load() > 0 && w.watched.CompareAndSwap(false, true) {
-			w.lookAfter(s, next)
+		w.timerSet.Store(false)
+		if w.running.Load() > 0 && w.timerSet.CompareAndSwap(false, true) {
+			w.scheduleCheck(s, next)
 		}
 	})
 }

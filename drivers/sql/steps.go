@@ -21,35 +21,35 @@ import (
 // outlive its steps.
 
 const (
-	// linkScope is the scope of all links. No operation has it.
-	linkScope = "0:,0:,"
+	// stepLinkScope is the scope of all links. No operation has it.
+	stepLinkScope = "0:,0:,"
 
-	// keysAtOnce limits how many steps one statement reads or deletes.
-	keysAtOnce = 64
+	// maxKeysPerStatement limits how many steps one statement reads or deletes.
+	maxKeysPerStatement = 64
 )
 
-// link connects the record of a step with its key.
-type link struct {
+// stepLink connects the record of a step with its key.
+type stepLink struct {
 	driver.StepOf
 
-	row  driver.Key // of the link itself
-	step driver.Key
+	rowKey  driver.Key // of the link itself
+	stepKey driver.Key
 }
 
-// linkPrefix returns what the IDs of all links of a generation begin with.
-func linkPrefix(k driver.Key, generation int64) string {
-	return digest(strconv.FormatInt(generation, 10) + ":" + k.String())
+// stepLinkPrefix returns what the IDs of all links of a generation begin with.
+func stepLinkPrefix(k driver.Key, generation int64) string {
+	return shortHash(strconv.FormatInt(generation, 10) + ":" + k.String())
 }
 
-func digest(s string) string {
+func shortHash(s string) string {
 	sum := sha256.Sum256([]byte(s))
 	return hex.EncodeToString(sum[:16])
 }
 
-// addLink inserts the link of the step that p completes. If the link exists, it gets the new name of the step.
-func (s executor) addLink(ctx context.Context, p *driver.CompleteParams) error {
+// addStepLink inserts the link of the step that p completes. If the link exists, it gets the new name of the step.
+func (s executor) addStepLink(ctx context.Context, p *driver.CompleteParams) error {
 	of := p.Step
-	a := row.OwnerArgs(driver.Key{Scope: linkScope, ID: linkPrefix(of.Key, of.Generation) + digest(p.Key.String())}, p.Token)
+	a := row.OwnerArgs(driver.Key{Scope: stepLinkScope, ID: stepLinkPrefix(of.Key, of.Generation) + shortHash(p.Key.String())}, p.Token)
 	a[param.Format] = int64(p.Format)
 	a[param.Outcome] = []byte(identity.JoinParts(of.Key.Scope, of.Key.ID, strconv.FormatInt(of.Generation, 10), of.Name, p.Key.Scope, p.Key.ID))
 	a[param.Keep] = s.dialect.Micros(max(p.Retention, driver.FenceMemory))
@@ -57,21 +57,21 @@ func (s executor) addLink(ctx context.Context, p *driver.CompleteParams) error {
 	return err
 }
 
-// links returns the links that a statement finds. A damaged link names no step and no key.
-func (s executor) links(ctx context.Context, id stmt.ID, a *row.Args) (links []link, err error) {
-	err = s.each(ctx, id, a, func(k driver.Key, r *row.Record) {
-		if k.Scope != linkScope {
+// queryStepLinks returns the links that a statement finds. A damaged link names no step and no key.
+func (s executor) queryStepLinks(ctx context.Context, id stmt.ID, a *row.Args) (links []stepLink, err error) {
+	err = s.forEachRecord(ctx, id, a, func(k driver.Key, r *row.Record) {
+		if k.Scope != stepLinkScope {
 			return
 		}
-		l := link{row: k}
+		l := stepLink{rowKey: k}
 		if parts, _ := identity.SplitParts(string(r.Outcome)); len(parts) == 6 {
 			l.Key = driver.Key{Scope: parts[0], ID: parts[1]}
 			l.Generation, _ = strconv.ParseInt(parts[2], 10, 64)
 			l.Name = parts[3]
-			l.step = driver.Key{Scope: parts[4], ID: parts[5]}
+			l.stepKey = driver.Key{Scope: parts[4], ID: parts[5]}
 		}
-		if !strings.HasPrefix(k.ID, linkPrefix(l.Key, l.Generation)) {
-			l = link{row: k}
+		if !strings.HasPrefix(k.ID, stepLinkPrefix(l.Key, l.Generation)) {
+			l = stepLink{rowKey: k}
 		}
 		links = append(links, l)
 	})
@@ -80,41 +80,41 @@ func (s executor) links(ctx context.Context, id stmt.ID, a *row.Args) (links []l
 
 // Steps implements [driver.StepKeeper]. It reads the links, and then the records of the steps without their results.
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
-	err = s.reading(ctx, func() (err error) {
-		res.Steps, err = s.executorIn(ctx).finishedSteps(ctx, p.Key, p.Generation)
+	err = s.retryRead(ctx, func() (err error) {
+		res.Steps, err = s.executorFromContext(ctx).finishedSteps(ctx, p.Key, p.Generation)
 		return err
 	})
 	if err != nil {
-		return driver.StepsResult{}, s.failed("list steps", err)
+		return driver.StepsResult{}, s.wrapError("list steps", err)
 	}
 	return res, nil
 }
 
-// linksOf returns the links of a generation.
-func (s executor) linksOf(ctx context.Context, k driver.Key, generation int64) ([]link, error) {
-	prefix := linkPrefix(k, generation)
-	a := row.KeyArgs(driver.Key{Scope: linkScope, ID: prefix})
+// stepLinksOfGeneration returns the links of a generation.
+func (s executor) stepLinksOfGeneration(ctx context.Context, k driver.Key, generation int64) ([]stepLink, error) {
+	prefix := stepLinkPrefix(k, generation)
+	a := row.KeyArgs(driver.Key{Scope: stepLinkScope, ID: prefix})
 	a[param.Before] = []byte(prefix + "~")
-	return s.links(ctx, stmt.Links, a)
+	return s.queryStepLinks(ctx, stmt.Links, a)
 }
 
 func (s executor) finishedSteps(ctx context.Context, k driver.Key, generation int64) (steps []driver.Step, err error) {
-	links, err := s.linksOf(ctx, k, generation)
+	links, err := s.stepLinksOfGeneration(ctx, k, generation)
 	if err != nil {
 		return nil, err
 	}
 
-	for some := range slices.Chunk(links, keysAtOnce) {
+	for some := range slices.Chunk(links, maxKeysPerStatement) {
 		keys := make([]driver.Key, len(some))
 		for i, l := range some {
-			keys[i] = l.step
+			keys[i] = l.stepKey
 		}
-		records, err := s.readKeys(ctx, keys)
+		records, err := s.readRecordsByKeys(ctx, keys)
 		if err != nil {
 			return nil, err
 		}
 		for _, l := range some {
-			if r := records[l.step]; r != nil && r.State == driver.StateCompleted {
+			if r := records[l.stepKey]; r != nil && r.State == driver.StateCompleted {
 				steps = append(steps, driver.Step{Name: l.Name, CompletedAt: row.Time(r.Base())})
 			}
 		}
@@ -122,23 +122,23 @@ func (s executor) finishedSteps(ctx context.Context, k driver.Key, generation in
 	return steps, nil
 }
 
-// reviewLinks is the [dueBatch] of links. It counts the steps that it has deleted.
-func (s executor) reviewLinks(ctx context.Context, from int64, limit int) (found, purged int, err error) {
-	links, err := s.links(ctx, stmt.LinksToReview, &row.Args{param.ReviewFrom: from, param.Limit: int64(limit)})
+// purgeDueSteps is the [dueRowHandler] of links. It counts the steps that it has deleted.
+func (s executor) purgeDueSteps(ctx context.Context, from int64, limit int) (found, purged int, err error) {
+	links, err := s.queryStepLinks(ctx, stmt.LinksToReview, &row.Args{param.ReviewFrom: from, param.Limit: int64(limit)})
 	if err != nil || len(links) == 0 {
 		return 0, 0, err
 	}
-	purged, err = s.review(ctx, links)
+	purged, err = s.purgeOrPostponeSteps(ctx, links)
 	return len(links), purged, err
 }
 
-// review deletes the steps whose generations have ended, and postpones the other links.
-func (s executor) review(ctx context.Context, links []link) (purged int, err error) {
+// purgeOrPostponeSteps deletes the steps whose generations have ended, and postpones the other links.
+func (s executor) purgeOrPostponeSteps(ctx context.Context, links []stepLink) (purged int, err error) {
 	keys := make([]driver.Key, len(links))
 	for i, l := range links {
 		keys[i] = l.Key
 	}
-	records, err := s.readKeys(ctx, keys)
+	records, err := s.readRecordsByKeys(ctx, keys)
 	if err != nil {
 		return 0, err
 	}
@@ -146,13 +146,13 @@ func (s executor) review(ctx context.Context, links []link) (purged int, err err
 	var open, ended []driver.Key
 	for _, l := range links {
 		if r := records[l.Key]; r != nil && r.MayRunAgain(l.Generation) {
-			open = append(open, l.row)
+			open = append(open, l.rowKey)
 		} else {
-			ended = append(ended, l.row, l.step)
+			ended = append(ended, l.rowKey, l.stepKey)
 		}
 	}
-	if err := s.changeKeys(ctx, `DELETE FROM {table}`, ended); err != nil {
+	if err := s.execForKeys(ctx, `DELETE FROM {table}`, ended); err != nil {
 		return 0, err
 	}
-	return len(links) - len(open), s.changeKeys(ctx, `UPDATE {table} SET `+row.ReviewTomorrow, open)
+	return len(links) - len(open), s.execForKeys(ctx, `UPDATE {table} SET `+row.ReviewTomorrow, open)
 }

@@ -30,32 +30,32 @@ type Store struct {
 	pool
 	holder
 
-	place      *traits.Place
+	tenancy    *traits.Place
 	log        *traits.Log
-	second     *pool // for renewals and for calls inside transactions; the first pool, unless WithSecondPool set another one
+	secondPool *pool // for renewals and for calls inside transactions; the first pool, unless WithSecondPool set another one
 	dialect    *dialect.Dialect
 	config     config
 	maxOutcome int // in bytes
 
 	hadFirstFormat atomic.Pointer[bool]       // nil: not known yet
-	dueIndex       atomic.Pointer[indexCheck] // the same
+	dueIndexCheck  atomic.Pointer[indexCheck] // the same
 
-	catchUp *sqlconn.Setting      // nil unless the server is a node of a cluster with several primaries
-	home    atomic.Pointer[Store] // see findHome
-	schema  string                // set in a home store
-	path    string                // set in a home store: the schemas of the pool's own search_path
+	clusterSyncSetting *sqlconn.Setting      // nil unless the server is a node of a cluster with several primaries
+	schemaStore        atomic.Pointer[Store] // see initSchemaStore
+	schema             string                // set in a home store
+	searchPath         string                // set in a home store: the schemas of the pool's own search_path
 
-	statements [stmt.Total]dialect.Statement
-	local      localClaims
-	starvation starvationWatch
-	sweeps     sweeps
-	writers    chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
+	statements  [stmt.Total]dialect.Statement
+	localClaims localClaims
+	starvation  starvationWatch
+	sweeps      sweepState
+	writerLock  chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 
-	leaseSeries, txSeries series // of Claim, and of Transact
+	leaseReplayStreak, txReplayStreak replayStreak // of Claim, and of Transact
 
-	claims, completions *batcher        // nil: each is sent alone
-	spareConns          chan *batchConn // see releaseBatchConn
-	probe               *batch.Probe
+	claimBatcher, completionBatcher *batcher        // nil: each is sent alone
+	idleBatchConns                  chan *batchConn // see releaseBatchConn
+	batchProbe                      *batch.Probe
 }
 
 type holder = traits.Holder
@@ -95,7 +95,7 @@ func Open[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 // version, and returns an error that wraps [driver.ErrUnfit] if the database is not supported. The tables must exist
 // before the store is used; see [Store.Migrate].
 func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
-	pooled := wrap(db)
+	pooled := toSqlxDB(db)
 	if pooled == nil || pooled.DB == nil {
 		return nil, errors.New("idemsql: the pool is nil: open one with sql.Open")
 	}
@@ -103,44 +103,44 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, err := detect(ctx, pooled)
+	d, err := detectDialect(ctx, pooled)
 	if err != nil {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
 	if pooled.DriverName() == "" {
 		pooled = sqlx.NewDb(pooled.DB, d.Name) // sqlx needs the name for the placeholders of named queries
 	}
-	if c.native != nil && d.Native == nil {
+	if c.nativePool != nil && d.Native == nil {
 		return nil, fmt.Errorf("idemsql: WithNativePool needs PostgreSQL, but the database is %s", d.Title)
 	}
-	c.pgx = failure.DeclaredIn(pooled.Driver(), "github.com/jackc/pgx")
+	c.isPgx = failure.DeclaredIn(pooled.Driver(), "github.com/jackc/pgx")
 	s := &Store{dialect: d, config: c, statements: d.Statements(c.table)}
 	s.log = new(traits.Log)
-	s.place = traits.NewPlace("", "idemsql", s.log)
+	s.tenancy = traits.NewPlace("", "idemsql", s.log)
 	if c.passiveHooks {
-		s.place.Fix()
+		s.tenancy.Fix()
 	}
 	s.openPools(pooled)
 	s.holder = traits.Hold(traits.Traits{
-		LimitsRequests: true, SkipsCompleted: true, WhyNoExactlyOnce: d.WhyNoExactlyOnce, Place: s.place, Log: s.log,
+		LimitsRequests: true, SkipsCompleted: true, WhyNoExactlyOnce: d.WhyNoExactlyOnce, Place: s.tenancy, Log: s.log,
 	})
 	if d.SingleWriter {
-		s.writers = make(chan struct{}, 1)
+		s.writerLock = make(chan struct{}, 1)
 	}
-	if err := s.askSettings(s.place.Observe(ctx)); err != nil {
+	if err := s.readServerSettings(s.tenancy.Observe(ctx)); err != nil {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
 	_ = s.detectFirstFormat(ctx) // after an error, IsFirstFormat looks again
-	s.probe = batch.ProbeIn(ctx)
-	if s.probe != nil {
-		s.place.Answered()
+	s.batchProbe = batch.ProbeIn(ctx)
+	if s.batchProbe != nil {
+		s.tenancy.Answered()
 	}
-	s.startBatches(s.probe.Force(s.batchLimits()))
+	s.initBatchers(s.batchProbe.Force(s.batchLimits()))
 	return s, nil
 }
 
-// askSettings reads the settings that every call depends on.
-func (s *Store) askSettings(ctx context.Context) error {
+// readServerSettings reads the settings that every call depends on.
+func (s *Store) readServerSettings(ctx context.Context) error {
 	s.maxOutcome = s.dialect.MaxOutcome
 	if ask := s.dialect.AskSettings; ask != nil {
 		settings, err := ask(ctx, s.db.DB, s.config.unprepared)
@@ -148,12 +148,12 @@ func (s *Store) askSettings(ctx context.Context) error {
 			return err
 		}
 		s.maxOutcome = min(s.maxOutcome, settings.MaxOutcome)
-		s.catchUp = settings.CatchUp
+		s.clusterSyncSetting = settings.CatchUp
 	}
-	return s.findHome(ctx)
+	return s.initSchemaStore(ctx)
 }
 
-func wrap[T DB](db T) *sqlx.DB {
+func toSqlxDB[T DB](db T) *sqlx.DB {
 	switch db := any(db).(type) {
 	case *sqlx.DB:
 		return db

@@ -12,78 +12,78 @@ import (
 )
 
 const (
-	sweepTime = time.Second           // how long a sweep may wait for a connection, and how long it may take then to delete records
-	sweepWait = 50 * time.Millisecond // how long it may take on SQLite, where a sweep waits for other processes
+	sweepTimeout       = time.Second           // how long a sweep may wait for a connection, and how long it may take then to delete records
+	sqliteSweepTimeout = 50 * time.Millisecond // how long it may take on SQLite, where a sweep waits for other processes
 
-	// tailTime is how long a sweep may take for steps and tombstones. They need so many round trips that a distant server
-	// would exceed sweepTime although it is healthy.
-	tailTime = 5 * time.Second
+	// stepSweepTimeout is how long a sweep may take for steps and tombstones. They need so many round trips that a distant server
+	// would exceed sweepTimeout although it is healthy.
+	stepSweepTimeout = 5 * time.Second
 )
 
 // sweepIsDue returns true with probability 1/n, where n is set by [WithSweep].
 func (s *Store) sweepIsDue() bool {
-	return s.config.sweep > 0 && rand.IntN(s.config.sweep) == 0 //nolint:gosec // nobody gains by knowing when
+	return s.config.sweepEvery > 0 && rand.IntN(s.config.sweepEvery) == 0 //nolint:gosec // nobody gains by knowing when
 }
 
-// sweep is called after a granted claim, and sometimes deletes expired records. It ignores errors, so that they have no
+// maybeSweep is called after a granted claim, and sometimes deletes expired records. It ignores errors, so that they have no
 // effect on the claim.
-func (s *Store) sweep(ctx context.Context) {
+func (s *Store) maybeSweep(ctx context.Context) {
 	switch {
 	case !s.sweepIsDue():
 	case s.dialect.SingleWriter:
-		s.sweepFile(ctx)
+		s.sweepSQLite(ctx)
 	default:
 		s.sweepServer(ctx)
 	}
 }
 
-// sweepJoined is sweep for a claim in a joined transaction. That transaction must not fail or hold locks because of a
+// maybeSweepInJoinedTx is sweep for a claim in a joined transaction. That transaction must not fail or hold locks because of a
 // sweep, and its connection may be the only one of the pool. So the sweep runs in the background.
 //
 // With a single writer, the transaction has the only lock already, and other connections may never get their turn. The
 // sweep is then a part of the transaction, and its error is returned, because it may have caused a rollback.
-func (s executor) sweepJoined(ctx context.Context) error {
+func (s executor) maybeSweepInJoinedTx(ctx context.Context) error {
 	switch {
 	case !s.sweepIsDue():
 	case s.dialect.SingleWriter:
 		_, err := s.sweepFrom(context.WithoutCancel(ctx), sweepCursor{}, func() {})
 		return err
-	case s.sweeps.joined.CompareAndSwap(false, true):
+	case s.sweeps.runningInBackground.CompareAndSwap(false, true):
 		go func() { //nolint:contextcheck,gosec // ctx carries the transaction
-			defer s.sweeps.joined.Store(false)
+			defer s.sweeps.runningInBackground.Store(false)
 			s.sweepServer(context.Background())
 		}()
 	}
 	return nil
 }
 
-// sweepFile sweeps on SQLite. It needs no cursor, because a deleted row leaves the index at once.
-func (s *Store) sweepFile(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+// sweepSQLite sweeps on SQLite. It needs no cursor, because a deleted row leaves the index at once.
+func (s *Store) sweepSQLite(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
 	if s.lockWriter(ctx) != nil {
 		return
 	}
 	defer s.unlockWriter()
 
-	ctx, cancel = context.WithTimeout(ctx, sweepWait)
+	ctx, cancel = context.WithTimeout(ctx, sqliteSweepTimeout)
 	defer cancel()
 	_, _ = executor{Store: s}.sweepFrom(ctx, sweepCursor{}, func() {})
 }
 
-// sweepServer sweeps on one connection, and waits until the sweep or ctx has ended, for at most sweepTime. The sweep does
+// sweepServer sweeps on one connection, and waits until the sweep or ctx has ended, for at most sweepTimeout. The sweep does
 // not end with ctx: its statement would go on anyway, and nobody would notice that it is slow.
 func (s *Store) sweepServer(ctx context.Context) {
 	if s.sweeps.paused() {
 		return
 	}
-	waiting, cancel := context.WithTimeout(ctx, sweepTime)
+	waiting, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	to, err := executor{Store: s}.outside(waiting, true)
+	to, err := executor{Store: s}.borrowSender(waiting, true)
 	if err != nil {
 		return
 	}
-	if !s.sweeps.begin(to.from.Stats().MaxOpenConnections) {
+	if !s.sweeps.tryBegin(to.pool.Stats().MaxOpenConnections) {
 		to.close(waiting)
 		return
 	}
@@ -96,13 +96,13 @@ func (s *Store) sweepServer(ctx context.Context) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(sweepTime):
+	case <-time.After(sweepTimeout):
 	case <-ctx.Done():
 	}
 }
 
-// sweepAndClose sweeps on the connection of to, within sweepTime and then tailTime.
-func (s *Store) sweepAndClose(ctx context.Context, to sender) {
+// sweepAndClose sweeps on the connection of to, within sweepTimeout and then stepSweepTimeout.
+func (s *Store) sweepAndClose(ctx context.Context, to statementSender) {
 	defer func() {
 		if panicked := recover(); panicked != nil { // no caller could recover it in this goroutine
 			s.log.Logger().ErrorContext(ctx, "idemsql: the client has panicked while expired records were deleted", "panic", panicked)
@@ -110,15 +110,15 @@ func (s *Store) sweepAndClose(ctx context.Context, to sender) {
 	}()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	limit := time.AfterFunc(sweepTime, cancel)
+	limit := time.AfterFunc(sweepTimeout, cancel)
 	defer limit.Stop()
 	defer to.close(ctx)
 
 	var from sweepCursor
-	if !s.place.Varies() { // otherwise each sweep may be in the table of another tenant
-		from = s.sweeps.start()
+	if !s.tenancy.Varies() { // otherwise each sweep may be in the table of another tenant
+		from = s.sweeps.nextCursor()
 	}
-	next, err := executor{Store: s, conn: to.borrowed}.sweepFrom(ctx, from, func() { limit.Reset(tailTime) })
+	next, err := executor{Store: s, conn: to.borrowed}.sweepFrom(ctx, from, func() { limit.Reset(stepSweepTimeout) })
 	if err == nil {
 		s.sweeps.advance(from, next)
 	} else if ctx.Err() != nil && s.sweeps.pause() {
@@ -130,15 +130,15 @@ func (s *Store) sweepAndClose(ctx context.Context, to sender) {
 // sweepFrom deletes twice as many expired records as claims add between two sweeps, and handles as many reminders. It
 // returns where the next sweep begins. Steps come after records, because their keys have to be deleted first. It calls
 // beginTail between the two.
-func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beginTail func()) (next sweepCursor, err error) {
+func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beforeSteps func()) (next sweepCursor, err error) {
 	var now int64
 	var record, link, reminder sql.NullInt64
-	a := &row.Args{param.PurgeFrom: from.records, param.ReviewFrom: from.links, param.RemindFrom: from.reminders}
+	a := &row.Args{param.PurgeFrom: from.records, param.ReviewFrom: from.stepLinks, param.RemindFrom: from.eraseTasks}
 	if _, err := s.queryRow(ctx, stmt.EarliestDue, a, &now, &record, &link, &reminder); err != nil {
 		return sweepCursor{}, err
 	}
 
-	limit := 2 * s.config.sweep
+	limit := 2 * s.config.sweepEvery
 	next.records = now
 	purged := 0
 	if record.Valid {
@@ -150,22 +150,22 @@ func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beginTail fun
 		next.records = record.Int64
 	}
 
-	beginTail()
-	if next.links, err = sweepBatches(ctx, s.reviewLinks, link, now, limit-purged); err != nil {
+	beforeSteps()
+	if next.stepLinks, err = sweepBatches(ctx, s.purgeDueSteps, link, now, limit-purged); err != nil {
 		return sweepCursor{}, err
 	}
-	next.reminders, err = sweepBatches(ctx, s.handleReminders, reminder, now, limit)
+	next.eraseTasks, err = sweepBatches(ctx, s.runEraseTasks, reminder, now, limit)
 	return next, err
 }
 
 // sweepBatches handles up to limit rows from the earliest one that is due, and returns where the next sweep begins. Rows that
 // are only postponed count too, so that many of them do not make a sweep slow.
-func sweepBatches(ctx context.Context, batch dueBatch, earliest sql.NullInt64, now int64, limit int) (next int64, err error) {
+func sweepBatches(ctx context.Context, batch dueRowHandler, earliest sql.NullInt64, now int64, limit int) (next int64, err error) {
 	if !earliest.Valid {
 		return now, nil
 	}
-	for left := limit; left > 0; left -= keysAtOnce {
-		asked := min(left, keysAtOnce)
+	for left := limit; left > 0; left -= maxKeysPerStatement {
+		asked := min(left, maxKeysPerStatement)
 		found, _, err := batch(ctx, earliest.Int64, asked)
 		if err != nil || found < asked {
 			return now, err

@@ -11,48 +11,48 @@ import (
 // a sweep looks back to the earliest entry, and finds the rows that were locked or not yet committed when the others passed.
 
 const (
-	lookBackEvery = 64          // sweeps
-	lookBackAfter = time.Minute // for a store with few calls
+	sweepsPerFullScan = 64          // sweeps
+	fullScanInterval  = time.Minute // for a store with few calls
 
-	// sweepPause is how long no sweep begins after one has reached its time limit. Its statement may still have the connection.
-	sweepPause = time.Minute
+	// pauseAfterSlowSweep is how long no sweep begins after one has reached its time limit. Its statement may still have the connection.
+	pauseAfterSlowSweep = time.Minute
 )
 
 // sweepCursor says where a sweep begins, in µs by the database's clock. It leaves out the rows that were due earlier.
-type sweepCursor struct{ records, links, reminders int64 }
+type sweepCursor struct{ records, stepLinks, eraseTasks int64 }
 
-// sweeps is what the sweeps of a store on a server share. It may be used concurrently.
-type sweeps struct {
-	joined atomic.Bool // the sweep of a joined transaction runs in the background
+// sweepState is what the sweeps of a store on a server share. It may be used concurrently.
+type sweepState struct {
+	runningInBackground atomic.Bool // the sweep of a joined transaction runs in the background
 
-	mu          sync.Mutex
-	running     int // how many have a connection
-	pausedUntil time.Time
-	cursor      sweepCursor
-	shortOnes   int       // how many have begun at the cursor since the last one that looked back
-	lookBackAt  time.Time // when the next one looks back at the latest
+	mu             sync.Mutex
+	running        int // how many have a connection
+	pausedUntil    time.Time
+	cursor         sweepCursor
+	sinceFullScan  int       // how many have begun at the cursor since the last one that looked back
+	nextFullScanAt time.Time // when the next one looks back at the latest
 }
 
-func (s *sweeps) paused() bool {
+func (s *sweepState) paused() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Now().Before(s.pausedUntil)
 }
 
 // pause is called when a sweep has reached its time limit. It reports whether a new pause has begun.
-func (s *sweeps) pause() bool {
+func (s *sweepState) pause() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	isNew := !now.Before(s.pausedUntil)
-	s.pausedUntil = now.Add(sweepPause)
-	s.lookBackAt = s.pausedUntil.Add(lookBackAfter) // looking back may be what is slow
+	s.pausedUntil = now.Add(pauseAfterSlowSweep)
+	s.nextFullScanAt = s.pausedUntil.Add(fullScanInterval) // looking back may be what is slow
 	return isNew
 }
 
-// begin reports whether a sweep may keep the connection that it has got from a pool of the given size; 0 is no limit. If so,
+// tryBegin reports whether a sweep may keep the connection that it has got from a pool of the given size; 0 is no limit. If so,
 // the caller calls end. Sweeps get at most half of a pool, because many can begin before the first one turns out to be slow.
-func (s *sweeps) begin(poolSize int) bool {
+func (s *sweepState) tryBegin(poolSize int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Now().Before(s.pausedUntil) || poolSize > 0 && s.running >= max(poolSize/2, 1) {
@@ -62,29 +62,29 @@ func (s *sweeps) begin(poolSize int) bool {
 	return true
 }
 
-func (s *sweeps) end() {
+func (s *sweepState) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running--
 }
 
-// start returns where the next sweep begins. The zero cursor looks back.
-func (s *sweeps) start() sweepCursor {
+// nextCursor returns where the next sweep begins. The zero cursor looks back.
+func (s *sweepState) nextCursor() sweepCursor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	s.shortOnes++
-	if s.shortOnes < lookBackEvery && now.Before(s.lookBackAt) {
+	s.sinceFullScan++
+	if s.sinceFullScan < sweepsPerFullScan && now.Before(s.nextFullScanAt) {
 		return s.cursor
 	}
-	s.shortOnes = 0
-	s.lookBackAt = now.Add(lookBackAfter)
+	s.sinceFullScan = 0
+	s.nextFullScanAt = now.Add(fullScanInterval)
 	return sweepCursor{}
 }
 
 // advance records where a sweep that began at from has ended. It does not undo what an overlapping sweep has found by
 // looking back.
-func (s *sweeps) advance(from, next sweepCursor) {
+func (s *sweepState) advance(from, next sweepCursor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if from == (sweepCursor{}) || from == s.cursor {

@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-var someCursor = sweepCursor{records: 7, links: 8, reminders: 9}
+var someCursor = sweepCursor{records: 7, stepLinks: 8, eraseTasks: 9}
 
 func TestSweepLooksBackAfterAQuietMinute(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var s sweeps
-		s.advance(s.start(), someCursor)
-		if got := s.start(); got != someCursor {
+		var s sweepState
+		s.advance(s.nextCursor(), someCursor)
+		if got := s.nextCursor(); got != someCursor {
 			t.Errorf("the second sweep begins at %v, want %v", got, someCursor)
 		}
-		time.Sleep(lookBackAfter)
-		if got := s.start(); got != (sweepCursor{}) {
+		time.Sleep(fullScanInterval)
+		if got := s.nextCursor(); got != (sweepCursor{}) {
 			t.Errorf("a minute later, a sweep begins at %v, want the earliest row", got)
 		}
 	})
@@ -25,14 +25,14 @@ func TestSweepLooksBackAfterAQuietMinute(t *testing.T) {
 
 func TestOverlappingSweepDoesNotHideWhatAnotherHasFound(t *testing.T) {
 	t.Parallel()
-	var s sweeps
-	s.advance(s.start(), someCursor)
-	overlapping := s.start()
+	var s sweepState
+	s.advance(s.nextCursor(), someCursor)
+	overlapping := s.nextCursor()
 
-	found := sweepCursor{records: 1, links: 8, reminders: 9}
+	found := sweepCursor{records: 1, stepLinks: 8, eraseTasks: 9}
 	s.advance(sweepCursor{}, found)
-	s.advance(overlapping, sweepCursor{records: 10, links: 10, reminders: 10})
-	if got := s.start(); got != found {
+	s.advance(overlapping, sweepCursor{records: 10, stepLinks: 10, eraseTasks: 10})
+	if got := s.nextCursor(); got != found {
 		t.Errorf("the next sweep begins at %v, want %v", got, found)
 	}
 }
@@ -40,15 +40,15 @@ func TestOverlappingSweepDoesNotHideWhatAnotherHasFound(t *testing.T) {
 func TestSweepsGoOnAtTheirCursorAMinuteAfterASlowOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var s sweeps
-		s.advance(s.start(), someCursor)
+		var s sweepState
+		s.advance(s.nextCursor(), someCursor)
 		s.pause()
-		time.Sleep(sweepPause - time.Second)
-		if s.begin(20) {
+		time.Sleep(pauseAfterSlowSweep - time.Second)
+		if s.tryBegin(20) {
 			t.Error("a sweep has begun during the pause")
 		}
 		time.Sleep(time.Second)
-		if began, from := s.begin(20), s.start(); !began || from != someCursor {
+		if began, from := s.tryBegin(20), s.nextCursor(); !began || from != someCursor {
 			t.Errorf("after the pause, begin returned %v and start %v, want true and %v", began, from, someCursor)
 		}
 	})
@@ -57,9 +57,9 @@ func TestSweepsGoOnAtTheirCursorAMinuteAfterASlowOne(t *testing.T) {
 func TestSweepsOverlapInHalfOfThePool(t *testing.T) {
 	t.Parallel()
 	for size, want := range map[int]int{1: 1, 3: 1, 20: 10, 0: 100} {
-		var s sweeps
+		var s sweepState
 		got := 0
-		for got < 100 && s.begin(size) {
+		for got < 100 && s.tryBegin(size) {
 			got++
 		}
 		if got != want {

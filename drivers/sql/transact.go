@@ -24,41 +24,41 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	if err := p.Claim.Validate(); err != nil {
 		return driver.TransactResult{}, err
 	}
-	if t := s.joinable(ctx); t != nil {
+	if t := s.joinableTx(ctx); t != nil {
 		return s.join(ctx, t, &p.Claim, fn)
 	}
-	if err := s.refuseNested(ctx); err != nil {
+	if err := s.checkNotNestedInWriter(ctx); err != nil {
 		return driver.TransactResult{}, err
 	}
-	local, other, err := s.local.add(ctx, p.Claim.Key, s.place)
+	local, other, err := s.localClaims.add(ctx, p.Claim.Key, s.tenancy)
 	if err != nil {
-		return driver.TransactResult{}, s.failed("transact", err)
+		return driver.TransactResult{}, s.wrapError("transact", err)
 	}
 	if other != nil {
-		return driver.TransactResult{Claim: other.answer(s.dialect.Unit)}, nil
+		return driver.TransactResult{Claim: other.inFlightResult(s.dialect.Unit)}, nil
 	}
 	res, err := s.readOrTransact(ctx, &p.Claim, local, fn)
 	if err == nil && res.Claim.Decision == driver.DecisionClaimed {
-		s.sweep(ctx)
+		s.maybeSweep(ctx)
 	}
 	if err == nil && res.Claim.Own && res.Claim.Decision == driver.DecisionCompleted {
-		if err := s.confirm(ctx, p.Claim.Key, p.Claim.Token); err != nil {
-			return driver.TransactResult{}, s.failed("transact", err)
+		if err := s.confirmReplicated(ctx, p.Claim.Key, p.Claim.Token); err != nil {
+			return driver.TransactResult{}, s.wrapError("transact", err)
 		}
 	}
 	return res, err
 }
 
 // readOrTransact answers from the record if it can, and otherwise runs the transaction. Until it returns, local stays in
-// s.local, so that this Store can answer duplicates without asking the database.
+// s.localClaims, so that this Store can answer duplicates without asking the database.
 func (s *Store) readOrTransact(ctx context.Context, p *driver.ClaimParams, local *localClaim, fn driver.TransactFunc) (driver.TransactResult, error) {
-	defer s.local.remove(p.Key, local)
-	a := s.lockingArgs(p)
-	a[param.Idle] = idleLimit
+	defer s.localClaims.remove(p.Key, local)
+	a := s.txClaimArgs(p)
+	a[param.Idle] = idleInTxTimeoutMillis
 	if s.config.readFirst || s.dialect.SingleWriter {
-		_, res, err := executor{Store: s}.lookUp(ctx, p, a)
+		_, res, err := executor{Store: s}.decideByReading(ctx, p, a)
 		if err != nil {
-			return driver.TransactResult{}, s.failed("transact", err)
+			return driver.TransactResult{}, s.wrapError("transact", err)
 		}
 		if res.Decision != 0 && res.Decision != driver.DecisionClaimed {
 			return driver.TransactResult{Claim: res}, nil
@@ -73,17 +73,17 @@ func (s *Store) transact(
 	ctx context.Context, p *driver.ClaimParams, a *row.Args, local *localClaim, fn driver.TransactFunc,
 ) (driver.TransactResult, error) {
 	if err := s.lockWriter(ctx); err != nil {
-		return driver.TransactResult{}, s.failed("transact", err)
+		return driver.TransactResult{}, s.wrapError("transact", err)
 	}
 	defer s.unlockWriter()
-	var o *ownTx
+	var o *ownedTx
 	var claim driver.ClaimResult
 	err := s.retry(ctx, newRetryBudget(), func() (err error) {
-		o, claim, err = s.beginClaimed(ctx, p, a)
+		o, claim, err = s.beginAndClaim(ctx, p, a)
 		return err
 	})
 	if err != nil {
-		return driver.TransactResult{}, s.failed("transact", err)
+		return driver.TransactResult{}, s.wrapError("transact", err)
 	}
 	if claim.Decision != driver.DecisionClaimed {
 		return driver.TransactResult{Claim: claim}, nil
@@ -92,18 +92,18 @@ func (s *Store) transact(
 	return s.runAndCommit(ctx, o, claim, p, fn)
 }
 
-// beginClaimed begins a transaction and claims the key in it. If the claim is not granted, it
+// beginAndClaim begins a transaction and claims the key in it. If the claim is not granted, it
 // ends the transaction.
-func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *row.Args) (*ownTx, driver.ClaimResult, error) {
-	waiting, cancel := limitWaitInside(ctx)
+func (s *Store) beginAndClaim(ctx context.Context, p *driver.ClaimParams, a *row.Args) (*ownedTx, driver.ClaimResult, error) {
+	waiting, cancel := withNestedConnTimeout(ctx)
 	defer cancel()
 	on := s.poolFor(ctx)
-	if err := s.prepareInside(waiting, on); err != nil {
-		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
+	if err := s.prepareTxStatements(waiting, on); err != nil {
+		return nil, driver.ClaimResult{}, explainNestedConnTimeout(waiting, err)
 	}
 	o, err := s.newTx(waiting, on)
 	if err != nil {
-		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
+		return nil, driver.ClaimResult{}, explainNestedConnTimeout(waiting, err)
 	}
 	granted := false
 	defer func() {
@@ -112,17 +112,17 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *row.
 		}
 	}()
 
-	if replayed, err := o.replayBeforeBegin(ctx, p); err != nil || replayed.Decision != 0 {
+	if replayed, err := o.tryReplayBeforeBegin(ctx, p); err != nil || replayed.Decision != 0 {
 		return nil, replayed, err
 	}
 	if err := o.begin(waiting); err != nil {
-		return nil, driver.ClaimResult{}, explainWaitInside(waiting, err)
+		return nil, driver.ClaimResult{}, explainNestedConnTimeout(waiting, err)
 	}
 	if on.conns.Remote() {
 		a[param.Mark] = o.conn.NewTxLockID()
 	}
 	claim, err := o.executor().claim(ctx, p, a, nil)
-	o.countClaim(claim.Decision)
+	o.updateReplayStreak(claim.Decision)
 	if err == nil && claim.Decision == driver.DecisionClaimed && !claim.Own {
 		if err = o.armGuard(ctx); err == nil {
 			granted = true
@@ -132,13 +132,13 @@ func (s *Store) beginClaimed(ctx context.Context, p *driver.ClaimParams, a *row.
 
 	o.end() // otherwise there may be no connection for what follows
 	if err == nil && claim.Decision == driver.DecisionClaimed {
-		claim = s.partlyCommitted(ctx, p, claim)
+		claim = s.blockPartlyCommitted(ctx, p, claim)
 	}
 	return nil, claim, err
 }
 
-// lockingArgs returns the arguments of a claim in a transaction.
-func (s *Store) lockingArgs(p *driver.ClaimParams) *row.Args {
+// txClaimArgs returns the arguments of a claim in a transaction.
+func (s *Store) txClaimArgs(p *driver.ClaimParams) *row.Args {
 	a := row.ClaimArgs(p, s.dialect.Unit)
 	if s.dialect.LockOf != nil {
 		a[param.Lock] = s.dialect.LockOf(s.config.table, p.Key)
@@ -146,10 +146,10 @@ func (s *Store) lockingArgs(p *driver.ClaimParams) *row.Args {
 	return a
 }
 
-// partlyCommitted marks the outcome as unknown. It is called if an earlier transaction of the same call committed the
+// blockPartlyCommitted marks the outcome as unknown. It is called if an earlier transaction of the same call committed the
 // claim without an outcome. That happens if the function commits its transaction, or sends a statement that does so. A
 // part of the effect was committed too, so the function must not run again.
-func (s *Store) partlyCommitted(ctx context.Context, p *driver.ClaimParams, claim driver.ClaimResult) driver.ClaimResult {
+func (s *Store) blockPartlyCommitted(ctx context.Context, p *driver.ClaimParams, claim driver.ClaimResult) driver.ClaimResult {
 	_ = s.markUnknown(ctx, p)
 	claim.Decision, claim.Owner = driver.DecisionUncertain, p.Owner
 	return claim
@@ -157,61 +157,64 @@ func (s *Store) partlyCommitted(ctx context.Context, p *driver.ClaimParams, clai
 
 // runAndCommit calls fn, stores the outcome and commits. The transaction has ended when it returns or panics.
 func (s *Store) runAndCommit(
-	ctx context.Context, o *ownTx, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
+	ctx context.Context, o *ownedTx, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (driver.TransactResult, error) {
 	defer o.end()
 	res := driver.TransactResult{Claim: claim}
-	t := &transaction{tx: o.tx, pool: s.origin(), on: o.on, inRun: true, guarded: !o.unguarded(), busy: make(chan struct{}, 1)}
+	t := &txContext{
+		tx: o.tx, poolID: s.poolIdentity(), txPool: o.txPool,
+		inExactlyOnceFunction: true, guarded: !o.lacksGuard(), callLock: make(chan struct{}, 1),
+	}
 	t.begunBy = o
 	defer t.ended.Store(true)
-	c, err := o.call(ctx, t, claim, p, fn)
+	c, err := o.callFunction(ctx, t, claim, p, fn)
 	if err != nil {
 		return res, err
 	}
-	if err := t.close(); err != nil {
-		return res, s.failed("complete", err)
+	if err := t.blockFurtherCalls(); err != nil {
+		return res, s.wrapError("complete", err)
 	}
-	finishing, stop := o.finishing(p.Lease)
+	commitCtx, stop := o.commitContext(p.Lease)
 	defer stop()
-	o.conn.ExtendHangTimeout(sendTimeInTransaction(c.Outcome))
+	o.conn.ExtendHangTimeout(uploadAllowanceInTx(c.Outcome))
 	in := o.executor()
-	in.scheduled = t.scheduled.Load()
+	in.scheduledJobs = t.scheduledJobs.Load()
 	if pipe, ok := o.pipelineFor(&c); ok {
-		res.Complete, err = o.finishWithCommit(finishing, pipe, in, p, &c)
+		res.Complete, err = o.completeAndCommitPipelined(commitCtx, pipe, in, p, &c)
 	} else {
-		res.Complete, err = o.finishThenCommit(ctx, finishing, in, p, &c)
+		res.Complete, err = o.completeThenCommit(ctx, commitCtx, in, p, &c)
 	}
 	res.Complete.WroteNothing = err == nil && t.wroteNothing(res.Complete.WroteNothing)
 	return res, err
 }
 
-// call calls fn. If fn fails or panics, call ends the transaction.
-func (o *ownTx) call(
-	ctx context.Context, t *transaction, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
+// callFunction calls fn. If fn fails or panics, callFunction ends the transaction.
+func (o *ownedTx) callFunction(
+	ctx context.Context, t *txContext, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (c driver.CompleteParams, err error) {
 	succeeded := false
 	defer func() {
 		if succeeded {
 			return
 		}
-		if o.config.native != nil {
-			_ = t.close() // only database/sql allows a rollback during a statement of another goroutine
+		if o.config.nativePool != nil {
+			_ = t.blockFurtherCalls() // only database/sql allows a rollback during a statement of another goroutine
 		}
 		switch ended := o.rollback(); {
 		case errors.Is(ended, sql.ErrTxDone):
 			o.end() // otherwise there may be no connection for what follows
 			err = o.blockIfCommitted(ctx, p, err)
-		case ended != nil && o.unguarded(): // SQLite refuses a rollback after its own
+		case ended != nil && o.lacksGuard(): // SQLite refuses a rollback after its own
 			o.end()
-			err = executor{Store: o.Store}.blockEscaped(ctx, p, err)
+			err = executor{Store: o.Store}.blockKeyAfterEscapedWrites(ctx, p, err)
 		}
 	}()
 
 	defer o.conn.WatchFunction(ctx)()
-	o.starvation.enter(o.Store)
-	defer o.starvation.leave()
-	if c, err = fn(t.into(ctx), claim); err != nil {
-		return c, o.conflict(withSeenConflict(o.tx, err))
+	o.starvation.functionStarted(o.Store)
+	defer o.starvation.functionEnded()
+	if c, err = fn(t.withParent(ctx), claim); err != nil {
+		return c, o.wrapConflict(wrapIfTxConflicted(o.tx, err))
 	}
 	succeeded = true
 	return c, nil
@@ -221,7 +224,7 @@ func (o *ownTx) call(
 // was committed, a part of the effect may be too. Then blockIfCommitted marks the outcome as unknown, and adds
 // [driver.ErrCommitted] to cause.
 func (s *Store) blockIfCommitted(ctx context.Context, p *driver.ClaimParams, cause error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWait)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), minCommitTimeout)
 	defer cancel()
 	if s.markUnknown(ctx, p) != nil {
 		return cause
@@ -231,13 +234,13 @@ func (s *Store) blockIfCommitted(ctx context.Context, p *driver.ClaimParams, cau
 
 // markUnknown marks the outcome of a committed claim as unknown. If it fails, that happens when the lease expires.
 func (s *Store) markUnknown(ctx context.Context, p *driver.ClaimParams) error {
-	_, err := executor{Store: s}.complete(ctx, unknownOutcome(p))
+	_, err := executor{Store: s}.complete(ctx, unknownOutcomeParams(p))
 	return err
 }
 
-func unknownOutcome(p *driver.ClaimParams) *driver.CompleteParams {
+func unknownOutcomeParams(p *driver.ClaimParams) *driver.CompleteParams {
 	return &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}
 }
 
-// unguarded reports whether the connection needs a dialect.Guard that could not be installed.
-func (o *ownTx) unguarded() bool { return o.guard != nil && !o.guard.Holds() }
+// lacksGuard reports whether the connection needs a dialect.Guard that could not be installed.
+func (o *ownedTx) lacksGuard() bool { return o.guard != nil && !o.guard.Holds() }

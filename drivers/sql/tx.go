@@ -17,13 +17,13 @@ import (
 // ExactlyOnce function. Their outcome is stored even if that transaction is rolled back, so they must not write in
 // it. It also returns false on a store of package idempgx, which has its own function Tx.
 func Tx(ctx context.Context) (*sqlx.Tx, bool) {
-	t := transactionIn(ctx, driver.TransactionKey{})
+	t := txFromContext(ctx, driver.TransactionKey{})
 	if t == nil {
 		return nil, false
 	}
 	standard, ok := t.tx.(sqlconn.StandardTx)
 	if ok {
-		t.used.Store(true)
+		t.handedOut.Store(true)
 	}
 	return standard.Tx, ok
 }

@@ -15,7 +15,7 @@ import (
 type verification struct {
 	*Store
 
-	found dialect.Verification
+	checks dialect.Verification
 }
 
 // Verify implements [driver.Verifier]. It checks that the schema exists and is up to date, and that the settings of
@@ -23,49 +23,49 @@ type verification struct {
 // DSN, where they apply to all connections. Verify also prepares a statement, which saves the first call a round
 // trip.
 func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
-	if err := s.refuseNested(ctx); err != nil {
+	if err := s.checkNotNestedInWriter(ctx); err != nil {
 		return driver.VerifyResult{}, err
 	}
 	v := &verification{Store: s}
-	v.found = dialect.Verification{
-		Dialect: s.dialect, Table: s.config.table, DB: s.db.DB, Stats: s.stats,
-		Guarantees: p.Guarantees, Pgx: s.config.pgx, Unprepared: s.config.unprepared, AcceptsLostWrites: s.config.risks[RiskLostWrites],
+	v.checks = dialect.Verification{
+		Dialect: s.dialect, Table: s.config.table, DB: s.db.DB, Stats: s.poolStats,
+		Guarantees: p.Guarantees, Pgx: s.config.isPgx, Unprepared: s.config.unprepared, AcceptsLostWrites: s.config.acceptedRisks[RiskLostWrites],
 	}
-	err := s.reading(ctx, func() error {
-		v.found.Warnings = nil
+	err := s.retryRead(ctx, func() error {
+		v.checks.Warnings = nil
 		return v.run(ctx)
 	})
 	if err != nil {
-		return driver.VerifyResult{}, s.failed("verify", err)
+		return driver.VerifyResult{}, s.wrapError("verify", err)
 	}
-	return driver.VerifyResult{Warnings: v.found.Warnings}, nil
+	return driver.VerifyResult{Warnings: v.checks.Warnings}, nil
 }
 
 func (v *verification) run(ctx context.Context) (err error) {
-	if v.found.Conn, err = v.db.Conn(ctx); err != nil {
+	if v.checks.Conn, err = v.db.Conn(ctx); err != nil {
 		return err
 	}
-	if err = v.catchUp.Start(ctx, v.found.Conn); err == nil {
-		err = v.dialect.Explained(v.onConn(ctx))
+	if err = v.clusterSyncSetting.Start(ctx, v.checks.Conn); err == nil {
+		err = v.dialect.Explained(v.checkSchemaAndSettings(ctx))
 	}
-	v.catchUp.Stop(ctx, v.found.Conn)
+	v.clusterSyncSetting.Stop(ctx, v.checks.Conn)
 	// Close the connection before a statement is prepared, because the pool may have only one.
-	if err := errors.Join(err, v.found.Conn.Close()); err != nil {
+	if err := errors.Join(err, v.checks.Conn.Close()); err != nil {
 		return err
 	}
-	v.checkQuestion(ctx)
-	if err := v.findHome(ctx); err != nil || v.config.unprepared || v.catchUp != nil {
+	v.checkSessionsVisible(ctx)
+	if err := v.initSchemaStore(ctx); err != nil || v.config.unprepared || v.clusterSyncSetting != nil {
 		return err
 	}
-	for _, p := range []*pool{&v.pool, v.second} {
+	for _, p := range []*pool{&v.pool, v.secondPool} {
 		if _, err = v.prepare(ctx, p, stmt.Read); err != nil {
 			return dialect.Unfit("the table %s does not have the schema of its version: %v", v.config.table, err)
 		}
 		if p.conns.Remote() {
-			_ = v.prepareInside(ctx, p) // the user may lack the right to write, which has been reported
+			_ = v.prepareTxStatements(ctx, p) // the user may lack the right to write, which has been reported
 		}
-		if home, ok := (executor{Store: v.Store, on: p}).atHome(); ok {
-			if _, err := home.prepare(ctx, home.on, stmt.Locate); err != nil {
+		if home, ok := (executor{Store: v.Store, targetPool: p}).forSchemaStore(); ok {
+			if _, err := home.prepare(ctx, home.targetPool, stmt.Locate); err != nil {
 				return err
 			}
 		}
@@ -73,8 +73,8 @@ func (v *verification) run(ctx context.Context) (err error) {
 	return nil
 }
 
-func (v *verification) onConn(ctx context.Context) error {
-	version, err := v.version(ctx, v.found.Conn)
+func (v *verification) checkSchemaAndSettings(ctx context.Context) error {
+	version, err := v.schemaVersion(ctx, v.checks.Conn)
 	if err != nil {
 		return err
 	}
@@ -82,42 +82,42 @@ func (v *verification) onConn(ctx context.Context) error {
 	if err := v.checkNotNewer(version, steps); err != nil {
 		return err
 	}
-	if err := v.verifyFirstFormat(ctx, v.found.Conn); err != nil {
+	if err := v.verifyFirstFormat(ctx, v.checks.Conn); err != nil {
 		return err
 	}
 	switch last := steps[len(steps)-1].Version; {
 	case version == 0:
-		return v.noSchema(ctx, v.found.Conn)
+		return v.missingSchemaError(ctx, v.checks.Conn)
 	case version < last:
 		return dialect.Unfit("the schema of %s has version %d, but this program needs version %d: call Migrate",
 			v.config.table, version, last)
 	}
-	if err := v.dialect.Verify(ctx, &v.found); err != nil {
+	if err := v.dialect.Verify(ctx, &v.checks); err != nil {
 		return err
 	}
 	if err := v.checkDueIndex(ctx); err != nil {
 		return err
 	}
 	if v.dialect.VerifyWrites != nil {
-		return v.dialect.VerifyWrites(ctx, &v.found)
+		return v.dialect.VerifyWrites(ctx, &v.checks)
 	}
 	if n := v.conns.Stuck(); n > 0 {
-		v.found.Warnf("The Go driver has not closed %d connections that hang, and the pool still counts them. %s", n, sqlconn.StuckRemedy)
+		v.checks.Warnf("The Go driver has not closed %d connections that hang, and the pool still counts them. %s", n, sqlconn.StuckRemedy)
 	}
-	if v.stats().MaxOpenConnections == 0 {
-		v.found.Warnf("The pool has no limit, so a burst of calls can use up the connections of the server. " +
+	if v.poolStats().MaxOpenConnections == 0 {
+		v.checks.Warnf("The pool has no limit, so a burst of calls can use up the connections of the server. " +
 			"Call SetMaxOpenConns and SetMaxIdleConns with the same number, such as 20.")
 	}
 	return v.tryWrites(ctx)
 }
 
-// checkQuestion warns if the server does not tell the store what it is running.
-func (v *verification) checkQuestion(ctx context.Context) {
+// checkSessionsVisible warns if the server does not tell the store what it is running.
+func (v *verification) checkSessionsVisible(ctx context.Context) {
 	if !v.conns.Remote() {
 		return
 	}
 	if err := v.conns.TrySessionCheck(ctx); err != nil && ctx.Err() == nil {
-		v.found.Warnf("The server does not show what it is running (%v), so connections that hang are not replaced: calls on them fail "+
+		v.checks.Warnf("The server does not show what it is running (%v), so connections that hang are not replaced: calls on them fail "+
 			"after a minute, leases run out, and AtLeastOnce functions may run again. %s", err, v.dialect.Server.Requirements())
 	}
 }
@@ -125,12 +125,12 @@ func (v *verification) checkQuestion(ctx context.Context) {
 // checkDueIndex warns if the table lacks the index of unfinished keys. Migrate does not add it, because that can take long.
 func (v *verification) checkDueIndex(ctx context.Context) error {
 	var found int
-	if err := v.found.Conn.QueryRowContext(ctx, v.statements[stmt.HasDueIndex].SQL).Scan(&found); err != nil {
+	if err := v.checks.Conn.QueryRowContext(ctx, v.statements[stmt.HasDueIndex].SQL).Scan(&found); err != nil {
 		return err
 	}
 	if found == 0 {
-		v.found.Warnf("The table %s lacks an optional index, so Resume reads a backlog of Later or Resumable many times. To add it, run: %s;",
-			v.config.table, v.replaceTable(v.dialect.Schema.AddDueIndex))
+		v.checks.Warnf("The table %s lacks an optional index, so Resume reads a backlog of Later or Resumable many times. To add it, run: %s;",
+			v.config.table, v.expandTableName(v.dialect.Schema.AddDueIndex))
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (v *verification) tryWrites(ctx context.Context) error {
 		{"UPDATE {table} SET state = state", "functions run but their outcomes are not stored"},
 		{"DELETE FROM {table}", "expired records stay"},
 	} {
-		_, err := v.found.Conn.ExecContext(ctx, v.replaceTable(write.statement)+noRow)
+		_, err := v.checks.Conn.ExecContext(ctx, v.expandTableName(write.statement)+noRow)
 		if err == nil {
 			continue
 		}
@@ -151,7 +151,7 @@ func (v *verification) tryWrites(ctx context.Context) error {
 			return err
 		}
 		verb, _, _ := strings.Cut(write.statement, " ")
-		v.found.Warnf("The server refuses %s on %s (%v), so %s. Grant the privilege, and use a session that may write.",
+		v.checks.Warnf("The server refuses %s on %s (%v), so %s. Grant the privilege, and use a session that may write.",
 			verb, v.config.table, err, write.otherwise)
 	}
 	return nil

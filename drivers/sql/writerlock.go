@@ -9,10 +9,10 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// writerWait is how long a call waits for the other writers of this store.
-const writerWait = time.Minute
+// writerLockTimeout is how long a call waits for the other writers of this store.
+const writerLockTimeout = time.Minute
 
-var errWriters = errors.New("idemsql: other calls of this store are writing")
+var errWriterLockHeld = errors.New("idemsql: other calls of this store are writing")
 
 // lockWriter waits until no other call of this store writes, if the database allows only one writer at a time. Waiting calls
 // hold no connection, and continue in the order in which they arrived. SQLite's own lock would not respect that order.
@@ -20,24 +20,24 @@ func (s *Store) lockWriter(ctx context.Context) error {
 	if s.tryLockWriter() {
 		return nil
 	}
-	t := time.NewTimer(writerWait)
+	t := time.NewTimer(writerLockTimeout)
 	defer t.Stop()
 	select {
-	case s.writers <- struct{}{}:
+	case s.writerLock <- struct{}{}:
 		return nil
 	case <-t.C:
-		return fmt.Errorf("%w for %v: %w", driver.ErrBusy, writerWait, errWriters)
+		return fmt.Errorf("%w for %v: %w", driver.ErrBusy, writerLockTimeout, errWriterLockHeld)
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %w: %w", driver.ErrBusy, ctx.Err(), errWriters)
+		return fmt.Errorf("%w: %w: %w", driver.ErrBusy, ctx.Err(), errWriterLockHeld)
 	}
 }
 
 func (s *Store) tryLockWriter() bool {
-	if s.writers == nil {
+	if s.writerLock == nil {
 		return true
 	}
 	select {
-	case s.writers <- struct{}{}:
+	case s.writerLock <- struct{}{}:
 		return true
 	default:
 		return false
@@ -45,7 +45,7 @@ func (s *Store) tryLockWriter() bool {
 }
 
 func (s *Store) unlockWriter() {
-	if s.writers != nil {
-		<-s.writers
+	if s.writerLock != nil {
+		<-s.writerLock
 	}
 }
