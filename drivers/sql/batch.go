@@ -20,7 +20,7 @@ import (
 // because claims and completions recognise their token.
 
 const (
-	maxConcurrentBatches = 2 // for claims, and as many for completions
+	maxConcurrentBatches = 2 // for claims; completions have the same number
 	minCallersToBatch    = 32
 
 	maxBatchedOutcomeSize = 4 << 10 // the largest outcome or input in a batch, in bytes
@@ -55,14 +55,14 @@ func (s *Store) initBatchers(limits batch.Limits) {
 	s.completionBatcher.Log = s.log
 }
 
-// canJoinBatch reports whether m may join a batch of b, which may be nil.
+// canJoinBatch reports whether the request m may be sent in a batch of b, which may be nil.
 func (s *Store) canJoinBatch(ctx context.Context, b *batcher, m *dialect.Member) bool {
 	outcome, _ := m.Args[param.Outcome].([]byte)
 	return b != nil && s.tenancy.Fixed() && len(outcome) <= maxBatchedOutcomeSize && txFromContext(ctx, openTxKey{}) == nil && b.Accepts(ctx)
 }
 
-// wrapErrorAfterBatch returns the error of a member that was sent alone, which may be nil. If its batch may have been committed,
-// the error must not promise that nothing has changed.
+// wrapErrorAfterBatch adjusts err, the error of a request that was sent alone after its batch gave no result. If the batch may have
+// been committed, the error must not promise that nothing has changed. err may be nil.
 func (s *Store) wrapErrorAfterBatch(m *dialect.Member, err error) error {
 	if m.Unsure && (s.isErrorKind(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
 		return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
@@ -70,7 +70,8 @@ func (s *Store) wrapErrorAfterBatch(m *dialect.Member, err error) error {
 	return err
 }
 
-// newBatchSender waits for a connection before it takes the members, so that a call that ends meanwhile changes nothing.
+// newBatchSender returns the function that sends a batch with run. That function gets a connection before it takes the members, so
+// a call whose context ends during the wait changes nothing.
 func (s *Store) newBatchSender(run dialect.Batch) batch.Send[*dialect.Member] {
 	return func(ctx context.Context, take func() []*dialect.Member) {
 		c, err := s.takeBatchConn(ctx)
@@ -94,7 +95,8 @@ func (s *Store) newBatchSender(run dialect.Batch) batch.Send[*dialect.Member] {
 	}
 }
 
-// recoverAndReleaseBatch is deferred, and calls release. After a panic, for example of a tracer, it also discards the answers.
+// recoverAndReleaseBatch must be deferred. It calls release. After a panic, for example in a tracer, it also discards the members'
+// results and panics again.
 func recoverAndReleaseBatch(members *[]*dialect.Member, release func(panicked bool)) {
 	cause := recover()
 	release(cause != nil)
@@ -104,7 +106,8 @@ func recoverAndReleaseBatch(members *[]*dialect.Member, release func(panicked bo
 	}
 }
 
-// acceptBatchResults is called after the commit. It drops the records whose outcomes were cut off.
+// acceptBatchResults is called after a batch has committed. It drops the records whose outcomes were truncated, so that they are
+// read again.
 func (s *Store) acceptBatchResults(members []*dialect.Member) {
 	answered := 0
 	for _, m := range members {
@@ -118,7 +121,7 @@ func (s *Store) acceptBatchResults(members []*dialect.Member) {
 	s.batchProbe.Answered(answered)
 }
 
-// discardBatchResults is called after an error, because rows arrive before their commit.
+// discardBatchResults clears the members' results after an error, because the server sends rows before it commits them.
 func discardBatchResults(members []*dialect.Member, maybeCommitted bool) {
 	for _, m := range members {
 		m.At = 0

@@ -9,7 +9,7 @@ import (
 
 const (
 	batchConnMaxIdleTime = 5 * time.Millisecond // how long a connection waits for the next batch
-	batchConnMaxLifetime = time.Second          // after this time, the pool gets it back in any case
+	batchConnMaxLifetime = time.Second          // after this time, the connection returns to the pool even if batches keep coming
 )
 
 // batchConn is a connection on which batches run. On MySQL it takes a round trip to set one up, and another to restore
@@ -59,7 +59,7 @@ func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
 	}()
 }
 
-// closeBatchConn gives c back to the pool as it was.
+// closeBatchConn restores the settings of c, and returns it to the pool.
 func (s *Store) closeBatchConn(c *batchConn) {
 	c.RestoreAndRelease(context.Background(), s.dialect.InBatches)
 }

@@ -55,7 +55,7 @@ func (s *Store) claimOutsideTx(ctx context.Context, p *driver.ClaimParams) (driv
 	}
 
 	m := &dialect.Member{Statement: stmt.Claim, Key: p.Key, Args: a, Existing: seen}
-	if seen == nil && s.canJoinBatch(ctx, s.claimBatcher, m) { // a batch takes over no key
+	if seen == nil && s.canJoinBatch(ctx, s.claimBatcher, m) { // a batch cannot take over an existing record
 		defer s.claimBatcher.Leave()
 		if err := s.claimBatcher.Enter(ctx, m); err != nil {
 			return driver.ClaimResult{}, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
@@ -68,9 +68,10 @@ func (s *Store) claimOutsideTx(ctx context.Context, p *driver.ClaimParams) (driv
 	return res, s.wrapErrorAfterBatch(m, err)
 }
 
-// claimUnbatched does what no batch has done for a claim. seen is the record that was read before, or nil.
+// claimUnbatched claims the key with separate statements, when no batch has decided the claim. seen is the record that was read
+// before, or nil.
 func (s executor) claimUnbatched(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
-	// If the claim returns the existing record (Dialect.Answers), the option would cost new keys more than it saves.
+	// If the claim statement returns the existing record anyway, WithReadFirst would cost new keys more than it saves.
 	readFirst := s.config.readFirst && !s.dialect.Answers && !s.dialect.SingleWriter
 	if seen == nil && readFirst {
 		if seen, res, err = s.decideByReading(ctx, p, a); err != nil || res.Decision != 0 {
@@ -163,8 +164,8 @@ func recordDecidesClaim(r *row.Record, p *driver.ClaimParams) bool {
 	return err != nil || v.Answer.Decision != 0
 }
 
-// resultForLockedKey answers a claim of a key that another transaction has locked. The other transaction may be a duplicate
-// that only reads the outcome. So resultForLockedKey reads the record, and returns its outcome if there is one.
+// resultForLockedKey returns the result of a claim of a key that another transaction has locked. That transaction may be a
+// duplicate that only reads the outcome. So resultForLockedKey reads the record, and returns its outcome if there is one.
 func (s executor) resultForLockedKey(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
 	_, res, err := s.decideByReading(ctx, p, a)
 	if err == nil && res.Decision == 0 {
@@ -224,7 +225,7 @@ func (s executor) claimExisting(
 	return changed, res, err
 }
 
-// newKeyClaimResult returns the answer to the claim of a key without a record, which was granted at the time now.
+// newKeyClaimResult returns the result of a claim that created the key's record at the time now.
 func (s *Store) newKeyClaimResult(p *driver.ClaimParams, now int64) driver.ClaimResult {
 	return rules.Grant(rules.Record{}, rules.Free, p, row.ClockAt(now, s.dialect.Unit)).Answer
 }

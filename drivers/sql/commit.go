@@ -10,13 +10,13 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// completeThenCommit stores the outcome, and then commits. finishing is the result of [ownedTx.commitContext].
+// completeThenCommit stores the outcome, and then commits. commitCtx is the result of [ownedTx.commitContext].
 func (o *ownedTx) completeThenCommit(
 	ctx, commitCtx context.Context, in executor, p *driver.ClaimParams, c *driver.CompleteParams,
 ) (driver.CompleteResult, error) {
 	res, err := in.completeInTx(commitCtx, p, c)
 	if errors.Is(err, sql.ErrTxDone) && o.conn.Context().Err() == nil {
-		o.end() // otherwise there may be no connection for what follows
+		o.end() // release the connection first, because the next statement may need it
 		err = o.handleTxEndedByFunction(ctx, c)
 	}
 	if errors.Is(err, errIgnoredStatementFailure) && o.lacksGuard() {
@@ -92,7 +92,7 @@ func (s *Store) handleTxEndedByFunction(ctx context.Context, c *driver.CompleteP
 // commitError returns the error for a failed COMMIT.
 func (s *Store) commitError(err error) error {
 	switch {
-	case s.isErrorKind(err, failure.Refused), errors.Is(err, sql.ErrTxDone): // the second: completing took too long, see commitContext
+	case s.isErrorKind(err, failure.Refused), errors.Is(err, sql.ErrTxDone): // ErrTxDone: completing took too long; see commitContext
 		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
 	case s.isCommitRejected(err):
 		return err

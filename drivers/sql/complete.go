@@ -56,20 +56,20 @@ func (s *Store) completeOutsideTx(ctx context.Context, p *driver.CompleteParams)
 	return res, s.wrapErrorAfterBatch(m, err)
 }
 
-// uploadAllowance extends the time limit of a large outcome. While that is on its way, the server looks idle.
+// uploadAllowance returns the extra time limit for sending a large outcome. During the upload, the server's session looks idle.
 func uploadAllowance(outcome []byte) time.Duration {
 	const perMiB = 3 * time.Second
 	return time.Duration(len(outcome)>>20) * perMiB
 }
 
-// uploadAllowanceInTx is uploadAllowance for an ExactlyOnce call. It allows for a link of 50 kB a second, because no lease runs out
-// meanwhile, and a transaction that is given up runs its function again with the same limit.
+// uploadAllowanceInTx is uploadAllowance for an ExactlyOnce call. It allows for a link of 50 kB a second, because a transaction has
+// no lease that could expire, and an aborted transaction would run its function again with the same limit.
 func uploadAllowanceInTx(outcome []byte) time.Duration {
 	const perByte, longest = 20 * time.Microsecond, 30 * time.Second
 	return max(uploadAllowance(outcome), min(time.Duration(len(outcome))*perByte, longest))
 }
 
-// newCompleteResult returns the answer to a completion that was written at the time now.
+// newCompleteResult returns the result of a completion that was written at the time now.
 func (s *Store) newCompleteResult(p *driver.CompleteParams, now int64) driver.CompleteResult {
 	return driver.CompleteResult{CompletedAt: row.Time(now), LifeLeft: driver.RoundUp(p.Retention, s.dialect.Unit)}
 }
@@ -78,7 +78,7 @@ func (s executor) complete(ctx context.Context, p *driver.CompleteParams) (drive
 	return s.completeWithArgs(ctx, p, row.CompleteArgs(p, s.dialect.Unit))
 }
 
-// completeWithArgs is complete for a caller that has the result of completeArgs already.
+// completeWithArgs is complete for a caller that already has the result of row.CompleteArgs.
 func (s executor) completeWithArgs(ctx context.Context, p *driver.CompleteParams, a *row.Args) (driver.CompleteResult, error) {
 	if err := s.checkOutcomeSize(p); err != nil {
 		return driver.CompleteResult{}, err
@@ -111,8 +111,8 @@ func (s *Store) checkOutcomeSize(p *driver.CompleteParams) error {
 	return nil
 }
 
-// decodeCompleteResult is [Store.newCompleteResult] for the number that stmt.Complete has returned. It is negative if the server knows that
-// the function has written nothing.
+// decodeCompleteResult converts the number n that stmt.Complete has returned to a result. n is the time of the completion, negated
+// if the server knows that the function has written nothing.
 func (s executor) decodeCompleteResult(p *driver.CompleteParams, n int64) driver.CompleteResult {
 	res := s.newCompleteResult(p, max(n, -n))
 	res.WroteNothing = n < 0 && s.tx != nil
@@ -130,7 +130,8 @@ func (s executor) writeCompletion(ctx context.Context, p *driver.CompleteParams,
 	return s.writeRecord(ctx, stmt.Complete, a)
 }
 
-// prepareCompletion writes the rows that an outcome needs beside its record, and completes the arguments of stmt.Complete.
+// prepareCompletion inserts the step link and the erase task that an outcome may need, and sets the remaining arguments of
+// stmt.Complete.
 func (s executor) prepareCompletion(ctx context.Context, p *driver.CompleteParams, a *row.Args) error {
 	if p.Step != nil {
 		if err := s.addStepLink(ctx, p); err != nil {

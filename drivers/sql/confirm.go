@@ -11,10 +11,9 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 )
 
-// confirmReplicated makes sure that a failover cannot undo what an earlier request with this token has written. A caller that
-// finds its own token has only read it: the server shows a commit whose wait for a synchronous standby was cancelled or
-// whose session was ended, although no standby has it. Standbys get commits in order, so the acknowledgement of a later
-// write confirms the earlier one.
+// confirmReplicated makes sure that a failover cannot undo what an earlier request with this token has written. Reading the token
+// is no proof: the server exposes a commit whose wait for a synchronous standby was cancelled, or whose session was killed,
+// although no standby has it. Standbys get commits in order, so the acknowledgement of a later write confirms the earlier one.
 //
 // MySQL does not log a write that changes nothing, so confirmReplicated changes the record and changes it back.
 func (s *Store) confirmReplicated(ctx context.Context, k driver.Key, token driver.Token) error {
@@ -50,8 +49,8 @@ func (s *Store) confirmReplicated(ctx context.Context, k driver.Key, token drive
 	return nil
 }
 
-// unconfirmedError wraps [driver.ErrUnknown] and the end of a context. It does not wrap the other errors of package
-// driver, which would promise that nothing has changed.
+// unconfirmedError wraps [driver.ErrUnknown], and the error of a context that has ended. It does not wrap the other errors of
+// package driver, which would promise that nothing has changed.
 type unconfirmedError struct{ cause error }
 
 func (e unconfirmedError) Error() string {

@@ -12,22 +12,22 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// A record with a tombstone outlives its outcome, and no index tells when its retention ends. So a second row, the
-// reminder, is written before the outcome. When the reminder is due, a purge erases the outcome and deletes the reminder.
-// Reminders are in the scope of links, which earlier versions hide too.
+// A record with a tombstone is kept longer than its outcome, and no index tells when the retention ends. So a second row, the erase
+// task, is written before the outcome. When the task is due, a purge erases the outcome and deletes the task. Erase tasks are
+// stored in the scope of step links, which earlier versions hide too.
 
-// eraseRecheckDelay is the pause for a reminder whose outcome has not arrived yet.
+// eraseRecheckDelay postpones an erase task whose outcome has not been stored yet.
 const eraseRecheckDelay = time.Minute
 
-// eraseTask says that the outcome of a key may be due.
+// eraseTask is a row that says when the outcome of a key may have to be erased.
 type eraseTask struct {
-	rowKey    driver.Key // of the reminder itself
-	recordKey driver.Key
-	ageMicros int64 // in µs
+	rowKey    driver.Key // the key of the task's own row
+	recordKey driver.Key // the key whose outcome is to be erased
+	ageMicros int64
 }
 
-// addEraseTask inserts the reminder for an outcome that is about to be stored, if it needs one. unique is different for
-// each outcome of the key.
+// addEraseTask inserts the erase task for an outcome that is about to be stored, if it needs one. unique must differ for each
+// outcome of the key.
 func (s executor) addEraseTask(ctx context.Context, k driver.Key, unique string, retention, tombstone time.Duration) error {
 	if !needsOutcomeErasure(retention, tombstone) {
 		return nil
@@ -40,12 +40,12 @@ func (s executor) addEraseTask(ctx context.Context, k driver.Key, unique string,
 	return err
 }
 
-// needsOutcomeErasure reports whether a record with these times has to be erased.
+// needsOutcomeErasure reports whether a record with this retention and tombstone is kept longer than its outcome.
 func needsOutcomeErasure(retention, tombstone time.Duration) bool {
 	return tombstone > 0 && retention != driver.RetainForever
 }
 
-// runEraseTasks is the [dueRowHandler] of reminders. It counts the outcomes that it has erased.
+// runEraseTasks is the [dueRowHandler] for erase tasks. It counts the outcomes that it has erased.
 func (s executor) runEraseTasks(ctx context.Context, from int64, limit int) (found, erased int, err error) {
 	var due []eraseTask
 	err = s.forEachRecord(ctx, stmt.Reminders, &row.Args{param.RemindFrom: from, param.Limit: int64(limit)}, func(k driver.Key, r *row.Record) {
@@ -62,7 +62,7 @@ func (s executor) runEraseTasks(ctx context.Context, from int64, limit int) (fou
 	return len(due), erased, err
 }
 
-// eraseDue erases the outcomes of the reminders that have expired, and postpones those that will.
+// eraseDue erases the outcomes that have expired and deletes their tasks. It postpones the tasks whose outcomes expire later.
 func (s executor) eraseDue(ctx context.Context, due []eraseTask) (int, error) {
 	keys := make([]driver.Key, len(due))
 	for i, m := range due {
@@ -93,7 +93,8 @@ func (s executor) eraseDue(ctx context.Context, due []eraseTask) (int, error) {
 	return len(expired), s.execForKeys(ctx, `DELETE FROM {table}`, done)
 }
 
-// nextCheck returns after how many µs to look again at the record r, which may be nil and has no expired outcome.
+// nextCheck reports whether the task must run again, and after how many µs. r is the task's record, which may be nil and has no
+// expired outcome.
 func (m eraseTask) nextCheck(r *row.Record) (after int64, again bool) {
 	switch {
 	case r == nil || r.Garbled:
@@ -104,7 +105,7 @@ func (m eraseTask) nextCheck(r *row.Record) (after int64, again bool) {
 	return eraseRecheckDelay.Microseconds(), r.State == driver.StateClaimed || m.ageMicros < row.FenceMemory
 }
 
-// erase removes the outcome of the record r, whose retention is over, and its steps if that is asked for.
+// erase removes the outcome of the record r, whose retention is over. If steps is true, it also deletes the record's steps.
 func (s executor) erase(ctx context.Context, k driver.Key, r *row.Record, steps bool) error {
 	if r.State == driver.StateCompleted {
 		if err := s.execForKeys(ctx, `UPDATE {table} SET `+row.EraseExpiredOutcome, []driver.Key{k}); err != nil {

@@ -44,8 +44,8 @@ func (s executor) blockKeyAfterEscapedWrites(ctx context.Context, p *driver.Clai
 	return fmt.Errorf("%w: %w", escapedError{}, cause)
 }
 
-// mayHaveWrittenAfterRollback reports whether writes of a function that has failed with cause may have escaped, should t turn out to be
-// rolled back.
+// mayHaveWrittenAfterRollback reports whether a function that failed with cause may have sent writes after the database rolled back
+// t. Those writes would have been committed outside the transaction.
 func (s executor) mayHaveWrittenAfterRollback(ctx context.Context, t *txContext, cause error) bool {
 	switch {
 	case s.dialect.NewGuard == nil, t.guarded:

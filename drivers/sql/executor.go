@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// executor is where statements run: on a pool, or in a transaction.
+// executor runs the statements of a store, either on a pool or in a transaction.
 type executor struct {
 	*Store
 
@@ -19,9 +19,9 @@ type executor struct {
 	tx         NativeTx      // nil outside a transaction
 	conn       *sqlconn.Conn // the connection of a sweep, or of a transaction of the store, also before it has begun
 
-	claimSite     *claimSite // gets the place of a claim; may be nil
-	tableSchema   string     // names the table with this schema; only for statements in a transaction
-	scheduledJobs int64      // how many calls of Schedule the function of tx has made; set for its completion
+	claimSite     *claimSite // if not nil, a claim stores here which table it used
+	tableSchema   string     // if set, statements qualify the table with this schema; only in a transaction
+	scheduledJobs int64      // how many times the function of tx has called Schedule; set before the completion
 }
 
 // exec runs a statement that returns no rows.
@@ -92,8 +92,8 @@ func (s executor) readRecord(ctx context.Context, a *row.Args) (*row.Record, err
 	return r, nil
 }
 
-// readStatusAndRecord runs a statement whose row has a number n, a record, and perhaps more columns. n is the time of a new
-// claim, stmt.RecordExists or stmt.LockedElsewhere. r is nil if n is not stmt.RecordExists, or if there is no row.
+// readStatusAndRecord runs a statement whose row has a status n, a record, and perhaps more columns. n is the time of a new claim,
+// stmt.RecordExists or stmt.LockedElsewhere. r is nil if n is not stmt.RecordExists, or if there is no row.
 func (s executor) readStatusAndRecord(ctx context.Context, id stmt.ID, a *row.Args, more ...any) (n int64, r *row.Record, err error) {
 	r = &row.Record{Unit: s.dialect.Unit}
 	found, err := s.queryRow(ctx, id, a, slices.Concat([]any{&n}, r.Columns(), more)...)

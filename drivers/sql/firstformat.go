@@ -32,7 +32,7 @@ func (s *Store) IsFirstFormat(ctx context.Context, _ driver.Record) (bool, error
 	return *s.hadFirstFormat.Load(), nil
 }
 
-// detectFirstFormat looks at the table.
+// detectFirstFormat reads the table's columns, and sets s.hadFirstFormat.
 func (s *Store) detectFirstFormat(ctx context.Context) error {
 	conn, err := s.db.Conn(ctx)
 	if err != nil {

@@ -34,7 +34,8 @@ func (t *txContext) JoinedBy(d driver.Driver) bool {
 	return ok && store.poolIdentity() == t.poolID
 }
 
-// checkNotNestedInWriter returns an error if the call would wait for a transaction in its own context.
+// checkNotNestedInWriter returns an error if the database has a single writer, and ctx carries an open transaction on this store's
+// pool. The call would wait for that transaction for ever.
 func (s *Store) checkNotNestedInWriter(ctx context.Context) error {
 	if !s.dialect.SingleWriter {
 		return nil
@@ -55,7 +56,7 @@ func (s *Store) join(ctx context.Context, t *txContext, p *driver.ClaimParams, f
 	defer t.unlock()
 	t.joined.Store(true)
 	in, a := s.executorForTx(t), s.txClaimArgs(p)
-	if !s.dialect.LockEndsWithTx && !t.guarded {
+	if !s.dialect.LockEndsWithTx && !t.guarded { // the lock would outlast the transaction, and no guard would release it
 		a[param.Lock] = nil // nobody would release the lock
 	}
 	// Read first, because a claim would lock the key until the transaction ends, even if there is an outcome to replay.
@@ -138,10 +139,10 @@ func (s executor) rollbackTo(ctx context.Context, name string) error {
 	return err
 }
 
-// rollbackFailedFunction rolls back the savepoint of a function that ran in t, and has failed with cause or panicked. If that is too late
-// for some of its writes, undo blocks the key. It returns the error for the call.
+// rollbackFailedFunction rolls back the savepoint of a function that ran in t, and has failed with cause or panicked. If some of
+// its writes may already be committed, it blocks the key. It returns the error for the call.
 func (s executor) rollbackFailedFunction(ctx context.Context, t *txContext, name string, p *driver.ClaimParams, cause error) error {
-	wentOn := s.mayHaveWrittenAfterRollback(ctx, t, cause) // ask first, because the rollback is a statement too
+	wentOn := s.mayHaveWrittenAfterRollback(ctx, t, cause) // check first, because the rollback is a statement too
 
 	switch err := s.rollbackTo(ctx, name); {
 	case errors.Is(err, sql.ErrTxDone):

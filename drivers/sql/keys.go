@@ -27,7 +27,7 @@ func (s *Store) compileForKeys(template string, keys []driver.Key) (text string,
 	return s.dialect.Compile(template, s.config.table).SQL + " WHERE " + strings.Join(conditions, " OR "), values
 }
 
-// readRecordsByKeys returns the records of one or more keys, with only their numbers.
+// readRecordsByKeys returns the records of one or more keys. It reads only their numeric columns.
 func (s executor) readRecordsByKeys(ctx context.Context, keys []driver.Key) (map[driver.Key]*row.Record, error) {
 	to, err := s.unpreparedSender(ctx)
 	if err != nil {

@@ -69,7 +69,7 @@ func (s executor) readPage(ctx context.Context, a *row.Args, p *driver.ListParam
 	return res, err
 }
 
-// recordIfRequested returns the record of a row, if p asks for it.
+// recordIfRequested converts a row to a record. found is false if the row does not match the filters of p.
 func recordIfRequested(p *driver.ListParams, k driver.Key, r *row.Record) (rec driver.Record, found bool) {
 	first, ok := nextRequestedScope(p, k.Scope)
 	if !ok || first != k.Scope || k.Scope == stepLinkScope || p.SkipCompleted && r.State == driver.StateCompleted {

@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/traits"
 )
 
-// localClaims contains the ExactlyOnce calls of this process that are running, by their keys. A duplicate gets its answer
-// from here, so it needs no connection. That is only right while a key names one record; see [traits.Place].
+// localClaims contains the running ExactlyOnce calls of this process, by their keys. A duplicate gets its result from here, so it
+// needs no connection. That is correct only if all calls use the same table; see [traits.Place].
 type localClaims struct {
 	mu    sync.Mutex
 	byKey map[driver.Key]*localClaim
@@ -95,8 +95,8 @@ func (c *localClaim) grant(res driver.ClaimResult, p *driver.ClaimParams) {
 	close(c.granted)
 }
 
-// inFlightResult returns the answer to other claims of the key. A transaction has no lease, so LeaseLeft is an estimate: the
-// time that would remain if the requested lease had been granted.
+// inFlightResult returns the result for other claims of the key. A transaction has no lease, so LeaseLeft is an estimate: the time
+// that would remain if the requested lease had been granted.
 func (c *localClaim) inFlightResult(unit time.Duration) driver.ClaimResult {
 	return driver.ClaimResult{
 		Decision:  driver.DecisionInFlight,

@@ -84,7 +84,7 @@ func (s *Store) migrate(ctx context.Context) (err error) {
 		return err
 	}
 
-	// Earlier versions of the package need the row. This one does not, so a login that may not write it is no reason to fail.
+	// Earlier versions of the package need the version row. This version does not, so an error from writing it is ignored.
 	if recorded, _, err := s.recordedVersion(ctx, conn); err == nil && recorded == 0 {
 		_ = s.execAll(ctx, conn, []string{insertFirstVersionSQL})
 	}
@@ -134,8 +134,8 @@ var version1Columns = []string{
 	"claimed_at", "lease_end", "ended_at", "retention", "tombstone", "purge_at", "fingerprint", "outcome",
 }
 
-// schemaVersion returns the version of the schema, or 0 if there is none. A dump of the schema has no rows, and tests empty
-// all tables. So if the version table is empty, the columns of the other table tell.
+// schemaVersion returns the version of the schema, or 0 if there is no schema. A dump of the schema has no rows, and tests empty
+// all tables. So if the version table is empty, the version is inferred from the columns of the records table.
 func (s *Store) schemaVersion(ctx context.Context, conn *sql.Conn) (int, error) {
 	version, hasTable, err := s.recordedVersion(ctx, conn)
 	if err != nil || version > 0 || !hasTable {
@@ -150,7 +150,7 @@ func (s *Store) schemaVersion(ctx context.Context, conn *sql.Conn) (int, error) 
 	return 1, nil
 }
 
-// recordedVersion returns what the version table says, or 0.
+// recordedVersion returns the highest version in the version table, or 0.
 func (s *Store) recordedVersion(ctx context.Context, conn *sql.Conn) (version int, hasTable bool, err error) {
 	var tables int
 	err = conn.QueryRowContext(ctx, s.expandTableName(s.dialect.Schema.Versioned)).Scan(&tables)

@@ -41,21 +41,21 @@ func wrapIfTxConflicted(tx NativeTx, err error) error {
 	return err
 }
 
-// connLender is a [NativePool] that lends single connections, so that the store can give up one that is silent.
+// connLender is a [NativePool] that hands out single connections, so that the store can close one that hangs.
 type connLender interface {
-	// Lend returns a pool of one connection, which also runs statements. release gives the connection back. detach makes
-	// the pool forget it at once, and release close it. Only detach may be called while the connection is in use.
+	// Lend returns a pool of one connection, which also runs statements. release returns the connection to the pool. detach removes it
+	// from the pool at once, so that release closes it. Only detach may be called while the connection is in use.
 	Lend(ctx context.Context) (conn NativePool, release, detach func(), err error)
 	// DiscardIdle closes the idle connections.
 	DiscardIdle(ctx context.Context)
 }
 
-// connectorProvider is a [NativePool] that can open a connection which it does not count.
+// connectorProvider is a [NativePool] that can open a connection beyond its limit.
 type connectorProvider interface {
 	Connector() sqldriver.Connector
 }
 
-// adaptNativePool returns what p can do, or nil if p is nil.
+// adaptNativePool converts p and its optional methods to a [sqlconn.Native]. It returns nil if p is nil.
 func adaptNativePool(p NativePool) *sqlconn.Native {
 	if p == nil {
 		return nil

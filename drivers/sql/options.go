@@ -41,7 +41,7 @@ type config struct {
 	isPgx bool
 }
 
-// dialerOption is an option of package stores. The connector is nil if the client dials its own sockets.
+// dialerOption is the option with which package stores passes its dialer. The connector is nil if the client dials its own sockets.
 type dialerOption interface {
 	Dialer() (sqldriver.Connector, sockets.Watched)
 }

@@ -18,14 +18,14 @@ func (s *Store) prepare(ctx context.Context, p *pool, id stmt.ID) (*sql.Stmt, er
 		return nil, err
 	}
 	if !p.prepared[id].CompareAndSwap(nil, st) {
-		// Another call was faster. Close waits for whatever its connection runs by now, which may wait for a lock.
+		// Another call prepared the statement first. Close runs in the background, because its connection may now wait for a lock.
 		go func() { _ = st.Close() }()
 		return p.prepared[id].Load(), nil
 	}
 	return st, nil
 }
 
-// txStatementsPrepared reports whether the statements of a transaction need not be prepared any more.
+// txStatementsPrepared reports whether the statements of a transaction are prepared on p, or need no preparation.
 func (s *Store) txStatementsPrepared(p *pool) bool {
 	home, _ := executor{Store: s, targetPool: p}.forSchemaStore()
 	return s.config.unprepared || s.config.isPgx || p.prepared[stmt.Take].Load() != nil && home.targetPool.prepared[stmt.Complete].Load() != nil

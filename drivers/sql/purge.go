@@ -57,8 +57,8 @@ func (s executor) purgeRecords(ctx context.Context, from int64, limit int) (int,
 	return int(n), err
 }
 
-// dueRowHandler handles up to limit rows that became due at the time from or later; limit is at most maxKeysPerStatement. Each row that it
-// has found is then deleted or postponed. It counts some of them for [driver.PurgeResult].
+// dueRowHandler handles up to limit rows that became due at the time from or later; limit is at most maxKeysPerStatement. It
+// deletes or postpones each row that it finds. counted is the number to report in [driver.PurgeResult].
 type dueRowHandler func(ctx context.Context, from int64, limit int) (found, counted int, err error)
 
 // purgeBatches handles due rows until it has counted limit, or none is left.

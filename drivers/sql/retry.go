@@ -25,7 +25,7 @@ var retryBackoff = wait.Backoff{First: 750 * time.Microsecond, Longest: 40 * tim
 // should get the error soon. Each idle connection adds a try, because whatever broke one may have broken them all.
 const maxBrokenConnRetries = 3
 
-// maxReadOnlyRetries is how many times a request is sent again on a new connection, because the server only reads.
+// maxReadOnlyRetries is how many times a request is sent again on a new connection, because the server is read-only.
 const maxReadOnlyRetries = 2
 
 // retryBudget says how long one call keeps trying.
@@ -33,7 +33,7 @@ type retryBudget struct {
 	busyDeadline    time.Time // zero: no other writer has blocked the call yet
 	pauses          int       // how many pauses the call has made
 	reconnectsLeft  int       // how many more connections may break
-	readOnlyRetries int       // how many connections have led to a server that only reads
+	readOnlyRetries int       // how many connections have reached a read-only server
 	mayHaveWritten  bool      // a connection broke, so an earlier try may have changed something
 }
 

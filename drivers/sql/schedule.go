@@ -48,11 +48,11 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	return res, nil
 }
 
-// schedule stores the call in the transaction of the executor. guarded is explained at [txContext].
+// schedule stores a job in the transaction of the executor. guarded tells whether the transaction has a [dialect.Guard].
 func (s executor) schedule(ctx context.Context, p *driver.ClaimParams, guarded bool) (driver.ClaimResult, error) {
 	a := s.txClaimArgs(p)
 	if !s.dialect.LockEndsWithTx && !guarded {
-		a[param.Lock] = nil // nobody would release the lock
+		a[param.Lock] = nil // the lock would outlast the transaction, and no guard would release it
 	}
 	now, _, err := s.writeRecord(ctx, stmt.Schedule, a)
 	if err != nil || now != stmt.RecordExists {

@@ -12,9 +12,10 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 )
 
-// On PostgreSQL, a transaction may change its search_path, for example to the schema of a tenant. A claim uses the table
-// that the path leads to, so each tenant can have one. If the path leads to none, and after the function has run, the
-// store needs its home: the table that the pool's own path leads to, named with its schema.
+// On PostgreSQL, a transaction may change its search_path, for example to the schema of a tenant. A claim uses the table that the
+// path finds, so each tenant can have one. If the path finds no table, and after the function has run, the store needs its default
+// table: the one that the pool's own path finds. The schema store is a copy of the store whose statements qualify that table with
+// its schema.
 
 // initSchemaStore sets s.schemaStore if the database has a search path and the table exists.
 func (s *Store) initSchemaStore(ctx context.Context) error {
@@ -45,18 +46,18 @@ func (s *Store) initSchemaStore(ctx context.Context) error {
 	return nil
 }
 
-// isSafeInTemplate reports whether the template of a statement can contain the name.
+// isSafeInTemplate reports whether name can be inserted into the template of a statement without escaping.
 func isSafeInTemplate(name string) bool { return !strings.ContainsAny(name, `:{'\`) }
 
-// claimSite is where a transaction has claimed its key. Its fields are nil if that is not known.
+// claimSite identifies the table in which a transaction has claimed its key. Its fields are nil if the table is not known.
 type claimSite struct {
-	schema     []byte // of the table, quoted if necessary
+	schema     []byte // the schema of the table, quoted if necessary
 	searchPath []byte // the schemas of the search_path at that time, as an array
 
 	hasRowSecurity bool // row-level security applies; known only if the claim has found a record
 }
 
-// forSchemaStore returns the executor with statements for the home table. If there is none, it returns s and false.
+// forSchemaStore returns the executor with the statements of the schema store. If there is no schema store, it returns s and false.
 func (s executor) forSchemaStore() (executor, bool) {
 	home := s.schemaStore.Load()
 	if home == nil {
@@ -117,11 +118,11 @@ func (s executor) completeInClaimTable(ctx context.Context, c *driver.CompletePa
 	return s.complete(ctx, c)
 }
 
-// forOriginalSearchPath returns the executor for the table that the search_path led to when t claimed its key. Calls of Later belong
-// there, because Resume does not know a path that a function has set.
+// forOriginalSearchPath returns the executor for the table that the search_path found when t claimed its key. Jobs belong in that
+// table, because Resume does not know a path that a function has set.
 //
-// The application's own transaction does not tell what its path was. Its calls go to the home table, unless the pool may have
-// chosen the path of a tenant.
+// If the application began the transaction, its original path is unknown. Its jobs go to the default table, unless the pool may
+// have set the path of a tenant.
 func (s executor) forOriginalSearchPath(ctx context.Context, t *txContext) (executor, error) {
 	home, hasHome := s.forSchemaStore()
 	if t.begunBy == nil || t.begunBy.claimSite.schema == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// statementSender runs statements until it is closed.
+// statementSender runs statements on a transaction, a borrowed connection or a pool, until it is closed.
 type statementSender struct {
 	sqlconn.Statements
 
@@ -40,8 +40,8 @@ func (s statementSender) queryAndClose(ctx context.Context, st *dialect.Statemen
 // maxBadConnTries is how often a statement is sent if its Go driver finds the connection broken, as in database/sql.
 const maxBadConnTries = 3
 
-// shouldRetryBadConn reports whether to send the statement again after this try has ended with err. Before the last try, it
-// closes the idle connections.
+// shouldRetryBadConn reports whether to send the statement again after this try has ended with err. Before the last try, it closes
+// the idle connections.
 func (s statementSender) shouldRetryBadConn(ctx context.Context, try int, err error) bool {
 	if !errors.Is(err, sqldriver.ErrBadConn) || s.borrowed == nil || try == maxBadConnTries {
 		return false
@@ -63,7 +63,7 @@ func (s executor) senderFor(ctx context.Context, id stmt.ID) (statementSender, e
 		}
 		return s.txSender(s.tx), nil
 	}
-	if s.conn != nil { // of a sweep, or of a transaction that has not begun
+	if s.conn != nil { // the connection of a sweep, or of a transaction that has not begun
 		return statementSender{Statements: s.conn.Statements(true)}, nil
 	}
 	if p.conns.Remote() || s.config.unprepared || txFromContext(ctx, openTxKey{}) != nil {

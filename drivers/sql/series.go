@@ -11,9 +11,9 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// A storm of retries, or a consumer that is set back, is a series of replays. A read answers a replay in half the time of a
-// claim, and without a transaction. So during a series, a call reads before it claims. The read only ever gives a stored
-// outcome: whatever else it finds, the series ends, and the claim decides as usual. stmt.Replay says when it finds nothing.
+// A storm of retries, or a consumer that rereads old messages, causes a streak of replays. A read serves a replay in half the time
+// of a claim, and without a transaction. So during a streak, a call reads before it claims. The read only ever returns a stored
+// outcome: if it finds anything else, the streak ends, and the claim decides as usual. See stmt.Replay for its conditions.
 
 // replayStreakThreshold is the number of replays in a row after which the store expects another one.
 const replayStreakThreshold = 8
@@ -25,7 +25,7 @@ func (s *replayStreak) isActive() bool { return s.replays.Load() >= replayStreak
 
 func (s *replayStreak) reset() { s.replays.Store(0) }
 
-// record is called with the decision of each claim. It writes only if the number changes, because all calls share it.
+// record updates the streak with the decision of a claim. It writes only if the count changes, because all calls share it.
 func (s *replayStreak) record(d driver.Decision) {
 	switch n := s.replays.Load(); {
 	case d != driver.DecisionCompleted && n > 0:
@@ -35,13 +35,14 @@ func (s *replayStreak) record(d driver.Decision) {
 	}
 }
 
-// expectsReplay reports whether a read can stand in for a claim. A node of a cluster would have to catch up first.
+// expectsReplay reports whether a call should read before it claims. It never should on a cluster node, which would have to sync
+// first.
 func (s *Store) expectsReplay(streak *replayStreak) bool {
 	return streak.isActive() && s.clusterSyncSetting == nil && s.statements[stmt.Replay].SQL != ""
 }
 
-// tryReplayOutsideTx returns the stored outcome of the key, if a series is running. Otherwise the decision is 0. With a full pool it
-// does not read, because a new key would then wait in line twice.
+// tryReplayOutsideTx returns the stored outcome of the key during a replay streak. Otherwise the decision is 0. It does not read if
+// the pool is full, because a new key would then wait for a connection twice.
 func (s executor) tryReplayOutsideTx(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	if !s.expectsReplay(&s.leaseReplayStreak) || s.choosePool(ctx).conns.Exhausted() {
 		return driver.ClaimResult{}, nil
@@ -58,8 +59,8 @@ func (o *ownedTx) tryReplayBeforeBegin(ctx context.Context, p *driver.ClaimParam
 	return o.executor().readStoredOutcome(ctx, &o.txReplayStreak, p)
 }
 
-// updateReplayStreak adds the claim of a transaction to the series, if a read would have seen the same rows. It may not if a
-// hook at BEGIN sets a search_path, or something that row-level security looks at.
+// updateReplayStreak records the decision of a transaction's claim, if a read before BEGIN would have seen the same rows. Otherwise
+// it resets the streak: a hook at BEGIN may set a search_path, or a variable that row-level security uses.
 func (o *ownedTx) updateReplayStreak(d driver.Decision) {
 	home := o.schemaStore.Load()
 	if o.dialect.SearchPath != nil && (home == nil || home.schema != string(o.claimSite.schema) || o.claimSite.hasRowSecurity) {
@@ -69,8 +70,9 @@ func (o *ownedTx) updateReplayStreak(d driver.Decision) {
 	o.txReplayStreak.record(d)
 }
 
-// readStoredOutcome reads the record, and returns its outcome. If there is none, the series ends, and the decision is 0. It returns only
-// those errors that the claim would meet too. A missing privilege is none, because a hook may grant it at BEGIN.
+// readStoredOutcome returns the stored outcome of the key. If there is no outcome, it resets the streak, and the decision is 0. It
+// returns only errors that the claim would get too. A permission error is ignored, because a hook may grant the permission at
+// BEGIN.
 func (s executor) readStoredOutcome(ctx context.Context, streak *replayStreak, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	seen := &row.Record{Unit: s.dialect.Unit}
 	found, err := s.queryRow(ctx, stmt.Replay, row.KeyArgs(p.Key), seen.Columns()...)

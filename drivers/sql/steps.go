@@ -15,13 +15,12 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// The record of a finished step never expires. A second row, the link, names the step and the key that it belongs to.
-// When the retention of the step is over, a purge reviews the link: it deletes both rows if the generation of the key
-// has ended, and otherwise looks again a day later. So no crash, and no process of an earlier version, can make a key
-// outlive its steps.
+// The record of a finished step never expires. A second row, the step link, names the step and the key that it belongs to. When the
+// retention of the step is over, a purge checks the link: it deletes both rows if the generation of the key has ended, and
+// otherwise checks again a day later. So no crash, and no process of an earlier version, can make a key outlive its steps.
 
 const (
-	// stepLinkScope is the scope of all links. No operation has it.
+	// stepLinkScope is the scope of all step links and erase tasks. No operation can have this scope.
 	stepLinkScope = "0:,0:,"
 
 	// maxKeysPerStatement limits how many steps one statement reads or deletes.
@@ -32,7 +31,7 @@ const (
 type stepLink struct {
 	driver.StepOf
 
-	rowKey  driver.Key // of the link itself
+	rowKey  driver.Key // the key of the link's own row
 	stepKey driver.Key
 }
 
@@ -57,7 +56,7 @@ func (s executor) addStepLink(ctx context.Context, p *driver.CompleteParams) err
 	return err
 }
 
-// queryStepLinks returns the links that a statement finds. A damaged link names no step and no key.
+// queryStepLinks returns the step links that a statement finds. For a damaged link, only rowKey is set.
 func (s executor) queryStepLinks(ctx context.Context, id stmt.ID, a *row.Args) (links []stepLink, err error) {
 	err = s.forEachRecord(ctx, id, a, func(k driver.Key, r *row.Record) {
 		if k.Scope != stepLinkScope {
@@ -122,7 +121,7 @@ func (s executor) finishedSteps(ctx context.Context, k driver.Key, generation in
 	return steps, nil
 }
 
-// purgeDueSteps is the [dueRowHandler] of links. It counts the steps that it has deleted.
+// purgeDueSteps is the [dueRowHandler] for step links. It counts the steps that it has deleted.
 func (s executor) purgeDueSteps(ctx context.Context, from int64, limit int) (found, purged int, err error) {
 	links, err := s.queryStepLinks(ctx, stmt.LinksToReview, &row.Args{param.ReviewFrom: from, param.Limit: int64(limit)})
 	if err != nil || len(links) == 0 {

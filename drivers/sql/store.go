@@ -38,12 +38,12 @@ type Store struct {
 	maxOutcome int // in bytes
 
 	hadFirstFormat atomic.Pointer[bool]       // nil: not known yet
-	dueIndexCheck  atomic.Pointer[indexCheck] // the same
+	dueIndexCheck  atomic.Pointer[indexCheck] // nil until the index has been checked
 
 	clusterSyncSetting *sqlconn.Setting      // nil unless the server is a node of a cluster with several primaries
 	schemaStore        atomic.Pointer[Store] // see initSchemaStore
-	schema             string                // set in a home store
-	searchPath         string                // set in a home store: the schemas of the pool's own search_path
+	schema             string                // set only in a schema store: the schema of its table
+	searchPath         string                // set only in a schema store: the schemas of the pool's own search_path
 
 	statements  [stmt.Total]dialect.Statement
 	localClaims localClaims
@@ -51,9 +51,9 @@ type Store struct {
 	sweeps      sweepState
 	writerLock  chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 
-	leaseReplayStreak, txReplayStreak replayStreak // of Claim, and of Transact
+	leaseReplayStreak, txReplayStreak replayStreak // for Claim and for Transact
 
-	claimBatcher, completionBatcher *batcher        // nil: each is sent alone
+	claimBatcher, completionBatcher *batcher        // nil if requests are not batched
 	idleBatchConns                  chan *batchConn // see releaseBatchConn
 	batchProbe                      *batch.Probe
 }

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	sweepTimeout       = time.Second           // how long a sweep may wait for a connection, and how long it may take then to delete records
-	sqliteSweepTimeout = 50 * time.Millisecond // how long it may take on SQLite, where a sweep waits for other processes
+	sweepTimeout       = time.Second           // limits the wait for a connection, and then the deletion of records
+	sqliteSweepTimeout = 50 * time.Millisecond // the limit on SQLite, where a sweep waits for other processes
 
 	// stepSweepTimeout is how long a sweep may take for steps and tombstones. They need so many round trips that a distant server
 	// would exceed sweepTimeout although it is healthy.
@@ -127,9 +127,9 @@ func (s *Store) sweepAndClose(ctx context.Context, to statementSender) {
 	}
 }
 
-// sweepFrom deletes twice as many expired records as claims add between two sweeps, and handles as many reminders. It
-// returns where the next sweep begins. Steps come after records, because their keys have to be deleted first. It calls
-// beginTail between the two.
+// sweepFrom deletes twice as many expired records as claims add between two sweeps, and runs as many erase tasks. It returns where
+// the next sweep begins. Steps are deleted after records, because a step is kept as long as its key exists. It calls beforeSteps
+// between the two.
 func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beforeSteps func()) (next sweepCursor, err error) {
 	var now int64
 	var record, link, reminder sql.NullInt64

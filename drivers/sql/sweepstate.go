@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// An index keeps the entries of deleted rows for as long as an older transaction is open, such as that of a backup. A sweep
-// that began with the earliest entry would read all of them again. So it begins where the last one has ended. Now and then
-// a sweep looks back to the earliest entry, and finds the rows that were locked or not yet committed when the others passed.
+// An index keeps the entries of deleted rows for as long as an older transaction is open, such as that of a backup. A sweep that
+// began with the earliest entry would read all of them again. So a sweep begins where the last one ended. Now and then a full scan
+// starts at the earliest entry, and finds the rows that were locked or not yet committed when earlier sweeps passed them.
 
 const (
-	sweepsPerFullScan = 64          // sweeps
-	fullScanInterval  = time.Minute // for a store with few calls
+	sweepsPerFullScan = 64
+	fullScanInterval  = time.Minute // the longest time between full scans, for a store with few calls
 
 	// pauseAfterSlowSweep is how long no sweep begins after one has reached its time limit. Its statement may still have the connection.
 	pauseAfterSlowSweep = time.Minute
@@ -21,16 +21,16 @@ const (
 // sweepCursor says where a sweep begins, in µs by the database's clock. It leaves out the rows that were due earlier.
 type sweepCursor struct{ records, stepLinks, eraseTasks int64 }
 
-// sweepState is what the sweeps of a store on a server share. It may be used concurrently.
+// sweepState coordinates the sweeps of a store on a server. It may be used concurrently.
 type sweepState struct {
 	runningInBackground atomic.Bool // the sweep of a joined transaction runs in the background
 
 	mu             sync.Mutex
-	running        int // how many have a connection
+	running        int // how many sweeps hold a connection
 	pausedUntil    time.Time
 	cursor         sweepCursor
-	sinceFullScan  int       // how many have begun at the cursor since the last one that looked back
-	nextFullScanAt time.Time // when the next one looks back at the latest
+	sinceFullScan  int       // how many sweeps have begun at the cursor since the last full scan
+	nextFullScanAt time.Time // the latest time for the next full scan
 }
 
 func (s *sweepState) paused() bool {
@@ -46,7 +46,7 @@ func (s *sweepState) pause() bool {
 	now := time.Now()
 	isNew := !now.Before(s.pausedUntil)
 	s.pausedUntil = now.Add(pauseAfterSlowSweep)
-	s.nextFullScanAt = s.pausedUntil.Add(fullScanInterval) // looking back may be what is slow
+	s.nextFullScanAt = s.pausedUntil.Add(fullScanInterval) // the full scan may be what is slow
 	return isNew
 }
 
@@ -68,7 +68,7 @@ func (s *sweepState) end() {
 	s.running--
 }
 
-// nextCursor returns where the next sweep begins. The zero cursor looks back.
+// nextCursor returns where the next sweep begins. The zero cursor means a full scan.
 func (s *sweepState) nextCursor() sweepCursor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,8 +82,8 @@ func (s *sweepState) nextCursor() sweepCursor {
 	return sweepCursor{}
 }
 
-// advance records where a sweep that began at from has ended. It does not undo what an overlapping sweep has found by
-// looking back.
+// advance moves the cursor to next after a sweep that began at from. It leaves the cursor alone if an overlapping full scan has
+// moved it.
 func (s *sweepState) advance(from, next sweepCursor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -130,7 +130,7 @@ func (s *Store) beginAndClaim(ctx context.Context, p *driver.ClaimParams, a *row
 		}
 	}
 
-	o.end() // otherwise there may be no connection for what follows
+	o.end() // release the connection first, because the next statement may need it
 	if err == nil && claim.Decision == driver.DecisionClaimed {
 		claim = s.blockPartlyCommitted(ctx, p, claim)
 	}
@@ -202,9 +202,9 @@ func (o *ownedTx) callFunction(
 		}
 		switch ended := o.rollback(); {
 		case errors.Is(ended, sql.ErrTxDone):
-			o.end() // otherwise there may be no connection for what follows
+			o.end() // release the connection first, because the next statement may need it
 			err = o.blockIfCommitted(ctx, p, err)
-		case ended != nil && o.lacksGuard(): // SQLite refuses a rollback after its own
+		case ended != nil && o.lacksGuard(): // SQLite refuses a rollback after it has rolled back automatically
 			o.end()
 			err = executor{Store: o.Store}.blockKeyAfterEscapedWrites(ctx, p, err)
 		}
@@ -232,7 +232,7 @@ func (s *Store) blockIfCommitted(ctx context.Context, p *driver.ClaimParams, cau
 	return fmt.Errorf("%w: %w", driver.ErrCommitted, cause)
 }
 
-// markUnknown marks the outcome of a committed claim as unknown. If it fails, that happens when the lease expires.
+// markUnknown marks the outcome of a committed claim as unknown. If it fails, the outcome becomes unknown when the lease expires.
 func (s *Store) markUnknown(ctx context.Context, p *driver.ClaimParams) error {
 	_, err := executor{Store: s}.complete(ctx, unknownOutcomeParams(p))
 	return err

@@ -17,15 +17,15 @@ type txContext struct {
 	tx                    NativeTx
 	poolID                poolIdentity // stores on this pool can join
 	txPool                *pool        // the pool on which the transaction began: the store's first or second pool
-	begunBy               *ownedTx     // nil: the application has begun it
+	begunBy               *ownedTx     // nil if the application began the transaction
 	savepointDepth        int          // the number of open savepoints
 	inExactlyOnceFunction bool         // the context belongs to an ExactlyOnce function, and was not returned by Join
 	guarded               bool         // see [dialect.Guard]
 
-	handedOut  atomic.Bool // the application has the transaction
+	handedOut  atomic.Bool // Tx or Native has returned the transaction to the application
 	markedUsed atomic.Bool // see MarkUsed
 	joined     atomic.Bool // a nested call has joined it
-	ended      atomic.Bool // the call that it belongs to has returned from the store
+	ended      atomic.Bool // the store's call that owns the transaction has returned
 
 	scheduledJobs atomic.Int64 // counts the calls of Schedule
 
@@ -54,11 +54,11 @@ func (t *txContext) Used() bool {
 	return t.handedOut.Load() || t.mayWriteNothing() || t.scheduledJobs.Load() > 0
 }
 
-// mayWriteNothing reports whether the function may be right although it has written nothing.
+// mayWriteNothing reports whether it is no mistake if the function writes nothing: it called MarkUsed, or a nested call joined.
 func (t *txContext) mayWriteNothing() bool { return t.markedUsed.Load() || t.joined.Load() }
 
-// wroteNothing reports whether the function has written nothing but calls of Schedule. byServer is what the database
-// has said, if it can tell.
+// wroteNothing reports whether the function has written nothing except jobs of Schedule. byServer is true if the database has
+// reported that the function wrote no row.
 func (t *txContext) wroteNothing(byServer bool) bool {
 	return !t.mayWriteNothing() && (byServer || !t.handedOut.Load())
 }

@@ -111,7 +111,7 @@ func (v *verification) checkSchemaAndSettings(ctx context.Context) error {
 	return v.tryWrites(ctx)
 }
 
-// checkSessionsVisible warns if the server does not tell the store what it is running.
+// checkSessionsVisible warns if the store cannot list the server's sessions, which the watchdog needs.
 func (v *verification) checkSessionsVisible(ctx context.Context) {
 	if !v.conns.Remote() {
 		return
