@@ -19,65 +19,65 @@ import (
 // In these statements, {members} is a table with a row for each member of the batch, and a :parameter is a column of
 // that table. The order of joins and the index are fixed, because a scan would lock the rows of other keys.
 const (
-	ownRow = ` STRAIGHT_JOIN {table} AS t FORCE INDEX (PRIMARY) ON t.scope = :scope AND t.id = :id`
-	held   = ` WHERE t.state = 1 AND t.token = :token AND t.format <= :format`
+	joinMemberRecordSQL = ` STRAIGHT_JOIN {table} AS t FORCE INDEX (PRIMARY) ON t.scope = :scope AND t.id = :id`
+	whereClaimHeldSQL   = ` WHERE t.state = 1 AND t.token = :token AND t.format <= :format`
 
-	// shortRecord is {record} with enough of the outcome to see whether it is above dialect.MaxBatchedReplay.
-	shortRecord = `{numbers}, token, fingerprint, owner, LEFT(outcome, {replay} + 1)`
+	// truncatedRecordColumns is {record} with enough of the outcome to see whether it is above dialect.MaxBatchedReplay.
+	truncatedRecordColumns = `{numbers}, token, fingerprint, owner, LEFT(outcome, {replay} + 1)`
 
-	// batchReads fails at once if a row is locked, even one that is not committed yet.
-	batchReads = `SELECT place, 0, ` + shortRecord + ` FROM {members}` + ownRow + ` FOR SHARE OF t NOWAIT`
+	// batchReadSQL fails at once if a row is locked, even one that is not committed yet.
+	batchReadSQL = `SELECT place, 0, ` + truncatedRecordColumns + ` FROM {members}` + joinMemberRecordSQL + ` FOR SHARE OF t NOWAIT`
 
-	// batchCompleted returns the time at which each member's token has completed its key.
-	batchCompleted = `SELECT place, ended_at, {numbers}, token, fingerprint, owner, NULL FROM {members}` + ownRow + `
+	// batchCompletedAtSQL returns the time at which each member's token has completed its key.
+	batchCompletedAtSQL = `SELECT place, ended_at, {numbers}, token, fingerprint, owner, NULL FROM {members}` + joinMemberRecordSQL + `
 WHERE t.state = :to AND t.token = :token`
 )
 
 var (
-	// batchInserts creates all records, or fails.
-	batchInserts = `
+	// batchInsertSQL creates all records, or fails.
+	batchInsertSQL = `
 INSERT INTO {table} (` + claimColumns + `)
 SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID({started}), {started}, 1, 0,
 	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + row.PurgeAt(`{started} + :lease`) + `, :outcome
 FROM {members}`
 
 	// With several tables, the order of assignments is not defined. So none uses the result of another.
-	setOutcome = `
+	setOutcomeSQL = `
 SET ended_at = LAST_INSERT_ID({started}),
 	purge_at = IF(purge_at - {started} - :keep BETWEEN 0 AND :keep DIV 8, purge_at, ` + row.PurgeAt(`{started}`) + `),
 	state = :to, format = :format, outcome = :outcome, lease_end = NULL, retention = :retention, tombstone = :tombstone`
 
 	//nolint:unqueryvet // the columns are those of {members}
-	mysqlCompletions = `
+	mysqlBatchCompleteSQL = `
 UPDATE /*+ SET_VAR(sql_safe_updates = 0) NO_MERGE(b) */
-	(SELECT b.* FROM {members}` + ownRow + ` FOR UPDATE OF t SKIP LOCKED) AS b` + ownRow + setOutcome + held
+	(SELECT b.* FROM {members}` + joinMemberRecordSQL + ` FOR UPDATE OF t SKIP LOCKED) AS b` + joinMemberRecordSQL + setOutcomeSQL + whereClaimHeldSQL
 
-	mariadbClaims = `SET STATEMENT innodb_lock_wait_timeout = 0 FOR` + batchInserts + `
-ON DUPLICATE KEY UPDATE fence = {table}.fence RETURNING scope, id, ` + shortRecord
+	mariadbBatchClaimSQL = `SET STATEMENT innodb_lock_wait_timeout = 0 FOR` + batchInsertSQL + `
+ON DUPLICATE KEY UPDATE fence = {table}.fence RETURNING scope, id, ` + truncatedRecordColumns
 
-	mariadbCompletions = `SET STATEMENT innodb_lock_wait_timeout = 0, sql_safe_updates = 0 FOR
-UPDATE {members}` + ownRow + setOutcome + held
+	mariadbBatchCompleteSQL = `SET STATEMENT innodb_lock_wait_timeout = 0, sql_safe_updates = 0 FOR
+UPDATE {members}` + joinMemberRecordSQL + setOutcomeSQL + whereClaimHeldSQL
 )
 
-// shortWaits limits the waits that MySQL's batches cannot refuse: for a locked gap of an index, and for a row that
-// was inserted after batchReads. MySQL has no shorter limit, and none for a single statement.
-var shortWaits = sqlconn.Setting{
+// shortRowLockWait limits the waits that MySQL's batches cannot refuse: for a locked gap of an index, and for a row that
+// was inserted after batchReadSQL. MySQL has no shorter limit, and none for a single statement.
+var shortRowLockWait = sqlconn.Setting{
 	On:  `SET @idem_lock_wait = @@SESSION.innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = 1`,
 	Off: `SET SESSION innodb_lock_wait_timeout = @idem_lock_wait, @idem_lock_wait = NULL`,
 }
 
-func batchesOfMySQL(d *dialect.Dialect, table string) (claims, completions dialect.Batch) {
-	return readThenInsert(d, table), updateAndCount(d, table, mysqlCompletions)
+func newMySQLBatches(d *dialect.Dialect, table string) (claims, completions dialect.Batch) {
+	return newReadThenInsertBatch(d, table), newCompletionBatch(d, table, mysqlBatchCompleteSQL)
 }
 
-func batchesOfMariaDB(d *dialect.Dialect, table string) (claims, completions dialect.Batch) {
-	return insertReturning(d, table), updateAndCount(d, table, mariadbCompletions)
+func newMariaDBBatches(d *dialect.Dialect, table string) (claims, completions dialect.Batch) {
+	return newInsertReturningBatch(d, table), newCompletionBatch(d, table, mariadbBatchCompleteSQL)
 }
 
-// readThenInsert claims keys on MySQL, whose INSERT can neither return records nor refuse to wait.
-func readThenInsert(d *dialect.Dialect, table string) dialect.Batch {
-	reads := compileForMembers(d, table, batchReads)
-	inserts := compileForMembers(d, table, batchInserts)
+// newReadThenInsertBatch claims keys on MySQL, whose INSERT can neither return records nor refuse to wait.
+func newReadThenInsertBatch(d *dialect.Dialect, table string) dialect.Batch {
+	reads := compileBatchStatement(d, table, batchReadSQL)
+	inserts := compileBatchStatement(d, table, batchInsertSQL)
 
 	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
 		if err := d.QueryAnswers(ctx, conn, reads.sql, reads.bindMembers(members), members); err != nil {
@@ -96,9 +96,9 @@ func readThenInsert(d *dialect.Dialect, table string) dialect.Batch {
 	}
 }
 
-// insertReturning claims keys on MariaDB.
-func insertReturning(d *dialect.Dialect, table string) dialect.Batch {
-	claims := compileForMembers(d, table, mariadbClaims)
+// newInsertReturningBatch claims keys on MariaDB.
+func newInsertReturningBatch(d *dialect.Dialect, table string) dialect.Batch {
+	claims := compileBatchStatement(d, table, mariadbBatchClaimSQL)
 
 	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
 		return conn.Query(ctx, claims.sql, claims.bindMembers(members), row.ScanKeyed(d.Unit, func(k driver.Key, found *row.Record) {
@@ -117,11 +117,11 @@ func insertReturning(d *dialect.Dialect, table string) dialect.Batch {
 	}
 }
 
-// updateAndCount completes keys. An UPDATE only says how many rows it has changed. If some are missing, a second
+// newCompletionBatch completes keys. An UPDATE only says how many rows it has changed. If some are missing, a second
 // statement finds out which.
-func updateAndCount(d *dialect.Dialect, table, template string) dialect.Batch {
-	completions := compileForMembers(d, table, template)
-	completed := compileForMembers(d, table, batchCompleted)
+func newCompletionBatch(d *dialect.Dialect, table, template string) dialect.Batch {
+	completions := compileBatchStatement(d, table, template)
+	completed := compileBatchStatement(d, table, batchCompletedAtSQL)
 
 	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
 		at, changed, err := completions.writeMembers(ctx, conn, members)
@@ -147,17 +147,17 @@ func updateAndCount(d *dialect.Dialect, table, template string) dialect.Batch {
 	}
 }
 
-// membersStatement has one argument: a JSON array with an object for each member. So its text is the same for all
+// batchStatement has one argument: a JSON array with an object for each member. So its text is the same for all
 // batches, and contains no data.
-type membersStatement struct {
+type batchStatement struct {
 	sql    string
-	fields []param.Param
+	params []param.Param
 }
 
 // binaryParams are sent as hexadecimal text. All other parameters of a batch are numbers.
 var binaryParams = []param.Param{param.Scope, param.ID, param.Token, param.Fingerprint, param.Owner, param.Outcome}
 
-func compileForMembers(d *dialect.Dialect, table, template string) membersStatement {
+func compileBatchStatement(d *dialect.Dialect, table, template string) batchStatement {
 	fields := d.Compile(template, table).Order
 	slices.Sort(fields)
 	fields = slices.Compact(fields)
@@ -177,18 +177,18 @@ func compileForMembers(d *dialect.Dialect, table, template string) membersStatem
 	template = dialect.Placeholder.ReplaceAllStringFunc(template, func(name string) string { return values[name] })
 	members := "JSON_TABLE(CONVERT(? USING utf8mb4), '$[*]' COLUMNS (place FOR ORDINALITY, " + strings.Join(columns, ", ") + ")) AS b"
 	template = strings.Replace(template, "{members}", members, 1)
-	return membersStatement{sql: d.Compile(template, table).SQL, fields: fields}
+	return batchStatement{sql: d.Compile(template, table).SQL, params: fields}
 }
 
 // bindMembers returns the arguments of the statement. A field that is left out is NULL.
-func (st membersStatement) bindMembers(members []*dialect.Member) []any {
+func (st batchStatement) bindMembers(members []*dialect.Member) []any {
 	const usualField = 32 // bytes
-	text := make([]byte, 0, usualField*len(st.fields)*len(members))
+	text := make([]byte, 0, usualField*len(st.params)*len(members))
 
 	text = append(text, '[')
 	for _, m := range members {
 		text = append(text, '{')
-		for _, p := range st.fields {
+		for _, p := range st.params {
 			if m.Args[p] == nil {
 				continue
 			}
@@ -211,7 +211,7 @@ func (st membersStatement) bindMembers(members []*dialect.Member) []any {
 }
 
 // writeMembers runs the statement, and returns its time and the number of rows that it has changed.
-func (st membersStatement) writeMembers(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) (at, changed int64, err error) {
+func (st batchStatement) writeMembers(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) (at, changed int64, err error) {
 	res, err := conn.Exec(ctx, st.sql, st.bindMembers(members)...)
 	if err != nil {
 		return 0, 0, err

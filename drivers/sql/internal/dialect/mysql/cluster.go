@@ -6,10 +6,10 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// catchUpFor returns the setting that makes a node of a cluster with several primaries apply the commits of the other
+// clusterSyncSetting returns the setting that makes a node of a cluster with several primaries apply the commits of the other
 // nodes before it runs a statement. Behind a load balancer, a completion could otherwise reach a node that has not seen
 // the claim, and the function would run again. It returns nil if sessions with these variables need nothing.
-func catchUpFor(variables map[string]string) *sqlconn.Setting {
+func clusterSyncSetting(variables map[string]string) *sqlconn.Setting {
 	const (
 		galera     = "SET SESSION wsrep_sync_wait = "
 		group      = "SET SESSION group_replication_consistency = "

@@ -9,43 +9,43 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// guard turns autocommit off. If a deadlock ends the transaction, the next statement begins another one, which
+// autocommitGuard turns autocommit off. If a deadlock ends the transaction, the next statement begins another one, which
 // idem rolls back. guard also releases the locks of the keys.
-type guard struct{}
+type autocommitGuard struct{}
 
-func (guard) Start(context.Context, *sqlx.Conn) error { return nil }
+func (autocommitGuard) Start(context.Context, *sqlx.Conn) error { return nil }
 
-func (guard) Begun(context.Context, sqlconn.Tx) error { return nil }
+func (autocommitGuard) Begun(context.Context, sqlconn.Tx) error { return nil }
 
 // Arm leaves the transaction open: only turning autocommit on commits.
-func (guard) Arm(ctx context.Context, tx sqlconn.Tx) error {
+func (autocommitGuard) Arm(ctx context.Context, tx sqlconn.Tx) error {
 	_, err := tx.Exec(ctx, `SET autocommit = 0`)
 	return err
 }
 
-func (guard) Holds() bool { return true }
+func (autocommitGuard) Holds() bool { return true }
 
-func (guard) Allow() {}
+func (autocommitGuard) Allow() {}
 
-func (guard) Stop(ctx context.Context, c *sqlx.Conn) error {
+func (autocommitGuard) Stop(ctx context.Context, c *sqlx.Conn) error {
 	_, err := c.ExecContext(ctx, `SET autocommit = 1, @idem = RELEASE_ALL_LOCKS()`)
 	return err
 }
 
-// rollbacks are the errors with which MySQL and MariaDB can roll back a whole transaction: snapshot isolation, a
+// rollbackErrorCodes are the errors with which MySQL and MariaDB can roll back a whole transaction: snapshot isolation, a
 // lock wait timeout, too many locks, a deadlock, NOWAIT, and a conflict in Group Replication.
-var rollbacks = []int{1020, 1205, 1206, 1213, 3572, 1180, 3101}
+var rollbackErrorCodes = []int{1020, 1205, 1206, 1213, 3572, 1180, 3101}
 
-const noSavepoint = 1305
+const noSuchSavepointCode = 1305
 
-// wentOn reports whether the last statement of the connection is not the one that caused a rollback.
-func wentOn(ctx context.Context, tx sqlconn.Tx, unwinds bool) bool {
+// wroteAfterRollback reports whether the last statement of the connection is not the one that caused a rollback.
+func wroteAfterRollback(ctx context.Context, tx sqlconn.Tx, afterSavepointRollback bool) bool {
 	found := true
 	err := tx.Query(ctx, "SHOW ERRORS", nil, func(scan func(...any) error) error {
 		var level, message string
 		var code int
 		err := scan(&level, &code, &message)
-		if slices.Contains(rollbacks, code) || unwinds && code == noSavepoint {
+		if slices.Contains(rollbackErrorCodes, code) || afterSavepointRollback && code == noSuchSavepointCode {
 			found = false
 		}
 		return err

@@ -14,23 +14,23 @@ var MariaDB = func() dialect.Dialect {
 	d.Name = "mariadb"
 	d.Title = "MariaDB"
 	d.Recognises = func(version string) (bool, error) {
-		likeMySQL, err := recognises(version)
+		likeMySQL, err := recognisesVersion(version)
 		return likeMySQL && strings.Contains(version, "MariaDB"), err
 	}
 	d.Oldest = [2]int{10, 6}
 	d.Answers = true
-	d.Batches = batchesOfMariaDB
+	d.Batches = newMariaDBBatches
 	d.InBatches = nil
-	d.Schema.AddDueIndex = `SET STATEMENT ` + shortLockWait + ` FOR ` + addDueIndex
-	d.Templates[stmt.Replay] = replay(`@@tx_isolation`)
+	d.Schema.AddDueIndex = `SET STATEMENT ` + shortMetadataLockWait + ` FOR ` + addDueIndexSQL
+	d.Templates[stmt.Replay] = replayTemplate(`@@tx_isolation`)
 	d.Templates[stmt.Purge] = `SET STATEMENT sql_safe_updates = 0 FOR` + d.Templates[stmt.Purge] // MariaDB ignores the hint
 	d.Templates[stmt.Claim] = `
 INSERT INTO {table} (` + claimColumns + `)
-VALUES ` + mariadbValues + `
+VALUES ` + mariadbClaimValuesSQL + `
 ON DUPLICATE KEY UPDATE fence = {table}.fence
 RETURNING IF(claimed_at = {started} AND token = :token, claimed_at, 0), {record}`
 	return d
 }()
 
-var mariadbValues = `(:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {started}, {started}, 1, 0,
+var mariadbClaimValuesSQL = `(:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {started}, {started}, 1, 0,
 	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + row.PurgeAt(`{started} + :lease`) + `, :outcome)`

@@ -18,14 +18,14 @@ var Dialect = dialect.Dialect{
 	Name: "mysql", Title: "MySQL",
 
 	VersionQuery: `SELECT version()`,
-	Recognises:   recognises,
+	Recognises:   recognisesVersion,
 	Oldest:       [2]int{8, 0},
 
 	// UTC_TIMESTAMP is the time at which the statement began. SYSDATE is the current time, which is later if the
 	// statement has waited for a lock. SYSDATE is a local time, and jumps when summer time begins or ends. MOD removes
 	// the jump.
-	Now:     `(` + started + ` + MOD(GREATEST(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)), 0), 1800000000))`,
-	Started: started,
+	Now:     `(` + statementStartSQL + ` + MOD(GREATEST(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)), 0), 1800000000))`,
+	Started: statementStartSQL,
 	Unit:    time.Microsecond,
 	Numbers: `CONCAT_WS(' ', format, state, guarantee, on_lapse, fence, generation, attempt, took_over, claimed_at,
 	COALESCE(lease_end, ''), COALESCE(ended_at, ''), COALESCE(retention, ''), COALESCE(tombstone, ''), {time})`,
@@ -33,28 +33,28 @@ var Dialect = dialect.Dialect{
 	Templates: templates,
 	InsertIDs: true,
 	LockOf:    lockName,
-	NewGuard:  func() dialect.Guard { return guard{} },
-	WentOn:    wentOn,
-	Batches:   batchesOfMySQL,
-	InBatches: &shortWaits,
+	NewGuard:  func() dialect.Guard { return autocommitGuard{} },
+	WentOn:    wroteAfterRollback,
+	Batches:   newMySQLBatches,
+	InBatches: &shortRowLockWait,
 
-	Server: server{},
+	Server: sessionMonitor{},
 
 	MaxOutcome:  min(1<<32-1, math.MaxInt), // the limit of a LONGBLOB; max_allowed_packet is lower
-	AskSettings: askSettings,
+	AskSettings: readSettings,
 	Verify:      verify,
 	KindOf:      failure.MySQL,
 
 	Schema: dialect.Schema{
-		Files: schema,
-		Lock:  `SELECT GET_LOCK(` + migrationLock + `, 60)`,
-		End:   []string{unlockMigration},
-		Undo:  []string{unlockMigration},
+		Files: schemaFiles,
+		Lock:  `SELECT GET_LOCK(` + migrationLockNameSQL + `, 60)`,
+		End:   []string{unlockMigrationSQL},
+		Undo:  []string{unlockMigrationSQL},
 		Versioned: `SELECT count(*) FROM information_schema.tables
 	WHERE table_schema = DATABASE() AND table_name = '{table}_version'`,
 		Columns: `SELECT column_name FROM information_schema.columns
 		WHERE table_schema = DATABASE() AND table_name = '{table}' ORDER BY ordinal_position` + dialect.AllRows,
-		AddDueIndex: `SET SESSION ` + shortLockWait + `; ` + addDueIndex,
+		AddDueIndex: `SET SESSION ` + shortMetadataLockWait + `; ` + addDueIndexSQL,
 		OwnerType:   "VARBINARY(128)",
 	},
 }
@@ -62,18 +62,18 @@ var Dialect = dialect.Dialect{
 // The index needs the metadata lock of the table for a moment. While it waits for that behind an open transaction, all calls
 // wait behind it, by default for a day or a year.
 const (
-	addDueIndex   = `CREATE INDEX {table}_due ON {table} (scope, purge_at) ALGORITHM = INPLACE LOCK = NONE`
-	shortLockWait = `lock_wait_timeout = 5`
+	addDueIndexSQL        = `CREATE INDEX {table}_due ON {table} (scope, purge_at) ALGORITHM = INPLACE LOCK = NONE`
+	shortMetadataLockWait = `lock_wait_timeout = 5`
 )
 
-// unlockMigration is a SELECT, because DO releases nothing on Vitess.
-const unlockMigration = `SELECT RELEASE_LOCK(` + migrationLock + `)`
+// unlockMigrationSQL is a SELECT, because DO releases nothing on Vitess.
+const unlockMigrationSQL = `SELECT RELEASE_LOCK(` + migrationLockNameSQL + `)`
 
 //go:embed schema
-var schema embed.FS
+var schemaFiles embed.FS
 
-// recognises accepts every version that names no other server, because that of MySQL is only a number.
-func recognises(version string) (bool, error) {
+// recognisesVersion accepts every version that names no other server, because that of MySQL is only a number.
+func recognisesVersion(version string) (bool, error) {
 	if strings.Contains(version, "TiDB") {
 		return false, dialect.Unfit("The server is TiDB (%s). It uses the protocol of MySQL, but LAST_INSERT_ID(expr) and SYSDATE work differently, "+
 			"so that several claims of a key would be granted. %s", version, dialect.UseASupportedServer)

@@ -8,11 +8,11 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 )
 
-// overhead is the maximum size of a statement without its outcome, in bytes.
-const overhead = 16 << 10
+// statementOverheadBytes is the maximum size of a statement without its outcome, in bytes.
+const statementOverheadBytes = 16 << 10
 
-// askSettings reads the settings that every call depends on.
-func askSettings(ctx context.Context, db *sql.DB, unprepared bool) (dialect.Settings, error) {
+// readSettings reads the settings that every call depends on.
+func readSettings(ctx context.Context, db *sql.DB, unprepared bool) (dialect.Settings, error) {
 	var packet, autocommit int
 	if err := db.QueryRowContext(ctx, "SELECT @@max_allowed_packet, @@autocommit").Scan(&packet, &autocommit); err != nil {
 		return dialect.Settings{}, err
@@ -21,13 +21,13 @@ func askSettings(ctx context.Context, db *sql.DB, unprepared bool) (dialect.Sett
 		return dialect.Settings{}, dialect.Unfit("With autocommit=0, no record would be committed. " +
 			"Leave autocommit out of the DSN and of the server's settings, or set it to 1.")
 	}
-	most := packet - overhead
+	most := packet - statementOverheadBytes
 	if unprepared {
-		most = packet/2 - overhead // each byte may have to be escaped
+		most = packet/2 - statementOverheadBytes // each byte may have to be escaped
 	}
 
 	variables, err := readVariables(ctx, db)
-	return dialect.Settings{MaxOutcome: max(most, 0), CatchUp: catchUpFor(variables)}, err
+	return dialect.Settings{MaxOutcome: max(most, 0), CatchUp: clusterSyncSetting(variables)}, err
 }
 
 // The values of a switch in SHOW VARIABLES.

@@ -18,13 +18,13 @@ import (
 var templates = [stmt.Total]string{
 	stmt.Read: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
 
-	stmt.Replay: replay(`@@transaction_isolation`),
+	stmt.Replay: replayTemplate(`@@transaction_isolation`),
 
-	stmt.Claim: insert + `ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
+	stmt.Claim: insertClaimSQL + `ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 
-	// The lock belongs to the connection, see guard. All databases of a server share their locks, so the name
+	// The lock belongs to the connection, see autocommitGuard. All databases of a server share their locks, so the name
 	// contains the database. Lock names are limited to 64 characters.
-	stmt.ClaimInside: insert + `
+	stmt.ClaimInside: insertClaimSQL + `
 WHERE (:mark IS NULL OR GET_LOCK(CONCAT('idem:', :mark), 0) IS NOT NULL)
 	AND (:lock IS NULL OR GET_LOCK(CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), :lock), 256), 56)), 0) = 1 OR LAST_INSERT_ID(1) = 0)
 ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
@@ -38,7 +38,7 @@ UPDATE {table} SET claimed_at = LAST_INSERT_ID({now}), lease_end = claimed_at + 
 	fence = GREATEST(fence + 1, claimed_at), generation = IF(:fresh = 1, fence, generation),
 	attempt = IF(:fresh = 1, 1, attempt + 1), took_over = :took_over, fingerprint = :fingerprint, owner = :owner,
 	retention = :retention, tombstone = :tombstone, purge_at = ` + row.PurgeAt(`lease_end`) + `, outcome = :outcome
-WHERE ` + unchanged,
+WHERE ` + recordUnchangedSQL,
 
 	// To avoid an index update, purge_at is left unchanged if that delays the purge by at most an eighth of :keep.
 	stmt.Complete: `
@@ -65,7 +65,7 @@ UPDATE {table} SET ended_at = LAST_INSERT_ID(coalesce(:ended, {now})), purge_at 
 	format = :format, token = :token, outcome = :outcome,
 	retention = :retention, tombstone = :tombstone, state = :to, lease_end = NULL,
 	attempt = attempt - :uncounted, fence = fence + :raise
-WHERE ` + unchanged,
+WHERE ` + recordUnchangedSQL,
 
 	// SKIP LOCKED, because a purge must not wait for transactions that have claimed a record. STRAIGHT_JOIN, because
 	// otherwise the server may read the whole table.
@@ -81,13 +81,13 @@ ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 
 	stmt.Link: dialect.InsertLink + `ON DUPLICATE KEY UPDATE outcome = :outcome`,
 
-	stmt.List: `SELECT scope, id, {head} ` + page,
+	stmt.List: `SELECT scope, id, {head} ` + listPageSQL,
 
 	// The page has no outcomes, because the server copies it into a temporary table.
 	stmt.ListUncompleted: `
 SELECT scope, id, {head} FROM (
 	SELECT scope AS its_scope, id AS its_id, state AS its_state, ROW_NUMBER() OVER (ORDER BY scope, id) AS n
-	FROM (SELECT scope, id, state ` + page + `) AS page) AS numbered
+	FROM (SELECT scope, id, state ` + listPageSQL + `) AS page) AS numbered
 STRAIGHT_JOIN {table} ON scope = its_scope AND id = its_id
 WHERE its_state <> 2 OR n = :limit ORDER BY n` + dialect.AllRows,
 
@@ -112,28 +112,28 @@ SET t.purge_at = ` + row.PurgeAt(`CAST(LAST_INSERT_ID({now}) AS SIGNED)`),
 }
 
 const (
-	started       = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))`
-	migrationLock = `CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), '.{table}'), 256), 56))`
-	claimColumns  = `scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
+	statementStartSQL    = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))`
+	migrationLockNameSQL = `CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), '.{table}'), 256), 56))`
+	claimColumns         = `scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
 	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome`
 
-	page = `FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`
+	listPageSQL = `FROM {table} WHERE scope > :scope OR scope = :scope AND id > :id ORDER BY scope, id LIMIT :limit`
 
-	// unchanged is true if the record has not changed since it was read.
-	unchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND COALESCE(lease_end, ended_at) = :base
+	// recordUnchangedSQL is true if the record has not changed since it was read.
+	recordUnchangedSQL = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND COALESCE(lease_end, ended_at) = :base
 	AND {now} > :from AND {now} <= :until`
 )
 
-var insert = `
+var insertClaimSQL = `
 INSERT INTO {table} (` + claimColumns + `)
 SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n), n, 1, 0,
 	:fingerprint, :owner, n, n + :lease, :retention, :tombstone, ` + row.PurgeAt(`n + :lease`) + `, :outcome
 FROM (SELECT {now} AS n) AS c
 `
 
-// replay returns stmt.Replay for a server that has the isolation level in this variable. A switch is a number or a name,
+// replayTemplate returns stmt.Replay for a server that has the isolation level in this variable. A switch is a number or a name,
 // depending on the version.
-func replay(isolation string) string {
-	return `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id AND ` + isolation + ` <> 'READ-UNCOMMITTED'
+func replayTemplate(isolationVariable string) string {
+	return `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id AND ` + isolationVariable + ` <> 'READ-UNCOMMITTED'
 	AND CONCAT(@@autocommit) IN ('1', 'ON') AND CONCAT(@@global.read_only) IN ('0', 'OFF') AND CONCAT(@@global.innodb_read_only) IN ('0', 'OFF')`
 }

@@ -35,7 +35,7 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	case strings.Contains(mode, "EMPTY_STRING_IS_NULL"):
 		return dialect.Unfit("sql_mode contains EMPTY_STRING_IS_NULL, with which idem cannot read its records. Remove it.")
 	}
-	if err := checkRisks(ctx, v); err != nil {
+	if err := checkDataLossRisks(ctx, v); err != nil {
 		return err
 	}
 	if readOnly != "0" && readOnly != "OFF" { // MariaDB 12 returns names instead of numbers
@@ -57,8 +57,8 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	return nil
 }
 
-// checkRisks warns of ways to lose records in a failover or through a torn page.
-func checkRisks(ctx context.Context, v *dialect.Verification) error {
+// checkDataLossRisks warns of ways to lose records in a failover or through a torn page.
+func checkDataLossRisks(ctx context.Context, v *dialect.Verification) error {
 	variables, err := readVariables(ctx, v.Conn) // only those that its query names
 	if err != nil {
 		return err
