@@ -18,7 +18,7 @@ var Dialect = dialect.Dialect{
 	Name: "postgres", Title: "PostgreSQL",
 
 	VersionQuery: `SELECT version()`,
-	Recognises:   recognises,
+	Recognises:   recognisesVersion,
 	Oldest:       [2]int{13, 0},
 
 	// A double is exact to about a microsecond. date_part returns a double, and is faster than extract, which returns a
@@ -33,21 +33,21 @@ var Dialect = dialect.Dialect{
 	Templates:      templates,
 	Answers:        true,
 	AnswersInside:  true,
-	LockOf:         lockNumber,
+	LockOf:         advisoryLockID,
 	LockEndsWithTx: true,
-	Batches:        batches,
+	Batches:        newBatches,
 
-	Server:     server{},
-	SearchPath: &dialect.SearchPath{Home: findHome, Find: findInPath},
+	Server:     sessionMonitor{},
+	SearchPath: &dialect.SearchPath{Home: defaultSchemaQuery, Find: findSchemaQuery},
 	Native:     &dialect.Native{ClaimGone: "22P02"}, // invalid_text_representation
 
 	MaxOutcome: 1<<30 - 1<<20, // a field has at most 1 GB: https://www.postgresql.org/docs/current/limits.html
 	Verify:     verify,
 	KindOf:     failure.Postgres,
-	Explain:    poolerError,
+	Explain:    explainPoolerError,
 
 	Schema: dialect.Schema{
-		Files: schema,
+		Files: schemaFiles,
 		// At a stricter level, the snapshot would be older than the wait for the lock.
 		Begin:       []string{`BEGIN ISOLATION LEVEL READ COMMITTED`, `SELECT pg_advisory_xact_lock(hashtext('idem migrate {table}'))`},
 		End:         []string{`COMMIT`},
@@ -60,9 +60,9 @@ var Dialect = dialect.Dialect{
 }
 
 //go:embed schema
-var schema embed.FS
+var schemaFiles embed.FS
 
-func recognises(version string) (bool, error) {
+func recognisesVersion(version string) (bool, error) {
 	if strings.Contains(version, "CockroachDB") || strings.Contains(version, "-YB-") {
 		return false, dialect.Unfit("The server is %s. It uses the protocol of PostgreSQL, but idem is not tested there, "+
 			"and needs advisory locks that work as in PostgreSQL. %s", version, dialect.UseASupportedServer)
@@ -70,9 +70,9 @@ func recognises(version string) (bool, error) {
 	return strings.HasPrefix(version, "PostgreSQL"), nil
 }
 
-// lockNumber returns the number of a key's advisory lock on PostgreSQL. If two keys have the same number, one can be
+// advisoryLockID returns the number of a key's advisory lock on PostgreSQL. If two keys have the same number, one can be
 // reported as in flight while the other is running.
-func lockNumber(table string, k driver.Key) any {
+func advisoryLockID(table string, k driver.Key) any {
 	sum := dialect.LockSum(table, k)
 	return int64(binary.BigEndian.Uint64(sum[:8])) //nolint:gosec // any number is good
 }

@@ -59,7 +59,7 @@ FROM pg_stat_replication AS r`)
 		if err := rows.Scan(&name, &logical); err != nil {
 			return 0, 0, err
 		}
-		if wanted.lists(name) {
+		if wanted.contains(name) {
 			listed++
 		} else if !logical {
 			unlisted++
@@ -76,18 +76,18 @@ type synchronousStandbys struct {
 }
 
 var (
-	standbyCount = regexp.MustCompile(`(?is)^\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\((.*)\)\s*$`)
-	standbyName  = regexp.MustCompile(`"((?:[^"]|"")*)"|[^\s,]+`)
+	standbyCountPattern = regexp.MustCompile(`(?is)^\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\((.*)\)\s*$`)
+	standbyNamePattern  = regexp.MustCompile(`"((?:[^"]|"")*)"|[^\s,]+`)
 )
 
 func parseStandbys(setting string) (s synchronousStandbys) {
 	s.needed = 1
-	if parts := standbyCount.FindStringSubmatch(setting); parts != nil {
+	if parts := standbyCountPattern.FindStringSubmatch(setting); parts != nil {
 		s.needed, _ = strconv.Atoi(parts[1]) // the server has checked it
 		setting = parts[2]
 	}
 
-	for _, name := range standbyName.FindAllStringSubmatch(setting, -1) {
+	for _, name := range standbyNamePattern.FindAllStringSubmatch(setting, -1) {
 		if strings.HasPrefix(name[0], `"`) {
 			name[0] = strings.ReplaceAll(name[1], `""`, `"`)
 		}
@@ -99,6 +99,6 @@ func parseStandbys(setting string) (s synchronousStandbys) {
 	return s
 }
 
-func (s synchronousStandbys) lists(name string) bool {
+func (s synchronousStandbys) contains(name string) bool {
 	return slices.ContainsFunc(s.names, func(listed string) bool { return listed == "*" || strings.EqualFold(listed, name) })
 }

@@ -22,33 +22,33 @@ var templates = [stmt.Total]string{
 	stmt.Replay: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id AND current_setting('transaction_read_only') = 'off'`,
 
 	stmt.Claim: `
-WITH i AS (` + insert + ` FROM (SELECT {now} AS n OFFSET 0) AS c ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
-SELECT claimed_at, ` + noRecord + ` FROM i
+WITH i AS (` + insertClaimSQL + ` FROM (SELECT {now} AS n OFFSET 0) AS c ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
+SELECT claimed_at, ` + emptyRecordColumns + ` FROM i
 UNION ALL SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
 
 	stmt.ClaimInside: `
-WITH i AS (` + insert + `
+WITH i AS (` + insertClaimSQL + `
 	FROM (
-		SELECT {now} AS n FROM (SELECT ` + lockKey + ` AS got, ` + limitIdle + `,
+		SELECT {now} AS n FROM (SELECT ` + tryLockKeySQL + ` AS got, ` + setIdleTimeoutSQL + `,
 			pg_try_advisory_xact_lock(CAST(:mark AS bigint)) OFFSET 0) AS l WHERE got OFFSET 0) AS c
 	ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at)
-SELECT claimed_at, ` + noRecord + `, ` + claimSite + `, FALSE FROM i
-UNION ALL SELECT 0, {record}, ` + claimSite + `, row_security_active(CAST('{table}' AS regclass))
+SELECT claimed_at, ` + emptyRecordColumns + `, ` + schemaAndPathSQL + `, FALSE FROM i
+UNION ALL SELECT 0, {record}, ` + schemaAndPathSQL + `, row_security_active(CAST('{table}' AS regclass))
 FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
 
 	stmt.ReadInside: `
-WITH l AS MATERIALIZED (SELECT ` + lockKey + ` AS got)
-SELECT 1, ` + noRecord + ` FROM l WHERE NOT got
+WITH l AS MATERIALIZED (SELECT ` + tryLockKeySQL + ` AS got)
+SELECT 1, ` + emptyRecordColumns + ` FROM l WHERE NOT got
 UNION ALL SELECT 0, {record} FROM {table}, l WHERE got AND scope = :scope AND id = :id`,
 
 	stmt.Locate: `
 WITH p AS MATERIALIZED (SELECT to_regclass('{unqualified}') AS found, CAST('{table}' AS regclass) AS home)
-SELECT CASE WHEN found IS NULL THEN 1 ELSE 2 END, ` + noRecord + ` FROM p WHERE found IS DISTINCT FROM home
+SELECT CASE WHEN found IS NULL THEN 1 ELSE 2 END, ` + emptyRecordColumns + ` FROM p WHERE found IS DISTINCT FROM home
 UNION ALL SELECT 0, {record} FROM {table}, p WHERE found = home AND scope = :scope AND id = :id`,
 
 	// The statement reads the clock after it has locked the row, because it may have to wait for the lock.
 	stmt.Take: `
-WITH l AS MATERIALIZED (SELECT scope, id FROM {table} WHERE ` + unchanged + ` FOR UPDATE),
+WITH l AS MATERIALIZED (SELECT scope, id FROM {table} WHERE ` + recordUnchangedSQL + ` FOR UPDATE),
 c AS MATERIALIZED (SELECT {now} AS n, l.* FROM l)
 UPDATE {table} AS t SET format = CAST(:format AS smallint), state = 1, guarantee = :guarantee, on_lapse = :on_lapse, token = :token,
 	fence = greatest(fence + 1, n),
@@ -60,11 +60,11 @@ UPDATE {table} AS t SET format = CAST(:format AS smallint), state = 1, guarantee
 FROM c WHERE t.scope = c.scope AND t.id = c.id AND n > :from AND n <= :until
 RETURNING claimed_at`,
 
-	stmt.Complete: complete,
+	stmt.Complete: completeSQL,
 
 	// Plain SQL cannot raise an error, except by a cast that fails.
 	stmt.CompleteOrFail: `
-WITH u (n) AS (` + complete + `)
+WITH u (n) AS (` + completeSQL + `)
 SELECT CAST(coalesce(CAST(max(n) AS text), 'idem: the transaction has lost its claim') AS bigint) FROM u`,
 
 	stmt.Release: `
@@ -84,7 +84,7 @@ UPDATE {table} SET state = CAST(:to AS smallint), format = :format, token = :tok
 	ended_at = coalesce(:ended, {now}),
 	retention = :retention, tombstone = :tombstone, purge_at = ` + typedPurgeAt(`coalesce(:ended, {now})`) + `,
 	attempt = attempt - :uncounted, fence = fence + :raise
-WHERE ` + unchanged + ` AND {now} > :from AND {now} <= :until
+WHERE ` + recordUnchangedSQL + ` AND {now} > :from AND {now} <= :until
 RETURNING ended_at`,
 
 	stmt.Purge: `
@@ -114,14 +114,14 @@ WHERE state <> 2 OR n = CAST(:limit AS bigint) ORDER BY scope, id`,
 	// never prefers to sort what it takes for a few rows.
 	stmt.Unfinished: `
 (SELECT ` + row.DueAt + `, scope, id, {record} FROM {table}
-	WHERE (` + hasDueIndex + `) > 0 AND scope = :scope AND ` + row.DueAt + ` > 0 AND ` + row.DueAt + ` BETWEEN -CAST(:until AS bigint) AND {started}
+	WHERE (` + hasDueIndexSQL + `) > 0 AND scope = :scope AND ` + row.DueAt + ` > 0 AND ` + row.DueAt + ` BETWEEN -CAST(:until AS bigint) AND {started}
 	ORDER BY 1 LIMIT (SELECT CAST(:limit AS bigint)))
 UNION ALL
 (SELECT ` + row.DueAt + `, scope, id, {record} FROM {table}
-	WHERE (` + hasDueIndex + `) = 0 AND scope = :scope AND ` + row.IsDueFrom + `
+	WHERE (` + hasDueIndexSQL + `) = 0 AND scope = :scope AND ` + row.IsDueFrom + `
 	ORDER BY ` + row.LongestUnfinishedFirst + ` LIMIT :limit)`,
 
-	stmt.HasDueIndex: hasDueIndex,
+	stmt.HasDueIndex: hasDueIndexSQL,
 
 	stmt.Postpone: `
 UPDATE {table} SET purge_at = ` + typedPurgeAt(`{now}`) + `
@@ -132,28 +132,28 @@ RETURNING claimed_at`, // the plus keeps the server from searching an index of p
 }
 
 const (
-	hasDueIndex = `SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('{table}_due') AND indisvalid`
+	hasDueIndexSQL = `SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('{table}_due') AND indisvalid`
 
-	// limitIdle sets how long the transaction may be idle, unless the server already has a limit. Without a limit, the
+	// setIdleTimeoutSQL sets how long the transaction may be idle, unless the server already has a limit. Without a limit, the
 	// transaction of a client that has disappeared would lock its key until the server notices.
-	limitIdle = `CASE WHEN CAST(:idle AS text) IS NOT NULL AND current_setting('idle_in_transaction_session_timeout') = '0'
+	setIdleTimeoutSQL = `CASE WHEN CAST(:idle AS text) IS NOT NULL AND current_setting('idle_in_transaction_session_timeout') = '0'
 	THEN set_config('idle_in_transaction_session_timeout', CAST(:idle AS text), true) END`
 
-	// lockKey locks a key without waiting. All schemas of a database share their locks, so the number of the lock
+	// tryLockKeySQL locks a key without waiting. All schemas of a database share their locks, so the number of the lock
 	// depends on the schema.
-	lockKey = `pg_try_advisory_xact_lock(CAST(:lock AS bigint) # hashtext(current_schema()))`
+	tryLockKeySQL = `pg_try_advisory_xact_lock(CAST(:lock AS bigint) # hashtext(current_schema()))`
 
-	// claimSite selects the schema of the table, and the search path.
-	claimSite  = `(pg_identify_object(CAST('pg_catalog.pg_class' AS regclass), CAST('{table}' AS regclass), 0)).schema, ` + searchPath
-	searchPath = `CAST(current_schemas(FALSE) AS text)`
+	// schemaAndPathSQL selects the schema of the table, and the search path.
+	schemaAndPathSQL = `(pg_identify_object(CAST('pg_catalog.pg_class' AS regclass), CAST('{table}' AS regclass), 0)).schema, ` + searchPathSQL
+	searchPathSQL    = `CAST(current_schemas(FALSE) AS text)`
 
-	noRecord = `CAST('' AS text), CAST('' AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea)`
+	emptyRecordColumns = `CAST('' AS text), CAST('' AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea), CAST(NULL AS bytea)`
 
-	// unchanged is true if the record has not changed since it was read.
-	unchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base`
+	// recordUnchangedSQL is true if the record has not changed since it was read.
+	recordUnchangedSQL = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base`
 )
 
-var insert = `
+var insertClaimSQL = `
 INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
 	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome)
 SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 1, CAST(:guarantee AS smallint),
@@ -161,10 +161,10 @@ SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 1, 
 	n, n + CAST(:lease AS bigint), CAST(:retention AS bigint), CAST(:tombstone AS bigint),
 	` + typedPurgeAt(`n + CAST(:lease AS bigint)`) + `, CAST(:outcome AS bytea)`
 
-// complete leaves purge_at unchanged if that delays the purge by at most an eighth of :keep, to avoid an index update.
+// completeSQL leaves purge_at unchanged if that delays the purge by at most an eighth of :keep, to avoid an index update.
 // cmin counts the earlier statements of the transaction that have written or locked rows. If all of them are the store's
 // own, the time is negated.
-var complete = `
+var completeSQL = `
 UPDATE {table} SET state = CAST(:to AS smallint), format = :format, lease_end = NULL, ended_at = {now},
 	outcome = :outcome,
 	retention = :retention, tombstone = :tombstone,
@@ -177,10 +177,10 @@ func typedPurgeAt(end string) string {
 	return strings.NewReplacer(":sign", "CAST(:sign AS bigint)", ":keep", "CAST(:keep AS bigint)").Replace(row.PurgeAt(end))
 }
 
-// findHome returns the schema of the table, and the search path.
-const findHome = `SELECT CAST(CAST(relnamespace AS regnamespace) AS text), ` + searchPath + ` FROM pg_class WHERE oid = to_regclass('{table}')`
+// defaultSchemaQuery returns the schema of the table, and the search path.
+const defaultSchemaQuery = `SELECT CAST(CAST(relnamespace AS regnamespace) AS text), ` + searchPathSQL + ` FROM pg_class WHERE oid = to_regclass('{table}')`
 
-// findInPath returns the first of the given schemas that has the table.
-const findInPath = `
+// findSchemaQuery returns the first of the given schemas that has the table.
+const findSchemaQuery = `
 SELECT quote_ident(name) FROM unnest(CAST(CAST($1 AS text) AS text[])) WITH ORDINALITY AS path (name, place)
 WHERE to_regclass(quote_ident(name) || '.{table}') IS NOT NULL ORDER BY place LIMIT 1`

@@ -26,10 +26,10 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	case recovery:
 		return dialect.Unfit("The server is a standby, which accepts no writes. Connect to the primary.")
 	}
-	if err := checkRisks(ctx, v); err != nil {
+	if err := checkDataLossRisks(ctx, v); err != nil {
 		return err
 	}
-	if err := checkErrors(ctx, v); err != nil {
+	if err := checkErrorsHaveSQLState(ctx, v); err != nil {
 		return err
 	}
 	if err := checkPooler(ctx, v); err != nil || commit != "off" && fsync == "on" {
@@ -43,9 +43,9 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	return nil
 }
 
-// checkErrors refuses a Go driver whose errors do not show their SQLSTATE. A deadlock would then be stored as an outcome
+// checkErrorsHaveSQLState refuses a Go driver whose errors do not show their SQLSTATE. A deadlock would then be stored as an outcome
 // instead of being repeated. It provokes an error, which the server logs, only with a driver that it does not know.
-func checkErrors(ctx context.Context, v *dialect.Verification) error {
+func checkErrorsHaveSQLState(ctx context.Context, v *dialect.Verification) error {
 	if v.Pgx || failure.DeclaredIn(v.DB.Driver(), "github.com/lib/pq") {
 		return nil
 	}
@@ -60,8 +60,8 @@ func checkErrors(ctx context.Context, v *dialect.Verification) error {
 		"Use lib/pq, pgx or bun's pgdriver, and let wrappers keep the errors of the driver.", v.DB.Driver())
 }
 
-// checkRisks warns of ways to lose records that do not depend on how commits are flushed.
-func checkRisks(ctx context.Context, v *dialect.Verification) error {
+// checkDataLossRisks warns of ways to lose records that do not depend on how commits are flushed.
+func checkDataLossRisks(ctx context.Context, v *dialect.Verification) error {
 	var unlogged, tornPages, filtered bool
 	err := v.Conn.QueryRowContext(ctx, dialect.WithTable(`
 SELECT relpersistence <> 'p', current_setting('full_page_writes') = 'off', row_security_active(oid)
@@ -99,12 +99,12 @@ func checkPooler(ctx context.Context, v *dialect.Verification) error {
 	if stats := v.Stats(); stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections {
 		return nil // there is no second connection
 	}
-	probe, err := probeFirst(ctx, v)
+	probe, err := startPoolerProbe(ctx, v)
 	if err != nil {
 		return err
 	}
 	defer probe.close()
-	shared, err := probe.withOther(ctx)
+	shared, err := probe.sharesSessionWithSecondConn(ctx)
 	if err != nil {
 		return err
 	}
@@ -115,19 +115,19 @@ func checkPooler(ctx context.Context, v *dialect.Verification) error {
 	return nil
 }
 
-// poolerError returns poolerAdvice if err is an error that only a connection pooler causes. Any statement can return
-// such an error. poolerError returns other errors unchanged.
-func poolerError(err error) error {
+// explainPoolerError returns poolerAdvice if err is an error that only a connection pooler causes. Any statement can return
+// such an error. explainPoolerError returns other errors unchanged.
+func explainPoolerError(err error) error {
 	state, ok := failure.State(err)
 	// invalid_sql_statement_name, duplicate_prepared_statement, protocol_violation. PgBouncer uses the last one for
 	// all its own errors too, such as a wrong password.
-	if ok && (strings.HasPrefix(state, "26") || state == "42P05" || state == "08P01" && aboutStatement.MatchString(err.Error())) {
+	if ok && (strings.HasPrefix(state, "26") || state == "42P05" || state == "08P01" && preparedStatementErrorPattern.MatchString(err.Error())) {
 		return dialect.Unfit("%s (%v)", poolerAdvice, err)
 	}
 	return err
 }
 
-var aboutStatement = regexp.MustCompile("bind message|prepared statement")
+var preparedStatementErrorPattern = regexp.MustCompile("bind message|prepared statement")
 
 // poolerProbe is a test statement on the first connection.
 type poolerProbe struct {
@@ -137,27 +137,27 @@ type poolerProbe struct {
 	pid  int       // the session in which it ran
 }
 
-const poolerStatement = "SELECT pg_backend_pid() + CAST($1 AS integer)"
+const poolerProbeSQL = "SELECT pg_backend_pid() + CAST($1 AS integer)"
 
-func probeFirst(ctx context.Context, v *dialect.Verification) (p *poolerProbe, err error) {
+func startPoolerProbe(ctx context.Context, v *dialect.Verification) (p *poolerProbe, err error) {
 	p = &poolerProbe{Verification: v}
 	if !v.Unprepared {
-		if p.stmt, err = v.Conn.PrepareContext(ctx, poolerStatement); err != nil {
+		if p.stmt, err = v.Conn.PrepareContext(ctx, poolerProbeSQL); err != nil {
 			return nil, err
 		}
 	}
-	if p.pid, err = p.run(ctx); err != nil {
+	if p.pid, err = p.queryBackendPID(ctx); err != nil {
 		p.close()
 		return nil, err
 	}
 	return p, nil
 }
 
-func (p *poolerProbe) run(ctx context.Context) (pid int, err error) {
+func (p *poolerProbe) queryBackendPID(ctx context.Context) (pid int, err error) {
 	if p.stmt != nil {
 		err = p.stmt.QueryRowContext(ctx, 0).Scan(&pid)
 	} else {
-		err = p.Conn.QueryRowContext(ctx, poolerStatement, 0).Scan(&pid)
+		err = p.Conn.QueryRowContext(ctx, poolerProbeSQL, 0).Scan(&pid)
 	}
 	return pid, err
 }
@@ -168,18 +168,18 @@ func (p *poolerProbe) close() {
 	}
 }
 
-// otherWait limits the wait for a second connection, because a pool may have a limit that database/sql does not know.
-const otherWait = 3 * time.Second
+// secondConnTimeout limits the wait for a second connection, because a pool may have a limit that database/sql does not know.
+const secondConnTimeout = 3 * time.Second
 
-// withOther begins a transaction on a second connection. If both connections get the same server session, there is a
-// pooler. In that case, withOther returns true. It also repeats the test statement, which the pooler must now send to a
+// sharesSessionWithSecondConn begins a transaction on a second connection. If both connections get the same server session, there is a
+// pooler. In that case, sharesSessionWithSecondConn returns true. It also repeats the test statement, which the pooler must now send to a
 // different session.
-func (p *poolerProbe) withOther(ctx context.Context) (shared bool, err error) {
-	waiting, cancel := context.WithTimeout(ctx, otherWait)
+func (p *poolerProbe) sharesSessionWithSecondConn(ctx context.Context) (shared bool, err error) {
+	waiting, cancel := context.WithTimeout(ctx, secondConnTimeout)
 	defer cancel()
 	other, err := p.DB.Conn(waiting)
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
-		p.Warnf("The pool gave no second connection within %v, so idem could not look for a connection pooler.", otherWait)
+		p.Warnf("The pool gave no second connection within %v, so idem could not look for a connection pooler.", secondConnTimeout)
 		return false, nil
 	}
 	if err != nil {
@@ -200,6 +200,6 @@ func (p *poolerProbe) withOther(ctx context.Context) (shared bool, err error) {
 	if err := tx.QueryRowContext(ctx, "SELECT pg_backend_pid()").Scan(&pid); err != nil || pid != p.pid {
 		return false, err
 	}
-	_, err = p.run(ctx)
+	_, err = p.queryBackendPID(ctx)
 	return true, err
 }
