@@ -10,21 +10,21 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// guard uses SQLite's commit hook to reject every commit until Allow is called
+// commitGuard uses SQLite's commit hook to reject every commit until Allow is called
 // (https://www.sqlite.org/c3ref/commit_hook.html). Without the hook, it uses [guardTriggers].
-type guard struct {
-	protected bool
-	triggers  guardTriggers
-	allowed   atomic.Bool
+type commitGuard struct {
+	protected     bool
+	triggers      guardTriggers
+	commitAllowed atomic.Bool
 }
 
-func (g *guard) Start(ctx context.Context, c *sqlx.Conn) error {
+func (g *commitGuard) Start(ctx context.Context, c *sqlx.Conn) error {
 	err := c.Raw(func(conn any) error {
-		register, ok := commitHookOf(conn)
+		register, ok := findRegisterCommitHook(conn)
 		if ok {
-			hook := reflect.ValueOf(g.veto)
+			hook := reflect.ValueOf(g.commitHook)
 			if !hook.CanConvert(register.Type().In(0)) {
-				hook = reflect.ValueOf(func() int { return int(g.veto()) })
+				hook = reflect.ValueOf(func() int { return int(g.commitHook()) })
 			}
 			register.Call([]reflect.Value{hook})
 		}
@@ -37,37 +37,39 @@ func (g *guard) Start(ctx context.Context, c *sqlx.Conn) error {
 	return err
 }
 
-func (g *guard) Begun(ctx context.Context, tx sqlconn.Tx) error { return g.triggers.open(ctx, tx) }
+func (g *commitGuard) Begun(ctx context.Context, tx sqlconn.Tx) error {
+	return g.triggers.allowWrites(ctx, tx)
+}
 
-func (*guard) Arm(context.Context, sqlconn.Tx) error { return nil }
+func (*commitGuard) Arm(context.Context, sqlconn.Tx) error { return nil }
 
-// veto is the commit hook. A result other than 0 turns the commit into a rollback.
-func (g *guard) veto() int32 {
-	if g.allowed.Load() {
+// commitHook is the commit hook. A result other than 0 turns the commit into a rollback.
+func (g *commitGuard) commitHook() int32 {
+	if g.commitAllowed.Load() {
 		return 0
 	}
 	return 1
 }
 
-func (g *guard) Holds() bool { return g.protected }
+func (g *commitGuard) Holds() bool { return g.protected }
 
-func (g *guard) Allow() { g.allowed.Store(true) }
+func (g *commitGuard) Allow() { g.commitAllowed.Store(true) }
 
-func (g *guard) Stop(ctx context.Context, c *sqlx.Conn) error {
+func (g *commitGuard) Stop(ctx context.Context, c *sqlx.Conn) error {
 	if err := g.triggers.drop(ctx, c); err != nil {
 		return err
 	}
 	return c.Raw(func(conn any) error {
-		if register, ok := commitHookOf(conn); ok {
+		if register, ok := findRegisterCommitHook(conn); ok {
 			register.Call([]reflect.Value{reflect.Zero(register.Type().In(0))})
 		}
 		return nil
 	})
 }
 
-// commitHookOf returns the method RegisterCommitHook of a connection, or of one that it wraps. The hook is a func() int32
+// findRegisterCommitHook returns the method RegisterCommitHook of a connection, or of one that it wraps. The hook is a func() int32
 // for modernc.org/sqlite, and a func() int for mattn/go-sqlite3. This package imports neither, so it uses reflection.
-func commitHookOf(conn any) (register reflect.Value, ok bool) {
+func findRegisterCommitHook(conn any) (register reflect.Value, ok bool) {
 	for range sqlconn.MaxWrappers {
 		if conn == nil {
 			break
@@ -82,8 +84,8 @@ func commitHookOf(conn any) (register reflect.Value, ok bool) {
 	return register, false
 }
 
-// wentOn reports whether the last write of the connection has changed a row. One that causes a rollback has not.
-func wentOn(ctx context.Context, tx sqlconn.Tx, _ bool) bool {
+// wroteAfterRollback reports whether the last write of the connection has changed a row. One that causes a rollback has not.
+func wroteAfterRollback(ctx context.Context, tx sqlconn.Tx, _ bool) bool {
 	found := false
 	err := tx.Query(ctx, "SELECT changes() > 0", nil, func(scan func(...any) error) error { return scan(&found) })
 	return err == nil && found

@@ -36,14 +36,14 @@ func (g *guardTriggers) create(ctx context.Context, c *sqlx.Conn) bool {
 
 	complete := true
 	for _, table := range tables {
-		if table.Virtual || g.protect(ctx, c, table.Name) != nil {
+		if table.Virtual || g.createForTable(ctx, c, table.Name) != nil {
 			complete = false
 		}
 	}
 	return complete
 }
 
-func (g *guardTriggers) protect(ctx context.Context, c *sqlx.Conn, table string) error {
+func (g *guardTriggers) createForTable(ctx context.Context, c *sqlx.Conn, table string) error {
 	const trigger = `CREATE TEMP TRIGGER idem_guard_%d BEFORE %s ON %s WHEN NOT EXISTS (SELECT 1 FROM temp.idem_open)
 		BEGIN SELECT RAISE(ABORT, 'idemsql: the transaction was rolled back'); END`
 
@@ -56,8 +56,8 @@ func (g *guardTriggers) protect(ctx context.Context, c *sqlx.Conn, table string)
 	return nil
 }
 
-// open allows writes for as long as tx lasts.
-func (g *guardTriggers) open(ctx context.Context, tx sqlconn.Tx) error {
+// allowWrites allows writes for as long as tx lasts.
+func (g *guardTriggers) allowWrites(ctx context.Context, tx sqlconn.Tx) error {
 	if !g.hasTable {
 		return nil
 	}

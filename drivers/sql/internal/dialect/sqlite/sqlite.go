@@ -19,8 +19,8 @@ var Dialect = dialect.Dialect{
 	Oldest:       [2]int{3, 42},
 	HowToUpgrade: "SQLite is a part of your Go driver, so upgrade that, for example with go get github.com/mattn/go-sqlite3@latest.",
 
-	Now:     now,
-	Started: now,
+	Now:     nowSQL,
+	Started: nowSQL,
 	Unit:    time.Millisecond,
 	Numbers: `format || ' ' || state || ' ' || guarantee || ' ' || on_lapse || ' ' || fence || ' ' || generation || ' ' || attempt
 	|| ' ' || took_over || ' ' || claimed_at || ' ' || coalesce(lease_end, '') || ' ' || coalesce(ended_at, '')
@@ -29,25 +29,25 @@ var Dialect = dialect.Dialect{
 
 	Templates:    templates,
 	SingleWriter: true,
-	NewGuard:     func() dialect.Guard { return new(guard) },
-	WentOn:       wentOn,
+	NewGuard:     func() dialect.Guard { return new(commitGuard) },
+	WentOn:       wroteAfterRollback,
 
 	MaxOutcome:   1_000_000_000 - 16<<10, // SQLITE_MAX_LENGTH limits the whole row: https://www.sqlite.org/limits.html
 	Verify:       verify,
-	VerifyWrites: checkConn, // a write would wait for running transactions
+	VerifyWrites: checkWritableAndGuardable, // a write would wait for running transactions
 	KindOf:       failure.SQLite,
 
 	Schema: dialect.Schema{
-		Files:       schema,
+		Files:       schemaFiles,
 		Begin:       []string{`BEGIN IMMEDIATE`},
 		End:         []string{`COMMIT`},
 		Undo:        []string{`ROLLBACK`},
 		Versioned:   `SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{table}_version'`,
 		Columns:     `SELECT name FROM pragma_table_info('{table}') ORDER BY cid`,
-		AddDueIndex: `CREATE INDEX {table}_due ON {table} (` + indexedScope + `, purge_at) WHERE purge_at < 0`,
+		AddDueIndex: `CREATE INDEX {table}_due ON {table} (` + indexedScopeSQL + `, purge_at) WHERE purge_at < 0`,
 		OwnerType:   "BLOB",
 	},
 }
 
 //go:embed schema
-var schema embed.FS
+var schemaFiles embed.FS

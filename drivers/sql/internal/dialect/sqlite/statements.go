@@ -10,7 +10,7 @@ import (
 var templates = [stmt.Total]string{
 	stmt.Read: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
 
-	stmt.Claim: claim, stmt.ClaimInside: claim,
+	stmt.Claim: insertClaimSQL, stmt.ClaimInside: insertClaimSQL,
 
 	stmt.ReadInside: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id`,
 	stmt.Take: `
@@ -21,7 +21,7 @@ UPDATE {table} SET format = :format, state = 1, guarantee = :guarantee, on_lapse
 	took_over = :took_over, fingerprint = :fingerprint, owner = :owner,
 	claimed_at = {now}, lease_end = {now} + :lease, ended_at = NULL,
 	retention = :retention, tombstone = :tombstone, purge_at = ` + row.PurgeAt(`{now} + :lease`) + `, outcome = :outcome
-WHERE ` + unchanged + `
+WHERE ` + recordUnchangedSQL + `
 RETURNING claimed_at`,
 
 	// To avoid an index update, purge_at is left unchanged if that delays the purge by at most an eighth of :keep.
@@ -48,7 +48,7 @@ RETURNING lease_end - {now}`,
 UPDATE {table} SET state = :to, format = :format, token = :token, outcome = :outcome, lease_end = NULL, ended_at = coalesce(:ended, {now}),
 	retention = :retention, tombstone = :tombstone, purge_at = ` + row.PurgeAt(`coalesce(:ended, {now})`) + `,
 	attempt = attempt - :uncounted, fence = fence + :raise
-WHERE ` + unchanged + `
+WHERE ` + recordUnchangedSQL + `
 RETURNING ended_at`,
 
 	stmt.Purge: `DELETE FROM {table} WHERE rowid IN (SELECT rowid FROM {table} WHERE ` + row.IsPurgeable + ` ORDER BY purge_at LIMIT :limit)`,
@@ -68,8 +68,8 @@ SELECT scope, id, {head} FROM {table} WHERE rowid IN (
 	SELECT place FROM (SELECT rowid AS place FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT 1 OFFSET :limit - 1))
 ORDER BY +scope, +id`, // the plus keeps SQLite from reading the whole primary key for its order
 
-	stmt.Count: dialect.CountToResume + ` AND ` + indexedScope + ` = :scope`,
-	stmt.Unfinished: `SELECT ` + row.DueAt + `, scope, id, {record} FROM {table} WHERE ` + row.IsDueFrom + ` AND ` + indexedScope + ` = :scope
+	stmt.Count: dialect.CountToResume + ` AND ` + indexedScopeSQL + ` = :scope`,
+	stmt.Unfinished: `SELECT ` + row.DueAt + `, scope, id, {record} FROM {table} WHERE ` + row.IsDueFrom + ` AND ` + indexedScopeSQL + ` = :scope
 ORDER BY ` + row.LongestUnfinishedFirst + ` LIMIT :limit`,
 
 	stmt.HasDueIndex: `SELECT count(*) FROM sqlite_master WHERE type = 'index' AND name = '{table}_due'`,
@@ -83,18 +83,18 @@ RETURNING claimed_at`,
 const (
 	// The clock has a precision of milliseconds, and shows the same time during a whole statement. SQLite reads it after
 	// the statement has got its locks (https://www.sqlite.org/lang_datefunc.html).
-	now = `(CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)`
+	nowSQL = `(CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)`
 
-	// unchanged is true if the record has not changed since it was read.
-	unchanged = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base
+	// recordUnchangedSQL is true if the record has not changed since it was read.
+	recordUnchangedSQL = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base
 	AND {now} > :from AND {now} <= :until`
 
-	// indexedScope is the scope as the index of unfinished keys has it. In a table without that index, the cast keeps SQLite
+	// indexedScopeSQL is the scope as the index of unfinished keys has it. In a table without that index, the cast keeps SQLite
 	// from using the primary key, with which it would read all finished records of the scope.
-	indexedScope = `CAST(scope AS BLOB)`
+	indexedScopeSQL = `CAST(scope AS BLOB)`
 )
 
-var claim = `
+var insertClaimSQL = `
 INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
 	fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome)
 VALUES (:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {now}, {now}, 1, 0,

@@ -39,7 +39,7 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 		return nil
 	case journal == "off" && v.Guarantees.Has(driver.ExactlyOnce):
 		return dialect.Unfit("With journal_mode=off, SQLite cannot roll back a transaction, and ExactlyOnce needs that. %s", advice)
-	case durable(journal, synchronous):
+	case isDurable(journal, synchronous):
 	case atMostOnce:
 		if err := v.Refusef("With journal_mode=%s and synchronous=%d, a power failure may undo acknowledged claims. "+
 			"Then AtMostOnce functions run again. %s", journal, synchronous, advice); err != nil {
@@ -58,10 +58,10 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	return nil
 }
 
-// durable reports whether an acknowledged commit survives a power failure. With journal_mode=delete, that needs
+// isDurable reports whether an acknowledged commit survives a power failure. With journal_mode=delete, that needs
 // synchronous=EXTRA. With FULL, SQLite deletes the journal without a sync of the directory. If the journal is back
 // after the power failure, SQLite rolls the commit back.
-func durable(journal string, synchronous int) bool {
+func isDurable(journal string, synchronous int) bool {
 	switch journal {
 	case "wal", "truncate", "persist":
 		return synchronous >= 2
@@ -71,8 +71,8 @@ func durable(journal string, synchronous int) bool {
 	return false
 }
 
-// checkConn checks that the connection may write, and that a [guard] can protect it.
-func checkConn(ctx context.Context, v *dialect.Verification) error {
+// checkWritableAndGuardable checks that the connection may write, and that a [commitGuard] can protect it.
+func checkWritableAndGuardable(ctx context.Context, v *dialect.Verification) error {
 	var queryOnly bool
 	if err := v.Conn.QueryRowContext(ctx, "PRAGMA query_only").Scan(&queryOnly); err != nil {
 		return err
@@ -81,7 +81,7 @@ func checkConn(ctx context.Context, v *dialect.Verification) error {
 		v.Warnf("With query_only, calls with new keys fail. Remove it from the DSN.")
 	}
 	return v.Conn.Raw(func(conn any) error {
-		if _, ok := commitHookOf(conn); !ok && v.Guarantees.Has(driver.ExactlyOnce) {
+		if _, ok := findRegisterCommitHook(conn); !ok && v.Guarantees.Has(driver.ExactlyOnce) {
 			v.Warnf("The connection (%T) gives no access to SQLite's commit hook. So each ExactlyOnce call creates triggers on all tables, which is slow, "+
 				"needs SQLite 3.37, and does not keep a write to a virtual table from being committed after a rollback. "+
 				"Use modernc.org/sqlite or mattn/go-sqlite3, and give a wrapper the method "+
