@@ -106,8 +106,8 @@ func (s executor) decideByReading(ctx context.Context, p *driver.ClaimParams, a 
 	if err != nil || seen == nil {
 		return nil, res, err
 	}
-	v, err := row.Judge(seen, p)
-	return seen, v.Answer, err
+	v, err := row.EvaluateClaim(seen, p)
+	return seen, v.Result, err
 }
 
 // claim claims the key. seen is the record that the caller has read, or nil if the caller found none or did not look.
@@ -160,8 +160,8 @@ func (s executor) insertClaim(ctx context.Context, p *driver.ClaimParams, a *row
 
 // recordDecidesClaim reports whether the record alone determines the result of the claim.
 func recordDecidesClaim(r *row.Record, p *driver.ClaimParams) bool {
-	v, err := row.Judge(r, p)
-	return err != nil || v.Answer.Decision != 0
+	v, err := row.EvaluateClaim(r, p)
+	return err != nil || v.Result.Decision != 0
 }
 
 // resultForLockedKey returns the result of a claim of a key that another transaction has locked. That transaction may be a
@@ -190,17 +190,17 @@ func (s executor) reread(ctx context.Context, a *row.Args) (n int64, r *row.Reco
 func (s executor) claimExisting(
 	ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record,
 ) (changed *row.Record, res driver.ClaimResult, err error) {
-	v, err := row.Judge(seen, p)
-	if err != nil || v.Answer.Decision != 0 {
-		return nil, v.Answer, err
+	v, err := row.EvaluateClaim(seen, p)
+	if err != nil || v.Result.Decision != 0 {
+		return nil, v.Result, err
 	}
-	if v.OtherRequest {
+	if v.OtherFingerprint {
 		steps, err := s.finishedSteps(ctx, p.Key, seen.Generation)
 		if err != nil {
 			return nil, res, err
 		}
 		if len(steps) > 0 {
-			res, err = row.JudgeWithSteps(seen, p)
+			res, err = row.EvaluateClaimWithSteps(seen, p)
 			return nil, res, err
 		}
 	}

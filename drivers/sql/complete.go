@@ -137,7 +137,7 @@ func (s executor) prepareCompletion(ctx context.Context, p *driver.CompleteParam
 		if err := s.addStepLink(ctx, p); err != nil {
 			return err
 		}
-		a.SetLife(s.dialect.Unit, driver.RetainForever, 0)
+		a.SetRetention(s.dialect.Unit, driver.RetainForever, 0)
 	}
 	a[param.Writes] = 1 + s.scheduledJobs
 	return s.addEraseTask(ctx, p.Key, string(p.Token[:]), p.Retention, p.Tombstone)

@@ -35,7 +35,7 @@ func (s executor) addEraseTask(ctx context.Context, k driver.Key, unique string,
 	a := row.OwnerArgs(driver.Key{Scope: stepLinkScope, ID: "~" + shortHash(identity.JoinParts(unique, k.Scope, k.ID))}, row.NoOwner)
 	a[param.Format] = int64(1)
 	a[param.Outcome] = []byte(identity.JoinParts(k.Scope, k.ID))
-	a.RemindAfter(s.dialect.Micros(retention))
+	a.SetEraseTaskDueAfter(s.dialect.Micros(retention))
 	_, err := s.exec(ctx, stmt.Link, a)
 	return err
 }
@@ -79,7 +79,7 @@ func (s executor) eraseDue(ctx context.Context, due []eraseTask) (int, error) {
 		if r != nil && r.HasExpiredOutcome() {
 			expired = append(expired, m.recordKey)
 		} else if after, again := m.nextCheck(r); again {
-			if err := s.execForKeys(ctx, `UPDATE {table} SET `+row.RemindAgainAfter(after), []driver.Key{m.rowKey}); err != nil {
+			if err := s.execForKeys(ctx, `UPDATE {table} SET `+row.PostponeEraseTask(after), []driver.Key{m.rowKey}); err != nil {
 				return 0, err
 			}
 			continue
@@ -100,7 +100,7 @@ func (m eraseTask) nextCheck(r *row.Record) (after int64, again bool) {
 	case r == nil || r.Garbled:
 		return 0, false
 	case r.State == driver.StateCompleted && r.Retention.Valid:
-		return r.Base() + r.Retention.Int64 - r.Now + 1, true
+		return r.RetentionStart() + r.Retention.Int64 - r.Now + 1, true
 	}
 	return eraseRecheckDelay.Microseconds(), r.State == driver.StateClaimed || m.ageMicros < row.FenceMemory
 }

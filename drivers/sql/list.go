@@ -76,7 +76,7 @@ func recordIfRequested(p *driver.ListParams, k driver.Key, r *row.Record) (rec d
 		return driver.Record{}, false
 	}
 
-	rec, found = r.Show(k)
+	rec, found = r.ToDriverRecord(k)
 	if r.Check() != nil {
 		rec = driver.Record{Key: k, Fence: r.Fence, Format: int(r.Format)}
 		found = true

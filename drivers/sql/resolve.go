@@ -117,12 +117,12 @@ func (s executor) discard(ctx context.Context, k driver.Key, r *row.Record) (dri
 func (s *Store) resolveArgs(p *driver.ResolveParams, r *row.Record, next *rules.Record) *row.Args {
 	a := row.RewriteArgs(p.Key, r, next)
 	if p.Action == driver.ResolveRetain {
-		a[param.Ended] = r.Base()
+		a[param.Ended] = r.RetentionStart()
 	} else {
 		a[param.Format] = int64(p.Format)
 	}
 
-	_, from, until := r.Period()
+	_, from, until := r.StateAndPeriod()
 	if p.Action == driver.ResolveForget {
 		until = row.Forever
 	}

@@ -86,8 +86,8 @@ func (s executor) locateTableAndRead(ctx context.Context, p *driver.ClaimParams,
 		case seen == nil:
 			return s, driver.ClaimResult{}, nil
 		default:
-			v, err := row.Judge(seen, p)
-			return s, v.Answer, err
+			v, err := row.EvaluateClaim(seen, p)
+			return s, v.Result, err
 		}
 	}
 	_, res, err := s.decideByReading(ctx, p, a)

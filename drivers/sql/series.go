@@ -77,8 +77,8 @@ func (s executor) readStoredOutcome(ctx context.Context, streak *replayStreak, p
 	seen := &row.Record{Unit: s.dialect.Unit}
 	found, err := s.queryRow(ctx, stmt.Replay, row.KeyArgs(p.Key), seen.Columns()...)
 	if found {
-		if v, err := row.Judge(seen, p); err == nil && v.Answer.Decision == driver.DecisionCompleted {
-			return v.Answer, nil
+		if v, err := row.EvaluateClaim(seen, p); err == nil && v.Result.Decision == driver.DecisionCompleted {
+			return v.Result, nil
 		}
 	}
 

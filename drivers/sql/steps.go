@@ -114,7 +114,7 @@ func (s executor) finishedSteps(ctx context.Context, k driver.Key, generation in
 		}
 		for _, l := range some {
 			if r := records[l.stepKey]; r != nil && r.State == driver.StateCompleted {
-				steps = append(steps, driver.Step{Name: l.Name, CompletedAt: row.Time(r.Base())})
+				steps = append(steps, driver.Step{Name: l.Name, CompletedAt: row.Time(r.RetentionStart())})
 			}
 		}
 	}

@@ -27,14 +27,14 @@ var portable = [stmt.Total]string{
 	stmt.Touch:         `UPDATE {table} SET attempt = attempt + :raise WHERE scope = :scope AND id = :id AND token = :token`,
 	stmt.DueAt:         `SELECT ` + row.DueAt + ` FROM {table} WHERE scope = :scope AND id = :id AND ` + row.IsToResume,
 	stmt.Links:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + AllRows,
-	stmt.LinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsToReview + ` ORDER BY purge_at LIMIT :limit`,
-	stmt.Reminders:     `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsToRemind + ` ORDER BY purge_at LIMIT :limit`,
+	stmt.LinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsDueLink + ` ORDER BY purge_at LIMIT :limit`,
+	stmt.Reminders:     `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsDueEraseTask + ` ORDER BY purge_at LIMIT :limit`,
 
 	stmt.EarliestDue: `
 SELECT {started},
 	(SELECT purge_at FROM {table} WHERE ` + row.IsPurgeable + ` ORDER BY purge_at LIMIT 1),
-	(SELECT ` + row.ReviewAt + ` FROM {table} WHERE ` + row.IsToReview + ` ORDER BY purge_at LIMIT 1),
-	(SELECT ` + row.RemindAt + ` FROM {table} WHERE ` + row.IsToRemind + ` ORDER BY purge_at LIMIT 1)`,
+	(SELECT ` + row.LinkDueAt + ` FROM {table} WHERE ` + row.IsDueLink + ` ORDER BY purge_at LIMIT 1),
+	(SELECT ` + row.EraseTaskDueAt + ` FROM {table} WHERE ` + row.IsDueEraseTask + ` ORDER BY purge_at LIMIT 1)`,
 }
 
 // AllRows ends a query whose missing rows would mean something. It overrides MySQL's sql_select_limit.

@@ -17,14 +17,14 @@ func ClaimArgs(p *driver.ClaimParams, unit time.Duration) *Args {
 	a[param.Format], a[param.Guarantee], a[param.OnLapse] = int64(p.Format), int64(p.Guarantee), int64(p.OnLapse)
 	a[param.Fingerprint], a[param.Owner] = Blob(p.Fingerprint), Blob([]byte(p.Owner))
 	a[param.Lease] = Micros(p.Lease, unit)
-	a.SetLife(unit, p.Retention, p.Tombstone)
+	a.SetRetention(unit, p.Retention, p.Tombstone)
 	if p.OnLapse == driver.TakeOver {
 		// A lease that may be taken over leaves no outcome, so its retention is 0. purge_at already allows for the
 		// retention of the future outcome, so that Complete need not update the index on purge_at.
 		a[param.Retention] = int64(0)
 		a[param.Tombstone] = int64(0)
 		if p.Retention == driver.RetainForever || p.Tombstone == driver.RetainForever {
-			a.purgeAfter(unit, 0, 0)
+			a.setPurgeTime(unit, 0, 0)
 		}
 	}
 	a.SetMarks(MarksOf(&rules.Record{StepsKept: p.KeepSteps}))
@@ -36,7 +36,7 @@ func ClaimArgs(p *driver.ClaimParams, unit time.Duration) *Args {
 func CompleteArgs(p *driver.CompleteParams, unit time.Duration) *Args {
 	a := OwnerArgs(p.Key, p.Token)
 	a[param.To], a[param.Format], a[param.Outcome] = int64(p.To), int64(p.Format), Blob(p.Outcome)
-	a.SetLife(unit, p.Retention, p.Tombstone)
+	a.SetRetention(unit, p.Retention, p.Tombstone)
 	return a
 }
 
@@ -56,7 +56,7 @@ func RewriteArgs(k driver.Key, r *Record, next *rules.Record) *Args {
 	c := ClockAt(r.Now, r.Unit)
 	a[param.To] = int64(next.State)
 	a[param.Outcome] = Blob(next.Payload)
-	a.SetLife(r.Unit, c.Duration(next.Retention), c.Duration(next.Tombstone))
+	a.SetRetention(r.Unit, c.Duration(next.Retention), c.Duration(next.Tombstone))
 	if next.State != driver.StateCompleted {
 		a.SetMarks(MarksOf(next))
 	}
@@ -70,22 +70,22 @@ func RewriteArgs(k driver.Key, r *Record, next *rules.Record) *Args {
 func (a *Args) IfUnchanged(r *Record, from, until int64) {
 	a[param.Fence] = r.Fence
 	a[param.State] = int64(r.State)
-	a[param.Base] = r.Base()
+	a[param.Base] = r.RetentionStart()
 	a[param.From] = from
 	a[param.Until] = until
 }
 
-// SetLife sets the retention and the tombstone, after which the row may be purged.
-func (a *Args) SetLife(unit, retention, tombstone time.Duration) {
+// SetRetention sets the retention and the tombstone, after which the row may be purged.
+func (a *Args) SetRetention(unit, retention, tombstone time.Duration) {
 	a[param.Retention] = microsOrNull(retention, unit)
 	a[param.Tombstone] = microsOrNull(tombstone, unit)
-	a.purgeAfter(unit, retention, tombstone)
+	a.setPurgeTime(unit, retention, tombstone)
 }
 
 // SetReleased releases a key that has no input.
 func (a *Args) SetReleased(unit, keep time.Duration) {
 	a[param.To] = int64(driver.StateReleased)
-	a.SetLife(unit, max(keep, driver.FenceMemory), 0)
+	a.SetRetention(unit, max(keep, driver.FenceMemory), 0)
 }
 
 // SetUnfinished makes the key unfinished when its lease ends, or immediately if the statement sets no lease. If there

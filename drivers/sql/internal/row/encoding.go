@@ -15,7 +15,7 @@ import (
 // so an encoding never changes.
 //
 //	purge_at   From 0: when the row may be deleted. Below 0: when the key becomes unfinished, negated. From
-//	           reviewBase: when a link is reviewed (see ../../steps.go), plus reviewBase. From reminderBase:
+//	           stepLinkTimeBase: when a link is reviewed (see ../../steps.go), plus stepLinkTimeBase. From eraseTaskTimeBase:
 //	           the same for a reminder (see ../../erase.go). One index finds all four.
 //	outcome    Until the record is completed, the input of a function that can be resumed. After it has been erased, only
 //	           its first byte, because earlier versions refuse a completed record without an outcome.
@@ -24,42 +24,42 @@ import (
 //	token      Zero: Resolve has written the record.
 
 const (
-	reviewBase     = `4000000000000000000`
-	reminderBase   = `5000000000000000000`
-	reminderOffset = 1e18 // from reviewBase to reminderBase
+	stepLinkTimeBase    = `4000000000000000000`
+	eraseTaskTimeBase   = `5000000000000000000`
+	eraseTaskTimeOffset = 1e18 // from stepLinkTimeBase to eraseTaskTimeBase
 )
 
 // Conditions and assignments for statements.
 const (
-	IsPurgeable  = `purge_at BETWEEN :purge_from AND {started}`
-	IsUnfinished = `purge_at BETWEEN -{started} AND -1`
-	IsToResume   = `purge_at < 0`
-	IsDueFrom    = IsToResume + ` AND purge_at BETWEEN -{started} AND :until` // the first half lets the server use a partial index
-	IsToReview   = `purge_at BETWEEN ` + reviewBase + ` + :review_from AND ` + reviewBase + ` + {started}`
-	IsToRemind   = `purge_at BETWEEN ` + reminderBase + ` + :remind_from AND ` + reminderBase + ` + {started}`
-	HasNoInput   = `outcome IS NULL`
+	IsPurgeable    = `purge_at BETWEEN :purge_from AND {started}`
+	IsUnfinished   = `purge_at BETWEEN -{started} AND -1`
+	IsToResume     = `purge_at < 0`
+	IsDueFrom      = IsToResume + ` AND purge_at BETWEEN -{started} AND :until` // the first half lets the server use a partial index
+	IsDueLink      = `purge_at BETWEEN ` + stepLinkTimeBase + ` + :review_from AND ` + stepLinkTimeBase + ` + {started}`
+	IsDueEraseTask = `purge_at BETWEEN ` + eraseTaskTimeBase + ` + :remind_from AND ` + eraseTaskTimeBase + ` + {started}`
+	HasNoInput     = `outcome IS NULL`
 
 	DueAt                  = `-purge_at`
-	ReviewAt               = `purge_at - ` + reviewBase
-	RemindAt               = `purge_at - ` + reminderBase
+	LinkDueAt              = `purge_at - ` + stepLinkTimeBase
+	EraseTaskDueAt         = `purge_at - ` + eraseTaskTimeBase
 	LongestUnfinishedFirst = `purge_at DESC`
 
-	ReviewAfterKeep = reviewBase + ` + {started} + :keep`
-	ReviewTomorrow  = `purge_at = ` + reviewBase + ` + {started} + 86400000000`
+	ReviewAfterKeep = stepLinkTimeBase + ` + {started} + :keep`
+	ReviewTomorrow  = `purge_at = ` + stepLinkTimeBase + ` + {started} + 86400000000`
 	KeepOnlyMarks   = `tombstone = CASE WHEN tombstone < 0 THEN tombstone ELSE 0 END`
 
 	EraseExpiredOutcome = `outcome = CASE WHEN state = 2 AND ended_at + retention < {started} THEN substr(outcome, 1, 1) ELSE outcome END`
 )
 
-// RemindAfter makes the row that stmt.Link inserts a reminder, which is due after the given µs.
-func (a *Args) RemindAfter(us int64) { a[param.Keep] = reminderOffset + us }
+// SetEraseTaskDueAfter makes the row that stmt.Link inserts a reminder, which is due after the given µs.
+func (a *Args) SetEraseTaskDueAfter(us int64) { a[param.Keep] = eraseTaskTimeOffset + us }
 
-// RemindAgainAfter returns the assignment that postpones a reminder by the given µs.
-func RemindAgainAfter(us int64) string {
-	return `purge_at = ` + reminderBase + ` + {started} + ` + strconv.FormatInt(us, 10)
+// PostponeEraseTask returns the assignment that postpones a reminder by the given µs.
+func PostponeEraseTask(us int64) string {
+	return `purge_at = ` + eraseTaskTimeBase + ` + {started} + ` + strconv.FormatInt(us, 10)
 }
 
-// PurgeAt returns the SQL for the purge_at that [Args.SetLife] or [Args.ResumeAfter] has asked for. end is the SQL
+// PurgeAt returns the SQL for the purge_at that [Args.SetRetention] or [Args.ResumeAfter] has asked for. end is the SQL
 // for the time from which they count.
 func PurgeAt(end string) string { return `:sign * (` + end + ` + :keep)` }
 
@@ -70,9 +70,9 @@ func RenewedPurgeAt(leaseEnd, greatest string) string {
 	return `CASE WHEN purge_at < 0 THEN -` + leaseEnd + ` ELSE purge_at + ` + greatest + `(0, ` + needed + ` - purge_at) END`
 }
 
-// purgeAfter lets a purge delete the row when the retention and the tombstone are over, but not before
+// setPurgeTime lets a purge delete the row when the retention and the tombstone are over, but not before
 // [driver.FenceMemory] has passed. The time counts from the end of the lease, or from now if there is no lease.
-func (a *Args) purgeAfter(unit, retention, tombstone time.Duration) {
+func (a *Args) setPurgeTime(unit, retention, tombstone time.Duration) {
 	a[param.Sign] = int64(1)
 	a[param.Keep] = nil
 	if retention != driver.RetainForever && tombstone != driver.RetainForever {
@@ -80,7 +80,7 @@ func (a *Args) purgeAfter(unit, retention, tombstone time.Duration) {
 	}
 }
 
-// ResumeAfter makes the key unfinished after the given µs, which count as in purgeAfter. No purge deletes the row.
+// ResumeAfter makes the key unfinished after the given µs, which count as in setPurgeTime. No purge deletes the row.
 func (a *Args) ResumeAfter(us int64) {
 	a[param.Sign] = int64(-1)
 	a[param.Keep] = us
@@ -95,7 +95,7 @@ func (a *Args) setInput(input []byte) { a[param.Outcome] = Blob(input) }
 // setForgotten makes the record expire at once.
 func (a *Args) setForgotten(unit time.Duration) {
 	a[param.To] = int64(driver.StateReleased)
-	a.SetLife(unit, 0, 0)
+	a.SetRetention(unit, 0, 0)
 	a[param.Retention] = int64(-1)
 }
 
@@ -137,7 +137,7 @@ func (a *Args) SetMarks(m Marks) {
 // NoOwner is the token of a record that Resolve has written. No claim has it.
 var NoOwner driver.Token
 
-// resolved reports whether the key was resolved as not run, and no run has begun since.
-func (r *Record) resolved() bool {
+// isResolvedAsNotRun reports whether the key was resolved as not run, and no run has begun since.
+func (r *Record) isResolvedAsNotRun() bool {
 	return r.marks&markResolved != 0 || r.State == driver.StateReleased && bytes.Equal(r.Token, NoOwner[:])
 }

@@ -75,14 +75,14 @@ func TestJudge(t *testing.T) {
 		"released, expired":                   {base(driver.StateReleased, ended(now-2*unit, unit, 0)), b, 0, take, true, false, b},
 	} {
 		p := &driver.ClaimParams{Token: mine, Fingerprint: c.fingerprint, Over: c.over, Format: 1}
-		v, err := Judge(c.r, p)
-		if err != nil || v.Answer.Decision != c.want {
-			t.Errorf("%s: the decision is %v, %v; want %v", what, v.Answer.Decision, err, c.want)
+		v, err := EvaluateClaim(c.r, p)
+		if err != nil || v.Result.Decision != c.want {
+			t.Errorf("%s: the decision is %v, %v; want %v", what, v.Result.Decision, err, c.want)
 			continue
 		}
 		if c.want != take {
-			if live := v.Answer.LeaseLeft > 0 || v.Answer.LifeLeft > 0; !live && c.want != driver.DecisionInFlight {
-				t.Errorf("%s: the answer says that nothing is left of the state: %+v", what, v.Answer)
+			if live := v.Result.LeaseLeft > 0 || v.Result.LifeLeft > 0; !live && c.want != driver.DecisionInFlight {
+				t.Errorf("%s: the answer says that nothing is left of the state: %+v", what, v.Result)
 			}
 			continue
 		}
@@ -102,7 +102,7 @@ func TestJudge(t *testing.T) {
 			}
 			other := *c.r
 			other.Now = at
-			if w, err := Judge(&other, p); err == nil && w.Answer.Decision == take && (w.State == rules.Free) == fresh {
+			if w, err := EvaluateClaim(&other, p); err == nil && w.Result.Decision == take && (w.State == rules.Free) == fresh {
 				t.Errorf("%s: judge returns the same verdict at %d, but the verdict is not valid then", what, at-now)
 			}
 		}
@@ -118,11 +118,11 @@ func TestJudgeRecognisesTheTokenOfAClaim(t *testing.T) {
 		LeaseEnd: us(1), Now: 100, Unit: time.Millisecond,
 	}
 	p := &driver.ClaimParams{Token: mine, Format: 1}
-	if v, err := Judge(&r, p); err != nil || v.Answer.Decision != driver.DecisionClaimed || !v.Answer.Own {
-		t.Errorf("a repeated claim whose lease has expired got %+v, %v", v.Answer, err)
+	if v, err := EvaluateClaim(&r, p); err != nil || v.Result.Decision != driver.DecisionClaimed || !v.Result.Own {
+		t.Errorf("a repeated claim whose lease has expired got %+v, %v", v.Result, err)
 	}
 	r.State, r.LeaseEnd, r.EndedAt = driver.StateReleased, sql.NullInt64{}, us(1)
-	if _, err := Judge(&r, p); !errors.Is(err, driver.ErrLost) {
+	if _, err := EvaluateClaim(&r, p); !errors.Is(err, driver.ErrLost) {
 		t.Errorf("a repeated claim after its release got %v, want ErrLost", err)
 	}
 }

@@ -12,11 +12,11 @@ import (
 
 // Columns returns the destinations for scanning the columns of {record}.
 func (r *Record) Columns() []any {
-	return []any{numbers{r}, &r.Token, &r.Fingerprint, &r.Owner, &r.Outcome}
+	return []any{numbersScanner{r}, &r.Token, &r.Fingerprint, &r.Owner, &r.Outcome}
 }
 
 // Numbers returns the destination for scanning {numbers}.
-func (r *Record) Numbers() sql.Scanner { return numbers{r} }
+func (r *Record) Numbers() sql.Scanner { return numbersScanner{r} }
 
 // ScanKeyed returns a function that scans a key and its {record}, and passes them to f. unit is [Record.Unit].
 func ScanKeyed(unit time.Duration, f func(driver.Key, *Record)) func(scan func(...any) error) error {
@@ -31,13 +31,13 @@ func ScanKeyed(unit time.Duration, f func(driver.Key, *Record)) func(scan func(.
 	}
 }
 
-// numbers scans all numbers of a record from one column of text. With a column for each number, most of the time of a
+// numbersScanner scans all numbers of a record from one column of text. With a column for each number, most of the time of a
 // read would be spent on handling those columns.
-type numbers struct{ *Record }
+type numbersScanner struct{ *Record }
 
 // Scan implements [sql.Scanner]. It returns no error if a number cannot be read, because the format of the record has
 // to be checked first. It sets garbled instead.
-func (n numbers) Scan(src any) error {
+func (n numbersScanner) Scan(src any) error {
 	var text string
 	switch src := src.(type) {
 	case string:
@@ -46,49 +46,49 @@ func (n numbers) Scan(src any) error {
 		text = string(src)
 	}
 	r := n.Record
-	f := fields{rest: text}
-	r.Format = f.number()
-	r.State = driver.State(f.small())
-	r.Guarantee = driver.Guarantee(f.small())
-	r.OnLapse = driver.OnLapse(f.small())
-	r.Fence, r.Generation, r.Attempt = f.number(), f.number(), int(f.number())
-	r.TookOver = f.number() != 0
-	r.ClaimedAt = f.number()
-	r.LeaseEnd, r.EndedAt = f.nullable(), f.nullable()
-	r.Retention = f.nullable()
-	r.Tombstone, r.marks = splitMarks(f.nullable())
-	r.Now = f.number()
-	r.Garbled = f.bad || f.rest != ""
+	f := numberParser{rest: text}
+	r.Format = f.nextInt64()
+	r.State = driver.State(f.nextUint8())
+	r.Guarantee = driver.Guarantee(f.nextUint8())
+	r.OnLapse = driver.OnLapse(f.nextUint8())
+	r.Fence, r.Generation, r.Attempt = f.nextInt64(), f.nextInt64(), int(f.nextInt64())
+	r.TookOver = f.nextInt64() != 0
+	r.ClaimedAt = f.nextInt64()
+	r.LeaseEnd, r.EndedAt = f.nextNullInt64(), f.nextNullInt64()
+	r.Retention = f.nextNullInt64()
+	r.Tombstone, r.marks = splitMarks(f.nextNullInt64())
+	r.Now = f.nextInt64()
+	r.Garbled = f.invalid || f.rest != ""
 	return nil
 }
 
-// fields parses a list of space-separated numbers. An empty field means NULL.
-type fields struct {
-	rest string
-	bad  bool // a field was not a number
+// numberParser parses a list of space-separated numbers. An empty field means NULL.
+type numberParser struct {
+	rest    string
+	invalid bool // a field was not a number
 }
 
-func (f *fields) nullable() sql.NullInt64 {
+func (f *numberParser) nextNullInt64() sql.NullInt64 {
 	var field string
 	field, f.rest, _ = strings.Cut(f.rest, " ")
 	if field == "" {
 		return sql.NullInt64{}
 	}
 	n, err := strconv.ParseInt(field, 10, 64)
-	f.bad = f.bad || err != nil
+	f.invalid = f.invalid || err != nil
 	return sql.NullInt64{Int64: n, Valid: true}
 }
 
-func (f *fields) number() int64 {
-	n := f.nullable()
-	f.bad = f.bad || !n.Valid
+func (f *numberParser) nextInt64() int64 {
+	n := f.nextNullInt64()
+	f.invalid = f.invalid || !n.Valid
 	return n.Int64
 }
 
-// small returns the next field as a uint8, or 0 if it does not fit. It is used for fields that are never 0 in a valid
+// nextUint8 returns the next field as a uint8, or 0 if it does not fit. It is used for fields that are never 0 in a valid
 // record.
-func (f *fields) small() uint8 {
-	if n := f.nullable().Int64; n > 0 && n <= math.MaxUint8 {
+func (f *numberParser) nextUint8() uint8 {
+	if n := f.nextNullInt64().Int64; n > 0 && n <= math.MaxUint8 {
 		return uint8(n)
 	}
 	return 0

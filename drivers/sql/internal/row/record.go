@@ -73,9 +73,9 @@ func (r *Record) Check() error {
 	return fmt.Errorf("%w: it is %s", driver.ErrCorrupt, bad)
 }
 
-// Base returns the time at which the retention begins: the end of the lease, or the time at which the record was
+// RetentionStart returns the time at which the retention begins: the end of the lease, or the time at which the record was
 // completed or released.
-func (r *Record) Base() int64 {
+func (r *Record) RetentionStart() int64 {
 	if r.State == driver.StateClaimed {
 		return r.LeaseEnd.Int64
 	}
@@ -93,24 +93,24 @@ func (r *Record) Decoded() (rules.Record, rules.Clock) {
 		Fingerprint: r.Fingerprint,
 		Payload:     r.Outcome,
 		ClaimedAt:   rules.Time(r.ClaimedAt),
-		End:         rules.Time(r.Base()),
-		Retention:   span(r.Retention),
+		End:         rules.Time(r.RetentionStart()),
+		Retention:   toSpan(r.Retention),
 		State:       r.State,
 		Guarantee:   r.Guarantee,
 		OnLapse:     r.OnLapse,
 		TookOver:    r.TookOver,
 		StepsKept:   r.marks&markStepsKept != 0,
-		Resolved:    r.resolved(),
+		Resolved:    r.isResolvedAsNotRun(),
 	}
 	copy(d.Token[:], r.Token)
 	if r.State != driver.StateReleased { // a released record has neither, whatever its columns say
 		d.Owner = string(r.Owner)
-		d.Tombstone = span(r.Tombstone)
+		d.Tombstone = toSpan(r.Tombstone)
 	}
 	return d, ClockAt(r.Now, r.Unit)
 }
 
-func span(column sql.NullInt64) rules.Span {
+func toSpan(column sql.NullInt64) rules.Span {
 	if !column.Valid {
 		return rules.Forever
 	}
@@ -143,8 +143,8 @@ func Duration(us int64) time.Duration {
 	return time.Duration(us) * time.Microsecond
 }
 
-// Show converts r to a [driver.Record]. found is false if both the retention and the tombstone have expired.
-func (r *Record) Show(k driver.Key) (rec driver.Record, found bool) {
+// ToDriverRecord converts r to a [driver.Record]. found is false if both the retention and the tombstone have expired.
+func (r *Record) ToDriverRecord(k driver.Key) (rec driver.Record, found bool) {
 	seen, c := r.Decoded()
 	return seen.Show(k, c)
 }
