@@ -209,7 +209,7 @@ func (s executor) claimExisting(
 	next := rules.Grant(before, v.State, p, c).Record
 	b := *a
 	b.IfUnchanged(seen, v.From, v.Until)
-	b[param.Fresh] = row.Flag(v.State == rules.Free)
+	b[param.NewGeneration] = row.Flag(v.State == rules.Free)
 	b[param.TookOver] = row.Flag(next.TookOver)
 	b[param.Fingerprint] = row.Blob(next.Fingerprint)
 	b.SetMarks(row.MarksOf(&next))

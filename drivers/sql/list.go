@@ -34,9 +34,9 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 	}
 	in, a := s.executorFromContext(ctx), row.KeyArgs(after)
 	a[param.Limit] = int64(p.Limit)
-	a[param.Cut] = int64(math.MaxInt32 - 1)
+	a[param.MaxOutcome] = int64(math.MaxInt32 - 1)
 	if p.MaxOutcome > 0 {
-		a[param.Cut] = int64(min(p.MaxOutcome, math.MaxInt32-1))
+		a[param.MaxOutcome] = int64(min(p.MaxOutcome, math.MaxInt32-1))
 	}
 	err = s.retryRead(ctx, func() (err error) {
 		res, err = in.readPage(ctx, a, &p)

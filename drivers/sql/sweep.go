@@ -133,7 +133,7 @@ func (s *Store) sweepAndClose(ctx context.Context, to statementSender) {
 func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beforeSteps func()) (next sweepCursor, err error) {
 	var now int64
 	var record, link, reminder sql.NullInt64
-	a := &row.Args{param.PurgeFrom: from.records, param.ReviewFrom: from.stepLinks, param.RemindFrom: from.eraseTasks}
+	a := &row.Args{param.PurgeFrom: from.records, param.ReviewFrom: from.stepLinks, param.EraseFrom: from.eraseTasks}
 	if _, err := s.queryRow(ctx, stmt.EarliestDue, a, &now, &record, &link, &reminder); err != nil {
 		return sweepCursor{}, err
 	}

@@ -54,7 +54,7 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 func (s *Store) readOrTransact(ctx context.Context, p *driver.ClaimParams, local *localClaim, fn driver.TransactFunc) (driver.TransactResult, error) {
 	defer s.localClaims.remove(p.Key, local)
 	a := s.txClaimArgs(p)
-	a[param.Idle] = idleInTxTimeoutMillis
+	a[param.IdleTimeout] = idleInTxTimeoutMillis
 	if s.config.readFirst || s.dialect.SingleWriter {
 		_, res, err := executor{Store: s}.decideByReading(ctx, p, a)
 		if err != nil {
@@ -119,7 +119,7 @@ func (s *Store) beginAndClaim(ctx context.Context, p *driver.ClaimParams, a *row
 		return nil, driver.ClaimResult{}, explainNestedConnTimeout(waiting, err)
 	}
 	if on.conns.Remote() {
-		a[param.Mark] = o.conn.NewTxLockID()
+		a[param.TxLockID] = o.conn.NewTxLockID()
 	}
 	claim, err := o.executor().claim(ctx, p, a, nil)
 	o.updateReplayStreak(claim.Decision)

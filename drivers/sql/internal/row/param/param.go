@@ -22,12 +22,12 @@ const (
 	Keep // see row.PurgeAt, also for Sign
 	Sign
 	Outcome
-	To        // the new state
-	TookOver  // 1 or 0
-	Fresh     // 1: a new generation begins
-	Uncounted // 1: the claim does not count as an attempt
-	Raise     // 1: the fence rises
-	Ended     // the new ended_at; nil: now
+	To            // the new state
+	TookOver      // 1 or 0
+	NewGeneration // 1: a new generation begins
+	Uncounted     // 1: the claim does not count as an attempt
+	Raise         // 1: the fence rises
+	Ended         // the new ended_at; nil: now
 
 	// Fence, State and Base are what the record must still have for a change to take effect, while From < now <= Until.
 	Fence
@@ -36,59 +36,59 @@ const (
 	From
 	Until
 
-	Lock // see dialect.Dialect.LockOf; nil: the key is not locked
-	Idle // how long the transaction may be idle, in ms as a text; nil: the limit is not changed
-	Mark // see sqlconn.Conn.NewTxLockID; nil: the transaction belongs to the caller
+	Lock        // see dialect.Dialect.LockOf; nil: the key is not locked
+	IdleTimeout // how long the transaction may be idle, in ms as a text; nil: the limit is not changed
+	TxLockID    // see sqlconn.Conn.NewTxLockID; nil: the transaction belongs to the caller
 	Limit
-	Cut    // how many bytes of an outcome {head} returns
-	Before // the ID at which a range ends
-	Writes // how many statements of a transaction are the store's own writes
+	MaxOutcome // how many bytes of an outcome {head} returns
+	Before     // the ID at which a range ends
+	Writes     // how many statements of a transaction are the store's own writes
 
-	// PurgeFrom, ReviewFrom and RemindFrom leave out the records, links and reminders that were due before these times.
+	// PurgeFrom, ReviewFrom and EraseFrom leave out the records, links and reminders that were due before these times.
 	PurgeFrom
 	ReviewFrom
-	RemindFrom
+	EraseFrom
 
 	// Count is the number of parameters.
 	Count
 )
 
 var names = [Count]string{
-	Scope:       "scope",
-	ID:          "id",
-	Token:       "token",
-	Fingerprint: "fingerprint",
-	Owner:       "owner",
-	Format:      "format",
-	Guarantee:   "guarantee",
-	OnLapse:     "on_lapse",
-	Lease:       "lease",
-	Retention:   "retention",
-	Tombstone:   "tombstone",
-	Keep:        "keep",
-	Sign:        "sign",
-	Outcome:     "outcome",
-	To:          "to",
-	TookOver:    "took_over",
-	Fresh:       "fresh",
-	Uncounted:   "uncounted",
-	Raise:       "raise",
-	Ended:       "ended",
-	Fence:       "fence",
-	State:       "state",
-	Base:        "base",
-	From:        "from",
-	Until:       "until",
-	Lock:        "lock",
-	Idle:        "idle",
-	Mark:        "mark",
-	Limit:       "limit",
-	Cut:         "cut",
-	Before:      "before",
-	Writes:      "writes",
-	PurgeFrom:   "purge_from",
-	ReviewFrom:  "review_from",
-	RemindFrom:  "remind_from",
+	Scope:         "scope",
+	ID:            "id",
+	Token:         "token",
+	Fingerprint:   "fingerprint",
+	Owner:         "owner",
+	Format:        "format",
+	Guarantee:     "guarantee",
+	OnLapse:       "on_lapse",
+	Lease:         "lease",
+	Retention:     "retention",
+	Tombstone:     "tombstone",
+	Keep:          "keep",
+	Sign:          "sign",
+	Outcome:       "outcome",
+	To:            "to",
+	TookOver:      "took_over",
+	NewGeneration: "fresh",
+	Uncounted:     "uncounted",
+	Raise:         "raise",
+	Ended:         "ended",
+	Fence:         "fence",
+	State:         "state",
+	Base:          "base",
+	From:          "from",
+	Until:         "until",
+	Lock:          "lock",
+	IdleTimeout:   "idle",
+	TxLockID:      "mark",
+	Limit:         "limit",
+	MaxOutcome:    "cut",
+	Before:        "before",
+	Writes:        "writes",
+	PurgeFrom:     "purge_from",
+	ReviewFrom:    "review_from",
+	EraseFrom:     "remind_from",
 }
 
 // Name returns the name by which templates refer to p.
