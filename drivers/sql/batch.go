@@ -163,7 +163,7 @@ func (s *Store) runBatchInTx(ctx context.Context, take func() []*dialect.Member)
 	for _, m := range members {
 		id := m.Statement
 		if id == stmt.Claim {
-			id = stmt.ClaimInside
+			id = stmt.ClaimInTx
 		}
 		if m.At, _, err = in.writeRecord(ctx, id, m.Args); err != nil {
 			_ = tx.Rollback()

@@ -134,12 +134,12 @@ func (s executor) insertClaim(ctx context.Context, p *driver.ClaimParams, a *row
 	switch {
 	case s.tx != nil && s.dialect.AnswersInside:
 		site := cmp.Or(s.claimSite, new(claimSite))
-		now, existing, err = s.readStatusAndRecord(ctx, stmt.ClaimInside, a, &site.schema, &site.searchPath, &site.hasRowSecurity)
+		now, existing, err = s.readStatusAndRecord(ctx, stmt.ClaimInTx, a, &site.schema, &site.searchPath, &site.hasRowSecurity)
 		if existing != nil && !recordDecidesClaim(existing, p) {
 			existing = nil // taking over needs the lock, and only reread tells whether this transaction has it
 		}
 	case s.tx != nil:
-		now, _, err = s.writeRecord(ctx, stmt.ClaimInside, a)
+		now, _, err = s.writeRecord(ctx, stmt.ClaimInTx, a)
 	case s.dialect.Answers:
 		now, existing, err = s.readStatusAndRecord(ctx, stmt.Claim, a)
 	default:
@@ -178,7 +178,7 @@ func (s executor) resultForLockedKey(ctx context.Context, p *driver.ClaimParams,
 // stmt.LockedElsewhere if another transaction has locked the key.
 func (s executor) reread(ctx context.Context, a *row.Args) (n int64, r *row.Record, err error) {
 	if s.tx != nil {
-		return s.readStatusAndRecord(ctx, stmt.ReadInside, a)
+		return s.readStatusAndRecord(ctx, stmt.ReadInTx, a)
 	}
 	r, err = s.readRecord(ctx, a)
 	return stmt.RecordExists, r, err
@@ -214,7 +214,7 @@ func (s executor) claimExisting(
 	b[param.Fingerprint] = row.Blob(next.Fingerprint)
 	b.SetMarks(row.MarksOf(&next))
 	b.SetUnfinished(next.Input())
-	now, done, err := s.writeRecord(ctx, stmt.Take, &b)
+	now, done, err := s.writeRecord(ctx, stmt.ClaimExisting, &b)
 	switch {
 	case err != nil:
 		return nil, res, err

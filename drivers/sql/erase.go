@@ -36,7 +36,7 @@ func (s executor) addEraseTask(ctx context.Context, k driver.Key, unique string,
 	a[param.Format] = int64(1)
 	a[param.Outcome] = []byte(identity.JoinParts(k.Scope, k.ID))
 	a.SetEraseTaskDueAfter(s.dialect.Micros(retention))
-	_, err := s.exec(ctx, stmt.Link, a)
+	_, err := s.exec(ctx, stmt.InsertLink, a)
 	return err
 }
 
@@ -48,7 +48,7 @@ func needsOutcomeErasure(retention, tombstone time.Duration) bool {
 // runEraseTasks is the [dueRowHandler] for erase tasks. It counts the outcomes that it has erased.
 func (s executor) runEraseTasks(ctx context.Context, from int64, limit int) (found, erased int, err error) {
 	var due []eraseTask
-	err = s.forEachRecord(ctx, stmt.Reminders, &row.Args{param.EraseFrom: from, param.Limit: int64(limit)}, func(k driver.Key, r *row.Record) {
+	err = s.forEachRecord(ctx, stmt.DueEraseTasks, &row.Args{param.EraseFrom: from, param.Limit: int64(limit)}, func(k driver.Key, r *row.Record) {
 		m := eraseTask{rowKey: k, ageMicros: r.Now - r.ClaimedAt}
 		if parts, _ := identity.SplitParts(string(r.Outcome)); len(parts) == 2 {
 			m.recordKey = driver.Key{Scope: parts[0], ID: parts[1]}

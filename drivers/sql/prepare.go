@@ -28,7 +28,7 @@ func (s *Store) prepare(ctx context.Context, p *pool, id stmt.ID) (*sql.Stmt, er
 // txStatementsPrepared reports whether the statements of a transaction are prepared on p, or need no preparation.
 func (s *Store) txStatementsPrepared(p *pool) bool {
 	home, _ := executor{Store: s, targetPool: p}.forSchemaStore()
-	return s.config.unprepared || s.config.isPgx || p.prepared[stmt.Take].Load() != nil && home.targetPool.prepared[stmt.Complete].Load() != nil
+	return s.config.unprepared || s.config.isPgx || p.prepared[stmt.ClaimExisting].Load() != nil && home.targetPool.prepared[stmt.Complete].Load() != nil
 }
 
 // prepareTxStatements prepares the statements of a transaction before it begins.
@@ -43,7 +43,7 @@ func (s *Store) prepareTxStatements(ctx context.Context, p *pool) error {
 	defer c.Release()
 
 	home, _ := executor{Store: s, targetPool: p}.forSchemaStore()
-	for _, id := range [...]stmt.ID{stmt.ClaimInside, stmt.ReadInside, stmt.Take, stmt.Complete} {
+	for _, id := range [...]stmt.ID{stmt.ClaimInTx, stmt.ReadInTx, stmt.ClaimExisting, stmt.Complete} {
 		in := executor{Store: s, targetPool: p}
 		if id == stmt.Complete {
 			in = home

@@ -52,7 +52,7 @@ func (s executor) addStepLink(ctx context.Context, p *driver.CompleteParams) err
 	a[param.Format] = int64(p.Format)
 	a[param.Outcome] = []byte(identity.JoinParts(of.Key.Scope, of.Key.ID, strconv.FormatInt(of.Generation, 10), of.Name, p.Key.Scope, p.Key.ID))
 	a[param.Keep] = s.dialect.Micros(max(p.Retention, driver.FenceMemory))
-	_, err := s.exec(ctx, stmt.Link, a)
+	_, err := s.exec(ctx, stmt.InsertLink, a)
 	return err
 }
 
@@ -123,7 +123,7 @@ func (s executor) finishedSteps(ctx context.Context, k driver.Key, generation in
 
 // purgeDueSteps is the [dueRowHandler] for step links. It counts the steps that it has deleted.
 func (s executor) purgeDueSteps(ctx context.Context, from int64, limit int) (found, purged int, err error) {
-	links, err := s.queryStepLinks(ctx, stmt.LinksToReview, &row.Args{param.ReviewFrom: from, param.Limit: int64(limit)})
+	links, err := s.queryStepLinks(ctx, stmt.DueLinks, &row.Args{param.ReviewFrom: from, param.Limit: int64(limit)})
 	if err != nil || len(links) == 0 {
 		return 0, 0, err
 	}

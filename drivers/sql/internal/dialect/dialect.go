@@ -40,7 +40,7 @@ type Dialect struct {
 
 	Templates     [stmt.Total]string
 	Answers       bool // stmt.Claim also returns the record that exists
-	AnswersInside bool // so does stmt.ClaimInside
+	AnswersInside bool // so does stmt.ClaimInTx
 	InsertIDs     bool // writes return their number as the last insert ID, not as a row
 
 	SingleWriter   bool

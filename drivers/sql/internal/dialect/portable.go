@@ -5,7 +5,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 )
 
-// InsertLink is the beginning of stmt.Link. To every other statement, a link is a completed record that never expires.
+// InsertLink is the beginning of stmt.InsertLink. To every other statement, a link is a completed record that never expires.
 const InsertLink = `
 INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
 	claimed_at, ended_at, tombstone, purge_at, outcome)
@@ -27,8 +27,8 @@ var portable = [stmt.Total]string{
 	stmt.Touch:         `UPDATE {table} SET attempt = attempt + :raise WHERE scope = :scope AND id = :id AND token = :token`,
 	stmt.DueAt:         `SELECT ` + row.DueAt + ` FROM {table} WHERE scope = :scope AND id = :id AND ` + row.IsToResume,
 	stmt.Links:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + AllRows,
-	stmt.LinksToReview: `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsDueLink + ` ORDER BY purge_at LIMIT :limit`,
-	stmt.Reminders:     `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsDueEraseTask + ` ORDER BY purge_at LIMIT :limit`,
+	stmt.DueLinks:      `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsDueLink + ` ORDER BY purge_at LIMIT :limit`,
+	stmt.DueEraseTasks: `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsDueEraseTask + ` ORDER BY purge_at LIMIT :limit`,
 
 	stmt.EarliestDue: `
 SELECT {started},

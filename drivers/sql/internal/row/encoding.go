@@ -51,7 +51,7 @@ const (
 	EraseExpiredOutcome = `outcome = CASE WHEN state = 2 AND ended_at + retention < {started} THEN substr(outcome, 1, 1) ELSE outcome END`
 )
 
-// SetEraseTaskDueAfter makes the row that stmt.Link inserts a reminder, which is due after the given µs.
+// SetEraseTaskDueAfter makes the row that stmt.InsertLink inserts a reminder, which is due after the given µs.
 func (a *Args) SetEraseTaskDueAfter(us int64) { a[param.Keep] = eraseTaskTimeOffset + us }
 
 // PostponeEraseTask returns the assignment that postpones a reminder by the given µs.

@@ -24,15 +24,15 @@ var templates = [stmt.Total]string{
 
 	// The lock belongs to the connection, see autocommitGuard. All databases of a server share their locks, so the name
 	// contains the database. Lock names are limited to 64 characters.
-	stmt.ClaimInside: insertClaimSQL + `
+	stmt.ClaimInTx: insertClaimSQL + `
 WHERE (:mark IS NULL OR GET_LOCK(CONCAT('idem:', :mark), 0) IS NOT NULL)
 	AND (:lock IS NULL OR GET_LOCK(CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), :lock), 256), 56)), 0) = 1 OR LAST_INSERT_ID(1) = 0)
 ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 
 	// Without the lock, the read could return an outdated record from the transaction's snapshot.
-	stmt.ReadInside: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id LOCK IN SHARE MODE`,
+	stmt.ReadInTx: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id LOCK IN SHARE MODE`,
 
-	stmt.Take: `
+	stmt.ClaimExisting: `
 UPDATE {table} SET claimed_at = LAST_INSERT_ID({now}), lease_end = claimed_at + :lease, ended_at = NULL,
 	format = :format, state = 1, guarantee = :guarantee, on_lapse = :on_lapse, token = :token,
 	fence = GREATEST(fence + 1, claimed_at), generation = IF(:fresh = 1, fence, generation),
@@ -79,7 +79,7 @@ SELECT :scope, :id, :format, 5, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n)
 FROM (SELECT {started} AS n) AS c
 ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 
-	stmt.Link: dialect.InsertLink + `ON DUPLICATE KEY UPDATE outcome = :outcome`,
+	stmt.InsertLink: dialect.InsertLink + `ON DUPLICATE KEY UPDATE outcome = :outcome`,
 
 	stmt.List: `SELECT scope, id, {head} ` + listPageSQL,
 

@@ -26,7 +26,7 @@ WITH i AS (` + insertClaimSQL + ` FROM (SELECT {now} AS n OFFSET 0) AS c ON CONF
 SELECT claimed_at, ` + emptyRecordColumns + ` FROM i
 UNION ALL SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
 
-	stmt.ClaimInside: `
+	stmt.ClaimInTx: `
 WITH i AS (` + insertClaimSQL + `
 	FROM (
 		SELECT {now} AS n FROM (SELECT ` + tryLockKeySQL + ` AS got, ` + setIdleTimeoutSQL + `,
@@ -36,7 +36,7 @@ SELECT claimed_at, ` + emptyRecordColumns + `, ` + schemaAndPathSQL + `, FALSE F
 UNION ALL SELECT 0, {record}, ` + schemaAndPathSQL + `, row_security_active(CAST('{table}' AS regclass))
 FROM {table} WHERE scope = :scope AND id = :id AND NOT EXISTS (SELECT FROM i)`,
 
-	stmt.ReadInside: `
+	stmt.ReadInTx: `
 WITH l AS MATERIALIZED (SELECT ` + tryLockKeySQL + ` AS got)
 SELECT 1, ` + emptyRecordColumns + ` FROM l WHERE NOT got
 UNION ALL SELECT 0, {record} FROM {table}, l WHERE got AND scope = :scope AND id = :id`,
@@ -47,7 +47,7 @@ SELECT CASE WHEN found IS NULL THEN 1 ELSE 2 END, ` + emptyRecordColumns + ` FRO
 UNION ALL SELECT 0, {record} FROM {table}, p WHERE found = home AND scope = :scope AND id = :id`,
 
 	// The statement reads the clock after it has locked the row, because it may have to wait for the lock.
-	stmt.Take: `
+	stmt.ClaimExisting: `
 WITH l AS MATERIALIZED (SELECT scope, id FROM {table} WHERE ` + recordUnchangedSQL + ` FOR UPDATE),
 c AS MATERIALIZED (SELECT {now} AS n, l.* FROM l)
 UPDATE {table} AS t SET format = CAST(:format AS smallint), state = 1, guarantee = :guarantee, on_lapse = :on_lapse, token = :token,
@@ -97,7 +97,7 @@ SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 5, 
 	CAST(:fingerprint AS bytea), {started}, {started}, CAST(:tombstone AS bigint), -{started}, CAST(:outcome AS bytea)
 ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 
-	stmt.Link: dialect.InsertLink + `ON CONFLICT (scope, id) DO UPDATE SET outcome = excluded.outcome`,
+	stmt.InsertLink: dialect.InsertLink + `ON CONFLICT (scope, id) DO UPDATE SET outcome = excluded.outcome`,
 
 	stmt.List: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 

@@ -10,10 +10,10 @@ import (
 var templates = [stmt.Total]string{
 	stmt.Read: `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id`,
 
-	stmt.Claim: insertClaimSQL, stmt.ClaimInside: insertClaimSQL,
+	stmt.Claim: insertClaimSQL, stmt.ClaimInTx: insertClaimSQL,
 
-	stmt.ReadInside: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id`,
-	stmt.Take: `
+	stmt.ReadInTx: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id`,
+	stmt.ClaimExisting: `
 UPDATE {table} SET format = :format, state = 1, guarantee = :guarantee, on_lapse = :on_lapse, token = :token,
 	fence = max(fence + 1, {now}),
 	generation = CASE WHEN :fresh = 1 THEN max(fence + 1, {now}) ELSE generation END,
@@ -57,7 +57,7 @@ RETURNING ended_at`,
 VALUES (:scope, :id, :format, 5, :guarantee, :on_lapse, :token, {now}, {now}, 0, 0, :fingerprint, {now}, {now}, :tombstone, -{now}, :outcome)
 ON CONFLICT (scope, id) DO NOTHING RETURNING claimed_at`,
 
-	stmt.Link: dialect.InsertLink + `ON CONFLICT (scope, id) DO UPDATE SET outcome = excluded.outcome`,
+	stmt.InsertLink: dialect.InsertLink + `ON CONFLICT (scope, id) DO UPDATE SET outcome = excluded.outcome`,
 
 	stmt.List: `SELECT scope, id, {head} FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT :limit`,
 

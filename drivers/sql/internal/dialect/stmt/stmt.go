@@ -16,8 +16,8 @@ const (
 	// Claim inserts a record for a new key, and returns the time of the claim. If there is a record, it returns
 	// RecordExists or no row. If Dialect.Answers is set, it also returns the record.
 	Claim
-	// Take claims a key whose record was read, if the record has not changed since.
-	Take
+	// ClaimExisting claims a key whose record was read, if the record has not changed since.
+	ClaimExisting
 	// Complete, Release and Renew change a record that is claimed with :token. Complete stores an outcome.
 	// Release leaves a record with an input alone.
 	Complete
@@ -48,23 +48,23 @@ const (
 	Discard
 	// Touch adds :raise to the attempt of a record that has the token; see confirm.go.
 	Touch
-	// Link inserts a link that is reviewed after :keep, or replaces the name in an existing one; see steps.go.
-	Link
-	// Links returns the links with IDs between :id and :before. LinksToReview returns up to :limit links that are due.
+	// InsertLink inserts a link that is reviewed after :keep, or replaces the name in an existing one; see steps.go.
+	InsertLink
+	// Links returns the links with IDs between :id and :before. DueLinks returns up to :limit links that are due.
 	Links
-	LinksToReview
-	// Reminders returns up to :limit reminders that are due; see erase.go.
-	Reminders
-	// EarliestDue returns the time, and since when the first row of Purge, of LinksToReview and of Reminders has been due.
+	DueLinks
+	// DueEraseTasks returns up to :limit reminders that are due; see erase.go.
+	DueEraseTasks
+	// EarliestDue returns the time, and since when the first row of Purge, of DueLinks and of Reminders has been due.
 	// Each is NULL if there is no such row. It locks nothing.
 	EarliestDue
 
-	// ClaimInside replaces Claim in a transaction. It locks the key without waiting. If it
-	// creates no record, ReadInside returns RecordExists and the committed record, or
-	// LockedElsewhere. If Dialect.AnswersInside is set, ClaimInside also returns the record that exists, even if it
+	// ClaimInTx replaces Claim in a transaction. It locks the key without waiting. If it
+	// creates no record, ReadInTx returns RecordExists and the committed record, or
+	// LockedElsewhere. If Dialect.AnswersInside is set, ClaimInTx also returns the record that exists, even if it
 	// has not got the lock, and the columns of a claimSite; see searchpath.go.
-	ClaimInside
-	ReadInside
+	ClaimInTx
+	ReadInTx
 	// CompleteOrFail is Complete, but fails if it changes no record. Only PostgreSQL has it.
 	CompleteOrFail
 	// Schedule inserts a released record with an input, whose function has not run, and returns the time. If there is a
