@@ -27,7 +27,7 @@ const (
 	batchSizeUpperBound   = 1 << 20 // more than the bytes of any batch
 )
 
-type batcher = batch.Batcher[*dialect.Member]
+type batcher = batch.Batcher[*dialect.BatchRequest]
 
 func (s *Store) batchLimits() batch.Limits {
 	if s.dialect.SingleWriter {
@@ -56,15 +56,15 @@ func (s *Store) initBatchers(limits batch.Limits) {
 }
 
 // canJoinBatch reports whether the request m may be sent in a batch of b, which may be nil.
-func (s *Store) canJoinBatch(ctx context.Context, b *batcher, m *dialect.Member) bool {
+func (s *Store) canJoinBatch(ctx context.Context, b *batcher, m *dialect.BatchRequest) bool {
 	outcome, _ := m.Args[param.Outcome].([]byte)
 	return b != nil && s.tenancy.Fixed() && len(outcome) <= maxBatchedOutcomeSize && txFromContext(ctx, openTxKey{}) == nil && b.Accepts(ctx)
 }
 
 // wrapErrorAfterBatch adjusts err, the error of a request that was sent alone after its batch gave no result. If the batch may have
 // been committed, the error must not promise that nothing has changed. err may be nil.
-func (s *Store) wrapErrorAfterBatch(m *dialect.Member, err error) error {
-	if m.Unsure && (s.isErrorKind(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
+func (s *Store) wrapErrorAfterBatch(m *dialect.BatchRequest, err error) error {
+	if m.MaybeCommitted && (s.isErrorKind(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
 		return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 	}
 	return err
@@ -72,8 +72,8 @@ func (s *Store) wrapErrorAfterBatch(m *dialect.Member, err error) error {
 
 // newBatchSender returns the function that sends a batch with run. That function gets a connection before it takes the members, so
 // a call whose context ends during the wait changes nothing.
-func (s *Store) newBatchSender(run dialect.Batch) batch.Send[*dialect.Member] {
-	return func(ctx context.Context, take func() []*dialect.Member) {
+func (s *Store) newBatchSender(run dialect.Batch) batch.Send[*dialect.BatchRequest] {
+	return func(ctx context.Context, take func() []*dialect.BatchRequest) {
 		c, err := s.takeBatchConn(ctx)
 		if err != nil {
 			return
@@ -84,8 +84,8 @@ func (s *Store) newBatchSender(run dialect.Batch) batch.Send[*dialect.Member] {
 		if len(members) == 0 {
 			return
 		}
-		slices.SortFunc(members, func(a, b *dialect.Member) int { return dialect.ByKey(a, b.Key) }) // prevents deadlocks
-		members = slices.CompactFunc(members, func(a, b *dialect.Member) bool { return a.Key == b.Key })
+		slices.SortFunc(members, func(a, b *dialect.BatchRequest) int { return dialect.CompareKey(a, b.Key) }) // prevents deadlocks
+		members = slices.CompactFunc(members, func(a, b *dialect.BatchRequest) bool { return a.Key == b.Key })
 
 		if err = run(ctx, c.Statements(true), members); err != nil {
 			discardBatchResults(members, !s.isErrorKind(err, failure.Refused))
@@ -97,7 +97,7 @@ func (s *Store) newBatchSender(run dialect.Batch) batch.Send[*dialect.Member] {
 
 // recoverAndReleaseBatch must be deferred. It calls release. After a panic, for example in a tracer, it also discards the members'
 // results and panics again.
-func recoverAndReleaseBatch(members *[]*dialect.Member, release func(panicked bool)) {
+func recoverAndReleaseBatch(members *[]*dialect.BatchRequest, release func(panicked bool)) {
 	cause := recover()
 	release(cause != nil)
 	if cause != nil {
@@ -108,13 +108,13 @@ func recoverAndReleaseBatch(members *[]*dialect.Member, release func(panicked bo
 
 // acceptBatchResults is called after a batch has committed. It drops the records whose outcomes were truncated, so that they are
 // read again.
-func (s *Store) acceptBatchResults(members []*dialect.Member) {
+func (s *Store) acceptBatchResults(members []*dialect.BatchRequest) {
 	answered := 0
 	for _, m := range members {
 		if m.Existing != nil && len(m.Existing.Outcome) > dialect.MaxBatchedReplay {
 			m.Existing = nil
 		}
-		if m.Answered() {
+		if m.HasResult() {
 			answered++
 		}
 	}
@@ -122,16 +122,16 @@ func (s *Store) acceptBatchResults(members []*dialect.Member) {
 }
 
 // discardBatchResults clears the members' results after an error, because the server sends rows before it commits them.
-func discardBatchResults(members []*dialect.Member, maybeCommitted bool) {
+func discardBatchResults(members []*dialect.BatchRequest, maybeCommitted bool) {
 	for _, m := range members {
-		m.At = 0
+		m.WrittenAt = 0
 		m.Existing = nil
-		m.Unsure = maybeCommitted
+		m.MaybeCommitted = maybeCommitted
 	}
 }
 
 // runBatchInTx runs the members in one transaction, so that SQLite waits for the disk only once.
-func (s *Store) runBatchInTx(ctx context.Context, take func() []*dialect.Member) {
+func (s *Store) runBatchInTx(ctx context.Context, take func() []*dialect.BatchRequest) {
 	if s.lockWriter(ctx) != nil {
 		return
 	}
@@ -143,7 +143,7 @@ func (s *Store) runBatchInTx(ctx context.Context, take func() []*dialect.Member)
 	if err != nil {
 		return
 	}
-	var members []*dialect.Member
+	var members []*dialect.BatchRequest
 	defer recoverAndReleaseBatch(&members, func(panicked bool) {
 		if panicked {
 			sqlconn.CloseAfterPanic(conn.Conn)
@@ -165,7 +165,7 @@ func (s *Store) runBatchInTx(ctx context.Context, take func() []*dialect.Member)
 		if id == stmt.Claim {
 			id = stmt.ClaimInTx
 		}
-		if m.At, _, err = in.writeRecord(ctx, id, m.Args); err != nil {
+		if m.WrittenAt, _, err = in.writeRecord(ctx, id, m.Args); err != nil {
 			_ = tx.Rollback()
 			discardBatchResults(members, false)
 			return

@@ -32,7 +32,7 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.ApplySetting(ctx, s.dialect.InBatches); err != nil {
+	if err := c.ApplySetting(ctx, s.dialect.BatchSetting); err != nil {
 		return nil, err
 	}
 	return &batchConn{Conn: c, borrowedAt: time.Now()}, nil
@@ -41,7 +41,7 @@ func (s *Store) takeBatchConn(ctx context.Context) (*batchConn, error) {
 // releaseBatchConn offers c to the next batch, unless its batch has failed or others may be waiting for a connection.
 // It does not wait for the server.
 func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
-	if s.dialect.InBatches == nil {
+	if s.dialect.BatchSetting == nil {
 		c.Release()
 		return
 	}
@@ -61,5 +61,5 @@ func (s *Store) releaseBatchConn(c *batchConn, failed bool) {
 
 // closeBatchConn restores the settings of c, and returns it to the pool.
 func (s *Store) closeBatchConn(c *batchConn) {
-	c.RestoreAndRelease(context.Background(), s.dialect.InBatches)
+	c.RestoreAndRelease(context.Background(), s.dialect.BatchSetting)
 }

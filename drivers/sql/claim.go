@@ -54,14 +54,14 @@ func (s *Store) claimOutsideTx(ctx context.Context, p *driver.ClaimParams) (driv
 		return res, nil
 	}
 
-	m := &dialect.Member{Statement: stmt.Claim, Key: p.Key, Args: a, Existing: seen}
+	m := &dialect.BatchRequest{Statement: stmt.Claim, Key: p.Key, Args: a, Existing: seen}
 	if seen == nil && s.canJoinBatch(ctx, s.claimBatcher, m) { // a batch cannot take over an existing record
 		defer s.claimBatcher.Leave()
 		if err := s.claimBatcher.Enter(ctx, m); err != nil {
 			return driver.ClaimResult{}, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 		}
-		if m.At != 0 {
-			return s.newKeyClaimResult(p, m.At), nil
+		if m.WrittenAt != 0 {
+			return s.newKeyClaimResult(p, m.WrittenAt), nil
 		}
 	}
 	res, err := in.claimUnbatched(ctx, p, a, m.Existing)
@@ -72,7 +72,7 @@ func (s *Store) claimOutsideTx(ctx context.Context, p *driver.ClaimParams) (driv
 // before, or nil.
 func (s executor) claimUnbatched(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
 	// If the claim statement returns the existing record anyway, WithReadFirst would cost new keys more than it saves.
-	readFirst := s.config.readFirst && !s.dialect.Answers && !s.dialect.SingleWriter
+	readFirst := s.config.readFirst && !s.dialect.ClaimReturnsRecord && !s.dialect.SingleWriter
 	if seen == nil && readFirst {
 		if seen, res, err = s.decideByReading(ctx, p, a); err != nil || res.Decision != 0 {
 			return res, err
@@ -132,7 +132,7 @@ func (s executor) claim(ctx context.Context, p *driver.ClaimParams, a *row.Args,
 func (s executor) insertClaim(ctx context.Context, p *driver.ClaimParams, a *row.Args) (existing *row.Record, res driver.ClaimResult, err error) {
 	var now int64
 	switch {
-	case s.tx != nil && s.dialect.AnswersInside:
+	case s.tx != nil && s.dialect.TxClaimReturnsRecord:
 		site := cmp.Or(s.claimSite, new(claimSite))
 		now, existing, err = s.readStatusAndRecord(ctx, stmt.ClaimInTx, a, &site.schema, &site.searchPath, &site.hasRowSecurity)
 		if existing != nil && !recordDecidesClaim(existing, p) {
@@ -140,7 +140,7 @@ func (s executor) insertClaim(ctx context.Context, p *driver.ClaimParams, a *row
 		}
 	case s.tx != nil:
 		now, _, err = s.writeRecord(ctx, stmt.ClaimInTx, a)
-	case s.dialect.Answers:
+	case s.dialect.ClaimReturnsRecord:
 		now, existing, err = s.readStatusAndRecord(ctx, stmt.Claim, a)
 	default:
 		now, _, err = s.writeRecord(ctx, stmt.Claim, a)

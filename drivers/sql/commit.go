@@ -58,7 +58,7 @@ func (s *Store) completionError(err error) error {
 	switch {
 	case errors.Is(err, driver.ErrLost), s.isErrorKind(err, failure.Aborted):
 		return errIgnoredStatementFailure
-	case err != nil && (s.isErrorKind(err, failure.Refused) || s.dialect.Lost(err)):
+	case err != nil && (s.isErrorKind(err, failure.Refused) || s.dialect.IsConnLost(err)):
 		return fmt.Errorf("%w: %w", driver.ErrConflict, err) // nothing was committed
 	}
 	return err

@@ -37,15 +37,15 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 }
 
 func (s *Store) completeOutsideTx(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, err error) {
-	m := &dialect.Member{Statement: stmt.Complete, Key: p.Key, Args: row.CompleteArgs(p, s.dialect.Unit)}
+	m := &dialect.BatchRequest{Statement: stmt.Complete, Key: p.Key, Args: row.CompleteArgs(p, s.dialect.Unit)}
 	oneStatement := p.To == driver.StateCompleted && p.Step == nil && !needsOutcomeErasure(p.Retention, p.Tombstone)
 	if oneStatement && s.canJoinBatch(ctx, s.completionBatcher, m) {
 		defer s.completionBatcher.Leave()
 		if err := s.completionBatcher.Enter(ctx, m); err != nil {
 			return res, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 		}
-		if m.At != 0 {
-			return s.newCompleteResult(p, m.At), nil
+		if m.WrittenAt != 0 {
+			return s.newCompleteResult(p, m.WrittenAt), nil
 		}
 	}
 

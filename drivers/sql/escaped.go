@@ -53,5 +53,5 @@ func (s executor) mayHaveWrittenAfterRollback(ctx context.Context, t *txContext,
 	case errors.Is(cause, errIgnoredStatementFailure):
 		return true
 	}
-	return s.dialect.WentOn(ctx, s.tx, t.joined.Load() || t.scheduledJobs.Load() > 0 || errors.Is(cause, driver.ErrConflict))
+	return s.dialect.WroteAfterRollback(ctx, s.tx, t.joined.Load() || t.scheduledJobs.Load() > 0 || errors.Is(cause, driver.ErrConflict))
 }

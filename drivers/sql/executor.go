@@ -70,7 +70,7 @@ func (s executor) queryRow(ctx context.Context, id stmt.ID, a *row.Args, columns
 // which is never 0: what is left of the lease for stmt.Renew, and a time by the database's clock for other statements.
 // done is false if the record was not in the state that the statement needs.
 func (s executor) writeRecord(ctx context.Context, id stmt.ID, a *row.Args) (n int64, done bool, err error) {
-	if !s.dialect.InsertIDs {
+	if !s.dialect.ReturnsViaInsertID {
 		done, err = s.queryRow(ctx, id, a, &n)
 		return n, done, err
 	}

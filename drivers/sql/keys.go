@@ -14,10 +14,10 @@ import (
 func (s *Store) compileForKeys(template string, keys []driver.Key) (text string, values []any) {
 	bind := func(value string) string {
 		values = append(values, []byte(value))
-		if s.dialect.Numbered == "" {
+		if s.dialect.PlaceholderPrefix == "" {
 			return "?"
 		}
-		return s.dialect.Numbered + strconv.Itoa(len(values))
+		return s.dialect.PlaceholderPrefix + strconv.Itoa(len(values))
 	}
 
 	conditions := make([]string, len(keys))

@@ -153,7 +153,7 @@ func (s *Store) schemaVersion(ctx context.Context, conn *sql.Conn) (int, error) 
 // recordedVersion returns the highest version in the version table, or 0.
 func (s *Store) recordedVersion(ctx context.Context, conn *sql.Conn) (version int, hasTable bool, err error) {
 	var tables int
-	err = conn.QueryRowContext(ctx, s.expandTableName(s.dialect.Schema.Versioned)).Scan(&tables)
+	err = conn.QueryRowContext(ctx, s.expandTableName(s.dialect.Schema.HasVersionTable)).Scan(&tables)
 	if err != nil || tables == 0 {
 		return 0, false, err
 	}

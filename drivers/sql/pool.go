@@ -24,7 +24,7 @@ func (s *Store) openPools(db *sqlx.DB) {
 	s.db = db
 	s.conns = sqlconn.NewPool(sqlconn.Config{
 		DB: db, Native: adaptNativePool(c.nativePool), Dialer: c.dialer,
-		Server: s.dialect.Server, Table: c.table, Lost: s.dialect.Lost,
+		Server: s.dialect.Server, Table: c.table, Lost: s.dialect.IsConnLost,
 		Pgx: c.isPgx, Unprepared: c.unprepared, Place: s.tenancy, Log: s.log,
 	})
 

@@ -79,7 +79,7 @@ func (s *Store) retry(ctx context.Context, b retryBudget, f func() error) error 
 		if err != nil && ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 			err = errors.Join(ctx.Err(), err) // servers report a cancelled statement with their own errors, not the context's
 		}
-		if err != nil && s.dialect.Lost(err) && b.allowReconnect(ctx, max(s.poolStats().Idle, s.secondPool.db.Stats().Idle)) {
+		if err != nil && s.dialect.IsConnLost(err) && b.allowReconnect(ctx, max(s.poolStats().Idle, s.secondPool.db.Stats().Idle)) {
 			continue
 		}
 		if _, ok := errs.As[sqlconn.ReadOnlyError](err); ok && b.readOnlyRetries < maxReadOnlyRetries && ctx.Err() == nil {

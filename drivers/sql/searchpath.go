@@ -23,7 +23,7 @@ func (s *Store) initSchemaStore(ctx context.Context) error {
 		return nil
 	}
 	var schema, path string
-	err := s.db.QueryRowContext(ctx, s.expandTableName(s.dialect.SearchPath.Home)).Scan(&schema, &path)
+	err := s.db.QueryRowContext(ctx, s.expandTableName(s.dialect.SearchPath.DefaultSchemaQuery)).Scan(&schema, &path)
 	if errors.Is(err, sql.ErrNoRows) || !isSafeInTemplate(schema) {
 		return nil
 	}
@@ -139,7 +139,7 @@ func (s executor) forOriginalSearchPath(ctx context.Context, t *txContext) (exec
 		return home, nil
 	case t.begunBy.config.table != s.config.table:
 		schema = ""
-		err := s.tx.Query(ctx, s.expandTableName(s.dialect.SearchPath.Find), []any{string(site.searchPath)}, func(scan func(...any) error) error {
+		err := s.tx.Query(ctx, s.expandTableName(s.dialect.SearchPath.FindSchemaQuery), []any{string(site.searchPath)}, func(scan func(...any) error) error {
 			return scan(&schema)
 		})
 		if err != nil {

@@ -142,13 +142,13 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 // readServerSettings reads the settings that every call depends on.
 func (s *Store) readServerSettings(ctx context.Context) error {
 	s.maxOutcome = s.dialect.MaxOutcome
-	if ask := s.dialect.AskSettings; ask != nil {
+	if ask := s.dialect.ReadSettings; ask != nil {
 		settings, err := ask(ctx, s.db.DB, s.config.unprepared)
 		if err != nil {
 			return err
 		}
 		s.maxOutcome = min(s.maxOutcome, settings.MaxOutcome)
-		s.clusterSyncSetting = settings.CatchUp
+		s.clusterSyncSetting = settings.ClusterSync
 	}
 	return s.initSchemaStore(ctx)
 }

@@ -243,4 +243,4 @@ func unknownOutcomeParams(p *driver.ClaimParams) *driver.CompleteParams {
 }
 
 // lacksGuard reports whether the connection needs a dialect.Guard that could not be installed.
-func (o *ownedTx) lacksGuard() bool { return o.guard != nil && !o.guard.Holds() }
+func (o *ownedTx) lacksGuard() bool { return o.guard != nil && !o.guard.IsEffective() }

@@ -147,7 +147,7 @@ func (v *verification) tryWrites(ctx context.Context) error {
 		if err == nil {
 			continue
 		}
-		if ctx.Err() != nil || v.dialect.Lost(err) {
+		if ctx.Err() != nil || v.dialect.IsConnLost(err) {
 			return err
 		}
 		verb, _, _ := strings.Cut(write.statement, " ")

@@ -15,14 +15,14 @@ import (
 
 // Statement is a template that has been compiled for a dialect and a table.
 type Statement struct {
-	SQL   string
-	Order []param.Param // what the placeholders stand for
+	SQL    string
+	Params []param.Param // what the placeholders stand for
 }
 
 // Bind returns the values for the placeholders.
 func (s *Statement) Bind(a *row.Args) []any {
-	list := make([]any, len(s.Order))
-	for i, p := range s.Order {
+	list := make([]any, len(s.Params))
+	for i, p := range s.Params {
 		list[i] = a[p]
 	}
 	return list
@@ -38,7 +38,7 @@ func (d *Dialect) Statements(table string) (all [stmt.Total]Statement) {
 
 // Statement returns one statement of the dialect for a table.
 func (d *Dialect) Statement(id stmt.ID, table string) Statement {
-	return d.Compile(cmp.Or(d.Templates[id], portable[id]), table)
+	return d.Compile(cmp.Or(d.Templates[id], portableTemplates[id]), table)
 }
 
 // Placeholder matches a :parameter in a template.
@@ -60,7 +60,7 @@ var Placeholder = regexp.MustCompile(`:([a-z_]+)`)
 // parameter that occurs twice is sent once.
 func (d *Dialect) Compile(template, table string) Statement {
 	var st Statement
-	numbers := strings.Replace(d.Numbers, "{time}", d.Started, 1)
+	numbers := strings.Replace(d.NumericColumns, "{time}", d.Started, 1)
 	record := numbers + ", token, fingerprint, owner, "
 	text := strings.NewReplacer("{numbers}", numbers, "{record}", record+"outcome", "{head}", record+"substr(outcome, 1, :cut)").Replace(template)
 	text = strings.NewReplacer("{table}", table, "{now}", d.Now, "{started}", d.Started,
@@ -70,16 +70,16 @@ func (d *Dialect) Compile(template, table string) Statement {
 		if !ok {
 			panic(fmt.Sprintf("idemsql: no parameter %s in %s", name, template))
 		}
-		if d.Numbered == "" {
-			st.Order = append(st.Order, p)
+		if d.PlaceholderPrefix == "" {
+			st.Params = append(st.Params, p)
 			return "?"
 		}
-		i := slices.Index(st.Order, p)
+		i := slices.Index(st.Params, p)
 		if i < 0 {
-			i = len(st.Order)
-			st.Order = append(st.Order, p)
+			i = len(st.Params)
+			st.Params = append(st.Params, p)
 		}
-		return d.Numbered + strconv.Itoa(i+1)
+		return d.PlaceholderPrefix + strconv.Itoa(i+1)
 	})
 	return st
 }

@@ -27,39 +27,39 @@ type Dialect struct {
 
 	VersionQuery string                             // returns the version of the server
 	Recognises   func(version string) (bool, error) // an error refuses a server that only imitates this database
-	Oldest       [2]int                             // the oldest version that is supported
+	MinVersion   [2]int                             // the oldest version that is supported
 	HowToUpgrade string                             // the advice for an older version, if the database is no server
 
 	WhyNoExactlyOnce string // for error messages; empty: the database supports ExactlyOnce
 
-	Now      string        // the time, in µs since 1970
-	Started  string        // the time at which the statement began
-	Unit     time.Duration // the resolution of the clock
-	Numbers  string        // a record's numeric columns and {time}, as one string; see [row.Record.Numbers]
-	Numbered string        // what a numbered placeholder begins with; empty: placeholders are question marks
+	Now               string        // the time, in µs since 1970
+	Started           string        // the time at which the statement began
+	Unit              time.Duration // the resolution of the clock
+	NumericColumns    string        // a record's numeric columns and {time}, as one string; see [row.Record.Numbers]
+	PlaceholderPrefix string        // what a numbered placeholder begins with; empty: placeholders are question marks
 
-	Templates     [stmt.Total]string
-	Answers       bool // stmt.Claim also returns the record that exists
-	AnswersInside bool // so does stmt.ClaimInTx
-	InsertIDs     bool // writes return their number as the last insert ID, not as a row
+	Templates            [stmt.Total]string
+	ClaimReturnsRecord   bool // stmt.Claim also returns the record that exists
+	TxClaimReturnsRecord bool // so does stmt.ClaimInTx
+	ReturnsViaInsertID   bool // writes return their number as the last insert ID, not as a row
 
-	SingleWriter   bool
-	LockOf         func(table string, k driver.Key) any // the value of :lock; see [LockSum]
-	LockEndsWithTx bool                                 // the end of the transaction releases the lock; otherwise the Guard does
-	NewGuard       func() Guard                         // nil: the database never ends a transaction by itself
-	WentOn         WentOn                               // set if NewGuard is
+	SingleWriter       bool
+	LockOf             func(table string, k driver.Key) any // the value of :lock; see [LockSum]
+	LockEndsWithTx     bool                                 // the end of the transaction releases the lock; otherwise the Guard does
+	NewGuard           func() Guard                         // nil: the database never ends a transaction by itself
+	WroteAfterRollback WroteAfterRollbackFunc               // set if NewGuard is
 
 	// Batches returns the statements that concurrent calls share. Only a single writer has none: its calls share a transaction.
-	Batches   func(d *Dialect, table string) (claims, completions Batch)
-	InBatches *sqlconn.Setting // what the connection of a batch needs; may be nil
+	Batches      func(d *Dialect, table string) (claims, completions Batch)
+	BatchSetting *sqlconn.Setting // what the connection of a batch needs; may be nil
 
 	Server     sqlconn.Server // nil: the database runs in this process
 	SearchPath *SearchPath    // nil: the name of a table has the same meaning in all transactions
 	Native     *Native        // nil: every client goes through database/sql
 
 	MaxOutcome int // in bytes
-	// AskSettings reads the settings that every call depends on, when a store is created. It may be nil.
-	AskSettings func(ctx context.Context, db *sql.DB, unprepared bool) (Settings, error)
+	// ReadSettings reads the settings that every call depends on, when a store is created. It may be nil.
+	ReadSettings func(ctx context.Context, db *sql.DB, unprepared bool) (Settings, error)
 	// Verify checks the settings of the server. The protocol checks the schema, the pool and the privileges.
 	Verify func(context.Context, *Verification) error
 	// VerifyWrites replaces the protocol's trial writes and its checks of the pool. It may be nil.
@@ -72,21 +72,21 @@ type Dialect struct {
 	Schema Schema
 }
 
-// Settings are what a server has answered to [Dialect.AskSettings].
+// Settings are what a server has answered to [Dialect.ReadSettings].
 type Settings struct {
-	MaxOutcome int              // in bytes
-	CatchUp    *sqlconn.Setting // nil unless the server is a node of a cluster with several primaries
+	MaxOutcome  int              // in bytes
+	ClusterSync *sqlconn.Setting // nil unless the server is a node of a cluster with several primaries
 }
 
 // SearchPath has the queries of a database in which a transaction chooses the schemas in which names are looked up.
 type SearchPath struct {
-	Home string // returns the schema of the table, and the path
-	Find string // returns the first schema that has the table, of those in the path that is its argument
+	DefaultSchemaQuery string // returns the schema of the table, and the path
+	FindSchemaQuery    string // returns the first schema that has the table, of those in the path that is its argument
 }
 
 // Native describes a database for which there are clients besides database/sql.
 type Native struct {
-	ClaimGone string // the SQLSTATE of a stmt.CompleteOrFail that has changed no record
+	ClaimLostState string // the SQLSTATE of a stmt.CompleteOrFail that has changed no record
 }
 
 // Micros returns a duration in µs, rounded up to the unit of the clock.
@@ -105,9 +105,9 @@ func LockSum(table string, k driver.Key) [sha256.Size]byte {
 	return sha256.Sum256([]byte("idem\x00" + table + "\x00" + k.String()))
 }
 
-// Lost reports whether err means that an open connection broke. It returns false if the server cannot be reached at
+// IsConnLost reports whether err means that an open connection broke. It returns false if the server cannot be reached at
 // all, because another try would fail too.
-func (d *Dialect) Lost(err error) bool {
+func (d *Dialect) IsConnLost(err error) bool {
 	if d.KindOf(err) == failure.Lost {
 		return true
 	}

@@ -18,15 +18,15 @@ type Guard interface {
 	Begun(ctx context.Context, tx sqlconn.Tx) error
 	// Arm is called after the claim was granted, so that a replay does not pay for it.
 	Arm(ctx context.Context, tx sqlconn.Tx) error
-	// Holds reports whether Start was able to protect the connection.
-	Holds() bool
-	// Allow is called before the commit.
-	Allow()
+	// IsEffective reports whether Start was able to protect the connection.
+	IsEffective() bool
+	// AllowCommit is called before the commit.
+	AllowCommit()
 	// Stop makes the connection ready for its next user.
 	Stop(ctx context.Context, c *sqlx.Conn) error
 }
 
-// WentOn reports whether a function without a [Guard] may have written after the database has rolled back tx. The
+// WroteAfterRollbackFunc reports whether a function without a [Guard] may have written after the database has rolled back tx. The
 // databases only tell how the last statement has ended, and a closed connection tells nothing. unwinds means that a failed
 // rollback to a savepoint may follow the statement that caused the rollback.
-type WentOn func(ctx context.Context, tx sqlconn.Tx, unwinds bool) bool
+type WroteAfterRollbackFunc func(ctx context.Context, tx sqlconn.Tx, unwinds bool) bool

@@ -21,8 +21,8 @@ INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence
 // CountToResume is stmt.Count without the condition on the scope.
 const CountToResume = `SELECT COUNT(*), COALESCE({started} - MIN(generation), 0) FROM {table} WHERE ` + row.IsToResume
 
-// portable holds the statements that are the same in all dialects.
-var portable = [stmt.Total]string{
+// portableTemplates holds the statements that are the same in all dialects.
+var portableTemplates = [stmt.Total]string{
 	stmt.Discard:       `DELETE FROM {table} WHERE scope = :scope AND id = :id AND (token = :token OR fence = :fence)`,
 	stmt.Touch:         `UPDATE {table} SET attempt = attempt + :raise WHERE scope = :scope AND id = :id AND token = :token`,
 	stmt.DueAt:         `SELECT ` + row.DueAt + ` FROM {table} WHERE scope = :scope AND id = :id AND ` + row.IsToResume,

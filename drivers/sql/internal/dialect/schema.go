@@ -15,8 +15,8 @@ type Schema struct {
 	Lock             string   // a query that takes the migration lock and returns 1; if it is empty, Begin takes the lock
 	Begin, End, Undo []string // what precedes a migration, what follows it, and what follows its failure
 
-	Versioned string // a query that returns 1 if the schema version table exists, otherwise 0
-	Columns   string // a query for the names of all columns, in their order. It asks the catalog, which needs no lock on the table
+	HasVersionTable string // a query that returns 1 if the schema version table exists, otherwise 0
+	Columns         string // a query for the names of all columns, in their order. It asks the catalog, which needs no lock on the table
 
 	AddDueIndex string // see stmt.HasDueIndex
 	OwnerType   string // the type of the column owner, which a table of the first format lacks
@@ -44,15 +44,15 @@ func (s *Schema) Steps(table string) []Step {
 		}
 		steps[i] = Step{
 			Version: version, Name: name,
-			Up:   s.statementsOf(up, table),
-			Down: s.statementsOf(strings.TrimSuffix(up, ".up.sql")+".down.sql", table),
+			Up:   s.readStatements(up, table),
+			Down: s.readStatements(strings.TrimSuffix(up, ".up.sql")+".down.sql", table),
 		}
 	}
 	return steps
 }
 
-// statementsOf reads the statements of a file. Each ends with a semicolon at the end of a line.
-func (s *Schema) statementsOf(file, table string) (list []string) {
+// readStatements reads the statements of a file. Each ends with a semicolon at the end of a line.
+func (s *Schema) readStatements(file, table string) (list []string) {
 	text, err := s.Files.ReadFile(file)
 	if err != nil {
 		panic(err)

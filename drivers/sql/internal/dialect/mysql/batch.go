@@ -79,18 +79,18 @@ func newReadThenInsertBatch(d *dialect.Dialect, table string) dialect.Batch {
 	reads := compileBatchStatement(d, table, batchReadSQL)
 	inserts := compileBatchStatement(d, table, batchInsertSQL)
 
-	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
-		if err := d.QueryAnswers(ctx, conn, reads.sql, reads.bindMembers(members), members); err != nil {
+	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) error {
+		if err := d.QueryBatchResults(ctx, conn, reads.sql, reads.bindMembers(members), members); err != nil {
 			return err
 		}
-		absent := slices.DeleteFunc(slices.Clone(members), (*dialect.Member).Answered)
+		absent := slices.DeleteFunc(slices.Clone(members), (*dialect.BatchRequest).HasResult)
 		if len(absent) == 0 {
 			return nil
 		}
 
 		at, _, err := inserts.writeMembers(ctx, conn, absent)
 		for _, m := range absent {
-			m.At = at
+			m.WrittenAt = at
 		}
 		return err
 	}
@@ -100,16 +100,16 @@ func newReadThenInsertBatch(d *dialect.Dialect, table string) dialect.Batch {
 func newInsertReturningBatch(d *dialect.Dialect, table string) dialect.Batch {
 	claims := compileBatchStatement(d, table, mariadbBatchClaimSQL)
 
-	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
+	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) error {
 		return conn.Query(ctx, claims.sql, claims.bindMembers(members), row.ScanKeyed(d.Unit, func(k driver.Key, found *row.Record) {
-			i, ok := slices.BinarySearchFunc(members, k, dialect.ByKey)
+			i, ok := slices.BinarySearchFunc(members, k, dialect.CompareKey)
 			if !ok {
 				return
 			}
 
 			m := members[i]
 			if token, _ := m.Args[param.Token].([]byte); found.ClaimedAt == found.Now && bytes.Equal(found.Token, token) {
-				m.At = found.ClaimedAt
+				m.WrittenAt = found.ClaimedAt
 			} else {
 				m.Existing = found
 			}
@@ -123,24 +123,24 @@ func newCompletionBatch(d *dialect.Dialect, table, template string) dialect.Batc
 	completions := compileBatchStatement(d, table, template)
 	completed := compileBatchStatement(d, table, batchCompletedAtSQL)
 
-	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
+	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) error {
 		at, changed, err := completions.writeMembers(ctx, conn, members)
 		if err != nil || changed == 0 {
 			return err
 		}
 		if changed == int64(len(members)) {
 			for _, m := range members {
-				m.At = at
+				m.WrittenAt = at
 			}
 			return nil
 		}
 
-		if d.QueryAnswers(ctx, conn, completed.sql, completed.bindMembers(members), members) != nil {
+		if d.QueryBatchResults(ctx, conn, completed.sql, completed.bindMembers(members), members) != nil {
 			return driver.ErrUnknown // whatever the error says, the UPDATE was committed
 		}
 		for _, m := range members {
-			if m.At != at {
-				m.At = 0
+			if m.WrittenAt != at {
+				m.WrittenAt = 0
 			}
 		}
 		return nil
@@ -158,7 +158,7 @@ type batchStatement struct {
 var binaryParams = []param.Param{param.Scope, param.ID, param.Token, param.Fingerprint, param.Owner, param.Outcome}
 
 func compileBatchStatement(d *dialect.Dialect, table, template string) batchStatement {
-	fields := d.Compile(template, table).Order
+	fields := d.Compile(template, table).Params
 	slices.Sort(fields)
 	fields = slices.Compact(fields)
 
@@ -181,7 +181,7 @@ func compileBatchStatement(d *dialect.Dialect, table, template string) batchStat
 }
 
 // bindMembers returns the arguments of the statement. A field that is left out is NULL.
-func (st batchStatement) bindMembers(members []*dialect.Member) []any {
+func (st batchStatement) bindMembers(members []*dialect.BatchRequest) []any {
 	const usualField = 32 // bytes
 	text := make([]byte, 0, usualField*len(st.params)*len(members))
 
@@ -211,7 +211,7 @@ func (st batchStatement) bindMembers(members []*dialect.Member) []any {
 }
 
 // writeMembers runs the statement, and returns its time and the number of rows that it has changed.
-func (st batchStatement) writeMembers(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) (at, changed int64, err error) {
+func (st batchStatement) writeMembers(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) (at, changed int64, err error) {
 	res, err := conn.Exec(ctx, st.sql, st.bindMembers(members)...)
 	if err != nil {
 		return 0, 0, err

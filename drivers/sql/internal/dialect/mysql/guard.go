@@ -23,9 +23,9 @@ func (autocommitGuard) Arm(ctx context.Context, tx sqlconn.Tx) error {
 	return err
 }
 
-func (autocommitGuard) Holds() bool { return true }
+func (autocommitGuard) IsEffective() bool { return true }
 
-func (autocommitGuard) Allow() {}
+func (autocommitGuard) AllowCommit() {}
 
 func (autocommitGuard) Stop(ctx context.Context, c *sqlx.Conn) error {
 	_, err := c.ExecContext(ctx, `SET autocommit = 1, @idem = RELEASE_ALL_LOCKS()`)

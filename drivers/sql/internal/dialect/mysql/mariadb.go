@@ -17,10 +17,10 @@ var MariaDB = func() dialect.Dialect {
 		likeMySQL, err := recognisesVersion(version)
 		return likeMySQL && strings.Contains(version, "MariaDB"), err
 	}
-	d.Oldest = [2]int{10, 6}
-	d.Answers = true
+	d.MinVersion = [2]int{10, 6}
+	d.ClaimReturnsRecord = true
 	d.Batches = newMariaDBBatches
-	d.InBatches = nil
+	d.BatchSetting = nil
 	d.Schema.AddDueIndex = `SET STATEMENT ` + shortMetadataLockWait + ` FOR ` + addDueIndexSQL
 	d.Templates[stmt.Replay] = replayTemplate(`@@tx_isolation`)
 	d.Templates[stmt.Purge] = `SET STATEMENT sql_safe_updates = 0 FOR` + d.Templates[stmt.Purge] // MariaDB ignores the hint

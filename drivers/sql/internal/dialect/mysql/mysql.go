@@ -19,7 +19,7 @@ var Dialect = dialect.Dialect{
 
 	VersionQuery: `SELECT version()`,
 	Recognises:   recognisesVersion,
-	Oldest:       [2]int{8, 0},
+	MinVersion:   [2]int{8, 0},
 
 	// UTC_TIMESTAMP is the time at which the statement began. SYSDATE is the current time, which is later if the
 	// statement has waited for a lock. SYSDATE is a local time, and jumps when summer time begins or ends. MOD removes
@@ -27,30 +27,30 @@ var Dialect = dialect.Dialect{
 	Now:     `(` + statementStartSQL + ` + MOD(GREATEST(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)), 0), 1800000000))`,
 	Started: statementStartSQL,
 	Unit:    time.Microsecond,
-	Numbers: `CONCAT_WS(' ', format, state, guarantee, on_lapse, fence, generation, attempt, took_over, claimed_at,
+	NumericColumns: `CONCAT_WS(' ', format, state, guarantee, on_lapse, fence, generation, attempt, took_over, claimed_at,
 	COALESCE(lease_end, ''), COALESCE(ended_at, ''), COALESCE(retention, ''), COALESCE(tombstone, ''), {time})`,
 
-	Templates: templates,
-	InsertIDs: true,
-	LockOf:    lockName,
-	NewGuard:  func() dialect.Guard { return autocommitGuard{} },
-	WentOn:    wroteAfterRollback,
-	Batches:   newMySQLBatches,
-	InBatches: &shortRowLockWait,
+	Templates:          templates,
+	ReturnsViaInsertID: true,
+	LockOf:             lockName,
+	NewGuard:           func() dialect.Guard { return autocommitGuard{} },
+	WroteAfterRollback: wroteAfterRollback,
+	Batches:            newMySQLBatches,
+	BatchSetting:       &shortRowLockWait,
 
 	Server: sessionMonitor{},
 
-	MaxOutcome:  min(1<<32-1, math.MaxInt), // the limit of a LONGBLOB; max_allowed_packet is lower
-	AskSettings: readSettings,
-	Verify:      verify,
-	KindOf:      failure.MySQL,
+	MaxOutcome:   min(1<<32-1, math.MaxInt), // the limit of a LONGBLOB; max_allowed_packet is lower
+	ReadSettings: readSettings,
+	Verify:       verify,
+	KindOf:       failure.MySQL,
 
 	Schema: dialect.Schema{
 		Files: schemaFiles,
 		Lock:  `SELECT GET_LOCK(` + migrationLockNameSQL + `, 60)`,
 		End:   []string{unlockMigrationSQL},
 		Undo:  []string{unlockMigrationSQL},
-		Versioned: `SELECT count(*) FROM information_schema.tables
+		HasVersionTable: `SELECT count(*) FROM information_schema.tables
 	WHERE table_schema = DATABASE() AND table_name = '{table}_version'`,
 		Columns: `SELECT column_name FROM information_schema.columns
 		WHERE table_schema = DATABASE() AND table_name = '{table}' ORDER BY ordinal_position` + dialect.AllRows,

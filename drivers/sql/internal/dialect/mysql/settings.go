@@ -27,7 +27,7 @@ func readSettings(ctx context.Context, db *sql.DB, unprepared bool) (dialect.Set
 	}
 
 	variables, err := readVariables(ctx, db)
-	return dialect.Settings{MaxOutcome: max(most, 0), CatchUp: clusterSyncSetting(variables)}, err
+	return dialect.Settings{MaxOutcome: max(most, 0), ClusterSync: clusterSyncSetting(variables)}, err
 }
 
 // The values of a switch in SHOW VARIABLES.

@@ -67,20 +67,20 @@ func newBatches(d *dialect.Dialect, table string) (claims, completions dialect.B
 
 func newArrayBatch(d *dialect.Dialect, table, template string) dialect.Batch {
 	st := d.Compile(template, table)
-	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.Member) error {
-		values := make([]any, len(st.Order))
+	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) error {
+		values := make([]any, len(st.Params))
 		var text []byte
-		for i, p := range st.Order {
+		for i, p := range st.Params {
 			text = appendArray(text[:0], members, p)
 			values[i] = string(text)
 		}
 
-		return d.QueryAnswers(ctx, conn, st.SQL, values, members)
+		return d.QueryBatchResults(ctx, conn, st.SQL, values, members)
 	}
 }
 
 // appendArray appends the values of a parameter as the text of an array, which every Go driver can send.
-func appendArray(text []byte, members []*dialect.Member, p param.Param) []byte {
+func appendArray(text []byte, members []*dialect.BatchRequest, p param.Param) []byte {
 	text = append(text, '{')
 	for i, m := range members {
 		if i > 0 {

@@ -19,27 +19,27 @@ var Dialect = dialect.Dialect{
 
 	VersionQuery: `SELECT version()`,
 	Recognises:   recognisesVersion,
-	Oldest:       [2]int{13, 0},
+	MinVersion:   [2]int{13, 0},
 
 	// A double is exact to about a microsecond. date_part returns a double, and is faster than extract, which returns a
 	// numeric.
 	Now:     `CAST(date_part('epoch', clock_timestamp()) * 1000000 AS bigint)`,
 	Started: `CAST(date_part('epoch', statement_timestamp()) * 1000000 AS bigint)`,
 	Unit:    time.Microsecond,
-	Numbers: `concat(format, ' ', state, ' ', guarantee, ' ', on_lapse, ' ', fence, ' ', generation, ' ', attempt, ' ', CAST(took_over AS int),
+	NumericColumns: `concat(format, ' ', state, ' ', guarantee, ' ', on_lapse, ' ', fence, ' ', generation, ' ', attempt, ' ', CAST(took_over AS int),
 	' ', claimed_at, ' ', lease_end, ' ', ended_at, ' ', retention, ' ', tombstone, ' ', {time})`,
-	Numbered: "$",
+	PlaceholderPrefix: "$",
 
-	Templates:      templates,
-	Answers:        true,
-	AnswersInside:  true,
-	LockOf:         advisoryLockID,
-	LockEndsWithTx: true,
-	Batches:        newBatches,
+	Templates:            templates,
+	ClaimReturnsRecord:   true,
+	TxClaimReturnsRecord: true,
+	LockOf:               advisoryLockID,
+	LockEndsWithTx:       true,
+	Batches:              newBatches,
 
 	Server:     sessionMonitor{},
-	SearchPath: &dialect.SearchPath{Home: defaultSchemaQuery, Find: findSchemaQuery},
-	Native:     &dialect.Native{ClaimGone: "22P02"}, // invalid_text_representation
+	SearchPath: &dialect.SearchPath{DefaultSchemaQuery: defaultSchemaQuery, FindSchemaQuery: findSchemaQuery},
+	Native:     &dialect.Native{ClaimLostState: "22P02"}, // invalid_text_representation
 
 	MaxOutcome: 1<<30 - 1<<20, // a field has at most 1 GB: https://www.postgresql.org/docs/current/limits.html
 	Verify:     verify,
@@ -49,13 +49,13 @@ var Dialect = dialect.Dialect{
 	Schema: dialect.Schema{
 		Files: schemaFiles,
 		// At a stricter level, the snapshot would be older than the wait for the lock.
-		Begin:       []string{`BEGIN ISOLATION LEVEL READ COMMITTED`, `SELECT pg_advisory_xact_lock(hashtext('idem migrate {table}'))`},
-		End:         []string{`COMMIT`},
-		Undo:        []string{`ROLLBACK`},
-		Versioned:   `SELECT count(*) FROM pg_class WHERE oid = to_regclass('{table}_version')`,
-		Columns:     `SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass('{table}') AND attnum > 0 ORDER BY attnum`,
-		AddDueIndex: `CREATE INDEX CONCURRENTLY {table}_due ON {table} (scope, (` + row.DueAt + `)) WHERE ` + row.DueAt + ` > 0`,
-		OwnerType:   "bytea",
+		Begin:           []string{`BEGIN ISOLATION LEVEL READ COMMITTED`, `SELECT pg_advisory_xact_lock(hashtext('idem migrate {table}'))`},
+		End:             []string{`COMMIT`},
+		Undo:            []string{`ROLLBACK`},
+		HasVersionTable: `SELECT count(*) FROM pg_class WHERE oid = to_regclass('{table}_version')`,
+		Columns:         `SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass('{table}') AND attnum > 0 ORDER BY attnum`,
+		AddDueIndex:     `CREATE INDEX CONCURRENTLY {table}_due ON {table} (scope, (` + row.DueAt + `)) WHERE ` + row.DueAt + ` > 0`,
+		OwnerType:       "bytea",
 	},
 }
 

@@ -53,7 +53,7 @@ func checkErrorsHaveSQLState(ctx context.Context, v *dialect.Verification) error
 	if _, readable := failure.State(err); readable || err == nil {
 		return nil
 	}
-	if ctx.Err() != nil || v.Dialect.Lost(err) {
+	if ctx.Err() != nil || v.Dialect.IsConnLost(err) {
 		return err
 	}
 	return dialect.Unfit("The errors of the Go driver %T do not show their SQLSTATE, so idem cannot tell a deadlock from a failure of your function. "+

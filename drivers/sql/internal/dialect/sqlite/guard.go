@@ -51,9 +51,9 @@ func (g *commitGuard) commitHook() int32 {
 	return 1
 }
 
-func (g *commitGuard) Holds() bool { return g.protected }
+func (g *commitGuard) IsEffective() bool { return g.protected }
 
-func (g *commitGuard) Allow() { g.commitAllowed.Store(true) }
+func (g *commitGuard) AllowCommit() { g.commitAllowed.Store(true) }
 
 func (g *commitGuard) Stop(ctx context.Context, c *sqlx.Conn) error {
 	if err := g.triggers.drop(ctx, c); err != nil {

@@ -16,21 +16,21 @@ var Dialect = dialect.Dialect{
 
 	VersionQuery: `SELECT sqlite_version()`,
 	Recognises:   func(string) (bool, error) { return true, nil },
-	Oldest:       [2]int{3, 42},
+	MinVersion:   [2]int{3, 42},
 	HowToUpgrade: "SQLite is a part of your Go driver, so upgrade that, for example with go get github.com/mattn/go-sqlite3@latest.",
 
 	Now:     nowSQL,
 	Started: nowSQL,
 	Unit:    time.Millisecond,
-	Numbers: `format || ' ' || state || ' ' || guarantee || ' ' || on_lapse || ' ' || fence || ' ' || generation || ' ' || attempt
+	NumericColumns: `format || ' ' || state || ' ' || guarantee || ' ' || on_lapse || ' ' || fence || ' ' || generation || ' ' || attempt
 	|| ' ' || took_over || ' ' || claimed_at || ' ' || coalesce(lease_end, '') || ' ' || coalesce(ended_at, '')
 	|| ' ' || coalesce(retention, '') || ' ' || coalesce(tombstone, '') || ' ' || {time}`,
-	Numbered: "?",
+	PlaceholderPrefix: "?",
 
-	Templates:    templates,
-	SingleWriter: true,
-	NewGuard:     func() dialect.Guard { return new(commitGuard) },
-	WentOn:       wroteAfterRollback,
+	Templates:          templates,
+	SingleWriter:       true,
+	NewGuard:           func() dialect.Guard { return new(commitGuard) },
+	WroteAfterRollback: wroteAfterRollback,
 
 	MaxOutcome:   1_000_000_000 - 16<<10, // SQLITE_MAX_LENGTH limits the whole row: https://www.sqlite.org/limits.html
 	Verify:       verify,
@@ -38,14 +38,14 @@ var Dialect = dialect.Dialect{
 	KindOf:       failure.SQLite,
 
 	Schema: dialect.Schema{
-		Files:       schemaFiles,
-		Begin:       []string{`BEGIN IMMEDIATE`},
-		End:         []string{`COMMIT`},
-		Undo:        []string{`ROLLBACK`},
-		Versioned:   `SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{table}_version'`,
-		Columns:     `SELECT name FROM pragma_table_info('{table}') ORDER BY cid`,
-		AddDueIndex: `CREATE INDEX {table}_due ON {table} (` + indexedScopeSQL + `, purge_at) WHERE purge_at < 0`,
-		OwnerType:   "BLOB",
+		Files:           schemaFiles,
+		Begin:           []string{`BEGIN IMMEDIATE`},
+		End:             []string{`COMMIT`},
+		Undo:            []string{`ROLLBACK`},
+		HasVersionTable: `SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{table}_version'`,
+		Columns:         `SELECT name FROM pragma_table_info('{table}') ORDER BY cid`,
+		AddDueIndex:     `CREATE INDEX {table}_due ON {table} (` + indexedScopeSQL + `, purge_at) WHERE purge_at < 0`,
+		OwnerType:       "BLOB",
 	},
 }
 

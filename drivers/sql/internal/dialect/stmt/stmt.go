@@ -14,7 +14,7 @@ const (
 	// autocommit, which would keep its snapshot. A dialect may lack it.
 	Replay
 	// Claim inserts a record for a new key, and returns the time of the claim. If there is a record, it returns
-	// RecordExists or no row. If Dialect.Answers is set, it also returns the record.
+	// RecordExists or no row. If Dialect.ClaimReturnsRecord is set, it also returns the record.
 	Claim
 	// ClaimExisting claims a key whose record was read, if the record has not changed since.
 	ClaimExisting
@@ -61,7 +61,7 @@ const (
 
 	// ClaimInTx replaces Claim in a transaction. It locks the key without waiting. If it
 	// creates no record, ReadInTx returns RecordExists and the committed record, or
-	// LockedElsewhere. If Dialect.AnswersInside is set, ClaimInTx also returns the record that exists, even if it
+	// LockedElsewhere. If Dialect.TxClaimReturnsRecord is set, ClaimInTx also returns the record that exists, even if it
 	// has not got the lock, and the columns of a claimSite; see searchpath.go.
 	ClaimInTx
 	ReadInTx
