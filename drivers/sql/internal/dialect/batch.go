@@ -13,21 +13,21 @@ import (
 // MaxBatchedReplay is the largest outcome or input that a batch returns, in bytes.
 const MaxBatchedReplay = 64 << 10
 
-// Batch answers members with distinct keys, which are sorted by [CompareKey].
+// Batch sends the requests of one batch, and stores their results in them. The members have distinct keys, sorted by [CompareKey].
 type Batch func(ctx context.Context, conn sqlconn.Statements, members []*BatchRequest) error
 
-// BatchRequest is a statement that may join a batch.
+// BatchRequest is a claim or a completion that may be sent as a member of a batch.
 type BatchRequest struct {
 	Statement stmt.ID // stmt.Claim or stmt.Complete
 	Key       driver.Key
 	Args      *row.Args
 
-	WrittenAt      int64       // the time of the committed write; 0: none
-	Existing       *row.Record // what a claim has found
+	WrittenAt      int64       // the time of the committed write, or 0
+	Existing       *row.Record // the record that a claim has found, or nil
 	MaybeCommitted bool        // the batch failed, but may have been committed
 }
 
-// HasResult reports whether a batch has done the work of m.
+// HasResult reports whether a batch has written the record of m, or has found an existing one.
 func (m *BatchRequest) HasResult() bool { return m.WrittenAt != 0 || m.Existing != nil }
 
 // CompareKey compares the key of a member with k.
@@ -35,8 +35,8 @@ func CompareKey(m *BatchRequest, k driver.Key) int {
 	return cmp.Or(cmp.Compare(m.Key.Scope, k.Scope), cmp.Compare(m.Key.ID, k.ID))
 }
 
-// QueryBatchResults runs a statement whose rows have the place of a member, counted from 1, then the time of its write or
-// stmt.RecordExists, and then a record.
+// QueryBatchResults runs a statement, and stores its rows in the members. A row has the position of a member, counted from 1, then
+// the time of its write or stmt.RecordExists, and then a record.
 func (d *Dialect) QueryBatchResults(ctx context.Context, conn sqlconn.Statements, text string, values []any, members []*BatchRequest) error {
 	var position, at int64
 	scanned := row.Record{Unit: d.Unit}

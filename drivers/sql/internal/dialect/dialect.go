@@ -40,16 +40,16 @@ type Dialect struct {
 
 	Templates            [stmt.Total]string
 	ClaimReturnsRecord   bool // stmt.Claim also returns the record that exists
-	TxClaimReturnsRecord bool // so does stmt.ClaimInTx
+	TxClaimReturnsRecord bool // stmt.ClaimInTx also returns the record that exists
 	ReturnsViaInsertID   bool // writes return their number as the last insert ID, not as a row
 
 	SingleWriter       bool
 	LockOf             func(table string, k driver.Key) any // the value of :lock; see [LockSum]
 	LockEndsWithTx     bool                                 // the end of the transaction releases the lock; otherwise the Guard does
 	NewGuard           func() Guard                         // nil: the database never ends a transaction by itself
-	WroteAfterRollback WroteAfterRollbackFunc               // set if NewGuard is
+	WroteAfterRollback WroteAfterRollbackFunc               // set if NewGuard is set
 
-	// Batches returns the statements that concurrent calls share. Only a single writer has none: its calls share a transaction.
+	// Batches returns the statements that concurrent calls share. It is nil for a single writer, whose calls share a transaction.
 	Batches      func(d *Dialect, table string) (claims, completions Batch)
 	BatchSetting *sqlconn.Setting // what the connection of a batch needs; may be nil
 
@@ -92,7 +92,7 @@ type Native struct {
 // Micros returns a duration in µs, rounded up to the unit of the clock.
 func (d *Dialect) Micros(t time.Duration) int64 { return row.Micros(t, d.Unit) }
 
-// Explained returns the result of Explain, or err if the dialect has no such function.
+// Explained returns the result of Explain, or err if Explain is nil.
 func (d *Dialect) Explained(err error) error {
 	if d.Explain == nil {
 		return err

@@ -27,6 +27,6 @@ type Guard interface {
 }
 
 // WroteAfterRollbackFunc reports whether a function without a [Guard] may have written after the database has rolled back tx. The
-// databases only tell how the last statement has ended, and a closed connection tells nothing. unwinds means that a failed
-// rollback to a savepoint may follow the statement that caused the rollback.
+// databases only tell how the last statement has ended, and a closed connection tells nothing. unwinds means that a failed rollback
+// to a savepoint may have followed the statement that caused the rollback.
 type WroteAfterRollbackFunc func(ctx context.Context, tx sqlconn.Tx, unwinds bool) bool

@@ -37,5 +37,5 @@ SELECT {started},
 	(SELECT ` + row.EraseTaskDueAt + ` FROM {table} WHERE ` + row.IsDueEraseTask + ` ORDER BY purge_at LIMIT 1)`,
 }
 
-// AllRows ends a query whose missing rows would mean something. It overrides MySQL's sql_select_limit.
+// AllRows ends a query that must return all its rows. It overrides MySQL's sql_select_limit.
 const AllRows = ` LIMIT 2147483647`
