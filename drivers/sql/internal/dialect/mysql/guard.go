@@ -38,7 +38,7 @@ var rollbackErrorCodes = []int{1020, 1205, 1206, 1213, 3572, 1180, 3101}
 
 const noSuchSavepointCode = 1305
 
-// wroteAfterRollback reports whether the last statement of the connection is not the one that caused a rollback.
+// wroteAfterRollback reports whether the connection has run another statement after the one that caused a rollback.
 func wroteAfterRollback(ctx context.Context, tx sqlconn.Tx, afterSavepointRollback bool) bool {
 	found := true
 	err := tx.Query(ctx, "SHOW ERRORS", nil, func(scan func(...any) error) error {

@@ -131,8 +131,8 @@ SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n)
 FROM (SELECT {now} AS n) AS c
 `
 
-// replayTemplate returns stmt.Replay for a server that has the isolation level in this variable. A switch is a number or a name,
-// depending on the version.
+// replayTemplate returns stmt.Replay for a server that has the isolation level in the given variable. A boolean variable is a
+// number or a name, depending on the server's version.
 func replayTemplate(isolationVariable string) string {
 	return `SELECT {record} FROM {table} WHERE scope = :scope AND id = :id AND ` + isolationVariable + ` <> 'READ-UNCOMMITTED'
 	AND CONCAT(@@autocommit) IN ('1', 'ON') AND CONCAT(@@global.read_only) IN ('0', 'OFF') AND CONCAT(@@global.innodb_read_only) IN ('0', 'OFF')`

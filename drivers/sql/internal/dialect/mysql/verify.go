@@ -59,7 +59,7 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 
 // checkDataLossRisks warns of ways to lose records in a failover or through a torn page.
 func checkDataLossRisks(ctx context.Context, v *dialect.Verification) error {
-	variables, err := readVariables(ctx, v.Conn) // only those that its query names
+	variables, err := readVariables(ctx, v.Conn) // it reads only the variables that its query lists
 	if err != nil {
 		return err
 	}
