@@ -71,7 +71,7 @@ FROM pg_stat_replication AS r`)
 // synchronousStandbys is the setting synchronous_standby_names
 // (https://www.postgresql.org/docs/current/runtime-config-replication.html#GUC-SYNCHRONOUS-STANDBY-NAMES).
 type synchronousStandbys struct {
-	needed int // how many of them a commit waits for
+	needed int // how many standbys a commit waits for
 	names  []string
 }
 
@@ -83,7 +83,7 @@ var (
 func parseStandbys(setting string) (s synchronousStandbys) {
 	s.needed = 1
 	if parts := standbyCountPattern.FindStringSubmatch(setting); parts != nil {
-		s.needed, _ = strconv.Atoi(parts[1]) // the server has checked it
+		s.needed, _ = strconv.Atoi(parts[1]) // the server has validated the setting
 		setting = parts[2]
 	}
 

@@ -109,9 +109,9 @@ WHERE state <> 2 OR n = CAST(:limit AS bigint) ORDER BY scope, id`,
 
 	stmt.Count: dialect.CountToResume + ` AND scope = :scope`,
 
-	// The server runs only one half. Given a choice, it would take the index of purge_at whenever its statistics know only
-	// one scope, so the first half has expressions that only the other index has. It also hides the limit, so that the server
-	// never prefers to sort what it takes for a few rows.
+	// The server runs only one half of the UNION. Given a choice, it would take the index of purge_at whenever its statistics know
+	// only one scope, so the first half has expressions that only the other index has. That half also hides the limit in a subquery,
+	// so that the planner never prefers a sort because it expects few rows.
 	stmt.Unfinished: `
 (SELECT ` + row.DueAt + `, scope, id, {record} FROM {table}
 	WHERE (` + hasDueIndexSQL + `) > 0 AND scope = :scope AND ` + row.DueAt + ` > 0 AND ` + row.DueAt + ` BETWEEN -CAST(:until AS bigint) AND {started}

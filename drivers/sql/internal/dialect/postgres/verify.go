@@ -129,12 +129,12 @@ func explainPoolerError(err error) error {
 
 var preparedStatementErrorPattern = regexp.MustCompile("bind message|prepared statement")
 
-// poolerProbe is a test statement on the first connection.
+// poolerProbe detects a connection pooler by comparing the server sessions of two connections.
 type poolerProbe struct {
 	*dialect.Verification
 
 	stmt *sql.Stmt // nil: statements are not prepared
-	pid  int       // the session in which it ran
+	pid  int       // the server session in which the probe ran on the first connection
 }
 
 const poolerProbeSQL = "SELECT pg_backend_pid() + CAST($1 AS integer)"
