@@ -84,7 +84,8 @@ func findRegisterCommitHook(conn any) (register reflect.Value, ok bool) {
 	return register, false
 }
 
-// wroteAfterRollback reports whether the last write of the connection has changed a row. One that causes a rollback has not.
+// wroteAfterRollback reports whether the last write of the connection has changed a row. A write that causes a rollback changes no
+// row.
 func wroteAfterRollback(ctx context.Context, tx sqlconn.Tx, _ bool) bool {
 	found := false
 	err := tx.Query(ctx, "SELECT changes() > 0", nil, func(scan func(...any) error) error { return scan(&found) })
