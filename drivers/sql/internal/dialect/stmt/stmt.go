@@ -9,12 +9,12 @@ type ID int
 const (
 	// Read returns the record of a key, and the database's time.
 	Read ID = iota
-	// Replay is Read for a series of replays. It returns no row where a read could find what a claim would not: on a server
-	// that only reads, which may be a former primary, in a session that sees what is not committed, or in one without
-	// autocommit, which would keep its snapshot. A dialect may lack it.
+	// Replay is Read during a replay streak. It returns no row where a read could find what a claim would not: on a read-only server,
+	// which may be a former primary, in a session that sees uncommitted rows, or in a session without autocommit, which would keep its
+	// snapshot. A dialect may lack it.
 	Replay
-	// Claim inserts a record for a new key, and returns the time of the claim. If there is a record, it returns
-	// RecordExists or no row. If Dialect.ClaimReturnsRecord is set, it also returns the record.
+	// Claim inserts a record for a new key, and returns the time of the claim. If there is a record, it returns RecordExists or no
+	// row. If Dialect.ClaimReturnsRecord is set, it also returns the record.
 	Claim
 	// ClaimExisting claims a key whose record was read, if the record has not changed since.
 	ClaimExisting
@@ -53,16 +53,15 @@ const (
 	// Links returns the links with IDs between :id and :before. DueLinks returns up to :limit links that are due.
 	Links
 	DueLinks
-	// DueEraseTasks returns up to :limit reminders that are due; see erase.go.
+	// DueEraseTasks returns up to :limit erase tasks that are due; see erase.go.
 	DueEraseTasks
-	// EarliestDue returns the time, and since when the first row of Purge, of DueLinks and of Reminders has been due.
+	// EarliestDue returns the current time, and the earliest due times of the rows that Purge, DueLinks and DueEraseTasks would find.
 	// Each is NULL if there is no such row. It locks nothing.
 	EarliestDue
 
-	// ClaimInTx replaces Claim in a transaction. It locks the key without waiting. If it
-	// creates no record, ReadInTx returns RecordExists and the committed record, or
-	// LockedElsewhere. If Dialect.TxClaimReturnsRecord is set, ClaimInTx also returns the record that exists, even if it
-	// has not got the lock, and the columns of a claimSite; see searchpath.go.
+	// ClaimInTx replaces Claim in a transaction. It locks the key without waiting. If it creates no record, ReadInTx returns
+	// RecordExists and the committed record, or LockedElsewhere. If Dialect.TxClaimReturnsRecord is set, ClaimInTx also returns the
+	// record that exists, even if it has not got the lock, and the columns of a claimSite; see searchpath.go.
 	ClaimInTx
 	ReadInTx
 	// CompleteOrFail is Complete, but fails if it changes no record. Only PostgreSQL has it.
@@ -83,7 +82,7 @@ const (
 	LockedElsewhere = 1 // another transaction has locked the key
 )
 
-// Locate returns one of these numbers if the search path does not lead to the home table.
+// Locate returns one of these numbers if the search path does not find the store's default table.
 const (
 	PathHasNoTable    = 1
 	PathHasOtherTable = 2
