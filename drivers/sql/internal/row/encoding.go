@@ -51,10 +51,10 @@ const (
 	EraseExpiredOutcome = `outcome = CASE WHEN state = 2 AND ended_at + retention < {started} THEN substr(outcome, 1, 1) ELSE outcome END`
 )
 
-// SetEraseTaskDueAfter makes the row that stmt.InsertLink inserts a reminder, which is due after the given µs.
+// SetEraseTaskDueAfter makes the row that stmt.InsertLink inserts an erase task, which is due after the given µs.
 func (a *Args) SetEraseTaskDueAfter(us int64) { a[param.Keep] = eraseTaskTimeOffset + us }
 
-// PostponeEraseTask returns the assignment that postpones a reminder by the given µs.
+// PostponeEraseTask returns the assignment that postpones an erase task by the given µs.
 func PostponeEraseTask(us int64) string {
 	return `purge_at = ` + eraseTaskTimeBase + ` + {started} + ` + strconv.FormatInt(us, 10)
 }
@@ -99,8 +99,7 @@ func (a *Args) setForgotten(unit time.Duration) {
 	a[param.Retention] = int64(-1)
 }
 
-// Marks describe a generation that has no outcome. A version that does not know them removes them when it changes
-// the record.
+// Marks are flags of a generation that has no outcome. An older version of idem clears them when it changes the record.
 type Marks int64
 
 const (

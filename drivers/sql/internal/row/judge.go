@@ -36,7 +36,7 @@ func EvaluateClaim(r *Record, p *driver.ClaimParams) (Verdict, error) {
 	return v, nil
 }
 
-// EvaluateClaimWithSteps answers a claim with another fingerprint, when it has turned out that a step of the key has finished.
+// EvaluateClaimWithSteps returns the result of a claim with another fingerprint, given that a step of the key has finished.
 func EvaluateClaimWithSteps(r *Record, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	seen, c := r.Decoded()
 	seen.HasSteps = true
@@ -44,7 +44,7 @@ func EvaluateClaimWithSteps(r *Record, p *driver.ClaimParams) (driver.ClaimResul
 	return claimed.Answer, err
 }
 
-// StateAndPeriod returns the state of a record whose lease does not last. The record has that state while from < now <= until.
+// StateAndPeriod returns the state of a record without a current lease. The record has that state while from < now <= until.
 func (r *Record) StateAndPeriod() (state driver.State, from, until int64) {
 	seen, c := r.Decoded()
 	state, end := seen.StateAt(c)

@@ -35,8 +35,8 @@ func ScanKeyed(unit time.Duration, f func(driver.Key, *Record)) func(scan func(.
 // read would be spent on handling those columns.
 type numbersScanner struct{ *Record }
 
-// Scan implements [sql.Scanner]. It returns no error if a number cannot be read, because the format of the record has
-// to be checked first. It sets garbled instead.
+// Scan implements [sql.Scanner]. It returns no error if a number cannot be read, because the format of the record has to be checked
+// first. It sets Garbled instead.
 func (n numbersScanner) Scan(src any) error {
 	var text string
 	switch src := src.(type) {

@@ -82,8 +82,8 @@ func (r *Record) RetentionStart() int64 {
 	return r.EndedAt.Int64
 }
 
-// Decoded returns the record as the rules know it, and the time at which it was read. The row does not tell whether the
-// key has steps, nor when it is due.
+// Decoded converts r to a [rules.Record], and returns the clock at which it was read. The row does not tell whether the key has
+// steps, nor when it is due.
 func (r *Record) Decoded() (rules.Record, rules.Clock) {
 	d := rules.Record{
 		Fence:       r.Fence,
@@ -103,7 +103,7 @@ func (r *Record) Decoded() (rules.Record, rules.Clock) {
 		Resolved:    r.isResolvedAsNotRun(),
 	}
 	copy(d.Token[:], r.Token)
-	if r.State != driver.StateReleased { // a released record has neither, whatever its columns say
+	if r.State != driver.StateReleased { // a released record has no owner and no tombstone, whatever its columns say
 		d.Owner = string(r.Owner)
 		d.Tombstone = toSpan(r.Tombstone)
 	}
@@ -138,7 +138,7 @@ func microsOrNull(t, unit time.Duration) any {
 	return Micros(t, unit)
 }
 
-// Duration converts µs.
+// Duration converts µs to a time.Duration.
 func Duration(us int64) time.Duration {
 	return time.Duration(us) * time.Microsecond
 }
