@@ -44,7 +44,7 @@ const (
 	Before     // the ID at which a range ends
 	Writes     // how many statements of a transaction are the store's own writes
 
-	// PurgeFrom, ReviewFrom and EraseFrom leave out the records, links and reminders that were due before these times.
+	// PurgeFrom, ReviewFrom and EraseFrom leave out the records, links and erase tasks that were due before these times.
 	PurgeFrom
 	ReviewFrom
 	EraseFrom
