@@ -27,8 +27,8 @@ func (s *Store) prepare(ctx context.Context, p *pool, id stmt.ID) (*sql.Stmt, er
 
 // txStatementsPrepared reports whether the statements of a transaction are prepared on p, or need no preparation.
 func (s *Store) txStatementsPrepared(p *pool) bool {
-	home, _ := executor{Store: s, targetPool: p}.forSchemaStore()
-	return s.config.unprepared || s.config.isPgx || p.prepared[stmt.ClaimExisting].Load() != nil && home.targetPool.prepared[stmt.Complete].Load() != nil
+	qualified, _ := executor{Store: s, targetPool: p}.forSchemaStore()
+	return s.config.unprepared || s.config.isPgx || p.prepared[stmt.ClaimExisting].Load() != nil && qualified.targetPool.prepared[stmt.Complete].Load() != nil
 }
 
 // prepareTxStatements prepares the statements of a transaction before it begins.
@@ -42,11 +42,11 @@ func (s *Store) prepareTxStatements(ctx context.Context, p *pool) error {
 	}
 	defer c.Release()
 
-	home, _ := executor{Store: s, targetPool: p}.forSchemaStore()
+	qualified, _ := executor{Store: s, targetPool: p}.forSchemaStore()
 	for _, id := range [...]stmt.ID{stmt.ClaimInTx, stmt.ReadInTx, stmt.ClaimExisting, stmt.Complete} {
 		in := executor{Store: s, targetPool: p}
 		if id == stmt.Complete {
-			in = home
+			in = qualified
 		}
 		err := c.Do(ctx, func(ctx context.Context) error {
 			_, err := in.prepare(ctx, in.targetPool, id)

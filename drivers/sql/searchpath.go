@@ -31,18 +31,18 @@ func (s *Store) initSchemaStore(ctx context.Context) error {
 		return err
 	}
 
-	home := &Store{pool: pool{db: s.db, conns: s.conns}, tenancy: s.tenancy, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
-	home.log = s.log
-	home.schema = schema
-	home.searchPath = path
-	home.config.table = schema + "." + s.config.table
-	home.statements = s.dialect.Statements(home.config.table)
-	home.statements[stmt.Locate].SQL = strings.ReplaceAll(home.statements[stmt.Locate].SQL, "{unqualified}", s.config.table)
-	home.secondPool = &home.pool
+	qualified := &Store{pool: pool{db: s.db, conns: s.conns}, tenancy: s.tenancy, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
+	qualified.log = s.log
+	qualified.schema = schema
+	qualified.searchPath = path
+	qualified.config.table = schema + "." + s.config.table
+	qualified.statements = s.dialect.Statements(qualified.config.table)
+	qualified.statements[stmt.Locate].SQL = strings.ReplaceAll(qualified.statements[stmt.Locate].SQL, "{unqualified}", s.config.table)
+	qualified.secondPool = &qualified.pool
 	if s.secondPool != &s.pool {
-		home.secondPool = &pool{db: s.secondPool.db, conns: s.secondPool.conns}
+		qualified.secondPool = &pool{db: s.secondPool.db, conns: s.secondPool.conns}
 	}
-	s.schemaStore.CompareAndSwap(nil, home)
+	s.schemaStore.CompareAndSwap(nil, qualified)
 	return nil
 }
 
@@ -59,29 +59,29 @@ type claimSite struct {
 
 // forSchemaStore returns the executor with the statements of the schema store. If there is no schema store, it returns s and false.
 func (s executor) forSchemaStore() (executor, bool) {
-	home := s.schemaStore.Load()
-	if home == nil {
+	qualified := s.schemaStore.Load()
+	if qualified == nil {
 		return s, false
 	}
 	switch s.targetPool {
 	case &s.pool:
-		s.targetPool = &home.pool
+		s.targetPool = &qualified.pool
 	case s.secondPool:
-		s.targetPool = home.secondPool
+		s.targetPool = qualified.secondPool
 	}
-	s.Store = home
+	s.Store = qualified
 	return s, true
 }
 
 // locateTableAndRead is [executor.decideByReading] for a joined transaction. It also returns the executor with which to claim the key.
 func (s executor) locateTableAndRead(ctx context.Context, p *driver.ClaimParams, a *row.Args) (executor, driver.ClaimResult, error) {
-	if home, ok := s.forSchemaStore(); ok {
-		n, seen, err := home.readStatusAndRecord(ctx, stmt.Locate, a)
+	if qualified, ok := s.forSchemaStore(); ok {
+		n, seen, err := qualified.readStatusAndRecord(ctx, stmt.Locate, a)
 		switch {
 		case err != nil:
 			return s, driver.ClaimResult{}, err
 		case n == stmt.PathHasNoTable:
-			s = home
+			s = qualified
 		case n == stmt.PathHasOtherTable:
 		case seen == nil:
 			return s, driver.ClaimResult{}, nil
@@ -99,8 +99,8 @@ func (s executor) forClaimTable() (executor, bool) {
 	if s.claimSite == nil || s.claimSite.schema == nil {
 		return s, false
 	}
-	if home, ok := s.forSchemaStore(); ok && home.schema == string(s.claimSite.schema) {
-		return home, true
+	if qualified, ok := s.forSchemaStore(); ok && qualified.schema == string(s.claimSite.schema) {
+		return qualified, true
 	}
 	return s, true
 }
@@ -110,8 +110,8 @@ func (s executor) completeInClaimTable(ctx context.Context, c *driver.CompletePa
 	if at, ok := s.forClaimTable(); ok {
 		return at.complete(ctx, c)
 	}
-	if home, ok := s.forSchemaStore(); ok {
-		if res, err := home.complete(ctx, c); !errors.Is(err, driver.ErrLost) {
+	if qualified, ok := s.forSchemaStore(); ok {
+		if res, err := qualified.complete(ctx, c); !errors.Is(err, driver.ErrLost) {
 			return res, err
 		}
 	}
@@ -124,22 +124,23 @@ func (s executor) completeInClaimTable(ctx context.Context, c *driver.CompletePa
 // If the application began the transaction, its original path is unknown. Its jobs go to the default table, unless the pool may
 // have set the path of a tenant.
 func (s executor) forOriginalSearchPath(ctx context.Context, t *txContext) (executor, error) {
-	home, hasHome := s.forSchemaStore()
+	qualified, hasQualified := s.forSchemaStore()
 	if t.begunBy == nil || t.begunBy.claimSite.schema == nil {
 		if s.tenancy.Varies() {
 			return s, nil
 		}
-		return home, nil
+		return qualified, nil
 	}
 
 	site := t.begunBy.claimSite
 	schema := string(site.schema)
 	switch {
-	case hasHome && home.searchPath == string(site.searchPath):
-		return home, nil
+	case hasQualified && qualified.searchPath == string(site.searchPath):
+		return qualified, nil
 	case t.begunBy.config.table != s.config.table:
 		schema = ""
-		err := s.tx.Query(ctx, s.expandTableName(s.dialect.SearchPath.FindSchemaQuery), []any{string(site.searchPath)}, func(scan func(...any) error) error {
+		query := s.expandTableName(s.dialect.SearchPath.FindSchemaQuery)
+		err := s.tx.Query(ctx, query, []any{string(site.searchPath)}, func(scan func(...any) error) error {
 			return scan(&schema)
 		})
 		if err != nil {
@@ -147,8 +148,8 @@ func (s executor) forOriginalSearchPath(ctx context.Context, t *txContext) (exec
 		}
 	}
 
-	if hasHome && (schema == "" || schema == home.schema) {
-		return home, nil
+	if hasQualified && (schema == "" || schema == qualified.schema) {
+		return qualified, nil
 	}
 	if isSafeInTemplate(schema) {
 		s.tableSchema = schema

@@ -62,8 +62,8 @@ func (o *ownedTx) tryReplayBeforeBegin(ctx context.Context, p *driver.ClaimParam
 // updateReplayStreak records the decision of a transaction's claim, if a read before BEGIN would have seen the same rows. Otherwise
 // it resets the streak: a hook at BEGIN may set a search_path, or a variable that row-level security uses.
 func (o *ownedTx) updateReplayStreak(d driver.Decision) {
-	home := o.schemaStore.Load()
-	if o.dialect.SearchPath != nil && (home == nil || home.schema != string(o.claimSite.schema) || o.claimSite.hasRowSecurity) {
+	qualified := o.schemaStore.Load()
+	if o.dialect.SearchPath != nil && (qualified == nil || qualified.schema != string(o.claimSite.schema) || o.claimSite.hasRowSecurity) {
 		o.txReplayStreak.reset()
 		return
 	}

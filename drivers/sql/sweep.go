@@ -132,9 +132,9 @@ func (s *Store) sweepAndClose(ctx context.Context, to statementSender) {
 // between the two.
 func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beforeSteps func()) (next sweepCursor, err error) {
 	var now int64
-	var record, link, reminder sql.NullInt64
+	var record, link, eraseTask sql.NullInt64
 	a := &row.Args{param.PurgeFrom: from.records, param.ReviewFrom: from.stepLinks, param.EraseFrom: from.eraseTasks}
-	if _, err := s.queryRow(ctx, stmt.EarliestDue, a, &now, &record, &link, &reminder); err != nil {
+	if _, err := s.queryRow(ctx, stmt.EarliestDue, a, &now, &record, &link, &eraseTask); err != nil {
 		return sweepCursor{}, err
 	}
 
@@ -154,7 +154,7 @@ func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beforeSteps f
 	if next.stepLinks, err = sweepBatches(ctx, s.purgeDueSteps, link, now, limit-purged); err != nil {
 		return sweepCursor{}, err
 	}
-	next.eraseTasks, err = sweepBatches(ctx, s.runEraseTasks, reminder, now, limit)
+	next.eraseTasks, err = sweepBatches(ctx, s.runEraseTasks, eraseTask, now, limit)
 	return next, err
 }
 

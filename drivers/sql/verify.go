@@ -64,8 +64,8 @@ func (v *verification) run(ctx context.Context) (err error) {
 		if p.conns.Remote() {
 			_ = v.prepareTxStatements(ctx, p) // the user may lack the right to write, which has been reported
 		}
-		if home, ok := (executor{Store: v.Store, targetPool: p}).forSchemaStore(); ok {
-			if _, err := home.prepare(ctx, home.targetPool, stmt.Locate); err != nil {
+		if qualified, ok := (executor{Store: v.Store, targetPool: p}).forSchemaStore(); ok {
+			if _, err := qualified.prepare(ctx, qualified.targetPool, stmt.Locate); err != nil {
 				return err
 			}
 		}

@@ -16,7 +16,7 @@ import (
 //
 //	purge_at   From 0: when the row may be deleted. Below 0: when the key becomes unfinished, negated. From
 //	           stepLinkTimeBase: when a link is reviewed (see ../../steps.go), plus stepLinkTimeBase. From eraseTaskTimeBase:
-//	           the same for a reminder (see ../../erase.go). One index finds all four.
+//	           the same for an erase task (see ../../erase.go). One index finds all four.
 //	outcome    Until the record is completed, the input of a function that can be resumed. After it has been erased, only
 //	           its first byte, because earlier versions refuse a completed record without an outcome.
 //	retention  -1: the record was forgotten. It has expired, and the row only preserves the fence.

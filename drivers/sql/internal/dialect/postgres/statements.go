@@ -178,7 +178,8 @@ func typedPurgeAt(end string) string {
 }
 
 // defaultSchemaQuery returns the schema of the table, and the search path.
-const defaultSchemaQuery = `SELECT CAST(CAST(relnamespace AS regnamespace) AS text), ` + searchPathSQL + ` FROM pg_class WHERE oid = to_regclass('{table}')`
+const defaultSchemaQuery = `SELECT CAST(CAST(relnamespace AS regnamespace) AS text), ` + searchPathSQL +
+	` FROM pg_class WHERE oid = to_regclass('{table}')`
 
 // findSchemaQuery returns the first of the given schemas that has the table.
 const findSchemaQuery = `
