@@ -28,7 +28,8 @@ func (s *Store) prepare(ctx context.Context, p *pool, id stmt.ID) (*sql.Stmt, er
 // txStatementsPrepared reports whether the statements of a transaction are prepared on p, or need no preparation.
 func (s *Store) txStatementsPrepared(p *pool) bool {
 	qualified, _ := executor{Store: s, targetPool: p}.forSchemaStore()
-	return s.config.unprepared || s.config.isPgx || p.prepared[stmt.ClaimExisting].Load() != nil && qualified.targetPool.prepared[stmt.Complete].Load() != nil
+	return s.config.unprepared || s.config.isPgx ||
+		p.prepared[stmt.ClaimExisting].Load() != nil && qualified.targetPool.prepared[stmt.Complete].Load() != nil
 }
 
 // prepareTxStatements prepares the statements of a transaction before it begins.
