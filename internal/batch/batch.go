@@ -22,8 +22,8 @@ const (
 	// Stall is the time after which a lane is free again, although its batch has not returned.
 	Stall = 50 * time.Millisecond
 
-	// crowdMemory bridges the pauses between bursts. Without it, the first callers of each would be sent alone.
-	crowdMemory = time.Second
+	// busyHoldTime bridges the pauses between bursts. Without it, the first callers of each would be sent alone.
+	busyHoldTime = time.Second
 )
 
 // Send sends a batch, and writes the answers into its requests. It calls take once, as late as it can, to get the
@@ -42,34 +42,34 @@ type Batcher[T any] struct {
 	// Log is where a panic is reported. It may be nil, and must be set before the first request.
 	Log *traits.Log
 
-	send    Send[T]
-	limits  Limits
-	callers atomic.Int64
-	stopped atomic.Bool // a batch has panicked
+	send     Send[T]
+	limits   Limits
+	callers  atomic.Int64
+	disabled atomic.Bool // a batch has panicked
 
-	mu      sync.Mutex
-	free    int       // lanes; below 0 if full batches have not waited for one
-	next    *group[T] // the batch that accepts members; may be nil
-	crowded time.Time // when there last were more than a few callers
+	mu         sync.Mutex
+	freeLanes  int              // lanes; below 0 if full batches have not waited for one
+	openBatch  *pendingBatch[T] // the batch that accepts members; may be nil
+	lastBusyAt time.Time        // when there last were more than a few callers
 }
 
-// group is a batch. Batcher.mu guards its fields.
-type group[T any] struct {
-	members []member[T]
-	waiting int                // the members that have not given up
-	cancel  context.CancelFunc // nil until the batch has started
-	taken   bool
-	done    chan struct{}
+// pendingBatch is a batch. Batcher.mu guards its fields.
+type pendingBatch[T any] struct {
+	members       []member[T]
+	activeMembers int                // the members that have not given up
+	cancel        context.CancelFunc // nil until the batch has started
+	requestsTaken bool
+	done          chan struct{}
 }
 
 type member[T any] struct {
-	request T
-	gaveUp  bool
+	request   T
+	cancelled bool
 }
 
 // New returns a Batcher.
 func New[T any](limits Limits, send Send[T]) *Batcher[T] {
-	return &Batcher[T]{send: send, limits: limits, free: limits.Lanes}
+	return &Batcher[T]{send: send, limits: limits, freeLanes: limits.Lanes}
 }
 
 // Do calls finish between [Batcher.Enter] and [Batcher.Leave], unless Enter returns an error.
@@ -88,7 +88,7 @@ func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
 }
 
 // Accepts reports whether a request with this context may enter. Otherwise the caller sends it alone.
-func (b *Batcher[T]) Accepts(ctx context.Context) bool { return ctx.Err() == nil && !b.stopped.Load() }
+func (b *Batcher[T]) Accepts(ctx context.Context) bool { return ctx.Err() == nil && !b.disabled.Load() }
 
 // Enter returns after the request has been in a batch, or at once if there is no crowd. If the request has no answer, the
 // caller sends it alone. Then it calls [Batcher.Leave], also after an error.
@@ -97,11 +97,11 @@ func (b *Batcher[T]) Accepts(ctx context.Context) bool { return ctx.Err() == nil
 // must not touch it.
 func (b *Batcher[T]) Enter(ctx context.Context, request T) error {
 	b.callers.Add(1)
-	if g, place := b.join(request); g != nil {
+	if g, index := b.join(request); g != nil {
 		select {
 		case <-g.done:
 		case <-ctx.Done():
-			if taken := b.giveUp(g, place); taken {
+			if taken := b.cancelMember(g, index); taken {
 				return ctx.Err()
 			}
 		}
@@ -113,117 +113,117 @@ func (b *Batcher[T]) Enter(ctx context.Context, request T) error {
 func (b *Batcher[T]) Leave() { b.callers.Add(-1) }
 
 // join adds the request to the next batch. It returns nil if there is no crowd.
-func (b *Batcher[T]) join(request T) (g *group[T], place int) {
+func (b *Batcher[T]) join(request T) (g *pendingBatch[T], index int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if callers := b.callers.Load(); callers > b.limits.Few {
-		b.crowded = time.Now()
-	} else if callers == 1 || time.Since(b.crowded) > crowdMemory {
+		b.lastBusyAt = time.Now()
+	} else if callers == 1 || time.Since(b.lastBusyAt) > busyHoldTime {
 		return nil, 0
 	}
 
-	if b.next == nil {
-		b.next = &group[T]{done: make(chan struct{})}
+	if b.openBatch == nil {
+		b.openBatch = &pendingBatch[T]{done: make(chan struct{})}
 	}
-	g = b.next
+	g = b.openBatch
 	g.members = append(g.members, member[T]{request: request})
-	g.waiting++
+	g.activeMembers++
 
 	full := len(g.members) == Size
-	if full || b.free > 0 {
-		b.start(g)
+	if full || b.freeLanes > 0 {
+		b.startBatch(g)
 	}
 	if full {
-		b.seal(g)
+		b.closeToNewMembers(g)
 	}
 	return g, len(g.members) - 1
 }
 
-// giveUp removes a member from its batch, and reports whether its request was taken before.
-func (b *Batcher[T]) giveUp(g *group[T], place int) (taken bool) {
+// cancelMember removes a member from its batch, and reports whether its request was taken before.
+func (b *Batcher[T]) cancelMember(g *pendingBatch[T], index int) (taken bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	g.members[place].gaveUp = true
-	g.waiting--
-	if g.waiting == 0 {
-		b.seal(g)
+	g.members[index].cancelled = true
+	g.activeMembers--
+	if g.activeMembers == 0 {
+		b.closeToNewMembers(g)
 		if g.cancel != nil {
 			g.cancel()
 		}
 	}
-	return g.taken
+	return g.requestsTaken
 }
 
-// seal closes g to new members. The caller holds b.mu.
-func (b *Batcher[T]) seal(g *group[T]) {
-	if b.next == g {
-		b.next = nil
+// closeToNewMembers closes g to new members. The caller holds b.mu.
+func (b *Batcher[T]) closeToNewMembers(g *pendingBatch[T]) {
+	if b.openBatch == g {
+		b.openBatch = nil
 	}
 }
 
-// start gives g a lane, unless it has one. The caller holds b.mu.
-func (b *Batcher[T]) start(g *group[T]) {
+// startBatch gives g a lane, unless it has one. The caller holds b.mu.
+func (b *Batcher[T]) startBatch(g *pendingBatch[T]) {
 	if g.cancel != nil {
 		return
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
 	g.cancel = cancel
-	b.free--
+	b.freeLanes--
 	go func() {
 		defer cancel()
-		b.run(ctx, g)
+		b.runBatch(ctx, g)
 	}()
 }
 
-func (b *Batcher[T]) run(ctx context.Context, g *group[T]) {
+func (b *Batcher[T]) runBatch(ctx context.Context, g *pendingBatch[T]) {
 	// Callers come in waves, because a batch answers many at once. The first of a wave must not leave alone.
 	runtime.Gosched()
 	time.Sleep(b.limits.Linger)
 
-	passLane := sync.OnceFunc(func() { b.passLane(g) })
+	passLane := sync.OnceFunc(func() { b.releaseLane(g) })
 	stalled := time.AfterFunc(Stall, passLane)
-	b.sendOrStop(ctx, g)
+	b.sendAndRecover(ctx, g)
 	stalled.Stop()
 	passLane()
 	close(g.done)
 }
 
-// sendOrStop sends g. After a panic, which no caller could recover, all requests are sent alone.
-func (b *Batcher[T]) sendOrStop(ctx context.Context, g *group[T]) {
+// sendAndRecover sends g. After a panic, which no caller could recover, all requests are sent alone.
+func (b *Batcher[T]) sendAndRecover(ctx context.Context, g *pendingBatch[T]) {
 	defer func() {
-		if cause := recover(); cause != nil && !b.stopped.Swap(true) {
+		if cause := recover(); cause != nil && !b.disabled.Swap(true) {
 			b.Log.Logger().ErrorContext(ctx, "idem: a shared request has panicked, so calls now send their own: "+
 				"let the hooks of the client accept a context without values", "panic", cause, "stack", string(debug.Stack()))
 		}
 	}()
-	if !b.stopped.Load() {
-		b.send(ctx, func() []T { return b.take(g) })
+	if !b.disabled.Load() {
+		b.send(ctx, func() []T { return b.takeRequests(g) })
 	}
 }
 
-func (b *Batcher[T]) take(g *group[T]) []T {
+func (b *Batcher[T]) takeRequests(g *pendingBatch[T]) []T {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.seal(g)
-	g.taken = true
+	b.closeToNewMembers(g)
+	g.requestsTaken = true
 
-	requests := make([]T, 0, g.waiting)
+	requests := make([]T, 0, g.activeMembers)
 	for _, m := range g.members {
-		if !m.gaveUp {
+		if !m.cancelled {
 			requests = append(requests, m.request)
 		}
 	}
 	return requests
 }
 
-// passLane gives the lane of g to the next batch.
-func (b *Batcher[T]) passLane(g *group[T]) {
+// releaseLane gives the lane of g to the next batch.
+func (b *Batcher[T]) releaseLane(g *pendingBatch[T]) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.seal(g)
-	b.free++
-	if b.free > 0 && b.next != nil {
-		b.start(b.next)
+	b.closeToNewMembers(g)
+	b.freeLanes++
+	if b.freeLanes > 0 && b.openBatch != nil {
+		b.startBatch(b.openBatch)
 	}
 }

@@ -11,7 +11,7 @@ import (
 type Probe struct {
 	OnlyFull bool // requests wait until they fill a batch; set it before the store is opened
 
-	shared atomic.Int64
+	sharedBatches atomic.Int64
 }
 
 type probeKey struct{}
@@ -41,9 +41,9 @@ func (p *Probe) Force(usual Limits) Limits {
 // Answered records that a batch has answered n requests.
 func (p *Probe) Answered(n int) {
 	if p != nil && n > 1 {
-		p.shared.Add(1)
+		p.sharedBatches.Add(1)
 	}
 }
 
 // Shared returns the number of batches that have answered several requests.
-func (p *Probe) Shared() int64 { return p.shared.Load() }
+func (p *Probe) Shared() int64 { return p.sharedBatches.Load() }
