@@ -8,7 +8,7 @@ import (
 
 // recognisers return the kind of one error, or Other. They need not unwrap it.
 var recognisers = [...]func(error) Kind{
-	selfDescribed, standardKind, textKind, serviceKind, webSocketKind,
+	selfDescribedKind, stdlibErrorKind, textKind, serviceKind, webSocketKind,
 	SQLite, Postgres, MySQL, Redis, sqlServerKind, mongoKind, cassandraKind,
 	amqpKind, kafkaKind, natsKind,
 }
@@ -17,7 +17,7 @@ var recognisers = [...]func(error) Kind{
 // KindUnknown. If any error inside err is transient, so is err: part of the work has no answer.
 func Classify(err error) driver.FailureKind {
 	kind := driver.KindUnknown
-	for _, part := range parts(err) {
+	for _, part := range flattenErrors(err) {
 		if isNetworkOrSystem(part) {
 			return driver.KindInfrastructure
 		}
@@ -38,27 +38,27 @@ func Classify(err error) driver.FailureKind {
 	return kind
 }
 
-// maxParts limits how many errors are unwrapped, because an error may name itself as its cause.
-const maxParts = 1000
+// maxUnwrappedErrors limits how many errors are unwrapped, because an error may name itself as its cause.
+const maxUnwrappedErrors = 1000
 
-// parts returns err and all errors inside it, without nil pointers.
-func parts(err error) []error {
+// flattenErrors returns err and all errors inside it, without nil pointers.
+func flattenErrors(err error) []error {
 	var found []error
 	for queue := []error{err}; len(queue) > 0; queue = queue[1:] {
 		if !indirect(reflect.ValueOf(queue[0])).IsValid() {
 			continue
 		}
 		found = append(found, queue[0])
-		if len(found) < maxParts {
-			queue = append(queue, causes(queue[0])...)
+		if len(found) < maxUnwrappedErrors {
+			queue = append(queue, directCauses(queue[0])...)
 		}
 	}
 	return found
 }
 
-// causes is like [wrapped], but also knows the conventions that are older than Unwrap.
-func causes(err error) []error {
-	if inner := wrapped(err); inner != nil {
+// directCauses is like [unwrapOnce], but also knows the conventions that are older than Unwrap.
+func directCauses(err error) []error {
+	if inner := unwrapOnce(err); inner != nil {
 		return inner
 	}
 	switch err := err.(type) { //nolint:errorlint // this function unwraps one level
@@ -79,10 +79,10 @@ func causes(err error) []error {
 	return inner
 }
 
-// selfDescribed recognises an error that says that it is transient. An error that denies it may be
+// selfDescribedKind recognises an error that says that it is transient. An error that denies it may be
 // transient all the same: Temporary is false for a refused connection.
-func selfDescribed(err error) Kind {
-	for _, v := range read(err, "Timeout()", "Temporary()", "Retryable()", "RetryableError()", "IsRetryable()", "IsRetriable()", "SafeToRetry()") {
+func selfDescribedKind(err error) Kind {
+	for _, v := range readPaths(err, "Timeout()", "Temporary()", "Retryable()", "RetryableError()", "IsRetryable()", "IsRetriable()", "SafeToRetry()") {
 		if v.Kind() == reflect.Bool && v.Bool() {
 			return Unavailable
 		}

@@ -13,8 +13,8 @@ var keyConflictCodes = []string{
 // IsKeyConflict reports whether err says that a provider has seen the idempotency key of a request
 // before. That proves an earlier request, and says nothing about its outcome.
 func IsKeyConflict(err error) bool {
-	for _, part := range parts(err) {
-		for _, code := range readTexts(part, "Type", "ErrorCode()", "Code()", "Name", "Details.Issue") {
+	for _, part := range flattenErrors(err) {
+		for _, code := range readStrings(part, "Type", "ErrorCode()", "Code()", "Name", "Details.Issue") {
 			if slices.Contains(keyConflictCodes, code) {
 				return true
 			}

@@ -28,7 +28,7 @@ func mongoKind(err error) Kind {
 	case "ServerSelectionError", "ConnectionError", "WaitQueueTimeoutError", "PoolError":
 		return Lost
 	}
-	if len(read(err, "WriteConcernError", "WriteConcernErrors")) > 0 { // the write may have taken effect
+	if len(readPaths(err, "WriteConcernError", "WriteConcernErrors")) > 0 { // the write may have taken effect
 		return Unavailable
 	}
 

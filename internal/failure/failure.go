@@ -28,9 +28,9 @@ const (
 	Rejected                // the server has understood the request, and its answer is no
 )
 
-// find calls f for err and the errors that it wraps, in the order of [errors.As], until f
+// findInChain calls f for err and the errors that it wraps, in the order of [errors.As], until f
 // returns true.
-func find[T any](err error, f func(error) (T, bool)) (found T, ok bool) {
+func findInChain[T any](err error, f func(error) (T, bool)) (found T, ok bool) {
 	if err == nil {
 		return found, false
 	}
@@ -39,10 +39,10 @@ func find[T any](err error, f func(error) (T, bool)) (found T, ok bool) {
 	}
 	switch u := err.(type) { //nolint:errorlint // find itself unwraps the errors
 	case interface{ Unwrap() error }:
-		return find(u.Unwrap(), f)
+		return findInChain(u.Unwrap(), f)
 	case interface{ Unwrap() []error }:
 		for _, err := range u.Unwrap() {
-			if found, ok = find(err, f); ok {
+			if found, ok = findInChain(err, f); ok {
 				return found, true
 			}
 		}

@@ -24,7 +24,7 @@ func (e *MarkedError) Unwrap() error { return e.Err }
 
 // Marked returns the kind of the outermost [MarkedError] in err, or KindUnknown.
 func Marked(err error) driver.FailureKind {
-	return outermost(err, func(err error) driver.FailureKind {
+	return outermostKind(err, func(err error) driver.FailureKind {
 		if marked, ok := err.(*MarkedError); ok { //nolint:errorlint // outermost unwraps the errors
 			return marked.Kind
 		}
@@ -32,9 +32,9 @@ func Marked(err error) driver.FailureKind {
 	})
 }
 
-// outermost returns the first kind that kindOf finds in err or in the errors that it wraps. Among
+// outermostKind returns the first kind that kindOf finds in err or in the errors that it wraps. Among
 // joined errors, a kind that is not stored has precedence, because part of the work has no answer.
-func outermost(err error, kindOf func(error) driver.FailureKind) driver.FailureKind {
+func outermostKind(err error, kindOf func(error) driver.FailureKind) driver.FailureKind {
 	if err == nil {
 		return driver.KindUnknown
 	}
@@ -43,8 +43,8 @@ func outermost(err error, kindOf func(error) driver.FailureKind) driver.FailureK
 		return kind
 	}
 
-	for _, inner := range wrapped(err) {
-		switch found := outermost(inner, kindOf); found {
+	for _, inner := range unwrapOnce(err) {
+		switch found := outermostKind(inner, kindOf); found {
 		case driver.KindInfrastructure, driver.KindBug:
 			return found
 		case driver.KindDomain:
@@ -63,14 +63,14 @@ func Find(err error, matches func(error) bool) (found []error) {
 	if matches(err) {
 		return []error{err}
 	}
-	for _, inner := range wrapped(err) {
+	for _, inner := range unwrapOnce(err) {
 		found = append(found, Find(inner, matches)...)
 	}
 	return found
 }
 
-// wrapped returns the errors that err wraps directly.
-func wrapped(err error) []error {
+// unwrapOnce returns the errors that err wraps directly.
+func unwrapOnce(err error) []error {
 	switch err := err.(type) { //nolint:errorlint // this function unwraps one level
 	case interface{ WrappedErrors() []error }: // the Unwrap of hashicorp/go-multierror hides the errors
 		return err.WrappedErrors()
@@ -102,7 +102,7 @@ func Interrupted(ctx context.Context, err error) bool {
 	if reflect.ValueOf(cause).Comparable() {
 		return errors.Is(err, cause)
 	}
-	return slices.ContainsFunc(parts(err), func(part error) bool {
+	return slices.ContainsFunc(flattenErrors(err), func(part error) bool {
 		return reflect.DeepEqual(part, cause) //nolint:govet // errors.Is does not find an error that contains a slice or a map
 	})
 }

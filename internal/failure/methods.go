@@ -2,9 +2,9 @@ package failure
 
 import "reflect"
 
-// methods finds the methods that a path of [read] may name. Each name must be a constant in its call of MethodByName:
+// methodLookups finds the methods that a path of [readPaths] may name. Each name must be a constant in its call of MethodByName:
 // after a call with a variable, the linker keeps every exported method of the user's program.
-var methods = map[string]func(reflect.Value) reflect.Value{
+var methodLookups = map[string]func(reflect.Value) reflect.Value{
 	"Code":           func(v reflect.Value) reflect.Value { return v.MethodByName("Code") },
 	"ErrorCode":      func(v reflect.Value) reflect.Value { return v.MethodByName("ErrorCode") },
 	"ExitCode":       func(v reflect.Value) reflect.Value { return v.MethodByName("ExitCode") },

@@ -29,12 +29,12 @@ func TestEveryMethodOfAPathCanBeFound(t *testing.T) {
 		paths := strings.Join(path.FindAllString(string(source), -1), " ")
 		for _, match := range method.FindAllStringSubmatch(paths, -1) {
 			named[match[1]] = true
-			if methods[match[1]] == nil {
+			if methodLookups[match[1]] == nil {
 				t.Errorf("%s reads %s: add it to methods.go", file, match[0])
 			}
 		}
 	}
-	for name := range methods {
+	for name := range methodLookups {
 		if !named[name] {
 			t.Errorf("no path names %s(): remove it from methods.go", name)
 		}

@@ -10,8 +10,8 @@ const MySQLClient = "github.com/go-sql-driver/mysql"
 
 // MySQL returns the kind of an error of MySQL or MariaDB.
 func MySQL(err error) Kind {
-	kind, _ := find(err, func(err error) (Kind, bool) {
-		switch text(err) { // the client's own errors
+	kind, _ := findInChain(err, func(err error) (Kind, bool) {
+		switch plainErrorText(err) { // the client's own errors
 		case "invalid connection":
 			return Lost, true
 		case "packet for query is too large. Try adjusting the `Config.MaxAllowedPacket`":
@@ -32,14 +32,14 @@ func MySQL(err error) Kind {
 		if number.Uint() == 1180 && strings.Contains(err.Error(), "error 149") {
 			return Refused, true // Group Replication reports some conflicts as a deadlock of the storage engine
 		}
-		return numbers[number.Uint()], true
+		return mysqlErrorKinds[number.Uint()], true
 	})
 	return kind
 }
 
-// numbers maps the server's error numbers to their kinds
+// mysqlErrorKinds maps the server's error numbers to their kinds
 // (https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html).
-var numbers = func() map[uint64]Kind {
+var mysqlErrorKinds = func() map[uint64]Kind {
 	all := map[uint64]Kind{}
 	for k, codes := range map[Kind][]uint64{
 		Refused: {

@@ -6,7 +6,7 @@ import "slices"
 // works for clients whose errors have a method SQLState, as in lib/pq and pgx, or a method Field
 // that returns the fields of the protocol, as in bun's pgdriver.
 func State(err error) (state string, ok bool) {
-	return find(err, func(err error) (string, bool) {
+	return findInChain(err, func(err error) (string, bool) {
 		switch e := err.(type) { //nolint:errorlint // find unwraps the errors
 		case interface{ SQLState() string }:
 			return e.SQLState(), true
@@ -24,22 +24,22 @@ func Postgres(err error) Kind {
 	switch {
 	case !ok:
 		return Other
-	case state == "0A000" && slices.ContainsFunc(parts(err), isStalePlan):
+	case state == "0A000" && slices.ContainsFunc(flattenErrors(err), isStalePlan):
 		return Unavailable
 	}
-	return stateKind(state)
+	return sqlStateKind(state)
 }
 
 // isStalePlan reports whether a table has changed since the statement was prepared. The server may
 // translate the message, but not the name of its routine.
 func isStalePlan(err error) bool {
-	texts := readTexts(err, "Routine", "Message")
+	texts := readStrings(err, "Routine", "Message")
 	return slices.Contains(texts, "RevalidateCachedQuery") || slices.Contains(texts, "cached plan must not change result type")
 }
 
-// stateKind returns the kind of an SQLSTATE
+// sqlStateKind returns the kind of an SQLSTATE
 // (https://www.postgresql.org/docs/current/errcodes-appendix.html).
-func stateKind(state string) Kind {
+func sqlStateKind(state string) Kind {
 	switch state {
 	case "40001", "40P01", "55P03": // serialization_failure, deadlock_detected, lock_not_available
 		return Refused

@@ -5,19 +5,19 @@ import (
 	"strings"
 )
 
-// read returns the values that err has at the given paths. A path consists of exported fields and
-// of [methods] without arguments, for example "GRPCStatus().Code()". A slice stands for its elements.
-func read(err error, paths ...string) []reflect.Value {
+// readPaths returns the values that err has at the given paths. A path consists of exported fields and
+// of [methodLookups] without arguments, for example "GRPCStatus().Code()". A slice stands for its elements.
+func readPaths(err error, paths ...string) []reflect.Value {
 	var found []reflect.Value //nolint:prealloc // most errors have none of the paths
 	for _, path := range paths {
-		found = append(found, follow(reflect.ValueOf(err), path)...)
+		found = append(found, valuesAtPath(reflect.ValueOf(err), path)...)
 	}
 	return found
 }
 
 // readNumber returns the first integer that err has at one of the paths, or 0.
 func readNumber(err error, paths ...string) int {
-	for _, v := range read(err, paths...) {
+	for _, v := range readPaths(err, paths...) {
 		if v.CanInt() || v.CanUint() {
 			return int(v.Convert(reflect.TypeFor[int]()).Int())
 		}
@@ -25,10 +25,10 @@ func readNumber(err error, paths ...string) int {
 	return 0
 }
 
-// readTexts returns the strings that err has at the paths.
-func readTexts(err error, paths ...string) []string {
+// readStrings returns the strings that err has at the paths.
+func readStrings(err error, paths ...string) []string {
 	var texts []string
-	for _, v := range read(err, paths...) {
+	for _, v := range readPaths(err, paths...) {
 		if v.Kind() == reflect.String {
 			texts = append(texts, v.String())
 		}
@@ -36,7 +36,7 @@ func readTexts(err error, paths ...string) []string {
 	return texts
 }
 
-func follow(v reflect.Value, path string) []reflect.Value {
+func valuesAtPath(v reflect.Value, path string) []reflect.Value {
 	if !indirect(v).IsValid() {
 		return nil
 	}
@@ -45,23 +45,23 @@ func follow(v reflect.Value, path string) []reflect.Value {
 	}
 
 	name, rest, _ := strings.Cut(path, ".")
-	next := member(v, name)
+	next := fieldOrMethodResult(v, name)
 	if next.Kind() != reflect.Slice {
-		return follow(next, rest)
+		return valuesAtPath(next, rest)
 	}
 	var found []reflect.Value
 	for i := range next.Len() {
-		found = append(found, follow(next.Index(i), rest)...)
+		found = append(found, valuesAtPath(next.Index(i), rest)...)
 	}
 	return found
 }
 
-// member returns a field of v or the result of a method, or the zero Value if there is none.
-func member(v reflect.Value, name string) reflect.Value {
+// fieldOrMethodResult returns a field of v or the result of a method, or the zero Value if there is none.
+func fieldOrMethodResult(v reflect.Value, name string) reflect.Value {
 	defer func() { _ = recover() }() // the member may belong to an embedded pointer that is nil
 
 	if name, ok := strings.CutSuffix(name, "()"); ok {
-		method := methods[name](v)
+		method := methodLookups[name](v)
 		if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 {
 			return reflect.Value{}
 		}

@@ -7,7 +7,7 @@ func ReadOnly(err error) bool {
 	if state, ok := State(err); ok {
 		return state == "25006" // read_only_sql_transaction
 	}
-	number, _ := find(err, func(err error) (int, bool) {
+	number, _ := findInChain(err, func(err error) (int, bool) {
 		if !DeclaredIn(err, MySQLClient) {
 			return 0, false
 		}

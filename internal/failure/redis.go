@@ -5,20 +5,20 @@ import "strings"
 // Redis returns the kind of an error that a Redis or Valkey server has
 // returned.
 func Redis(err error) Kind {
-	kind, _ := find(err, func(err error) (Kind, bool) {
+	kind, _ := findInChain(err, func(err error) (Kind, bool) {
 		if !DeclaredIn(err, "github.com/redis/rueidis", "github.com/redis/go-redis", "github.com/valkey-io/valkey-go",
 			"github.com/go-redis/redis", "github.com/gomodule/redigo") {
 			return Other, false
 		}
-		return messageKind(err.Error()), true
+		return redisErrorKind(err.Error()), true
 	})
 	return kind
 }
 
-// codes maps the first word of a server error to its kind
+// redisPrefixKinds maps the first word of a server error to its kind
 // (https://redis.io/docs/latest/develop/reference/protocol-spec/#simple-errors; server.c,
 // createSharedObjects).
-var codes = map[string]Kind{
+var redisPrefixKinds = map[string]Kind{
 	"READONLY": Refused, "LOADING": Refused, "MASTERDOWN": Refused, "CLUSTERDOWN": Refused,
 	"TRYAGAIN": Refused, "MOVED": Refused, "ASK": Refused, "BUSY": Refused, "FAILOVER": Refused,
 	"UNBLOCKED": Unavailable, "IOERR": Unavailable, "NOMASTERLINK": Unavailable, "REDIRECT": Unavailable,
@@ -28,8 +28,8 @@ var codes = map[string]Kind{
 	"NOSCRIPT": Wrong, "BUSYGROUP": Other, "BUSYKEY": Other,
 }
 
-// messages classifies errors with the generic prefix ERR by a substring of their text.
-var messages = []struct {
+// redisMessageKinds classifies errors with the generic prefix ERR by a substring of their text.
+var redisMessageKinds = []struct {
 	text string
 	kind Kind
 }{
@@ -43,19 +43,19 @@ var messages = []struct {
 	{"syntax error", Wrong},
 }
 
-func messageKind(text string) Kind {
+func redisErrorKind(text string) Kind {
 	code, _, _ := strings.Cut(text, " ")
-	if k, ok := codes[code]; ok {
+	if k, ok := redisPrefixKinds[code]; ok {
 		return k
 	}
-	for _, m := range messages {
+	for _, m := range redisMessageKinds {
 		if strings.Contains(text, m.text) {
 			return m.kind
 		}
 	}
 	// Before Redis 7, an error in a script has the text "… @user_script: 1: -OOM command not allowed …".
 	for word := range strings.FieldsSeq(text) {
-		if k, ok := codes[strings.TrimPrefix(word, "-")]; ok {
+		if k, ok := redisPrefixKinds[strings.TrimPrefix(word, "-")]; ok {
 			return k
 		}
 	}

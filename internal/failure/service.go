@@ -35,27 +35,27 @@ func httpKind(status int) Kind {
 	return Rejected
 }
 
-// statusPaths are the places in which clients keep the HTTP status of a response.
-var statusPaths = []string{
+// httpStatusPaths are the places in which clients keep the HTTP status of a response.
+var httpStatusPaths = []string{
 	"HTTPStatusCode()", "StatusCode()", "HTTPCode()", "HTTPStatus()",
 	"HTTPStatusCode", "HttpStatusCode", "StatusCode", "HTTPStatus",
 	"Response.StatusCode", "LastResponse.StatusCode", "ErrStatus.Code",
 }
 
-// statusInText matches the errors of Stripe and Twilio for a response that is not JSON, such as the
+// httpStatusInTextPattern matches the errors of Stripe and Twilio for a response that is not JSON, such as the
 // page of a load balancer.
-var statusInText = regexp.MustCompile(
+var httpStatusInTextPattern = regexp.MustCompile(
 	`^(?:Couldn't deserialize JSON \(response status|error decoding the response for an HTTP error code): ([45]\d\d)`)
 
 // httpStatus returns the status from 400 to 599 that err carries, or 0.
 func httpStatus(err error) int {
-	if match := statusInText.FindStringSubmatch(clientText(err)); match != nil {
+	if match := httpStatusInTextPattern.FindStringSubmatch(clientErrorText(err)); match != nil {
 		status, _ := strconv.Atoi(match[1]) // it has three digits
 		return status
 	}
 
 	// In other packages, fields with these names may hold the reason why a bank declines a card.
-	paths := statusPaths
+	paths := httpStatusPaths
 	switch {
 	case DeclaredIn(err, "google.golang.org/api"):
 		paths = []string{"Code"}
@@ -72,7 +72,7 @@ func httpStatus(err error) int {
 
 // asksForRetry reports whether a header of the response tells the client to try again.
 func asksForRetry(err error) bool {
-	for _, v := range read(err, "Header", "Response.Header", "RawResponse.Header", "LastResponse.Header") {
+	for _, v := range readPaths(err, "Header", "Response.Header", "RawResponse.Header", "LastResponse.Header") {
 		var header textproto.MIMEHeader
 		if !v.CanConvert(reflect.TypeOf(header)) {
 			continue
@@ -85,8 +85,8 @@ func asksForRetry(err error) bool {
 	return false
 }
 
-// transientCodes are the codes of transient failures that come without a transient HTTP status.
-var transientCodes = []string{
+// transientServiceCodes are the codes of transient failures that come without a transient HTTP status.
+var transientServiceCodes = []string{
 	// AWS: the lists of package aws/retry, and the conflicts of DynamoDB and S3.
 	"BandwidthLimitExceeded", "EC2ThrottledException", "LimitExceededException", "PriorRequestNotComplete",
 	"ProvisionedThroughputExceeded", "ProvisionedThroughputExceededException", "RequestLimitExceeded", "RequestThrottled",
@@ -113,14 +113,14 @@ func hasTransientCode(err error) bool {
 	if DeclaredIn(err, "github.com/stripe/stripe-go") && typeName(err) == "RateLimitError" {
 		return true
 	}
-	codes := readTexts(err, "ErrorCode()", "Code()", "Code", "Errors.Reason", "CancellationReasons.Code", "Details.Issue")
-	return slices.ContainsFunc(codes, func(code string) bool { return slices.Contains(transientCodes, code) })
+	codes := readStrings(err, "ErrorCode()", "Code()", "Code", "Errors.Reason", "CancellationReasons.Code", "Details.Issue")
+	return slices.ContainsFunc(codes, func(code string) bool { return slices.Contains(transientServiceCodes, code) })
 }
 
 // rpcKind recognises a status of gRPC or Connect (https://grpc.io/docs/guides/status-codes/). The
 // transient codes are those that the interceptors of idem do not store either.
 func rpcKind(err error) Kind {
-	for _, code := range read(err, "GRPCStatus().Code()", "Code()") {
+	for _, code := range readPaths(err, "GRPCStatus().Code()", "Code()") {
 		if !code.CanUint() || !DeclaredIn(code.Interface(), "google.golang.org/grpc", "connectrpc.com/connect", "github.com/bufbuild/connect-go") {
 			continue
 		}

@@ -6,23 +6,23 @@ const SQLiteClient = "modernc.org/sqlite"
 // SQLite returns the kind of an error of SQLite. It checks the package of the
 // error, because errors of the application may have a method Code too.
 func SQLite(err error) Kind {
-	kind, _ := find(err, func(err error) (Kind, bool) {
+	kind, _ := findInChain(err, func(err error) (Kind, bool) {
 		if DeclaredIn(err, "github.com/mattn/go-sqlite3") {
-			return resultKind(readNumber(err, "Code")), true
+			return sqliteCodeKind(readNumber(err, "Code")), true
 		}
 		e, ok := err.(interface{ Code() int })
 		if !ok || !DeclaredIn(err, SQLiteClient) {
 			return Other, false
 		}
-		return resultKind(e.Code()), true
+		return sqliteCodeKind(e.Code()), true
 	})
 	return kind
 }
 
-// resultKind returns the kind of a result code
+// sqliteCodeKind returns the kind of a result code
 // (https://www.sqlite.org/rescode.html). The low byte of an extended code is
 // its primary code.
-func resultKind(code int) Kind {
+func sqliteCodeKind(code int) Kind {
 	switch code & 0xff {
 	case 5, 6: // BUSY, LOCKED
 		return Refused

@@ -41,8 +41,8 @@ func isNetworkOrSystem(err error) bool {
 	return false
 }
 
-// standardKind recognises the errors of the standard library's protocols and of child processes.
-func standardKind(err error) Kind {
+// stdlibErrorKind recognises the errors of the standard library's protocols and of child processes.
+func stdlibErrorKind(err error) Kind {
 	switch {
 	case DeclaredIn(err, "net/textproto"): // a reply of SMTP or FTP
 		switch code := readNumber(err, "Code"); {

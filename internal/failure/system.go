@@ -7,17 +7,17 @@ import (
 	"syscall"
 )
 
-// transientNumbers are errors of the operating system that may not recur in
+// transientErrnos are errors of the operating system that may not recur in
 // another run: the network has failed, or the machine has run out of a
 // resource.
-var transientNumbers = [...]syscall.Errno{
+var transientErrnos = [...]syscall.Errno{
 	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE, syscall.ENETUNREACH, syscall.EHOSTUNREACH,
 	syscall.ENETDOWN, syscall.ENETRESET, syscall.ENOTCONN, syscall.ENOBUFS, syscall.ESTALE, syscall.EBUSY,
 	syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
 }
 
 func transientSystemError(err error) bool {
-	for _, n := range transientNumbers {
+	for _, n := range transientErrnos {
 		if errors.Is(err, n) {
 			return true
 		}

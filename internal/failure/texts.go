@@ -9,8 +9,8 @@ import (
 // textKind recognises an error that has no code, such as an error variable of a client. Matching on
 // the text avoids importing the package that declares the error.
 func textKind(err error) Kind {
-	text := clientText(err)
-	if kind, ok := wholeTexts[text]; ok {
+	text := clientErrorText(err)
+	if kind, ok := kindByErrorText[text]; ok {
 		return kind
 	}
 	if strings.HasPrefix(text, "memcache: ") && strings.Contains(text, "SERVER_ERROR out of memory") {
@@ -19,7 +19,7 @@ func textKind(err error) Kind {
 	if strings.Contains(text, " giving up after ") && strings.HasSuffix(text, " attempt(s)") { // retryablehttp, after 429 or 5xx
 		return Unavailable
 	}
-	for _, prefix := range transientPrefixes {
+	for _, prefix := range transientTextPrefixes {
 		if strings.HasPrefix(text, prefix) {
 			return Unavailable
 		}
@@ -27,25 +27,25 @@ func textKind(err error) Kind {
 	return Other
 }
 
-// text returns the text of an error that [errors.New] has made, and "" for all other errors.
-func text(err error) string {
+// plainErrorText returns the text of an error that [errors.New] has made, and "" for all other errors.
+func plainErrorText(err error) string {
 	if reflect.TypeOf(err) != reflect.TypeOf(io.EOF) {
 		return ""
 	}
 	return err.Error()
 }
 
-// clientText is like [text], but also covers the types that clients use in place of [errors.New].
-func clientText(err error) string {
+// clientErrorText is like [plainErrorText], but also covers the types that clients use in place of [errors.New].
+func clientErrorText(err error) string {
 	if DeclaredIn(err, "fmt", "github.com/pkg/errors", "github.com/nats-io/nats.go", "github.com/redis/go-redis", "github.com/go-redis/redis",
 		"github.com/IBM/sarama", "github.com/Shopify/sarama", "github.com/bradfitz/gomemcache") {
 		return err.Error()
 	}
-	return text(err)
+	return plainErrorText(err)
 }
 
-// wholeTexts maps the texts of error variables to their kinds.
-var wholeTexts = map[string]Kind{
+// kindByErrorText maps the texts of error variables to their kinds.
+var kindByErrorText = map[string]Kind{
 	// database/sql
 	"driver: bad connection":                                     Lost,
 	"sql: connection is already closed":                          Lost,
@@ -98,8 +98,8 @@ var wholeTexts = map[string]Kind{
 	"too many requests":       Unavailable, // it is half open
 }
 
-// transientPrefixes are the beginnings of the texts of transient errors.
-var transientPrefixes = []string{
+// transientTextPrefixes are the beginnings of the texts of transient errors.
+var transientTextPrefixes = []string{
 	"http2: client conn", "http2: server sent GOAWAY", "http2: Transport received",
 	"rate: Wait(n=1) would exceed context deadline",
 	"commands out of sync.",
