@@ -42,42 +42,42 @@ type Fingerprints struct {
 
 // FingerprintBytes returns the fingerprint of a request that is compared byte by
 // byte. The secret may be nil.
-func FingerprintBytes(secret, request []byte) []byte { return digest(secret, kindBytes, request) }
+func FingerprintBytes(secret, request []byte) []byte { return hashRequest(secret, kindBytes, request) }
 
 var (
-	errNoText = errors.New("it contains text that is not valid UTF-8")
-	errCycle  = errors.New("it contains itself")
+	errInvalidUTF8 = errors.New("it contains text that is not valid UTF-8")
+	errCycle       = errors.New("it contains itself")
 )
 
 // Fingerprint encodes the request as JSON and returns its fingerprints. If
 // fields are given, only these fields count. The secret may be nil.
 func Fingerprint(secret []byte, request any, fields ...string) (Fingerprints, error) {
-	doc, form, err := encode(request, fields)
+	doc, form, err := encodeCanonicalJSON(request, fields)
 	if err != nil {
 		return Fingerprints{}, err
 	}
-	plain := digest(secret, kindJSON, form)
+	plain := hashRequest(secret, kindJSON, form)
 	if request == nil || len(fields) == 0 && !needsCorrection(reflect.TypeOf(request)) {
 		return Fingerprints{Current: plain}, nil
 	}
 
-	var c correction
-	corrected, err := c.request(reflect.ValueOf(request), doc, fields)
+	var c jsonCorrector
+	corrected, err := c.correctRequest(reflect.ValueOf(request), doc, fields)
 	if err != nil {
 		return Fingerprints{}, err
 	}
 	if !c.changed {
 		return Fingerprints{Current: plain, Ignored: c.ignored}, nil
 	}
-	_, form, err = encode(corrected, nil)
+	_, form, err = encodeCanonicalJSON(corrected, nil)
 	if err != nil {
 		return Fingerprints{}, err
 	}
-	return Fingerprints{Current: digest(secret, kindJSON, form), Former: plain, Ignored: c.ignored}, nil
+	return Fingerprints{Current: hashRequest(secret, kindJSON, form), Former: plain, Ignored: c.ignored}, nil
 }
 
-// encode returns the JSON of the request, or of the given fields of it, and its canonical form.
-func encode(request any, fields []string) (doc, form []byte, err error) {
+// encodeCanonicalJSON returns the JSON of the request, or of the given fields of it, and its canonical form.
+func encodeCanonicalJSON(request any, fields []string) (doc, form []byte, err error) {
 	doc, err = json.Marshal(request)
 	if err != nil {
 		return nil, nil, fmt.Errorf("the value for the fingerprint cannot be encoded as JSON (use WithFingerprintBytes): %w", err)
@@ -129,7 +129,7 @@ func isJSON(v any) bool {
 	return false
 }
 
-func digest(secret []byte, kind string, data []byte) []byte {
+func hashRequest(secret []byte, kind string, data []byte) []byte {
 	prefix := [driver.FingerprintPrefix]byte{fingerprintVersion}
 	if len(secret) == 0 {
 		h := sha256.New()

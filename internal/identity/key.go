@@ -15,14 +15,14 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// maxPlain is the length up to which scopes and keys are stored unchanged: 255 bytes.
+// maxUnhashedLength is the length up to which scopes and keys are stored unchanged: 255 bytes.
 // Longer ones are stored as their beginning and a hash, which together always have 256
 // bytes. So the stored form of a long key is never equal to that of a short one.
-const maxPlain = driver.MaxKeyPart - 1
+const maxUnhashedLength = driver.MaxKeyPart - 1
 
 // Shorten returns the stored form of a scope or key.
 func Shorten(s string) string {
-	if len(s) <= maxPlain {
+	if len(s) <= maxUnhashedLength {
 		return s
 	}
 	sum := sha256.Sum256([]byte(s))

@@ -20,57 +20,57 @@ var (
 	locationType = reflect.TypeFor[time.Location]()
 )
 
-// member is a field of a struct, or of a struct that it embeds.
-type member struct {
+// jsonField is a field of a struct, or of a struct that it embeds.
+type jsonField struct {
 	reflect.StructField // Index and Name include the embedded structs
 
-	key      string       // its name in JSON; empty: it is not exported
-	tagged   bool         // key comes from a tag
-	shadowed bool         // JSON leaves it out, because another field has the same key
-	indirect bool         // it belongs to an embedded pointer
-	isData   bool         // see [shape.DataFields]
-	owner    reflect.Type // the struct that declares it
+	jsonName           string       // its name in JSON; empty: it is not exported
+	tagged             bool         // key comes from a tag
+	shadowed           bool         // JSON leaves it out, because another field has the same key
+	viaEmbeddedPointer bool         // it belongs to an embedded pointer
+	isData             bool         // see [shape.DataFields]
+	declaringType      reflect.Type // the struct that declares it
 }
 
 // inJSON reports whether encoding/json sees the member.
-func (m *member) inJSON() bool { return m.key != "" && !m.shadowed }
+func (m *jsonField) inJSON() bool { return m.jsonName != "" && !m.shadowed }
 
-// membersOf returns the fields of a struct, without those that have the tag `json:"-"`.
-var membersOf = shape.Cached(func(t reflect.Type) []member {
-	members := flatten(t, nil)
+// jsonFieldsOf returns the fields of a struct, without those that have the tag `json:"-"`.
+var jsonFieldsOf = shape.Cached(func(t reflect.Type) []jsonField {
+	members := flattenFields(t, nil)
 	for i := range members {
 		m := &members[i]
-		m.shadowed = m.key != "" && slices.ContainsFunc(members, func(rival member) bool {
+		m.shadowed = m.jsonName != "" && slices.ContainsFunc(members, func(rival jsonField) bool {
 			wins := len(m.Index) < len(rival.Index) || len(m.Index) == len(rival.Index) && m.tagged && !rival.tagged
-			return rival.key == m.key && rival.Name != m.Name && !wins
+			return rival.jsonName == m.jsonName && rival.Name != m.Name && !wins
 		})
 	}
 	return members
 })
 
-// flatten returns the members of t, which is embedded in the structs outer.
-func flatten(t reflect.Type, outer []reflect.Type) []member {
+// flattenFields returns the members of t, which is embedded in the structs outer.
+func flattenFields(t reflect.Type, outer []reflect.Type) []jsonField {
 	if slices.Contains(outer, t) {
 		return nil
 	}
-	var members []member
+	var members []jsonField
 	for _, f := range shape.Fields(t) {
 		if f.Tag.Get("json") == "-" {
 			continue
 		}
 		name := tagName(f)
-		m := member{StructField: f, tagged: name != "", owner: t}
+		m := jsonField{StructField: f, tagged: name != "", declaringType: t}
 		m.isData = slices.ContainsFunc(shape.DataFields(t), func(data reflect.StructField) bool { return data.Name == f.Name })
 
 		switch embedded := shape.Deref(f.Type); {
 		case shape.Hidden(f):
 		case !f.Anonymous || name != "" || embedded.Kind() != reflect.Struct:
-			m.key = cmp.Or(name, f.Name)
+			m.jsonName = cmp.Or(name, f.Name)
 		case !shape.Opaque(embedded):
-			for _, inner := range flatten(embedded, append(slices.Clip(outer), t)) {
+			for _, inner := range flattenFields(embedded, append(slices.Clip(outer), t)) {
 				inner.Index = slices.Concat(f.Index, inner.Index)
 				inner.Name = f.Name + "." + inner.Name
-				inner.indirect = inner.indirect || f.Type != embedded
+				inner.viaEmbeddedPointer = inner.viaEmbeddedPointer || f.Type != embedded
 				members = append(members, inner)
 			}
 			continue
@@ -106,14 +106,14 @@ func marshalMethod(t reflect.Type, addressable bool) string {
 	return ""
 }
 
-// needsCorrection reports whether the JSON of some value of a type may need a [correction].
+// needsCorrection reports whether the JSON of some value of a type may need a [jsonCorrector].
 var needsCorrection = shape.Cached(func(t reflect.Type) bool {
 	return shape.Contains(t, func(t reflect.Type) bool {
 		if t.Kind() != reflect.Struct {
 			return t.Kind() == reflect.Interface
 		}
 		return isProtobufAny(t) || marshalMethod(t, true) != "" ||
-			slices.ContainsFunc(membersOf(t), func(m member) bool { return m.isData && !m.inJSON() })
+			slices.ContainsFunc(jsonFieldsOf(t), func(m jsonField) bool { return m.isData && !m.inJSON() })
 	}, func(t reflect.Type) bool {
 		if t == timeType || t.Kind() == reflect.Pointer || t.Kind() == reflect.Interface {
 			return false
@@ -123,9 +123,9 @@ var needsCorrection = shape.Cached(func(t reflect.Type) bool {
 	})
 })
 
-// isLive reports whether a type contains locks, channels or functions, as a connection does. Other
+// hasSyncState reports whether a type contains locks, channels or functions, as a connection does. Other
 // goroutines may change the unexported fields of such a value, so they must not be read.
-var isLive = shape.Cached(func(t reflect.Type) bool {
+var hasSyncState = shape.Cached(func(t reflect.Type) bool {
 	return shape.Contains(t, func(t reflect.Type) bool {
 		if t.Kind() == reflect.Struct {
 			return slices.ContainsFunc(shape.Fields(t), func(f reflect.StructField) bool { return shape.Deref(f.Type).PkgPath() == "sync" })
@@ -134,14 +134,14 @@ var isLive = shape.Cached(func(t reflect.Type) bool {
 	}, func(t reflect.Type) bool { return marshalMethod(t, true) != "" })
 })
 
-// isValue reports whether the unexported fields of a struct hold only data, as those of a price do,
+// holdsOnlyData reports whether the unexported fields of a struct hold only data, as those of a price do,
 // and do not refer to other objects, such as a parent or a client.
-var isValue = shape.Cached(func(t reflect.Type) bool {
+var holdsOnlyData = shape.Cached(func(t reflect.Type) bool {
 	refers := func(t reflect.Type) bool {
 		return t.Kind() == reflect.Interface || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct
 	}
 	marshals := func(t reflect.Type) bool { return marshalMethod(shape.Deref(t), true) != "" }
-	return !isLive(t) && !slices.ContainsFunc(shape.DataFields(t), func(f reflect.StructField) bool {
+	return !hasSyncState(t) && !slices.ContainsFunc(shape.DataFields(t), func(f reflect.StructField) bool {
 		return shape.Hidden(f) && shape.Contains(f.Type, refers, marshals)
 	})
 })

@@ -12,24 +12,24 @@ func isProtobufAny(t reflect.Type) bool {
 	return t.PkgPath() == "google.golang.org/protobuf/types/known/anypb" && t.Name() == "Any"
 }
 
-// isProtobufChoice reports whether t is a choice of a oneof. Its only field names the choice.
-func isProtobufChoice(t reflect.Type) bool {
+// isProtobufOneofCase reports whether t is a choice of a oneof. Its only field names the choice.
+func isProtobufOneofCase(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t.NumField() == 1 && strings.Contains(t.Field(0).Tag.Get("protobuf"), ",oneof")
 }
 
-// protobufAny corrects the JSON of an Any. If its message contains a map, the order of its bytes is
+// correctProtobufAny corrects the JSON of an Any. If its message contains a map, the order of its bytes is
 // random, so the message itself is compared. The bytes of an unknown message stay as they are.
-func (c *correction) protobufAny(v reflect.Value, doc node, at place) (node, error) {
-	message := unpack(v)
+func (c *jsonCorrector) correctProtobufAny(v reflect.Value, doc jsonNode, at valueLocation) (jsonNode, error) {
+	message := unpackProtobufAny(v)
 	if !containsMap(message, 0) {
 		return doc, nil
 	}
-	object := map[string]node{}
-	return object, c.add(object, v.FieldByName("TypeUrl").String(), message, at)
+	object := map[string]jsonNode{}
+	return object, c.addHiddenValue(object, v.FieldByName("TypeUrl").String(), message, at)
 }
 
-// unpack returns the message in an Any, or the zero Value.
-func unpack(v reflect.Value) reflect.Value {
+// unpackProtobufAny returns the message in an Any, or the zero Value.
+func unpackProtobufAny(v reflect.Value) reflect.Value {
 	results := v.Addr().MethodByName("UnmarshalNew").Call(nil)
 	if !results[1].IsNil() {
 		return reflect.Value{}
@@ -54,7 +54,7 @@ func containsMap(v reflect.Value, packed int) bool {
 		}
 	case reflect.Struct:
 		if isProtobufAny(v.Type()) {
-			return packed < maxHidden && containsMap(unpack(v), packed+1)
+			return packed < maxHiddenDepth && containsMap(unpackProtobufAny(v), packed+1)
 		}
 		return slices.ContainsFunc(shape.DataFields(v.Type()), func(f reflect.StructField) bool {
 			isContent := f.Tag.Get("protobuf") != "" || f.Tag.Get("protobuf_oneof") != ""

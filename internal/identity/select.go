@@ -38,14 +38,14 @@ func selectFields(doc []byte, fields []string) ([]byte, error) {
 	return json.Marshal(chosen)
 }
 
-var withoutSeparators = strings.NewReplacer("_", "", "-", "", " ", "")
+var separatorRemover = strings.NewReplacer("_", "", "-", "", " ", "")
 
 // checkSpelling returns an error if an object has the absent member name in another spelling, and
 // that spelling is not selected too.
 func checkSpelling(name string, members map[string]json.RawMessage, fields []string) error {
 	selected := "." + strings.Join(fields, ".") + "."
 	for other := range members {
-		if strings.EqualFold(withoutSeparators.Replace(other), withoutSeparators.Replace(name)) && !strings.Contains(selected, "."+other+".") {
+		if strings.EqualFold(separatorRemover.Replace(other), separatorRemover.Replace(name)) && !strings.Contains(selected, "."+other+".") {
 			return fmt.Errorf("the fingerprint selects the field %q, but the request calls it %.64q: use that name", name, other)
 		}
 	}
@@ -61,35 +61,35 @@ func checkField(t reflect.Type, field string) (certain bool, err error) {
 			return false, nil
 		}
 
-		m := findMember(t, name)
+		m := findJSONField(t, name)
 		if m == nil {
-			return false, fmt.Errorf("the fingerprint selects the field %q, but the JSON of %v has no member %q: use one of %q", field, t, name, keysOf(t))
+			return false, fmt.Errorf("the fingerprint selects the field %q, but the JSON of %v has no member %q: use one of %q", field, t, name, jsonNamesOf(t))
 		}
 		t = m.Type
 	}
 	return true, nil
 }
 
-func findMember(t reflect.Type, key string) *member {
-	for _, m := range membersOf(t) {
-		if m.inJSON() && m.key == key {
+func findJSONField(t reflect.Type, key string) *jsonField {
+	for _, m := range jsonFieldsOf(t) {
+		if m.inJSON() && m.jsonName == key {
 			return &m
 		}
 	}
 	return nil
 }
 
-func keysOf(t reflect.Type) (keys []string) {
-	for _, m := range membersOf(t) {
+func jsonNamesOf(t reflect.Type) (keys []string) {
+	for _, m := range jsonFieldsOf(t) {
 		if m.inJSON() {
-			keys = append(keys, m.key)
+			keys = append(keys, m.jsonName)
 		}
 	}
 	return keys
 }
 
-// selected corrects doc, the result of [selectFields] for the request v.
-func (c *correction) selected(v reflect.Value, doc map[string]node, fields []string, at place) error {
+// correctSelectedFields corrects doc, the result of [selectFields] for the request v.
+func (c *jsonCorrector) correctSelectedFields(v reflect.Value, doc map[string]jsonNode, fields []string, at valueLocation) error {
 	for _, field := range fields {
 		certain, err := checkField(v.Type(), field)
 		if err != nil {
@@ -105,7 +105,7 @@ func (c *correction) selected(v reflect.Value, doc map[string]node, fields []str
 		for name := range strings.SplitSeq(field, ".") {
 			value, inner = descend(value, name, inner)
 		}
-		corrected, err := c.value(value, part, inner)
+		corrected, err := c.correctValue(value, part, inner)
 		if err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (c *correction) selected(v reflect.Value, doc map[string]node, fields []str
 
 // descend returns the part of v that has the given name in JSON. It returns the zero Value if a
 // method has written that part.
-func descend(v reflect.Value, name string, at place) (reflect.Value, place) {
+func descend(v reflect.Value, name string, at valueLocation) (reflect.Value, valueLocation) {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		at.addressable = v.Kind() == reflect.Pointer
 		v = v.Elem()
@@ -124,13 +124,13 @@ func descend(v reflect.Value, name string, at place) (reflect.Value, place) {
 	switch {
 	case !v.IsValid() || marshalMethod(v.Type(), at.addressable) != "":
 	case v.Kind() == reflect.Struct:
-		if m := findMember(v.Type(), name); m != nil {
-			return shape.Field(v, m.Index), at.inside("."+m.Name, at.addressable || m.indirect)
+		if m := findJSONField(v.Type(), name); m != nil {
+			return shape.Field(v, m.Index), at.child("."+m.Name, at.addressable || m.viaEmbeddedPointer)
 		}
 	case v.Kind() == reflect.Map:
 		for key, element := range v.Seq2() {
-			if keyText(key) == name {
-				return element, at.inside("."+name, false)
+			if jsonMapKey(key) == name {
+				return element, at.child("."+name, false)
 			}
 		}
 	}
