@@ -14,24 +14,24 @@ func New[In any](path string) (func(In) (string, error), error) {
 	t := reflect.TypeFor[In]()
 	names := strings.Split(path, ".")
 	for i, name := range names {
-		next, err := memberType(t, name)
+		next, err := fieldOrEntryType(t, name)
 		if err != nil {
 			return nil, fmt.Errorf("%v has no %q: %w", reflect.TypeFor[In](), strings.Join(names[:i+1], "."), err)
 		}
 		t = next
 	}
-	if err := leafType(t); err != nil {
+	if err := checkKeyType(t); err != nil {
 		return nil, err
 	}
 	return func(in In) (string, error) {
 		v := reflect.ValueOf(&in).Elem()
 		for _, name := range names {
 			var err error
-			if v, err = member(v, name); err != nil {
+			if v, err = fieldOrEntry(v, name); err != nil {
 				return "", fmt.Errorf("the key's path %s: %w", path, err)
 			}
 		}
-		key, err := leaf(v)
+		key, err := formatKey(v)
 		if err != nil {
 			return "", fmt.Errorf("the key's path %s: %w", path, err)
 		}
@@ -39,9 +39,9 @@ func New[In any](path string) (func(In) (string, error), error) {
 	}, nil
 }
 
-// memberType is the type of a member; that of an interface is only known when
+// fieldOrEntryType is the type of a member; that of an interface is only known when
 // there is a value.
-func memberType(t reflect.Type, name string) (reflect.Type, error) {
+func fieldOrEntryType(t reflect.Type, name string) (reflect.Type, error) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -80,8 +80,8 @@ func findField(t reflect.Type, name string) (found reflect.StructField, ok bool)
 	return found, ok
 }
 
-func member(v reflect.Value, name string) (reflect.Value, error) {
-	v, err := follow(v)
+func fieldOrEntry(v reflect.Value, name string) (reflect.Value, error) {
+	v, err := dereference(v)
 	if err != nil {
 		return v, err
 	}
@@ -105,14 +105,14 @@ func member(v reflect.Value, name string) (reflect.Value, error) {
 }
 
 var (
-	textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
-	stringer      = reflect.TypeFor[fmt.Stringer]()
+	textMarshalerType = reflect.TypeFor[encoding.TextMarshaler]()
+	stringerType      = reflect.TypeFor[fmt.Stringer]()
 )
 
-func leafType(t reflect.Type) error {
+func checkKeyType(t reflect.Type) error {
 	for {
 		pointer := reflect.PointerTo(t)
-		if pointer.Implements(textMarshaler) || pointer.Implements(stringer) || t.Kind() == reflect.Interface {
+		if pointer.Implements(textMarshalerType) || pointer.Implements(stringerType) || t.Kind() == reflect.Interface {
 			return nil
 		}
 		if t.Kind() != reflect.Pointer {
@@ -129,10 +129,10 @@ func leafType(t reflect.Type) error {
 	return fmt.Errorf("a %v cannot be a key: use a string, an integer, a fmt.Stringer or an encoding.TextMarshaler", t)
 }
 
-// leaf formats the value at the end of the path as a key.
-func leaf(v reflect.Value) (string, error) {
+// formatKey formats the value at the end of the path as a key.
+func formatKey(v reflect.Value) (string, error) {
 	for {
-		if key, ok, err := ownText(v); ok || err != nil {
+		if key, ok, err := textFromMethod(v); ok || err != nil {
 			return key, err
 		}
 		if v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
@@ -151,15 +151,15 @@ func leaf(v reflect.Value) (string, error) {
 	case v.CanUint() && v.Kind() != reflect.Uintptr:
 		return strconv.FormatUint(v.Uint(), 10), nil
 	}
-	return "", leafType(v.Type())
+	return "", checkKeyType(v.Type())
 }
 
-// ownText calls MarshalText or String, if the value or its pointer has one of them.
-func ownText(v reflect.Value) (key string, ok bool, err error) {
+// textFromMethod calls MarshalText or String, if the value or its pointer has one of them.
+func textFromMethod(v reflect.Value) (key string, ok bool, err error) {
 	if (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil() {
 		return "", false, nil
 	}
-	if !v.Type().Implements(textMarshaler) && !v.Type().Implements(stringer) {
+	if !v.Type().Implements(textMarshalerType) && !v.Type().Implements(stringerType) {
 		if v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 			return "", false, nil
 		}
@@ -177,8 +177,8 @@ func ownText(v reflect.Value) (key string, ok bool, err error) {
 	return "", false, nil
 }
 
-// follow dereferences pointers and interfaces.
-func follow(v reflect.Value) (reflect.Value, error) {
+// dereference dereferences pointers and interfaces.
+func dereference(v reflect.Value) (reflect.Value, error) {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		if v.IsNil() {
 			return v, fmt.Errorf("there is a nil %v", v.Type())
