@@ -7,11 +7,11 @@ import (
 	"github.com/idem-go/idem/codec"
 )
 
-// searchDepth limits how far [omitsField] looks into a value.
-const searchDepth = 16
+// maxOmitSearchDepth limits how far [omitsField] looks into a value.
+const maxOmitSearchDepth = 16
 
-// skipper is a codec that can tell whether it has skipped a stored field.
-type skipper interface {
+// skipReportingCodec is a codec that can tell whether it has skipped a stored field.
+type skipReportingCodec interface {
 	DecodeSkipping(data []byte, v any) (skipped bool, err error)
 }
 
@@ -19,8 +19,8 @@ type skipper interface {
 // another field of v was not stored, Decode returns the name of the first field. That is what a
 // renamed field looks like.
 func Decode(c codec.Codec, stored []byte, v any) (dropped string, err error) {
-	s, ok := c.(skipper)
-	parse := parserOf(c.Name())
+	s, ok := c.(skipReportingCodec)
+	parse := treeParserFor(c.Name())
 	if !ok || parse == nil {
 		return "", c.Decode(stored, v)
 	}
@@ -34,17 +34,17 @@ func Decode(c codec.Codec, stored []byte, v any) (dropped string, err error) {
 		return "", nil //nolint:nilerr // the value was decoded, and there is nothing to compare it with
 	}
 	before, after := parse(stored), parse(again)
-	path, found := missing(before, after)
-	if !found || !hasNewPart(before, after) && !omitsField(reflect.ValueOf(v), c.Name(), searchDepth) {
+	path, found := findMissingPath(before, after)
+	if !found || !hasAddedMember(before, after) && !omitsField(reflect.ValueOf(v), c.Name(), maxOmitSearchDepth) {
 		return "", nil
 	}
 	return path[strings.LastIndexByte(path, '.')+1:], nil
 }
 
-// hasNewPart reports whether after has a member that before lacks.
-func hasNewPart(before, after value) bool {
-	for name, part := range after.parts {
-		if was, ok := before.parts[name]; !ok || hasNewPart(was, part) {
+// hasAddedMember reports whether after has a member that before lacks.
+func hasAddedMember(before, after valueTree) bool {
+	for name, part := range after.children {
+		if was, ok := before.children[name]; !ok || hasAddedMember(was, part) {
 			return true
 		}
 	}

@@ -23,30 +23,30 @@ type Error struct {
 	Check  func(c codec.Codec) error // returns an error if such errors cannot be stored
 }
 
-// maxErrors limits how many wrapped errors are searched, because an error may wrap itself.
-const maxErrors = 1000
+// maxUnwrappedErrors limits how many wrapped errors are searched, because an error may wrap itself.
+const maxUnwrappedErrors = 1000
 
-// known is an error that matches one of [Format].Errors.
-type known struct {
-	as  *Error // the match
-	err error
+// matchedError is an error that matches one of [Format].Errors.
+type matchedError struct {
+	registered *Error // the match
+	err        error
 }
 
 // Knows reports whether err is, or wraps, one of the errors that a duplicate
 // can recognise.
-func (f *Format) Knows(err error) bool { return len(f.find(err)) > 0 }
+func (f *Format) Knows(err error) bool { return len(f.findRegisteredErrors(err)) > 0 }
 
-// find returns the errors in err's tree that a duplicate can recognise, in the order of
+// findRegisteredErrors returns the errors in err's tree that a duplicate can recognise, in the order of
 // [errors.As].
-func (f *Format) find(err error) []known {
+func (f *Format) findRegisteredErrors(err error) []matchedError {
 	if len(f.Errors) == 0 {
 		return nil
 	}
-	var found []known
-	walk(err, func(err error) bool {
+	var found []matchedError
+	walkErrors(err, func(err error) bool {
 		for i := range f.Errors {
 			if f.Errors[i].Match(err) {
-				found = append(found, known{as: &f.Errors[i], err: err})
+				found = append(found, matchedError{registered: &f.Errors[i], err: err})
 				break
 			}
 		}
@@ -55,10 +55,10 @@ func (f *Format) find(err error) []known {
 	return found
 }
 
-// walk calls f for err and the errors that it wraps, in the order of [errors.As], until
+// walkErrors calls f for err and the errors that it wraps, in the order of [errors.As], until
 // f returns false.
-func walk(err error, f func(error) bool) {
-	left := maxErrors
+func walkErrors(err error, f func(error) bool) {
+	left := maxUnwrappedErrors
 	var visit func(error) bool
 	visit = func(err error) bool {
 		if left--; err == nil || left < 0 {
@@ -82,7 +82,7 @@ func walk(err error, f func(error) bool) {
 // ignores the types of packages errors, fmt and failure, which only carry a text or another
 // error.
 func ErrorType(err error) (name string) {
-	walk(err, func(err error) bool {
+	walkErrors(err, func(err error) bool {
 		switch t := BaseType(reflect.TypeOf(err)); t.PkgPath() {
 		case "errors", "fmt", reflect.TypeFor[failure.MarkedError]().PkgPath():
 			return true
@@ -99,22 +99,22 @@ func ErrorType(err error) (name string) {
 
 // appendErrors appends the name and the encoded form of each error. It skips an error
 // whose message changes when the error is encoded and decoded again.
-func appendErrors(dst []byte, c codec.Codec, errs []known) []byte {
+func appendErrors(dst []byte, c codec.Codec, errs []matchedError) []byte {
 	for _, k := range errs {
 		var data []byte
 		same := false
 		err := Guard(func() (err error) {
-			if data, err = k.as.Encode(c, k.err); err != nil {
+			if data, err = k.registered.Encode(c, k.err); err != nil {
 				return err
 			}
-			again, err := k.as.Decode(c, data)
+			again, err := k.registered.Decode(c, data)
 			same = err == nil && again.Error() == k.err.Error()
 			return err
 		})
 		if err != nil || !same {
 			continue
 		}
-		for _, part := range [...][]byte{[]byte(k.as.Name), data} {
+		for _, part := range [...][]byte{[]byte(k.registered.Name), data} {
 			dst = binary.AppendUvarint(dst, uint64(len(part)))
 			dst = append(dst, part...)
 		}
@@ -140,13 +140,13 @@ func (f *Format) DecodeErrors(c codec.Codec, data []byte) error {
 			}
 		}
 	}
-	return join(found)
+	return joinErrors(found)
 }
 
 // storedErrors returns the name and the encoded form of each error in the payload of a stored failure.
 func storedErrors(data []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
-		for n := 0; len(data) > 0 && n < maxErrors; n++ {
+		for n := 0; len(data) > 0 && n < maxUnwrappedErrors; n++ {
 			var parts [2][]byte
 			for i := range parts {
 				n, size := binary.Uvarint(data)
@@ -163,8 +163,8 @@ func storedErrors(data []byte) iter.Seq2[string, []byte] {
 	}
 }
 
-// join is like [errors.Join], but returns a single error unchanged.
-func join(errs []error) error {
+// joinErrors is like [errors.Join], but returns a single error unchanged.
+func joinErrors(errs []error) error {
 	if len(errs) == 1 {
 		return errs[0]
 	}

@@ -24,32 +24,32 @@ type Format struct {
 }
 
 const (
-	maxShortText = 256      // how many bytes of a failure's text are stored if there is no room for all of it
-	maxScratch   = 64 << 10 // the largest buffer that is kept for another call, in bytes
+	maxShortText        = 256      // how many bytes of a failure's text are stored if there is no room for all of it
+	maxPooledBufferSize = 64 << 10 // the largest buffer that is kept for another call, in bytes
 )
 
-// scratch holds buffers for encoding. The outcome is then copied into a slice of its
+// bufferPool holds buffers for encoding. The outcome is then copied into a slice of its
 // exact length.
-var scratch = sync.Pool{New: func() any { return new([]byte) }}
+var bufferPool = sync.Pool{New: func() any { return new([]byte) }}
 
 // Result returns the stored form of the result that v points to. If the result is too
 // large or cannot be encoded, whole is false, and only the success is stored. err says
 // why a result cannot be encoded.
 func (f *Format) Result(key driver.Key, c codec.Codec, t *Type, v any) (stored []byte, whole bool, err error) {
-	buf := scratch.Get().(*[]byte) //nolint:forcetypeassert // nothing else is stored
-	defer scratch.Put(buf)
+	buf := bufferPool.Get().(*[]byte) //nolint:forcetypeassert // nothing else is stored
+	defer bufferPool.Put(buf)
 	var plain []byte
 	err = Guard(func() (err error) {
-		plain, err = c.Append(append((*buf)[:0], t.head...), v)
+		plain, err = c.Append(append((*buf)[:0], t.header...), v)
 		return err
 	})
 	if err != nil {
 		return f.Omitted(key), false, err
 	}
-	if cap(plain) <= maxScratch {
+	if cap(plain) <= maxPooledBufferSize {
 		*buf = plain
 	}
-	if len(plain)-len(t.head) > f.MaxResult {
+	if len(plain)-len(t.header) > f.MaxResult {
 		return f.Omitted(key), false, nil
 	}
 	stored, err = f.seal(key, append(make([]byte, 0, len(plain)+envelope.SumSize), plain...))
@@ -73,22 +73,22 @@ func (f *Format) Omitted(key driver.Key) []byte {
 // recognise. If short is true, or if the full form is too large, only the beginning of the text is
 // stored. If a transform fails, only the fact that there was a failure is stored, and err says why.
 func (f *Format) Failure(key driver.Key, c codec.Codec, failure error, short bool) (stored []byte, err error) {
-	return f.failure(key, c, failure, short, false)
+	return f.encodeFailure(key, c, failure, short, false)
 }
 
 // StepFailure is like [Format.Failure], but also stores the [Traces] of the failure if there is room for them. A text can
 // be guessed from its hash, so it stores none if HideText is set.
 func (f *Format) StepFailure(key driver.Key, c codec.Codec, failure error, short bool) (stored []byte, err error) {
-	return f.failure(key, c, failure, short, !f.HideText)
+	return f.encodeFailure(key, c, failure, short, !f.HideText)
 }
 
-func (f *Format) failure(key driver.Key, c codec.Codec, failure error, short, traced bool) (stored []byte, err error) {
+func (f *Format) encodeFailure(key driver.Key, c codec.Codec, failure error, short, traced bool) (stored []byte, err error) {
 	text, first, rest := "", ErrorType(failure), []byte(nil)
 	if !f.HideText {
-		text = strings.ToValidUTF8(textOf(failure), "\uFFFD")
+		text = strings.ToValidUTF8(safeErrorText(failure), "\uFFFD")
 	}
-	if known := f.find(failure); len(known) > 0 {
-		first = known[0].as.Name
+	if known := f.findRegisteredErrors(failure); len(known) > 0 {
+		first = known[0].registered.Name
 		rest = appendErrors(nil, c, known)
 	}
 	if short || !f.fits(len(text)+len(rest)) {
@@ -164,9 +164,9 @@ func (f *Format) Open(key driver.Key, stored []byte) ([]byte, error) {
 	return data, nil
 }
 
-// textOf returns the text of an error. If the method Error panics, for example because
-// the error is a nil pointer, textOf returns the type of the error.
-func textOf(err error) (text string) {
+// safeErrorText returns the text of an error. If the method Error panics, for example because
+// the error is a nil pointer, safeErrorText returns the type of the error.
+func safeErrorText(err error) (text string) {
 	if Guard(func() error { text = err.Error(); return nil }) != nil {
 		return fmt.Sprintf("%T", err)
 	}

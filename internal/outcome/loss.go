@@ -12,7 +12,7 @@ import (
 // Loss decodes stored, which [Format.Result] has made of *v, and returns the path of a part that
 // differs from *v. It returns "" if there is none, and does no work if the type shows that.
 func (f *Format) Loss(key driver.Key, t *Type, v any, stored []byte) string {
-	if t.lossy == nil {
+	if t.lossyCodec == nil {
 		return ""
 	}
 	original := reflect.ValueOf(v).Elem()
@@ -25,11 +25,11 @@ func (f *Format) Loss(key driver.Key, t *Type, v any, stored []byte) string {
 		}
 		payload, _ := t.Cut(plain)
 		decoded := reflect.New(original.Type())
-		if err := t.lossy.Decode(payload, decoded.Interface()); err != nil {
-			path = t.undecodable(original)
+		if err := t.lossyCodec.Decode(payload, decoded.Interface()); err != nil {
+			path = t.undecodableFieldPath(original)
 			return err
 		}
-		path, lost = shape.Comparison{Tag: t.lossy.Name()}.Loss(original, decoded.Elem())
+		path, lost = shape.Comparison{Tag: t.lossyCodec.Name()}.Loss(original, decoded.Elem())
 		return nil
 	})
 	if !lost {
@@ -38,8 +38,8 @@ func (f *Format) Loss(key driver.Key, t *Type, v any, stored []byte) string {
 	return BaseType(original.Type()).String() + withoutLoops(path)
 }
 
-// undecodable returns the path of the innermost field of v that can be encoded but not decoded, or "".
-func (t *Type) undecodable(v reflect.Value) string {
+// undecodableFieldPath returns the path of the innermost field of v that can be encoded but not decoded, or "".
+func (t *Type) undecodableFieldPath(v reflect.Value) string {
 	v = reflect.Indirect(v)
 	if v.Kind() != reflect.Struct {
 		return ""
@@ -49,9 +49,9 @@ func (t *Type) undecodable(v reflect.Value) string {
 		if !field.CanSet() {
 			continue
 		}
-		encoded, err := t.lossy.Append(nil, field.Addr().Interface())
-		if err == nil && t.lossy.Decode(encoded, reflect.New(field.Type()).Interface()) != nil {
-			return "." + v.Type().Field(i).Name + t.undecodable(field)
+		encoded, err := t.lossyCodec.Append(nil, field.Addr().Interface())
+		if err == nil && t.lossyCodec.Decode(encoded, reflect.New(field.Type()).Interface()) != nil {
+			return "." + v.Type().Field(i).Name + t.undecodableFieldPath(field)
 		}
 	}
 	return ""

@@ -34,15 +34,15 @@ func (t *Type) Match(stored string) Match {
 	for part, names := range t.Fixed {
 		parts[withoutVersions(TypeName(part))] = names
 	}
-	return matchParts(withoutVersions(t.Name), stored, parts)
+	return matchTypeNameParts(withoutVersions(t.Name), stored, parts)
 }
 
-// matchParts compares two names from left to right. parts maps the Go name of each type with a fixed
+// matchTypeNameParts compares two names from left to right. parts maps the Go name of each type with a fixed
 // name to its other names.
-func matchParts(own, stored string, parts map[string][]string) Match {
+func matchTypeNameParts(own, stored string, parts map[string][]string) Match {
 	match := Same
 	for own != "" && stored != "" {
-		ownPart, storedPart := own[:nameLength(own)], stored[:nameLength(stored)]
+		ownPart, storedPart := own[:typeNameLength(own)], stored[:typeNameLength(stored)]
 		names, fixed := parts[ownPart]
 
 		switch {
@@ -51,7 +51,7 @@ func matchParts(own, stored string, parts map[string][]string) Match {
 		case fixed && strings.Contains(storedPart, ".") && parts[storedPart] == nil:
 			match = Possibly
 		default: // compare the next word or sign, which may lead into the arguments of a generic type
-			ownPart, storedPart = own[:max(wordLength(own), 1)], stored[:max(wordLength(stored), 1)]
+			ownPart, storedPart = own[:max(identifierLength(own), 1)], stored[:max(identifierLength(stored), 1)]
 			if ownPart != storedPart {
 				return Other
 			}
@@ -64,17 +64,17 @@ func matchParts(own, stored string, parts map[string][]string) Match {
 	return match
 }
 
-// wordLength returns the length of the identifier, with its import path, at the beginning of s.
-func wordLength(s string) int {
+// identifierLength returns the length of the identifier, with its import path, at the beginning of s.
+func identifierLength(s string) int {
 	if i := strings.IndexAny(s, `[]{}*,; "`); i >= 0 {
 		return i
 	}
 	return len(s)
 }
 
-// nameLength is like [wordLength], but includes the arguments of a generic type.
-func nameLength(s string) int {
-	n := wordLength(s)
+// typeNameLength is like [identifierLength], but includes the arguments of a generic type.
+func typeNameLength(s string) int {
+	n := identifierLength(s)
 	if !strings.Contains(s[:n], ".") || !strings.HasPrefix(s[n:], "[") {
 		return n
 	}
@@ -94,13 +94,13 @@ func nameLength(s string) int {
 }
 
 var (
-	// majorVersion matches the suffix of a module's path. It begins with v2, so a folder v1 is no such suffix.
-	majorVersion = regexp.MustCompile(`/v(?:[2-9]|[1-9]\d+)([/.])`)
-	// gopkgVersion matches the version in a path such as gopkg.in/yaml.v3. Inside the name of a generic type,
+	// majorVersionPattern matches the suffix of a module's path. It begins with v2, so a folder v1 is no such suffix.
+	majorVersionPattern = regexp.MustCompile(`/v(?:[2-9]|[1-9]\d+)([/.])`)
+	// gopkgVersionPattern matches the version in a path such as gopkg.in/yaml.v3. Inside the name of a generic type,
 	// the compiler escapes its dot.
-	gopkgVersion = regexp.MustCompile(`(gopkg\.in/[\w/-]+?)(?:\.|%2e)v\d+`)
+	gopkgVersionPattern = regexp.MustCompile(`(gopkg\.in/[\w/-]+?)(?:\.|%2e)v\d+`)
 )
 
 func withoutVersions(name string) string {
-	return gopkgVersion.ReplaceAllString(majorVersion.ReplaceAllString(name, "$1"), "$1")
+	return gopkgVersionPattern.ReplaceAllString(majorVersionPattern.ReplaceAllString(name, "$1"), "$1")
 }

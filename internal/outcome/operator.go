@@ -39,7 +39,7 @@ func DecodeFromOperator(result []byte, v any) error {
 		return nil
 	}
 	err := decodeStrictly(result, v)
-	if err != nil && decodeShown(result, reflect.ValueOf(v).Elem()) {
+	if err != nil && decodeAdminJSON(result, reflect.ValueOf(v).Elem()) {
 		return nil
 	}
 	return err

@@ -14,10 +14,10 @@ import (
 	"github.com/idem-go/idem/codec"
 )
 
-// decodeShown sets v from the JSON that package admin makes of MessagePack, and reports whether it
+// decodeAdminJSON sets v from the JSON that package admin makes of MessagePack, and reports whether it
 // could. That JSON differs from encoding/json's: it ignores json tags, has base64 for all bytes and
 // for types that encode themselves, and has JSON in the keys of maps.
-func decodeShown(data []byte, v reflect.Value) bool {
+func decodeAdminJSON(data []byte, v reflect.Value) bool {
 	if !v.CanSet() {
 		return false
 	}
@@ -32,16 +32,16 @@ func decodeShown(data []byte, v reflect.Value) bool {
 	switch kind := v.Kind(); {
 	case kind == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		return decodeShown(data, v.Elem())
+		return decodeAdminJSON(data, v.Elem())
 	case json.Unmarshal(data, &members) == nil:
-		return kind == reflect.Struct && shownStruct(members, v) || kind == reflect.Map && shownMap(members, v)
+		return kind == reflect.Struct && decodeAdminStruct(members, v) || kind == reflect.Map && decodeAdminMap(members, v)
 	case json.Unmarshal(data, &elements) == nil:
-		return (kind == reflect.Slice || kind == reflect.Array) && shownList(elements, v)
+		return (kind == reflect.Slice || kind == reflect.Array) && decodeAdminList(elements, v)
 	}
-	return shownScalar(data, v)
+	return decodeAdminScalar(data, v)
 }
 
-func shownStruct(members map[string]json.RawMessage, v reflect.Value) bool {
+func decodeAdminStruct(members map[string]json.RawMessage, v reflect.Value) bool {
 	for _, f := range reflect.VisibleFields(v.Type()) {
 		tagged, _, _ := strings.Cut(f.Tag.Get("msgpack"), ",")
 		name := cmp.Or(tagged, f.Name)
@@ -51,7 +51,7 @@ func shownStruct(members map[string]json.RawMessage, v reflect.Value) bool {
 		}
 
 		field, err := v.FieldByIndexErr(f.Index)
-		if err != nil || !decodeShown(data, field) {
+		if err != nil || !decodeAdminJSON(data, field) {
 			return false
 		}
 		delete(members, name)
@@ -59,17 +59,17 @@ func shownStruct(members map[string]json.RawMessage, v reflect.Value) bool {
 	return len(members) == 0
 }
 
-func shownMap(members map[string]json.RawMessage, v reflect.Value) bool {
+func decodeAdminMap(members map[string]json.RawMessage, v reflect.Value) bool {
 	v.Set(reflect.MakeMap(v.Type()))
 	for name, data := range members {
 		key := reflect.New(v.Type().Key()).Elem()
 		quoted, err := json.Marshal(name)
-		if err != nil || !decodeShown(quoted, key) && !decodeShown([]byte(name), key) {
+		if err != nil || !decodeAdminJSON(quoted, key) && !decodeAdminJSON([]byte(name), key) {
 			return false
 		}
 
 		value := reflect.New(v.Type().Elem()).Elem()
-		if !decodeShown(data, value) {
+		if !decodeAdminJSON(data, value) {
 			return false
 		}
 		v.SetMapIndex(key, value)
@@ -77,7 +77,7 @@ func shownMap(members map[string]json.RawMessage, v reflect.Value) bool {
 	return true
 }
 
-func shownList(elements []json.RawMessage, v reflect.Value) bool {
+func decodeAdminList(elements []json.RawMessage, v reflect.Value) bool {
 	if v.Kind() == reflect.Slice {
 		v.Set(reflect.MakeSlice(v.Type(), len(elements), len(elements)))
 	}
@@ -85,15 +85,15 @@ func shownList(elements []json.RawMessage, v reflect.Value) bool {
 		return false
 	}
 	for i, data := range elements {
-		if !decodeShown(data, v.Index(i)) {
+		if !decodeAdminJSON(data, v.Index(i)) {
 			return false
 		}
 	}
 	return true
 }
 
-// shownScalar lets the codec decode each MessagePack value that would be shown as data.
-func shownScalar(data []byte, v reflect.Value) bool {
+// decodeAdminScalar lets the codec decode each MessagePack value that would be shown as data.
+func decodeAdminScalar(data []byte, v reflect.Value) bool {
 	var candidates []any
 	var text string
 	if n, err := strconv.ParseInt(string(data), 10, 64); err == nil {

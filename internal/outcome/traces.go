@@ -12,9 +12,9 @@ import (
 //
 // They are stored after the errors of a failure, in the same form, under the empty name. No error has that name, so
 // earlier releases skip them.
-type Traces []trace
+type Traces []errorHash
 
-type trace [16]byte
+type errorHash [16]byte
 
 // maxTraces limits the size of a stored failure.
 const maxTraces = 64
@@ -22,20 +22,22 @@ const maxTraces = 64
 // Traced is an error that stands for a stored failure with traces.
 type Traced interface{ Traces() Traces }
 
-func traceOf(err error) trace {
+func hashError(err error) errorHash {
 	t := reflect.TypeOf(err)
-	sum := sha256.Sum256([]byte(BaseType(t).PkgPath() + "\x00" + t.String() + "\x00" + textOf(err)))
-	return trace(sum[:len(trace{})])
+	sum := sha256.Sum256([]byte(BaseType(t).PkgPath() + "\x00" + t.String() + "\x00" + safeErrorText(err)))
+	return errorHash(sum[:len(errorHash{})])
 }
 
 // Has reports whether the failure has wrapped an error with the type and the text of target.
-func (ts Traces) Has(target error) bool { return target != nil && slices.Contains(ts, traceOf(target)) }
+func (ts Traces) Has(target error) bool {
+	return target != nil && slices.Contains(ts, hashError(target))
+}
 
 // appendTraces appends the traces of the failure and of the errors that it wraps.
 func appendTraces(dst []byte, failure error) []byte {
 	var all Traces
-	walk(failure, func(err error) bool {
-		found := Traces{traceOf(err)}
+	walkErrors(failure, func(err error) bool {
+		found := Traces{hashError(err)}
 		if traced, ok := err.(Traced); ok {
 			found = traced.Traces()
 		}
@@ -48,7 +50,7 @@ func appendTraces(dst []byte, failure error) []byte {
 	})
 
 	dst = binary.AppendUvarint(dst, 0)
-	dst = binary.AppendUvarint(dst, uint64(len(all)*len(trace{})))
+	dst = binary.AppendUvarint(dst, uint64(len(all)*len(errorHash{})))
 	for _, t := range all {
 		dst = append(dst, t[:]...)
 	}
@@ -58,9 +60,9 @@ func appendTraces(dst []byte, failure error) []byte {
 // DecodeTraces returns the traces in the payload of a stored failure.
 func DecodeTraces(payload []byte) (all Traces) {
 	for name, data := range storedErrors(payload) {
-		for name == "" && len(data) >= len(trace{}) {
-			all = append(all, trace(data))
-			data = data[len(trace{}):]
+		for name == "" && len(data) >= len(errorHash{}) {
+			all = append(all, errorHash(data))
+			data = data[len(errorHash{}):]
 		}
 	}
 	return all

@@ -20,9 +20,9 @@ type Type struct {
 	// Fixed has the types with fixed names, which may be parts of this one: the name that is stored, then the former ones.
 	Fixed map[reflect.Type][]string
 
-	codec string      // the name of the codec
-	head  []byte      // the first bytes of each stored result
-	lossy codec.Codec // the codec, if it may lose a part of a result; see [Format.Loss]
+	codec      string      // the name of the codec
+	header     []byte      // the first bytes of each stored result
+	lossyCodec codec.Codec // the codec, if it may lose a part of a result; see [Format.Loss]
 }
 
 // NewType returns the Type of t, which is stored under the given name. It returns an
@@ -33,16 +33,16 @@ func NewType(c codec.Codec, t reflect.Type, name string, former ...string) (*Typ
 			return nil, err
 		}
 	}
-	known := &Type{Name: name, Former: former, codec: c.Name(), head: envelope.AppendHeader(nil, envelope.Value, c.Name(), name, "")}
+	known := &Type{Name: name, Former: former, codec: c.Name(), header: envelope.AppendHeader(nil, envelope.Value, c.Name(), name, "")}
 	if (c == codec.MessagePack() || c == codec.JSON()) && shape.MayLose(t) {
-		known.lossy = c
+		known.lossyCodec = c
 	}
 	return known, nil
 }
 
 // Cut strips the header from an encoded outcome and returns the payload. ok is false if the outcome
 // is not a result of this type and codec.
-func (t *Type) Cut(plain []byte) (payload []byte, ok bool) { return bytes.CutPrefix(plain, t.head) }
+func (t *Type) Cut(plain []byte) (payload []byte, ok bool) { return bytes.CutPrefix(plain, t.header) }
 
 // Has reports whether name is the stored name of the type, or a former one.
 func (t *Type) Has(name string) bool { return name == t.Name || slices.Contains(t.Former, name) }
@@ -59,9 +59,9 @@ func BaseType(t reflect.Type) reflect.Type {
 // has the same name as the type. The name contains the import paths of packages. If
 // several functions of a package declare types with the same name, these types have the
 // same stored name. The stored name of a type never changes.
-func TypeName(t reflect.Type) string { return innerName(BaseType(t)) }
+func TypeName(t reflect.Type) string { return qualifiedTypeName(BaseType(t)) }
 
-func innerName(t reflect.Type) string {
+func qualifiedTypeName(t reflect.Type) string {
 	switch {
 	case t.Name() != "" && t.PkgPath() != "":
 		return t.PkgPath() + "." + t.Name() // Name contains the import paths of type arguments
@@ -70,13 +70,13 @@ func innerName(t reflect.Type) string {
 	}
 	switch t.Kind() { //nolint:exhaustive // other types without a name cannot be stored
 	case reflect.Pointer:
-		return "*" + innerName(t.Elem())
+		return "*" + qualifiedTypeName(t.Elem())
 	case reflect.Slice:
-		return "[]" + innerName(t.Elem())
+		return "[]" + qualifiedTypeName(t.Elem())
 	case reflect.Array:
-		return "[" + strconv.Itoa(t.Len()) + "]" + innerName(t.Elem())
+		return "[" + strconv.Itoa(t.Len()) + "]" + qualifiedTypeName(t.Elem())
 	case reflect.Map:
-		return "map[" + innerName(t.Key()) + "]" + innerName(t.Elem())
+		return "map[" + qualifiedTypeName(t.Key()) + "]" + qualifiedTypeName(t.Elem())
 	case reflect.Struct:
 		return structName(t)
 	}
@@ -87,7 +87,7 @@ func structName(t reflect.Type) string {
 	fields := make([]string, 0, t.NumField())
 	for i := range t.NumField() {
 		f := t.Field(i)
-		field := innerName(f.Type)
+		field := qualifiedTypeName(f.Type)
 		if !f.Anonymous {
 			field = f.Name + " " + field
 		}

@@ -26,7 +26,7 @@ func (t *Type) WithValues(values map[string]string) *Type {
 	}
 
 	with := *t
-	with.head = envelope.AppendHeader(nil, envelope.Value, t.codec, valuesPrefix+t.Name, text.String())
+	with.header = envelope.AppendHeader(nil, envelope.Value, t.codec, valuesPrefix+t.Name, text.String())
 	return &with
 }
 
