@@ -10,12 +10,12 @@ import (
 
 // MayLose reports whether an encoding of exported fields may lose data of a value of t: whether t
 // contains unexported fields, fields that are no plain data, or types that encode themselves.
-func MayLose(t reflect.Type) bool { return mayLose(t) }
+func MayLose(t reflect.Type) bool { return cachedMayLose(t) }
 
-var mayLose = Cached(func(t reflect.Type) bool {
+var cachedMayLose = Cached(func(t reflect.Type) bool {
 	return Contains(t, func(t reflect.Type) bool {
 		for _, name := range [...]string{"MarshalJSON", "MarshalText", "MarshalBinary", "MarshalMsgpack", "EncodeMsgpack", "UnmarshalJSON", "GobEncode"} {
-			if _, ok := methods[name](reflect.PointerTo(t)); ok {
+			if _, ok := methodLookups[name](reflect.PointerTo(t)); ok {
 				return true
 			}
 		}
@@ -51,7 +51,7 @@ func (c Comparison) Loss(original, decoded reflect.Value) (path string, lost boo
 
 	switch original.Kind() { //nolint:exhaustive // == compares the other kinds
 	case reflect.Pointer, reflect.Interface:
-		return c.lossBehind(original.Elem(), decoded.Elem())
+		return c.lossInPointees(original.Elem(), decoded.Elem())
 	case reflect.Struct:
 		return c.lossInStruct(Addressable(original), Addressable(decoded))
 	case reflect.Slice, reflect.Array, reflect.Map:
@@ -66,8 +66,8 @@ func (c Comparison) Loss(original, decoded reflect.Value) (path string, lost boo
 	return "", !original.Equal(decoded)
 }
 
-// lossBehind compares what two pointers or interfaces refer to, each pair once.
-func (c Comparison) lossBehind(original, decoded reflect.Value) (string, bool) {
+// lossInPointees compares what two pointers or interfaces refer to, each pair once.
+func (c Comparison) lossInPointees(original, decoded reflect.Value) (string, bool) {
 	pair := [2]reflect.Value{original, decoded}
 	shared := original.CanAddr() && decoded.CanAddr() && original.Addr().Equal(decoded.Addr())
 	if shared || c.seen[pair] {
@@ -99,11 +99,11 @@ func (c Comparison) lossInElements(original, decoded reflect.Value) (string, boo
 }
 
 func (c Comparison) lossInMap(original, decoded reflect.Value) (string, bool) {
-	byText := sync.OnceValue(func() map[string]reflect.Value { return entriesByText(decoded) })
+	byText := sync.OnceValue(func() map[string]reflect.Value { return entriesByTimeKey(decoded) })
 	for entry := original.MapRange(); entry.Next(); {
 		found := decoded.MapIndex(entry.Key())
 		if !found.IsValid() { // equal keys may differ for ==, as times do
-			if text, ok := textOfKey(entry.Key()); ok {
+			if text, ok := timeKeyText(entry.Key()); ok {
 				found = byText()[text]
 			}
 		}
@@ -114,18 +114,18 @@ func (c Comparison) lossInMap(original, decoded reflect.Value) (string, bool) {
 	return "", false
 }
 
-func entriesByText(m reflect.Value) map[string]reflect.Value {
+func entriesByTimeKey(m reflect.Value) map[string]reflect.Value {
 	entries := make(map[string]reflect.Value, m.Len())
 	for entry := m.MapRange(); entry.Next(); {
-		if text, ok := textOfKey(entry.Key()); ok {
+		if text, ok := timeKeyText(entry.Key()); ok {
 			entries[text] = entry.Value()
 		}
 	}
 	return entries
 }
 
-// textOfKey returns the instant and the offset of a key that is a time.
-func textOfKey(key reflect.Value) (string, bool) {
+// timeKeyText returns the instant and the offset of a key that is a time.
+func timeKeyText(key reflect.Value) (string, bool) {
 	if !key.CanInterface() {
 		return "", false
 	}
@@ -173,7 +173,7 @@ func equalByMethod(a, b reflect.Value) (equal, known bool) {
 
 var comparingMethod = Cached(func(t reflect.Type) reflect.Value {
 	for _, name := range [...]string{"Equal", "Cmp"} {
-		m, ok := methods[name](reflect.PointerTo(t))
+		m, ok := methodLookups[name](reflect.PointerTo(t))
 		if ok && Opaque(t) && m.Type.NumIn() == 2 && Deref(m.Type.In(1)) == t && m.Type.NumOut() == 1 {
 			return m.Func
 		}

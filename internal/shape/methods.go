@@ -2,9 +2,9 @@ package shape
 
 import "reflect"
 
-// methods finds the methods that this package may be asked about. Each name must be a constant in its call of
+// methodLookups finds the methods that this package may be asked about. Each name must be a constant in its call of
 // MethodByName: after a call with a variable, the linker keeps every exported method of the user's program.
-var methods = map[string]func(reflect.Type) (reflect.Method, bool){
+var methodLookups = map[string]func(reflect.Type) (reflect.Method, bool){
 	"Cmp":            func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("Cmp") },
 	"EncodeMsgpack":  func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("EncodeMsgpack") },
 	"Equal":          func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("Equal") },

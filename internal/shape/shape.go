@@ -89,9 +89,9 @@ func NoData(t reflect.Type) bool {
 
 // DataFields returns the fields of the struct t that may hold data. It leaves out those of
 // [NoData], the bookkeeping of protobuf messages, and unexported fields with the tag "-".
-func DataFields(t reflect.Type) []reflect.StructField { return dataFields(t) }
+func DataFields(t reflect.Type) []reflect.StructField { return cachedDataFields(t) }
 
-var dataFields = Cached(func(t reflect.Type) []reflect.StructField {
+var cachedDataFields = Cached(func(t reflect.Type) []reflect.StructField {
 	isMessage := t.NumField() > 0 && t.Field(0).Type.PkgPath() == "google.golang.org/protobuf/internal/impl"
 	return slices.DeleteFunc(Fields(t), func(f reflect.StructField) bool {
 		switch {
@@ -141,7 +141,7 @@ func Promoted(t reflect.Type, method string) bool {
 		return false
 	}
 	for _, t := range [...]reflect.Type{t, reflect.PointerTo(t)} {
-		m, ok := methods[method](t)
+		m, ok := methodLookups[method](t)
 		if !ok {
 			continue
 		}
@@ -158,7 +158,7 @@ func Promoted(t reflect.Type, method string) bool {
 
 // Provides reports whether f is an embedded field that has the named method.
 func Provides(f reflect.StructField, method string) bool {
-	_, ofValue := methods[method](f.Type)
-	_, ofPointer := methods[method](reflect.PointerTo(f.Type))
+	_, ofValue := methodLookups[method](f.Type)
+	_, ofPointer := methodLookups[method](reflect.PointerTo(f.Type))
 	return f.Anonymous && (ofValue || ofPointer)
 }
