@@ -16,16 +16,16 @@ import (
 	"time"
 )
 
-// closeWait is how long a client may take to say goodbye to its server.
-const closeWait = 500 * time.Millisecond
+// clientCloseTimeout is how long a client may take to say goodbye to its server.
+const clientCloseTimeout = 500 * time.Millisecond
 
 // keepAlive makes the kernel end a socket after 30 s if its peer has vanished.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
 
 // Set contains the open sockets of one store. The zero value is empty. It may be used concurrently.
 type Set struct {
-	watch    atomic.Pointer[watch] // nil: reads and writes may take any time
-	answered atomic.Int64          // a moment; see [Set.SilentFor]
+	stallWatcher atomic.Pointer[stallWatcher] // nil: reads and writes may take any time
+	lastReplyAt  atomic.Int64                 // a moment; see [Set.SilentFor]
 
 	mu     sync.Mutex
 	open   map[*socket]io.Closer // the value is nil unless a handshake has returned the connection of the socket
@@ -73,7 +73,7 @@ func Handshake[Conn io.Closer](s *Set, limit time.Duration, connect func(DialFun
 		if err != nil {
 			return nil, err
 		}
-		c.limit.Store(int64(limit))
+		c.ioTimeout.Store(int64(limit))
 		dialled.Store(c)
 		return c, nil
 	})
@@ -82,11 +82,11 @@ func Handshake[Conn io.Closer](s *Set, limit time.Duration, connect func(DialFun
 	switch {
 	case last == nil:
 	case err == nil:
-		last.limit.Store(0)
+		last.ioTimeout.Store(0)
 		s.setOwner(last, conn)
 	default:
 		_ = last.Close() // clients forget it after some errors
-		return conn, last.explain(err)
+		return conn, last.asTimeoutError(err)
 	}
 	return conn, err
 }
@@ -105,7 +105,7 @@ func (s *Set) Close(goodbye func() error) (err error) {
 	done := make(chan error, 1)
 	go func() { done <- goodbye() }()
 
-	limit := time.NewTimer(closeWait)
+	limit := time.NewTimer(clientCloseTimeout)
 	defer limit.Stop()
 	select {
 	case err = <-done:
@@ -115,13 +115,13 @@ func (s *Set) Close(goodbye func() error) (err error) {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
-	for _, c := range s.all() {
+	for _, c := range s.openSockets() {
 		_ = c.Close()
 	}
 	return err
 }
 
-func (s *Set) all() []*socket {
+func (s *Set) openSockets() []*socket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.open))
@@ -131,64 +131,64 @@ func (s *Set) all() []*socket {
 type socket struct {
 	net.Conn
 
-	set     *Set
-	timer   *time.Timer  // reports a wait; see [Set.Watch]
-	limit   atomic.Int64 // a duration: how long one read or write may take; 0: no limit
-	waiting atomic.Int64 // a moment: when the current read or write began; 0: there is none
-	asked   atomic.Bool  // something was written, so what is read is an answer
-	silent  atomic.Bool  // the socket was closed because the server did not answer
+	set         *Set
+	stallTimer  *time.Timer  // reports a wait; see [Set.Watch]
+	ioTimeout   atomic.Int64 // a duration: how long one read or write may take; 0: no limit
+	ioStartedAt atomic.Int64 // a moment: when the current read or write began; 0: there is none
+	hasWritten  atomic.Bool  // something was written, so what is read is an answer
+	timedOut    atomic.Bool  // the socket was closed because the server did not answer
 }
 
 func (s *Set) newSocket(conn net.Conn) *socket {
 	c := &socket{Conn: conn, set: s}
-	c.timer = time.AfterFunc(time.Hour, func() { (&Wait{socket: c, began: moment(c.waiting.Load())}).report() })
-	c.timer.Stop()
+	c.stallTimer = time.AfterFunc(time.Hour, func() { (&Wait{socket: c, began: monotonicTime(c.ioStartedAt.Load())}).reportIfPending() })
+	c.stallTimer.Stop()
 	return c
 }
 
 // Read implements [net.Conn].
 func (c *socket) Read(b []byte) (int, error) {
-	n, err := c.transfer(c.Conn.Read, b)
-	if n > 0 && c.asked.Load() {
-		c.set.answered.Store(int64(now()))
+	n, err := c.timedIO(c.Conn.Read, b)
+	if n > 0 && c.hasWritten.Load() {
+		c.set.lastReplyAt.Store(int64(monotonicNow()))
 	}
 	return n, err
 }
 
 // Write implements [net.Conn].
 func (c *socket) Write(b []byte) (int, error) {
-	c.asked.Store(true)
-	return c.transfer(c.Conn.Write, b)
+	c.hasWritten.Store(true)
+	return c.timedIO(c.Conn.Write, b)
 }
 
-func (c *socket) transfer(readOrWrite func([]byte) (int, error), b []byte) (int, error) {
-	if limit := c.limit.Load(); limit > 0 {
-		defer time.AfterFunc(time.Duration(limit), c.giveUp).Stop()
-	} else if w := c.set.watch.Load(); w != nil {
-		c.waiting.Store(int64(now()))
-		defer c.waiting.Store(0)
-		c.timer.Reset(w.after)
-		defer c.timer.Stop()
+func (c *socket) timedIO(readOrWrite func([]byte) (int, error), b []byte) (int, error) {
+	if limit := c.ioTimeout.Load(); limit > 0 {
+		defer time.AfterFunc(time.Duration(limit), c.closeOnTimeout).Stop()
+	} else if w := c.set.stallWatcher.Load(); w != nil {
+		c.ioStartedAt.Store(int64(monotonicNow()))
+		defer c.ioStartedAt.Store(0)
+		c.stallTimer.Reset(w.threshold)
+		defer c.stallTimer.Stop()
 	}
 	n, err := readOrWrite(b)
-	return n, c.explain(err)
+	return n, c.asTimeoutError(err)
 }
 
-// giveUp closes the socket of a silent server.
-func (c *socket) giveUp() {
-	c.silent.Store(true)
+// closeOnTimeout closes the socket of a silent server.
+func (c *socket) closeOnTimeout() {
+	c.timedOut.Store(true)
 	_ = c.Close()
 }
 
 // IsSilent reports whether conn is a socket that was closed because its server did not answer.
 func IsSilent(conn net.Conn) bool {
 	c, ok := conn.(*socket)
-	return ok && c.silent.Load()
+	return ok && c.timedOut.Load()
 }
 
-// explain replaces an error that giveUp has caused with a timeout.
-func (c *socket) explain(err error) error {
-	if err == nil || !c.silent.Load() {
+// asTimeoutError replaces an error that closeOnTimeout has caused with a timeout.
+func (c *socket) asTimeoutError(err error) error {
+	if err == nil || !c.timedOut.Load() {
 		return err
 	}
 	return &net.OpError{Op: "read", Net: c.RemoteAddr().Network(), Addr: c.RemoteAddr(), Err: os.ErrDeadlineExceeded}

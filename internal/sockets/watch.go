@@ -16,20 +16,20 @@ type Watched struct {
 	Timeout time.Duration
 }
 
-// watch says what happens when a socket has waited for long.
-type watch struct {
-	after  time.Duration
-	report func(*Wait)
+// stallWatcher says what happens when a socket has waited for long.
+type stallWatcher struct {
+	threshold time.Duration
+	report    func(*Wait)
 }
 
 // Watch makes the set call report for each read or write that takes longer than after, in place of the function of an earlier
 // call. Handshakes have their own limit.
 func (s *Set) Watch(after time.Duration, report func(*Wait)) {
-	s.watch.Store(&watch{after: after, report: report})
+	s.stallWatcher.Store(&stallWatcher{threshold: after, report: report})
 }
 
 // SilentFor returns how long ago any socket last got an answer.
-func (s *Set) SilentFor() time.Duration { return now() - moment(s.answered.Load()) }
+func (s *Set) SilentFor() time.Duration { return monotonicNow() - monotonicTime(s.lastReplyAt.Load()) }
 
 // Of returns the socket of a connection that [Handshake] has returned, or nil.
 func (s *Set) Of(conn io.Closer) io.Closer {
@@ -46,30 +46,30 @@ func (s *Set) Of(conn io.Closer) io.Closer {
 // Wait is a read or a write of a socket that takes long.
 type Wait struct {
 	socket *socket
-	began  moment
+	began  monotonicTime
 }
 
 // Since returns when it began.
 func (w *Wait) Since() time.Time { return programStart.Add(w.began) }
 
 // Over reports whether it has returned.
-func (w *Wait) Over() bool { return moment(w.socket.waiting.Load()) != w.began }
+func (w *Wait) Over() bool { return monotonicTime(w.socket.ioStartedAt.Load()) != w.began }
 
 // End closes the socket. The read or write returns a timeout.
-func (w *Wait) End() { w.socket.giveUp() }
+func (w *Wait) End() { w.socket.closeOnTimeout() }
 
 // ReportAgain reports the wait again after d, unless it is over by then.
-func (w *Wait) ReportAgain(d time.Duration) { time.AfterFunc(d, w.report) }
+func (w *Wait) ReportAgain(d time.Duration) { time.AfterFunc(d, w.reportIfPending) }
 
-func (w *Wait) report() {
+func (w *Wait) reportIfPending() {
 	if w.began != 0 && !w.Over() {
-		w.socket.set.watch.Load().report(w)
+		w.socket.set.stallWatcher.Load().report(w)
 	}
 }
 
-// moment is a time on the monotonic clock, as the duration since the program began. It is never 0.
-type moment = time.Duration
+// monotonicTime is a time on the monotonic clock, as the duration since the program began. It is never 0.
+type monotonicTime = time.Duration
 
 var programStart = time.Now().Add(-time.Second)
 
-func now() moment { return time.Since(programStart) }
+func monotonicNow() monotonicTime { return time.Since(programStart) }
