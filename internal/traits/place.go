@@ -16,73 +16,75 @@ import (
 // A hook has to look for its value even in a context that lacks it, so one request shows what the client does. Place
 // cannot tell why a hook looks: a tracer counts too. It may be used concurrently, and a nil *Place is fixed.
 type Place struct {
-	client string // the import path of the client
-	option string // the name of the option that calls [Place.Fix]
-	log    *Log
+	clientPackage string // the import path of the client
+	optionName    string // the name of the option that calls [Place.Fix]
+	log           *Log
 
-	fixed    bool
-	seen     atomic.Bool
-	read     atomic.Pointer[string] // the type of the first key that the client has looked for; nil: none
-	reported atomic.Bool
+	hooksArePassive bool
+	sawReply        atomic.Bool
+	firstKeyRead    atomic.Pointer[string] // the type of the first key that the client has looked for; nil: none
+	logged          atomic.Bool
 }
 
 // NewPlace returns a Place for a client with the given import path, which may be empty. Keys that the client itself
 // declares do not count. driver is the name of the package whose option WithPassiveHooks calls [Place.Fix].
 func NewPlace(client, driver string, log *Log) *Place {
-	return &Place{client: client, option: driver + ".WithPassiveHooks", log: log}
+	return &Place{clientPackage: client, optionName: driver + ".WithPassiveHooks", log: log}
 }
 
 // Fix records the program's promise that no hook chooses a place. Call it before p is used.
 func (p *Place) Fix() {
 	if p != nil {
-		p.fixed = true
+		p.hooksArePassive = true
 	}
 }
 
 // Observe returns the context to give to the client. Call [Place.Answered] when the client has answered.
 func (p *Place) Observe(ctx context.Context) context.Context {
-	if p == nil || p.fixed {
+	if p == nil || p.hooksArePassive {
 		return ctx
 	}
-	return &observed{ctx, p}
+	return &observedContext{ctx, p}
 }
 
 // Answered records that an observed request has passed the hooks of the client.
 func (p *Place) Answered() {
-	if p != nil && !p.seen.Load() {
-		p.seen.Store(true)
+	if p != nil && !p.sawReply.Load() {
+		p.sawReply.Store(true)
 	}
 }
 
 // Varies reports whether the client has read a value. A call that has got an answer may share it if Varies is false.
 // The first time that it is true, Varies logs why.
 func (p *Place) Varies() bool {
-	if p == nil || p.read.Load() == nil {
+	if p == nil || p.firstKeyRead.Load() == nil {
 		return false
 	}
-	if !p.reported.Load() && !p.reported.Swap(true) {
+	if !p.logged.Load() && !p.logged.Swap(true) {
 		p.log.Logger().Info("idem: a hook of the store's client reads values from contexts, so it may choose a tenant by them, "+
-			"and concurrent calls share neither requests nor answers. If the hooks only trace, measure or log, pass "+p.option+" to the store",
-			slog.String("context_key", *p.read.Load()))
+			"and concurrent calls share neither requests nor answers. If the hooks only trace, measure or log, pass "+p.optionName+" to the store",
+			slog.String("context_key", *p.firstKeyRead.Load()))
 	}
 	return true
 }
 
 // Fixed reports whether the client has answered a request, and has never read a value, or [Place.Fix] was called. Only then
 // may requests be sent with another context than their own.
-func (p *Place) Fixed() bool { return p == nil || p.fixed || p.seen.Load() && !p.Varies() }
+func (p *Place) Fixed() bool {
+	return p == nil || p.hooksArePassive || p.sawReply.Load() && !p.Varies()
+}
 
-type observed struct {
+type observedContext struct {
 	context.Context //nolint:containedctx // observed implements context.Context
 
 	place *Place
 }
 
 // Value implements [context.Context].
-func (o *observed) Value(key any) any {
-	if key != cancelKey && o.place.read.Load() == nil && !o.place.isInternal(key) {
+func (o *observedContext) Value(key any) any {
+	if key != cancelContextKey && o.place.firstKeyRead.Load() == nil && !o.place.isIgnoredKey(key) {
 		name := fmt.Sprintf("%T", key)
-		o.place.read.CompareAndSwap(nil, &name)
+		o.place.firstKeyRead.CompareAndSwap(nil, &name)
 	}
 	return o.Context.Value(key)
 }
@@ -96,16 +98,16 @@ var internalPackages = []string{
 	"github.com/idem-go/idem/internal/wait",
 }
 
-func (p *Place) isInternal(key any) bool {
+func (p *Place) isIgnoredKey(key any) bool {
 	if key == nil {
 		return false
 	}
 	path := reflect.TypeOf(key).PkgPath()
-	return slices.Contains(internalPackages, path) || p.client != "" && strings.HasPrefix(path, p.client)
+	return slices.Contains(internalPackages, path) || p.clientPackage != "" && strings.HasPrefix(path, p.clientPackage)
 }
 
-// cancelKey is the key that package context looks up whenever a context is derived from one that can end.
-var cancelKey = func() any {
+// cancelContextKey is the key that package context looks up whenever a context is derived from one that can end.
+var cancelContextKey = func() any {
 	parent, cancelParent := context.WithCancel(context.Background())
 	defer cancelParent()
 

@@ -29,12 +29,12 @@ type Traits struct {
 }
 
 // Holder gives traits to the driver that embeds it, without adding to its exported names.
-type Holder struct{ held Traits }
+type Holder struct{ driverTraits Traits }
 
 // Hold returns a holder of t.
-func Hold(t Traits) Holder { return Holder{held: t} }
+func Hold(t Traits) Holder { return Holder{driverTraits: t} }
 
-func (h Holder) traits() Traits { return h.held }
+func (h Holder) traits() Traits { return h.driverTraits }
 
 // Of returns the traits of d, or of a driver that d wraps.
 func Of(d driver.Driver) Traits {
