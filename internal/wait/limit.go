@@ -12,31 +12,31 @@ const (
 	// Longest is how long a call waits for a request on which the server is known to work.
 	Longest = time.Minute
 
-	shortestSilence = time.Second
-	longestSilence  = Longest / 2
+	minReplyTimeout = time.Second
+	maxReplyTimeout = Longest / 2
 )
 
 // SilenceOf returns the limit for a request about a lease, whose tries count from 1. The first limit is [Silence], or a
 // third of a short lease, but at least a second. It doubles with each try, so that a store that is merely slow gets to
 // answer.
 func SilenceOf(lease time.Duration, try int) time.Duration {
-	first := min(max(lease/3, shortestSilence), Silence)
-	return Backoff{First: first, Longest: longestSilence}.After(try)
+	first := min(max(lease/3, minReplyTimeout), Silence)
+	return Backoff{First: first, Longest: maxReplyTimeout}.After(try)
 }
 
-type silenceKey struct{}
+type replyTimeoutKey struct{}
 
 // WithSilence returns a context whose requests have the given limit.
 func WithSilence(ctx context.Context, limit time.Duration) context.Context {
 	if limit == SilenceIn(ctx) {
 		return ctx
 	}
-	return context.WithValue(ctx, silenceKey{}, limit)
+	return context.WithValue(ctx, replyTimeoutKey{}, limit)
 }
 
 // SilenceIn returns the limit that [WithSilence] has set, or else [Silence].
 func SilenceIn(ctx context.Context) time.Duration {
-	if limit, ok := ctx.Value(silenceKey{}).(time.Duration); ok {
+	if limit, ok := ctx.Value(replyTimeoutKey{}).(time.Duration); ok {
 		return limit
 	}
 	return Silence

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// afterCancel is how long a request has to return after its context has ended. After the end of its context, a call
+// replyWaitAfterCancel is how long a request has to return after its context has ended. After the end of its context, a call
 // can wait for a claim (25 ms), for the grace period (50 ms) and for the last request (25 ms), 100 ms in total.
-const afterCancel = 25 * time.Millisecond
+const replyWaitAfterCancel = 25 * time.Millisecond
 
 // Reply holds the results of a request.
 type Reply[T any] struct {
@@ -41,7 +41,7 @@ func Receive[T any](ctx context.Context, c <-chan T) (value T, ok bool) {
 		return value, true
 	case <-ctx.Done():
 	}
-	timer := time.NewTimer(afterCancel)
+	timer := time.NewTimer(replyWaitAfterCancel)
 	defer timer.Stop()
 	select {
 	case value = <-c:

@@ -2,12 +2,12 @@ package wait
 
 // GrowStack makes the stack of a new goroutine large enough for the client of a store. Call it first: the runtime grows a
 // stack by copying it, which is cheap only while it is empty.
-func GrowStack() { needFrame(0) }
+func GrowStack() { reserveLargeFrame(0) }
 
-// needFrame has a large frame. The runtime makes room for it before the function begins, so it need not be written to.
+// reserveLargeFrame has a large frame. The runtime makes room for it before the function begins, so it need not be written to.
 //
 //go:noinline
-func needFrame(used int) byte {
+func reserveLargeFrame(used int) byte {
 	if used == 0 {
 		return 0
 	}
