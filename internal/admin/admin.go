@@ -62,11 +62,11 @@ var ErrNotFound = errors.New("there is no record of this key: check the key, the
 
 // Show returns the record of a key, with its outcome. It returns [ErrNotFound] if there is none.
 func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
-	i, err := ability[driver.Inspector](s, "show")
+	i, err := driverAs[driver.Inspector](s, "show")
 	if err != nil {
 		return Record{}, err
 	}
-	res, err := i.Inspect(ctx, driver.InspectParams{Key: key, Unfinished: isLater(key)})
+	res, err := i.Inspect(ctx, driver.InspectParams{Key: key, Unfinished: isJobKey(key)})
 	if errors.Is(err, driver.ErrCorrupt) {
 		return Record{Name: NameOf(key), Stored: key, Status: Damaged, Note: err.Error()}, nil
 	}
@@ -81,19 +81,19 @@ func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 		r.Outcome = readOutcome(res.Record.Outcome)
 	}
 	r.State = res.Record.State
-	if r.Steps, err = s.steps(ctx, &res.Record); err != nil {
+	if r.Steps, err = s.finishedSteps(ctx, &res.Record); err != nil {
 		r.Note = "The store did not list the finished steps. Check the permissions of its user."
 	}
-	if isLater(key) {
-		if r.Call, err = s.call(ctx, &res); err != nil {
+	if isJobKey(key) {
+		if r.Call, err = s.describeJob(ctx, &res); err != nil {
 			r.Note = "The store did not return the last error or the kept input of this call."
 		}
 	}
 	return r, nil
 }
 
-// steps returns the finished steps of a record, the oldest first.
-func (s *Store) steps(ctx context.Context, r *driver.Record) ([]driver.Step, error) {
+// finishedSteps returns the finished steps of a record, the oldest first.
+func (s *Store) finishedSteps(ctx context.Context, r *driver.Record) ([]driver.Step, error) {
 	keeper, ok := driver.As[driver.StepKeeper](s.driver)
 	if !ok {
 		return nil, nil
@@ -113,8 +113,8 @@ func newRecord(r *driver.Record) Record {
 	}
 }
 
-// ability returns the driver as a T, or an error that wraps [ErrUnsupported].
-func ability[T any](s *Store, what string) (T, error) {
+// driverAs returns the driver as a T, or an error that wraps [ErrUnsupported].
+func driverAs[T any](s *Store, what string) (T, error) {
 	t, ok := driver.As[T](s.driver)
 	if !ok {
 		return t, fmt.Errorf("the driver %s cannot %s records: %w", s.driver.Capabilities().Name, what, ErrUnsupported)

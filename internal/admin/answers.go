@@ -14,54 +14,54 @@ import (
 
 // The stored names of the types in which the transports keep the answers of handlers.
 const (
-	httpType = "github.com/idem-go/idem/transports/idemhttp.Response"
-	rpcType  = "github.com/idem-go/idem/transports/internal/rpc.Response"
-	toolType = "[]uint8"
+	httpResponseTypeName = "github.com/idem-go/idem/transports/idemhttp.Response"
+	rpcResponseTypeName  = "github.com/idem-go/idem/transports/internal/rpc.Response"
+	mcpResultTypeName    = "[]uint8"
 )
 
 var (
-	routeScope   = regexp.MustCompile(`^\d+:[^,]*,\d+:[A-Z]+ /`)
-	jsonStatus   = regexp.MustCompile(`(?i)"Status":\s*(\d+)`)
-	jsonResponse = regexp.MustCompile(`^\{"Status":\d+,"Header":`)
+	routeScopePattern   = regexp.MustCompile(`^\d+:[^,]*,\d+:[A-Z]+ /`)
+	jsonStatusPattern   = regexp.MustCompile(`(?i)"Status":\s*(\d+)`)
+	jsonResponsePattern = regexp.MustCompile(`^\{"Status":\d+,"Header":`)
 )
 
 // IsRoute reports whether the first scope of the record is that of an HTTP route, such as "POST /payments".
-func (r Record) IsRoute() bool { return routeScope.MatchString(r.Stored.Scope) }
+func (r Record) IsRoute() bool { return routeScopePattern.MatchString(r.Stored.Scope) }
 
-// statusOfAnswer returns the status of a result. The transports store a declined payment as a result too.
-func statusOfAnswer(r *driver.Record, o *envelope.Outcome) Status {
-	route := routeScope.MatchString(r.Key.Scope)
-	entered := outcome.IsFromOperator(o) && (route && jsonStatus.Match(o.Payload) || jsonResponse.Match(o.Payload))
+// statusOfResult returns the status of a result. The transports store a declined payment as a result too.
+func statusOfResult(r *driver.Record, o *envelope.Outcome) Status {
+	route := routeScopePattern.MatchString(r.Key.Scope)
+	entered := outcome.IsFromOperator(o) && (route && jsonStatusPattern.Match(o.Payload) || jsonResponsePattern.Match(o.Payload))
 	switch {
-	case o.Name == httpType, entered, route && o.Kind == envelope.Omitted:
+	case o.Name == httpResponseTypeName, entered, route && o.Kind == envelope.Omitted:
 		return statusOfResponse(o)
-	case o.Name == rpcType:
+	case o.Name == rpcResponseTypeName:
 		var messageType string
 		if bytes.HasPrefix(o.Payload, []byte(`{"Type":""`)) || readField(o, "Type", &messageType) && messageType == "" {
 			return Failed
 		}
-	case o.Name == toolType:
-		return statusOfTool(o.Payload, len(r.Outcome) == headSize)
+	case o.Name == mcpResultTypeName:
+		return statusOfMCPResult(o.Payload, len(r.Outcome) == outcomePrefixSize)
 	}
 	return Succeeded
 }
 
 func statusOfResponse(o *envelope.Outcome) Status {
 	var status int
-	if match := jsonStatus.FindSubmatch(o.Payload); !readField(o, "Status", &status) && o.Codec == "json" && match != nil {
+	if match := jsonStatusPattern.FindSubmatch(o.Payload); !readField(o, "Status", &status) && o.Codec == "json" && match != nil {
 		status, _ = strconv.Atoi(string(match[1]))
 	}
 	switch {
 	case status < minStatus:
 		return Completed
-	case status >= minFailure:
+	case status >= minFailureStatus:
 		return Failed
 	}
 	return Succeeded
 }
 
-// statusOfTool returns the status of bytes that may be the answer of an MCP tool. cut means that their end is missing.
-func statusOfTool(payload []byte, cut bool) Status {
+// statusOfMCPResult returns the status of bytes that may be the answer of an MCP tool. cut means that their end is missing.
+func statusOfMCPResult(payload []byte, truncated bool) Status {
 	start := payload[:min(len(payload), 32)]
 	switch {
 	case bytes.Contains(start, []byte(`{"error":{"code":`)):
@@ -70,7 +70,7 @@ func statusOfTool(payload []byte, cut bool) Status {
 		return Succeeded
 	case bytes.Contains(payload, []byte(`"isError":true`)):
 		return Failed
-	case cut:
+	case truncated:
 		return Completed
 	}
 	return Succeeded

@@ -17,7 +17,7 @@ type Backlog struct {
 
 // add reports whether the record is the oldest call so far.
 func (b *Backlog) add(r *driver.Record) (oldest bool) {
-	if !r.Unfinished && r.State != driver.StateClaimed || !isLater(r.Key) {
+	if !r.Unfinished && r.State != driver.StateClaimed || !isJobKey(r.Key) {
 		return false
 	}
 	stored := time.UnixMicro(r.Generation)
@@ -38,10 +38,10 @@ type Function struct {
 	DeadLetters     int        // without those whose failure is encrypted
 }
 
-// functions holds a [Function] for each operation and name.
-type functions map[[2]string]*Function
+// jobSummaries holds a [Function] for each operation and name.
+type jobSummaries map[[2]string]*Function
 
-func (all functions) add(r *driver.Record, found *Record) {
+func (all jobSummaries) add(r *driver.Record, found *Record) {
 	name := found.Function()
 	if name == "" || found.Status != Waiting && found.Status != Running && found.Status != Failed {
 		return
@@ -59,7 +59,7 @@ func (all functions) add(r *driver.Record, found *Record) {
 	}
 }
 
-func (all functions) sorted() []*Function {
+func (all jobSummaries) sorted() []*Function {
 	return slices.SortedFunc(maps.Values(all), func(a, b *Function) int {
 		return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Name, b.Name))
 	})

@@ -34,18 +34,18 @@ func (r Reason) check() error {
 // Finding says what an operator has found out about a key whose status is unknown.
 // [FoundSuccess], [FoundFailure] and [FoundNotRun] return one.
 type Finding struct {
-	what    string
-	action  driver.ResolveAction
-	outcome []byte
+	description string
+	action      driver.ResolveAction
+	outcome     []byte
 
 	result     []byte // the JSON in outcome; nil: the finding is not a result
 	isResponse bool
-	unchecked  bool
+	skipCheck  bool
 }
 
 // Unchecked returns a finding that [Store.Check] always accepts.
 func (f Finding) Unchecked() Finding {
-	f.unchecked = true
+	f.skipCheck = true
 	return f
 }
 
@@ -59,16 +59,16 @@ func FoundSuccess(result []byte) (Finding, error) {
 	if err := json.Unmarshal(syntax.Text(result), &value); err != nil {
 		return Finding{}, fmt.Errorf("the result is not JSON: %w", err)
 	}
-	return Finding{what: "succeeded", action: driver.ResolveCompleted, outcome: outcome.FromOperator(value), result: value}, nil
+	return Finding{description: "succeeded", action: driver.ResolveCompleted, outcome: outcome.FromOperator(value), result: value}, nil
 }
 
 // FoundFailure says that the function failed. Duplicates get an *idem.ReplayedError with the text.
 func FoundFailure(text string) Finding {
-	return Finding{what: "failed", action: driver.ResolveCompleted, outcome: outcome.FailureFromOperator(text)}
+	return Finding{description: "failed", action: driver.ResolveCompleted, outcome: outcome.FailureFromOperator(text)}
 }
 
 // FoundNotRun says that the function had no effect. The next call runs it.
-func FoundNotRun() Finding { return Finding{what: "not run", action: driver.ResolveNotRun} }
+func FoundNotRun() Finding { return Finding{description: "not run", action: driver.ResolveNotRun} }
 
 // Resolve records what an operator has found out about a key without an outcome. The record never expires.
 // The parameter shown is the record that the operator saw; only its Stored, Fence and Status fields are used.
@@ -78,7 +78,7 @@ func (s *Store) Resolve(ctx context.Context, shown Record, f Finding, why Reason
 	if !shown.Status.Open() {
 		return fmt.Errorf("%w: this one is %s", ErrNotUnknown, shown.Status)
 	}
-	return s.record(ctx, "resolve as ", shown, f, why)
+	return s.storeFinding(ctx, "resolve as ", shown, f, why)
 }
 
 // Correct is like [Store.Resolve], but also replaces an outcome. The key is never free in between.
@@ -86,20 +86,20 @@ func (s *Store) Correct(ctx context.Context, shown Record, f Finding, why Reason
 	if !shown.Status.Ended() {
 		return s.Resolve(ctx, shown, f, why)
 	}
-	return s.record(ctx, "correct to ", shown, f, why)
+	return s.storeFinding(ctx, "correct to ", shown, f, why)
 }
 
 // Corrects reports whether the driver can give an outcome to records whose status is not unknown.
 func (s *Store) Corrects() bool { return s.driver.Capabilities().Features.Has(driver.FeatureCorrect) }
 
-func (s *Store) record(ctx context.Context, verb string, shown Record, f Finding, why Reason) error {
+func (s *Store) storeFinding(ctx context.Context, verb string, shown Record, f Finding, why Reason) error {
 	if shown.Status != Unknown && !s.Corrects() {
 		return fmt.Errorf("the driver %s can resolve only records whose status is unknown: %w", s.driver.Capabilities().Name, ErrUnsupported)
 	}
 	if err := s.Check(ctx, shown.Stored, f); err != nil {
 		return err
 	}
-	return s.apply(ctx, verb+f.what, shown, driver.ResolveParams{Action: f.action, Outcome: f.outcome, Retention: driver.RetainForever}, why)
+	return s.applyResolution(ctx, verb+f.description, shown, driver.ResolveParams{Action: f.action, Outcome: f.outcome, Retention: driver.RetainForever}, why)
 }
 
 // Forget deletes a record, so that the next call runs the function as if the key were new. The parameter
@@ -110,17 +110,17 @@ func (s *Store) Forget(ctx context.Context, shown Record, why Reason) error {
 	if shown.Status == Damaged && s.Corrects() {
 		p.Action = driver.ResolveDiscard
 	}
-	return s.apply(ctx, "forget", shown, p, why)
+	return s.applyResolution(ctx, "forget", shown, p, why)
 }
 
-// apply applies the action of p to the record that the operator saw.
-func (s *Store) apply(ctx context.Context, action string, shown Record, p driver.ResolveParams, why Reason) error {
-	return s.change(ctx, action, shown, why, func(r driver.Resolver, now *Record) error {
+// applyResolution applies the action of p to the record that the operator saw.
+func (s *Store) applyResolution(ctx context.Context, action string, shown Record, p driver.ResolveParams, why Reason) error {
+	return s.changeAndAudit(ctx, action, shown, why, func(r driver.Resolver, now *Record) error {
 		p.Key, p.Fence, p.Format = shown.Stored, shown.Fence, engine.RecordFormat
 		if s.Corrects() {
 			p.From = now.State
 		}
-		if err := resolve(ctx, r, p); err != nil || !isLater(p.Key) || p.Action == driver.ResolveNotRun {
+		if err := sendResolve(ctx, r, p); err != nil || !isJobKey(p.Key) || p.Action == driver.ResolveNotRun {
 			return err
 		}
 		if err := engine.DeleteLastFailure(ctx, s.driver, p.Key); err != nil {
@@ -130,12 +130,12 @@ func (s *Store) apply(ctx context.Context, action string, shown Record, p driver
 	})
 }
 
-// change calls f if the record still matches what the operator saw, and writes an audit entry.
-func (s *Store) change(ctx context.Context, action string, shown Record, why Reason, f func(r driver.Resolver, now *Record) error) error {
+// changeAndAudit calls f if the record still matches what the operator saw, and writes an audit entry.
+func (s *Store) changeAndAudit(ctx context.Context, action string, shown Record, why Reason, f func(r driver.Resolver, now *Record) error) error {
 	if err := why.check(); err != nil {
 		return err
 	}
-	r, err := ability[driver.Resolver](s, "change")
+	r, err := driverAs[driver.Resolver](s, "change")
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (s *Store) change(ctx context.Context, action string, shown Record, why Rea
 	return err
 }
 
-func resolve(ctx context.Context, r driver.Resolver, p driver.ResolveParams) error {
+func sendResolve(ctx context.Context, r driver.Resolver, p driver.ResolveParams) error {
 	res, err := r.Resolve(ctx, p)
 	switch {
 	case err != nil || res.Applied:

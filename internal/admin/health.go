@@ -63,14 +63,14 @@ func (s *Store) Examine(ctx context.Context) (Health, error) {
 		h.Guarantees = append(h.Guarantees, f)
 	}
 	if usable { // otherwise h already says what is wrong
-		h.try(ctx, s.driver)
+		h.probeStore(ctx, s.driver)
 	}
 	return h, nil
 }
 
-// try reads, claims and releases a key. It records the fastest read, the store's clock offset and
+// probeStore reads, claims and releases a key. It records the fastest read, the store's clock offset and
 // any failure in h.
-func (h *Health) try(ctx context.Context, d driver.Driver) {
+func (h *Health) probeStore(ctx context.Context, d driver.Driver) {
 	p := driver.ClaimParams{
 		Key: driver.Key{Scope: "idem-doctor", ID: rand.Text()}, Lease: time.Minute, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Retention: engine.StepRetention, Owner: "idem doctor", Format: engine.RecordFormat,

@@ -40,8 +40,8 @@ func (n Name) Function() string {
 	return ""
 }
 
-// isLater reports whether the key is that of a call of idem.Later.
-func isLater(k driver.Key) bool { return NameOf(k).Function() != "" }
+// isJobKey reports whether the key is that of a call of idem.Later.
+func isJobKey(k driver.Key) bool { return NameOf(k).Function() != "" }
 
 // Unsent reports whether the record holds the only copy of a call of idem.Later, which [Store.Retry] can run.
 func (r Record) Unsent() bool { return r.Status == Waiting || r.Call != nil && r.Call.DeadLetter }
@@ -49,8 +49,8 @@ func (r Record) Unsent() bool { return r.Status == Waiting || r.Call != nil && r
 // OnlyCopy reports whether the record holds the only copy of a call of idem.Later that may not have been carried out.
 func (r Record) OnlyCopy() bool { return r.Unsent() || r.Status == Unknown && r.Function() != "" }
 
-// call describes a call of idem.Later. It returns nil if the call has ended, and its input is gone.
-func (s *Store) call(ctx context.Context, seen *driver.InspectResult) (*Call, error) {
+// describeJob describes a call of idem.Later. It returns nil if the call has ended, and its input is gone.
+func (s *Store) describeJob(ctx context.Context, seen *driver.InspectResult) (*Call, error) {
 	r := &seen.Record
 	last, err := engine.ReadLastFailure(ctx, s.driver, r)
 	if err != nil {

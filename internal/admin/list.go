@@ -27,8 +27,8 @@ var ErrPosition = errors.New("this is not the start of a page: use the value tha
 
 // How many records the driver is asked for at a time.
 const (
-	scanSize   = 500
-	sparseSize = 2000 // if it leaves out the completed ones
+	scanPageSize         = 500
+	filteredScanPageSize = 2000 // if it leaves out the completed ones
 )
 
 // ListParams say which records [Store.List] returns.
@@ -59,11 +59,11 @@ type Page struct {
 // exhausted. The records of steps are left out. Records that the driver leaves out because of p.Operation or p.Status
 // do not count as read.
 func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
-	l, err := ability[driver.Lister](s, "list")
+	l, err := driverAs[driver.Lister](s, "list")
 	if err != nil {
 		return Page{}, err
 	}
-	at, err := parsePosition(p.After)
+	at, err := parsePageCursor(p.After)
 	if err != nil {
 		return Page{}, err
 	}
@@ -73,7 +73,7 @@ func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
 	}
 	var page Page
 	part := driver.ListParams{After: at.Part, KeySpace: p.Operation, SkipCompleted: p.Status.neverCompleted()}
-	next, err := scan(ctx, l, part, p.Scan, func(records []driver.Record) { page.add(records, &p, at.Last) })
+	next, err := scanRecords(ctx, l, part, p.Scan, func(records []driver.Record) { page.add(records, &p, at.Last) })
 	if err != nil {
 		return Page{}, err
 	}
@@ -81,23 +81,23 @@ func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
 	page.sort(p.Limit)
 	switch n := len(page.Records); {
 	case page.Found > n && n == p.Limit:
-		last := placeOf(&page.Records[n-1])
-		page.Next = position{Part: at.Part, Scan: p.Scan, Last: &last}.String()
+		last := sortKeyOf(&page.Records[n-1])
+		page.Next = pageCursor{Part: at.Part, Scan: p.Scan, Last: &last}.String()
 	case next != "":
-		page.Next = position{Part: next, Scan: p.Scan}.String()
+		page.Next = pageCursor{Part: next, Scan: p.Scan}.String()
 	}
 	return page, nil
 }
 
-// scan passes the records that p asks for to the callback see, one driver page at a time. It stops at roughly the given
+// scanRecords passes the records that p asks for to the callback see, one driver page at a time. It stops at roughly the given
 // size, or reads all records if size is [ScanAll]. It returns where the next scan begins, or "" at the end of the store.
-func scan(ctx context.Context, l driver.Lister, p driver.ListParams, size int, see func([]driver.Record)) (next string, err error) {
-	p.MaxOutcome = headSize
-	p.Limit = scanSize
+func scanRecords(ctx context.Context, l driver.Lister, p driver.ListParams, size int, see func([]driver.Record)) (next string, err error) {
+	p.MaxOutcome = outcomePrefixSize
+	p.Limit = scanPageSize
 	d, isDriver := l.(driver.Driver)
 	sparse := p.SkipCompleted && isDriver && traits.Of(d).SkipsCompleted
-	if sparse && (size == ScanAll || size >= sparseSize) {
-		p.Limit = sparseSize
+	if sparse && (size == ScanAll || size >= filteredScanPageSize) {
+		p.Limit = filteredScanPageSize
 	}
 
 	for read := 0; ; {
@@ -120,11 +120,11 @@ func scan(ctx context.Context, l driver.Lister, p driver.ListParams, size int, s
 }
 
 // add adds the records that p asks for and that are not on an earlier page.
-func (page *Page) add(records []driver.Record, p *ListParams, last *place) {
+func (page *Page) add(records []driver.Record, p *ListParams, last *sortKey) {
 	for i := range records {
 		r := &records[i]
 		page.Scanned++
-		if p.Operation != "" && !isOf(r.Key.Scope, p.Operation) || isStep(r.Key) {
+		if p.Operation != "" && !belongsToOperation(r.Key.Scope, p.Operation) || isStepKey(r.Key) {
 			continue
 		}
 		page.Backlog.add(r)
@@ -132,57 +132,57 @@ func (page *Page) add(records []driver.Record, p *ListParams, last *place) {
 			continue
 		}
 		found := newRecord(r)
-		if p.Status != "" && p.Status != found.Status || last != nil && last.compare(placeOf(&found)) >= 0 {
+		if p.Status != "" && p.Status != found.Status || last != nil && last.compare(sortKeyOf(&found)) >= 0 {
 			continue
 		}
 		page.Found++
 		page.Records = append(page.Records, found)
 	}
-	if len(page.Records) > 2*p.Limit+scanSize { // a store may have millions of records
+	if len(page.Records) > 2*p.Limit+scanPageSize { // a store may have millions of records
 		page.sort(p.Limit)
 	}
 }
 
 // sort sorts the records, and truncates them to the limit.
 func (page *Page) sort(limit int) {
-	page.Records = sorted(page.Records)
+	page.Records = sortByUrgency(page.Records)
 	page.Records = slices.Clip(page.Records[:min(limit, len(page.Records))])
 }
 
-// sorted sorts the records in place, the most urgent ones first, and returns each of them once.
-func sorted(records []Record) []Record {
-	slices.SortFunc(records, func(a, b Record) int { return placeOf(&a).compare(placeOf(&b)) })
+// sortByUrgency sorts the records in place, the most urgent ones first, and returns each of them once.
+func sortByUrgency(records []Record) []Record {
+	slices.SortFunc(records, func(a, b Record) int { return sortKeyOf(&a).compare(sortKeyOf(&b)) })
 	return slices.CompactFunc(records, func(a, b Record) bool { return a.Stored == b.Stored }) // Redis may list one twice
 }
 
-// place is the sort key of a record in a list.
-type place struct {
+// sortKey is the sort key of a record in a list.
+type sortKey struct {
 	Rank int       `json:"r"`
 	Time time.Time `json:"t"`
 	Key  []byte    `json:"k"`
 }
 
-func placeOf(r *Record) place {
-	return place{Rank: r.Status.rank(), Time: r.ClaimedAt, Key: []byte(r.Stored.String())}
+func sortKeyOf(r *Record) sortKey {
+	return sortKey{Rank: r.Status.rank(), Time: r.ClaimedAt, Key: []byte(r.Stored.String())}
 }
 
-func (p place) compare(other place) int {
+func (p sortKey) compare(other sortKey) int {
 	return cmp.Or(cmp.Compare(p.Rank, other.Rank), p.Time.Compare(other.Time), slices.Compare(p.Key, other.Key))
 }
 
-// position says where a page begins.
-type position struct {
-	Part string `json:"p"`           // the driver's cursor at the start of the batch
-	Scan int    `json:"s"`           // the size of the batch, the same on each of its pages
-	Last *place `json:"l,omitempty"` // the last record of the previous page; nil: the page is the first of its batch
+// pageCursor says where a page begins.
+type pageCursor struct {
+	Part string   `json:"p"`           // the driver's cursor at the start of the batch
+	Scan int      `json:"s"`           // the size of the batch, the same on each of its pages
+	Last *sortKey `json:"l,omitempty"` // the last record of the previous page; nil: the page is the first of its batch
 }
 
-func (p position) String() string {
+func (p pageCursor) String() string {
 	text, _ := json.Marshal(p) //nolint:errchkjson // strings and numbers
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 
-func parsePosition(s string) (p position, err error) {
+func parsePageCursor(s string) (p pageCursor, err error) {
 	if s == "" {
 		return p, nil
 	}

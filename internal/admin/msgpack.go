@@ -22,30 +22,30 @@ const maxDepth = 1000
 // the inner key again, which can double its length.
 const maxKeyDepth = 3
 
-// transcoder writes a MessagePack value as JSON. Bytes become base64, as in encoding/json, so that
+// msgpackToJSON writes a MessagePack value as JSON. Bytes become base64, as in encoding/json, so that
 // a program can read the JSON into the same type.
-type transcoder struct {
-	dec   *msgpack.Decoder
-	out   bytes.Buffer
-	path  []string // the indexes and keys that lead to the current value
-	texts []Text
+type msgpackToJSON struct {
+	dec        *msgpack.Decoder
+	out        bytes.Buffer
+	path       []string // the indexes and keys that lead to the current value
+	textFields []Text
 
 	keyDepth int // how many map keys the value is inside
 }
 
 func fromMessagePack(data []byte) (json.RawMessage, []Text, error) {
 	in := bytes.NewReader(data)
-	t := &transcoder{dec: msgpack.NewDecoder(in)}
-	if err := t.value(); err != nil {
+	t := &msgpackToJSON{dec: msgpack.NewDecoder(in)}
+	if err := t.writeValue(); err != nil {
 		return nil, nil, err
 	}
 	if in.Len() > 0 {
 		return nil, nil, errors.New("there are bytes behind the value")
 	}
-	return t.out.Bytes(), t.texts, nil
+	return t.out.Bytes(), t.textFields, nil
 }
 
-func (t *transcoder) value() error {
+func (t *msgpackToJSON) writeValue() error {
 	if len(t.path) > maxDepth || t.keyDepth > maxKeyDepth {
 		return errors.New("it is nested too deeply")
 	}
@@ -54,32 +54,32 @@ func (t *transcoder) value() error {
 	case err != nil:
 		return err
 	case msgpcode.IsFixedMap(code), code == msgpcode.Map16, code == msgpcode.Map32:
-		return t.object()
+		return t.writeObject()
 	case msgpcode.IsFixedArray(code), code == msgpcode.Array16, code == msgpcode.Array32:
-		return t.array()
+		return t.writeArray()
 	case msgpcode.IsExt(code):
-		return t.extension()
+		return t.writeExtension()
 	}
 	v, err := t.dec.DecodeInterface()
 	if err != nil {
 		return err
 	}
-	return t.scalar(v)
+	return t.writeScalar(v)
 }
 
-func (t *transcoder) scalar(v any) error {
+func (t *msgpackToJSON) writeScalar(v any) error {
 	switch v := v.(type) {
 	case []byte:
 		if isText(v) {
-			t.texts = append(t.texts, Text{Field: strings.Join(t.path, "."), Text: string(v)})
+			t.textFields = append(t.textFields, Text{Field: strings.Join(t.path, "."), Text: string(v)})
 		}
-		t.out.Write(base64JSON(v))
+		t.out.Write(jsonBase64String(v))
 	case string:
-		t.out.Write(textJSON(v))
+		t.out.Write(jsonString(v))
 	case float32:
-		t.float(float64(v), 32)
+		t.writeFloat(float64(v), 32)
 	case float64:
-		t.float(v, 64)
+		t.writeFloat(v, 64)
 	default: // nil, a bool or an integer
 		text, err := json.Marshal(v)
 		t.out.Write(text)
@@ -88,8 +88,8 @@ func (t *transcoder) scalar(v any) error {
 	return nil
 }
 
-// float writes f. It quotes NaN and infinities, which JSON cannot represent as numbers.
-func (t *transcoder) float(f float64, bits int) {
+// writeFloat writes f. It quotes NaN and infinities, which JSON cannot represent as numbers.
+func (t *msgpackToJSON) writeFloat(f float64, bits int) {
 	text := strconv.FormatFloat(f, 'g', -1, bits)
 	if math.IsInf(f, 0) || math.IsNaN(f) {
 		text = strconv.Quote(text)
@@ -97,30 +97,30 @@ func (t *transcoder) float(f float64, bits int) {
 	t.out.WriteString(text)
 }
 
-func (t *transcoder) array() error {
+func (t *msgpackToJSON) writeArray() error {
 	n, err := t.dec.DecodeArrayLen()
 	if err != nil {
 		return err
 	}
-	return t.list("[]", n, func(i int) (string, error) { return strconv.Itoa(i), nil })
+	return t.writeElements("[]", n, func(i int) (string, error) { return strconv.Itoa(i), nil })
 }
 
-func (t *transcoder) object() error {
+func (t *msgpackToJSON) writeObject() error {
 	n, err := t.dec.DecodeMapLen()
 	if err != nil {
 		return err
 	}
-	return t.list("{}", n, func(int) (string, error) {
-		name, err := t.memberName()
-		t.out.Write(textJSON(name))
+	return t.writeElements("{}", n, func(int) (string, error) {
+		name, err := t.readMapKey()
+		t.out.Write(jsonString(name))
 		t.out.WriteByte(':')
 		return name, err
 	})
 }
 
-// list writes a JSON array or object with n elements. Before each element it calls name, which
+// writeElements writes a JSON array or object with n elements. Before each element it calls name, which
 // returns the index or key of the element. For an object, name also writes the key.
-func (t *transcoder) list(brackets string, n int, name func(i int) (string, error)) error {
+func (t *msgpackToJSON) writeElements(brackets string, n int, name func(i int) (string, error)) error {
 	t.out.WriteByte(brackets[0])
 	for i := range n {
 		if i > 0 {
@@ -131,7 +131,7 @@ func (t *transcoder) list(brackets string, n int, name func(i int) (string, erro
 			return err
 		}
 		t.path = append(t.path, part)
-		if err := t.value(); err != nil {
+		if err := t.writeValue(); err != nil {
 			return err
 		}
 		t.path = t.path[:len(t.path)-1]
@@ -140,15 +140,15 @@ func (t *transcoder) list(brackets string, n int, name func(i int) (string, erro
 	return nil
 }
 
-// memberName returns the key of a map's entry as text. A key that is not a string is written as
+// readMapKey returns the key of a map's entry as text. A key that is not a string is written as
 // JSON.
-func (t *transcoder) memberName() (string, error) {
+func (t *msgpackToJSON) readMapKey() (string, error) {
 	raw, err := t.dec.DecodeRaw()
 	if err != nil {
 		return "", err
 	}
-	key := &transcoder{dec: msgpack.NewDecoder(bytes.NewReader(raw)), path: t.path, keyDepth: t.keyDepth + 1}
-	if err := key.value(); err != nil {
+	key := &msgpackToJSON{dec: msgpack.NewDecoder(bytes.NewReader(raw)), path: t.path, keyDepth: t.keyDepth + 1}
+	if err := key.writeValue(); err != nil {
 		return "", err
 	}
 	var name string
@@ -158,16 +158,16 @@ func (t *transcoder) memberName() (string, error) {
 	return key.out.String(), nil
 }
 
-// extension writes a time as RFC 3339, and any other extension as base64.
-func (t *transcoder) extension() error {
+// writeExtension writes a time as RFC 3339, and any other extension as base64.
+func (t *msgpackToJSON) writeExtension() error {
 	raw, err := t.dec.DecodeRaw()
 	if err != nil {
 		return err
 	}
 	var at time.Time
-	text := base64JSON(raw)
+	text := jsonBase64String(raw)
 	if codec.MessagePack().Decode(raw, &at) == nil {
-		text = textJSON(at.Format(time.RFC3339Nano))
+		text = jsonString(at.Format(time.RFC3339Nano))
 	}
 	_, err = t.out.Write(text)
 	return err

@@ -43,16 +43,18 @@ func NameOf(k driver.Key) Name {
 	return n
 }
 
-var hashAtEnd = regexp.MustCompile(`~[0-9a-f]{64}$`)
+var hashSuffixPattern = regexp.MustCompile(`~[0-9a-f]{64}$`)
 
-func isShortened(s string) bool { return len(s) == driver.MaxKeyPart && hashAtEnd.MatchString(s) }
+func isShortened(s string) bool {
+	return len(s) == driver.MaxKeyPart && hashSuffixPattern.MatchString(s)
+}
 
-// generationPart matches a generation between the key and the path in the ID of a step.
-var generationPart = regexp.MustCompile(`,1\d:\d{15,},\d+:\d+:`)
+// stepGenerationPattern matches a generation between the key and the path in the ID of a step.
+var stepGenerationPattern = regexp.MustCompile(`,1\d:\d{15,},\d+:\d+:`)
 
-// isStep reports whether the key is that of a step. Its scope consists of the scope of the call and an
+// isStepKey reports whether the key is that of a step. Its scope consists of the scope of the call and an
 // empty part. Scopes of calls have no empty part.
-func isStep(k driver.Key) bool {
+func isStepKey(k driver.Key) bool {
 	if !isShortened(k.Scope) {
 		parts, ok := identity.SplitParts(k.Scope)
 		return ok && len(parts) > 1 && parts[len(parts)-1] == ""
@@ -62,11 +64,11 @@ func isStep(k driver.Key) bool {
 	length, _, _ := strings.Cut(k.Scope, ":")
 	n, _ := strconv.Atoi(length)
 	nearlyFull := n+len("256:,0:,") >= driver.MaxKeyPart && n <= driver.MaxKeyPart
-	return nearlyFull && (isShortened(k.ID) || generationPart.MatchString(k.ID))
+	return nearlyFull && (isShortened(k.ID) || stepGenerationPattern.MatchString(k.ID))
 }
 
-// isOf reports whether the scope belongs to the operation.
-func isOf(scope, operation string) bool {
+// belongsToOperation reports whether the scope belongs to the operation.
+func belongsToOperation(scope, operation string) bool {
 	return scope == operation && isShortened(operation) || scope == identity.JoinScope(operation) ||
 		strings.HasPrefix(scope, identity.AppendPart("", operation))
 }

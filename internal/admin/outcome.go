@@ -97,9 +97,9 @@ func (o *Outcome) decodeRaw(payload []byte) {
 		return
 	}
 	value := payload[1:]
-	o.Result = base64JSON(value)
+	o.Result = jsonBase64String(value)
 	if o.Type == "string" && utf8.Valid(value) {
-		o.Result = textJSON(string(value))
+		o.Result = jsonString(string(value))
 		return
 	}
 	if isText(value) {
@@ -107,7 +107,7 @@ func (o *Outcome) decodeRaw(payload []byte) {
 	}
 }
 
-func textJSON(s string) json.RawMessage {
+func jsonString(s string) json.RawMessage {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
@@ -117,7 +117,7 @@ func textJSON(s string) json.RawMessage {
 	return bytes.TrimSpace(b.Bytes())
 }
 
-func base64JSON(data []byte) json.RawMessage {
+func jsonBase64String(data []byte) json.RawMessage {
 	return json.RawMessage(`"` + base64.StdEncoding.EncodeToString(data) + `"`)
 }
 

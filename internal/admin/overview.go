@@ -16,23 +16,23 @@ type Overview struct {
 	Scanned   int         // how many records were read
 	Partial   bool        // the store has more records, so there may be older ones
 
-	functions functions
+	jobs jobSummaries
 }
 
 // Overview counts the records, and returns those that are unknown, stuck, unfinished, damaged or running.
 // The parameter size is roughly how many records it reads; [ScanAll] reads them all.
 func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
-	l, err := ability[driver.Lister](s, "list")
+	l, err := driverAs[driver.Lister](s, "list")
 	if err != nil {
 		return Overview{}, err
 	}
-	o := Overview{Counts: make(map[string]map[Status]int), functions: make(functions)}
-	next, err := scan(ctx, l, driver.ListParams{}, size, o.add)
+	o := Overview{Counts: make(map[string]map[Status]int), jobs: make(jobSummaries)}
+	next, err := scanRecords(ctx, l, driver.ListParams{}, size, o.add)
 	if err != nil {
 		return Overview{}, err
 	}
-	o.Urgent, o.Running, o.Partial = sorted(o.Urgent), sorted(o.Running), next != ""
-	o.Functions = o.functions.sorted()
+	o.Urgent, o.Running, o.Partial = sortByUrgency(o.Urgent), sortByUrgency(o.Running), next != ""
+	o.Functions = o.jobs.sorted()
 	return o, nil
 }
 
@@ -40,12 +40,12 @@ func (o *Overview) add(records []driver.Record) {
 	o.Scanned += len(records)
 	for i := range records {
 		r := &records[i]
-		if isStep(r.Key) {
+		if isStepKey(r.Key) {
 			continue
 		}
 		found := newRecord(r)
 		o.Backlog.add(r)
-		o.functions.add(r, &found)
+		o.jobs.add(r, &found)
 		operation := operationOf(r.Key)
 		if o.Counts[operation] == nil {
 			o.Counts[operation] = make(map[Status]int)

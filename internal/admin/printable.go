@@ -13,12 +13,12 @@ import (
 // clients.
 func Printable(s string) string {
 	s = strings.ToValidUTF8(s, "�")
-	if !strings.ContainsFunc(s, isHidden) {
+	if !strings.ContainsFunc(s, isUnprintable) {
 		return s
 	}
 	var b strings.Builder
 	for _, r := range s {
-		if isHidden(r) {
+		if isUnprintable(r) {
 			quoted := strconv.QuoteRuneToASCII(r)
 			b.WriteString(quoted[1 : len(quoted)-1])
 		} else {
@@ -28,7 +28,7 @@ func Printable(s string) string {
 	return b.String()
 }
 
-func isHidden(r rune) bool { return !unicode.IsPrint(r) }
+func isUnprintable(r rune) bool { return !unicode.IsPrint(r) }
 
 // PrintableLines is like [Printable], but keeps line breaks.
 func PrintableLines(text string) string {
@@ -43,7 +43,7 @@ func PrintableLines(text string) string {
 func PrintableJSON(text string) string {
 	var b strings.Builder
 	for _, r := range text {
-		if r == '\n' || !isHidden(r) {
+		if r == '\n' || !isUnprintable(r) {
 			b.WriteRune(r)
 			continue
 		}

@@ -8,26 +8,26 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 )
 
-// purgeSize is how many records are deleted at a time, so that other writers do not wait long.
-const purgeSize = 1000
+// purgeBatchSize is how many records are deleted at a time, so that other writers do not wait long.
+const purgeBatchSize = 1000
 
 // Purge deletes all records that have expired, erases the expired outcomes of records with a
 // tombstone, and returns both numbers. It works in batches, and calls progress with the size of
 // each batch. It returns an error that wraps [ErrUnsupported] if the store is no [driver.Purger].
 func (s *Store) Purge(ctx context.Context, progress func(records int)) (total driver.PurgeResult, err error) {
-	p, err := ability[driver.Purger](s, "purge")
+	p, err := driverAs[driver.Purger](s, "purge")
 	if err != nil {
 		return total, err
 	}
 	for {
-		res, err := p.Purge(ctx, driver.PurgeParams{Limit: purgeSize})
+		res, err := p.Purge(ctx, driver.PurgeParams{Limit: purgeBatchSize})
 		if err != nil {
 			return total, err
 		}
 		total.Purged += res.Purged
 		total.Erased += res.Erased
 		progress(res.Purged + res.Erased)
-		if res.Purged < purgeSize && res.Erased < purgeSize {
+		if res.Purged < purgeBatchSize && res.Erased < purgeBatchSize {
 			return total, nil
 		}
 	}
@@ -36,7 +36,7 @@ func (s *Store) Purge(ctx context.Context, progress func(records int)) (total dr
 // EraseTombstones reads all records, erases the outcome of each one that is in its tombstone, and
 // returns their number. It also finds the outcomes of earlier versions, which [Store.Purge] does not.
 func (s *Store) EraseTombstones(ctx context.Context, progress func(records int)) (tombstones int, err error) {
-	lister, err := ability[driver.Lister](s, "list")
+	lister, err := driverAs[driver.Lister](s, "list")
 	if err != nil {
 		return 0, err
 	}
@@ -45,7 +45,7 @@ func (s *Store) EraseTombstones(ctx context.Context, progress func(records int))
 		return 0, fmt.Errorf("%w: it cannot erase outcomes", ErrUnsupported)
 	}
 
-	for page := (driver.ListParams{State: driver.StateExpired, Limit: purgeSize, MaxOutcome: 1}); ; {
+	for page := (driver.ListParams{State: driver.StateExpired, Limit: purgeBatchSize, MaxOutcome: 1}); ; {
 		listed, err := lister.List(ctx, page)
 		if err != nil {
 			return tombstones, err

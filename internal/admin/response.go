@@ -18,9 +18,9 @@ import (
 
 // The ranges of HTTP statuses.
 const (
-	minStatus  = 200
-	minFailure = 400
-	maxStatus  = 599
+	minStatus        = 200
+	minFailureStatus = 400
+	maxStatus        = 599
 )
 
 // ErrWrongKind is returned if the callers of a key could not use what an operator has entered.
@@ -39,7 +39,7 @@ type response struct {
 // FoundResponse says that an HTTP request was answered with this response. Each header is a line such as "Location:
 // /payments/7". If there is no Content-Type, a body that begins like JSON gets that type.
 func FoundResponse(status int, headers []string, body []byte) (Finding, error) {
-	if text := syntax.Text(body); startOfJSON.Match(text) { // JSON has no byte-order mark; other bodies stay as they are
+	if text := syntax.Text(body); jsonStartPattern.Match(text) { // JSON has no byte-order mark; other bodies stay as they are
 		body = text
 	}
 	res := response{Status: status, Header: textproto.MIMEHeader{}, Body: body}
@@ -52,14 +52,14 @@ func FoundResponse(status int, headers []string, body []byte) (Finding, error) {
 			return Finding{}, fmt.Errorf("the header %q has no colon: write \"Name: value\"", line)
 		}
 	}
-	if res.Header.Get("Content-Type") == "" && startOfJSON.Match(body) {
+	if res.Header.Get("Content-Type") == "" && jsonStartPattern.Match(body) {
 		res.Header.Set("Content-Type", "application/json")
 	}
 
 	if err := res.check(); err != nil {
 		return Finding{}, err
 	}
-	if jsonType.MatchString(res.Header.Get("Content-Type")) && res.Header.Get("Content-Encoding") == "" && len(body) > 0 {
+	if jsonContentTypePattern.MatchString(res.Header.Get("Content-Type")) && res.Header.Get("Content-Encoding") == "" && len(body) > 0 {
 		if err := json.Unmarshal(body, new(json.RawMessage)); err != nil {
 			return Finding{}, fmt.Errorf("the body is not JSON: correct it, or set another Content-Type: %w", err)
 		}
@@ -67,16 +67,16 @@ func FoundResponse(status int, headers []string, body []byte) (Finding, error) {
 
 	result, err := json.Marshal(res)
 	return Finding{
-		what: fmt.Sprint("HTTP ", status), action: driver.ResolveCompleted, outcome: outcome.FromOperator(result), result: result, isResponse: true,
+		description: fmt.Sprint("HTTP ", status), action: driver.ResolveCompleted, outcome: outcome.FromOperator(result), result: result, isResponse: true,
 	}, err
 }
 
 var (
-	startOfJSON = regexp.MustCompile(`^\s*[{\[]`)
-	jsonType    = regexp.MustCompile(`(?i)[/+]json\s*(;|$)`)
-	headerName  = regexp.MustCompile("^[-!#$%&'*+.^_`|~0-9A-Za-z]+$")
-	control     = regexp.MustCompile(`[\x00-\x08\x0a-\x1f\x7f]`)
-	ofTransfer  = regexp.MustCompile(`(?i)^(connection|content-length|keep-alive|set-cookie|trailer|transfer-encoding|upgrade)$`)
+	jsonStartPattern          = regexp.MustCompile(`^\s*[{\[]`)
+	jsonContentTypePattern    = regexp.MustCompile(`(?i)[/+]json\s*(;|$)`)
+	headerNamePattern         = regexp.MustCompile("^[-!#$%&'*+.^_`|~0-9A-Za-z]+$")
+	controlCharPattern        = regexp.MustCompile(`[\x00-\x08\x0a-\x1f\x7f]`)
+	unreplayableHeaderPattern = regexp.MustCompile(`(?i)^(connection|content-length|keep-alive|set-cookie|trailer|transfer-encoding|upgrade)$`)
 )
 
 func (r *response) check() error {
@@ -90,11 +90,11 @@ func (r *response) check() error {
 
 	for name, values := range r.Header {
 		switch {
-		case !headerName.MatchString(name):
+		case !headerNamePattern.MatchString(name):
 			return fmt.Errorf("%q is not the name of a header: use letters, digits and hyphens", name)
-		case ofTransfer.MatchString(name):
+		case unreplayableHeaderPattern.MatchString(name):
 			return fmt.Errorf("the header %s cannot be replayed: leave it out", name)
-		case control.MatchString(strings.Join(values, "")):
+		case controlCharPattern.MatchString(strings.Join(values, "")):
 			return fmt.Errorf("the header %s contains a control character: remove it", name)
 		}
 	}
@@ -105,16 +105,16 @@ func (r *response) check() error {
 // response, or the other way round. A record without an outcome does not say what its callers expect. So Check
 // goes by the results in the same scope, or else by the name of the scope.
 func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
-	if f.result == nil || f.unchecked {
+	if f.result == nil || f.skipCheck {
 		return nil
 	}
 
 	var types []string
 	scoped := len(NameOf(key).Scopes) > 0 || isShortened(key.Scope)
 	if scoped {
-		types = s.typesIn(ctx, key)
+		types = s.resultTypesInScope(ctx, key)
 	}
-	isRequest := slices.Contains(types, httpType) || len(types) == 0 && routeScope.MatchString(key.Scope)
+	isRequest := slices.Contains(types, httpResponseTypeName) || len(types) == 0 && routeScopePattern.MatchString(key.Scope)
 
 	switch {
 	case f.isResponse && !isRequest && (len(types) > 0 || !scoped):
@@ -134,16 +134,16 @@ func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
 	return nil
 }
 
-// typesIn returns the types of some results that programs have stored in the scope of the key, as far as the store tells.
-func (s *Store) typesIn(ctx context.Context, key driver.Key) (types []string) {
+// resultTypesInScope returns the types of some results that programs have stored in the scope of the key, as far as the store tells.
+func (s *Store) resultTypesInScope(ctx context.Context, key driver.Key) (types []string) {
 	l, ok := driver.As[driver.Lister](s.driver)
 	if !ok {
 		return nil
 	}
-	res, _ := l.List(ctx, driver.ListParams{Scope: key.Scope, Limit: DefaultLimit, MaxOutcome: headSize})
+	res, _ := l.List(ctx, driver.ListParams{Scope: key.Scope, Limit: DefaultLimit, MaxOutcome: outcomePrefixSize})
 	for i := range res.Records {
-		o, err := parseHead(res.Records[i].Outcome)
-		mayBeTheMistake := res.Records[i].Key == key && o.Name != httpType
+		o, err := parseOutcomePrefix(res.Records[i].Outcome)
+		mayBeTheMistake := res.Records[i].Key == key && o.Name != httpResponseTypeName
 		if err == nil && o.Kind == envelope.Value && o.Name != "" && !mayBeTheMistake {
 			types = append(types, o.Name)
 		}

@@ -20,21 +20,21 @@ var ErrNotUnsent = errors.New("only a job of idem.Later can be run again, if it 
 // parameter shown has the same meaning as in [Store.Resolve]. If the record does not allow the change, Retry returns
 // [ErrNotFound], [ErrChanged], [ErrRunning] or [ErrNotUnsent].
 func (s *Store) Retry(ctx context.Context, shown Record, why Reason) error {
-	return s.change(ctx, "retry", shown, why, func(r driver.Resolver, now *Record) error {
+	return s.changeAndAudit(ctx, "retry", shown, why, func(r driver.Resolver, now *Record) error {
 		switch {
 		case now.Status == Running:
 			return ErrRunning
 		case !now.Unsent():
 			return ErrNotUnsent
 		case !s.Corrects():
-			return s.cannotRetry()
+			return s.retryUnsupportedError()
 		case now.Status == Waiting:
-			return resolve(ctx, r, dueNow(now.Stored, now.Fence, now.State))
+			return sendResolve(ctx, r, dueNowParams(now.Stored, now.Fence, now.State))
 		}
 
 		// The last failure keeps the input until the call has run, so Retry can be repeated if it stops between its requests.
 		if now.State == driver.StateCompleted {
-			if err := resolve(ctx, r, dueNow(now.Stored, now.Fence, now.State)); err != nil {
+			if err := sendResolve(ctx, r, dueNowParams(now.Stored, now.Fence, now.State)); err != nil {
 				return err
 			}
 		}
@@ -46,19 +46,19 @@ func (s *Store) Retry(ctx context.Context, shown Record, why Reason) error {
 	})
 }
 
-// dueNow returns the change that lets a key run without a pause.
-func dueNow(key driver.Key, fence int64, state driver.State) driver.ResolveParams {
+// dueNowParams returns the change that lets a key run without a pause.
+func dueNowParams(key driver.Key, fence int64, state driver.State) driver.ResolveParams {
 	return driver.ResolveParams{
 		Key: key, Fence: fence, From: state, Action: driver.ResolveNotRun, Retention: driver.RetainForever, Format: engine.RecordFormat,
 	}
 }
 
-func (s *Store) cannotRetry() error {
+func (s *Store) retryUnsupportedError() error {
 	return fmt.Errorf("the driver %s cannot make calls due: %w", s.driver.Capabilities().Name, ErrUnsupported)
 }
 
-// retriesAtOnce is how many records RetryAll changes at the same time.
-const retriesAtOnce = 4
+// maxConcurrentRetries is how many records RetryAll changes at the same time.
+const maxConcurrentRetries = 4
 
 // RetryAll makes all waiting calls of a function of idem.Later due now, and returns how many it has changed. It reads the
 // whole store. It leaves dead letters alone, and the calls that begin to run meanwhile. If a record cannot be changed, it
@@ -70,22 +70,22 @@ func (s *Store) RetryAll(ctx context.Context, operation, function string, why Re
 	if function == "" {
 		return 0, ErrNotUnsent
 	}
-	l, listErr := ability[driver.Lister](s, "list")
-	r, changeErr := ability[driver.Resolver](s, "change")
+	l, listErr := driverAs[driver.Lister](s, "list")
+	r, changeErr := driverAs[driver.Resolver](s, "change")
 	if err := cmp.Or(listErr, changeErr); err != nil {
 		return 0, err
 	}
 	if !s.Corrects() {
-		return 0, s.cannotRetry()
+		return 0, s.retryUnsupportedError()
 	}
 
 	var first error
-	_, err = scan(ctx, l, driver.ListParams{KeySpace: operation, SkipCompleted: true}, ScanAll, func(records []driver.Record) {
+	_, err = scanRecords(ctx, l, driver.ListParams{KeySpace: operation, SkipCompleted: true}, ScanAll, func(records []driver.Record) {
 		records = slices.DeleteFunc(records, func(found driver.Record) bool {
 			name := NameOf(found.Key)
 			return !found.Unfinished || name.Operation != operation || name.Function() != function
 		})
-		n, err := makeDue(ctx, r, records)
+		n, err := makeDueNow(ctx, r, records)
 		changed += n
 		first = cmp.Or(first, err)
 	})
@@ -96,16 +96,16 @@ func (s *Store) RetryAll(ctx context.Context, operation, function string, why Re
 	return changed, err
 }
 
-// makeDue makes the records due that have not changed since they were read.
-func makeDue(ctx context.Context, r driver.Resolver, records []driver.Record) (changed int, first error) {
+// makeDueNow makes the records due that have not changed since they were read.
+func makeDueNow(ctx context.Context, r driver.Resolver, records []driver.Record) (changed int, first error) {
 	each := make([][]int, len(records))
 	for i := range each {
 		each[i] = []int{i}
 	}
 	results := make([]driver.ResolveResult, len(records))
 	errs := make([]error, len(records))
-	parallel.Groups(each, retriesAtOnce, func(i int) {
-		results[i], errs[i] = r.Resolve(ctx, dueNow(records[i].Key, records[i].Fence, records[i].State))
+	parallel.Groups(each, maxConcurrentRetries, func(i int) {
+		results[i], errs[i] = r.Resolve(ctx, dueNowParams(records[i].Key, records[i].Fence, records[i].State))
 	})
 
 	for _, res := range results {

@@ -35,7 +35,7 @@ func Statuses() []Status {
 func (s Status) Known() bool { return slices.Contains(Statuses(), s) }
 
 func statusOf(r *driver.Record) Status {
-	if r.Unfinished && isLater(r.Key) {
+	if r.Unfinished && isJobKey(r.Key) {
 		return Waiting
 	}
 	if r.Unfinished {
@@ -60,12 +60,12 @@ func statusOf(r *driver.Record) Status {
 	}
 }
 
-// headSize is how many bytes of an outcome a list reads.
-const headSize = 1024
+// outcomePrefixSize is how many bytes of an outcome a list reads.
+const outcomePrefixSize = 1024
 
-// parseHead parses an outcome that a list may have cut off. Then the checksum cannot be verified.
-func parseHead(stored []byte) (envelope.Outcome, error) {
-	if len(stored) != headSize {
+// parseOutcomePrefix parses an outcome that a list may have cut off. Then the checksum cannot be verified.
+func parseOutcomePrefix(stored []byte) (envelope.Outcome, error) {
+	if len(stored) != outcomePrefixSize {
 		return parseOutcome(stored)
 	}
 	if bytes.HasPrefix(stored, []byte{envelope.Format, 0, byte(envelope.Failure)}) { // its text may be cut off too
@@ -75,14 +75,14 @@ func parseHead(stored []byte) (envelope.Outcome, error) {
 }
 
 func statusOfOutcome(r *driver.Record) Status {
-	o, err := parseHead(r.Outcome)
+	o, err := parseOutcomePrefix(r.Outcome)
 	switch {
 	case err != nil, o.Transforms != nil:
 		return Completed
 	case o.Kind == envelope.Failure:
 		return Failed
 	}
-	return statusOfAnswer(r, &o)
+	return statusOfResult(r, &o)
 }
 
 // Open reports whether a key with this status has no outcome, and no call is running it.
