@@ -1,7 +1,7 @@
 // Package batch lets concurrent requests to a store share a round trip.
 //
-// While a [Batcher] has few callers, each sends its own request. In a crowd, all requests join batches. Only a few
-// batches are under way at a time, each in a lane, and the next one grows until a lane is free.
+// While a [Batcher] has few concurrent callers, each sends its own request. With many callers, all requests join batches. Only a
+// few batches are in flight at a time, each in a lane, and the next batch grows until a lane is free.
 package batch
 
 import (
@@ -22,7 +22,8 @@ const (
 	// Stall is the time after which a lane is free again, although its batch has not returned.
 	Stall = 50 * time.Millisecond
 
-	// busyHoldTime bridges the pauses between bursts. Without it, the first callers of each would be sent alone.
+	// busyHoldTime is how long batching continues after there were many callers. Otherwise the first callers of each burst would be
+	// sent alone.
 	busyHoldTime = time.Second
 )
 
@@ -33,7 +34,7 @@ type Send[T any] func(ctx context.Context, take func() []T)
 // Limits say when requests wait for a batch. With the zero value, they wait until they fill one.
 type Limits struct {
 	Lanes  int
-	Few    int64         // so many concurrent callers do not wait: over a network, that would cost more than it saves
+	Few    int64         // up to this many concurrent callers are not batched: over a network, that would cost more than it saves
 	Linger time.Duration // how long a batch that has a lane waits for more members
 }
 
@@ -48,15 +49,15 @@ type Batcher[T any] struct {
 	disabled atomic.Bool // a batch has panicked
 
 	mu         sync.Mutex
-	freeLanes  int              // lanes; below 0 if full batches have not waited for one
+	freeLanes  int              // below 0 if full batches have started without a lane
 	openBatch  *pendingBatch[T] // the batch that accepts members; may be nil
 	lastBusyAt time.Time        // when there last were more than a few callers
 }
 
-// pendingBatch is a batch. Batcher.mu guards its fields.
+// pendingBatch is a batch that is being filled or sent. Batcher.mu guards its fields.
 type pendingBatch[T any] struct {
 	members       []member[T]
-	activeMembers int                // the members that have not given up
+	activeMembers int                // how many members still wait for their result
 	cancel        context.CancelFunc // nil until the batch has started
 	requestsTaken bool
 	done          chan struct{}
@@ -90,7 +91,7 @@ func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
 // Accepts reports whether a request with this context may enter. Otherwise the caller sends it alone.
 func (b *Batcher[T]) Accepts(ctx context.Context) bool { return ctx.Err() == nil && !b.disabled.Load() }
 
-// Enter returns after the request has been in a batch, or at once if there is no crowd. If the request has no answer, the
+// Enter returns after the request has been in a batch, or at once if there are few callers. If the request has no result, the
 // caller sends it alone. Then it calls [Batcher.Leave], also after an error.
 //
 // If ctx ends while the request is being sent, Enter returns ctx.Err(). The request may still take effect, and the caller
@@ -109,10 +110,10 @@ func (b *Batcher[T]) Enter(ctx context.Context, request T) error {
 	return nil
 }
 
-// Leave ends what Enter began: the caller no longer counts towards a crowd.
+// Leave ends what Enter began: the caller no longer counts as a concurrent caller.
 func (b *Batcher[T]) Leave() { b.callers.Add(-1) }
 
-// join adds the request to the next batch. It returns nil if there is no crowd.
+// join adds the request to the open batch. It returns nil if there are too few callers to batch.
 func (b *Batcher[T]) join(request T) (g *pendingBatch[T], index int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -177,7 +178,7 @@ func (b *Batcher[T]) startBatch(g *pendingBatch[T]) {
 }
 
 func (b *Batcher[T]) runBatch(ctx context.Context, g *pendingBatch[T]) {
-	// Callers come in waves, because a batch answers many at once. The first of a wave must not leave alone.
+	// Callers come in waves, because a batch wakes many at once. Yield, so that the first of a wave is not sent alone.
 	runtime.Gosched()
 	time.Sleep(b.limits.Linger)
 
@@ -189,7 +190,7 @@ func (b *Batcher[T]) runBatch(ctx context.Context, g *pendingBatch[T]) {
 	close(g.done)
 }
 
-// sendAndRecover sends g. After a panic, which no caller could recover, all requests are sent alone.
+// sendAndRecover sends g. After a panic, which no caller could recover, it disables batching, so that all requests are sent alone.
 func (b *Batcher[T]) sendAndRecover(ctx context.Context, g *pendingBatch[T]) {
 	defer func() {
 		if cause := recover(); cause != nil && !b.disabled.Swap(true) {
