@@ -79,8 +79,8 @@ func directCauses(err error) []error {
 	return inner
 }
 
-// selfDescribedKind recognises an error that says that it is transient. An error that denies it may be
-// transient all the same: Temporary is false for a refused connection.
+// selfDescribedKind recognises an error whose methods say that it is transient. A false result proves nothing: Temporary is false
+// for a refused connection.
 func selfDescribedKind(err error) Kind {
 	for _, v := range readPaths(err, "Timeout()", "Temporary()", "Retryable()", "RetryableError()", "IsRetryable()", "IsRetriable()", "SafeToRetry()") {
 		if v.Kind() == reflect.Bool && v.Bool() {
