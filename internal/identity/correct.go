@@ -17,10 +17,10 @@ import (
 // jsonNode is a part of a decoded JSON document.
 type jsonNode = any
 
-// addedMemberPrefix begins the names of the members that a correction adds. No field has such a name in JSON.
+// addedMemberPrefix begins the names of the members that a [jsonCorrector] adds. No field has such a name in JSON.
 const addedMemberPrefix = "\x00"
 
-// maxHiddenDepth is how deep the values that JSON does not see may nest. Deeper ones contain a cycle.
+// maxHiddenDepth limits the nesting of values that encoding/json does not see. Deeper nesting is treated as a cycle.
 const maxHiddenDepth = 32
 
 // jsonCorrector walks a request beside its JSON, and corrects the JSON where it would make different
@@ -35,7 +35,7 @@ type jsonCorrector struct {
 
 // valueLocation says where in a request a value is.
 type valueLocation struct {
-	path          string // for people; it contains no data
+	path          string // for error messages; it contains no data
 	addressable   bool   // encoding/json has found the methods with a pointer receiver
 	behindPointer bool   // a pointer refers to the value
 	nested        bool   // the value is not the request itself
@@ -230,8 +230,8 @@ func (c *jsonCorrector) correctField(v reflect.Value, m *jsonField, object map[s
 	return err
 }
 
-// comparesHiddenField reports whether a member that JSON does not see is a part of the request. The
-// unexported fields of the request itself are not: programs note there when and how it arrived.
+// comparesHiddenField reports whether a field that encoding/json does not see counts for the fingerprint. The unexported fields of
+// the request itself do not count, because programs use them to note when and how the request arrived.
 func comparesHiddenField(m *jsonField, at valueLocation) bool {
 	switch {
 	case m.IsExported():

@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/internal/shape"
 )
 
-// This file says what encoding/json makes of a type.
+// This file describes which fields and methods of a type encoding/json uses.
 
 var (
 	timeType     = reflect.TypeFor[time.Time]()
