@@ -39,8 +39,8 @@ func New[In any](path string) (func(In) (string, error), error) {
 	}, nil
 }
 
-// fieldOrEntryType is the type of a member; that of an interface is only known when
-// there is a value.
+// fieldOrEntryType returns the type of the named struct field or map entry. For an interface it returns t, because the type is only
+// known when there is a value.
 func fieldOrEntryType(t reflect.Type, name string) (reflect.Type, error) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
