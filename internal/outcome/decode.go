@@ -7,7 +7,7 @@ import (
 	"github.com/idem-go/idem/codec"
 )
 
-// maxOmitSearchDepth limits how far [omitsField] looks into a value.
+// maxOmitSearchDepth limits how deeply [omitsField] looks into a value.
 const maxOmitSearchDepth = 16
 
 // skipReportingCodec is a codec that can tell whether it has skipped a stored field.

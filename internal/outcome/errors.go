@@ -28,7 +28,7 @@ const maxUnwrappedErrors = 1000
 
 // matchedError is an error that matches one of [Format].Errors.
 type matchedError struct {
-	registered *Error // the match
+	registered *Error // the entry of Format.Errors that matches err
 	err        error
 }
 

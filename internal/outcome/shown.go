@@ -92,7 +92,7 @@ func decodeAdminList(elements []json.RawMessage, v reflect.Value) bool {
 	return true
 }
 
-// decodeAdminScalar lets the codec decode each MessagePack value that would be shown as data.
+// decodeAdminScalar sets v from a JSON scalar. It tries each MessagePack value that package admin would show as data.
 func decodeAdminScalar(data []byte, v reflect.Value) bool {
 	var candidates []any
 	var text string

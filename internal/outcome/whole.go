@@ -48,11 +48,11 @@ func treeParserFor(codecName string) func([]byte) valueTree {
 	return nil
 }
 
-// valueTree is the structure of an encoded value.
+// valueTree is the structure of an encoded value, independent of its codec.
 type valueTree struct {
 	children map[string]valueTree // the members of an object or the elements of a list; nil: the value is neither
 	nonZero  bool                 // the value, or one of its parts, is not zero
-	text     string               // of a value without parts
+	text     string               // the text of a leaf
 }
 
 func (v *valueTree) add(name string, part valueTree) {
@@ -60,7 +60,7 @@ func (v *valueTree) add(name string, part valueTree) {
 	v.nonZero = v.nonZero || part.nonZero
 }
 
-// findMissingPath returns the path of a part of v that is set, and that other lacks.
+// findMissingPath returns the path of a non-zero part of v that other lacks.
 func findMissingPath(v, other valueTree) (path string, found bool) {
 	if other.children == nil && other.nonZero { // the type has another encoding now, and has read the old one
 		return "", false
@@ -88,7 +88,7 @@ func findMissingPath(v, other valueTree) (path string, found bool) {
 	return "", false
 }
 
-// containsValues reports whether v has all that is set in part, with the same values.
+// containsValues reports whether v has all non-zero parts of part, with the same values.
 func containsValues(v, part valueTree) bool {
 	if !v.nonZero || v.text != part.text {
 		return false
