@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// clientCloseTimeout is how long a client may take to say goodbye to its server.
+// clientCloseTimeout is how long a client may take to close its connections gracefully.
 const clientCloseTimeout = 500 * time.Millisecond
 
 // keepAlive makes the kernel end a socket after 30 s if its peer has vanished.
@@ -25,7 +25,7 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interv
 // Set contains the open sockets of one store. The zero value is empty. It may be used concurrently.
 type Set struct {
 	stallWatcher atomic.Pointer[stallWatcher] // nil: reads and writes may take any time
-	lastReplyAt  atomic.Int64                 // a moment; see [Set.SilentFor]
+	lastReplyAt  atomic.Int64                 // a monotonicTime; see [Set.SilentFor]
 
 	mu     sync.Mutex
 	open   map[*socket]io.Closer // the value is nil unless a handshake has returned the connection of the socket
@@ -134,7 +134,7 @@ type socket struct {
 	set         *Set
 	stallTimer  *time.Timer  // reports a wait; see [Set.Watch]
 	ioTimeout   atomic.Int64 // a duration: how long one read or write may take; 0: no limit
-	ioStartedAt atomic.Int64 // a moment: when the current read or write began; 0: there is none
+	ioStartedAt atomic.Int64 // a monotonicTime: when the current read or write began; 0 if there is no such call
 	hasWritten  atomic.Bool  // something was written, so what is read is an answer
 	timedOut    atomic.Bool  // the socket was closed because the server did not answer
 }
@@ -174,7 +174,7 @@ func (c *socket) timedIO(readOrWrite func([]byte) (int, error), b []byte) (int, 
 	return n, c.asTimeoutError(err)
 }
 
-// closeOnTimeout closes the socket of a silent server.
+// closeOnTimeout closes the socket because its server has not replied in time.
 func (c *socket) closeOnTimeout() {
 	c.timedOut.Store(true)
 	_ = c.Close()

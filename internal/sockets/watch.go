@@ -16,7 +16,7 @@ type Watched struct {
 	Timeout time.Duration
 }
 
-// stallWatcher says what happens when a socket has waited for long.
+// stallWatcher is the function that is called when a read or a write takes longer than threshold.
 type stallWatcher struct {
 	threshold time.Duration
 	report    func(*Wait)
@@ -49,10 +49,10 @@ type Wait struct {
 	began  monotonicTime
 }
 
-// Since returns when it began.
+// Since returns when the read or write began.
 func (w *Wait) Since() time.Time { return programStart.Add(w.began) }
 
-// Over reports whether it has returned.
+// Over reports whether the read or write has returned.
 func (w *Wait) Over() bool { return monotonicTime(w.socket.ioStartedAt.Load()) != w.began }
 
 // End closes the socket. The read or write returns a timeout.
