@@ -10,8 +10,9 @@ import (
 	"sync/atomic"
 )
 
-// Place notices whether a client reads values from the contexts of its requests. A hook of such a client may choose a
-// schema or a prefix by them, so one key can name several records. Calls must then share neither a batch nor an answer.
+// Place detects whether a client may route requests by tenant. It notices if the client reads values from the contexts of its
+// requests. A hook of such a client may choose a schema or a prefix by those values, so one key can name several records. Calls
+// must then share neither a batch nor an answer.
 //
 // A hook has to look for its value even in a context that lacks it, so one request shows what the client does. Place
 // cannot tell why a hook looks: a tracer counts too. It may be used concurrently, and a nil *Place is fixed.
@@ -32,7 +33,7 @@ func NewPlace(client, driver string, log *Log) *Place {
 	return &Place{clientPackage: client, optionName: driver + ".WithPassiveHooks", log: log}
 }
 
-// Fix records the program's promise that no hook chooses a place. Call it before p is used.
+// Fix records the program's promise that no hook chooses a tenant by the context. Call it before p is used.
 func (p *Place) Fix() {
 	if p != nil {
 		p.hooksArePassive = true
@@ -89,7 +90,7 @@ func (o *observedContext) Value(key any) any {
 	return o.Context.Value(key)
 }
 
-// internalPackages read contexts during a request, for values that do not choose a place.
+// internalPackages read contexts during a request, but not to choose a tenant.
 var internalPackages = []string{
 	"internal/nettrace",
 	"github.com/idem-go/idem/driver",
