@@ -16,9 +16,8 @@ const (
 	maxReplyTimeout = Longest / 2
 )
 
-// SilenceOf returns the limit for a request about a lease, whose tries count from 1. The first limit is [Silence], or a
-// third of a short lease, but at least a second. It doubles with each try, so that a store that is merely slow gets to
-// answer.
+// SilenceOf returns the reply timeout for a request about a lease, whose tries count from 1. The first timeout is [Silence], or a
+// third of a short lease, but at least a second. It doubles with each try, so that a store that is merely slow gets to reply.
 func SilenceOf(lease time.Duration, try int) time.Duration {
 	first := min(max(lease/3, minReplyTimeout), Silence)
 	return Backoff{First: first, Longest: maxReplyTimeout}.After(try)
@@ -26,7 +25,7 @@ func SilenceOf(lease time.Duration, try int) time.Duration {
 
 type replyTimeoutKey struct{}
 
-// WithSilence returns a context whose requests have the given limit.
+// WithSilence returns a context whose requests have the given reply timeout.
 func WithSilence(ctx context.Context, limit time.Duration) context.Context {
 	if limit == SilenceIn(ctx) {
 		return ctx
@@ -34,7 +33,7 @@ func WithSilence(ctx context.Context, limit time.Duration) context.Context {
 	return context.WithValue(ctx, replyTimeoutKey{}, limit)
 }
 
-// SilenceIn returns the limit that [WithSilence] has set, or else [Silence].
+// SilenceIn returns the reply timeout that [WithSilence] has set, or else [Silence].
 func SilenceIn(ctx context.Context) time.Duration {
 	if limit, ok := ctx.Value(replyTimeoutKey{}).(time.Duration); ok {
 		return limit
