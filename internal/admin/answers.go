@@ -60,7 +60,7 @@ func statusOfResponse(o *envelope.Outcome) Status {
 	return Succeeded
 }
 
-// statusOfMCPResult returns the status of bytes that may be the answer of an MCP tool. cut means that their end is missing.
+// statusOfMCPResult returns the status of bytes that may be the result of an MCP tool. truncated means that their end is missing.
 func statusOfMCPResult(payload []byte, truncated bool) Status {
 	start := payload[:min(len(payload), 32)]
 	switch {

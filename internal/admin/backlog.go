@@ -15,7 +15,7 @@ type Backlog struct {
 	Since time.Time // when the oldest call was stored
 }
 
-// add reports whether the record is the oldest call so far.
+// add counts the record if it is a job without an outcome, and reports whether it is the oldest job so far.
 func (b *Backlog) add(r *driver.Record) (oldest bool) {
 	if !r.Unfinished && r.State != driver.StateClaimed || !isJobKey(r.Key) {
 		return false

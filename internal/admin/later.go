@@ -40,7 +40,7 @@ func (n Name) Function() string {
 	return ""
 }
 
-// isJobKey reports whether the key is that of a call of idem.Later.
+// isJobKey reports whether the key is that of a job of idem.Later.
 func isJobKey(k driver.Key) bool { return NameOf(k).Function() != "" }
 
 // Unsent reports whether the record holds the only copy of a call of idem.Later, which [Store.Retry] can run.
@@ -49,7 +49,7 @@ func (r Record) Unsent() bool { return r.Status == Waiting || r.Call != nil && r
 // OnlyCopy reports whether the record holds the only copy of a call of idem.Later that may not have been carried out.
 func (r Record) OnlyCopy() bool { return r.Unsent() || r.Status == Unknown && r.Function() != "" }
 
-// describeJob describes a call of idem.Later. It returns nil if the call has ended, and its input is gone.
+// describeJob describes a job of idem.Later. It returns nil if the job has ended, and its input is gone.
 func (s *Store) describeJob(ctx context.Context, seen *driver.InspectResult) (*Call, error) {
 	r := &seen.Record
 	last, err := engine.ReadLastFailure(ctx, s.driver, r)
@@ -74,7 +74,7 @@ func (s *Store) describeJob(ctx context.Context, seen *driver.InspectResult) (*C
 		c.LastError = readStored(last.Failure, "error")
 		c.FailedAt = last.WrittenAt
 	}
-	// The store learns of the pause only when Resume has looked at the call.
+	// The store learns of the backoff only after Resume has read the job.
 	pauseEnd := last.WrittenAt.Add(last.Pause)
 	if last.Fence == r.Fence && !seen.Resolved && !c.NextTry.IsZero() && pauseEnd.After(c.NextTry) {
 		c.NextTry = pauseEnd

@@ -28,7 +28,7 @@ var ErrPosition = errors.New("this is not the start of a page: use the value tha
 // How many records the driver is asked for at a time.
 const (
 	scanPageSize         = 500
-	filteredScanPageSize = 2000 // if it leaves out the completed ones
+	filteredScanPageSize = 2000 // if the driver leaves out completed records
 )
 
 // ListParams say which records [Store.List] returns.

@@ -46,7 +46,7 @@ func (s *Store) Retry(ctx context.Context, shown Record, why Reason) error {
 	})
 }
 
-// dueNowParams returns the change that lets a key run without a pause.
+// dueNowParams returns the request that lets a key run without a backoff.
 func dueNowParams(key driver.Key, fence int64, state driver.State) driver.ResolveParams {
 	return driver.ResolveParams{
 		Key: key, Fence: fence, From: state, Action: driver.ResolveNotRun, Retention: driver.RetainForever, Format: engine.RecordFormat,
@@ -96,7 +96,7 @@ func (s *Store) RetryAll(ctx context.Context, operation, function string, why Re
 	return changed, err
 }
 
-// makeDueNow makes the records due that have not changed since they were read.
+// makeDueNow makes the records due now, unless they have changed since they were read.
 func makeDueNow(ctx context.Context, r driver.Resolver, records []driver.Record) (changed int, first error) {
 	each := make([][]int, len(records))
 	for i := range each {

@@ -90,7 +90,7 @@ func (s Status) Open() bool {
 	return s == Unknown || s == Stuck || s == Unfinished || s == Waiting || s == Released
 }
 
-// neverCompleted reports whether no record that was completed has this status. A damaged record may have been completed.
+// neverCompleted reports whether the status implies that the record is not completed. A damaged record may be completed.
 func (s Status) neverCompleted() bool { return s.Open() || s == Running }
 
 // Ended reports whether a key with this status has an outcome, or had one.
