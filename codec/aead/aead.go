@@ -28,9 +28,9 @@ import (
 const SecretSize = 32
 
 const (
-	version  = 1
-	saltSize = 32
-	info     = "idem outcome v1"
+	formatVersion = 1
+	saltSize      = 32
+	hkdfInfo      = "idem outcome v1"
 )
 
 // ErrOpen means that an outcome cannot be decrypted: it was encrypted with a key that was not given
@@ -48,7 +48,7 @@ type Key struct {
 // can decrypt with it. Then make it the write key. Keep the old key as a read key until all records
 // encrypted with it have expired. New returns an error if a key is invalid.
 func New(write Key, read ...Key) (codec.Transform, error) {
-	r := ring{write: write.ID, secrets: map[string][]byte{}}
+	r := keyRing{writeKeyID: write.ID, secrets: map[string][]byte{}}
 	for _, k := range append([]Key{write}, read...) {
 		switch {
 		case k.ID == "" || len(k.ID) > 255:
@@ -63,32 +63,32 @@ func New(write Key, read ...Key) (codec.Transform, error) {
 	return r, nil
 }
 
-type ring struct {
-	write   string
-	secrets map[string][]byte
+type keyRing struct {
+	writeKeyID string
+	secrets    map[string][]byte
 }
 
 // Name implements [codec.Transform].
-func (ring) Name() string { return "aead" }
+func (keyRing) Name() string { return "aead" }
 
 // Seal implements [codec.Transform]. The stored form consists of a version, the length of the key's
 // ID, the ID, the salt, and the ciphertext with its tag.
-func (r ring) Seal(dst, outcome, aad []byte) ([]byte, error) {
+func (r keyRing) Seal(dst, outcome, aad []byte) ([]byte, error) {
 	start := len(dst)
-	dst = append(append(dst, version, byte(len(r.write))), r.write...) //nolint:gosec // New has checked the length
+	dst = append(append(dst, formatVersion, byte(len(r.writeKeyID))), r.writeKeyID...) //nolint:gosec // New has checked the length
 	salt := make([]byte, saltSize)
 	_, _ = rand.Read(salt) // never fails
 	dst = append(dst, salt...)
-	gcm, err := r.cipher(r.write, salt)
+	gcm, err := r.deriveCipher(r.writeKeyID, salt)
 	if err != nil {
 		return nil, err
 	}
-	return gcm.Seal(dst, nonce(gcm), outcome, bind(dst[start:], aad)), nil //nolint:gosec // see nonce
+	return gcm.Seal(dst, zeroNonce(gcm), outcome, additionalData(dst[start:], aad)), nil //nolint:gosec // see zeroNonce
 }
 
 // Open implements [codec.Transform].
-func (r ring) Open(dst, stored, aad []byte) ([]byte, error) {
-	if len(stored) < 2 || stored[0] != version {
+func (r keyRing) Open(dst, stored, aad []byte) ([]byte, error) {
+	if len(stored) < 2 || stored[0] != formatVersion {
 		return nil, fmt.Errorf("%w: it was not written by this package", ErrOpen)
 	}
 	head := 2 + int(stored[1]) + saltSize
@@ -99,20 +99,20 @@ func (r ring) Open(dst, stored, aad []byte) ([]byte, error) {
 	if r.secrets[id] == nil {
 		return nil, fmt.Errorf("%w: it was encrypted with the key %q, which was not given to New", ErrOpen, id)
 	}
-	gcm, err := r.cipher(id, stored[head-saltSize:head])
+	gcm, err := r.deriveCipher(id, stored[head-saltSize:head])
 	if err != nil {
 		return nil, err
 	}
-	outcome, err := gcm.Open(dst, nonce(gcm), stored[head:], bind(stored[:head], aad))
+	outcome, err := gcm.Open(dst, zeroNonce(gcm), stored[head:], additionalData(stored[:head], aad))
 	if err != nil {
 		return nil, fmt.Errorf("%w: it was changed, or belongs to another record", ErrOpen)
 	}
 	return outcome, nil
 }
 
-// cipher returns the cipher for one outcome.
-func (r ring) cipher(id string, salt []byte) (cipher.AEAD, error) {
-	key, err := hkdf.Key(sha256.New, r.secrets[id], salt, info, SecretSize)
+// deriveCipher returns the cipher for one outcome.
+func (r keyRing) deriveCipher(id string, salt []byte) (cipher.AEAD, error) {
+	key, err := hkdf.Key(sha256.New, r.secrets[id], salt, hkdfInfo, SecretSize)
 	if err != nil {
 		return nil, err
 	}
@@ -123,9 +123,9 @@ func (r ring) cipher(id string, salt []byte) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// nonce returns a constant. That is safe, because each derived key encrypts only one outcome.
-func nonce(gcm cipher.AEAD) []byte { return make([]byte, gcm.NonceSize()) }
+// zeroNonce returns a constant. That is safe, because each derived key encrypts only one outcome.
+func zeroNonce(gcm cipher.AEAD) []byte { return make([]byte, gcm.NonceSize()) }
 
-// bind returns the data to authenticate: the bytes before the ciphertext (head), and the record's
+// additionalData returns the data to authenticate: the bytes before the ciphertext (head), and the record's
 // scope and key (aad).
-func bind(head, aad []byte) []byte { return append(append([]byte(nil), head...), aad...) }
+func additionalData(head, aad []byte) []byte { return append(append([]byte(nil), head...), aad...) }
