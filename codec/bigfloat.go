@@ -13,26 +13,26 @@ import (
 func writeBigFloat(e *encoder, v reflect.Value) error {
 	f, _ := reflect.TypeAssert[*big.Float](shape.Addressable(v).Addr())
 	if parsed, ok := new(big.Float).SetString(f.Text('g', -1)); ok && parsed.Cmp(f) == 0 {
-		return writeItself(e, v)
+		return writeSelfEncoding(e, v)
 	}
 
 	data, err := f.GobEncode()
 	if err != nil {
 		return err
 	}
-	err = e.length(len(data), ofExt)
+	err = e.appendLength(len(data), extFormats)
 	e.out = append(e.out, extBigFloat)
 	e.out = append(e.out, data...)
 	return err
 }
 
 func readBigFloat(d *decoder, v reflect.Value) error {
-	if !headers[d.data[0]].ext {
-		return readItself(d, v)
+	if !formatsByFirstByte[d.data[0]].isExtension {
+		return readSelfDecoding(d, v)
 	}
-	body := d.body()
+	body := d.readPayload()
 	if body[0] != extBigFloat {
-		return mismatch("another extension", v.Type())
+		return newMismatchError("another extension", v.Type())
 	}
 	f, _ := reflect.TypeAssert[*big.Float](v.Addr())
 	return f.GobDecode(body[1:])

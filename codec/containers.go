@@ -8,24 +8,24 @@ import (
 	"sync"
 )
 
-// list encodes and decodes slices and arrays.
-type list struct {
-	elem func() *plan
-	size int // of an element in memory, in bytes
+// listPlan encodes and decodes slices and arrays.
+type listPlan struct {
+	elem     func() *plan
+	elemSize int // of an element in memory, in bytes
 }
 
-func (l list) write(e *encoder, v reflect.Value) error {
+func (l listPlan) write(e *encoder, v reflect.Value) error {
 	if v.Kind() == reflect.Slice {
 		if v.IsNil() {
-			e.out = append(e.out, formNil)
+			e.out = append(e.out, formatNil)
 			return nil
 		}
-		e.cost += v.Len() * l.size
+		e.cost += v.Len() * l.elemSize
 	}
-	if err := e.length(v.Len(), ofList); err != nil {
+	if err := e.appendLength(v.Len(), listFormats); err != nil {
 		return err
 	}
-	if err := e.enter(); err != nil {
+	if err := e.enterContainer(); err != nil {
 		return err
 	}
 	elem := l.elem()
@@ -38,18 +38,18 @@ func (l list) write(e *encoder, v reflect.Value) error {
 	return nil
 }
 
-func (l list) read(d *decoder, v reflect.Value) error {
-	if v.Kind() == reflect.Slice && d.isNil() {
+func (l listPlan) read(d *decoder, v reflect.Value) error {
+	if v.Kind() == reflect.Slice && d.consumeNil() {
 		return nil
 	}
-	n, ok := d.length(inList)
+	n, ok := d.readLength(valuesPerListElement)
 	switch {
 	case !ok:
-		return d.mismatch(v)
+		return d.mismatchError(v)
 	case v.Kind() == reflect.Array && n != v.Len():
-		return mismatch("a list of length "+strconv.Itoa(n), v.Type())
+		return newMismatchError("a list of length "+strconv.Itoa(n), v.Type())
 	case v.Kind() == reflect.Slice:
-		if err := d.take(n, l.size); err != nil {
+		if err := d.take(n, l.elemSize); err != nil {
 			return err
 		}
 		if n == 0 {
@@ -71,46 +71,46 @@ func (l list) read(d *decoder, v reflect.Value) error {
 // mapPlan encodes and decodes maps.
 type mapPlan struct {
 	key, elem func() *plan
-	size      int // of a key and an element in memory, in bytes
-	entries   sync.Pool
+	entrySize int // of a key and an element in memory, in bytes
+	entryPool sync.Pool
 }
 
-// entry is scratch space for a key and an element, because values inside a map are not settable.
-type entry struct{ key, elem reflect.Value }
+// mapEntry is scratch space for a key and an element, because values inside a map are not settable.
+type mapEntry struct{ key, elem reflect.Value }
 
-// entry returns an entry that contains zero values. The caller must release it with [mapPlan.put].
-func (m *mapPlan) entry() *entry {
-	if e, ok := m.entries.Get().(*entry); ok {
+// acquireEntry returns an entry that contains zero values. The caller must release it with [mapPlan.releaseEntry].
+func (m *mapPlan) acquireEntry() *mapEntry {
+	if e, ok := m.entryPool.Get().(*mapEntry); ok {
 		return e
 	}
-	return &entry{reflect.New(m.key().typ).Elem(), reflect.New(m.elem().typ).Elem()}
+	return &mapEntry{reflect.New(m.key().typ).Elem(), reflect.New(m.elem().typ).Elem()}
 }
 
-// put clears e and returns it to the pool.
-func (m *mapPlan) put(e *entry) {
+// releaseEntry clears e and returns it to the pool.
+func (m *mapPlan) releaseEntry(e *mapEntry) {
 	e.key.SetZero()
 	e.elem.SetZero()
-	m.entries.Put(e)
+	m.entryPool.Put(e)
 }
 
-// cost returns how many bytes of memory an entry takes. It is more than the size of the entry,
+// entryMemoryCost returns how many bytes of memory an entry takes. It is more than the size of the entry,
 // because maps reserve space.
-func (m *mapPlan) cost() int { return (m.size + 1) * 5 / 2 }
+func (m *mapPlan) entryMemoryCost() int { return (m.entrySize + 1) * 5 / 2 }
 
 func (m *mapPlan) write(e *encoder, v reflect.Value) error {
 	if v.IsNil() {
-		e.out = append(e.out, formNil)
+		e.out = append(e.out, formatNil)
 		return nil
 	}
-	e.cost += v.Len() * m.cost()
-	if err := e.length(v.Len(), ofMap); err != nil {
+	e.cost += v.Len() * m.entryMemoryCost()
+	if err := e.appendLength(v.Len(), mapFormats); err != nil {
 		return err
 	}
-	if err := e.enter(); err != nil {
+	if err := e.enterContainer(); err != nil {
 		return err
 	}
-	key, elem, one := m.key(), m.elem(), m.entry()
-	defer m.put(one)
+	key, elem, one := m.key(), m.elem(), m.acquireEntry()
+	defer m.releaseEntry(one)
 	for it := v.MapRange(); it.Next(); {
 		one.key.SetIterKey(it)
 		one.elem.SetIterValue(it)
@@ -126,22 +126,22 @@ func (m *mapPlan) write(e *encoder, v reflect.Value) error {
 }
 
 func (m *mapPlan) read(d *decoder, v reflect.Value) error {
-	if d.isNil() {
+	if d.consumeNil() {
 		return nil
 	}
-	n, ok := d.length(inMap)
+	n, ok := d.readLength(valuesPerMapEntry)
 	if !ok {
-		return d.mismatch(v)
+		return d.mismatchError(v)
 	}
-	if err := d.take(n, m.cost()); err != nil {
+	if err := d.take(n, m.entryMemoryCost()); err != nil {
 		return err
 	}
 	v.Set(reflect.MakeMapWithSize(v.Type(), n))
 	if n == 0 {
 		return nil
 	}
-	key, elem, one := m.key(), m.elem(), m.entry()
-	defer m.put(one)
+	key, elem, one := m.key(), m.elem(), m.acquireEntry()
+	defer m.releaseEntry(one)
 	for range n {
 		one.key.SetZero()
 		one.elem.SetZero()
@@ -159,27 +159,27 @@ func (m *mapPlan) read(d *decoder, v reflect.Value) error {
 	return nil
 }
 
-// reference encodes and decodes pointers.
-type reference struct {
-	elem    func() *plan
-	typ     reflect.Type
-	size    int
-	nilable bool // see [forms.nilable]
+// pointerPlan encodes and decodes pointers.
+type pointerPlan struct {
+	elem     func() *plan
+	typ      reflect.Type
+	elemSize int
+	nilable  bool // see [forms.nilable]
 }
 
-// nilInside is stored for a pointer to a nil slice, map or interface.
-var nilInside = []byte{formExt1, extNilInside, 0}
+// pointerToNilEncoding is stored for a pointer to a nil slice, map or interface.
+var pointerToNilEncoding = []byte{formatFixExt1, extPointerToNil, 0}
 
-var errNilInside = errors.New("codec: the pointer points to a nil value, and would come back as a nil pointer")
+var errPointerToNil = errors.New("codec: the pointer points to a nil value, and would come back as a nil pointer")
 
-func (r reference) write(e *encoder, v reflect.Value) error {
+func (r pointerPlan) write(e *encoder, v reflect.Value) error {
 	if v.IsNil() {
-		e.out = append(e.out, formNil)
+		e.out = append(e.out, formatNil)
 		return nil
 	}
-	e.cost += r.size
+	e.cost += r.elemSize
 	if r.nilable && v.Elem().IsNil() {
-		e.out = append(e.out, nilInside...)
+		e.out = append(e.out, pointerToNilEncoding...)
 		return nil
 	}
 	// Pointers add no nesting to the encoding, so they have their own depth limit. Without the limit,
@@ -189,23 +189,23 @@ func (r reference) write(e *encoder, v reflect.Value) error {
 	}
 	at := len(e.out)
 	err := r.elem().write(e, v.Elem())
-	if err == nil && len(e.out) > at && e.out[at] == formNil {
-		return errNilInside
+	if err == nil && len(e.out) > at && e.out[at] == formatNil {
+		return errPointerToNil
 	}
 	e.pointers--
 	return err
 }
 
-func (r reference) read(d *decoder, v reflect.Value) error {
-	if d.isNil() {
+func (r pointerPlan) read(d *decoder, v reflect.Value) error {
+	if d.consumeNil() {
 		return nil
 	}
-	if err := d.take(1, r.size); err != nil {
+	if err := d.take(1, r.elemSize); err != nil {
 		return err
 	}
 	v.Set(reflect.New(r.typ))
-	if r.nilable && bytes.HasPrefix(d.data, nilInside) {
-		d.data = d.data[len(nilInside):]
+	if r.nilable && bytes.HasPrefix(d.data, pointerToNilEncoding) {
+		d.data = d.data[len(pointerToNilEncoding):]
 		return nil
 	}
 	return r.elem().read(d, v.Elem())

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// An empty interface can hold the values of dynamicTypes. Those of the first untaggedTypes types
+// An empty interface can hold the values of dynamicTypes. Those of the first untaggedTypeCount types
 // are stored as they are, because their first byte tells the type. Any other is stored as a list of
 // two: an extension of type extDynamic that holds the index of the type, and the value.
 //
@@ -25,14 +25,14 @@ var dynamicTypes = []reflect.Type{
 	reflect.TypeFor[[]map[string]any](), reflect.TypeFor[map[string]string](), reflect.TypeFor[map[string]int](),
 }
 
-const untaggedTypes = 6
+const untaggedTypeCount = 6
 
 // dynamicTag is what precedes the index of the type.
-var dynamicTag = []byte{0x92, formExt1, extDynamic}
+var dynamicTag = []byte{0x92, formatFixExt1, extDynamic}
 
-// dynamicCost returns about how many bytes of memory a value of t takes behind an interface, without
+// interfaceMemoryCost returns about how many bytes of memory a value of t takes behind an interface, without
 // its elements.
-func dynamicCost(t reflect.Type) int {
+func interfaceMemoryCost(t reflect.Type) int {
 	const emptyContainer = 32
 	if t.Kind() == reflect.Map || t.Kind() == reflect.Slice {
 		return emptyContainer
@@ -42,7 +42,7 @@ func dynamicCost(t reflect.Type) int {
 
 func writeDynamic(e *encoder, v reflect.Value) error {
 	if v.IsNil() {
-		e.out = append(e.out, formNil)
+		e.out = append(e.out, formatNil)
 		return nil
 	}
 	v = v.Elem()
@@ -50,13 +50,13 @@ func writeDynamic(e *encoder, v reflect.Value) error {
 	if index < 0 {
 		return &fieldError{typ: v.Type(), instead: "in an interface, it would come back with another type: use a field of a concrete type"}
 	}
-	e.cost += dynamicCost(v.Type())
+	e.cost += interfaceMemoryCost(v.Type())
 
 	isNil := (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.IsNil()
-	if index < untaggedTypes && !isNil {
+	if index < untaggedTypeCount && !isNil {
 		return planOf(v.Type()).write(e, v)
 	}
-	if err := e.enter(); err != nil {
+	if err := e.enterContainer(); err != nil {
 		return err
 	}
 	e.out = append(e.out, dynamicTag...)
@@ -67,18 +67,18 @@ func writeDynamic(e *encoder, v reflect.Value) error {
 }
 
 func readDynamic(d *decoder, v reflect.Value) error {
-	if d.isNil() {
+	if d.consumeNil() {
 		return nil
 	}
 	t := d.untaggedType()
 	if rest, tagged := bytes.CutPrefix(d.data, dynamicTag); tagged {
 		if int(rest[0]) >= len(dynamicTypes) {
-			return mismatch("of an unknown type", v.Type())
+			return newMismatchError("of an unknown type", v.Type())
 		}
 		t = dynamicTypes[rest[0]]
 		d.data = rest[1:]
 	}
-	if err := d.take(1, dynamicCost(t)); err != nil {
+	if err := d.take(1, interfaceMemoryCost(t)); err != nil {
 		return err
 	}
 
@@ -97,11 +97,11 @@ func (d *decoder) untaggedType() reflect.Type {
 		return reflect.TypeFor[bool]()
 	case form == 0xca, form == 0xcb:
 		return reflect.TypeFor[float64]()
-	case d.isText():
+	case d.nextIsText():
 		return reflect.TypeFor[string]()
-	case headers[form].values == inList:
+	case formatsByFirstByte[form].valuesPerUnit == valuesPerListElement:
 		return reflect.TypeFor[[]any]()
-	case headers[form].values == inMap:
+	case formatsByFirstByte[form].valuesPerUnit == valuesPerMapEntry:
 		return reflect.TypeFor[map[string]any]()
 	}
 	return reflect.TypeFor[int]()

@@ -80,19 +80,19 @@ func storedName(f reflect.StructField, name string) string {
 type tagFunc func(f reflect.StructField) (name string, options map[string]bool)
 
 func msgpackTag(f reflect.StructField) (name string, options map[string]bool) {
-	return readTag(f.Tag.Get("msgpack"))
+	return parseTag(f.Tag.Get("msgpack"))
 }
 
 func jsonTag(f reflect.StructField) (name string, options map[string]bool) {
 	tag := f.Tag.Get("json")
-	name, options = readTag(tag)
+	name, options = parseTag(tag)
 	if name == "-" && tag != "-" { // `json:"-,"` is a field named -
 		name = "'-'"
 	}
 	return name, options
 }
 
-func readTag(tag string) (name string, options map[string]bool) {
+func parseTag(tag string) (name string, options map[string]bool) {
 	name, rest, _ := strings.Cut(tag, ",")
 	options = map[string]bool{}
 	for o := range strings.SplitSeq(rest, ",") {

@@ -14,22 +14,22 @@ import (
 type guardedReader struct {
 	bytes.Reader
 
-	falseMaps []int // the offsets of payloads that begin like a map and are none, in ascending order
+	falseMapOffsets []int // the offsets of payloads that begin like a map and are none, in ascending order
 }
 
 // reset sets the input to data, which scan has checked.
 func (r *guardedReader) reset(data []byte) {
 	r.Reset(data)
-	r.falseMaps = nil
+	r.falseMapOffsets = nil
 
 	for d := (decoder{data: data}); len(d.data) > 0; {
-		h := headers[d.data[0]]
-		if h.values > 0 {
-			d.length(h.values)
+		h := formatsByFirstByte[d.data[0]]
+		if h.valuesPerUnit > 0 {
+			d.readLength(h.valuesPerUnit)
 			continue
 		}
-		body := d.body()
-		if !h.ext || !beginsLikeMap(body[1:]) {
+		body := d.readPayload()
+		if !h.isExtension || !beginsLikeMap(body[1:]) {
 			continue
 		}
 
@@ -38,7 +38,7 @@ func (r *guardedReader) reset(data []byte) {
 		if rest, err := scan(payload, 0); err == nil && len(rest) == 0 {
 			d.data = data[offset:] // the map may contain further extensions
 		} else {
-			r.falseMaps = append(r.falseMaps, offset)
+			r.falseMapOffsets = append(r.falseMapOffsets, offset)
 		}
 	}
 }
@@ -47,16 +47,16 @@ func beginsLikeMap(payload []byte) bool {
 	if len(payload) == 0 {
 		return false
 	}
-	h := headers[payload[0]]
-	if len(payload) == 1 && h.width == 0 { // it declares at most 15 entries, and checked data follows
+	h := formatsByFirstByte[payload[0]]
+	if len(payload) == 1 && h.lengthWidth == 0 { // it declares at most 15 entries, and checked data follows
 		return false
 	}
-	return h.values == inMap || payload[0] == formNil
+	return h.valuesPerUnit == valuesPerMapEntry || payload[0] == formatNil
 }
 
 // ReadByte implements [io.ByteReader].
 func (r *guardedReader) ReadByte() (byte, error) {
-	if _, found := slices.BinarySearch(r.falseMaps, int(r.Size())-r.Len()); found {
+	if _, found := slices.BinarySearch(r.falseMapOffsets, int(r.Size())-r.Len()); found {
 		return 0, errMalformed
 	}
 	return r.Reader.ReadByte()

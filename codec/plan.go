@@ -21,7 +21,7 @@ type plan struct {
 var plans sync.Map // reflect.Type to *plan
 
 // planOf returns the plan of t. The plans of field and element types are created lazily, because a
-// type may contain itself; see [later].
+// type may contain itself; see [lazyPlanOf].
 func planOf(t reflect.Type) *plan {
 	if p, ok := plans.Load(t); ok {
 		return p.(*plan) //nolint:forcetypeassert // the map contains only plans
@@ -31,9 +31,9 @@ func planOf(t reflect.Type) *plan {
 	return known.(*plan) //nolint:forcetypeassert // the map contains only plans
 }
 
-// later returns a function that returns the plan of t. The plan is only created when the function
+// lazyPlanOf returns a function that returns the plan of t. The plan is only created when the function
 // is called.
-func later(t reflect.Type) func() *plan {
+func lazyPlanOf(t reflect.Type) func() *plan {
 	return sync.OnceValue(func() *plan { return planOf(t) })
 }
 
@@ -47,7 +47,7 @@ func newPlan(t reflect.Type) *plan {
 	case t == reflect.TypeFor[big.Float]():
 		p.write, p.read = writeBigFloat, readBigFloat
 	case msgpackForms.any(t):
-		p.write, p.read = writeItself, readItself
+		p.write, p.read = writeSelfEncoding, readSelfDecoding
 	case kind == reflect.Bool:
 		p.write, p.read = writeBool, readBool
 	case kind >= reflect.Int && kind <= reflect.Int64:
@@ -73,13 +73,13 @@ func newCompositePlan(t reflect.Type) *plan {
 	case kind == reflect.Interface && t.NumMethod() == 0:
 		p.write, p.read = writeDynamic, readDynamic
 	case kind == reflect.Slice, kind == reflect.Array:
-		l := list{elem: later(t.Elem()), size: int(t.Elem().Size())}
+		l := listPlan{elem: lazyPlanOf(t.Elem()), elemSize: int(t.Elem().Size())}
 		p.write, p.read = l.write, l.read
 	case kind == reflect.Map:
-		m := &mapPlan{key: later(t.Key()), elem: later(t.Elem()), size: int(t.Key().Size() + t.Elem().Size())}
+		m := &mapPlan{key: lazyPlanOf(t.Key()), elem: lazyPlanOf(t.Elem()), entrySize: int(t.Key().Size() + t.Elem().Size())}
 		p.write, p.read = m.write, m.read
 	case kind == reflect.Pointer:
-		r := reference{elem: later(t.Elem()), typ: t.Elem(), size: int(t.Elem().Size()), nilable: msgpackForms.nilable(t.Elem())}
+		r := pointerPlan{elem: lazyPlanOf(t.Elem()), typ: t.Elem(), elemSize: int(t.Elem().Size()), nilable: msgpackForms.nilable(t.Elem())}
 		p.write, p.read = r.write, r.read
 	case kind == reflect.Struct:
 		r := newStructPlan(t)
@@ -96,25 +96,25 @@ func newCompositePlan(t reflect.Type) *plan {
 
 // forms lists the pairs of methods with which a type can encode and decode itself, in the order
 // in which a codec looks for them.
-type forms []form
+type forms []methodPair
 
-// form is a pair of interfaces with one method each.
-type form struct {
+// methodPair is a pair of interfaces with one method each.
+type methodPair struct {
 	writer, reader         reflect.Type
 	writerName, readerName string // of the methods
 }
 
-func formOf[Writer, Reader any](writerName, readerName string) form {
-	return form{writer: reflect.TypeFor[Writer](), reader: reflect.TypeFor[Reader](), writerName: writerName, readerName: readerName}
+func newMethodPair[Writer, Reader any](writerName, readerName string) methodPair {
+	return methodPair{writer: reflect.TypeFor[Writer](), reader: reflect.TypeFor[Reader](), writerName: writerName, readerName: readerName}
 }
 
 var (
-	jsonForm     = formOf[json.Marshaler, json.Unmarshaler]("MarshalJSON", "UnmarshalJSON")
-	textForm     = formOf[encoding.TextMarshaler, encoding.TextUnmarshaler]("MarshalText", "UnmarshalText")
+	jsonForm     = newMethodPair[json.Marshaler, json.Unmarshaler]("MarshalJSON", "UnmarshalJSON")
+	textForm     = newMethodPair[encoding.TextMarshaler, encoding.TextUnmarshaler]("MarshalText", "UnmarshalText")
 	msgpackForms = forms{
-		formOf[msgpack.CustomEncoder, msgpack.CustomDecoder]("EncodeMsgpack", "DecodeMsgpack"),
-		formOf[msgpack.Marshaler, msgpack.Unmarshaler]("MarshalMsgpack", "UnmarshalMsgpack"),
-		formOf[encoding.BinaryMarshaler, encoding.BinaryUnmarshaler]("MarshalBinary", "UnmarshalBinary"),
+		newMethodPair[msgpack.CustomEncoder, msgpack.CustomDecoder]("EncodeMsgpack", "DecodeMsgpack"),
+		newMethodPair[msgpack.Marshaler, msgpack.Unmarshaler]("MarshalMsgpack", "UnmarshalMsgpack"),
+		newMethodPair[encoding.BinaryMarshaler, encoding.BinaryUnmarshaler]("MarshalBinary", "UnmarshalBinary"),
 		textForm,
 	}
 )
@@ -136,14 +136,14 @@ func (fs forms) nilable(t reflect.Type) bool {
 // writer returns the index of the form that encodes t, or -1. Methods of t have precedence over
 // methods of *t.
 func (fs forms) writer(t reflect.Type) int {
-	return fs.find(t, func(f form) reflect.Type { return f.writer })
+	return fs.find(t, func(f methodPair) reflect.Type { return f.writer })
 }
 
 func (fs forms) reader(t reflect.Type) int {
-	return fs.find(t, func(f form) reflect.Type { return f.reader })
+	return fs.find(t, func(f methodPair) reflect.Type { return f.reader })
 }
 
-func (fs forms) find(t reflect.Type, method func(form) reflect.Type) int {
+func (fs forms) find(t reflect.Type, method func(methodPair) reflect.Type) int {
 	for _, t := range [...]reflect.Type{t, reflect.PointerTo(t)} {
 		for i, f := range fs {
 			if t.Implements(method(f)) {

@@ -14,15 +14,15 @@ import (
 func readBool(d *decoder, v reflect.Value) error {
 	form := d.data[0]
 	if form != 0xc2 && form != 0xc3 {
-		return d.mismatch(v)
+		return d.mismatchError(v)
 	}
 	v.SetBool(form == 0xc3)
 	d.data = d.data[1:]
 	return nil
 }
 
-// integer reads an integer. A negative value is returned in i, and a non-negative value in u.
-func (d *decoder) integer() (i int64, u uint64, ok bool) {
+// readInteger reads an integer. A negative value is returned in i, and a non-negative value in u.
+func (d *decoder) readInteger() (i int64, u uint64, ok bool) {
 	form := d.data[0]
 	switch {
 	case form <= 0x7f:
@@ -34,7 +34,7 @@ func (d *decoder) integer() (i int64, u uint64, ok bool) {
 	case form < 0xcc || form > 0xd3:
 		return 0, 0, false
 	}
-	body := d.body()
+	body := d.readPayload()
 	var wide [8]byte
 	copy(wide[8-len(body):], body)
 	u = binary.BigEndian.Uint64(wide[:])
@@ -49,7 +49,7 @@ func (d *decoder) integer() (i int64, u uint64, ok bool) {
 
 func readInt(d *decoder, v reflect.Value) error {
 	at := d.data
-	i, u, ok := d.integer()
+	i, u, ok := d.readInteger()
 	if i == 0 && u <= math.MaxInt64 {
 		i = int64(u)
 	} else if i == 0 {
@@ -57,7 +57,7 @@ func readInt(d *decoder, v reflect.Value) error {
 	}
 	if !ok || v.OverflowInt(i) {
 		d.data = at
-		return d.mismatch(v)
+		return d.mismatchError(v)
 	}
 	v.SetInt(i)
 	return nil
@@ -65,10 +65,10 @@ func readInt(d *decoder, v reflect.Value) error {
 
 func readUint(d *decoder, v reflect.Value) error {
 	at := d.data
-	i, u, ok := d.integer()
+	i, u, ok := d.readInteger()
 	if !ok || i < 0 || v.OverflowUint(u) {
 		d.data = at
-		return d.mismatch(v)
+		return d.mismatchError(v)
 	}
 	v.SetUint(u)
 	return nil
@@ -80,48 +80,48 @@ func readFloat(d *decoder, v reflect.Value) error {
 	exact := true
 	switch d.data[0] {
 	case 0xca:
-		f = float64(math.Float32frombits(binary.BigEndian.Uint32(d.body())))
+		f = float64(math.Float32frombits(binary.BigEndian.Uint32(d.readPayload())))
 	case 0xcb:
-		f = math.Float64frombits(binary.BigEndian.Uint64(d.body()))
+		f = math.Float64frombits(binary.BigEndian.Uint64(d.readPayload()))
 		exact = v.Kind() == reflect.Float64 || f != f || float64(float32(f)) == f
 	default: // an older version of the type may have had an integer here
-		i, u, ok := d.integer()
+		i, u, ok := d.readInteger()
 		f = float64(i) + float64(u)
 		exact = ok && math.Abs(f) <= 1<<53 && (v.Kind() == reflect.Float64 || math.Abs(f) <= 1<<24)
 	}
 	if !exact {
 		d.data = at
-		return d.mismatch(v)
+		return d.mismatchError(v)
 	}
 	v.SetFloat(f)
 	return nil
 }
 
-// body reads a value whose length is given in bytes, and returns its content.
-func (d *decoder) body() []byte {
-	h := headers[d.data[0]]
-	n, at := h.fixed, 1+h.width
+// readPayload reads a value whose length is given in bytes, and returns its content.
+func (d *decoder) readPayload() []byte {
+	h := formatsByFirstByte[d.data[0]]
+	n, at := h.fixedLength, 1+h.lengthWidth
 	for _, b := range d.data[1:at] {
-		n += int(b) << (8 * (h.width - 1))
-		h.width--
+		n += int(b) << (8 * (h.lengthWidth - 1))
+		h.lengthWidth--
 	}
 	body := d.data[at : at+n]
 	d.data = d.data[at+n:]
 	return body
 }
 
-// isText reports whether the next value is a string or bytes. Each of them can be read as the
+// nextIsText reports whether the next value is a string or bytes. Each of them can be read as the
 // other.
-func (d *decoder) isText() bool {
+func (d *decoder) nextIsText() bool {
 	form := d.data[0]
 	return form >= 0xa0 && form <= 0xbf || form >= 0xd9 && form <= 0xdb || form >= 0xc4 && form <= 0xc6
 }
 
 func readString(d *decoder, v reflect.Value) error {
-	if !d.isText() {
-		return d.mismatch(v)
+	if !d.nextIsText() {
+		return d.mismatchError(v)
 	}
-	body := d.body()
+	body := d.readPayload()
 	if err := d.take(len(body), 1); err != nil {
 		return err
 	}
@@ -130,16 +130,16 @@ func readString(d *decoder, v reflect.Value) error {
 }
 
 func readBytes(d *decoder, v reflect.Value) error {
-	if v.Kind() == reflect.Slice && d.isNil() {
+	if v.Kind() == reflect.Slice && d.consumeNil() {
 		return nil
 	}
-	if !d.isText() {
-		return d.mismatch(v)
+	if !d.nextIsText() {
+		return d.mismatchError(v)
 	}
-	body := d.body()
+	body := d.readPayload()
 	if v.Kind() == reflect.Array {
 		if len(body) != v.Len() {
-			return mismatch(strconv.Itoa(len(body))+" bytes", v.Type())
+			return newMismatchError(strconv.Itoa(len(body))+" bytes", v.Type())
 		}
 		copy(v.Bytes(), body)
 		return nil
@@ -151,36 +151,36 @@ func readBytes(d *decoder, v reflect.Value) error {
 	return nil
 }
 
-// isNil reports whether the next value is nil. If so, it consumes the value.
-func (d *decoder) isNil() bool {
-	if d.data[0] != formNil {
+// consumeNil reports whether the next value is nil. If so, it consumes the value.
+func (d *decoder) consumeNil() bool {
+	if d.data[0] != formatNil {
 		return false
 	}
 	d.data = d.data[1:]
 	return true
 }
 
-// length reads the length of a list or a map.
-func (d *decoder) length(values uint64) (n int, ok bool) {
-	h := headers[d.data[0]]
-	if h.values != values {
+// readLength reads the length of a list or a map.
+func (d *decoder) readLength(values uint64) (n int, ok bool) {
+	h := formatsByFirstByte[d.data[0]]
+	if h.valuesPerUnit != values {
 		return 0, false
 	}
-	n = h.fixed
-	for _, b := range d.data[1 : 1+h.width] {
+	n = h.fixedLength
+	for _, b := range d.data[1 : 1+h.lengthWidth] {
 		n = n<<8 | int(b)
 	}
-	d.data = d.data[1+h.width:]
+	d.data = d.data[1+h.lengthWidth:]
 	return n, true
 }
 
 const (
-	inList = 1
-	inMap  = 2
+	valuesPerListElement = 1
+	valuesPerMapEntry    = 2
 )
 
-// readItself lets the value's own methods decode it. They get only the bytes of this value.
-func readItself(d *decoder, v reflect.Value) error {
+// readSelfDecoding lets the value's own methods decode it. They get only the bytes of this value.
+func readSelfDecoding(d *decoder, v reflect.Value) error {
 	if !v.CanInterface() {
 		return refuse(v.Type(), "give the embedded field a name, or export its type")
 	}
@@ -196,30 +196,30 @@ func readItself(d *decoder, v reflect.Value) error {
 	return d.dec.DecodeValue(v)
 }
 
-// mismatch returns the error for a stored value that does not fit v.
-func (d *decoder) mismatch(v reflect.Value) error {
+// mismatchError returns the error for a stored value that does not fit v.
+func (d *decoder) mismatchError(v reflect.Value) error {
 	form := d.data[0]
-	h := headers[form]
+	h := formatsByFirstByte[form]
 	what := "a number"
 	switch {
-	case form == formNil:
+	case form == formatNil:
 		what = "nil"
 	case form == 0xc2, form == 0xc3:
 		what = "a boolean"
-	case h.values == inList:
+	case h.valuesPerUnit == valuesPerListElement:
 		what = "a list"
-	case h.values == inMap:
+	case h.valuesPerUnit == valuesPerMapEntry:
 		what = "a map or struct"
-	case d.isText():
+	case d.nextIsText():
 		what = "text or bytes"
 	case form >= 0xc7 && form <= 0xc9, form >= 0xd4 && form <= 0xd8:
 		what = "an extension"
 	}
-	return mismatch(what, v.Type())
+	return newMismatchError(what, v.Type())
 }
 
-// mismatch returns the error for a stored value that does not fit the type. what describes the
+// newMismatchError returns the error for a stored value that does not fit the type. what describes the
 // value.
-func mismatch(what string, t reflect.Type) error {
+func newMismatchError(what string, t reflect.Type) error {
 	return fmt.Errorf("codec: the stored value is %s, which cannot be read as %v", what, t)
 }

@@ -26,23 +26,23 @@ func scan(data []byte, depth int) ([]byte, error) {
 		return nil, errMalformed
 	}
 	form, rest := data[0], data[1:]
-	h := headers[form]
-	if !h.known || len(rest) < h.width {
+	h := formatsByFirstByte[form]
+	if !h.valid || len(rest) < h.lengthWidth {
 		return nil, errMalformed
 	}
-	n := uint64(h.fixed) //nolint:gosec // a few bytes
-	if h.width > 0 {
+	n := uint64(h.fixedLength) //nolint:gosec // a few bytes
+	if h.lengthWidth > 0 {
 		var wide [8]byte
-		copy(wide[8-h.width:], rest)
-		n, rest = n+binary.BigEndian.Uint64(wide[:]), rest[h.width:]
+		copy(wide[8-h.lengthWidth:], rest)
+		n, rest = n+binary.BigEndian.Uint64(wide[:]), rest[h.lengthWidth:]
 	}
 	if n > uint64(len(rest)) { // each value inside takes at least one byte
 		return nil, errMalformed
 	}
-	if h.values == 0 {
+	if h.valuesPerUnit == 0 {
 		return rest[n:], nil
 	}
-	for range n * h.values {
+	for range n * h.valuesPerUnit {
 		var err error
 		if rest, err = scan(rest, depth+1); err != nil {
 			return nil, err
@@ -51,41 +51,41 @@ func scan(data []byte, depth int) ([]byte, error) {
 	return rest, nil
 }
 
-// header describes how to read a value from its first byte. A big-endian length of width bytes
-// follows. Adding header.fixed to that length gives the number of bytes or elements that come next.
-type header struct {
-	known  bool
-	width  int
-	fixed  int
-	values uint64 // inner values for each unit of the length; 0: the length counts bytes
-	ext    bool
+// formatInfo describes how to read a value from its first byte. A big-endian length of width bytes
+// follows. Adding formatInfo.fixedLength to that length gives the number of bytes or elements that come next.
+type formatInfo struct {
+	valid         bool
+	lengthWidth   int
+	fixedLength   int
+	valuesPerUnit uint64 // inner values for each unit of the length; 0: the length counts bytes
+	isExtension   bool
 }
 
-var headers = func() (hs [256]header) {
+var formatsByFirstByte = func() (hs [256]formatInfo) {
 	for b := range hs {
 		switch {
 		case b <= 0x7f, b >= 0xe0, b == 0xc0, b == 0xc2, b == 0xc3: // small integers, nil, booleans
-			hs[b] = header{known: true}
+			hs[b] = formatInfo{valid: true}
 		case b <= 0x8f: // maps
-			hs[b] = header{known: true, fixed: b & 0x0f, values: 2}
+			hs[b] = formatInfo{valid: true, fixedLength: b & 0x0f, valuesPerUnit: 2}
 		case b <= 0x9f: // arrays
-			hs[b] = header{known: true, fixed: b & 0x0f, values: 1}
+			hs[b] = formatInfo{valid: true, fixedLength: b & 0x0f, valuesPerUnit: 1}
 		case b <= 0xbf: // strings
-			hs[b] = header{known: true, fixed: b & 0x1f}
+			hs[b] = formatInfo{valid: true, fixedLength: b & 0x1f}
 		case b >= 0xca && b <= 0xd3: // numbers
-			hs[b] = header{known: true, fixed: [...]int{4, 8, 1, 2, 4, 8, 1, 2, 4, 8}[b-0xca]}
+			hs[b] = formatInfo{valid: true, fixedLength: [...]int{4, 8, 1, 2, 4, 8, 1, 2, 4, 8}[b-0xca]}
 		case b >= 0xd4 && b <= 0xd8: // extensions: a type and 1 to 16 bytes
-			hs[b] = header{known: true, fixed: 1 + 1<<(b-0xd4), ext: true}
+			hs[b] = formatInfo{valid: true, fixedLength: 1 + 1<<(b-0xd4), isExtension: true}
 		}
 	}
 	for i, width := range [...]int{1, 2, 4} {
-		hs[0xc4+i] = header{known: true, width: width}                      // bytes
-		hs[0xc7+i] = header{known: true, width: width, fixed: 1, ext: true} // extensions
-		hs[0xd9+i] = header{known: true, width: width}                      // strings
+		hs[0xc4+i] = formatInfo{valid: true, lengthWidth: width}                                    // bytes
+		hs[0xc7+i] = formatInfo{valid: true, lengthWidth: width, fixedLength: 1, isExtension: true} // extensions
+		hs[0xd9+i] = formatInfo{valid: true, lengthWidth: width}                                    // strings
 	}
 	for i, width := range [...]int{2, 4} {
-		hs[0xdc+i] = header{known: true, width: width, values: 1} // arrays
-		hs[0xde+i] = header{known: true, width: width, values: 2} // maps
+		hs[0xdc+i] = formatInfo{valid: true, lengthWidth: width, valuesPerUnit: 1} // arrays
+		hs[0xde+i] = formatInfo{valid: true, lengthWidth: width, valuesPerUnit: 2} // maps
 	}
 	return hs
 }()

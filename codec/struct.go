@@ -8,26 +8,26 @@ import (
 
 // structPlan encodes and decodes structs.
 type structPlan struct {
-	typ    reflect.Type
-	fields []field
-	names  map[string]int // the index in fields, by stored name
-	array  bool           // the fields are stored as a list, without their names
-	omits  bool           // some fields may be left out
-	size   int            // of the struct in memory, in bytes
+	typ           reflect.Type
+	fields        []fieldPlan
+	indexByName   map[string]int // the index in fields, by stored name
+	asArray       bool           // the fields are stored as a list, without their names
+	mayOmitFields bool           // some fields may be left out
+	size          int            // of the struct in memory, in bytes
 
-	supplement *supplement // nil: the struct has none
-	decodes    bool        // see supplementOf
+	supplement          *supplement // nil: the struct has none
+	canDecodeSupplement bool        // see supplementOf
 }
 
-type field struct {
+type fieldPlan struct {
 	name      string
 	index     []int
 	plan      func() *plan
 	omitEmpty bool
 }
 
-// of returns the value of the field in the struct v.
-func (f *field) of(v reflect.Value) reflect.Value {
+// valueIn returns the value of the field in the struct v.
+func (f *fieldPlan) valueIn(v reflect.Value) reflect.Value {
 	if len(f.index) == 1 {
 		return v.Field(f.index[0])
 	}
@@ -35,48 +35,48 @@ func (f *field) of(v reflect.Value) reflect.Value {
 }
 
 func newStructPlan(t reflect.Type) *structPlan {
-	r := &structPlan{typ: t, names: map[string]int{}, size: int(t.Size())}
+	r := &structPlan{typ: t, indexByName: map[string]int{}, size: int(t.Size())}
 	if f, ok := t.FieldByName("_msgpack"); ok {
 		_, options := msgpackTag(f)
-		r.array, r.omits = options["as_array"] || options["asArray"], options["omitempty"]
+		r.asArray, r.mayOmitFields = options["as_array"] || options["asArray"], options["omitempty"]
 	}
-	r.supplement, r.decodes = supplementOf(t)
-	all := r.omits
+	r.supplement, r.canDecodeSupplement = supplementOf(t)
+	all := r.mayOmitFields
 	for _, f := range storedFields(t, msgpackTag, msgpackForms) {
 		if (isOptional(f.StructField) || keepsItself(t)) && msgpackChecker.check(f.Type) != nil {
 			continue
 		}
 		_, options := msgpackTag(f.StructField)
 		omit := all || options["omitempty"]
-		r.omits = r.omits || omit
-		r.names[f.stored] = len(r.fields)
+		r.mayOmitFields = r.mayOmitFields || omit
+		r.indexByName[f.stored] = len(r.fields)
 		if alias := f.Tag.Get("msgpack"); strings.Contains(alias, "alias:") {
 			_, alias, _ = strings.Cut(alias, "alias:")
 			alias, _, _ = strings.Cut(alias, ",")
-			r.names[alias] = len(r.fields)
+			r.indexByName[alias] = len(r.fields)
 		}
-		r.fields = append(r.fields, field{name: f.stored, index: f.Index, plan: later(f.Type), omitEmpty: omit})
+		r.fields = append(r.fields, fieldPlan{name: f.stored, index: f.Index, plan: lazyPlanOf(f.Type), omitEmpty: omit})
 	}
 	return r
 }
 
 func (r *structPlan) write(e *encoder, v reflect.Value) error {
 	n := len(r.fields)
-	if r.omits && !r.array {
+	if r.mayOmitFields && !r.asArray {
 		for i := range r.fields {
-			if r.fields[i].omitted(v) {
+			if r.fields[i].isOmitted(v) {
 				n--
 			}
 		}
 	}
-	kind := ofMap
-	if r.array {
-		kind = ofList
+	kind := mapFormats
+	if r.asArray {
+		kind = listFormats
 	}
-	if err := e.length(n, kind); err != nil {
+	if err := e.appendLength(n, kind); err != nil {
 		return err
 	}
-	if err := e.enter(); err != nil {
+	if err := e.enterContainer(); err != nil {
 		return err
 	}
 	for i := range r.fields {
@@ -88,25 +88,25 @@ func (r *structPlan) write(e *encoder, v reflect.Value) error {
 	return nil
 }
 
-func (r *structPlan) writeField(e *encoder, v reflect.Value, f *field) error {
-	if !r.array {
-		if f.omitted(v) {
+func (r *structPlan) writeField(e *encoder, v reflect.Value, f *fieldPlan) error {
+	if !r.asArray {
+		if f.isOmitted(v) {
 			return nil
 		}
-		if err := e.length(len(f.name), ofString); err != nil {
+		if err := e.appendLength(len(f.name), stringFormats); err != nil {
 			return err
 		}
 		e.out = append(e.out, f.name...)
 	}
-	return f.plan().write(e, f.of(v))
+	return f.plan().write(e, f.valueIn(v))
 }
 
-// omitted reports whether the field is left out when the struct v is encoded.
-func (f *field) omitted(v reflect.Value) bool {
+// isOmitted reports whether the field is left out when the struct v is encoded.
+func (f *fieldPlan) isOmitted(v reflect.Value) bool {
 	if !f.omitEmpty {
 		return false
 	}
-	v = f.of(v)
+	v = f.valueIn(v)
 	switch v.Kind() { //nolint:exhaustive // values of other kinds are empty if they are zero
 	case reflect.Map, reflect.Slice, reflect.String:
 		return v.Len() == 0
@@ -118,20 +118,20 @@ func (f *field) omitted(v reflect.Value) bool {
 }
 
 func (r *structPlan) read(d *decoder, v reflect.Value) error {
-	if n, ok := d.length(inList); ok {
+	if n, ok := d.readLength(valuesPerListElement); ok {
 		if n != len(r.fields) {
-			return mismatch("a list of length "+strconv.Itoa(n), v.Type())
+			return newMismatchError("a list of length "+strconv.Itoa(n), v.Type())
 		}
 		for i := range r.fields {
-			if err := r.fields[i].plan().read(d, r.fields[i].of(v)); err != nil {
+			if err := r.fields[i].plan().read(d, r.fields[i].valueIn(v)); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	n, ok := d.length(inMap)
+	n, ok := d.readLength(valuesPerMapEntry)
 	if !ok {
-		return d.mismatch(v)
+		return d.mismatchError(v)
 	}
 	for range n {
 		if err := r.readMember(d, v); err != nil {
@@ -142,12 +142,12 @@ func (r *structPlan) read(d *decoder, v reflect.Value) error {
 }
 
 func (r *structPlan) readMember(d *decoder, v reflect.Value) error {
-	if !d.isText() {
-		return mismatch("a map whose keys are not strings", v.Type())
+	if !d.nextIsText() {
+		return newMismatchError("a map whose keys are not strings", v.Type())
 	}
-	name := d.body()
-	if i, ok := r.names[string(name)]; ok {
-		return r.fields[i].plan().read(d, r.fields[i].of(v))
+	name := d.readPayload()
+	if i, ok := r.indexByName[string(name)]; ok {
+		return r.fields[i].plan().read(d, r.fields[i].valueIn(v))
 	}
 	if len(name) > 0 && name[0] == ',' {
 		return r.readSupplement(d, v, string(name))

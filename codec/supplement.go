@@ -15,9 +15,9 @@ import (
 // as an unexported amount. The result of the first method is stored after the fields, as one more
 // member. Releases that do not know the member skip it.
 type supplement struct {
-	form
+	methodPair
 
-	member string // no field has this name, because a comma ends the name in a tag
+	memberName string // no field has this name, because a comma ends the name in a tag
 
 	// These call the methods. The pointer must implement the interface of the form.
 	write func(pointer any) ([]byte, error)
@@ -33,16 +33,16 @@ type (
 //nolint:forcetypeassert // see the fields
 var supplements = []supplement{
 	{
-		form:   jsonForm,
-		member: ",json",
-		write:  func(pointer any) ([]byte, error) { return pointer.(json.Marshaler).MarshalJSON() },
-		read:   func(pointer any, data []byte) error { return pointer.(json.Unmarshaler).UnmarshalJSON(data) },
+		methodPair: jsonForm,
+		memberName: ",json",
+		write:      func(pointer any) ([]byte, error) { return pointer.(json.Marshaler).MarshalJSON() },
+		read:       func(pointer any, data []byte) error { return pointer.(json.Unmarshaler).UnmarshalJSON(data) },
 	},
 	{
-		form:   formOf[gobEncoder, gobDecoder]("GobEncode", "GobDecode"),
-		member: ",gob",
-		write:  func(pointer any) ([]byte, error) { return pointer.(gobEncoder).GobEncode() },
-		read:   func(pointer any, data []byte) error { return pointer.(gobDecoder).GobDecode(data) },
+		methodPair: newMethodPair[gobEncoder, gobDecoder]("GobEncode", "GobDecode"),
+		memberName: ",gob",
+		write:      func(pointer any) ([]byte, error) { return pointer.(gobEncoder).GobEncode() },
+		read:       func(pointer any, data []byte) error { return pointer.(gobDecoder).GobDecode(data) },
 	},
 }
 
@@ -70,7 +70,7 @@ func keepsItself(t reflect.Type) bool {
 }
 
 func (s *supplement) encode(v reflect.Value) (data []byte, err error) {
-	err = withoutPanic(v.Type(), s.writerName, func() error {
+	err = callRecovering(v.Type(), s.writerName, func() error {
 		data, err = s.write(shape.Addressable(v).Addr().Interface())
 		return err
 	})
@@ -82,12 +82,12 @@ func (s *supplement) encode(v reflect.Value) (data []byte, err error) {
 
 func (s *supplement) decode(data []byte, t reflect.Type) (reflect.Value, error) {
 	pointer := reflect.New(t)
-	err := withoutPanic(t, s.readerName, func() error { return s.read(pointer.Interface(), bytes.Clone(data)) })
+	err := callRecovering(t, s.readerName, func() error { return s.read(pointer.Interface(), bytes.Clone(data)) })
 	return pointer.Elem(), err
 }
 
-// withoutPanic runs call, which calls the named method of t, and turns a panic into an error.
-func withoutPanic(t reflect.Type, method string, call func() error) (err error) {
+// callRecovering runs call, which calls the named method of t, and turns a panic into an error.
+func callRecovering(t reflect.Type, method string, call func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil { // the method may belong to an embedded pointer that is nil
 			err = fmt.Errorf("codec: %v.%s panicked: %v", t, method, p)
@@ -113,15 +113,15 @@ func (r *structPlan) writeSupplemented(e *encoder, v reflect.Value) error {
 		return nil
 	}
 
-	v = withoutExcluded(v)
+	v = zeroExcludedFields(v)
 	data, err := r.supplement.encode(v)
 	if err != nil {
 		return &fieldError{path: path, instead: "the method that would keep it has failed: " + err.Error()}
 	}
-	if r.decodes && !r.array {
+	if r.canDecodeSupplement && !r.asArray {
 		if _, err := r.supplement.decode(data, r.typ); err == nil {
 			e.cost += r.size
-			return e.addMember(start, r.supplement.member, data)
+			return e.addMember(start, r.supplement.memberName, data)
 		}
 	}
 	if same, _ := r.supplement.encode(fromFields); bytes.Equal(data, same) {
@@ -131,9 +131,9 @@ func (r *structPlan) writeSupplemented(e *encoder, v reflect.Value) error {
 		r.typ, r.supplement.readerName, r.supplement.writerName)}
 }
 
-// withoutExcluded returns the struct v, or a copy of it, without the exported fields that have the
+// zeroExcludedFields returns the struct v, or a copy of it, without the exported fields that have the
 // tag "-".
-func withoutExcluded(v reflect.Value) reflect.Value {
+func zeroExcludedFields(v reflect.Value) reflect.Value {
 	for _, f := range shape.DataFields(v.Type()) {
 		if f.IsExported() && f.Tag.Get("msgpack") == "-" {
 			copied := reflect.New(v.Type()).Elem()
@@ -148,10 +148,10 @@ func withoutExcluded(v reflect.Value) reflect.Value {
 // addMember adds a member to the map that begins at start and ends the output.
 func (e *encoder) addMember(start int, name string, data []byte) error {
 	members := decoder{data: slices.Clone(e.out[start:])}
-	n, _ := members.length(inMap)
+	n, _ := members.readLength(valuesPerMapEntry)
 
 	e.out = e.out[:start]
-	if err := e.length(n+1, ofMap); err != nil {
+	if err := e.appendLength(n+1, mapFormats); err != nil {
 		return err
 	}
 	e.out = append(e.out, members.data...)
@@ -164,14 +164,14 @@ func (e *encoder) addMember(start int, name string, data []byte) error {
 // readSupplement completes v, whose fields have been read. A field keeps its value unless the
 // supplement has the same value and more.
 func (r *structPlan) readSupplement(d *decoder, v reflect.Value, member string) error {
-	i := slices.IndexFunc(supplements, func(s supplement) bool { return s.member == member })
-	if i < 0 || !d.isText() || !v.CanSet() || !v.Addr().Type().Implements(supplements[i].reader) {
-		return mismatch("the result of a method", r.typ)
+	i := slices.IndexFunc(supplements, func(s supplement) bool { return s.memberName == member })
+	if i < 0 || !d.nextIsText() || !v.CanSet() || !v.Addr().Type().Implements(supplements[i].reader) {
+		return newMismatchError("the result of a method", r.typ)
 	}
 	if err := d.take(1, r.size); err != nil {
 		return err
 	}
-	whole, err := supplements[i].decode(d.body(), r.typ)
+	whole, err := supplements[i].decode(d.readPayload(), r.typ)
 	if err != nil {
 		return err
 	}
@@ -179,8 +179,8 @@ func (r *structPlan) readSupplement(d *decoder, v reflect.Value, member string) 
 	for _, f := range r.fields {
 		stored := shape.Field(v, f.index)
 		_, differs := msgpackComparison.Loss(stored, shape.Field(whole, f.index))
-		if (differs || !shape.MayLose(stored.Type())) && f.of(whole).CanSet() {
-			f.of(whole).Set(stored)
+		if (differs || !shape.MayLose(stored.Type())) && f.valueIn(whole).CanSet() {
+			f.valueIn(whole).Set(stored)
 		}
 	}
 	v.Set(whole)

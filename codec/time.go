@@ -12,10 +12,10 @@ import (
 // abbreviation of the time zone follow. MessagePack's own timestamp (type -1) has no time zone,
 // and is read as UTC.
 const (
-	extTime      = 1
-	extTimestamp = 0xff
-	instantSize  = 12
-	zonedSize    = instantSize + 4
+	extTime       = 1
+	extTimestamp  = 0xff
+	utcTimeSize   = 12
+	zonedTimeSize = utcTimeSize + 4
 )
 
 func writeTime(e *encoder, v reflect.Value) error {
@@ -23,18 +23,18 @@ func writeTime(e *encoder, v reflect.Value) error {
 	if !ok {
 		return refuse(v.Type(), "give the embedded field a name, or export its type")
 	}
-	size, abbreviation, offset := instantSize, "", 0
+	size, abbreviation, offset := utcTimeSize, "", 0
 	if t.Location() != time.UTC {
 		abbreviation, offset = t.Zone()
-		size = zonedSize + len(abbreviation)
+		size = zonedTimeSize + len(abbreviation)
 	}
-	if err := e.length(size, ofExt); err != nil {
+	if err := e.appendLength(size, extFormats); err != nil {
 		return err
 	}
 	e.out = append(e.out, extTime)
 	e.out = binary.BigEndian.AppendUint64(e.out, uint64(t.Unix()))       //nolint:gosec // two's complement
 	e.out = binary.BigEndian.AppendUint32(e.out, uint32(t.Nanosecond())) //nolint:gosec // below 1e9
-	if size > instantSize {
+	if size > utcTimeSize {
 		e.out = append(binary.BigEndian.AppendUint32(e.out, uint32(offset)), abbreviation...)
 	}
 	return nil
@@ -43,19 +43,19 @@ func writeTime(e *encoder, v reflect.Value) error {
 func readTime(d *decoder, v reflect.Value) error {
 	form := d.data[0]
 	if (form < 0xc7 || form > 0xc9) && (form < 0xd4 || form > 0xd8) {
-		return d.mismatch(v)
+		return d.mismatchError(v)
 	}
-	ext := d.body()
+	ext := d.readPayload()
 	kind, body := ext[0], ext[1:]
 	var (
 		sec, nsec int64
 		zone      []byte
 	)
 	switch n := len(body); {
-	case kind == extTime && (n == instantSize || n >= zonedSize):
+	case kind == extTime && (n == utcTimeSize || n >= zonedTimeSize):
 		sec = int64(binary.BigEndian.Uint64(body)) //nolint:gosec // two's complement
 		nsec = int64(binary.BigEndian.Uint32(body[8:]))
-		zone = body[instantSize:]
+		zone = body[utcTimeSize:]
 	case kind == extTimestamp && n == 4:
 		sec = int64(binary.BigEndian.Uint32(body))
 	case kind == extTimestamp && n == 8:
@@ -64,20 +64,20 @@ func readTime(d *decoder, v reflect.Value) error {
 	case kind == extTimestamp && n == 12:
 		nsec, sec = int64(binary.BigEndian.Uint32(body)), int64(binary.BigEndian.Uint64(body[4:])) //nolint:gosec // two's complement
 	default:
-		return mismatch("an extension of type "+strconv.Itoa(int(kind)), v.Type())
+		return newMismatchError("an extension of type "+strconv.Itoa(int(kind)), v.Type())
 	}
 	if nsec >= int64(time.Second) {
-		return mismatch("a time with too many nanoseconds", v.Type())
+		return newMismatchError("a time with too many nanoseconds", v.Type())
 	}
 	t := time.Unix(sec, nsec)
-	v.Set(reflect.ValueOf(t.In(d.location(t, zone))))
+	v.Set(reflect.ValueOf(t.In(d.locationForZone(t, zone))))
 	return nil
 }
 
-// location returns the location for the stored zone of t. It returns time.Local if the stored
+// locationForZone returns the location for the stored zone of t. It returns time.Local if the stored
 // offset and abbreviation match the local zone at t, UTC if no zone was stored, and otherwise a
 // fixed zone.
-func (d *decoder) location(t time.Time, zone []byte) *time.Location {
+func (d *decoder) locationForZone(t time.Time, zone []byte) *time.Location {
 	if len(zone) == 0 {
 		return time.UTC
 	}

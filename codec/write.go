@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	formNil  = 0xc0
-	formExt1 = 0xd4 // an extension with a payload of one byte
+	formatNil     = 0xc0
+	formatFixExt1 = 0xd4 // an extension with a payload of one byte
 )
 
 // The types of the extensions that the codec writes, besides extTime.
 const (
-	extDynamic   = 2
-	extNilInside = 3
-	extBigFloat  = 4
+	extDynamic      = 2
+	extPointerToNil = 3
+	extBigFloat     = 4
 )
 
 func writeBool(e *encoder, v reflect.Value) error {
@@ -33,7 +33,7 @@ func writeInt(e *encoder, v reflect.Value) error {
 	bits := uint64(n) //nolint:gosec // two's complement
 	switch {
 	case n >= 0:
-		e.uint(bits)
+		e.appendUint(bits)
 	case n >= -32:
 		e.out = append(e.out, byte(bits)) //nolint:gosec // the lower bytes
 	case n >= math.MinInt8:
@@ -49,11 +49,11 @@ func writeInt(e *encoder, v reflect.Value) error {
 }
 
 func writeUint(e *encoder, v reflect.Value) error {
-	e.uint(v.Uint())
+	e.appendUint(v.Uint())
 	return nil
 }
 
-func (e *encoder) uint(n uint64) {
+func (e *encoder) appendUint(n uint64) {
 	switch {
 	case n <= math.MaxInt8:
 		e.out = append(e.out, byte(n))
@@ -77,35 +77,35 @@ func writeFloat(e *encoder, v reflect.Value) error {
 	return nil
 }
 
-// lengths holds the MessagePack format bytes for one kind of variable-length value, such as
+// lengthFormats holds the MessagePack format bytes for one kind of variable-length value, such as
 // strings. A length below limit is a part of the first byte. A longer length follows the first
-// byte, and takes one, two or four bytes. lengths.one is 0 if this kind has no format with a
+// byte, and takes one, two or four bytes. lengthFormats.format8 is 0 if this kind has no format with a
 // one-byte length.
-type lengths struct {
-	short, limit   int
-	one, two, four byte
+type lengthFormats struct {
+	fixFormat, fixLimit         int
+	format8, format16, format32 byte
 }
 
 var (
-	ofString = lengths{short: 0xa0, limit: 32, one: 0xd9, two: 0xda, four: 0xdb}
-	ofBytes  = lengths{one: 0xc4, two: 0xc5, four: 0xc6}
-	ofList   = lengths{short: 0x90, limit: 16, two: 0xdc, four: 0xdd}
-	ofMap    = lengths{short: 0x80, limit: 16, two: 0xde, four: 0xdf}
-	ofExt    = lengths{one: 0xc7, two: 0xc8, four: 0xc9}
+	stringFormats = lengthFormats{fixFormat: 0xa0, fixLimit: 32, format8: 0xd9, format16: 0xda, format32: 0xdb}
+	bytesFormats  = lengthFormats{format8: 0xc4, format16: 0xc5, format32: 0xc6}
+	listFormats   = lengthFormats{fixFormat: 0x90, fixLimit: 16, format16: 0xdc, format32: 0xdd}
+	mapFormats    = lengthFormats{fixFormat: 0x80, fixLimit: 16, format16: 0xde, format32: 0xdf}
+	extFormats    = lengthFormats{format8: 0xc7, format16: 0xc8, format32: 0xc9}
 )
 
 var errTooLong = errors.New("codec: MessagePack cannot store a value of 4 GiB or more")
 
-func (e *encoder) length(n int, l lengths) error {
+func (e *encoder) appendLength(n int, l lengthFormats) error {
 	switch {
-	case n < l.limit:
-		e.out = append(e.out, byte(l.short|n)) //nolint:gosec // below 32
-	case n <= math.MaxUint8 && l.one != 0:
-		e.out = append(e.out, l.one, byte(n)) //nolint:gosec // just compared
+	case n < l.fixLimit:
+		e.out = append(e.out, byte(l.fixFormat|n)) //nolint:gosec // below 32
+	case n <= math.MaxUint8 && l.format8 != 0:
+		e.out = append(e.out, l.format8, byte(n)) //nolint:gosec // just compared
 	case n <= math.MaxUint16:
-		e.out = binary.BigEndian.AppendUint16(append(e.out, l.two), uint16(n)) //nolint:gosec // just compared
+		e.out = binary.BigEndian.AppendUint16(append(e.out, l.format16), uint16(n)) //nolint:gosec // just compared
 	case int64(n) <= math.MaxUint32:
-		e.out = binary.BigEndian.AppendUint32(append(e.out, l.four), uint32(n))
+		e.out = binary.BigEndian.AppendUint32(append(e.out, l.format32), uint32(n))
 	default:
 		return errTooLong
 	}
@@ -114,18 +114,18 @@ func (e *encoder) length(n int, l lengths) error {
 
 func writeString(e *encoder, v reflect.Value) error {
 	e.cost += v.Len()
-	err := e.length(v.Len(), ofString)
+	err := e.appendLength(v.Len(), stringFormats)
 	e.out = append(e.out, v.String()...)
 	return err
 }
 
 func writeBytes(e *encoder, v reflect.Value) error {
 	if v.Kind() == reflect.Slice && v.IsNil() {
-		e.out = append(e.out, formNil)
+		e.out = append(e.out, formatNil)
 		return nil
 	}
 	e.cost += v.Len()
-	err := e.length(v.Len(), ofBytes)
+	err := e.appendLength(v.Len(), bytesFormats)
 	if v.Kind() == reflect.Slice || v.CanAddr() {
 		e.out = append(e.out, v.Bytes()...)
 		return err
@@ -136,17 +136,17 @@ func writeBytes(e *encoder, v reflect.Value) error {
 	return err
 }
 
-// enter increments e.depth at the start of a list or map, and fails beyond maxDepth. The caller
+// enterContainer increments e.depth at the start of a list or map, and fails beyond maxDepth. The caller
 // decrements e.depth at the end of the list or map.
-func (e *encoder) enter() error {
+func (e *encoder) enterContainer() error {
 	if e.depth++; e.depth > maxDepth {
 		return errTooDeep
 	}
 	return nil
 }
 
-// writeItself lets the value's own methods encode it.
-func writeItself(e *encoder, v reflect.Value) error {
+// writeSelfEncoding lets the value's own methods encode it.
+func writeSelfEncoding(e *encoder, v reflect.Value) error {
 	if !v.CanInterface() {
 		return refuse(v.Type(), "give the embedded field a name, or export its type")
 	}
