@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// An empty interface can hold the values of dynamicTypes. Those of the first untaggedTypeCount types
-// are stored as they are, because their first byte tells the type. Any other is stored as a list of
-// two: an extension of type extDynamic that holds the index of the type, and the value.
+// dynamicTypes lists the types that can be stored in an empty interface. The first untaggedTypeCount types are stored without a
+// tag, because their first byte tells the type. Any other is stored as a list of two: an extension of type extDynamic that holds
+// the index of the type, and the value.
 //
 // The indexes are stored, so new types are added at the end.
 var dynamicTypes = []reflect.Type{

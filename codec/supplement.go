@@ -11,9 +11,9 @@ import (
 	"github.com/idem-go/idem/internal/shape"
 )
 
-// supplement is a pair of methods that keeps the data of a struct which its stored fields lack, such
-// as an unexported amount. The result of the first method is stored after the fields, as one more
-// member. Releases that do not know the member skip it.
+// supplement is a pair of marshalling methods, for JSON or gob. It preserves the data of a struct that its stored fields lack, such
+// as an unexported amount. The marshalled bytes are stored after the fields, as one more map entry. Releases that do not know that
+// entry skip it.
 type supplement struct {
 	methodPair
 
@@ -161,7 +161,7 @@ func (e *encoder) addMember(start int, name string, data []byte) error {
 	return writeString(e, reflect.ValueOf(string(data)))
 }
 
-// readSupplement completes v, whose fields have been read. A field keeps its value unless the
+// readSupplement decodes the supplement and merges it into v, whose fields have been read. A field keeps its value unless the
 // supplement has the same value and more.
 func (r *structPlan) readSupplement(d *decoder, v reflect.Value, member string) error {
 	i := slices.IndexFunc(supplements, func(s supplement) bool { return s.memberName == member })
