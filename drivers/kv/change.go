@@ -11,19 +11,19 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// maxTries limits how often a change begins again. Each failed try means that another writer has succeeded.
-const maxTries = 20
+// maxUpdateTries limits how often a change begins again. Each failed try means that another writer has succeeded.
+const maxUpdateTries = 20
 
 var (
-	pauses = wait.Backoff{First: 100 * time.Microsecond, Longest: 50 * time.Millisecond}
+	contentionBackoff = wait.Backoff{First: 100 * time.Microsecond, Longest: 50 * time.Millisecond}
 
-	errContended = fmt.Errorf("%w: other calls have changed the record %d times in a row: try again", driver.ErrUnknown, maxTries)
-	errSlow      = fmt.Errorf("%w: creating the record has taken more than %v: try again", driver.ErrUnknown, slowCreation)
+	errContended    = fmt.Errorf("%w: other calls have changed the record %d times in a row: try again", driver.ErrUnknown, maxUpdateTries)
+	errSlowCreation = fmt.Errorf("%w: creating the record has taken more than %v: try again", driver.ErrUnknown, maxCreationTime)
 )
 
 // snapshot is a record as it was read or written.
 type snapshot struct {
-	stored
+	storedRecord
 
 	id       recordID
 	revision string // empty if the key does not exist in the backend
@@ -34,8 +34,8 @@ type snapshot struct {
 	unfinishedRevision string
 }
 
-// read returns the record with the given ID. If its value cannot be read, the snapshot still has the revision.
-func (s *Store) read(ctx context.Context, id recordID) (snapshot, error) {
+// readRecord returns the record with the given ID. If its value cannot be read, the snapshot still has the revision.
+func (s *Store) readRecord(ctx context.Context, id recordID) (snapshot, error) {
 	// With a time from after the read, a lease that was renewed in between would seem to have expired.
 	before := s.now()
 	value, revision, err := s.backend.get(ctx, id.key())
@@ -45,17 +45,17 @@ func (s *Store) read(ctx context.Context, id recordID) (snapshot, error) {
 
 	seen := snapshot{id: id, revision: revision}
 	if revision != "" {
-		seen.stored, seen.nonce, err = decodeRecord(id, value)
+		seen.storedRecord, seen.nonce, err = decodeRecord(id, value)
 	}
-	seen.clock = s.notBefore(seen.writtenAt, before)
+	seen.clock = s.advanceClockTo(seen.writtenAt, before)
 	return seen, err
 }
 
-// notBefore moves c forward to the time of a record's last write, so that time does not run backwards for the record. It
+// advanceClockTo moves c forward to the time of a record's last write, so that time does not run backwards for the record. It
 // follows another process's clock only as far as the skew allows.
-func (s *Store) notBefore(written record.Time, c record.Clock) record.Clock {
+func (s *Store) advanceClockTo(written record.Time, c record.Clock) record.Clock {
 	if written > c.Now {
-		c.Now = max(c.Now, min(written, s.now().Now.Add(span(s.skew))))
+		c.Now = max(c.Now, min(written, s.now().Now.Add(toClockSpan(s.skew))))
 	}
 	return c
 }
@@ -65,51 +65,51 @@ func isUnreadable(err error) bool {
 	return errors.Is(err, driver.ErrCorrupt) || errors.Is(err, driver.ErrNewerFormat)
 }
 
-// decision is what a method wants to do with a record.
-type decision[Answer any] struct {
+// updatePlan is what a method wants to do with a record.
+type updatePlan[Answer any] struct {
 	answer Answer
-	next   *stored // what to write; nil leaves the record as it is
+	next   *storedRecord // what to write; nil leaves the record as it is
 
-	// cleaning means that the write only moves index entries or erases. No completion of this process follows it.
-	cleaning bool
+	// isCleanup means that the write only moves index entries or erases. No completion of this process follows it.
+	isCleanup bool
 }
 
-// applying returns the decision to do what a rule says.
-func applying[Answer any](seen *snapshot, res record.Result[Answer]) decision[Answer] {
-	d := decision[Answer]{answer: res.Answer}
+// planFromRule returns the decision to do what a rule says.
+func planFromRule[Answer any](seen *snapshot, res record.Result[Answer]) updatePlan[Answer] {
+	d := updatePlan[Answer]{answer: res.Answer}
 	if res.Changed {
-		next := seen.stored
+		next := seen.storedRecord
 		next.Record = res.Record
 		d.next = &next
 	}
 	return d
 }
 
-// change reads a record, and carries out what decide returns. It begins again if another call has written the record in
+// updateRecord reads a record, and carries out what decide returns. It begins again if another call has written the record in
 // between. It returns the answer only if the write has succeeded, or if there was nothing to write.
-func change[Answer any](ctx context.Context, s *Store, id recordID, decide func(*snapshot) (decision[Answer], error)) (Answer, error) {
-	seen, err := s.read(ctx, id)
+func updateRecord[Answer any](ctx context.Context, s *Store, id recordID, decide func(*snapshot) (updatePlan[Answer], error)) (Answer, error) {
+	seen, err := s.readRecord(ctx, id)
 	if err != nil {
 		var none Answer
 		return none, err
 	}
-	return changeFrom(ctx, s, seen, decide)
+	return updateFromSnapshot(ctx, s, seen, decide)
 }
 
-// changeOwn is like [change], but begins with the record as this process has claimed it, which saves a read. If that copy
+// updateClaimedRecord is like [updateRecord], but begins with the record as this process has claimed it, which saves a read. If that copy
 // is out of date, its write fails. An answer without a write always comes from a read.
-func changeOwn[Answer any](ctx context.Context, s *Store, id recordID, decide func(*snapshot) (decision[Answer], error)) (Answer, error) {
+func updateClaimedRecord[Answer any](ctx context.Context, s *Store, id recordID, decide func(*snapshot) (updatePlan[Answer], error)) (Answer, error) {
 	claimed, ok := s.claims.take(id)
 	if !ok {
-		return change(ctx, s, id, decide)
+		return updateRecord(ctx, s, id, decide)
 	}
-	claimed.clock = s.notBefore(claimed.writtenAt, s.now())
+	claimed.clock = s.advanceClockTo(claimed.writtenAt, s.now())
 
 	d, err := decide(&claimed)
 	if err != nil || d.next == nil {
-		return change(ctx, s, id, decide)
+		return updateRecord(ctx, s, id, decide)
 	}
-	latest, done, err := s.write(ctx, &claimed, *d.next, d.cleaning)
+	latest, done, err := s.writeRecord(ctx, &claimed, *d.next, d.isCleanup)
 	if err != nil {
 		var none Answer
 		return none, err
@@ -117,13 +117,13 @@ func changeOwn[Answer any](ctx context.Context, s *Store, id recordID, decide fu
 	if done {
 		return d.answer, nil
 	}
-	return changeFrom(ctx, s, latest, decide)
+	return updateFromSnapshot(ctx, s, latest, decide)
 }
 
-// changeFrom is like [change], for a record that has just been read.
-func changeFrom[Answer any](ctx context.Context, s *Store, seen snapshot, decide func(*snapshot) (decision[Answer], error)) (Answer, error) {
+// updateFromSnapshot is like [updateRecord], for a record that has just been read.
+func updateFromSnapshot[Answer any](ctx context.Context, s *Store, seen snapshot, decide func(*snapshot) (updatePlan[Answer], error)) (Answer, error) {
 	var none Answer
-	for try := 1; try <= maxTries; try++ {
+	for try := 1; try <= maxUpdateTries; try++ {
 		d, err := decide(&seen)
 		if err != nil {
 			return none, err
@@ -132,7 +132,7 @@ func changeFrom[Answer any](ctx context.Context, s *Store, seen snapshot, decide
 			return d.answer, nil
 		}
 
-		latest, done, err := s.write(ctx, &seen, *d.next, d.cleaning)
+		latest, done, err := s.writeRecord(ctx, &seen, *d.next, d.isCleanup)
 		if err != nil {
 			return none, err
 		}
@@ -142,8 +142,8 @@ func changeFrom[Answer any](ctx context.Context, s *Store, seen snapshot, decide
 
 		seen = latest
 		if try > 2 {
-			wait.Sleep(ctx, pauses.Jittered(try))
-			if seen, err = s.read(ctx, seen.id); err != nil {
+			wait.Sleep(ctx, contentionBackoff.Jittered(try))
+			if seen, err = s.readRecord(ctx, seen.id); err != nil {
 				return none, err
 			}
 		}
@@ -151,13 +151,13 @@ func changeFrom[Answer any](ctx context.Context, s *Store, seen snapshot, decide
 	return none, errContended
 }
 
-// write replaces the record that was seen by the next one, and keeps the indexes up to date. If another call has written
+// writeRecord replaces the record that was seen by the next one, and keeps the indexes up to date. If another call has written
 // the record first, done is false, and latest is the record as it is now.
-func (s *Store) write(ctx context.Context, seen *snapshot, next stored, cleaning bool) (latest snapshot, done bool, err error) {
+func (s *Store) writeRecord(ctx context.Context, seen *snapshot, next storedRecord, isCleanup bool) (latest snapshot, done bool, err error) {
 	next.writtenAt = seen.clock.Now
-	next.first = seen.revision == ""
-	written := snapshot{stored: next, id: seen.id, nonce: newNonce(), clock: seen.clock}
-	added, err := s.index(ctx, seen, &written, cleaning)
+	next.isFirstWrite = seen.revision == ""
+	written := snapshot{storedRecord: next, id: seen.id, nonce: newNonce(), clock: seen.clock}
+	added, err := s.writeIndexEntries(ctx, seen, &written, isCleanup)
 	if err != nil {
 		return latest, false, err
 	}
@@ -167,23 +167,23 @@ func (s *Store) write(ctx context.Context, seen *snapshot, next stored, cleaning
 		return latest, false, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 	}
 	if !done {
-		if latest, err = s.read(ctx, seen.id); err != nil {
+		if latest, err = s.readRecord(ctx, seen.id); err != nil {
 			return latest, false, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 		}
 		if latest.nonce != written.nonce { // otherwise the client has sent the write twice
-			s.withdraw(ctx, added, &latest)
+			s.deleteUnusedEntries(ctx, added, &latest)
 			return latest, false, nil
 		}
 		revision = latest.revision
 	}
 	if written.mayLackEntries(s.now()) {
-		return latest, false, errSlow
+		return latest, false, errSlowCreation
 	}
 
 	written.revision = revision
-	if !cleaning {
+	if !isCleanup {
 		s.claims.update(&written)
 	}
-	s.retire(ctx, seen, &written)
+	s.releaseOldEntries(ctx, seen, &written)
 	return written, true, nil
 }

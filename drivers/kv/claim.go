@@ -17,14 +17,14 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	}
 	p.Lease = s.storedLease(p.Lease)
 
-	res, err := change(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.ClaimResult], error) {
+	res, err := updateRecord(ctx, s, recordIDOf(p.Key), func(seen *snapshot) (updatePlan[driver.ClaimResult], error) {
 		res, err := record.Claim(seen.Record, &p, seen.clock)
 		if res.Answer.Decision == driver.DecisionClaimed && !res.Changed && seen.mayLackEntries(seen.clock) {
 			res.Changed = true // the function may run only if the record can be found
 			res.Record = seen.Record
 		}
 
-		d := applying(seen, res)
+		d := planFromRule(seen, res)
 		if d.next != nil {
 			d.next.key = p.Key
 		}
@@ -61,9 +61,9 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		return driver.CompleteResult{}, err
 	}
 
-	return changeOwn(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.CompleteResult], error) {
+	return updateClaimedRecord(ctx, s, recordIDOf(p.Key), func(seen *snapshot) (updatePlan[driver.CompleteResult], error) {
 		res, err := record.Complete(seen.Record, &p, seen.clock)
-		d := applying(seen, res)
+		d := planFromRule(seen, res)
 		if d.next != nil && p.Step != nil {
 			d.next.step, err = s.linkStep(ctx, seen.id, p.Step)
 		}
@@ -77,9 +77,9 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 		return driver.ReleaseResult{}, err
 	}
 
-	return changeOwn(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.ReleaseResult], error) {
+	return updateClaimedRecord(ctx, s, recordIDOf(p.Key), func(seen *snapshot) (updatePlan[driver.ReleaseResult], error) {
 		res, err := record.Release(seen.Record, &p, seen.clock)
-		return applying(seen, res), err
+		return planFromRule(seen, res), err
 	})
 }
 
@@ -90,9 +90,9 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	}
 	p.Lease = s.storedLease(p.Lease)
 
-	res, err := changeOwn(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.RenewResult], error) {
+	res, err := updateClaimedRecord(ctx, s, recordIDOf(p.Key), func(seen *snapshot) (updatePlan[driver.RenewResult], error) {
 		res, err := record.Renew(seen.Record, &p, seen.clock)
-		return applying(seen, res), err
+		return planFromRule(seen, res), err
 	})
 	res.LeaseLeft = s.ownersLease(res.LeaseLeft)
 	return res, err

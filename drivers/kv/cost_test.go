@@ -90,7 +90,7 @@ func TestSearchesCostTheSameWhateverTheNumberOfRecords(t *testing.T) {
 			_, err := s.Unfinished(t.Context(), driver.UnfinishedParams{Scope: "idle", Limit: 50})
 			testenv.Must(t, err)
 			c.look = requests()
-			s.sweeper.patrolled = map[string]string{recordFolder: recordFolder, unfinishedFolder: unfinishedFolder}
+			s.sweeper.scrubCursors = map[string]string{recordFolder: recordFolder, unfinishedFolder: unfinishedFolder}
 			purge(t, s)
 			c.purge = requests()
 		})

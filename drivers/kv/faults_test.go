@@ -237,7 +237,7 @@ func TestChangeGivesUpIfEverySwapFails(t *testing.T) {
 		b := &kvmem.Backend{}
 		s := newStore(t, hooked{b, func(c call, send func()) error {
 			if c.writesRecord() {
-				b.Set(c.key, new(stored).encode(newNonce()))
+				b.Set(c.key, new(storedRecord).encode(newNonce()))
 			}
 			send()
 			return nil

@@ -115,7 +115,7 @@ func TestNewerVersionIsRefusedAndLeftAlone(t *testing.T) {
 		for _, key := range b.Keys() {
 			value, revision, _ := b.Get(t.Context(), key)
 			if strings.HasPrefix(key, folder) {
-				revision = b.Set(key, withVersion(value, version+1))
+				revision = b.Set(key, withVersion(value, formatVersion+1))
 			}
 			before[key] = revision
 		}
@@ -144,11 +144,11 @@ func TestAnyDamageIsErrCorrupt(t *testing.T) {
 	t.Parallel()
 	b, s := loadFixture(t, 0)
 	p := claimOf("released")
-	key := idOf(p.Key).key()
+	key := recordIDOf(p.Key).key()
 	whole, _, _ := b.Get(t.Context(), key)
-	ofAnotherKey, _, _ := b.Get(t.Context(), idOf(claimOf("step").Key).key())
+	ofAnotherKey, _, _ := b.Get(t.Context(), recordIDOf(claimOf("step").Key).key())
 
-	damaged := [][]byte{ofAnotherKey, encodeEntry(idOf(p.Key)), withVersion(whole, 0), append(slices.Clone(whole), 0)}
+	damaged := [][]byte{ofAnotherKey, encodeEntry(recordIDOf(p.Key)), withVersion(whole, 0), append(slices.Clone(whole), 0)}
 	for i := range whole {
 		flipped := slices.Clone(whole)
 		flipped[i] ^= 2
@@ -169,7 +169,7 @@ func TestDamagedRecordHoldsUpNothingAndCanBeDiscarded(t *testing.T) {
 	t.Parallel()
 	b, s := loadFixture(t, 2*time.Hour)
 	p := claimOf("released")
-	b.Set(idOf(p.Key).key(), []byte("damaged"))
+	b.Set(recordIDOf(p.Key).key(), []byte("damaged"))
 
 	listed, err := s.List(t.Context(), driver.ListParams{Limit: 100})
 	if err != nil || len(listed.Records) != 4 {
@@ -193,22 +193,22 @@ func TestLargestRecordFitsTheLargestValue(t *testing.T) {
 	long := strings.Repeat("x", driver.MaxKeyPart)
 	key := driver.Key{Scope: long, ID: long}
 	const large = math.MaxInt64
-	r := stored{
+	r := storedRecord{
 		Record: record.Record{
 			Fence: large, Generation: large, Attempt: math.MaxInt32, Format: math.MaxInt32, State: driver.StateCompleted,
 			ClaimedAt: large, End: large, Retention: large, Tombstone: large, ResumeAt: large,
 			Owner: long[:driver.MaxOwner], Fingerprint: make([]byte, maxFingerprint), Payload: make([]byte, defaultMaxValueSize-recordOverhead),
 		},
-		key: key, writtenAt: large, step: stepOf{idOf(key), large, long},
-		expiryEntry: newEntryKey(expiryFolder, large), unfinishedEntry: newEntryKey(idOf(key).unfinishedPrefix(), large),
+		key: key, writtenAt: large, step: stepLink{recordIDOf(key), large, long},
+		expiryEntry: newEntryKey(expiryFolder, large), unfinishedEntry: newEntryKey(recordIDOf(key).unfinishedPrefix(), large),
 	}
 	if size := len(r.encode(nonce{})); size > defaultMaxValueSize {
 		t.Errorf("the value has %d bytes, want up to %d", size, defaultMaxValueSize)
 	}
-	if size := len(linkKey(idOf(key), r.step)); size > 160 {
+	if size := len(linkKey(recordIDOf(key), r.step)); size > 160 {
 		t.Errorf("the longest key has %d characters, want up to 160", size)
 	}
-	if size := len(new(stored).encode(nonce{})); size != 14 {
+	if size := len(new(storedRecord).encode(nonce{})); size != 14 {
 		t.Errorf("a marker has %d bytes, want 14", size)
 	}
 }
@@ -216,7 +216,7 @@ func TestLargestRecordFitsTheLargestValue(t *testing.T) {
 // The checksum is made to fit, so that the fuzzer reaches the fields.
 func FuzzDecodedRecordSurvivesAnotherWrite(f *testing.F) {
 	b, _ := loadFixture(f, 0)
-	id := idOf(claimOf("step").Key)
+	id := recordIDOf(claimOf("step").Key)
 	value, _, _ := b.Get(f.Context(), id.key())
 	f.Add(value[:len(value)-checksumSize])
 

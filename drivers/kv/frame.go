@@ -11,61 +11,61 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// writer builds a value in the frame that format.go describes.
-type writer struct{ value []byte }
+// frameWriter builds a value in the frame that format.go describes.
+type frameWriter struct{ value []byte }
 
-// newWriter begins a value whose fields have about the given size.
-func newWriter(kind byte, n nonce, size int) *writer {
+// newFrameWriter begins a value whose fields have about the given size.
+func newFrameWriter(kind byte, n nonce, size int) *frameWriter {
 	value := make([]byte, 0, headerSize+size+checksumSize)
-	value = append(value, version, kind)
-	return &writer{append(value, n[:]...)}
+	value = append(value, formatVersion, kind)
+	return &frameWriter{append(value, n[:]...)}
 }
 
-func (w *writer) numbers(numbers ...int64) {
+func (w *frameWriter) appendInts(numbers ...int64) {
 	for _, n := range numbers {
 		w.value = binary.AppendVarint(w.value, n)
 	}
 }
 
-func (w *writer) texts(texts ...string) {
+func (w *frameWriter) appendStrings(texts ...string) {
 	for _, text := range texts {
-		w.bytes([]byte(text))
+		w.appendBytes([]byte(text))
 	}
 }
 
-func (w *writer) bytes(b []byte) {
-	w.numbers(int64(len(b)))
+func (w *frameWriter) appendBytes(b []byte) {
+	w.appendInts(int64(len(b)))
 	w.value = append(w.value, b...)
 }
 
-// seal adds the checksum, and returns the value.
-func (w *writer) seal() []byte {
+// finish adds the checksum, and returns the value.
+func (w *frameWriter) finish() []byte {
 	return binary.BigEndian.AppendUint32(w.value, crc32.Checksum(w.value, castagnoli))
 }
 
-// reader reads the fields of a value. After a field that cannot be read, [reader.isAtEnd] is never true.
-type reader struct {
+// frameReader reads the fields of a value. After a field that cannot be read, [frameReader.isAtEnd] is never true.
+type frameReader struct {
 	kind   byte
 	nonce  nonce
 	fields []byte
 	failed bool
 }
 
-// newReader checks the frame of a value.
-func newReader(value []byte) (*reader, error) {
+// newFrameReader checks the frame of a value.
+func newFrameReader(value []byte) (*frameReader, error) {
 	end := len(value) - checksumSize
 	switch {
 	case end < 1 || crc32.Checksum(value[:end], castagnoli) != binary.BigEndian.Uint32(value[end:]):
 		return nil, fmt.Errorf("%w: its checksum is wrong", driver.ErrCorrupt)
-	case value[0] > version:
-		return nil, fmt.Errorf("%w: it has version %d, and this program knows %d: upgrade idem", driver.ErrNewerFormat, value[0], version)
+	case value[0] > formatVersion:
+		return nil, fmt.Errorf("%w: it has version %d, and this program knows %d: upgrade idem", driver.ErrNewerFormat, value[0], formatVersion)
 	case value[0] < 1 || end < headerSize:
 		return nil, fmt.Errorf("%w: it has no header", driver.ErrCorrupt)
 	}
-	return &reader{kind: value[1], nonce: nonce(value[2:headerSize]), fields: value[headerSize:end]}, nil
+	return &frameReader{kind: value[1], nonce: nonce(value[2:headerSize]), fields: value[headerSize:end]}, nil
 }
 
-func (r *reader) number() int64 {
+func (r *frameReader) readInt() int64 {
 	n, size := binary.Varint(r.fields)
 	if size <= 0 {
 		r.failed = true
@@ -75,9 +75,9 @@ func (r *reader) number() int64 {
 	return n
 }
 
-// small reads a number that fits a byte.
-func (r *reader) small() uint8 {
-	n := r.number()
+// readUint8 reads a number that fits a byte.
+func (r *frameReader) readUint8() uint8 {
+	n := r.readInt()
 	if n < 0 || n > math.MaxUint8 {
 		r.failed = true
 		return 0
@@ -85,9 +85,9 @@ func (r *reader) small() uint8 {
 	return uint8(n)
 }
 
-// bytes returns a part of the value, or nil for an empty field.
-func (r *reader) bytes() []byte {
-	n := r.number()
+// readBytes returns a part of the value, or nil for an empty field.
+func (r *frameReader) readBytes() []byte {
+	n := r.readInt()
 	if n < 0 || n > int64(len(r.fields)) {
 		r.failed = true
 		return nil
@@ -101,4 +101,4 @@ func (r *reader) bytes() []byte {
 }
 
 // isAtEnd reports whether all fields were read, and nothing follows them.
-func (r *reader) isAtEnd() bool { return !r.failed && len(r.fields) == 0 }
+func (r *frameReader) isAtEnd() bool { return !r.failed && len(r.fields) == 0 }

@@ -187,8 +187,8 @@ func (w *world) claim(s *Store, p driver.ClaimParams) (driver.ClaimResult, bool)
 		return res, false
 	}
 
-	value, _, _ := w.data.Get(context.Background(), idOf(p.Key).key())
-	now, _, _ := decodeRecord(idOf(p.Key), value)
+	value, _, _ := w.data.Get(context.Background(), recordIDOf(p.Key).key())
+	now, _, _ := decodeRecord(recordIDOf(p.Key), value)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if now.Token == p.Token && now.Fence <= w.fences[p.Key] {
@@ -229,7 +229,7 @@ func (w *world) play() {
 		}
 	}
 	running.Wait()
-	time.Sleep(sweepTime)
+	time.Sleep(sweepTimeout)
 }
 
 // next removes a request that is not held back from the waiting ones.
@@ -334,9 +334,9 @@ func (w *world) recover() {
 	finishAndPurge(w.t, w.data, w.late)
 }
 
-func recordsOf(t *testing.T, b *kvmem.Backend) map[recordID]stored {
+func recordsOf(t *testing.T, b *kvmem.Backend) map[recordID]storedRecord {
 	t.Helper()
-	records := map[recordID]stored{}
+	records := map[recordID]storedRecord{}
 	for _, key := range b.Keys() {
 		if name, ok := strings.CutPrefix(key, recordFolder); ok {
 			value, _, _ := b.Get(context.Background(), key)
@@ -366,7 +366,7 @@ func checkEntries(t *testing.T, b *kvmem.Backend, late map[string]bool) {
 			due   record.Time
 		}{{r.expiryEntry, r.expiryDue(written)}, {r.unfinishedEntry, resumeAt}} {
 			value, _, _ := b.Get(context.Background(), need.entry)
-			if target, _ := decodeEntry(value); need.due != record.Never && (target != id || dueOf(need.entry) > need.due) {
+			if target, _ := decodeEntry(value); need.due != record.Never && (target != id || entryDueTime(need.entry) > need.due) {
 				t.Errorf("the record of %q is due at %x, but its entry %q is missing, late, or leads to another record", r.key.ID, need.due, need.entry)
 			}
 		}

@@ -23,46 +23,46 @@ import (
 // about to swap. That writer has read the record before the entry existed, so its swap now fails.
 //
 // If there is no record, the cleaner has nothing to swap, and cannot stop a writer that is about to create one. So it leaves
-// the entry for [creationGrace]. A creation that takes longer than [slowCreation] is not reported as a success, so its function
-// does not run, and the next writer gives the record new entries. If nobody asks for the key again, [Store.patrol] does.
+// the entry for [orphanEntryGracePeriod]. A creation that takes longer than [maxCreationTime] is not reported as a success, so its function
+// does not run, and the next writer gives the record new entries. If nobody asks for the key again, [Store.scrub] does.
 const (
-	// slowCreation is also too short for another record of the key to come and go, which takes [driver.FenceMemory]. So a
+	// maxCreationTime is also too short for another record of the key to come and go, which takes [driver.FenceMemory]. So a
 	// claim that is granted has a higher fence than all others.
-	slowCreation  = driver.FenceMemory / 2
-	creationGrace = time.Hour
+	maxCreationTime        = driver.FenceMemory / 2
+	orphanEntryGracePeriod = time.Hour
 )
 
 // mayLackEntries reports whether the record may have been created so slowly that its entries were deleted before.
-func (r *stored) mayLackEntries(c record.Clock) bool {
-	return r.first && c.Reached(r.writtenAt.Add(span(slowCreation)))
+func (r *storedRecord) mayLackEntries(c record.Clock) bool {
+	return r.isFirstWrite && c.Reached(r.writtenAt.Add(toClockSpan(maxCreationTime)))
 }
 
 // expiryDue returns when a purge has to look at the record, or [record.Never].
-func (r *stored) expiryDue(c record.Clock) record.Time {
+func (r *storedRecord) expiryDue(c record.Clock) record.Time {
 	if r.State == record.Free {
 		return record.Never
 	}
 	unpinned := r.Record
 	unpinned.Pinned = false
-	if r.step == (stepOf{}) {
+	if r.step == (stepLink{}) {
 		return min(unpinned.DeleteAt(c), unpinned.EraseAt())
 	}
 
 	due := unpinned.DeleteAt(c)
 	if due <= r.writtenAt { // it has outlived its retention, because its key can still run again
-		return r.writtenAt.Add(span(stepReview))
+		return r.writtenAt.Add(toClockSpan(stepRecheckInterval))
 	}
 	return due
 }
 
-// entry is an index entry that this process has written.
-type entry struct {
+// indexEntry is an index entry that this process has written.
+type indexEntry struct {
 	key      string
 	revision string // empty if the backend has not told it
 }
 
-// index gives the next record the entries that it needs, and returns those that are new.
-func (s *Store) index(ctx context.Context, seen, next *snapshot, cleaning bool) (added []entry, err error) {
+// writeIndexEntries gives the next record the entries that it needs, and returns those that are new.
+func (s *Store) writeIndexEntries(ctx context.Context, seen, next *snapshot, isCleanup bool) (added []indexEntry, err error) {
 	c := seen.clock
 	if seen.mayLackEntries(c) {
 		next.expiryEntry = ""
@@ -72,10 +72,10 @@ func (s *Store) index(ctx context.Context, seen, next *snapshot, cleaning bool) 
 	switch due := next.expiryDue(c); {
 	case due == record.Never:
 		next.expiryEntry = ""
-	case dueOf(next.expiryEntry) > due:
+	case entryDueTime(next.expiryEntry) > due:
 		// A claim does not know the retention of its outcome. An entry that is due at once is early enough for any, so the
 		// completion needs none. The next sweep moves it.
-		if next.State == driver.StateClaimed && !cleaning {
+		if next.State == driver.StateClaimed && !isCleanup {
 			due = min(due, c.Now)
 		}
 		e, err := s.addEntry(ctx, expiryFolder, due, next.id)
@@ -89,7 +89,7 @@ func (s *Store) index(ctx context.Context, seen, next *snapshot, cleaning bool) 
 	switch {
 	case !next.Pending(c):
 		next.unfinishedEntry = ""
-	case dueOf(next.unfinishedEntry) > next.ResumeAt:
+	case entryDueTime(next.unfinishedEntry) > next.ResumeAt:
 		e, err := s.addUnfinishedEntry(ctx, next)
 		if err != nil {
 			return nil, err
@@ -104,63 +104,65 @@ func (s *Store) index(ctx context.Context, seen, next *snapshot, cleaning bool) 
 }
 
 // addEntry writes a new entry.
-func (s *Store) addEntry(ctx context.Context, prefix string, due record.Time, id recordID) (entry, error) {
+func (s *Store) addEntry(ctx context.Context, prefix string, due record.Time, id recordID) (indexEntry, error) {
 	key := newEntryKey(prefix, due)
 	revision, written, err := s.backend.put(ctx, key, encodeEntry(id), "")
 	if err != nil || written {
-		return entry{key, revision}, err
+		return indexEntry{key, revision}, err
 	}
 
 	// Nobody else knows the key, so the client must have sent the write twice.
 	_, revision, err = s.backend.get(ctx, key)
 	if err == nil && revision == "" {
-		err = errRefused
+		err = errCreateRefused
 	}
-	return entry{key, revision}, err
+	return indexEntry{key, revision}, err
 }
 
 // addUnfinishedEntry writes an entry that says when the record is unfinished. It uses a spare one if it can.
-func (s *Store) addUnfinishedEntry(ctx context.Context, next *snapshot) (entry, error) {
+func (s *Store) addUnfinishedEntry(ctx context.Context, next *snapshot) (indexEntry, error) {
 	prefix := next.id.unfinishedPrefix()
 	halfway := next.clock.Now + (next.ResumeAt-next.clock.Now)/2
-	if spare, ok := s.spare.take(prefix, halfway, next.ResumeAt); ok {
+	if spare, ok := s.spareEntries.take(prefix, halfway, next.ResumeAt); ok {
 		revision, written, err := s.backend.put(ctx, spare.key, encodeEntry(next.id), spare.revision)
 		if err != nil || written {
-			return entry{spare.key, revision}, err
+			return indexEntry{spare.key, revision}, err
 		}
 	}
 	return s.addEntry(ctx, prefix, next.ResumeAt, next.id)
 }
 
-// withdraw deletes the entries of a write that has failed, unless the latest record names them after all.
-func (s *Store) withdraw(ctx context.Context, added []entry, latest *snapshot) {
+// deleteUnusedEntries deletes the entries of a write that has failed, unless the latest record names them after all.
+func (s *Store) deleteUnusedEntries(ctx context.Context, added []indexEntry, latest *snapshot) {
 	for _, e := range added {
-		if !latest.names(e.key) {
-			s.dropEntry(ctx, e)
+		if !latest.referencesEntry(e.key) {
+			s.tryDeleteEntry(ctx, e)
 		}
 	}
 }
 
-// retire disposes of the entries that a record named before it was written, and does not name any more. It leaves those
+// releaseOldEntries disposes of the entries that a record named before it was written, and does not name any more. It leaves those
 // that are due to the cleaners, which are about to find them.
-func (s *Store) retire(ctx context.Context, before, written *snapshot) {
-	isRetired := func(key string) bool { return key != "" && !written.names(key) && !written.clock.Reached(dueOf(key)) }
+func (s *Store) releaseOldEntries(ctx context.Context, before, written *snapshot) {
+	isRetired := func(key string) bool {
+		return key != "" && !written.referencesEntry(key) && !written.clock.Reached(entryDueTime(key))
+	}
 
 	if isRetired(before.expiryEntry) {
-		s.dropEntry(ctx, entry{key: before.expiryEntry})
+		s.tryDeleteEntry(ctx, indexEntry{key: before.expiryEntry})
 	}
-	switch e := (entry{before.unfinishedEntry, before.unfinishedRevision}); {
+	switch e := (indexEntry{before.unfinishedEntry, before.unfinishedRevision}); {
 	case !isRetired(e.key):
 	case e.revision == "":
-		s.dropEntry(ctx, e)
+		s.tryDeleteEntry(ctx, e)
 	default:
-		s.spare.add(e)
+		s.spareEntries.add(e)
 	}
 }
 
-// dropEntry deletes an entry that no record can name any more. It ignores errors, because a cleaner finds the entry when it
+// tryDeleteEntry deletes an entry that no record can name any more. It ignores errors, because a cleaner finds the entry when it
 // is due.
-func (s *Store) dropEntry(ctx context.Context, e entry) {
+func (s *Store) tryDeleteEntry(ctx context.Context, e indexEntry) {
 	_ = s.deleteKey(ctx, e.key, e.revision)
 }
 
@@ -175,29 +177,29 @@ func (s *Store) deleteKey(ctx context.Context, key, revision string) (err error)
 	return err
 }
 
-// names reports whether the entry is one of the record's.
-func (r *stored) names(entryKey string) bool {
+// referencesEntry reports whether the entry is one of the record's.
+func (r *storedRecord) referencesEntry(entryKey string) bool {
 	return entryKey == r.expiryEntry || entryKey == r.unfinishedEntry
 }
 
-// found is an entry that a scan has found, with its record.
-type found struct {
-	entry
+// entryWithRecord is an entry that a scan has found, with its record.
+type entryWithRecord struct {
+	indexEntry
 	record snapshot
 }
 
-// follow reads an entry and its record. It returns false if the entry is gone, or if it or its record cannot be read. Such
+// readEntryAndRecord reads an entry and its record. It returns false if the entry is gone, or if it or its record cannot be read. Such
 // entries stay, and must not hold up the others.
-func (s *Store) follow(ctx context.Context, entryKey string) (f found, ok bool, err error) {
+func (s *Store) readEntryAndRecord(ctx context.Context, entryKey string) (f entryWithRecord, ok bool, err error) {
 	value, revision, err := s.backend.get(ctx, entryKey)
 	if err != nil || revision == "" {
 		return f, false, err
 	}
-	f.entry = entry{entryKey, revision}
+	f.indexEntry = indexEntry{entryKey, revision}
 
 	id, err := decodeEntry(value)
 	if err == nil {
-		f.record, err = s.read(ctx, id)
+		f.record, err = s.readRecord(ctx, id)
 	}
 	if isUnreadable(err) {
 		return f, false, nil
@@ -205,20 +207,22 @@ func (s *Store) follow(ctx context.Context, entryKey string) (f found, ok bool, 
 	return f, err == nil, err
 }
 
-// isYoung reports whether the writer of the entry may still be at work.
-func (f *found) isYoung() bool { return !f.record.clock.Reached(dueOf(f.key).Add(span(creationGrace))) }
+// isInGracePeriod reports whether the writer of the entry may still be at work.
+func (f *entryWithRecord) isInGracePeriod() bool {
+	return !f.record.clock.Reached(entryDueTime(f.key).Add(toClockSpan(orphanEntryGracePeriod)))
+}
 
-// clean removes an entry by the second rule. The record gets a new entry if it needs one. If erase is true, clean also
+// cleanUpEntry removes an entry by the second rule. The record gets a new entry if it needs one. If erase is true, clean also
 // erases an expired outcome, and reports whether it has.
-func (s *Store) clean(ctx context.Context, f *found, erase bool) (erased bool, err error) {
+func (s *Store) cleanUpEntry(ctx context.Context, f *entryWithRecord, erase bool) (erased bool, err error) {
 	exists := false
-	erased, err = changeFrom(ctx, s, f.record, func(seen *snapshot) (d decision[bool], err error) {
+	erased, err = updateFromSnapshot(ctx, s, f.record, func(seen *snapshot) (d updatePlan[bool], err error) {
 		exists = seen.revision != ""
 		if !exists {
 			return d, nil
 		}
 
-		next := seen.stored
+		next := seen.storedRecord
 		if res := record.Erase(seen.Record, seen.clock); erase && res.Changed {
 			next.Record = res.Record
 			d.answer = true
@@ -230,10 +234,10 @@ func (s *Store) clean(ctx context.Context, f *found, erase bool) (erased bool, e
 			next.unfinishedEntry = ""
 		}
 		d.next = &next
-		d.cleaning = true
+		d.isCleanup = true
 		return d, nil
 	})
-	if err != nil || !exists && f.isYoung() {
+	if err != nil || !exists && f.isInGracePeriod() {
 		return false, err
 	}
 	return erased, s.deleteKey(ctx, f.key, f.revision)

@@ -28,21 +28,21 @@ const (
 	unfinishedFolder = "u/"
 	linkFolder       = "s/"
 
-	numberLength = 16 // of SCOPE, TIME, RANDOM and GENERATION
-	idLength     = 64
+	hexNumberLength = 16 // of SCOPE, TIME, RANDOM and GENERATION
+	idLength        = 64
 )
 
 // recordID identifies the record of a key.
 type recordID string
 
-func idOf(k driver.Key) recordID {
+func recordIDOf(k driver.Key) recordID {
 	hash := sha256.Sum256([]byte(k.String()))
-	return recordID(scopeHash(k.Scope) + hex.EncodeToString(hash[:(idLength-numberLength)/2]))
+	return recordID(scopeHash(k.Scope) + hex.EncodeToString(hash[:(idLength-hexNumberLength)/2]))
 }
 
 func scopeHash(scope string) string {
 	hash := sha256.Sum256([]byte(scope))
-	return hex.EncodeToString(hash[:numberLength/2])
+	return hex.EncodeToString(hash[:hexNumberLength/2])
 }
 
 // parseID returns the ID that the text stands for, or false if it is none.
@@ -55,52 +55,52 @@ func parseID(text string) (recordID, bool) {
 func (id recordID) key() string { return recordFolder + string(id) }
 
 // unfinishedPrefix returns the beginning of the keys of the entries that say when the record is unfinished.
-func (id recordID) unfinishedPrefix() string { return unfinishedFolder + string(id[:numberLength]) }
+func (id recordID) unfinishedPrefix() string { return unfinishedFolder + string(id[:hexNumberLength]) }
 
 // linkPrefix returns the beginning of the names of the links to the steps of the record.
-func (id recordID) linkPrefix() string { return string(id[numberLength:]) }
+func (id recordID) linkPrefix() string { return string(id[hexNumberLength:]) }
 
 // newEntryKey returns a key that was never used before, for an index entry that is due at the given time.
 func newEntryKey(prefix string, due record.Time) string {
 	random := newNonce()
-	return prefix + hexOf(int64(due)) + hex.EncodeToString(random[:numberLength/2])
+	return prefix + fixedWidthHex(int64(due)) + hex.EncodeToString(random[:hexNumberLength/2])
 }
 
-// dueOf returns the time at which an index entry is due, or [record.Never] if the key is not that of an entry.
-func dueOf(entryKey string) record.Time {
-	if len(entryKey) < 2*numberLength {
+// entryDueTime returns the time at which an index entry is due, or [record.Never] if the key is not that of an entry.
+func entryDueTime(entryKey string) record.Time {
+	if len(entryKey) < 2*hexNumberLength {
 		return record.Never
 	}
-	due, err := strconv.ParseInt(entryKey[len(entryKey)-2*numberLength:][:numberLength], 16, 64)
+	due, err := strconv.ParseInt(entryKey[len(entryKey)-2*hexNumberLength:][:hexNumberLength], 16, 64)
 	if err != nil {
 		return record.Never
 	}
 	return record.Time(due)
 }
 
-// dueBy returns the range of the entries with the prefix that are due at the given time.
-func dueBy(folder, prefix string, t record.Time) keyRange {
-	r := withPrefix(folder, prefix)
-	r.before = folder + prefix + hexOf(int64(t)) + endOfNames
+// rangeDueBy returns the range of the entries with the prefix that are due at the given time.
+func rangeDueBy(folder, prefix string, t record.Time) keyRange {
+	r := rangeWithPrefix(folder, prefix)
+	r.before = folder + prefix + fixedWidthHex(int64(t)) + keyUpperBound
 	return r
 }
 
 // linkKey returns the key of the link to a finished step.
-func linkKey(step recordID, of stepOf) string {
-	return linkFolder + of.parent.linkPrefix() + hexOf(of.generation) + string(step)
+func linkKey(step recordID, of stepLink) string {
+	return linkFolder + of.parent.linkPrefix() + fixedWidthHex(of.generation) + string(step)
 }
 
 // parseLinkKey returns the record that a link points to, and the generation. It returns false if the key is not that of a link.
 func parseLinkKey(key string) (step recordID, generation int64, ok bool) {
-	if len(key) < numberLength+idLength {
+	if len(key) < hexNumberLength+idLength {
 		return "", 0, false
 	}
-	generation, err := strconv.ParseInt(key[len(key)-idLength-numberLength:][:numberLength], 16, 64)
+	generation, err := strconv.ParseInt(key[len(key)-idLength-hexNumberLength:][:hexNumberLength], 16, 64)
 	step, ok = parseID(key[len(key)-idLength:])
 	return step, generation, ok && err == nil
 }
 
-func hexOf(n int64) string { return fmt.Sprintf("%0*x", numberLength, max(n, 0)) }
+func fixedWidthHex(n int64) string { return fmt.Sprintf("%0*x", hexNumberLength, max(n, 0)) }
 
 // nonce is a random number that makes a value differ from all others.
 type nonce [8]byte

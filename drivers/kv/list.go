@@ -14,9 +14,9 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 	if err := checkLimit(p.Limit); err != nil {
 		return res, err
 	}
-	records := withPrefix(recordFolder, "")
+	records := rangeWithPrefix(recordFolder, "")
 	if p.Scope != "" {
-		records = withPrefix(recordFolder, scopeHash(p.Scope))
+		records = rangeWithPrefix(recordFolder, scopeHash(p.Scope))
 	}
 	if p.After != "" {
 		id, ok := parseID(p.After)
@@ -27,7 +27,7 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 	}
 
 	wanted := func() int { return p.Limit - len(res.Records) }
-	err = visitAll(ctx, s.backend, records, wanted, s.show, func(key string, shown driver.Record) {
+	err = visitRange(ctx, s.backend, records, wanted, s.describeRecord, func(key string, shown driver.Record) {
 		if shown.State == 0 || p.Scope != "" && shown.Key.Scope != p.Scope || p.State != 0 && shown.State != p.State {
 			return
 		}
@@ -42,13 +42,13 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 	return res, nil
 }
 
-// show describes the record under a key of the backend. The result has no state if there is nothing to show.
-func (s *Store) show(ctx context.Context, key string) (driver.Record, error) {
+// describeRecord describes the record under a key of the backend. The result has no state if there is nothing to show.
+func (s *Store) describeRecord(ctx context.Context, key string) (driver.Record, error) {
 	id, ok := parseID(strings.TrimPrefix(key, recordFolder))
 	if !ok {
 		return driver.Record{}, nil
 	}
-	seen, err := s.read(ctx, id)
+	seen, err := s.readRecord(ctx, id)
 	if isUnreadable(err) {
 		return driver.Record{}, nil
 	}

@@ -8,23 +8,23 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// patrol looks at the next few keys of each folder but the expiry index, and so at all keys in the end. It finds what no
+// scrub looks at the next few keys of each folder but the expiry index, and so at all keys in the end. It finds what no
 // entry leads to, because a process has died, or a write has arrived very late. None of that changes an answer.
-func (s *Store) patrol(ctx context.Context) error {
+func (s *Store) scrub(ctx context.Context) error {
 	for _, round := range []struct {
 		folder string
 		keys   int
 		visit  func(ctx context.Context, key string) error
 	}{
-		{unfinishedFolder, pageSize, s.patrolUnfinished},
-		{recordFolder, atOnce, s.patrolRecord},
-		{linkFolder, atOnce, s.patrolLink},
+		{unfinishedFolder, pageSize, s.scrubUnfinishedEntry},
+		{recordFolder, maxConcurrentVisits, s.scrubRecord},
+		{linkFolder, maxConcurrentVisits, s.scrubLink},
 	} {
-		keys, err := s.nextOnPatrol(ctx, round.folder, round.keys)
+		keys, err := s.nextKeysToScrub(ctx, round.folder, round.keys)
 		if err != nil {
 			return err
 		}
-		_, err = visitTogether(ctx, keys, func(ctx context.Context, key string) (struct{}, error) { return struct{}{}, round.visit(ctx, key) })
+		_, err = visitConcurrently(ctx, keys, func(ctx context.Context, key string) (struct{}, error) { return struct{}{}, round.visit(ctx, key) })
 		if err != nil {
 			return err
 		}
@@ -32,21 +32,21 @@ func (s *Store) patrol(ctx context.Context) error {
 	return nil
 }
 
-// nextOnPatrol returns up to n keys of a folder that follow those of the last call. After the last key, it begins again. Each
+// nextKeysToScrub returns up to n keys of a folder that follow those of the last call. After the last key, it begins again. Each
 // process begins somewhere else.
-func (s *Store) nextOnPatrol(ctx context.Context, folder string, n int) ([]string, error) {
+func (s *Store) nextKeysToScrub(ctx context.Context, folder string, n int) ([]string, error) {
 	w := &s.sweeper
 	w.mu.Lock()
-	after, ok := w.patrolled[folder]
+	after, ok := w.scrubCursors[folder]
 	w.mu.Unlock()
 	if !ok {
 		random := newNonce()
 		after = folder + hex.EncodeToString(random[:])
 	}
 
-	keys, err := s.backend.page(ctx, folder, after, n)
+	keys, err := s.backend.scanPage(ctx, folder, after, n)
 	if err == nil && len(keys) == 0 {
-		keys, err = s.backend.page(ctx, folder, folder, n)
+		keys, err = s.backend.scanPage(ctx, folder, folder, n)
 	}
 	if err != nil || len(keys) == 0 {
 		return nil, err
@@ -55,30 +55,30 @@ func (s *Store) nextOnPatrol(ctx context.Context, folder string, n int) ([]strin
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.patrolled[folder] = keys[len(keys)-1]
+	w.scrubCursors[folder] = keys[len(keys)-1]
 	return keys, nil
 }
 
-// patrolUnfinished cleans an entry that is due. [Store.Unfinished] does that sooner, but only for the scopes that somebody
+// scrubUnfinishedEntry cleans an entry that is due. [Store.Unfinished] does that sooner, but only for the scopes that somebody
 // resumes.
-func (s *Store) patrolUnfinished(ctx context.Context, key string) error {
-	if !s.now().Reached(dueOf(key)) {
+func (s *Store) scrubUnfinishedEntry(ctx context.Context, key string) error {
+	if !s.now().Reached(entryDueTime(key)) {
 		return nil
 	}
-	_, err := s.visitUnfinished(ctx, key)
+	_, err := s.handleUnfinishedEntry(ctx, key)
 	return err
 }
 
-// patrolRecord writes a record again if it may lack its entries, which gives it new ones.
-func (s *Store) patrolRecord(ctx context.Context, key string) error {
+// scrubRecord writes a record again if it may lack its entries, which gives it new ones.
+func (s *Store) scrubRecord(ctx context.Context, key string) error {
 	id, ok := parseID(strings.TrimPrefix(key, recordFolder))
 	if !ok {
 		return nil
 	}
-	_, err := change(ctx, s, id, func(seen *snapshot) (d decision[struct{}], _ error) {
+	_, err := updateRecord(ctx, s, id, func(seen *snapshot) (d updatePlan[struct{}], _ error) {
 		if seen.mayLackEntries(seen.clock) {
-			d.next = &seen.stored
-			d.cleaning = true
+			d.next = &seen.storedRecord
+			d.isCleanup = true
 		}
 		return d, nil
 	})
@@ -88,8 +88,8 @@ func (s *Store) patrolRecord(ctx context.Context, key string) error {
 	return err
 }
 
-// patrolLink deletes a link that leads to no step, once its generation has ended.
-func (s *Store) patrolLink(ctx context.Context, key string) error {
+// scrubLink deletes a link that leads to no step, once its generation has ended.
+func (s *Store) scrubLink(ctx context.Context, key string) error {
 	step, err := s.followLink(ctx, key)
 	if err != nil || step.State != record.Free {
 		return err
@@ -105,7 +105,7 @@ func (s *Store) patrolLink(ctx context.Context, key string) error {
 		return nil //nolint:nilerr // it is gone, or this program must not touch it
 	}
 
-	if needed, err := s.isNeeded(ctx, stepOf{parent: parent, generation: generation}); err != nil || needed {
+	if needed, err := s.isStepNeeded(ctx, stepLink{parent: parent, generation: generation}); err != nil || needed {
 		return err
 	}
 	return s.deleteKey(ctx, key, revision)

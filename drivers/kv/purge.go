@@ -16,12 +16,12 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.Pur
 	}
 
 	wanted := func() int { return p.Limit - max(res.Purged, res.Erased) }
-	err = visitAll(ctx, s.backend, dueBy(expiryFolder, "", s.now().Now), wanted, s.visitExpiry, func(_ string, one driver.PurgeResult) {
+	err = visitRange(ctx, s.backend, rangeDueBy(expiryFolder, "", s.now().Now), wanted, s.handleExpiryEntry, func(_ string, one driver.PurgeResult) {
 		res.Purged += one.Purged
 		res.Erased += one.Erased
 	})
 	if err == nil && wanted() > 0 {
-		err = s.patrol(ctx)
+		err = s.scrub(ctx)
 	}
 	if err != nil {
 		return driver.PurgeResult{}, err
@@ -29,19 +29,19 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.Pur
 	return res, nil
 }
 
-// visitExpiry handles an entry of the expiry index that is due. It deletes the record, erases its outcome, or gives it a
+// handleExpiryEntry handles an entry of the expiry index that is due. It deletes the record, erases its outcome, or gives it a
 // later entry.
-func (s *Store) visitExpiry(ctx context.Context, entryKey string) (res driver.PurgeResult, err error) {
-	f, ok, err := s.follow(ctx, entryKey)
+func (s *Store) handleExpiryEntry(ctx context.Context, entryKey string) (res driver.PurgeResult, err error) {
+	f, ok, err := s.readEntryAndRecord(ctx, entryKey)
 	if !ok {
 		return res, err
 	}
 	r := &f.record
-	if r.State == driver.StateClaimed && !r.clock.Reached(r.End) && f.isYoung() {
+	if r.State == driver.StateClaimed && !r.clock.Reached(r.End) && f.isInGracePeriod() {
 		return res, nil // the completion is about to make use of the entry
 	}
 
-	purged, err := s.purgeIfOver(ctx, r)
+	purged, err := s.purgeIfExpired(ctx, r)
 	if err != nil {
 		return res, err
 	}
@@ -50,43 +50,43 @@ func (s *Store) visitExpiry(ctx context.Context, entryKey string) (res driver.Pu
 		return res, s.deleteKey(ctx, f.key, f.revision)
 	}
 
-	erased, err := s.clean(ctx, &f, true)
+	erased, err := s.cleanUpEntry(ctx, &f, true)
 	if erased {
 		res.Erased = 1
 	}
 	return res, err
 }
 
-// purgeIfOver deletes a record that is not needed any more, unless it has changed since it was read. The link to a
+// purgeIfExpired deletes a record that is not needed any more, unless it has changed since it was read. The link to a
 // step goes first, because nothing leads to it afterwards.
-func (s *Store) purgeIfOver(ctx context.Context, r *snapshot) (purged bool, err error) {
+func (s *Store) purgeIfExpired(ctx context.Context, r *snapshot) (purged bool, err error) {
 	unpinned := r.Record
 	unpinned.Pinned = false
 	if r.State == record.Free || !r.clock.Reached(unpinned.DeleteAt(r.clock)) {
 		return false, nil
 	}
 
-	if r.step != (stepOf{}) {
-		if needed, err := s.isNeeded(ctx, r.step); err != nil || needed {
+	if r.step != (stepLink{}) {
+		if needed, err := s.isStepNeeded(ctx, r.step); err != nil || needed {
 			return false, err
 		}
 		if err := s.deleteKey(ctx, linkKey(r.id, r.step), ""); err != nil {
 			return false, err
 		}
 	}
-	return s.remove(ctx, r)
+	return s.deleteRecord(ctx, r)
 }
 
-// remove deletes a record, unless it has changed since it was read. If revisions come back, it leaves a marker.
-func (s *Store) remove(ctx context.Context, r *snapshot) (removed bool, err error) {
+// deleteRecord deletes a record, unless it has changed since it was read. If revisions come back, it leaves a marker.
+func (s *Store) deleteRecord(ctx context.Context, r *snapshot) (removed bool, err error) {
 	kind, err := s.revisionKind(ctx)
 	if err != nil {
 		return false, err
 	}
 	s.claims.take(r.id)
 
-	if kind == revisionsComeBack {
-		_, removed, err = s.backend.put(ctx, r.id.key(), new(stored).encode(newNonce()), r.revision)
+	if kind == revisionsAreReused {
+		_, removed, err = s.backend.put(ctx, r.id.key(), new(storedRecord).encode(newNonce()), r.revision)
 		return removed, err
 	}
 	return s.backend.delete(ctx, r.id.key(), r.revision)

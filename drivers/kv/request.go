@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	pageSize = 256 // how many keys a scan asks for
-	atOnce   = 16  // how many records a search or a purge handles at the same time
+	pageSize            = 256 // how many keys a scan asks for
+	maxConcurrentVisits = 16  // how many records a search or a purge handles at the same time
 )
 
-// limitedBackend sends the requests of the driver. It gives each a time limit, and explains its error.
-type limitedBackend struct{ backend Backend }
+// timeLimitedBackend sends the requests of the driver. It gives each a time limit, and explains its error.
+type timeLimitedBackend struct{ backend Backend }
 
-// request calls send unless ctx has ended. Its error wraps that of ctx, which not every client does.
-func request(ctx context.Context, method string, send func(context.Context) error) error {
+// callWithTimeout calls send unless ctx has ended. Its error wraps that of ctx, which not every client does.
+func callWithTimeout(ctx context.Context, method string, send func(context.Context) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -38,8 +38,8 @@ func request(ctx context.Context, method string, send func(context.Context) erro
 	return fmt.Errorf("idemkv: %s: %w", method, err)
 }
 
-func (b limitedBackend) get(ctx context.Context, key string) (value []byte, revision string, err error) {
-	err = request(ctx, "Get", func(ctx context.Context) (err error) {
+func (b timeLimitedBackend) get(ctx context.Context, key string) (value []byte, revision string, err error) {
+	err = callWithTimeout(ctx, "Get", func(ctx context.Context) (err error) {
 		value, revision, err = b.backend.Get(ctx, key)
 		if err == nil && revision == "" && len(value) > 0 {
 			return errors.New("the backend has returned a value without a revision: correct the backend")
@@ -49,25 +49,25 @@ func (b limitedBackend) get(ctx context.Context, key string) (value []byte, revi
 	return value, revision, err
 }
 
-func (b limitedBackend) put(ctx context.Context, key string, value []byte, revision string) (newRevision string, written bool, err error) {
-	err = request(ctx, "Put", func(ctx context.Context) (err error) {
+func (b timeLimitedBackend) put(ctx context.Context, key string, value []byte, revision string) (newRevision string, written bool, err error) {
+	err = callWithTimeout(ctx, "Put", func(ctx context.Context) (err error) {
 		newRevision, written, err = b.backend.Put(ctx, key, value, revision)
 		return err
 	})
 	return newRevision, written, err
 }
 
-func (b limitedBackend) delete(ctx context.Context, key, revision string) (deleted bool, err error) {
-	err = request(ctx, "Delete", func(ctx context.Context) (err error) {
+func (b timeLimitedBackend) delete(ctx context.Context, key, revision string) (deleted bool, err error) {
+	err = callWithTimeout(ctx, "Delete", func(ctx context.Context) (err error) {
 		deleted, err = b.backend.Delete(ctx, key, revision)
 		return err
 	})
 	return deleted, err
 }
 
-// page returns the next keys of a folder, sorted. It returns none at the end of the folder.
-func (b limitedBackend) page(ctx context.Context, folder, after string, limit int) (keys []string, err error) {
-	err = request(ctx, "Scan", func(ctx context.Context) error {
+// scanPage returns the next keys of a folder, sorted. It returns none at the end of the folder.
+func (b timeLimitedBackend) scanPage(ctx context.Context, folder, after string, limit int) (keys []string, err error) {
+	err = callWithTimeout(ctx, "Scan", func(ctx context.Context) error {
 		found, err := b.backend.Scan(ctx, folder, after, limit)
 		if err != nil {
 			return err
@@ -89,19 +89,19 @@ func (b limitedBackend) page(ctx context.Context, folder, after string, limit in
 // keyRange is the part of a folder between two keys, without these.
 type keyRange struct{ folder, after, before string }
 
-// endOfNames comes after every character of a key.
-const endOfNames = "~"
+// keyUpperBound comes after every character of a key.
+const keyUpperBound = "~"
 
-// withPrefix returns the range of the keys whose names in the folder begin with the prefix.
-func withPrefix(folder, prefix string) keyRange {
-	return keyRange{folder: folder, after: folder + prefix, before: folder + prefix + endOfNames}
+// rangeWithPrefix returns the range of the keys whose names in the folder begin with the prefix.
+func rangeWithPrefix(folder, prefix string) keyRange {
+	return keyRange{folder: folder, after: folder + prefix, before: folder + prefix + keyUpperBound}
 }
 
-// pages returns the keys of a range in order, a page at a time. An error is the last element.
-func (b limitedBackend) pages(ctx context.Context, r keyRange) iter.Seq2[[]string, error] {
+// scanRange returns the keys of a range in order, a page at a time. An error is the last element.
+func (b timeLimitedBackend) scanRange(ctx context.Context, r keyRange) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
 		for after := r.after; ; {
-			keys, err := b.page(ctx, r.folder, after, pageSize)
+			keys, err := b.scanPage(ctx, r.folder, after, pageSize)
 			if err != nil {
 				yield(nil, err)
 				return
@@ -119,21 +119,21 @@ func (b limitedBackend) pages(ctx context.Context, r keyRange) iter.Seq2[[]strin
 	}
 }
 
-// visitAll calls visit for each key of a range, and passes the results to use, in the order of the keys. Before each
+// visitRange calls visit for each key of a range, and passes the results to use, in the order of the keys. Before each
 // group of concurrent visits, it asks wanted how many more results are needed, and returns if there are none.
-func visitAll[T any](
-	ctx context.Context, b limitedBackend, r keyRange,
+func visitRange[T any](
+	ctx context.Context, b timeLimitedBackend, r keyRange,
 	wanted func() int, visit func(context.Context, string) (T, error), use func(key string, result T),
 ) error {
-	for keys, err := range b.pages(ctx, r) {
+	for keys, err := range b.scanRange(ctx, r) {
 		if err != nil {
 			return err
 		}
 		for len(keys) > 0 {
-			group := keys[:min(len(keys), atOnce, wanted())]
+			group := keys[:min(len(keys), maxConcurrentVisits, wanted())]
 			keys = keys[len(group):]
 
-			results, err := visitTogether(ctx, group, visit)
+			results, err := visitConcurrently(ctx, group, visit)
 			if err != nil {
 				return err
 			}
@@ -148,18 +148,18 @@ func visitAll[T any](
 	return nil
 }
 
-// all is the number of wanted results if there is no limit.
-func all() int { return atOnce }
+// wantAll is the number of wanted results if there is no limit.
+func wantAll() int { return maxConcurrentVisits }
 
-// visitTogether calls visit for all keys at the same time. It returns their results, or the first error.
-func visitTogether[T any](ctx context.Context, keys []string, visit func(context.Context, string) (T, error)) ([]T, error) {
+// visitConcurrently calls visit for all keys at the same time. It returns their results, or the first error.
+func visitConcurrently[T any](ctx context.Context, keys []string, visit func(context.Context, string) (T, error)) ([]T, error) {
 	groups := make([][]int, len(keys))
 	for i := range groups {
 		groups[i] = []int{i}
 	}
 	results := make([]T, len(keys))
 	errs := make([]error, len(keys))
-	parallel.Groups(groups, atOnce, func(i int) { results[i], errs[i] = visit(ctx, keys[i]) })
+	parallel.Groups(groups, maxConcurrentVisits, func(i int) { results[i], errs[i] = visit(ctx, keys[i]) })
 
 	for _, err := range errs {
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 
 // Inspect implements [driver.Inspector].
 func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
-	seen, err := s.read(ctx, idOf(p.Key))
+	seen, err := s.readRecord(ctx, recordIDOf(p.Key))
 	if err != nil {
 		return driver.InspectResult{}, err
 	}
@@ -25,9 +25,9 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 		return driver.ResolveResult{}, err
 	}
 
-	seen, err := s.read(ctx, idOf(p.Key))
+	seen, err := s.readRecord(ctx, recordIDOf(p.Key))
 	if errors.Is(err, driver.ErrCorrupt) && p.Action == driver.ResolveDiscard {
-		removed, err := s.remove(ctx, &seen)
+		removed, err := s.deleteRecord(ctx, &seen)
 		return driver.ResolveResult{Applied: removed}, err
 	}
 	if err != nil {
@@ -35,18 +35,18 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	}
 
 	var ended int64 // the steps of the generations up to this one are erased
-	res, err := changeFrom(ctx, s, seen, func(seen *snapshot) (decision[driver.ResolveResult], error) {
+	res, err := updateFromSnapshot(ctx, s, seen, func(seen *snapshot) (updatePlan[driver.ResolveResult], error) {
 		res, eraseSteps, err := record.Resolve(seen.Record, &p, seen.clock)
 		switch {
 		case eraseSteps:
 			ended = seen.Fence
 		case p.Action == driver.ResolveErase && seen.State == record.Free:
 			// Steps can outlive the record of their key. A generation that begins during this call has a higher number.
-			ended = int64(seen.clock.Now.Add(-span(slowCreation)))
+			ended = int64(seen.clock.Now.Add(-toClockSpan(maxCreationTime)))
 		default:
 			ended = 0
 		}
-		return applying(seen, res), err
+		return planFromRule(seen, res), err
 	})
 	if err == nil && ended > 0 {
 		err = s.eraseSteps(ctx, seen.id, ended)

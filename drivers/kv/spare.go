@@ -18,10 +18,10 @@ const maxSpareEntries = 256
 // and not on how many have ended.
 type spareEntries struct {
 	mu      sync.Mutex
-	entries []entry // the oldest first
+	entries []indexEntry // the oldest first
 }
 
-func (s *spareEntries) add(e entry) {
+func (s *spareEntries) add(e indexEntry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -32,15 +32,15 @@ func (s *spareEntries) add(e entry) {
 }
 
 // take returns an entry whose key has the prefix, and that is due between the two times.
-func (s *spareEntries) take(prefix string, earliest, latest record.Time) (entry, bool) {
+func (s *spareEntries) take(prefix string, earliest, latest record.Time) (indexEntry, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	for i, e := range slices.Backward(s.entries) {
-		if due := dueOf(e.key); strings.HasPrefix(e.key, prefix) && earliest <= due && due <= latest {
+		if due := entryDueTime(e.key); strings.HasPrefix(e.key, prefix) && earliest <= due && due <= latest {
 			s.entries = slices.Delete(s.entries, i, i+1)
 			return e, true
 		}
 	}
-	return entry{}, false
+	return indexEntry{}, false
 }

@@ -12,21 +12,21 @@ import (
 // retention, a purge asks the record of that key whether the step is still needed.
 //
 // A link leads from the key to the step. It is written before the step's outcome, and is only a hint, like an index entry.
-// It is deleted with the step, or by [Store.patrol] if the step never got its outcome. Neither happens while the generation
+// It is deleted with the step, or by [Store.scrub] if the step never got its outcome. Neither happens while the generation
 // is open, so a late deletion cannot hit a link that is needed.
 
-// stepReview is how often a purge looks at a step that has outlived its retention.
-const stepReview = 24 * time.Hour
+// stepRecheckInterval is how often a purge looks at a step that has outlived its retention.
+const stepRecheckInterval = 24 * time.Hour
 
 // linkStep reserves the key of a step for its request, and links it to the step. It does neither if the generation has
 // ended. It returns what the record of the step has to remember.
-func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) (stepOf, error) {
-	link := stepOf{parent: idOf(of.Key), generation: of.Generation, name: of.Name[:min(len(of.Name), driver.MaxKeyPart)]}
+func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) (stepLink, error) {
+	link := stepLink{parent: recordIDOf(of.Key), generation: of.Generation, name: of.Name[:min(len(of.Name), driver.MaxKeyPart)]}
 
-	open, err := change(ctx, s, link.parent, func(parent *snapshot) (d decision[bool], err error) {
+	open, err := updateRecord(ctx, s, link.parent, func(parent *snapshot) (d updatePlan[bool], err error) {
 		d.answer = parent.keepsSteps(link.generation)
 		if d.answer && !parent.HasSteps {
-			next := parent.stored
+			next := parent.storedRecord
 			next.HasSteps = true
 			d.next = &next
 		}
@@ -45,13 +45,13 @@ func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) 
 
 // keepsSteps reports whether the generation is open. The time plays no part: a record that has expired by this process's clock
 // may still be continued by another, until it is deleted.
-func (r *stored) keepsSteps(generation int64) bool {
+func (r *storedRecord) keepsSteps(generation int64) bool {
 	return r.KeepsSteps(generation, record.Clock{Unit: clockUnit})
 }
 
-// isNeeded reports whether the key of a step can still run again. It assumes so if that record cannot be read.
-func (s *Store) isNeeded(ctx context.Context, step stepOf) (bool, error) {
-	parent, err := s.read(ctx, step.parent)
+// isStepNeeded reports whether the key of a step can still run again. It assumes so if that record cannot be read.
+func (s *Store) isStepNeeded(ctx context.Context, step stepLink) (bool, error) {
+	parent, err := s.readRecord(ctx, step.parent)
 	if isUnreadable(err) {
 		return true, nil
 	}
@@ -60,8 +60,8 @@ func (s *Store) isNeeded(ctx context.Context, step stepOf) (bool, error) {
 
 // Steps implements [driver.StepKeeper].
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
-	links := withPrefix(linkFolder, idOf(p.Key).linkPrefix()+hexOf(p.Generation))
-	err = visitAll(ctx, s.backend, links, all, s.followLink, func(_ string, step snapshot) {
+	links := rangeWithPrefix(linkFolder, recordIDOf(p.Key).linkPrefix()+fixedWidthHex(p.Generation))
+	err = visitRange(ctx, s.backend, links, wantAll, s.followLink, func(_ string, step snapshot) {
 		if step.State == driver.StateCompleted {
 			res.Steps = append(res.Steps, driver.Step{Name: step.step.name, CompletedAt: step.clock.Date(step.End)})
 		}
@@ -79,11 +79,11 @@ func (s *Store) followLink(ctx context.Context, key string) (snapshot, error) {
 	if !ok {
 		return snapshot{}, nil
 	}
-	step, err := s.read(ctx, id)
+	step, err := s.readRecord(ctx, id)
 	if isUnreadable(err) {
 		return snapshot{}, nil
 	}
-	if err != nil || step.step == (stepOf{}) || linkKey(id, step.step) != key {
+	if err != nil || step.step == (stepLink{}) || linkKey(id, step.step) != key {
 		return snapshot{}, err
 	}
 	return step, nil
@@ -96,14 +96,14 @@ func (s *Store) eraseSteps(ctx context.Context, parent recordID, generation int6
 		if err != nil || step.State == record.Free {
 			return driver.ResolveResult{}, err
 		}
-		return changeFrom(ctx, s, step, func(seen *snapshot) (decision[driver.ResolveResult], error) {
+		return updateFromSnapshot(ctx, s, step, func(seen *snapshot) (updatePlan[driver.ResolveResult], error) {
 			forget := driver.ResolveParams{Action: driver.ResolveForget, Fence: seen.Fence, Format: int(seen.Format)}
 			res, _, err := record.Resolve(seen.Record, &forget, seen.clock)
-			return applying(seen, res), err
+			return planFromRule(seen, res), err
 		})
 	}
 
-	links := withPrefix(linkFolder, parent.linkPrefix())
-	links.before = links.after + hexOf(generation) + endOfNames
-	return visitAll(ctx, s.backend, links, all, erase, func(string, driver.ResolveResult) {})
+	links := rangeWithPrefix(linkFolder, parent.linkPrefix())
+	links.before = links.after + fixedWidthHex(generation) + keyUpperBound
+	return visitRange(ctx, s.backend, links, wantAll, erase, func(string, driver.ResolveResult) {})
 }

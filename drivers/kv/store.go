@@ -16,12 +16,12 @@ type Store struct {
 	config
 	holder
 
-	backend limitedBackend
-	claims  claimCache
-	spare   spareEntries
-	sweeper sweeper
+	backend      timeLimitedBackend
+	claims       claimCache
+	spareEntries spareEntries
+	sweeper      sweeper
 
-	revisions atomic.Pointer[revisionKind] // nil until the backend was probed
+	probedRevisionKind atomic.Pointer[revisionKind] // nil until the backend was probed
 }
 
 type holder = traits.Holder
@@ -51,11 +51,11 @@ func New(backend Backend, opts ...Option) (*Store, error) {
 		return nil, err
 	}
 
-	s := &Store{config: c, backend: limitedBackend{backend}}
+	s := &Store{config: c, backend: timeLimitedBackend{backend}}
 	s.sweeper.log = new(traits.Log)
 	s.holder = traits.Hold(traits.Traits{Log: s.sweeper.log})
-	s.sweeper.last = s.now().Now
-	s.sweeper.patrolled = make(map[string]string)
+	s.sweeper.lastStart = s.now().Now
+	s.sweeper.scrubCursors = make(map[string]string)
 	return s, nil
 }
 
@@ -83,8 +83,8 @@ func (s *Store) now() record.Clock {
 	return record.Clock{Now: record.Time(s.clock().UnixMicro()), Unit: clockUnit}
 }
 
-// span converts a duration to the unit of the clock.
-func span(d time.Duration) record.Span { return record.Clock{Unit: clockUnit}.Span(d) }
+// toClockSpan converts a duration to the unit of the clock.
+func toClockSpan(d time.Duration) record.Span { return record.Clock{Unit: clockUnit}.Span(d) }
 
 // maxPayload returns the size of the largest outcome or input.
 func (s *Store) maxPayload() int { return s.maxValueSize - recordOverhead }

@@ -175,7 +175,7 @@ func TestVerifyWarnsOfSweepsThatFailOrAreBehind(t *testing.T) {
 		broken.Store(false)
 		wantWarnings(t, s, errFault.Error(), "due for more than a day")
 
-		time.Sleep(sweepPause)
+		time.Sleep(sweepInterval)
 		unfinished(t, s)
 		synctest.Wait()
 		wantWarnings(t, s)
@@ -201,7 +201,7 @@ func TestPanicInASweepIsAFailureThatIsLoggedIfItRepeats(t *testing.T) {
 		closed.Store(true)
 
 		for sweeps := range 2 {
-			time.Sleep(sweepPause)
+			time.Sleep(sweepInterval)
 			unfinished(t, s)
 			synctest.Wait()
 			if got := strings.Count(logged.String(), "panicked: closed"); got != sweeps {

@@ -110,7 +110,7 @@ func unfinished(t testing.TB, s *Store) (ids []string) {
 func remains(b *kvmem.Backend) (keys []string) {
 	for _, key := range b.Keys() {
 		value, _, _ := b.Get(context.Background(), key)
-		if !b.Kind.Restarts || value[1] != kindMarker {
+		if !b.Kind.Restarts || value[1] != kindDeletionMarker {
 			keys = append(keys, key)
 		}
 	}

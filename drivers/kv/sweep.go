@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	sweepPause = time.Minute // between the beginnings of two sweeps
-	sweepTime  = time.Minute // how long a sweep may take
+	sweepInterval = time.Minute // between the beginnings of two sweeps
+	sweepTimeout  = time.Minute // how long a sweep may take
 )
 
 // sweeper is the state of the sweeps of one [Store].
 type sweeper struct {
 	log *traits.Log
 
-	mu      sync.Mutex
-	last    record.Time // when the last sweep began, or the store was created
-	running bool
-	failure error // of the last sweep
+	mu        sync.Mutex
+	lastStart record.Time // when the last sweep began, or the store was created
+	running   bool
+	lastErr   error // of the last sweep
 
-	patrolled map[string]string // for each folder, the key after which the next patrol continues
+	scrubCursors map[string]string // for each folder, the key after which the next patrol continues
 }
 
 // sweepIfDue starts a sweep in the background, unless one is running or has begun a short time ago.
@@ -38,11 +38,11 @@ func (s *Store) sweepIfDue() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	w.last = min(w.last, now.Now) // the clock may have been set back
-	if w.running || !now.Reached(w.last.Add(span(sweepPause))) {
+	w.lastStart = min(w.lastStart, now.Now) // the clock may have been set back
+	if w.running || !now.Reached(w.lastStart.Add(toClockSpan(sweepInterval))) {
 		return
 	}
-	w.last = now.Now
+	w.lastStart = now.Now
 	w.running = true
 	go s.sweepInBackground()
 }
@@ -50,7 +50,7 @@ func (s *Store) sweepIfDue() {
 // sweepInBackground runs one sweep, and records how it has ended. No caller could recover a panic here, so that is a
 // failure too: some clients panic if they are used after they were closed.
 func (s *Store) sweepInBackground() {
-	ctx, cancel := context.WithTimeout(context.Background(), sweepTime)
+	ctx, cancel := context.WithTimeout(context.Background(), sweepTimeout)
 	defer cancel()
 
 	err := errors.New("the backend has called runtime.Goexit")
@@ -58,7 +58,7 @@ func (s *Store) sweepInBackground() {
 		if panicked := recover(); panicked != nil {
 			err = fmt.Errorf("the backend has panicked: %v", panicked)
 		}
-		s.sweeper.end(err)
+		s.sweeper.recordResult(err)
 	}()
 
 	err = s.sweep(ctx)
@@ -67,13 +67,13 @@ func (s *Store) sweepInBackground() {
 	}
 }
 
-// end records the result of a sweep. It logs a failure only if the sweep before has failed too, because a single one is
+// recordResult records the result of a sweep. It logs a failure only if the sweep before has failed too, because a single one is
 // usual when a program closes its backend. Sweeps are a minute apart, which limits the lines.
-func (w *sweeper) end(err error) {
+func (w *sweeper) recordResult(err error) {
 	w.mu.Lock()
-	repeated := err != nil && w.failure != nil
+	repeated := err != nil && w.lastErr != nil
 	w.running = false
-	w.failure = err
+	w.lastErr = err
 	w.mu.Unlock()
 
 	if repeated {
@@ -83,18 +83,18 @@ func (w *sweeper) end(err error) {
 
 // sweep does what [Store.Purge] does, without a limit.
 func (s *Store) sweep(ctx context.Context) error {
-	if err := s.patrol(ctx); err != nil {
+	if err := s.scrub(ctx); err != nil {
 		return err
 	}
 
-	for keys, err := range s.backend.pages(ctx, dueBy(expiryFolder, "", s.now().Now)) {
+	for keys, err := range s.backend.scanRange(ctx, rangeDueBy(expiryFolder, "", s.now().Now)) {
 		if err != nil {
 			return err
 		}
 		// Other processes may be sweeping the same page. In another order, they share the work instead of repeating it.
 		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] }) //nolint:gosec // nobody gains by knowing the order
-		for group := range slices.Chunk(keys, 4*atOnce) {
-			if _, err := visitTogether(ctx, group, s.visitExpiry); err != nil {
+		for group := range slices.Chunk(keys, 4*maxConcurrentVisits) {
+			if _, err := visitConcurrently(ctx, group, s.handleExpiryEntry); err != nil {
 				return err
 			}
 		}

@@ -16,7 +16,7 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 		return res, err
 	}
 	if p.Count {
-		if res, err = s.count(ctx, p.Scope); err != nil {
+		if res, err = s.countUnfinished(ctx, p.Scope); err != nil {
 			return driver.UnfinishedResult{}, err
 		}
 	}
@@ -29,13 +29,13 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	var due []dueRecord
 	wanted := func() int { return p.Limit - len(due) }
 	now := s.now()
-	entries := dueBy(unfinishedFolder, scopeHash(p.Scope), now.Now)
+	entries := rangeDueBy(unfinishedFolder, scopeHash(p.Scope), now.Now)
 	if !p.From.IsZero() {
-		entries.after += hexOf(int64(now.TimeOf(p.From)))
+		entries.after += fixedWidthHex(int64(now.TimeOf(p.From)))
 	}
-	err = visitAll(ctx, s.backend, entries, wanted, s.visitUnfinished, func(entryKey string, r *snapshot) {
+	err = visitRange(ctx, s.backend, entries, wanted, s.handleUnfinishedEntry, func(entryKey string, r *snapshot) {
 		if r != nil && r.key.Scope == p.Scope && !slices.ContainsFunc(due, func(other dueRecord) bool { return other.id == r.id }) {
-			due = append(due, dueRecord{r, dueOf(entryKey)})
+			due = append(due, dueRecord{r, entryDueTime(entryKey)})
 		}
 	})
 	if err != nil {
@@ -52,29 +52,29 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	return res, nil
 }
 
-// visitUnfinished returns the record of an entry if it is unfinished now. Otherwise it cleans the entry, and returns nil.
-func (s *Store) visitUnfinished(ctx context.Context, entryKey string) (due *snapshot, err error) {
-	f, ok, err := s.follow(ctx, entryKey)
+// handleUnfinishedEntry returns the record of an entry if it is unfinished now. Otherwise it cleans the entry, and returns nil.
+func (s *Store) handleUnfinishedEntry(ctx context.Context, entryKey string) (due *snapshot, err error) {
+	f, ok, err := s.readEntryAndRecord(ctx, entryKey)
 	if !ok {
 		return nil, err
 	}
 	if f.record.Due(f.record.clock) {
 		due = &f.record
 	}
-	if due == nil || !due.names(entryKey) {
-		_, err = s.clean(ctx, &f, false)
+	if due == nil || !due.referencesEntry(entryKey) {
+		_, err = s.cleanUpEntry(ctx, &f, false)
 	}
 	return due, err
 }
 
-// count returns a result with Total and Oldest.
-func (s *Store) count(ctx context.Context, scope string) (res driver.UnfinishedResult, err error) {
+// countUnfinished returns a result with Total and Oldest.
+func (s *Store) countUnfinished(ctx context.Context, scope string) (res driver.UnfinishedResult, err error) {
 	follow := func(ctx context.Context, entryKey string) (snapshot, error) {
-		f, _, err := s.follow(ctx, entryKey)
+		f, _, err := s.readEntryAndRecord(ctx, entryKey)
 		return f.record, err
 	}
-	err = visitAll(ctx, s.backend, withPrefix(unfinishedFolder, scopeHash(scope)), all, follow, func(entryKey string, r snapshot) {
-		if r.names(entryKey) && r.key.Scope == scope && r.Pending(r.clock) {
+	err = visitRange(ctx, s.backend, rangeWithPrefix(unfinishedFolder, scopeHash(scope)), wantAll, follow, func(entryKey string, r snapshot) {
+		if r.referencesEntry(entryKey) && r.key.Scope == scope && r.Pending(r.clock) {
 			res.Total++
 			res.Oldest = max(res.Oldest, r.clock.Age(r.Generation))
 		}
@@ -88,7 +88,7 @@ func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (driver.P
 		return driver.PostponeResult{}, err
 	}
 
-	return change(ctx, s, idOf(p.Key), func(seen *snapshot) (decision[driver.PostponeResult], error) {
-		return applying(seen, record.Postpone(seen.Record, &p, seen.clock)), nil
+	return updateRecord(ctx, s, recordIDOf(p.Key), func(seen *snapshot) (updatePlan[driver.PostponeResult], error) {
+		return planFromRule(seen, record.Postpone(seen.Record, &p, seen.clock)), nil
 	})
 }

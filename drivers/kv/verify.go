@@ -11,42 +11,42 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// overdue is how long an entry of the expiry index must have been due before Verify warns.
-const overdue = 24 * time.Hour
+// overdueWarningAge is how long an entry of the expiry index must have been due before Verify warns.
+const overdueWarningAge = 24 * time.Hour
 
-// probeLife is how long sweeps leave the key of checkRevisions alone.
-const probeLife = time.Hour
+// probeKeyLifetime is how long sweeps leave the key of checkRevisions alone.
+const probeKeyLifetime = time.Hour
 
-var errRefused = errors.New("idemkv: the backend refuses to create a key that does not exist: test it with package kvtest")
+var errCreateRefused = errors.New("idemkv: the backend refuses to create a key that does not exist: test it with package kvtest")
 
 // Verify implements [driver.Verifier]. It writes and deletes two keys, and returns an error that wraps [driver.ErrUnfit]
 // if the backend does not compare revisions when it creates, replaces or deletes a key. It warns if expired records are
 // not deleted. It cannot see whether the backend compares atomically, or keeps its writes in a crash.
 func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.VerifyResult, err error) {
-	kind, err := s.probe(ctx)
+	kind, err := s.probeRevisionKind(ctx)
 	if err != nil {
 		return res, err
 	}
 	if err := s.checkRevisions(ctx); err != nil {
 		return res, err
 	}
-	if kind == revisionsComeBack {
+	if kind == revisionsAreReused {
 		res.Warnings = append(res.Warnings, "The revisions of the backend start again after a deletion, so each expired record leaves "+
 			"a small marker for ever. To have records deleted, let the backend compare the value itself, or a random revision.")
 	}
 
 	s.sweeper.mu.Lock()
-	failure := s.sweeper.failure
+	failure := s.sweeper.lastErr
 	s.sweeper.mu.Unlock()
 	if failure != nil {
 		res.Warnings = append(res.Warnings, fmt.Sprintf("The last sweep for expired records has failed: %v.", failure))
 	}
 
-	first, err := s.backend.page(ctx, expiryFolder, expiryFolder, 1)
+	first, err := s.backend.scanPage(ctx, expiryFolder, expiryFolder, 1)
 	if err != nil {
 		return driver.VerifyResult{}, err
 	}
-	if len(first) > 0 && s.now().Reached(dueOf(first[0]).Add(span(overdue))) {
+	if len(first) > 0 && s.now().Reached(entryDueTime(first[0]).Add(toClockSpan(overdueWarningAge))) {
 		res.Warnings = append(res.Warnings, fmt.Sprintf("The index entry %s has been due for more than a day. Call Purge. "+
 			"If the entry stays, it or its record is damaged, or has a newer format.", first[0]))
 	}
@@ -58,34 +58,34 @@ type revisionKind int
 
 const (
 	revisionsAreUnique revisionKind = iota
-	revisionsComeBack
+	revisionsAreReused
 )
 
 // revisionKind returns what a probe has found out.
 func (s *Store) revisionKind(ctx context.Context) (revisionKind, error) {
-	if known := s.revisions.Load(); known != nil {
+	if known := s.probedRevisionKind.Load(); known != nil {
 		return *known, nil
 	}
-	return s.probe(ctx)
+	return s.probeRevisionKind(ctx)
 }
 
-// probe creates and deletes a key twice, and compares its revisions. The key is an index entry without a record, so a
+// probeRevisionKind creates and deletes a key twice, and compares its revisions. The key is an index entry without a record, so a
 // sweep deletes it if this process dies.
-func (s *Store) probe(ctx context.Context) (revisionKind, error) {
+func (s *Store) probeRevisionKind(ctx context.Context) (revisionKind, error) {
 	key := newEntryKey(expiryFolder, s.now().Now)
 	var revisions [2]string
 	for i := range revisions {
 		var err error
 		if revisions[i], err = s.createAndDelete(ctx, key); err != nil {
-			return revisionsComeBack, err
+			return revisionsAreReused, err
 		}
 	}
 
 	kind := revisionsAreUnique
 	if revisions[0] == revisions[1] {
-		kind = revisionsComeBack
+		kind = revisionsAreReused
 	}
-	s.revisions.Store(&kind)
+	s.probedRevisionKind.Store(&kind)
 	return kind, nil
 }
 
@@ -103,7 +103,7 @@ func (s *Store) createAndDelete(ctx context.Context, key string) (revision strin
 		return "", err
 	}
 	if !bytes.Equal(got, value) {
-		return "", unfit("does not return the value that has created a key")
+		return "", unfitBackendError("does not return the value that has created a key")
 	}
 	_, err = s.backend.delete(ctx, key, revision)
 	return revision, err
@@ -112,7 +112,7 @@ func (s *Store) createAndDelete(ctx context.Context, key string) (revision strin
 // checkRevisions sends a write and a deletion with an outdated revision, and a write for a deleted key. It judges by what
 // Get returns afterwards, because a client that sends a write again may report a mismatch for one that has succeeded.
 func (s *Store) checkRevisions(ctx context.Context) error {
-	key := newEntryKey(expiryFolder, s.now().Now.Add(span(probeLife)))
+	key := newEntryKey(expiryFolder, s.now().Now.Add(toClockSpan(probeKeyLifetime)))
 	first, second := newProbeValue(), newProbeValue()
 	put := func(value []byte, revision string) error {
 		_, _, err := s.backend.put(ctx, key, value, revision)
@@ -129,7 +129,7 @@ func (s *Store) checkRevisions(ctx context.Context) error {
 		}
 		got, revision, err := s.backend.get(ctx, key)
 		if err == nil && !bytes.Equal(got, want) {
-			err = unfit(mistake)
+			err = unfitBackendError(mistake)
 		}
 		return revision, err
 	}
@@ -158,6 +158,6 @@ func (s *Store) checkRevisions(ctx context.Context) error {
 // newProbeValue returns an index entry that belongs to no record. No two are equal.
 func newProbeValue() []byte { return encodeEntry(recordID(strings.Repeat("0", idLength))) }
 
-func unfit(mistake string) error {
+func unfitBackendError(mistake string) error {
 	return fmt.Errorf("%w: the backend %s: test it with package kvtest", driver.ErrUnfit, mistake)
 }
