@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// maxUpdateTries limits how often a change begins again. Each failed try means that another writer has succeeded.
+// maxUpdateTries limits how often an update starts again after a conflict. Each conflict means that another writer has succeeded.
 const maxUpdateTries = 20
 
 var (
@@ -28,7 +28,7 @@ type snapshot struct {
 	id       recordID
 	revision string // empty if the key does not exist in the backend
 	nonce    nonce
-	clock    record.Clock // the time at which the rules see the record
+	clock    record.Clock // the current time, for the rules of package record
 
 	// unfinishedRevision is the revision of the record's entry in the index of unfinished keys, if this process has written it.
 	unfinishedRevision string
@@ -65,16 +65,16 @@ func isUnreadable(err error) bool {
 	return errors.Is(err, driver.ErrCorrupt) || errors.Is(err, driver.ErrNewerFormat)
 }
 
-// updatePlan is what a method wants to do with a record.
+// updatePlan is what a method wants to write to a record, and the answer to return if that succeeds.
 type updatePlan[Answer any] struct {
 	answer Answer
 	next   *storedRecord // what to write; nil leaves the record as it is
 
-	// isCleanup means that the write only moves index entries or erases. No completion of this process follows it.
+	// isCleanup means that the write only moves index entries or erases an outcome. The record is then not put in the claim cache.
 	isCleanup bool
 }
 
-// planFromRule returns the decision to do what a rule says.
+// planFromRule converts the result of a rule of package record into an updatePlan.
 func planFromRule[Answer any](seen *snapshot, res record.Result[Answer]) updatePlan[Answer] {
 	d := updatePlan[Answer]{answer: res.Answer}
 	if res.Changed {
@@ -151,8 +151,8 @@ func updateFromSnapshot[Answer any](ctx context.Context, s *Store, seen snapshot
 	return none, errContended
 }
 
-// writeRecord replaces the record that was seen by the next one, and keeps the indexes up to date. If another call has written
-// the record first, done is false, and latest is the record as it is now.
+// writeRecord replaces the record seen with next by compare-and-swap, and updates the indexes. If another call has written the
+// record first, done is false, and latest is the current record.
 func (s *Store) writeRecord(ctx context.Context, seen *snapshot, next storedRecord, isCleanup bool) (latest snapshot, done bool, err error) {
 	next.writtenAt = seen.clock.Now
 	next.isFirstWrite = seen.revision == ""

@@ -8,12 +8,13 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// Two indexes say when a record needs attention: one when it has to be erased or deleted, the other when it is
-// unfinished. An entry has its time in its key, and the ID of the record in its value. The record names its entries.
+// Two indexes say when a record needs attention: the expiry index when it has to be erased or deleted, the other when it is
+// unfinished. An index entry has its due time in its key, and the ID of the record in its value. The record stores the keys of its
+// entries.
 //
-// The invariant is that each entry which a record names exists, and is due no later than the record. An entry may be due
-// too early, and there may be entries that no record names. Whoever finds an entry reads the record, and believes only that.
-// A backend cannot write two keys in one step, so two rules keep the invariant:
+// The invariant is that each entry that a record references exists, and is due no later than the record. An entry may be due too
+// early, or be unreferenced. So an entry is only a hint, and its reader must check the record. A backend cannot write two keys
+// atomically, so two rules keep the invariant:
 //
 //  1. A writer reads the record, then writes the entries that it lacks, then swaps the record. Each try has new entries. A
 //     crash in between leaves only an entry that nobody names.
@@ -26,8 +27,8 @@ import (
 // the entry for [orphanEntryGracePeriod]. A creation that takes longer than [maxCreationTime] is not reported as a success, so its function
 // does not run, and the next writer gives the record new entries. If nobody asks for the key again, [Store.scrub] does.
 const (
-	// maxCreationTime is also too short for another record of the key to come and go, which takes [driver.FenceMemory]. So a
-	// claim that is granted has a higher fence than all others.
+	// maxCreationTime is also too short for another record of the key to be created and deleted, which takes [driver.FenceMemory]. So
+	// a granted claim has a higher fence than all earlier ones.
 	maxCreationTime        = driver.FenceMemory / 2
 	orphanEntryGracePeriod = time.Hour
 )
@@ -61,7 +62,7 @@ type indexEntry struct {
 	revision string // empty if the backend has not told it
 }
 
-// writeIndexEntries gives the next record the entries that it needs, and returns those that are new.
+// writeIndexEntries writes the index entries that next lacks, and returns them.
 func (s *Store) writeIndexEntries(ctx context.Context, seen, next *snapshot, isCleanup bool) (added []indexEntry, err error) {
 	c := seen.clock
 	if seen.mayLackEntries(c) {
@@ -132,7 +133,7 @@ func (s *Store) addUnfinishedEntry(ctx context.Context, next *snapshot) (indexEn
 	return s.addEntry(ctx, prefix, next.ResumeAt, next.id)
 }
 
-// deleteUnusedEntries deletes the entries of a write that has failed, unless the latest record names them after all.
+// deleteUnusedEntries deletes the index entries of a failed write, unless the latest record references them.
 func (s *Store) deleteUnusedEntries(ctx context.Context, added []indexEntry, latest *snapshot) {
 	for _, e := range added {
 		if !latest.referencesEntry(e.key) {
@@ -141,8 +142,8 @@ func (s *Store) deleteUnusedEntries(ctx context.Context, added []indexEntry, lat
 	}
 }
 
-// releaseOldEntries disposes of the entries that a record named before it was written, and does not name any more. It leaves those
-// that are due to the cleaners, which are about to find them.
+// releaseOldEntries deletes or recycles the index entries that a record no longer references after a write. It skips those that are
+// already due, because a sweep is about to find them.
 func (s *Store) releaseOldEntries(ctx context.Context, before, written *snapshot) {
 	isRetired := func(key string) bool {
 		return key != "" && !written.referencesEntry(key) && !written.clock.Reached(entryDueTime(key))
@@ -177,7 +178,7 @@ func (s *Store) deleteKey(ctx context.Context, key, revision string) (err error)
 	return err
 }
 
-// referencesEntry reports whether the entry is one of the record's.
+// referencesEntry reports whether the index entry with the given key belongs to the record.
 func (r *storedRecord) referencesEntry(entryKey string) bool {
 	return entryKey == r.expiryEntry || entryKey == r.unfinishedEntry
 }
@@ -207,13 +208,13 @@ func (s *Store) readEntryAndRecord(ctx context.Context, entryKey string) (f entr
 	return f, err == nil, err
 }
 
-// isInGracePeriod reports whether the writer of the entry may still be at work.
+// isInGracePeriod reports whether the entry is so new that its writer may not have written the record yet.
 func (f *entryWithRecord) isInGracePeriod() bool {
 	return !f.record.clock.Reached(entryDueTime(f.key).Add(toClockSpan(orphanEntryGracePeriod)))
 }
 
-// cleanUpEntry removes an entry by the second rule. The record gets a new entry if it needs one. If erase is true, clean also
-// erases an expired outcome, and reports whether it has.
+// cleanUpEntry removes an index entry by rule 2 at the top of this file. The record gets a new entry if it needs one. If erase is
+// true, it also erases an expired outcome, and reports whether it has.
 func (s *Store) cleanUpEntry(ctx context.Context, f *entryWithRecord, erase bool) (erased bool, err error) {
 	exists := false
 	erased, err = updateFromSnapshot(ctx, s, f.record, func(seen *snapshot) (d updatePlan[bool], err error) {

@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// scrub looks at the next few keys of each folder but the expiry index, and so at all keys in the end. It finds what no
-// entry leads to, because a process has died, or a write has arrived very late. None of that changes an answer.
+// scrub checks the next few keys of each folder except the expiry index, so that repeated calls cover all keys. It repairs what no
+// index entry points to, because a process has died or a write has arrived very late. No call's result depends on these repairs.
 func (s *Store) scrub(ctx context.Context) error {
 	for _, round := range []struct {
 		folder string
@@ -32,8 +32,8 @@ func (s *Store) scrub(ctx context.Context) error {
 	return nil
 }
 
-// nextKeysToScrub returns up to n keys of a folder that follow those of the last call. After the last key, it begins again. Each
-// process begins somewhere else.
+// nextKeysToScrub returns up to n keys of a folder that follow those of the last call. After the last key, it wraps around. Each
+// process starts at a random key.
 func (s *Store) nextKeysToScrub(ctx context.Context, folder string, n int) ([]string, error) {
 	w := &s.sweeper
 	w.mu.Lock()

@@ -57,8 +57,8 @@ func (s *Store) handleExpiryEntry(ctx context.Context, entryKey string) (res dri
 	return res, err
 }
 
-// purgeIfExpired deletes a record that is not needed any more, unless it has changed since it was read. The link to a
-// step goes first, because nothing leads to it afterwards.
+// purgeIfExpired deletes a record that is no longer needed, unless it has changed since it was read. It deletes the link to a step
+// first, because the link could not be found afterwards.
 func (s *Store) purgeIfExpired(ctx context.Context, r *snapshot) (purged bool, err error) {
 	unpinned := r.Record
 	unpinned.Pinned = false
@@ -77,7 +77,8 @@ func (s *Store) purgeIfExpired(ctx context.Context, r *snapshot) (purged bool, e
 	return s.deleteRecord(ctx, r)
 }
 
-// deleteRecord deletes a record, unless it has changed since it was read. If revisions come back, it leaves a marker.
+// deleteRecord deletes a record, unless it has changed since it was read. If the backend reuses revisions, it writes a deletion
+// marker instead.
 func (s *Store) deleteRecord(ctx context.Context, r *snapshot) (removed bool, err error) {
 	kind, err := s.revisionKind(ctx)
 	if err != nil {

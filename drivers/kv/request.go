@@ -148,7 +148,7 @@ func visitRange[T any](
 	return nil
 }
 
-// wantAll is the number of wanted results if there is no limit.
+// wantAll is the wanted argument of visitRange for visiting every key.
 func wantAll() int { return maxConcurrentVisits }
 
 // visitConcurrently calls visit for all keys at the same time. It returns their results, or the first error.

@@ -8,6 +8,7 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
+// maxSpareEntries limits the length of [spareEntries].
 const maxSpareEntries = 256
 
 // spareEntries holds entries of the index of unfinished keys whose calls have ended. The next resumable call points one

@@ -32,7 +32,7 @@ func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) 
 		}
 		return d, nil
 	})
-	if isUnreadable(err) { // the step has had its effect, so its outcome is stored all the same
+	if isUnreadable(err) { // the step has had its effect, so its outcome is stored anyway
 		return link, nil
 	}
 	if err != nil || !open {
@@ -43,8 +43,8 @@ func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) 
 	return link, err
 }
 
-// keepsSteps reports whether the generation is open. The time plays no part: a record that has expired by this process's clock
-// may still be continued by another, until it is deleted.
+// keepsSteps reports whether the generation can still run, and so needs its steps. It ignores the time: a record that has expired
+// by this process's clock may still be continued by another process, until it is deleted.
 func (r *storedRecord) keepsSteps(generation int64) bool {
 	return r.KeepsSteps(generation, record.Clock{Unit: clockUnit})
 }

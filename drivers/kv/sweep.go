@@ -67,8 +67,8 @@ func (s *Store) sweepInBackground() {
 	}
 }
 
-// recordResult records the result of a sweep. It logs a failure only if the sweep before has failed too, because a single one is
-// usual when a program closes its backend. Sweeps are a minute apart, which limits the lines.
+// recordResult records the result of a sweep. It logs a failure only if the previous sweep has failed too, because a single failure
+// is normal when a program closes its backend. Sweeps are a minute apart, so the log cannot flood.
 func (w *sweeper) recordResult(err error) {
 	w.mu.Lock()
 	repeated := err != nil && w.lastErr != nil
@@ -91,7 +91,7 @@ func (s *Store) sweep(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// Other processes may be sweeping the same page. In another order, they share the work instead of repeating it.
+		// Other processes may be sweeping the same page. With a random order, they share the work instead of repeating it.
 		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] }) //nolint:gosec // nobody gains by knowing the order
 		for group := range slices.Chunk(keys, 4*maxConcurrentVisits) {
 			if _, err := visitConcurrently(ctx, group, s.handleExpiryEntry); err != nil {
