@@ -121,7 +121,9 @@ func updateClaimedRecord[Answer any](ctx context.Context, s *Store, id recordID,
 }
 
 // updateFromSnapshot is like [updateRecord], for a record that has just been read.
-func updateFromSnapshot[Answer any](ctx context.Context, s *Store, seen snapshot, decide func(*snapshot) (updatePlan[Answer], error)) (Answer, error) {
+func updateFromSnapshot[Answer any](
+	ctx context.Context, s *Store, seen snapshot, decide func(*snapshot) (updatePlan[Answer], error),
+) (Answer, error) {
 	var none Answer
 	for try := 1; try <= maxUpdateTries; try++ {
 		d, err := decide(&seen)

@@ -99,7 +99,8 @@ func (s *Store) storeFinding(ctx context.Context, verb string, shown Record, f F
 	if err := s.Check(ctx, shown.Stored, f); err != nil {
 		return err
 	}
-	return s.applyResolution(ctx, verb+f.description, shown, driver.ResolveParams{Action: f.action, Outcome: f.outcome, Retention: driver.RetainForever}, why)
+	return s.applyResolution(ctx, verb+f.description, shown,
+		driver.ResolveParams{Action: f.action, Outcome: f.outcome, Retention: driver.RetainForever}, why)
 }
 
 // Forget deletes a record, so that the next call runs the function as if the key were new. The parameter

@@ -63,7 +63,8 @@ func checkField(t reflect.Type, field string) (certain bool, err error) {
 
 		m := findJSONField(t, name)
 		if m == nil {
-			return false, fmt.Errorf("the fingerprint selects the field %q, but the JSON of %v has no member %q: use one of %q", field, t, name, jsonNamesOf(t))
+			return false, fmt.Errorf("the fingerprint selects the field %q, but the JSON of %v has no member %q: use one of %q",
+				field, t, name, jsonNamesOf(t))
 		}
 		t = m.Type
 	}
