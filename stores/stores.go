@@ -4,6 +4,26 @@
 //
 // The packages memory, sqlite, postgres, mysql and redis describe their URLs. So does drivers/mongo/mongourl, in the
 // module of the MongoDB driver. Other drivers call [Register].
+//
+// # TLS
+//
+// All stores understand the parameters sslmode, sslrootcert, sslcert and sslkey of libpq, and the spellings of other
+// clients. Letter case, "-" and "_" make no difference, so ssl-mode is sslmode. These are the most common ones:
+//
+//   - sslmode=verify-full: also VERIFY_IDENTITY, sslaccept=strict and ssl={"rejectUnauthorized":true}. So are ssl=true
+//     and tls=true, except on PostgreSQL, where they only mean sslmode=require.
+//   - sslmode=verify-ca: also ssl_check_hostname=false or tlsAllowInvalidHostnames=true, in a URL that would otherwise
+//     check the certificate and the name. These two do not turn on TLS.
+//   - sslmode=require: also tls=skip-verify. Together with another parameter that asks for TLS, also skip_verify=true
+//     and ssl_cert_reqs=none.
+//   - sslmode=disable: also ssl=false and tls=false.
+//   - sslrootcert: also ssl-ca, ssl_ca_certs and tlsCAFile.
+//   - sslcert and sslkey: also ssl_certfile and ssl_keyfile, and tlsCertificateKeyFile.
+//
+// If two parameters disagree, the stricter one counts. The exception is a parameter that only turns off the check of
+// the name, such as ssl_check_hostname=false: it applies even with sslmode=verify-full.
+//
+// For PostgreSQL, sslinline=true means that sslrootcert, sslcert and sslkey all contain PEM data instead of file names.
 package stores
 
 import (

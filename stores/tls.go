@@ -7,7 +7,7 @@ import (
 )
 
 // TLS returns the configuration that the parameters of the URL ask for, and the URL without them. An [Opener] calls it, so
-// that every store understands the spellings that docs/reference/store-urls.md lists. The configuration is nil if the parameters do
+// that every store understands the spellings that the package documentation lists. The configuration is nil if the parameters do
 // not ask for TLS. Its ServerName is empty.
 //
 // TLS returns an error if a file cannot be read, or if it does not understand a parameter about TLS. It leaves the

@@ -12,6 +12,8 @@ import (
 )
 
 func sendMail(context.Context) error
+func pay(context.Context) error
+func insertOrder(context.Context, *sqlx.Tx) (int64, error)
 func payOut(context.Context) (string, error)
 
 var (
