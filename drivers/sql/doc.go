@@ -4,10 +4,10 @@
 //	store, err := idemsql.Open(ctx, db)
 //	orders, err := idem.New("orders", store, idem.ExactlyOnce)
 //
-// It works with PostgreSQL 13 (through lib/pq or pgx), MySQL 8.0, MariaDB 10.6 (both through
-// go-sql-driver/mysql), SQLite 3.42 (through modernc.org/sqlite), and later versions of them.
-// The package imports none of these Go drivers. It uses the pool that you have opened, and
-// never closes it.
+// It works with PostgreSQL 13 (through lib/pq or pgx), MySQL 8.0, MariaDB 10.6 (both through go-sql-driver/mysql),
+// SQLite 3.42 (through modernc.org/sqlite, mattn/go-sqlite3 or ncruces/go-sqlite3, which all pass the conformance
+// suite), and later versions of them. The package imports none of these Go drivers. It uses the pool that you have
+// opened, and never closes it.
 //
 // It supports all three guarantees, except ExactlyOnce on Vitess and PlanetScale. Under ExactlyOnce, the claim, the
 // effect and the outcome are committed in one transaction. The function gets this transaction from its context; see [Tx],
@@ -35,4 +35,42 @@
 //   - While an ExactlyOnce function runs in another process, a duplicate cannot see that the key is in progress. It
 //     waits for up to [BusyWait], and then returns idem.ErrStore. The same is true for two stores in one process, so use
 //     one Store for each table.
+//
+// # Large results
+//
+// If you raise idem.WithMaxResultSize, a result can be up to 1 GB on PostgreSQL. On MySQL and MariaDB, it can be almost
+// as large as the server's max_allowed_packet, or half of that with [WithoutPreparedStatements]. A larger result is not
+// stored: a duplicate gets idem.ErrResultOmitted.
+//
+// # search_path on PostgreSQL
+//
+// A transaction may change its search_path. A call uses the table that the path selects when the call begins. If that
+// path has no such table, it uses the pool's default table.
+//
+// A job goes into the table that the path selected when the transaction claimed its key, even if the function has
+// changed the path since. In a transaction that is passed to [Store.Join], the job goes into the pool's default table.
+// The exception is a pool with a hook that reads contexts, such as a tracer: unless the store has [WithPassiveHooks],
+// the job then goes into the table that the current path selects.
+//
+// # Rare cases
+//
+// PostgreSQL makes a commit visible if it is cancelled while it waits for a synchronous standby. So the store does not
+// cancel a write when a context ends. pgx sends a cancel request whenever it closes a busy connection, so the store
+// closes none while the standby is disconnected. One risk remains. If the network delays a write for 5 seconds, the
+// store closes its connection. If the standby stops responding within about a second of that, the cancel request of pgx
+// can make a write visible that the standby lacks.
+//
+// The time that a claim waits for a lock is deducted from its lease: on PostgreSQL, where it can wait for an
+// ExactlyOnce transaction with the same key; on MariaDB; and on MySQL in a batch or with --sysdate-is-now.
+//
+// On MySQL and MariaDB, parseTime, loc, time_zone, clientFoundRows and interpolateParams may have any value in the DSN.
+// If a joined call waits for a lock and its context ends, the call returns, but the server waits until
+// innodb_lock_wait_timeout.
+//
+// After an interrupted write, SQLite rolls the transaction back. The store replaces the commit hook of the connection,
+// so that what an ExactlyOnce function writes after that is not committed. To set the hook, it must reach the Go
+// driver's connection. So a wrapper of that driver, for example for tracing, must keep the connection in a field, or
+// return it from a method Raw or Unwrap. Otherwise [Store.Verify] warns, and each ExactlyOnce call creates temporary
+// triggers on all tables instead, which takes milliseconds. Triggers cannot protect virtual tables: if the database has
+// one, and SQLite rolls the transaction back by itself, the outcome is unknown.
 package idemsql

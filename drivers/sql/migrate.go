@@ -43,6 +43,9 @@ func Steps(d Dialect, opts ...Option) ([]Step, error) {
 // Migrate creates the tables of the store, or updates them for this version of the package. It does nothing if they
 // are up to date. If a later version of the package has updated the tables, Migrate changes nothing, and returns an
 // error that wraps [driver.ErrUnfit]. Several processes may call it at the same time.
+//
+// Migrate also accepts existing tables that are empty, including the version table, as after a schema-only dump or a
+// test that truncates all tables.
 func (s *Store) Migrate(ctx context.Context) error {
 	if err := s.checkNotNestedInWriter(ctx); err != nil {
 		return err

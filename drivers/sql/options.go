@@ -100,6 +100,14 @@ func WithReadFirst() Option {
 // WithSweep makes the store delete some expired records after one in n granted claims, chosen at random. So the table
 // does not grow for ever, even if nobody calls [Store.Purge]. A failed deletion does not fail the claim. After a deletion that
 // has taken more than a second, sweeps pause for a minute. If n is 0, the store does not sweep. Default: [DefaultSweep].
+//
+// A sweep deletes up to 2n records. It never deletes the record of a running function, and each record stays for at
+// least 10 minutes, however short its retention is. On a server, a record that is locked is left to a later sweep, and
+// sweeps use at most half of the pool. They also pause if deleting steps and erasing results has taken more than five
+// seconds.
+//
+// A sweep also erases the expired results of records with a tombstone. So that it can find them, each such result has a
+// second row until it is erased. That costs one more statement, and these results are not stored in batches.
 func WithSweep(n int) Option {
 	return optionFunc(func(c *config) error {
 		if n < 0 {
@@ -132,6 +140,8 @@ func WithoutBatches() Option {
 // WithPassiveHooks promises that no hook of the pool or its Go driver chooses a schema, a database or a role by a value of the
 // context, as those for tracing do not. Concurrent calls then share statements and answers. A hook sees a shared statement with
 // a context that has no values. Default: they share nothing once a hook has read a value.
+//
+// The store logs once when a hook has turned sharing off.
 func WithPassiveHooks() Option {
 	return optionFunc(func(c *config) error {
 		c.passiveHooks = true

@@ -22,6 +22,24 @@ type verification struct {
 // the database can uphold the guarantees. It reads the settings on one connection of the pool, so set them in the
 // DSN, where they apply to all connections. Verify also prepares a statement, which saves the first call a round
 // trip.
+//
+// Verify warns of missing privileges and of a pool without a limit.
+//
+// On PostgreSQL, it rejects a Go driver whose errors do not show their SQLSTATE, and for AtMostOnce
+// synchronous_commit=off and fsync=off. It warns of an unlogged table, row-level security, full_page_writes=off, an
+// asynchronous standby, and a synchronous standby that is not connected.
+//
+// On MySQL and MariaDB, it rejects a table whose engine is not InnoDB, and MariaDB's modes SIMULTANEOUS_ASSIGNMENT and
+// EMPTY_STRING_IS_NULL. If the binary log is on, it rejects binlog_format=STATEMENT, because GET_LOCK and the clock
+// give other results on a replica. For AtMostOnce, innodb_flush_log_at_trx_commit must be 1, and with the binary log
+// also sync_binlog. It warns of:
+//
+//   - asynchronous replicas, which it sees only with the privilege PROCESS
+//   - semisynchronous replication with the wait point AFTER_COMMIT, with a timeout below a day, or with more replicas
+//     than a commit waits for
+//   - a read-only server
+//   - an innodb_doublewrite that cannot repair a page
+//   - group_replication_consistency=EVENTUAL with a single primary
 func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
 	if err := s.checkNotNestedInWriter(ctx); err != nil {
 		return driver.VerifyResult{}, err

@@ -7,11 +7,6 @@ import (
 	"database/sql"
 	"strings"
 
+	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-)
-
-var (
-	ctx   context.Context
-	db    *sql.DB
-	store *idemsql.Store
 )
