@@ -15,7 +15,27 @@
 //
 // Each claim, renewal, completion or release is one script on one key, and uses the clock of the server. A call that
 // runs a function normally takes two round trips. A replay takes one, and writes nothing. Steps and resumable calls also
-// use indexes; see docs/reference/redis.md.
+// use indexes. Each renewal of a lease takes one more round trip.
+//
+// # How long records are kept
+//
+// Redis deletes expired records itself, but not earlier than 10 minutes after their last change. If the first run of a
+// key fails and the function may run again, the record is deleted after a day, unless the key has steps or an input. If
+// a step has finished, or a later run has failed, the record is kept for as long as an outcome and its tombstone would
+// be, and for at least a day. After a crash, it is kept for at least a day too. While it holds the input of an
+// unfinished resumable call or job, it does not expire.
+//
+// A record with a tombstone outlives its result. So the store lists such a result in an index, until it has expired and
+// is erased.
+//
+// # Errors
+//
+// The client never repeats a command of the store, whatever its options MaxRetries (go-redis) or DisableRetry (rueidis)
+// say. idem itself sends a claim again if the connection broke, which is safe, because the store recognises a repeated
+// claim.
+//
+// If a Redis key holds a value that idem did not write, the call returns idem.ErrUnreadable, and the key is not
+// changed.
 //
 // # Known limits
 //

@@ -56,6 +56,8 @@ func configure(opts []Option) (config, error) {
 // In a cluster, the text in the first pair of braces of a Redis key selects the node. If that pair is empty, as with
 // the prefix "idem:{}", the whole key selects it. Such a prefix spreads the records over all nodes, even if there are
 // braces in your keys. A prefix with text in braces puts all records on one node.
+//
+// The scope is the name of the operation, combined with any values that the call passes to idem.WithScope.
 func WithPrefix(prefix string) Option {
 	return optionFunc(func(c *config) error {
 		if prefix == "" {
@@ -116,6 +118,8 @@ func WithWaitReplicas(n int, timeout time.Duration) Option {
 //
 // The option is for servers with appendfsync everysec, which can lose the writes of the last second. Each function then
 // starts up to a second later, so allow a few seconds. With appendfsync no, every claim times out.
+//
+// The option costs one more round trip for each granted claim, and nothing for a replay.
 func WithWaitAOF(timeout time.Duration) Option {
 	return optionFunc(func(c *config) error {
 		c.waitAOF = true

@@ -14,6 +14,10 @@ import (
 //   - Stores with the same prefix overlap if their scopes are the same.
 //   - If one prefix is the beginning of the other, for example "idem:" and "idem:8:", the rest of the longer one can
 //     look like the length and the scope of a record. If it does, the stores overlap, whatever their scopes are.
+//
+// So idem.NewRegistry also rejects operations with the same scope that differ only in their numbered database, or, with
+// go-redis, in their Sentinel master. To use both, leave one of them out of the registry, select it in each call with
+// idem.On, and call its methods Verify and Drain yourself.
 func (s *Store) Overlaps(p driver.OverlapParams) driver.OverlapResult {
 	o, ok := p.Other.(*Store)
 	if !ok || !sameServer(s.client, o.client) {

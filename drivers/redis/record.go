@@ -10,7 +10,7 @@ import (
 )
 
 // A record is one string: a head with the fields below, followed by the fingerprint, the owner and the outcome. It
-// needs a third of the memory of a hash with the same fields (docs/reference/redis.md). All numbers are big-endian. The 8-byte
+// needs a third of the memory of a hash with the same fields. All numbers are big-endian. The 8-byte
 // numbers are signed, because -1 means for ever. Times are in µs since 1970, and durations in µs. The scripts use the
 // same layout (LAYOUT in state.lua). They do not change a record with a higher version. A record that has
 // an input in the place of the outcome has the version 2.

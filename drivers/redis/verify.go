@@ -19,6 +19,13 @@ import (
 // Verify sends scripts, INFO and CONFIG GET. If the server forbids INFO or CONFIG GET, Verify cannot check the
 // settings. For AtMostOnce, that is an error unless [RiskLostWrites] is accepted. With [WithWaitAOF], CONFIG GET is not
 // required.
+//
+// Verify accepts appendfsync everysec together with [WithWaitAOF] or [WithWaitReplicas]. With the latter, one risk
+// remains: the master loses power, and restarts before a replica has taken its place. With WithWaitAOF, Verify rejects
+// appendfsync no, and with everysec a timeout below one second.
+//
+// Under both guarantees, Verify only warns of no-appendfsync-on-rewrite yes, and of missing permissions to write. It
+// also warns if records of AtMostOnce may be kept for ever.
 func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
 	v := &verification{Store: s, atMostOnce: p.Guarantees.Has(driver.AtMostOnce), hasRetention: p.Expiring.Has(driver.AtMostOnce)}
 	if err := v.run(ctx); err != nil {
