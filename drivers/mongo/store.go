@@ -6,6 +6,17 @@
 // call joins it. MongoDB has no savepoints, so a joined call that fails makes the whole transaction fail.
 //
 // The store reads from the primary and waits for a majority of the members, whatever the options of the client are.
+//
+// A command with the context of an ExactlyOnce function fails with [mongo.ErrWrongClient] if it is sent with another
+// client, or after the function has returned.
+//
+// # Records
+//
+// A record is one document of up to 15 MiB, whose _id is the scope and the key as binary data. Its field layout is the
+// version of its format, which is 1. The server deletes expired records by a TTL index.
+//
+// A first call with a lease takes two round trips. If its claim has taken more than 100 ms, a third one renews the
+// lease. An ExactlyOnce call takes four, besides those of the function. A replay takes one, and writes nothing.
 package idemmongo
 
 import (

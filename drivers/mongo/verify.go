@@ -31,6 +31,11 @@ func warning(text string) findings { return findings{warnings: []string{text}} }
 //
 // It warns of a weak write concern for the application's own writes, of arbiters, of a collection that is not sharded,
 // of routers whose clocks decide about leases, and of each setting that the user may not read.
+//
+// These findings matter for the following reasons. With another shard key, two shards can each grant a key. With wrong
+// indexes or a capped collection, records stay for ever or vanish early. With an arbiter, no write may reach a majority
+// while a member with data is down. If the collection is not sharded, one shard has all the load. A router without the
+// expression $currentDate, as in MongoDB 8.0, ends leases early if its clock is ahead.
 func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.VerifyResult, err error) {
 	ctx = withoutSession(ctx)
 	found, err := s.describeServer(ctx)

@@ -14,5 +14,6 @@ import (
 
 var (
 	ctx    context.Context
-	client *mongo.Client
+	db     *mongo.Database
+	orders *idem.Operation
 )
