@@ -5,6 +5,20 @@
 // The packages memory, sqlite, postgres, mysql and redis describe their URLs. So does drivers/mongo/mongourl, in the
 // module of the MongoDB driver. Other drivers call [Register].
 //
+// # Connections that hang
+//
+// SQL connections are replaced after 5 minutes, and closing a store does not wait for a server that hangs.
+//
+// A SQL store also notices dead connections under the program's own queries. A query may run, or wait for a lock, for
+// as long as its context allows. If it has had no response for 10 seconds on PostgreSQL, or for [Options.Timeout] on
+// MySQL, the store lists the server's running queries on another connection. It then closes the socket, without a
+// cancel request, in only two cases: the server is running no query at all for this database user, or it has not
+// responded to anything for Options.Timeout. MySQL is checked later because its client closes the socket anyway when a
+// context ends.
+//
+// If a PostgreSQL URL has channel_binding=require, require_auth or sslpassword, the store uses pgx instead of lib/pq.
+// It then does not check the program's own queries, and only their contexts end them.
+//
 // # TLS
 //
 // All stores understand the parameters sslmode, sslrootcert, sslcert and sslkey of libpq, and the spellings of other

@@ -60,6 +60,9 @@ func (s *Store) Unwrap() driver.Driver { return s.Store }
 
 // Close ends the goroutine of the store. It does not close the pool. Connections that still wait for a server that does
 // not respond, although their contexts were cancelled, are then taken out of the pool, so that it can be closed.
+//
+// That takes up to 30 seconds, and cancels no query. A store of package idemsql behind stdlib.OpenDBFromPool cannot do
+// it, so there the Close of the pool waits until the server responds.
 func (s *Store) Close() error { return s.db.Close() }
 
 // Join returns a context in which ExactlyOnce operations use a transaction that the caller has begun on the store's

@@ -36,6 +36,21 @@
 //     waits for up to [BusyWait], and then returns idem.ErrStore. The same is true for two stores in one process, so use
 //     one Store for each table.
 //
+// # Timeouts
+//
+// A call whose context ends returns at once, unless its function is still running or it has joined a transaction. The
+// wait for a free connection of the pool ends only with the context, also while new connections hang.
+//
+// The statements of an ExactlyOnce function, and of the nested calls in its transaction, have no timeout but that of
+// the context. Only the statement that enqueues a job times out by itself, after a minute; on a lib/pq pool that the
+// program has opened, it does so only if the call has a deadline. If a connection hangs, lib/pq keeps waiting after the
+// deadline, until the store closes that connection about 8 seconds later.
+//
+// If the database rejects a commit, for example because of a deferred trigger, the call returns that error, and the
+// function does not run again.
+//
+// docs/reference/store-failures.md says what each failure does to a call.
+//
 // # Large results
 //
 // If you raise idem.WithMaxResultSize, a result can be up to 1 GB on PostgreSQL. On MySQL and MariaDB, it can be almost

@@ -28,6 +28,10 @@ var (
 // probe sends harmless reads at once, after a request has been silent. Whatever has silenced one connection has usually
 // silenced the idle ones too, and each try would wait for another of them until the lease has ended. A client closes a connection
 // on which a read has timed out. What the reads return decides nothing about a request.
+//
+// A probe begins at most every 5 seconds. After a claim or a read, it sends 5 reads. After a renewal, an outcome or a
+// release, it sends 16, and 32 more if none is answered within a second. If no read was answered, the store is taken to
+// be slow or down, and probes send only 5 for the next minute.
 type probe struct {
 	store driver.Inspector // nil: the driver has no harmless request
 
