@@ -12,5 +12,12 @@
 // Each [Case] has a stable name and a one-sentence rule. A failing case prints its rule. The suite skips cases that
 // need something that the driver does not have.
 //
+// go test -conformance.report=$PWD/conformance.md writes a table of all cases and their results; see [Harness.Report].
+// The file testdata/mutants.txt lists the mistakes that the suite is known to find, each with the cases that fail.
+//
+// To pass the cases of [Harness.Remote], a driver closes a connection when the context of its request ends, and ends a
+// transaction on the server if its connection has died. The cases of [Harness.Interrupt] cut connections inside a
+// transaction and during its commit, which the Proxy of package faults can do.
+//
 // The package uses only the standard library and packages of idem.
 package conformance

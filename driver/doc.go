@@ -8,6 +8,10 @@
 // step in the store: no other claim, completion, renewal, release, resolution or purge of the same key takes
 // effect in the middle of it.
 //
+// In SQL such a step is one statement, and in Redis one script. A driver may also read, decide, and write only if a
+// revision is unchanged, as that of MongoDB does. In a replicated store, it answers only with what a failover cannot
+// undo, and never returns [ErrLost] because of a stale read.
+//
 // # The record
 //
 // [Driver.Claim] creates the record in [StateClaimed] and gives its owner a lease. After that:
@@ -21,6 +25,26 @@
 //
 // When the retention of a completed or uncertain record is over, the record is in [StateExpired] until its
 // tombstone is over too. Then the key is free.
+//
+// Steps are stored under the generation of their key, so a driver that begins a new generation too early repeats them.
+// That is why a record whose lease has expired is kept for the Retention of its claim.
+//
+// # The decisions of a claim
+//
+// [Driver.Claim] has the details. The first case that fits the record applies:
+//
+//  1. It has a newer format, or cannot be read: [ErrNewerFormat] or [ErrCorrupt].
+//  2. It is claimed with this token: [DecisionClaimed] with Own.
+//  3. It was released with this token: [ErrLost].
+//  4. It was completed with this token: [DecisionCompleted] with Own.
+//  5. It is missing, or has outlived its retention and tombstone, or its Keep: DecisionClaimed in a new generation.
+//  6. It has outlived its retention, but not its tombstone: [DecisionExpired].
+//  7. It has an outcome: DecisionCompleted.
+//  8. Its lease lasts: [DecisionInFlight].
+//  9. It is uncertain: [DecisionUncertain], unless Over is its fence.
+//
+// Otherwise the record was released, or its lease has expired, and the claim gets the next attempt. But for
+// [FenceMemory], a claim with another fingerprint gets DecisionInFlight with no lease left.
 //
 // # Time
 //
@@ -52,4 +76,28 @@
 //
 // A driver can implement more interfaces, for example [Inspector] or [Transactor]. The engine finds them with
 // [As], and package conformance tests them.
+//
+//   - [Transactor] is for the guarantee ExactlyOnce.
+//   - [Inspector] and [Resolver] are for the methods Inspect, Resolve and Forget of an operation.
+//   - [Resumer] is for idem.Resumable, Operation.Resume and idem.Later. To store a job in a transaction, Later also
+//     needs a [Scheduler].
+//   - [StepKeeper] keeps finished steps for as long as their key.
+//   - [Lister] and [Purger] list records, and delete expired ones.
+//   - [Verifier] is for Operation.Verify, and [Overlapper] for idem.NewRegistry.
+//
+// [Features] declares optional rules. idem.Later needs [FeatureFirstInput] and [FeatureNotBegun]. The last error of a
+// job, idem.WithDeadLetterInput and the command "idem retry" need [FeatureCorrect], and the metrics of unfinished keys
+// [FeatureCount]. Without [FeatureDueAt], a call that one process cannot read is hidden from the Resume of all
+// processes for 2 minutes, and operators see no input and no next try.
+//
+// # Transactions
+//
+// A [Transactor] puts its open transaction into the context of the function, under [TransactionKey], and joins a
+// transaction only if it finds it there. Stores that differ from SQL need more, as drivers/mongo shows:
+//
+//   - If the client finds its transaction under a private context key, call [WithHider].
+//   - If applications begin transactions with that client, implement [TransactionFinder]. Wrap the client's errors,
+//     because it may repeat a transaction by them.
+//   - If the store has no savepoints, declare [Capabilities.NoSavepoints].
+//   - If a broken connection does not end a transaction, repeat a lost commit or abort.
 package driver

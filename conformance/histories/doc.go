@@ -20,6 +20,8 @@
 //
 //	go test -run TestHistories -histories.count=10000 -histories.seed=7 -histories.html=/tmp
 //
+// -histories.count is the number of histories, and -histories.html names a folder for drawings of the timelines.
+//
 // Before the concurrent histories run, a single client makes random calls through all handles, and the package compares
 // each answer with the same model. This phase uses [pgregory.net/rapid], which reduces a failure to a short program.
 package histories

@@ -9,7 +9,8 @@ import "context"
 //
 // A key has up to 160 of the characters a-z, 0-9 and "/". It is a folder, such as "r/", followed by a name without "/".
 // There are only a few folders, and they are not nested. The keys of the application appear only as hashes.
-// To share a store with other data, add a prefix to each key; do not choose it by the context.
+// To share a store with other data, add a prefix to each key, and remove it from the keys that Scan returns; do not
+// choose it by the context. If the store separates names by another character, replace "/" on the way in and out.
 //
 // A value is any bytes, and never empty; [WithMaxValueSize] limits its size. The store must keep it until it is
 // replaced or deleted: it must not expire or be evicted. The driver never modifies a value that it has passed or
@@ -25,6 +26,14 @@ import "context"
 // is a counter that starts again whenever a key is created. The driver recognises such a counter, and then replaces
 // expired records by a marker of 14 bytes instead of deleting them; the package's overview says why.
 // It cannot recognise a counter that starts again only some time after a deletion, so such a counter is not allowed.
+//
+// # Scans
+//
+// If the store keeps its keys in order, finding expired and unfinished records takes the same time whatever its size
+// is. If it does not, Scan returns whole folders. Ordinary calls do not scan, and Resume scans only the calls that are
+// running or unfinished. But deleting expired records, each page of a listing, and each search for the steps of a key
+// then fetch up to one key for every record. If that is too much, maintain a sorted index of the keys, and update it in
+// the same transaction as the key.
 //
 // # Errors
 //
@@ -44,7 +53,8 @@ type Backend interface {
 	// exist. Comparing and writing are one atomic step. Put reports whether it has written, and a write that it reports must
 	// survive a crash or a failover.
 	//
-	// newRevision is the revision of this write. It may be empty if the store does not tell it, which costs further reads.
+	// newRevision is the revision of this write. It may be empty if the store does not tell it, which costs a call one more
+	// read, or three if it is resumable.
 	Put(ctx context.Context, key string, value []byte, revision string) (newRevision string, written bool, err error)
 
 	// Delete deletes the key if it has the given revision, which is never empty. Comparing and deleting are one atomic step.

@@ -12,12 +12,13 @@
 // # Requests
 //
 // A replay takes one request. A first call takes four: it reads the record, and writes an index entry, the claim and the
-// outcome. A resumable call takes five.
+// outcome. A resumable call takes five. A poll of Resume that finds nothing takes one.
 //
 // Deleting a record takes up to nine more, which no call waits for. At most once a minute, a claim or a search for
 // unfinished keys starts a sweep in the background. The first sweep begins a minute after New, so a program that never runs
 // that long calls [Store.Purge] instead. A sweep ends at its first error or panic, for example when the backend was
-// closed. Repeated failures are logged with [log/slog.Default], and [Store.Verify] warns if sweeps fail or are behind.
+// closed. Repeated failures are logged with [log/slog.Default], and [Store.Verify] warns if sweeps fail or are more than
+// a day behind, and if the revisions of the backend need markers.
 //
 // # Time
 //

@@ -51,6 +51,8 @@ func newConfig(opts []Option) (config, error) {
 // then run an AtLeastOnce function while its first run is still going on, or report an unknown outcome for an AtMostOnce
 // function that is still running. If a reconciler or an operator answers that this function has not run, it runs again.
 // Fences keep rising unless the clocks differ by [driver.FenceMemory]. A clock that is days ahead deletes records days early.
+//
+// After a crash, another process may have to wait up to twice d longer until it can claim the key.
 func WithClockSkew(d time.Duration) Option {
 	return optionFunc(func(c *config) error {
 		if d < 0 || d > maxSkew {

@@ -9,7 +9,7 @@ import (
 // Claim is the rule of [driver.Driver.Claim]. It changes the record only if it grants a claim for the first time. If the
 // Generation of the changed record is new, the steps of the former one are not needed any more.
 //
-// The cases are the rows of the table in docs/internals/driver-contract.md. The first one that fits applies.
+// The cases are those of "The decisions of a claim" in package driver. The first one that fits applies.
 func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimResult], err error) {
 	state, _ := r.StateAt(c)
 	own := r.Token == p.Token

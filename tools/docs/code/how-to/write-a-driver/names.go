@@ -10,12 +10,16 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/conformance"
 	"github.com/idem-go/idem/conformance/histories"
 	"github.com/idem-go/idem/conformance/kvtest"
+	"github.com/idem-go/idem/driver"
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
 var (
 	backend idemkv.Backend = (*Backend)(nil)
-	open    func(testing.TB) idemkv.Backend
+	ctx     context.Context
 )
+
+func openEmptyStore(testing.TB) driver.Driver
