@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/outcome/envelope"
@@ -115,9 +117,9 @@ func (b bridged) IsPermanent(ctx context.Context, err error) bool {
 	return facts.Ending() == engine.FailedDomain
 }
 
-// Classify implements [bridge.Operation].
-func (b bridged) Classify(ctx context.Context, err error) FailureKind {
-	return b.op.Classify(markIfUnfinished(ctx, err))
+// MarkIfUnfinished implements [bridge.Operation].
+func (bridged) MarkIfUnfinished(ctx context.Context, err error) error {
+	return markIfUnfinished(ctx, err)
 }
 
 // Logger implements [bridge.Operation].
@@ -148,6 +150,9 @@ func (b bridged) Prospect(ctx context.Context, isOutcome bool) bridge.Prospect {
 
 // IsTransient implements [bridge.Operation].
 func (b bridged) IsTransient(err error) bool {
+	if steps := failure.UnfinishedSteps(err); steps != nil { // idem's own mark does not say that there is an outage
+		return slices.ContainsFunc(steps, b.IsTransient)
+	}
 	c := call{op: b.op, settings: &b.op.defaults}
 	kind, _ := c.lenient().classify(context.Background(), err)
 	return kind == KindInfrastructure

@@ -18,14 +18,19 @@ type errorList []error
 func (l errorList) Error() string   { return errors.Join(l...).Error() }
 func (l errorList) Unwrap() []error { return l }
 
-// isAnswer reports whether a duplicate gets the error of fn without running it.
+// isAnswer reports whether a duplicate gets the error of fn without running it. Otherwise each further call must run fn, also
+// when it replays the failure of a step.
 func isAnswer(t *testing.T, op *idem.Operation, fn func(context.Context) error) bool {
 	t.Helper()
 	runs := 0
-	for range 2 {
+	const calls = 3
+	for range calls {
 		if idem.Do(t.Context(), "k", func(ctx context.Context) error { runs++; return fn(ctx) }, idem.On(op)) == nil {
 			t.Fatal("the call has succeeded")
 		}
+	}
+	if runs != 1 && runs != calls {
+		t.Errorf("the error of run %d is stored, but that of the first was not", runs)
 	}
 	return runs == 1
 }
@@ -41,18 +46,20 @@ func TestErrorThatJoinsADeclinedAndAnUnfinishedStepIsTransient(t *testing.T) {
 		combine  func(declined, timeout error) error
 		isAnswer bool
 	}{
-		"joined":                    {func(d, t error) error { return errors.Join(d, t) }, false},
-		"joined in the other order": {func(d, t error) error { return errors.Join(t, d) }, false},
-		"two verbs":                 {func(d, t error) error { return fmt.Errorf("%w, and then %w", d, t) }, false},
-		"each wrapped":              {func(d, t error) error { return wrap(errors.Join(wrap(d), wrap(t))) }, false},
-		"in a list":                 {func(d, t error) error { return errorList{d, t} }, false},
-		"the decline is marked":     {func(d, t error) error { return errors.Join(idem.Permanent(d), t) }, false},
-		"each is marked":            {func(d, t error) error { return errors.Join(idem.Permanent(d), idem.Permanent(t)) }, false},
-		"both are marked":           {func(d, t error) error { return idem.Permanent(errors.Join(d, t)) }, true},
-		"the mark is wrapped":       {func(d, t error) error { return wrap(wrap(idem.Permanent(errors.Join(d, t)))) }, true},
-		"the mark is joined":        {func(d, t error) error { return errors.Join(io.EOF, idem.Permanent(errors.Join(d, t))) }, true},
-		"only the decline":          {func(d, _ error) error { return wrap(d) }, true},
-		"only the timeout's text":   {func(d, t error) error { return fmt.Errorf("%w: %s", d, t.Error()) }, true},
+		"joined":                     {func(d, t error) error { return errors.Join(d, t) }, false},
+		"joined in the other order":  {func(d, t error) error { return errors.Join(t, d) }, false},
+		"two verbs":                  {func(d, t error) error { return fmt.Errorf("%w, and then %w", d, t) }, false},
+		"each wrapped":               {func(d, t error) error { return wrap(errors.Join(wrap(d), wrap(t))) }, false},
+		"in a list":                  {func(d, t error) error { return errorList{d, t} }, false},
+		"the decline is marked":      {func(d, t error) error { return errors.Join(idem.Permanent(d), t) }, false},
+		"each is marked":             {func(d, t error) error { return errors.Join(idem.Permanent(d), idem.Permanent(t)) }, false},
+		"both are marked":            {func(d, t error) error { return idem.Permanent(errors.Join(d, t)) }, true},
+		"the mark is wrapped":        {func(d, t error) error { return wrap(wrap(idem.Permanent(errors.Join(d, t)))) }, true},
+		"the mark is joined":         {func(d, t error) error { return errors.Join(io.EOF, idem.Permanent(errors.Join(d, t))) }, true},
+		"the sentinel, not its step": {func(_, t error) error { return fmt.Errorf("%w: %w", errDeclined, t) }, false},
+		"the sentinel and the mark":  {func(d, t error) error { return errors.Join(errDeclined, idem.Permanent(errors.Join(d, t))) }, true},
+		"only the decline":           {func(d, _ error) error { return wrap(d) }, true},
+		"only the timeout's text":    {func(d, t error) error { return fmt.Errorf("%w: %s", d, t.Error()) }, true},
 	}
 	declines := func(err error) idem.FailureKind {
 		if errors.Is(err, errDeclined) {
@@ -69,7 +76,7 @@ func TestErrorThatJoinsADeclinedAndAnUnfinishedStepIsTransient(t *testing.T) {
 		for name, c := range combinations {
 			for _, timeout := range []error{context.DeadlineExceeded, wrap(context.DeadlineExceeded), errorList{context.DeadlineExceeded}} {
 				got := isAnswer(t, newOperation(t, idem.AtLeastOnce, opts...), func(ctx context.Context) error {
-					return c.combine(failedStep(ctx, "book", errDeclined), failedStep(ctx, "refund", timeout))
+					return c.combine(failedStep(ctx, "book", wrap(errDeclined)), failedStep(ctx, "refund", timeout))
 				})
 				if got != c.isAnswer {
 					t.Errorf("%s, %s, %T: the error is stored: %v, want %v", declaration, name, timeout, got, c.isAnswer)
@@ -122,6 +129,12 @@ func TestUnfinishedStepCountsWhereverItsErrorIsJoined(t *testing.T) {
 			marked := inStep(ctx, func(ctx context.Context) error { return fmt.Errorf("order: %w", idem.Permanent(joined(ctx))) })
 			return errors.Join(marked, failedStep(ctx, "mail", io.EOF))
 		}, false},
+		"the function marks one of two undeclared failures": {func(ctx context.Context) error {
+			return errors.Join(idem.Permanent(failedStep(ctx, "book", io.EOF)), failedStep(ctx, "refund", context.DeadlineExceeded))
+		}, false},
+		"the function marks each of two undeclared failures": {func(ctx context.Context) error {
+			return errors.Join(idem.Permanent(failedStep(ctx, "ann", io.EOF)), idem.Permanent(failedStep(ctx, "bob", io.ErrClosedPipe)))
+		}, true},
 		"a step has marked both": {func(ctx context.Context) error {
 			return inStep(ctx, func(ctx context.Context) error { return idem.Permanent(joined(ctx)) })
 		}, true},

@@ -10,8 +10,6 @@ import (
 	"errors"
 	"log/slog"
 	"time"
-
-	"github.com/idem-go/idem/driver"
 )
 
 // Operation is the part of an *idem.Operation that only transports use.
@@ -24,8 +22,9 @@ type Operation interface {
 	// IsPermanent reports whether err is the answer to the request of the run in ctx. If an earlier run may have had its
 	// effect, only an error that the program has declared is.
 	IsPermanent(ctx context.Context, err error) bool
-	// Classify is like idem.Operation.Classify, but also knows which steps of the run in ctx have failed.
-	Classify(ctx context.Context, err error) driver.FailureKind
+	// MarkIfUnfinished marks err as transient if it joins the permanent failure of one step of the run in ctx and the
+	// transient failure of another. Otherwise it returns err.
+	MarkIfUnfinished(ctx context.Context, err error) error
 	// Logger returns the logger of the operation.
 	Logger() *slog.Logger
 	// IsTransient reports whether a mark, a classifier of the program or the default calls err transient. It ignores

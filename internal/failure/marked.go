@@ -14,6 +14,10 @@ import (
 type MarkedError struct {
 	Err  error
 	Kind driver.FailureKind
+
+	// UnfinishedSteps is set if idem itself has marked Err as transient, because it holds the transient failures of these steps
+	// beside the permanent failure of another.
+	UnfinishedSteps []error
 }
 
 // Error returns the text of Err.
@@ -30,6 +34,18 @@ func Marked(err error) driver.FailureKind {
 		}
 		return driver.KindUnknown
 	})
+}
+
+// UnfinishedSteps returns the field of that name from the outermost marks in err.
+func UnfinishedSteps(err error) (steps []error) {
+	Find(err, func(err error) bool {
+		marked, ok := err.(*MarkedError) //nolint:errorlint // Find unwraps the errors
+		if ok {
+			steps = append(steps, marked.UnfinishedSteps...)
+		}
+		return ok
+	})
+	return steps
 }
 
 // outermostKind returns the first kind that kindOf finds in err or in the errors that it wraps. Among

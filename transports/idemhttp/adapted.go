@@ -101,6 +101,8 @@ func (x *exchange) statedStatus() int {
 // mayBeAnswer reports whether an error with the stated status can be the outcome of the key.
 func (x *exchange) mayBeAnswer(err error, status int) bool {
 	switch {
+	case failure.UnfinishedSteps(bridge.Of(x.op).MarkIfUnfinished(x, err)) != nil: // the status is that of only one step
+		return false
 	case status == http.StatusRequestTimeout: // it is that of a timeout, which does not know what the handler has done
 		return false
 	case x.op.Guarantee() == idem.ExactlyOnce && status == 0:

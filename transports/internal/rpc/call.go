@@ -9,6 +9,7 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/code"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
@@ -77,7 +78,8 @@ func (i *Interceptor[Req, Res]) run(
 
 	var a answer[Res]
 	stored, answered, err := handler.Run(ctx, storedKey, func(ctx context.Context) (Response, error) {
-		a = i.answerOf(handle(ctx))
+		res, err := handle(ctx)
+		a = i.answerOf(res, bridge.Of(op).MarkIfUnfinished(ctx, err))
 		if a.failure != nil && a.status.GetCode() == int32(code.Code_INTERNAL) { // the client does not learn the cause
 			handler.LoggerFor(i.Logger, key).ErrorContext(ctx, i.pkg+": the handler failed", "error", a.failure)
 		}

@@ -28,6 +28,13 @@ const (
 // cannot say that: a service may send each status that clients retry after an effect too.
 const unreachedHeader = "Idempotency-Unreached"
 
+// reachedNoService reports whether res is a 502 with unreachedHeader. The header must repeat the fence of the request, because
+// a service may charge, and then pass on the 502 of a request of its own.
+func reachedNoService(res *http.Response) bool {
+	fence := res.Request.Header.Get(fenceHeader)
+	return res.StatusCode == http.StatusBadGateway && fence != "" && res.Header.Get(unreachedHeader) == fence
+}
+
 var errNoInstance = &causedError{errUnreached, errors.New("its load balancer could not connect to the service")}
 
 // newProxy returns a proxy to the service. It passes on the Host header, but no hop-by-hop
@@ -47,7 +54,7 @@ func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *s
 			}
 		},
 		ModifyResponse: func(res *http.Response) error {
-			if res.StatusCode == http.StatusBadGateway && res.Header.Get(unreachedHeader) == "true" {
+			if reachedNoService(res) {
 				return errNoInstance
 			}
 			g.cors.response(res, res.Request)
