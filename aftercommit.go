@@ -32,7 +32,7 @@ func AfterCommit(ctx context.Context, f func(context.Context)) error {
 
 	refused := configError("", "AfterCommit: %w", err)
 	if run := engine.FromContext(ctx); run != nil { // the program may ignore the error
-		callOf(run).Notify(ctx, engine.Notice{Kind: engine.NoticeTransaction, Err: refused})
+		callOfRun(run).Notify(ctx, engine.Notice{Kind: engine.NoticeTransaction, Err: refused})
 	}
 	return refused
 }

@@ -24,13 +24,13 @@ func FromContext(ctx context.Context) (a *Attempt, ok bool) {
 	if run == nil {
 		return nil, false
 	}
-	return &Attempt{run: run, step: stepIn(ctx, run).path}, true
+	return &Attempt{run: run, step: currentStep(ctx, run).path}, true
 }
 
 // call returns the call that the run belongs to.
-func (a *Attempt) call() *call { return callOf(a.run) }
+func (a *Attempt) call() *call { return callOfRun(a.run) }
 
-func callOf(run *engine.Run) *call { return run.Task.(work).common() } //nolint:forcetypeassert // this package runs nothing else
+func callOfRun(run *engine.Run) *call { return run.Task.(anyTask).baseCall() } //nolint:forcetypeassert // this package runs nothing else
 
 // Operation returns the alias of the operation.
 func (a *Attempt) Operation() Alias { return a.call().op.alias }
@@ -57,7 +57,7 @@ func (a *Attempt) Number() int { return a.run.Attempt }
 // returned.
 func (a *Attempt) Retain(d time.Duration) error {
 	if err := checkDuration("Retain", d); err != nil {
-		return a.call().fail(ErrConfig, err)
+		return a.call().newError(ErrConfig, err)
 	}
 	return a.run.Retain(d)
 }
@@ -68,7 +68,7 @@ func (a *Attempt) Retain(d time.Duration) error {
 // ErrConfig: to roll the transaction back, return an error from the function.
 func (a *Attempt) DoNotRecord() error {
 	if a.call().op.guarantee == ExactlyOnce {
-		return a.call().fail(ErrConfig, errors.New("DoNotRecord cannot be used under ExactlyOnce: return an error to roll the transaction back"))
+		return a.call().newError(ErrConfig, errors.New("DoNotRecord cannot be used under ExactlyOnce: return an error to roll the transaction back"))
 	}
 	return a.run.DoNotRecord()
 }
@@ -85,7 +85,7 @@ func (a *Attempt) DoNotRecord() error {
 // In a [ReconcileFunc], NoEffect changes nothing, and neither does [Attempt.DoNotRecord].
 func (a *Attempt) NoEffect() error {
 	if a.call().op.guarantee == ExactlyOnce {
-		return a.call().fail(ErrConfig, errors.New("NoEffect cannot be used under ExactlyOnce: return an error to roll the transaction back"))
+		return a.call().newError(ErrConfig, errors.New("NoEffect cannot be used under ExactlyOnce: return an error to roll the transaction back"))
 	}
 	return a.run.NoEffect(a.step)
 }
@@ -101,13 +101,13 @@ func (a *Attempt) NoEffect() error {
 // If two programs have operations with the same name and share an account at the other service,
 // give the operations different key spaces; see [WithKeySpace].
 func (a *Attempt) DownstreamKey(purpose string) string {
-	if c := a.call(); a.step != "" && c.steps.sharePurpose(stepPath{a.run, a.step}, purpose) {
-		c.reportOnce(a.run, engine.NoticeHazard, sharedPurposeText)
+	if c := a.call(); a.step != "" && c.steps.notePurpose(stepPath{a.run, a.step}, purpose) {
+		c.reportOnce(a.run, engine.NoticeHazard, sharedPurposeHazard)
 	}
-	return identity.DownstreamKey(lastingKey(a.run), purpose, nil)
+	return identity.DownstreamKey(stableKey(a.run), purpose, nil)
 }
 
-const sharedPurposeText = "two steps have asked for a DownstreamKey with the same purpose, so a provider takes the second request " +
+const sharedPurposeHazard = "two steps have asked for a DownstreamKey with the same purpose, so a provider takes the second request " +
 	"for a repetition of the first: use Attempt.StepKey, unless both steps mean the same request"
 
 // StepKey is like [Attempt.DownstreamKey], but the key also depends on the step whose context was
@@ -118,7 +118,7 @@ const sharedPurposeText = "two steps have asked for a DownstreamKey with the sam
 // in steps. For a nested step, pass all names, outermost first.
 func (a *Attempt) StepKey(purpose string, steps ...string) string {
 	names, _ := identity.SplitParts(a.step)
-	return identity.DownstreamKey(lastingKey(a.run), purpose, append(names, steps...))
+	return identity.DownstreamKey(stableKey(a.run), purpose, append(names, steps...))
 }
 
 // ContextWithPurpose returns a context for one request of idem's clients for HTTP, gRPC and Connect.
@@ -135,19 +135,19 @@ func ContextWithPurpose(ctx context.Context, purpose string) context.Context {
 
 type purposeKey struct{}
 
-// sharePurpose notes that the step p has used a purpose. It reports whether a step beside p has used
+// notePurpose notes that the step p has used a purpose. It reports whether a step beside p has used
 // it first.
-func (s *steps) sharePurpose(p stepPath, purpose string) bool {
+func (s *stepTracker) notePurpose(p stepPath, purpose string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	first, used := s.purposes[purpose]
+	first, used := s.firstStepByPurpose[purpose]
 	if used && first.run == p.run {
 		return !first.contains(p) && !p.contains(first)
 	}
 
-	if s.purposes == nil {
-		s.purposes = map[string]stepPath{}
+	if s.firstStepByPurpose == nil {
+		s.firstStepByPurpose = map[string]stepPath{}
 	}
-	s.purposes[strings.Clone(purpose)] = p
+	s.firstStepByPurpose[strings.Clone(purpose)] = p
 	return false
 }

@@ -18,22 +18,22 @@ import (
 // call holds the parts of a call that do not depend on the type of its result. [task] embeds it
 // and adds the function.
 type call struct {
-	op        *Operation
-	settings  *settings // the operation's, or a copy that the call has changed
-	key       string    // as passed by the caller
-	scope     string    // see [request]
-	inherited span      // see [request]
-	typ       *outcome.Type
-	former    formerFingerprints
-	wrap      *wrapCall      // nil unless a wrapped function makes the call
-	adapter   OutcomeAdapter // set by WithOutcomeAdapter
-	asked     engine.Call    // what the engine is asked; as a field, it needs no allocation
-	parent    *call          // the call that a step belongs to; nil: the call is not a step
-	books     bool           // the call is a step of [StepOn]
-	lastingID string         // see lastingKey; empty: the ID of the record
-	steps     steps
-	timed     bool          // runTime is measured, because there is an Observer.End
-	runTime   time.Duration // how long the function ran
+	op                 *Operation
+	settings           *settings  // the operation's, or a copy that the call has changed
+	key                string     // as passed by the caller
+	scope              string     // see [requestIdentity]
+	inheritedScopes    scopeRange // see [requestIdentity]
+	storedType         *outcome.Type
+	formerFingerprints formerFingerprints
+	wrapInfo           *wrappedCallInfo // nil unless a wrapped function makes the call
+	adapter            OutcomeAdapter   // set by WithOutcomeAdapter
+	engineCall         engine.Call      // what the engine is asked; as a field, it needs no allocation
+	parent             *call            // the call that a step belongs to; nil: the call is not a step
+	isTxStep           bool             // the call is a step of [StepOn]
+	stableKeyID        string           // see stableKey; empty: the ID of the record
+	steps              stepTracker
+	measuresRunTime    bool          // runTime is measured, because there is an Observer.End
+	runTime            time.Duration // how long the function ran
 }
 
 // task is a function and its result. It embeds [call], which holds the parts that do not depend on
@@ -45,89 +45,89 @@ type task[T any] struct {
 	value T
 }
 
-// work is the interface of a task[T] for code that does not know T.
-type work interface {
+// anyTask is the interface of a task[T] for code that does not know T.
+type anyTask interface {
 	engine.Task
-	common() *call
-	callable() bool
-	result() any // a pointer to the value
+	baseCall() *call
+	hasFunc() bool
+	resultPtr() any // a pointer to the value
 	resultType() reflect.Type
-	reset()
+	resetResult()
 }
 
 // Run implements [engine.Task].
 func (t *task[T]) Run(ctx context.Context) (err error) {
-	if t.timed {
+	if t.measuresRunTime {
 		began := time.Now()
 		defer func() { t.runTime += time.Since(began) }()
 	}
 	if t.op.withoutOutcomes {
-		dropOutcome(ctx)
+		skipRecording(ctx)
 	}
 	t.value, err = t.fn(ctx)
-	return markIfUnfinished(ctx, err)
+	return markTransientIfStepUnfinished(ctx, err)
 }
 
 // Encode implements [engine.Task].
 func (t *task[T]) Encode(key driver.Key, failure error, short bool) []byte {
-	return t.encode(key, &t.value, failure, short)
+	return t.encodeResultOrFailure(key, &t.value, failure, short)
 }
 
-func (t *task[T]) common() *call            { return &t.call }
-func (t *task[T]) callable() bool           { return t.fn != nil }
-func (t *task[T]) result() any              { return &t.value }
+func (t *task[T]) baseCall() *call          { return &t.call }
+func (t *task[T]) hasFunc() bool            { return t.fn != nil }
+func (t *task[T]) resultPtr() any           { return &t.value }
 func (t *task[T]) resultType() reflect.Type { return reflect.TypeFor[T]() }
 
-func (t *task[T]) reset() {
+func (t *task[T]) resetResult() {
 	var zero T
 	t.value = zero
 }
 
-// request holds the options that identify a call, such as its scope and fingerprint.
-type request struct {
-	scope       string // the stored form of the nested scopes, before it is shortened; empty: none
-	fingerprint []byte
-	former      formerFingerprints
-	orphaned    bool     // the call has WithOuterScope, but there is no scope to inherit
-	inherited   span     // the scopes that WithOuterScope has added
-	ignored     []string // see [identity.Fingerprints]
-	fence       int64
-	state       driver.State // set by IfUnchanged
-	adapter     OutcomeAdapter
-	firstFormat bridge.FirstFormatOption
+// requestIdentity holds the options that identify a call, such as its scope and fingerprint.
+type requestIdentity struct {
+	scope              string // the stored form of the nested scopes, before it is shortened; empty: none
+	fingerprint        []byte
+	formerFingerprints formerFingerprints
+	lacksOuterScope    bool       // the call has WithOuterScope, but there is no scope to inherit
+	inheritedScopes    scopeRange // the scopes that WithOuterScope has added
+	ignoredFields      []string   // see [identity.Fingerprints]
+	expectedFence      int64
+	expectedState      driver.State // set by IfUnchanged
+	adapter            OutcomeAdapter
+	firstFormat        bridge.FirstFormatOption
 }
 
-// add adds the option o to the request. It ignores options that do not set a field of the request.
-func (r *request) add(o any, op *Operation) (err error) {
+// applyOption adds the option o to the request. It ignores options that do not set a field of the request.
+func (r *requestIdentity) applyOption(o any, op *Operation) (err error) {
 	switch o := o.(type) {
 	case scopeOption:
 		if o == "" {
 			return errors.New("WithScope: the scope is empty: leave the option out")
 		}
-		r.scope = identity.AppendPart(cmp.Or(r.scope, op.nestedScope), string(o))
+		r.scope = identity.AppendPart(cmp.Or(r.scope, op.nestedScopePrefix), string(o))
 	case fenceOption:
 		if o <= 0 {
 			return fmt.Errorf("IfFence(%d): a fence is above 0: take it from the result of Inspect", o)
 		}
-		r.fence = int64(o)
+		r.expectedFence = int64(o)
 	case bridge.FirstFormatOption:
 		r.firstFormat = o
 	case unchangedOption:
 		if o.fence <= 0 || o.state == 0 {
 			return errors.New("IfUnchanged: the record is empty: pass one that Inspect has found")
 		}
-		r.fence = o.fence
-		r.state = o.state
+		r.expectedFence = o.fence
+		r.expectedState = o.state
 	case adapterOption:
 		r.adapter = OutcomeAdapter(o)
 		err = errIfNil("WithOutcomeAdapter", o == nil)
 	case fingerprintOption:
 		var found identity.Fingerprints
 		found, err = o(op.fingerprintKey)
-		r.fingerprint, r.former.ofLibrary = found.Current, found.Former
-		r.ignored = found.Ignored
+		r.fingerprint, r.formerFingerprints.fromOlderIdem = found.Current, found.Former
+		r.ignoredFields = found.Ignored
 	case formerFingerprintOption:
-		r.former.ofProgram = append(r.former.ofProgram, o)
+		r.formerFingerprints.fromOptions = append(r.formerFingerprints.fromOptions, o)
 		err = errIfNil("WithFormerFingerprint", o == nil)
 	}
 	return err
@@ -140,29 +140,29 @@ func (c *call) findOperation(ctx context.Context, opts []ExecuteOption) (err err
 	for _, o := range opts {
 		switch o := o.(type) {
 		case onOption:
-			if !o.op.built() || c.op != nil {
-				return c.fail(ErrConfig, errors.New("On takes one operation, which must be made by New or NewOperation and not nil"))
+			if !o.op.isValid() || c.op != nil {
+				return c.newError(ErrConfig, errors.New("On takes one operation, which must be made by New or NewOperation and not nil"))
 			}
 			c.op = o.op
 		case Alias:
 			if o == "" || alias != "" {
-				return c.fail(ErrConfig, errors.New("pass one alias, which is not empty"))
+				return c.newError(ErrConfig, errors.New("pass one alias, which is not empty"))
 			}
 			alias = o
 		}
 	}
 	if c.op != nil && alias != "" {
-		return c.fail(ErrConfig, errors.New("the call has both On and an alias: leave one out"))
+		return c.newError(ErrConfig, errors.New("the call has both On and an alias: leave one out"))
 	}
 	if c.op == nil {
-		c.op, err = find(ctx, alias)
+		c.op, err = findInRegistry(ctx, alias)
 	}
 	return err
 }
 
-// apply applies the options of the call. Options that change a setting work on a copy of the
+// applyOptions applies the options of the call. Options that change a setting work on a copy of the
 // settings of the operation.
-func (c *call) apply(ctx context.Context, opts []ExecuteOption) (r request, err error) {
+func (c *call) applyOptions(ctx context.Context, opts []ExecuteOption) (r requestIdentity, err error) {
 	c.settings = &c.op.defaults
 	for _, o := range opts {
 		switch o := o.(type) {
@@ -175,19 +175,19 @@ func (c *call) apply(ctx context.Context, opts []ExecuteOption) (r request, err 
 			}
 			err = o(c.settings, c.op)
 		case outerScopeOption:
-			r.inherit(outerScopes(ctx), c.op)
+			r.inheritScopes(outerScopes(ctx), c.op)
 		default:
-			err = r.add(o, c.op)
+			err = r.applyOption(o, c.op)
 		}
 		if err != nil {
 			return r, err
 		}
 	}
-	if r.fence != 0 {
+	if r.expectedFence != 0 {
 		return r, errors.New("IfUnchanged or IfFence is only for Resolve, Correct and Forget: leave it out")
 	}
 	if c.settings == &c.op.defaults {
 		return r, nil
 	}
-	return r, c.op.check(c.settings)
+	return r, c.op.checkSettings(c.settings)
 }

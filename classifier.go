@@ -72,14 +72,14 @@ func WithClassifier(f ClassifierFunc) Option {
 // Transient marks err as a failure that may not recur ([KindInfrastructure]), so it is never
 // stored. Under AtMostOnce, the outcome of the key becomes unknown. The returned error wraps err and
 // has the same text. Transient returns nil if err is nil.
-func Transient(err error) error { return mark(err, KindInfrastructure) }
+func Transient(err error) error { return markKind(err, KindInfrastructure) }
 
 // Permanent marks err as the answer to the request ([KindDomain]), so duplicates get it if the
 // operation stores failures. The returned error wraps err and has the same text. Permanent returns
 // nil if err is nil. If an error is marked more than once, the outermost mark counts.
-func Permanent(err error) error { return mark(err, KindDomain) }
+func Permanent(err error) error { return markKind(err, KindDomain) }
 
-func mark(err error, kind FailureKind) error {
+func markKind(err error, kind FailureKind) error {
 	if err == nil {
 		return nil
 	}
@@ -89,22 +89,22 @@ func mark(err error, kind FailureKind) error {
 // Judge implements [engine.Task]. It reports a failure that the program should have classified.
 func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	kind, declared := c.classify(ctx, err)
-	verdict := verdictOf(ctx, kind, declared)
-	run := c.op.runIn(ctx)
+	verdict := failureVerdict(ctx, kind, declared)
+	run := c.op.innermostOwnRun(ctx)
 	if run == nil || run.StoresNothing() {
 		return verdict
 	}
 
-	running := callOf(run)
+	running := callOfRun(run)
 	switch {
-	case verdict != engine.NotPermanent && running.steps.strayed(run):
-		running.reportOnce(ctx, engine.NoticeHazard, strayedText)
+	case verdict != engine.NotPermanent && running.steps.divergedFromEarlierRun(run):
+		running.reportOnce(ctx, engine.NoticeHazard, divergedRunHazard)
 		return engine.NotPermanent
-	case verdict == engine.AssumedPermanent && isLater(scopesIn(running.scope)): // each failure is reported anyway
+	case verdict == engine.AssumedPermanent && isJobScope(splitScopes(running.scope)): // each failure is reported anyway
 		return engine.NotPermanent
-	case verdict != engine.AssumedPermanent || !c.stores(engine.DeclaredPermanent, run):
-	case !c.stores(verdict, run):
-		running.reportAmbiguous(ctx, err)
+	case verdict != engine.AssumedPermanent || !c.storesFailure(engine.DeclaredPermanent, run):
+	case !c.storesFailure(verdict, run):
+		running.reportAmbiguousFailure(ctx, err)
 	case kind == KindUnknown && !errors.Is(err, bridge.ErrErrorResult):
 		running.reportUnclassified(ctx, err)
 	}
@@ -113,13 +113,13 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 
 // IsRefusal implements [engine.Task].
 func (c *call) IsRefusal(ctx context.Context, err error) bool {
-	kind, declared := c.lenient().classify(ctx, err)
-	return verdictOf(ctx, kind, declared) != engine.NotPermanent
+	kind, declared := c.withoutStrictness().classify(ctx, err)
+	return failureVerdict(ctx, kind, declared) != engine.NotPermanent
 }
 
-// lenient returns a call that classifies like c, but without [Strict] and [ReplayableOnly]. Those call every error transient
+// withoutStrictness returns a call that classifies like c, but without [Strict] and [ReplayableOnly]. Those call every error transient
 // that the program has not declared. That decides what is stored, but says nothing about an outage.
-func (c *call) lenient() *call {
+func (c *call) withoutStrictness() *call {
 	s := *c.settings
 	s.strict = false
 	if own := s.classifier; own != nil {
@@ -140,17 +140,17 @@ func (c *call) reportUnclassified(ctx context.Context, err error) {
 		"return idem.Transient(err) if a retry may succeed and idem.Permanent(err) if not, or use WithClassifier")
 }
 
-// reportAmbiguous reports that err is not stored, because an earlier run may have caused it.
-func (c *call) reportAmbiguous(ctx context.Context, err error) {
+// reportAmbiguousFailure reports that err is not stored, because an earlier run may have caused it.
+func (c *call) reportAmbiguousFailure(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
 	c.reportOnce(ctx, engine.NoticeUnclassified, "idem does not store this error of type "+name+
 		", because an earlier run of the key may have had its effect: "+
 		"if the error proves that the request has failed, return idem.Permanent(err), or register it with idem.Replayable")
 }
 
-// verdictOf returns what a failure of a function that ran with ctx means. See [call.classify] for the
+// failureVerdict returns what a failure of a function that ran with ctx means. See [call.classify] for the
 // other arguments.
-func verdictOf(ctx context.Context, kind FailureKind, declared bool) engine.Verdict {
+func failureVerdict(ctx context.Context, kind FailureKind, declared bool) engine.Verdict {
 	switch {
 	case kind == KindDomain && declared:
 		return engine.DeclaredPermanent
@@ -162,18 +162,18 @@ func verdictOf(ctx context.Context, kind FailureKind, declared bool) engine.Verd
 	return engine.NotPermanent
 }
 
-// runIn returns the innermost run that ctx belongs to, or nil if that is not a run of op.
-func (op *Operation) runIn(ctx context.Context) *engine.Run {
+// innermostOwnRun returns the innermost run that ctx belongs to, or nil if that is not a run of op.
+func (op *Operation) innermostOwnRun(ctx context.Context) *engine.Run {
 	run := engine.FromContext(ctx)
-	if run == nil || callOf(run).op.engine != op.engine {
+	if run == nil || callOfRun(run).op.engine != op.engine {
 		return nil
 	}
 	return run
 }
 
-// stores reports whether the call stores a failure with the verdict v. run is nil if it is not known
+// storesFailure reports whether the call stores a failure with the verdict v. run is nil if it is not known
 // which run has failed.
-func (c *call) stores(v engine.Verdict, run *engine.Run) bool {
+func (c *call) storesFailure(v engine.Verdict, run *engine.Run) bool {
 	facts := engine.Facts{Verdict: v, FollowsRun: run != nil && run.FollowsRun()}
 	return engine.Decide(c.op.guarantee, c.settings.Policy, facts.Ending()) == engine.Store
 }
@@ -184,20 +184,20 @@ func (c *call) stores(v engine.Verdict, run *engine.Run) bool {
 func (c *call) classify(ctx context.Context, err error) (kind FailureKind, declared bool) {
 	kind = KindBug
 	_ = outcome.Guard(func() error {
-		kind, declared = c.askClassifiers(ctx, err)
+		kind, declared = c.runClassifiers(ctx, err)
 		return nil
 	})
 	return kind, declared
 }
 
-func (c *call) askClassifiers(ctx context.Context, err error) (kind FailureKind, declared bool) {
+func (c *call) runClassifiers(ctx context.Context, err error) (kind FailureKind, declared bool) {
 	if failure.Interrupted(ctx, err) || failure.IsKeyConflict(err) {
 		return KindInfrastructure, false
 	}
 	if kind := classifyNested(err); kind != KindUnknown {
 		return kind, false
 	}
-	if kind := c.askProgram(err); kind != KindUnknown {
+	if kind := c.declaredKind(err); kind != KindUnknown {
 		return kind, true
 	}
 	if errors.Is(err, ErrResultOmitted) || errors.Is(err, ErrKeyExpired) { // a nested call has run, so "failed" may be untrue
@@ -211,9 +211,9 @@ func (c *call) askClassifiers(ctx context.Context, err error) (kind FailureKind,
 	return kind, false
 }
 
-// askProgram returns the kind that the program has stated for err: by a mark, by a classifier, or by
+// declaredKind returns the kind that the program has stated for err: by a mark, by a classifier, or by
 // naming the error. It returns KindUnknown if there is none.
-func (c *call) askProgram(err error) FailureKind {
+func (c *call) declaredKind(err error) FailureKind {
 	if kind := failure.Marked(err); kind != KindUnknown {
 		return kind
 	}
@@ -237,7 +237,7 @@ func (c *call) askProgram(err error) FailureKind {
 // ErrInProgress from a nested call. It returns KindUnknown for all other errors.
 func classifyNested(err error) (kind FailureKind) {
 	_ = outcome.Guard(func() error {
-		for _, bug := range [...]error{ErrConfig, ErrInvalidKey, ErrUnreadable, errStepOfAnother, driver.ErrInvalid} {
+		for _, bug := range [...]error{ErrConfig, ErrInvalidKey, ErrUnreadable, errStepOfOtherRequest, driver.ErrInvalid} {
 			if errors.Is(err, bug) {
 				kind = KindBug
 				return nil

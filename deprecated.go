@@ -28,7 +28,7 @@ func KeyPath[In any](path string) (KeyFunc[In], error) {
 //
 // Deprecated: call [Attempt.DoNotRecord] in the function.
 func WithoutOutcomes() OperationOption {
-	return operationSetting(func(op *Operation) error {
+	return operationOnlyOption(func(op *Operation) error {
 		if op.guarantee != AtMostOnce {
 			return errors.New("WithoutOutcomes is only for AtMostOnce: leave it out")
 		}
@@ -37,8 +37,8 @@ func WithoutOutcomes() OperationOption {
 	})
 }
 
-// dropOutcome implements [WithoutOutcomes] for the run of ctx.
-func dropOutcome(ctx context.Context) {
+// skipRecording implements [WithoutOutcomes] for the run of ctx.
+func skipRecording(ctx context.Context) {
 	if run := engine.FromContext(ctx); run.Step == nil {
 		_ = run.DoNotRecord() // fails only after the function has returned
 	}
@@ -52,12 +52,12 @@ func dropOutcome(ctx context.Context) {
 func (a *Attempt) Extend(_ context.Context, d time.Duration) error {
 	c := a.call()
 	if err := checkDuration("Extend", d); err != nil {
-		return c.fail(ErrConfig, err)
+		return c.newError(ErrConfig, err)
 	}
 
 	switch {
 	case a.run.Ended():
-		return c.fail(ErrLeaseLost, errors.New("the function has returned"))
+		return c.newError(ErrLeaseLost, errors.New("the function has returned"))
 	case c.op.guarantee == ExactlyOnce || a.Fence() == 0:
 		return &Error{Reason: ErrConfig, Operation: c.op.alias, Key: c.key, Detail: "there is no lease to extend", Err: errors.ErrUnsupported}
 	case a.run.Err() != nil && errors.Is(context.Cause(a.run), ErrLeaseLost):

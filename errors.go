@@ -55,8 +55,8 @@ type reason string
 
 func (r reason) Error() string { return "idem: " + string(r) }
 
-// maxKeyInText is how many bytes of the key the text of an error contains.
-const maxKeyInText = 64
+// maxKeyBytesInError is how many bytes of the key the text of an error contains.
+const maxKeyBytesInError = 64
 
 // Error says why a call has no result to return: the function did not run, or its outcome is not
 // available. A call can also fail with a [*ReplayedError], or with the error that the function
@@ -88,7 +88,7 @@ func (e *Error) Error() string {
 		text += " "
 	}
 	if e.Key != "" {
-		text += quoteShort(e.Key)
+		text += quoteTruncated(e.Key)
 	}
 	if e.Operation != "" || e.Key != "" {
 		text += ": "
@@ -157,8 +157,8 @@ func (e *ReplayedError) Error() string {
 // Unwrap returns Err.
 func (e *ReplayedError) Unwrap() error { return e.Err }
 
-// reasons maps each reason of the engine to the error that callers see.
-var reasons = [...]error{
+// errorByEngineReason maps each reason of the engine to the error that callers see.
+var errorByEngineReason = [...]error{
 	engine.InProgress:     ErrInProgress,
 	engine.OutcomeUnknown: ErrOutcomeUnknown,
 	engine.StoreFailed:    ErrStore,
@@ -169,9 +169,9 @@ var reasons = [...]error{
 
 // Error implements [engine.Task].
 func (c *call) Error(p *engine.Problem) error {
-	e := c.fail(reasons[p.Reason], p.Err)
+	e := c.newError(errorByEngineReason[p.Reason], p.Err)
 	if p.Reason == engine.InProgress {
-		e = c.inProgress(&p.Record)
+		e = c.inProgressError(&p.Record)
 		e.Err, e.Final = p.Err, false
 	}
 	if p.Detail != "" {
@@ -184,8 +184,8 @@ func (c *call) Error(p *engine.Problem) error {
 	return e
 }
 
-// fail returns an [*Error] with the operation and the key of the call.
-func (c *call) fail(reason, err error) *Error {
+// newError returns an [*Error] with the operation and the key of the call.
+func (c *call) newError(reason, err error) *Error {
 	e := &Error{Reason: reason, Key: c.key, Err: err}
 	if c.op != nil {
 		e.Operation = c.op.alias
@@ -196,9 +196,9 @@ func (c *call) fail(reason, err error) *Error {
 	return e
 }
 
-// inProgress returns the error for a key that another call is running.
-func (c *call) inProgress(record *driver.ClaimResult) *Error {
-	e := c.fail(ErrInProgress, nil)
+// inProgressError returns the error for a key that another call is running.
+func (c *call) inProgressError(record *driver.ClaimResult) *Error {
+	e := c.newError(ErrInProgress, nil)
 	e.Since, e.Attempt, e.Owner = record.ClaimedAt, record.Attempt, record.Owner
 	e.RetryAfter = time.Second
 	if record.LeaseLeft > 0 {
@@ -213,8 +213,8 @@ func (c *call) inProgress(record *driver.ClaimResult) *Error {
 	return e
 }
 
-func (c *call) mismatch() *Error {
-	e := c.fail(ErrMismatch, nil)
+func (c *call) mismatchError() *Error {
+	e := c.newError(ErrMismatch, nil)
 	e.Detail = "use a new key for a new request"
 	return e
 }
@@ -225,11 +225,11 @@ func configError(op Alias, format string, args ...any) *Error {
 	return &Error{Reason: ErrConfig, Operation: op, Detail: err.Error(), Err: errors.Unwrap(err)}
 }
 
-func quoteShort(s string) string {
-	if len(s) <= maxKeyInText {
+func quoteTruncated(s string) string {
+	if len(s) <= maxKeyBytesInError {
 		return strconv.Quote(s)
 	}
-	return strconv.Quote(s[:maxKeyInText]) + "…"
+	return strconv.Quote(s[:maxKeyBytesInError]) + "…"
 }
 
 // roundForHumans rounds up to whole seconds, or to milliseconds below one second.

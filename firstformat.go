@@ -28,13 +28,13 @@ func WithFirstFormat(look bool) Option {
 	})
 }
 
-// nameless finds the record of a wrapped function, whose name was not part of the scope.
-type nameless struct {
+// firstFormatFuncLocator finds the record of a wrapped function, whose name was not part of the scope.
+type firstFormatFuncLocator struct {
 	input bridge.FirstFormatInput // nil: the key was the same
 }
 
 // FirstFormatAddresses implements [bridge.FirstFormatOption].
-func (n nameless) FirstFormatAddresses(present identity.Address) []identity.Address {
+func (n firstFormatFuncLocator) FirstFormatAddresses(present identity.Address) []identity.Address {
 	former := identity.Address{Key: present.Key, Scopes: present.Scopes[1:]}
 	if n.input != nil {
 		former.Key = n.input.FirstFormatKey(present.Key)
@@ -52,15 +52,15 @@ func firstFormatInput[In any](in In) bridge.FirstFormatInput {
 	return input
 }
 
-// followFirstFormat returns the record of the first format that the request has under a key other
+// adoptFirstFormatRecord returns the record of the first format that the request has under a key other
 // than present. If there is one, it adapts the call to that record.
-func (c *call) followFirstFormat(ctx context.Context, present driver.Key, r *request) (driver.Record, bool, error) {
-	if r.firstFormat == nil && c.wrap == nil || !c.looksForFirstFormat(ctx) {
+func (c *call) adoptFirstFormatRecord(ctx context.Context, present driver.Key, r *requestIdentity) (driver.Record, bool, error) {
+	if r.firstFormat == nil && c.wrapInfo == nil || !c.looksForFirstFormat(ctx) {
 		return driver.Record{}, false, nil
 	}
 	source := r.firstFormat
 	if source == nil {
-		source = nameless{c.wrap.firstFormat}
+		source = firstFormatFuncLocator{c.wrapInfo.firstFormat}
 	}
 
 	address := r.address(c.key)
@@ -69,46 +69,46 @@ func (c *call) followFirstFormat(ctx context.Context, present driver.Key, r *req
 		return driver.Record{}, false, err
 	}
 	if r.firstFormat == nil {
-		c.reportNameless(ctx, address.Scopes[0])
+		c.warnOfNamelessRecord(ctx, address.Scopes[0])
 	}
 
 	settings := *c.settings
-	settings.owner = func(context.Context) string { return "" } // so that the record is still recognised after a takeover
+	settings.ownerFunc = func(context.Context) string { return "" } // so that the record is still recognised after a takeover
 	c.settings = &settings
 	return record, true, nil
 }
 
-// reportNameless logs, once for each function, that idem cannot know whose record it has found.
-func (c *call) reportNameless(ctx context.Context, name string) {
-	if c.op.wrapped.CompareAndSwap(name, false, true) {
+// warnOfNamelessRecord logs, once for each function, that idem cannot know whose record it has found.
+func (c *call) warnOfNamelessRecord(ctx context.Context, name string) {
+	if c.op.wrappedFuncNames.CompareAndSwap(name, false, true) {
 		c.op.log().LogAttrs(ctx, slog.LevelWarn, "idem: a function uses a record of the first format, which does not name its function; "+
 			"if this function was added later, pass WithFirstFormat(false) to it",
 			slog.String("operation", string(c.op.alias)), slog.String("function", name))
 	}
 }
 
-// followFirstFormat makes the record of the first format the target, if there is one.
-func (t *target) followFirstFormat(ctx context.Context, r *request) error {
+// switchToFirstFormatKey makes the record of the first format the target, if there is one.
+func (t *targetRecord) switchToFirstFormatKey(ctx context.Context, r *requestIdentity) error {
 	address := r.address(t.key)
 	if len(address.Scopes) == 0 || !t.looksForFirstFormat(ctx) {
 		return nil
 	}
 	source := r.firstFormat
 	if source == nil {
-		source = nameless{}
+		source = firstFormatFuncLocator{}
 	}
 
-	record, found, err := t.findFirstFormat(ctx, t.stored, source.FirstFormatAddresses(address))
+	record, found, err := t.findFirstFormat(ctx, t.storedKey, source.FirstFormatAddresses(address))
 	if found {
-		_, isFunction := t.op.wrapped.Load(address.Scopes[0])
-		t.stored = record.Key
-		t.perhapsAnotherCall = r.firstFormat == nil && !isFunction && r.fence == 0
+		_, isFunction := t.op.wrappedFuncNames.Load(address.Scopes[0])
+		t.storedKey = record.Key
+		t.mayBelongToOtherCall = r.firstFormat == nil && !isFunction && r.expectedFence == 0
 	}
 	return err
 }
 
-// errPerhapsAnotherCall is the error of Forget if the first scope may be a customer, not the name of a function.
-var errPerhapsAnotherCall = errors.New("the key has a record of the first format, which does not have the first scope " +
+// errAmbiguousFirstFormatRecord is the error of Forget if the first scope may be a customer, not the name of a function.
+var errAmbiguousFirstFormatRecord = errors.New("the key has a record of the first format, which does not have the first scope " +
 	"and may belong to another call: look at it with Inspect, and pass the result to IfUnchanged")
 
 func (c *call) looksForFirstFormat(ctx context.Context) bool {
@@ -123,7 +123,7 @@ func (c *call) looksForFirstFormat(ctx context.Context) bool {
 // present key takes precedence.
 func (c *call) findFirstFormat(ctx context.Context, present driver.Key, addresses []identity.Address) (driver.Record, bool, error) {
 	for _, address := range addresses {
-		key := c.op.keyAt(address)
+		key := c.op.storedKeyFor(address)
 		if key == present {
 			continue
 		}

@@ -53,8 +53,8 @@ func WithFormerKey(former func(key string, scopes []string) (formerKey string, f
 // formerKeyFunc is the argument of [WithFormerKey].
 type formerKeyFunc func(key string, scopes []string) (string, []string)
 
-// addressOf returns the former address of a request.
-func (f formerKeyFunc) addressOf(present identity.Address) (former identity.Address, err error) {
+// formerAddress returns the former address of a request.
+func (f formerKeyFunc) formerAddress(present identity.Address) (former identity.Address, err error) {
 	err = outcome.Guard(func() error {
 		former.Key, former.Scopes = f(present.Key, slices.Clone(present.Scopes))
 		if identity.Blank(former.Key) || slices.Contains(former.Scopes, "") {
@@ -69,135 +69,135 @@ func (f formerKeyFunc) addressOf(present identity.Address) (former identity.Addr
 	return former, nil
 }
 
-// movedOutcome is stored under the former key of a request that runs under its present key. It never
+// movedMarkerOutcome is stored under the former key of a request that runs under its present key. It never
 // changes. It is no envelope, so that earlier versions of idem return [ErrUnreadable] for it.
-var movedOutcome = []byte("moved to another key")
+var movedMarkerOutcome = []byte("moved to another key")
 
-// movedOwner is the owner of the claim that stores movedOutcome.
-const movedOwner = "idem.WithFormerKey"
+// movedMarkerOwner is the owner of the claim that stores movedMarkerOutcome.
+const movedMarkerOwner = "idem.WithFormerKey"
 
-// moved returns the error for a call whose key a later version of the program has marked as moved.
-func (c *call) moved(ctx context.Context) error {
+// movedKeyError returns the error for a call whose key a later version of the program has marked as moved.
+func (c *call) movedKeyError(ctx context.Context) error {
 	const text = "another version of the program keeps this request under another key (see WithFormerKey), and only that version can answer it"
 	c.reportOnce(ctx, engine.NoticeHazard, text)
-	e := c.inProgress(&driver.ClaimResult{})
+	e := c.inProgressError(&driver.ClaimResult{})
 	e.Detail = text
 	return e
 }
 
-// formerPlace is where an earlier version of the program, or of idem, may have stored a request.
-type formerPlace struct {
-	key     driver.Key
-	sharing sharing
+// formerKeyLocation is where an earlier version of the program, or of idem, may have stored a request.
+type formerKeyLocation struct {
+	key       driver.Key
+	isolation formerKeyIsolation
 }
 
-func (c *call) formerPlace(f formerKeyFunc, r *request) (formerPlace, error) {
+func (c *call) locateFormerKey(f formerKeyFunc, r *requestIdentity) (formerKeyLocation, error) {
 	present := r.address(c.key)
-	former, err := f.addressOf(present)
+	former, err := f.formerAddress(present)
 	if err != nil {
-		return formerPlace{}, c.fail(ErrConfig, err)
+		return formerKeyLocation{}, c.newError(ErrConfig, err)
 	}
-	return formerPlace{key: c.op.keyAt(former), sharing: f.sharingOf(present, former, len(c.callerScopes()))}, nil
+	return formerKeyLocation{key: c.op.storedKeyFor(former), isolation: f.isolationOf(present, former, len(c.callerScopes()))}, nil
 }
 
-// followFormerKeys returns the key under which the call runs. If that is the present one, no earlier
+// chooseKeyAcrossVersions returns the key under which the call runs. If that is the present one, no earlier
 // version of the program can run the request any more.
-func (c *call) followFormerKeys(ctx context.Context, present driver.Key, r *request) (driver.Key, error) {
+func (c *call) chooseKeyAcrossVersions(ctx context.Context, present driver.Key, r *requestIdentity) (driver.Key, error) {
 	for _, f := range c.settings.formerKeys {
-		former, err := c.formerPlace(f, r)
+		former, err := c.locateFormerKey(f, r)
 		if err != nil {
 			return present, err
 		}
-		if key, err := c.followFormerKey(ctx, former, present, r); err != nil || key != present {
+		if key, err := c.chooseFormerOrPresentKey(ctx, former, present, r); err != nil || key != present {
 			return key, err
 		}
 	}
-	return c.followMergedKey(ctx, present, r)
+	return c.chooseMergedOrPresentKey(ctx, present, r)
 }
 
 var (
-	errSharedKey = errors.New("WithFormerKey: the former key was shared by all callers, so the call needs a fingerprint: add WithFingerprint")
+	errSharedFormerKey = errors.New("WithFormerKey: the former key was shared by all callers, so the call needs a fingerprint: add WithFingerprint")
 
-	errPerhapsSharedKey = errors.New("WithFormerKey: the former key has a record, which may be another caller's: add WithFingerprint, " +
+	errMaybeSharedFormerKey = errors.New("WithFormerKey: the former key has a record, which may be another caller's: add WithFingerprint, " +
 		"or if the former key contains the principal, take that from the scopes that the function gets")
 )
 
-// followFormerKey is followFormerKeys for one earlier version.
-func (c *call) followFormerKey(ctx context.Context, former formerPlace, present driver.Key, r *request) (driver.Key, error) {
+// chooseFormerOrPresentKey is chooseKeyAcrossVersions for one earlier version.
+func (c *call) chooseFormerOrPresentKey(ctx context.Context, former formerKeyLocation, present driver.Key, r *requestIdentity) (driver.Key, error) {
 	if former.key == present {
 		return present, nil
 	}
-	if former.sharing == shared && len(r.fingerprint) == 0 {
-		return present, c.fail(ErrConfig, errSharedKey)
+	if former.isolation == sharedByCallers && len(r.fingerprint) == 0 {
+		return present, c.newError(ErrConfig, errSharedFormerKey)
 	}
 	own, err := c.inspectKey(ctx, present)
-	if err != nil || own.Found && !isMergedMark(own.Record.Outcome, own.Record.Owner) {
+	if err != nil || own.Found && !isMergedKeyMarker(own.Record.Outcome, own.Record.Owner) {
 		return present, err
 	}
 
-	owner := movedOwner
-	if former.sharing == mergedScopes {
-		owner = mergedOwner
+	owner := movedMarkerOwner
+	if former.isolation == sharedByMergedScopes {
+		owner = mergedKeyMarkerOwner
 	}
 	for range 2 { // the second look finds the record of an earlier version that was faster
 		seen, err := c.inspectKey(ctx, former.key)
 		switch {
-		case err != nil, bytes.Equal(seen.Record.Outcome, movedOutcome):
+		case err != nil, bytes.Equal(seen.Record.Outcome, movedMarkerOutcome):
 			return present, err
-		case wasUsed(&seen):
-			return c.chooseKey(present, former, &seen.Record, r.fingerprint)
+		case formerKeyWasUsed(&seen):
+			return c.chooseKeyByFingerprint(present, former, &seen.Record, r.fingerprint)
 		}
 		if marked, err := c.markMoved(ctx, former.key, owner, seen.Record.Attempt); marked || err != nil {
 			return present, err
 		}
 	}
-	return present, c.inProgress(&driver.ClaimResult{})
+	return present, c.inProgressError(&driver.ClaimResult{})
 }
 
-// wasUsed reports whether a function may have run under a former key.
-func wasUsed(seen *driver.InspectResult) bool {
+// formerKeyWasUsed reports whether a function may have run under a former key.
+func formerKeyWasUsed(seen *driver.InspectResult) bool {
 	record := &seen.Record
 	switch {
-	case !seen.Found, bytes.Equal(record.Outcome, movedOutcome):
+	case !seen.Found, bytes.Equal(record.Outcome, movedMarkerOutcome):
 		return false
 	case record.State == driver.StateReleased:
 		return record.Attempt > 0 || record.Unfinished
 	}
-	return record.Owner != movedOwner && record.Owner != mergedOwner || record.Attempt > 1
+	return record.Owner != movedMarkerOwner && record.Owner != mergedKeyMarkerOwner || record.Attempt > 1
 }
 
-// chooseKey returns the former key, unless its record belongs to another caller. own is the
+// chooseKeyByFingerprint returns the former key, unless its record belongs to another caller. own is the
 // fingerprint of the call.
-func (c *call) chooseKey(present driver.Key, former formerPlace, record *driver.Record, own []byte) (driver.Key, error) {
+func (c *call) chooseKeyByFingerprint(present driver.Key, former formerKeyLocation, record *driver.Record, fingerprint []byte) (driver.Key, error) {
 	stored := record.Fingerprint
 	switch {
-	case former.sharing == mergedScopes && strings.HasSuffix(record.Owner, nestedOwnerSuffix):
+	case former.isolation == sharedByMergedScopes && strings.HasSuffix(record.Owner, nestedOwnerSuffix):
 		return present, nil
-	case former.sharing == exclusive, len(own) > 0 && bytes.Equal(stored, own):
+	case former.isolation == isolatedByCaller, len(fingerprint) > 0 && bytes.Equal(stored, fingerprint):
 		return former.key, nil
-	case former.sharing == perhapsShared && len(own) == 0:
-		return present, c.fail(ErrConfig, errPerhapsSharedKey)
-	case driver.SameFingerprint(stored, own): // they cannot be compared
-		e := c.fail(ErrOutcomeUnknown, nil)
+	case former.isolation == maybeSharedByCallers && len(fingerprint) == 0:
+		return present, c.newError(ErrConfig, errMaybeSharedFormerKey)
+	case driver.SameFingerprint(stored, fingerprint): // they cannot be compared
+		e := c.newError(ErrOutcomeUnknown, nil)
 		e.Final = true
 		e.Detail = "the record of the former key has no fingerprint that tells whose request it is: look at it, and forget it if it is another caller's"
-		if former.sharing == mergedScopes {
+		if former.isolation == sharedByMergedScopes {
 			e.Detail = "an earlier release of idem has inherited equal scopes only once, and " + e.Detail
 		}
 		return present, e
 	}
 
-	same, err := c.former.contain(stored, c.op.fingerprintKey)
+	same, err := c.formerFingerprints.contains(stored, c.op.fingerprintKey)
 	switch {
 	case err != nil:
-		return present, c.fail(ErrConfig, err)
+		return present, c.newError(ErrConfig, err)
 	case same:
 		return former.key, nil
 	}
 	return present, nil
 }
 
-// markMoved stores movedOutcome under a former key whose record was seen with the given number of
+// markMoved stores movedMarkerOutcome under a former key whose record was seen with the given number of
 // attempts. marked is false if an earlier version of the program has used the key since then.
 func (c *call) markMoved(ctx context.Context, key driver.Key, owner string, attempts int) (marked bool, err error) {
 	s := *c.settings
@@ -222,65 +222,65 @@ func (c *call) markMoved(ctx context.Context, key driver.Key, owner string, atte
 		e = c.op.engine
 	}
 	if err := e.CheckNesting(ctx, key); err != nil {
-		return false, c.fail(ErrConfig, err)
+		return false, c.newError(ErrConfig, err)
 	}
-	a, err := e.Execute(ctx, &engine.Call{Key: key, Owner: owner, Settings: &s.Settings, Task: markTask{&t}})
+	a, err := e.Execute(ctx, &engine.Call{Key: key, Owner: owner, Settings: &s.Settings, Task: movedMarkerTask{&t}})
 	switch {
 	case errors.Is(err, errFormerKeyUsed):
 		return false, nil
 	case err != nil:
 		return false, err
 	case a.Ran && !a.Recorded && c.op.guarantee != ExactlyOnce: // a joined transaction records the mark when its caller commits
-		return false, c.fail(ErrStore, errors.New("the former key could not be marked as moved"))
+		return false, c.newError(ErrStore, errors.New("the former key could not be marked as moved"))
 	}
-	return a.Ran || bytes.Equal(a.Record.Outcome, movedOutcome), nil
+	return a.Ran || bytes.Equal(a.Record.Outcome, movedMarkerOutcome), nil
 }
 
 var errFormerKeyUsed = errors.New("an earlier version of the program has used the former key")
 
-// markTask is the [engine.Task] that stores movedOutcome.
-type markTask struct{ *task[struct{}] }
+// movedMarkerTask is the [engine.Task] that stores movedMarkerOutcome.
+type movedMarkerTask struct{ *task[struct{}] }
 
 // Run implements [engine.Task].
-func (t markTask) Run(ctx context.Context) error {
+func (t movedMarkerTask) Run(ctx context.Context) error {
 	_, err := t.fn(ctx)
 	return err
 }
 
 // Encode implements [engine.Task].
-func (markTask) Encode(driver.Key, error, bool) []byte { return movedOutcome }
+func (movedMarkerTask) Encode(driver.Key, error, bool) []byte { return movedMarkerOutcome }
 
 // Judge implements [engine.Task].
-func (markTask) Judge(context.Context, error) engine.Verdict { return engine.NotPermanent }
+func (movedMarkerTask) Judge(context.Context, error) engine.Verdict { return engine.NotPermanent }
 
-// followFormerKey makes the record of the former key the target, if the request runs there. It does not
+// switchToFormerKey makes the record of the former key the target, if the request runs there. It does not
 // follow a key that callers have shared, because it has no fingerprint to compare.
-func (t *target) followFormerKey(ctx context.Context, r *request) error {
+func (t *targetRecord) switchToFormerKey(ctx context.Context, r *requestIdentity) error {
 	c := call{op: t.op, settings: t.settings, key: t.key, scope: r.scope}
-	if wrapped := t.expected.used; wrapped != nil {
+	if wrapped := t.hint.opWithOptions; wrapped != nil {
 		c.settings = &wrapped.defaults
 	}
 	if len(c.settings.formerKeys) == 0 {
 		return nil
 	}
-	if own, err := c.inspectKey(ctx, t.stored); err != nil || own.Found {
+	if own, err := c.inspectKey(ctx, t.storedKey); err != nil || own.Found {
 		return err
 	}
 
 	for _, f := range c.settings.formerKeys {
-		former, err := c.formerPlace(f, r)
+		former, err := c.locateFormerKey(f, r)
 		if err != nil {
 			return err
 		}
-		if former.sharing != exclusive {
+		if former.isolation != isolatedByCaller {
 			continue
 		}
 		seen, err := c.inspectKey(ctx, former.key)
 		if err != nil {
 			return err
 		}
-		if wasUsed(&seen) {
-			t.stored = former.key
+		if formerKeyWasUsed(&seen) {
+			t.storedKey = former.key
 			break
 		}
 	}
@@ -288,33 +288,33 @@ func (t *target) followFormerKey(ctx context.Context, r *request) error {
 }
 
 // formerKeysOf returns the stored forms of the former keys of a call.
-func (w *wrapped[In, Out]) formerKeysOf(key string) (keys []driver.Key, _ error) {
+func (w *wrappedFunc[In, Out]) formerKeysOf(key string) (keys []driver.Key, _ error) {
 	for _, former := range w.op.defaults.formerKeys {
-		address, err := former.addressOf(identity.Address{Key: key, Scopes: w.scopes})
+		address, err := former.formerAddress(identity.Address{Key: key, Scopes: w.scopes})
 		if err != nil {
 			return nil, err
 		}
-		keys = append(keys, w.op.keyAt(address))
+		keys = append(keys, w.op.storedKeyFor(address))
 	}
 	return keys, nil
 }
 
-// sharing says whether a former key tells apart the callers that the present one does.
-type sharing uint8
+// formerKeyIsolation says whether a former key tells apart the callers that the present one does.
+type formerKeyIsolation uint8
 
 const (
-	exclusive     sharing = iota // it does
-	perhapsShared                // it has the text of each scope of the caller, but that may be by chance
-	shared                       // it lacks a scope of the caller
-	mergedScopes                 // it has only one of equal scopes; see [request.mergedAddress]
+	isolatedByCaller     formerKeyIsolation = iota // it does
+	maybeSharedByCallers                           // it has the text of each scope of the caller, but that may be by chance
+	sharedByCallers                                // it lacks a scope of the caller
+	sharedByMergedScopes                           // it has only one of equal scopes; see [requestIdentity.mergedScopesAddress]
 )
 
-// sharingOf returns the sharing of the former address that f has returned for present. The last n scopes of present
+// isolationOf returns the sharing of the former address that f has returned for present. The last n scopes of present
 // identify the caller.
-func (f formerKeyFunc) sharingOf(present, former identity.Address, n int) sharing {
+func (f formerKeyFunc) isolationOf(present, former identity.Address, callerScopes int) formerKeyIsolation {
 	var inKey []int // the indexes of the scopes that are not among the former ones
 	unmatched := slices.Clone(former.Scopes)
-	for i := len(present.Scopes) - n; i < len(present.Scopes); i++ {
+	for i := len(present.Scopes) - callerScopes; i < len(present.Scopes); i++ {
 		scope := present.Scopes[i]
 		switch at := slices.Index(unmatched, scope); {
 		case at >= 0:
@@ -322,32 +322,32 @@ func (f formerKeyFunc) sharingOf(present, former identity.Address, n int) sharin
 		case former.Key != present.Key && strings.Contains(former.Key, scope), slices.Contains(former.Scopes, scope):
 			inKey = append(inKey, i)
 		default:
-			return shared
+			return sharedByCallers
 		}
 	}
 
-	if len(inKey) == 0 || isJoined(former.Key, present, inKey) {
-		return exclusive
+	if len(inKey) == 0 || isKeyJoinedWithScopes(former.Key, present, inKey) {
+		return isolatedByCaller
 	}
 	for _, i := range inKey {
-		if !f.putsIntoKey(present, former, i) {
-			return perhapsShared
+		if !f.keyDependsOnScope(present, former, i) {
+			return maybeSharedByCallers
 		}
 	}
-	return exclusive
+	return isolatedByCaller
 }
 
-// putsIntoKey reports whether the former key follows the scope with the index i, if that is changed.
-func (f formerKeyFunc) putsIntoKey(present, former identity.Address, i int) bool {
+// keyDependsOnScope reports whether the former key follows the scope with the index i, if that is changed.
+func (f formerKeyFunc) keyDependsOnScope(present, former identity.Address, i int) bool {
 	present.Scopes = slices.Clone(present.Scopes)
 	present.Scopes[i] += "0"
-	other, err := f.addressOf(present)
+	other, err := f.formerAddress(present)
 	return err == nil && other.Key != former.Key && strings.Contains(other.Key, present.Scopes[i])
 }
 
-// isJoined reports whether a former key consists of the present key, the scopes with the given indexes, and separators.
+// isKeyJoinedWithScopes reports whether a former key consists of the present key, the scopes with the given indexes, and separators.
 // A function that returns such a key may have taken the scopes from variables of the program.
-func isJoined(formerKey string, present identity.Address, indexes []int) bool {
+func isKeyJoinedWithScopes(formerKey string, present identity.Address, indexes []int) bool {
 	if parts, ok := identity.SplitParts(formerKey); ok {
 		formerKey = strings.Join(parts, ":")
 	}

@@ -84,25 +84,25 @@ func Do(ctx context.Context, key string, fn func(context.Context) error, opts ..
 
 // execute runs w for the key: it checks the call, finds its record, and passes it to the engine between Begin and End of
 // its [Observer].
-func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (info Info, err error) {
-	c := w.common()
+func execute(ctx context.Context, key string, w anyTask, opts []ExecuteOption) (info Info, err error) {
+	c := w.baseCall()
 	c.key = strings.Clone(key) // some frameworks reuse the bytes of their strings
 	r, err := c.prepare(ctx, w, opts)
 	if err != nil {
 		return c.info(), err
 	}
-	asked, ownerSuffix, err := c.locate(ctx, &r)
+	engineCall, ownerSuffix, err := c.newEngineCall(ctx, &r)
 	if err != nil {
 		return c.info(), err
 	}
-	if err := c.op.engine.CheckNesting(ctx, asked.Key); err != nil {
-		return c.info(), c.fail(ErrConfig, err)
+	if err := c.op.engine.CheckNesting(ctx, engineCall.Key); err != nil {
+		return c.info(), c.newError(ErrConfig, err)
 	}
 
 	info = c.info()
 	ctx = c.settings.observer.begin(ctx, info)
 	if end := c.settings.observer.End; end != nil {
-		c.timed = true
+		c.measuresRunTime = true
 		began := time.Now()
 		defer func() {
 			info.RunTime = c.runTime
@@ -110,72 +110,72 @@ func execute(ctx context.Context, key string, w work, opts []ExecuteOption) (inf
 		}()
 	}
 
-	c.asked = asked
-	c.asked.Owner = ownerWith(c.settings.describeOwner(ctx), ownerSuffix) // ctx may carry a span that Begin started
-	c.asked.Settings = &c.settings.Settings
-	c.asked.Task = w
-	info, a, err := c.callEngine(ctx, c.op.engine, w, &c.asked)
+	c.engineCall = engineCall
+	c.engineCall.Owner = ownerWithSuffix(c.settings.describeOwner(ctx), ownerSuffix) // ctx may carry a span that Begin started
+	c.engineCall.Settings = &c.settings.Settings
+	c.engineCall.Task = w
+	info, a, err := c.callEngine(ctx, c.op.engine, w, &c.engineCall)
 	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
-		c.op.expectations.resultTypes.put(runID{c.asked.Key, a.Record.Fence}, c.typ) // for Resolve
+		c.op.resolveHints.resultTypes.put(runID{c.engineCall.Key, a.Record.Fence}, c.storedType) // for Resolve
 	}
 	return info, err
 }
 
 // prepare applies the options, and checks them, the key and the function.
-func (c *call) prepare(ctx context.Context, w work, opts []ExecuteOption) (r request, err error) {
+func (c *call) prepare(ctx context.Context, w anyTask, opts []ExecuteOption) (r requestIdentity, err error) {
 	if err := c.findOperation(ctx, opts); err != nil {
 		return r, err
 	}
-	if r, err = c.apply(ctx, opts); err != nil {
-		return r, c.fail(ErrConfig, err)
+	if r, err = c.applyOptions(ctx, opts); err != nil {
+		return r, c.newError(ErrConfig, err)
 	}
-	if r.orphaned {
-		return r, c.fail(ErrConfig, errNoOuterScope)
+	if r.lacksOuterScope {
+		return r, c.newError(ErrConfig, errNoOuterScope)
 	}
-	if !w.callable() {
-		return r, c.fail(ErrConfig, errors.New("the function must not be nil"))
+	if !w.hasFunc() {
+		return r, c.newError(ErrConfig, errors.New("the function must not be nil"))
 	}
 	if identity.Blank(c.key) {
-		return r, c.fail(ErrInvalidKey, errors.New("the key is blank: use a key that names the request, for example the number of an order"))
+		return r, c.newError(ErrInvalidKey, errors.New("the key is blank: use a key that names the request, for example the number of an order"))
 	}
-	if c.typ, err = c.op.resultType(w.resultType(), c.settings); err != nil {
-		return r, c.fail(ErrConfig, err)
+	if c.storedType, err = c.op.resultType(w.resultType(), c.settings); err != nil {
+		return r, c.newError(ErrConfig, err)
 	}
 
-	c.reportIgnored(ctx, r.ignored)
-	c.former = r.former
+	c.reportIgnoredFields(ctx, r.ignoredFields)
+	c.formerFingerprints = r.formerFingerprints
 	c.scope = r.scope
-	c.inherited = r.inherited
+	c.inheritedScopes = r.inheritedScopes
 	c.adapter = r.adapter
-	if err := c.checkSharedKey(ctx); err != nil {
+	if err := c.checkKeySharedByPrincipals(ctx); err != nil {
 		return r, err
 	}
-	return r, keepOuterPath(ctx)
+	return r, storeOuterStepFailures(ctx)
 }
 
-// locate returns which record the call uses, and what the call stores in it.
-func (c *call) locate(ctx context.Context, r *request) (asked engine.Call, ownerSuffix string, err error) {
-	if c.wrap != nil && c.wrap.resumed != nil {
-		return resumedCall(c.wrap.resumed), "", nil
+// newEngineCall returns which record the call uses, and what the call stores in it.
+func (c *call) newEngineCall(ctx context.Context, r *requestIdentity) (engineCall engine.Call, ownerSuffix string, err error) {
+	if c.wrapInfo != nil && c.wrapInfo.resumedKey != nil {
+		return engineCallForResume(c.wrapInfo.resumedKey), "", nil
 	}
 
-	at, err := c.followEarlierVersions(ctx, r.storedKey(c.op, c.key), r)
+	at, err := c.locateAcrossVersions(ctx, r.storedKey(c.op, c.key), r)
 	if err != nil {
 		return engine.Call{}, "", err
 	}
-	asked = engine.Call{Key: at.key, Generation: at.generation, Fingerprint: r.fingerprint}
-	if c.wrap != nil && c.wrap.input != nil && !at.withoutInput {
-		asked.Resumable = true
-		asked.Input = c.encodeInput(ctx, at.key)
+	engineCall = engine.Call{Key: at.key, Generation: at.generation, Fingerprint: r.fingerprint}
+	if c.wrapInfo != nil && c.wrapInfo.input != nil && !at.withoutInput {
+		engineCall.Resumable = true
+		engineCall.Input = c.encodeInput(ctx, at.key)
 	}
-	return asked, at.ownerSuffix, nil
+	return engineCall, at.ownerSuffix, nil
 }
 
 // callEngine passes the call to the engine, and turns the engine's answer into a result or an error.
-func (c *call) callEngine(ctx context.Context, e *engine.Engine, w work, asked *engine.Call) (Info, engine.Answer, error) {
-	a, err := e.Execute(ctx, asked)
+func (c *call) callEngine(ctx context.Context, e *engine.Engine, w anyTask, engineCall *engine.Call) (Info, engine.Answer, error) {
+	a, err := e.Execute(ctx, engineCall)
 	if err == nil && !a.Ran {
-		a, err = c.acceptEarlierVersions(ctx, e, asked, a)
+		a, err = c.recheckForEarlierVersions(ctx, e, engineCall, a)
 	}
 
 	info := c.info()
@@ -189,19 +189,19 @@ func (c *call) callEngine(ctx context.Context, e *engine.Engine, w work, asked *
 	}
 	if a.Ran {
 		info.Ran = true
-		info.Owner = asked.Owner
+		info.Owner = engineCall.Owner
 		info.NoEffect = a.NoEffect
 		return info, a, err
 	}
 
-	w.reset() // the function may have set a result in a transaction that was rolled back
+	w.resetResult() // the function may have set a result in a transaction that was rolled back
 	if err != nil {
 		return info, a, err
 	}
-	if !driver.SameFingerprint(a.Record.Fingerprint, asked.Fingerprint) {
+	if !driver.SameFingerprint(a.Record.Fingerprint, engineCall.Fingerprint) {
 		info.Recorded = false
-		return info, a, c.mismatch()
+		return info, a, c.mismatchError()
 	}
 	info.Replayed = a.Record.Decision == driver.DecisionCompleted
-	return info, a, c.answer(ctx, w, asked.Key, &a.Record)
+	return info, a, c.resultFromRecord(ctx, w, engineCall.Key, &a.Record)
 }

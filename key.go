@@ -55,11 +55,11 @@ func JoinKey(parts ...string) string {
 	return key
 }
 
-// reportingUnset returns a key function that reports IDs which were never set. It does not refuse them as [KeyOf] does,
+// withUnsetKeyNotice returns a key function that reports IDs which were never set. It does not refuse them as [KeyOf] does,
 // because a program may mean such a key, for example a counter with leading zeros, and may have records under it.
-func reportingUnset[In any](op *Operation, name string, of KeyFunc[In]) KeyFunc[In] {
+func withUnsetKeyNotice[In any](op *Operation, name string, keyFunc KeyFunc[In]) KeyFunc[In] {
 	return func(in In) (string, error) {
-		key, err := of(in)
+		key, err := keyFunc(in)
 		if err == nil && identity.Unset(key) {
 			c := call{op: op, settings: &op.defaults, key: key}
 			c.reportOnce(context.Background(), engine.NoticeHazard, "the key function of "+strconv.Quote(name)+" has returned an ID that was never set, "+
@@ -74,18 +74,18 @@ func reportingUnset[In any](op *Operation, name string, of KeyFunc[In]) KeyFunc[
 // share a store need different key spaces, even if they are in different programs. Default: the
 // alias.
 func WithKeySpace(s string) OperationOption {
-	return operationSetting(func(op *Operation) error {
+	return operationOnlyOption(func(op *Operation) error {
 		if identity.Blank(s) {
 			return errors.New("WithKeySpace: the key space is blank: leave the option out if you want to use the alias")
 		}
-		op.space = strings.Clone(s)
+		op.keySpace = strings.Clone(s)
 		return nil
 	})
 }
 
 // storedKey returns the stored form of the key, in the scope of the request.
-func (r *request) storedKey(op *Operation, key string) driver.Key {
-	scope := op.scope
+func (r *requestIdentity) storedKey(op *Operation, key string) driver.Key {
+	scope := op.storedScope
 	if r.scope != "" {
 		scope = identity.Shorten(r.scope)
 	}

@@ -68,19 +68,19 @@ func Later[In any](
 		}
 	}
 
-	starts := parallel.NewQueue(maxStarted, maxWaitingToStart)
+	starts := parallel.NewQueue(maxRunningJobs, maxQueuedJobs)
 	return func(ctx context.Context, in In) error {
-		ctx, k, err := w.schedule(ctx, in)
+		ctx, k, err := w.storeJob(ctx, in)
 		if k == nil {
 			return err
 		}
 		simulation := engine.SimulationOf(ctx)
 		engine.AfterAnyCommit(ctx, func() {
 			if simulation != nil {
-				w.start(simulation.Background(), k)
+				w.startJob(simulation.Background(), k)
 				return
 			}
-			w.op.enqueue(starts, func() { w.start(context.Background(), k) })
+			w.op.enqueueJob(starts, func() { w.startJob(context.Background(), k) })
 		})
 		return nil
 	}, nil
@@ -112,17 +112,17 @@ func cutFormerNames(opts []WrapOption) (names []string, others []WrapOption) {
 }
 
 // registerFormerName lets the function run the calls of another name. given is the operation that Later has got.
-func (w *wrapped[In, Out]) registerFormerName(given *Operation, name string) error {
+func (w *wrappedFunc[In, Out]) registerFormerName(given *Operation, name string) error {
 	if identity.Blank(name) {
 		return errors.New("the name is blank: pass the one that the earlier version gave to Later")
 	}
-	f := w.resumer(identity.JoinScope(w.op.space, slices.Concat([]string{name}, w.scopes[1:])...))
+	f := w.resumeFunction(identity.JoinScope(w.op.keySpace, slices.Concat([]string{name}, w.scopes[1:])...))
 	f.Name = name
 	if !w.op.resumables.add(f) {
 		return errNameTaken
 	}
 	result, err := w.op.resultType(reflect.TypeFor[Out](), &w.op.defaults)
-	given.expect(name, expectation{result: result, given: given, used: w.op, later: true})
+	given.setScopeHint(name, scopeHint{resultType: result, baseOp: given, opWithOptions: w.op, isJob: true})
 	return err
 }
 
@@ -140,11 +140,11 @@ func WithDeadLetterInput() Option {
 	return settingOption(func(s *settings, _ *Operation) error { s.keepsDeadLetters = true; return nil })
 }
 
-// isLater reports whether scopes are those of a function of [Later].
-func isLater(scopes []string) bool { return len(scopes) > 1 && scopes[1] == identity.LaterScope }
+// isJobScope reports whether scopes are those of a function of [Later].
+func isJobScope(scopes []string) bool { return len(scopes) > 1 && scopes[1] == identity.LaterScope }
 
-// checkLater returns an error if the calls of a function of [Later] cannot run with op.
-func (op *Operation) checkLater() error {
+// checkSupportsJobs returns an error if the calls of a function of [Later] cannot run with op.
+func (op *Operation) checkSupportsJobs() error {
 	switch {
 	case op.guarantee != AtLeastOnce || op.defaults.Policy == engine.PolicyHold:
 		return errors.New("its calls run until they succeed: pass an AtLeastOnce operation without PolicyHold, on the store of your transactions")
@@ -159,75 +159,75 @@ func (op *Operation) checkLater() error {
 	return nil
 }
 
-// schedule stores a call. It returns the stored key, or nil if there is nothing to start. See
+// storeJob stores a call. It returns the stored key, or nil if there is nothing to start. See
 // [engine.Engine.Schedule] for the returned context.
-func (w *wrapped[In, Out]) schedule(ctx context.Context, in In) (context.Context, *driver.UnfinishedKey, error) {
-	key, err := w.key(in)
+func (w *wrappedFunc[In, Out]) storeJob(ctx context.Context, in In) (context.Context, *driver.UnfinishedKey, error) {
+	key, err := w.keyFunc(in)
 	var t task[Out]
-	t.op, t.key, t.wrap = w.op, strings.Clone(key), &wrapCall{input: &in}
+	t.op, t.key, t.wrapInfo = w.op, strings.Clone(key), &wrappedCallInfo{input: &in}
 	if err != nil || identity.Blank(key) {
-		e := t.fail(ErrInvalidKey, err)
+		e := t.newError(ErrInvalidKey, err)
 		e.Detail = "the input has no key"
 		return ctx, nil, e
 	}
-	r, err := t.apply(ctx, w.optionsFor(in))
+	r, err := t.applyOptions(ctx, w.optionsFor(in))
 	if err != nil {
-		return ctx, nil, t.fail(ErrConfig, err)
+		return ctx, nil, t.newError(ErrConfig, err)
 	}
 	t.scope = r.scope
-	t.reportIgnored(ctx, r.ignored)
-	if err := t.checkSharedKey(ctx); err != nil {
+	t.reportIgnoredFields(ctx, r.ignoredFields)
+	if err := t.checkKeySharedByPrincipals(ctx); err != nil {
 		return ctx, nil, err
 	}
-	if err := keepOuterPath(ctx); err != nil {
+	if err := storeOuterStepFailures(ctx); err != nil {
 		return ctx, nil, err
 	}
 
 	stored := r.storedKey(w.op, t.key)
 	input := t.encodeInput(ctx, stored)
 	if input == nil {
-		return ctx, nil, t.fail(ErrConfig, fmt.Errorf("Later: the call is refused, because its input cannot be stored: %w", t.wrap.notStored))
+		return ctx, nil, t.newError(ErrConfig, fmt.Errorf("Later: the call is refused, because its input cannot be stored: %w", t.wrapInfo.inputErr))
 	}
-	asked := engine.Call{Key: stored, Fingerprint: r.fingerprint, Input: input, Resumable: true, Settings: &t.settings.Settings, Task: &t}
-	ctx, record, err := w.op.engine.Schedule(ctx, &asked)
+	engineCall := engine.Call{Key: stored, Fingerprint: r.fingerprint, Input: input, Resumable: true, Settings: &t.settings.Settings, Task: &t}
+	ctx, record, err := w.op.engine.Schedule(ctx, &engineCall)
 	if err != nil {
 		return ctx, nil, err
 	}
 	if record.Decision == driver.DecisionClaimed {
-		return ctx, &driver.UnfinishedKey{Record: driver.Record{Key: stored}, Input: asked.Input}, nil
+		return ctx, &driver.UnfinishedKey{Record: driver.Record{Key: stored}, Input: engineCall.Input}, nil
 	}
 
 	if driver.SameFingerprint(record.Fingerprint, r.fingerprint) {
 		return ctx, nil, nil
 	}
-	if same, _ := r.former.contain(record.Fingerprint, w.op.fingerprintKey); same {
+	if same, _ := r.formerFingerprints.contains(record.Fingerprint, w.op.fingerprintKey); same {
 		return ctx, nil, nil
 	}
-	return ctx, nil, t.mismatch()
+	return ctx, nil, t.mismatchError()
 }
 
-// A process runs up to maxStarted calls of each function of [Later] at the same time, and up to
-// maxWaitingToStart wait for their turn. It leaves further calls to Resume.
+// A process runs up to maxRunningJobs calls of each function of [Later] at the same time, and up to
+// maxQueuedJobs wait for their turn. It leaves further calls to Resume.
 const (
-	maxStarted        = 64
-	maxWaitingToStart = 4096
+	maxRunningJobs = 64
+	maxQueuedJobs  = 4096
 )
 
-// startGate lets [Operation.Drain] leave the queued calls of an operation to Resume.
-type startGate struct {
-	closings atomic.Int64 // how often it was closed so far; only a call that was queued after the last closing starts
-	skipped  atomic.Int64 // how many calls have not started, and were not logged yet
+// jobStartGate lets [Operation.Drain] leave the queued calls of an operation to Resume.
+type jobStartGate struct {
+	drainCount  atomic.Int64 // how often it was closed so far; only a call that was queued after the last closing starts
+	skippedJobs atomic.Int64 // how many calls have not started, and were not logged yet
 }
 
-// enqueue queues the first run of a stored call. Drain waits for it.
-func (op *Operation) enqueue(queue *parallel.Queue, start func()) {
-	gate := &op.resumables.starts
-	closings := gate.closings.Load()
+// enqueueJob queues the first run of a stored call. Drain waits for it.
+func (op *Operation) enqueueJob(queue *parallel.Queue, start func()) {
+	gate := &op.resumables.jobStarts
+	closings := gate.drainCount.Load()
 	done := op.engine.Track()
 	queued := queue.Add(func() {
 		defer done()
-		if gate.closings.Load() != closings {
-			gate.skipped.Add(1)
+		if gate.drainCount.Load() != closings {
+			gate.skippedJobs.Add(1)
 			return
 		}
 		start()
@@ -237,17 +237,17 @@ func (op *Operation) enqueue(queue *parallel.Queue, start func()) {
 	}
 }
 
-// closeStartsHalfway closes the [startGate] when half of the time until the deadline of ctx has passed. Call end when Drain
+// stopStartingJobsAtHalfDeadline closes the [jobStartGate] when half of the time until the deadline of ctx has passed. Call end when Drain
 // returns.
-func (op *Operation) closeStartsHalfway(ctx context.Context) (end func()) {
+func (op *Operation) stopStartingJobsAtHalfDeadline(ctx context.Context) (end func()) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return func() {}
 	}
-	gate := &op.resumables.starts
+	gate := &op.resumables.jobStarts
 	closed := make(chan struct{})
 	closeGate := func() {
-		gate.closings.Add(1)
+		gate.drainCount.Add(1)
 		close(closed)
 	}
 	timer := time.AfterFunc(time.Until(deadline)/2, closeGate)
@@ -260,32 +260,32 @@ func (op *Operation) closeStartsHalfway(ctx context.Context) (end func()) {
 			closeGate() // Drain had no time at all
 		}
 		<-closed
-		if n := gate.skipped.Swap(0); n > 0 {
+		if n := gate.skippedJobs.Swap(0); n > 0 {
 			op.log().LogAttrs(ctx, slog.LevelInfo, "idem: Drain has left calls of Later to Resume",
 				slog.String("operation", string(op.alias)), slog.Int64("calls", n))
 		}
 	}
 }
 
-// start makes the first run of a call that this process has stored.
-func (w *wrapped[In, Out]) start(ctx context.Context, k *driver.UnfinishedKey) {
-	in, key, values, err := w.read(k)
+// startJob makes the first run of a call that this process has stored.
+func (w *wrappedFunc[In, Out]) startJob(ctx context.Context, k *driver.UnfinishedKey) {
+	in, key, values, err := w.decodeStoredInput(k)
 	if err != nil {
-		w.op.notifyOf(ctx, k, k.Key.ID, engine.NoticeNotResumed, err)
+		w.op.notifyForUnfinishedKey(ctx, k, k.Key.ID, engine.NoticeNotResumed, err)
 		return
 	}
-	w.runLater(ctx, k, in, key, values)
+	w.runJob(ctx, k, in, key, values)
 }
 
-// storedKey returns the key with which a call was stored, whatever the key function says now. Of a long key, the record
+// originalJobKey returns the key with which a call was stored, whatever the key function says now. Of a long key, the record
 // has only a shortened form. That is returned unless the key function still gives the whole one.
-func (w *wrapped[In, Out]) storedKey(stored driver.Key, in In) string {
+func (w *wrappedFunc[In, Out]) originalJobKey(stored driver.Key, in In) string {
 	if len(stored.ID) < driver.MaxKeyPart {
 		return stored.ID
 	}
 	var key string
 	err := outcome.Guard(func() (err error) {
-		key, err = w.key(in)
+		key, err = w.keyFunc(in)
 		return err
 	})
 	if err != nil || identity.Shorten(key) != stored.ID {
@@ -294,10 +294,10 @@ func (w *wrapped[In, Out]) storedKey(stored driver.Key, in In) string {
 	return key
 }
 
-// runLater runs a call of a function of [Later]. Nobody gets its error, so it reports and stores that.
-func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey, in In, key string, values map[string]string) {
+// runJob runs a call of a function of [Later]. Nobody gets its error, so it reports and stores that.
+func (w *wrappedFunc[In, Out]) runJob(ctx context.Context, k *driver.UnfinishedKey, in In, key string, values map[string]string) {
 	op := w.op
-	res, err := w.runStored(ctx, k, in, key, values)
+	res, err := w.runWithStoredInput(ctx, k, in, key, values)
 	about := Info{Key: key, Fence: res.Fence, Attempt: res.Attempt}
 	switch {
 	case res.Replayed, errors.Is(err, engine.ErrNotScheduled):
@@ -314,7 +314,7 @@ func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey
 	default:
 		op.storeLastError(ctx, k, &res.Info, err)
 		var hint []slog.Attr
-		if op.resumables.resuming.Load() == 0 {
+		if op.resumables.activeResumeCalls.Load() == 0 {
 			hint = append(hint, slog.String("hint", "Resume does not run in this process: the call waits until one calls Resume or ResumeOnce"))
 		}
 		message := NoticeRepeatedFailure.String()
@@ -325,8 +325,8 @@ func (w *wrapped[In, Out]) runLater(ctx context.Context, k *driver.UnfinishedKey
 	}
 }
 
-// maxErrorText is the longest text of a last error that is stored whole, in bytes.
-const maxErrorText = 4 << 10
+// maxLastErrorSize is the longest text of a last error that is stored whole, in bytes.
+const maxLastErrorSize = 4 << 10
 
 // storeLastError stores why a call is still waiting. run describes the run that has failed.
 func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey, run *Info, failure error) {
@@ -344,25 +344,25 @@ func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey
 
 	format := op.format
 	format.Errors = nil // nobody replays this error
-	format.MaxResult = maxErrorText
+	format.MaxResult = maxLastErrorSize
 	last := engine.LastFailure{Fence: fence}
 	last.Failure, _ = format.Failure(engine.LastFailureKey(k.Key), op.defaults.codec, failure, false) // after an error, it has no text
 	if attempt > k.Attempt {
 		last.Pause = resume.ScheduledPause(op.defaults.LeaseTTL, attempt)
 	}
-	op.logLastFailure(ctx, "stored", op.engine.WriteLastFailure(ctx, k.Key, &last, engine.LastFailureRetention))
+	op.logLastErrorWriteFailure(ctx, "stored", op.engine.WriteLastFailure(ctx, k.Key, &last, engine.LastFailureRetention))
 }
 
 // dropLastError deletes the last error of a call that has ended, if it can have one.
 func (op *Operation) dropLastError(ctx context.Context, k *driver.UnfinishedKey, run *Info) {
-	mayHaveFailedToRestore := k.Fence != 0 && op.defaults.saved != nil // that is no attempt
+	mayHaveFailedToRestore := k.Fence != 0 && op.defaults.resumeValues != nil // that is no attempt
 	if op.engine.KeepsLastFailures() && (run.Attempt > 1 || mayHaveFailedToRestore) {
-		op.logLastFailure(ctx, "deleted", engine.DeleteLastFailure(ctx, op.driver, k.Key))
+		op.logLastErrorWriteFailure(ctx, "deleted", engine.DeleteLastFailure(ctx, op.driver, k.Key))
 	}
 }
 
-// logLastFailure logs that the last error of a call could not be stored or deleted, unless err is nil. The call does not depend on that.
-func (op *Operation) logLastFailure(ctx context.Context, verb string, err error) {
+// logLastErrorWriteFailure logs that the last error of a call could not be stored or deleted, unless err is nil. The call does not depend on that.
+func (op *Operation) logLastErrorWriteFailure(ctx context.Context, verb string, err error) {
 	text := "idem: the last error of a call of Later could not be " + verb
 	if err != nil && op.logLimit(NoticeNotRecorded).Allow(text, func(int) {}) {
 		op.log().LogAttrs(ctx, slog.LevelWarn, text, slog.String("operation", string(op.alias)), slog.String("error", err.Error()))

@@ -139,13 +139,13 @@ func (c *call) Notify(ctx context.Context, n engine.Notice) {
 	switch {
 	case kind == NoticeWaiting, kind == NoticeTakeover, kind == NoticeRetry, kind == NoticeResumed:
 	case kind != NoticeOutcomeUnknown || c.op.mayLog(kind, ""):
-		c.op.warn(ctx, kind.String(), notice.Info, n.Err)
+		c.op.logCallWarning(ctx, kind.String(), notice.Info, n.Err)
 	}
 }
 
-// warn logs a warning about a call. It names no scope, because that may be a principal: the fence tells apart the records
+// logCallWarning logs a warning about a call. It names no scope, because that may be a principal: the fence tells apart the records
 // that have the same key.
-func (op *Operation) warn(ctx context.Context, message string, about Info, cause error, more ...slog.Attr) {
+func (op *Operation) logCallWarning(ctx context.Context, message string, about Info, cause error, more ...slog.Attr) {
 	attrs := []slog.Attr{
 		slog.String("operation", string(op.alias)),
 		slog.String("key", keyForLog(about.Key)),
@@ -157,15 +157,15 @@ func (op *Operation) warn(ctx context.Context, message string, about Info, cause
 	op.log().LogAttrs(ctx, slog.LevelWarn, "idem: "+message, append(attrs, more...)...)
 }
 
-// maxKeyInLog is how many bytes of the key a log line contains. The key of a request is never longer.
-const maxKeyInLog = 255
+// maxKeyBytesInLog is how many bytes of the key a log line contains. The key of a request is never longer.
+const maxKeyBytesInLog = 255
 
 // keyForLog returns the key in the form in which an operator can search for it. The handler of the log escapes it.
 func keyForLog(key string) string {
-	if len(key) <= maxKeyInLog {
+	if len(key) <= maxKeyBytesInLog {
 		return key
 	}
-	return strings.ToValidUTF8(key[:maxKeyInLog], "") + "…"
+	return strings.ToValidUTF8(key[:maxKeyBytesInLog], "") + "…"
 }
 
 // sendNotice sends n to the observer. It recovers from a panic there, because the engine still has to store the
@@ -182,7 +182,7 @@ func (op *Operation) sendNotice(ctx context.Context, to Observer, n Notice) {
 // reportOnce sends a notice about something that idem cannot know, unless the operation has sent
 // the same text before. The text names types and fields, but no data, so there are few such texts.
 func (c *call) reportOnce(ctx context.Context, kind engine.NoticeKind, text string) {
-	if _, reported := c.op.reported.LoadOrStore(text, true); !reported {
+	if _, reported := c.op.reportedNotices.LoadOrStore(text, true); !reported {
 		cmp.Or(c.parent, c).Notify(ctx, engine.Notice{Kind: kind, Err: errors.New(text)})
 	}
 }
@@ -199,7 +199,7 @@ func (op *Operation) notifyOfDelivery(ctx context.Context, message, handler stri
 		subject = JoinKey(handler, n.Info.Key)
 	}
 	if op.mayLog(n.Kind, subject) {
-		op.warn(ctx, message, n.Info, n.Err, append([]slog.Attr{slog.String("handler", handler)}, more...)...)
+		op.logCallWarning(ctx, message, n.Info, n.Err, append([]slog.Attr{slog.String("handler", handler)}, more...)...)
 	}
 }
 
@@ -214,6 +214,6 @@ func (op *Operation) mayLog(kind NoticeKind, subject string) bool {
 
 // logLimit returns the limit for the notices of one kind, so that a flood of one kind does not hide another.
 func (op *Operation) logLimit(kind NoticeKind) *ratelog.Limit {
-	limit, _ := op.reported.LoadOrStore(kind, new(ratelog.Limit))
+	limit, _ := op.reportedNotices.LoadOrStore(kind, new(ratelog.Limit))
 	return limit.(*ratelog.Limit) //nolint:forcetypeassert // nothing else is stored under a kind
 }

@@ -64,7 +64,7 @@ func WithObserver(o Observer) Option {
 // outcome that could not be stored, or a function that runs without protection. The store writes its own
 // lines to the logger of the first of its operations that has one. Default: [slog.Default].
 func WithLogger(l *slog.Logger) OperationOption {
-	return operationSetting(func(op *Operation) error { op.logger = l; return errIfNil("WithLogger", l == nil) })
+	return operationOnlyOption(func(op *Operation) error { op.logger = l; return errIfNil("WithLogger", l == nil) })
 }
 
 func (op *Operation) log() *slog.Logger {
@@ -82,7 +82,7 @@ func (op *Operation) log() *slog.Logger {
 // an [Observer], ctx is the context that Begin returned. Default: the process ID and the name of
 // the host.
 func WithOwner(f func(ctx context.Context) string) Option {
-	return settingOption(func(s *settings, _ *Operation) error { s.owner = f; return errIfNil("WithOwner", f == nil) })
+	return settingOption(func(s *settings, _ *Operation) error { s.ownerFunc = f; return errIfNil("WithOwner", f == nil) })
 }
 
 var defaultOwner = func() string {
@@ -96,8 +96,8 @@ var defaultOwner = func() string {
 // describeOwner returns the description of the owner that is stored with the key.
 func (s *settings) describeOwner(ctx context.Context) string {
 	owner := defaultOwner
-	if s.owner != nil {
-		owner = strings.Clone(s.owner(ctx))
+	if s.ownerFunc != nil {
+		owner = strings.Clone(s.ownerFunc(ctx))
 	}
 	if len(owner) > driver.MaxOwner {
 		owner = strings.ToValidUTF8(owner[:driver.MaxOwner], "")
@@ -105,8 +105,8 @@ func (s *settings) describeOwner(ctx context.Context) string {
 	return owner
 }
 
-// ownerWith returns the owner with the suffix, within the limit of the store.
-func ownerWith(owner, suffix string) string {
+// ownerWithSuffix returns the owner with the suffix, within the limit of the store.
+func ownerWithSuffix(owner, suffix string) string {
 	if room := driver.MaxOwner - len(suffix); len(owner) > room {
 		owner = strings.ToValidUTF8(owner[:room], "")
 	}

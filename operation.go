@@ -27,31 +27,31 @@ type Alias string
 // guarantee, default options for its calls, and a driver that keeps its records. It is immutable
 // and may be used concurrently.
 type Operation struct {
-	alias     Alias
-	guarantee Guarantee
-	driver    driver.Driver
-	caps      driver.Capabilities
-	space     string // the key space, as given
-	scope     string // the stored form of space
+	alias       Alias
+	guarantee   Guarantee
+	driver      driver.Driver
+	caps        driver.Capabilities
+	keySpace    string // the key space, as given
+	storedScope string // the stored form of space
 
-	nestedScope string // the stored prefix of all scopes nested in the key space
+	nestedScopePrefix string // the stored prefix of all scopes nested in the key space
 
-	defaults       settings
-	fingerprintKey []byte
-	format         outcome.Format
-	typeNames      map[reflect.Type][]string // set by WithTypeName: the name that is stored, then the former ones
-	types          *sync.Map                 // from reflect.Type to *outcome.Type, for the codec of the operation
-	reported       *sync.Map                 // the texts that reportOnce has sent
-	logger         *slog.Logger              // nil: slog.Default()
-	cacheSize      int                       // of the local cache; 0: off
+	defaults        settings
+	fingerprintKey  []byte
+	format          outcome.Format
+	typeNames       map[reflect.Type][]string // set by WithTypeName: the name that is stored, then the former ones
+	resultTypeCache *sync.Map                 // from reflect.Type to *outcome.Type, for the codec of the operation
+	reportedNotices *sync.Map                 // the texts that reportOnce has sent
+	logger          *slog.Logger              // nil: slog.Default()
+	cacheSize       int                       // of the local cache; 0: off
 
 	withoutOutcomes bool // see WithoutOutcomes
 
-	engine       *engine.Engine
-	stepEngine   *engine.Engine // see Step
-	resumables   *resumables    // see Resume
-	expectations *expectations  // see Resolve
-	wrapped      *sync.Map      // from the name of each wrapped function to whether reportNameless has logged it
+	engine           *engine.Engine
+	stepEngine       *engine.Engine  // see Step
+	resumables       *resumableFuncs // see Resume
+	resolveHints     *resolveHints   // see Resolve
+	wrappedFuncNames *sync.Map       // from the name of each wrapped function to whether warnOfNamelessRecord has logged it
 }
 
 // New returns an operation with the name alias and the guarantee g that keeps its records in d. It
@@ -80,7 +80,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 		return nil, configError(alias, "the driver is nil: open one, for example with idemmemory.New()")
 	}
 	alias = Alias(strings.Clone(string(alias)))
-	op := &Operation{alias: alias, guarantee: g, driver: d, caps: d.Capabilities(), space: string(alias)}
+	op := &Operation{alias: alias, guarantee: g, driver: d, caps: d.Capabilities(), keySpace: string(alias)}
 	if err := op.checkDriver(); err != nil {
 		return nil, configError(alias, "%w", err)
 	}
@@ -99,7 +99,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 			err = errNilOption
 		case settingOption:
 			err = o(&op.defaults, op)
-		case operationSetting:
+		case operationOnlyOption:
 			err = o(op)
 		}
 		if err != nil {
@@ -109,15 +109,15 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 	if err := op.checkDefaults(); err != nil {
 		return nil, configError(alias, "%w", err)
 	}
-	op.reported = new(sync.Map)
-	op.wrapped = new(sync.Map)
+	op.reportedNotices = new(sync.Map)
+	op.wrappedFuncNames = new(sync.Map)
 	op.resetTypeCache()
-	op.scope, op.nestedScope = identity.JoinScope(op.space), identity.AppendPart("", op.space)
+	op.storedScope, op.nestedScopePrefix = identity.JoinScope(op.keySpace), identity.AppendPart("", op.keySpace)
 	traits.Of(d).Log.Adopt(op.logger)
 	op.engine = engine.New(d, g, op.cacheSize)
 	op.stepEngine = engine.New(d, AtLeastOnce, 0)
-	op.resumables = new(resumables)
-	op.expectations = new(expectations)
+	op.resumables = new(resumableFuncs)
+	op.resolveHints = new(resolveHints)
 	return op, nil
 }
 
@@ -126,7 +126,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 // [Operation.Drain] of one also covers the other. A classifier in opts is asked before op's
 // classifier. With returns [ErrConfig] if an option is invalid or contradicts another one.
 func (op *Operation) With(opts ...Option) (*Operation, error) {
-	if !op.built() {
+	if !op.isValid() {
 		return nil, configError("", "the operation is nil or was not made by New or NewOperation: make one")
 	}
 	changed := *op
@@ -136,7 +136,7 @@ func (op *Operation) With(opts ...Option) (*Operation, error) {
 		case settingOption:
 			err = o(&changed.defaults, op)
 		case bridge.NamedScope:
-			changed.defaults.named = true
+			changed.defaults.firstScopeIsName = true
 		default:
 			err = errNilOption
 		}
@@ -158,7 +158,7 @@ func (op *Operation) checkDefaults() error {
 			return err
 		}
 	}
-	return op.check(&op.defaults)
+	return op.checkSettings(&op.defaults)
 }
 
 // checkDriver returns an error if the driver cannot be used for the operation.
@@ -184,8 +184,8 @@ func (op *Operation) checkDriver() error {
 	return nil
 }
 
-// built reports whether the operation was made by [New] or [NewOperation].
-func (op *Operation) built() bool { return op != nil && op.driver != nil }
+// isValid reports whether the operation was made by [New] or [NewOperation].
+func (op *Operation) isValid() bool { return op != nil && op.driver != nil }
 
 // Alias returns the name of the operation.
 func (op *Operation) Alias() Alias { return op.alias }
@@ -207,7 +207,7 @@ func (op *Operation) Driver() driver.Driver { return op.driver }
 // queued afterwards starts as usual. Drain may be called concurrently, and while other calls are made: it then waits for
 // those too. If the functions of this operation enqueue jobs in another one, drain that one afterwards.
 func (op *Operation) Drain(ctx context.Context) error {
-	end := op.closeStartsHalfway(ctx)
+	end := op.stopStartingJobsAtHalfDeadline(ctx)
 	defer end()
 
 	if left := op.engine.Drain(ctx) + op.stepEngine.Drain(ctx); left > 0 {
@@ -255,9 +255,9 @@ func (op *Operation) verify(ctx context.Context, users []*Operation) error {
 // overlaps reports whether the two operations may share records.
 func (op *Operation) overlaps(other *Operation) bool {
 	if o, ok := driver.As[driver.Overlapper](op.driver); ok {
-		return o.Overlaps(driver.OverlapParams{Scope: op.scope, Other: engine.Base(other.driver), OtherScope: other.scope}).Overlap
+		return o.Overlaps(driver.OverlapParams{Scope: op.storedScope, Other: engine.Base(other.driver), OtherScope: other.storedScope}).Overlap
 	}
-	return engine.Base(op.driver) == engine.Base(other.driver) && op.scope == other.scope
+	return engine.Base(op.driver) == engine.Base(other.driver) && op.storedScope == other.storedScope
 }
 
 // isNil reports whether d is nil or contains a nil pointer.

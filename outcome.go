@@ -47,7 +47,7 @@ func (c *call) checkOutcome(key driver.Key, o Outcome) (Outcome, error) {
 		return o, errors.New("Failed(nil): pass the error of the function, or use Succeeded")
 	}
 
-	result, err := c.adapt(key, o)
+	result, err := c.adaptOutcome(key, o)
 	if result != nil {
 		o = Succeeded(result)
 	}
@@ -58,7 +58,7 @@ func (c *call) checkOutcome(key driver.Key, o Outcome) (Outcome, error) {
 // return, or nil if that is not known.
 func (c *call) encodeOutcome(key driver.Key, o Outcome, want *outcome.Type) ([]byte, error) {
 	if o.err != nil {
-		return c.encode(key, nil, o.err, false), nil //nolint:nilerr // the failure is what is stored
+		return c.encodeResultOrFailure(key, nil, o.err, false), nil //nolint:nilerr // the failure is what is stored
 	}
 
 	t := reflect.TypeOf(o.value)
@@ -74,7 +74,7 @@ func (c *call) encodeOutcome(key driver.Key, o Outcome, want *outcome.Type) ([]b
 	value.Elem().Set(reflect.ValueOf(o.value))
 	stored, whole, err := c.op.format.Result(key, c.settings.codec, found, value.Interface())
 	if whole {
-		c.reportLoss(key, found, value.Interface(), stored)
+		c.reportUnstoredField(key, found, value.Interface(), stored)
 	} else if err == nil {
 		c.Notify(context.Background(), engine.Notice{Kind: engine.NoticeNotRecorded, Err: errOutcomeTooLarge})
 	}

@@ -56,7 +56,7 @@ func WithReconcileAfter(d time.Duration) Option {
 			return errors.New("WithReconcileAfter: the database knows what happened to an ExactlyOnce call: leave the option out")
 		}
 		s.ReconcileAfter = d
-		s.delayChosen = true
+		s.reconcileAfterSet = true
 		return nil
 	})
 	if d == 0 {
@@ -81,6 +81,6 @@ func (c *call) Reconcile(ctx context.Context, key driver.Key) engine.Finding {
 	if o, err = c.checkOutcome(key, o); err != nil {
 		return engine.Finding{Err: err}
 	}
-	stored, err := c.encodeOutcome(key, o, c.typ)
+	stored, err := c.encodeOutcome(key, o, c.storedType)
 	return engine.Finding{Outcome: stored, Failure: o.err, Err: err}
 }

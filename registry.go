@@ -13,8 +13,8 @@ import (
 // [ContextWithRegistry]. A call can then select its operation by its [Alias]. There is no global
 // registry. A Registry is immutable and may be used concurrently.
 type Registry struct {
-	def *Operation
-	ops map[Alias]*Operation
+	defaultOp *Operation
+	ops       map[Alias]*Operation
 }
 
 type registryKey struct{}
@@ -23,13 +23,13 @@ type registryKey struct{}
 // If def is nil, such calls return [ErrConfig]. NewRegistry returns [ErrConfig] if two operations
 // have the same alias, or if they would share records in one store.
 func NewRegistry(def *Operation, others ...*Operation) (*Registry, error) {
-	r := &Registry{def: def, ops: make(map[Alias]*Operation, len(others)+1)}
+	r := &Registry{defaultOp: def, ops: make(map[Alias]*Operation, len(others)+1)}
 	all := others
 	if def != nil {
 		all = append([]*Operation{def}, others...)
 	}
 	for i, op := range all {
-		if !op.built() {
+		if !op.isValid() {
 			return nil, configError("", "an operation of the registry is nil or was not made by New or NewOperation: only the default may be nil")
 		}
 		if r.ops[op.alias] != nil {
@@ -90,7 +90,7 @@ func (r *Registry) Verify(ctx context.Context) error {
 // functions of one operation enqueue jobs in another, drain the first one yourself before.
 func (r *Registry) Drain(ctx context.Context) error {
 	for _, op := range r.ops { // the time of each operation counts from now, not from its turn
-		end := op.closeStartsHalfway(ctx)
+		end := op.stopStartingJobsAtHalfDeadline(ctx)
 		defer end() //nolint:gocritic // each timer runs until all are drained
 	}
 	for _, alias := range r.aliases() {
@@ -116,9 +116,9 @@ func ContextWithRegistry(ctx context.Context, r *Registry) context.Context {
 	return context.WithValue(ctx, registryKey{}, r)
 }
 
-// find returns the operation with the alias from the registry in ctx, or the default operation if
+// findInRegistry returns the operation with the alias from the registry in ctx, or the default operation if
 // alias is empty.
-func find(ctx context.Context, alias Alias) (*Operation, error) {
+func findInRegistry(ctx context.Context, alias Alias) (*Operation, error) {
 	r, _ := ctx.Value(registryKey{}).(*Registry)
 	switch {
 	case r == nil:
@@ -126,8 +126,8 @@ func find(ctx context.Context, alias Alias) (*Operation, error) {
 			"or put a registry into the context with idem.ContextWithRegistry")
 	case alias != "":
 		return r.Operation(alias)
-	case r.def == nil:
+	case r.defaultOp == nil:
 		return nil, configError("", "the registry has no default operation: pass idem.On(op) or idem.Alias(\"…\")")
 	}
-	return r.def, nil
+	return r.defaultOp, nil
 }

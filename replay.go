@@ -22,14 +22,14 @@ func WithStrictResults() Option {
 	return settingOption(func(s *settings, _ *Operation) error { s.strictResults = true; return nil })
 }
 
-// answer turns a record of the store into what a duplicate gets. It decodes the stored result into
+// resultFromRecord turns a record of the store into what a duplicate gets. It decodes the stored result into
 // w, or returns an error.
-func (c *call) answer(ctx context.Context, w work, key driver.Key, record *driver.ClaimResult) error {
+func (c *call) resultFromRecord(ctx context.Context, w anyTask, key driver.Key, record *driver.ClaimResult) error {
 	switch record.Decision {
 	case driver.DecisionInFlight:
-		return c.inProgress(record)
+		return c.inProgressError(record)
 	case driver.DecisionUncertain:
-		e := c.fail(ErrOutcomeUnknown, nil)
+		e := c.newError(ErrOutcomeUnknown, nil)
 		e.Since, e.Attempt, e.Owner = record.ClaimedAt, record.Attempt, record.Owner
 		if c.settings.Reconcile && c.settings.ReconcileAfter > 0 {
 			e.RetryAfter = max(c.settings.UntilReconciling(record), time.Millisecond)
@@ -40,63 +40,63 @@ func (c *call) answer(ctx context.Context, w work, key driver.Key, record *drive
 		e.Detail = "the function may have run; find out what happened, and call Operation.Resolve"
 		return e
 	case driver.DecisionExpired:
-		return c.fail(ErrKeyExpired, nil)
+		return c.newError(ErrKeyExpired, nil)
 	case driver.DecisionCompleted:
 		return c.replay(ctx, w, key, record)
 	default:
-		return c.fail(ErrStore, fmt.Errorf("the driver has a mistake: it answered a claim with %v", record.Decision))
+		return c.newError(ErrStore, fmt.Errorf("the driver has a mistake: it answered a claim with %v", record.Decision))
 	}
 }
 
 // replay decodes a stored outcome.
-func (c *call) replay(ctx context.Context, w work, key driver.Key, record *driver.ClaimResult) error {
+func (c *call) replay(ctx context.Context, w anyTask, key driver.Key, record *driver.ClaimResult) error {
 	plain, err := c.op.format.Open(key, record.Outcome)
 	if err != nil {
-		return c.fail(ErrUnreadable, err)
+		return c.newError(ErrUnreadable, err)
 	}
-	if payload, ok := c.typ.Cut(plain); ok {
+	if payload, ok := c.storedType.Cut(plain); ok {
 		return c.decodeResult(ctx, w, c.settings.codec, payload, c.settings.strictResults)
 	}
 
 	o, err := envelope.Parse(plain) // a failure, or a result that was omitted or stored with another codec or type name
 	if err != nil {
-		return c.fail(ErrUnreadable, err)
+		return c.newError(ErrUnreadable, err)
 	}
-	_, needsNoResult := w.result().(*struct{})
+	_, needsNoResult := w.resultPtr().(*struct{})
 	switch {
 	case o.Kind == envelope.Failure:
 		replayed := &ReplayedError{Name: o.Name, Message: o.Text, At: record.CompletedAt}
-		if reader, ok := c.settings.reader(o.Codec); ok {
+		if reader, ok := c.settings.codecByName(o.Codec); ok {
 			replayed.Err = c.op.format.DecodeErrors(reader, o.Payload)
 		}
 		return c.replayAdapted(w, key, Failed(replayed), func() error { return replayed })
 	case needsNoResult:
 		return nil
 	case o.Kind == envelope.Omitted:
-		return c.fail(ErrResultOmitted, nil)
+		return c.newError(ErrResultOmitted, nil)
 	case outcome.IsFromOperator(&o):
 		return c.replayAdapted(w, key, Succeeded(json.RawMessage(o.Payload)), func() error {
-			return c.decode(w, func(v any) error { return outcome.DecodeFromOperator(o.Payload, v) })
+			return c.decodeIntoResult(w, func(v any) error { return outcome.DecodeFromOperator(o.Payload, v) })
 		})
 	}
 
-	reader, match, err := c.settings.readerOf(&o, c.typ)
+	reader, match, err := c.settings.codecForResult(&o, c.storedType)
 	if err != nil {
-		return c.fail(ErrUnreadable, err)
+		return c.newError(ErrUnreadable, err)
 	}
 	return c.decodeResult(ctx, w, reader, o.Payload, c.settings.strictResults || match == outcome.Possibly)
 }
 
 // decodeResult decodes a stored result into w. If a field seems to have been renamed, it reports that,
 // or returns an error if strict is true.
-func (c *call) decodeResult(ctx context.Context, w work, reader codec.Codec, payload []byte, strict bool) error {
-	return c.decode(w, func(v any) error {
+func (c *call) decodeResult(ctx context.Context, w anyTask, reader codec.Codec, payload []byte, strict bool) error {
+	return c.decodeIntoResult(w, func(v any) error {
 		dropped, err := outcome.Decode(reader, payload, v)
 		if err != nil || dropped == "" {
 			return err
 		}
 
-		text := "the stored result has a value in the field " + quoteShort(dropped) + ", which " + c.typ.Name + " does not have, " +
+		text := "the stored result has a value in the field " + quoteTruncated(dropped) + ", which " + c.storedType.Name + " does not have, " +
 			"and another field was not stored: if the field was renamed, name it in the tag of the new one, as in `msgpack:\",alias:Old\"` or `json:\"old\"`"
 		if strict {
 			return errors.New(text)
@@ -106,20 +106,20 @@ func (c *call) decodeResult(ctx context.Context, w work, reader codec.Codec, pay
 	})
 }
 
-// decode calls f with a pointer to the result of w. If f fails or panics, decode returns
+// decodeIntoResult calls f with a pointer to the result of w. If f fails or panics, decode returns
 // [ErrUnreadable], and the result is the zero value.
-func (c *call) decode(w work, f func(v any) error) error {
-	if err := outcome.Guard(func() error { return f(w.result()) }); err != nil {
-		w.reset()
-		return c.fail(ErrUnreadable, err)
+func (c *call) decodeIntoResult(w anyTask, f func(v any) error) error {
+	if err := outcome.Guard(func() error { return f(w.resultPtr()) }); err != nil {
+		w.resetResult()
+		return c.newError(ErrUnreadable, err)
 	}
 	return nil
 }
 
-// readerOf returns the codec that can decode the stored result o, and how certain it is that o has the
+// codecForResult returns the codec that can decode the stored result o, and how certain it is that o has the
 // type t. It returns an error if o has another type, or if the codec is not known.
-func (s *settings) readerOf(o *envelope.Outcome, t *outcome.Type) (codec.Codec, outcome.Match, error) {
-	c, ok := s.reader(o.Codec)
+func (s *settings) codecForResult(o *envelope.Outcome, t *outcome.Type) (codec.Codec, outcome.Match, error) {
+	c, ok := s.codecByName(o.Codec)
 	match := t.Match(o.Name)
 	switch {
 	case match == outcome.Other:
@@ -130,9 +130,9 @@ func (s *settings) readerOf(o *envelope.Outcome, t *outcome.Type) (codec.Codec, 
 	return c, match, nil
 }
 
-// reader returns the codec with the given name.
-func (s *settings) reader(name string) (codec.Codec, bool) {
-	for _, c := range append([]codec.Codec{s.codec}, s.readers...) {
+// codecByName returns the codec with the given name.
+func (s *settings) codecByName(name string) (codec.Codec, bool) {
+	for _, c := range append([]codec.Codec{s.codec}, s.readCodecs...) {
 		if c.Name() == name {
 			return c, true
 		}

@@ -38,7 +38,7 @@ func Replayable[E error](name string) OperationOption {
 	}
 	r.Decode = func(c codec.Codec, data []byte) (error, error) {
 		var e E
-		if u := unmarshaler(&e); u != nil {
+		if u := binaryUnmarshalerFor(&e); u != nil {
 			err := u.UnmarshalBinary(data)
 			return e, err
 		}
@@ -51,7 +51,7 @@ func Replayable[E error](name string) OperationOption {
 		}
 		return nil
 	}
-	return replayable(r)
+	return registerReplayable(r)
 }
 
 // ReplayableSentinel stores the error variable target so that duplicates can recognise it, even in
@@ -71,7 +71,7 @@ func ReplayableSentinel(name string, target error) OperationOption {
 		}
 		return nil
 	}
-	return replayable(r)
+	return registerReplayable(r)
 }
 
 // WithoutErrorText keeps the texts of failures out of the store, for example because they contain
@@ -80,13 +80,13 @@ func ReplayableSentinel(name string, target error) OperationOption {
 // errors are still stored. The option does not change the log: for example, the line "outcome unknown"
 // has the whole text of the error. Default: texts are stored.
 func WithoutErrorText() OperationOption {
-	return operationSetting(func(op *Operation) error { op.format.HideText = true; return nil })
+	return operationOnlyOption(func(op *Operation) error { op.format.HideText = true; return nil })
 }
 
-// unmarshaler returns an unmarshaler that decodes into *e, or nil if the type has no method
+// binaryUnmarshalerFor returns an unmarshaler that decodes into *e, or nil if the type has no method
 // UnmarshalBinary. If E is a pointer type with this method, unmarshaler first sets *e to a new
 // value.
-func unmarshaler[E error](e *E) encoding.BinaryUnmarshaler {
+func binaryUnmarshalerFor[E error](e *E) encoding.BinaryUnmarshaler {
 	v := reflect.ValueOf(e).Elem()
 	if v.Kind() != reflect.Pointer {
 		u, _ := any(e).(encoding.BinaryUnmarshaler)
@@ -101,8 +101,8 @@ func unmarshaler[E error](e *E) encoding.BinaryUnmarshaler {
 }
 
 var (
-	binaryMarshaler   = reflect.TypeFor[encoding.BinaryMarshaler]()
-	binaryUnmarshaler = reflect.TypeFor[encoding.BinaryUnmarshaler]()
+	binaryMarshalerType   = reflect.TypeFor[encoding.BinaryMarshaler]()
+	binaryUnmarshalerType = reflect.TypeFor[encoding.BinaryUnmarshaler]()
 )
 
 func checkReplayable(c codec.Codec, t reflect.Type) error {
@@ -113,13 +113,13 @@ func checkReplayable(c codec.Codec, t reflect.Type) error {
 	if t.Kind() == reflect.Pointer {
 		elem = t.Elem()
 	}
-	if t.Implements(binaryMarshaler) {
-		if !reflect.PointerTo(elem).Implements(binaryUnmarshaler) {
+	if t.Implements(binaryMarshalerType) {
+		if !reflect.PointerTo(elem).Implements(binaryUnmarshalerType) {
 			return errors.New("the type has MarshalBinary but no UnmarshalBinary: add that method")
 		}
 		return nil
 	}
-	if elem.Kind() == reflect.Struct && elem.NumField() > 0 && !hasExported(elem) {
+	if elem.Kind() == reflect.Struct && elem.NumField() > 0 && !hasExportedField(elem) {
 		return errors.New("none of its fields is exported: export them, or implement encoding.BinaryMarshaler")
 	}
 	if checker, ok := c.(codec.TypeChecker); ok {
@@ -128,7 +128,7 @@ func checkReplayable(c codec.Codec, t reflect.Type) error {
 	return nil
 }
 
-func hasExported(t reflect.Type) bool {
+func hasExportedField(t reflect.Type) bool {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		if f.IsExported() {
@@ -138,9 +138,9 @@ func hasExported(t reflect.Type) bool {
 	return false
 }
 
-// replayable returns the option that makes the operation store errors as e describes.
-func replayable(e outcome.Error) OperationOption {
-	return operationSetting(func(op *Operation) error {
+// registerReplayable returns the option that makes the operation store errors as e describes.
+func registerReplayable(e outcome.Error) OperationOption {
+	return operationOnlyOption(func(op *Operation) error {
 		if op.guarantee == ExactlyOnce {
 			return errors.New("Replayable: an ExactlyOnce operation stores no failures, because they roll it back: return the failure as a part of the result")
 		}

@@ -45,7 +45,7 @@ func IfUnchanged(seen Record) KeyOption { return unchangedOption{fence: seen.Fen
 // record of the key. For a job of [Later], pass [WithScope] with the name of its handler. Unlike [Operation.Forget],
 // Inspect finds a job only in a process that has this handler.
 func (op *Operation) Inspect(ctx context.Context, key string, opts ...KeyOption) (rec Record, ok bool, err error) {
-	t, err := op.target(ctx, key, opts)
+	t, err := op.newTarget(ctx, key, opts)
 	if err != nil {
 		return Record{}, false, err
 	}
@@ -53,7 +53,7 @@ func (op *Operation) Inspect(ctx context.Context, key string, opts ...KeyOption)
 	if err != nil || !ok {
 		return Record{}, false, err
 	}
-	op.expectations.inspected.put(runID{t.stored, r.Fence}, r.State)
+	op.resolveHints.inspectedStates.put(runID{t.storedKey, r.Fence}, r.State)
 
 	info := Info{
 		Operation: op.alias, Guarantee: r.Guarantee, Key: key, Fence: r.Fence, Attempt: r.Attempt, Owner: r.Owner,
@@ -73,11 +73,11 @@ func (op *Operation) Inspect(ctx context.Context, key string, opts ...KeyOption)
 // Operations with [WithLocalCache] in other processes may return an earlier outcome for up to
 // [LocalCacheAge].
 func (op *Operation) Resolve(ctx context.Context, key string, o Outcome, opts ...KeyOption) error {
-	t, err := op.target(ctx, key, opts)
+	t, err := op.newTarget(ctx, key, opts)
 	if err != nil {
 		return err
 	}
-	return t.record(ctx, o, false)
+	return t.storeOutcome(ctx, o, false)
 }
 
 // Correct replaces the outcome of a key, for example one that was resolved wrongly, or a stored
@@ -86,16 +86,16 @@ func (op *Operation) Resolve(ctx context.Context, key string, o Outcome, opts ..
 // call is running it. It needs the option [IfUnchanged], and a driver with [driver.FeatureCorrect].
 // In other respects it is like [Operation.Resolve].
 func (op *Operation) Correct(ctx context.Context, key string, o Outcome, opts ...KeyOption) error {
-	t, err := op.target(ctx, key, opts)
+	t, err := op.newTarget(ctx, key, opts)
 	switch {
 	case err != nil:
 		return err
-	case !t.corrects():
-		return t.unsupported("driver.FeatureCorrect")
-	case t.state == 0:
-		return t.fail(ErrConfig, errors.New("Correct has to know what it replaces: pass the result of Inspect to IfUnchanged"))
+	case !t.driverCanCorrect():
+		return t.unsupportedError("driver.FeatureCorrect")
+	case t.expectedState == 0:
+		return t.newError(ErrConfig, errors.New("Correct has to know what it replaces: pass the result of Inspect to IfUnchanged"))
 	}
-	return t.record(ctx, o, true)
+	return t.storeOutcome(ctx, o, true)
 }
 
 // Forget deletes the record of a key, even a damaged one. The next call runs the function as
@@ -118,14 +118,14 @@ func (op *Operation) Correct(ctx context.Context, key string, o Outcome, opts ..
 // Other operations and other processes that have [WithLocalCache] may return the old outcome from
 // memory for up to [LocalCacheAge].
 func (op *Operation) Forget(ctx context.Context, key string, opts ...KeyOption) error {
-	t, err := op.target(ctx, key, opts)
+	t, err := op.newTarget(ctx, key, opts)
 	if err != nil {
 		return err
 	}
-	if t.perhapsAnotherCall {
-		return t.fail(ErrConfig, errPerhapsAnotherCall)
+	if t.mayBelongToOtherCall {
+		return t.newError(ErrConfig, errAmbiguousFirstFormatRecord)
 	}
-	if t.job != (driver.Key{}) && !t.later {
+	if t.jobKey != (driver.Key{}) && !t.isJob {
 		return t.forgetRecordOrJob(ctx)
 	}
 	if err := t.forget(ctx); err != nil {
@@ -134,117 +134,117 @@ func (op *Operation) Forget(ctx context.Context, key string, opts ...KeyOption) 
 	return t.deleteLastFailure(ctx)
 }
 
-// target is the record that [Operation.Inspect], Resolve or Forget reads or changes.
-type target struct {
+// targetRecord is the record that [Operation.Inspect], Resolve or Forget reads or changes.
+type targetRecord struct {
 	call
 
-	stored driver.Key
-	fence  int64        // the fence that the record must have; 0: any
-	state  driver.State // the same for its state
+	storedKey     driver.Key
+	expectedFence int64        // the fence that the record must have; 0: any
+	expectedState driver.State // the same for its state
 
-	expected           expectation // of the present key
-	perhapsAnotherCall bool        // see errPerhapsAnotherCall
-	later              bool        // the key is that of a call of Later
-	job                driver.Key  // where such a call is if the first scope names its function; zero: there is no scope
+	hint                 scopeHint  // of the present key
+	mayBelongToOtherCall bool       // see errAmbiguousFirstFormatRecord
+	isJob                bool       // the key is that of a call of Later
+	jobKey               driver.Key // where such a call is if the first scope names its function; zero: there is no scope
 }
 
-func (op *Operation) target(ctx context.Context, key string, opts []KeyOption) (*target, error) {
-	if !op.built() {
+func (op *Operation) newTarget(ctx context.Context, key string, opts []KeyOption) (*targetRecord, error) {
+	if !op.isValid() {
 		return nil, configError("", "the operation is nil or was not made by New or NewOperation: make one")
 	}
-	t := &target{call: call{op: op, settings: &op.defaults, key: strings.Clone(key)}}
+	t := &targetRecord{call: call{op: op, settings: &op.defaults, key: strings.Clone(key)}}
 	if identity.Blank(key) {
-		return nil, t.fail(ErrInvalidKey, errors.New("the key is blank"))
+		return nil, t.newError(ErrInvalidKey, errors.New("the key is blank"))
 	}
-	var r request
+	var r requestIdentity
 	for _, o := range opts {
 		if o == nil {
-			return nil, t.fail(ErrConfig, errNilOption)
+			return nil, t.newError(ErrConfig, errNilOption)
 		}
-		if err := r.add(o, op); err != nil {
-			return nil, t.fail(ErrConfig, err)
+		if err := r.applyOption(o, op); err != nil {
+			return nil, t.newError(ErrConfig, err)
 		}
 	}
-	t.stored, t.fence = r.storedKey(op, t.key), r.fence
-	t.state = r.state
+	t.storedKey, t.expectedFence = r.storedKey(op, t.key), r.expectedFence
+	t.expectedState = r.expectedState
 	t.adapter = r.adapter
-	t.expected = op.expectations.of(t.stored)
-	scopes := scopesIn(r.scope)
-	t.later = t.expected.later || isLater(scopes)
-	if len(scopes) > 0 && !isLater(scopes) { // the caller need not know that scope
+	t.hint = op.resolveHints.forKey(t.storedKey)
+	scopes := splitScopes(r.scope)
+	t.isJob = t.hint.isJob || isJobScope(scopes)
+	if len(scopes) > 0 && !isJobScope(scopes) { // the caller need not know that scope
 		ofJob := slices.Concat(scopes[:1], []string{identity.LaterScope}, scopes[1:])
-		t.job = driver.Key{Scope: identity.JoinScope(op.space, ofJob...), ID: t.stored.ID}
+		t.jobKey = driver.Key{Scope: identity.JoinScope(op.keySpace, ofJob...), ID: t.storedKey.ID}
 	}
-	if t.later && !isLater(scopes) {
-		t.stored = t.job
+	if t.isJob && !isJobScope(scopes) {
+		t.storedKey = t.jobKey
 		return t, nil
 	}
-	return t, t.followEarlierVersions(ctx, &r)
+	return t, t.locateAcrossVersions(ctx, &r)
 }
 
-func (t *target) inspect(ctx context.Context) (driver.Record, bool, error) {
+func (t *targetRecord) inspect(ctx context.Context) (driver.Record, bool, error) {
 	if _, ok := driver.As[driver.Inspector](t.op.driver); !ok {
-		return driver.Record{}, false, t.unsupported("driver.Inspector")
+		return driver.Record{}, false, t.unsupportedError("driver.Inspector")
 	}
-	res, err := t.op.engine.Inspect(ctx, t.stored)
+	res, err := t.op.engine.Inspect(ctx, t.storedKey)
 	if err != nil {
 		return driver.Record{}, false, t.Error(engine.StoreProblem(ctx, err))
 	}
 	return res.Record, res.Found, nil
 }
 
-func (t *target) corrects() bool { return t.op.caps.Features.Has(driver.FeatureCorrect) }
+func (t *targetRecord) driverCanCorrect() bool { return t.op.caps.Features.Has(driver.FeatureCorrect) }
 
-// look returns the record that is about to be changed, with the fence that it must have. The state
+// readBeforeChange returns the record that is about to be changed, with the fence that it must have. The state
 // is 0 if there is no record, or if the driver cannot tell.
-func (t *target) look(ctx context.Context) (driver.Record, error) {
-	if _, ok := driver.As[driver.Inspector](t.op.driver); !ok && t.fence != 0 {
-		return driver.Record{Fence: t.fence, State: t.state}, nil
+func (t *targetRecord) readBeforeChange(ctx context.Context) (driver.Record, error) {
+	if _, ok := driver.As[driver.Inspector](t.op.driver); !ok && t.expectedFence != 0 {
+		return driver.Record{Fence: t.expectedFence, State: t.expectedState}, nil
 	}
 
 	rec, found, err := t.inspect(ctx)
 	if err != nil || !found {
 		return driver.Record{}, err
 	}
-	if t.state != 0 && t.state != rec.State && t.fence == rec.Fence {
-		return rec, t.changed(t.state, rec.State)
+	if t.expectedState != 0 && t.expectedState != rec.State && t.expectedFence == rec.Fence {
+		return rec, t.stateChangedError(t.expectedState, rec.State)
 	}
-	rec.Fence = cmp.Or(t.fence, rec.Fence)
+	rec.Fence = cmp.Or(t.expectedFence, rec.Fence)
 	return rec, nil
 }
 
-func (t *target) changed(was, is driver.State) error {
-	return t.fail(ErrConfig, fmt.Errorf("the record was %v, and is %v now: look at it again", was, is))
+func (t *targetRecord) stateChangedError(was, is driver.State) error {
+	return t.newError(ErrConfig, fmt.Errorf("the record was %v, and is %v now: look at it again", was, is))
 }
 
-// record stores an outcome. If replace is true, the record may be in any state.
-func (t *target) record(ctx context.Context, o Outcome, replace bool) (err error) {
-	expected := t.expected
-	if expected.given == t.op { // use the codec and the retention of the wrapped function
-		t.op = expected.used
+// storeOutcome stores an outcome. If replace is true, the record may be in any state.
+func (t *targetRecord) storeOutcome(ctx context.Context, o Outcome, replace bool) (err error) {
+	expected := t.hint
+	if expected.baseOp == t.op { // use the codec and the retention of the wrapped function
+		t.op = expected.opWithOptions
 		t.settings = &t.op.defaults
 	}
 	if o.action != driver.ResolveNotRun {
-		if o, err = t.checkOutcome(t.stored, o); err != nil {
-			return t.fail(ErrConfig, err)
+		if o, err = t.checkOutcome(t.storedKey, o); err != nil {
+			return t.newError(ErrConfig, err)
 		}
 	}
 
-	rec, err := t.look(ctx)
+	rec, err := t.readBeforeChange(ctx)
 	if err != nil {
 		return err
 	}
 	p := driver.ResolveParams{Action: o.action, Fence: rec.Fence, Retention: t.settings.HalfDoneRetention()}
-	if replace || rec.Unfinished && t.corrects() {
+	if replace || rec.Unfinished && t.driverCanCorrect() {
 		p.From = rec.State
 	}
 	if o.action == driver.ResolveNotRun {
 		return t.resolve(ctx, p)
 	}
 
-	want := cmp.Or(t.op.expectations.resultTypes.get(runID{t.stored, rec.Fence}), expected.result)
-	if p.Outcome, err = t.encodeOutcome(t.stored, o, want); err != nil {
-		return t.fail(ErrConfig, err)
+	want := cmp.Or(t.op.resolveHints.resultTypes.get(runID{t.storedKey, rec.Fence}), expected.resultType)
+	if p.Outcome, err = t.encodeOutcome(t.storedKey, o, want); err != nil {
+		return t.newError(ErrConfig, err)
 	}
 	p.Retention = t.settings.RetentionOf(o.err)
 	p.Tombstone = t.settings.Tombstone
@@ -255,12 +255,12 @@ func (t *target) record(ctx context.Context, o Outcome, replace bool) (err error
 }
 
 // deleteLastFailure deletes the last error or the kept input of a call of [Later].
-func (t *target) deleteLastFailure(ctx context.Context) error {
-	if !t.later {
+func (t *targetRecord) deleteLastFailure(ctx context.Context) error {
+	if !t.isJob {
 		return nil
 	}
-	if err := engine.DeleteLastFailure(ctx, t.op.driver, t.stored); err != nil {
-		e := t.fail(ErrStore, err)
+	if err := engine.DeleteLastFailure(ctx, t.op.driver, t.storedKey); err != nil {
+		e := t.newError(ErrStore, err)
 		e.Detail = "the record is changed, but the last error or the kept input of the call may still be in the store"
 		return e
 	}
@@ -268,7 +268,7 @@ func (t *target) deleteLastFailure(ctx context.Context) error {
 }
 
 // forgetRecordOrJob forgets the record of the key, or else the call of [Later] that its first scope may name.
-func (t *target) forgetRecordOrJob(ctx context.Context) error {
+func (t *targetRecord) forgetRecordOrJob(ctx context.Context) error {
 	_, found, err := t.inspect(ctx)
 	if found || errors.Is(err, driver.ErrCorrupt) || errors.Is(err, errors.ErrUnsupported) {
 		return t.forget(ctx)
@@ -276,13 +276,13 @@ func (t *target) forgetRecordOrJob(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := t.erase(ctx); err != nil {
+	if err := t.eraseExpired(ctx); err != nil {
 		return err
 	}
 
-	t.stored, t.later = t.job, true
-	if t.fence != 0 { // the caller has seen a record that is gone, unless that is the call
-		if job, _, err := t.inspect(ctx); err != nil || job.Fence != t.fence {
+	t.storedKey, t.isJob = t.jobKey, true
+	if t.expectedFence != 0 { // the caller has seen a record that is gone, unless that is the call
+		if job, _, err := t.inspect(ctx); err != nil || job.Fence != t.expectedFence {
 			return err
 		}
 	}
@@ -292,9 +292,9 @@ func (t *target) forgetRecordOrJob(ctx context.Context) error {
 	return t.deleteLastFailure(ctx)
 }
 
-func (t *target) forget(ctx context.Context) error {
-	rec, err := t.look(ctx)
-	if errors.Is(err, driver.ErrCorrupt) && t.corrects() && t.fence == 0 {
+func (t *targetRecord) forget(ctx context.Context) error {
+	rec, err := t.readBeforeChange(ctx)
+	if errors.Is(err, driver.ErrCorrupt) && t.driverCanCorrect() && t.expectedFence == 0 {
 		return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveDiscard})
 	}
 	if err != nil {
@@ -302,22 +302,22 @@ func (t *target) forget(ctx context.Context) error {
 	}
 
 	if rec.State == 0 && rec.Fence == 0 {
-		return t.erase(ctx)
+		return t.eraseExpired(ctx)
 	}
 
-	seen := cmp.Or(t.state, t.op.expectations.inspected.get(runID{t.stored, t.fence}), rec.State)
+	seen := cmp.Or(t.expectedState, t.op.resolveHints.inspectedStates.get(runID{t.storedKey, t.expectedFence}), rec.State)
 	if rec.State == driver.StateCompleted && seen != rec.State {
-		return t.changed(seen, rec.State)
+		return t.stateChangedError(seen, rec.State)
 	}
 	p := driver.ResolveParams{Action: driver.ResolveForget, Fence: rec.Fence}
-	if t.fence != 0 && t.corrects() {
+	if t.expectedFence != 0 && t.driverCanCorrect() {
 		p.From = rec.State
 	}
 	return t.resolve(ctx, p)
 }
 
-// erase forgets a key that has no record. An expired one may still be in the store.
-func (t *target) erase(ctx context.Context) error {
+// eraseExpired forgets a key that has no record. An expired one may still be in the store.
+func (t *targetRecord) eraseExpired(ctx context.Context) error {
 	if !t.op.caps.Features.Has(driver.FeatureErase) {
 		return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveForget}) // sends nothing, but drops the key from the cache
 	}
@@ -325,102 +325,102 @@ func (t *target) erase(ctx context.Context) error {
 }
 
 // resolve changes the record as p says.
-func (t *target) resolve(ctx context.Context, p driver.ResolveParams) error {
+func (t *targetRecord) resolve(ctx context.Context, p driver.ResolveParams) error {
 	r, ok := driver.As[driver.Resolver](t.op.driver)
 	if !ok {
-		return t.unsupported("driver.Resolver")
+		return t.unsupportedError("driver.Resolver")
 	}
-	defer t.op.engine.Forget(t.stored)
+	defer t.op.engine.Forget(t.storedKey)
 	if p.Fence == 0 && p.Action != driver.ResolveDiscard && p.Action != driver.ResolveErase {
-		return t.notResolved(p, driver.ResolveResult{})
+		return t.notResolvedError(p, driver.ResolveResult{})
 	}
 
-	p.Key = t.stored
+	p.Key = t.storedKey
 	p.Format = engine.RecordFormat
 	res, err := engine.Once(ctx, r.Resolve, p)
 	if err != nil {
 		return t.Error(engine.StoreProblem(ctx, err))
 	}
 	if res.Applied {
-		t.op.expectations.inspected.put(runID{t.stored, p.Fence}, 0) // the caller knows of this change
+		t.op.resolveHints.inspectedStates.put(runID{t.storedKey, p.Fence}, 0) // the caller knows of this change
 		return nil
 	}
-	return t.notResolved(p, res)
+	return t.notResolvedError(p, res)
 }
 
-// notResolved returns the reason why the store did not change the record. It returns nil if there
+// notResolvedError returns the reason why the store did not change the record. It returns nil if there
 // was no record to forget. The ResolveResult describes the record's current state.
-func (t *target) notResolved(p driver.ResolveParams, now driver.ResolveResult) error {
+func (t *targetRecord) notResolvedError(p driver.ResolveParams, now driver.ResolveResult) error {
 	switch {
 	case p.Action == driver.ResolveErase: // a call has begun since Forget found no record
 		return nil
 	case now.State == 0 && (p.Action == driver.ResolveForget || p.Action == driver.ResolveDiscard):
 		return nil
 	case now.State == 0:
-		return t.fail(ErrConfig, errors.New("there is no record to resolve: the key has not run, or it has expired"))
+		return t.newError(ErrConfig, errors.New("there is no record to resolve: the key has not run, or it has expired"))
 	case now.State == driver.StateClaimed && now.LeaseLeft > 0:
-		e := t.inProgress(&driver.ClaimResult{LeaseLeft: now.LeaseLeft})
+		e := t.inProgressError(&driver.ClaimResult{LeaseLeft: now.LeaseLeft})
 		e.Reason, e.Detail = ErrInProgress, "" // even under AtMostOnce
 		return e
 	case now.Fence != p.Fence:
-		return t.fail(ErrConfig, fmt.Errorf("the record has the fence %d now, not %d: look at it again", now.Fence, p.Fence))
+		return t.newError(ErrConfig, fmt.Errorf("the record has the fence %d now, not %d: look at it again", now.Fence, p.Fence))
 	case p.From != 0:
-		return t.changed(p.From, now.State)
+		return t.stateChangedError(p.From, now.State)
 	}
-	return t.fail(ErrConfig, fmt.Errorf("the record is %v: only an unknown outcome can be resolved: use Correct to replace an outcome", now.State))
+	return t.newError(ErrConfig, fmt.Errorf("the record is %v: only an unknown outcome can be resolved: use Correct to replace an outcome", now.State))
 }
 
-func (t *target) unsupported(ability string) error {
-	e := t.fail(ErrConfig, fmt.Errorf("the driver %s does not implement %s: use another driver", t.op.caps.Name, ability))
+func (t *targetRecord) unsupportedError(ability string) error {
+	e := t.newError(ErrConfig, fmt.Errorf("the driver %s does not implement %s: use another driver", t.op.caps.Name, ability))
 	e.Err = errors.ErrUnsupported
 	return e
 }
 
-// expectations is what this process knows about the keys of an operation, and the store does not.
+// resolveHints is what this process knows about the keys of an operation, and the store does not.
 // Resolve, Correct and Forget use it to refuse mistakes.
-type expectations struct {
-	mu     sync.RWMutex
-	scopes map[string]expectation // by the stored form of the first scope
+type resolveHints struct {
+	mu      sync.RWMutex
+	byScope map[string]scopeHint // by the stored form of the first scope
 
-	resultTypes recent[*outcome.Type] // of the calls whose runs have ended without an outcome
-	inspected   recent[driver.State]  // what Inspect has last returned
+	resultTypes     recentRunCache[*outcome.Type] // of the calls whose runs have ended without an outcome
+	inspectedStates recentRunCache[driver.State]  // what Inspect has last returned
 }
 
-// expectation describes the function or the handler that the keys of a scope belong to.
-type expectation struct {
-	adapter OutcomeAdapter
-	result  *outcome.Type // nil: not known
-	given   *Operation    // the argument of Wrap
-	used    *Operation    // the same, with the options of Wrap
-	later   bool          // the function is one of [Later]
+// scopeHint describes the function or the handler that the keys of a scope belong to.
+type scopeHint struct {
+	adapter       OutcomeAdapter
+	resultType    *outcome.Type // nil: not known
+	baseOp        *Operation    // the argument of Wrap
+	opWithOptions *Operation    // the same, with the options of Wrap
+	isJob         bool          // the function is one of [Later]
 }
 
-// expect sets the expectation of a scope. Of functions that share a name but not a type, nothing is
+// setScopeHint sets the expectation of a scope. Of functions that share a name but not a type, nothing is
 // expected.
-func (op *Operation) expect(scope string, e expectation) {
-	x := op.expectations
+func (op *Operation) setScopeHint(scope string, e scopeHint) {
+	x := op.resolveHints
 	x.mu.Lock()
 	defer x.mu.Unlock()
 
-	stored := identity.AppendPart(op.nestedScope, scope)
-	if known, ok := x.scopes[stored]; ok && e.result != nil && (known.result == nil || known.result.Name != e.result.Name) {
-		e = expectation{adapter: known.adapter}
+	stored := identity.AppendPart(op.nestedScopePrefix, scope)
+	if known, ok := x.byScope[stored]; ok && e.resultType != nil && (known.resultType == nil || known.resultType.Name != e.resultType.Name) {
+		e = scopeHint{adapter: known.adapter}
 	}
-	if x.scopes == nil {
-		x.scopes = make(map[string]expectation)
+	if x.byScope == nil {
+		x.byScope = make(map[string]scopeHint)
 	}
-	x.scopes[stored] = e
+	x.byScope[stored] = e
 }
 
-func (x *expectations) of(key driver.Key) expectation {
+func (x *resolveHints) forKey(key driver.Key) scopeHint {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	for scope, e := range x.scopes {
+	for scope, e := range x.byScope {
 		if strings.HasPrefix(key.Scope, scope) {
 			return e
 		}
 	}
-	return expectation{}
+	return scopeHint{}
 }
 
 // runID identifies a run of a key.
@@ -429,19 +429,19 @@ type runID struct {
 	fence int64
 }
 
-// recentRuns is how many runs a [recent] remembers at least. It holds up to twice as many.
-const recentRuns = 1024
+// recentRunCacheSize is how many runs a [recentRunCache] remembers at least. It holds up to twice as many.
+const recentRunCacheSize = 1024
 
-// recent holds a value for each of the latest runs. It may be used concurrently.
-type recent[V any] struct {
+// recentRunCache holds a value for each of the latest runs. It may be used concurrently.
+type recentRunCache[V any] struct {
 	mu           sync.Mutex
 	newer, older map[runID]V
 }
 
-func (r *recent[V]) put(id runID, v V) {
+func (r *recentRunCache[V]) put(id runID, v V) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.newer == nil || len(r.newer) == recentRuns {
+	if r.newer == nil || len(r.newer) == recentRunCacheSize {
 		r.older = r.newer
 		r.newer = make(map[runID]V)
 	}
@@ -449,7 +449,7 @@ func (r *recent[V]) put(id runID, v V) {
 }
 
 // get returns the zero value for a run that is not remembered.
-func (r *recent[V]) get(id runID) V {
+func (r *recentRunCache[V]) get(id runID) V {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if v, ok := r.newer[id]; ok {

@@ -29,7 +29,7 @@ func WithCodec(write codec.Codec, read ...codec.Codec) Option {
 				return fmt.Errorf("WithCodec: the codec %T has no name: its method Name must return one that no other codec uses", c)
 			}
 		}
-		s.codec, s.readers, s.ownCodec = write, slices.Clone(read), false
+		s.codec, s.readCodecs, s.usesOperationCodec = write, slices.Clone(read), false
 		return nil
 	})
 }
@@ -38,7 +38,7 @@ func WithCodec(write codec.Codec, read ...codec.Codec) Option {
 // returned to the caller but not stored, and a duplicate gets [ErrResultOmitted]. Default:
 // [DefaultMaxResultSize].
 func WithMaxResultSize(n int) OperationOption {
-	return operationSetting(func(op *Operation) error {
+	return operationOnlyOption(func(op *Operation) error {
 		if n < 1 {
 			return fmt.Errorf("WithMaxResultSize(%d): pass a number of bytes above 0", n)
 		}
@@ -55,7 +55,7 @@ func WithMaxResultSize(n int) OperationOption {
 // Page[T]. Default: the import path and the name of the type.
 func WithTypeName[T any](name string, former ...string) OperationOption {
 	t := outcome.BaseType(reflect.TypeFor[T]())
-	return operationSetting(func(op *Operation) error {
+	return operationOnlyOption(func(op *Operation) error {
 		if identity.Blank(name) {
 			return fmt.Errorf("WithTypeName[%v]: the name is blank: pass a name that you will not change, because it is stored", t)
 		}
@@ -76,7 +76,7 @@ func WithTypeName[T any](name string, former ...string) OperationOption {
 // transform, calls whose stored outcome needs it return [ErrUnreadable]. Records that were stored
 // without transforms can always be read. Default: none.
 func WithTransforms(t ...codec.Transform) OperationOption {
-	return operationSetting(func(op *Operation) error {
+	return operationOnlyOption(func(op *Operation) error {
 		if len(t) == 0 || len(t) > envelope.MaxTransforms {
 			return fmt.Errorf("WithTransforms has %d transforms: pass 1 to %d", len(t), envelope.MaxTransforms)
 		}
@@ -97,8 +97,8 @@ func WithTransforms(t ...codec.Transform) OperationOption {
 // resultType returns how results of type t are stored. It returns an error if the codec cannot
 // encode them.
 func (op *Operation) resultType(t reflect.Type, s *settings) (*outcome.Type, error) {
-	if s.ownCodec {
-		if known, ok := op.types.Load(t); ok {
+	if s.usesOperationCodec {
+		if known, ok := op.resultTypeCache.Load(t); ok {
 			return known.(*outcome.Type), nil //nolint:forcetypeassert // nothing else is stored
 		}
 	}
@@ -112,8 +112,8 @@ func (op *Operation) resultType(t reflect.Type, s *settings) (*outcome.Type, err
 		return nil, err
 	}
 	known.Fixed = op.typeNames
-	if s.ownCodec {
-		op.types.Store(t, known)
+	if s.usesOperationCodec {
+		op.resultTypeCache.Store(t, known)
 	}
 	return known, nil
 }
@@ -121,29 +121,29 @@ func (op *Operation) resultType(t reflect.Type, s *settings) (*outcome.Type, err
 // resetTypeCache gives op an empty cache of result types if its codec has changed. A cache is valid
 // for only one codec.
 func (op *Operation) resetTypeCache() {
-	if !op.defaults.ownCodec {
-		op.defaults.ownCodec, op.types = true, new(sync.Map) // WithCodec in a call clears ownCodec
+	if !op.defaults.usesOperationCodec {
+		op.defaults.usesOperationCodec, op.resultTypeCache = true, new(sync.Map) // WithCodec in a call clears usesOperationCodec
 	}
 }
 
-// encode returns the bytes to store for an outcome: the failure if there is one, otherwise the
+// encodeResultOrFailure returns the bytes to store for an outcome: the failure if there is one, otherwise the
 // value.
-func (c *call) encode(key driver.Key, value any, failed error, short bool) (stored []byte) {
+func (c *call) encodeResultOrFailure(key driver.Key, value any, failure error, omitDetails bool) (stored []byte) {
 	f := &c.op.format
 	var whole bool
 	var err error
 	switch {
-	case failed != nil && c.parent != nil:
-		stored, err = f.StepFailure(key, c.settings.codec, failed, short)
-	case failed != nil:
-		stored, err = f.Failure(key, c.settings.codec, failed, short)
-	case short:
+	case failure != nil && c.parent != nil:
+		stored, err = f.StepFailure(key, c.settings.codec, failure, omitDetails)
+	case failure != nil:
+		stored, err = f.Failure(key, c.settings.codec, failure, omitDetails)
+	case omitDetails:
 		return f.Omitted(key)
 	default:
-		stored, whole, err = f.Result(key, c.settings.codec, c.typ, value)
+		stored, whole, err = f.Result(key, c.settings.codec, c.storedType, value)
 	}
 	if whole {
-		c.reportLoss(key, c.typ, value, stored)
+		c.reportUnstoredField(key, c.storedType, value, stored)
 	}
 	if err != nil {
 		c.Notify(context.Background(), engine.Notice{
@@ -153,8 +153,8 @@ func (c *call) encode(key driver.Key, value any, failed error, short bool) (stor
 	return stored
 }
 
-// reportLoss reports a part of the value that stored, its stored form, does not keep.
-func (c *call) reportLoss(key driver.Key, t *outcome.Type, value any, stored []byte) {
+// reportUnstoredField reports a part of the value that stored, its stored form, does not keep.
+func (c *call) reportUnstoredField(key driver.Key, t *outcome.Type, value any, stored []byte) {
 	if path := c.op.format.Loss(key, t, value, stored); path != "" {
 		c.reportOnce(context.Background(), engine.NoticeIgnoredField, "the stored value does not keep "+path+", so a replay differs or fails: "+
 			"export the field, give its type methods that encode and decode all of it, or give the field the tags `json:\"-\" msgpack:\"-\"`")

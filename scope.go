@@ -48,8 +48,8 @@ func WithUniqueKeys() Option {
 var errNoOuterScope = errors.New("WithOuterScope: no call around this one has a principal or a scope: " +
 	"pass on the context that the handler got, or name the principal with WithScope")
 
-// scopesIn returns the scopes in the field scope of a [request], outermost first.
-func scopesIn(scope string) []string {
+// splitScopes returns the scopes in the field scope of a [requestIdentity], outermost first.
+func splitScopes(scope string) []string {
 	parts, ok := identity.SplitParts(scope)
 	if !ok {
 		return nil
@@ -57,16 +57,16 @@ func scopesIn(scope string) []string {
 	return parts[1:] // the first part is the key space
 }
 
-// span is a range of the scopes of a call.
-type span struct{ from, to int }
+// scopeRange is a range of the scopes of a call.
+type scopeRange struct{ from, to int }
 
-// inherit adds the scopes of the calls around the request.
-func (r *request) inherit(scopes []string, op *Operation) {
-	r.orphaned = len(scopes) == 0
-	r.inherited.from = len(scopesIn(r.scope))
-	r.inherited.to = r.inherited.from + len(scopes)
+// inheritScopes adds the scopes of the calls around the request.
+func (r *requestIdentity) inheritScopes(scopes []string, op *Operation) {
+	r.lacksOuterScope = len(scopes) == 0
+	r.inheritedScopes.from = len(splitScopes(r.scope))
+	r.inheritedScopes.to = r.inheritedScopes.from + len(scopes)
 	for _, scope := range scopes {
-		r.scope = identity.AppendPart(cmp.Or(r.scope, op.nestedScope), scope)
+		r.scope = identity.AppendPart(cmp.Or(r.scope, op.nestedScopePrefix), scope)
 	}
 }
 
@@ -90,12 +90,12 @@ func collectScopes(ctx context.Context) (scopes []string, repeating bool) {
 		scopes, repeating = collectScopes(run.Parent)
 	}
 
-	c := callOf(run)
+	c := callOfRun(run)
 	own := c.callerScopes()
 	switch {
-	case c.inherited != span{}:
-		names := len(scopesIn(c.scope)) - len(own)
-		own = slices.Delete(own, max(c.inherited.from-names, 0), c.inherited.to-names)
+	case c.inheritedScopes != scopeRange{}:
+		names := len(splitScopes(c.scope)) - len(own)
+		own = slices.Delete(own, max(c.inheritedScopes.from-names, 0), c.inheritedScopes.to-names)
 	case len(own) == 0:
 	case repeating && len(own) >= len(scopes) && slices.Equal(own[:len(scopes)], scopes):
 		own = own[len(scopes):]
@@ -107,24 +107,24 @@ func collectScopes(ctx context.Context) (scopes []string, repeating bool) {
 
 // callerScopes returns the scopes of the call, without the name of its function or handler.
 func (c *call) callerScopes() []string {
-	scopes := scopesIn(c.scope)
+	scopes := splitScopes(c.scope)
 	switch {
-	case isLater(scopes):
+	case isJobScope(scopes):
 		return scopes[2:]
-	case c.settings.named && len(scopes) > 0:
+	case c.settings.firstScopeIsName && len(scopes) > 0:
 		return scopes[1:]
 	}
 	return scopes
 }
 
-const sharedKeyText = "a call without a scope is made inside a call that has a principal or a scope, so principals that use the same key " +
+const sharedKeyHazard = "a call without a scope is made inside a call that has a principal or a scope, so principals that use the same key " +
 	"get each other's outcome: if the key is unique across all of them, pass idem.WithUniqueKeys(); otherwise make the principal " +
 	"a part of the key with idem.JoinKey, or except for Resumable and Later, pass idem.WithOuterScope()"
 
-// checkSharedKey reports a nested call whose key does not depend on the principal of the calls
+// checkKeySharedByPrincipals reports a nested call whose key does not depend on the principal of the calls
 // around it. Under [Strict], it also returns an error.
-func (c *call) checkSharedKey(ctx context.Context) error {
-	if c.settings.uniqueKeys || c.wrap != nil && c.wrap.resumed != nil { // a resumed call has its key already
+func (c *call) checkKeySharedByPrincipals(ctx context.Context) error {
+	if c.settings.uniqueKeys || c.wrapInfo != nil && c.wrapInfo.resumedKey != nil { // a resumed call has its key already
 		return nil
 	}
 	outer := slices.DeleteFunc(outerScopes(ctx), func(scope string) bool { return scope == identity.KeylessScope })
@@ -136,5 +136,5 @@ func (c *call) checkSharedKey(ctx context.Context) error {
 		return nil
 	}
 
-	return c.refuseIfStrict(ctx, sharedKeyText)
+	return c.refuseIfStrict(ctx, sharedKeyHazard)
 }

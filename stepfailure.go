@@ -19,29 +19,29 @@ import (
 
 // stepFailure is the failure of a step in the present run.
 type stepFailure struct {
-	step      stepPath
-	err       error
-	permanent bool // err is permanent, whether the program has declared that or idem assumes it
-	declared  bool // the program has marked, named or classified err as permanent
-	replayed  bool // an earlier run has stored it
-	repeated  bool // an earlier run has begun the step too, and may have had its effect
+	step              stepPath
+	err               error
+	permanent         bool // err is permanent, whether the program has declared that or idem assumes it
+	declaredPermanent bool // the program has marked, named or classified err as permanent
+	replayed          bool // an earlier run has stored it
+	begunByEarlierRun bool // an earlier run has begun the step too, and may have had its effect
 
-	mu     sync.Mutex // held while the failure is being stored
-	passed bool       // the function has gone on to another step
-	fence  int64      // of the record in which this run has stored the failure; 0: none
+	mu              sync.Mutex // held while the failure is being stored
+	functionMovedOn bool       // the function has gone on to another step
+	fence           int64      // of the record in which this run has stored the failure; 0: none
 }
 
-// keepPath runs w as the given step of c's function. Before that, it stores the failures of other
+// runStoredStep runs w as the given step of c's function. Before that, it stores the failures of other
 // steps that the function has passed over. It returns what the end of the step means.
-func (c *call) keepPath(ctx context.Context, step stepPath, w work) (engine.Verdict, error) {
+func (c *call) runStoredStep(ctx context.Context, step stepPath, w anyTask) (engine.Verdict, error) {
 	for _, f := range c.steps.failuresOf(step.run) {
 		var err error
 		switch {
 		case f.step == step:
-			err = c.retryStep(ctx, f)
+			err = c.clearFailureBeforeRetry(ctx, f)
 		case step.contains(f.step), f.step.contains(step): // the function is repeating a step
 		default:
-			err = c.passOver(ctx, f)
+			err = c.storeFailureBeforeNextStep(ctx, f)
 		}
 		if err != nil {
 			return engine.NotPermanent, err
@@ -49,7 +49,7 @@ func (c *call) keepPath(ctx context.Context, step stepPath, w work) (engine.Verd
 	}
 	c.steps.dropFailures(step, false)
 
-	a, err := storeStep(ctx, step, w, engine.PolicyRelease)
+	a, err := executeStepCall(ctx, step, w, engine.PolicyRelease)
 	if err == nil {
 		c.steps.dropFailures(step, true) // later runs do not enter this step
 		return engine.Success, nil
@@ -63,9 +63,9 @@ func (c *call) keepPath(ctx context.Context, step stepPath, w work) (engine.Verd
 		f.err = Permanent(c.withTraces(err, step, a.Record.Outcome))
 	} else if a.Ran {
 		kind, declared := c.classify(ctx, err)
-		verdict = verdictOf(ctx, kind, declared)
-		f.declared = verdict == engine.DeclaredPermanent
-		f.repeated = step.run.FollowsRun() && a.Record.Attempt > 1
+		verdict = failureVerdict(ctx, kind, declared)
+		f.declaredPermanent = verdict == engine.DeclaredPermanent
+		f.begunByEarlierRun = step.run.FollowsRun() && a.Record.Attempt > 1
 	}
 	f.permanent = verdict != engine.NotPermanent
 	c.steps.addFailure(f)
@@ -96,53 +96,53 @@ func (c *call) withTraces(replayed error, step stepPath, stored []byte) error {
 	return &tracedError{replayed, outcome.DecodeTraces(o.Payload)}
 }
 
-// keepOuterPath is called before a nested call. The function around it may be going on after the failure of
+// storeOuterStepFailures is called before a nested call. The function around it may be going on after the failure of
 // a step, as it does with another step.
-func keepOuterPath(ctx context.Context) error {
+func storeOuterStepFailures(ctx context.Context) error {
 	run := engine.FromContext(ctx)
 	if run == nil || run.Ended() {
 		return nil
 	}
-	outer, inside := callOf(run), stepIn(ctx, run)
+	outer, inside := callOfRun(run), currentStep(ctx, run)
 	for _, f := range outer.steps.failuresOf(run) {
 		if f.step.contains(inside) {
 			continue // the function is repeating that step
 		}
-		if err := outer.passOver(ctx, f); err != nil {
+		if err := outer.storeFailureBeforeNextStep(ctx, f); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-const repeatedText = "the function has gone on after the failure of a step that an earlier run had begun too. " +
+const repeatedStepHazard = "the function has gone on after the failure of a step that an earlier run had begun too. " +
 	"That is safe if the error is the provider's answer for the key, such as \"declined\". " +
 	"It can pay twice if the error is only about this try, such as \"cannot connect\": go on after that only if Attempt.Number is 1"
 
-const passedOverText = "the function has gone on to another step or call after a failure that is not declared as permanent, " +
+const undeclaredStepFailureHazard = "the function has gone on to another step or call after a failure that is not declared as permanent, " +
 	"so a later run may take another path: go on only after an error that is registered with idem.Replayable or idem.ReplayableSentinel, " +
 	"and return all others. Independent steps that run in parallel are safe"
 
-// passOver stores the failure f, because the function goes on to another step. If it returns an error,
+// storeFailureBeforeNextStep stores the failure f, because the function goes on to another step. If it returns an error,
 // that step must not begin.
-func (c *call) passOver(ctx context.Context, f *stepFailure) error {
+func (c *call) storeFailureBeforeNextStep(ctx context.Context, f *stepFailure) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.passed, f.replayed:
-	case !f.declared:
-		c.reportOnce(ctx, engine.NoticeHazard, passedOverText)
+	case f.functionMovedOn, f.replayed:
+	case !f.declaredPermanent:
+		c.reportOnce(ctx, engine.NoticeHazard, undeclaredStepFailureHazard)
 	default:
 		fence, err := c.storeStepFailure(ctx, f)
 		if err != nil {
 			return err
 		}
 		f.fence = fence
-		if f.repeated {
-			c.reportOnce(ctx, engine.NoticeHazard, repeatedText)
+		if f.begunByEarlierRun {
+			c.reportOnce(ctx, engine.NoticeHazard, repeatedStepHazard)
 		}
 	}
-	f.passed = true
+	f.functionMovedOn = true
 	return nil
 }
 
@@ -150,27 +150,27 @@ func (c *call) passOver(ctx context.Context, f *stepFailure) error {
 func (c *call) storeStepFailure(ctx context.Context, f *stepFailure) (fence int64, err error) {
 	t := task[struct{}]{fn: func(context.Context) (struct{}, error) { return struct{}{}, f.err }}
 	t.op, t.key = c.op, c.key
-	a, err := storeStep(ctx, f.step, &t, engine.PolicyCache)
+	a, err := executeStepCall(ctx, f.step, &t, engine.PolicyCache)
 
 	_, storedBefore := err.(*ReplayedError) //nolint:errorlint // a wrapped error belongs to another call
 	if a.Recorded && (a.Ran || storedBefore) {
 		return a.Record.Fence, nil
 	}
-	e := c.fail(ErrStore, nil)
-	e.Detail = fmt.Sprintf("the failure of the step %q could not be stored, so no other step may begin", f.step.name())
+	e := c.newError(ErrStore, nil)
+	e.Detail = fmt.Sprintf("the failure of the step %q could not be stored, so no other step may begin", f.step.displayName())
 	if !a.Ran { // otherwise err is the failure itself
 		e.Err = err
 	}
 	return 0, e
 }
 
-// retryStep removes the failure f from the store if this run has stored it, because the function tries
+// clearFailureBeforeRetry removes the failure f from the store if this run has stored it, because the function tries
 // the step again. The failure of an earlier run stays: that run has acted on it.
-func (c *call) retryStep(ctx context.Context, f *stepFailure) error {
+func (c *call) clearFailureBeforeRetry(ctx context.Context, f *stepFailure) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.fence == 0 || !c.op.caps.Features.Has(driver.FeatureCorrect) {
-		f.passed = true // a parallel step must not store it any more
+		f.functionMovedOn = true // a parallel step must not store it any more
 		return nil
 	}
 
@@ -185,7 +185,7 @@ func (c *call) retryStep(ctx context.Context, f *stepFailure) error {
 }
 
 // failuresOf returns the failures of the steps of a run.
-func (s *steps) failuresOf(run *engine.Run) (failures []*stepFailure) {
+func (s *stepTracker) failuresOf(run *engine.Run) (failures []*stepFailure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range s.failures {
@@ -196,15 +196,15 @@ func (s *steps) failuresOf(run *engine.Run) (failures []*stepFailure) {
 	return failures
 }
 
-func (s *steps) addFailure(f *stepFailure) {
+func (s *stepTracker) addFailure(f *stepFailure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failures = append(s.failures, f)
 }
 
 // dropFailures forgets the failure of the step p, and those of the steps inside it. Unless all is true,
-// it keeps inner failures that this run has stored, so that [call.retryStep] finds them.
-func (s *steps) dropFailures(p stepPath, all bool) {
+// it keeps inner failures that this run has stored, so that [call.clearFailureBeforeRetry] finds them.
+func (s *stepTracker) dropFailures(p stepPath, all bool) {
 	for _, f := range s.failuresOf(p.run) {
 		f.mu.Lock()
 		keep := !all && f.step != p && f.fence != 0
@@ -219,17 +219,17 @@ func (s *steps) dropFailures(p stepPath, all bool) {
 	}
 }
 
-const strayedText = "an earlier run has gone on after the failure of a step, but this run has ended there, so its failure is not stored: " +
+const divergedRunHazard = "an earlier run has gone on after the failure of a step, but this run has ended there, so its failure is not stored: " +
 	"a later run can recognise an error only with errors.Is, by its type and text, unless you register it with idem.Replayable or " +
 	"idem.ReplayableSentinel, and its text does not depend on unexported fields"
 
-// strayed reports whether the run has got the stored failure of a step without its errors, and has not gone
+// divergedFromEarlierRun reports whether the run has got the stored failure of a step without its errors, and has not gone
 // on as the earlier run did. The function has then probably failed to recognise it.
-func (s *steps) strayed(run *engine.Run) bool {
+func (s *stepTracker) divergedFromEarlierRun(run *engine.Run) bool {
 	return slices.ContainsFunc(s.failuresOf(run), func(f *stepFailure) bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		replayed, _ := errs.As[*ReplayedError](f.err)
-		return f.replayed && !f.passed && replayed.Err == nil
+		return f.replayed && !f.functionMovedOn && replayed.Err == nil
 	})
 }

@@ -10,22 +10,22 @@ import (
 	"github.com/idem-go/idem/internal/outcome"
 )
 
-// markIfUnfinished returns Transient(err) if err joins the permanent failure of one step and the transient failure of
+// markTransientIfStepUnfinished returns Transient(err) if err joins the permanent failure of one step and the transient failure of
 // another, and otherwise err. Without the mark, the permanent failure would make err the answer, and the other step would
 // never be repeated. ctx is the context of the function or the step that has returned err.
-func markIfUnfinished(ctx context.Context, err error) error {
+func markTransientIfStepUnfinished(ctx context.Context, err error) error {
 	run := engine.FromContext(ctx)
 	if err == nil || run == nil {
 		return err
 	}
-	current := stepIn(ctx, run)
-	inside := slices.DeleteFunc(callOf(run).steps.failuresOf(run), func(f *stepFailure) bool { return !current.contains(f.step) })
+	current := currentStep(ctx, run)
+	inside := slices.DeleteFunc(callOfRun(run).steps.failuresOf(run), func(f *stepFailure) bool { return !current.contains(f.step) })
 	if len(inside) < 2 {
 		return err
 	}
 
 	_ = outcome.Guard(func() error { // the methods of err may panic
-		if failure.Marked(err) != KindInfrastructure && stepFailures(inside).areMixedIn(err) {
+		if failure.Marked(err) != KindInfrastructure && stepFailures(inside).mixesPermanentAndTransient(err) {
 			err = Transient(err)
 		}
 		return nil
@@ -36,8 +36,8 @@ func markIfUnfinished(ctx context.Context, err error) error {
 // stepFailures are failures of steps, in the order in which the steps have ended.
 type stepFailures []*stepFailure
 
-// areMixedIn reports whether err holds a permanent and a transient failure, and no [Permanent] encloses them.
-func (all stepFailures) areMixedIn(err error) bool {
+// mixesPermanentAndTransient reports whether err holds a permanent and a transient failure, and no [Permanent] encloses them.
+func (all stepFailures) mixesPermanentAndTransient(err error) bool {
 	held := failure.Find(err, all.has)
 	isPermanent := func(err error) bool { return all.find(err).permanent }
 	isTransient := func(err error) bool { return !isPermanent(err) }

@@ -29,7 +29,7 @@ import (
 // The last two do not undo what the function around them has already done. The list will not grow: every other
 // hazard is only reported, with [NoticeHazard].
 func Strict() OperationOption {
-	return operationSetting(func(op *Operation) error {
+	return operationOnlyOption(func(op *Operation) error {
 		op.defaults.strict = true
 		op.defaults.strictResults = true
 		op.defaults.keepsDeadLetters = true
@@ -44,5 +44,5 @@ func (c *call) refuseIfStrict(ctx context.Context, hazard string) error {
 	if !c.settings.strict {
 		return nil
 	}
-	return c.fail(ErrConfig, errors.New("idem.New and Strict refuse this: "+hazard))
+	return c.newError(ErrConfig, errors.New("idem.New and Strict refuse this: "+hazard))
 }

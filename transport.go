@@ -19,7 +19,7 @@ import (
 // of type T. [Wrap] makes this check itself. Call it at the start of a program or a transport
 // that uses [Execute].
 func CheckResultType[T any](op *Operation) error {
-	if !op.built() {
+	if !op.isValid() {
 		return configError("", "the operation is nil or was not made by New or NewOperation: make one")
 	}
 	if _, err := op.resultType(reflect.TypeFor[T](), &op.defaults); err != nil {
@@ -35,7 +35,7 @@ func CheckResultType[T any](op *Operation) error {
 // authors of transports, which call it to decide whether to store their response to a failure.
 func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
 	c := call{op: op, settings: &op.defaults}
-	return c.stores(engine.DeclaredPermanent, nil) && c.stores(c.Judge(ctx, markIfUnfinished(ctx, err)), op.runIn(ctx))
+	return c.storesFailure(engine.DeclaredPermanent, nil) && c.storesFailure(c.Judge(ctx, markTransientIfStepUnfinished(ctx, err)), op.innermostOwnRun(ctx))
 }
 
 // FailurePolicy, for authors of transports, returns the policy that decides what happens to a key
@@ -64,16 +64,16 @@ func WithOutcomeAdapter(f OutcomeAdapter) KeyOption { return adapterOption(f) }
 // AdaptOutcomes, for authors of transports, sets the adapter for all keys of op whose first scope has
 // the given name. It returns [ErrConfig] if an argument is nil.
 func AdaptOutcomes(op *Operation, scope string, f OutcomeAdapter) error {
-	if !op.built() || f == nil {
+	if !op.isValid() || f == nil {
 		return configError("", "AdaptOutcomes needs an operation that was made by New or NewOperation, and an adapter")
 	}
-	op.expect(scope, expectation{adapter: f})
+	op.setScopeHint(scope, scopeHint{adapter: f})
 	return nil
 }
 
-// adapt returns the result that the adapter of the key makes of o, or nil if o stays as it is.
-func (c *call) adapt(key driver.Key, o Outcome) (result any, err error) {
-	adapter := c.op.expectations.of(key).adapter
+// adaptOutcome returns the result that the adapter of the key makes of o, or nil if o stays as it is.
+func (c *call) adaptOutcome(key driver.Key, o Outcome) (result any, err error) {
+	adapter := c.op.resolveHints.forKey(key).adapter
 	if adapter == nil {
 		adapter = c.adapter
 	}
@@ -88,55 +88,55 @@ func (c *call) adapt(key driver.Key, o Outcome) (result any, err error) {
 
 // replayAdapted sets the result of w to what the adapter makes of a stored outcome. If that is not a
 // result of the call's type, it calls unadapted instead.
-func (c *call) replayAdapted(w work, key driver.Key, o Outcome, unadapted func() error) error {
-	result, err := c.adapt(key, o)
+func (c *call) replayAdapted(w anyTask, key driver.Key, o Outcome, unadapted func() error) error {
+	result, err := c.adaptOutcome(key, o)
 	if err != nil {
-		return c.fail(ErrUnreadable, err)
+		return c.newError(ErrUnreadable, err)
 	}
 	if reflect.TypeOf(result) != w.resultType() {
 		return unadapted()
 	}
-	reflect.ValueOf(w.result()).Elem().Set(reflect.ValueOf(result))
+	reflect.ValueOf(w.resultPtr()).Elem().Set(reflect.ValueOf(result))
 	return nil
 }
 
 func init() { //nolint:gochecknoinits // the only way to reach the transports without an exported name
-	bridge.Of = func(op any) bridge.Operation { return bridged{op.(*Operation)} } //nolint:forcetypeassert,reassign // see bridge.Of
-	bridge.KeyOfRun = keyOfRun                                                    //nolint:reassign // see bridge.KeyOfRun
+	bridge.Of = func(op any) bridge.Operation { return transportOperation{op.(*Operation)} } //nolint:forcetypeassert,reassign // see bridge.Of
+	bridge.KeyOfRun = downstreamKeyForClient                                                 //nolint:reassign // see bridge.KeyOfRun
 }
 
-// bridged implements [bridge.Operation].
-type bridged struct{ op *Operation }
+// transportOperation implements [bridge.Operation].
+type transportOperation struct{ op *Operation }
 
 // IsPermanent implements [bridge.Operation].
-func (b bridged) IsPermanent(ctx context.Context, err error) bool {
+func (b transportOperation) IsPermanent(ctx context.Context, err error) bool {
 	c := call{op: b.op, settings: &b.op.defaults}
-	facts := engine.Facts{Verdict: c.Judge(ctx, markIfUnfinished(ctx, err)), FollowsRun: b.op.runIn(ctx).FollowsRun()}
+	facts := engine.Facts{Verdict: c.Judge(ctx, markTransientIfStepUnfinished(ctx, err)), FollowsRun: b.op.innermostOwnRun(ctx).FollowsRun()}
 	return facts.Ending() == engine.FailedDomain
 }
 
 // Classify implements [bridge.Operation].
-func (b bridged) Classify(ctx context.Context, err error) FailureKind {
-	return b.op.Classify(markIfUnfinished(ctx, err))
+func (b transportOperation) Classify(ctx context.Context, err error) FailureKind {
+	return b.op.Classify(markTransientIfStepUnfinished(ctx, err))
 }
 
 // Logger implements [bridge.Operation].
-func (b bridged) Logger() *slog.Logger { return b.op.log() }
+func (b transportOperation) Logger() *slog.Logger { return b.op.log() }
 
 // Notify implements [bridge.Operation].
-func (b bridged) Notify(ctx context.Context, k uint8, about bridge.Call, reason error) {
+func (b transportOperation) Notify(ctx context.Context, k uint8, about bridge.Call, reason error) {
 	info := Info{Key: about.Key, Fence: about.Fence, Attempt: about.Attempt}
 	kind := NoticeKind(k)
 	b.op.notifyOfDelivery(ctx, kind.String(), about.Name, Notice{Kind: kind, Info: info, Err: reason})
 }
 
 // Prospect implements [bridge.Operation].
-func (b bridged) Prospect(ctx context.Context, isOutcome bool) bridge.Prospect {
+func (b transportOperation) Prospect(ctx context.Context, isOutcome bool) bridge.Prospect {
 	verdict := engine.NotPermanent
 	if isOutcome {
 		verdict = engine.Success
 	}
-	switch b.op.runIn(ctx).ActionAfter(verdict) {
+	switch b.op.innermostOwnRun(ctx).ActionAfter(verdict) {
 	case engine.Hold:
 		return bridge.Unknown
 	case engine.Release, engine.Rollback:
@@ -147,24 +147,24 @@ func (b bridged) Prospect(ctx context.Context, isOutcome bool) bridge.Prospect {
 }
 
 // IsTransient implements [bridge.Operation].
-func (b bridged) IsTransient(err error) bool {
+func (b transportOperation) IsTransient(err error) bool {
 	c := call{op: b.op, settings: &b.op.defaults}
-	kind, _ := c.lenient().classify(context.Background(), err)
+	kind, _ := c.withoutStrictness().classify(context.Background(), err)
 	return kind == KindInfrastructure
 }
 
 // IsStrict implements [bridge.Operation].
-func (b bridged) IsStrict() bool { return b.op.defaults.strict }
+func (b transportOperation) IsStrict() bool { return b.op.defaults.strict }
 
 // Abandon implements [bridge.Operation].
-func (bridged) Abandon(ctx context.Context) {
+func (transportOperation) Abandon(ctx context.Context) {
 	if a, ok := FromContext(ctx); ok {
 		_ = a.run.Abandon() // fails only after the run
 	}
 }
 
 // Backlogs implements [bridge.Operation].
-func (b bridged) Backlogs(ctx context.Context) (all []bridge.Backlog, err error) {
+func (b transportOperation) Backlogs(ctx context.Context) (all []bridge.Backlog, err error) {
 	for _, f := range b.op.resumables.list() {
 		if !f.Scheduled {
 			continue
@@ -183,16 +183,16 @@ func (b bridged) Backlogs(ctx context.Context) (all []bridge.Backlog, err error)
 }
 
 // EncodeFailure implements [bridge.Operation].
-func (b bridged) EncodeFailure(err error) (stored []byte, named bool) {
+func (b transportOperation) EncodeFailure(err error) (stored []byte, named bool) {
 	stored, _ = b.op.format.Failure(driver.Key{}, b.op.defaults.codec, err, false) // after an error, stored has no details
 	return stored, b.decodeFailure(stored).Err != nil
 }
 
 // DecodeFailure implements [bridge.Operation].
-func (b bridged) DecodeFailure(stored []byte) error { return b.decodeFailure(stored) }
+func (b transportOperation) DecodeFailure(stored []byte) error { return b.decodeFailure(stored) }
 
 // decodeFailure returns what can be read of a stored failure.
-func (b bridged) decodeFailure(stored []byte) *ReplayedError {
+func (b transportOperation) decodeFailure(stored []byte) *ReplayedError {
 	plain, err := b.op.format.Open(driver.Key{}, stored)
 	if err != nil {
 		return &ReplayedError{}
@@ -203,14 +203,14 @@ func (b bridged) decodeFailure(stored []byte) *ReplayedError {
 	}
 
 	replayed := &ReplayedError{Name: o.Name, Message: o.Text}
-	if codec, ok := b.op.defaults.reader(o.Codec); ok {
+	if codec, ok := b.op.defaults.codecByName(o.Codec); ok {
 		replayed.Err = b.op.format.DecodeErrors(codec, o.Payload)
 	}
 	return replayed
 }
 
-// keyOfRun implements [bridge.KeyOfRun].
-func keyOfRun(ctx context.Context) (string, error) {
+// downstreamKeyForClient implements [bridge.KeyOfRun].
+func downstreamKeyForClient(ctx context.Context) (string, error) {
 	attempt, ok := FromContext(ctx)
 	if !ok || attempt.run.Step != nil { // the function of a step gets the run around it, never that of the step's record
 		return "", nil
@@ -223,8 +223,8 @@ func keyOfRun(ctx context.Context) (string, error) {
 	if c.op.guarantee == AtMostOnce || attempt.run.Ended() { // a function of AfterCommit does not run again either
 		return "", nil
 	}
-	return "", c.refuseIfStrict(ctx, randomKeyText)
+	return "", c.refuseIfStrict(ctx, randomKeyHazard)
 }
 
-const randomKeyText = "a client of idem sends a random key from inside a run, so the other service acts again in the next run: " +
+const randomKeyHazard = "a client of idem sends a random key from inside a run, so the other service acts again in the next run: " +
 	"pass the context of the request through idem.ContextWithPurpose"

@@ -43,7 +43,7 @@ func Wrap[In, Out any](
 		return nil, err
 	}
 	return func(ctx context.Context, in In) (Out, error) {
-		k, err := w.key(in)
+		k, err := w.keyFunc(in)
 		res, err := w.call(ctx, in, k, err, nil)
 		return res.Value, err
 	}, nil
@@ -60,15 +60,15 @@ func WrapResult[In, Out any](
 		return nil, err
 	}
 	return func(ctx context.Context, in In) (Result[Out], error) {
-		k, err := w.key(in)
+		k, err := w.keyFunc(in)
 		return w.call(ctx, in, k, err, nil)
 	}, nil
 }
 
-// wrapped is a function that was given to [Wrap] or [WrapBatch], with the options of its calls.
-type wrapped[In, Out any] struct {
+// wrappedFunc is a function that was given to [Wrap] or [WrapBatch], with the options of its calls.
+type wrappedFunc[In, Out any] struct {
 	op          *Operation
-	key         KeyFunc[In]
+	keyFunc     KeyFunc[In]
 	fn          func(context.Context, In) (Out, error)
 	opts        []ExecuteOption
 	fingerprint *inputFingerprintOption
@@ -79,9 +79,9 @@ type wrapped[In, Out any] struct {
 // newWrapped checks the arguments of [Wrap]. caller is the name for errors.
 func newWrapped[In, Out any](
 	caller string, op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts []WrapOption,
-) (*wrapped[In, Out], error) {
+) (*wrappedFunc[In, Out], error) {
 	switch {
-	case !op.built():
+	case !op.isValid():
 		return nil, configError("", "%s: the operation is nil or was not made by New or NewOperation: make one", caller)
 	case identity.Blank(name):
 		return nil, configError(op.alias, "%s: the name is blank: say what the function does, for example \"charge\"", caller)
@@ -91,8 +91,8 @@ func newWrapped[In, Out any](
 		return nil, configError(op.alias, "%s: the function is nil", caller)
 	}
 	name = strings.Clone(name)
-	w := &wrapped[In, Out]{op: op, fn: fn, opts: []ExecuteOption{WithScope(name)}}
-	op.wrapped.LoadOrStore(name, false)
+	w := &wrappedFunc[In, Out]{op: op, fn: fn, opts: []ExecuteOption{WithScope(name)}}
+	op.wrappedFuncNames.LoadOrStore(name, false)
 	var defaults []Option
 	for _, o := range opts {
 		switch o := o.(type) {
@@ -118,10 +118,10 @@ func newWrapped[In, Out any](
 	if w.op, err = op.With(defaults...); err != nil {
 		return nil, err
 	}
-	w.op.defaults.named = true
-	w.key = reportingUnset(w.op, name, key)
+	w.op.defaults.firstScopeIsName = true
+	w.keyFunc = withUnsetKeyNotice(w.op, name, key)
 	w.opts = append(w.opts, On(w.op))
-	r, err := (&call{op: w.op}).apply(context.Background(), w.opts)
+	r, err := (&call{op: w.op}).applyOptions(context.Background(), w.opts)
 	if err != nil {
 		return nil, configError(op.alias, "%s: %w", caller, err)
 	}
@@ -129,34 +129,34 @@ func newWrapped[In, Out any](
 	if err != nil {
 		return nil, configError(op.alias, "%s: %w", caller, err)
 	}
-	op.expect(name, expectation{result: result, given: op, used: w.op, later: isLater(scopesIn(r.scope))})
+	op.setScopeHint(name, scopeHint{resultType: result, baseOp: op, opWithOptions: w.op, isJob: isJobScope(splitScopes(r.scope))})
 	if w.resumable {
-		err = w.register(&r)
+		err = w.registerResumable(&r)
 	}
 	return w, err
 }
 
-// wrapCall is what a wrapped function tells its call, besides the options.
-type wrapCall struct {
+// wrappedCallInfo is what a wrapped function tells its call, besides the options.
+type wrappedCallInfo struct {
 	input       any                     // a pointer to the input; nil: the function is not Resumable
-	resumed     *driver.UnfinishedKey   // the key that Resume runs again; nil: the call has a caller
-	firstFormat bridge.FirstFormatInput // see [nameless]
+	resumedKey  *driver.UnfinishedKey   // the key that Resume runs again; nil: the call has a caller
+	firstFormat bridge.FirstFormatInput // see [firstFormatFuncLocator]
 
-	notStored error // why the input could not be stored
+	inputErr error // why the input could not be stored
 }
 
 // call runs the function for an input. key and keyErr are the results of the key function. resumed is
 // nil unless [Operation.Resume] makes the call.
-func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr error, resumed *driver.UnfinishedKey) (Result[Out], error) {
+func (w *wrappedFunc[In, Out]) call(ctx context.Context, in In, key string, keyErr error, resumed *driver.UnfinishedKey) (Result[Out], error) {
 	if keyErr != nil {
 		none := Result[Out]{Info: Info{Operation: w.op.alias, Guarantee: w.op.guarantee}}
 		return none, &Error{Reason: ErrInvalidKey, Operation: w.op.alias, Detail: "the key function has failed", Err: keyErr}
 	}
 
 	var t task[Out]
-	t.wrap = &wrapCall{resumed: resumed, firstFormat: firstFormatInput(in)}
+	t.wrapInfo = &wrappedCallInfo{resumedKey: resumed, firstFormat: firstFormatInput(in)}
 	if w.resumable {
-		t.wrap.input = &in // the call may replace it with the first input of the key
+		t.wrapInfo.input = &in // the call may replace it with the first input of the key
 	}
 	t.fn = func(ctx context.Context) (Out, error) {
 		t.reportLostInput(ctx)
@@ -167,15 +167,15 @@ func (w *wrapped[In, Out]) call(ctx context.Context, in In, key string, keyErr e
 }
 
 // optionsFor returns the options of the call for an input.
-func (w *wrapped[In, Out]) optionsFor(in In) []ExecuteOption {
+func (w *wrappedFunc[In, Out]) optionsFor(in In) []ExecuteOption {
 	if w.fingerprint == nil {
 		return w.opts
 	}
 	return append(slices.Clip(w.opts), fingerprintOfInput(in, w.fingerprint.fields))
 }
 
-// maxConcurrent is how many keys of a batch [WrapBatch] handles at the same time.
-const maxConcurrent = 32
+// maxBatchConcurrency is how many keys of a batch [WrapBatch] handles at the same time.
+const maxBatchConcurrency = 32
 
 // WrapBatch is like [Wrap], but the returned function takes a batch of inputs. It handles each
 // input as a separate call, and returns a value and an error for each input, in the order of the
@@ -218,7 +218,7 @@ func WrapBatchResult[In, Out any](
 		outs, errs := make([]Result[Out], len(ins)), make([]error, len(ins))
 		keys, keyErrs := make([]string, len(ins)), make([]error, len(ins))
 		for i, in := range ins {
-			keys[i], keyErrs[i] = w.key(in)
+			keys[i], keyErrs[i] = w.keyFunc(in)
 		}
 		handle := func(i int) { outs[i], errs[i] = w.call(ctx, ins[i], keys[i], keyErrs[i], nil) }
 		if op.guarantee == ExactlyOnce {
@@ -226,14 +226,14 @@ func WrapBatchResult[In, Out any](
 				handle(i)
 			}
 		} else {
-			parallel.Groups(sameKeys(keys), maxConcurrent, handle)
+			parallel.Groups(groupIndexesByKey(keys), maxBatchConcurrency, handle)
 		}
 		return outs, errs
 	}, nil
 }
 
-// sameKeys returns a group of indexes for each key, in the order in which the keys occur.
-func sameKeys(keys []string) (groups [][]int) {
+// groupIndexesByKey returns a group of indexes for each key, in the order in which the keys occur.
+func groupIndexesByKey(keys []string) (groups [][]int) {
 	group := make(map[string]int, len(keys))
 	for i, k := range keys {
 		g, ok := group[k]
