@@ -14,7 +14,7 @@ import (
 // while the function runs. They may be called concurrently.
 type Attempt struct {
 	run  *engine.Run
-	step string // the path of the step whose context was passed to FromContext; empty: none
+	step string // the path of the step whose context was passed to FromContext; empty outside of steps
 }
 
 // FromContext returns the run that ctx belongs to. If calls are nested, it returns the innermost
@@ -135,8 +135,8 @@ func ContextWithPurpose(ctx context.Context, purpose string) context.Context {
 
 type purposeKey struct{}
 
-// notePurpose notes that the step p has used a purpose. It reports whether a step beside p has used
-// it first.
+// notePurpose records that the step p has used a purpose. It reports whether another step, neither inside nor around p, has used it
+// first.
 func (s *stepTracker) notePurpose(p stepPath, purpose string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,18 +21,18 @@ type call struct {
 	op                 *Operation
 	settings           *settings  // the operation's, or a copy that the call has changed
 	key                string     // as passed by the caller
-	scope              string     // see [requestIdentity]
-	inheritedScopes    scopeRange // see [requestIdentity]
+	scope              string     // the stored form of the nested scopes; see [requestIdentity]
+	inheritedScopes    scopeRange // the scopes that WithOuterScope has added
 	storedType         *outcome.Type
 	formerFingerprints formerFingerprints
 	wrapInfo           *wrappedCallInfo // nil unless a wrapped function makes the call
 	adapter            OutcomeAdapter   // set by WithOutcomeAdapter
-	engineCall         engine.Call      // what the engine is asked; as a field, it needs no allocation
+	engineCall         engine.Call      // the call that is passed to the engine; as a field, it needs no allocation
 	parent             *call            // the call that a step belongs to; nil: the call is not a step
 	isTxStep           bool             // the call is a step of [StepOn]
-	stableKeyID        string           // see stableKey; empty: the ID of the record
+	stableKeyID        string           // see stableKey; if empty, the ID of the record is used
 	steps              stepTracker
-	measuresRunTime    bool          // runTime is measured, because there is an Observer.End
+	measuresRunTime    bool          // set if there is an Observer.End, which needs runTime
 	runTime            time.Duration // how long the function ran
 }
 
@@ -90,7 +90,7 @@ type requestIdentity struct {
 	formerFingerprints formerFingerprints
 	lacksOuterScope    bool       // the call has WithOuterScope, but there is no scope to inherit
 	inheritedScopes    scopeRange // the scopes that WithOuterScope has added
-	ignoredFields      []string   // see [identity.Fingerprints]
+	ignoredFields      []string   // the parts of the request that the fingerprint does not cover
 	expectedFence      int64
 	expectedState      driver.State // set by IfUnchanged
 	adapter            OutcomeAdapter

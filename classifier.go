@@ -100,7 +100,7 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	case verdict != engine.NotPermanent && running.steps.divergedFromEarlierRun(run):
 		running.reportOnce(ctx, engine.NoticeHazard, divergedRunHazard)
 		return engine.NotPermanent
-	case verdict == engine.AssumedPermanent && isJobScope(splitScopes(running.scope)): // each failure is reported anyway
+	case verdict == engine.AssumedPermanent && isJobScope(splitScopes(running.scope)): // no notice here, because every failure of a job is reported anyway
 		return engine.NotPermanent
 	case verdict != engine.AssumedPermanent || !c.storesFailure(engine.DeclaredPermanent, run):
 	case !c.storesFailure(verdict, run):
@@ -117,8 +117,8 @@ func (c *call) IsRefusal(ctx context.Context, err error) bool {
 	return failureVerdict(ctx, kind, declared) != engine.NotPermanent
 }
 
-// withoutStrictness returns a call that classifies like c, but without [Strict] and [ReplayableOnly]. Those call every error transient
-// that the program has not declared. That decides what is stored, but says nothing about an outage.
+// withoutStrictness returns a call that classifies like c, but without [Strict] and [ReplayableOnly]. Those options treat every
+// undeclared error as transient. That decides what is stored, but does not tell whether a service is down.
 func (c *call) withoutStrictness() *call {
 	s := *c.settings
 	s.strict = false
@@ -133,7 +133,7 @@ func (c *call) withoutStrictness() *call {
 	return &call{op: c.op, settings: &s}
 }
 
-// reportUnclassified reports that err is stored although nobody has classified it.
+// reportUnclassified reports that err is stored although the program has not classified it.
 func (c *call) reportUnclassified(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
 	c.reportOnce(ctx, engine.NoticeUnclassified, "idem does not know this error of type "+name+", and stores it as a permanent failure: "+
@@ -148,15 +148,15 @@ func (c *call) reportAmbiguousFailure(ctx context.Context, err error) {
 		"if the error proves that the request has failed, return idem.Permanent(err), or register it with idem.Replayable")
 }
 
-// failureVerdict returns what a failure of a function that ran with ctx means. See [call.classify] for the
-// other arguments.
+// failureVerdict returns whether the failure of a function that ran with ctx counts as permanent. kind and declared are the results
+// of [call.classify].
 func failureVerdict(ctx context.Context, kind FailureKind, declared bool) engine.Verdict {
 	switch {
 	case kind == KindDomain && declared:
 		return engine.DeclaredPermanent
 	case kind == KindDomain:
 		return engine.AssumedPermanent
-	case kind == KindUnknown && !failure.Ended(ctx): // otherwise the error may be the interruption in other words
+	case kind == KindUnknown && !failure.Ended(ctx): // after ctx has ended, an unknown error may only report the cancellation
 		return engine.AssumedPermanent
 	}
 	return engine.NotPermanent
@@ -178,9 +178,8 @@ func (c *call) storesFailure(v engine.Verdict, run *engine.Run) bool {
 	return engine.Decide(c.op.guarantee, c.settings.Policy, facts.Ending()) == engine.Store
 }
 
-// classify returns the kind of the failure of a function that ran with ctx, or KindUnknown if nobody
-// knows the error. declared is true if the program has stated that kind. If a classifier panics, the
-// kind is KindBug.
+// classify returns the kind of the failure of a function that ran with ctx, or KindUnknown if no classifier knows the error.
+// declared is true if the program has stated that kind. If a classifier panics, the kind is KindBug.
 func (c *call) classify(ctx context.Context, err error) (kind FailureKind, declared bool) {
 	kind = KindBug
 	_ = outcome.Guard(func() error {
@@ -200,7 +199,7 @@ func (c *call) runClassifiers(ctx context.Context, err error) (kind FailureKind,
 	if kind := c.declaredKind(err); kind != KindUnknown {
 		return kind, true
 	}
-	if errors.Is(err, ErrResultOmitted) || errors.Is(err, ErrKeyExpired) { // a nested call has run, so "failed" may be untrue
+	if errors.Is(err, ErrResultOmitted) || errors.Is(err, ErrKeyExpired) { // the nested function has run and may have succeeded, so this is no permanent failure
 		return KindInfrastructure, false
 	}
 
@@ -211,8 +210,8 @@ func (c *call) runClassifiers(ctx context.Context, err error) (kind FailureKind,
 	return kind, false
 }
 
-// declaredKind returns the kind that the program has stated for err: by a mark, by a classifier, or by
-// naming the error. It returns KindUnknown if there is none.
+// declaredKind returns the kind that the program has stated for err: with Transient or Permanent, with a classifier, or by
+// registering the error. It returns KindUnknown if the program has stated no kind.
 func (c *call) declaredKind(err error) FailureKind {
 	if kind := failure.Marked(err); kind != KindUnknown {
 		return kind

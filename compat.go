@@ -12,8 +12,8 @@ import (
 )
 
 // An earlier version of idem or of the program may have stored a request under another key, or with another fingerprint.
-// A call meets all such cases here: locateAcrossVersions chooses its record, and recheckForEarlierVersions looks at a record
-// that it has not written. The cases are
+// Two functions handle all such cases: locateAcrossVersions chooses the record of a call, and recheckForEarlierVersions examines a
+// record that the call has not written. The cases are
 //
 //   - the first format, in firstformat.go;
 //   - [WithFormerKey], in formerkey.go;
@@ -23,7 +23,7 @@ import (
 type recordLocation struct {
 	key          driver.Key
 	generation   int64  // see [engine.Call]
-	withoutInput bool   // the call stores no input, because Resume does not look in that scope
+	withoutInput bool   // the call stores no input, because Resume does not search the scope of key
 	ownerSuffix  string // see nestedOwnerSuffix
 }
 
@@ -48,8 +48,7 @@ func (c *call) locateAcrossVersions(ctx context.Context, present driver.Key, r *
 	return recordLocation{key: key}, nil
 }
 
-// locateAcrossVersions makes the record under which an earlier version has stored the request the target, if there is
-// one.
+// locateAcrossVersions points t at the record under which an earlier version has stored the request, if there is such a record.
 func (t *targetRecord) locateAcrossVersions(ctx context.Context, r *requestIdentity) error {
 	present := t.storedKey
 	if err := t.switchToFirstFormatKey(ctx, r); err != nil || t.storedKey != present {
@@ -58,8 +57,8 @@ func (t *targetRecord) locateAcrossVersions(ctx context.Context, r *requestIdent
 	return t.switchToFormerKey(ctx, r)
 }
 
-// recheckForEarlierVersions gets the answer of the engine to a call whose function has not run. It returns that answer, unless
-// the record has a former fingerprint of the request, or only says that a request has moved.
+// recheckForEarlierVersions examines the engine's answer to a call whose function has not run. It returns that answer unchanged,
+// unless the record has a former fingerprint of the request, or is only a marker that the request has moved to another key.
 func (c *call) recheckForEarlierVersions(ctx context.Context, e *engine.Engine, engineCall *engine.Call, a engine.Answer) (_ engine.Answer, err error) {
 	if isMergedKeyMarker(a.Record.Outcome, a.Record.Owner) {
 		if err := c.removeMergedKeyMarker(ctx, engineCall.Key, a.Record.Fence); err != nil {
@@ -81,8 +80,8 @@ func (c *call) recheckForEarlierVersions(ctx context.Context, e *engine.Engine, 
 	return a, nil
 }
 
-// retryWithFormerFingerprint gets an answer whose record has another fingerprint. If that is a former one of the request, it
-// puts it into asked and asks again, so the engine and the drivers compare only one.
+// retryWithFormerFingerprint handles an answer whose record has another fingerprint. If that is a former fingerprint of the
+// request, it sets it in engineCall and executes the call again. So the engine and the drivers compare only one fingerprint.
 func (c *call) retryWithFormerFingerprint(ctx context.Context, e *engine.Engine, engineCall *engine.Call, a engine.Answer) (engine.Answer, error) {
 	same, err := c.formerFingerprints.contains(a.Record.Fingerprint, c.op.fingerprintKey)
 	if err != nil {
@@ -108,15 +107,15 @@ func (c *call) retryWithFormerFingerprint(ctx context.Context, e *engine.Engine,
 }
 
 // Earlier releases inherited only the first of equal scopes. So callers with the scopes 1, 1, 2 and 1, 2, 1 shared the
-// merged key with the scopes 1, 2. For them it is a former key, but it is still the present key of a caller with the
-// scopes 1, 2. Two owners keep these callers out of each other's way.
+// merged key with the scopes 1, 2. For them it is a former key, but it is still the present key of a caller with the scopes 1, 2.
+// The owner of a record tells these two kinds of caller apart.
 const (
-	// mergedKeyMarkerOwner is the owner of the claim that marks a merged key as moved. The mark only keeps earlier releases away: a
-	// call whose present key it is removes the mark.
+	// mergedKeyMarkerOwner is the owner of the claim that marks a merged key as moved. The marker only blocks earlier releases: a call
+	// whose present key has such a marker removes it.
 	mergedKeyMarkerOwner = "idem.WithOuterScope"
 
-	// nestedOwnerSuffix ends the owner of a call with [WithOuterScope] that runs under its present key. So its record is
-	// not that of a caller whose scopes were merged.
+	// nestedOwnerSuffix is appended to the owner of a call with [WithOuterScope] that runs under its present key. It distinguishes
+	// that record from the record of a caller whose scopes were merged.
 	nestedOwnerSuffix = " (idem.WithOuterScope)"
 )
 
@@ -169,12 +168,13 @@ func (c *call) chooseMergedOrPresentKey(ctx context.Context, present driver.Key,
 	return present, nil
 }
 
-// isMergedKeyMarker reports whether a record only says that a caller whose scopes were merged has moved.
+// isMergedKeyMarker reports whether a record is only the marker that a caller whose scopes were merged has moved to another key.
 func isMergedKeyMarker(outcome []byte, owner string) bool {
 	return owner == mergedKeyMarkerOwner && bytes.Equal(outcome, movedMarkerOutcome)
 }
 
-// removeMergedKeyMarker frees the key of a call, whose record is such a mark. It leaves the record alone if it has changed.
+// removeMergedKeyMarker deletes the marker under the key of a call, so that the call can run. It does nothing if the record has
+// changed.
 func (c *call) removeMergedKeyMarker(ctx context.Context, key driver.Key, fence int64) error {
 	if c.op.guarantee != ExactlyOnce { // the claim would wait for the transaction
 		ctx = driver.HideTransactions(ctx)

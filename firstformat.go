@@ -28,7 +28,8 @@ func WithFirstFormat(look bool) Option {
 	})
 }
 
-// firstFormatFuncLocator finds the record of a wrapped function, whose name was not part of the scope.
+// firstFormatFuncLocator finds the first-format record of a wrapped function. In that format, the function's name was not part of
+// the scope.
 type firstFormatFuncLocator struct {
 	input bridge.FirstFormatInput // nil: the key was the same
 }
@@ -45,7 +46,7 @@ func (n firstFormatFuncLocator) FirstFormatAddresses(present identity.Address) [
 // firstFormatInput returns the input of a wrapped function if it had another key in the first format,
 // and otherwise nil.
 func firstFormatInput[In any](in In) bridge.FirstFormatInput {
-	if _, ok := any((*In)(nil)).(bridge.FirstFormatInput); !ok { // asking in itself would allocate
+	if _, ok := any((*In)(nil)).(bridge.FirstFormatInput); !ok { // a type assertion on in would allocate
 		return nil
 	}
 	input, _ := any(in).(bridge.FirstFormatInput)
@@ -78,7 +79,7 @@ func (c *call) adoptFirstFormatRecord(ctx context.Context, present driver.Key, r
 	return record, true, nil
 }
 
-// warnOfNamelessRecord logs, once for each function, that idem cannot know whose record it has found.
+// warnOfNamelessRecord logs, once for each function, that a first-format record does not tell which function wrote it.
 func (c *call) warnOfNamelessRecord(ctx context.Context, name string) {
 	if c.op.wrappedFuncNames.CompareAndSwap(name, false, true) {
 		c.op.log().LogAttrs(ctx, slog.LevelWarn, "idem: a function uses a record of the first format, which does not name its function; "+
@@ -87,7 +88,7 @@ func (c *call) warnOfNamelessRecord(ctx context.Context, name string) {
 	}
 }
 
-// switchToFirstFormatKey makes the record of the first format the target, if there is one.
+// switchToFirstFormatKey points t at the request's record of the first format, if there is one.
 func (t *targetRecord) switchToFirstFormatKey(ctx context.Context, r *requestIdentity) error {
 	address := r.address(t.key)
 	if len(address.Scopes) == 0 || !t.looksForFirstFormat(ctx) {

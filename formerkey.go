@@ -69,8 +69,8 @@ func (f formerKeyFunc) formerAddress(present identity.Address) (former identity.
 	return former, nil
 }
 
-// movedMarkerOutcome is stored under the former key of a request that runs under its present key. It never
-// changes. It is no envelope, so that earlier versions of idem return [ErrUnreadable] for it.
+// movedMarkerOutcome is stored under the former key of a request that runs under its present key. Its bytes must never change. It
+// is not a valid envelope, so earlier versions of idem return [ErrUnreadable] for it.
 var movedMarkerOutcome = []byte("moved to another key")
 
 // movedMarkerOwner is the owner of the claim that stores movedMarkerOutcome.
@@ -100,8 +100,8 @@ func (c *call) locateFormerKey(f formerKeyFunc, r *requestIdentity) (formerKeyLo
 	return formerKeyLocation{key: c.op.storedKeyFor(former), isolation: f.isolationOf(present, former, len(c.callerScopes()))}, nil
 }
 
-// chooseKeyAcrossVersions returns the key under which the call runs. If that is the present one, no earlier
-// version of the program can run the request any more.
+// chooseKeyAcrossVersions returns the key under which the call runs: a former key that has a record, or else the present key. In
+// the second case it has marked the former keys as moved, so no earlier version of the program can run the request any more.
 func (c *call) chooseKeyAcrossVersions(ctx context.Context, present driver.Key, r *requestIdentity) (driver.Key, error) {
 	for _, f := range c.settings.formerKeys {
 		former, err := c.locateFormerKey(f, r)
@@ -139,7 +139,7 @@ func (c *call) chooseFormerOrPresentKey(ctx context.Context, former formerKeyLoc
 	if former.isolation == sharedByMergedScopes {
 		owner = mergedKeyMarkerOwner
 	}
-	for range 2 { // the second look finds the record of an earlier version that was faster
+	for range 2 { // read again if an earlier version has claimed the key before it was marked
 		seen, err := c.inspectKey(ctx, former.key)
 		switch {
 		case err != nil, bytes.Equal(seen.Record.Outcome, movedMarkerOutcome):
@@ -166,8 +166,7 @@ func formerKeyWasUsed(seen *driver.InspectResult) bool {
 	return record.Owner != movedMarkerOwner && record.Owner != mergedKeyMarkerOwner || record.Attempt > 1
 }
 
-// chooseKeyByFingerprint returns the former key, unless its record belongs to another caller. own is the
-// fingerprint of the call.
+// chooseKeyByFingerprint returns the former key, unless its record belongs to another caller. fingerprint is that of the call.
 func (c *call) chooseKeyByFingerprint(present driver.Key, former formerKeyLocation, record *driver.Record, fingerprint []byte) (driver.Key, error) {
 	stored := record.Fingerprint
 	switch {
@@ -177,7 +176,7 @@ func (c *call) chooseKeyByFingerprint(present driver.Key, former formerKeyLocati
 		return former.key, nil
 	case former.isolation == maybeSharedByCallers && len(fingerprint) == 0:
 		return present, c.newError(ErrConfig, errMaybeSharedFormerKey)
-	case driver.SameFingerprint(stored, fingerprint): // they cannot be compared
+	case driver.SameFingerprint(stored, fingerprint): // the fingerprints cannot be compared
 		e := c.newError(ErrOutcomeUnknown, nil)
 		e.Final = true
 		e.Detail = "the record of the former key has no fingerprint that tells whose request it is: look at it, and forget it if it is another caller's"
@@ -217,7 +216,7 @@ func (c *call) markMoved(ctx context.Context, key driver.Key, owner string, atte
 	}}
 	t.op, t.key, t.settings = c.op, c.key, &s
 
-	e := c.op.stepEngine // the mark must not become an unknown outcome
+	e := c.op.stepEngine // the marker must not become an unknown outcome
 	if c.op.guarantee == ExactlyOnce || !c.op.caps.Guarantees.Has(AtLeastOnce) {
 		e = c.op.engine
 	}
@@ -230,7 +229,7 @@ func (c *call) markMoved(ctx context.Context, key driver.Key, owner string, atte
 		return false, nil
 	case err != nil:
 		return false, err
-	case a.Ran && !a.Recorded && c.op.guarantee != ExactlyOnce: // a joined transaction records the mark when its caller commits
+	case a.Ran && !a.Recorded && c.op.guarantee != ExactlyOnce: // a joined transaction stores the marker when its caller commits
 		return false, c.newError(ErrStore, errors.New("the former key could not be marked as moved"))
 	}
 	return a.Ran || bytes.Equal(a.Record.Outcome, movedMarkerOutcome), nil
@@ -253,8 +252,8 @@ func (movedMarkerTask) Encode(driver.Key, error, bool) []byte { return movedMark
 // Judge implements [engine.Task].
 func (movedMarkerTask) Judge(context.Context, error) engine.Verdict { return engine.NotPermanent }
 
-// switchToFormerKey makes the record of the former key the target, if the request runs there. It does not
-// follow a key that callers have shared, because it has no fingerprint to compare.
+// switchToFormerKey points t at the record of the former key, if the request runs under that key. It ignores a former key that
+// callers have shared, because t has no fingerprint to compare.
 func (t *targetRecord) switchToFormerKey(ctx context.Context, r *requestIdentity) error {
 	c := call{op: t.op, settings: t.settings, key: t.key, scope: r.scope}
 	if wrapped := t.hint.opWithOptions; wrapped != nil {
@@ -299,17 +298,17 @@ func (w *wrappedFunc[In, Out]) formerKeysOf(key string) (keys []driver.Key, _ er
 	return keys, nil
 }
 
-// formerKeyIsolation says whether a former key tells apart the callers that the present one does.
+// formerKeyIsolation says whether a former key separates the same callers as the present key.
 type formerKeyIsolation uint8
 
 const (
-	isolatedByCaller     formerKeyIsolation = iota // it does
-	maybeSharedByCallers                           // it has the text of each scope of the caller, but that may be by chance
-	sharedByCallers                                // it lacks a scope of the caller
-	sharedByMergedScopes                           // it has only one of equal scopes; see [requestIdentity.mergedScopesAddress]
+	isolatedByCaller     formerKeyIsolation = iota // each caller had a separate former key
+	maybeSharedByCallers                           // the key contains the text of each caller scope, perhaps by chance
+	sharedByCallers                                // the key lacks a scope of the caller
+	sharedByMergedScopes                           // the key has only one of several equal scopes; see [requestIdentity.mergedScopesAddress]
 )
 
-// isolationOf returns the sharing of the former address that f has returned for present. The last n scopes of present
+// isolationOf returns the isolation of the former address that f has returned for present. The last callerScopes scopes of present
 // identify the caller.
 func (f formerKeyFunc) isolationOf(present, former identity.Address, callerScopes int) formerKeyIsolation {
 	var inKey []int // the indexes of the scopes that are not among the former ones
@@ -337,7 +336,8 @@ func (f formerKeyFunc) isolationOf(present, former identity.Address, callerScope
 	return isolatedByCaller
 }
 
-// keyDependsOnScope reports whether the former key follows the scope with the index i, if that is changed.
+// keyDependsOnScope reports whether f copies the scope with the index i into the former key. It calls f with a changed scope to
+// find out.
 func (f formerKeyFunc) keyDependsOnScope(present, former identity.Address, i int) bool {
 	present.Scopes = slices.Clone(present.Scopes)
 	present.Scopes[i] += "0"

@@ -55,8 +55,8 @@ func JoinKey(parts ...string) string {
 	return key
 }
 
-// withUnsetKeyNotice returns a key function that reports IDs which were never set. It does not refuse them as [KeyOf] does,
-// because a program may mean such a key, for example a counter with leading zeros, and may have records under it.
+// withUnsetKeyNotice wraps a key function so that it reports IDs which were never set. Unlike [KeyOf], it does not refuse them,
+// because a program may use such a key on purpose, for example a counter with leading zeros, and may have records under it.
 func withUnsetKeyNotice[In any](op *Operation, name string, keyFunc KeyFunc[In]) KeyFunc[In] {
 	return func(in In) (string, error) {
 		key, err := keyFunc(in)

@@ -111,7 +111,8 @@ func cutFormerNames(opts []WrapOption) (names []string, others []WrapOption) {
 	return names, others
 }
 
-// registerFormerName lets the function run the calls of another name. given is the operation that Later has got.
+// registerFormerName lets the job handler also run the jobs that were stored under another name. given is the operation passed to
+// Later.
 func (w *wrappedFunc[In, Out]) registerFormerName(given *Operation, name string) error {
 	if identity.Blank(name) {
 		return errors.New("the name is blank: pass the one that the earlier version gave to Later")
@@ -140,10 +141,10 @@ func WithDeadLetterInput() Option {
 	return settingOption(func(s *settings, _ *Operation) error { s.keepsDeadLetters = true; return nil })
 }
 
-// isJobScope reports whether scopes are those of a function of [Later].
+// isJobScope reports whether scopes are those of a job handler of [Later].
 func isJobScope(scopes []string) bool { return len(scopes) > 1 && scopes[1] == identity.LaterScope }
 
-// checkSupportsJobs returns an error if the calls of a function of [Later] cannot run with op.
+// checkSupportsJobs returns an error if op cannot run the jobs of [Later].
 func (op *Operation) checkSupportsJobs() error {
 	switch {
 	case op.guarantee != AtLeastOnce || op.defaults.Policy == engine.PolicyHold:
@@ -159,8 +160,8 @@ func (op *Operation) checkSupportsJobs() error {
 	return nil
 }
 
-// storeJob stores a call. It returns the stored key, or nil if there is nothing to start. See
-// [engine.Engine.Schedule] for the returned context.
+// storeJob stores a job. It returns the stored key, or nil if there is nothing to start. See [engine.Engine.Schedule] for the
+// returned context.
 func (w *wrappedFunc[In, Out]) storeJob(ctx context.Context, in In) (context.Context, *driver.UnfinishedKey, error) {
 	key, err := w.keyFunc(in)
 	var t task[Out]
@@ -206,20 +207,20 @@ func (w *wrappedFunc[In, Out]) storeJob(ctx context.Context, in In) (context.Con
 	return ctx, nil, t.mismatchError()
 }
 
-// A process runs up to maxRunningJobs calls of each function of [Later] at the same time, and up to
-// maxQueuedJobs wait for their turn. It leaves further calls to Resume.
+// A process runs up to maxRunningJobs jobs of each job handler at the same time, and queues up to maxQueuedJobs more. It leaves
+// further jobs to Resume.
 const (
 	maxRunningJobs = 64
 	maxQueuedJobs  = 4096
 )
 
-// jobStartGate lets [Operation.Drain] leave the queued calls of an operation to Resume.
+// jobStartGate lets [Operation.Drain] skip the queued jobs of an operation, which Resume then runs.
 type jobStartGate struct {
-	drainCount  atomic.Int64 // how often it was closed so far; only a call that was queued after the last closing starts
-	skippedJobs atomic.Int64 // how many calls have not started, and were not logged yet
+	drainCount  atomic.Int64 // incremented by Drain; a queued job is skipped if this has changed since it was queued
+	skippedJobs atomic.Int64 // how many jobs were skipped since the last log line
 }
 
-// enqueueJob queues the first run of a stored call. Drain waits for it.
+// enqueueJob queues the first run of a stored job. Drain waits for it.
 func (op *Operation) enqueueJob(queue *parallel.Queue, start func()) {
 	gate := &op.resumables.jobStarts
 	closings := gate.drainCount.Load()
@@ -237,8 +238,8 @@ func (op *Operation) enqueueJob(queue *parallel.Queue, start func()) {
 	}
 }
 
-// stopStartingJobsAtHalfDeadline closes the [jobStartGate] when half of the time until the deadline of ctx has passed. Call end when Drain
-// returns.
+// stopStartingJobsAtHalfDeadline makes the queued jobs be skipped once half of the time until the deadline of ctx has passed. Call
+// end when Drain returns.
 func (op *Operation) stopStartingJobsAtHalfDeadline(ctx context.Context) (end func()) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -257,7 +258,7 @@ func (op *Operation) stopStartingJobsAtHalfDeadline(ctx context.Context) (end fu
 			if time.Now().Before(deadline) {
 				return
 			}
-			closeGate() // Drain had no time at all
+			closeGate() // the deadline had passed before the timer could fire
 		}
 		<-closed
 		if n := gate.skippedJobs.Swap(0); n > 0 {
@@ -267,7 +268,7 @@ func (op *Operation) stopStartingJobsAtHalfDeadline(ctx context.Context) (end fu
 	}
 }
 
-// startJob makes the first run of a call that this process has stored.
+// startJob makes the first run of a job that this process has stored.
 func (w *wrappedFunc[In, Out]) startJob(ctx context.Context, k *driver.UnfinishedKey) {
 	in, key, values, err := w.decodeStoredInput(k)
 	if err != nil {
@@ -277,8 +278,8 @@ func (w *wrappedFunc[In, Out]) startJob(ctx context.Context, k *driver.Unfinishe
 	w.runJob(ctx, k, in, key, values)
 }
 
-// originalJobKey returns the key with which a call was stored, whatever the key function says now. Of a long key, the record
-// has only a shortened form. That is returned unless the key function still gives the whole one.
+// originalJobKey returns the key with which a job was stored, even if the key function has changed since. The record has only a
+// shortened form of a long key. That form is returned unless the key function still returns the matching full key.
 func (w *wrappedFunc[In, Out]) originalJobKey(stored driver.Key, in In) string {
 	if len(stored.ID) < driver.MaxKeyPart {
 		return stored.ID
@@ -294,14 +295,14 @@ func (w *wrappedFunc[In, Out]) originalJobKey(stored driver.Key, in In) string {
 	return key
 }
 
-// runJob runs a call of a function of [Later]. Nobody gets its error, so it reports and stores that.
+// runJob runs a job. No caller receives the job's error, so runJob reports it and stores it.
 func (w *wrappedFunc[In, Out]) runJob(ctx context.Context, k *driver.UnfinishedKey, in In, key string, values map[string]string) {
 	op := w.op
 	res, err := w.runWithStoredInput(ctx, k, in, key, values)
 	about := Info{Key: key, Fence: res.Fence, Attempt: res.Attempt}
 	switch {
 	case res.Replayed, errors.Is(err, engine.ErrNotScheduled):
-	case !res.Ran && errors.Is(err, ErrInProgress): // Resume was faster
+	case !res.Ran && errors.Is(err, ErrInProgress): // Resume has started the job first
 	case err == nil:
 		op.dropLastError(ctx, k, &res.Info)
 	case res.Recorded:
@@ -309,7 +310,7 @@ func (w *wrappedFunc[In, Out]) runJob(ctx context.Context, k *driver.UnfinishedK
 		if !op.defaults.KeepInput {
 			op.dropLastError(ctx, k, &res.Info)
 		}
-	case res.LeftUnknown: // the engine has reported that, and the call does not run again
+	case res.LeftUnknown: // the engine has reported the unknown outcome, and the job does not run again
 		op.storeLastError(ctx, k, &res.Info, err)
 	default:
 		op.storeLastError(ctx, k, &res.Info, err)
@@ -328,7 +329,7 @@ func (w *wrappedFunc[In, Out]) runJob(ctx context.Context, k *driver.UnfinishedK
 // maxLastErrorSize is the longest text of a last error that is stored whole, in bytes.
 const maxLastErrorSize = 4 << 10
 
-// storeLastError stores why a call is still waiting. run describes the run that has failed.
+// storeLastError stores the error of a job that will be retried. run describes the run that has failed.
 func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey, run *Info, failure error) {
 	if _, ofIdem := errs.As[*Error](failure); ofIdem && !run.Ran || !op.engine.KeepsLastFailures() {
 		return // the store has failed, or another process has the key
@@ -343,25 +344,26 @@ func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey
 	}
 
 	format := op.format
-	format.Errors = nil // nobody replays this error
+	format.Errors = nil // this error is never replayed
 	format.MaxResult = maxLastErrorSize
 	last := engine.LastFailure{Fence: fence}
-	last.Failure, _ = format.Failure(engine.LastFailureKey(k.Key), op.defaults.codec, failure, false) // after an error, it has no text
+	last.Failure, _ = format.Failure(engine.LastFailureKey(k.Key), op.defaults.codec, failure, false) // if encoding fails, the failure is stored without its text
 	if attempt > k.Attempt {
 		last.Pause = resume.ScheduledPause(op.defaults.LeaseTTL, attempt)
 	}
 	op.logLastErrorWriteFailure(ctx, "stored", op.engine.WriteLastFailure(ctx, k.Key, &last, engine.LastFailureRetention))
 }
 
-// dropLastError deletes the last error of a call that has ended, if it can have one.
+// dropLastError deletes the last error of a job that has ended, if the job can have one.
 func (op *Operation) dropLastError(ctx context.Context, k *driver.UnfinishedKey, run *Info) {
-	mayHaveFailedToRestore := k.Fence != 0 && op.defaults.resumeValues != nil // that is no attempt
+	mayHaveFailedToRestore := k.Fence != 0 && op.defaults.resumeValues != nil // a failed restore does not count as an attempt
 	if op.engine.KeepsLastFailures() && (run.Attempt > 1 || mayHaveFailedToRestore) {
 		op.logLastErrorWriteFailure(ctx, "deleted", engine.DeleteLastFailure(ctx, op.driver, k.Key))
 	}
 }
 
-// logLastErrorWriteFailure logs that the last error of a call could not be stored or deleted, unless err is nil. The call does not depend on that.
+// logLastErrorWriteFailure logs that the last error of a job could not be stored or deleted, unless err is nil. The job is not
+// affected.
 func (op *Operation) logLastErrorWriteFailure(ctx context.Context, verb string, err error) {
 	text := "idem: the last error of a call of Later could not be " + verb
 	if err != nil && op.logLimit(NoticeNotRecorded).Allow(text, func(int) {}) {

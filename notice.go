@@ -132,7 +132,7 @@ func (c *call) Notify(ctx context.Context, n engine.Notice) {
 	if simulation := engine.SimulationOf(ctx); simulation != nil {
 		simulation.Notify(n)
 	}
-	if kind != NoticeOutcomeUnknown || !c.settings.Reconcile { // a reconciler needs nobody's help
+	if kind != NoticeOutcomeUnknown || !c.settings.Reconcile { // with WithReconcile, no operator has to act
 		c.op.sendNotice(ctx, c.settings.observer, notice)
 	}
 
@@ -179,22 +179,22 @@ func (op *Operation) sendNotice(ctx context.Context, to Observer, n Notice) {
 	}
 }
 
-// reportOnce sends a notice about something that idem cannot know, unless the operation has sent
-// the same text before. The text names types and fields, but no data, so there are few such texts.
+// reportOnce sends a notice with the text, unless the operation has sent the same text before. The text names types and fields, but
+// no data, so the set of sent texts stays small.
 func (c *call) reportOnce(ctx context.Context, kind engine.NoticeKind, text string) {
 	if _, reported := c.op.reportedNotices.LoadOrStore(text, true); !reported {
 		cmp.Or(c.parent, c).Notify(ctx, engine.Notice{Kind: kind, Err: errors.New(text)})
 	}
 }
 
-// notifyOfDelivery sends a notice about a message or a call of [Later], and logs the message at a bounded rate with further
-// attributes. handler names the function. The notice need not name the operation.
+// notifyOfDelivery sends a notice about a broker message or a job, and logs message and more at a limited rate. handler is the name
+// of the function. notifyOfDelivery sets the operation in n.
 func (op *Operation) notifyOfDelivery(ctx context.Context, message, handler string, n Notice, more ...slog.Attr) {
 	n.Info.Operation = op.alias
 	n.Info.Guarantee = op.guarantee
 	op.sendNotice(ctx, op.defaults.observer, n)
 
-	subject := "" // each message that is dropped gets a line
+	subject := "" // without a subject, each notice gets a line
 	if n.Kind == NoticeRepeatedFailure {
 		subject = JoinKey(handler, n.Info.Key)
 	}

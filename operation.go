@@ -41,7 +41,7 @@ type Operation struct {
 	format          outcome.Format
 	typeNames       map[reflect.Type][]string // set by WithTypeName: the name that is stored, then the former ones
 	resultTypeCache *sync.Map                 // from reflect.Type to *outcome.Type, for the codec of the operation
-	reportedNotices *sync.Map                 // the texts that reportOnce has sent
+	reportedNotices *sync.Map                 // the texts that reportOnce has sent, and the log limit of each NoticeKind
 	logger          *slog.Logger              // nil: slog.Default()
 	cacheSize       int                       // of the local cache; 0: off
 
@@ -51,7 +51,7 @@ type Operation struct {
 	stepEngine       *engine.Engine  // see Step
 	resumables       *resumableFuncs // see Resume
 	resolveHints     *resolveHints   // see Resolve
-	wrappedFuncNames *sync.Map       // from the name of each wrapped function to whether warnOfNamelessRecord has logged it
+	wrappedFuncNames *sync.Map       // for each name, whether warnOfNamelessRecord has logged it
 }
 
 // New returns an operation with the name alias and the guarantee g that keeps its records in d. It

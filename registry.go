@@ -89,7 +89,7 @@ func (r *Registry) Verify(ctx context.Context) error {
 // stops at the first error. It does not return to an operation that is drained already. So if the
 // functions of one operation enqueue jobs in another, drain the first one yourself before.
 func (r *Registry) Drain(ctx context.Context) error {
-	for _, op := range r.ops { // the time of each operation counts from now, not from its turn
+	for _, op := range r.ops { // start all timers now, not when an operation's turn comes
 		end := op.stopStartingJobsAtHalfDeadline(ctx)
 		defer end() //nolint:gocritic // each timer runs until all are drained
 	}

@@ -140,12 +140,12 @@ type targetRecord struct {
 
 	storedKey     driver.Key
 	expectedFence int64        // the fence that the record must have; 0: any
-	expectedState driver.State // the same for its state
+	expectedState driver.State // the state that the record must have; 0: any
 
-	hint                 scopeHint  // of the present key
+	hint                 scopeHint  // the hint for the scope of the present key
 	mayBelongToOtherCall bool       // see errAmbiguousFirstFormatRecord
-	isJob                bool       // the key is that of a call of Later
-	jobKey               driver.Key // where such a call is if the first scope names its function; zero: there is no scope
+	isJob                bool       // the key is that of a job
+	jobKey               driver.Key // the key of the job, if the first scope names a job handler; zero without a scope
 }
 
 func (op *Operation) newTarget(ctx context.Context, key string, opts []KeyOption) (*targetRecord, error) {
@@ -171,7 +171,7 @@ func (op *Operation) newTarget(ctx context.Context, key string, opts []KeyOption
 	t.hint = op.resolveHints.forKey(t.storedKey)
 	scopes := splitScopes(r.scope)
 	t.isJob = t.hint.isJob || isJobScope(scopes)
-	if len(scopes) > 0 && !isJobScope(scopes) { // the caller need not know that scope
+	if len(scopes) > 0 && !isJobScope(scopes) { // the caller may leave out the scope that Later adds
 		ofJob := slices.Concat(scopes[:1], []string{identity.LaterScope}, scopes[1:])
 		t.jobKey = driver.Key{Scope: identity.JoinScope(op.keySpace, ofJob...), ID: t.storedKey.ID}
 	}
@@ -195,8 +195,8 @@ func (t *targetRecord) inspect(ctx context.Context) (driver.Record, bool, error)
 
 func (t *targetRecord) driverCanCorrect() bool { return t.op.caps.Features.Has(driver.FeatureCorrect) }
 
-// readBeforeChange returns the record that is about to be changed, with the fence that it must have. The state
-// is 0 if there is no record, or if the driver cannot tell.
+// readBeforeChange returns the record that is about to be changed, with the fence that it must have. The state is 0 if there is no
+// record, or if the driver cannot inspect records.
 func (t *targetRecord) readBeforeChange(ctx context.Context) (driver.Record, error) {
 	if _, ok := driver.As[driver.Inspector](t.op.driver); !ok && t.expectedFence != 0 {
 		return driver.Record{Fence: t.expectedFence, State: t.expectedState}, nil
@@ -254,7 +254,7 @@ func (t *targetRecord) storeOutcome(ctx context.Context, o Outcome, replace bool
 	return t.deleteLastFailure(ctx)
 }
 
-// deleteLastFailure deletes the last error or the kept input of a call of [Later].
+// deleteLastFailure deletes the last error or the kept input of a job.
 func (t *targetRecord) deleteLastFailure(ctx context.Context) error {
 	if !t.isJob {
 		return nil
@@ -267,7 +267,8 @@ func (t *targetRecord) deleteLastFailure(ctx context.Context) error {
 	return nil
 }
 
-// forgetRecordOrJob forgets the record of the key, or else the call of [Later] that its first scope may name.
+// forgetRecordOrJob forgets the record of the key. If there is no record, it forgets the job of the handler that the first scope
+// may name.
 func (t *targetRecord) forgetRecordOrJob(ctx context.Context) error {
 	_, found, err := t.inspect(ctx)
 	if found || errors.Is(err, driver.ErrCorrupt) || errors.Is(err, errors.ErrUnsupported) {
@@ -281,7 +282,7 @@ func (t *targetRecord) forgetRecordOrJob(ctx context.Context) error {
 	}
 
 	t.storedKey, t.isJob = t.jobKey, true
-	if t.expectedFence != 0 { // the caller has seen a record that is gone, unless that is the call
+	if t.expectedFence != 0 { // the caller has inspected a record: forget the job only if it is that record
 		if job, _, err := t.inspect(ctx); err != nil || job.Fence != t.expectedFence {
 			return err
 		}
@@ -316,7 +317,7 @@ func (t *targetRecord) forget(ctx context.Context) error {
 	return t.resolve(ctx, p)
 }
 
-// eraseExpired forgets a key that has no record. An expired one may still be in the store.
+// eraseExpired forgets a key that has no visible record. An expired record may still be in the store.
 func (t *targetRecord) eraseExpired(ctx context.Context) error {
 	if !t.op.caps.Features.Has(driver.FeatureErase) {
 		return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveForget}) // sends nothing, but drops the key from the cache
@@ -342,7 +343,7 @@ func (t *targetRecord) resolve(ctx context.Context, p driver.ResolveParams) erro
 		return t.Error(engine.StoreProblem(ctx, err))
 	}
 	if res.Applied {
-		t.op.resolveHints.inspectedStates.put(runID{t.storedKey, p.Fence}, 0) // the caller knows of this change
+		t.op.resolveHints.inspectedStates.put(runID{t.storedKey, p.Fence}, 0) // the state that Inspect returned is outdated now
 		return nil
 	}
 	return t.notResolvedError(p, res)
@@ -376,8 +377,8 @@ func (t *targetRecord) unsupportedError(ability string) error {
 	return e
 }
 
-// resolveHints is what this process knows about the keys of an operation, and the store does not.
-// Resolve, Correct and Forget use it to refuse mistakes.
+// resolveHints holds what this process knows about the keys of an operation, and the store does not, such as their result types.
+// Resolve, Correct and Forget use it to reject mistakes.
 type resolveHints struct {
 	mu      sync.RWMutex
 	byScope map[string]scopeHint // by the stored form of the first scope
@@ -386,17 +387,17 @@ type resolveHints struct {
 	inspectedStates recentRunCache[driver.State]  // what Inspect has last returned
 }
 
-// scopeHint describes the function or the handler that the keys of a scope belong to.
+// scopeHint describes the wrapped function or the handler that the keys of a scope belong to.
 type scopeHint struct {
 	adapter       OutcomeAdapter
 	resultType    *outcome.Type // nil: not known
-	baseOp        *Operation    // the argument of Wrap
-	opWithOptions *Operation    // the same, with the options of Wrap
-	isJob         bool          // the function is one of [Later]
+	baseOp        *Operation    // the operation that was passed to Wrap
+	opWithOptions *Operation    // baseOp with the options of Wrap
+	isJob         bool          // the function is a job handler of [Later]
 }
 
-// setScopeHint sets the expectation of a scope. Of functions that share a name but not a type, nothing is
-// expected.
+// setScopeHint sets the hint for a scope. If two functions have the same name but different result types, the scope keeps only its
+// adapter.
 func (op *Operation) setScopeHint(scope string, e scopeHint) {
 	x := op.resolveHints
 	x.mu.Lock()

@@ -153,7 +153,7 @@ func (c *call) encodeResultOrFailure(key driver.Key, value any, failure error, o
 	return stored
 }
 
-// reportUnstoredField reports a part of the value that stored, its stored form, does not keep.
+// reportUnstoredField sends a notice if the encoding stored lacks a part of value, such as an unexported field.
 func (c *call) reportUnstoredField(key driver.Key, t *outcome.Type, value any, stored []byte) {
 	if path := c.op.format.Loss(key, t, value, stored); path != "" {
 		c.reportOnce(context.Background(), engine.NoticeIgnoredField, "the stored value does not keep "+path+", so a replay differs or fails: "+

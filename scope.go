@@ -77,16 +77,16 @@ func outerScopes(ctx context.Context) []string {
 	return scopes
 }
 
-// collectScopes is outerScopes. A call that begins with all scopes of the calls around it has inherited them by hand.
-// repeating reports whether each call so far has done so. After a call that has not, equal scopes are kept: otherwise
-// (1), (2), (1, 2) and (1), (1), (1, 2) would meet.
+// collectScopes implements outerScopes. If a call begins with all scopes of the calls around it, the program has repeated them, and
+// they count once. repeating reports whether every call so far has done that. After a call that has not, equal scopes are kept:
+// otherwise the nestings (1), (2), (1, 2) and (1), (1), (1, 2) would get the same scopes.
 func collectScopes(ctx context.Context) (scopes []string, repeating bool) {
 	run := engine.FromContext(ctx)
 	if run == nil {
 		return nil, true
 	}
 	repeating = true
-	if !run.Resumed { // a resumed run has the same keys whoever has called ResumeOnce
+	if !run.Resumed { // the keys of a resumed run must not depend on the caller of ResumeOnce
 		scopes, repeating = collectScopes(run.Parent)
 	}
 

@@ -17,13 +17,13 @@ import (
 // A later run takes the same path only if the step fails again. So the failure is stored in the record
 // of its step before the other step begins.
 
-// stepFailure is the failure of a step in the present run.
+// stepFailure is the failure of a step in the current run.
 type stepFailure struct {
 	step              stepPath
 	err               error
 	permanent         bool // err is permanent, whether the program has declared that or idem assumes it
 	declaredPermanent bool // the program has marked, named or classified err as permanent
-	replayed          bool // an earlier run has stored it
+	replayed          bool // an earlier run has stored the failure
 	begunByEarlierRun bool // an earlier run has begun the step too, and may have had its effect
 
 	mu              sync.Mutex // held while the failure is being stored
@@ -31,8 +31,8 @@ type stepFailure struct {
 	fence           int64      // of the record in which this run has stored the failure; 0: none
 }
 
-// runStoredStep runs w as the given step of c's function. Before that, it stores the failures of other
-// steps that the function has passed over. It returns what the end of the step means.
+// runStoredStep runs w as the given step of c's function. First it stores the failures of the other steps that the function has
+// continued after. It returns the verdict on the step's result.
 func (c *call) runStoredStep(ctx context.Context, step stepPath, w anyTask) (engine.Verdict, error) {
 	for _, f := range c.steps.failuresOf(step.run) {
 		var err error
@@ -96,8 +96,8 @@ func (c *call) withTraces(replayed error, step stepPath, stored []byte) error {
 	return &tracedError{replayed, outcome.DecodeTraces(o.Payload)}
 }
 
-// storeOuterStepFailures is called before a nested call. The function around it may be going on after the failure of
-// a step, as it does with another step.
+// storeOuterStepFailures is called before a nested call. The outer function may be continuing after a failed step, so those
+// failures are stored, as they are before another step.
 func storeOuterStepFailures(ctx context.Context) error {
 	run := engine.FromContext(ctx)
 	if run == nil || run.Ended() {
@@ -123,8 +123,8 @@ const undeclaredStepFailureHazard = "the function has gone on to another step or
 	"so a later run may take another path: go on only after an error that is registered with idem.Replayable or idem.ReplayableSentinel, " +
 	"and return all others. Independent steps that run in parallel are safe"
 
-// storeFailureBeforeNextStep stores the failure f, because the function goes on to another step. If it returns an error,
-// that step must not begin.
+// storeFailureBeforeNextStep stores the failure f if it is declared permanent, because the function continues with another step. If
+// it returns an error, that step must not begin.
 func (c *call) storeFailureBeforeNextStep(ctx context.Context, f *stepFailure) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -223,8 +223,8 @@ const divergedRunHazard = "an earlier run has gone on after the failure of a ste
 	"a later run can recognise an error only with errors.Is, by its type and text, unless you register it with idem.Replayable or " +
 	"idem.ReplayableSentinel, and its text does not depend on unexported fields"
 
-// divergedFromEarlierRun reports whether the run has got the stored failure of a step without its errors, and has not gone
-// on as the earlier run did. The function has then probably failed to recognise it.
+// divergedFromEarlierRun reports whether the run has got the replayed failure of a step without its original errors, and has not
+// continued as the earlier run did. The function has then probably failed to recognise the error.
 func (s *stepTracker) divergedFromEarlierRun(run *engine.Run) bool {
 	return slices.ContainsFunc(s.failuresOf(run), func(f *stepFailure) bool {
 		f.mu.Lock()

@@ -71,7 +71,7 @@ func AdaptOutcomes(op *Operation, scope string, f OutcomeAdapter) error {
 	return nil
 }
 
-// adaptOutcome returns the result that the adapter of the key makes of o, or nil if o stays as it is.
+// adaptOutcome returns the result to which the key's [OutcomeAdapter] converts o, or nil if o stays as it is.
 func (c *call) adaptOutcome(key driver.Key, o Outcome) (result any, err error) {
 	adapter := c.op.resolveHints.forKey(key).adapter
 	if adapter == nil {
@@ -86,8 +86,8 @@ func (c *call) adaptOutcome(key driver.Key, o Outcome) (result any, err error) {
 	return result, err
 }
 
-// replayAdapted sets the result of w to what the adapter makes of a stored outcome. If that is not a
-// result of the call's type, it calls unadapted instead.
+// replayAdapted sets the result of w to the adapter's conversion of a stored outcome. If the conversion does not have the call's
+// result type, it calls unadapted instead.
 func (c *call) replayAdapted(w anyTask, key driver.Key, o Outcome, unadapted func() error) error {
 	result, err := c.adaptOutcome(key, o)
 	if err != nil {
@@ -105,7 +105,7 @@ func init() { //nolint:gochecknoinits // the only way to reach the transports wi
 	bridge.KeyOfRun = downstreamKeyForClient                                                 //nolint:reassign // see bridge.KeyOfRun
 }
 
-// transportOperation implements [bridge.Operation].
+// transportOperation gives the transports access to the internals of an operation. It implements [bridge.Operation].
 type transportOperation struct{ op *Operation }
 
 // IsPermanent implements [bridge.Operation].
@@ -212,7 +212,7 @@ func (b transportOperation) decodeFailure(stored []byte) *ReplayedError {
 // downstreamKeyForClient implements [bridge.KeyOfRun].
 func downstreamKeyForClient(ctx context.Context) (string, error) {
 	attempt, ok := FromContext(ctx)
-	if !ok || attempt.run.Step != nil { // the function of a step gets the run around it, never that of the step's record
+	if !ok || attempt.run.Step != nil { // the function of a step gets the surrounding run, never the run of the step's record
 		return "", nil
 	}
 	if purpose, _ := ctx.Value(purposeKey{}).(string); !identity.Blank(purpose) {

@@ -73,7 +73,7 @@ type wrappedFunc[In, Out any] struct {
 	opts        []ExecuteOption
 	fingerprint *inputFingerprintOption
 	resumable   bool
-	scopes      []string // of each call, if the function is resumable
+	scopes      []string // the scopes of each call, if the function is resumable
 }
 
 // newWrapped checks the arguments of [Wrap]. caller is the name for errors.
@@ -136,10 +136,10 @@ func newWrapped[In, Out any](
 	return w, err
 }
 
-// wrappedCallInfo is what a wrapped function tells its call, besides the options.
+// wrappedCallInfo holds what a wrapped function passes to its call, besides the options.
 type wrappedCallInfo struct {
 	input       any                     // a pointer to the input; nil: the function is not Resumable
-	resumedKey  *driver.UnfinishedKey   // the key that Resume runs again; nil: the call has a caller
+	resumedKey  *driver.UnfinishedKey   // the key that Resume runs again; nil for an ordinary call
 	firstFormat bridge.FirstFormatInput // see [firstFormatFuncLocator]
 
 	inputErr error // why the input could not be stored
