@@ -100,7 +100,8 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	case verdict != engine.NotPermanent && running.steps.divergedFromEarlierRun(run):
 		running.reportOnce(ctx, engine.NoticeHazard, divergedRunHazard)
 		return engine.NotPermanent
-	case verdict == engine.AssumedPermanent && isJobScope(splitScopes(running.scope)): // no notice here, because every failure of a job is reported anyway
+	case verdict == engine.AssumedPermanent && isJobScope(splitScopes(running.scope)):
+		// No notice here, because every failure of a job is reported anyway.
 		return engine.NotPermanent
 	case verdict != engine.AssumedPermanent || !c.storesFailure(engine.DeclaredPermanent, run):
 	case !c.storesFailure(verdict, run):
@@ -199,7 +200,8 @@ func (c *call) runClassifiers(ctx context.Context, err error) (kind FailureKind,
 	if kind := c.declaredKind(err); kind != KindUnknown {
 		return kind, true
 	}
-	if errors.Is(err, ErrResultOmitted) || errors.Is(err, ErrKeyExpired) { // the nested function has run and may have succeeded, so this is no permanent failure
+	if errors.Is(err, ErrResultOmitted) || errors.Is(err, ErrKeyExpired) {
+		// The nested function has run and may have succeeded, so this is no permanent failure.
 		return KindInfrastructure, false
 	}
 

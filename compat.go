@@ -59,7 +59,9 @@ func (t *targetRecord) locateAcrossVersions(ctx context.Context, r *requestIdent
 
 // recheckForEarlierVersions examines the engine's answer to a call whose function has not run. It returns that answer unchanged,
 // unless the record has a former fingerprint of the request, or is only a marker that the request has moved to another key.
-func (c *call) recheckForEarlierVersions(ctx context.Context, e *engine.Engine, engineCall *engine.Call, a engine.Answer) (_ engine.Answer, err error) {
+func (c *call) recheckForEarlierVersions(
+	ctx context.Context, e *engine.Engine, engineCall *engine.Call, a engine.Answer,
+) (_ engine.Answer, err error) {
 	if isMergedKeyMarker(a.Record.Outcome, a.Record.Owner) {
 		if err := c.removeMergedKeyMarker(ctx, engineCall.Key, a.Record.Fence); err != nil {
 			return engine.Answer{}, err

@@ -347,7 +347,8 @@ func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey
 	format.Errors = nil // this error is never replayed
 	format.MaxResult = maxLastErrorSize
 	last := engine.LastFailure{Fence: fence}
-	last.Failure, _ = format.Failure(engine.LastFailureKey(k.Key), op.defaults.codec, failure, false) // if encoding fails, the failure is stored without its text
+	// If encoding fails, the failure is stored without its text.
+	last.Failure, _ = format.Failure(engine.LastFailureKey(k.Key), op.defaults.codec, failure, false)
 	if attempt > k.Attempt {
 		last.Pause = resume.ScheduledPause(op.defaults.LeaseTTL, attempt)
 	}

@@ -106,7 +106,7 @@ func (c *call) decodeResult(ctx context.Context, w anyTask, reader codec.Codec, 
 	})
 }
 
-// decodeIntoResult calls f with a pointer to the result of w. If f fails or panics, decode returns
+// decodeIntoResult calls f with a pointer to the result of w. If f fails or panics, it returns
 // [ErrUnreadable], and the result is the zero value.
 func (c *call) decodeIntoResult(w anyTask, f func(v any) error) error {
 	if err := outcome.Guard(func() error { return f(w.resultPtr()) }); err != nil {

@@ -35,7 +35,8 @@ func CheckResultType[T any](op *Operation) error {
 // authors of transports, which call it to decide whether to store their response to a failure.
 func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
 	c := call{op: op, settings: &op.defaults}
-	return c.storesFailure(engine.DeclaredPermanent, nil) && c.storesFailure(c.Judge(ctx, markTransientIfStepUnfinished(ctx, err)), op.innermostOwnRun(ctx))
+	return c.storesFailure(engine.DeclaredPermanent, nil) &&
+		c.storesFailure(c.Judge(ctx, markTransientIfStepUnfinished(ctx, err)), op.innermostOwnRun(ctx))
 }
 
 // FailurePolicy, for authors of transports, returns the policy that decides what happens to a key
