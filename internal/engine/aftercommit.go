@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	errUnseenCommit = errors.New("the context carries a transaction that the program has begun, so idem cannot see its commit: " +
+	errUnobservableCommit = errors.New("the context carries a transaction that the program has begun, so idem cannot see its commit: " +
 		"call AfterCommit when that transaction has ended, with the context that it began with")
 	errRolledBack = errors.New("the transaction of the context was not committed")
 )
@@ -22,12 +22,12 @@ var (
 // commitHooks are the functions that wait for the commit of one run of an ExactlyOnce function. A nested run has its own, so
 // that the rollback of its savepoint drops no others.
 type commitHooks struct {
-	outer  *commitHooks // of the run whose transaction this one has joined; nil: none
-	unseen bool         // the transaction belongs to the program
+	outer          *commitHooks // of the run whose transaction this one has joined; nil: none
+	ownedByProgram bool         // the transaction belongs to the program
 
-	mu      sync.Mutex
-	waiting []func()
-	late    func(func()) error // takes the functions that arrive after the run has ended; nil: it has not ended
+	mu             sync.Mutex
+	pending        []func()
+	handleLateHook func(func()) error // takes the functions that arrive after the run has ended; nil: it has not ended
 }
 
 // newCommitHooks returns the list for a run. caller is the context of its call.
@@ -35,30 +35,30 @@ func newCommitHooks(caller context.Context, joined bool) *commitHooks {
 	if !joined {
 		return new(commitHooks)
 	}
-	outer := commitHooksOf(caller)
-	return &commitHooks{outer: outer, unseen: outer == nil || outer.unseen}
+	outer := commitHooksFromContext(caller)
+	return &commitHooks{outer: outer, ownedByProgram: outer == nil || outer.ownedByProgram}
 }
 
-// commitHooksOf returns the list for the innermost transaction of ctx, or nil if that is not the transaction of a run.
-func commitHooksOf(ctx context.Context) *commitHooks {
+// commitHooksFromContext returns the list for the innermost transaction of ctx, or nil if that is not the transaction of a run.
+func commitHooksFromContext(ctx context.Context) *commitHooks {
 	run := FromContext(ctx)
-	if run == nil || run.after == nil {
+	if run == nil || run.commitHooks == nil {
 		return nil
 	}
-	tx := transactionOf(ctx)
-	if !reflect.ValueOf(tx).Comparable() || tx != transactionOf(run) {
+	tx := transactionFromContext(ctx)
+	if !reflect.ValueOf(tx).Comparable() || tx != transactionFromContext(run) {
 		return nil
 	}
-	return run.after
+	return run.commitHooks
 }
 
-func (l *commitHooks) add(f func()) error {
-	l.mu.Lock()
-	late := l.late
+func (h *commitHooks) add(f func()) error {
+	h.mu.Lock()
+	late := h.handleLateHook
 	if late == nil {
-		l.waiting = append(l.waiting, f)
+		h.pending = append(h.pending, f)
 	}
-	l.mu.Unlock()
+	h.mu.Unlock()
 
 	if late != nil {
 		return late(f)
@@ -66,40 +66,40 @@ func (l *commitHooks) add(f func()) error {
 	return nil
 }
 
-// end passes the waiting functions, and all later ones, to take. l may be nil.
-func (l *commitHooks) end(take func(func()) error) {
-	if l == nil {
+// drainTo passes the waiting functions, and all later ones, to take. l may be nil.
+func (h *commitHooks) drainTo(handle func(func()) error) {
+	if h == nil {
 		return
 	}
-	l.mu.Lock()
-	waiting := l.waiting
-	l.waiting, l.late = nil, take
-	l.mu.Unlock()
+	h.mu.Lock()
+	waiting := h.pending
+	h.pending, h.handleLateHook = nil, handle
+	h.mu.Unlock()
 
 	for _, f := range waiting {
-		_ = take(f) // it fails if the transaction was rolled back
+		_ = handle(f) // it fails if the transaction was rolled back
 	}
 }
 
-// keep runs the functions, because their run has succeeded. Those of a joined run wait for the run around it.
-func (l *commitHooks) keep() {
-	if l != nil && l.outer != nil {
-		l.end(l.outer.add)
+// commit runs the functions, because their run has succeeded. Those of a joined run wait for the run around it.
+func (h *commitHooks) commit() {
+	if h != nil && h.outer != nil {
+		h.drainTo(h.outer.add)
 		return
 	}
-	l.end(func(f func()) error {
+	h.drainTo(func(f func()) error {
 		f()
 		return nil
 	})
 }
 
-// drop drops the functions, because their run was rolled back.
-func (l *commitHooks) drop() { l.end(func(func()) error { return errRolledBack }) }
+// discard drops the functions, because their run was rolled back.
+func (h *commitHooks) discard() { h.drainTo(func(func()) error { return errRolledBack }) }
 
-func (l *commitHooks) isEmpty() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.waiting) == 0
+func (h *commitHooks) isEmpty() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.pending) == 0
 }
 
 // AfterCommit calls f when the transaction of ctx has been committed, or at once if ctx has none. The context of f has the
@@ -112,18 +112,18 @@ func AfterCommit(ctx context.Context, f func(context.Context)) error {
 		return nil
 	}
 
-	l := commitHooksOf(ctx)
-	if l == nil || l.unseen {
-		return errUnseenCommit
+	l := commitHooksFromContext(ctx)
+	if l == nil || l.ownedByProgram {
+		return errUnobservableCommit
 	}
 	return l.add(func() {
-		defer reportPanic(after)
+		defer recoverCommitHookPanic(after)
 		f(driver.HideTransactions(after))
 	})
 }
 
-// reportPanic recovers from the panic of a function that has waited for a commit. The call has succeeded all the same.
-func reportPanic(ctx context.Context) {
+// recoverCommitHookPanic recovers from the panic of a function that has waited for a commit. The call has succeeded all the same.
+func recoverCommitHookPanic(ctx context.Context) {
 	if value := recover(); value != nil {
 		err := fmt.Errorf("a function of AfterCommit has panicked: %v\n%s", value, debug.Stack())
 		FromContext(ctx).Task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: err})
@@ -138,41 +138,41 @@ func AfterAnyCommit(ctx context.Context, f func()) {
 		return
 	}
 	for run := FromContext(ctx); run != nil; run = FromContext(run.Parent) {
-		if run.after != nil && !run.after.unseen {
-			_ = run.after.add(f) // it fails if the transaction was rolled back
+		if run.commitHooks != nil && !run.commitHooks.ownedByProgram {
+			_ = run.commitHooks.add(f) // it fails if the transaction was rolled back
 			return
 		}
 	}
 }
 
-// endCommitHooks handles the functions of a transaction that has ended with an error. If it may have been committed, for
+// resolveCommitHooksAfterError handles the functions of a transaction that has ended with an error. If it may have been committed, for
 // example because the caller has left during the commit, the engine finds that out in the background, for up to
-// outcomeOutage.
-func (e *Engine) endCommitHooks(ctx context.Context, task Task, claim driver.ClaimParams, t *transaction) {
-	after, lost := t.after, t.err
+// outcomeRetryLimit.
+func (e *Engine) resolveCommitHooksAfterError(ctx context.Context, task Task, claim driver.ClaimParams, t *transactionResult) {
+	after, lost := t.commitHooks, t.err
 	mayBeCommitted := t.ran && t.failure == nil && !t.joined && errors.Is(lost, driver.ErrUnknown) && !errors.Is(lost, errNotCommitted)
 	if !mayBeCommitted || after.isEmpty() {
-		after.drop()
+		after.discard()
 		return
 	}
 
 	ctx = context.WithoutCancel(ctx)
 	var own bool // the record has the outcome of this run
 	ask := func(ctx context.Context) error {
-		res, err := request.Send(ctx, nil, request.InTransaction, e.askCommit, claim, nil)
+		res, err := request.Send(ctx, nil, request.InTransaction, e.queryCommitStatus, claim, nil)
 		if errors.Is(err, errNotCommitted) {
 			return nil
 		}
 		own = err == nil && res.Claim.Own && res.Claim.Decision == driver.DecisionCompleted
 		return err
 	}
-	e.background.repeat(ctx, claim.Lease, time.Now().Add(outcomeOutage), ask, func(err error) {
+	e.background.retryUntil(ctx, claim.Lease, time.Now().Add(outcomeRetryLimit), ask, func(err error) {
 		if own {
-			after.keep()
+			after.commit()
 			return
 		}
 
-		after.drop()
+		after.discard()
 		if err != nil {
 			err = fmt.Errorf("it is not known whether the transaction was committed, so its functions of AfterCommit do not run: %w", err)
 			task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Err: err})

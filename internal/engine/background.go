@@ -11,23 +11,23 @@ import (
 
 // The pauses between two requests, during a call and after it has returned.
 var (
-	backoff           = request.Backoff
+	retryBackoff      = request.Backoff
 	backgroundBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: 10 * time.Second}
 )
 
-// background counts the jobs that can outlast the caller: functions run with
+// backgroundWork counts the jobs that can outlast the caller: functions run with
 // Settings.WithoutCancel, and store requests that continue after the call has returned. A job waits
 // for its next retry on a timer, not in a goroutine, because an outage can leave many jobs waiting.
-type background struct {
-	mu   sync.Mutex
-	jobs int
-	idle chan struct{} // closed when no job is left; nil: nobody waits for that
+type backgroundWork struct {
+	mu     sync.Mutex
+	active int
+	idle   chan struct{} // closed when no job is left; nil: nobody waits for that
 }
 
-// repeat sends a request again and again, with growing pauses, until the store gives a final answer or
+// retryUntil sends a request again and again, with growing pauses, until the store gives a final answer or
 // the given deadline passes. Then it calls end with the error of the last request. lease sets the time limits.
-func (b *background) repeat(ctx context.Context, lease time.Duration, until time.Time, send func(context.Context) error, end func(error)) {
-	b.begin()
+func (b *backgroundWork) retryUntil(ctx context.Context, lease time.Duration, until time.Time, send func(context.Context) error, onDone func(error)) {
+	b.add()
 	ctx = context.WithoutCancel(ctx)
 	var later func(n int, pause time.Duration)
 	later = func(n int, pause time.Duration) {
@@ -37,51 +37,51 @@ func (b *background) repeat(ctx context.Context, lease time.Duration, until time
 				later(n+1, backgroundBackoff.Jittered(n))
 				return
 			}
-			defer b.end()
-			end(err)
+			defer b.done()
+			onDone(err)
 		})
 	}
 	later(1, backgroundBackoff.Jittered(1))
 }
 
-// await counts a running request as a job until its reply arrives.
-func await[T any](b *background, replies <-chan T) {
-	b.begin()
+// trackUntilReply counts a running request as a job until its reply arrives.
+func trackUntilReply[T any](b *backgroundWork, replies <-chan T) {
+	b.add()
 	go func() {
-		defer b.end()
+		defer b.done()
 		<-replies
 	}()
 }
 
-// begin counts a job until end is called.
-func (b *background) begin() {
+// add counts a job until end is called.
+func (b *backgroundWork) add() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.jobs++
+	b.active++
 }
 
-func (b *background) end() {
+func (b *backgroundWork) done() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.jobs--
-	if b.jobs == 0 && b.idle != nil {
+	b.active--
+	if b.active == 0 && b.idle != nil {
 		close(b.idle)
 		b.idle = nil
 	}
 }
 
 // count returns how many jobs there are.
-func (b *background) count() int {
+func (b *backgroundWork) count() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.jobs
+	return b.active
 }
 
-// wait waits until there is no job, or until ctx ends. It returns how many jobs are
+// waitIdle waits until there is no job, or until ctx ends. It returns how many jobs are
 // left.
-func (b *background) wait(ctx context.Context) (left int) {
+func (b *backgroundWork) waitIdle(ctx context.Context) (left int) {
 	b.mu.Lock()
-	if b.jobs == 0 {
+	if b.active == 0 {
 		b.mu.Unlock()
 		return 0
 	}

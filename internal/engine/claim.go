@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// briefLease is the lease of a claim that only changes a record, and runs no function.
-const briefLease = request.BackgroundLimit
+// metadataLease is the lease of a claim that only changes a record, and runs no function.
+const metadataLease = request.BackgroundLimit
 
 // claim claims the key. If the reply is lost, it sends the claim again with the same token. If no reply arrives at all,
 // the store may have granted the claim, so claim revokes it. sent is the time of the try that was answered.
@@ -23,11 +23,11 @@ func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (res
 		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: err})
 		sent = time.Now()
 	}
-	asking := ctx
-	if e.driver.store != nil {
-		asking = wait.WithSilence(ctx, wait.SilenceOf(p.Lease, 1)+e.driver.claimWait)
+	claimCtx := ctx
+	if e.limited.store != nil {
+		claimCtx = wait.WithSilence(ctx, wait.SilenceOf(p.Lease, 1)+e.limited.claimWait)
 	}
-	res, err := request.Send(asking, e.driver.store, request.Claim, e.driver.claim, *p, retrying)
+	res, err := request.Send(claimCtx, e.limited.store, request.Claim, e.limited.claim, *p, retrying)
 	if err != nil {
 		if maybeGranted || request.MayHaveArrived(err) {
 			e.revoke(ctx, c, p)
@@ -35,7 +35,7 @@ func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (res
 		return res, sent, StoreProblem(ctx, err)
 	}
 
-	if maybeGranted && res.Decision == driver.DecisionInFlight && outlastsLease(p) {
+	if maybeGranted && res.Decision == driver.DecisionInFlight && hasEffectAfterLease(p) {
 		e.revoke(ctx, c, p) // an earlier request may still arrive, after the other call has released the key
 	}
 	return res, sent, nil
@@ -53,11 +53,11 @@ func (e *Engine) claimParams(c *Call, unknownFence int64) driver.ClaimParams {
 		Lease:       e.leaseTTL(s),
 		OnLapse:     driver.TakeOver,
 		Guarantee:   e.guarantee,
-		Retention:   s.abandoned(),
+		Retention:   s.crashedRunRetention(),
 		Over:        unknownFence,
 		Input:       c.Input,
 		SameInput:   c.Resumable && e.caps.Features.Has(driver.FeatureFirstInput),
-		KeepSteps:   e.keepsSteps && c.Step == nil && e.tx == nil,
+		KeepSteps:   e.keepsSteps && c.Step == nil && e.transactor == nil,
 		Format:      RecordFormat,
 	}
 	switch {
@@ -84,9 +84,9 @@ func newToken() (t driver.Token) {
 	return t
 }
 
-// renewIfShort renews the lease if the reply to the claim was so slow that less than half of the lease is left. It
+// renewIfHalfExpired renews the lease if the reply to the claim was so slow that less than half of the lease is left. It
 // returns the end of the lease.
-func (e *Engine) renewIfShort(ctx context.Context, claim *driver.ClaimParams, end time.Time) (time.Time, error) {
+func (e *Engine) renewIfHalfExpired(ctx context.Context, claim *driver.ClaimParams, end time.Time) (time.Time, error) {
 	if e.caps.Ephemeral || time.Until(end) >= claim.Lease/2 {
 		return end, nil
 	}
@@ -96,7 +96,7 @@ func (e *Engine) renewIfShort(ctx context.Context, claim *driver.ClaimParams, en
 		return end, &Problem{Reason: StoreFailed, Detail: "the reply of the store came after the end of the lease: raise WithLeaseTTL"}
 	}
 	sent := time.Now()
-	res, err := e.driver.Renew(wait.WithSilence(ctx, max(claim.Lease/2, wait.SilenceOf(claim.Lease, 1))),
+	res, err := e.limited.Renew(wait.WithSilence(ctx, max(claim.Lease/2, wait.SilenceOf(claim.Lease, 1))),
 		driver.RenewParams{Key: claim.Key, Token: claim.Token, Lease: claim.Lease})
 	if err != nil {
 		return end, StoreProblem(ctx, err)

@@ -11,9 +11,9 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// limitedDriver sends one try of a request, whose limit [wait.SilenceIn] finds in its context. It keeps the methods of the driver
+// timeLimitedDriver sends one try of a request, whose limit [wait.SilenceIn] finds in its context. It keeps the methods of the driver
 // as values, which would otherwise be allocated for each request.
-type limitedDriver struct {
+type timeLimitedDriver struct {
 	store     *request.Store // nil if the driver is ephemeral
 	claimWait time.Duration  // see [traits.Traits]
 
@@ -23,8 +23,8 @@ type limitedDriver struct {
 	renew    func(context.Context, driver.RenewParams) (driver.RenewResult, error)
 }
 
-func newLimitedDriver(d driver.Driver) *limitedDriver {
-	l := &limitedDriver{claimWait: traits.Of(d).ClaimWait, claim: d.Claim, complete: d.Complete, release: d.Release, renew: d.Renew}
+func newTimeLimitedDriver(d driver.Driver) *timeLimitedDriver {
+	l := &timeLimitedDriver{claimWait: traits.Of(d).ClaimWait, claim: d.Claim, complete: d.Complete, release: d.Release, renew: d.Renew}
 	if !d.Capabilities().Ephemeral {
 		l.store = request.NewStore(d, Base(d))
 	}
@@ -32,31 +32,31 @@ func newLimitedDriver(d driver.Driver) *limitedDriver {
 }
 
 // Claim is [driver.Driver.Claim].
-func (d *limitedDriver) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+func (d *timeLimitedDriver) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	return request.Send(wait.WithSilence(ctx, wait.SilenceIn(ctx)+d.claimWait), d.store, request.Update, d.claim, p, nil)
 }
 
 // Complete is [driver.Driver.Complete].
-func (d *limitedDriver) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+func (d *timeLimitedDriver) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
 	return request.Send(ctx, d.store, request.Update, d.complete, p, nil)
 }
 
 // Release is [driver.Driver.Release].
-func (d *limitedDriver) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
+func (d *timeLimitedDriver) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
 	return request.Send(ctx, d.store, request.Update, d.release, p, nil)
 }
 
 // Renew is [driver.Driver.Renew].
-func (d *limitedDriver) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
+func (d *timeLimitedDriver) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
 	return request.Send(ctx, d.store, request.Update, d.renew, p, nil)
 }
 
 // Inspect reads a record for a call.
 func (e *Engine) Inspect(ctx context.Context, key driver.Key) (driver.InspectResult, error) {
-	if e.driver.store == nil {
-		return Inspect(ctx, e.given, key)
+	if e.limited.store == nil {
+		return Inspect(ctx, e.fullDriver, key)
 	}
-	return inspect(ctx, e.given, e.driver.store, key)
+	return inspect(ctx, e.fullDriver, e.limited.store, key)
 }
 
 // Inspect is [Engine.Inspect] for reads that are few, because each has a probe of its own.
@@ -86,8 +86,8 @@ func Once[P, R any](ctx context.Context, send func(context.Context, P) (R, error
 	return request.Send(ctx, nil, request.Once, send, p, nil)
 }
 
-// enter tells a [Simulation] that a call begins. Call leave when the call returns.
-func (e *Engine) enter(ctx context.Context) (leave func()) {
+// beginSimulatedCall tells a [Simulation] that a call begins. Call leave when the call returns.
+func (e *Engine) beginSimulatedCall(ctx context.Context) (leave func()) {
 	if e.simulation == nil {
 		return func() {}
 	}
@@ -100,8 +100,8 @@ func (e *Engine) prepareContext(ctx context.Context) context.Context {
 	if e.simulation != nil {
 		ctx = WithSimulation(ctx, e.simulation)
 	}
-	if e.finder != nil {
-		ctx = e.finder.FindTransaction(ctx)
+	if e.txFinder != nil {
+		ctx = e.txFinder.FindTransaction(ctx)
 	}
 	return ctx
 }

@@ -10,12 +10,12 @@ import (
 
 // Execute runs the task for the key, or returns the outcome that the key has already.
 func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
-	leave := e.enter(ctx)
+	leave := e.beginSimulatedCall(ctx)
 	defer leave()
 	ctx = e.prepareContext(ctx)
 
 	a, err := e.execute(ctx, c)
-	a.after.keep()                   // only now, so that duplicates do not wait for these functions
+	a.commitHooks.commit()           // only now, so that duplicates do not wait for these functions
 	if p, ok := err.(*Problem); ok { //nolint:errorlint // a wrapped problem belongs to another call
 		err = c.Task.Error(p)
 	}
@@ -25,66 +25,66 @@ func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
 // execute finds the answer in the cache, gets it from another call of the key in this process, or asks the store.
 func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 	if ctx.Err() != nil {
-		return Answer{}, contextEnded(ctx, StoreFailed, "the context ended before the call")
+		return Answer{}, contextEndedProblem(ctx, StoreFailed, "the context ended before the call")
 	}
 	if e.cache != nil {
 		if record, ok := e.cache.Get(c.Key); ok {
 			return Answer{Record: record, Recorded: true}, nil
 		}
 	}
-	var w waiting
+	var w duplicateWait
 	if c.Settings.Wait > 0 {
 		w.until = time.Now().Add(c.Settings.Wait)
 	}
-	if e.tx != nil && inTransaction(ctx) {
+	if e.transactor != nil && inTransaction(ctx) {
 		// The call sees uncommitted changes of the transaction, so it must not share its answer.
-		return e.lead(ctx, c, nil, driver.ClaimResult{}, &w)
+		return e.executeAsLeader(ctx, c, nil, driver.ClaimResult{}, &w)
 	}
 	var last driver.ClaimResult
-	for !e.place.Varies() {
-		own := new(inflight.Work[progress])
-		leader := e.calls.Join(c.Key, own)
+	for !e.tenancy.Varies() {
+		flight := new(inflight.Work[leaderState])
+		leader := e.inFlight.Join(c.Key, flight)
 		if leader == nil {
-			return e.lead(ctx, c, own, last, &w)
+			return e.executeAsLeader(ctx, c, flight, last, &w)
 		}
-		a, done, err := e.follow(ctx, c, leader, &w)
+		a, done, err := e.waitForLeader(ctx, c, leader, &w)
 		if done {
 			return a, err
 		}
 		last = a.Record
 	}
 	// Another call of the key may belong to another tenant, so only the store can tell which calls are duplicates.
-	return e.lead(ctx, c, nil, driver.ClaimResult{}, &w)
+	return e.executeAsLeader(ctx, c, nil, driver.ClaimResult{}, &w)
 }
 
-// lead claims the key, and runs the function if the claim is granted. While another call runs the
+// executeAsLeader claims the key, and runs the function if the claim is granted. While another call runs the
 // key, lead repeats the claim until this call's wait is over. At its end, lead reports its answer to
 // the followers of own, which is nil if there can be none. The parameter last is the store's latest reply to the
 // previous leader, if there was one.
-func (e *Engine) lead(ctx context.Context, c *Call, own *inflight.Work[progress], last driver.ClaimResult, w *waiting) (a Answer, err error) {
-	if own != nil {
+func (e *Engine) executeAsLeader(ctx context.Context, c *Call, flight *inflight.Work[leaderState], last driver.ClaimResult, w *duplicateWait) (a Answer, err error) {
+	if flight != nil {
 		defer func() { // after a panic, a and err are zero, so the followers ask the store
-			e.calls.Leave(c.Key, own, func() progress { return e.lastProgress(ctx, c, a, err) })
+			e.inFlight.Leave(c.Key, flight, func() leaderState { return e.finalLeaderState(ctx, c, a, err) })
 		}()
 	}
 
-	pause := firstPause
+	pause := firstPollInterval
 	if last.Decision != 0 {
-		pause = longestPause
+		pause = maxPollInterval
 	}
 	for {
 		if w.keepWaiting(c, &last) {
-			if !e.sleep(ctx, c, own, last, w, pause) {
-				return Answer{Record: last}, endedWaiting(ctx, &last)
+			if !e.sleepBetweenClaims(ctx, c, flight, last, w, pause) {
+				return Answer{Record: last}, waitCancelledProblem(ctx, &last)
 			}
-			pause = min(pause*3/2, longestPause)
+			pause = min(pause*3/2, maxPollInterval)
 		}
 
 		var answer Answer
-		if e.tx != nil {
-			answer, err = e.executeInTransaction(ctx, c, own)
+		if e.transactor != nil {
+			answer, err = e.executeInTransaction(ctx, c, flight)
 		} else {
-			answer, err = e.executeWithLease(ctx, c, own)
+			answer, err = e.executeWithLease(ctx, c, flight)
 		}
 		if err != nil || answer.Ran || !w.keepWaiting(c, &answer.Record) {
 			return answer, err

@@ -9,24 +9,24 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// runEnd describes how a claim ended. [Engine.finishClaim] uses it to update the store.
-type runEnd struct {
+// runResult describes how a claim ended. [Engine.finishClaim] uses it to update the store.
+type runResult struct {
 	ending    Ending
 	failure   error         // what the function has returned, or WithReconcile has found
 	outcome   []byte        // Resolved: the stored form of the outcome
 	retention time.Duration // set by Run.Retain; 0: use the retention in Settings
 	abandoned bool          // see [Run.Abandon]
 
-	rolledBack bool // see [Run.RolledBack]
-	returned   bool // the function has returned nil
+	rolledBack  bool // see [Run.RolledBack]
+	returnedNil bool // the function has returned nil
 }
 
 // finishClaim ends a claim. It decides whether the outcome is stored, the key is released, or the outcome becomes unknown,
-// and tells the store. It returns the given Answer, updated with the store's reply. halfDone is explained at [runState].
-func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimParams, end runEnd, halfDone bool, a Answer) Answer {
-	s := keyUpdate{failure: end.failure, fence: a.Record.Fence, attempt: a.Record.Attempt, reportAfter: longestOutage(c, claim)}
+// and tells the store. It returns the given Answer, updated with the store's reply. partlyDone is explained at [runState].
+func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimParams, end runResult, partlyDone bool, a Answer) Answer {
+	s := endClaimRequest{failure: end.failure, fence: a.Record.Fence, attempt: a.Record.Attempt, reportAfter: endClaimRetryLimit(c, claim)}
 	s.Key, s.Token, s.Format = c.Key, claim.Token, RecordFormat
-	s.release = e.releaseParams(c, claim, &a.Record, halfDone, a.Ran && !end.rolledBack)
+	s.release = e.releaseParams(c, claim, &a.Record, partlyDone, a.Ran && !end.rolledBack)
 	switch end.ending {
 	case Unrecorded: // the function has finished, so there is nothing to resume
 		s.release.Unfinished = false
@@ -51,48 +51,48 @@ func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimPa
 			s.Step = c.Step
 		}
 	case Hold:
-		s.CompleteParams = e.holdParams(c, claim, &a.Record, a.Ran)
+		s.CompleteParams = e.unknownOutcomeParams(c, claim, &a.Record, a.Ran)
 	case Release:
 		if end.abandoned {
-			e.letLapse(ctx, s.release, c.Settings.LeaseTTL)
+			e.letLeaseExpire(ctx, s.release, c.Settings.LeaseTTL)
 			return a
 		}
 	case Rollback:
 	}
-	asked := e.markCache()
+	snapshot := e.snapshotCache()
 	res, err := e.sendUpdate(ctx, c, &s)
 	done := err == nil
 	a.Record.CompletedAt = res.CompletedAt
 	if s.To == driver.StateCompleted && (done || end.ending == Resolved) { // the caller gets what WithReconcile found, even if it was not stored
 		a.Recorded = done
-		a.Record = completed(a.Record, c, s.Outcome, res)
+		a.Record = toCompletedRecord(a.Record, c, s.Outcome, res)
 	}
 	if a.Recorded {
-		e.remember(c.Key, &a.Record, asked)
+		e.cacheOutcome(c.Key, &a.Record, snapshot)
 	}
 	if s.To == driver.StateUncertain && a.Ran && !errors.Is(err, driver.ErrLost) { // after ErrLost, the record is that of another run
-		return leftUnknown(ctx, c, a, end.cause())
+		return reportUnknownOutcome(ctx, c, a, end.unknownOutcomeCause())
 	}
 	return a
 }
 
-// letLapse leaves a key claimed until its lease expires. The lease of an ephemeral driver lasts as long as a function
+// letLeaseExpire leaves a key claimed until its lease expires. The lease of an ephemeral driver lasts as long as a function
 // may run, so there the release is sent when an ordinary lease would expire.
-func (e *Engine) letLapse(ctx context.Context, release driver.ReleaseParams, lease time.Duration) {
+func (e *Engine) letLeaseExpire(ctx context.Context, release driver.ReleaseParams, lease time.Duration) {
 	if !e.caps.Ephemeral {
 		return
 	}
 	time.AfterFunc(lease, func() {
-		_, _ = e.driver.Release(context.WithoutCancel(ctx), release) // after an error, the long lease expires
+		_, _ = e.limited.Release(context.WithoutCancel(ctx), release) // after an error, the long lease expires
 	})
 }
 
-// releaseParams returns the request that releases a granted claim. halfDone is explained at [runState]. ran reports
+// releaseParams returns the request that releases a granted claim. partlyDone is explained at [runState]. ran reports
 // whether the function was called.
-func (e *Engine) releaseParams(c *Call, claim *driver.ClaimParams, granted *driver.ClaimResult, halfDone, ran bool) driver.ReleaseParams {
-	p := driver.ReleaseParams{Key: c.Key, Token: claim.Token, Keep: StepRetention, Unfinished: halfDone, NotBegun: e.uncounted(ran)}
+func (e *Engine) releaseParams(c *Call, claim *driver.ClaimParams, granted *driver.ClaimResult, partlyDone, ran bool) driver.ReleaseParams {
+	p := driver.ReleaseParams{Key: c.Key, Token: claim.Token, Keep: StepRetention, Unfinished: partlyDone, NotBegun: e.skipsAttemptCount(ran)}
 	switch {
-	case halfDone || granted.Attempt > 1:
+	case partlyDone || granted.Attempt > 1:
 		p.Keep = c.Settings.HalfDoneRetention()
 	case c.Step != nil && !ran: // so that the generation of the step begins with a run that may have had its effect
 		p.Keep = driver.FenceMemory
@@ -100,8 +100,8 @@ func (e *Engine) releaseParams(c *Call, claim *driver.ClaimParams, granted *driv
 	return p
 }
 
-// holdParams returns the request that ends a granted claim with an unknown outcome.
-func (e *Engine) holdParams(c *Call, claim *driver.ClaimParams, granted *driver.ClaimResult, ran bool) driver.CompleteParams {
+// unknownOutcomeParams returns the request that ends a granted claim with an unknown outcome.
+func (e *Engine) unknownOutcomeParams(c *Call, claim *driver.ClaimParams, granted *driver.ClaimResult, ran bool) driver.CompleteParams {
 	input := c.Input
 	if len(input) == 0 {
 		input = granted.Input
@@ -111,19 +111,19 @@ func (e *Engine) holdParams(c *Call, claim *driver.ClaimParams, granted *driver.
 		Token:      claim.Token,
 		To:         driver.StateUncertain,
 		Unfinished: len(input) > 0 && claim.OnLapse == driver.Uncertain,
-		NotBegun:   e.uncounted(ran),
+		NotBegun:   e.skipsAttemptCount(ran),
 		Retention:  e.unknownRetention(c.Settings, input),
 		Format:     RecordFormat,
 	}
 }
 
-// uncounted reports whether the store is told not to count a claim as an attempt.
-func (e *Engine) uncounted(ran bool) bool {
+// skipsAttemptCount reports whether the store is told not to count a claim as an attempt.
+func (e *Engine) skipsAttemptCount(ran bool) bool {
 	return !ran && e.caps.Features.Has(driver.FeatureNotBegun)
 }
 
-// completed returns the record that a duplicate gets from the store after the outcome was stored.
-func completed(record driver.ClaimResult, c *Call, outcome []byte, res driver.CompleteResult) driver.ClaimResult {
+// toCompletedRecord returns the record that a duplicate gets from the store after the outcome was stored.
+func toCompletedRecord(record driver.ClaimResult, c *Call, outcome []byte, res driver.CompleteResult) driver.ClaimResult {
 	record.Decision, record.Owner = driver.DecisionCompleted, c.Owner
 	record.Outcome, record.Format = outcome, RecordFormat
 	record.Own, record.LeaseLeft = false, 0

@@ -9,17 +9,17 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// progress is what a leader has reported to its followers. Among concurrent calls of a key in this
+// leaderState is what a leader has reported to its followers. Among concurrent calls of a key in this
 // process, the first is the leader and asks the store. The others are followers and wait for its
 // answer.
-type progress struct {
+type leaderState struct {
 	run     *Run                // the run of the function; nil: the leader does not run it now
 	record  *driver.ClaimResult // the last reply of the store; nil: there is none yet
 	problem *Problem            // the failure of the store; nil: it has not failed
 }
 
-// answer returns the record that followers get, or nil if the store has not replied yet.
-func (p progress) answer() *driver.ClaimResult {
+// recordForFollowers returns the record that followers get, or nil if the store has not replied yet.
+func (p leaderState) recordForFollowers() *driver.ClaimResult {
 	if p.run == nil {
 		return p.record
 	}
@@ -27,44 +27,44 @@ func (p progress) answer() *driver.ClaimResult {
 		Decision: driver.DecisionInFlight, Owner: p.run.Owner, Fingerprint: p.run.Fingerprint, ClaimedAt: p.run.ClaimedAt,
 		Fence: p.run.Fence, Attempt: p.run.Attempt,
 	}
-	if p.run.engine.tx == nil { // a transaction has no lease
+	if p.run.engine.transactor == nil { // a transaction has no lease
 		record.LeaseLeft = p.run.Settings.LeaseTTL
 	}
 	return &record
 }
 
-// hangs reports whether the function of the leader has run for longer than WithMaxLease allows.
-func (p progress) hangs() bool {
-	return p.run != nil && !p.run.deadline.IsZero() && !time.Now().Before(p.run.deadline)
+// exceededMaxLease reports whether the function of the leader has run for longer than WithMaxLease allows.
+func (p leaderState) exceededMaxLease() bool {
+	return p.run != nil && !p.run.maxLeaseDeadline.IsZero() && !time.Now().Before(p.run.maxLeaseDeadline)
 }
 
-// waitUntil returns end, or the deadline of the leader's function if that is earlier.
-func (p progress) waitUntil(end time.Time) time.Time {
-	if p.run != nil && !p.run.deadline.IsZero() && p.run.deadline.Before(end) {
-		return p.run.deadline
+// capAtRunDeadline returns end, or the deadline of the leader's function if that is earlier.
+func (p leaderState) capAtRunDeadline(end time.Time) time.Time {
+	if p.run != nil && !p.run.maxLeaseDeadline.IsZero() && p.run.maxLeaseDeadline.Before(end) {
+		return p.run.maxLeaseDeadline
 	}
 	return end
 }
 
-// follow waits for the leader, which is another call of the key in this process, and returns the
+// waitForLeader waits for the leader, which is another call of the key in this process, and returns the
 // answer that the leader received. If done is false, the leader ended without an answer that this
 // call can use. This call then has to ask the store. a.Record is the last record that the leader
 // saw, if any.
-func (e *Engine) follow(ctx context.Context, c *Call, leader *inflight.Work[progress], w *waiting) (a Answer, done bool, err error) {
+func (e *Engine) waitForLeader(ctx context.Context, c *Call, leader *inflight.Work[leaderState], w *duplicateWait) (a Answer, done bool, err error) {
 	deadline := w.until
-	if soon := time.Now().Add(firstAnswer); deadline.Before(soon) {
+	if soon := time.Now().Add(leaderReplyTimeout); deadline.Before(soon) {
 		deadline = soon
 	}
 	for {
-		state, finished, changed := e.calls.Watch(leader)
-		if e.place.Varies() { // the leader's request has shown that
+		state, finished, changed := e.inFlight.Watch(leader)
+		if e.tenancy.Varies() { // the leader's request has shown that
 			return a, false, nil
 		}
-		if state.hangs() {
-			e.calls.Abandon(c.Key, leader)
+		if state.exceededMaxLease() {
+			e.inFlight.Abandon(c.Key, leader)
 			return a, false, nil
 		}
-		record := state.answer()
+		record := state.recordForFollowers()
 		switch {
 		case finished && state.problem != nil && !c.Settings.FailOpen:
 			problem := *state.problem
@@ -73,35 +73,35 @@ func (e *Engine) follow(ctx context.Context, c *Call, leader *inflight.Work[prog
 			return a, false, nil
 		case record != nil && !w.keepWaiting(c, record):
 			a = Answer{Record: *record, Recorded: record.Decision == driver.DecisionCompleted}
-			return a, !e.reconciles(c, record), nil
+			return a, !e.shouldReconcile(c, record), nil
 		case finished:
 			return Answer{Record: *record}, false, nil
 		case record == nil:
 			if !wait.For(ctx, changed, time.Until(deadline)) && ctx.Err() == nil {
-				return a, true, &Problem{Reason: InProgress, RetryAfter: retryAfter, Detail: "another call in this process is waiting for the store"}
+				return a, true, &Problem{Reason: InProgress, RetryAfter: defaultRetryAfter, Detail: "another call in this process is waiting for the store"}
 			}
 		default:
-			w.notify(ctx, c, record)
-			wait.For(ctx, changed, time.Until(state.waitUntil(w.until)))
+			w.notifyOnce(ctx, c, record)
+			wait.For(ctx, changed, time.Until(state.capAtRunDeadline(w.until)))
 		}
 		if ctx.Err() != nil {
-			return a, true, endedWaiting(ctx, record)
+			return a, true, waitCancelledProblem(ctx, record)
 		}
 	}
 }
 
-// lastProgress returns what the followers get when their leader has ended with the answer a and the
+// finalLeaderState returns what the followers get when their leader has ended with the answer a and the
 // error err. It returns the zero progress if followers have to ask the store themselves.
-func (e *Engine) lastProgress(ctx context.Context, c *Call, a Answer, err error) progress {
+func (e *Engine) finalLeaderState(ctx context.Context, c *Call, a Answer, err error) leaderState {
 	problem, failed := err.(*Problem) //nolint:errorlint // a wrapped problem belongs to another call
 	switch {
 	case failed && problem.Reason == StoreFailed && ctx.Err() == nil && a.Record.Decision != driver.DecisionClaimed:
-		return progress{problem: problem}
+		return leaderState{problem: problem}
 	case a.Record.Decision == 0, a.Record.Decision == driver.DecisionClaimed,
 		a.Record.Decision == driver.DecisionCompleted && !a.Recorded:
-		return progress{}
+		return leaderState{}
 	case a.Record.Decision == driver.DecisionInFlight && !driver.SameFingerprint(a.Record.Fingerprint, c.Fingerprint):
-		return progress{} // a follower with the fingerprint of the record may be granted the key
+		return leaderState{} // a follower with the fingerprint of the record may be granted the key
 	}
-	return progress{record: &a.Record}
+	return leaderState{record: &a.Record}
 }

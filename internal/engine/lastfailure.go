@@ -101,12 +101,12 @@ func DeleteLastFailure(ctx context.Context, d driver.Driver, call driver.Key) er
 // was forgotten while its run was frozen, because nobody would delete that.
 func (e *Engine) WriteLastFailure(ctx context.Context, call driver.Key, f *LastFailure, life time.Duration) error {
 	claim := driver.ClaimParams{
-		Key: LastFailureKey(call), Token: newToken(), Owner: scheduling, Lease: briefLease, OnLapse: driver.TakeOver,
+		Key: LastFailureKey(call), Token: newToken(), Owner: schedulerOwner, Lease: metadataLease, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Retention: min(life, century), Format: RecordFormat,
 	}
 	write := func(ctx context.Context, f *LastFailure) (struct{}, error) {
-		seen, err := Inspect(ctx, e.given, call)
-		if err != nil || hasEnded(&seen, f.Fence) {
+		seen, err := Inspect(ctx, e.fullDriver, call)
+		if err != nil || generationHasEnded(&seen, f.Fence) {
 			return struct{}{}, err
 		}
 		return struct{}{}, e.writeLastFailure(ctx, claim, f, life)
@@ -115,19 +115,19 @@ func (e *Engine) WriteLastFailure(ctx context.Context, call driver.Key, f *LastF
 	return err
 }
 
-// hasEnded reports whether the generation of the run with the given fence has an outcome, or is gone.
-func hasEnded(seen *driver.InspectResult, fence int64) bool {
+// generationHasEnded reports whether the generation of the run with the given fence has an outcome, or is gone.
+func generationHasEnded(seen *driver.InspectResult, fence int64) bool {
 	r := &seen.Record
 	return !seen.Found || r.Generation > fence || r.State == driver.StateCompleted || r.State == driver.StateExpired
 }
 
 func (e *Engine) writeLastFailure(ctx context.Context, claim driver.ClaimParams, f *LastFailure, life time.Duration) error {
-	res, err := e.driver.Claim(ctx, claim)
+	res, err := e.limited.Claim(ctx, claim)
 	switch {
 	case err != nil:
 		return err
 	case res.Decision == driver.DecisionClaimed:
-		_, err = e.driver.Complete(ctx, driver.CompleteParams{
+		_, err = e.limited.Complete(ctx, driver.CompleteParams{
 			Key: claim.Key, Token: claim.Token, To: driver.StateCompleted, Outcome: f.encode(), Retention: life, Format: RecordFormat,
 		})
 		return err
@@ -139,7 +139,7 @@ func (e *Engine) writeLastFailure(ctx context.Context, claim driver.ClaimParams,
 	if ok && (before.Fence > f.Fence || before.Fence == f.Fence && len(f.Input) == 0 && len(before.Input) > 0) {
 		return nil
 	}
-	replaced, err := Resolve(ctx, e.given, driver.ResolveParams{
+	replaced, err := Resolve(ctx, e.fullDriver, driver.ResolveParams{
 		Key: claim.Key, Fence: res.Fence, From: driver.StateCompleted, Action: driver.ResolveCompleted,
 		Outcome: f.encode(), Retention: life, Format: RecordFormat,
 	})
@@ -153,8 +153,8 @@ var errLastFailureBusy = errors.New("another run is writing about the same call"
 
 // KeepsLastFailures reports whether the driver can do all that [Engine.WriteLastFailure] needs.
 func (e *Engine) KeepsLastFailures() bool {
-	_, inspects := driver.As[driver.Inspector](e.given)
-	_, resolves := driver.As[driver.Resolver](e.given)
+	_, inspects := driver.As[driver.Inspector](e.fullDriver)
+	_, resolves := driver.As[driver.Resolver](e.fullDriver)
 	return inspects && resolves && e.caps.Features.Has(driver.FeatureCorrect)
 }
 

@@ -12,7 +12,7 @@ import (
 // still run the function if the key is later resolved as not run. done is false if the key is not
 // unfinished any more.
 func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
-	r, ok := driver.As[driver.Resolver](e.given)
+	r, ok := driver.As[driver.Resolver](e.fullDriver)
 	if !ok || !e.caps.Features.Has(driver.FeatureCorrect) || k.State == 0 {
 		return request.Send(ctx, nil, request.Background, e.markUnknownByClaim, k, nil)
 	}
@@ -25,22 +25,22 @@ func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done
 // another run of the function.
 func (e *Engine) markUnknownByClaim(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	claim := driver.ClaimParams{
-		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: briefLease,
+		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: metadataLease,
 		OnLapse: driver.Uncertain, Guarantee: e.guarantee, Retention: driver.RetainForever, Format: RecordFormat,
 		KeepSteps: e.keepsSteps,
 	}
 	if k.State == driver.StateUncertain {
 		claim.Over = k.Fence
 	}
-	res, err := e.driver.Claim(ctx, claim)
+	res, err := e.limited.Claim(ctx, claim)
 	switch {
 	case err != nil, res.Decision != driver.DecisionClaimed:
 		return false, err
 	case res.Generation != k.Generation: // the old record was deleted, and the claim has made a new one
-		_, err = e.driver.Release(ctx, driver.ReleaseParams{Key: k.Key, Token: claim.Token})
+		_, err = e.limited.Release(ctx, driver.ReleaseParams{Key: k.Key, Token: claim.Token})
 		return false, err
 	}
-	_, err = e.driver.Complete(ctx, driver.CompleteParams{
+	_, err = e.limited.Complete(ctx, driver.CompleteParams{
 		Key: k.Key, Token: claim.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: RecordFormat,
 	})
 	if errors.Is(err, driver.ErrLost) {

@@ -9,34 +9,34 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// untilRetried is how long a key that waits for its caller is hidden from Resume.
-const untilRetried = century
+// postponeUntilRetried is how long a key that waits for its caller is hidden from Resume.
+const postponeUntilRetried = century
 
-// leaveToCaller keeps Resume from finishing a call that has ended with [FailedAmbiguously]. The caller
+// postponeResumeUntilRetry keeps Resume from finishing a call that has ended with [FailedAmbiguously]. The caller
 // takes the failure for the answer, and may pay in another way. The key stays unfinished, so a retry
 // or an operator can continue it.
 //
-// leaveToCaller returns the answer and the error for the caller. The caller gets the failure only if
+// postponeResumeUntilRetry returns the answer and the error for the caller. The caller gets the failure only if
 // the store has confirmed that Resume leaves the key alone.
-func (e *Engine) leaveToCaller(ctx context.Context, c *Call, a Answer, failure error) (Answer, error) {
+func (e *Engine) postponeResumeUntilRetry(ctx context.Context, c *Call, a Answer, failure error) (Answer, error) {
 	if outer := FromContext(ctx); outer != nil { // its function probably returns the same error, which it must not store either
 		outer.nestedAmbiguous.Store(true)
 	}
 
-	resumer, resumes := driver.As[driver.Resumer](e.given)
+	resumer, resumes := driver.As[driver.Resumer](e.fullDriver)
 	hasInput := len(c.Input) > 0 || len(a.Record.Input) > 0
 	if !resumes || !hasInput || c.Resumed || e.guarantee != driver.AtLeastOnce || c.Settings.Policy != PolicyCache {
 		return a, failure
 	}
 
-	asking, cancel := withGrace(ctx, time.Now().Add(century))
+	postponeCtx, cancel := withCancelGrace(ctx, time.Now().Add(century))
 	defer cancel()
-	p := driver.PostponeParams{Key: c.Key, Fence: a.Record.Fence, For: untilRetried, Format: RecordFormat}
-	res, err := Once(asking, resumer.Postpone, p)
+	p := driver.PostponeParams{Key: c.Key, Fence: a.Record.Fence, For: postponeUntilRetried, Format: RecordFormat}
+	res, err := Once(postponeCtx, resumer.Postpone, p)
 	if err != nil || !res.Postponed {
 		a.Ran = false
 		detail := fmt.Sprintf("this run has failed (%v), but an earlier one may have had its effect, and Resume may still finish the call", failure)
-		return a, &Problem{Reason: OutcomeUnknown, RetryAfter: retryAfter, Detail: detail, Err: err}
+		return a, &Problem{Reason: OutcomeUnknown, RetryAfter: defaultRetryAfter, Detail: detail, Err: err}
 	}
 
 	c.Task.Notify(ctx, Notice{Kind: NoticeNotResumed, Fence: a.Record.Fence, Attempt: a.Record.Attempt, Err: errLeftToCaller})

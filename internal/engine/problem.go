@@ -40,9 +40,9 @@ func (p *Problem) Error() string { return p.Detail }
 // StoreProblem turns an error of the driver into the problem of the call.
 func StoreProblem(ctx context.Context, err error) *Problem {
 	switch {
-	case isAny(err, driver.ErrCorrupt, driver.ErrNewerFormat):
+	case isAnyError(err, driver.ErrCorrupt, driver.ErrNewerFormat):
 		return &Problem{Reason: Unreadable, Err: err}
-	case isAny(err, driver.ErrNested, driver.ErrInvalid):
+	case isAnyError(err, driver.ErrNested, driver.ErrInvalid):
 		return &Problem{Reason: Misuse, Err: err}
 	case ctx.Err() != nil && !errors.Is(err, ctx.Err()):
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
@@ -50,8 +50,8 @@ func StoreProblem(ctx context.Context, err error) *Problem {
 	return &Problem{Reason: StoreFailed, Err: err}
 }
 
-// contextEnded returns the problem of a call whose context has ended.
-func contextEnded(ctx context.Context, reason Reason, detail string) *Problem {
+// contextEndedProblem returns the problem of a call whose context has ended.
+func contextEndedProblem(ctx context.Context, reason Reason, detail string) *Problem {
 	err := ctx.Err()
 	if cause := context.Cause(ctx); cause != err { //nolint:errorlint // the very value
 		err = fmt.Errorf("%w: %w", err, cause)
@@ -59,7 +59,7 @@ func contextEnded(ctx context.Context, reason Reason, detail string) *Problem {
 	return &Problem{Reason: reason, Detail: detail, Err: err}
 }
 
-func isAny(err error, targets ...error) bool {
+func isAnyError(err error, targets ...error) bool {
 	for _, t := range targets {
 		if errors.Is(err, t) {
 			return true

@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/internal/engine/lazyctx"
 )
 
-// reconciles reports whether the call must run the WithReconcile callback to resolve an unknown
+// shouldReconcile reports whether the call must run the WithReconcile callback to resolve an unknown
 // outcome.
-func (e *Engine) reconciles(c *Call, record *driver.ClaimResult) bool {
+func (e *Engine) shouldReconcile(c *Call, record *driver.ClaimResult) bool {
 	return record.Decision == driver.DecisionUncertain && c.Settings.Reconcile &&
 		driver.SameFingerprint(record.Fingerprint, c.Fingerprint) && c.Settings.UntilReconciling(record) == 0
 }
@@ -33,7 +33,7 @@ func (s *Settings) UntilReconciling(record *driver.ClaimResult) time.Duration {
 //
 // The task gets a Run of its own, which ends with r. So what it declares about its lookup, for
 // example that the lookup had no effect, says nothing about the key. Only a retention is passed on.
-func (r *Run) reconcile() (runEnd, error) {
+func (r *Run) reconcile() (runResult, error) {
 	lookup := &Run{
 		Context: lazyctx.Context{Parent: r}, Call: r.Call, engine: r.engine,
 		Fence: r.Fence, Generation: r.Generation, Attempt: r.Attempt, ClaimedAt: r.ClaimedAt,
@@ -45,12 +45,12 @@ func (r *Run) reconcile() (runEnd, error) {
 
 	switch {
 	case found.Err != nil:
-		return runEnd{ending: NotResolved}, &Problem{Reason: OutcomeUnknown, Detail: "WithReconcile could not find out what happened", Err: found.Err}
+		return runResult{ending: NotResolved}, &Problem{Reason: OutcomeUnknown, Detail: "WithReconcile could not find out what happened", Err: found.Err}
 	case !found.NotRun:
-		return runEnd{ending: Resolved, outcome: found.Outcome, failure: found.Failure, retention: retention}, nil
+		return runResult{ending: Resolved, outcome: found.Outcome, failure: found.Failure, retention: retention}, nil
 	case r.Err() != nil || r.leaseIsOver(): // another call may also have reconciled the key, and run the function
 		detail := "the lease or the context ended before the function ran"
-		return runEnd{ending: NotStarted}, &Problem{Reason: StoreFailed, Detail: detail, Err: context.Cause(r)}
+		return runResult{ending: NotStarted}, &Problem{Reason: StoreFailed, Detail: detail, Err: context.Cause(r)}
 	}
-	return runEnd{ending: NotStarted}, r.Retain(retention)
+	return runResult{ending: NotStarted}, r.Retain(retention)
 }

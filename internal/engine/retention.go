@@ -16,9 +16,9 @@ const (
 
 	century = 100 * 365 * 24 * time.Hour // stands for "for ever" where a driver needs a limit
 
-	// openAfter is how long a call with WithFailOpen waits for the store before it runs the function without
+	// failOpenTimeout is how long a call with WithFailOpen waits for the store before it runs the function without
 	// protection.
-	openAfter = 5 * time.Second
+	failOpenTimeout = 5 * time.Second
 )
 
 // RetentionOf returns how long a failure is kept, or a result if failure is nil.
@@ -48,10 +48,10 @@ func (s *Settings) HalfDoneRetention() time.Duration {
 	return max(Sum(s.Retention, s.Tombstone), StepRetention)
 }
 
-// abandoned returns how long the store keeps the record of a process that has died, after its lease has expired. The
+// crashedRunRetention returns how long the store keeps the record of a process that has died, after its lease has expired. The
 // next run needs the record to find the finished steps. The duration covers the retention and the tombstone, so a SQL
 // store need not update the row's entry in the purge index when it stores the outcome.
-func (s *Settings) abandoned() time.Duration {
+func (s *Settings) crashedRunRetention() time.Duration {
 	return max(Sum(StepRetention, s.MaxLease), min(s.HalfDoneRetention(), century))
 }
 

@@ -25,21 +25,21 @@ type Run struct {
 	Attempt    int
 	ClaimedAt  time.Time
 
-	engine    *Engine
-	deadline  time.Time    // when the other calls of the key stop waiting for the run; zero: never
-	stepsKept bool         // see [driver.ClaimResult]
-	tookOver  bool         // see [driver.ClaimResult]
-	after     *commitHooks // nil unless the run has a transaction
-	token     driver.Token
-	leaseEnd  time.Time // when the lease ends if it is not renewed; zero: there is no lease
+	engine           *Engine
+	maxLeaseDeadline time.Time    // when the other calls of the key stop waiting for the run; zero: never
+	stepsKept        bool         // see [driver.ClaimResult]
+	tookOver         bool         // see [driver.ClaimResult]
+	commitHooks      *commitHooks // nil unless the run has a transaction
+	token            driver.Token
+	leaseEnd         time.Time // when the lease ends if it is not renewed; zero: there is no lease
 
-	mu     sync.Mutex
-	keeper *lease.Keeper
-	ended  bool
-	steps  int // how many steps are running
-	state  runState
+	mu           sync.Mutex
+	keeper       *lease.Keeper
+	ended        bool
+	runningSteps int // how many steps are running
+	state        runState
 
-	noEffectIn        []string // for each call of NoEffect, the path of its step
+	noEffectStepPaths []string // for each call of NoEffect, the path of its step
 	stepMayHaveEffect bool     // a step has failed, not permanently, and without a call of NoEffect
 
 	nestedAmbiguous atomic.Bool // a nested call has ended with [FailedAmbiguously]
@@ -51,7 +51,7 @@ type runState struct {
 	unrecorded  bool          // the function has called DoNotRecord
 	noEffect    bool          // see [Run.hadNoEffect]; set by stop
 	abandoned   bool          // see [Run.Abandon]
-	halfDone    bool          // a step has finished or may have committed, in this run or possibly in an earlier one
+	partlyDone  bool          // a step has finished or may have committed, in this run or possibly in an earlier one
 	rolledBack  bool          // see [Run.RolledBack]
 	stepUnknown bool          // a step was refused, because it may have finished before
 }
@@ -73,7 +73,7 @@ func (e *Engine) newRun(ctx context.Context, c *Call, claim *driver.ClaimResult)
 	if c.Settings.WithoutCancel {
 		ctx = context.WithoutCancel(ctx)
 	}
-	if e.tx == nil {
+	if e.transactor == nil {
 		// The outcome is stored outside any open transaction. If the function could write in one, a
 		// rollback would undo its writes but keep its outcome.
 		ctx = driver.HideTransactions(ctx)
@@ -81,10 +81,10 @@ func (e *Engine) newRun(ctx context.Context, c *Call, claim *driver.ClaimResult)
 	r := &Run{
 		Context: lazyctx.Context{Parent: ctx}, Call: *c, engine: e,
 		Fence: claim.Fence, Generation: claim.Generation, Attempt: claim.Attempt, ClaimedAt: claim.ClaimedAt,
-		state: runState{halfDone: claim.TookOver}, tookOver: claim.TookOver, stepsKept: claim.StepsKept,
+		state: runState{partlyDone: claim.TookOver}, tookOver: claim.TookOver, stepsKept: claim.StepsKept,
 	}
-	if e.tx == nil {
-		r.deadline = time.Now().Add(c.Settings.MaxLease)
+	if e.transactor == nil {
+		r.maxLeaseDeadline = time.Now().Add(c.Settings.MaxLease)
 	}
 	if len(r.Fingerprint) == 0 { // the record has the fingerprint of the previous owner
 		r.Fingerprint = claim.Fingerprint
@@ -98,15 +98,15 @@ func (r *Run) Value(key any) any {
 		return r
 	}
 	value := r.Context.Value(key)
-	if s, ok := value.(mongoSession); ok && r.engine.tx == nil {
-		r.reportForeign(s)
+	if s, ok := value.(mongoSession); ok && r.engine.transactor == nil {
+		r.reportOuterMongoTransaction(s)
 	}
 	return value
 }
 
 // Done implements [context.Context].
 func (r *Run) Done() <-chan struct{} {
-	r.watchLease()
+	r.awaitCancelIfLeaseOver()
 	return r.Context.Done()
 }
 
@@ -116,15 +116,15 @@ func (r *Run) Err() error {
 	long := r.keeper == nil && time.Until(r.leaseEnd) > r.Settings.LeaseTTL
 	r.mu.Unlock()
 	if !long { // an ephemeral driver needs no renewals: watch the lease only near its end
-		r.watchLease()
+		r.awaitCancelIfLeaseOver()
 	}
 	return r.Context.Err()
 }
 
-// watchLease starts to watch the lease of an ephemeral driver; see [Run.setLease]. If the lease of
-// any driver is already over, watchLease returns only after the context is cancelled, so that the function does
+// awaitCancelIfLeaseOver starts to watch the lease of an ephemeral driver; see [Run.setLease]. If the lease of
+// any driver is already over, awaitCancelIfLeaseOver returns only after the context is cancelled, so that the function does
 // not continue while another call runs its key.
-func (r *Run) watchLease() {
+func (r *Run) awaitCancelIfLeaseOver() {
 	if r.leaseIsOver() {
 		<-r.Context.Done()
 	}
@@ -132,28 +132,28 @@ func (r *Run) watchLease() {
 
 // setLease records the token and the expiry time of the run's lease, and starts to renew the lease.
 // With an ephemeral driver, the lease lasts as long as the function may run, and needs no renewal.
-// In that case keepLease is called lazily, by [Run.Done] or [Run.Err].
+// In that case startLeaseKeeper is called lazily, by [Run.Done] or [Run.Err].
 func (r *Run) setLease(token driver.Token, end time.Time) {
 	r.mu.Lock()
 	r.token, r.leaseEnd = token, end
 	r.mu.Unlock()
 	if !r.engine.caps.Ephemeral {
-		r.keepLease()
+		r.startLeaseKeeper()
 	}
 }
 
-// keepLease starts to renew the lease, if there is one. If the lease is lost, or about to end
+// startLeaseKeeper starts to renew the lease, if there is one. If the lease is lost, or about to end
 // without a renewal, the context of the function is cancelled.
-func (r *Run) keepLease() {
+func (r *Run) startLeaseKeeper() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.keeper == nil && !r.ended && !r.leaseEnd.IsZero() {
 		ttl := r.engine.leaseTTL(r.Settings)
-		r.keeper = lease.Keep(r.Parent, r.engine.driver, lease.Params{
+		r.keeper = lease.Keep(r.Parent, r.engine.limited, lease.Params{
 			Renew:   driver.RenewParams{Key: r.Key, Token: r.token, Lease: r.Settings.LeaseTTL},
 			End:     r.leaseEnd,
 			LastEnd: r.leaseEnd.Add(r.Settings.MaxLease - ttl),
-			Lost:    r.lose,
+			Lost:    r.cancelForLostLease,
 		})
 	}
 }
@@ -161,14 +161,14 @@ func (r *Run) keepLease() {
 // leaseIsOver reports whether the lease is lost or about to end. It compares times, because the
 // timer that cancels the context of the function may be late after the process was suspended.
 func (r *Run) leaseIsOver() bool {
-	r.keepLease()
+	r.startLeaseKeeper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.keeper != nil && r.keeper.Over()
 }
 
-// lose cancels the context of the function, because the lease is lost.
-func (r *Run) lose(cause error) {
+// cancelForLostLease cancels the context of the function, because the lease is lost.
+func (r *Run) cancelForLostLease(cause error) {
 	err := r.Task.Error(&Problem{Reason: LeaseLost, Err: cause})
 	r.Cancel(err)
 	r.Task.Notify(r, Notice{Kind: NoticeLeaseLost, Fence: r.Fence, Attempt: r.Attempt, Err: err})
@@ -183,19 +183,19 @@ func (r *Run) stop() runState {
 		r.keeper.Stop()
 	}
 	state := r.state
-	state.halfDone = state.halfDone || r.steps > 0
+	state.partlyDone = state.partlyDone || r.runningSteps > 0
 	state.noEffect = r.hadNoEffect()
 	r.mu.Unlock()
 	r.Cancel(nil)
 	return state
 }
 
-// end stops the run, and returns how it has ended. failure is the error of the function.
-func (r *Run) end(v Verdict, failure error) runEnd {
+// stopAndSummarize stops the run, and returns how it has ended. failure is the error of the function.
+func (r *Run) stopAndSummarize(v Verdict, failure error) runResult {
 	state := r.stop()
-	return runEnd{
+	return runResult{
 		ending: r.ending(v, state), failure: failure, retention: state.retention,
-		abandoned: state.abandoned, rolledBack: state.rolledBack, returned: v == Success,
+		abandoned: state.abandoned, rolledBack: state.rolledBack, returnedNil: v == Success,
 	}
 }
 
@@ -222,8 +222,8 @@ func (r *Run) ActionAfter(v Verdict) Action {
 // FollowsRun reports whether an earlier run of the key, or of a nested call that has failed, may have had its effect.
 func (r *Run) FollowsRun() bool { return r.Attempt > 1 || r.tookOver || r.nestedAmbiguous.Load() }
 
-// wait waits until the goroutine that renews the lease of a stopped run has ended.
-func (r *Run) wait() {
+// waitForLeaseKeeper waits until the goroutine that renews the lease of a stopped run has ended.
+func (r *Run) waitForLeaseKeeper() {
 	if r.keeper != nil {
 		r.keeper.Wait()
 	}
@@ -233,16 +233,16 @@ func (r *Run) wait() {
 func (r *Run) BeginStep(path string) (end func(Verdict)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.steps++
-	before := len(r.noEffectIn)
+	r.runningSteps++
+	before := len(r.noEffectStepPaths)
 	covers := func(other string) bool { return strings.HasPrefix(other, path) || strings.HasPrefix(path, other) }
 
 	return func(v Verdict) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.steps--
-		r.state.halfDone = r.state.halfDone || v == Success
-		r.stepMayHaveEffect = r.stepMayHaveEffect || v == NotPermanent && !slices.ContainsFunc(r.noEffectIn[before:], covers)
+		r.runningSteps--
+		r.state.partlyDone = r.state.partlyDone || v == Success
+		r.stepMayHaveEffect = r.stepMayHaveEffect || v == NotPermanent && !slices.ContainsFunc(r.noEffectStepPaths[before:], covers)
 	}
 }
 
@@ -269,7 +269,7 @@ func (r *Run) RefuseStep() {
 func (r *Run) MayHaveEffect() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.state.halfDone = true
+	r.state.partlyDone = true
 }
 
 // RolledBack tells the run that none of its work has been done. If its key is released, the run does not count as an
@@ -277,7 +277,7 @@ func (r *Run) MayHaveEffect() {
 func (r *Run) RolledBack() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.state.halfDone = r.tookOver
+	r.state.partlyDone = r.tookOver
 	r.state.rolledBack = true
 }
 
@@ -290,25 +290,25 @@ func (r *Run) Ended() bool {
 
 // DoNotRecord makes the run end without storing its outcome. It returns an error if the function
 // has returned.
-func (r *Run) DoNotRecord() error { return r.set(func() { r.state.unrecorded = true }) }
+func (r *Run) DoNotRecord() error { return r.updateIfRunning(func() { r.state.unrecorded = true }) }
 
 // NoEffect declares that the function has had no effect. When the function returns, its key is
 // released, even under AtMostOnce. step is the path of the step that says so, or "". A step cannot speak
 // for another one that has failed, and the function cannot for a later one. NoEffect returns an error
 // if the function has returned.
 func (r *Run) NoEffect(step string) error {
-	return r.set(func() {
-		r.noEffectIn = append(r.noEffectIn, step)
-		r.stepMayHaveEffect = r.stepMayHaveEffect && r.steps > 0
+	return r.updateIfRunning(func() {
+		r.noEffectStepPaths = append(r.noEffectStepPaths, step)
+		r.stepMayHaveEffect = r.stepMayHaveEffect && r.runningSteps > 0
 	})
 }
 
 // hadNoEffect reports whether [Run.NoEffect] counts. The caller holds the mutex.
-func (r *Run) hadNoEffect() bool { return len(r.noEffectIn) > 0 && !r.stepMayHaveEffect }
+func (r *Run) hadNoEffect() bool { return len(r.noEffectStepPaths) > 0 && !r.stepMayHaveEffect }
 
 // Abandon declares that work which the function has begun continues after its return, out of its reach. A key that
 // would be released then stays claimed until its lease expires, as after a crash.
-func (r *Run) Abandon() error { return r.set(func() { r.state.abandoned = true }) }
+func (r *Run) Abandon() error { return r.updateIfRunning(func() { r.state.abandoned = true }) }
 
 // StoresNothing reports whether the function has called NoEffect or DoNotRecord.
 func (r *Run) StoresNothing() bool {
@@ -319,9 +319,11 @@ func (r *Run) StoresNothing() bool {
 
 // Retain sets how long the outcome of the run is kept. It returns an error if the function has
 // returned.
-func (r *Run) Retain(d time.Duration) error { return r.set(func() { r.state.retention = d }) }
+func (r *Run) Retain(d time.Duration) error {
+	return r.updateIfRunning(func() { r.state.retention = d })
+}
 
-func (r *Run) set(change func()) error {
+func (r *Run) updateIfRunning(change func()) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ended {
@@ -336,7 +338,7 @@ func (r *Run) set(change func()) error {
 // store.
 func (e *Engine) CheckNesting(ctx context.Context, key driver.Key) error {
 	for r := FromContext(ctx); r != nil; r = FromContext(r.Parent) {
-		if r.engine.base != e.base || r.Ended() {
+		if r.engine.baseDriver != e.baseDriver || r.Ended() {
 			continue
 		}
 		if r.Key == key {

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// scheduling is the owner of a claim that only stores a call. Such a claim is revoked if its reply is lost, so it does not
+	// schedulerOwner is the owner of a claim that only stores a call. Such a claim is revoked if its reply is lost, so it does not
 	// prove to others that the call is stored.
-	scheduling = "idem.Later"
+	schedulerOwner = "idem.Later"
 
-	// scheduleTries is how often the engine looks at a key that another call is about to store.
-	scheduleTries = 8
+	// maxScheduleTries is how often the engine looks at a key that another call is about to store.
+	maxScheduleTries = 8
 )
 
 // Schedule stores the call as unfinished, without running its function. If ctx carries a transaction, it writes in that.
@@ -27,22 +27,22 @@ const (
 // The returned context carries the transaction in the form that the engine knows, and the [Simulation] if there is one.
 func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver.ClaimResult, error) {
 	ctx = e.prepareContext(ctx)
-	c.Owner = scheduling
+	c.Owner = schedulerOwner
 
 	for try := 1; ; try++ {
 		record, problem := e.scheduleOnce(ctx, c)
 		if problem != nil {
 			return ctx, record, c.Task.Error(problem)
 		}
-		undecided := len(record.Input) == 0 || record.Owner == scheduling
+		undecided := len(record.Input) == 0 || record.Owner == schedulerOwner
 		if record.Decision != driver.DecisionInFlight || !undecided || !driver.SameFingerprint(record.Fingerprint, c.Fingerprint) {
 			return ctx, record, nil
 		}
-		if len(record.Input) > 0 && record.LeaseLeft == 0 && try < scheduleTries { // the other call has died, or may still be revoked
+		if len(record.Input) > 0 && record.LeaseLeft == 0 && try < maxScheduleTries { // the other call has died, or may still be revoked
 			c.Input = record.Input
 			continue
 		}
-		if try == scheduleTries || !wait.Sleep(ctx, backoff.Jittered(try)) {
+		if try == maxScheduleTries || !wait.Sleep(ctx, retryBackoff.Jittered(try)) {
 			problem = &Problem{Reason: InProgress, Record: record, RetryAfter: time.Second, Detail: "another call is storing this key", Err: ctx.Err()}
 			return ctx, record, c.Task.Error(problem)
 		}
@@ -54,12 +54,12 @@ func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult,
 	if !inTransaction(ctx) {
 		record, _, problem := e.claim(ctx, c, &claim)
 		if problem == nil && record.Decision == driver.DecisionClaimed { // if the release fails, the key is unfinished when its lease expires
-			e.finishClaim(ctx, c, &claim, runEnd{ending: NotStarted}, true, Answer{Record: record})
+			e.finishClaim(ctx, c, &claim, runResult{ending: NotStarted}, true, Answer{Record: record})
 		}
 		return record, problem
 	}
 
-	scheduler, ok := driver.As[driver.Scheduler](e.given)
+	scheduler, ok := driver.As[driver.Scheduler](e.fullDriver)
 	if !ok {
 		return driver.ClaimResult{}, &Problem{Reason: Misuse, Err: errNoScheduler}
 	}
@@ -74,8 +74,8 @@ func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult,
 // call has the key.
 func Reschedule(ctx context.Context, d driver.Driver, key driver.Key, input []byte) (stored bool, err error) {
 	claim := driver.ClaimParams{
-		Key: key, Token: newToken(), Owner: scheduling, Input: input, SameInput: true, KeepSteps: true,
-		Lease: briefLease, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce, Retention: StepRetention, Format: RecordFormat,
+		Key: key, Token: newToken(), Owner: schedulerOwner, Input: input, SameInput: true, KeepSteps: true,
+		Lease: metadataLease, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce, Retention: StepRetention, Format: RecordFormat,
 	}
 	res, err := d.Claim(ctx, claim)
 	if err != nil || res.Decision != driver.DecisionClaimed {

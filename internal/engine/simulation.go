@@ -19,8 +19,8 @@ type Simulation interface {
 	Background() context.Context
 }
 
-// simulationIn returns the simulation that d belongs to, or nil.
-func simulationIn(d driver.Driver) Simulation {
+// simulationOfDriver returns the simulation that d belongs to, or nil.
+func simulationOfDriver(d driver.Driver) Simulation {
 	if s, ok := driver.As[interface{ Simulation() Simulation }](d); ok {
 		return s.Simulation()
 	}

@@ -9,26 +9,26 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// grant is a claim that the store has granted in a transaction. The driver keeps the
-// transaction open until the function's result arrives on grant.ended.
-type grant struct {
-	tx    context.Context //nolint:containedctx // the goroutine of the driver passes it to that of the call
-	claim driver.ClaimResult
-	ended chan functionEnd
+// txGrant is a claim that the store has granted in a transaction. The driver keeps the
+// transaction open until the function's result arrives on txGrant.result.
+type txGrant struct {
+	tx     context.Context //nolint:containedctx // the goroutine of the driver passes it to that of the call
+	claim  driver.ClaimResult
+	result chan functionResult
 }
 
-type functionEnd struct {
-	p   driver.CompleteParams
-	err error
+type functionResult struct {
+	completion driver.CompleteParams
+	err        error
 }
 
-var errAborted = errors.New("the function did not return")
+var errFunctionDidNotReturn = errors.New("the function did not return")
 
-// begun is a transaction of the driver whose claim has been answered, or whose caller has left.
-type begun struct {
-	grant   *grant // nil: the function does not run
-	replies chan wait.Reply[driver.TransactResult]
-	leave   func() // tells the driver that the caller no longer waits to run the function
+// pendingTransaction is a transaction of the driver whose claim has been answered, or whose caller has left.
+type pendingTransaction struct {
+	grant       *txGrant // nil: the function does not run
+	replies     chan wait.Reply[driver.TransactResult]
+	stopWaiting func() // tells the driver that the caller no longer waits to run the function
 }
 
 // transact runs fn in a transaction of the driver. The driver works in its own
@@ -39,52 +39,52 @@ type begun struct {
 // A call that may have joined a transaction waits for the driver. Otherwise the caller could
 // commit half of the call, or use a session while the driver still does.
 func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
-	var t begun
+	var t pendingTransaction
 	joined := inTransaction(ctx) // until the driver has told
 	if joined {
-		t, err = e.begin(ctx, ctx, claim)
+		t, err = e.beginTransaction(ctx, ctx, claim)
 	} else {
-		begin := func(limit context.Context, claim driver.ClaimParams) (begun, error) {
-			return e.begin(ctx, limit, claim)
+		begin := func(limit context.Context, claim driver.ClaimParams) (pendingTransaction, error) {
+			return e.beginTransaction(ctx, limit, claim)
 		}
-		t, err = request.Send(wait.WithSilence(ctx, wait.Silence), e.driver.store, request.Begin, begin, claim, nil)
+		t, err = request.Send(wait.WithSilence(ctx, wait.Silence), e.limited.store, request.Begin, begin, claim, nil)
 	}
 	if err != nil {
 		return res, err
 	}
-	defer t.leave()
+	defer t.stopWaiting()
 
 	if t.grant != nil {
 		joined = t.grant.claim.Joined
-		t.grant.call(ctx, fn, t.replies)
+		t.grant.runFunction(ctx, fn, t.replies)
 	}
 	r, ok := receiveReply(ctx, t.replies, joined)
 	if !ok { // the transaction may be committing right now
-		await(&e.background, t.replies)
+		trackUntilReply(&e.background, t.replies)
 		r.Err = errors.Join(driver.ErrUnknown, ctx.Err())
 	}
 	return r.Result, r.Err
 }
 
-// begin begins a transaction, and waits for the answer to its claim. It returns an error only if limit ends first, and ctx
+// beginTransaction begins a transaction, and waits for the answer to its claim. It returns an error only if limit ends first, and ctx
 // does not. The driver does not get limit, because the function keeps the caller's deadline.
-func (e *Engine) begin(ctx, limit context.Context, claim driver.ClaimParams) (begun, error) {
-	grants := make(chan *grant)
+func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.ClaimParams) (pendingTransaction, error) {
+	grants := make(chan *txGrant)
 	waiting, leave := context.WithCancel(context.Background())
-	t := begun{replies: make(chan wait.Reply[driver.TransactResult], 1), leave: leave}
-	asking, done := context.WithCancel(ctx)
+	t := pendingTransaction{replies: make(chan wait.Reply[driver.TransactResult], 1), stopWaiting: leave}
+	driverCtx, done := context.WithCancel(ctx)
 	go func(replies chan<- wait.Reply[driver.TransactResult]) {
 		wait.GrowStack()
 		defer done()
 		p := driver.TransactParams{Claim: claim}
-		res, err := e.tx.Transact(asking, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-			g := &grant{tx, c, make(chan functionEnd, 1)}
+		res, err := e.transactor.Transact(driverCtx, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+			g := &txGrant{tx, c, make(chan functionResult, 1)}
 			select {
 			case grants <- g:
-				end := <-g.ended
-				return end.p, end.err
+				end := <-g.result
+				return end.completion, end.err
 			case <-waiting.Done():
-				return driver.CompleteParams{}, asking.Err()
+				return driver.CompleteParams{}, driverCtx.Err()
 			}
 		})
 		replies <- wait.Reply[driver.TransactResult]{Result: res, Err: err}
@@ -98,10 +98,10 @@ func (e *Engine) begin(ctx, limit context.Context, claim driver.ClaimParams) (be
 		if !request.HasEnded(ctx) {
 			done()
 			leave()
-			wait.Receive(asking, t.replies)
-			return begun{}, limit.Err()
+			wait.Receive(driverCtx, t.replies)
+			return pendingTransaction{}, limit.Err()
 		}
-		<-asking.Done()
+		<-driverCtx.Done()
 		leave()
 	}
 	return t, nil
@@ -115,17 +115,17 @@ func receiveReply(ctx context.Context, replies <-chan wait.Reply[driver.Transact
 	return wait.Receive(ctx, replies)
 }
 
-// call calls the function. If it panics or calls runtime.Goexit, call waits until the
+// runFunction calls the function. If it panics or calls runtime.Goexit, call waits until the
 // driver has rolled back the transaction, and then lets the panic or the exit
 // continue.
-func (g *grant) call(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
-	end, returned := functionEnd{err: errAborted}, false
+func (g *txGrant) runFunction(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
+	end, returned := functionResult{err: errFunctionDidNotReturn}, false
 	defer func() {
-		g.ended <- end
+		g.result <- end
 		if !returned {
 			_, _ = receiveReply(ctx, replies, g.claim.Joined)
 		}
 	}()
-	end.p, end.err = fn(g.tx, g.claim)
+	end.completion, end.err = fn(g.tx, g.claim)
 	returned = true
 }

@@ -11,22 +11,22 @@ import (
 // A context carries its innermost open transaction under [driver.TransactionKey]. Only this file reads that key. A
 // transaction that the program has begun is there only after [Engine.prepareContext].
 
-// transactionOf returns the driver's value for the innermost open transaction of ctx, or nil.
-func transactionOf(ctx context.Context) any { return ctx.Value(driver.TransactionKey{}) }
+// transactionFromContext returns the driver's value for the innermost open transaction of ctx, or nil.
+func transactionFromContext(ctx context.Context) any { return ctx.Value(driver.TransactionKey{}) }
 
 // inTransaction reports whether ctx carries an open transaction.
-func inTransaction(ctx context.Context) bool { return transactionOf(ctx) != nil }
+func inTransaction(ctx context.Context) bool { return transactionFromContext(ctx) != nil }
 
 // Joins reports whether a call of e with ctx is a part of the transaction of the run that ctx belongs to.
 func (e *Engine) Joins(ctx context.Context) bool {
-	tx := transactionOf(ctx)
-	if tx == nil || commitHooksOf(ctx) == nil { // the program has hidden that transaction, or has begun another one
+	tx := transactionFromContext(ctx)
+	if tx == nil || commitHooksFromContext(ctx) == nil { // the program has hidden that transaction, or has begun another one
 		return false
 	}
 	if shared, ok := tx.(sharedTransaction); ok {
-		return shared.JoinedBy(e.base)
+		return shared.JoinedBy(e.baseDriver)
 	}
-	return FromContext(ctx).engine.base == e.base
+	return FromContext(ctx).engine.baseDriver == e.baseDriver
 }
 
 // sharedTransaction is a transaction that other drivers can join too.
@@ -35,32 +35,32 @@ type sharedTransaction interface{ JoinedBy(d driver.Driver) bool }
 // mongoSession is what the client of MongoDB keeps in a context.
 type mongoSession interface{ TransactionRunning() bool }
 
-var errForeign = errors.New("the function uses a MongoDB transaction of its caller, whose rollback would undo the effect " +
+var errOuterMongoTransaction = errors.New("the function uses a MongoDB transaction of its caller, whose rollback would undo the effect " +
 	"but keep the outcome: call idem outside the transaction, or pass its context through FindTransaction of a MongoDB store")
 
-// reportForeign reports the first function that finds a transaction which no driver has hidden.
-func (r *Run) reportForeign(s mongoSession) {
+// reportOuterMongoTransaction reports the first function that finds a transaction which no driver has hidden.
+func (r *Run) reportOuterMongoTransaction(s mongoSession) {
 	hidden := reflect.ValueOf(s).IsZero()
 	if !hidden && s.TransactionRunning() && !r.engine.misuseReported.Swap(true) {
-		r.Task.Notify(r.Parent, Notice{Kind: NoticeTransaction, Fence: r.Fence, Attempt: r.Attempt, Err: errForeign})
+		r.Task.Notify(r.Parent, Notice{Kind: NoticeTransaction, Fence: r.Fence, Attempt: r.Attempt, Err: errOuterMongoTransaction})
 	}
 }
 
-// MarkTransactionUsed declares that the function of ctx need not ask for its transaction; see [Engine.reportUnused].
+// MarkTransactionUsed declares that the function of ctx need not ask for its transaction; see [Engine.reportUnusedTransaction].
 func MarkTransactionUsed(ctx context.Context) {
-	if tx, watched := transactionOf(ctx).(driver.WatchedTransaction); watched {
+	if tx, watched := transactionFromContext(ctx).(driver.WatchedTransaction); watched {
 		tx.MarkUsed()
 	}
 }
 
-var errUnused = errors.New("the ExactlyOnce function has succeeded without asking for its transaction, " +
+var errTransactionUnused = errors.New("the ExactlyOnce function has succeeded without asking for its transaction, " +
 	"so what it has written can be written twice: write with idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool, " +
 	"or on MongoDB with the context of the function")
 
-// reportUnused reports the first function that has succeeded without asking for the transaction in ctx.
-func (e *Engine) reportUnused(ctx context.Context, task Task) {
-	tx, watched := transactionOf(ctx).(driver.WatchedTransaction)
+// reportUnusedTransaction reports the first function that has succeeded without asking for the transaction in ctx.
+func (e *Engine) reportUnusedTransaction(ctx context.Context, task Task) {
+	tx, watched := transactionFromContext(ctx).(driver.WatchedTransaction)
 	if watched && !tx.Used() && !e.misuseReported.Swap(true) {
-		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: errUnused})
+		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: errTransactionUnused})
 	}
 }

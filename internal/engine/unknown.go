@@ -11,20 +11,20 @@ var (
 	errUnrecorded = errors.New("the function has called Attempt.DoNotRecord")
 )
 
-// cause returns why a run has not ended with an outcome.
-func (end *runEnd) cause() error {
+// unknownOutcomeCause returns why a run has not ended with an outcome.
+func (end *runResult) unknownOutcomeCause() error {
 	switch {
 	case end.failure != nil:
 		return end.failure
-	case end.returned:
+	case end.returnedNil:
 		return errUnrecorded
 	}
 	return errPanicked
 }
 
-// leftUnknown reports that the run of a has left the outcome of its key unknown, and returns a with that mark. The record
+// reportUnknownOutcome reports that the run of a has left the outcome of its key unknown, and returns a with that mark. The record
 // does not keep the cause, and there may never be another call of the key, so this is the only trace of both.
-func leftUnknown(ctx context.Context, c *Call, a Answer, cause error) Answer {
+func reportUnknownOutcome(ctx context.Context, c *Call, a Answer, cause error) Answer {
 	a.LeftUnknown = true
 	c.Task.Notify(ctx, Notice{Kind: NoticeOutcomeUnknown, Fence: a.Record.Fence, Attempt: a.Record.Attempt, Err: cause})
 	return a
