@@ -14,24 +14,24 @@ import (
 // and no timer: an expired entry stays in memory until another one needs its
 // place.
 type Cache[K comparable, V any] struct {
-	mu    sync.RWMutex
-	index map[K]int // the index in slots of each key
-	slots []slot[K, V]
-	hand  int   // the slot that [Cache.free] examines next
-	size  int   // the largest number of slots
-	drops int64 // how often Delete was called
+	mu        sync.RWMutex
+	index     map[K]int // the index in slots of each key
+	slots     []slot[K, V]
+	clockHand int   // the slot that [Cache.allocateSlot] examines next
+	capacity  int   // the largest number of slots
+	deletions int64 // how often Delete was called
 }
 
 type slot[K comparable, V any] struct {
-	key   K
-	value V
-	until time.Time
-	used  *atomic.Bool // the entry has been read since the hand last passed it; nil: the slot is free
+	key        K
+	value      V
+	expiresAt  time.Time
+	referenced *atomic.Bool // the entry has been read since the hand last passed it; nil: the slot is free
 }
 
 // New returns a cache of at most size entries.
 func New[K comparable, V any](size int) *Cache[K, V] {
-	return &Cache[K, V]{index: make(map[K]int), size: size}
+	return &Cache[K, V]{index: make(map[K]int), capacity: size}
 }
 
 // Version returns a number that each call of [Cache.Delete] increases. Call Version
@@ -40,7 +40,7 @@ func New[K comparable, V any](size int) *Cache[K, V] {
 func (c *Cache[K, V]) Version() int64 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.drops
+	return c.deletions
 }
 
 // Get returns the value of key. ok is false if the key has no value, or if the
@@ -49,11 +49,11 @@ func (c *Cache[K, V]) Get(key K) (value V, ok bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	i, ok := c.index[key]
-	if !ok || !time.Now().Before(c.slots[i].until) {
+	if !ok || !time.Now().Before(c.slots[i].expiresAt) {
 		return value, false
 	}
-	if s := &c.slots[i]; !s.used.Load() { // an unnecessary write would slow down other readers
-		s.used.Store(true)
+	if s := &c.slots[i]; !s.referenced.Load() { // an unnecessary write would slow down other readers
+		s.referenced.Store(true)
 	}
 	return c.slots[i].value, true
 }
@@ -64,31 +64,31 @@ func (c *Cache[K, V]) Get(key K) (value V, ok bool) {
 func (c *Cache[K, V]) Put(key K, value V, until time.Time, version int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.drops != version {
+	if c.deletions != version {
 		return
 	}
 	i, ok := c.index[key]
 	if !ok {
-		i = c.free()
+		i = c.allocateSlot()
 	}
-	c.slots[i] = slot[K, V]{key: key, value: value, until: until, used: new(atomic.Bool)}
+	c.slots[i] = slot[K, V]{key: key, value: value, expiresAt: until, referenced: new(atomic.Bool)}
 	c.index[key] = i
 }
 
-// free returns a slot for a new entry, and removes the entry that is in it.
-func (c *Cache[K, V]) free() int {
-	if len(c.slots) < c.size {
+// allocateSlot returns a slot for a new entry, and removes the entry that is in it.
+func (c *Cache[K, V]) allocateSlot() int {
+	if len(c.slots) < c.capacity {
 		c.slots = append(c.slots, slot[K, V]{})
 		return len(c.slots) - 1
 	}
 	for now := time.Now(); ; {
-		i := c.hand
-		c.hand = (c.hand + 1) % len(c.slots)
+		i := c.clockHand
+		c.clockHand = (c.clockHand + 1) % len(c.slots)
 		s := &c.slots[i]
-		if s.used == nil {
+		if s.referenced == nil {
 			return i
 		}
-		if now.Before(s.until) && s.used.Swap(false) {
+		if now.Before(s.expiresAt) && s.referenced.Swap(false) {
 			continue
 		}
 		delete(c.index, s.key)
@@ -100,7 +100,7 @@ func (c *Cache[K, V]) free() int {
 func (c *Cache[K, V]) Delete(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.drops++
+	c.deletions++
 	if i, ok := c.index[key]; ok {
 		delete(c.index, key)
 		c.slots[i] = slot[K, V]{}
