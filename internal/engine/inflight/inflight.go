@@ -45,7 +45,7 @@ func (g *Group[K, S]) Report(w *Work[S], state S) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	w.change(state)
+	w.setState(state)
 }
 
 // Leave ends the work w, and the key has no leader any more. If a follower is watching w, Leave
@@ -62,7 +62,7 @@ func (g *Group[K, S]) Leave(key K, w *Work[S], last func() S) {
 	if w.changed != nil {
 		state = last()
 	}
-	w.change(state)
+	w.setState(state)
 }
 
 // Forget makes the next caller of the key a leader, even if the key already has a leader.
@@ -93,7 +93,7 @@ func (g *Group[K, S]) Watch(w *Work[S]) (state S, done bool, changed <-chan stru
 	return w.state, w.done, w.changed
 }
 
-func (w *Work[S]) change(state S) {
+func (w *Work[S]) setState(state S) {
 	w.state = state
 	if w.changed != nil {
 		close(w.changed)
