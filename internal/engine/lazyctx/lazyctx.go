@@ -14,39 +14,39 @@ import (
 type Context struct {
 	Parent context.Context //nolint:containedctx // it is a context
 
-	child atomic.Pointer[child] // nil until somebody waits for the end of the context, or the context ends
+	child atomic.Pointer[cancelContext] // nil until somebody waits for the end of the context, or the context ends
 }
 
-// child is the standard cancellable context that a Context creates on demand and delegates to.
-type child struct {
+// cancelContext is the standard cancellable context that a Context creates on demand and delegates to.
+type cancelContext struct {
 	context.Context //nolint:containedctx // it is a context
 
 	cancel context.CancelCauseFunc
 }
 
-// cancelled is the child of all contexts that end before somebody waits for them, so
+// sharedCancelled is the child of all contexts that end before somebody waits for them, so
 // that ending them allocates nothing.
-var cancelled = func() *child {
+var sharedCancelled = func() *cancelContext {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(nil)
-	return &child{ctx, cancel}
+	return &cancelContext{ctx, cancel}
 }()
 
 // Cancel ends the context. If cause is not nil, [context.Cause] returns it.
 // Only the first call has an effect.
 func (c *Context) Cancel(cause error) {
 	// A context whose parent has ended keeps the error of its parent.
-	if cause == nil && c.Parent.Err() == nil && c.child.CompareAndSwap(nil, cancelled) {
+	if cause == nil && c.Parent.Err() == nil && c.child.CompareAndSwap(nil, sharedCancelled) {
 		return
 	}
-	c.start().cancel(cause)
+	c.ensureChild().cancel(cause)
 }
 
 // Deadline implements [context.Context].
 func (c *Context) Deadline() (time.Time, bool) { return c.Parent.Deadline() }
 
 // Done implements [context.Context].
-func (c *Context) Done() <-chan struct{} { return c.start().Done() }
+func (c *Context) Done() <-chan struct{} { return c.ensureChild().Done() }
 
 // Err implements [context.Context].
 func (c *Context) Err() error {
@@ -58,19 +58,19 @@ func (c *Context) Err() error {
 
 // Value implements [context.Context].
 func (c *Context) Value(key any) any {
-	if child := c.child.Load(); child != nil && child != cancelled {
+	if child := c.child.Load(); child != nil && child != sharedCancelled {
 		return child.Value(key)
 	}
 	return c.Parent.Value(key)
 }
 
-// start returns the child. It makes one if there is none.
-func (c *Context) start() *child {
+// ensureChild returns the child. It makes one if there is none.
+func (c *Context) ensureChild() *cancelContext {
 	if child := c.child.Load(); child != nil {
 		return child
 	}
 	ctx, cancel := context.WithCancelCause(c.Parent)
-	if made := (&child{ctx, cancel}); c.child.CompareAndSwap(nil, made) {
+	if made := (&cancelContext{ctx, cancel}); c.child.CompareAndSwap(nil, made) {
 		return made
 	}
 	cancel(nil) // another goroutine has made the child
