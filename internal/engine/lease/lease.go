@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// cancelShare sets the safety margin: if a lease is not renewed, the function is cancelled when
-	// 1/cancelShare of the lease is left. The function has that long to stop before another call may
+	// safetyMarginDivisor sets the safety margin: if a lease is not renewed, the function is cancelled when
+	// 1/safetyMarginDivisor of the lease is left. The function has that long to stop before another call may
 	// run the key.
-	cancelShare = 10
+	safetyMarginDivisor = 10
 
-	firstPause   = 10 * time.Millisecond // the pause after the first renewal that failed
-	longestPause = time.Second           // the longest pause after a renewal that failed
+	firstRetryDelay = 10 * time.Millisecond // the pause after the first renewal that failed
+	maxRetryDelay   = time.Second           // the longest pause after a renewal that failed
 )
 
 // Renewer is the part of a driver that a [Keeper] needs. It applies the limit of [wait.SilenceIn].
@@ -45,94 +45,96 @@ type Params struct {
 // Keeper renews a lease each time a third of it has passed. It waits on timers, because most functions return before
 // the first renewal and need no goroutine.
 type Keeper struct {
-	renewer Renewer
-	p       Params
-	ctx     lazyctx.Context // of the renewals
-	work    sync.WaitGroup  // a renewal that was sent, and the call of Lost
+	renewer  Renewer
+	params   Params
+	ctx      lazyctx.Context // of the renewals
+	inFlight sync.WaitGroup  // a renewal that was sent, and the call of Lost
 
-	mu       sync.Mutex
-	over     bool        // stopped or lost
-	end      time.Time   // when the lease ends
-	failures int         // how many renewals in a row have failed
-	renewal  *time.Timer // calls renew
-	expiry   *time.Timer // calls expire shortly before end
+	mu          sync.Mutex
+	stopped     bool        // stopped or lost
+	leaseEnd    time.Time   // when the lease ends
+	failures    int         // how many renewals in a row have failed
+	renewTimer  *time.Timer // calls renew
+	expiryTimer *time.Timer // calls expire shortly before end
 }
 
 // Keep starts to renew a lease. The renewals carry the values of ctx, and continue after
 // ctx has ended. Call Stop when the function has returned.
 func Keep(ctx context.Context, r Renewer, p Params) *Keeper {
-	k := &Keeper{renewer: r, p: p, ctx: lazyctx.Context{Parent: context.WithoutCancel(ctx)}, end: p.End}
+	k := &Keeper{renewer: r, params: p, ctx: lazyctx.Context{Parent: context.WithoutCancel(ctx)}, leaseEnd: p.End}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.renewal = time.AfterFunc(k.untilRenewal(), k.renew)
-	k.expiry = time.AfterFunc(k.untilExpiry(), k.expire)
+	k.renewTimer = time.AfterFunc(k.untilRenewal(), k.renew)
+	k.expiryTimer = time.AfterFunc(k.untilExpiry(), k.expire)
 	return k
 }
 
 // untilRenewal returns the pause before the next renewal.
 func (k *Keeper) untilRenewal() time.Duration {
-	lease := k.p.Renew.Lease
+	lease := k.params.Renew.Lease
 	if k.failures > 0 {
-		return wait.Backoff{First: firstPause, Longest: min(longestPause, lease/cancelShare)}.Jittered(k.failures)
+		return wait.Backoff{First: firstRetryDelay, Longest: min(maxRetryDelay, lease/safetyMarginDivisor)}.Jittered(k.failures)
 	}
-	return max(time.Until(k.end.Add(-lease+lease/3)), min(lease, time.Second)/cancelShare)
+	return max(time.Until(k.leaseEnd.Add(-lease+lease/3)), min(lease, time.Second)/safetyMarginDivisor)
 }
 
 // untilExpiry returns the time left until the lease counts as lost if it is not renewed.
 func (k *Keeper) untilExpiry() time.Duration {
-	return time.Until(k.end.Add(-k.p.Renew.Lease / cancelShare))
+	return time.Until(k.leaseEnd.Add(-k.params.Renew.Lease / safetyMarginDivisor))
 }
 
-// final reports whether the lease cannot be renewed any more.
-func (k *Keeper) final() bool { return k.p.LastEnd.Sub(k.end) < k.p.Renew.Lease/cancelShare }
+// reachedMaxLease reports whether the lease cannot be renewed any more.
+func (k *Keeper) reachedMaxLease() bool {
+	return k.params.LastEnd.Sub(k.leaseEnd) < k.params.Renew.Lease/safetyMarginDivisor
+}
 
 // renew sends a renewal, and sets the timer for the next one.
 func (k *Keeper) renew() {
 	k.mu.Lock()
-	if k.over || k.final() {
+	if k.stopped || k.reachedMaxLease() {
 		k.mu.Unlock()
 		return
 	}
 	try := k.failures + 1
-	k.work.Add(1)
+	k.inFlight.Add(1)
 	k.mu.Unlock()
-	defer k.work.Done()
+	defer k.inFlight.Done()
 
 	sent := time.Now()
-	res, err := k.send(min(k.p.Renew.Lease, k.p.LastEnd.Sub(sent)), try)
+	res, err := k.sendRenewal(min(k.params.Renew.Lease, k.params.LastEnd.Sub(sent)), try)
 	if errors.Is(err, driver.ErrLost) {
-		k.lose(err)
+		k.reportLost(err)
 		return
 	}
 
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.over {
+	if k.stopped {
 		return
 	}
 	if err == nil {
 		k.failures = 0
-		k.prolong(sent.Add(res.LeaseLeft))
+		k.extendLease(sent.Add(res.LeaseLeft))
 	} else {
 		k.failures++
 	}
-	k.renewal.Reset(k.untilRenewal())
+	k.renewTimer.Reset(k.untilRenewal())
 }
 
-// send sends one renewal. Its time limit is at most a third of the lease, which leaves time to retry on another
+// sendRenewal sends one renewal. Its time limit is at most a third of the lease, which leaves time to retry on another
 // connection.
-func (k *Keeper) send(lease time.Duration, try int) (driver.RenewResult, error) {
-	ctx := wait.WithSilence(&k.ctx, min(wait.SilenceOf(k.p.Renew.Lease, try), k.p.Renew.Lease/3))
-	p := k.p.Renew
+func (k *Keeper) sendRenewal(lease time.Duration, try int) (driver.RenewResult, error) {
+	ctx := wait.WithSilence(&k.ctx, min(wait.SilenceOf(k.params.Renew.Lease, try), k.params.Renew.Lease/3))
+	p := k.params.Renew
 	p.Lease = lease
 	return k.renewer.Renew(ctx, p)
 }
 
-// prolong extends the lease to the given time. The caller holds the mutex.
-func (k *Keeper) prolong(end time.Time) {
-	if end.After(k.end) {
-		k.end = end
-		k.expiry.Reset(k.untilExpiry())
+// extendLease extends the lease to the given time. The caller holds the mutex.
+func (k *Keeper) extendLease(end time.Time) {
+	if end.After(k.leaseEnd) {
+		k.leaseEnd = end
+		k.expiryTimer.Reset(k.untilExpiry())
 	}
 }
 
@@ -140,7 +142,7 @@ func (k *Keeper) prolong(end time.Time) {
 func (k *Keeper) Over() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.over || k.untilExpiry() <= 0
+	return k.stopped || k.untilExpiry() <= 0
 }
 
 // expire reports the lease as lost if it was not renewed in time.
@@ -151,27 +153,27 @@ func (k *Keeper) expire() {
 		return
 	}
 	cause := ErrNotRenewed
-	if k.final() {
+	if k.reachedMaxLease() {
 		cause = ErrMaxLease
 	}
 	k.mu.Unlock()
-	k.lose(cause)
+	k.reportLost(cause)
 }
 
-// lose ends the renewals and calls Lost, unless the Keeper was stopped or has already
+// reportLost ends the renewals and calls Lost, unless the Keeper was stopped or has already
 // called Lost.
-func (k *Keeper) lose(cause error) {
+func (k *Keeper) reportLost(cause error) {
 	k.mu.Lock()
-	if k.over {
+	if k.stopped {
 		k.mu.Unlock()
 		return
 	}
-	k.over = true
-	k.work.Add(1)
+	k.stopped = true
+	k.inFlight.Add(1)
 	k.mu.Unlock()
-	defer k.work.Done() // deferred, because Lost may end the goroutine
+	defer k.inFlight.Done() // deferred, because Lost may end the goroutine
 	k.ctx.Cancel(nil)
-	k.p.Lost(cause)
+	k.params.Lost(cause)
 }
 
 // Stop ends the renewals. It does not wait for a renewal that was sent already;
@@ -179,12 +181,12 @@ func (k *Keeper) lose(cause error) {
 func (k *Keeper) Stop() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.over = true
-	k.renewal.Stop()
-	k.expiry.Stop()
+	k.stopped = true
+	k.renewTimer.Stop()
+	k.expiryTimer.Stop()
 	k.ctx.Cancel(nil)
 }
 
 // Wait waits until the last renewal of a stopped Keeper has returned. That takes as long
 // as the driver needs to notice the end of its context.
-func (k *Keeper) Wait() { k.work.Wait() }
+func (k *Keeper) Wait() { k.inFlight.Wait() }
