@@ -29,34 +29,34 @@ const (
 	Background                // no caller waits for it, and the next round sends it again
 )
 
-// limits is a row of the table.
-type limits struct {
-	// fixed is the limit of the only try, on every store. If it is 0, the first try may be silent for [wait.SilenceIn], and
+// retryLimits is a row of the table.
+type retryLimits struct {
+	// fixedTimeout is the limit of the only try, on every store. If it is 0, the first try may be silent for [wait.SilenceIn], and
 	// each further one for twice as long. That does not apply to a driver that limits its own requests.
-	fixed time.Duration
-	// tryFor is how long a silent request is sent again. Then its last try ends.
-	tryFor time.Duration
+	fixedTimeout time.Duration
+	// retryHangFor is how long a silent request is sent again. Then its last try ends.
+	retryHangFor time.Duration
 	// retries is how often the request is sent again after a lost reply or a conflict.
 	retries int
-	// await means that the request is not left running when its context has ended.
-	await bool
-	// forLease means that a lease may run out while the request is silent.
-	forLease bool
+	// waitAfterCancel means that the request is not left running when its context has ended.
+	waitAfterCancel bool
+	// leaseAtRisk means that a lease may run out while the request is silent.
+	leaseAtRisk bool
 }
 
 // mayRepeat reports whether a request is sent again after so many failures, of which err is the last.
-func (l *limits) mayRepeat(failures int, err error) bool {
+func (l *retryLimits) mayRepeat(failures int, err error) bool {
 	return failures <= l.retries && (MayHaveArrived(err) || errors.Is(err, driver.ErrConflict))
 }
 
-var table = [...]limits{
-	Claim:         {tryFor: wait.Longest, retries: 2},
-	Read:          {tryFor: wait.Longest},
-	Begin:         {tryFor: wait.Longest, await: true},
-	Update:        {forLease: true},
-	Once:          {fixed: wait.Longest},
-	InTransaction: {fixed: wait.Longest, await: true},
-	Background:    {fixed: BackgroundLimit},
+var limitsByKind = [...]retryLimits{
+	Claim:         {retryHangFor: wait.Longest, retries: 2},
+	Read:          {retryHangFor: wait.Longest},
+	Begin:         {retryHangFor: wait.Longest, waitAfterCancel: true},
+	Update:        {leaseAtRisk: true},
+	Once:          {fixedTimeout: wait.Longest},
+	InTransaction: {fixedTimeout: wait.Longest, waitAfterCancel: true},
+	Background:    {fixedTimeout: BackgroundLimit},
 }
 
 // BackgroundLimit is the limit of a request of the kind [Background].
@@ -65,20 +65,20 @@ const BackgroundLimit = 2 * wait.Silence
 // Backoff gives the pauses between the tries of a request while its caller waits.
 var Backoff = wait.Backoff{First: 10 * time.Millisecond, Longest: time.Second}
 
-// errSilent is the error of a try that has reached its time limit. The request may still take effect.
-var errSilent = errors.New("the store has not answered")
+// errNoReply is the error of a try that has reached its time limit. The request may still take effect.
+var errNoReply = errors.New("the store has not answered")
 
 // Store is what [Send] needs to know about a driver. It may be used concurrently.
 type Store struct {
 	traits       traits.Traits
 	obeysContext bool
-	probe        probe
+	probe        deadConnProbe
 }
 
 // NewStore describes d. base is d without its wrappers.
 func NewStore(d, base driver.Driver) *Store {
 	s := &Store{traits: traits.Of(d), obeysContext: d.Capabilities().ObeysContext}
-	s.probe.store, _ = driver.As[driver.Inspector](base)
+	s.probe.inspector, _ = driver.As[driver.Inspector](base)
 	return s
 }
 
@@ -89,11 +89,11 @@ func NewStore(d, base driver.Driver) *Store {
 func Send[P, R any](
 	ctx context.Context, s *Store, kind Kind, send func(context.Context, P) (R, error), p P, retrying func(error),
 ) (R, error) {
-	l := &table[kind]
-	if l.fixed > 0 {
-		limited, cancel := context.WithTimeout(ctx, l.fixed)
+	l := &limitsByKind[kind]
+	if l.fixedTimeout > 0 {
+		limited, cancel := context.WithTimeout(ctx, l.fixedTimeout)
 		defer cancel()
-		return call(limited, l.await, send, p)
+		return callSend(limited, l.waitAfterCancel, send, p)
 	}
 
 	if s == nil {
@@ -107,12 +107,12 @@ func Send[P, R any](
 			return res, nil
 		}
 
-		silent := errors.Is(err, errSilent)
+		silent := errors.Is(err, errNoReply)
 		if !silent {
 			failures++
 		}
 		again := silent || l.mayRepeat(failures, err)
-		if !again || time.Since(began) >= l.tryFor || !wait.Sleep(ctx, Backoff.Jittered(try)) {
+		if !again || time.Since(began) >= l.retryHangFor || !wait.Sleep(ctx, Backoff.Jittered(try)) {
 			if silent {
 				err = fmt.Errorf("%w within %v: it may be slow or out of reach, or all connections of the client's pool may be in use",
 					err, time.Since(began).Round(time.Second))
@@ -123,13 +123,13 @@ func Send[P, R any](
 		if retrying != nil {
 			retrying(err)
 		}
-		limit = min(2*limit, max(l.tryFor-time.Since(began), time.Second))
+		limit = min(2*limit, max(l.retryHangFor-time.Since(began), time.Second))
 	}
 }
 
 // sendWithoutLimit is Send for a driver that replies at once. Reading the clock and the context would be a tenth of its call.
 func sendWithoutLimit[P, R any](
-	ctx context.Context, l *limits, send func(context.Context, P) (R, error), p P, retrying func(error),
+	ctx context.Context, l *retryLimits, send func(context.Context, P) (R, error), p P, retrying func(error),
 ) (R, error) {
 	for try := 1; ; try++ {
 		res, err := send(ctx, p)
@@ -144,33 +144,33 @@ func sendWithoutLimit[P, R any](
 
 // sendOnce sends one try, which may be silent for the limit.
 func sendOnce[P, R any](
-	ctx context.Context, s *Store, l *limits, limit time.Duration, send func(context.Context, P) (R, error), p P,
+	ctx context.Context, s *Store, l *retryLimits, limit time.Duration, send func(context.Context, P) (R, error), p P,
 ) (R, error) {
 	if s.traits.LimitsRequests {
-		return call(wait.WithSilence(ctx, limit), l.await || s.obeysContext, send, p)
+		return callSend(wait.WithSilence(ctx, limit), l.waitAfterCancel || s.obeysContext, send, p)
 	}
 
-	limited, cancel := s.withLimit(ctx, limit)
+	limited, cancel := s.withTryTimeout(ctx, limit)
 	defer cancel()
-	res, err := call(limited, l.await || s.obeysContext, send, p)
-	if s.traits.SharesConnections && !HasEnded(limited) && isOthersDeadline(err) {
-		return res, errSilent
+	res, err := callSend(limited, l.waitAfterCancel || s.obeysContext, send, p)
+	if s.traits.SharesConnections && !HasEnded(limited) && isOtherRequestsDeadline(err) {
+		return res, errNoReply
 	}
-	if err == nil || IsFinal(err) || HasEnded(ctx) || !HasEnded(limited) && !isTimeout(err) {
+	if err == nil || IsFinal(err) || HasEnded(ctx) || !HasEnded(limited) && !isNetworkTimeout(err) {
 		return res, err
 	}
 
 	silent := HasEnded(limited)
-	s.probe.run(ctx, l.forLease)
+	s.probe.run(ctx, l.leaseAtRisk)
 	if silent { // the caller's context has not ended, so the error must not say that
-		return res, errSilent
+		return res, errNoReply
 	}
 	return res, err
 }
 
-// withLimit returns a context that ends after the limit. Its deadline is later unless the client needs it, because MongoDB's
+// withTryTimeout returns a context that ends after the limit. Its deadline is later unless the client needs it, because MongoDB's
 // client would make the server stop the request.
-func (s *Store) withLimit(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+func (s *Store) withTryTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if s.traits.NeedsDeadline {
 		return context.WithTimeout(ctx, limit)
 	}
@@ -182,16 +182,16 @@ func (s *Store) withLimit(ctx context.Context, limit time.Duration) (context.Con
 	}
 }
 
-// call calls send. Unless await is true, it returns soon after ctx has ended.
-func call[P, R any](ctx context.Context, await bool, send func(context.Context, P) (R, error), p P) (R, error) {
+// callSend calls send. Unless await is true, it returns soon after ctx has ended.
+func callSend[P, R any](ctx context.Context, await bool, send func(context.Context, P) (R, error), p P) (R, error) {
 	if await {
 		return send(ctx, p)
 	}
-	return callAside(ctx, send, p)
+	return callInGoroutine(ctx, send, p)
 }
 
-// callAside is a function of its own, so that only its callers move p to the heap.
-func callAside[P, R any](ctx context.Context, send func(context.Context, P) (R, error), p P) (R, error) {
+// callInGoroutine is a function of its own, so that only its callers move p to the heap.
+func callInGoroutine[P, R any](ctx context.Context, send func(context.Context, P) (R, error), p P) (R, error) {
 	return wait.Request(ctx, func() (R, error) { return send(ctx, p) })
 }
 
@@ -212,9 +212,9 @@ func HasEnded(ctx context.Context) bool {
 	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }
 
-// isOthersDeadline reports whether a request whose context has not ended has failed with the deadline of another one. The store
+// isOtherRequestsDeadline reports whether a request whose context has not ended has failed with the deadline of another one. The store
 // has then been silent for that request, which may have been a probe. A timeout of the network has the same error inside.
-func isOthersDeadline(err error) bool {
+func isOtherRequestsDeadline(err error) bool {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return false
 	}
@@ -222,8 +222,8 @@ func isOthersDeadline(err error) bool {
 	return !ofNetwork
 }
 
-// isTimeout reports whether a limit of the client has ended a request.
-func isTimeout(err error) bool {
+// isNetworkTimeout reports whether a limit of the client has ended a request.
+func isNetworkTimeout(err error) bool {
 	network, ok := errs.As[*net.OpError](err)
 	return ok && network.Timeout() && network.Op != "dial"
 }
