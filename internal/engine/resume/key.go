@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	maxRuns = 8 // how many functions run at the same time
+	maxConcurrentRuns = 8 // how many functions run at the same time
 
-	// A function may be the reason why its process has died. So if the process has died in attempt aloneAfter or later,
+	// A function may be the reason why its process has died. So if the process has died in attempt runAloneFromAttempt or later,
 	// the function runs alone. If the process has died in attempt maxAttempts or later, the function does not run
 	// again.
-	aloneAfter  = 2
-	maxAttempts = 10
+	runAloneFromAttempt = 2
+	maxAttempts         = 10
 
-	// A key that this process cannot run is reported once in incompatiblePause, and so are up to maxIncompatible keys of a
+	// A key that this process cannot run is reported once in incompatibleReportInterval, and so are up to maxIncompatibleReports keys of a
 	// function.
-	incompatiblePause = 2 * time.Minute
-	maxIncompatible   = 1000
+	incompatibleReportInterval = 2 * time.Minute
+	maxIncompatibleReports     = 1000
 )
 
 // ErrHanging says that a key is due, and that no function has returned for a long time.
@@ -30,54 +30,54 @@ var ErrHanging = errors.New("no further call can be resumed, because those that 
 	"give their requests a time limit")
 
 var (
-	errAttempts = errors.New("the process has died in the tenth attempt or later")
-	errAge      = errors.New("the function has not finished within 24 hours")
-	errNewer    = errors.New("its record has the format of a later version of idem")
+	errTooManyCrashes = errors.New("the process has died in the tenth attempt or later")
+	errTooOld         = errors.New("the function has not finished within 24 hours")
+	errNewerFormat    = errors.New("its record has the format of a later version of idem")
 )
 
-// answer is the result of a request about a key.
-type answer struct {
-	id      string
+// updateResult is the result of a request about a key.
+type updateResult struct {
+	keyID   string
 	handled bool // this process has made the key not due any more
 	err     error
 }
 
-// change is a request about a key. It returns false if another process was faster, or has locked the key.
-type change func(context.Context) (handled bool, err error)
+// keyUpdate is a request about a key. It returns false if another process was faster, or has locked the key.
+type keyUpdate func(context.Context) (handled bool, err error)
 
-// resume runs the function for a key, postpones the key if its next attempt is not due yet, or gives it up. It does so in a
+// handleDueKey runs the function for a key, postpones the key if its next attempt is not due yet, or gives it up. It does so in a
 // goroutine, because the record may be locked. It returns false if it leaves the key alone, and so sends no answer.
-func (s *search) resume(ctx context.Context, k *driver.UnfinishedKey, answers chan<- answer) bool {
-	if s.isUnanswered(k.Key) {
+func (s *dueKeyScanner) handleDueKey(ctx context.Context, k *driver.UnfinishedKey, results chan<- updateResult) bool {
+	if s.isUpdating(k.Key) {
 		return false
 	}
 	if k.Format > engine.RecordFormat {
-		s.reportIncompatible(ctx, k, errNewer)
+		s.reportIncompatible(ctx, k, errNewerFormat)
 		return false
 	}
 
 	died := k.Lapsed || k.State == driver.StateClaimed
-	if reason := reasonToGiveUp(k, died); reason != nil && !s.f.Scheduled {
-		return s.send(ctx, k, s.giveUp(k, reason), answers)
+	if reason := reasonToGiveUp(k, died); reason != nil && !s.function.Scheduled {
+		return s.applyInBackground(ctx, k, s.giveUpUpdate(k, reason), results)
 	}
-	if left := pauseOf(k, s.f) - k.Idle; left > 0 && !k.Resolved && !s.withoutPauses {
-		return s.send(ctx, k, s.postpone(k, left), answers)
+	if left := backoffForKey(k, s.function) - k.Idle; left > 0 && !k.Resolved && !s.ignoreBackoff {
+		return s.applyInBackground(ctx, k, s.postponeUpdate(k, left), results)
 	}
 
-	run, incompatible := s.f.Prepare(k)
+	run, incompatible := s.function.Prepare(k)
 	switch {
 	case incompatible != nil && k.DueAt.IsZero(): // with this driver, each round would read the key again
-		return s.send(ctx, k, s.hide(k, incompatible), answers)
+		return s.applyInBackground(ctx, k, s.postponeIncompatibleUpdate(k, incompatible), results)
 	case incompatible != nil:
 		s.reportIncompatible(ctx, k, incompatible)
 		return false
-	case died && k.Attempt >= aloneAfter:
-		if !s.take(ctx, maxRuns, s.f.Lease) { // no other function can begin while it waits
-			return s.send(ctx, k, s.postpone(k, s.f.Lease), answers)
+	case died && k.Attempt >= runAloneFromAttempt:
+		if !s.acquireSlots(ctx, maxConcurrentRuns, s.function.Lease) { // no other function can begin while it waits
+			return s.applyInBackground(ctx, k, s.postponeUpdate(k, s.function.Lease), results)
 		}
-		s.start(ctx, k, run, maxRuns, answers)
-	case s.takeOne(ctx):
-		s.start(ctx, k, run, 1, answers)
+		s.startRun(ctx, k, run, maxConcurrentRuns, results)
+	case s.acquireOneSlot(ctx):
+		s.startRun(ctx, k, run, 1, results)
 	default:
 		return false
 	}
@@ -89,69 +89,69 @@ func reasonToGiveUp(k *driver.UnfinishedKey, died bool) error {
 	case k.Resolved:
 		return nil
 	case died && k.Attempt >= maxAttempts:
-		return errAttempts
+		return errTooManyCrashes
 	case k.Age > MaxAge:
-		return errAge
+		return errTooOld
 	}
 	return nil
 }
 
-// start runs the function of a key in a goroutine, and then releases its slots.
-func (s *search) start(ctx context.Context, k *driver.UnfinishedKey, run func(context.Context), slots int, answers chan<- answer) {
-	done := s.f.Track()
-	s.setUnanswered(k.Key)
+// startRun runs the function of a key in a goroutine, and then releases its slots.
+func (s *dueKeyScanner) startRun(ctx context.Context, k *driver.UnfinishedKey, run func(context.Context), slots int, results chan<- updateResult) {
+	done := s.function.Track()
+	s.markUpdating(k.Key)
 	s.running.Go(func() {
 		defer done()
-		defer s.release(slots)
-		if s.apply(ctx, k, s.postpone(k, s.f.Lease), answers) { // keeps other processes away until the function has claimed the key
+		defer s.releaseSlots(slots)
+		if s.applyUpdate(ctx, k, s.postponeUpdate(k, s.function.Lease), results) { // keeps other processes away until the function has claimed the key
 			run(context.WithoutCancel(ctx)) // a function that has begun is not interrupted when ctx ends
 		}
 	})
 }
 
-// send changes a key in a goroutine. It returns false if ctx ends before there is room for the request.
-func (r *resumer) send(ctx context.Context, k *driver.UnfinishedKey, c change, answers chan<- answer) bool {
+// applyInBackground changes a key in a goroutine. It returns false if ctx ends before there is room for the request.
+func (r *resumer) applyInBackground(ctx context.Context, k *driver.UnfinishedKey, update keyUpdate, results chan<- updateResult) bool {
 	select {
-	case r.requests <- struct{}{}:
+	case r.requestSlots <- struct{}{}:
 	case <-ctx.Done():
 		return false
 	}
-	r.setUnanswered(k.Key)
+	r.markUpdating(k.Key)
 	r.running.Go(func() {
-		r.apply(ctx, k, c, answers)
-		<-r.requests
+		r.applyUpdate(ctx, k, update, results)
+		<-r.requestSlots
 	})
 	return true
 }
 
-// apply changes a key, and sends the answer.
-func (r *resumer) apply(ctx context.Context, k *driver.UnfinishedKey, c change, answers chan<- answer) (handled bool) {
-	handled, err := c(ctx)
+// applyUpdate changes a key, and sends the answer.
+func (r *resumer) applyUpdate(ctx context.Context, k *driver.UnfinishedKey, update keyUpdate, results chan<- updateResult) (handled bool) {
+	handled, err := update(ctx)
 	if err != nil {
-		r.problem(ctx, err)
+		r.notePartialFailure(ctx, err)
 	}
 
 	r.mu.Lock()
-	delete(r.unanswered, k.Key)
+	delete(r.updating, k.Key)
 	r.mu.Unlock()
-	answers <- answer{id: k.Key.ID, handled: handled, err: err}
+	results <- updateResult{keyID: k.Key.ID, handled: handled, err: err}
 	return handled
 }
 
-func (r *resumer) setUnanswered(key driver.Key) {
+func (r *resumer) markUpdating(key driver.Key) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.unanswered[key] = true
+	r.updating[key] = true
 }
 
-func (r *resumer) isUnanswered(key driver.Key) bool {
+func (r *resumer) isUpdating(key driver.Key) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.unanswered[key]
+	return r.updating[key]
 }
 
-// postpone returns the change that hides a key from [driver.Resumer.Unfinished] for the duration d.
-func (r *resumer) postpone(k *driver.UnfinishedKey, d time.Duration) change {
+// postponeUpdate returns the change that hides a key from [driver.Resumer.Unfinished] for the duration d.
+func (r *resumer) postponeUpdate(k *driver.UnfinishedKey, d time.Duration) keyUpdate {
 	return func(ctx context.Context) (bool, error) {
 		p := driver.PostponeParams{Key: k.Key, Fence: k.Fence, For: d, Format: engine.RecordFormat}
 		res, err := request.Send(ctx, nil, request.Background, r.store.Postpone, p, nil)
@@ -159,70 +159,70 @@ func (r *resumer) postpone(k *driver.UnfinishedKey, d time.Duration) change {
 	}
 }
 
-// giveUp returns the change that makes the outcome of a key unknown.
-func (s *search) giveUp(k *driver.UnfinishedKey, reason error) change {
+// giveUpUpdate returns the change that makes the outcome of a key unknown.
+func (s *dueKeyScanner) giveUpUpdate(k *driver.UnfinishedKey, reason error) keyUpdate {
 	return func(ctx context.Context) (bool, error) {
-		if err := s.f.GiveUp(ctx, k, reason); err != nil { // the record may be damaged
-			return s.hide(k, err)(ctx)
+		if err := s.function.GiveUp(ctx, k, reason); err != nil { // the record may be damaged
+			return s.postponeIncompatibleUpdate(k, err)(ctx)
 		}
 		return true, nil
 	}
 }
 
-// hide returns the change that postpones a key which this process cannot run, and reports it.
-func (s *search) hide(k *driver.UnfinishedKey, reason error) change {
+// postponeIncompatibleUpdate returns the change that postpones a key which this process cannot run, and reports it.
+func (s *dueKeyScanner) postponeIncompatibleUpdate(k *driver.UnfinishedKey, reason error) keyUpdate {
 	return func(ctx context.Context) (bool, error) {
-		postponed, err := s.postpone(k, incompatiblePause)(ctx)
+		postponed, err := s.postponeUpdate(k, incompatibleReportInterval)(ctx)
 		if postponed {
-			s.f.Incompatible(ctx, k, reason)
+			s.function.Incompatible(ctx, k, reason)
 		}
 		return postponed, err
 	}
 }
 
 // reportIncompatible reports a key that stays due for other processes.
-func (s *search) reportIncompatible(ctx context.Context, k *driver.UnfinishedKey, reason error) {
-	if time.Since(s.reportedAt) >= incompatiblePause {
+func (s *dueKeyScanner) reportIncompatible(ctx context.Context, k *driver.UnfinishedKey, reason error) {
+	if time.Since(s.reportedAt) >= incompatibleReportInterval {
 		s.reported = make(map[string]bool)
 		s.reportedAt = time.Now()
 	}
-	if !s.reported[k.Key.ID] && len(s.reported) < maxIncompatible {
+	if !s.reported[k.Key.ID] && len(s.reported) < maxIncompatibleReports {
 		s.reported[k.Key.ID] = true
-		s.f.Incompatible(ctx, k, reason)
+		s.function.Incompatible(ctx, k, reason)
 	}
 }
 
-// takeOne acquires a slot. It returns false if ctx ends first.
-func (s *search) takeOne(ctx context.Context) bool {
-	for !s.take(ctx, 1, s.f.Lease) {
+// acquireOneSlot acquires a slot. It returns false if ctx ends first.
+func (s *dueKeyScanner) acquireOneSlot(ctx context.Context) bool {
+	for !s.acquireSlots(ctx, 1, s.function.Lease) {
 		if ctx.Err() != nil {
 			return false
 		}
-		if time.Since(s.hangingAt) >= reportInterval {
-			s.hangingAt = time.Now()
-			s.failed(ErrHanging)
+		if time.Since(s.hangReportedAt) >= reportInterval {
+			s.hangReportedAt = time.Now()
+			s.reportError(ErrHanging)
 		}
 	}
 	return true
 }
 
-// take acquires n slots. It returns false if ctx ends first, or after the given time.
-func (r *resumer) take(ctx context.Context, n int, patience time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// acquireSlots acquires n slots. It returns false if ctx ends first, or after the given time.
+func (r *resumer) acquireSlots(ctx context.Context, n int, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for taken := range n {
 		select {
-		case r.slots <- struct{}{}:
+		case r.runSlots <- struct{}{}:
 		case <-ctx.Done():
-			r.release(taken)
+			r.releaseSlots(taken)
 			return false
 		}
 	}
 	return true
 }
 
-func (r *resumer) release(n int) {
+func (r *resumer) releaseSlots(n int) {
 	for range n {
-		<-r.slots
+		<-r.runSlots
 	}
 }

@@ -8,21 +8,21 @@ import (
 )
 
 const (
-	maxRetryPause = time.Hour // the longest pause between two attempts of a key
+	maxRetryBackoff = time.Hour // the longest pause between two attempts of a key
 
-	// maxScheduledPause replaces maxRetryPause for a scheduled function. It limits how late a call runs after a long outage.
-	maxScheduledPause = 10 * time.Minute
+	// maxJobBackoff replaces maxRetryBackoff for a scheduled function. It limits how late a call runs after a long outage.
+	maxJobBackoff = 10 * time.Minute
 )
 
 // ScheduledPause returns the pause after an attempt of a scheduled function.
 func ScheduledPause(lease time.Duration, attempt int) time.Duration {
-	return min(retryPause(lease, attempt), maxScheduledPause)
+	return min(retryBackoff(lease, attempt), maxJobBackoff)
 }
 
-// pauseOf returns the pause after the last claim of a key. Asking in vain about an unknown outcome is not an attempt, so
+// backoffForKey returns the pause after the last claim of a key. Asking in vain about an unknown outcome is not an attempt, so
 // that pause also grows with the age of the key.
-func pauseOf(k *driver.UnfinishedKey, f *Function) time.Duration {
-	pause := retryPause(f.Lease, k.Attempt)
+func backoffForKey(k *driver.UnfinishedKey, f *Function) time.Duration {
+	pause := retryBackoff(f.Lease, k.Attempt)
 	switch {
 	case f.Scheduled && k.Attempt == 0:
 		return 0
@@ -33,13 +33,13 @@ func pauseOf(k *driver.UnfinishedKey, f *Function) time.Duration {
 		pause = max(pause, f.ReconcileAfter)
 	}
 	if k.State == driver.StateUncertain && !k.Lapsed {
-		pause = max(pause, min((k.Age-k.Idle)/2, maxRetryPause))
+		pause = max(pause, min((k.Age-k.Idle)/2, maxRetryBackoff))
 	}
 	return pause
 }
 
-// retryPause returns the pause after an attempt. It starts at half a lease, doubles with each attempt up to
+// retryBackoff returns the pause after an attempt. It starts at half a lease, doubles with each attempt up to
 // maxAttempts, and never exceeds an hour.
-func retryPause(lease time.Duration, attempt int) time.Duration {
-	return wait.Backoff{First: lease / 4, Longest: maxRetryPause}.After(min(attempt, maxAttempts) + 1)
+func retryBackoff(lease time.Duration, attempt int) time.Duration {
+	return wait.Backoff{First: lease / 4, Longest: maxRetryBackoff}.After(min(attempt, maxAttempts) + 1)
 }

@@ -13,14 +13,14 @@ import (
 const (
 	pageSize = 50 // how many keys of a function are handled before those of the next function
 
-	// answerTime is how long a page waits for the answers about its last keys. A request that waits for a lock goes on.
-	answerTime = 200 * time.Millisecond
+	// updateResultTimeout is how long a page waits for the answers about its last keys. A request that waits for a lock goes on.
+	updateResultTimeout = 200 * time.Millisecond
 
 	// clockSlack is more than the unit of any store's clock.
 	clockSlack = time.Second
 )
 
-// search finds the keys of one function.
+// dueKeyScanner finds the keys of one function.
 //
 // A key that this process runs or postpones leaves the keys that are due. But some are left: those that it cannot read, and
 // those that are locked. They stay due for other processes, so there may be any number of them before the next key that
@@ -29,145 +29,145 @@ const (
 //	earliest                         front                 now
 //	| keys that were left ........... | keys that can run . |
 //	        ^ review                  ^ main pass
-type search struct {
+type dueKeyScanner struct {
 	*resumer
-	f *Function
+	function *Function
 
-	front  time.Time // zero: no key is known to be left
-	review cursor
-	found  bool // the review has left a key since it began with the earliest
+	mainPassStart    time.Time // zero: no key is known to be left
+	reviewCursor     pageCursor
+	reviewSkippedKey bool // the review has left a key since it began with the earliest
 
 	reported   map[string]bool // the IDs that were reported as incompatible
 	reportedAt time.Time       // since when
 }
 
-func (r *resumer) searchOf(f *Function) *search {
-	if r.searches[f.Scope] == nil {
-		r.searches[f.Scope] = &search{resumer: r, f: f}
+func (r *resumer) scannerFor(f *Function) *dueKeyScanner {
+	if r.scanners[f.Scope] == nil {
+		r.scanners[f.Scope] = &dueKeyScanner{resumer: r, function: f}
 	}
-	return r.searches[f.Scope]
+	return r.scanners[f.Scope]
 }
 
-// pass handles the next page of keys. goOn reports whether the round should call it again.
-type pass func(context.Context) (goOn bool, err error)
+// pageHandler handles the next page of keys. goOn reports whether the round should call it again.
+type pageHandler func(context.Context) (goOn bool, err error)
 
 // passes returns the passes of a round.
-func (s *search) passes() []pass {
-	at := cursor{from: s.front}
+func (s *dueKeyScanner) passes() []pageHandler {
+	at := pageCursor{from: s.mainPassStart}
 	main := func(ctx context.Context) (bool, error) {
-		p, err := s.page(ctx, at)
-		if p.full && !p.lastLeft.IsZero() && !p.lastLeft.Before(s.front) {
-			s.front = p.lastLeft.Add(time.Nanosecond)
+		p, err := s.handlePage(ctx, at)
+		if p.full && !p.lastSkippedDueAt.IsZero() && !p.lastSkippedDueAt.Before(s.mainPassStart) {
+			s.mainPassStart = p.lastSkippedDueAt.Add(time.Nanosecond)
 		}
 		at = at.after(&p)
-		return p.full && !p.young, err
+		return p.full && !p.allDueAfterStart, err
 	}
-	if s.front.IsZero() {
-		return []pass{main}
+	if s.mainPassStart.IsZero() {
+		return []pageHandler{main}
 	}
-	return []pass{main, s.reviewPage}
+	return []pageHandler{main, s.reviewPage}
 }
 
 // reviewPage is the pass over the keys before the front. Within a round, it goes on only while it finds keys that can run.
-func (s *search) reviewPage(ctx context.Context) (goOn bool, err error) {
-	p, err := s.page(ctx, s.review)
-	s.found = s.found || len(p.left) > 0
+func (s *dueKeyScanner) reviewPage(ctx context.Context) (goOn bool, err error) {
+	p, err := s.handlePage(ctx, s.reviewCursor)
+	s.reviewSkippedKey = s.reviewSkippedKey || len(p.skipped) > 0
 	switch {
 	case p.full:
-		s.review = s.review.after(&p)
+		s.reviewCursor = s.reviewCursor.after(&p)
 	case err == nil:
-		if !s.found {
-			s.front = time.Time{}
+		if !s.reviewSkippedKey {
+			s.mainPassStart = time.Time{}
 		}
-		s.review = cursor{}
-		s.found = false
+		s.reviewCursor = pageCursor{}
+		s.reviewSkippedKey = false
 	}
 	return p.full && p.handled > 0, err
 }
 
-// cursor says where a page begins.
-type cursor struct {
+// pageCursor says where a page begins.
+type pageCursor struct {
 	from time.Time
 
 	// Keys that are due at the same time have no order, and a driver without [driver.FeatureDueAt] tells no time at all. So a
 	// page may begin with keys that the last one has left, and must then be longer.
-	left     map[string]bool
-	repeated int // how many keys both of the last two pages have left
+	skipped      map[string]bool
+	skippedTwice int // how many keys both of the last two pages have left
 }
 
-func (c cursor) limit() int { return pageSize + 2*c.repeated }
+func (c pageCursor) limit() int { return pageSize + 2*c.skippedTwice }
 
 // after returns the cursor that follows a page.
-func (c cursor) after(p *page) cursor {
-	if p.last.After(c.from) {
-		return cursor{from: p.last, left: p.left}
+func (c pageCursor) after(p *pageResult) pageCursor {
+	if p.lastDueAt.After(c.from) {
+		return pageCursor{from: p.lastDueAt, skipped: p.skipped}
 	}
-	next := cursor{from: c.from, left: p.left}
-	for id := range p.left {
-		if c.left[id] {
-			next.repeated++
+	next := pageCursor{from: c.from, skipped: p.skipped}
+	for id := range p.skipped {
+		if c.skipped[id] {
+			next.skippedTwice++
 		}
 	}
 	return next
 }
 
-// page says what has become of the keys of one request.
-type page struct {
-	full    bool            // there may be more keys
-	young   bool            // all keys have become due after Once began
-	handled int             // how many keys are not due any more
-	left    map[string]bool // the IDs of the others
+// pageResult says what has become of the keys of one request.
+type pageResult struct {
+	full             bool            // there may be more keys
+	allDueAfterStart bool            // all keys have become due after Once began
+	handled          int             // how many keys are not due any more
+	skipped          map[string]bool // the IDs of the others
 
-	last     time.Time // the latest DueAt
-	lastLeft time.Time // the same for the keys that were left
+	lastDueAt        time.Time // the latest DueAt
+	lastSkippedDueAt time.Time // the same for the keys that were left
 }
 
-// page resumes the keys that follow the cursor. It returns an error if the store has not listed them, or has changed none.
-func (s *search) page(ctx context.Context, at cursor) (p page, err error) {
+// handlePage resumes the keys that follow the cursor. It returns an error if the store has not listed them, or has changed none.
+func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageResult, err error) {
 	var minIdle time.Duration
-	if !s.once.IsZero() { // Once must end, although calls fail again and new ones arrive
-		minIdle = time.Since(s.once) - clockSlack
+	if !s.onceStartedAt.IsZero() { // Once must end, although calls fail again and new ones arrive
+		minIdle = time.Since(s.onceStartedAt) - clockSlack
 	}
-	params := driver.UnfinishedParams{Scope: s.f.Scope, Limit: at.limit(), From: at.from}
+	params := driver.UnfinishedParams{Scope: s.function.Scope, Limit: at.limit(), From: at.from}
 	res, err := request.Send(ctx, nil, request.Background, s.store.Unfinished, params, nil)
 	if err != nil || len(res.Keys) == 0 {
 		return p, err
 	}
 
-	p = page{full: len(res.Keys) >= at.limit(), young: true, left: make(map[string]bool)}
-	answers := make(chan answer, len(res.Keys))
+	p = pageResult{full: len(res.Keys) >= at.limit(), allDueAfterStart: true, skipped: make(map[string]bool)}
+	results := make(chan updateResult, len(res.Keys))
 	asked := 0
 	for i := range res.Keys {
 		k := &res.Keys[i]
-		p.left[k.Key.ID] = true
+		p.skipped[k.Key.ID] = true
 		if minIdle > 0 && k.Idle < minIdle {
 			continue
 		}
-		p.young = false
-		if ctx.Err() == nil && s.resume(ctx, k, answers) {
+		p.allDueAfterStart = false
+		if ctx.Err() == nil && s.handleDueKey(ctx, k, results) {
 			asked++
 		}
 	}
 
-	err = p.await(answers, asked)
+	err = p.awaitUpdates(results, asked)
 	for i := range res.Keys {
-		p.note(&res.Keys[i])
+		p.noteDueTime(&res.Keys[i])
 	}
 	return p, err
 }
 
-// await waits for n answers, but not for long. It returns an error if many requests have failed, and none has succeeded.
-func (p *page) await(answers <-chan answer, n int) (err error) {
-	timer := time.NewTimer(answerTime)
+// awaitUpdates waits for n answers, but not for long. It returns an error if many requests have failed, and none has succeeded.
+func (p *pageResult) awaitUpdates(results <-chan updateResult, n int) (err error) {
+	timer := time.NewTimer(updateResultTimeout)
 	defer timer.Stop()
 
 	failures := 0
 	for ; n > 0; n-- {
 		select {
-		case a := <-answers:
+		case a := <-results:
 			if a.handled {
 				p.handled++
-				delete(p.left, a.id)
+				delete(p.skipped, a.keyID)
 			}
 			if a.err != nil && !errors.Is(a.err, driver.ErrCorrupt) { // a damaged record says nothing about the store
 				failures++
@@ -183,11 +183,11 @@ func (p *page) await(answers <-chan answer, n int) (err error) {
 	return err
 }
 
-func (p *page) note(k *driver.UnfinishedKey) {
-	if k.DueAt.After(p.last) {
-		p.last = k.DueAt
+func (p *pageResult) noteDueTime(k *driver.UnfinishedKey) {
+	if k.DueAt.After(p.lastDueAt) {
+		p.lastDueAt = k.DueAt
 	}
-	if p.left[k.Key.ID] && k.DueAt.After(p.lastLeft) {
-		p.lastLeft = k.DueAt
+	if p.skipped[k.Key.ID] && k.DueAt.After(p.lastSkippedDueAt) {
+		p.lastSkippedDueAt = k.DueAt
 	}
 }
