@@ -19,15 +19,15 @@ var (
 	errRolledBack = errors.New("the transaction of the context was not committed")
 )
 
-// commitHooks are the functions that wait for the commit of one run of an ExactlyOnce function. A nested run has its own, so
-// that the rollback of its savepoint drops no others.
+// commitHooks are the functions that wait for the commit of one run of an ExactlyOnce function. A nested run has a separate list,
+// so that the rollback of its savepoint discards only its own hooks.
 type commitHooks struct {
-	outer          *commitHooks // of the run whose transaction this one has joined; nil: none
-	ownedByProgram bool         // the transaction belongs to the program
+	outer          *commitHooks // the hooks of the run whose transaction this run has joined, or nil
+	ownedByProgram bool         // the program began the transaction, so idem cannot observe its commit
 
 	mu             sync.Mutex
 	pending        []func()
-	handleLateHook func(func()) error // takes the functions that arrive after the run has ended; nil: it has not ended
+	handleLateHook func(func()) error // handles the hooks that are added after the run has ended; nil until then
 }
 
 // newCommitHooks returns the list for a run. caller is the context of its call.
@@ -66,7 +66,7 @@ func (h *commitHooks) add(f func()) error {
 	return nil
 }
 
-// drainTo passes the waiting functions, and all later ones, to take. l may be nil.
+// drainTo passes the pending hooks, and all that are added later, to handle. h may be nil.
 func (h *commitHooks) drainTo(handle func(func()) error) {
 	if h == nil {
 		return
@@ -77,11 +77,11 @@ func (h *commitHooks) drainTo(handle func(func()) error) {
 	h.mu.Unlock()
 
 	for _, f := range waiting {
-		_ = handle(f) // it fails if the transaction was rolled back
+		_ = handle(f) // handle fails if the transaction was rolled back
 	}
 }
 
-// commit runs the functions, because their run has succeeded. Those of a joined run wait for the run around it.
+// commit runs the hooks, because their run has succeeded. The hooks of a joined run move to the outer run instead.
 func (h *commitHooks) commit() {
 	if h != nil && h.outer != nil {
 		h.drainTo(h.outer.add)
@@ -93,7 +93,7 @@ func (h *commitHooks) commit() {
 	})
 }
 
-// discard drops the functions, because their run was rolled back.
+// discard drops the hooks, because their run was rolled back.
 func (h *commitHooks) discard() { h.drainTo(func(func()) error { return errRolledBack }) }
 
 func (h *commitHooks) isEmpty() bool {
@@ -122,7 +122,7 @@ func AfterCommit(ctx context.Context, f func(context.Context)) error {
 	})
 }
 
-// recoverCommitHookPanic recovers from the panic of a function that has waited for a commit. The call has succeeded all the same.
+// recoverCommitHookPanic recovers from a panic in a commit hook, and reports it. The call still succeeds.
 func recoverCommitHookPanic(ctx context.Context) {
 	if value := recover(); value != nil {
 		err := fmt.Errorf("a function of AfterCommit has panicked: %v\n%s", value, debug.Stack())
@@ -130,8 +130,8 @@ func recoverCommitHookPanic(ctx context.Context) {
 	}
 }
 
-// AfterAnyCommit calls f after the commit of the innermost transaction of ctx whose commit can be seen, or at once if ctx
-// has no transaction. It does not call f if there is no such transaction.
+// AfterAnyCommit calls f after the commit of the innermost transaction of ctx that idem has begun, or at once if ctx has no
+// transaction. If the program has begun all transactions of ctx, f is never called.
 func AfterAnyCommit(ctx context.Context, f func()) {
 	if !inTransaction(ctx) {
 		f()
@@ -139,15 +139,15 @@ func AfterAnyCommit(ctx context.Context, f func()) {
 	}
 	for run := FromContext(ctx); run != nil; run = FromContext(run.Parent) {
 		if run.commitHooks != nil && !run.commitHooks.ownedByProgram {
-			_ = run.commitHooks.add(f) // it fails if the transaction was rolled back
+			_ = run.commitHooks.add(f) // add fails if the transaction was rolled back
 			return
 		}
 	}
 }
 
-// resolveCommitHooksAfterError handles the functions of a transaction that has ended with an error. If it may have been committed, for
-// example because the caller has left during the commit, the engine finds that out in the background, for up to
-// outcomeRetryLimit.
+// resolveCommitHooksAfterError runs or discards the hooks of a transaction that has ended with an error. If the transaction may
+// have been committed, for example because the context was cancelled during the commit, the engine queries its status in the
+// background, for up to outcomeRetryLimit.
 func (e *Engine) resolveCommitHooksAfterError(ctx context.Context, task Task, claim driver.ClaimParams, t *transactionResult) {
 	after, lost := t.commitHooks, t.err
 	mayBeCommitted := t.ran && t.failure == nil && !t.joined && errors.Is(lost, driver.ErrUnknown) && !errors.Is(lost, errNotCommitted)

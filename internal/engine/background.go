@@ -15,17 +15,17 @@ var (
 	backgroundBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: 10 * time.Second}
 )
 
-// backgroundWork counts the jobs that can outlast the caller: functions run with
-// Settings.WithoutCancel, and store requests that continue after the call has returned. A job waits
-// for its next retry on a timer, not in a goroutine, because an outage can leave many jobs waiting.
+// backgroundWork counts the work that can outlast its caller: functions run with Settings.WithoutCancel, and store requests that
+// continue after the call has returned. A request waits for its next retry on a timer, not in a goroutine, because an outage can
+// leave many requests waiting.
 type backgroundWork struct {
 	mu     sync.Mutex
 	active int
-	idle   chan struct{} // closed when no job is left; nil: nobody waits for that
+	idle   chan struct{} // closed when active reaches 0; nil unless waitIdle is waiting
 }
 
-// retryUntil sends a request again and again, with growing pauses, until the store gives a final answer or
-// the given deadline passes. Then it calls end with the error of the last request. lease sets the time limits.
+// retryUntil repeats a request with backoff, until the store gives a final reply or the deadline until passes. Then it calls onDone
+// with the error of the last try. The time limit of each try is derived from lease.
 func (b *backgroundWork) retryUntil(ctx context.Context, lease time.Duration, until time.Time, send func(context.Context) error, onDone func(error)) {
 	b.add()
 	ctx = context.WithoutCancel(ctx)
@@ -44,7 +44,7 @@ func (b *backgroundWork) retryUntil(ctx context.Context, lease time.Duration, un
 	later(1, backgroundBackoff.Jittered(1))
 }
 
-// trackUntilReply counts a running request as a job until its reply arrives.
+// trackUntilReply counts a running request as background work until its reply arrives.
 func trackUntilReply[T any](b *backgroundWork, replies <-chan T) {
 	b.add()
 	go func() {
@@ -53,7 +53,7 @@ func trackUntilReply[T any](b *backgroundWork, replies <-chan T) {
 	}()
 }
 
-// add counts a job until end is called.
+// add counts a piece of work until done is called.
 func (b *backgroundWork) add() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -70,15 +70,14 @@ func (b *backgroundWork) done() {
 	}
 }
 
-// count returns how many jobs there are.
+// count returns how many pieces of work are active.
 func (b *backgroundWork) count() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.active
 }
 
-// waitIdle waits until there is no job, or until ctx ends. It returns how many jobs are
-// left.
+// waitIdle waits until no work is active, or until ctx ends. It returns how many pieces of work are left.
 func (b *backgroundWork) waitIdle(ctx context.Context) (left int) {
 	b.mu.Lock()
 	if b.active == 0 {

@@ -29,8 +29,8 @@ func (e *Engine) snapshotCache() cacheSnapshot {
 	return cacheSnapshot{at: time.Now(), version: e.cache.Version()}
 }
 
-// cacheOutcome keeps the record in memory if it has an outcome. The mark must have
-// been taken with snapshotCache before the record was requested from the store.
+// cacheOutcome keeps the record in memory if it has an outcome. The snapshot must have been taken with snapshotCache before the
+// record was requested from the store.
 func (e *Engine) cacheOutcome(key driver.Key, record *driver.ClaimResult, snapshot cacheSnapshot) {
 	if e.cache == nil || record.Decision != driver.DecisionCompleted || len(record.Outcome) > maxCachedOutcomeSize {
 		return

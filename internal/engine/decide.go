@@ -94,7 +94,7 @@ func Decide(g driver.Guarantee, p Policy, e Ending) Action {
 		return Store
 	case e == Succeeded, e == FailedDomain && p == PolicyCache:
 		return Store
-	case e == FailedAmbiguously && g == driver.AtMostOnce: // somebody has found that the earlier run had no effect
+	case e == FailedAmbiguously && g == driver.AtMostOnce: // the reconciler has found that the earlier run had no effect
 		return Store
 	case g == driver.AtMostOnce, p == PolicyHold && e != Unrecorded:
 		return Hold

@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// timeLimitedDriver sends one try of a request, whose limit [wait.SilenceIn] finds in its context. It keeps the methods of the driver
-// as values, which would otherwise be allocated for each request.
+// timeLimitedDriver sends one try of a request, with the time limit that [wait.SilenceIn] finds in its context. It keeps the
+// methods of the driver as values, which would otherwise be allocated for each request.
 type timeLimitedDriver struct {
 	store     *request.Store // nil if the driver is ephemeral
 	claimWait time.Duration  // see [traits.Traits]
@@ -59,7 +59,7 @@ func (e *Engine) Inspect(ctx context.Context, key driver.Key) (driver.InspectRes
 	return inspect(ctx, e.fullDriver, e.limited.store, key)
 }
 
-// Inspect is [Engine.Inspect] for reads that are few, because each has a probe of its own.
+// Inspect is [Engine.Inspect] for infrequent reads. Each call has a separate probe for dead connections.
 func Inspect(ctx context.Context, d driver.Driver, key driver.Key) (driver.InspectResult, error) {
 	return inspect(ctx, d, request.NewStore(d, Base(d)), key)
 }

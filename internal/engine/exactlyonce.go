@@ -77,7 +77,7 @@ func (e *Engine) executeInTransaction(ctx context.Context, c *Call, flight *infl
 	}
 }
 
-// resolveUnknownCommit updates t if the store has not said whether its transaction was committed.
+// resolveUnknownCommit updates t with the result of pollCommitStatus, if the store has not confirmed the commit.
 func (e *Engine) resolveUnknownCommit(ctx context.Context, task Task, claim driver.ClaimParams, t *transactionResult) {
 	if !t.ran || t.failure != nil || t.joined || !errors.Is(t.err, driver.ErrUnknown) {
 		return
@@ -88,13 +88,11 @@ func (e *Engine) resolveUnknownCommit(ctx context.Context, task Task, claim driv
 	t.res, t.err = e.pollCommitStatus(ctx, claim, t.err)
 }
 
-// retryOrError decides what happens after a transaction that was not committed. again is true if
-// the function should run again. Otherwise err is the error for the caller. short reports whether
-// the short form of the result was sent. last reports whether this was the last run that the call
-// may make.
+// retryOrError decides what happens after a transaction that was not committed. again is true if the function should run again.
+// Otherwise err is the error for the caller. omitResult reports whether the outcome was sent without its result.
 func (t *transactionResult) retryOrError(ctx context.Context, c *Call, omitResult, isLastRun bool) (again bool, err error) {
 	if t.ran && t.failure == nil && errors.Is(t.err, driver.ErrTooLarge) && !omitResult && !isLastRun {
-		return true, nil // the next run stores the short form
+		return true, nil // the next run stores the success without its result
 	}
 	isLastRun = isLastRun || t.joined // only the caller can repeat a transaction that it has begun
 	switch {
@@ -115,10 +113,9 @@ func (t *transactionResult) retryOrError(ctx context.Context, c *Call, omitResul
 	return false, StoreProblem(ctx, t.err)
 }
 
-// pollCommitStatus finds out whether a transaction was committed, if the reply to the commit was lost. It
-// claims the key again with the same token, until the store knows the answer or commitStatusTimeout has
-// passed. Reading the record would not be enough, because the commit may still be in progress. The
-// parameter lost is the error that the commit returned.
+// pollCommitStatus finds out whether a transaction was committed, if the reply to the commit was lost. It claims the key again with
+// the same token, until the store knows the status or commitStatusTimeout has passed. Reading the record would not be enough,
+// because the commit may still be in progress. commitErr is the error that the commit returned.
 func (e *Engine) pollCommitStatus(ctx context.Context, claim driver.ClaimParams, commitErr error) (driver.TransactResult, error) {
 	pollCtx, cancel := withCancelGrace(ctx, time.Now().Add(commitStatusTimeout))
 	defer cancel()
@@ -186,21 +183,21 @@ func (e *Engine) runInTransaction(
 	return t
 }
 
-// ErrWroteNothing is the reason of a [NoticeTransaction] that a right function can cause too.
+// ErrWroteNothing is the error of a [NoticeTransaction] for an empty transaction, which a correct function can cause too.
 var ErrWroteNothing = errors.New("the ExactlyOnce function has succeeded, but has written nothing in its transaction, " +
 	"except perhaps jobs of Later: that is right if it had nothing else to write, but what it has written on the pool can be written twice")
 
-// reportEmptyTransaction reports the first transaction in which the function has written nothing. A function that has not even asked for
-// it is a worse sign, so that is still reported afterwards.
+// reportEmptyTransaction reports the first transaction in which the function has written nothing. A function that never asks for
+// its transaction is more likely a bug, so that is still reported afterwards.
 func (e *Engine) reportEmptyTransaction(ctx context.Context, task Task, t *transactionResult) {
 	if t.res.Complete.WroteNothing && !t.joined && !e.misuseReported.Load() && !e.emptyTxReported.Swap(true) {
 		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: ErrWroteNothing})
 	}
 }
 
-// answerFromTransaction returns the answer of a call whose transaction has ended without an error. If the reply
-// to the commit was lost, t.res comes from pollCommitStatus, and t.res.Claim.Own reports whether this
-// call completed the record. inside reports whether the call was made in a transaction.
+// answerFromTransaction returns the answer of a call whose transaction has ended without an error. If the reply to the commit was
+// lost, t.res comes from pollCommitStatus, and t.res.Claim.Own reports whether this call completed the record. inOuterTx reports
+// whether the call was made in a transaction.
 func (e *Engine) answerFromTransaction(c *Call, t *transactionResult, inOuterTx bool, snapshot cacheSnapshot) Answer {
 	a := Answer{Ran: t.ran, Record: t.res.Claim}
 	if a.Record.Decision == driver.DecisionClaimed {

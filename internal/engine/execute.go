@@ -15,7 +15,7 @@ func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
 	ctx = e.prepareContext(ctx)
 
 	a, err := e.execute(ctx, c)
-	a.commitHooks.commit()           // only now, so that duplicates do not wait for these functions
+	a.commitHooks.commit()           // after execute, so that duplicates do not wait for the hooks
 	if p, ok := err.(*Problem); ok { //nolint:errorlint // a wrapped problem belongs to another call
 		err = c.Task.Error(p)
 	}
@@ -57,10 +57,9 @@ func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 	return e.executeAsLeader(ctx, c, nil, driver.ClaimResult{}, &w)
 }
 
-// executeAsLeader claims the key, and runs the function if the claim is granted. While another call runs the
-// key, lead repeats the claim until this call's wait is over. At its end, lead reports its answer to
-// the followers of own, which is nil if there can be none. The parameter last is the store's latest reply to the
-// previous leader, if there was one.
+// executeAsLeader claims the key, and runs the function if the claim is granted. While another call runs the key, it repeats the
+// claim until this call's wait is over. At its end, it reports its answer to the followers of flight, which is nil if the call
+// shares no answer. last is the store's latest reply to the previous leader, if there was one.
 func (e *Engine) executeAsLeader(ctx context.Context, c *Call, flight *inflight.Work[leaderState], last driver.ClaimResult, w *duplicateWait) (a Answer, err error) {
 	if flight != nil {
 		defer func() { // after a panic, a and err are zero, so the followers ask the store

@@ -94,7 +94,7 @@ func (e *Engine) releaseParams(c *Call, claim *driver.ClaimParams, granted *driv
 	switch {
 	case partlyDone || granted.Attempt > 1:
 		p.Keep = c.Settings.HalfDoneRetention()
-	case c.Step != nil && !ran: // so that the generation of the step begins with a run that may have had its effect
+	case c.Step != nil && !ran: // a short retention, so that the step's generation begins with a run that may have had its effect
 		p.Keep = driver.FenceMemory
 	}
 	return p
@@ -117,7 +117,7 @@ func (e *Engine) unknownOutcomeParams(c *Call, claim *driver.ClaimParams, grante
 	}
 }
 
-// skipsAttemptCount reports whether the store is told not to count a claim as an attempt.
+// skipsAttemptCount reports whether the store is told not to count a claim as an attempt, because its function did not run.
 func (e *Engine) skipsAttemptCount(ran bool) bool {
 	return !ran && e.caps.Features.Has(driver.FeatureNotBegun)
 }

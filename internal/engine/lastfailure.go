@@ -13,24 +13,24 @@ import (
 	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
-// LastFailure is what the store keeps about a call of Later beside its record: the error of its last run, or the input of a
-// dead letter. A record has room for only one input or outcome, so a last failure is the outcome of a separate record. That
-// works with every driver, and versions that do not know such records leave it alone until it expires.
+// LastFailure is what the store keeps about a job beside its record: the error of its last run, or the input of a dead letter. A
+// record has room for only one input or outcome, so a last failure is the outcome of a separate record. That works with every
+// driver, and versions that do not know such records leave it alone until it expires.
 type LastFailure struct {
-	Fence int64 // of the run that has failed
+	Fence int64 // the fence of the run that has failed
 
 	Failure []byte        // the stored form of the error; empty for a dead letter, whose outcome has it
 	Pause   time.Duration // how long Resume waits after that run
-	Input   []byte        // of a dead letter, with the bytes that the call had
+	Input   []byte        // the stored input of a dead letter
 
 	WrittenAt time.Time // by the store's clock; only [ReadLastFailure] sets it
 }
 
-// LastFailureRetention is how long the error of a waiting call is kept if nobody runs the call again.
+// LastFailureRetention is how long the last error of a job is kept if the job does not run again.
 const LastFailureRetention = 30 * 24 * time.Hour
 
-// lastFailureName is the name in the envelope of a last failure. It is stored, so only another layout of the payload gets
-// another name.
+// lastFailureName is the name in the envelope of a last failure. It is stored, so change it only if the layout of the payload
+// changes.
 const lastFailureName = "note of a call, version 1"
 
 // LastFailureKey returns the key of the last failure of a call. It has the form of the key of a step, so no list
@@ -96,9 +96,9 @@ func DeleteLastFailure(ctx context.Context, d driver.Driver, call driver.Key) er
 	return err
 }
 
-// WriteLastFailure stores the last failure of a call for the given time. It replaces that of an earlier run. It never
-// replaces that of a later run, nor the input that the same run has kept. It stores nothing about a call that has ended or
-// was forgotten while its run was frozen, because nobody would delete that.
+// WriteLastFailure stores the last failure of a job for the duration life. It replaces the failure of an earlier run, but never the
+// failure of a later run, nor the input that the same run has kept. It stores nothing if the job has ended or was forgotten while
+// this process was suspended, because that failure would never be deleted.
 func (e *Engine) WriteLastFailure(ctx context.Context, call driver.Key, f *LastFailure, life time.Duration) error {
 	claim := driver.ClaimParams{
 		Key: LastFailureKey(call), Token: newToken(), Owner: schedulerOwner, Lease: metadataLease, OnLapse: driver.TakeOver,
@@ -111,7 +111,7 @@ func (e *Engine) WriteLastFailure(ctx context.Context, call driver.Key, f *LastF
 		}
 		return struct{}{}, e.writeLastFailure(ctx, claim, f, life)
 	}
-	_, err := request.Send(driver.HideTransactions(ctx), nil, request.Background, write, f, nil) // a snapshot may lack the call
+	_, err := request.Send(driver.HideTransactions(ctx), nil, request.Background, write, f, nil) // the snapshot of a transaction may lack the job
 	return err
 }
 

@@ -9,17 +9,16 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// postponeUntilRetried is how long a key that waits for its caller is hidden from Resume.
+// postponeUntilRetried is how long a key is hidden from Resume while it waits for its caller to retry.
 const postponeUntilRetried = century
 
-// postponeResumeUntilRetry keeps Resume from finishing a call that has ended with [FailedAmbiguously]. The caller
-// takes the failure for the answer, and may pay in another way. The key stays unfinished, so a retry
-// or an operator can continue it.
+// postponeResumeUntilRetry keeps Resume from finishing a call that has ended with [FailedAmbiguously]. The caller treats the
+// failure as final, and may pay in another way. The key stays unfinished, so a retry or an operator can continue it.
 //
 // postponeResumeUntilRetry returns the answer and the error for the caller. The caller gets the failure only if
 // the store has confirmed that Resume leaves the key alone.
 func (e *Engine) postponeResumeUntilRetry(ctx context.Context, c *Call, a Answer, failure error) (Answer, error) {
-	if outer := FromContext(ctx); outer != nil { // its function probably returns the same error, which it must not store either
+	if outer := FromContext(ctx); outer != nil { // the outer function probably returns the same error, which must not be stored either
 		outer.nestedAmbiguous.Store(true)
 	}
 

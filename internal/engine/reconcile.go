@@ -31,8 +31,8 @@ func (s *Settings) UntilReconciling(record *driver.ClaimResult) time.Duration {
 // reconcile asks the task what the earlier runs of the key have done. The ending is NotStarted if the
 // function may run now. If the task cannot find out, the error says why.
 //
-// The task gets a Run of its own, which ends with r. So what it declares about its lookup, for
-// example that the lookup had no effect, says nothing about the key. Only a retention is passed on.
+// The task gets a separate Run, which ends with r. So what it declares about its lookup, for example that the lookup had no effect,
+// does not apply to the key. Only a retention is passed on.
 func (r *Run) reconcile() (runResult, error) {
 	lookup := &Run{
 		Context: lazyctx.Context{Parent: r}, Call: r.Call, engine: r.engine,

@@ -27,8 +27,8 @@ type Run struct {
 
 	engine           *Engine
 	maxLeaseDeadline time.Time    // when the other calls of the key stop waiting for the run; zero: never
-	stepsKept        bool         // see [driver.ClaimResult]
-	tookOver         bool         // see [driver.ClaimResult]
+	stepsKept        bool         // see [driver.ClaimResult.StepsKept]
+	tookOver         bool         // see [driver.ClaimResult.TookOver]
 	commitHooks      *commitHooks // nil unless the run has a transaction
 	token            driver.Token
 	leaseEnd         time.Time // when the lease ends if it is not renewed; zero: there is no lease
@@ -121,9 +121,9 @@ func (r *Run) Err() error {
 	return r.Context.Err()
 }
 
-// awaitCancelIfLeaseOver starts to watch the lease of an ephemeral driver; see [Run.setLease]. If the lease of
-// any driver is already over, awaitCancelIfLeaseOver returns only after the context is cancelled, so that the function does
-// not continue while another call runs its key.
+// awaitCancelIfLeaseOver starts to watch the lease of an ephemeral driver; see [Run.setLease]. If the lease of any driver is
+// already over, it returns only after the context is cancelled, so that the function does not continue while another call runs its
+// key.
 func (r *Run) awaitCancelIfLeaseOver() {
 	if r.leaseIsOver() {
 		<-r.Context.Done()
@@ -292,10 +292,9 @@ func (r *Run) Ended() bool {
 // has returned.
 func (r *Run) DoNotRecord() error { return r.updateIfRunning(func() { r.state.unrecorded = true }) }
 
-// NoEffect declares that the function has had no effect. When the function returns, its key is
-// released, even under AtMostOnce. step is the path of the step that says so, or "". A step cannot speak
-// for another one that has failed, and the function cannot for a later one. NoEffect returns an error
-// if the function has returned.
+// NoEffect declares that the function has had no effect. When the function returns, its key is released, even under AtMostOnce.
+// step is the path of the step that calls NoEffect, or "". The declaration of a step does not cover another step that has failed,
+// and that of the function does not cover a later step. NoEffect returns an error if the function has returned.
 func (r *Run) NoEffect(step string) error {
 	return r.updateIfRunning(func() {
 		r.noEffectStepPaths = append(r.noEffectStepPaths, step)
@@ -306,8 +305,8 @@ func (r *Run) NoEffect(step string) error {
 // hadNoEffect reports whether [Run.NoEffect] counts. The caller holds the mutex.
 func (r *Run) hadNoEffect() bool { return len(r.noEffectStepPaths) > 0 && !r.stepMayHaveEffect }
 
-// Abandon declares that work which the function has begun continues after its return, out of its reach. A key that
-// would be released then stays claimed until its lease expires, as after a crash.
+// Abandon declares that work which the function has begun continues after its return, and cannot be stopped. A key that would be
+// released then stays claimed until its lease expires, as after a crash.
 func (r *Run) Abandon() error { return r.updateIfRunning(func() { r.state.abandoned = true }) }
 
 // StoresNothing reports whether the function has called NoEffect or DoNotRecord.

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// schedulerOwner is the owner of a claim that only stores a call. Such a claim is revoked if its reply is lost, so it does not
-	// prove to others that the call is stored.
+	// schedulerOwner is the owner of a claim that only stores a job. Such a claim is revoked if its reply is lost, so it does not
+	// prove to other calls that the job is stored.
 	schedulerOwner = "idem.Later"
 
-	// maxScheduleTries is how often the engine looks at a key that another call is about to store.
+	// maxScheduleTries is how often the engine tries to claim a key under which another call is about to store a job.
 	maxScheduleTries = 8
 )
 

@@ -24,7 +24,7 @@ type functionResult struct {
 
 var errFunctionDidNotReturn = errors.New("the function did not return")
 
-// pendingTransaction is a transaction of the driver whose claim has been answered, or whose caller has left.
+// pendingTransaction is a transaction of the driver whose claim has been answered, or whose caller's context has ended.
 type pendingTransaction struct {
 	grant       *txGrant // nil: the function does not run
 	replies     chan wait.Reply[driver.TransactResult]
@@ -34,13 +34,13 @@ type pendingTransaction struct {
 // transact runs fn in a transaction of the driver. The driver works in its own
 // goroutine, so that the call returns soon after the end of ctx, even if the server does
 // not answer. fn runs in the goroutine of the caller, so that the caller can recover its
-// panics. If the store is silent before fn has been called, the transaction begins again.
+// panics. If the store does not reply before fn has been called, the transaction begins again.
 //
 // A call that may have joined a transaction waits for the driver. Otherwise the caller could
 // commit half of the call, or use a session while the driver still does.
 func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
 	var t pendingTransaction
-	joined := inTransaction(ctx) // until the driver has told
+	joined := inTransaction(ctx) // a guess, until the driver's reply says whether the call has joined
 	if joined {
 		t, err = e.beginTransaction(ctx, ctx, claim)
 	} else {

@@ -38,7 +38,7 @@ type mongoSession interface{ TransactionRunning() bool }
 var errOuterMongoTransaction = errors.New("the function uses a MongoDB transaction of its caller, whose rollback would undo the effect " +
 	"but keep the outcome: call idem outside the transaction, or pass its context through FindTransaction of a MongoDB store")
 
-// reportOuterMongoTransaction reports the first function that finds a transaction which no driver has hidden.
+// reportOuterMongoTransaction reports the first function that finds its caller's MongoDB transaction in its context.
 func (r *Run) reportOuterMongoTransaction(s mongoSession) {
 	hidden := reflect.ValueOf(s).IsZero()
 	if !hidden && s.TransactionRunning() && !r.engine.misuseReported.Swap(true) {

@@ -22,8 +22,8 @@ func (end *runResult) unknownOutcomeCause() error {
 	return errPanicked
 }
 
-// reportUnknownOutcome reports that the run of a has left the outcome of its key unknown, and returns a with that mark. The record
-// does not keep the cause, and there may never be another call of the key, so this is the only trace of both.
+// reportUnknownOutcome reports that the run has left the outcome of its key unknown, and returns a with LeftUnknown set. The record
+// does not keep the cause, and the key may never be called again, so this notice may be the only trace of the failure.
 func reportUnknownOutcome(ctx context.Context, c *Call, a Answer, cause error) Answer {
 	a.LeftUnknown = true
 	c.Task.Notify(ctx, Notice{Kind: NoticeOutcomeUnknown, Fence: a.Record.Fence, Attempt: a.Record.Attempt, Err: cause})

@@ -39,8 +39,8 @@ func hasEffectAfterLease(claim *driver.ClaimParams) bool {
 	return claim.OnLapse == driver.Uncertain || len(claim.Input) > 0
 }
 
-// outcomeRetryLimit is how long the engine keeps trying to store an outcome. The store takes it after the end of the lease
-// too, unless another call has claimed the key.
+// outcomeRetryLimit is how long the engine keeps trying to store an outcome. The store accepts it after the end of the lease too,
+// unless another call has claimed the key.
 const outcomeRetryLimit = time.Hour
 
 // endClaimRetryLimit returns how long the engine tries to end a claim before it reports the failure. The limit

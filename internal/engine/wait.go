@@ -26,7 +26,7 @@ const (
 	defaultRetryAfter = time.Second
 )
 
-// duplicateWait says how long a call waits for another one that is running its key.
+// duplicateWait says how long a call waits for another call that is running its key.
 type duplicateWait struct {
 	until    time.Time // zero: the call does not wait
 	notified bool      // NoticeWaiting has been sent
@@ -81,20 +81,20 @@ const (
 	// pollIntervalPerWaiter limits the waiters of a store to about 500 polls a second in total.
 	pollIntervalPerWaiter = 2 * time.Millisecond
 
-	// maxThrottledPollInterval limits how late a waiter learns of an outcome, even if that exceeds the budget.
+	// maxThrottledPollInterval limits how late a waiter learns of an outcome, even if the polls then exceed that rate.
 	maxThrottledPollInterval = 2 * time.Second
 )
 
-// pollersByStore counts the calls that pause between two polls, for each store that has any. It is global
-// because operations share nothing but their store.
+// pollersByStore counts the calls that sleep between two polls, for each store that has any. It is global because operations share
+// nothing but their store.
 var pollersByStore = struct { //nolint:gochecknoglobals // see above
 	mu sync.Mutex
 
 	count map[any]int
 }{count: make(map[any]int)}
 
-// registerPoller counts a call as a waiter until it calls leave. It returns the shortest pause with
-// which the waiters do not crowd out the store's other work.
+// registerPoller counts a call as a poller until it calls leave. It returns the shortest poll interval with which all pollers
+// together do not overload the store.
 func (e *Engine) registerPoller() (pause time.Duration, leave func()) {
 	var store any = e.baseDriver
 	if reflect.TypeOf(store).Kind() != reflect.Pointer {
