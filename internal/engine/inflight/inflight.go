@@ -19,7 +19,7 @@ type Group[K comparable, S any] struct {
 type Work[S any] struct {
 	state   S
 	done    bool
-	changed chan struct{} // closed when the state changes; nil: nobody watches
+	changed chan struct{} // closed when the state changes; nil if no follower is watching
 }
 
 // Join makes the caller the leader of the key, with its work w, and returns
