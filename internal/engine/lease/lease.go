@@ -47,7 +47,7 @@ type Params struct {
 type Keeper struct {
 	renewer  Renewer
 	params   Params
-	ctx      lazyctx.Context // of the renewals
+	ctx      lazyctx.Context // the context of the renewals
 	inFlight sync.WaitGroup  // a renewal that was sent, and the call of Lost
 
 	mu          sync.Mutex
@@ -83,7 +83,7 @@ func (k *Keeper) untilExpiry() time.Duration {
 	return time.Until(k.leaseEnd.Add(-k.params.Renew.Lease / safetyMarginDivisor))
 }
 
-// reachedMaxLease reports whether the lease cannot be renewed any more.
+// reachedMaxLease reports whether the lease has reached Params.LastEnd, and cannot be renewed any more.
 func (k *Keeper) reachedMaxLease() bool {
 	return k.params.LastEnd.Sub(k.leaseEnd) < k.params.Renew.Lease/safetyMarginDivisor
 }
