@@ -14,20 +14,20 @@ import (
 
 const (
 	burstTimeout     = time.Second
-	probeInterval    = wait.Silence // from the beginning of one probe to the next
-	wideProbeBackoff = wait.Longest // the same for wide probes, if the last one got no answer
+	probeInterval    = wait.Silence // the least time from the beginning of one probe to the next
+	wideProbeBackoff = wait.Longest // the least time between wide probes, if the last one got no reply
 )
 
 // The numbers of reads that a probe sends at once. The next burst follows only if no read was answered.
 var (
 	narrowBurstSizes = []int{5}
-	// A lease has time for only one more silent try, so its probe has to close all dead connections.
+	// A lease leaves time for only one more try that hangs, so its probe has to close all dead connections.
 	wideBurstSizes = []int{16, 32}
 )
 
-// deadConnProbe sends harmless reads at once, after a request has been silent. Whatever has silenced one connection has usually
-// silenced the idle ones too, and each try would wait for another of them until the lease has ended. A client closes a connection
-// on which a read has timed out. What the reads return decides nothing about a request.
+// deadConnProbe makes the client close its dead connections after a request has hung. It sends concurrent harmless reads, and a
+// client closes a connection on which a read has timed out. When one connection hangs, the idle ones usually hang too, and each
+// retry would otherwise wait on another of them until the lease has ended. The results of the reads are ignored.
 //
 // A probe begins at most every 5 seconds. After a claim or a read, it sends 5 reads. After a renewal, an outcome or a
 // release, it sends 16, and 32 more if none is answered within a second. If no read was answered, the store is taken to
@@ -37,10 +37,10 @@ type deadConnProbe struct {
 
 	mu                 sync.Mutex
 	nextAt, nextWideAt time.Time     // when another probe may begin
-	lastDone           chan struct{} // of the last probe
+	lastDone           chan struct{} // closed when the last probe has ended
 }
 
-// run starts a probe unless one has begun recently. It returns when the last one has ended, or ctx.
+// run starts a probe unless one has begun recently. It returns when the last probe has ended, or when ctx ends.
 func (p *deadConnProbe) run(ctx context.Context, leaseAtRisk bool) {
 	if p.inspector == nil {
 		return
@@ -51,7 +51,7 @@ func (p *deadConnProbe) run(ctx context.Context, leaseAtRisk bool) {
 	}
 }
 
-// startIfDue starts a probe if one is due. It returns a channel that is closed when the last one has ended.
+// startIfDue starts a probe if one is due. It returns a channel that is closed when the last probe has ended.
 func (p *deadConnProbe) startIfDue(ctx context.Context, leaseAtRisk bool) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package request sends the requests of the engine to a store. It has their time limits, and repeats those that may be repeated.
+// Package request sends the requests of the engine to a store. It applies their time limits, and retries those that may be retried.
 package request
 
 import (
@@ -23,28 +23,28 @@ const (
 	Claim         Kind = iota // the claim of a call, which the store recognises if it is sent again
 	Read                      // it changes nothing
 	Begin                     // a transaction, until its claim is granted
-	Update                    // its sender repeats it for as long as the lease needs: an outcome, a release, a renewal
+	Update                    // an outcome, a release or a renewal; the caller retries it for as long as the lease needs
 	Once                      // it must not be sent again
 	InTransaction             // it must not be sent again, nor go on in its transaction after its caller has returned
 	Background                // no caller waits for it, and the next round sends it again
 )
 
-// retryLimits is a row of the table.
+// retryLimits are the time limits and the retries for one kind of request.
 type retryLimits struct {
-	// fixedTimeout is the limit of the only try, on every store. If it is 0, the first try may be silent for [wait.SilenceIn], and
-	// each further one for twice as long. That does not apply to a driver that limits its own requests.
+	// fixedTimeout is the time limit of the only try, on every store. If it is 0, the first try may hang for [wait.SilenceIn], and
+	// each further try for twice as long. That does not apply to a driver that limits its own requests.
 	fixedTimeout time.Duration
-	// retryHangFor is how long a silent request is sent again. Then its last try ends.
+	// retryHangFor is the total time for which a request that hangs is sent again.
 	retryHangFor time.Duration
 	// retries is how often the request is sent again after a lost reply or a conflict.
 	retries int
-	// waitAfterCancel means that the request is not left running when its context has ended.
+	// waitAfterCancel means that Send waits for the request even after its context has ended.
 	waitAfterCancel bool
-	// leaseAtRisk means that a lease may run out while the request is silent.
+	// leaseAtRisk means that a lease may expire while the request hangs.
 	leaseAtRisk bool
 }
 
-// mayRepeat reports whether a request is sent again after so many failures, of which err is the last.
+// mayRepeat reports whether a request is sent again after the given number of failures, of which err is the last.
 func (l *retryLimits) mayRepeat(failures int, err error) bool {
 	return failures <= l.retries && (MayHaveArrived(err) || errors.Is(err, driver.ErrConflict))
 }
@@ -142,7 +142,7 @@ func sendWithoutLimit[P, R any](
 	}
 }
 
-// sendOnce sends one try, which may be silent for the limit.
+// sendOnce sends one try, which may wait for a reply for the duration limit.
 func sendOnce[P, R any](
 	ctx context.Context, s *Store, l *retryLimits, limit time.Duration, send func(context.Context, P) (R, error), p P,
 ) (R, error) {
@@ -162,7 +162,7 @@ func sendOnce[P, R any](
 
 	silent := HasEnded(limited)
 	s.probe.run(ctx, l.leaseAtRisk)
-	if silent { // the caller's context has not ended, so the error must not say that
+	if silent { // the caller's context has not ended, so do not return a context error
 		return res, errNoReply
 	}
 	return res, err
@@ -190,7 +190,8 @@ func callSend[P, R any](ctx context.Context, await bool, send func(context.Conte
 	return callInGoroutine(ctx, send, p)
 }
 
-// callInGoroutine is a function of its own, so that only its callers move p to the heap.
+// callInGoroutine calls send, and returns soon after ctx has ended. It is a separate function, so that p escapes to the heap only
+// here.
 func callInGoroutine[P, R any](ctx context.Context, send func(context.Context, P) (R, error), p P) (R, error) {
 	return wait.Request(ctx, func() (R, error) { return send(ctx, p) })
 }
@@ -206,14 +207,15 @@ func MayHaveArrived(err error) bool {
 	return errors.Is(err, driver.ErrUnknown) || !IsFinal(err) && !errors.Is(err, driver.ErrBusy) && !errors.Is(err, driver.ErrConflict)
 }
 
-// HasEnded is true a moment before ctx.Err is set, because a socket with the same deadline may notice it first.
+// HasEnded reports whether ctx has ended or its deadline has passed. A socket with the same deadline may fail just before ctx.Err
+// is set.
 func HasEnded(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }
 
-// isOtherRequestsDeadline reports whether a request whose context has not ended has failed with the deadline of another one. The store
-// has then been silent for that request, which may have been a probe. A timeout of the network has the same error inside.
+// isOtherRequestsDeadline reports whether a request whose context has not ended has failed with the deadline of another request on
+// the same connection, which may have been a probe. It excludes network timeouts, which wrap the same error.
 func isOtherRequestsDeadline(err error) bool {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return false
