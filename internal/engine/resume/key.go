@@ -35,18 +35,19 @@ var (
 	errNewerFormat    = errors.New("its record has the format of a later version of idem")
 )
 
-// updateResult is the result of a request about a key.
+// updateResult is the result of a [keyUpdate].
 type updateResult struct {
 	keyID   string
-	handled bool // this process has made the key not due any more
+	handled bool // the update has succeeded, so the key is no longer due
 	err     error
 }
 
-// keyUpdate is a request about a key. It returns false if another process was faster, or has locked the key.
+// keyUpdate is a request that postpones a key or gives it up. It returns false if another process was faster, or has locked the
+// key.
 type keyUpdate func(context.Context) (handled bool, err error)
 
 // handleDueKey runs the function for a key, postpones the key if its next attempt is not due yet, or gives it up. It does so in a
-// goroutine, because the record may be locked. It returns false if it leaves the key alone, and so sends no answer.
+// goroutine, because the record may be locked. It returns false if it skips the key, and then sends nothing to results.
 func (s *dueKeyScanner) handleDueKey(ctx context.Context, k *driver.UnfinishedKey, results chan<- updateResult) bool {
 	if s.isUpdating(k.Key) {
 		return false
@@ -109,7 +110,7 @@ func (s *dueKeyScanner) startRun(ctx context.Context, k *driver.UnfinishedKey, r
 	})
 }
 
-// applyInBackground changes a key in a goroutine. It returns false if ctx ends before there is room for the request.
+// applyInBackground applies an update in a goroutine. It returns false if ctx ends before a request slot is free.
 func (r *resumer) applyInBackground(ctx context.Context, k *driver.UnfinishedKey, update keyUpdate, results chan<- updateResult) bool {
 	select {
 	case r.requestSlots <- struct{}{}:
@@ -124,7 +125,7 @@ func (r *resumer) applyInBackground(ctx context.Context, k *driver.UnfinishedKey
 	return true
 }
 
-// applyUpdate changes a key, and sends the answer.
+// applyUpdate applies an update, and sends its result to results.
 func (r *resumer) applyUpdate(ctx context.Context, k *driver.UnfinishedKey, update keyUpdate, results chan<- updateResult) (handled bool) {
 	handled, err := update(ctx)
 	if err != nil {
@@ -150,7 +151,7 @@ func (r *resumer) isUpdating(key driver.Key) bool {
 	return r.updating[key]
 }
 
-// postponeUpdate returns the change that hides a key from [driver.Resumer.Unfinished] for the duration d.
+// postponeUpdate returns the update that hides a key from [driver.Resumer.Unfinished] for the duration d.
 func (r *resumer) postponeUpdate(k *driver.UnfinishedKey, d time.Duration) keyUpdate {
 	return func(ctx context.Context) (bool, error) {
 		p := driver.PostponeParams{Key: k.Key, Fence: k.Fence, For: d, Format: engine.RecordFormat}
@@ -159,7 +160,7 @@ func (r *resumer) postponeUpdate(k *driver.UnfinishedKey, d time.Duration) keyUp
 	}
 }
 
-// giveUpUpdate returns the change that makes the outcome of a key unknown.
+// giveUpUpdate returns the update that makes the outcome of a key unknown.
 func (s *dueKeyScanner) giveUpUpdate(k *driver.UnfinishedKey, reason error) keyUpdate {
 	return func(ctx context.Context) (bool, error) {
 		if err := s.function.GiveUp(ctx, k, reason); err != nil { // the record may be damaged
@@ -169,7 +170,7 @@ func (s *dueKeyScanner) giveUpUpdate(k *driver.UnfinishedKey, reason error) keyU
 	}
 }
 
-// postponeIncompatibleUpdate returns the change that postpones a key which this process cannot run, and reports it.
+// postponeIncompatibleUpdate returns the update that postpones and reports a key which this process cannot run.
 func (s *dueKeyScanner) postponeIncompatibleUpdate(k *driver.UnfinishedKey, reason error) keyUpdate {
 	return func(ctx context.Context) (bool, error) {
 		postponed, err := s.postponeUpdate(k, incompatibleReportInterval)(ctx)
@@ -180,7 +181,7 @@ func (s *dueKeyScanner) postponeIncompatibleUpdate(k *driver.UnfinishedKey, reas
 	}
 }
 
-// reportIncompatible reports a key that stays due for other processes.
+// reportIncompatible reports a key that this process cannot run, at a limited rate. The key stays due for other processes.
 func (s *dueKeyScanner) reportIncompatible(ctx context.Context, k *driver.UnfinishedKey, reason error) {
 	if time.Since(s.reportedAt) >= incompatibleReportInterval {
 		s.reported = make(map[string]bool)

@@ -10,7 +10,7 @@ import (
 const (
 	maxRetryBackoff = time.Hour // the longest pause between two attempts of a key
 
-	// maxJobBackoff replaces maxRetryBackoff for a scheduled function. It limits how late a call runs after a long outage.
+	// maxJobBackoff replaces maxRetryBackoff for a job. It limits how late a job runs after a long outage.
 	maxJobBackoff = 10 * time.Minute
 )
 
@@ -19,8 +19,8 @@ func ScheduledPause(lease time.Duration, attempt int) time.Duration {
 	return min(retryBackoff(lease, attempt), maxJobBackoff)
 }
 
-// backoffForKey returns the pause after the last claim of a key. Asking in vain about an unknown outcome is not an attempt, so
-// that pause also grows with the age of the key.
+// backoffForKey returns the backoff after the last claim of a key. A failed reconciliation of an unknown outcome is not an attempt,
+// so the backoff of such a key also grows with its age.
 func backoffForKey(k *driver.UnfinishedKey, f *Function) time.Duration {
 	pause := retryBackoff(f.Lease, k.Attempt)
 	switch {

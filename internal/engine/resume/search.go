@@ -13,18 +13,18 @@ import (
 const (
 	pageSize = 50 // how many keys of a function are handled before those of the next function
 
-	// updateResultTimeout is how long a page waits for the answers about its last keys. A request that waits for a lock goes on.
+	// updateResultTimeout is how long a page waits for the updates of its last keys. An update that waits for a lock continues.
 	updateResultTimeout = 200 * time.Millisecond
 
 	// clockSlack is more than the unit of any store's clock.
 	clockSlack = time.Second
 )
 
-// dueKeyScanner finds the keys of one function.
+// dueKeyScanner finds the due keys of one function.
 //
-// A key that this process runs or postpones leaves the keys that are due. But some are left: those that it cannot read, and
-// those that are locked. They stay due for other processes, so there may be any number of them before the next key that
-// can run. A round therefore begins after them, and a second pass reviews them, one page in each round:
+// A key that this process runs or postpones is no longer due. But some keys are skipped: those that it cannot read, and those that
+// are locked. They stay due for other processes, so there may be any number of them before the next key that can run. The main pass
+// of a round therefore begins after them, and a second pass reviews them, one page in each round:
 //
 //	earliest                         front                 now
 //	| keys that were left ........... | keys that can run . |
@@ -33,12 +33,12 @@ type dueKeyScanner struct {
 	*resumer
 	function *Function
 
-	mainPassStart    time.Time // zero: no key is known to be left
+	mainPassStart    time.Time // zero if no key is known to be skipped
 	reviewCursor     pageCursor
-	reviewSkippedKey bool // the review has left a key since it began with the earliest
+	reviewSkippedKey bool // the review has skipped a key since it began with the earliest one
 
 	reported   map[string]bool // the IDs that were reported as incompatible
-	reportedAt time.Time       // since when
+	reportedAt time.Time       // when reported was last cleared
 }
 
 func (r *resumer) scannerFor(f *Function) *dueKeyScanner {
@@ -48,7 +48,7 @@ func (r *resumer) scannerFor(f *Function) *dueKeyScanner {
 	return r.scanners[f.Scope]
 }
 
-// pageHandler handles the next page of keys. goOn reports whether the round should call it again.
+// pageHandler handles the next page of a pass over the due keys. goOn reports whether the round should call it again.
 type pageHandler func(context.Context) (goOn bool, err error)
 
 // passes returns the passes of a round.
@@ -68,7 +68,7 @@ func (s *dueKeyScanner) passes() []pageHandler {
 	return []pageHandler{main, s.reviewPage}
 }
 
-// reviewPage is the pass over the keys before the front. Within a round, it goes on only while it finds keys that can run.
+// reviewPage is the pass over the keys before mainPassStart. Within a round, it continues only while it finds keys that can run.
 func (s *dueKeyScanner) reviewPage(ctx context.Context) (goOn bool, err error) {
 	p, err := s.handlePage(ctx, s.reviewCursor)
 	s.reviewSkippedKey = s.reviewSkippedKey || len(p.skipped) > 0
@@ -89,10 +89,10 @@ func (s *dueKeyScanner) reviewPage(ctx context.Context) (goOn bool, err error) {
 type pageCursor struct {
 	from time.Time
 
-	// Keys that are due at the same time have no order, and a driver without [driver.FeatureDueAt] tells no time at all. So a
-	// page may begin with keys that the last one has left, and must then be longer.
+	// Keys that are due at the same time have no order, and a driver without [driver.FeatureDueAt] reports no due time at all. So a
+	// page may begin with keys that the previous page has skipped, and must then be longer.
 	skipped      map[string]bool
-	skippedTwice int // how many keys both of the last two pages have left
+	skippedTwice int // how many keys both of the last two pages have skipped
 }
 
 func (c pageCursor) limit() int { return pageSize + 2*c.skippedTwice }
@@ -111,15 +111,15 @@ func (c pageCursor) after(p *pageResult) pageCursor {
 	return next
 }
 
-// pageResult says what has become of the keys of one request.
+// pageResult says what happened to the keys of one page.
 type pageResult struct {
 	full             bool            // there may be more keys
 	allDueAfterStart bool            // all keys have become due after Once began
 	handled          int             // how many keys are not due any more
-	skipped          map[string]bool // the IDs of the others
+	skipped          map[string]bool // the IDs of the keys that are still due
 
 	lastDueAt        time.Time // the latest DueAt
-	lastSkippedDueAt time.Time // the same for the keys that were left
+	lastSkippedDueAt time.Time // the latest DueAt of a skipped key
 }
 
 // handlePage resumes the keys that follow the cursor. It returns an error if the store has not listed them, or has changed none.
@@ -156,7 +156,8 @@ func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageRe
 	return p, err
 }
 
-// awaitUpdates waits for n answers, but not for long. It returns an error if many requests have failed, and none has succeeded.
+// awaitUpdates waits for n results, for at most updateResultTimeout. It returns an error if many updates have failed, and no update
+// has succeeded.
 func (p *pageResult) awaitUpdates(results <-chan updateResult, n int) (err error) {
 	timer := time.NewTimer(updateResultTimeout)
 	defer timer.Stop()
