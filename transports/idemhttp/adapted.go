@@ -16,23 +16,23 @@ import (
 // This file decides what is stored if the adapter of a router says that the recorder does not have the whole answer.
 
 var (
-	errAbandoned = errors.New("a timeout inside the middleware has answered while the handler is running, so its outcome is lost: " +
+	errHandlerAbandoned = errors.New("a timeout inside the middleware has answered while the handler is running, so its outcome is lost: " +
 		"put the timeout before the adapter, or set a time limit inside the handler")
 	errResponseLost = errors.New("a timeout before the adapter has overwritten the response of the handler, so a retry gets " +
 		"response_omitted: set a time limit inside the handler")
 )
 
-// afterTimeout ends a run whose client has been answered by a timeout.
-func (x *exchange) afterTimeout(r *http.Request) (Response, error) {
-	end := x.link.End
+// finishAfterTimeout ends a run whose client has been answered by a timeout.
+func (x *handlerRun) finishAfterTimeout(r *http.Request) (Response, error) {
+	end := x.adapter.End
 	if end.Fate == chain.Abandoned {
-		x.rec.end()
-		x.warnOnce(r, errAbandoned.Error())
+		x.rec.endRecording()
+		x.warnOnce(r, errHandlerAbandoned.Error())
 		bridge.Of(x.op).Abandon(x)
-		return Response{}, handler.NotStored(x, x.op, errAbandoned)
+		return Response{}, handler.NotStored(x, x.op, errHandlerAbandoned)
 	}
 
-	x.rec.leaveUnwritten()
+	x.rec.leaveToRouter()
 	x.warnOnce(r, errResponseLost.Error())
 	if end.Err() != nil || x.Err() != nil || x.op.Guarantee() == idem.ExactlyOnce {
 		return Response{}, handler.NotStored(x, x.op, cmp.Or(end.Err(), errResponseLost))
@@ -40,39 +40,39 @@ func (x *exchange) afterTimeout(r *http.Request) (Response, error) {
 	return Response{Status: http.StatusProcessing, Omitted: true}, nil
 }
 
-// afterError ends a run whose handler has left an error for the router to answer. The error goes back to the router,
+// finishAfterRouterError ends a run whose handler has left an error for the router to answer. The error goes back to the router,
 // where earlier middlewares may still change it. So the middleware never sees the response of the first request, and
 // stores the error if it can.
-func (x *exchange) afterError(r *http.Request) (Response, error) {
-	x.rec.leaveUnwritten()
-	err, status := x.link.End.Err(), x.statedStatus()
-	if x.isRoutersAnswer(r, status) {
-		return Response{}, x.notRouted()
+func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
+	x.rec.leaveToRouter()
+	err, status := x.adapter.End.Err(), x.routerErrorStatus()
+	if x.isUnroutedStatus(r, status) {
+		return Response{}, x.releaseUnroutedKey()
 	}
-	if x.Err() != nil || !x.mayBeAnswer(err, status) {
+	if x.Err() != nil || !x.errorMayBeOutcome(err, status) {
 		return Response{}, handler.NotStored(x, x.op, err)
 	}
 
-	state := routerState{Unwritten: true, Status: x.link.End.Status}
-	var whole bool
-	state.Errors, whole = x.storeErrors()
+	state := routerState{Unwritten: true, Status: x.adapter.End.Status}
+	var lossless bool
+	state.Errors, lossless = x.encodeRouterErrors()
 	editable := x.redact != nil || x.beforeReplay != nil // they need a body
 	var res Response
 	var stores bool
 	switch {
-	case x.link.Render != nil && (!whole || editable || status == 0 && !x.op.RecordsContext(x, err)):
+	case x.adapter.Render != nil && (!lossless || editable || status == 0 && !x.op.RecordsContext(x, err)):
 		state = routerState{Errors: state.Errors, Rendered: true}
-		res, stores = x.renderCopy(err)
-	case status != 0 && (whole || x.op.Guarantee() != idem.AtLeastOnce):
-		res, stores = x.unwritten(status), x.isOutcomeWith(status, x.rec.sent)
+		res, stores = x.renderErrorForStorage(err)
+	case status != 0 && (lossless || x.op.Guarantee() != idem.AtLeastOnce):
+		res, stores = x.bodylessResponse(status), x.isOutcomeWith(status, x.rec.headerAtStatus)
 	default: // without its identity, a second run answers better than the text of an error
-		declared := whole || x.op.Guarantee() == idem.AtMostOnce || failure.Marked(err) == idem.KindDomain
-		res = x.unwritten(cmp.Or(status, http.StatusInternalServerError))
-		stores = declared && x.op.RecordsContext(x, err) && x.isOutcomeWith(cmp.Or(status, http.StatusBadRequest), x.rec.sent)
+		declared := lossless || x.op.Guarantee() == idem.AtMostOnce || failure.Marked(err) == idem.KindDomain
+		res = x.bodylessResponse(cmp.Or(status, http.StatusInternalServerError))
+		stores = declared && x.op.RecordsContext(x, err) && x.isOutcomeWith(cmp.Or(status, http.StatusBadRequest), x.rec.headerAtStatus)
 	}
 
-	mayBeFinal := stores || x.link.Render == nil && status == 0
-	if !whole && mayBeFinal && x.op.Guarantee() != idem.ExactlyOnce { // which can name no errors
+	mayBeFinal := stores || x.adapter.Render == nil && status == 0
+	if !lossless && mayBeFinal && x.op.Guarantee() != idem.ExactlyOnce { // which can name no errors
 		x.warnOnce(r, "a duplicate cannot get the handler's error of the type "+cmp.Or(outcome.ErrorType(err), "*errors.errorString")+
 			" back as it was: if it is an answer, register it with idem.Replayable or idem.ReplayableSentinel")
 	}
@@ -86,34 +86,34 @@ func (x *exchange) afterError(r *http.Request) (Response, error) {
 	return res, nil
 }
 
-// statedStatus returns the status that the router is going to answer the error with, or 0 if nobody has stated one.
-func (x *exchange) statedStatus() int {
-	end := x.link.End
+// routerErrorStatus returns the status that the router is going to answer the error with, or 0 if nobody has stated one.
+func (x *handlerRun) routerErrorStatus() int {
+	end := x.adapter.End
 	switch {
-	case x.link.Errors != nil:
-		return x.link.Errors.Status(end.Err())
+	case x.adapter.Errors != nil:
+		return x.adapter.Errors.Status(end.Err())
 	case end.Status >= http.StatusBadRequest:
 		return end.Status
 	}
 	return 0
 }
 
-// mayBeAnswer reports whether an error with the stated status can be the outcome of the key.
-func (x *exchange) mayBeAnswer(err error, status int) bool {
+// errorMayBeOutcome reports whether an error with the stated status can be the outcome of the key.
+func (x *handlerRun) errorMayBeOutcome(err error, status int) bool {
 	switch {
 	case status == http.StatusRequestTimeout: // it is that of a timeout, which does not know what the handler has done
 		return false
 	case x.op.Guarantee() == idem.ExactlyOnce && status == 0:
-		return x.link.Render != nil && x.commitsClientErrors()
+		return x.adapter.Render != nil && x.commitsClientErrors()
 	case x.op.Guarantee() == idem.ExactlyOnce:
-		return isClientError(status) && !x.failed(status)
-	case status == 0 && x.op.Guarantee() == idem.AtLeastOnce && x.followsRun(): // the earlier run may be the cause
+		return isClientError(status) && !x.isRollbackStatus(status)
+	case status == 0 && x.op.Guarantee() == idem.AtLeastOnce && x.isRetryAttempt(): // the earlier run may be the cause
 		return x.op.RecordsContext(x, err)
 	}
 	return isClientError(status) || x.classify(err) != idem.KindInfrastructure
 }
 
-func (x *exchange) followsRun() bool {
+func (x *handlerRun) isRetryAttempt() bool {
 	attempt, ok := idem.FromContext(x)
 	return ok && attempt.Number() > 1
 }
@@ -121,7 +121,7 @@ func (x *exchange) followsRun() bool {
 // commitsClientErrors reports whether [WithRollback] commits a transaction after some status from 400 to 499.
 func (c *config) commitsClientErrors() bool {
 	for status := http.StatusBadRequest; isClientError(status); status++ {
-		if !c.failed(status) {
+		if !c.isRollbackStatus(status) {
 			return true
 		}
 	}
@@ -132,60 +132,60 @@ func isClientError(status int) bool {
 	return status >= http.StatusBadRequest && status < http.StatusInternalServerError
 }
 
-// unwritten returns the response to store for an error that the router answers in each replay.
-func (x *exchange) unwritten(status int) Response {
-	res := x.stored(&x.rec)
+// bodylessResponse returns the response to store for an error that the router answers in each replay.
+func (x *handlerRun) bodylessResponse(status int) Response {
+	res := x.storableResponse(&x.rec)
 	res.Status = status
 	res.Header.Del("Content-Encoding") // the middleware that has set it does not run in a replay
 	return res
 }
 
-// renderCopy returns what the central error handler answers to err, and whether that is the outcome of the key.
-func (x *exchange) renderCopy(err error) (res Response, stores bool) {
+// renderErrorForStorage returns what the central error handler answers to err, and whether that is the outcome of the key.
+func (x *handlerRun) renderErrorForStorage(err error) (res Response, stores bool) {
 	rec := newRecorder(chain.Discard(x.rec.header.Clone()), x.maxResponse, true)
-	rec.outer = x.rec.outer
-	x.link.Render(&rec, err)
-	rec.end()
+	rec.headerBeforeHandler = x.rec.headerBeforeHandler
+	x.adapter.Render(&rec, err)
+	rec.endRecording()
 
-	stores = x.isOutcomeWith(rec.status, rec.sent)
+	stores = x.isOutcomeWith(rec.status, rec.headerAtStatus)
 	if x.op.Guarantee() == idem.ExactlyOnce {
 		stores = stores && isClientError(rec.status)
 	}
-	return x.stored(&rec), stores
+	return x.storableResponse(&rec), stores
 }
 
-// adoptEnd takes over what the adapter has reported about a response that the handler has written, or whose status the
+// applyAdapterResult takes over what the adapter has reported about a response that the handler has written, or whose status the
 // router has yet to write.
-func (x *exchange) adoptEnd(r *http.Request) {
-	end := x.link.End
+func (x *handlerRun) applyAdapterResult(r *http.Request) {
+	end := x.adapter.End
 	if x.rec.status == 0 && end.Status != 0 {
 		x.rec.WriteHeader(end.Status)
-		x.rec.leaveUnwritten()
+		x.rec.leaveToRouter()
 	}
 
 	switch err := end.Err(); {
 	case err == nil || end.Notes:
 	case x.op.Guarantee() == idem.ExactlyOnce && x.rec.status < http.StatusBadRequest: // it announces what is rolled back
-		x.answer(&x.rec, r, err)
-		x.link.Answered = true
+		x.writeFailure(&x.rec, r, err)
+		x.adapter.Answered = true
 	default:
-		x.reported = err
+		x.reportedErr = err
 	}
 }
 
-// routerState returns [Response].Router for a response that the handler has given.
-func (x *exchange) routerState() []byte {
-	if x.link == nil {
+// encodeRouterState returns [Response].Router for a response that the handler has given.
+func (x *handlerRun) encodeRouterState() []byte {
+	if x.adapter == nil {
 		return nil
 	}
-	state := routerState{Unwritten: x.rec.unwritten, Status: x.link.End.Status}
-	state.Errors, _ = x.storeErrors()
+	state := routerState{Unwritten: x.rec.leftToRouter, Status: x.adapter.End.Status}
+	state.Errors, _ = x.encodeRouterErrors()
 	return state.encode()
 }
 
 // warnOnce logs a mistake in the set-up, unless it has been logged before. The text must contain no data.
 func (c *config) warnOnce(r *http.Request, text string) {
-	if _, logged := c.warned.LoadOrStore(text, true); !logged {
+	if _, logged := c.loggedWarnings.LoadOrStore(text, true); !logged {
 		c.logger.WarnContext(r.Context(), "idemhttp: "+text, "method", r.Method, "path", r.URL.Path)
 	}
 }

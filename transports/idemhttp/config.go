@@ -13,48 +13,48 @@ import (
 )
 
 type config struct {
-	methods      []string
-	keyHeader    string
-	replayed     string
-	otherKeys    []KeyFunc // called in this order if the request does not have the header
-	ignoreHeader bool      // only otherKeys are used
-	optional     bool
-	strict       bool
-	equalPaths   [][]pattern // groups of equal paths; records are stored under the first path of a group
-	scopes       []sharedScope
-	principal    func(*http.Request) (string, error)
-	shared       bool
-	fingerprint  FingerprintFunc // nil: the default of WithFingerprint
-	maxBody      int64
-	maxResponse  int
-	headers      []string
-	allHeaders   bool
-	final        func(status int) bool
-	failed       func(status int) bool
-	authorize    func(*http.Request) error
-	redact       func(*Response)
-	beforeReplay func(*Response, *http.Request)
-	renderer     FailureRenderer
-	writeProblem func(http.ResponseWriter, *http.Request, Problem) // nil: application/problem+json
-	describedBy  string
-	logger       *slog.Logger
-	warned       *sync.Map      // the texts that warnOnce has logged
-	keyErrors    *ratelog.Limit // shared by all handlers, because a router's adapter makes one for each request
+	methods          []string
+	keyHeader        string
+	replayedHeader   string
+	keyFuncs         []KeyFunc // called in this order if the request does not have the header
+	ignoreHeader     bool      // only keyFuncs are used
+	keyOptional      bool
+	requireQuotedKey bool
+	equalPaths       [][]pathPattern // groups of equal paths; records are stored under the first path of a group
+	sharedScopes     []sharedScope
+	principal        func(*http.Request) (string, error)
+	withoutPrincipal bool
+	fingerprint      FingerprintFunc // nil: the default of WithFingerprint
+	maxBody          int64
+	maxResponse      int
+	storedHeaders    []string
+	storeAllHeaders  bool
+	isFinalStatus    func(status int) bool
+	isRollbackStatus func(status int) bool
+	authorize        func(*http.Request) error
+	redact           func(*Response)
+	beforeReplay     func(*Response, *http.Request)
+	renderer         FailureRenderer
+	writeProblem     func(http.ResponseWriter, *http.Request, Problem) // nil: application/problem+json
+	describedBy      string
+	logger           *slog.Logger
+	loggedWarnings   *sync.Map      // the texts that warnOnce has logged
+	keyErrorLogLimit *ratelog.Limit // shared by all handlers, because a router's adapter makes one for each request
 }
 
 func newConfig(opts []Option) (config, error) {
 	c := config{
-		methods:     []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete},
-		keyHeader:   DefaultKeyHeader,
-		replayed:    DefaultReplayed,
-		maxBody:     DefaultMaxBody,
-		maxResponse: DefaultMaxResponse,
-		headers:     slices.Clone(storedHeaders),
-		final:       isFinal,
-		failed:      func(status int) bool { return status >= http.StatusBadRequest },
-		logger:      slog.Default(),
-		warned:      new(sync.Map),
-		keyErrors:   new(ratelog.Limit),
+		methods:          []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete},
+		keyHeader:        DefaultKeyHeader,
+		replayedHeader:   DefaultReplayed,
+		maxBody:          DefaultMaxBody,
+		maxResponse:      DefaultMaxResponse,
+		storedHeaders:    slices.Clone(defaultStoredHeaders),
+		isFinalStatus:    defaultIsFinalStatus,
+		isRollbackStatus: func(status int) bool { return status >= http.StatusBadRequest },
+		logger:           slog.Default(),
+		loggedWarnings:   new(sync.Map),
+		keyErrorLogLimit: new(ratelog.Limit),
 	}
 	for _, o := range opts {
 		if o == nil {
@@ -64,7 +64,7 @@ func newConfig(opts []Option) (config, error) {
 			return c, fmt.Errorf("idemhttp: %w", err)
 		}
 	}
-	for _, s := range c.scopes {
+	for _, s := range c.sharedScopes {
 		if err := c.checkMethod(s.method); s.method != "" && err != nil {
 			return c, fmt.Errorf("idemhttp: WithScope: %w", err)
 		}
@@ -80,8 +80,8 @@ func (c *config) checkMethod(method string) error {
 	return nil
 }
 
-// isFinal is the default of [WithFinal].
-func isFinal(status int) bool {
+// defaultIsFinalStatus is the default of [WithFinal].
+func defaultIsFinalStatus(status int) bool {
 	switch status {
 	case http.StatusUnauthorized, http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests:
 		return false

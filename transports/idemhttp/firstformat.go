@@ -20,36 +20,36 @@ type firstFormatRequest struct {
 	request *http.Request // only for use before the handler runs
 
 	// The fingerprint may be needed while the handler changes the request.
-	method string
-	path   string // escaped
-	query  string
-	kind   string
-	coding string
-	body   []byte
+	method          string
+	path            string // escaped
+	query           string
+	contentType     string
+	contentEncoding string
+	body            []byte
 }
 
 func (m *middleware) appendFirstFormat(opts []idem.ExecuteOption, r *http.Request) []idem.ExecuteOption {
 	f := &firstFormatRequest{
 		config: &m.config, request: r, method: r.Method, path: r.URL.EscapedPath(), query: r.URL.RawQuery,
-		kind: firstOf(r.Header["Content-Type"]), coding: firstOf(r.Header["Content-Encoding"]), body: bodyOf(r),
+		contentType: firstHeaderValue(r.Header["Content-Type"]), contentEncoding: firstHeaderValue(r.Header["Content-Encoding"]), body: bufferedBodyBytes(r),
 	}
 	return append(opts, f, idem.WithFormerFingerprint(f.fingerprint))
 }
 
 func (f *firstFormatRequest) fingerprint() idem.ExecuteOption {
-	route := appendPart(appendPart(nil, f.method), f.path)
-	header := http.Header{"Content-Type": {f.kind}, "Content-Encoding": {f.coding}}
-	return idem.WithFingerprintBytes(appendRequest(route, header, f.query, f.body))
+	route := appendWithLength(appendWithLength(nil, f.method), f.path)
+	header := http.Header{"Content-Type": {f.contentType}, "Content-Encoding": {f.contentEncoding}}
+	return idem.WithFingerprintBytes(appendRawQueryAndBody(route, header, f.query, f.body))
 }
 
 // FirstFormatAddresses implements [bridge.FirstFormatOption].
 func (f *firstFormatRequest) FirstFormatAddresses(present identity.Address) []identity.Address {
-	former := inScope(present, scopeOf(f.method, cmp.Or(f.request.Pattern, f.path)))
+	former := withOutermostScope(present, routeScopeName(f.method, cmp.Or(f.request.Pattern, f.path)))
 	addresses := []identity.Address{former}
 
-	for _, keyOf := range f.config.otherKeys {
+	for _, keyOf := range f.config.keyFuncs {
 		r := f.request.Clone(f.request.Context())
-		r.Body = newBody(f.body)
+		r.Body = newBufferedBody(f.body)
 		if key, err := keyOf(r); err == nil && key != "" && key != present.Key {
 			addresses = append(addresses, identity.Address{Key: key, Scopes: former.Scopes})
 		}
@@ -68,14 +68,14 @@ type firstFormatRoute struct {
 // FirstFormatAddresses implements [bridge.FirstFormatOption]. A pattern may or may not begin with the method.
 func (f firstFormatRoute) FirstFormatAddresses(present identity.Address) (addresses []identity.Address) {
 	for _, path := range f.paths {
-		route := scopeOf(f.method, path)
-		addresses = append(addresses, inScope(present, route), inScope(present, scopeOf(f.method, route)))
+		route := routeScopeName(f.method, path)
+		addresses = append(addresses, withOutermostScope(present, route), withOutermostScope(present, routeScopeName(f.method, route)))
 	}
 	return addresses
 }
 
-// inScope replaces the outermost scope of an address.
-func inScope(address identity.Address, scope string) identity.Address {
+// withOutermostScope replaces the outermost scope of an address.
+func withOutermostScope(address identity.Address, scope string) identity.Address {
 	address.Scopes = slices.Concat([]string{scope}, address.Scopes[1:])
 	return address
 }

@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// field is a field of a form or a query, or a part of a multipart body.
-type field struct {
+// formField is a field of a form or a query, or a part of a multipart body.
+type formField struct {
 	name    string
 	header  []byte // what precedes the content: the name of a field as it was sent, or the headers of a part in a canonical form
 	content []byte // nil for a field without an equals sign
@@ -21,8 +21,8 @@ type field struct {
 
 // sortFields sorts fields by name, and keeps the order of those with the same name. It also keeps
 // the order within a list such as items[][id], items[][count], which PHP and Rails rely on.
-func sortFields(fields []field) {
-	slices.SortStableFunc(fields, func(a, b field) int {
+func sortFields(fields []formField) {
+	slices.SortStableFunc(fields, func(a, b formField) int {
 		listA, _, _ := strings.Cut(a.name, "[]")
 		listB, _, _ := strings.Cut(b.name, "[]")
 		return strings.Compare(listA, listB)
@@ -32,63 +32,63 @@ func sortFields(fields []field) {
 // maxFields limits the work for one request. Larger forms are compared byte by byte.
 const maxFields = 10000
 
-// fieldsOf returns the sorted fields of a query or a URL-encoded form. ok is false if there are none, or
+// parseSortedFields returns the sorted fields of a query or a URL-encoded form. ok is false if there are none, or
 // if servers could disagree about them.
-func fieldsOf(text []byte) (fields []field, ok bool) {
+func parseSortedFields(text []byte) (fields []formField, ok bool) {
 	count := bytes.Count(text, []byte("&")) + 1
 	if len(text) == 0 || bytes.Contains(text, []byte(";")) || count > maxFields {
 		return nil, false
 	}
 
-	fields = make([]field, 0, count)
+	fields = make([]formField, 0, count)
 	for pair := range bytes.SplitSeq(text, []byte("&")) {
 		sent, value, _ := bytes.Cut(pair, []byte("="))
 		var name strings.Builder
 		name.Grow(len(sent))
-		if !unescape(sent, func(c byte) { name.WriteByte(c) }) || !unescape(value, func(byte) {}) {
+		if !forEachUnescapedByte(sent, func(c byte) { name.WriteByte(c) }) || !forEachUnescapedByte(value, func(byte) {}) {
 			return nil, false
 		}
-		fields = append(fields, field{name: name.String(), header: sent, content: value})
+		fields = append(fields, formField{name: name.String(), header: sent, content: value})
 	}
 	sortFields(fields)
 	return fields, true
 }
 
-// appendFields appends the result of fieldsOf, escaped as [url.QueryEscape] does it.
-func appendFields(dst []byte, fields []field) []byte {
+// appendFields appends the result of parseSortedFields, escaped as [url.QueryEscape] does it.
+func appendFields(dst []byte, fields []formField) []byte {
 	size := 0
-	count := func(c byte) { size += len(escapes[c]) }
+	count := func(c byte) { size += len(queryEscapeTable[c]) }
 	for _, f := range fields {
-		unescape(f.header, count)
-		unescape(f.content, count)
+		forEachUnescapedByte(f.header, count)
+		forEachUnescapedByte(f.content, count)
 	}
 	dst = grow(dst, size+2*len(fields))
 
-	write := func(c byte) { dst = append(dst, escapes[c]...) }
+	write := func(c byte) { dst = append(dst, queryEscapeTable[c]...) }
 	for i, f := range fields {
 		if i > 0 {
 			dst = append(dst, '&')
 		}
-		unescape(f.header, write)
+		forEachUnescapedByte(f.header, write)
 		if f.content != nil {
 			dst = append(dst, '=')
-			unescape(f.content, write)
+			forEachUnescapedByte(f.content, write)
 		}
 	}
 	return dst
 }
 
-// escapes has the spelling of each byte in a query.
-var escapes = func() (all [256]string) {
+// queryEscapeTable has the spelling of each byte in a query.
+var queryEscapeTable = func() (all [256]string) {
 	for c := range all {
 		all[c] = url.QueryEscape(string([]byte{byte(c)}))
 	}
 	return all
 }()
 
-// unescape calls use for each byte that [url.QueryUnescape] would return, without a copy of the
+// forEachUnescapedByte calls use for each byte that [url.QueryUnescape] would return, without a copy of the
 // text. It reports whether the text is valid.
-func unescape(text []byte, use func(c byte)) bool {
+func forEachUnescapedByte(text []byte, use func(c byte)) bool {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
 		case '+':
@@ -107,8 +107,8 @@ func unescape(text []byte, use func(c byte)) bool {
 	return true
 }
 
-// partsOf returns the parts of a multipart body; those of a form are sorted. See readParts for ok.
-func partsOf(h http.Header, body []byte) (parts []field, ok bool) {
+// parseMultipart returns the parts of a multipart body; those of a form are sorted. See readParts for ok.
+func parseMultipart(h http.Header, body []byte) (parts []formField, ok bool) {
 	var contents bytes.Buffer // of all parts
 	kind, ok := readParts(h, body, func(part *multipart.Part) error {
 		if len(parts) == 0 {
@@ -116,7 +116,7 @@ func partsOf(h http.Header, body []byte) (parts []field, ok bool) {
 		}
 		start := contents.Len()
 		_, err := contents.ReadFrom(part)
-		parts = append(parts, field{name: part.FormName(), header: []byte(url.Values(part.Header).Encode()), content: contents.Bytes()[start:]})
+		parts = append(parts, formField{name: part.FormName(), header: []byte(url.Values(part.Header).Encode()), content: contents.Bytes()[start:]})
 		return err
 	})
 	if kind == "multipart/form-data" {

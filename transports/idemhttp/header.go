@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// changes says how to get from one state of a header to another. The middleware shares the header with other
+// headerDiff says how to get from one state of a header to another. The middleware shares the header with other
 // middlewares, which may keep the map. So it changes single fields, and never replaces the map.
-type changes struct {
+type headerDiff struct {
 	set     http.Header
 	deleted []string
 }
 
-func changesBetween(from, to http.Header) (c changes) {
+func diffHeaders(from, to http.Header) (c headerDiff) {
 	for name := range from {
 		if _, kept := to[name]; !kept {
 			c.deleted = append(c.deleted, name)
@@ -31,12 +31,12 @@ func changesBetween(from, to http.Header) (c changes) {
 	return c
 }
 
-func (c changes) applyTo(h http.Header) {
+func (c headerDiff) applyTo(h http.Header) {
 	for _, name := range c.deleted {
 		delete(h, name)
 	}
 	maps.Copy(h, c.set)
 }
 
-// revert gives h the fields of an earlier copy.
-func revert(h, earlier http.Header) { changesBetween(h, earlier).applyTo(h) }
+// restoreHeader gives h the fields of an earlier copy.
+func restoreHeader(h, earlier http.Header) { diffHeaders(h, earlier).applyTo(h) }

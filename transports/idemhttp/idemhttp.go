@@ -32,22 +32,22 @@ func New(op *idem.Operation, opts ...Option) (func(http.Handler) http.Handler, e
 	if err != nil {
 		return nil, err
 	}
-	if m.principal == nil && !m.shared {
+	if m.principal == nil && !m.withoutPrincipal {
 		m.logger.Warn("idemhttp: no principal is configured, so all callers of a route share their keys: a caller who guesses " +
 			"another's key gets the other's response; use WithPrincipal, or WithoutPrincipal if callers may share keys")
 	}
 	return func(next http.Handler) http.Handler {
-		return &middleware{config: m.config, op: m.op, next: next, shim: shimOf(next)}
+		return &middleware{config: m.config, op: m.op, next: next, routerShim: detectRouterShim(next)}
 	}, nil
 }
 
 type middleware struct {
 	config
 
-	op        *idem.Operation
-	next      http.Handler
-	shim      shim
-	lastScope atomic.Pointer[pathScope]
+	op         *idem.Operation
+	next       http.Handler
+	routerShim routerShim
+	lastScope  atomic.Pointer[pathScope]
 }
 
 func newMiddleware(op *idem.Operation, opts []Option) (*middleware, error) {
@@ -58,7 +58,7 @@ func newMiddleware(op *idem.Operation, opts []Option) (*middleware, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.principal == nil && !c.shared {
+	if c.principal == nil && !c.withoutPrincipal {
 		if err := handler.RequirePrincipal("idemhttp", op); err != nil {
 			return nil, err
 		}
@@ -72,11 +72,11 @@ func newMiddleware(op *idem.Operation, opts []Option) (*middleware, error) {
 // ServeHTTP implements [http.Handler].
 func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !slices.Contains(m.methods, r.Method) {
-		m.pass(w, r)
+		m.serveUnprotected(w, r)
 		return
 	}
-	key, refused := m.keyOf(r)
-	if refused == nil && key == "" && !m.optional {
+	key, refused := m.requestKey(r)
+	if refused == nil && key == "" && !m.keyOptional {
 		refused = &refusal{status: http.StatusBadRequest, code: "key_missing"}
 	}
 	var few [7]idem.ExecuteOption // avoids an allocation for up to seven options
@@ -86,22 +86,22 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case refused != nil:
-		m.refuse(w, r, refused)
+		m.writeRefusal(w, r, refused)
 	case key == "" && m.op.Guarantee() != idem.ExactlyOnce:
-		m.pass(w, r)
-	case m.shim == fiberShim:
-		m.refuse(w, r, m.misconfigured(r, key, errFiberAdaptor))
+		m.serveUnprotected(w, r)
+	case m.routerShim == fiberShim:
+		m.writeRefusal(w, r, m.misconfiguredRefusal(r, key, errFiberAdaptor))
 	case key == "":
-		m.runWithoutKey(w, r)
+		m.serveInTxWithoutKey(w, r)
 	default:
-		m.run(w, r, key, opts)
+		m.serveWithKey(w, r, key, opts)
 	}
 }
 
-// pass runs the handler without protection, because the method needs no key or the request has none.
-func (m *middleware) pass(w http.ResponseWriter, r *http.Request) {
-	given := r.WithContext(&exchange{middleware: m, Context: r.Context()})
-	defer handBack(r, given)
+// serveUnprotected runs the handler without protection, because the method needs no key or the request has none.
+func (m *middleware) serveUnprotected(w http.ResponseWriter, r *http.Request) {
+	given := r.WithContext(&handlerRun{middleware: m, Context: r.Context()})
+	defer copyBackRequestFields(r, given)
 	m.next.ServeHTTP(w, given)
 }
 
@@ -111,25 +111,25 @@ func (m *middleware) appendOptions(opts []idem.ExecuteOption, r *http.Request, k
 	if refused := m.readBody(r); refused != nil {
 		return nil, refused
 	}
-	principal, refused := m.principalOf(r)
+	principal, refused := m.requestPrincipal(r)
 	if refused != nil {
 		return nil, refused
 	}
-	path, query := target(r)
-	scope := m.scopeOf(r.Method, path)
+	path, query := sentPathAndQuery(r)
+	scope := m.scopeForRequest(r.Method, path)
 	opts = append(opts, idem.On(m.op), scope.option)
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
 	opts, err := m.appendFingerprint(opts, r, scope, query)
 	if err != nil {
-		return nil, m.misconfigured(r, key, fmt.Errorf("the function passed to WithFingerprint failed: %w", err))
+		return nil, m.misconfiguredRefusal(r, key, fmt.Errorf("the function passed to WithFingerprint failed: %w", err))
 	}
 	return m.appendFirstFormat(opts, r), nil
 }
 
-// principalOf returns the principal of the request, or "" if callers share their keys.
-func (m *middleware) principalOf(r *http.Request) (string, *refusal) {
+// requestPrincipal returns the principal of the request, or "" if callers share their keys.
+func (m *middleware) requestPrincipal(r *http.Request) (string, *refusal) {
 	if m.principal == nil {
 		return "", nil
 	}
@@ -144,35 +144,35 @@ func (m *middleware) principalOf(r *http.Request) (string, *refusal) {
 	return principal, nil
 }
 
-// run runs the handler under the key. If the key already has an outcome, run sends the stored
+// serveWithKey runs the handler under the key. If the key already has an outcome, run sends the stored
 // response or a problem document instead.
-func (m *middleware) run(w http.ResponseWriter, r *http.Request, key string, opts []idem.ExecuteOption) {
+func (m *middleware) serveWithKey(w http.ResponseWriter, r *http.Request, key string, opts []idem.ExecuteOption) {
 	if sent := r.Header[m.keyHeader]; len(sent) > 0 {
 		w.Header()[m.keyHeader] = sent
 	}
-	switch stored, answered, err := m.call(w, r, key, opts); {
+	switch stored, answered, err := m.executeHandler(w, r, key, opts); {
 	case answered:
-	case err != nil && (errors.Is(err, errNotRepeated) || !m.rendersStored(err)):
-		m.fail(w, r, key, err)
+	case err != nil && (errors.Is(err, errNotRepeated) || !m.rendersReplayedError(err)):
+		m.writeCallError(w, r, key, err)
 	case m.authorize != nil && m.authorize(r) != nil:
-		m.refuse(w, r, &refusal{status: http.StatusForbidden, code: "forbidden"})
+		m.writeRefusal(w, r, &refusal{status: http.StatusForbidden, code: "forbidden"})
 	case err != nil:
-		w.Header().Set(m.replayed, "true")
+		w.Header().Set(m.replayedHeader, "true")
 		m.renderer(w, r, err)
 	default:
-		m.replay(w, r, stored)
+		m.replayResponse(w, r, stored)
 	}
 }
 
-// runWithoutKey runs an ExactlyOnce handler in a transaction, although the request has no key.
-func (m *middleware) runWithoutKey(w http.ResponseWriter, r *http.Request) {
-	_, answered, err := m.call(w, r, "", nil)
+// serveInTxWithoutKey runs an ExactlyOnce handler in a transaction, although the request has no key.
+func (m *middleware) serveInTxWithoutKey(w http.ResponseWriter, r *http.Request) {
+	_, answered, err := m.executeHandler(w, r, "", nil)
 	if answered {
 		return
 	}
 	why := m.refusalFor(r, "", err)
 	if errors.Is(err, idem.ErrOutcomeUnknown) {
-		why.retry = 0 // a retry would not be recognised
+		why.retryAfter = 0 // a retry would not be recognised
 	}
-	m.refuse(w, r, why)
+	m.writeRefusal(w, r, why)
 }

@@ -23,19 +23,19 @@ type KeyFunc func(*http.Request) (string, error)
 
 // KeyFromHeader takes the key from a header, such as X-GitHub-Delivery. The whole value is the key.
 func KeyFromHeader(name string) KeyFunc {
-	return func(r *http.Request) (string, error) { return only(r.Header.Values(name)) }
+	return func(r *http.Request) (string, error) { return singleValue(r.Header.Values(name)) }
 }
 
 // KeyFromQuery takes the key from a query parameter.
 func KeyFromQuery(name string) KeyFunc {
-	return func(r *http.Request) (string, error) { return only(r.URL.Query()[name]) }
+	return func(r *http.Request) (string, error) { return singleValue(r.URL.Query()[name]) }
 }
 
 // KeyFromForm takes the key from a field of a URL-encoded or multipart form in the body.
 func KeyFromForm(name string) KeyFunc {
 	return func(r *http.Request) (string, error) {
 		var values []string
-		_, ok := readParts(r.Header, bodyOf(r), func(part *multipart.Part) error {
+		_, ok := readParts(r.Header, bufferedBodyBytes(r), func(part *multipart.Part) error {
 			if part.FormName() != name {
 				_, err := io.Copy(io.Discard, part)
 				return err
@@ -45,10 +45,10 @@ func KeyFromForm(name string) KeyFunc {
 			return err
 		})
 		if ok {
-			return only(values)
+			return singleValue(values)
 		}
 		_ = r.ParseForm() // a form that cannot be parsed has no key
-		return only(r.PostForm[name])
+		return singleValue(r.PostForm[name])
 	}
 }
 
@@ -57,7 +57,7 @@ func KeyFromForm(name string) KeyFunc {
 func KeyFromJSON(path string) KeyFunc {
 	names := strings.Split(path, ".")
 	return func(r *http.Request) (string, error) {
-		value := json.RawMessage(syntax.Text(bodyOf(r)))
+		value := json.RawMessage(syntax.Text(bufferedBodyBytes(r)))
 		meantAsJSON := len(value) > 0 && isJSON(r.Header) || bytes.HasPrefix(bytes.TrimSpace(value), []byte("{"))
 		if meantAsJSON && !json.Valid(value) {
 			return "", errBrokenJSON
@@ -69,12 +69,12 @@ func KeyFromJSON(path string) KeyFunc {
 				return "", nil
 			}
 		}
-		return scalar(value)
+		return keyFromJSONScalar(value)
 	}
 }
 
-// scalar turns a JSON string or integer into a key. It returns "" for null and 0.
-func scalar(value json.RawMessage) (key string, err error) {
+// keyFromJSONScalar turns a JSON string or integer into a key. It returns "" for null and 0.
+func keyFromJSONScalar(value json.RawMessage) (key string, err error) {
 	switch {
 	case string(value) == "null", string(value) == "0":
 		return "", nil
@@ -82,20 +82,20 @@ func scalar(value json.RawMessage) (key string, err error) {
 		err = json.Unmarshal(value, &key)
 		return key, err
 	case len(bytes.Trim(value, "-0123456789")) > 0:
-		return "", errNoScalar
+		return "", errKeyNotScalar
 	}
 	return string(value), nil
 }
 
 var (
-	errTwoKeys    = errors.New("there are two keys: send one")
-	errComma      = errors.New(`a key with a comma or a quote must be a quoted string, with \" for a quote and \\ for a backslash`)
-	errUnquoted   = errors.New(`the key must be a quoted string: "abc"`)
-	errBrokenJSON = errors.New("the body is not valid JSON")
-	errNoScalar   = errors.New("the key must be a string or an integer")
+	errTwoKeys         = errors.New("there are two keys: send one")
+	errKeyNeedsQuoting = errors.New(`a key with a comma or a quote must be a quoted string, with \" for a quote and \\ for a backslash`)
+	errKeyNotQuoted    = errors.New(`the key must be a quoted string: "abc"`)
+	errBrokenJSON      = errors.New("the body is not valid JSON")
+	errKeyNotScalar    = errors.New("the key must be a string or an integer")
 )
 
-func only(values []string) (string, error) {
+func singleValue(values []string) (string, error) {
 	switch len(values) {
 	case 0:
 		return "", nil
@@ -105,37 +105,37 @@ func only(values []string) (string, error) {
 	return "", errTwoKeys
 }
 
-// keyOf returns the key of a request, or "" if the request has no key.
-func (m *middleware) keyOf(r *http.Request) (string, *refusal) {
+// requestKey returns the key of a request, or "" if the request has no key.
+func (m *middleware) requestKey(r *http.Request) (string, *refusal) {
 	lines := r.Header[m.keyHeader]
 	if m.ignoreHeader {
 		lines = nil
 	}
 	key, present, err := m.headerKey(lines)
 	brokenJSON := false
-	for i := 0; !present && err == nil && i < len(m.otherKeys); i++ {
+	for i := 0; !present && err == nil && i < len(m.keyFuncs); i++ {
 		if refused := m.readBody(r); refused != nil {
 			return "", refused
 		}
-		key, err = m.otherKeys[i](r)
+		key, err = m.keyFuncs[i](r)
 		if errors.Is(err, errBrokenJSON) { // a later function may find the key
 			brokenJSON = true
 			err = nil
 		}
 		present = key != ""
-		rewind(r)
+		rewindBody(r)
 	}
 	if err == nil && present {
 		err = handler.CheckKey(key)
 	}
-	if brokenJSON && err == nil && !present && (!m.optional || isJSON(r.Header)) {
+	if brokenJSON && err == nil && !present && (!m.keyOptional || isJSON(r.Header)) {
 		return "", &refusal{status: http.StatusBadRequest, code: "body_unreadable", detail: errBrokenJSON.Error()}
 	}
 	if err == nil {
 		return key, nil
 	}
 	refused := &refusal{status: http.StatusBadRequest, code: "key_invalid"}
-	for _, known := range [...]error{errTwoKeys, errComma, errUnquoted, errNoScalar, handler.ErrKey} {
+	for _, known := range [...]error{errTwoKeys, errKeyNeedsQuoting, errKeyNotQuoted, errKeyNotScalar, handler.ErrKey} {
 		if errors.Is(err, known) { // the text of any other error may be confidential
 			refused.detail = known.Error()
 		}
@@ -150,7 +150,7 @@ func (m *middleware) keyOf(r *http.Request) (string, *refusal) {
 // and the length of the lines are limited.
 func (c *config) logKeyError(r *http.Request, err error) {
 	const message = "idemhttp: a request was refused, because its key function has failed"
-	if c.keyErrors.Allow("", func(omitted int) { c.logger.Warn(message, "omitted", omitted) }) {
+	if c.keyErrorLogLimit.Allow("", func(omitted int) { c.logger.Warn(message, "omitted", omitted) }) {
 		c.logger.WarnContext(r.Context(), message,
 			"method", r.Method, "path", fmt.Sprintf("%.255s", r.URL.Path), "error", fmt.Sprintf("%.255s", err))
 	}
@@ -172,10 +172,10 @@ func (c *config) headerKey(lines []string) (key string, present bool, err error)
 	case strings.HasPrefix(value, `"`):
 		key, err = unquote(value)
 		return key, true, err
-	case c.strict:
-		return "", true, errUnquoted
+	case c.requireQuotedKey:
+		return "", true, errKeyNotQuoted
 	case strings.ContainsAny(value, `,"`):
-		return "", true, errComma
+		return "", true, errKeyNeedsQuoting
 	}
 	return value, true, nil
 }
@@ -183,7 +183,7 @@ func (c *config) headerKey(lines []string) (key string, present bool, err error)
 // unquote returns the content of a structured-field string.
 func unquote(s string) (string, error) {
 	if len(s) < 2 || !strings.HasSuffix(s, `"`) {
-		return "", errComma
+		return "", errKeyNeedsQuoting
 	}
 	s = s[1 : len(s)-1]
 	if !strings.ContainsAny(s, `"\`) {
@@ -193,12 +193,12 @@ func unquote(s string) (string, error) {
 	for i := 0; i < len(s); i++ {
 		switch {
 		case s[i] == '"':
-			return "", errComma
+			return "", errKeyNeedsQuoting
 		case s[i] != '\\':
 		case i+1 < len(s) && (s[i+1] == '"' || s[i+1] == '\\'):
 			i++
 		default:
-			return "", errComma
+			return "", errKeyNeedsQuoting
 		}
 		b.WriteByte(s[i])
 	}

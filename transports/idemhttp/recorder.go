@@ -16,30 +16,30 @@ import (
 // more than the limit, the recorder sends everything that it holds, and from then on forwards
 // each write at once.
 type recorder struct {
-	w     http.ResponseWriter
-	limit int
-	hold  bool // send nothing before the handler has returned, even if it flushes: the transaction may be rolled back
+	w               http.ResponseWriter
+	limit           int
+	holdUntilCommit bool // send nothing before the handler has returned, even if it flushes: the transaction may be rolled back
 
-	header    http.Header // that of w, so that middlewares which have kept w still change the response
-	outer     http.Header // copy of header from before the handler ran
-	sent      http.Header // copy of header from the moment when the status was written
-	sniffed   string      // the type of the part of the body with which the stream began
-	status    int
-	body      bytes.Buffer
-	omitted   bool // the body cannot be stored
-	streaming bool // the status was sent to the client
-	hijacked  bool
-	through   bool  // the handler has ended, and the router answers: writes go to w
-	gone      bool  // the client has left
-	written   int64 // the length of the body
-	closed    bool  // the response is complete: later writes are ignored
-	implied   bool  // the handler has begun its body without a status
-	wrote     bool  // the handler has called Write
-	unwritten bool  // the handler has written nothing, so neither does the recorder
+	header              http.Header // that of w, so that middlewares which have kept w still change the response
+	headerBeforeHandler http.Header // copy of header from before the handler ran
+	headerAtStatus      http.Header // copy of header from the moment when the status was written
+	streamContentType   string      // the type of the part of the body with which the stream began
+	status              int
+	body                bytes.Buffer
+	bodyOmitted         bool // the body cannot be stored
+	streaming           bool // the status was sent to the client
+	hijacked            bool
+	passThrough         bool  // the handler has ended, and the router answers: writes go to w
+	clientGone          bool  // the client has left
+	bodyLength          int64 // the length of the body
+	closed              bool  // the response is complete: later writes are ignored
+	statusImplied       bool  // the handler has begun its body without a status
+	wroteBody           bool  // the handler has called Write
+	leftToRouter        bool  // the handler has written nothing, so neither does the recorder
 }
 
-func newRecorder(w http.ResponseWriter, limit int, hold bool) recorder {
-	return recorder{w: w, limit: limit, hold: hold, header: w.Header(), outer: maps.Clone(w.Header())}
+func newRecorder(w http.ResponseWriter, limit int, holdUntilCommit bool) recorder {
+	return recorder{w: w, limit: limit, holdUntilCommit: holdUntilCommit, header: w.Header(), headerBeforeHandler: maps.Clone(w.Header())}
 }
 
 // Unwrap gives [http.ResponseController] access to the deadlines and the full duplex mode of w.
@@ -53,13 +53,13 @@ func (r *recorder) WriteHeader(status int) {
 	switch {
 	case status < 100 || status > 999:
 		panic(fmt.Sprintf("idemhttp: the handler has written the invalid status %d", status)) // net/http panics too
-	case r.through, r.hijacked: // net/http logs the second as a mistake
+	case r.passThrough, r.hijacked: // net/http logs the second as a mistake
 		r.w.WriteHeader(status)
 	case r.closed:
 	case status < 200 && status != http.StatusSwitchingProtocols:
 		r.w.WriteHeader(status)
 	case r.status == 0:
-		r.status, r.sent = status, maps.Clone(r.header)
+		r.status, r.headerAtStatus = status, maps.Clone(r.header)
 	}
 }
 
@@ -69,43 +69,43 @@ func (r *recorder) Write(p []byte) (int, error) {
 	switch {
 	case r.hijacked:
 		return 0, http.ErrHijacked
-	case r.through:
+	case r.passThrough:
 		return r.w.Write(p)
 	case r.closed:
 		return len(p), nil
 	}
-	r.implied = r.implied || r.status == 0
-	r.wrote = true
-	r.implyStatus()
-	r.written += int64(len(p))
-	if r.hold || !r.omitted {
+	r.statusImplied = r.statusImplied || r.status == 0
+	r.wroteBody = true
+	r.setDefaultStatus()
+	r.bodyLength += int64(len(p))
+	if r.holdUntilCommit || !r.bodyOmitted {
 		r.body.Write(p)
-		r.omitted = r.omitted || r.body.Len() > r.limit
+		r.bodyOmitted = r.bodyOmitted || r.body.Len() > r.limit
 	}
 	switch {
-	case r.hold, !r.omitted && !r.streaming:
+	case r.holdUntilCommit, !r.bodyOmitted && !r.streaming:
 		return len(p), nil
 	case !r.streaming:
 		r.beginStream()
 	default:
-		r.send(p)
+		r.sendToClient(p)
 	}
-	if r.omitted {
+	if r.bodyOmitted {
 		r.body = bytes.Buffer{}
 	}
 	return len(p), nil
 }
 
-// send sends a part of the body to the client, unless the client has left.
-func (r *recorder) send(p []byte) {
-	if !r.gone {
+// sendToClient sends a part of the body to the client, unless the client has left.
+func (r *recorder) sendToClient(p []byte) {
+	if !r.clientGone {
 		_, err := r.w.Write(p)
-		r.gone = err != nil
+		r.clientGone = err != nil
 	}
 }
 
-// implyStatus sets the status 200 if the handler has written no status.
-func (r *recorder) implyStatus() {
+// setDefaultStatus sets the status 200 if the handler has written no status.
+func (r *recorder) setDefaultStatus() {
 	if r.status == 0 {
 		r.WriteHeader(http.StatusOK)
 	}
@@ -117,19 +117,19 @@ func (r *recorder) Flush() { _ = r.FlushError() }
 // FlushError sends the response so far. [http.ResponseController] calls it. Under ExactlyOnce,
 // FlushError has no effect, because the response must wait for the transaction to end.
 func (r *recorder) FlushError() error {
-	if r.hold || r.through {
+	if r.holdUntilCommit || r.passThrough {
 		return nil
 	}
-	r.implyStatus()
+	r.setDefaultStatus()
 	r.beginStream()
-	if r.gone {
+	if r.clientGone {
 		return nil
 	}
 	err := http.NewResponseController(r.w).Flush()
 	if errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
-	r.gone = err != nil
+	r.clientGone = err != nil
 	return nil
 }
 
@@ -140,7 +140,7 @@ func (*recorder) CloseNotify() <-chan bool { return nil }
 // Hijack implements [http.Hijacker]. The recorder does not see what the handler sends over the
 // connection.
 func (r *recorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	if r.hold || r.streaming {
+	if r.holdUntilCommit || r.streaming {
 		return nil, nil, http.ErrNotSupported
 	}
 	if r.status != 0 {
@@ -148,8 +148,8 @@ func (r *recorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	}
 	conn, rw, err := http.NewResponseController(r.w).Hijack()
 	if err == nil {
-		r.hijacked, r.omitted = true, true
-		r.status, r.sent = http.StatusSwitchingProtocols, maps.Clone(r.header) // duplicates learn that there is no response
+		r.hijacked, r.bodyOmitted = true, true
+		r.status, r.headerAtStatus = http.StatusSwitchingProtocols, maps.Clone(r.header) // duplicates learn that there is no response
 	}
 	return conn, rw, err
 }
@@ -160,9 +160,9 @@ func (r *recorder) discard() bool {
 	if r.streaming || r.hijacked {
 		return false
 	}
-	revert(r.header, r.outer)
-	r.sent, r.status, r.written = nil, 0, 0
-	r.omitted, r.implied, r.wrote, r.unwritten = false, false, false, false
+	restoreHeader(r.header, r.headerBeforeHandler)
+	r.headerAtStatus, r.status, r.bodyLength = nil, 0, 0
+	r.bodyOmitted, r.statusImplied, r.wroteBody, r.leftToRouter = false, false, false, false
 	r.body.Reset()
 	return true
 }
@@ -173,20 +173,20 @@ func (r *recorder) beginStream() {
 		return
 	}
 	r.streaming = true
-	r.sniffed = r.sniffedType()
-	r.sendAll()
+	r.streamContentType = r.sniffContentType()
+	r.sendBuffered()
 }
 
-// sendAll sends what the recorder holds, with the calls that the handler has made. What the handler has done to the
+// sendBuffered sends what the recorder holds, with the calls that the handler has made. What the handler has done to the
 // header after its status is not sent, except for trailers, but earlier middlewares see it.
-func (r *recorder) sendAll() {
-	late := changesBetween(r.sent, r.header)
-	revert(r.header, r.sent)
-	if !r.implied {
+func (r *recorder) sendBuffered() {
+	late := diffHeaders(r.headerAtStatus, r.header)
+	restoreHeader(r.header, r.headerAtStatus)
+	if !r.statusImplied {
 		r.w.WriteHeader(r.status)
 	}
-	if r.wrote {
-		r.send(r.body.Bytes())
+	if r.wroteBody {
+		r.sendToClient(r.body.Bytes())
 	} else {
 		writeHeaderNow(r.w)
 	}
@@ -200,23 +200,23 @@ func writeHeaderNow(w http.ResponseWriter) {
 	}
 }
 
-// leaveUnwritten ends the response without sending it, because the router or the server does that.
-func (r *recorder) leaveUnwritten() {
-	r.implyStatus()
-	r.unwritten = true
+// leaveToRouter ends the response without sending it, because the router or the server does that.
+func (r *recorder) leaveToRouter() {
+	r.setDefaultStatus()
+	r.leftToRouter = true
 }
 
-// end completes the response after the handler has returned, so that it can be stored.
-func (r *recorder) end() {
+// endRecording completes the response after the handler has returned, so that it can be stored.
+func (r *recorder) endRecording() {
 	if r.status == 0 {
-		r.leaveUnwritten()
+		r.leaveToRouter()
 	}
 }
 
-// missing returns how much of the body the handler has not written, according to its Content-Length. known is
+// missingBodyBytes returns how much of the body the handler has not written, according to its Content-Length. known is
 // false if there is no valid Content-Length.
-func (r *recorder) missing() (n int64, known bool) {
-	length := r.sent.Get("Content-Length")
+func (r *recorder) missingBodyBytes() (n int64, known bool) {
+	length := r.headerAtStatus.Get("Content-Length")
 	switch {
 	case r.status < http.StatusOK, r.status == http.StatusNoContent, r.status == http.StatusNotModified:
 		return 0, true
@@ -224,37 +224,37 @@ func (r *recorder) missing() (n int64, known bool) {
 		return 0, false
 	}
 	announced, err := strconv.ParseInt(length, 10, 64)
-	return announced - r.written, err == nil
+	return announced - r.bodyLength, err == nil
 }
 
-// complete reports whether the client already has the whole response.
-func (r *recorder) complete() bool {
+// isFullySent reports whether the client already has the whole response.
+func (r *recorder) isFullySent() bool {
 	if r.hijacked || !r.streaming {
 		return r.hijacked
 	}
-	n, known := r.missing()
+	n, known := r.missingBodyBytes()
 	return known && n <= 0
 }
 
-// finish sends the rest of the response.
-func (r *recorder) finish() {
-	if !r.hijacked && !r.through && !r.streaming && !r.unwritten {
-		r.sendAll() // a client that has left sends the request again
+// sendRemainder sends the rest of the response.
+func (r *recorder) sendRemainder() {
+	if !r.hijacked && !r.passThrough && !r.streaming && !r.leftToRouter {
+		r.sendBuffered() // a client that has left sends the request again
 	}
 }
 
-// sniffedType returns the type that net/http gives to the body, or "" if it gives none.
-func (r *recorder) sniffedType() string {
-	if _, set := r.sent["Content-Type"]; set || r.sent.Get("Content-Encoding") != "" || r.body.Len() == 0 {
+// sniffContentType returns the type that net/http gives to the body, or "" if it gives none.
+func (r *recorder) sniffContentType() string {
+	if _, set := r.headerAtStatus["Content-Type"]; set || r.headerAtStatus.Get("Content-Encoding") != "" || r.body.Len() == 0 {
 		return ""
 	}
 	return http.DetectContentType(r.body.Bytes())
 }
 
-// bodyType returns the type that the client has been told although the handler has set none, or "".
-func (r *recorder) bodyType() string {
+// implicitContentType returns the type that the client has been told although the handler has set none, or "".
+func (r *recorder) implicitContentType() string {
 	if r.streaming {
-		return r.sniffed
+		return r.streamContentType
 	}
-	return r.sniffedType()
+	return r.sniffContentType()
 }

@@ -13,58 +13,58 @@ import (
 
 var bodyTooLarge = &refusal{status: http.StatusRequestEntityTooLarge, code: "body_too_large"}
 
-var errConsumed = errors.New("the body was read before this middleware: put the middleware around what reads the body")
+var errBodyConsumed = errors.New("the body was read before this middleware: put the middleware around what reads the body")
 
-// body is a request body that was read to its end. It can be read again.
-type body struct {
+// bufferedBody is a request body that was read to its end. It can be read again.
+type bufferedBody struct {
 	bytes.Reader
 
-	all   []byte
-	given bool // the handler has received this body
+	data           []byte
+	givenToHandler bool // the handler has received this body
 }
 
-func newBody(all []byte) *body {
-	b := &body{all: all}
+func newBufferedBody(all []byte) *bufferedBody {
+	b := &bufferedBody{data: all}
 	b.Reset(all)
 	return b
 }
 
 // Close implements [io.Closer].
-func (*body) Close() error { return nil }
+func (*bufferedBody) Close() error { return nil }
 
-// bodyOf returns the bytes that readBody has read.
-func bodyOf(r *http.Request) []byte {
-	if b, ok := r.Body.(*body); ok {
-		return b.all
+// bufferedBodyBytes returns the bytes that readBody has read.
+func bufferedBodyBytes(r *http.Request) []byte {
+	if b, ok := r.Body.(*bufferedBody); ok {
+		return b.data
 	}
 	return nil
 }
 
-// rewind makes the body readable from its beginning. If a handler has already received the body,
+// rewindBody makes the body readable from its beginning. If a handler has already received the body,
 // rewind replaces it by a new one, because that handler may have left a goroutine that still
 // reads the old one.
-func rewind(r *http.Request) {
-	b, ok := r.Body.(*body)
+func rewindBody(r *http.Request) {
+	b, ok := r.Body.(*bufferedBody)
 	switch {
 	case !ok:
-	case b.given:
-		r.Body = newBody(b.all)
+	case b.givenToHandler:
+		r.Body = newBufferedBody(b.data)
 	default:
-		b.given = true
-		b.Reset(b.all)
+		b.givenToHandler = true
+		b.Reset(b.data)
 	}
 }
 
 // readBody reads the whole body, so that it can be compared with another request's and the
 // handler can still read it.
 func (m *middleware) readBody(r *http.Request) *refusal {
-	if _, ok := r.Body.(*body); ok || r.Body == nil || r.Body == http.NoBody {
+	if _, ok := r.Body.(*bufferedBody); ok || r.Body == nil || r.Body == http.NoBody {
 		return nil
 	}
 	if r.ContentLength > m.maxBody {
 		return bodyTooLarge
 	}
-	all, err := readAll(r.Body, r.ContentLength, m.maxBody)
+	all, err := readAllLimited(r.Body, r.ContentLength, m.maxBody)
 	if _, tooLarge := errs.As[*http.MaxBytesError](err); tooLarge { // also for the limit of another middleware
 		return bodyTooLarge
 	}
@@ -73,28 +73,28 @@ func (m *middleware) readBody(r *http.Request) *refusal {
 	}
 	if len(all) == 0 && (r.ContentLength > 0 || r.PostForm != nil) { // another middleware has read the body
 		if !isForm(r.Header) || r.PostForm == nil {
-			return m.misconfigured(r, "", errConsumed)
+			return m.misconfiguredRefusal(r, "", errBodyConsumed)
 		}
 		all = []byte(r.PostForm.Encode())
 	}
-	r.Body = newBody(all)
+	r.Body = newBufferedBody(all)
 	r.ContentLength, r.TransferEncoding = int64(len(all)), nil
 	return nil
 }
 
-// maxPiece is how much memory a body gets ahead of the bytes that have arrived. Its announced length may be false.
-const maxPiece = 32 << 10
+// maxReadChunk is how much memory a body gets ahead of the bytes that have arrived. Its announced length may be false.
+const maxReadChunk = 32 << 10
 
-// readAll reads src until its end. After more than limit bytes, it returns an [*http.MaxBytesError].
+// readAllLimited reads src until its end. After more than limit bytes, it returns an [*http.MaxBytesError].
 // expected is the probable length, or -1. A long body is read in pieces that are joined once,
 // because a growing slice would be copied many times.
-func readAll(src io.Reader, expected, limit int64) ([]byte, error) {
+func readAllLimited(src io.Reader, expected, limit int64) ([]byte, error) {
 	var full [][]byte
-	piece := make([]byte, 0, min(max(expected, 0), maxPiece-1)+1) // one more byte, to find the end
+	piece := make([]byte, 0, min(max(expected, 0), maxReadChunk-1)+1) // one more byte, to find the end
 	for total := int64(0); ; {
 		if len(piece) == cap(piece) {
 			full = append(full, piece)
-			piece = make([]byte, 0, min(max(total, bytes.MinRead), maxPiece))
+			piece = make([]byte, 0, min(max(total, bytes.MinRead), maxReadChunk))
 		}
 		n, err := src.Read(piece[len(piece):cap(piece)])
 		piece = piece[:len(piece)+n]
@@ -117,8 +117,8 @@ func isForm(h http.Header) bool {
 	return err == nil && kind == "application/x-www-form-urlencoded"
 }
 
-// firstOf returns the first value of a header, or "". Unlike [http.Header.Get], it spends no time on the name.
-func firstOf(values []string) string {
+// firstHeaderValue returns the first value of a header, or "". Unlike [http.Header.Get], it spends no time on the name.
+func firstHeaderValue(values []string) string {
 	if len(values) == 0 {
 		return ""
 	}
@@ -126,8 +126,8 @@ func firstOf(values []string) string {
 }
 
 func isJSON(h http.Header) bool {
-	kind := firstOf(h["Content-Type"])
-	if firstOf(h["Content-Encoding"]) != "" {
+	kind := firstHeaderValue(h["Content-Type"])
+	if firstHeaderValue(h["Content-Encoding"]) != "" {
 		return false
 	}
 	if kind == "application/json" {

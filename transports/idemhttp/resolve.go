@@ -25,9 +25,9 @@ func checkOutcome(value any, failure error) (result any, err error) {
 	return nil, err
 }
 
-// rendersStored reports whether err is a failure that was recorded by hand, and is answered like a
+// rendersReplayedError reports whether err is a failure that was recorded by hand, and is answered like a
 // failure of the handler.
-func (c *config) rendersStored(err error) bool {
+func (c *config) rendersReplayedError(err error) bool {
 	_, stored := err.(*idem.ReplayedError) //nolint:errorlint // a wrapped one belongs to another call
 	return stored && c.renderer != nil
 }

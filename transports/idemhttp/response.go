@@ -19,37 +19,37 @@ type Response struct {
 	Router []byte `json:",omitempty" msgpack:",omitempty"` //nolint:tagliatelle // stored as the other fields are
 }
 
-// storedHeaders are the headers that are stored by default.
-var storedHeaders = []string{
+// defaultStoredHeaders are the headers that are stored by default.
+var defaultStoredHeaders = []string{
 	"Content-Type", "Content-Encoding", "Content-Language", "Content-Location", "Content-Disposition", "Location", "Etag",
 	"Last-Modified", "Cache-Control", "Vary", "Link", "Retry-After", "X-Content-Type-Options",
 }
 
-// neverStored are headers that must not be replayed, because they are specific to one response,
+// neverStoredHeaders are headers that must not be replayed, because they are specific to one response,
 // connection or caller.
-var neverStored = []string{
+var neverStoredHeaders = []string{
 	"Set-Cookie", "Cookie", "Authorization", "Www-Authenticate", "Authentication-Info", "Connection", "Keep-Alive", "Te",
 	"Trailer", "Transfer-Encoding", "Upgrade", "Date", "Content-Length",
 }
 
 func isNeverStored(name string) bool {
 	name = http.CanonicalHeaderKey(name)
-	return slices.Contains(neverStored, name) || strings.HasPrefix(name, "Proxy-") || strings.HasPrefix(name, http.TrailerPrefix)
+	return slices.Contains(neverStoredHeaders, name) || strings.HasPrefix(name, "Proxy-") || strings.HasPrefix(name, http.TrailerPrefix)
 }
 
-// stored returns the part of the recorded response that is stored.
-func (c *config) stored(rec *recorder) Response {
-	res := Response{Status: rec.status, Header: http.Header{}, Body: rec.body.Bytes(), Omitted: rec.omitted}
+// storableResponse returns the part of the recorded response that is stored.
+func (c *config) storableResponse(rec *recorder) Response {
+	res := Response{Status: rec.status, Header: http.Header{}, Body: rec.body.Bytes(), Omitted: rec.bodyOmitted}
 	if res.Omitted {
 		res.Body = nil
 	}
-	for name, values := range rec.sent {
-		wanted := slices.Contains(c.headers, name) || c.allHeaders && !isNeverStored(name) && name != c.keyHeader
-		if wanted && !slices.Equal(values, rec.outer[name]) { // what earlier middlewares have set belongs to this exchange
+	for name, values := range rec.headerAtStatus {
+		wanted := slices.Contains(c.storedHeaders, name) || c.storeAllHeaders && !isNeverStored(name) && name != c.keyHeader
+		if wanted && !slices.Equal(values, rec.headerBeforeHandler[name]) { // what earlier middlewares have set belongs to this exchange
 			res.Header[name] = values
 		}
 	}
-	if sniffed := rec.bodyType(); sniffed != "" {
+	if sniffed := rec.implicitContentType(); sniffed != "" {
 		res.Header.Set("Content-Type", sniffed)
 	}
 	if c.redact == nil {
@@ -61,14 +61,14 @@ func (c *config) stored(rec *recorder) Response {
 	return redacted
 }
 
-// replay sends a stored response.
-func (m *middleware) replay(w http.ResponseWriter, r *http.Request, res Response) {
+// replayResponse sends a stored response.
+func (m *middleware) replayResponse(w http.ResponseWriter, r *http.Request, res Response) {
 	if res.Status < http.StatusOK { // the handler had hijacked the connection, or a timeout has spoiled its response
-		m.refuse(w, r, &refusal{status: http.StatusConflict, code: "response_omitted"})
+		m.writeRefusal(w, r, &refusal{status: http.StatusConflict, code: "response_omitted"})
 		return
 	}
 	if res.Status > maxStatus { // it was recorded by hand
-		m.refuse(w, r, &refusal{status: http.StatusInternalServerError, code: "response_unreadable"})
+		m.writeRefusal(w, r, &refusal{status: http.StatusInternalServerError, code: "response_unreadable"})
 		return
 	}
 	if m.beforeReplay != nil {
@@ -86,7 +86,7 @@ func (m *middleware) replay(w http.ResponseWriter, r *http.Request, res Response
 			w.Header().Del("Content-Encoding")
 		}
 	}
-	w.Header()[m.replayed] = []string{replayed}
+	w.Header()[m.replayedHeader] = []string{replayed}
 	if m.replayToRouter(r, res) {
 		return
 	}

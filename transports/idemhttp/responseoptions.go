@@ -32,7 +32,7 @@ func WithStoredHeaders(names ...string) Option {
 			if isNeverStored(name) {
 				return fmt.Errorf("WithStoredHeaders: %s is never stored: it belongs to one exchange or one caller", name)
 			}
-			c.headers = append(c.headers, name)
+			c.storedHeaders = append(c.storedHeaders, name)
 		}
 		return nil
 	})
@@ -41,7 +41,7 @@ func WithStoredHeaders(names ...string) Option {
 // WithAllHeaders stores all headers that the handler sets, except those that [WithStoredHeaders]
 // rejects.
 func WithAllHeaders() Option {
-	return optionFunc(func(c *config) error { c.allHeaders = true; return nil })
+	return optionFunc(func(c *config) error { c.storeAllHeaders = true; return nil })
 }
 
 // WithBeforeReplay sets a function that adapts a copy of the stored response to the request that
@@ -49,7 +49,7 @@ func WithAllHeaders() Option {
 func WithBeforeReplay(f func(*Response, *http.Request)) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
-			return errNil("WithBeforeReplay")
+			return nilArgumentError("WithBeforeReplay")
 		}
 		c.beforeReplay = f
 		return nil
@@ -63,9 +63,9 @@ func WithBeforeReplay(f func(*Response, *http.Request)) Option {
 func WithFinal(f func(status int) bool) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
-			return errNil("WithFinal")
+			return nilArgumentError("WithFinal")
 		}
-		c.final = f
+		c.isFinalStatus = f
 		return nil
 	})
 }
@@ -76,9 +76,9 @@ func WithFinal(f func(status int) bool) Option {
 func WithRollback(f func(status int) bool) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
-			return errNil("WithRollback")
+			return nilArgumentError("WithRollback")
 		}
-		c.failed = f
+		c.isRollbackStatus = f
 		return nil
 	})
 }
@@ -88,7 +88,7 @@ func WithRollback(f func(status int) bool) Option {
 func WithAuthorize(f func(*http.Request) error) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
-			return errNil("WithAuthorize")
+			return nilArgumentError("WithAuthorize")
 		}
 		c.authorize = f
 		return nil
@@ -100,7 +100,7 @@ func WithAuthorize(f func(*http.Request) error) Option {
 func WithRedact(f func(*Response)) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
-			return errNil("WithRedact")
+			return nilArgumentError("WithRedact")
 		}
 		c.redact = f
 		return nil
@@ -112,7 +112,7 @@ func WithRedact(f func(*Response)) Option {
 func WithFailureRenderer(f FailureRenderer) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
-			return errNil("WithFailureRenderer")
+			return nilArgumentError("WithFailureRenderer")
 		}
 		c.renderer = f
 		return nil
@@ -125,7 +125,7 @@ func WithFailureRenderer(f FailureRenderer) Option {
 func WithProblemWriter(f func(w http.ResponseWriter, r *http.Request, p Problem)) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
-			return errNil("WithProblemWriter")
+			return nilArgumentError("WithProblemWriter")
 		}
 		c.writeProblem = f
 		return nil

@@ -16,14 +16,14 @@ import (
 // that option, with its wildcards filled in. principal is what the function of [WithPrincipal] returns, or "" without
 // that option. With [WithScope], pass [idem.WithScope] of its name instead, and then of the principal if there is one.
 func KeyOptions(method, path, principal string) []idem.KeyOption {
-	opts := []idem.KeyOption{idem.WithScope(scopeOf(method, canonicalPath(path)))}
+	opts := []idem.KeyOption{idem.WithScope(routeScopeName(method, canonicalPath(path)))}
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
 	return append(opts, idem.WithOutcomeAdapter(checkOutcome), firstFormatRoute{method: method, paths: []string{path}})
 }
 
-func scopeOf(method, path string) string { return method + " " + path }
+func routeScopeName(method, path string) string { return method + " " + path }
 
 // pathScope is the scope option for requests with one method and one path.
 type pathScope struct {
@@ -32,9 +32,9 @@ type pathScope struct {
 	route        string // the method and the canonical path if the scope does not name them; otherwise ""
 }
 
-// scopeOf returns the scope option for a request. It caches the most recent option, because most requests to a route
+// scopeForRequest returns the scope option for a request. It caches the most recent option, because most requests to a route
 // have the same path.
-func (m *middleware) scopeOf(method, path string) *pathScope {
+func (m *middleware) scopeForRequest(method, path string) *pathScope {
 	last := m.lastScope.Load()
 	if last == nil || last.method != method || last.path != path {
 		last = m.newPathScope(method, path)
@@ -44,20 +44,20 @@ func (m *middleware) scopeOf(method, path string) *pathScope {
 }
 
 func (c *config) newPathScope(method, path string) *pathScope {
-	stored := c.pathOf(path)
-	route := scopeOf(method, stored)
-	i := slices.IndexFunc(c.scopes, func(s sharedScope) bool { return s.contains(method, stored) })
-	if i < 0 || c.scopes[i].name == route {
+	stored := c.storedPath(path)
+	route := routeScopeName(method, stored)
+	i := slices.IndexFunc(c.sharedScopes, func(s sharedScope) bool { return s.contains(method, stored) })
+	if i < 0 || c.sharedScopes[i].name == route {
 		return &pathScope{method: method, path: path, option: idem.WithScope(route)}
 	}
-	return &pathScope{method: method, path: path, option: idem.WithScope(c.scopes[i].name), route: route}
+	return &pathScope{method: method, path: path, option: idem.WithScope(c.sharedScopes[i].name), route: route}
 }
 
 // sharedScope is a route of [WithScope].
 type sharedScope struct {
 	name   string
-	method string  // "": all methods
-	path   pattern // nil: all paths
+	method string      // "": all methods
+	path   pathPattern // nil: all paths
 }
 
 func (s sharedScope) contains(method, path string) bool {
@@ -65,11 +65,11 @@ func (s sharedScope) contains(method, path string) bool {
 	return (s.method == "" || s.method == method) && (s.path == nil || matches)
 }
 
-// pattern is a path that may contain wildcards, split at its slashes.
-type pattern []string
+// pathPattern is a path that may contain wildcards, split at its slashes.
+type pathPattern []string
 
-// newPattern returns the pattern of a path such as "/orders/{id}/pay", and the names of its wildcards, sorted.
-func newPattern(path string) (p pattern, wildcards []string, err error) {
+// parsePathPattern returns the pattern of a path such as "/orders/{id}/pay", and the names of its wildcards, sorted.
+func parsePathPattern(path string) (p pathPattern, wildcards []string, err error) {
 	if !strings.HasPrefix(path, "/") {
 		return nil, nil, fmt.Errorf("the path %q does not begin with a slash", path)
 	}
@@ -78,7 +78,7 @@ func newPattern(path string) (p pattern, wildcards []string, err error) {
 	}
 	p = strings.Split(path, "/")
 	for i, segment := range p {
-		name, ok := wildcard(segment)
+		name, ok := wildcardName(segment)
 		switch {
 		case ok:
 			wildcards = append(wildcards, name)
@@ -92,8 +92,8 @@ func newPattern(path string) (p pattern, wildcards []string, err error) {
 	return p, wildcards, nil
 }
 
-// wildcard returns the name of a wildcard such as {id}.
-func wildcard(segment string) (name string, ok bool) {
+// wildcardName returns the name of a wildcard such as {id}.
+func wildcardName(segment string) (name string, ok bool) {
 	if len(segment) < 3 || segment[0] != '{' || segment[len(segment)-1] != '}' {
 		return "", false
 	}
@@ -102,14 +102,14 @@ func wildcard(segment string) (name string, ok bool) {
 }
 
 // match returns the values of the wildcards if the path matches the pattern. The values are still escaped.
-func (p pattern) match(path string) (values map[string]string, ok bool) {
+func (p pathPattern) match(path string) (values map[string]string, ok bool) {
 	segments := strings.Split(path, "/")
 	if len(segments) != len(p) {
 		return nil, false
 	}
 	values = map[string]string{}
 	for i, segment := range segments {
-		if name, ok := wildcard(p[i]); ok {
+		if name, ok := wildcardName(p[i]); ok {
 			values[name] = segment
 		} else if segment != p[i] {
 			return nil, false
@@ -119,19 +119,19 @@ func (p pattern) match(path string) (values map[string]string, ok bool) {
 }
 
 // fill returns the path that results if the wildcards have these values.
-func (p pattern) fill(values map[string]string) string {
+func (p pathPattern) fill(values map[string]string) string {
 	segments := slices.Clone(p)
 	for i, segment := range p {
-		if name, ok := wildcard(segment); ok {
+		if name, ok := wildcardName(segment); ok {
 			segments[i] = values[name]
 		}
 	}
 	return strings.Join(segments, "/")
 }
 
-// pathOf returns the path under which records are stored: the path that the client sent, or the first path of its group
+// storedPath returns the path under which records are stored: the path that the client sent, or the first path of its group
 // in [WithEqualPaths].
-func (c *config) pathOf(path string) string {
+func (c *config) storedPath(path string) string {
 	path = canonicalPath(path)
 	for _, equal := range c.equalPaths {
 		for _, p := range equal {
@@ -143,9 +143,9 @@ func (c *config) pathOf(path string) string {
 	return path
 }
 
-// target returns the path and the query that the client sent. The path is still escaped. Both may differ from r.URL,
+// sentPathAndQuery returns the path and the query that the client sent. The path is still escaped. Both may differ from r.URL,
 // which [http.StripPrefix] and routers can rewrite.
-func target(r *http.Request) (path, query string) {
+func sentPathAndQuery(r *http.Request) (path, query string) {
 	if strings.HasPrefix(r.RequestURI, "/") {
 		path, query, _ = strings.Cut(r.RequestURI, "?")
 		return path, query
@@ -165,7 +165,7 @@ func target(r *http.Request) (path, query string) {
 // canonicalPath escapes a path in a uniform way, because a retry may be escaped differently from
 // the first request. An escaped slash stays escaped, because it is part of a segment.
 func canonicalPath(escaped string) string {
-	if !strings.ContainsFunc(escaped, func(c rune) bool { return !isPlain(c) }) {
+	if !strings.ContainsFunc(escaped, func(c rune) bool { return !isUnreservedPathChar(c) }) {
 		return escaped
 	}
 	segments := strings.Split(escaped, "/")
@@ -177,8 +177,8 @@ func canonicalPath(escaped string) string {
 	return strings.Join(segments, "/")
 }
 
-// isPlain reports whether c is an ASCII letter, a digit or one of the characters /-_.~. A path that has only such
+// isUnreservedPathChar reports whether c is an ASCII letter, a digit or one of the characters /-_.~. A path that has only such
 // characters is canonical.
-func isPlain(c rune) bool {
+func isUnreservedPathChar(c rune) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.ContainsRune("/-_.~", c)
 }

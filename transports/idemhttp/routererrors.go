@@ -29,21 +29,21 @@ type storedError struct {
 	Flags    uint64 `json:"flags,omitempty"`
 }
 
-// storeErrors returns the stored form of the errors of a chain. whole reports whether a replay gets errors that the
+// encodeRouterErrors returns the stored form of the errors of a chain. whole reports whether a replay gets errors that the
 // program cannot tell from these.
-func (x *exchange) storeErrors() (stored []storedError, whole bool) {
-	whole = true
-	for _, e := range x.link.End.Errors {
-		s, ok := x.storeError(e.Err)
+func (x *handlerRun) encodeRouterErrors() (stored []storedError, lossless bool) {
+	lossless = true
+	for _, e := range x.adapter.End.Errors {
+		s, ok := x.encodeRouterError(e.Err)
 		s.Flags = e.Flags
 		stored = append(stored, s)
-		whole = whole && ok && !e.Partial
+		lossless = lossless && ok && !e.Partial
 	}
-	return stored, whole
+	return stored, lossless
 }
 
-func (x *exchange) storeError(err error) (stored storedError, whole bool) {
-	op, own := bridge.Of(x.op), x.link.Errors
+func (x *handlerRun) encodeRouterError(err error) (stored storedError, lossless bool) {
+	op, own := bridge.Of(x.op), x.adapter.Errors
 	failure, named := op.EncodeFailure(err)
 	if own == nil {
 		return storedError{Failure: failure}, named
@@ -62,8 +62,8 @@ func (x *exchange) storeError(err error) (stored storedError, whole bool) {
 	return storedError{Failure: failure}, false
 }
 
-// restore returns the error for a replay. own may be nil.
-func (s storedError) restore(op *idem.Operation, own chain.Errors) error {
+// toError returns the error for a replay. own may be nil.
+func (s storedError) toError(op *idem.Operation, own chain.Errors) error {
 	switch {
 	case s.Status == 0:
 		replayed := bridge.Of(op).DecodeFailure(s.Failure)
@@ -110,7 +110,7 @@ func (m *middleware) replayToRouter(r *http.Request, res Response) (unwritten bo
 
 	link.End.Status = state.Status
 	for _, stored := range state.Errors {
-		link.End.Errors = append(link.End.Errors, chain.Error{Err: stored.restore(m.op, link.Errors), Flags: stored.Flags})
+		link.End.Errors = append(link.End.Errors, chain.Error{Err: stored.toError(m.op, link.Errors), Flags: stored.Flags})
 	}
 	link.Answered = state.Rendered
 	edited := len(res.Body) > 0 || len(state.Errors) == 0 && res.Status != cmp.Or(state.Status, http.StatusOK) // by WithBeforeReplay

@@ -50,43 +50,43 @@ func StatusHandler(op *idem.Operation, route string, opts ...Option) (http.Handl
 	if upper := strings.ToUpper(method); upper != method {
 		return nil, fmt.Errorf("idemhttp: StatusHandler: there is no method %q: write %q", method, upper)
 	}
-	p, _, err := newPattern(path)
+	p, _, err := parsePathPattern(path)
 	if err != nil {
 		return nil, fmt.Errorf("idemhttp: StatusHandler: %w", err)
 	}
-	return &statusHandler{middleware: m, method: method, path: p, written: path}, nil
+	return &statusHandler{middleware: m, method: method, path: p, rawPath: path}, nil
 }
 
 type statusHandler struct {
 	*middleware
 
 	method  string
-	path    pattern
-	written string // the path as StatusHandler got it
+	path    pathPattern
+	rawPath string // the path as StatusHandler got it
 }
 
 // ServeHTTP implements [http.Handler].
 func (s *statusHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	key, refused := s.keyOf(r)
+	key, refused := s.requestKey(r)
 	if refused == nil && key == "" {
 		refused = &refusal{status: http.StatusBadRequest, code: "key_missing"}
 	}
 	principal := ""
 	if refused == nil {
-		principal, refused = s.principalOf(r)
+		principal, refused = s.requestPrincipal(r)
 	}
 	if refused != nil {
-		s.refuse(w, r, refused)
+		s.writeRefusal(w, r, refused)
 		return
 	}
-	opts := []idem.KeyOption{s.scopeOf(s.method, s.protectedPath(r)).option}
+	opts := []idem.KeyOption{s.scopeForRequest(s.method, s.protectedPath(r)).option}
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
-	opts = append(opts, firstFormatRoute{method: s.method, paths: []string{s.protectedPath(r), s.written}})
+	opts = append(opts, firstFormatRoute{method: s.method, paths: []string{s.protectedPath(r), s.rawPath}})
 	record, found, err := s.op.Inspect(r.Context(), key, opts...)
 	if err != nil {
-		s.fail(w, r, key, err)
+		s.writeCallError(w, r, key, err)
 		return
 	}
 	status := keyNone
@@ -105,7 +105,7 @@ func (s *statusHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *statusHandler) protectedPath(r *http.Request) string {
 	values := map[string]string{}
 	for _, segment := range s.path {
-		if name, ok := wildcard(segment); ok {
+		if name, ok := wildcardName(segment); ok {
 			values[name] = url.PathEscape(r.PathValue(name))
 		}
 	}
