@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
-// This file decides what is stored if the adapter of a router says that the recorder does not have the whole answer.
+// This file decides what is stored if a router's adapter reports that the recorder does not have the whole response.
 
 var (
 	errHandlerAbandoned = errors.New("a timeout inside the middleware has answered while the handler is running, so its outcome is lost: " +
@@ -22,7 +22,7 @@ var (
 		"response_omitted: set a time limit inside the handler")
 )
 
-// finishAfterTimeout ends a run whose client has been answered by a timeout.
+// finishAfterTimeout ends a run in which a timeout middleware has already responded to the client.
 func (x *handlerRun) finishAfterTimeout(r *http.Request) (Response, error) {
 	end := x.adapter.End
 	if end.Fate == chain.Abandoned {
@@ -40,9 +40,9 @@ func (x *handlerRun) finishAfterTimeout(r *http.Request) (Response, error) {
 	return Response{Status: http.StatusProcessing, Omitted: true}, nil
 }
 
-// finishAfterRouterError ends a run whose handler has left an error for the router to answer. The error goes back to the router,
-// where earlier middlewares may still change it. So the middleware never sees the response of the first request, and
-// stores the error if it can.
+// finishAfterRouterError ends a run whose handler has returned an error for the router to render. The error goes back to the
+// router, where earlier middlewares may still change it. So the middleware never sees the response of the first request, and stores
+// the error if it can.
 func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 	x.rec.leaveToRouter()
 	err, status := x.adapter.End.Err(), x.routerErrorStatus()
@@ -56,7 +56,7 @@ func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 	state := routerState{Unwritten: true, Status: x.adapter.End.Status}
 	var lossless bool
 	state.Errors, lossless = x.encodeRouterErrors()
-	editable := x.redact != nil || x.beforeReplay != nil // they need a body
+	editable := x.redact != nil || x.beforeReplay != nil // these functions need a body
 	var res Response
 	var stores bool
 	switch {
@@ -65,14 +65,14 @@ func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 		res, stores = x.renderErrorForStorage(err)
 	case status != 0 && (lossless || x.op.Guarantee() != idem.AtLeastOnce):
 		res, stores = x.bodylessResponse(status), x.isOutcomeWith(status, x.rec.headerAtStatus)
-	default: // without its identity, a second run answers better than the text of an error
+	default: // if the error cannot be restored exactly, running the handler again is better than replaying its text
 		declared := lossless || x.op.Guarantee() == idem.AtMostOnce || failure.Marked(err) == idem.KindDomain
 		res = x.bodylessResponse(cmp.Or(status, http.StatusInternalServerError))
 		stores = declared && x.op.RecordsContext(x, err) && x.isOutcomeWith(cmp.Or(status, http.StatusBadRequest), x.rec.headerAtStatus)
 	}
 
 	mayBeFinal := stores || x.adapter.Render == nil && status == 0
-	if !lossless && mayBeFinal && x.op.Guarantee() != idem.ExactlyOnce { // which can name no errors
+	if !lossless && mayBeFinal && x.op.Guarantee() != idem.ExactlyOnce { // an ExactlyOnce operation cannot register errors
 		x.warnOnce(r, "a duplicate cannot get the handler's error of the type "+cmp.Or(outcome.ErrorType(err), "*errors.errorString")+
 			" back as it was: if it is an answer, register it with idem.Replayable or idem.ReplayableSentinel")
 	}
@@ -86,7 +86,7 @@ func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 	return res, nil
 }
 
-// routerErrorStatus returns the status that the router is going to answer the error with, or 0 if nobody has stated one.
+// routerErrorStatus returns the status with which the router is going to respond to the error, or 0 if that is not known.
 func (x *handlerRun) routerErrorStatus() int {
 	end := x.adapter.End
 	switch {
@@ -98,10 +98,10 @@ func (x *handlerRun) routerErrorStatus() int {
 	return 0
 }
 
-// errorMayBeOutcome reports whether an error with the stated status can be the outcome of the key.
+// errorMayBeOutcome reports whether an error with the given status can be stored as the outcome of the key.
 func (x *handlerRun) errorMayBeOutcome(err error, status int) bool {
 	switch {
-	case status == http.StatusRequestTimeout: // it is that of a timeout, which does not know what the handler has done
+	case status == http.StatusRequestTimeout: // a timeout middleware sends this status without knowing what the handler has done
 		return false
 	case x.op.Guarantee() == idem.ExactlyOnce && status == 0:
 		return x.adapter.Render != nil && x.commitsClientErrors()
@@ -132,7 +132,7 @@ func isClientError(status int) bool {
 	return status >= http.StatusBadRequest && status < http.StatusInternalServerError
 }
 
-// bodylessResponse returns the response to store for an error that the router answers in each replay.
+// bodylessResponse returns the response to store for an error that the router renders again in each replay.
 func (x *handlerRun) bodylessResponse(status int) Response {
 	res := x.storableResponse(&x.rec)
 	res.Status = status
@@ -140,7 +140,8 @@ func (x *handlerRun) bodylessResponse(status int) Response {
 	return res
 }
 
-// renderErrorForStorage returns what the central error handler answers to err, and whether that is the outcome of the key.
+// renderErrorForStorage renders err with the router's central error handler, without sending it. stores reports whether that
+// response is the outcome of the key.
 func (x *handlerRun) renderErrorForStorage(err error) (res Response, stores bool) {
 	rec := newRecorder(chain.Discard(x.rec.header.Clone()), x.maxResponse, true)
 	rec.headerBeforeHandler = x.rec.headerBeforeHandler
@@ -154,8 +155,8 @@ func (x *handlerRun) renderErrorForStorage(err error) (res Response, stores bool
 	return x.storableResponse(&rec), stores
 }
 
-// applyAdapterResult takes over what the adapter has reported about a response that the handler has written, or whose status the
-// router has yet to write.
+// applyAdapterResult applies the status and the error that the router's adapter has reported. It is for a response that the handler
+// has written, or whose status the router has yet to write.
 func (x *handlerRun) applyAdapterResult(r *http.Request) {
 	end := x.adapter.End
 	if x.rec.status == 0 && end.Status != 0 {
@@ -165,7 +166,7 @@ func (x *handlerRun) applyAdapterResult(r *http.Request) {
 
 	switch err := end.Err(); {
 	case err == nil || end.Notes:
-	case x.op.Guarantee() == idem.ExactlyOnce && x.rec.status < http.StatusBadRequest: // it announces what is rolled back
+	case x.op.Guarantee() == idem.ExactlyOnce && x.rec.status < http.StatusBadRequest: // the response announces a success that is rolled back
 		x.writeFailure(&x.rec, r, err)
 		x.adapter.Answered = true
 	default:
@@ -173,7 +174,7 @@ func (x *handlerRun) applyAdapterResult(r *http.Request) {
 	}
 }
 
-// encodeRouterState returns [Response].Router for a response that the handler has given.
+// encodeRouterState returns the value of [Response].Router for a response that the handler has written.
 func (x *handlerRun) encodeRouterState() []byte {
 	if x.adapter == nil {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// headerDiff says how to get from one state of a header to another. The middleware shares the header with other
-// middlewares, which may keep the map. So it changes single fields, and never replaces the map.
+// headerDiff is the difference between two states of a header. The middleware shares the header with other middlewares, which may
+// keep the map. So it changes single fields, and never replaces the map.
 type headerDiff struct {
 	set     http.Header
 	deleted []string
@@ -38,5 +38,5 @@ func (c headerDiff) applyTo(h http.Header) {
 	maps.Copy(h, c.set)
 }
 
-// restoreHeader gives h the fields of an earlier copy.
+// restoreHeader changes h so that it equals the copy earlier.
 func restoreHeader(h, earlier http.Header) { diffHeaders(h, earlier).applyTo(h) }

@@ -20,22 +20,22 @@ type recorder struct {
 	limit           int
 	holdUntilCommit bool // send nothing before the handler has returned, even if it flushes: the transaction may be rolled back
 
-	header              http.Header // that of w, so that middlewares which have kept w still change the response
+	header              http.Header // the header map of w, so that middlewares which have kept w still change the response
 	headerBeforeHandler http.Header // copy of header from before the handler ran
 	headerAtStatus      http.Header // copy of header from the moment when the status was written
-	streamContentType   string      // the type of the part of the body with which the stream began
+	streamContentType   string      // the Content-Type detected from the first flushed bytes
 	status              int
 	body                bytes.Buffer
 	bodyOmitted         bool // the body cannot be stored
 	streaming           bool // the status was sent to the client
 	hijacked            bool
-	passThrough         bool  // the handler has ended, and the router answers: writes go to w
-	clientGone          bool  // the client has left
+	passThrough         bool  // the handler has ended, and the router responds: writes go to w
+	clientGone          bool  // the client has disconnected
 	bodyLength          int64 // the length of the body
 	closed              bool  // the response is complete: later writes are ignored
 	statusImplied       bool  // the handler has begun its body without a status
 	wroteBody           bool  // the handler has called Write
-	leftToRouter        bool  // the handler has written nothing, so neither does the recorder
+	leftToRouter        bool  // the recorder sends nothing, because the router or the server writes the response
 }
 
 func newRecorder(w http.ResponseWriter, limit int, holdUntilCommit bool) recorder {
@@ -53,7 +53,7 @@ func (r *recorder) WriteHeader(status int) {
 	switch {
 	case status < 100 || status > 999:
 		panic(fmt.Sprintf("idemhttp: the handler has written the invalid status %d", status)) // net/http panics too
-	case r.passThrough, r.hijacked: // net/http logs the second as a mistake
+	case r.passThrough, r.hijacked: // after Hijack, net/http logs the call as a mistake
 		r.w.WriteHeader(status)
 	case r.closed:
 	case status < 200 && status != http.StatusSwitchingProtocols:
@@ -96,7 +96,7 @@ func (r *recorder) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// sendToClient sends a part of the body to the client, unless the client has left.
+// sendToClient sends a part of the body to the client, unless the client has disconnected.
 func (r *recorder) sendToClient(p []byte) {
 	if !r.clientGone {
 		_, err := r.w.Write(p)
@@ -149,7 +149,7 @@ func (r *recorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(r.w).Hijack()
 	if err == nil {
 		r.hijacked, r.bodyOmitted = true, true
-		r.status, r.headerAtStatus = http.StatusSwitchingProtocols, maps.Clone(r.header) // duplicates learn that there is no response
+		r.status, r.headerAtStatus = http.StatusSwitchingProtocols, maps.Clone(r.header) // duplicates then get response_omitted
 	}
 	return conn, rw, err
 }
@@ -177,8 +177,8 @@ func (r *recorder) beginStream() {
 	r.sendBuffered()
 }
 
-// sendBuffered sends what the recorder holds, with the calls that the handler has made. What the handler has done to the
-// header after its status is not sent, except for trailers, but earlier middlewares see it.
+// sendBuffered sends the status and the body that the recorder holds, with the same calls that the handler has made. Changes to the
+// header after the status are not sent, except for trailers, but earlier middlewares see them.
 func (r *recorder) sendBuffered() {
 	late := diffHeaders(r.headerAtStatus, r.header)
 	restoreHeader(r.header, r.headerAtStatus)
@@ -193,7 +193,7 @@ func (r *recorder) sendBuffered() {
 	late.applyTo(r.header)
 }
 
-// writeHeaderNow makes a writer send its status, if it waits for the body as gin's does.
+// writeHeaderNow makes w send its status if w delays that until the body is written, as gin's writer does.
 func writeHeaderNow(w http.ResponseWriter) {
 	if lazy, ok := w.(interface{ WriteHeaderNow() }); ok {
 		lazy.WriteHeaderNow()
@@ -239,11 +239,11 @@ func (r *recorder) isFullySent() bool {
 // sendRemainder sends the rest of the response.
 func (r *recorder) sendRemainder() {
 	if !r.hijacked && !r.passThrough && !r.streaming && !r.leftToRouter {
-		r.sendBuffered() // a client that has left sends the request again
+		r.sendBuffered() // a write error is ignored: a client that has disconnected sends the request again
 	}
 }
 
-// sniffContentType returns the type that net/http gives to the body, or "" if it gives none.
+// sniffContentType returns the Content-Type that net/http would detect from the body, or "" if it would not detect one.
 func (r *recorder) sniffContentType() string {
 	if _, set := r.headerAtStatus["Content-Type"]; set || r.headerAtStatus.Get("Content-Encoding") != "" || r.body.Len() == 0 {
 		return ""
@@ -251,7 +251,7 @@ func (r *recorder) sniffContentType() string {
 	return http.DetectContentType(r.body.Bytes())
 }
 
-// implicitContentType returns the type that the client has been told although the handler has set none, or "".
+// implicitContentType returns the Content-Type that net/http has sent or will send because the handler has set no type, or "".
 func (r *recorder) implicitContentType() string {
 	if r.streaming {
 		return r.streamContentType

@@ -82,7 +82,7 @@ func (m *middleware) readBody(r *http.Request) *refusal {
 	return nil
 }
 
-// maxReadChunk is how much memory a body gets ahead of the bytes that have arrived. Its announced length may be false.
+// maxReadChunk limits how much memory is allocated for a body before its bytes arrive, because Content-Length may be false.
 const maxReadChunk = 32 << 10
 
 // readAllLimited reads src until its end. After more than limit bytes, it returns an [*http.MaxBytesError].
@@ -117,7 +117,7 @@ func isForm(h http.Header) bool {
 	return err == nil && kind == "application/x-www-form-urlencoded"
 }
 
-// firstHeaderValue returns the first value of a header, or "". Unlike [http.Header.Get], it spends no time on the name.
+// firstHeaderValue returns the first value of a header, or "". Unlike [http.Header.Get], it does not canonicalise the name.
 func firstHeaderValue(values []string) string {
 	if len(values) == 0 {
 		return ""

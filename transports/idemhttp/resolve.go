@@ -25,8 +25,8 @@ func checkOutcome(value any, failure error) (result any, err error) {
 	return nil, err
 }
 
-// rendersReplayedError reports whether err is a failure that was recorded by hand, and is answered like a
-// failure of the handler.
+// rendersReplayedError reports whether err is a failure that was recorded with Resolve, and is rendered like a failure of the
+// handler.
 func (c *config) rendersReplayedError(err error) bool {
 	_, stored := err.(*idem.ReplayedError) //nolint:errorlint // a wrapped one belongs to another call
 	return stored && c.renderer != nil

@@ -45,7 +45,7 @@ func (c *config) storableResponse(rec *recorder) Response {
 	}
 	for name, values := range rec.headerAtStatus {
 		wanted := slices.Contains(c.storedHeaders, name) || c.storeAllHeaders && !isNeverStored(name) && name != c.keyHeader
-		if wanted && !slices.Equal(values, rec.headerBeforeHandler[name]) { // what earlier middlewares have set belongs to this exchange
+		if wanted && !slices.Equal(values, rec.headerBeforeHandler[name]) { // headers from earlier middlewares belong to this request only
 			res.Header[name] = values
 		}
 	}
@@ -63,11 +63,11 @@ func (c *config) storableResponse(rec *recorder) Response {
 
 // replayResponse sends a stored response.
 func (m *middleware) replayResponse(w http.ResponseWriter, r *http.Request, res Response) {
-	if res.Status < http.StatusOK { // the handler had hijacked the connection, or a timeout has spoiled its response
+	if res.Status < http.StatusOK { // the handler had hijacked the connection, or a timeout has overwritten its response
 		m.writeRefusal(w, r, &refusal{status: http.StatusConflict, code: "response_omitted"})
 		return
 	}
-	if res.Status > maxStatus { // it was recorded by hand
+	if res.Status > maxStatus { // only a response passed to Resolve can have such a status
 		m.writeRefusal(w, r, &refusal{status: http.StatusInternalServerError, code: "response_unreadable"})
 		return
 	}

@@ -150,7 +150,7 @@ func sentPathAndQuery(r *http.Request) (path, query string) {
 		path, query, _ = strings.Cut(r.RequestURI, "?")
 		return path, query
 	}
-	u := r.URL // unless a server has received this request: it may come from a test or from another handler
+	u := r.URL // r.URL is the fallback for a request that comes from a test or from another handler
 	if r.RequestURI != "" {
 		if sent, err := url.ParseRequestURI(r.RequestURI); err == nil { // a request to a proxy has the form http://host/path
 			u = sent

@@ -29,8 +29,8 @@ type storedError struct {
 	Flags    uint64 `json:"flags,omitempty"`
 }
 
-// encodeRouterErrors returns the stored form of the errors of a chain. whole reports whether a replay gets errors that the
-// program cannot tell from these.
+// encodeRouterErrors returns the stored form of the errors that the router's handlers have reported. lossless reports whether a
+// replay gets errors that the program cannot tell from the originals.
 func (x *handlerRun) encodeRouterErrors() (stored []storedError, lossless bool) {
 	lossless = true
 	for _, e := range x.adapter.End.Errors {
@@ -95,14 +95,14 @@ func (s routerState) encode() []byte {
 	return encoded
 }
 
-// replayToRouter gives the adapter of the request what the first request has left for its router. It returns true if
-// the router writes the response.
+// replayToRouter passes the stored status and errors of the first request to the router's adapter. It returns true if the router
+// writes the response.
 func (m *middleware) replayToRouter(r *http.Request, res Response) (unwritten bool) {
 	link := chain.From(r.Context())
 	if link == nil {
 		return false
 	}
-	link.End = chain.End{} // it may be that of a run that was rolled back
+	link.End = chain.End{} // it may still describe a run that was rolled back
 	var state routerState
 	if len(res.Router) == 0 || json.Unmarshal(res.Router, &state) != nil {
 		return false

@@ -52,7 +52,7 @@ var (
 	errFiberAdaptor = errors.New("adaptor.HTTPMiddleware runs the handler after the middleware has returned: use idemfiber2 or idemfiber3")
 )
 
-// routerShim is a router's general adapter for middlewares of net/http, if it hides something from them.
+// routerShim identifies a router's generic wrapper for net/http middlewares, if that wrapper hides something from them.
 type routerShim uint8
 
 const (
@@ -85,7 +85,7 @@ type ginStyleWriter interface {
 	Status() int
 }
 
-// writerStatus returns the status that w has been given, if w tells it.
+// writerStatus returns the status that w has been given, if w is a [ginStyleWriter].
 func writerStatus(w http.ResponseWriter) (status int, written bool) {
 	if shared, ok := w.(ginStyleWriter); ok {
 		return shared.Status(), shared.Written()
@@ -93,8 +93,8 @@ func writerStatus(w http.ResponseWriter) (status int, written bool) {
 	return 0, false
 }
 
-// checkNothingWritten is called if the handler has written nothing to the recorder. It returns an error unless
-// that means 200. before is the status that the outer writer had when the handler began.
+// checkNothingWritten is called if the handler has written nothing to the recorder. It returns an error unless that means an empty
+// 200. statusBefore is the status that the outer writer had when the handler began.
 func (x *handlerRun) checkNothingWritten(r *http.Request, statusBefore int) error {
 	status, written := writerStatus(x.rec.w)
 	transacts := x.op.Guarantee() == idem.ExactlyOnce
@@ -117,9 +117,9 @@ func (x *handlerRun) checkNothingWritten(r *http.Request, statusBefore int) erro
 	return nil
 }
 
-// prepareForOuterRecovery lets an outer middleware answer a panic, even if its router has kept the recorder.
+// prepareForOuterRecovery lets an outer recovery middleware respond to a panic, even if its router still writes to the recorder.
 func (x *handlerRun) prepareForOuterRecovery(r *http.Request) {
-	if x.routerShim == echoShim && x.rec.status != 0 { // echo takes the response for sent, and would end it as an empty 200
+	if x.routerShim == echoShim && x.rec.status != 0 { // echo treats the response as sent, and would end it as an empty 200
 		x.rec.discard()
 		x.writeRefusal(x.rec.w, r, x.refusalAfterFailure(nil))
 		return
@@ -133,13 +133,14 @@ func (x *handlerRun) prepareForOuterRecovery(r *http.Request) {
 // chiRouteContext is what chi keeps in the context of a request. chi changes it while it routes the request.
 type chiRouteContext interface{ RoutePattern() string }
 
-// routeSnapshot says how far a request had been routed.
+// routeSnapshot records how far chi had routed a request when the handler began.
 type routeSnapshot struct {
 	state   chiRouteContext
 	pattern string
 }
 
-// noteChiRoute is called with each value that the handler takes from the outer context.
+// noteChiRoute is called with each value that the handler takes from the outer context. It records chi's route when it first sees
+// it.
 func (x *handlerRun) noteChiRoute(value any) {
 	if state, ok := value.(chiRouteContext); ok && x.routeAtEntry.Load() == nil {
 		x.routeAtEntry.CompareAndSwap(nil, &routeSnapshot{state: state, pattern: state.RoutePattern()})
@@ -180,7 +181,8 @@ func (x *handlerRun) canRerunHandler() bool {
 	return !x.doNotRepeat && !inChain && !routed
 }
 
-// seemsSkippedComparedTo reports whether a second run looks as if an unknown router had skipped the handler.
+// seemsSkippedComparedTo reports whether this second run did less than the run first, as if an unknown router had skipped the
+// handler.
 func (x *handlerRun) seemsSkippedComparedTo(first *handlerRun) bool {
 	switch {
 	case first.usedTransaction() && !x.usedTransaction():
@@ -190,7 +192,7 @@ func (x *handlerRun) seemsSkippedComparedTo(first *handlerRun) bool {
 	case first.succeeded:
 		return true
 	}
-	// The answer to a failure does not tell what a success writes, so another sign of the handler is enough.
+	// The first run failed, so it does not tell what a success writes. Any other sign that the handler ran is enough.
 	return !x.usedTransaction() && !x.returnedNil.Load()
 }
 

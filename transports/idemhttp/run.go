@@ -50,7 +50,7 @@ func (m *middleware) executeHandler(w http.ResponseWriter, r *http.Request, key 
 		panic(http.ErrAbortHandler) // the client has only a part of the response
 	case answered:
 		x.rec.sendRemainder()
-	case link != nil && link.End.Fate == chain.Abandoned: // the timeout answers, whatever has become of the key
+	case link != nil && link.End.Fate == chain.Abandoned: // the timeout middleware responds, whatever happened to the key
 		x.rec.sendRemainder()
 		answered = true
 	default:
@@ -93,7 +93,7 @@ func (x *handlerRun) runHandler(r *http.Request, previous *handlerRun) (Response
 	rewindBody(r)
 	statusBefore, _ := writerStatus(x.rec.w)
 	if x.adapter != nil {
-		x.adapter.End, x.adapter.Answered = chain.End{}, false // of the previous run
+		x.adapter.End, x.adapter.Answered = chain.End{}, false // clear what the previous run has reported
 	}
 	x.next.ServeHTTP(&x.rec, r)
 
@@ -109,7 +109,7 @@ func (x *handlerRun) runHandler(r *http.Request, previous *handlerRun) (Response
 	return x.finishAfterResponse(r, previous, statusBefore)
 }
 
-// finishAfterResponse ends a run whose answer is in the recorder. before is explained at [handlerRun.checkNothingWritten].
+// finishAfterResponse ends a run whose response is in the recorder. statusBefore is explained at [handlerRun.checkNothingWritten].
 func (x *handlerRun) finishAfterResponse(r *http.Request, previous *handlerRun, statusBefore int) (Response, error) {
 	if x.failureAppendedToSuccess() {
 		x.writeFailure(&x.rec, r, x.failure)
@@ -138,7 +138,7 @@ func (x *handlerRun) finishAfterResponse(r *http.Request, previous *handlerRun, 
 	case previous != nil && x.seemsSkippedComparedTo(previous):
 		return Response{}, errNotRepeated
 	case x.key == "":
-		return Response{}, nil // nobody can ask for it
+		return Response{}, nil // without a key, the response is never replayed
 	}
 	res := x.storableResponse(&x.rec)
 	res.Router = x.encodeRouterState()
@@ -175,8 +175,8 @@ func (m *middleware) isOutcomeWith(status int, header http.Header) bool {
 	return handler.IsOutcome(m.op, m.isFinalStatus(status) && !retry, m.isRollbackStatus(status))
 }
 
-// copyBackRequestFields gives r what the handler has set in its copy of r, and what others read afterwards: tracing names a span after
-// the pattern, and the server removes the files of a form.
+// copyBackRequestFields copies the fields that others read after the handler from its copy of the request to r: tracing names a
+// span after Pattern, and the server removes the files of MultipartForm.
 func copyBackRequestFields(r, handlerCopy *http.Request) {
 	if handlerCopy.Pattern != r.Pattern {
 		r.Pattern = handlerCopy.Pattern
