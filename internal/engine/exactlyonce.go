@@ -106,7 +106,9 @@ func (t *transactionResult) retryOrError(ctx context.Context, c *Call, omitResul
 		if t.joined { // the caller has to roll its transaction back
 			return false, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
 		}
-		return false, &Problem{Reason: OutcomeUnknown, RetryAfter: defaultRetryAfter, Detail: "the store has not confirmed the end of the transaction", Err: t.err}
+		return false, &Problem{
+			Reason: OutcomeUnknown, RetryAfter: defaultRetryAfter, Detail: "the store has not confirmed the end of the transaction", Err: t.err,
+		}
 	case !request.IsFinal(t.err) && c.Task.IsRefusal(ctx, t.err): // what the function wrote violates a constraint
 		return false, t.err
 	}

@@ -60,7 +60,9 @@ func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 // executeAsLeader claims the key, and runs the function if the claim is granted. While another call runs the key, it repeats the
 // claim until this call's wait is over. At its end, it reports its answer to the followers of flight, which is nil if the call
 // shares no answer. last is the store's latest reply to the previous leader, if there was one.
-func (e *Engine) executeAsLeader(ctx context.Context, c *Call, flight *inflight.Work[leaderState], last driver.ClaimResult, w *duplicateWait) (a Answer, err error) {
+func (e *Engine) executeAsLeader(
+	ctx context.Context, c *Call, flight *inflight.Work[leaderState], last driver.ClaimResult, w *duplicateWait,
+) (a Answer, err error) {
 	if flight != nil {
 		defer func() { // after a panic, a and err are zero, so the followers ask the store
 			e.inFlight.Leave(c.Key, flight, func() leaderState { return e.finalLeaderState(ctx, c, a, err) })

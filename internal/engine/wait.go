@@ -48,7 +48,9 @@ func (w *duplicateWait) notifyOnce(ctx context.Context, c *Call, record *driver.
 
 // sleepBetweenClaims pauses a leader between two claims, while the call that record describes runs the key. It returns false if ctx
 // has ended.
-func (e *Engine) sleepBetweenClaims(ctx context.Context, c *Call, flight *inflight.Work[leaderState], record driver.ClaimResult, w *duplicateWait, pause time.Duration) bool {
+func (e *Engine) sleepBetweenClaims(
+	ctx context.Context, c *Call, flight *inflight.Work[leaderState], record driver.ClaimResult, w *duplicateWait, pause time.Duration,
+) bool {
 	w.notifyOnce(ctx, c, &record)
 	e.inFlight.Report(flight, leaderState{record: &record})
 

@@ -31,7 +31,8 @@ type firstFormatRequest struct {
 func (m *middleware) appendFirstFormat(opts []idem.ExecuteOption, r *http.Request) []idem.ExecuteOption {
 	f := &firstFormatRequest{
 		config: &m.config, request: r, method: r.Method, path: r.URL.EscapedPath(), query: r.URL.RawQuery,
-		contentType: firstHeaderValue(r.Header["Content-Type"]), contentEncoding: firstHeaderValue(r.Header["Content-Encoding"]), body: bufferedBodyBytes(r),
+		contentType: firstHeaderValue(r.Header["Content-Type"]), contentEncoding: firstHeaderValue(r.Header["Content-Encoding"]),
+		body: bufferedBodyBytes(r),
 	}
 	return append(opts, f, idem.WithFormerFingerprint(f.fingerprint))
 }

@@ -144,7 +144,7 @@ func (m *middleware) requestPrincipal(r *http.Request) (string, *refusal) {
 	return principal, nil
 }
 
-// serveWithKey runs the handler under the key. If the key already has an outcome, run sends the stored
+// serveWithKey runs the handler under the key. If the key already has an outcome, it sends the stored
 // response or a problem document instead.
 func (m *middleware) serveWithKey(w http.ResponseWriter, r *http.Request, key string, opts []idem.ExecuteOption) {
 	if sent := r.Header[m.keyHeader]; len(sent) > 0 {

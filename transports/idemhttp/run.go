@@ -15,7 +15,9 @@ import (
 )
 
 // executeHandler runs the handler, unless the key has an outcome. answered is true if the client has got its response.
-func (m *middleware) executeHandler(w http.ResponseWriter, r *http.Request, key string, opts []idem.ExecuteOption) (stored Response, answered bool, err error) {
+func (m *middleware) executeHandler(
+	w http.ResponseWriter, r *http.Request, key string, opts []idem.ExecuteOption,
+) (stored Response, answered bool, err error) {
 	keyless, storedKey := key == "", key
 	if keyless {
 		storedKey, opts = handler.WithoutKey(m.op)
