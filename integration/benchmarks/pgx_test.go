@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/integration/company"
+	"github.com/idem-go/idem/integration/production"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -55,7 +55,7 @@ func BenchmarkTraced(b *testing.B) {
 		b.Run(hooks.name, func(b *testing.B) {
 			dsn := testenv.Backend(b, testenv.Postgres)
 			db := openPgx(b, dsn)
-			db.pool = company.PgxPool(b, dsn+"&pool_max_conns="+strconv.Itoa(connections))
+			db.pool = production.PgxPool(b, dsn+"&pool_max_conns="+strconv.Itoa(connections))
 			store := openPgxStore(b, db.pool, append(hooks.opts, idemsql.WithTable(db.table))...)
 			db.lease = stores.Operation(b, "payments", store, idem.AtLeastOnce)
 			once := stores.Operation(b, "payments", store, idem.ExactlyOnce)
@@ -72,7 +72,7 @@ func BenchmarkTraced(b *testing.B) {
 
 // traced runs each call in a span, without which otelpgx records nothing.
 func traced(call func(context.Context) error) func(context.Context) error {
-	tracer := company.Traces.Tracer("benchmark")
+	tracer := production.Traces.Tracer("benchmark")
 	return func(ctx context.Context) error {
 		ctx, span := tracer.Start(ctx, "request")
 		defer span.End()

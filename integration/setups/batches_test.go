@@ -12,7 +12,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/integration/company"
+	"github.com/idem-go/idem/integration/production"
 	"github.com/idem-go/idem/internal/testenv"
 	fixtures "github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -27,8 +27,8 @@ func BenchmarkTracedBatches(b *testing.B) {
 		return pool
 	}
 	b.Run("untraced", func(b *testing.B) { countRoundTrips(b, untraced) })
-	b.Run("otelpgx", func(b *testing.B) { countRoundTrips(b, company.PgxPool) })
-	b.Run("otelpgx and WithPassiveHooks", func(b *testing.B) { countRoundTrips(b, company.PgxPool, idemsql.WithPassiveHooks()) })
+	b.Run("otelpgx", func(b *testing.B) { countRoundTrips(b, production.PgxPool) })
+	b.Run("otelpgx and WithPassiveHooks", func(b *testing.B) { countRoundTrips(b, production.PgxPool, idemsql.WithPassiveHooks()) })
 }
 
 func countRoundTrips(b *testing.B, newPool func(testing.TB, string) *pgxpool.Pool, opts ...idemsql.Option) {
@@ -44,7 +44,7 @@ func countRoundTrips(b *testing.B, newPool func(testing.TB, string) *pgxpool.Poo
 	testenv.Must(b, err)
 	b.Cleanup(func() { _ = store.Close() })
 	op := fixtures.Operation(b, "payments", store, idem.AtLeastOnce)
-	ctx, span := company.Traces.Tracer("benchmark").Start(b.Context(), "requests")
+	ctx, span := production.Traces.Tracer("benchmark").Start(b.Context(), "requests")
 	defer span.End()
 
 	before := proxy.RoundTrips()

@@ -16,7 +16,7 @@ import (
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemgoredis "github.com/idem-go/idem/drivers/redis/goredis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/integration/company"
+	"github.com/idem-go/idem/integration/production"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -27,9 +27,9 @@ import (
 type opener func(tb testing.TB, dsn, table string) driver.Driver
 
 func TestConformanceWithOtelpgx(t *testing.T) { //nolint:paralleltest // the suite looks for leaked goroutines
-	conformSQL(t, company.Postgres(t), func(tb testing.TB, dsn, table string) driver.Driver {
+	conformSQL(t, production.Postgres(t), func(tb testing.TB, dsn, table string) driver.Driver {
 		tb.Helper()
-		store, err := idempgx.Open(tb.Context(), company.PgxPool(tb, dsn+"&pool_max_conns=20"), idemsql.WithTable(table), idemsql.WithPassiveHooks())
+		store, err := idempgx.Open(tb.Context(), production.PgxPool(tb, dsn+"&pool_max_conns=20"), idemsql.WithTable(table), idemsql.WithPassiveHooks())
 		testenv.Must(tb, err)
 		tb.Cleanup(func() { _ = store.Close() })
 		return store
@@ -37,12 +37,12 @@ func TestConformanceWithOtelpgx(t *testing.T) { //nolint:paralleltest // the sui
 }
 
 func TestConformanceWithOtelsqlOnPostgres(t *testing.T) { //nolint:paralleltest // see TestConformanceWithOtelpgx
-	d := company.Postgres(t)
+	d := production.Postgres(t)
 	conformSQL(t, d, withOtelsql(d))
 }
 
 func TestConformanceWithOtelsqlOnMariaDB(t *testing.T) { //nolint:paralleltest // see TestConformanceWithOtelpgx
-	d := company.MariaDB(t)
+	d := production.MariaDB(t)
 	conformSQL(t, d, withOtelsql(d))
 }
 
@@ -53,14 +53,14 @@ func TestConformanceWithRedisotel(t *testing.T) { //nolint:paralleltest // see T
 			options, err := redis.ParseURL(dsn)
 			testenv.Must(tb, err)
 			// Outcomes of 512 MiB, the default limit, would delay the other tests on this server.
-			store, err := idemgoredis.New(company.Redis(tb, options), idemredis.WithPrefix(prefix), idemredis.WithMaxOutcome(18<<20))
+			store, err := idemgoredis.New(production.Redis(tb, options), idemredis.WithPrefix(prefix), idemredis.WithMaxOutcome(18<<20))
 			testenv.Must(tb, err)
 			return store
 		})
 	conformance.Run(t, h)
 }
 
-func withOtelsql(d *company.Database) opener {
+func withOtelsql(d *production.Database) opener {
 	return func(tb testing.TB, dsn, table string) driver.Driver {
 		tb.Helper()
 		store, err := idemsql.Open(tb.Context(), d.Open(tb, dsn, 20), idemsql.WithTable(table), idemsql.WithPassiveHooks())
@@ -103,7 +103,7 @@ func harness(dsn string, newTable func(testing.TB) string, open opener) (h confo
 	return h, tableOf
 }
 
-func conformSQL(t *testing.T, d *company.Database, open opener) {
+func conformSQL(t *testing.T, d *production.Database, open opener) {
 	t.Helper()
 	h, tableOf := harness(d.DSN, func(tb testing.TB) string {
 		tb.Helper()

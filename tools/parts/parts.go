@@ -38,7 +38,7 @@ var parts = []part{
 	{name: "transports", servers: with(usualServers, "rabbitmq"), folders: []string{"transports", "integration"}},
 	{
 		name: "outages", servers: with(usualServers, "redis-cluster", "redis-sentinel", "mongo"),
-		folders: []string{"integration/troubles", "integration/processes", "integration/soak"},
+		folders: []string{"integration/outages", "integration/processes", "integration/soak"},
 	},
 	{
 		name: "programs", servers: with(with(usualServers, "pgbouncer"), mongoServers...),

@@ -10,7 +10,7 @@ import (
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemgoredis "github.com/idem-go/idem/drivers/redis/goredis"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/integration/company"
+	"github.com/idem-go/idem/integration/production"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -28,7 +28,7 @@ func TestProgramsInTheSetUpOfACompany(t *testing.T) {
 	}
 }
 
-func newEffectsTable(t testing.TB, d *company.Database) string {
+func newEffectsTable(t testing.TB, d *production.Database) string {
 	t.Helper()
 	table := testenv.UniqueName()
 	d.CreateTable(t, table, "program VARCHAR(40) NOT NULL, run VARCHAR(40) NOT NULL")
@@ -38,8 +38,8 @@ func newEffectsTable(t testing.TB, d *company.Database) string {
 
 func openTracedPgx(t testing.TB) *store {
 	t.Helper()
-	d := company.Postgres(t)
-	effects := &pgxDatabase{pool: company.PgxPool(t, d.DSN+"&pool_max_conns=100"), direct: newPgxPool(t, d.DSN), table: newEffectsTable(t, d)}
+	d := production.Postgres(t)
+	effects := &pgxDatabase{pool: production.PgxPool(t, d.DSN+"&pool_max_conns=100"), direct: newPgxPool(t, d.DSN), table: newEffectsTable(t, d)}
 
 	plain, err := idempgx.Open(t.Context(), effects.pool, idemsql.WithTable(d.NewTable(t)))
 	testenv.Must(t, err)
@@ -56,7 +56,7 @@ func openTracedPgx(t testing.TB) *store {
 
 func openTracedMariaDB(t testing.TB) *store {
 	t.Helper()
-	d := company.MariaDB(t)
+	d := production.MariaDB(t)
 	effects := &sqlDatabase{db: d.Open(t, impatient(d.DSN), 4*atOnce), direct: d.Admin, table: newEffectsTable(t, d)}
 
 	plain, err := idemsql.Open(t.Context(), effects.db, idemsql.WithTable(d.NewTable(t)))
@@ -72,7 +72,7 @@ func openTracedRedis(t testing.TB) *store {
 	t.Helper()
 	options, err := redis.ParseURL(testenv.Backend(t, testenv.Redis))
 	testenv.Must(t, err)
-	client := company.Redis(t, options)
+	client := production.Redis(t, options)
 
 	plain, err := idemgoredis.New(client, idemredis.WithPrefix(testenv.UniqueName()+":"))
 	testenv.Must(t, err)

@@ -1,4 +1,4 @@
-package doors_test
+package entrypoints_test
 
 import (
 	"net/http"

@@ -1,4 +1,4 @@
-package troubles_test
+package outages_test
 
 import (
 	"context"
