@@ -21,7 +21,7 @@ type Run struct {
 
 	Call       // a copy of the call
 	Fence      int64
-	Generation int64 // the same for all runs of the key until its record expires; see storeStep in package idem
+	Generation int64 // the same for all runs of the key until its record expires; see executeStepCall in package idem
 	Attempt    int
 	ClaimedAt  time.Time
 
