@@ -15,9 +15,9 @@ import (
 // plainReport returns what the call without faults prints.
 func plainReport(t *testing.T, build func(*Process) Call, opts ...Option) string {
 	t.Helper()
-	c, err := configure(build, opts)
+	c, err := newConfig(build, opts)
 	testenv.Must(t, err)
-	return c.play(t, schedule{}).report()
+	return c.runSchedule(t, faultSchedule{}).failureReport()
 }
 
 func TestEffectAfterAFailureNeedsMayRemain(t *testing.T) {

@@ -17,23 +17,23 @@ import (
 
 // Call is the call that a client makes and repeats. [Func], [Do], [HTTP] and [Message] return one.
 type Call struct {
-	send        func(context.Context) answer
+	send        func(context.Context) response
 	redelivered bool // the caller is a broker, which never gives up
 }
 
-// answer is what the client gets.
-type answer struct {
-	status status
+// response is what the client gets.
+type response struct {
+	status responseStatus
 	text   string
 }
 
-type status int
+type responseStatus int
 
 const (
-	retry status = iota // the client tries again
-	succeeded
-	failed // for good
-	unknown
+	statusRetry responseStatus = iota // the client tries again
+	statusSucceeded
+	statusFailed // for good
+	statusUnknown
 )
 
 // Func returns a call of a function. The client retries until it gets a result or a stored failure. Results are compared
@@ -42,17 +42,17 @@ const (
 // f may be the client of a server that the process has started, for example of gRPC. If that server replays a failure, let
 // f return an [*idem.ReplayedError], because the client retries after all other errors.
 func Func[T any](f func(context.Context) (T, error)) Call {
-	return Call{send: func(ctx context.Context) answer {
+	return Call{send: func(ctx context.Context) response {
 		result, err := f(ctx)
 		if err != nil {
-			return answerOf(err)
+			return responseForError(err)
 		}
 
 		text, err := json.Marshal(result)
 		if err != nil {
 			text = fmt.Appendf(nil, "%+v", result)
 		}
-		return answer{succeeded, string(text)}
+		return response{statusSucceeded, string(text)}
 	}}
 }
 
@@ -61,15 +61,15 @@ func Do(f func(context.Context) error) Call {
 	return Func(func(ctx context.Context) (string, error) { return "done", f(ctx) })
 }
 
-func answerOf(err error) answer {
+func responseForError(err error) response {
 	var problem *idem.Error
 	switch {
 	case errors.As(err, new(*idem.ReplayedError)):
-		return answer{failed, "the stored failure: " + err.Error()}
+		return response{statusFailed, "the stored failure: " + err.Error()}
 	case errors.As(err, &problem) && (errors.Is(err, idem.ErrInProgress) || errors.Is(err, idem.ErrOutcomeUnknown)):
 		err = problem.Reason // the whole text has times and process numbers, which differ in each run
 	}
-	return answer{retry, "the error: " + err.Error()}
+	return response{statusRetry, "the error: " + err.Error()}
 }
 
 // HTTP returns a call of a handler, which includes its middleware. Create the request in the function that builds the
@@ -81,56 +81,56 @@ func answerOf(err error) answer {
 func HTTP(h http.Handler, r *http.Request) Call {
 	transient := []int{http.StatusRequestTimeout, http.StatusConflict, http.StatusTooEarly, http.StatusTooManyRequests}
 
-	return Call{send: func(ctx context.Context) answer {
+	return Call{send: func(ctx context.Context) response {
 		w := httptest.NewRecorder()
-		h.ServeHTTP(w, r.WithContext(withValuesOf{ctx, r.Context().Value}))
+		h.ServeHTTP(w, r.WithContext(mergedContext{ctx, r.Context().Value}))
 
 		text := fmt.Sprintf("%d %s", w.Code, strings.TrimSpace(w.Body.String()))
 		mayPass := w.Code >= http.StatusInternalServerError || slices.Contains(transient, w.Code)
 		switch {
 		case w.Code < http.StatusBadRequest:
-			return answer{succeeded, text}
+			return response{statusSucceeded, text}
 		case mayPass && w.Header().Get(idemhttp.DefaultReplayed) == "":
-			return answer{retry, text}
+			return response{statusRetry, text}
 		}
-		return answer{failed, text}
+		return response{statusFailed, text}
 	}}
 }
 
-// withValuesOf is a context that also has the values of another one.
-type withValuesOf struct {
+// mergedContext is a context that also has the values of another one.
+type mergedContext struct {
 	context.Context //nolint:containedctx // it is a context
 
-	other func(key any) any
+	fallbackValue func(key any) any
 }
 
-func (c withValuesOf) Value(key any) any {
+func (c mergedContext) Value(key any) any {
 	if value := c.Context.Value(key); value != nil {
 		return value
 	}
-	return c.other(key)
+	return c.fallbackValue(key)
 }
 
 // Message returns the delivery of a message to a handler of package idemqueue. The broker delivers it again until it is
 // acknowledged or a dead letter.
 func Message[M any](handle func(context.Context, M) idemqueue.Decision, message M) Call {
-	return Call{redelivered: true, send: func(ctx context.Context) answer {
+	return Call{redelivered: true, send: func(ctx context.Context) response {
 		d := handle(ctx, message)
 		text := d.Action.String()
 
 		switch {
 		case d.Action == idemqueue.Retry:
 		case errors.Is(d.Err, idem.ErrOutcomeUnknown):
-			return answer{unknown, text + ", with an unknown outcome"}
+			return response{statusUnknown, text + ", with an unknown outcome"}
 		case d.Action == idemqueue.Ack:
-			return answer{succeeded, text}
+			return response{statusSucceeded, text}
 		}
 		if d.Err != nil {
-			text += " for " + answerOf(d.Err).text
+			text += " for " + responseForError(d.Err).text
 		}
 		if d.Action == idemqueue.DeadLetter {
-			return answer{failed, text}
+			return response{statusFailed, text}
 		}
-		return answer{retry, text}
+		return response{statusRetry, text}
 	}}
 }

@@ -12,94 +12,94 @@ import (
 // problem is a finding, with its usual remedy.
 type problem struct{ what, remedy string }
 
-// hanging returns the problem of a process that does not answer.
-func (p *Process) hanging() problem {
+// timeoutProblem returns the problem of a process that does not answer.
+func (p *Process) timeoutProblem() problem {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
 
 	remedy := "Look for a lock that a frozen process still holds. Create mutexes in the function that builds the service."
-	if len(p.seen) == 0 {
+	if len(p.pointCounts) == 0 {
 		remedy = "It has not reached the store of its process. Does a server or an operation of an earlier process handle it? " +
 			"Create them anew in the function that builds the service. " + remedy
 	}
 	return problem{"the call has not returned within a minute", remedy}
 }
 
-func (w *world) complain(p problem) {
+func (w *world) addProblem(p problem) {
 	w.update(func() {
-		if !w.over && !slices.Contains(w.problems, p) {
+		if !w.finished && !slices.Contains(w.problems, p) {
 			w.problems = append(w.problems, p)
 		}
 	})
 }
 
 // checkWithoutFault keeps a test from passing because it tests nothing.
-func (w *world) checkWithoutFault(a answer) {
+func (w *world) checkWithoutFault(a response) {
 	switch {
 	case len(w.problems) > 0:
-	case a.status != succeeded && !w.fails:
-		w.complain(problem{"the call fails with " + printable(a.text), "If it is meant to fail, pass idemtest.WantFailure."})
-	case a.status == succeeded && w.fails:
-		w.complain(problem{"the call succeeds", "Leave out idemtest.WantFailure."})
-	case !w.claimed:
-		w.complain(problem{"the call has claimed no key", "Create the operation on Process.Store, and return an empty store from WithStore."})
+	case a.status != statusSucceeded && !w.wantFailure:
+		w.addProblem(problem{"the call fails with " + quoteIfControlChars(a.text), "If it is meant to fail, pass idemtest.WantFailure."})
+	case a.status == statusSucceeded && w.wantFailure:
+		w.addProblem(problem{"the call succeeds", "Leave out idemtest.WantFailure."})
+	case !w.keyClaimed:
+		w.addProblem(problem{"the call has claimed no key", "Create the operation on Process.Store, and return an empty store from WithStore."})
 	}
 }
 
-// checkAnswer checks an answer at the moment when the client gets it.
-func (w *world) checkAnswer(a answer) {
-	for _, e := range w.declared() {
-		if n := w.remaining(e); n > 1 && !e.mayRepeat && e.undoes == "" {
-			w.complain(problem{fmt.Sprintf("%s happened %d times", e.name, n), w.remedyForRepeated(e)})
+// checkResponse checks an answer at the moment when the client gets it.
+func (w *world) checkResponse(a response) {
+	for _, e := range w.declaredEffects() {
+		if n := w.countNotUndone(e); n > 1 && !e.mayRepeat && e.undoes == "" {
+			w.addProblem(problem{fmt.Sprintf("%s happened %d times", e.name, n), w.remedyForRepeated(e)})
 			return
 		}
 	}
 
 	if w.firstResult != "" && a.text != w.firstResult {
-		w.complain(problem{
+		w.addProblem(problem{
 			"a replay differs from the first result",
 			"Compute the whole result inside the function, keep it in fields that the codec stores, and fingerprint only what a retry repeats.",
 		})
 	}
-	if a.status != succeeded {
+	if a.status != statusSucceeded {
 		return
 	}
 	w.firstResult = a.text
 
-	for _, e := range w.declared() {
+	for _, e := range w.declaredEffects() {
 		switch {
-		case e.optional || e.follows != nil || e.undoes != "" || w.remaining(e) > 0:
-		case w.count(e.name) > 0:
-			w.complain(problem{
+		case e.optional || e.after != nil || e.undoes != "" || w.countNotUndone(e) > 0:
+		case w.countOccurrences(e.name) > 0:
+			w.addProblem(problem{
 				"the call succeeded, but " + e.name + " was undone",
 				"Undo only after a failure that is registered with idem.Replayable or idem.ReplayableSentinel. " +
 					"After any other, the retry takes the effect for done.",
 			})
 		default:
-			w.complain(problem{"the call succeeded without " + e.name, w.remedyForMissing()})
+			w.addProblem(problem{"the call succeeded without " + e.name, w.remedyForMissing()})
 		}
 	}
 }
 
 func (w *world) remedyForMissing() string {
 	const remedy = "Call the effect inside the function, wait for it, and return its error. ErrInProgress and ErrOutcomeUnknown are not successes."
-	if w.replayed {
+	if w.stepReplayed {
 		return "Does the name of a step mean the same in each run? Name it by the ID of its item, never by a position. " + remedy
 	}
 	return remedy
 }
 
-const writeInTransaction = "Write in the transaction of the call: pass on the context that the function got, and use idemsql.Tx or idempgx.Tx."
+const writeInTransactionRemedy = "Write in the transaction of the call: pass on the context that the function got, and use idemsql.Tx or idempgx.Tx."
 
 func (w *world) remedyForRepeated(e *Effect) string {
 	switch {
-	case e.transactional && w.transacted:
-		return writeInTransaction
+	case e.transactional && w.usedTransaction:
+		return writeInTransactionRemedy
 	case e.keyed:
 		return "Send the same key in each run: use Attempt.StepKey, and take the key of the call from the request."
-	case e.follows != nil:
+	case e.after != nil:
 		return "What follows a commit can run again. Send Attempt.StepKey to a service that recognises it, or declare the effect with MayRepeat."
-	case w.transacted:
+	case w.usedTransaction:
 		return "A rollback does not undo a call of another service. Make it with idem.Later, and send Attempt.StepKey to a service that recognises it."
 	case w.schedule.first.fault == Pause || w.schedule.second.fault == Pause:
 		return "Only the other service can refuse the late request of a paused process: send it Attempt.StepKey or Attempt.Fence."
@@ -108,60 +108,60 @@ func (w *world) remedyForRepeated(e *Effect) string {
 		"Send Attempt.StepKey to a service that recognises it, or use AtMostOnce and repeat nothing yourself."
 }
 
-// checkEnd checks the state after the last answer. withoutClient is the number of effects before the client's first retry.
-func (w *world) checkEnd(last answer, withoutClient int) {
+// checkFinalState checks the state after the last answer. withoutClient is the number of effects before the client's first retry.
+func (w *world) checkFinalState(last response, withoutClient int) {
 	if len(w.problems) > 0 {
 		return
 	}
-	if last.status == retry && w.redelivered {
-		w.complain(problem{
+	if last.status == statusRetry && w.redelivered {
+		w.addProblem(problem{
 			fmt.Sprintf("the message is retried for ever: %d deliveries have not ended it", maxRetries+1),
 			"Return idem.Permanent for a failure that no retry mends, and let the function continue after what an earlier run has done.",
 		})
 		return
 	}
-	if last.status == retry && !w.fails {
-		w.complain(problem{
+	if last.status == statusRetry && !w.wantFailure {
+		w.addProblem(problem{
 			fmt.Sprintf("the key is stuck: %d retries have not ended the call", maxRetries),
 			"Let the function continue after what an earlier run has done, and fingerprint only what a retry repeats. " +
 				"If your client gets a stored failure from a server, let it return an *idem.ReplayedError.",
 		})
 		return
 	}
-	onlyLater := w.scheduled && !w.resumable // Resume does not finish the call itself
-	if w.schedule.resume && !onlyLater && withoutClient > 0 && len(w.happened) > withoutClient {
-		w.complain(problem{"Resume has not finished the call", "Put what the function needs into its input, or save it with idem.WithResumeValues."})
+	onlyLater := w.laterJobScheduled && !w.inputStored // Resume does not finish the call itself
+	if w.schedule.resume && !onlyLater && withoutClient > 0 && len(w.occurrences) > withoutClient {
+		w.addProblem(problem{"Resume has not finished the call", "Put what the function needs into its input, or save it with idem.WithResumeValues."})
 	}
 
-	w.checkDetour()
-	if last.status != unknown {
-		w.checkFollowers()
+	w.checkFallbackPath()
+	if last.status != statusUnknown {
+		w.checkDependentEffects()
 	}
 
-	end := End{Succeeded: last.status == succeeded, Unknown: last.status == unknown, Effects: map[string]int{}}
-	for _, e := range w.declared() {
-		end.Effects[e.name] = w.count(e.name)
-		if w.remaining(e) < 0 {
-			w.complain(problem{e.name + " was undone more often than it happened", "Undo only what has happened, and send Attempt.StepKey."})
+	end := End{Succeeded: last.status == statusSucceeded, Unknown: last.status == statusUnknown, Effects: map[string]int{}}
+	for _, e := range w.declaredEffects() {
+		end.Effects[e.name] = w.countOccurrences(e.name)
+		if w.countNotUndone(e) < 0 {
+			w.addProblem(problem{e.name + " was undone more often than it happened", "Undo only what has happened, and send Attempt.StepKey."})
 		}
 	}
 	if !end.Succeeded && !end.Unknown {
-		for _, p := range w.leftBehind() {
-			w.complain(p)
+		for _, p := range w.leftoverEffectProblems() {
+			w.addProblem(p)
 		}
 	}
 
 	for _, check := range w.checks {
 		if err := check(end); err != nil {
-			w.complain(problem{err.Error(), w.remedyForCheck()})
+			w.addProblem(problem{err.Error(), w.remedyForCheck()})
 		}
 	}
 }
 
-// leftBehind returns the problems that there are if the call has now failed for good.
-func (w *world) leftBehind() (problems []problem) {
-	for _, e := range w.declared() {
-		if w.remaining(e) > 0 && !e.mayRemain && e.undoes == "" {
+// leftoverEffectProblems returns the problems that there are if the call has now failed for good.
+func (w *world) leftoverEffectProblems() (problems []problem) {
+	for _, e := range w.declaredEffects() {
+		if w.countNotUndone(e) > 0 && !e.mayRemain && e.undoes == "" {
 			problems = append(problems, problem{
 				"the call failed for good, but " + e.name + " has happened",
 				"Return transient errors as they are, or wrap them with %w; in an HTTP handler, use idemhttp.HandlerFunc. " +
@@ -173,21 +173,21 @@ func (w *world) leftBehind() (problems []problem) {
 }
 
 func (w *world) remedyForCheck() string {
-	if w.transacted {
-		return "Has a write survived its rollback? " + writeInTransaction
+	if w.usedTransaction {
+		return "Has a write survived its rollback? " + writeInTransactionRemedy
 	}
 	return ""
 }
 
-func (w *world) declared() []*Effect {
+func (w *world) declaredEffects() []*Effect {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.SortedFunc(maps.Values(w.effects), func(a, b *Effect) int { return strings.Compare(a.name, b.name) })
 }
 
-// count returns how often an effect has happened. The caller holds the mutex, or no process can act.
-func (w *world) count(name string) (n int) {
-	for _, o := range w.happened {
+// countOccurrences returns how often an effect has happened. The caller holds the mutex, or no process can act.
+func (w *world) countOccurrences(name string) (n int) {
+	for _, o := range w.occurrences {
 		if o.Name == name {
 			n++
 		}
@@ -195,19 +195,19 @@ func (w *world) count(name string) (n int) {
 	return n
 }
 
-// remaining returns how often an effect has happened without being undone.
-func (w *world) remaining(e *Effect) int {
-	n := w.count(e.name)
-	for _, other := range w.declared() {
+// countNotUndone returns how often an effect has happened without being undone.
+func (w *world) countNotUndone(e *Effect) int {
+	n := w.countOccurrences(e.name)
+	for _, other := range w.declaredEffects() {
 		if other.undoes == e.name {
-			n -= w.count(other.name)
+			n -= w.countOccurrences(other.name)
 		}
 	}
 	return n
 }
 
-// report returns the first problem with the timeline, or "". Later problems are mostly its consequences.
-func (w *world) report() string {
+// failureReport returns the first problem with the timeline, or "". Later problems are mostly its consequences.
+func (w *world) failureReport() string {
 	if len(w.problems) == 0 {
 		return ""
 	}
@@ -215,15 +215,15 @@ func (w *world) report() string {
 	return strings.TrimSpace(first.what + "\n  " + strings.Join(w.timeline, "\n  ") + "\n" + first.remedy)
 }
 
-func excerpt(text string) string {
+func truncateForLog(text string) string {
 	const longest = 200
 	if len(text) > longest {
 		text = strings.ToValidUTF8(text[:longest], "") + "..."
 	}
-	return printable(text)
+	return quoteIfControlChars(text)
 }
 
-func printable(text string) string {
+func quoteIfControlChars(text string) string {
 	if strings.ContainsFunc(text, unicode.IsControl) {
 		return strconv.Quote(text)
 	}

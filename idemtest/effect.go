@@ -25,7 +25,7 @@ type Effect struct {
 	transactional bool
 	undoes        string
 	mayRemain     bool
-	follows       *causes // nil without [After]
+	after         *prerequisites // nil without [After]
 }
 
 // EffectOption is an option of [Process.Effect].
@@ -69,23 +69,23 @@ func (p *Process) Effect(name string, opts ...EffectOption) *Effect {
 	return e
 }
 
-// occurrence is an effect that has happened.
-type occurrence struct{ Name, Key, ID string }
+// effectOccurrence is an effect that has happened.
+type effectOccurrence struct{ Name, Key, ID string }
 
 // Do makes the effect happen, and returns an ID such as "charge-1". Like a real client, it does nothing if ctx has
 // already ended. It returns the errors of [Timeout] and [Outage].
 func (e *Effect) Do(ctx context.Context, key string) (id string, err error) {
 	p := e.process
-	if err := p.proceed(ctx); err != nil {
+	if err := p.waitAndCheckLease(ctx); err != nil {
 		return "", err
 	}
-	e.checkStore(ctx)
+	e.checkClaimWasSimulated(ctx)
 	if ctx.Err() != nil {
 		return "", ctx.Err()
 	}
 
-	name := p.numbered(e.name)
-	fault, err := p.reach(ctx, "before "+name, Outage)
+	name := p.uniquePointName(e.name)
+	fault, err := p.passFaultPoint(ctx, "before "+name, Outage)
 	switch {
 	case err != nil:
 		return "", err
@@ -96,11 +96,11 @@ func (e *Effect) Do(ctx context.Context, key string) (id string, err error) {
 	}
 
 	e.checkOrder(ctx)
-	if id, err = e.happen(ctx, key); err != nil {
+	if id, err = e.recordOccurrence(ctx, key); err != nil {
 		return "", err
 	}
 
-	fault, err = p.reach(ctx, "after "+name, Timeout)
+	fault, err = p.passFaultPoint(ctx, "after "+name, Timeout)
 	switch {
 	case err != nil:
 		return "", err
@@ -112,30 +112,30 @@ func (e *Effect) Do(ctx context.Context, key string) (id string, err error) {
 	return id, nil
 }
 
-func (e *Effect) happen(ctx context.Context, key string) (string, error) {
+func (e *Effect) recordOccurrence(ctx context.Context, key string) (string, error) {
 	p := e.process
 	w := p.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err := p.awaitTurn(); err != nil {
+	if err := p.waitUntilRunnable(); err != nil {
 		return "", err
 	}
 
 	if tx, watched := ctx.Value(driver.TransactionKey{}).(driver.WatchedTransaction); watched && e.transactional {
 		tx.MarkUsed()
 	}
-	if id := e.idOf(key); e.keyed && key != "" && id != "" {
+	if id := e.occurrenceID(key); e.keyed && key != "" && id != "" {
 		p.logf("%s: the key is recognised", e.name)
 		return id, nil
 	}
 
-	o := occurrence{Name: e.name, Key: key, ID: fmt.Sprintf("%s-%d", e.name, w.count(e.name)+1)}
-	if tx := transactionOf(ctx); tx != nil && e.transactional {
+	o := effectOccurrence{Name: e.name, Key: key, ID: fmt.Sprintf("%s-%d", e.name, w.countOccurrences(e.name)+1)}
+	if tx := simulatedTxFromContext(ctx); tx != nil && e.transactional {
 		p.logf("%s is written in the transaction", e.name)
-		tx.pending = append(tx.pending, o)
+		tx.pendingEffects = append(tx.pendingEffects, o)
 	} else {
 		p.logf("%s happens", e.name)
-		w.happened = append(w.happened, o)
+		w.occurrences = append(w.occurrences, o)
 	}
 	return o.ID, nil
 }
@@ -145,12 +145,12 @@ func (e *Effect) happen(ctx context.Context, key string) (string, error) {
 func (e *Effect) Find(key string) string {
 	e.process.world.mu.Lock()
 	defer e.process.world.mu.Unlock()
-	return e.idOf(key)
+	return e.occurrenceID(key)
 }
 
-func (e *Effect) idOf(key string) string {
-	happened := e.process.world.happened
-	if i := slices.IndexFunc(happened, func(o occurrence) bool { return o.Name == e.name && o.Key == key }); i >= 0 {
+func (e *Effect) occurrenceID(key string) string {
+	happened := e.process.world.occurrences
+	if i := slices.IndexFunc(happened, func(o effectOccurrence) bool { return o.Name == e.name && o.Key == key }); i >= 0 {
 		return happened[i].ID
 	}
 	return ""

@@ -18,48 +18,48 @@ import (
 func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 	t.Helper()
 
-	c, err := configure(build, opts)
+	c, err := newConfig(build, opts)
 	if err != nil {
 		t.Fatal("idemtest:", err)
 	}
 
-	plain := c.play(t, schedule{})
-	if report := plain.report(); report != "" {
+	baseline := c.runSchedule(t, faultSchedule{})
+	if report := baseline.failureReport(); report != "" {
 		t.Fatal("without any fault,", report)
 	}
 
-	for _, s := range c.schedules(plain) {
+	for _, s := range c.singleFaultSchedules(baseline) {
 		t.Run(s.String(), func(t *testing.T) {
 			t.Helper()
-			c.explore(t, s, plain)
+			c.exploreSchedule(t, s, baseline)
 		})
 	}
 }
 
-// explore plays a schedule, and then those that add a second fault to it. plain is the world without any fault.
-func (c *config) explore(t *testing.T, s schedule, plain *world) {
+// exploreSchedule plays a schedule, and then those that add a second fault to it. plain is the world without any fault.
+func (c *config) exploreSchedule(t *testing.T, s faultSchedule, baseline *world) {
 	t.Helper()
 
-	w := c.play(t, s)
-	if report := w.report(); report != "" {
+	w := c.runSchedule(t, s)
+	if report := w.failureReport(); report != "" {
 		t.Fatal(report)
 	}
-	try := func(name string, s schedule) {
+	try := func(name string, s faultSchedule) {
 		t.Run(name, func(t *testing.T) {
 			t.Helper()
 
-			if report := c.play(t, s).report(); report != "" {
+			if report := c.runSchedule(t, s).failureReport(); report != "" {
 				t.Error(report)
 			}
 		})
 	}
 
-	if d, taken := w.findDetour(plain); taken && !s.abandoned && !slices.Contains(c.without, Crash) {
-		try("and "+d.crash.String(), schedule{first: s.first, detour: d})
+	if d, taken := w.findFallbackPath(baseline); taken && !s.abandoned && !slices.Contains(c.excludedFaults, Crash) {
+		try("and "+d.crash.String(), faultSchedule{first: s.first, fallback: d})
 	}
 
 	all := c.secondFaults(w)
-	chosen := spread(all, c.secondLimit)
+	chosen := sampleEvenly(all, c.maxSecondFaults)
 	if len(chosen) < len(all) {
 		t.Logf("trying %d of %d second faults", len(chosen), len(all))
 	}
@@ -86,26 +86,26 @@ const (
 	Abandon Fault = "abandon"
 )
 
-// injection is a fault at a point. The zero value is no fault.
-type injection struct {
+// faultInjection is a fault at a point. The zero value is no fault.
+type faultInjection struct {
 	fault Fault
 	point string
 }
 
-func (i injection) String() string {
+func (i faultInjection) String() string {
 	return string(i.fault) + " " + strings.ReplaceAll(i.point, "/", "-")
 }
 
-// schedule says what goes wrong in one subtest.
-type schedule struct {
-	first     injection // in the first process
-	second    injection // in the first process that recovers
-	resume    bool      // Resume recovers before the client returns
-	abandoned bool      // the client does not return
-	detour    detour    // the zero value: the first process has only one fault
+// faultSchedule says what goes wrong in one subtest.
+type faultSchedule struct {
+	first     faultInjection // in the first process
+	second    faultInjection // in the first process that recovers
+	resume    bool           // Resume recovers before the client returns
+	abandoned bool           // the client does not return
+	fallback  fallbackPath   // the zero value: the first process has only one fault
 }
 
-func (s schedule) String() string {
+func (s faultSchedule) String() string {
 	switch {
 	case s.resume:
 		return s.first.String() + " and resume"
@@ -115,39 +115,39 @@ func (s schedule) String() string {
 	return s.first.String()
 }
 
-// schedules returns the schedules with one fault, given a run without faults.
-func (c *config) schedules(plain *world) (all []schedule) {
-	first := plain.processes[0]
-	for _, i := range c.injections(first) {
-		all = append(all, schedule{first: i})
-		if i.fault == Crash && len(first.resumers) > 0 {
-			all = append(all, schedule{first: i, resume: true})
+// singleFaultSchedules returns the schedules with one fault, given a run without faults.
+func (c *config) singleFaultSchedules(baseline *world) (all []faultSchedule) {
+	first := baseline.processes[0]
+	for _, i := range c.possibleInjections(first) {
+		all = append(all, faultSchedule{first: i})
+		if i.fault == Crash && len(first.resumedOperations) > 0 {
+			all = append(all, faultSchedule{first: i, resume: true})
 		}
-		if plain.hasFollowers() && !plain.redelivered && !slices.Contains(c.without, Abandon) {
-			all = append(all, schedule{first: i, abandoned: true})
+		if baseline.hasDependentEffects() && !baseline.redelivered && !slices.Contains(c.excludedFaults, Abandon) {
+			all = append(all, faultSchedule{first: i, abandoned: true})
 		}
 	}
 	return all
 }
 
-func (c *config) secondFaults(w *world) []injection {
-	if c.secondLimit == 0 || w.recovering == nil {
+func (c *config) secondFaults(w *world) []faultInjection {
+	if c.maxSecondFaults == 0 || w.recoveryProcess == nil {
 		return nil
 	}
-	return c.injections(w.recovering)
+	return c.possibleInjections(w.recoveryProcess)
 }
 
-// injections returns what could have gone wrong in a process. They are sorted by name, because parallel steps reach their
+// possibleInjections returns what could have gone wrong in a process. They are sorted by name, because parallel steps reach their
 // points in any order.
-func (c *config) injections(p *Process) []injection {
-	all := slices.DeleteFunc(slices.Clone(p.possible), func(i injection) bool { return slices.Contains(c.without, i.fault) })
-	slices.SortFunc(all, func(a, b injection) int { return cmp.Compare(a.String(), b.String()) })
+func (c *config) possibleInjections(p *Process) []faultInjection {
+	all := slices.DeleteFunc(slices.Clone(p.possibleInjections), func(i faultInjection) bool { return slices.Contains(c.excludedFaults, i.fault) })
+	slices.SortFunc(all, func(a, b faultInjection) int { return cmp.Compare(a.String(), b.String()) })
 	return all
 }
 
-// spread returns at most limit injections, at even distances.
-func spread(all []injection, limit int) []injection {
-	chosen := make([]injection, min(limit, len(all)))
+// sampleEvenly returns at most limit injections, at even distances.
+func sampleEvenly(all []faultInjection, limit int) []faultInjection {
+	chosen := make([]faultInjection, min(limit, len(all)))
 	for i := range chosen {
 		chosen[i] = all[i*len(all)/len(chosen)]
 	}

@@ -32,16 +32,16 @@ func (m mistake) as(faulty bool) func(*Process) Call {
 // reports returns what the failing schedules print, by their names.
 func reports(tb testing.TB, build func(*Process) Call, opts ...Option) map[string]string {
 	tb.Helper()
-	c, err := configure(build, opts)
+	c, err := newConfig(build, opts)
 	testenv.Must(tb, err)
 	found := map[string]string{}
-	plain := c.play(tb, schedule{})
-	for _, s := range c.schedules(plain) {
-		w := c.play(tb, s)
-		if d, taken := w.findDetour(plain); taken && w.report() == "" {
-			w = c.play(tb, schedule{first: s.first, detour: d})
+	plain := c.runSchedule(tb, faultSchedule{})
+	for _, s := range c.singleFaultSchedules(plain) {
+		w := c.runSchedule(tb, s)
+		if d, taken := w.findFallbackPath(plain); taken && w.failureReport() == "" {
+			w = c.runSchedule(tb, faultSchedule{first: s.first, fallback: d})
 		}
-		if report := w.report(); report != "" {
+		if report := w.failureReport(); report != "" {
 			found[s.String()] = report
 		}
 	}
@@ -162,9 +162,9 @@ func TestDeadProcessRunsNoDeferredFunction(t *testing.T) { //nolint:tparallel //
 func TestCallThatTestsNothingIsRefused(t *testing.T) {
 	t.Parallel()
 	for want, result := range map[string]error{"has claimed no key": nil, "the call fails with": errors.New("no such customer")} {
-		c, err := configure(func(*Process) Call { return Do(func(context.Context) error { return result }) }, nil)
+		c, err := newConfig(func(*Process) Call { return Do(func(context.Context) error { return result }) }, nil)
 		testenv.Must(t, err)
-		if got := c.play(t, schedule{}).report(); !strings.Contains(got, want) {
+		if got := c.runSchedule(t, faultSchedule{}).failureReport(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -172,7 +172,7 @@ func TestCallThatTestsNothingIsRefused(t *testing.T) {
 
 func TestTimelineSaysWhyATransactionIsRolledBack(t *testing.T) {
 	t.Parallel()
-	c, err := configure(func(p *Process) Call {
+	c, err := newConfig(func(p *Process) Call {
 		ledger := p.Operation("ledger", idem.ExactlyOnce, idem.Strict())
 		return Do(func(ctx context.Context) error {
 			return idem.Do(ctx, "order-7", func(context.Context) error { return errors.New("no such customer") }, idem.On(ledger))
@@ -180,7 +180,7 @@ func TestTimelineSaysWhyATransactionIsRolledBack(t *testing.T) {
 	}, nil)
 	testenv.Must(t, err)
 	const want = "the transaction is rolled back: no such customer"
-	if got := c.play(t, schedule{}).report(); !strings.Contains(got, want) {
+	if got := c.runSchedule(t, faultSchedule{}).failureReport(); !strings.Contains(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -205,7 +205,7 @@ type killing struct {
 
 // remains is what the world knows when that process is killed.
 type remains struct {
-	Happened             []occurrence
+	Happened             []effectOccurrence
 	Committed, Scheduled bool
 	Verdict              string
 }
@@ -217,14 +217,14 @@ func runVictim(k killing) error {
 	if err != nil {
 		return err
 	}
-	w := (&config{build: mistakes[k.Mistake].as(k.Faulty)}).newWorld(store.Driver, schedule{})
+	w := (&config{build: mistakes[k.Mistake].as(k.Faulty)}).newWorld(store.Driver, faultSchedule{})
 	w.onCrash = func() {
 		w.mu.Lock()
-		left := remains{Happened: w.happened, Committed: w.committed, Scheduled: w.scheduled, Verdict: verdict(w.report())}
+		left := remains{Happened: w.occurrences, Committed: w.committed, Scheduled: w.laterJobScheduled, Verdict: verdict(w.failureReport())}
 		_ = json.NewEncoder(os.Stdout).Encode(left) //nolint:musttag // only this test reads it
 		testenv.Die()
 	}
-	w.call(w.newProcess(injection{Crash, k.Point}))
+	w.sendCall(w.newProcess(faultInjection{Crash, k.Point}))
 	return errors.New("the process has not reached its point")
 }
 
@@ -233,9 +233,9 @@ func TestReallyKilledProcessGetsTheSameVerdict(t *testing.T) {
 	eachMistake(t, func(t *testing.T, name string, m mistake) {
 		t.Helper()
 		for _, faulty := range []bool{true, false}[:testenv.Size(1, 2)] {
-			c, err := configure(m.as(faulty), []Option{WithStore(openSQLite)})
+			c, err := newConfig(m.as(faulty), []Option{WithStore(openSQLite)})
 			testenv.Must(t, err)
-			for _, s := range c.schedules(c.play(t, schedule{})) {
+			for _, s := range c.singleFaultSchedules(c.runSchedule(t, faultSchedule{})) {
 				if s.first.fault != Crash {
 					continue
 				}
@@ -248,11 +248,11 @@ func TestReallyKilledProcessGetsTheSameVerdict(t *testing.T) {
 				killed := c.newWorld(place.Open(t).Driver, s)
 				var left remains
 				testenv.Must(t, json.Unmarshal(printed, &left)) //nolint:musttag // see runVictim
-				killed.happened, killed.committed, killed.scheduled = left.Happened, left.Committed, left.Scheduled
-				(&Process{world: killed}).loseLeases()
-				killed.recoverFrom(answer{})
-				killed.end()
-				if got, want := verdict(c.play(t, s).report()), cmp.Or(left.Verdict, verdict(killed.report())); got != want {
+				killed.occurrences, killed.committed, killed.laterJobScheduled = left.Happened, left.Committed, left.Scheduled
+				(&Process{world: killed}).expireLeases()
+				killed.retryUntilFinal(response{})
+				killed.shutDown()
+				if got, want := verdict(c.runSchedule(t, s).failureReport()), cmp.Or(left.Verdict, verdict(killed.failureReport())); got != want {
 					t.Errorf("%s, faulty: %v: got %q, want %q as after a real kill", s, faulty, got, want)
 				}
 			}

@@ -10,35 +10,35 @@ import (
 // joinedCall is a call that has succeeded in a transaction which the service has begun. The service commits without
 // this package, so only the record of the call tells whether its effects have happened.
 type joinedCall struct {
-	owner
+	keyOwner
 
-	fence   int64
-	pending []occurrence
+	fence          int64
+	pendingEffects []effectOccurrence
 }
 
-// noteJoined adds a joined call. An earlier one with the same key was rolled back.
-func (w *world) noteJoined(call *joinedCall) {
+// addJoinedCall adds a joined call. An earlier one with the same key was rolled back.
+func (w *world) addJoinedCall(call *joinedCall) {
 	w.update(func() {
-		w.joined = slices.DeleteFunc(w.joined, func(c *joinedCall) bool { return c.claim.Key == call.claim.Key })
-		w.joined = append(w.joined, call)
+		w.joinedCalls = slices.DeleteFunc(w.joinedCalls, func(c *joinedCall) bool { return c.claim.Key == call.claim.Key })
+		w.joinedCalls = append(w.joinedCalls, call)
 	})
 }
 
-// findCommits lets the effects of the committed joined calls happen. It is called when a process has stopped.
-func (w *world) findCommits() {
+// applyJoinedCommits lets the effects of the committed joined calls happen. It is called when a process has stopped.
+func (w *world) applyJoinedCommits() {
 	var calls []*joinedCall
-	w.update(func() { calls, w.joined = w.joined, nil })
+	w.update(func() { calls, w.joinedCalls = w.joinedCalls, nil })
 
 	for _, call := range calls {
 		committed := w.isCommitted(call)
 		w.update(func() {
 			switch {
 			case committed:
-				w.commit(call.pending)
+				w.commitEffects(call.pendingEffects)
 			case call.process.dead:
 				call.process.logKeyf(call.claim.Key, "the joined call is rolled back")
 			default:
-				w.joined = append(w.joined, call)
+				w.joinedCalls = append(w.joinedCalls, call)
 			}
 		})
 	}
@@ -51,11 +51,11 @@ func (w *world) isCommitted(call *joinedCall) bool {
 		return true
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	res, err := inspector.Inspect(ctx, driver.InspectParams{Key: call.claim.Key})
 	if err != nil {
-		w.complain(problem{what: "the record of a joined call cannot be read: " + err.Error()})
+		w.addProblem(problem{what: "the record of a joined call cannot be read: " + err.Error()})
 	}
 	return res.Found && res.Record.Fence == call.fence
 }

@@ -8,73 +8,73 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 )
 
-// leases makes a lease last for as long as its process acts. In the real store below, each lease expires at once, so no
+// simulatedLeaseDriver makes a lease last for as long as its process acts. In the real store below, each lease expires at once, so no
 // schedule waits for a clock.
-type leases struct {
+type simulatedLeaseDriver struct {
 	driver.Driver
 
 	process *Process
 }
 
-// owner is a process that runs a key.
-type owner struct {
+// keyOwner is a process that runs a key.
+type keyOwner struct {
 	process *Process
 	claim   driver.ClaimParams
 }
 
-func (l *leases) Unwrap() driver.Driver { return l.Driver }
+func (l *simulatedLeaseDriver) Unwrap() driver.Driver { return l.Driver }
 
-func (l *leases) Claim(ctx context.Context, claim driver.ClaimParams) (driver.ClaimResult, error) {
+func (l *simulatedLeaseDriver) Claim(ctx context.Context, claim driver.ClaimParams) (driver.ClaimResult, error) {
 	p := l.process
-	if res, running := p.findOwner(claim); running {
+	if res, running := p.inFlightResult(claim); running {
 		return res, nil
 	}
 
 	res, err := l.Driver.Claim(ctx, claim)
 	if err == nil {
-		p.noteClaim(claim, res)
+		p.recordClaim(claim, res)
 	}
 	return res, err
 }
 
-func (l *leases) Complete(ctx context.Context, params driver.CompleteParams) (driver.CompleteResult, error) {
+func (l *simulatedLeaseDriver) Complete(ctx context.Context, params driver.CompleteParams) (driver.CompleteResult, error) {
 	res, err := l.Driver.Complete(ctx, params)
 	what := "records the outcome"
 	if params.To == driver.StateUncertain {
 		what = "records an unknown outcome"
 	}
-	l.process.noteEnd(params.Key, what, err)
+	l.process.recordClaimEnd(params.Key, what, err)
 	if err == nil && params.To == driver.StateUncertain {
-		l.process.world.update(func() { l.process.world.unknown[params.Key] = true })
+		l.process.world.update(func() { l.process.world.unknownOutcomes[params.Key] = true })
 	}
-	l.process.noteStep(params.Key, true, err)
+	l.process.recordStepEnd(params.Key, true, err)
 	return res, err
 }
 
-func (l *leases) Release(ctx context.Context, params driver.ReleaseParams) (driver.ReleaseResult, error) {
+func (l *simulatedLeaseDriver) Release(ctx context.Context, params driver.ReleaseParams) (driver.ReleaseResult, error) {
 	res, err := l.Driver.Release(ctx, params)
-	l.process.noteEnd(params.Key, "releases the key", err)
-	l.process.noteStep(params.Key, false, err)
+	l.process.recordClaimEnd(params.Key, "releases the key", err)
+	l.process.recordStepEnd(params.Key, false, err)
 	return res, err
 }
 
-// findOwner answers a claim of a key that somebody else runs. A duplicate that asks again is waiting for a process that
+// inFlightResult answers a claim of a key that somebody else runs. A duplicate that asks again is waiting for a process that
 // stands still for it, so it ends there.
-func (p *Process) findOwner(claim driver.ClaimParams) (res driver.ClaimResult, running bool) {
+func (p *Process) inFlightResult(claim driver.ClaimParams) (res driver.ClaimResult, running bool) {
 	w := p.world
 	singleWriter := w.store.Capabilities().SingleWriter
 	waits := false
 
 	w.update(func() {
 		o, owned := w.owners[claim.Key]
-		for _, call := range w.joined { // its transaction still holds the key
+		for _, call := range w.joinedCalls { // its transaction still holds the key
 			if call.claim.Key == claim.Key && call.process != p {
-				o, owned = call.owner, true
+				o, owned = call.keyOwner, true
 			}
 		}
 		running = owned && o.claim.Token != claim.Token
 		for _, other := range w.processes {
-			running = running || singleWriter && other != p && other.transactions > 0
+			running = running || singleWriter && other != p && other.openTransactions > 0
 		}
 		if !running {
 			return
@@ -83,55 +83,55 @@ func (p *Process) findOwner(claim driver.ClaimParams) (res driver.ClaimResult, r
 		res = driver.ClaimResult{
 			Decision: driver.DecisionInFlight, Fingerprint: o.claim.Fingerprint, OnLapse: o.claim.OnLapse, LeaseLeft: claim.Lease, Format: claim.Format,
 		}
-		p.refusals++
-		waits = p.duplicate && p.refusals > 1
-		if p.refusals == 1 {
-			p.logKeyf(claim.Key, "finds the key%s in progress", ofStep(claim.Key))
+		p.inFlightResults++
+		waits = p.isDuplicate && p.inFlightResults > 1
+		if p.inFlightResults == 1 {
+			p.logKeyf(claim.Key, "finds the key%s in progress", stepSuffix(claim.Key))
 		}
 	})
 
 	if waits {
-		p.die()
+		p.markDead()
 	}
 	return res, running
 }
 
-func (p *Process) noteClaim(claim driver.ClaimParams, res driver.ClaimResult) {
+func (p *Process) recordClaim(claim driver.ClaimParams, res driver.ClaimResult) {
 	w := p.world
 	w.update(func() {
-		w.fences[res.Fence] = true
-		p.uncertain = res.Decision == driver.DecisionUncertain
-		delete(w.unknown, claim.Key)
-		if laterName(claim.Key) != "" {
-			w.bookkeeping[engine.LastFailureKey(claim.Key)] = true
+		w.seenFences[res.Fence] = true
+		p.lastClaimUncertain = res.Decision == driver.DecisionUncertain
+		delete(w.unknownOutcomes, claim.Key)
+		if laterJobName(claim.Key) != "" {
+			w.lastFailureKeys[engine.LastFailureKey(claim.Key)] = true
 		}
-		switch step := ofStep(claim.Key); res.Decision {
+		switch step := stepSuffix(claim.Key); res.Decision {
 		case driver.DecisionClaimed:
-			w.claimed = true
-			w.scheduled = w.scheduled || laterName(claim.Key) != ""
-			w.resumable = w.resumable || laterName(claim.Key) == "" && len(claim.Input) > 0
-			w.owners[claim.Key] = owner{p, claim}
+			w.keyClaimed = true
+			w.laterJobScheduled = w.laterJobScheduled || laterJobName(claim.Key) != ""
+			w.inputStored = w.inputStored || laterJobName(claim.Key) == "" && len(claim.Input) > 0
+			w.owners[claim.Key] = keyOwner{p, claim}
 			if step == "" {
 				p.logKeyf(claim.Key, "claims the key")
 			}
 		case driver.DecisionCompleted:
-			w.replayed = w.replayed || step != ""
+			w.stepReplayed = w.stepReplayed || step != ""
 			p.logKeyf(claim.Key, "finds the outcome%s", step)
 		case driver.DecisionUncertain:
-			w.unknown[claim.Key] = true
+			w.unknownOutcomes[claim.Key] = true
 			p.logKeyf(claim.Key, "finds an unknown outcome%s", step)
 		default:
 		}
 	})
 }
 
-func (p *Process) noteEnd(key driver.Key, what string, err error) {
+func (p *Process) recordClaimEnd(key driver.Key, what string, err error) {
 	p.world.update(func() {
 		if p.world.owners[key].process == p {
 			delete(p.world.owners, key)
 		}
 		if err == nil {
-			p.logKeyf(key, "%s%s", what, ofStep(key))
+			p.logKeyf(key, "%s%s", what, stepSuffix(key))
 		}
 	})
 }
@@ -142,19 +142,19 @@ func (p *Process) holdsOnlyLeases() bool {
 	defer p.world.mu.Unlock()
 	for _, o := range p.world.owners {
 		if o.process == p {
-			return p.transactions == 0
+			return p.openTransactions == 0
 		}
 	}
 	return false
 }
 
-// loseLeases ends the leases of the process.
-func (p *Process) loseLeases() {
+// expireLeases ends the leases of the process.
+func (p *Process) expireLeases() {
 	w := p.world
 	w.update(func() {
 		for key, o := range w.owners {
 			if o.process == p {
-				p.lost = append(p.lost, key)
+				p.expiredKeys = append(p.expiredKeys, key)
 				delete(w.owners, key)
 			}
 		}

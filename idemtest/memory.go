@@ -11,8 +11,8 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 )
 
-// memory is the default store: the memory driver, with transactions that contain only records.
-type memory struct{ *idemmemory.Store }
+// memoryStore is the default store: the memory driver, with transactions that contain only records.
+type memoryStore struct{ *idemmemory.Store }
 
 func openMemory(tb testing.TB) driver.Driver {
 	tb.Helper()
@@ -21,10 +21,10 @@ func openMemory(tb testing.TB) driver.Driver {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return memory{store}
+	return memoryStore{store}
 }
 
-func (m memory) Capabilities() driver.Capabilities {
+func (m memoryStore) Capabilities() driver.Capabilities {
 	caps := m.Store.Capabilities()
 	caps.Guarantees = driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce)
 	caps.Shared = true
@@ -43,12 +43,12 @@ func (l *undoLog) add(records ...driver.ResolveParams) {
 	l.records = append(l.records, records...)
 }
 
-// undoOf returns the request that removes the record of a granted claim.
-func undoOf(p *driver.ClaimParams, granted *driver.ClaimResult) driver.ResolveParams {
+// forgetParams returns the request that removes the record of a granted claim.
+func forgetParams(p *driver.ClaimParams, granted *driver.ClaimResult) driver.ResolveParams {
 	return driver.ResolveParams{Key: p.Key, Fence: granted.Fence, Action: driver.ResolveForget, Format: p.Format}
 }
 
-func (m memory) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+func (m memoryStore) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	log, ok := ctx.Value(driver.TransactionKey{}).(*undoLog)
 	if !ok {
 		return driver.ClaimResult{}, fmt.Errorf("%w: the transaction belongs to another store: pass that one to idemtest.WithStore", driver.ErrInvalid)
@@ -58,13 +58,13 @@ func (m memory) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 		return res, err
 	}
 	if !res.TookOver {
-		log.add(undoOf(&p, &res))
+		log.add(forgetParams(&p, &res))
 	}
 	_, err = m.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true})
 	return res, err
 }
 
-func (m memory) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+func (m memoryStore) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
 	always := context.WithoutCancel(ctx)
 	p.Claim.Guarantee = driver.AtLeastOnce
 	res.Claim, err = m.Claim(always, p.Claim)
@@ -75,7 +75,7 @@ func (m memory) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	outer, joined := ctx.Value(driver.TransactionKey{}).(*undoLog)
 	res.Claim.Joined = joined
 	log := new(undoLog)
-	log.add(undoOf(&p.Claim, &res.Claim))
+	log.add(forgetParams(&p.Claim, &res.Claim))
 
 	outcome, err := fn(context.WithValue(ctx, driver.TransactionKey{}, log), res.Claim)
 	if err != nil {

@@ -80,7 +80,7 @@ var mistakes = map[string]mistake{
 				return charge.Do(ctx, rand.Text())
 			}
 			return send(ctx, charge)
-		}, idem.WithWait(patience))
+		}, idem.WithWait(hangTimeout))
 	}},
 	"step alone": {"crash before record of step charge", "charge happened 2 times", func(p *Process, faulty bool) Call {
 		charge := p.Effect("charge", keyedUnless(faulty)...)
@@ -250,7 +250,7 @@ var mistakes = map[string]mistake{
 				return step(ctx, second)
 			}
 			return id, err
-		}, idem.ReplayableSentinel("refused", errRefused), idem.WithWait(patience))
+		}, idem.ReplayableSentinel("refused", errRefused), idem.WithWait(hangTimeout))
 	}},
 	"steps named by position": {"crash after record of step item 0", "never by a position", func(p *Process, faulty bool) Call {
 		invoices := []*Effect{p.Effect("pay a", Keyed()), p.Effect("pay b", Keyed())}
@@ -267,7 +267,7 @@ var mistakes = map[string]mistake{
 				}
 			}
 			return "paid", nil
-		}, idem.WithWait(patience))
+		}, idem.WithWait(hangTimeout))
 	}},
 	"event before the commit": {"crash before commit", "publish happened before book", func(p *Process, faulty bool) Call {
 		publish := p.Effect("publish", After("book"), Keyed())
@@ -292,7 +292,7 @@ var mistakes = map[string]mistake{
 	}},
 	"booking that needs the client": {"crash after charge and abandon", "book is lost", func(p *Process, faulty bool) Call {
 		charge, book := p.Effect("charge", Keyed()), p.Effect("book", After("charge"), Transactional())
-		payments, bookings := p.Operation("payments", idem.AtLeastOnce, idem.WithWait(patience)), p.Operation("bookings", idem.ExactlyOnce)
+		payments, bookings := p.Operation("payments", idem.AtLeastOnce, idem.WithWait(hangTimeout)), p.Operation("bookings", idem.ExactlyOnce)
 		var opts []idem.WrapOption
 		if !faulty {
 			opts = append(opts, idem.Resumable())
@@ -318,7 +318,7 @@ var mistakes = map[string]mistake{
 				_, _ = mail.Do(ctx, "")
 			}
 			return id, err
-		}, idem.WithWait(patience))
+		}, idem.WithWait(hangTimeout))
 	}},
 	"resumed function needs its caller": {"crash after charge and resume", "Resume has not finished", func(p *Process, faulty bool) Call {
 		type sessionKey struct{}

@@ -13,22 +13,22 @@ import (
 type Option func(*config) error
 
 type config struct {
-	build       func(*Process) Call
-	open        func(testing.TB) driver.Driver
-	checks      []func(End) error
-	without     []Fault
-	secondLimit int
-	fails       bool
+	build           func(*Process) Call
+	openStore       func(testing.TB) driver.Driver
+	checks          []func(End) error
+	excludedFaults  []Fault
+	maxSecondFaults int
+	wantFailure     bool
 
-	warnings sync.Map // those of Verify that a process has got
+	seenWarnings sync.Map // those of Verify that a process has got
 }
 
-func configure(build func(*Process) Call, opts []Option) (*config, error) {
+func newConfig(build func(*Process) Call, opts []Option) (*config, error) {
 	if build == nil {
 		return nil, errors.New("the function that builds the service must not be nil")
 	}
 
-	c := &config{build: build, open: openMemory}
+	c := &config{build: build, openStore: openMemory}
 	for _, apply := range opts {
 		if apply == nil {
 			return nil, errors.New("an option must not be nil")
@@ -48,7 +48,7 @@ func WithStore(open func(testing.TB) driver.Driver) Option {
 		if open == nil {
 			return errors.New("WithStore: the function must not be nil")
 		}
-		c.open = open
+		c.openStore = open
 		return nil
 	}
 }
@@ -78,7 +78,7 @@ func WithSecondFault(limit int) Option {
 		if limit < 1 {
 			return fmt.Errorf("WithSecondFault(%d): pass at least 1, or leave the option out", limit)
 		}
-		c.secondLimit = limit
+		c.maxSecondFaults = limit
 		return nil
 	}
 }
@@ -86,7 +86,7 @@ func WithSecondFault(limit int) Option {
 // Without leaves out faults whose risk you accept. Default: all faults are tried.
 func Without(faults ...Fault) Option {
 	return func(c *config) error {
-		c.without = append(c.without, faults...)
+		c.excludedFaults = append(c.excludedFaults, faults...)
 		return nil
 	}
 }
@@ -95,7 +95,7 @@ func Without(faults ...Fault) Option {
 // succeed, so that a test cannot pass without reaching its effects.
 func WantFailure() Option {
 	return func(c *config) error {
-		c.fails = true
+		c.wantFailure = true
 		return nil
 	}
 }

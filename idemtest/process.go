@@ -14,29 +14,29 @@ import (
 
 // Process is a simulated process of your service. It handles one call. Use its methods while you build the service.
 type Process struct {
-	world      *world
-	number     int
-	store      driver.Driver
-	injections []injection
-	duplicate  bool // it runs while another process stands still
-	resumers   []*idem.Operation
-	cancel     context.CancelFunc
-	died       chan struct{}
+	world             *world
+	number            int
+	store             driver.Driver
+	injections        []faultInjection
+	isDuplicate       bool // it runs while another process stands still
+	resumedOperations []*idem.Operation
+	cancel            context.CancelFunc
+	died              chan struct{}
 
 	// The mutex of the world guards the other fields.
-	possible     []injection
-	seen         map[string]int // how often each request and effect has begun
-	suspended    bool
-	dead         bool
-	unheard      bool            // its client does not get the answer
-	served       <-chan struct{} // is closed when the context ends that a server has given to the call; nil: there is none
-	calls        int             // of idem that have not returned
-	requests     int             // on their way to the store
-	transactions int             // open ones
-	lost         []driver.Key    // whose leases have expired
-	tokens       []driver.Token  // of its transactions
-	refusals     int             // claims that found their key in progress
-	uncertain    bool            // the last claim found an unknown outcome
+	possibleInjections []faultInjection
+	pointCounts        map[string]int // how often each request and effect has begun
+	suspended          bool
+	dead               bool
+	responseLost       bool            // its client does not get the answer
+	handlerDone        <-chan struct{} // is closed when the context ends that a server has given to the call; nil: there is none
+	activeCalls        int             // of idem that have not returned
+	activeRequests     int             // on their way to the store
+	openTransactions   int             // open ones
+	expiredKeys        []driver.Key    // whose leases have expired
+	transactionTokens  []driver.Token  // of its transactions
+	inFlightResults    int             // claims that found their key in progress
+	lastClaimUncertain bool            // the last claim found an unknown outcome
 }
 
 // Store returns the store as this process reaches it. Create all operations on it.
@@ -53,39 +53,39 @@ func (p *Process) Operation(alias idem.Alias, g idem.Guarantee, opts ...idem.Ope
 // Resume says that the process runs [idem.Operation.Resume] for op. Each crash is then tried a second time, in which
 // Resume must finish the call without its client. Resume also finishes the jobs of [idem.Later], at the end of each
 // schedule.
-func (p *Process) Resume(op *idem.Operation) { p.resumers = append(p.resumers, op) }
+func (p *Process) Resume(op *idem.Operation) { p.resumedOperations = append(p.resumedOperations, op) }
 
 // Must fails the test and ends the process if err is not nil. Use it instead of t.Fatal, because processes run in their
 // own goroutines.
 func (p *Process) Must(err error) {
 	if err != nil {
-		p.world.complain(problem{what: "the service cannot be built: " + err.Error()})
+		p.world.addProblem(problem{what: "the service cannot be built: " + err.Error()})
 		runtime.Goexit()
 	}
 }
 
-// errDead is final for the engine, so that it does not retry in the background.
-var errDead = fmt.Errorf("idemtest: the process is dead: %w", driver.ErrInvalid)
+// errProcessDead is final for the engine, so that it does not retry in the background.
+var errProcessDead = fmt.Errorf("idemtest: the process is dead: %w", driver.ErrInvalid)
 
-// awaitTurn blocks while the process stands still, and until the end of the schedule if it is dead. The caller holds the
+// waitUntilRunnable blocks while the process stands still, and until the end of the schedule if it is dead. The caller holds the
 // mutex of the world.
-func (p *Process) awaitTurn() error {
-	for (p.suspended || p.dead) && !p.world.over {
+func (p *Process) waitUntilRunnable() error {
+	for (p.suspended || p.dead) && !p.world.finished {
 		p.world.changed.Wait()
 	}
-	if p.world.over {
-		return errDead
+	if p.world.finished {
+		return errProcessDead
 	}
 	return nil
 }
 
-// proceed returns when the process may act. If the run of ctx has lost its lease, it cancels the run, as the engine would.
-func (p *Process) proceed(ctx context.Context) error {
+// waitAndCheckLease returns when the process may act. If the run of ctx has lost its lease, it cancels the run, as the engine would.
+func (p *Process) waitAndCheckLease(ctx context.Context) error {
 	run := engine.FromContext(ctx)
 
 	p.world.mu.Lock()
-	err := p.awaitTurn()
-	lost := run != nil && slices.Contains(p.lost, run.Key)
+	err := p.waitUntilRunnable()
+	lost := run != nil && slices.Contains(p.expiredKeys, run.Key)
 	p.world.mu.Unlock()
 
 	if lost {
@@ -97,55 +97,55 @@ func (p *Process) proceed(ctx context.Context) error {
 // isIdle reports whether the process has finished what its client does not wait for. A caller that has left waits neither
 // for a commit, nor for a handler behind a server. The caller holds the mutex of the world.
 func (p *Process) isIdle() bool {
-	return p.transactions == 0 && (!p.hasCalls() || p.dead || !p.unheard)
+	return p.openTransactions == 0 && (!p.hasActiveCalls() || p.dead || !p.responseLost)
 }
 
-func (p *Process) hasCalls() bool { return p.calls > 0 }
+func (p *Process) hasActiveCalls() bool { return p.activeCalls > 0 }
 
-// numbered returns the name of a request or an effect, with a number from its second use on.
-func (p *Process) numbered(name string) string {
+// uniquePointName returns the name of a request or an effect, with a number from its second use on.
+func (p *Process) uniquePointName(name string) string {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
 
-	p.seen[name]++
-	if n := p.seen[name]; n > 1 {
+	p.pointCounts[name]++
+	if n := p.pointCounts[name]; n > 1 {
 		return fmt.Sprint(name, " ", n)
 	}
 	return name
 }
 
-// reach passes a point, and returns the fault that happens there. The caller carries out the faults that it lists in own.
-func (p *Process) reach(ctx context.Context, point string, own ...Fault) (Fault, error) {
+// passFaultPoint passes a point, and returns the fault that happens there. The caller carries out the faults that it lists in own.
+func (p *Process) passFaultPoint(ctx context.Context, point string, own ...Fault) (Fault, error) {
 	faults := append([]Fault{Crash, Cancel, Duplicate}, own...)
 	if p.holdsOnlyLeases() {
 		faults = append(faults, Pause)
 	}
 
-	fault := p.meet(point, faults...)
+	fault := p.scheduledFaultAt(point, faults...)
 	switch fault {
 	case Crash:
 		p.crash(ctx)
 	case Cancel:
-		p.world.update(func() { p.unheard = true })
+		p.world.update(func() { p.responseLost = true })
 		p.cancel()
 		p.awaitDisconnect()
 	case Duplicate, Pause:
-		p.standStill(fault == Pause)
+		p.suspendForDuplicate(fault == Pause)
 	default:
 	}
-	return fault, p.proceed(ctx)
+	return fault, p.waitAndCheckLease(ctx)
 }
 
-// meet notes which faults are possible at a point, and returns the one that the schedule has there, or "".
-func (p *Process) meet(point string, faults ...Fault) Fault {
+// scheduledFaultAt notes which faults are possible at a point, and returns the one that the schedule has there, or "".
+func (p *Process) scheduledFaultAt(point string, faults ...Fault) Fault {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
-	if p.awaitTurn() != nil {
+	if p.waitUntilRunnable() != nil {
 		return ""
 	}
 
 	for _, fault := range faults {
-		p.possible = append(p.possible, injection{fault, point})
+		p.possibleInjections = append(p.possibleInjections, faultInjection{fault, point})
 	}
 	for _, i := range p.injections {
 		if i.point == point && slices.Contains(faults, i.fault) {
@@ -162,18 +162,18 @@ func (p *Process) crash(ctx context.Context) {
 	if p.world.onCrash != nil {
 		p.world.onCrash()
 	}
-	p.die()
-	if tx, ok := ctx.Value(transactionKey{}).(*transaction); ok && !tx.joined {
+	p.markDead()
+	if tx, ok := ctx.Value(transactionKey{}).(*simulatedTx); ok && !tx.joined {
 		return
 	}
 
 	p.cancel()
 	if run := engine.FromContext(ctx); run != nil {
-		run.Cancel(errDead)
+		run.Cancel(errProcessDead)
 	}
 }
 
-func (p *Process) die() {
+func (p *Process) markDead() {
 	p.world.update(func() {
 		if !p.dead {
 			p.dead = true
@@ -182,21 +182,21 @@ func (p *Process) die() {
 	})
 }
 
-// standStill stops the process while another one gets the same call.
-func (p *Process) standStill(beyondLease bool) {
+// suspendForDuplicate stops the process while another one gets the same call.
+func (p *Process) suspendForDuplicate(beyondLease bool) {
 	w := p.world
 	w.update(func() { p.suspended = true })
 	defer w.update(func() { p.suspended = false })
-	w.await(func() bool { return p.requests == 0 })
-	w.findCommits()
+	w.waitUntil(func() bool { return p.activeRequests == 0 })
+	w.applyJoinedCommits()
 
 	if beyondLease {
-		w.update(func() { p.unheard = true })
-		p.loseLeases()
+		w.update(func() { p.responseLost = true })
+		p.expireLeases()
 	}
 	other := w.newProcess()
-	other.duplicate = true
-	w.call(other)
+	other.isDuplicate = true
+	w.sendCall(other)
 }
 
 // logf adds a line to the timeline. The caller holds the mutex of the world.
@@ -206,5 +206,5 @@ func (p *Process) logf(format string, args ...any) {
 
 // logKeyf is like logf for an event of a record, and names its operation.
 func (p *Process) logKeyf(key driver.Key, format string, args ...any) {
-	p.logf("%s: %s", operationOf(key), fmt.Sprintf(format, args...))
+	p.logf("%s: %s", keySpaceOf(key), fmt.Sprintf(format, args...))
 }

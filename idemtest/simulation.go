@@ -12,7 +12,7 @@ import (
 type simulation struct{ process *Process }
 
 // Simulation lets the engine find the simulation, whatever context a call has.
-func (s *store) Simulation() engine.Simulation { return simulation{s.process} }
+func (s *processStore) Simulation() engine.Simulation { return simulation{s.process} }
 
 // Begin implements [engine.Simulation].
 func (s simulation) Begin(ctx context.Context) (end func()) {
@@ -23,18 +23,18 @@ func (s simulation) Begin(ctx context.Context) (end func()) {
 
 	p := s.process
 	p.world.update(func() {
-		if !p.hasCalls() {
-			p.served = served
+		if !p.hasActiveCalls() {
+			p.handlerDone = served
 		}
-		p.calls++
+		p.activeCalls++
 	})
-	return func() { p.world.update(func() { p.calls-- }) }
+	return func() { p.world.update(func() { p.activeCalls-- }) }
 }
 
 // Notify implements [engine.Simulation].
 func (s simulation) Notify(n engine.Notice) {
 	if n.Kind == engine.NoticeTransaction && !errors.Is(n.Err, engine.ErrWroteNothing) {
-		s.process.world.complain(problem{"idem reports a misused transaction", "It says: " + n.Err.Error()})
+		s.process.world.addProblem(problem{"idem reports a misused transaction", "It says: " + n.Err.Error()})
 	}
 }
 
@@ -43,35 +43,35 @@ func (s simulation) Background() context.Context {
 	return engine.WithSimulation(context.Background(), s)
 }
 
-// disconnectTime is how long a server may take to notice that its client has left. Some servers never do.
-const disconnectTime = time.Second
+// disconnectTimeout is how long a server may take to notice that its client has left. Some servers never do.
+const disconnectTimeout = time.Second
 
 // awaitDisconnect lets a server cancel the context of its handler, so that [Cancel] takes effect at its point.
 func (p *Process) awaitDisconnect() {
 	var served <-chan struct{}
-	p.world.update(func() { served = p.served })
+	p.world.update(func() { served = p.handlerDone })
 	if served == nil {
 		return
 	}
 	select {
 	case <-served:
-	case <-time.After(disconnectTime):
+	case <-time.After(disconnectTimeout):
 	}
 }
 
-// checkWrapper complains about a request of a call that has not found the simulation.
-func (p *Process) checkWrapper(ctx context.Context) {
+// checkSimulationFound complains about a request of a call that has not found the simulation.
+func (p *Process) checkSimulationFound(ctx context.Context) {
 	if engine.SimulationOf(ctx) == nil {
-		p.world.complain(problem{
+		p.world.addProblem(problem{
 			"a call has escaped the simulation: a wrapper hides Process.Store from its operation",
 			"Create the operation on Process.Store itself, and pass your wrapper to WithStore. Or give the wrapper a method Unwrap; see driver.As.",
 		})
 	}
 }
 
-// checkStore complains if the effect is part of a call whose claim the simulation has not seen. A crash would not end the
+// checkClaimWasSimulated complains if the effect is part of a call whose claim the simulation has not seen. A crash would not end the
 // lease of that call, and no fault would be tried at its requests.
-func (e *Effect) checkStore(ctx context.Context) {
+func (e *Effect) checkClaimWasSimulated(ctx context.Context) {
 	run := engine.FromContext(ctx)
 	if run == nil || run.Fence == 0 {
 		return
@@ -79,9 +79,9 @@ func (e *Effect) checkStore(ctx context.Context) {
 
 	w := e.process.world
 	var seen bool
-	w.update(func() { seen = w.fences[run.Fence] })
+	w.update(func() { seen = w.seenFences[run.Fence] })
 	if !seen {
-		w.complain(problem{
+		w.addProblem(problem{
 			"a call has escaped the simulation: " + e.name + " is an effect of an operation on another store",
 			"Create every operation with Process.Operation or on Process.Store, also those of idem.Later. Pass your own store to WithStore.",
 		})

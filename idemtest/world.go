@@ -15,71 +15,71 @@ import (
 )
 
 const (
-	maxRetries = 4           // after which a key counts as stuck
-	patience   = time.Minute // after which a call counts as hanging
+	maxRetries  = 4           // after which a key counts as stuck
+	hangTimeout = time.Minute // after which a call counts as hanging
 )
 
 // world is what the processes of one schedule share.
 type world struct {
 	*config
 
-	schedule   schedule
-	store      driver.Driver
-	recovering *Process // the process of the second fault
-	onCrash    func()   // lets a test of this package kill the real process
-	running    sync.WaitGroup
+	schedule        faultSchedule
+	store           driver.Driver
+	recoveryProcess *Process // the process of the second fault
+	onCrash         func()   // lets a test of this package kill the real process
+	goroutines      sync.WaitGroup
 
-	mu          sync.Mutex
-	changed     sync.Cond
-	over        bool
-	processes   []*Process
-	owners      map[driver.Key]owner
-	fences      map[int64]bool      // those that the store has told
-	unknown     map[driver.Key]bool // the keys whose outcome is unknown, and waits for an operator
-	bookkeeping map[driver.Key]bool // see isBookkeeping
-	effects     map[string]*Effect
-	happened    []occurrence
-	stepEnds    []stepEnd
-	replayed    bool          // a step was not run, because it had an outcome
-	joined      []*joinedCall // not known to be committed
-	firstResult string        // the text of the first success
-	claimed     bool          // a key was granted
-	transacted  bool
-	committed   bool // an ExactlyOnce call was committed
-	scheduled   bool // a call of idem.Later was made
-	resumable   bool // another call has stored its input
-	redelivered bool // the call is a message, which a broker delivers until it has ended
-	timeline    []string
-	problems    []problem
+	mu                sync.Mutex
+	changed           sync.Cond
+	finished          bool
+	processes         []*Process
+	owners            map[driver.Key]keyOwner
+	seenFences        map[int64]bool      // those that the store has told
+	unknownOutcomes   map[driver.Key]bool // the keys whose outcome is unknown, and waits for an operator
+	lastFailureKeys   map[driver.Key]bool // see isLastFailureKey
+	effects           map[string]*Effect
+	occurrences       []effectOccurrence
+	stepEnds          []stepEnd
+	stepReplayed      bool          // a step was not run, because it had an outcome
+	joinedCalls       []*joinedCall // not known to be committed
+	firstResult       string        // the text of the first success
+	keyClaimed        bool          // a key was granted
+	usedTransaction   bool
+	committed         bool // an ExactlyOnce call was committed
+	laterJobScheduled bool // a call of idem.Later was made
+	inputStored       bool // another call has stored its input
+	redelivered       bool // the call is a message, which a broker delivers until it has ended
+	timeline          []string
+	problems          []problem
 }
 
-// play runs a schedule to its end.
-func (c *config) play(tb testing.TB, s schedule) *world {
+// runSchedule runs a schedule to its end.
+func (c *config) runSchedule(tb testing.TB, s faultSchedule) *world {
 	tb.Helper()
 
-	w := c.newWorld(c.open(tb), s)
-	defer w.end()
+	w := c.newWorld(c.openStore(tb), s)
+	defer w.shutDown()
 
-	first := w.call(w.newProcess(s.first, s.detour.crash))
-	if s == (schedule{}) {
+	first := w.sendCall(w.newProcess(s.first, s.fallback.crash))
+	if s == (faultSchedule{}) {
 		w.checkWithoutFault(first)
 	}
-	w.recoverFrom(first)
+	w.retryUntilFinal(first)
 	return w
 }
 
-func (c *config) newWorld(store driver.Driver, s schedule) *world {
+func (c *config) newWorld(store driver.Driver, s faultSchedule) *world {
 	w := &world{
-		config: c, schedule: s, store: store, owners: map[driver.Key]owner{}, fences: map[int64]bool{}, effects: map[string]*Effect{},
-		unknown: map[driver.Key]bool{}, bookkeeping: map[driver.Key]bool{},
+		config: c, schedule: s, store: store, owners: map[driver.Key]keyOwner{}, seenFences: map[int64]bool{}, effects: map[string]*Effect{},
+		unknownOutcomes: map[driver.Key]bool{}, lastFailureKeys: map[driver.Key]bool{},
 	}
 	w.changed.L = &w.mu
 	return w
 }
 
-func (w *world) newProcess(injections ...injection) *Process {
-	p := &Process{world: w, injections: injections, died: make(chan struct{}), seen: map[string]int{}}
-	p.store = newStore(p)
+func (w *world) newProcess(injections ...faultInjection) *Process {
+	p := &Process{world: w, injections: injections, died: make(chan struct{}), pointCounts: map[string]int{}}
+	p.store = newProcessStore(p)
 	w.update(func() {
 		w.processes = append(w.processes, p)
 		p.number = len(w.processes)
@@ -87,90 +87,90 @@ func (w *world) newProcess(injections ...injection) *Process {
 	return p
 }
 
-// recoverFrom lets the client retry until it has a final answer, sends one more duplicate, and checks the end. If
+// retryUntilFinal lets the client retry until it has a final answer, sends one more duplicate, and checks the end. If
 // the client has abandoned the call, only Resume runs.
-func (w *world) recoverFrom(last answer) {
+func (w *world) retryUntilFinal(last response) {
 	if w.schedule.abandoned {
-		w.resume(w.newProcess())
-		w.checkFollowers()
+		w.runResume(w.newProcess())
+		w.checkDependentEffects()
 		return
 	}
 
 	next := func() *Process {
-		if w.recovering != nil {
+		if w.recoveryProcess != nil {
 			return w.newProcess()
 		}
-		w.recovering = w.newProcess(w.schedule.second)
-		return w.recovering
+		w.recoveryProcess = w.newProcess(w.schedule.second)
+		return w.recoveryProcess
 	}
 
 	if w.schedule.resume {
-		w.resume(next())
-		if w.schedule.second != (injection{}) {
-			w.resume(next())
+		w.runResume(next())
+		if w.schedule.second != (faultInjection{}) {
+			w.runResume(next())
 		}
 	}
-	withoutClient := len(w.happened)
+	withoutClient := len(w.occurrences)
 
-	for try := 0; try < maxRetries && last.status == retry && len(w.problems) == 0; try++ {
-		last = w.call(next())
+	for try := 0; try < maxRetries && last.status == statusRetry && len(w.problems) == 0; try++ {
+		last = w.sendCall(next())
 	}
-	w.finishLater()
-	if last.status != retry && len(w.problems) == 0 {
-		last = w.callAgain(last)
+	w.resumeLaterJobs()
+	if last.status != statusRetry && len(w.problems) == 0 {
+		last = w.sendFinalDuplicate(last)
 	}
-	w.checkEnd(last, withoutClient)
+	w.checkFinalState(last, withoutClient)
 }
 
-// callAgain sends a duplicate after the final answer. A failure that is not stored, such as a dead letter, lets the
+// sendFinalDuplicate sends a duplicate after the final answer. A failure that is not stored, such as a dead letter, lets the
 // duplicate finish the work. But nobody has to send that duplicate, so it does not excuse what the failure has left.
-func (w *world) callAgain(final answer) answer {
-	left := w.leftBehind()
-	again := w.call(w.newProcess())
-	if final.status == failed && again.status == succeeded {
+func (w *world) sendFinalDuplicate(final response) response {
+	left := w.leftoverEffectProblems()
+	again := w.sendCall(w.newProcess())
+	if final.status == statusFailed && again.status == statusSucceeded {
 		for _, p := range left {
-			w.complain(p)
+			w.addProblem(p)
 		}
 	}
 	return again
 }
 
-// call sends the client's call to a process.
-func (w *world) call(p *Process) answer {
-	a, answered := w.run(p, func(ctx context.Context, c Call) answer { return c.send(ctx) })
+// sendCall sends the client's call to a process.
+func (w *world) sendCall(p *Process) response {
+	a, answered := w.runProcess(p, func(ctx context.Context, c Call) response { return c.send(ctx) })
 	if !answered {
-		return answer{}
+		return response{}
 	}
 
-	if a.status != succeeded && p.uncertain {
-		a.status = unknown
+	if a.status != statusSucceeded && p.lastClaimUncertain {
+		a.status = statusUnknown
 	}
-	w.update(func() { p.logf("answers %s", excerpt(a.text)) })
-	w.checkAnswer(a)
+	w.update(func() { p.logf("answers %s", truncateForLog(a.text)) })
+	w.checkResponse(a)
 	return a
 }
 
-func (w *world) resume(p *Process) {
+func (w *world) runResume(p *Process) {
 	w.update(func() { p.logf("runs Resume") })
-	w.run(p, func(ctx context.Context, _ Call) answer {
-		for _, op := range p.resumers {
+	w.runProcess(p, func(ctx context.Context, _ Call) response {
+		for _, op := range p.resumedOperations {
 			p.Must(op.Resume(resume.OneRound(ctx)))
 		}
-		return answer{}
+		return response{}
 	})
 }
 
-// run builds the service in a process, and lets it work. Afterwards the process is dead, and its keys are free.
-func (w *world) run(p *Process, work func(context.Context, Call) answer) (a answer, answered bool) {
+// runProcess builds the service in a process, and lets it work. Afterwards the process is dead, and its keys are free.
+func (w *world) runProcess(p *Process, work func(context.Context, Call) response) (a response, answered bool) {
 	ctx, cancel := context.WithCancel(simulation{p}.Background()) // end calls it
 	p.cancel = cancel
 
-	answers := make(chan answer, 1)
-	w.running.Go(func() {
+	answers := make(chan response, 1)
+	w.goroutines.Go(func() {
 		defer close(answers)
 		defer func() {
 			if value := recover(); value != nil {
-				w.complain(problem{what: fmt.Sprintf("the call panics: %v\n%s", value, debug.Stack())})
+				w.addProblem(problem{what: fmt.Sprintf("the call panics: %v\n%s", value, debug.Stack())})
 			}
 		}()
 
@@ -184,37 +184,37 @@ func (w *world) run(p *Process, work func(context.Context, Call) answer) (a answ
 
 	select {
 	case a, answered = <-answers:
-		w.await(p.isIdle)
+		w.waitUntil(p.isIdle)
 	case <-p.died:
-	case <-time.After(patience):
-		w.complain(p.hanging())
+	case <-time.After(hangTimeout):
+		w.addProblem(p.timeoutProblem())
 		cancel()
 	}
-	w.update(func() { answered = answered && !p.dead && !p.unheard })
+	w.update(func() { answered = answered && !p.dead && !p.responseLost })
 
-	p.die()
-	w.await(func() bool { return p.requests == 0 && p.transactions == 0 })
-	p.loseLeases()
-	w.findCommits()
+	p.markDead()
+	w.waitUntil(func() bool { return p.activeRequests == 0 && p.openTransactions == 0 })
+	p.expireLeases()
+	w.applyJoinedCommits()
 	return a, answered
 }
 
-// end lets the frozen goroutines end.
-func (w *world) end() {
-	w.update(func() { w.over = true })
+// shutDown lets the frozen goroutines end.
+func (w *world) shutDown() {
+	w.update(func() { w.finished = true })
 	for _, p := range w.processes {
 		p.cancel()
 	}
 
 	ended := make(chan struct{})
 	go func() {
-		w.running.Wait()
-		w.await(func() bool { return !slices.ContainsFunc(w.processes, (*Process).hasCalls) }) // a server has goroutines of its own
+		w.goroutines.Wait()
+		w.waitUntil(func() bool { return !slices.ContainsFunc(w.processes, (*Process).hasActiveCalls) }) // a server has goroutines of its own
 		close(ended)
 	}()
 	select {
 	case <-ended:
-	case <-time.After(patience):
+	case <-time.After(hangTimeout):
 	}
 }
 
@@ -226,7 +226,7 @@ func (w *world) update(change func()) {
 	w.changed.Broadcast()
 }
 
-func (w *world) await(condition func() bool) {
+func (w *world) waitUntil(condition func() bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for !condition() {
