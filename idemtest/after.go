@@ -18,11 +18,11 @@ func After(names ...string) EffectOption {
 	return func(e *Effect) { e.after = &prerequisites{slices.Clone(names)} }
 }
 
-// prerequisites are the effects that an effect follows. Without any, it follows the commit.
+// prerequisites are the effects that must happen before an effect. If there are none, the commit must happen first.
 type prerequisites struct{ names []string }
 
-// missingPrerequisite returns what the effect has to follow, if that has not happened, and otherwise "". pending are the writes of
-// its own transaction. The caller holds the mutex, or no process can act.
+// missingPrerequisite returns the name of a prerequisite of e that has not happened, or "". pending are the uncommitted effects of
+// e's own transaction. The caller holds the mutex, or no process can act.
 func (w *world) missingPrerequisite(e *Effect, pending []effectOccurrence) string {
 	if len(e.after.names) == 0 && !w.committed {
 		return "the commit"
@@ -35,7 +35,7 @@ func (w *world) missingPrerequisite(e *Effect, pending []effectOccurrence) strin
 	return ""
 }
 
-// checkOrder complains if the effect is about to happen too early.
+// checkOrder reports a problem if the effect is about to happen before its prerequisites.
 func (e *Effect) checkOrder(ctx context.Context) {
 	if e.after == nil {
 		return
@@ -65,7 +65,7 @@ func (e *Effect) checkOrder(ctx context.Context) {
 	w.addProblem(problem{e.name + " happened before " + missing, remedy})
 }
 
-// checkDependentEffects complains about an effect that has not followed what it has to follow.
+// checkDependentEffects reports an effect with [After] that is missing although its prerequisites have happened.
 func (w *world) checkDependentEffects() {
 	if len(w.unknownOutcomes) > 0 { // an operator has yet to find out what is missing
 		return
@@ -110,7 +110,7 @@ func laterJobName(key driver.Key) string {
 	return ""
 }
 
-// Schedule has no points, because a fault there is one before the commit.
+// Schedule has no fault points, because a fault there equals a fault before the commit.
 func (s *processStore) Schedule(ctx context.Context, claim driver.ClaimParams) (driver.ClaimResult, error) {
 	p := s.process
 	scheduler, ok := driver.As[driver.Scheduler](s.Driver)

@@ -9,7 +9,7 @@ import (
 	"unicode"
 )
 
-// problem is a finding, with its usual remedy.
+// problem is a mistake that a check has found, with its usual remedy.
 type problem struct{ what, remedy string }
 
 // timeoutProblem returns the problem of a process that does not answer.
@@ -158,7 +158,7 @@ func (w *world) checkFinalState(last response, withoutClient int) {
 	}
 }
 
-// leftoverEffectProblems returns the problems that there are if the call has now failed for good.
+// leftoverEffectProblems returns a problem for each effect that must not remain if the call has failed permanently.
 func (w *world) leftoverEffectProblems() (problems []problem) {
 	for _, e := range w.declaredEffects() {
 		if w.countNotUndone(e) > 0 && !e.mayRemain && e.undoes == "" {

@@ -6,9 +6,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// A function that goes on to other steps after a transient failure takes a detour, such as a second
-// provider. idem does not store that failure. So if the process dies on the detour, the next run takes
-// the usual path too.
+// A function that continues with other steps after a transient failure takes a fallback path, such as a second provider. idem does
+// not store that failure. So if the process dies on the fallback path, the next run takes the usual path too.
 
 // stepEnd says how a process has ended a step.
 type stepEnd struct {
@@ -26,14 +25,14 @@ func (p *Process) recordStepEnd(key driver.Key, recorded bool, err error) {
 	}
 }
 
-// fallbackPath describes the second half of a schedule whose first fault makes the function take a detour.
+// fallbackPath describes the second half of a schedule whose first fault makes the function take a fallback path.
 type fallbackPath struct {
-	crash        faultInjection // in the first process, when it has finished a step of the detour
-	failedStep   string         // the step whose failure began the detour
+	crash        faultInjection // in the first process, when it has finished a step of the fallback path
+	failedStep   string         // the step whose failure led to the fallback path
 	usualEffects int            // how many effects the call has without faults
 }
 
-// findFallbackPath returns the detour that the first process has taken, or false if it has taken none.
+// findFallbackPath returns the fallback path that the first process has taken, or false if it has taken none.
 func (w *world) findFallbackPath(baseline *world) (fallbackPath, bool) {
 	var failed []string
 	for _, end := range w.stepEnds {
@@ -51,7 +50,7 @@ func (w *world) findFallbackPath(baseline *world) (fallbackPath, bool) {
 	return fallbackPath{}, false
 }
 
-// checkFallbackPath complains if the function has had the effects of both paths.
+// checkFallbackPath reports a problem if the function has had the effects of both paths.
 func (w *world) checkFallbackPath() {
 	d := w.schedule.fallback
 	returned := slices.ContainsFunc(w.stepEnds, func(end stepEnd) bool { return end.process > 1 && end.step == d.failedStep && end.completed })

@@ -36,7 +36,7 @@ func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 	}
 }
 
-// exploreSchedule plays a schedule, and then those that add a second fault to it. plain is the world without any fault.
+// exploreSchedule runs a schedule, and then those that add a second fault to it. baseline is the run without any fault.
 func (c *config) exploreSchedule(t *testing.T, s faultSchedule, baseline *world) {
 	t.Helper()
 

@@ -24,7 +24,7 @@ func (w *world) addJoinedCall(call *joinedCall) {
 	})
 }
 
-// applyJoinedCommits lets the effects of the committed joined calls happen. It is called when a process has stopped.
+// applyJoinedCommits records the effects of the joined calls that have been committed. It is called when a process has stopped.
 func (w *world) applyJoinedCommits() {
 	var calls []*joinedCall
 	w.update(func() { calls, w.joinedCalls = w.joinedCalls, nil })

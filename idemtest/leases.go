@@ -8,15 +8,15 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 )
 
-// simulatedLeaseDriver makes a lease last for as long as its process acts. In the real store below, each lease expires at once, so no
-// schedule waits for a clock.
+// simulatedLeaseDriver makes a lease last until its process dies or pauses. In the underlying store, each lease expires at once, so
+// no schedule waits for a clock.
 type simulatedLeaseDriver struct {
 	driver.Driver
 
 	process *Process
 }
 
-// keyOwner is a process that runs a key.
+// keyOwner is the process that holds a key, with its claim.
 type keyOwner struct {
 	process *Process
 	claim   driver.ClaimParams
@@ -58,8 +58,8 @@ func (l *simulatedLeaseDriver) Release(ctx context.Context, params driver.Releas
 	return res, err
 }
 
-// inFlightResult answers a claim of a key that somebody else runs. A duplicate that asks again is waiting for a process that
-// stands still for it, so it ends there.
+// inFlightResult returns the result for a claim of a key that another call holds. A duplicate that claims twice is polling for a
+// process that is suspended until the duplicate returns, so the duplicate is killed.
 func (p *Process) inFlightResult(claim driver.ClaimParams) (res driver.ClaimResult, running bool) {
 	w := p.world
 	singleWriter := w.store.Capabilities().SingleWriter

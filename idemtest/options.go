@@ -20,7 +20,7 @@ type config struct {
 	maxSecondFaults int
 	wantFailure     bool
 
-	seenWarnings sync.Map // those of Verify that a process has got
+	seenWarnings sync.Map // the warnings of Verify that have been returned to a process
 }
 
 func newConfig(build func(*Process) Call, opts []Option) (*config, error) {

@@ -18,7 +18,7 @@ type Process struct {
 	number            int
 	store             driver.Driver
 	injections        []faultInjection
-	isDuplicate       bool // it runs while another process stands still
+	isDuplicate       bool // it runs while another process is suspended
 	resumedOperations []*idem.Operation
 	cancel            context.CancelFunc
 	died              chan struct{}
@@ -30,13 +30,13 @@ type Process struct {
 	dead               bool
 	responseLost       bool            // its client does not get the answer
 	handlerDone        <-chan struct{} // is closed when the context ends that a server has given to the call; nil: there is none
-	activeCalls        int             // of idem that have not returned
-	activeRequests     int             // on their way to the store
-	openTransactions   int             // open ones
-	expiredKeys        []driver.Key    // whose leases have expired
-	transactionTokens  []driver.Token  // of its transactions
-	inFlightResults    int             // claims that found their key in progress
-	lastClaimUncertain bool            // the last claim found an unknown outcome
+	activeCalls        int             // calls of idem that have not returned
+	activeRequests     int             // requests to the store that have not returned
+	openTransactions   int
+	expiredKeys        []driver.Key // the keys whose leases have expired
+	transactionTokens  []driver.Token
+	inFlightResults    int  // claims that found their key in progress
+	lastClaimUncertain bool // the last claim found an unknown outcome
 }
 
 // Store returns the store as this process reaches it. Create all operations on it.
@@ -64,10 +64,10 @@ func (p *Process) Must(err error) {
 	}
 }
 
-// errProcessDead is final for the engine, so that it does not retry in the background.
+// errProcessDead wraps ErrInvalid, so that the engine does not retry in the background.
 var errProcessDead = fmt.Errorf("idemtest: the process is dead: %w", driver.ErrInvalid)
 
-// waitUntilRunnable blocks while the process stands still, and until the end of the schedule if it is dead. The caller holds the
+// waitUntilRunnable blocks while the process is suspended, and until the end of the schedule if it is dead. The caller holds the
 // mutex of the world.
 func (p *Process) waitUntilRunnable() error {
 	for (p.suspended || p.dead) && !p.world.finished {
@@ -94,8 +94,8 @@ func (p *Process) waitAndCheckLease(ctx context.Context) error {
 	return err
 }
 
-// isIdle reports whether the process has finished what its client does not wait for. A caller that has left waits neither
-// for a commit, nor for a handler behind a server. The caller holds the mutex of the world.
+// isIdle reports whether the process has finished its background work. After its client has left, that includes a commit and a
+// handler behind a server. The caller holds the mutex of the world.
 func (p *Process) isIdle() bool {
 	return p.openTransactions == 0 && (!p.hasActiveCalls() || p.dead || !p.responseLost)
 }
@@ -114,7 +114,8 @@ func (p *Process) uniquePointName(name string) string {
 	return name
 }
 
-// passFaultPoint passes a point, and returns the fault that happens there. The caller carries out the faults that it lists in own.
+// passFaultPoint injects the fault that is scheduled at a point, and returns it. The caller injects the faults that it lists in
+// own.
 func (p *Process) passFaultPoint(ctx context.Context, point string, own ...Fault) (Fault, error) {
 	faults := append([]Fault{Crash, Cancel, Duplicate}, own...)
 	if p.holdsOnlyLeases() {
@@ -182,7 +183,7 @@ func (p *Process) markDead() {
 	})
 }
 
-// suspendForDuplicate stops the process while another one gets the same call.
+// suspendForDuplicate suspends the process while another one handles the same call.
 func (p *Process) suspendForDuplicate(beyondLease bool) {
 	w := p.world
 	w.update(func() { p.suspended = true })

@@ -59,7 +59,7 @@ func (p *Process) awaitDisconnect() {
 	}
 }
 
-// checkSimulationFound complains about a request of a call that has not found the simulation.
+// checkSimulationFound reports a problem if a request comes from a call that runs outside the simulation.
 func (p *Process) checkSimulationFound(ctx context.Context) {
 	if engine.SimulationOf(ctx) == nil {
 		p.world.addProblem(problem{
@@ -69,8 +69,8 @@ func (p *Process) checkSimulationFound(ctx context.Context) {
 	}
 }
 
-// checkClaimWasSimulated complains if the effect is part of a call whose claim the simulation has not seen. A crash would not end the
-// lease of that call, and no fault would be tried at its requests.
+// checkClaimWasSimulated reports a problem if the effect is part of a call whose claim the simulation has not seen. A crash would
+// not end the lease of that call, and no fault would be tried at its requests.
 func (e *Effect) checkClaimWasSimulated(ctx context.Context) {
 	run := engine.FromContext(ctx)
 	if run == nil || run.Fence == 0 {

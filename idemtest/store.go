@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// processStore is the store as a process reaches it. It has a point before and after each request.
+// processStore is the store that a process uses. It has a fault point before and after each request.
 type processStore struct {
 	driver.Driver
 
@@ -47,7 +47,7 @@ func (s *processStore) Release(ctx context.Context, p driver.ReleaseParams) (dri
 	return sendWithFaultPoints(ctx, s, "release", p.Key, driver.Driver.Release, p)
 }
 
-// Renew has no points, because renewals depend on the clock. A lease lasts until its process dies or pauses.
+// Renew has no fault points, because renewals depend on the clock. A lease lasts until its process dies or pauses.
 func (*processStore) Renew(_ context.Context, p driver.RenewParams) (driver.RenewResult, error) {
 	return driver.RenewResult{LeaseLeft: p.Lease}, nil
 }
@@ -80,8 +80,8 @@ func (s *processStore) Verify(ctx context.Context, p driver.VerifyParams) (drive
 	return res, err
 }
 
-// sendWithFaultPoints sends a request between its points. The store does not see the end of ctx, so that the engine never continues
-// in the background, and each run of a schedule is the same.
+// sendWithFaultPoints sends a request, with a fault point before and after it. The store does not see the cancellation of ctx, so
+// that the engine never continues in the background, and each run of a schedule is the same.
 func sendWithFaultPoints[P, R any](
 	ctx context.Context, s *processStore, verb string, key driver.Key, send func(driver.Driver, context.Context, P) (R, error), params P,
 ) (none R, err error) {
@@ -116,7 +116,7 @@ func sendWithFaultPoints[P, R any](
 	return result, err
 }
 
-// driverFor returns the way of the named request to the store.
+// driverFor returns the driver for the named request: the one that loses replies, if that fault is scheduled.
 func (s *processStore) driverFor(name string) driver.Driver {
 	if s.process.scheduledFaultAt("to "+name, LostReply) == LostReply {
 		return s.replyLosingDriver

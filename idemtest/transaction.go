@@ -60,7 +60,7 @@ func (s *processStore) Transact(ctx context.Context, params driver.TransactParam
 	}
 }
 
-// transactWithFaultPoints runs a transaction between its points.
+// transactWithFaultPoints runs a transaction, with fault points around its claim and its commit.
 func (s *processStore) transactWithFaultPoints(
 	ctx context.Context, tx *simulatedTx, params driver.TransactParams, fn driver.TransactFunc,
 ) (none driver.TransactResult, _ error) {

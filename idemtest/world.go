@@ -19,7 +19,7 @@ const (
 	hangTimeout = time.Minute // after which a call counts as hanging
 )
 
-// world is what the processes of one schedule share.
+// world is the simulated environment of one schedule: the store, the processes and the effects that have happened.
 type world struct {
 	*config
 
@@ -34,7 +34,7 @@ type world struct {
 	finished          bool
 	processes         []*Process
 	owners            map[driver.Key]keyOwner
-	seenFences        map[int64]bool      // those that the store has told
+	seenFences        map[int64]bool      // the fences that the store has returned
 	unknownOutcomes   map[driver.Key]bool // the keys whose outcome is unknown, and waits for an operator
 	lastFailureKeys   map[driver.Key]bool // see isLastFailureKey
 	effects           map[string]*Effect
@@ -122,8 +122,8 @@ func (w *world) retryUntilFinal(last response) {
 	w.checkFinalState(last, withoutClient)
 }
 
-// sendFinalDuplicate sends a duplicate after the final answer. A failure that is not stored, such as a dead letter, lets the
-// duplicate finish the work. But nobody has to send that duplicate, so it does not excuse what the failure has left.
+// sendFinalDuplicate sends a duplicate after the final response. After a failure that is not stored, such as a dead letter, the
+// duplicate may finish the work. But a real client need not send it, so the effects that the failure has left are still reported.
 func (w *world) sendFinalDuplicate(final response) response {
 	left := w.leftoverEffectProblems()
 	again := w.sendCall(w.newProcess())
