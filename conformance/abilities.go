@@ -6,11 +6,11 @@ var abilityCases = []testCase{
 	{
 		"abilities/overlapper-sees-the-same-records",
 		"An Overlapper says that a scope overlaps itself, on the same handle and on a peer, and that it does not overlap another scope.",
-		needs{overlapper}, overlapperSees,
+		needs{overlapper}, overlapperSeesSameRecords,
 	},
 }
 
-func overlapperSees(s *suite) {
+func overlapperSeesSameRecords(s *suite) {
 	o, _ := driver.As[driver.Overlapper](s.d)
 	for _, other := range s.handles(2) {
 		if !o.Overlaps(driver.OverlapParams{Scope: "a", Other: other, OtherScope: "a"}).Overlap {

@@ -17,17 +17,17 @@ func RunBenchmarks(b *testing.B, h Harness) {
 	for _, step := range []struct {
 		name  string
 		needs need
-		run   func(w *worker) error
+		run   func(w *benchmarkWorker) error
 	}{
-		{"first-call", declaresLeases, (*worker).firstCall},
-		{"release", declaresLeases, (*worker).release},
-		{"replay", declaresLeases, (*worker).replay},
-		{"renew", declaresLeases, (*worker).renew},
-		{"exactly-once", declaresExactlyOnce, (*worker).exactlyOnce},
-		{"exactly-once-replay", declaresExactlyOnce, (*worker).exactlyOnceReplay},
+		{"first-call", declaresLeases, (*benchmarkWorker).firstCall},
+		{"release", declaresLeases, (*benchmarkWorker).release},
+		{"replay", declaresLeases, (*benchmarkWorker).replay},
+		{"renew", declaresLeases, (*benchmarkWorker).renew},
+		{"exactly-once", declaresExactlyOnce, (*benchmarkWorker).exactlyOnce},
+		{"exactly-once-replay", declaresExactlyOnce, (*benchmarkWorker).exactlyOnceReplay},
 	} {
 		b.Run(step.name, func(b *testing.B) {
-			w := newWorker(b, h, step.needs)
+			w := newBenchmarkWorker(b, h, step.needs)
 			b.ReportAllocs()
 			for b.Loop() {
 				if err := step.run(w); err != nil {
@@ -36,7 +36,7 @@ func RunBenchmarks(b *testing.B, h Harness) {
 			}
 		})
 		b.Run(step.name+"-parallel", func(b *testing.B) {
-			w := newWorker(b, h, step.needs)
+			w := newBenchmarkWorker(b, h, step.needs)
 			b.SetParallelism(32)
 			b.ReportAllocs()
 			b.RunParallel(func(pb *testing.PB) {
@@ -50,28 +50,28 @@ func RunBenchmarks(b *testing.B, h Harness) {
 	}
 }
 
-// worker makes the calls of a benchmark. Its methods are called concurrently.
-type worker struct {
-	s    *suite
-	tx   driver.Transactor
-	keys atomic.Int64
+// benchmarkWorker makes the calls of a benchmark. Its methods are called concurrently.
+type benchmarkWorker struct {
+	s          *suite
+	tx         driver.Transactor
+	keyCounter atomic.Int64
 
 	completed, committed, live driver.ClaimParams
 }
 
-func newWorker(b *testing.B, h Harness, needs need) *worker {
+func newBenchmarkWorker(b *testing.B, h Harness, needs need) *benchmarkWorker {
 	b.Helper()
 	d := h.Open(b)
 	s := &suite{h: h, d: d, caps: d.Capabilities(), ctx: context.WithValue(b.Context(), driverKey{}, d)}
 	if !needs.met(s) {
 		b.Skip("needs " + needs.what)
 	}
-	w := &worker{s: s, completed: s.caller(), live: s.caller(), committed: exactlyOnce("committed")}
+	w := &benchmarkWorker{s: s, completed: s.claimParams(), live: s.claimParams(), committed: exactlyOnce("committed")}
 	w.tx, _ = driver.As[driver.Transactor](d)
 	w.live.Key = key("live")
 	var err error
 	if declaresLeases.met(s) {
-		err = w.finish(w.completed)
+		err = w.claimAndComplete(w.completed)
 		if err == nil {
 			_, err = d.Claim(s.ctx, w.live)
 		}
@@ -85,25 +85,27 @@ func newWorker(b *testing.B, h Harness, needs need) *worker {
 	return w
 }
 
-// newKey returns p with a new key and a new token.
-func (w *worker) newKey(p driver.ClaimParams) driver.ClaimParams {
-	p = again(p)
-	p.Key = key("new" + strconv.FormatInt(w.keys.Add(1), 10))
+// withNewKey returns p with a new key and a new token.
+func (w *benchmarkWorker) withNewKey(p driver.ClaimParams) driver.ClaimParams {
+	p = withNewToken(p)
+	p.Key = key("new" + strconv.FormatInt(w.keyCounter.Add(1), 10))
 	return p
 }
 
-func (w *worker) finish(p driver.ClaimParams) error {
+func (w *benchmarkWorker) claimAndComplete(p driver.ClaimParams) error {
 	if _, err := w.s.d.Claim(w.s.ctx, p); err != nil {
 		return err
 	}
-	_, err := w.s.d.Complete(w.s.ctx, completion(p))
+	_, err := w.s.d.Complete(w.s.ctx, completeParams(p))
 	return err
 }
 
-func (w *worker) firstCall() error { return w.finish(w.newKey(w.s.caller())) }
+func (w *benchmarkWorker) firstCall() error {
+	return w.claimAndComplete(w.withNewKey(w.s.claimParams()))
+}
 
-func (w *worker) release() error {
-	p := w.newKey(w.s.caller())
+func (w *benchmarkWorker) release() error {
+	p := w.withNewKey(w.s.claimParams())
 	if _, err := w.s.d.Claim(w.s.ctx, p); err != nil {
 		return err
 	}
@@ -111,23 +113,23 @@ func (w *worker) release() error {
 	return err
 }
 
-func (w *worker) replay() error {
-	_, err := w.s.d.Claim(w.s.ctx, again(w.completed))
+func (w *benchmarkWorker) replay() error {
+	_, err := w.s.d.Claim(w.s.ctx, withNewToken(w.completed))
 	return err
 }
 
-func (w *worker) renew() error {
-	_, err := w.s.d.Renew(w.s.ctx, driver.RenewParams{Key: w.live.Key, Token: w.live.Token, Lease: long})
+func (w *benchmarkWorker) renew() error {
+	_, err := w.s.d.Renew(w.s.ctx, driver.RenewParams{Key: w.live.Key, Token: w.live.Token, Lease: longDuration})
 	return err
 }
 
-func (w *worker) exactlyOnce() error { return w.transact(w.newKey(w.committed)) }
+func (w *benchmarkWorker) exactlyOnce() error { return w.transact(w.withNewKey(w.committed)) }
 
-func (w *worker) exactlyOnceReplay() error { return w.transact(again(w.committed)) }
+func (w *benchmarkWorker) exactlyOnceReplay() error { return w.transact(withNewToken(w.committed)) }
 
-func (w *worker) transact(p driver.ClaimParams) error {
+func (w *benchmarkWorker) transact(p driver.ClaimParams) error {
 	for {
-		_, err := w.tx.Transact(w.s.ctx, driver.TransactParams{Claim: p}, w.s.effect(p, p.Key.ID))
+		_, err := w.tx.Transact(w.s.ctx, driver.TransactParams{Claim: p}, w.s.effectFunc(p, p.Key.ID))
 		if err == nil || !isTransient(err) {
 			return err
 		}

@@ -27,8 +27,8 @@ var cancellationCases = []testCase{
 	},
 }
 
-// ended checks that err is nil or wraps cause.
-func (s *suite) ended(what string, err, cause error) {
+// wantNilOrCause checks that err is nil or wraps cause.
+func (s *suite) wantNilOrCause(what string, err, cause error) {
 	if err != nil && !errors.Is(err, cause) {
 		s.Errorf("%s returned %v, want no error or %v", what, err, cause)
 	}
@@ -37,43 +37,43 @@ func (s *suite) ended(what string, err, cause error) {
 func cancellationIsRecognisable(s *suite) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	cancel()
-	s.callsEnd(ctx, context.Canceled)
+	s.checkCallsWithEndedContext(ctx, context.Canceled)
 }
 
 func deadlineIsRecognisable(s *suite) {
 	ctx, cancel := context.WithDeadline(s.ctx, time.Now().Add(-time.Second))
 	defer cancel()
-	s.callsEnd(ctx, context.DeadlineExceeded)
+	s.checkCallsWithEndedContext(ctx, context.DeadlineExceeded)
 }
 
-// callsEnd makes each call with a context that has ended. The call must succeed or return an error that wraps cause,
+// checkCallsWithEndedContext makes each call with a context that has ended. The call must succeed or return an error that wraps cause,
 // and it must succeed when it is sent again.
-func (s *suite) callsEnd(ctx context.Context, cause error) {
-	p := s.caller()
+func (s *suite) checkCallsWithEndedContext(ctx context.Context, cause error) {
+	p := s.claimParams()
 	_, err := s.d.Claim(ctx, p)
-	s.ended("Claim", err, cause)
-	s.grant(p)
-	_, err = s.d.Renew(ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: long})
-	s.ended("Renew", err, cause)
-	s.renew(p, long)
+	s.wantNilOrCause("Claim", err, cause)
+	s.wantGranted(p)
+	_, err = s.d.Renew(ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: longDuration})
+	s.wantNilOrCause("Renew", err, cause)
+	s.renew(p, longDuration)
 	_, err = s.d.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token})
-	s.ended("Release", err, cause)
+	s.wantNilOrCause("Release", err, cause)
 	s.release(p)
-	p = again(p)
-	s.grant(p)
-	_, err = s.d.Complete(ctx, completion(p))
-	s.ended("Complete", err, cause)
-	s.complete(completion(p))
-	s.expect(driver.DecisionCompleted, again(p))
+	p = withNewToken(p)
+	s.wantGranted(p)
+	_, err = s.d.Complete(ctx, completeParams(p))
+	s.wantNilOrCause("Complete", err, cause)
+	s.complete(completeParams(p))
+	s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 }
 
 func cancelledClaims(s *suite) {
 	for round := range 10 {
-		p := s.caller()
+		p := s.claimParams()
 		p.Key = key(fmt.Sprint("round", round))
 		callers := make([]driver.ClaimParams, 8)
 		s.parallel(len(callers), func(i int) {
-			callers[i] = again(p)
+			callers[i] = withNewToken(p)
 			ctx, cancel := context.WithCancel(s.ctx)
 			defer cancel()
 			switch i % 4 {
@@ -83,13 +83,13 @@ func cancelledClaims(s *suite) {
 				go cancel()
 			}
 			_, err := s.d.Claim(ctx, callers[i])
-			s.ended("Claim", err, context.Canceled)
+			s.wantNilOrCause("Claim", err, context.Canceled)
 		})
 		var owners int
 		for _, q := range callers {
-			if s.try(q).Decision == driver.DecisionClaimed {
+			if s.claim(q).Decision == driver.DecisionClaimed {
 				owners++
-				s.renew(q, long)
+				s.renew(q, longDuration)
 			}
 		}
 		if owners != 1 {

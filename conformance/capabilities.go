@@ -71,9 +71,9 @@ func sharedDriversHavePeers(s *suite) {
 	if s.h.Peer == nil {
 		s.Fatal("the driver declares Shared, so the harness needs a Peer")
 	}
-	p := s.caller()
-	s.grant(p)
-	if d := s.tryOn(s.peer(), again(p)).Decision; d != driver.DecisionInFlight {
+	p := s.claimParams()
+	s.wantGranted(p)
+	if d := s.claimOn(s.peer(), withNewToken(p)).Decision; d != driver.DecisionInFlight {
 		s.Errorf("a claim through the peer returned %v, want InFlight", d)
 	}
 }
@@ -92,12 +92,12 @@ func transactIsUnsupported(s *suite) {
 	if !ok {
 		return
 	}
-	p := atLeastOnce(long)
+	p := atLeastOnce(longDuration)
 	p.Guarantee = driver.ExactlyOnce
 	_, err := tx.Transact(s.ctx, driver.TransactParams{Claim: p},
 		func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
 			s.Errorf("fn was called")
-			return completion(p), nil
+			return completeParams(p), nil
 		})
 	if !errors.Is(err, errors.ErrUnsupported) {
 		s.Errorf("Transact returned %v, want errors.ErrUnsupported", err)
@@ -105,20 +105,20 @@ func transactIsUnsupported(s *suite) {
 }
 
 func noTombstones(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	c := completion(p)
-	c.Retention, c.Tombstone = s.short(), long
+	p := s.claimParams()
+	s.wantGranted(p)
+	c := completeParams(p)
+	c.Retention, c.Tombstone = s.shortDuration(), longDuration
 	s.complete(c)
-	s.pass(c.Retention)
-	s.grant(again(p))
+	s.waitOut(c.Retention)
+	s.wantGranted(withNewToken(p))
 }
 
 func noReconciling(s *suite) {
-	p := atMostOnce(long)
-	over := s.grant(p).Fence
+	p := atMostOnce(longDuration)
+	over := s.wantGranted(p).Fence
 	s.complete(toUncertain(p))
-	reconcile := again(p)
+	reconcile := withNewToken(p)
 	reconcile.Over = over
-	s.expect(driver.DecisionUncertain, reconcile)
+	s.wantDecision(driver.DecisionUncertain, reconcile)
 }

@@ -66,9 +66,9 @@ var claimCases = []testCase{
 }
 
 func firstClaimIsGranted(s *suite) {
-	p := s.caller()
+	p := s.claimParams()
 	p.Fingerprint = fingerprint("mine")
-	res := s.grant(p)
+	res := s.wantGranted(p)
 	if res.Own || res.TookOver || res.Joined {
 		s.Errorf("Own, TookOver and Joined are %v, %v and %v, want all false", res.Own, res.TookOver, res.Joined)
 	}
@@ -82,23 +82,23 @@ func firstClaimIsGranted(s *suite) {
 	if res.OnLapse != p.OnLapse || res.Format != p.Format || res.ClaimedAt.IsZero() {
 		s.Errorf("the claim returned OnLapse %v, format %d, claimed at %v", res.OnLapse, res.Format, res.ClaimedAt)
 	}
-	s.within("LeaseLeft", res.LeaseLeft, p.Lease)
+	s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, p.Lease)
 }
 
 func duplicateIsInFlight(s *suite) {
-	p := s.caller()
+	p := s.claimParams()
 	p.Fingerprint = fingerprint("mine")
-	won := s.grant(p)
+	won := s.wantGranted(p)
 	for _, other := range []string{"", "mine", "other"} {
-		dup := again(p)
+		dup := withNewToken(p)
 		dup.Fingerprint = nil
 		if other != "" {
 			dup.Fingerprint = fingerprint(other)
 		}
-		dup.Lease = 10 * long
-		res := s.expect(driver.DecisionInFlight, dup)
-		s.within("LeaseLeft", res.LeaseLeft, p.Lease)
-		s.sameTime("ClaimedAt", res.ClaimedAt, won.ClaimedAt)
+		dup.Lease = 10 * longDuration
+		res := s.wantDecision(driver.DecisionInFlight, dup)
+		s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, p.Lease)
+		s.wantSameTime("ClaimedAt", res.ClaimedAt, won.ClaimedAt)
 		if !bytes.Equal(res.Fingerprint, p.Fingerprint) {
 			s.Errorf("the stored fingerprint is %q, want %q", res.Fingerprint, p.Fingerprint)
 		}
@@ -106,17 +106,17 @@ func duplicateIsInFlight(s *suite) {
 			s.Errorf("the claim returned %+v, want neither Own nor TookOver nor an outcome", res)
 		}
 	}
-	s.complete(completion(p))
+	s.complete(completeParams(p))
 }
 
 func ownTokenIsRecognised(s *suite) {
-	p := s.caller()
+	p := s.claimParams()
 	p.Fingerprint = fingerprint("mine")
-	won := s.grant(p)
+	won := s.wantGranted(p)
 	longer := p
-	longer.Lease = 10 * long
+	longer.Lease = 10 * longDuration
 	for range 2 {
-		res := s.grant(longer)
+		res := s.wantGranted(longer)
 		if !res.Own {
 			s.Errorf("the repeated claim is not Own")
 		}
@@ -124,15 +124,15 @@ func ownTokenIsRecognised(s *suite) {
 			s.Errorf("fence, generation, attempt are %d, %d, %d; the first claim returned %d, %d, %d",
 				res.Fence, res.Generation, res.Attempt, won.Fence, won.Generation, won.Attempt)
 		}
-		s.within("LeaseLeft", res.LeaseLeft, p.Lease)
+		s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, p.Lease)
 	}
-	s.complete(completion(p))
+	s.complete(completeParams(p))
 }
 
 func ownTokenIsRecognisedElsewhere(s *suite) {
-	p := s.caller()
-	won := s.grant(p)
-	res := s.tryOn(s.peer(), p)
+	p := s.claimParams()
+	won := s.wantGranted(p)
+	res := s.claimOn(s.peer(), p)
 	if res.Decision != driver.DecisionClaimed || !res.Own || res.Fence != won.Fence {
 		s.Errorf("the other handle returned %v, Own %v, fence %d; want Claimed, Own, fence %d",
 			res.Decision, res.Own, res.Fence, won.Fence)
@@ -140,72 +140,72 @@ func ownTokenIsRecognisedElsewhere(s *suite) {
 }
 
 func completedKeyIsReplayed(s *suite) {
-	p := s.caller()
+	p := s.claimParams()
 	p.Fingerprint = fingerprint("mine")
-	won := s.grant(p)
-	done := s.complete(completion(p))
-	s.within("LifeLeft of the completion", done.LifeLeft, long)
+	won := s.wantGranted(p)
+	done := s.complete(completeParams(p))
+	s.wantPositiveAtMost("LifeLeft of the completion", done.LifeLeft, longDuration)
 	for _, other := range []string{"mine", "other"} {
-		dup := again(p)
+		dup := withNewToken(p)
 		dup.Fingerprint = fingerprint(other)
-		s.unchanged(p, func() {
-			res := s.expect(driver.DecisionCompleted, dup)
-			if !bytes.Equal(res.Outcome, outcome) || !bytes.Equal(res.Fingerprint, p.Fingerprint) {
-				s.Errorf("outcome %q, fingerprint %q; want %q, %q", res.Outcome, res.Fingerprint, outcome, p.Fingerprint)
+		s.wantRecordUnchanged(p, func() {
+			res := s.wantDecision(driver.DecisionCompleted, dup)
+			if !bytes.Equal(res.Outcome, testOutcome) || !bytes.Equal(res.Fingerprint, p.Fingerprint) {
+				s.Errorf("outcome %q, fingerprint %q; want %q, %q", res.Outcome, res.Fingerprint, testOutcome, p.Fingerprint)
 			}
 			if res.Fence != won.Fence || res.Generation != won.Generation || res.Attempt != won.Attempt {
 				s.Errorf("fence, generation, attempt are %d, %d, %d; the first claim returned %d, %d, %d",
 					res.Fence, res.Generation, res.Attempt, won.Fence, won.Generation, won.Attempt)
 			}
-			s.sameTime("CompletedAt", res.CompletedAt, done.CompletedAt)
-			s.within("LifeLeft", res.LifeLeft, long)
+			s.wantSameTime("CompletedAt", res.CompletedAt, done.CompletedAt)
+			s.wantPositiveAtMost("LifeLeft", res.LifeLeft, longDuration)
 		})
 	}
 }
 
 func completedKeyKnowsItsOwner(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	s.complete(completion(p))
-	if res := s.expect(driver.DecisionCompleted, p); !res.Own {
+	p := s.claimParams()
+	s.wantGranted(p)
+	s.complete(completeParams(p))
+	if res := s.wantDecision(driver.DecisionCompleted, p); !res.Own {
 		s.Errorf("the claim with the token of the owner is not Own")
 	}
-	if res := s.expect(driver.DecisionCompleted, again(p)); res.Own {
+	if res := s.wantDecision(driver.DecisionCompleted, withNewToken(p)); res.Own {
 		s.Errorf("a claim with another token is Own")
 	}
 }
 
 func loserReplays(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	loser := again(p)
-	s.expect(driver.DecisionInFlight, loser)
-	s.complete(completion(p))
+	p := s.claimParams()
+	s.wantGranted(p)
+	loser := withNewToken(p)
+	s.wantDecision(driver.DecisionInFlight, loser)
+	s.complete(completeParams(p))
 	for _, d := range s.handles(2) {
-		res := s.tryOn(d, loser)
-		if res.Decision != driver.DecisionCompleted || res.Own || !bytes.Equal(res.Outcome, outcome) {
+		res := s.claimOn(d, loser)
+		if res.Decision != driver.DecisionCompleted || res.Own || !bytes.Equal(res.Outcome, testOutcome) {
 			s.Errorf("after the completion, the other claim returned %v, Own %v, outcome %q; want Completed, not Own, %q",
-				res.Decision, res.Own, res.Outcome, outcome)
+				res.Decision, res.Own, res.Outcome, testOutcome)
 		}
 	}
 }
 
 func releasedKeyRunsAgain(s *suite) {
-	p := s.caller()
+	p := s.claimParams()
 	p.Fingerprint = fingerprint("mine")
-	before := s.grant(p)
+	before := s.wantGranted(p)
 	for attempt := 2; attempt <= 3; attempt++ {
 		s.release(p)
-		other := again(p)
+		other := withNewToken(p)
 		other.Fingerprint = fingerprint("other")
-		if res := s.expect(driver.DecisionInFlight, other); res.LeaseLeft != 0 || !bytes.Equal(res.Fingerprint, p.Fingerprint) {
+		if res := s.wantDecision(driver.DecisionInFlight, other); res.LeaseLeft != 0 || !bytes.Equal(res.Fingerprint, p.Fingerprint) {
 			s.Errorf("another request was told LeaseLeft %v and the fingerprint %q; want 0 and %q", res.LeaseLeft, res.Fingerprint, p.Fingerprint)
 		}
-		next := again(p)
+		next := withNewToken(p)
 		if attempt == 3 {
 			next.Fingerprint = nil // the record keeps its stored fingerprint
 		}
-		res := s.grant(next)
+		res := s.wantGranted(next)
 		if res.Generation != before.Generation || res.Attempt != attempt || res.Fence <= before.Fence {
 			s.Errorf("generation %d, attempt %d, fence %d; want %d, %d, above %d",
 				res.Generation, res.Attempt, res.Fence, before.Generation, attempt, before.Fence)
@@ -214,7 +214,7 @@ func releasedKeyRunsAgain(s *suite) {
 			s.Errorf("TookOver, Own and the fingerprint are %v, %v and %q after a release; want false, false and %q",
 				res.TookOver, res.Own, res.Fingerprint, p.Fingerprint)
 		}
-		if dup := s.expect(driver.DecisionInFlight, again(next)); !bytes.Equal(dup.Fingerprint, p.Fingerprint) {
+		if dup := s.wantDecision(driver.DecisionInFlight, withNewToken(next)); !bytes.Equal(dup.Fingerprint, p.Fingerprint) {
 			s.Errorf("the key has the fingerprint %q, want %q", dup.Fingerprint, p.Fingerprint)
 		}
 		before.Fence, p.Token = res.Fence, next.Token
@@ -222,13 +222,13 @@ func releasedKeyRunsAgain(s *suite) {
 }
 
 func lateClaimIsLost(s *suite) {
-	p := s.caller()
-	s.grant(p)
+	p := s.claimParams()
+	s.wantGranted(p)
 	s.release(p)
 	if res, err := s.d.Claim(s.ctx, p); !errors.Is(err, driver.ErrLost) {
 		s.Errorf("the late claim returned %v, %v; want ErrLost", res.Decision, err)
 	}
-	s.grant(again(p))
+	s.wantGranted(withNewToken(p))
 }
 
 func brokenParametersAreRefused(s *suite) {
@@ -248,11 +248,11 @@ func brokenParametersAreRefused(s *suite) {
 			p.OnLapse, p.Retention = driver.Uncertain, 0
 		},
 	} {
-		p := s.caller()
+		p := s.claimParams()
 		spoil(&p)
 		if _, err := s.d.Claim(s.ctx, p); !errors.Is(err, driver.ErrInvalid) {
 			s.Errorf("a claim with %s returned %v, want ErrInvalid", what, err)
 		}
 	}
-	s.grant(s.caller())
+	s.wantGranted(s.claimParams())
 }

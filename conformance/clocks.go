@@ -17,29 +17,29 @@ var clockCases = []testCase{
 	{
 		"clocks/lease-is-the-backends",
 		"Leases depend only on the store's clock: handles in applications whose clocks differ by decades see the same lease.",
-		needs{declaresAtLeastOnce, skewed}, leaseIsTheBackends,
+		needs{declaresAtLeastOnce, skewed}, leaseUsesBackendClock,
 	},
 	{
 		"clocks/outcome-is-the-backends",
 		"Retentions depend only on the store's clock: handles in applications whose clocks differ by decades see the same retention.",
-		needs{declaresLeases, skewed}, outcomeIsTheBackends,
+		needs{declaresLeases, skewed}, retentionUsesBackendClock,
 	},
 	{
 		"clocks/guard-is-the-backends",
 		"The store's clock decides when an AtMostOnce key becomes uncertain, and for how long: handles in applications whose " +
 			"clocks differ by decades see the same.",
-		needs{declaresAtMostOnce, skewed}, guardIsTheBackends,
+		needs{declaresAtMostOnce, skewed}, uncertaintyUsesBackendClock,
 	},
 	{
 		"clocks/transaction-is-the-backends",
 		"All times that a transaction stores come from the store's clock: handles in applications whose clocks differ by " +
 			"decades see the same times.",
-		needs{declaresExactlyOnce, skewed}, transactionIsTheBackends,
+		needs{declaresExactlyOnce, skewed}, transactionUsesBackendClock,
 	},
 }
 
-// behind runs f with another handle of the store, in a bubble whose clock is decades behind.
-func (s *suite) behind(f func(b *suite)) {
+// withClockBehind runs f with another handle of the store, in a bubble whose clock is decades behind.
+func (s *suite) withClockBehind(f func(b *suite)) {
 	t, ok := s.TB.(*testing.T)
 	if !ok {
 		s.Fatalf("this case needs a *testing.T, but got a %T", s.TB)
@@ -47,16 +47,16 @@ func (s *suite) behind(f func(b *suite)) {
 	ended := make(chan *recorder)
 	go func() {
 		defer close(ended)
-		defer s.catch() // synctest panics if the goroutines of the bubble wait for each other
+		defer s.recoverPanic() // synctest panics if the goroutines of the bubble wait for each other
 		var r *recorder
 		synctest.Test(t, func(t *testing.T) {
-			r = record(t, func(r *recorder) {
+			r = runRecorded(t, func(r *recorder) {
 				b := *s
 				b.recorder, b.d = r, s.h.Skewed(r, s.d)
 				b.ctx = context.WithValue(r.Context(), driverKey{}, b.d)
 				f(&b)
 			})
-			time.Sleep(long) // gives goroutines of the handle time to end
+			time.Sleep(longDuration) // gives goroutines of the handle time to end
 		})
 		ended <- r
 	}()
@@ -71,123 +71,123 @@ func (s *suite) behind(f func(b *suite)) {
 		if r.Skipped() {
 			s.Skip(r.text())
 		}
-	case <-time.After(long):
+	case <-time.After(longDuration):
 		s.Fatal("the handle that Skewed opened still has goroutines after its cleanups")
 	}
 }
 
-// agree checks that got is within a minute of want, a reading of the backend's clock. It ignores a zero time.
-func (s *suite) agree(what string, got, want time.Time) {
-	if d := got.Sub(want).Abs(); !got.IsZero() && d > long {
+// wantNearBackendTime checks that got is within a minute of want, a reading of the backend's clock. It ignores a zero time.
+func (s *suite) wantNearBackendTime(what string, got, want time.Time) {
+	if d := got.Sub(want).Abs(); !got.IsZero() && d > longDuration {
 		s.Errorf("%s is %v, want the backend's clock, %v", what, got, want)
 	}
 }
 
-// times checks that all times in the result of a claim come from the backend's clock.
-func (s *suite) times(res driver.ClaimResult, want time.Time) {
-	s.agree("DecidedAt", res.DecidedAt, want)
-	s.agree("ClaimedAt", res.ClaimedAt, want)
-	s.agree("CompletedAt", res.CompletedAt, want)
-	s.agree("the fence", time.UnixMicro(res.Fence), want)
+// wantBackendTimes checks that all times in the result of a claim come from the backend's clock.
+func (s *suite) wantBackendTimes(res driver.ClaimResult, want time.Time) {
+	s.wantNearBackendTime("DecidedAt", res.DecidedAt, want)
+	s.wantNearBackendTime("ClaimedAt", res.ClaimedAt, want)
+	s.wantNearBackendTime("CompletedAt", res.CompletedAt, want)
+	s.wantNearBackendTime("the fence", time.UnixMicro(res.Fence), want)
 }
 
-// named returns a copy of p that has a new token and claims the key with the given ID.
-func named(p driver.ClaimParams, id string) driver.ClaimParams {
+// withKeyID returns a copy of p that has a new token and claims the key with the given ID.
+func withKeyID(p driver.ClaimParams, id string) driver.ClaimParams {
 	p.Key = key(id)
-	return again(p)
+	return withNewToken(p)
 }
 
-func leaseIsTheBackends(s *suite) {
-	p, lapsed, theirs := atLeastOnce(long), named(atLeastOnce(time.Millisecond), "lapsed"), named(atLeastOnce(long), "theirs")
-	won := s.grant(p)
-	s.grant(lapsed)
-	s.pass(lapsed.Lease)
-	ending := named(atLeastOnce(time.Millisecond), "ending")
-	s.behind(func(b *suite) {
-		res := b.expect(driver.DecisionInFlight, again(p))
-		b.within("LeaseLeft of a live lease", res.LeaseLeft, long)
-		b.within("LeaseLeft of a renewed lease", b.renew(p, long).LeaseLeft, long)
-		b.times(res, won.ClaimedAt)
-		res = b.grant(named(atLeastOnce(long), "lapsed"))
-		b.within("LeaseLeft of a lease that was taken over", res.LeaseLeft, long)
-		b.times(res, won.ClaimedAt)
-		b.grant(theirs)
-		b.renew(theirs, long)
-		b.grant(ending)
+func leaseUsesBackendClock(s *suite) {
+	p, lapsed, theirs := atLeastOnce(longDuration), withKeyID(atLeastOnce(time.Millisecond), "lapsed"), withKeyID(atLeastOnce(longDuration), "theirs")
+	won := s.wantGranted(p)
+	s.wantGranted(lapsed)
+	s.waitOut(lapsed.Lease)
+	ending := withKeyID(atLeastOnce(time.Millisecond), "ending")
+	s.withClockBehind(func(b *suite) {
+		res := b.wantDecision(driver.DecisionInFlight, withNewToken(p))
+		b.wantPositiveAtMost("LeaseLeft of a live lease", res.LeaseLeft, longDuration)
+		b.wantPositiveAtMost("LeaseLeft of a renewed lease", b.renew(p, longDuration).LeaseLeft, longDuration)
+		b.wantBackendTimes(res, won.ClaimedAt)
+		res = b.wantGranted(withKeyID(atLeastOnce(longDuration), "lapsed"))
+		b.wantPositiveAtMost("LeaseLeft of a lease that was taken over", res.LeaseLeft, longDuration)
+		b.wantBackendTimes(res, won.ClaimedAt)
+		b.wantGranted(theirs)
+		b.renew(theirs, longDuration)
+		b.wantGranted(ending)
 	})
 	for _, q := range []driver.ClaimParams{p, lapsed, theirs} {
-		res := s.expect(driver.DecisionInFlight, again(q))
-		s.within("LeaseLeft", res.LeaseLeft, long)
-		s.times(res, won.ClaimedAt)
+		res := s.wantDecision(driver.DecisionInFlight, withNewToken(q))
+		s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, longDuration)
+		s.wantBackendTimes(res, won.ClaimedAt)
 	}
-	s.pass(ending.Lease)
-	s.grant(again(ending))
+	s.waitOut(ending.Lease)
+	s.wantGranted(withNewToken(ending))
 }
 
-func outcomeIsTheBackends(s *suite) {
-	p, theirs := s.caller(), named(s.caller(), "theirs")
-	over, ending := named(s.caller(), "over"), named(s.caller(), "ending")
-	won := s.grant(p)
-	s.complete(completion(p))
+func retentionUsesBackendClock(s *suite) {
+	p, theirs := s.claimParams(), withKeyID(s.claimParams(), "theirs")
+	over, ending := withKeyID(s.claimParams(), "over"), withKeyID(s.claimParams(), "ending")
+	won := s.wantGranted(p)
+	s.complete(completeParams(p))
 	brief := func(p driver.ClaimParams) driver.CompleteParams {
-		c := completion(p)
+		c := completeParams(p)
 		c.Retention = time.Millisecond
 		return c
 	}
-	s.grant(over)
+	s.wantGranted(over)
 	s.complete(brief(over))
-	s.pass(time.Millisecond)
-	s.behind(func(b *suite) {
-		res := b.expect(driver.DecisionCompleted, again(p))
-		b.within("LifeLeft", res.LifeLeft, long)
-		b.times(res, won.ClaimedAt)
-		b.grant(again(over))
-		b.grant(theirs)
-		done := b.complete(completion(theirs))
-		b.within("LifeLeft of the completion", done.LifeLeft, long)
-		b.agree("CompletedAt of the completion", done.CompletedAt, won.ClaimedAt)
-		b.grant(ending)
+	s.waitOut(time.Millisecond)
+	s.withClockBehind(func(b *suite) {
+		res := b.wantDecision(driver.DecisionCompleted, withNewToken(p))
+		b.wantPositiveAtMost("LifeLeft", res.LifeLeft, longDuration)
+		b.wantBackendTimes(res, won.ClaimedAt)
+		b.wantGranted(withNewToken(over))
+		b.wantGranted(theirs)
+		done := b.complete(completeParams(theirs))
+		b.wantPositiveAtMost("LifeLeft of the completion", done.LifeLeft, longDuration)
+		b.wantNearBackendTime("CompletedAt of the completion", done.CompletedAt, won.ClaimedAt)
+		b.wantGranted(ending)
 		b.complete(brief(ending))
 	})
-	res := s.expect(driver.DecisionCompleted, again(theirs))
-	s.within("LifeLeft", res.LifeLeft, long)
-	s.times(res, won.ClaimedAt)
-	s.pass(time.Millisecond)
-	s.grant(again(ending))
+	res := s.wantDecision(driver.DecisionCompleted, withNewToken(theirs))
+	s.wantPositiveAtMost("LifeLeft", res.LifeLeft, longDuration)
+	s.wantBackendTimes(res, won.ClaimedAt)
+	s.waitOut(time.Millisecond)
+	s.wantGranted(withNewToken(ending))
 }
 
-func guardIsTheBackends(s *suite) {
-	p, lapsed, theirs := atMostOnce(long), named(atMostOnce(time.Millisecond), "lapsed"), named(atMostOnce(long), "theirs")
-	won := s.grant(p)
-	s.grant(lapsed)
-	s.pass(lapsed.Lease)
-	ending := named(atMostOnce(time.Millisecond), "ending")
-	s.behind(func(b *suite) {
-		b.expect(driver.DecisionInFlight, again(p))
-		b.times(b.expect(driver.DecisionUncertain, again(lapsed)), won.ClaimedAt)
-		b.grant(theirs)
-		b.grant(ending)
+func uncertaintyUsesBackendClock(s *suite) {
+	p, lapsed, theirs := atMostOnce(longDuration), withKeyID(atMostOnce(time.Millisecond), "lapsed"), withKeyID(atMostOnce(longDuration), "theirs")
+	won := s.wantGranted(p)
+	s.wantGranted(lapsed)
+	s.waitOut(lapsed.Lease)
+	ending := withKeyID(atMostOnce(time.Millisecond), "ending")
+	s.withClockBehind(func(b *suite) {
+		b.wantDecision(driver.DecisionInFlight, withNewToken(p))
+		b.wantBackendTimes(b.wantDecision(driver.DecisionUncertain, withNewToken(lapsed)), won.ClaimedAt)
+		b.wantGranted(theirs)
+		b.wantGranted(ending)
 	})
-	res := s.expect(driver.DecisionInFlight, again(theirs))
-	s.within("LeaseLeft", res.LeaseLeft, long)
-	s.times(res, won.ClaimedAt)
-	s.pass(ending.Lease)
-	s.times(s.expect(driver.DecisionUncertain, again(ending)), won.ClaimedAt)
+	res := s.wantDecision(driver.DecisionInFlight, withNewToken(theirs))
+	s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, longDuration)
+	s.wantBackendTimes(res, won.ClaimedAt)
+	s.waitOut(ending.Lease)
+	s.wantBackendTimes(s.wantDecision(driver.DecisionUncertain, withNewToken(ending)), won.ClaimedAt)
 }
 
-func transactionIsTheBackends(s *suite) {
+func transactionUsesBackendClock(s *suite) {
 	mine, theirs := newID(), newID()
 	p, q := exactlyOnce(mine), exactlyOnce(theirs)
-	won := s.transact(p, s.effect(p, mine)).Claim
-	s.behind(func(b *suite) {
-		b.times(b.transact(again(p), b.notCalled).Claim, won.ClaimedAt)
-		res := b.transact(q, b.effect(q, theirs))
-		b.within("LifeLeft of the completion", res.Complete.LifeLeft, long)
-		b.agree("CompletedAt of the completion", res.Complete.CompletedAt, won.ClaimedAt)
-		b.times(res.Claim, won.ClaimedAt)
+	won := s.transact(p, s.effectFunc(p, mine)).Claim
+	s.withClockBehind(func(b *suite) {
+		b.wantBackendTimes(b.transact(withNewToken(p), b.failIfCalled).Claim, won.ClaimedAt)
+		res := b.transact(q, b.effectFunc(q, theirs))
+		b.wantPositiveAtMost("LifeLeft of the completion", res.Complete.LifeLeft, longDuration)
+		b.wantNearBackendTime("CompletedAt of the completion", res.Complete.CompletedAt, won.ClaimedAt)
+		b.wantBackendTimes(res.Claim, won.ClaimedAt)
 	})
-	res := s.transact(again(q), s.notCalled).Claim
-	s.within("LifeLeft", res.LifeLeft, long)
-	s.times(res, won.ClaimedAt)
-	s.effects(theirs, 1)
+	res := s.transact(withNewToken(q), s.failIfCalled).Claim
+	s.wantPositiveAtMost("LifeLeft", res.LifeLeft, longDuration)
+	s.wantBackendTimes(res, won.ClaimedAt)
+	s.wantEffects(theirs, 1)
 }

@@ -33,7 +33,7 @@ var contentionCases = []testCase{
 		"contention/owners-exclude-each-other",
 		"If callers claim and release one key again and again, it never has two owners at the same time, and each owner has a " +
 			"higher fence than the previous one.",
-		needs{declaresLeases}, ownersExclude,
+		needs{declaresLeases}, ownersExcludeEachOther,
 	},
 	{
 		"contention/keys-do-not-disturb-each-other",
@@ -42,13 +42,13 @@ var contentionCases = []testCase{
 	},
 }
 
-// oneWins makes many concurrent claims like p. It checks that one is granted, and that the rest get the given decision.
-func (s *suite) oneWins(p driver.ClaimParams, others driver.Decision) {
+// wantOneOfManyGranted makes many concurrent claims like p. It checks that one is granted, and that the rest get the given decision.
+func (s *suite) wantOneOfManyGranted(p driver.ClaimParams, others driver.Decision) {
 	const n = 64
 	handles := s.handles(4)
 	var granted atomic.Int32
 	s.parallel(n, func(i int) {
-		switch d := s.tryOn(handles[i%len(handles)], again(p)).Decision; d {
+		switch d := s.claimOn(handles[i%len(handles)], withNewToken(p)).Decision; d {
 		case driver.DecisionClaimed:
 			granted.Add(1)
 		case others:
@@ -61,40 +61,40 @@ func (s *suite) oneWins(p driver.ClaimParams, others driver.Decision) {
 	}
 }
 
-func oneOfManyClaims(s *suite) { s.oneWins(s.caller(), driver.DecisionInFlight) }
+func oneOfManyClaims(s *suite) { s.wantOneOfManyGranted(s.claimParams(), driver.DecisionInFlight) }
 
 func oneTakesOver(s *suite) {
-	s.grant(atLeastOnce(time.Millisecond))
-	s.pass(time.Millisecond)
-	s.oneWins(atLeastOnce(long), driver.DecisionInFlight)
+	s.wantGranted(atLeastOnce(time.Millisecond))
+	s.waitOut(time.Millisecond)
+	s.wantOneOfManyGranted(atLeastOnce(longDuration), driver.DecisionInFlight)
 }
 
 func oneRunsAfterRelease(s *suite) {
-	p := s.caller()
-	s.grant(p)
+	p := s.claimParams()
+	s.wantGranted(p)
 	s.release(p)
-	s.oneWins(p, driver.DecisionInFlight)
+	s.wantOneOfManyGranted(p, driver.DecisionInFlight)
 }
 
 func oneRunsAfterRetention(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	c := completion(p)
+	p := s.claimParams()
+	s.wantGranted(p)
+	c := completeParams(p)
 	c.Retention = time.Millisecond
 	s.complete(c)
-	s.pass(c.Retention)
-	s.oneWins(p, driver.DecisionInFlight)
+	s.waitOut(c.Retention)
+	s.wantOneOfManyGranted(p, driver.DecisionInFlight)
 }
 
-func ownersExclude(s *suite) {
+func ownersExcludeEachOther(s *suite) {
 	handles := s.handles(4)
 	var owners atomic.Int32
 	var fence atomic.Int64
 	s.parallel(8, func(i int) {
 		d := handles[i%len(handles)]
 		for range 20 {
-			p := s.caller()
-			res := s.tryOn(d, p)
+			p := s.claimParams()
+			res := s.claimOn(d, p)
 			if res.Decision != driver.DecisionClaimed {
 				time.Sleep(time.Millisecond)
 				continue
@@ -116,24 +116,24 @@ func ownersExclude(s *suite) {
 
 func keysDoNotDisturb(s *suite) {
 	handles := s.handles(4)
-	callers := s.callers(32)
+	callers := s.claimsOfDistinctKeys(32)
 	s.parallel(len(callers), func(i int) {
-		if res := s.tryOn(handles[i%len(handles)], callers[i]); res.Decision != driver.DecisionClaimed {
+		if res := s.claimOn(handles[i%len(handles)], callers[i]); res.Decision != driver.DecisionClaimed {
 			s.Errorf("the claim of a key that nobody else claims returned %v", res.Decision)
 		}
 	})
 	s.parallel(len(callers), func(i int) {
-		if _, err := handles[i%len(handles)].Complete(s.ctx, completion(callers[i])); err != nil {
+		if _, err := handles[i%len(handles)].Complete(s.ctx, completeParams(callers[i])); err != nil {
 			s.Errorf("Complete returned %v", err)
 		}
 	})
 }
 
-// callers returns claims of n different keys.
-func (s *suite) callers(n int) []driver.ClaimParams {
+// claimsOfDistinctKeys returns claims of n different keys.
+func (s *suite) claimsOfDistinctKeys(n int) []driver.ClaimParams {
 	list := make([]driver.ClaimParams, n)
 	for i := range list {
-		list[i] = s.caller()
+		list[i] = s.claimParams()
 		list[i].Key = key(fmt.Sprint("contended", i))
 	}
 	return list

@@ -44,110 +44,110 @@ var correctingCases = []testCase{
 	},
 }
 
-func correction(p driver.ClaimParams, fence int64, from driver.State, a driver.ResolveAction) driver.ResolveParams {
-	r := resolution(p, fence, a)
+func correctionParams(p driver.ClaimParams, fence int64, from driver.State, a driver.ResolveAction) driver.ResolveParams {
+	r := resolveParams(p, fence, a)
 	r.From = from
 	return r
 }
 
-// corrected calls Resolve, and checks that the action is applied.
-func (s *suite) corrected(p driver.ResolveParams) {
+// wantCorrectionApplied calls Resolve, and checks that the action is applied.
+func (s *suite) wantCorrectionApplied(p driver.ResolveParams) {
 	if res := s.resolve(p); !res.Applied {
 		s.Fatalf("%v from %v was not applied to the record in %v with fence %d", p.Action, p.From, res.State, res.Fence)
 	}
 }
 
 func replacesOnce(s *suite) {
-	p := s.caller()
-	won := s.grant(p)
-	s.complete(completion(p))
+	p := s.claimParams()
+	won := s.wantGranted(p)
+	s.complete(completeParams(p))
 
-	replace := correction(p, won.Fence, driver.StateCompleted, driver.ResolveCompleted)
-	s.corrected(replace)
+	replace := correctionParams(p, won.Fence, driver.StateCompleted, driver.ResolveCompleted)
+	s.wantCorrectionApplied(replace)
 	replace.Outcome = []byte("too late")
-	s.refused(replace, driver.StateCompleted, won.Fence+1)
-	if res := s.expect(driver.DecisionCompleted, again(p)); string(res.Outcome) != "resolved" {
+	s.wantResolveRefused(replace, driver.StateCompleted, won.Fence+1)
+	if res := s.wantDecision(driver.DecisionCompleted, withNewToken(p)); string(res.Outcome) != "resolved" {
 		s.Errorf("the outcome is %q, want that of the first correction", res.Outcome)
 	}
 }
 
 func reopensAKey(s *suite) {
-	p := s.caller()
+	p := s.claimParams()
 	p.KeepSteps = stepKeeper.met(s)
-	won := s.grant(p)
-	s.complete(completion(p))
+	won := s.wantGranted(p)
+	s.complete(completeParams(p))
 
-	s.corrected(correction(p, won.Fence, driver.StateCompleted, driver.ResolveNotRun))
-	if res := s.grant(again(p)); res.Generation != won.Generation || res.StepsKept || len(res.Input) > 0 {
+	s.wantCorrectionApplied(correctionParams(p, won.Fence, driver.StateCompleted, driver.ResolveNotRun))
+	if res := s.wantGranted(withNewToken(p)); res.Generation != won.Generation || res.StepsKept || len(res.Input) > 0 {
 		s.Errorf("the next claim returned %+v, want the generation %d without StepsKept or an input", res, won.Generation)
 	}
 }
 
 func comparesTheState(s *suite) {
-	p := s.caller()
-	won := s.grant(p)
+	p := s.claimParams()
+	won := s.wantGranted(p)
 	for _, a := range allActions {
-		s.refused(correction(p, won.Fence, driver.StateClaimed, a), driver.StateClaimed, won.Fence)
+		s.wantResolveRefused(correctionParams(p, won.Fence, driver.StateClaimed, a), driver.StateClaimed, won.Fence)
 	}
 
-	s.complete(completion(p))
+	s.complete(completeParams(p))
 	for _, a := range allActions {
-		s.refused(correction(p, won.Fence, driver.StateUncertain, a), driver.StateCompleted, won.Fence)
+		s.wantResolveRefused(correctionParams(p, won.Fence, driver.StateUncertain, a), driver.StateCompleted, won.Fence)
 	}
 }
 
-// leftUnfinished returns the claim of a key that is unfinished in StateClaimed or StateReleased.
-func (s *suite) leftUnfinished(state driver.State) (driver.ClaimParams, driver.ClaimResult) {
-	p := input(state.String(), time.Millisecond)
-	won := s.grant(p)
+// makeUnfinishedKey returns the claim of a key that is unfinished in StateClaimed or StateReleased.
+func (s *suite) makeUnfinishedKey(state driver.State) (driver.ClaimParams, driver.ClaimResult) {
+	p := resumableClaim(state.String(), time.Millisecond)
+	won := s.wantGranted(p)
 	if state == driver.StateReleased {
 		s.releaseAs(p, true)
 	}
-	s.pass(s.short())
+	s.waitOut(s.shortDuration())
 	return p, won
 }
 
 func endsUnfinished(s *suite) {
 	for _, state := range []driver.State{driver.StateClaimed, driver.StateReleased} {
-		p, won := s.leftUnfinished(state)
-		s.corrected(correction(p, won.Fence, state, driver.ResolveCompleted))
+		p, won := s.makeUnfinishedKey(state)
+		s.wantCorrectionApplied(correctionParams(p, won.Fence, state, driver.ResolveCompleted))
 		s.wantUnfinished("after it was resolved")
-		s.expect(driver.DecisionCompleted, again(p))
+		s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 	}
 }
 
 func givingUpIsNoRun(s *suite) {
-	p, won := s.leftUnfinished(driver.StateReleased)
-	s.corrected(correction(p, won.Fence, driver.StateReleased, driver.ResolveGiveUp))
-	s.pass(0)
+	p, won := s.makeUnfinishedKey(driver.StateReleased)
+	s.wantCorrectionApplied(correctionParams(p, won.Fence, driver.StateReleased, driver.ResolveGiveUp))
+	s.waitOut(0)
 	s.wantUnfinished("after giving up")
 
-	res := s.expect(driver.DecisionUncertain, again(p))
-	s.sameTime("ClaimedAt", res.ClaimedAt, won.ClaimedAt)
+	res := s.wantDecision(driver.DecisionUncertain, withNewToken(p))
+	s.wantSameTime("ClaimedAt", res.ClaimedAt, won.ClaimedAt)
 	if res.Attempt != 1 || res.LifeLeft != driver.RetainForever {
 		s.Errorf("attempt %d, kept for %v; want 1, for ever", res.Attempt, res.LifeLeft)
 	}
 
-	s.resolved(p, res.Fence, driver.ResolveNotRun)
-	s.pass(0)
+	s.wantResolved(p, res.Fence, driver.ResolveNotRun)
+	s.waitOut(0)
 	s.wantUnfinished("after it was resolved as not run", p.Key.ID)
 }
 
 func discardsNoReadableRecord(s *suite) {
-	p := s.caller()
-	s.refused(resolution(p, 0, driver.ResolveDiscard), 0, 0)
-	won := s.grant(p)
-	s.complete(completion(p))
-	s.unchanged(p, func() {
-		s.refused(resolution(p, won.Fence, driver.ResolveDiscard), driver.StateCompleted, won.Fence)
+	p := s.claimParams()
+	s.wantResolveRefused(resolveParams(p, 0, driver.ResolveDiscard), 0, 0)
+	won := s.wantGranted(p)
+	s.complete(completeParams(p))
+	s.wantRecordUnchanged(p, func() {
+		s.wantResolveRefused(resolveParams(p, won.Fence, driver.ResolveDiscard), driver.StateCompleted, won.Fence)
 	})
 }
 
 func retainKeepsTheTime(s *suite) {
-	p := s.caller()
-	retain := resolution(p, s.grant(p).Fence, driver.ResolveRetain)
-	retain.Retention = 3 * long
-	s.complete(completion(p))
-	s.pass(0)
-	s.unchanged(p, func() { s.corrected(retain) })
+	p := s.claimParams()
+	retain := resolveParams(p, s.wantGranted(p).Fence, driver.ResolveRetain)
+	retain.Retention = 3 * longDuration
+	s.complete(completeParams(p))
+	s.waitOut(0)
+	s.wantRecordUnchanged(p, func() { s.wantCorrectionApplied(retain) })
 }

@@ -30,8 +30,8 @@ var erasingCases = []testCase{
 	},
 }
 
-// secret returns an outcome that no other record has.
-func secret() []byte { return []byte("secret " + newID()) }
+// uniqueOutcome returns an outcome that no other record has.
+func uniqueOutcome() []byte { return []byte("secret " + newID()) }
 
 // wantStored checks whether the store has the text.
 func (s *suite) wantStored(what string, text []byte, want bool) {
@@ -42,13 +42,13 @@ func (s *suite) wantStored(what string, text []byte, want bool) {
 
 // storeSecret completes a new key with an outcome that no other record has.
 func (s *suite) storeSecret(id string, retention, tombstone time.Duration) (p driver.ClaimParams, fence int64, outcome []byte) {
-	p = s.caller()
+	p = s.claimParams()
 	p.Key = key(id)
 	p.Fingerprint = fingerprint(id)
-	fence = s.grant(p).Fence
+	fence = s.wantGranted(p).Fence
 
-	c := completion(p)
-	c.Outcome = secret()
+	c := completeParams(p)
+	c.Outcome = uniqueOutcome()
 	c.Retention = retention
 	c.Tombstone = tombstone
 	s.complete(c)
@@ -57,7 +57,7 @@ func (s *suite) storeSecret(id string, retention, tombstone time.Duration) (p dr
 
 // wantTombstone checks that the key still refuses to run, and knows its request.
 func (s *suite) wantTombstone(p driver.ClaimParams) {
-	if got := s.expect(driver.DecisionExpired, again(p)).Fingerprint; !bytes.Equal(got, p.Fingerprint) {
+	if got := s.wantDecision(driver.DecisionExpired, withNewToken(p)).Fingerprint; !bytes.Equal(got, p.Fingerprint) {
 		s.Errorf("the tombstone has the fingerprint %q, want %q", got, p.Fingerprint)
 	}
 }
@@ -81,19 +81,19 @@ func (s *suite) purgeAll() {
 func purgeErasesOutcomes(s *suite) {
 	claims := map[string]driver.ClaimParams{}
 	for id, tombstone := range map[string]time.Duration{"a": weeks, "b": weeks, "c": driver.RetainForever, "d": driver.RetainForever} {
-		p, _, outcome := s.storeSecret(id, s.short(), tombstone)
+		p, _, outcome := s.storeSecret(id, s.shortDuration(), tombstone)
 		claims[string(outcome)] = p
 	}
 
 	p, won := s.uncertainClaim()
-	r := resolution(p, won.Fence, driver.ResolveCompleted)
-	r.Outcome = secret()
-	r.Retention = s.short()
+	r := resolveParams(p, won.Fence, driver.ResolveCompleted)
+	r.Outcome = uniqueOutcome()
+	r.Retention = s.shortDuration()
 	r.Tombstone = weeks
 	s.resolve(r)
 	claims[string(r.Outcome)] = p
 
-	s.pass(2 * s.short())
+	s.waitOut(2 * s.shortDuration())
 	s.purgeAll()
 	for outcome, p := range claims {
 		s.wantStored("the expired outcome of "+p.Key.ID, []byte(outcome), false)
@@ -103,16 +103,16 @@ func purgeErasesOutcomes(s *suite) {
 
 func erasingSparesWhatIsRetained(s *suite) {
 	lasting, fence, outcome := s.storeSecret("lasting", weeks, weeks)
-	s.refused(resolution(lasting, fence, driver.ResolveErase), driver.StateCompleted, fence)
+	s.wantResolveRefused(resolveParams(lasting, fence, driver.ResolveErase), driver.StateCompleted, fence)
 
-	first, fence, _ := s.storeSecret("repeated", s.short(), weeks)
-	s.resolved(first, fence, driver.ResolveForget)
+	first, fence, _ := s.storeSecret("repeated", s.shortDuration(), weeks)
+	s.wantResolved(first, fence, driver.ResolveForget)
 	repeated, _, second := s.storeSecret("repeated", weeks, weeks)
 
-	s.pass(2 * s.short())
+	s.waitOut(2 * s.shortDuration())
 	s.purgeAll()
 	for want, p := range map[string]driver.ClaimParams{string(outcome): lasting, string(second): repeated} {
-		if got := s.expect(driver.DecisionCompleted, again(p)).Outcome; string(got) != want {
+		if got := s.wantDecision(driver.DecisionCompleted, withNewToken(p)).Outcome; string(got) != want {
 			s.Errorf("the outcome of %s is %q, want %q", p.Key.ID, got, want)
 		}
 	}
@@ -120,19 +120,19 @@ func erasingSparesWhatIsRetained(s *suite) {
 
 func resolveErasesOutcome(s *suite) {
 	_, _, kept := s.storeSecret("kept", weeks, 0)
-	buried, _, ofBuried := s.storeSecret("buried", s.short(), weeks)
-	free, _, ofFree := s.storeSecret("free", s.short(), 0)
-	s.pass(s.short())
+	buried, _, ofBuried := s.storeSecret("buried", s.shortDuration(), weeks)
+	free, _, ofFree := s.storeSecret("free", s.shortDuration(), 0)
+	s.waitOut(s.shortDuration())
 
 	for range 2 { // sent again
-		s.resolved(buried, 0, driver.ResolveErase)
-		s.resolved(free, 0, driver.ResolveErase)
+		s.wantResolved(buried, 0, driver.ResolveErase)
+		s.wantResolved(free, 0, driver.ResolveErase)
 	}
 	s.wantStored("an outcome that is retained", kept, true)
 	s.wantStored("the outcome under a tombstone", ofBuried, false)
 	s.wantStored("the outcome of a free key", ofFree, false)
 	s.wantTombstone(buried)
-	s.grant(again(free))
+	s.wantGranted(withNewToken(free))
 }
 
 func erasingTakesSteps(s *suite) {
@@ -143,30 +143,30 @@ func erasingTakesSteps(s *suite) {
 	}
 	calls := map[string]call{}
 	for _, id := range []string{"completed", "released", "expired", "other"} {
-		p := withSteps(atLeastOnce(long), id)
-		won := s.grant(p)
-		step := atLeastOnce(long)
+		p := withSteps(atLeastOnce(longDuration), id)
+		won := s.wantGranted(p)
+		step := atLeastOnce(longDuration)
 		step.Key = driver.Key{Scope: "steps", ID: newID()}
-		s.grant(step)
-		c := completion(step)
-		c.Outcome = secret()
+		s.wantGranted(step)
+		c := completeParams(step)
+		c.Outcome = uniqueOutcome()
 		c.Retention = weeks
 		c.Step = &driver.StepOf{Key: p.Key, Generation: won.Generation, Name: "look up the address"}
 		s.complete(c)
 		calls[id] = call{p: p, fence: won.Fence, result: c.Outcome}
 	}
 
-	s.complete(completion(calls["completed"].p))
+	s.complete(completeParams(calls["completed"].p))
 	s.release(calls["released"].p)
-	brief := completion(calls["expired"].p)
-	brief.Retention = s.short()
+	brief := completeParams(calls["expired"].p)
+	brief.Retention = s.shortDuration()
 	s.complete(brief)
-	s.pass(s.short())
+	s.waitOut(s.shortDuration())
 
-	s.resolved(calls["completed"].p, calls["completed"].fence, driver.ResolveForget)
-	s.resolved(calls["released"].p, calls["released"].fence, driver.ResolveForget)
-	s.resolved(calls["expired"].p, 0, driver.ResolveErase)
-	s.resolve(resolution(calls["other"].p, 0, driver.ResolveErase)) // it is running
+	s.wantResolved(calls["completed"].p, calls["completed"].fence, driver.ResolveForget)
+	s.wantResolved(calls["released"].p, calls["released"].fence, driver.ResolveForget)
+	s.wantResolved(calls["expired"].p, 0, driver.ResolveErase)
+	s.resolve(resolveParams(calls["other"].p, 0, driver.ResolveErase)) // it is running
 	for id, c := range calls {
 		s.wantStored("the step of the "+id+" key", c.result, id == "other")
 	}

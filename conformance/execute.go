@@ -17,12 +17,12 @@ var executeCases = []testCase{
 	{
 		"execute/runs-once-and-replays",
 		"idem.Execute runs the function once, and its duplicates, on any handle, get the same value.",
-		needs{declaresAtLeastOnce}, func(s *suite) { s.runsOnce(idem.AtLeastOnce) },
+		needs{declaresAtLeastOnce}, func(s *suite) { s.checkRunsOnce(idem.AtLeastOnce) },
 	},
 	{
 		"execute/guard-runs-once-and-replays",
 		"Under AtMostOnce idem.Execute runs the function once, and its duplicates, on any handle, get the same value.",
-		needs{declaresAtMostOnce}, func(s *suite) { s.runsOnce(idem.AtMostOnce) },
+		needs{declaresAtMostOnce}, func(s *suite) { s.checkRunsOnce(idem.AtMostOnce) },
 	},
 	{
 		"execute/zero-results-are-results",
@@ -37,7 +37,7 @@ var executeCases = []testCase{
 	{
 		"execute/in-progress-is-told",
 		"While the function runs, however long that takes, duplicates on another handle return ErrInProgress with a time after which to retry.",
-		needs{declaresAtLeastOnce}, inProgressIsTold,
+		needs{declaresAtLeastOnce}, duplicateGetsErrInProgress,
 	},
 	{
 		"execute/mismatch-is-refused",
@@ -52,12 +52,12 @@ var executeCases = []testCase{
 	},
 }
 
-const number = "pay-42"
+const executeKey = "pay-42"
 
-// operation returns a new operation that keeps its records in d. All these operations have the same
+// newOperation returns a new operation that keeps its records in d. All these operations have the same
 // name, so a case can use several of them to simulate several processes.
-func (s *suite) operation(d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
-	logger := slog.New(slog.NewTextHandler(notices{s.recorder}, nil))
+func (s *suite) newOperation(d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
+	logger := slog.New(slog.NewTextHandler(logWriter{s.recorder}, nil))
 	op, err := idem.NewOperation("conformance", d, g, append(opts, idem.WithLogger(logger))...)
 	if err != nil {
 		s.Fatalf("idem.NewOperation: %v", err)
@@ -65,43 +65,43 @@ func (s *suite) operation(d driver.Driver, g idem.Guarantee, opts ...idem.Operat
 	return op
 }
 
-// notices writes the log of the engine into the log of the case.
-type notices struct{ r *recorder }
+// logWriter writes the log of the engine into the log of the case.
+type logWriter struct{ r *recorder }
 
-func (n notices) Write(p []byte) (int, error) {
+func (n logWriter) Write(p []byte) (int, error) {
 	n.r.log(string(p))
 	return len(p), nil
 }
 
-// call calls idem.ExecuteResult for a fixed key.
-func (s *suite) call(op *idem.Operation, fn func(context.Context) (string, error), opts ...idem.ExecuteOption) (idem.Result[string], error) {
-	return idem.ExecuteResult(withHandle(s.ctx, op.Driver()), number, fn, append(opts, idem.On(op))...)
+// execute calls idem.ExecuteResult for a fixed key.
+func (s *suite) execute(op *idem.Operation, fn func(context.Context) (string, error), opts ...idem.ExecuteOption) (idem.Result[string], error) {
+	return idem.ExecuteResult(withHandle(s.ctx, op.Driver()), executeKey, fn, append(opts, idem.On(op))...)
 }
 
-func returns(v string) func(context.Context) (string, error) {
+func returning(v string) func(context.Context) (string, error) {
 	return func(context.Context) (string, error) { return v, nil }
 }
 
-// runs makes a call, and checks that the function runs.
-func (s *suite) runs(op *idem.Operation, opts ...idem.ExecuteOption) idem.Result[string] {
-	res, err := s.call(op, returns("ran"), opts...)
+// wantRun makes a call, and checks that the function runs.
+func (s *suite) wantRun(op *idem.Operation, opts ...idem.ExecuteOption) idem.Result[string] {
+	res, err := s.execute(op, returning("ran"), opts...)
 	if err != nil || res.Value != "ran" || res.Replayed || !res.Recorded {
 		s.Errorf("the call returned %q (replayed %v, recorded %v), %v; want a new run", res.Value, res.Replayed, res.Recorded, err)
 	}
 	return res
 }
 
-// replays makes a call, and checks that it replays the value.
-func (s *suite) replays(op *idem.Operation, value string, opts ...idem.ExecuteOption) {
-	res, err := s.call(op, s.neverRuns, opts...)
+// wantReplay makes a call, and checks that it replays the value.
+func (s *suite) wantReplay(op *idem.Operation, value string, opts ...idem.ExecuteOption) {
+	res, err := s.execute(op, s.failIfRun, opts...)
 	if err != nil || res.Value != value || !res.Replayed {
 		s.Errorf("the call returned %q (replayed %v), %v; want a replay of %q", res.Value, res.Replayed, err, value)
 	}
 }
 
-// denies makes a call, and checks that it fails with the given reason.
-func (s *suite) denies(op *idem.Operation, reason error, opts ...idem.ExecuteOption) idem.Error {
-	_, err := s.call(op, s.neverRuns, opts...)
+// wantExecuteError makes a call, and checks that it fails with the given reason.
+func (s *suite) wantExecuteError(op *idem.Operation, reason error, opts ...idem.ExecuteOption) idem.Error {
+	_, err := s.execute(op, s.failIfRun, opts...)
 	var e *idem.Error
 	if !errors.As(err, &e) || !errors.Is(err, reason) {
 		s.Fatalf("the call returned %v, want %v", err, reason)
@@ -109,34 +109,34 @@ func (s *suite) denies(op *idem.Operation, reason error, opts ...idem.ExecuteOpt
 	return *e
 }
 
-func (s *suite) neverRuns(context.Context) (string, error) {
+func (s *suite) failIfRun(context.Context) (string, error) {
 	s.Errorf("the function ran")
 	return "ran again", nil
 }
 
-func (s *suite) runsOnce(g idem.Guarantee) {
-	first := s.runs(s.operation(s.d, g))
+func (s *suite) checkRunsOnce(g idem.Guarantee) {
+	first := s.wantRun(s.newOperation(s.d, g))
 	if first.Fence <= 0 || first.Attempt != 1 || first.CompletedAt.IsZero() {
 		s.Errorf("fence %d, attempt %d, completed at %v", first.Fence, first.Attempt, first.CompletedAt)
 	}
 	for _, d := range s.handles(2) {
-		s.replays(s.operation(d, g), "ran")
+		s.wantReplay(s.newOperation(d, g), "ran")
 	}
 }
 
 func zeroResultsAreResults(s *suite) {
-	op := s.operation(s.d, idem.AtLeastOnce)
-	zeroResult(s, op, "int", 0)
-	zeroResult(s, op, "string", "")
-	zeroResult(s, op, "bool", false)
-	zeroResult(s, op, "struct", struct{}{})
-	zeroResult[[]int](s, op, "nil slice", nil)
-	zeroResult(s, op, "empty slice", []int{})
-	zeroResult[*int](s, op, "nil pointer", nil)
-	zeroResult(s, op, "bytes", []byte{0, 0xff})
+	op := s.newOperation(s.d, idem.AtLeastOnce)
+	checkZeroResult(s, op, "int", 0)
+	checkZeroResult(s, op, "string", "")
+	checkZeroResult(s, op, "bool", false)
+	checkZeroResult(s, op, "struct", struct{}{})
+	checkZeroResult[[]int](s, op, "nil slice", nil)
+	checkZeroResult(s, op, "empty slice", []int{})
+	checkZeroResult[*int](s, op, "nil pointer", nil)
+	checkZeroResult(s, op, "bytes", []byte{0, 0xff})
 }
 
-func zeroResult[T any](s *suite, op *idem.Operation, id string, v T) {
+func checkZeroResult[T any](s *suite, op *idem.Operation, id string, v T) {
 	for call := range 2 {
 		res, err := idem.ExecuteResult(s.ctx, id, func(context.Context) (T, error) { return v, nil }, idem.On(op))
 		if err != nil || !reflect.DeepEqual(res.Value, v) || res.Replayed != (call == 1) {
@@ -149,10 +149,10 @@ func oneOfManyRuns(s *suite) {
 	var ran atomic.Int32
 	var ops []*idem.Operation
 	for _, d := range s.handles(4) {
-		ops = append(ops, s.operation(d, idem.AtLeastOnce, idem.WithWait(long)))
+		ops = append(ops, s.newOperation(d, idem.AtLeastOnce, idem.WithWait(longDuration)))
 	}
 	s.parallel(40, func(i int) {
-		res, err := s.call(ops[i%len(ops)], func(context.Context) (string, error) {
+		res, err := s.execute(ops[i%len(ops)], func(context.Context) (string, error) {
 			ran.Add(1)
 			time.Sleep(50 * time.Millisecond)
 			return "ran", nil
@@ -166,20 +166,20 @@ func oneOfManyRuns(s *suite) {
 	}
 }
 
-func inProgressIsTold(s *suite) {
-	d, lasts := s.d, func() { time.Sleep(long / 2) } // called four times, so the function runs for twice the lease
+func duplicateGetsErrInProgress(s *suite) {
+	d, lasts := s.d, func() { time.Sleep(longDuration / 2) } // called four times, so the function runs for twice the lease
 	switch {
 	case s.h.Bubble:
 	case s.caps.Ephemeral: // the engine does not renew its leases
 		lasts = func() {}
 	default:
-		d, lasts = s.renewing()
+		d, lasts = s.earlyRenewingDriver()
 	}
-	op := s.operation(d, idem.AtLeastOnce, idem.WithLeaseTTL(long))
-	other := s.operation(s.peer(), idem.AtLeastOnce)
-	res, err := s.call(op, func(context.Context) (string, error) {
+	op := s.newOperation(d, idem.AtLeastOnce, idem.WithLeaseTTL(longDuration))
+	other := s.newOperation(s.peer(), idem.AtLeastOnce)
+	res, err := s.execute(op, func(context.Context) (string, error) {
 		for range 4 {
-			if e := s.denies(other, idem.ErrInProgress); e.RetryAfter <= 0 {
+			if e := s.wantExecuteError(other, idem.ErrInProgress); e.RetryAfter <= 0 {
 				s.Errorf("RetryAfter is %v", e.RetryAfter)
 			}
 			lasts()
@@ -189,11 +189,11 @@ func inProgressIsTold(s *suite) {
 	if err != nil || !res.Recorded {
 		s.Errorf("the first call returned recorded %v, %v", res.Recorded, err)
 	}
-	s.replays(other, "ran")
+	s.wantReplay(other, "ran")
 }
 
-// renewing returns a driver whose leases the engine renews early, and a function that waits for the next renewal.
-func (s *suite) renewing() (d driver.Driver, renewal func()) {
+// earlyRenewingDriver returns a driver whose leases the engine renews early, and a function that waits for the next renewal.
+func (s *suite) earlyRenewingDriver() (d driver.Driver, renewal func()) {
 	renewals := make(chan struct{})
 	d = faults.Inject(faults.WithEarlyRenewals(s.d), func(c faults.Call) faults.CallFault {
 		if c.Method == "Renew" {
@@ -207,7 +207,7 @@ func (s *suite) renewing() (d driver.Driver, renewal func()) {
 	return d, func() {
 		select {
 		case <-renewals:
-		case <-time.After(long):
+		case <-time.After(longDuration):
 			s.Errorf("the lease was not renewed within a minute")
 		}
 	}
@@ -215,36 +215,36 @@ func (s *suite) renewing() (d driver.Driver, renewal func()) {
 
 func mismatchIsRefused(s *suite) {
 	mine, others := idem.WithFingerprint("mine"), idem.WithFingerprint("other")
-	op := s.operation(s.d, idem.AtLeastOnce)
-	other := s.operation(s.peer(), idem.AtLeastOnce)
+	op := s.newOperation(s.d, idem.AtLeastOnce)
+	other := s.newOperation(s.peer(), idem.AtLeastOnce)
 	inFlight := idem.WithScope("in flight")
-	_, err := s.call(op, func(context.Context) (string, error) {
-		s.denies(other, idem.ErrMismatch, others, inFlight)
+	_, err := s.execute(op, func(context.Context) (string, error) {
+		s.wantExecuteError(other, idem.ErrMismatch, others, inFlight)
 		return "ran", nil
 	}, mine, inFlight)
 	if err != nil {
 		s.Errorf("the first call returned %v", err)
 	}
-	s.abandons(idem.AtLeastOnce, mine)
-	s.denies(op, idem.ErrMismatch, others)
-	s.runs(op, mine)
-	s.denies(op, idem.ErrMismatch, others)
-	s.replays(op, "ran", mine)
+	s.simulateCrash(idem.AtLeastOnce, mine)
+	s.wantExecuteError(op, idem.ErrMismatch, others)
+	s.wantRun(op, mine)
+	s.wantExecuteError(op, idem.ErrMismatch, others)
+	s.wantReplay(op, "ran", mine)
 }
 
 func failuresReplayOrRelease(s *suite) {
-	op := s.operation(s.d, idem.AtLeastOnce)
+	op := s.newOperation(s.d, idem.AtLeastOnce)
 	fails := func(err error) func(context.Context) (string, error) {
 		return func(context.Context) (string, error) { return "", err }
 	}
-	if _, err := s.call(op, fails(context.DeadlineExceeded)); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := s.execute(op, fails(context.DeadlineExceeded)); !errors.Is(err, context.DeadlineExceeded) {
 		s.Errorf("after a transient failure, the call returned %v; want that failure", err)
 	}
 	declined := errors.New("declined")
-	if _, err := s.call(op, fails(idem.Permanent(declined))); !errors.Is(err, declined) {
+	if _, err := s.execute(op, fails(idem.Permanent(declined))); !errors.Is(err, declined) {
 		s.Errorf("after a transient failure, the next call returned %v; want its own failure", err)
 	}
-	_, err := s.call(op, s.neverRuns)
+	_, err := s.execute(op, s.failIfRun)
 	var replayed *idem.ReplayedError
 	if !errors.As(err, &replayed) || replayed.Message != declined.Error() {
 		s.Errorf("the duplicate returned %v, want the stored failure", err)

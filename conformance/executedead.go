@@ -22,7 +22,7 @@ var executeDeadCases = []testCase{
 		"execute/dead-guard-never-runs-again",
 		"If the owner of an AtMostOnce key dies, duplicates return ErrOutcomeUnknown, which is final after its lease has " +
 			"expired, and the function never runs again.",
-		needs{declaresAtMostOnce}, deadGuardNeverRuns,
+		needs{declaresAtMostOnce}, deadAtMostOnceKeyNeverRuns,
 	},
 	{
 		"execute/held-key-never-runs-again",
@@ -42,40 +42,40 @@ var executeDeadCases = []testCase{
 	},
 }
 
-// dead is the driver of a process that dies before it records an outcome.
-type dead struct{ driver.Driver }
+// crashingDriver is the driver of a process that dies before it records an outcome.
+type crashingDriver struct{ driver.Driver }
 
-func (dead) Complete(context.Context, driver.CompleteParams) (driver.CompleteResult, error) {
+func (crashingDriver) Complete(context.Context, driver.CompleteParams) (driver.CompleteResult, error) {
 	return driver.CompleteResult{}, driver.ErrLost
 }
 
-func (dead) Release(context.Context, driver.ReleaseParams) (driver.ReleaseResult, error) {
+func (crashingDriver) Release(context.Context, driver.ReleaseParams) (driver.ReleaseResult, error) {
 	return driver.ReleaseResult{}, driver.ErrLost
 }
 
-// abandons simulates a process that dies during a call, and waits until its lease has expired.
-func (s *suite) abandons(g idem.Guarantee, opts ...idem.ExecuteOption) idem.Result[string] {
-	res, err := s.call(s.operation(dead{faults.WithLapsedLeases(s.d)}, g), returns("lost"), opts...)
+// simulateCrash simulates a process that dies during a call, and waits until its lease has expired.
+func (s *suite) simulateCrash(g idem.Guarantee, opts ...idem.ExecuteOption) idem.Result[string] {
+	res, err := s.execute(s.newOperation(crashingDriver{faults.WithLapsedLeases(s.d)}, g), returning("lost"), opts...)
 	if err != nil || res.Recorded {
 		s.Errorf("the call of the process that dies returned recorded %v, %v", res.Recorded, err)
 	}
-	s.pass(0)
+	s.waitOut(0)
 	return res
 }
 
 func deadOwnerIsTakenOver(s *suite) {
-	before := s.abandons(idem.AtLeastOnce)
-	op := s.operation(s.peer(), idem.AtLeastOnce)
-	if res := s.runs(op); res.Attempt != 2 || res.Fence <= before.Fence {
+	before := s.simulateCrash(idem.AtLeastOnce)
+	op := s.newOperation(s.peer(), idem.AtLeastOnce)
+	if res := s.wantRun(op); res.Attempt != 2 || res.Fence <= before.Fence {
 		s.Errorf("attempt %d, fence %d; want 2, above %d", res.Attempt, res.Fence, before.Fence)
 	}
-	s.replays(op, "ran")
+	s.wantReplay(op, "ran")
 }
 
-func deadGuardNeverRuns(s *suite) {
-	s.abandons(idem.AtMostOnce)
+func deadAtMostOnceKeyNeverRuns(s *suite) {
+	s.simulateCrash(idem.AtMostOnce)
 	for _, d := range s.handles(2) {
-		if e := s.denies(s.operation(d, idem.AtMostOnce), idem.ErrOutcomeUnknown); !e.Final {
+		if e := s.wantExecuteError(s.newOperation(d, idem.AtMostOnce), idem.ErrOutcomeUnknown); !e.Final {
 			s.Errorf("the outcome is unknown, but Final is false after the lease has expired")
 		}
 	}
@@ -83,44 +83,44 @@ func deadGuardNeverRuns(s *suite) {
 
 func heldKeyNeverRuns(s *suite) {
 	hold := idem.WithFailurePolicy(idem.PolicyHold)
-	s.abandons(idem.AtLeastOnce, hold)
-	s.denies(s.operation(s.peer(), idem.AtLeastOnce), idem.ErrOutcomeUnknown)
+	s.simulateCrash(idem.AtLeastOnce, hold)
+	s.wantExecuteError(s.newOperation(s.peer(), idem.AtLeastOnce), idem.ErrOutcomeUnknown)
 
-	op := s.operation(s.d, idem.AtLeastOnce, hold)
+	op := s.newOperation(s.d, idem.AtLeastOnce, hold)
 	scope := idem.WithScope("fails")
 	failure := errors.New("declined")
-	if _, err := s.call(op, func(context.Context) (string, error) { return "", failure }, scope); !errors.Is(err, failure) {
+	if _, err := s.execute(op, func(context.Context) (string, error) { return "", failure }, scope); !errors.Is(err, failure) {
 		s.Errorf("the call returned %v, want the failure of the function", err)
 	}
-	s.denies(op, idem.ErrOutcomeUnknown, scope)
+	s.wantExecuteError(op, idem.ErrOutcomeUnknown, scope)
 }
 
 func operatorSettles(s *suite) {
-	s.abandons(idem.AtMostOnce)
-	op := s.operation(s.d, idem.AtMostOnce)
-	rec, ok, err := op.Inspect(s.ctx, number)
+	s.simulateCrash(idem.AtMostOnce)
+	op := s.newOperation(s.d, idem.AtMostOnce)
+	rec, ok, err := op.Inspect(s.ctx, executeKey)
 	if err != nil || !ok || rec.State != driver.StateUncertain {
 		s.Fatalf("Inspect returned %v, found %v, %v; want Uncertain", rec.State, ok, err)
 	}
 	other := rec
 	other.Fence++
-	if err := op.Resolve(s.ctx, number, idem.Succeeded("settled"), idem.IfUnchanged(other)); err == nil {
+	if err := op.Resolve(s.ctx, executeKey, idem.Succeeded("settled"), idem.IfUnchanged(other)); err == nil {
 		s.Errorf("Resolve with another fence succeeded")
 	}
-	if err := op.Resolve(s.ctx, number, idem.Succeeded("settled"), idem.IfUnchanged(rec)); err != nil {
+	if err := op.Resolve(s.ctx, executeKey, idem.Succeeded("settled"), idem.IfUnchanged(rec)); err != nil {
 		s.Errorf("Resolve returned %v", err)
 	}
-	s.replays(op, "settled")
-	if err := op.Forget(s.ctx, number); err != nil {
+	s.wantReplay(op, "settled")
+	if err := op.Forget(s.ctx, executeKey); err != nil {
 		s.Errorf("Forget returned %v", err)
 	}
-	if res := s.runs(op); res.Attempt != 1 || res.Fence <= rec.Fence {
+	if res := s.wantRun(op); res.Attempt != 1 || res.Fence <= rec.Fence {
 		s.Errorf("attempt %d, fence %d after Forget; want 1, above %d", res.Attempt, res.Fence, rec.Fence)
 	}
 }
 
 func reconcilingSettles(s *suite) {
-	s.abandons(idem.AtMostOnce)
+	s.simulateCrash(idem.AtMostOnce)
 	var asked atomic.Int32
 	ask := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) {
 		asked.Add(1)
@@ -129,8 +129,8 @@ func reconcilingSettles(s *suite) {
 	})
 	handles := s.handles(4)
 	s.parallel(8, func(i int) {
-		op := s.operation(handles[i%len(handles)], idem.AtMostOnce, ask, idem.WithWait(long))
-		res, err := s.call(op, s.neverRuns)
+		op := s.newOperation(handles[i%len(handles)], idem.AtMostOnce, ask, idem.WithWait(longDuration))
+		res, err := s.execute(op, s.failIfRun)
 		if err != nil || res.Value != "found out" {
 			s.Errorf("a call returned %q, %v; want the outcome that WithReconcile has found out", res.Value, err)
 		}

@@ -8,21 +8,21 @@ import (
 	"github.com/idem-go/idem"
 )
 
-var executeInboxCases = []testCase{
+var executeExactlyOnceCases = []testCase{
 	{
 		"execute/inbox-commits-once",
 		"Under ExactlyOnce idem.Execute commits the effect and the outcome once, and duplicates on any handle get the value.",
-		needs{declaresExactlyOnce}, inboxCommitsOnce,
+		needs{declaresExactlyOnce}, exactlyOnceCommitsOnce,
 	},
 	{
 		"execute/inbox-rolls-back",
 		"Under ExactlyOnce, a failure rolls the effect back and is returned unchanged, and the next call runs the function.",
-		needs{declaresExactlyOnce}, inboxRollsBack,
+		needs{declaresExactlyOnce}, exactlyOnceRollsBack,
 	},
 	{
 		"execute/one-of-many-inboxes-commits",
 		"Of many calls under ExactlyOnce at once, over several handles, one commits its effect, and all that wait get its value.",
-		needs{declaresExactlyOnce}, oneInboxCommits,
+		needs{declaresExactlyOnce}, oneExactlyOnceCallCommits,
 	},
 	{
 		"execute/wrapped-driver-keeps-its-promise",
@@ -32,50 +32,50 @@ var executeInboxCases = []testCase{
 	},
 }
 
-// writes returns a function that writes one effect.
-func (s *suite) writes(id string) func(context.Context) (string, error) {
+// effectWriter returns a function that writes one effect.
+func (s *suite) effectWriter(id string) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) { return "ran", s.h.Effect(ctx, id) }
 }
 
-func inboxCommitsOnce(s *suite) {
+func exactlyOnceCommitsOnce(s *suite) {
 	id := newID()
-	res, err := s.call(s.operation(s.d, idem.ExactlyOnce), s.writes(id))
+	res, err := s.execute(s.newOperation(s.d, idem.ExactlyOnce), s.effectWriter(id))
 	if err != nil || res.Value != "ran" || !res.Recorded {
 		s.Errorf("the call returned %q (recorded %v), %v; want a new run", res.Value, res.Recorded, err)
 	}
 	for _, d := range s.handles(2) {
-		s.replays(s.operation(d, idem.ExactlyOnce), "ran")
+		s.wantReplay(s.newOperation(d, idem.ExactlyOnce), "ran")
 	}
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }
 
-func inboxRollsBack(s *suite) {
+func exactlyOnceRollsBack(s *suite) {
 	id := newID()
-	op := s.operation(s.d, idem.ExactlyOnce)
+	op := s.newOperation(s.d, idem.ExactlyOnce)
 	failure := errors.New("declined")
-	_, err := s.call(op, func(ctx context.Context) (string, error) {
-		_, err := s.writes(id)(ctx)
+	_, err := s.execute(op, func(ctx context.Context) (string, error) {
+		_, err := s.effectWriter(id)(ctx)
 		return "", errors.Join(failure, err)
 	})
 	if !errors.Is(err, failure) {
 		s.Errorf("the call returned %v, want the failure of the function", err)
 	}
-	s.effects(id, 0)
-	if res, err := s.call(op, s.writes(id)); err != nil || res.Replayed || res.Attempt != 1 {
+	s.wantEffects(id, 0)
+	if res, err := s.execute(op, s.effectWriter(id)); err != nil || res.Replayed || res.Attempt != 1 {
 		s.Errorf("the next call returned replayed %v, attempt %d, %v; want a first run", res.Replayed, res.Attempt, err)
 	}
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }
 
-func oneInboxCommits(s *suite) {
+func oneExactlyOnceCallCommits(s *suite) {
 	id := newID()
 	var ops []*idem.Operation
 	for _, d := range s.handles(4) {
-		ops = append(ops, s.operation(d, idem.ExactlyOnce, idem.WithWait(long)))
+		ops = append(ops, s.newOperation(d, idem.ExactlyOnce, idem.WithWait(longDuration)))
 	}
 	var replayed atomic.Int32
 	s.parallel(16, func(i int) {
-		res, err := s.call(ops[i%len(ops)], s.writes(id))
+		res, err := s.execute(ops[i%len(ops)], s.effectWriter(id))
 		if err != nil || res.Value != "ran" {
 			s.Errorf("a call returned %q, %v; want the result of the only run", res.Value, err)
 		}
@@ -86,7 +86,7 @@ func oneInboxCommits(s *suite) {
 	if n := replayed.Load(); n != 15 {
 		s.Errorf("%d calls were replayed, want 15", n)
 	}
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }
 
 func wrappedDriverKeepsItsPromise(s *suite) {
@@ -95,8 +95,8 @@ func wrappedDriverKeepsItsPromise(s *suite) {
 			continue
 		}
 		scope := idem.WithScope(g.String())
-		s.runs(s.operation(prefixed{s.d}, g), scope)
-		s.replays(s.operation(prefixed{s.d}, g), "ran", scope)
-		s.runs(s.operation(s.d, g), scope)
+		s.wantRun(s.newOperation(prefixingDriver{s.d}, g), scope)
+		s.wantReplay(s.newOperation(prefixingDriver{s.d}, g), "ran", scope)
+		s.wantRun(s.newOperation(s.d, g), scope)
 	}
 }

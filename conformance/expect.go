@@ -8,17 +8,17 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// lost makes the named calls with the token of p, and checks that they return ErrLost.
-func (s *suite) lost(p driver.ClaimParams, calls ...string) {
+// wantErrLost makes the named calls with the token of p, and checks that they return ErrLost.
+func (s *suite) wantErrLost(p driver.ClaimParams, calls ...string) {
 	for _, call := range calls {
 		var err error
 		switch call {
 		case "Complete":
-			_, err = s.d.Complete(s.ctx, completion(p))
+			_, err = s.d.Complete(s.ctx, completeParams(p))
 		case "Release":
 			err = s.tryRelease(p)
 		case "Renew":
-			_, err = s.tryRenew(p, long)
+			_, err = s.tryRenew(p, longDuration)
 		}
 		if !errors.Is(err, driver.ErrLost) {
 			s.Errorf("%s returned %v, want ErrLost", call, err)
@@ -26,15 +26,15 @@ func (s *suite) lost(p driver.ClaimParams, calls ...string) {
 	}
 }
 
-// unchanged checks that f does not change the record of the key. It claims the key before and after f, and compares the
+// wantRecordUnchanged checks that f does not change the record of the key. It claims the key before and after f, and compares the
 // results. Neither claim may be granted.
-func (s *suite) unchanged(p driver.ClaimParams, f func()) {
+func (s *suite) wantRecordUnchanged(p driver.ClaimParams, f func()) {
 	look := func() driver.ClaimResult {
-		res := s.try(again(p))
+		res := s.claim(withNewToken(p))
 		if res.Decision == driver.DecisionClaimed {
 			s.Fatal("another caller was granted the key")
 		}
-		return lasting(res)
+		return withoutRelativeTimes(res)
 	}
 	before := look()
 	f()
@@ -43,8 +43,8 @@ func (s *suite) unchanged(p driver.ClaimParams, f func()) {
 	}
 }
 
-// lasting returns the result without the fields that depend on the current time.
-func lasting(res driver.ClaimResult) driver.ClaimResult {
+// withoutRelativeTimes returns the result without the fields that depend on the current time.
+func withoutRelativeTimes(res driver.ClaimResult) driver.ClaimResult {
 	res.LeaseLeft, res.LifeLeft, res.DecidedAt = 0, 0, time.Time{}
 	res.ClaimedAt, res.CompletedAt = res.ClaimedAt.UTC(), res.CompletedAt.UTC()
 	if len(res.Fingerprint) == 0 {
@@ -53,8 +53,8 @@ func lasting(res driver.ClaimResult) driver.ClaimResult {
 	return res
 }
 
-// timed starts timing a call, and returns a function that stops the timer. The slowest call is remembered.
-func (s *suite) timed() func() {
+// startTimer starts timing a call, and returns a function that stops the timer. The slowest call is remembered.
+func (s *suite) startTimer() func() {
 	sent := time.Now()
 	return func() {
 		took := int64(time.Since(sent))
@@ -67,16 +67,16 @@ func (s *suite) timed() func() {
 	}
 }
 
-// sameTime checks that two times are equal. It allows for a backend that rounds them, or that reads its clock twice
+// wantSameTime checks that two times are equal. It allows for a backend that rounds them, or that reads its clock twice
 // in a call.
-func (s *suite) sameTime(what string, got, want time.Time) {
+func (s *suite) wantSameTime(what string, got, want time.Time) {
 	if d := got.Sub(want).Abs(); d > s.caps.ClockPrecision+s.skew()+time.Duration(s.slowest.Load()) {
 		s.Errorf("%s is %v, want %v", what, got, want)
 	}
 }
 
-// within checks that d is above 0 and at most limit, which may be rounded up to the precision of the backend's clock.
-func (s *suite) within(what string, d, limit time.Duration) {
+// wantPositiveAtMost checks that d is above 0 and at most limit, which may be rounded up to the precision of the backend's clock.
+func (s *suite) wantPositiveAtMost(what string, d, limit time.Duration) {
 	if d <= 0 || d-s.skew() > driver.RoundUp(limit, s.caps.ClockPrecision) {
 		s.Errorf("%s is %v, want more than 0 and at most %v", what, d, limit)
 	}

@@ -21,7 +21,7 @@ var expiryCases = []testCase{
 	{
 		"expiry/retention-forever-outlives-decades",
 		"An outcome with RetainForever is replayed after decades and never purged.",
-		needs{declaresLeases, freeTime}, retainedForDecades,
+		needs{declaresLeases, advanceableClock}, retainedForDecades,
 	},
 	{
 		"expiry/tombstone-follows-the-retention",
@@ -37,22 +37,22 @@ var expiryCases = []testCase{
 	{
 		"expiry/stub-is-kept-for-fence-memory",
 		"A released key continues its generation for at least FenceMemory, even if Keep is shorter, and its fence also rises after that.",
-		needs{declaresLeases, freeTime}, stubIsKept,
+		needs{declaresLeases, advanceableClock}, releasedRecordIsKept,
 	},
 }
 
 func retentionEndsOnTime(s *suite) {
-	p := s.caller()
-	s.grant(p)
+	p := s.claimParams()
+	s.wantGranted(p)
 	s.advance(50 * time.Millisecond)
-	c := completion(p)
+	c := completeParams(p)
 	c.Retention = 300 * time.Millisecond
 	sent := s.now()
-	s.within("LifeLeft of the completion", s.complete(c).LifeLeft, c.Retention)
-	s.endsAfter(c.Retention, sent, driver.DecisionCompleted, func() driver.ClaimResult {
-		res := s.try(again(p))
+	s.wantPositiveAtMost("LifeLeft of the completion", s.complete(c).LifeLeft, c.Retention)
+	s.wantFreeAfter(c.Retention, sent, driver.DecisionCompleted, func() driver.ClaimResult {
+		res := s.claim(withNewToken(p))
 		if res.Decision == driver.DecisionCompleted {
-			s.within("LifeLeft", res.LifeLeft, c.Retention)
+			s.wantPositiveAtMost("LifeLeft", res.LifeLeft, c.Retention)
 		} else if len(res.Outcome) != 0 || res.TookOver || res.Attempt != 1 {
 			s.Errorf("the claim after the retention is %+v, want attempt 1 without an outcome", res)
 		}
@@ -61,55 +61,55 @@ func retentionEndsOnTime(s *suite) {
 }
 
 func retainedForever(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	c := completion(p)
+	p := s.claimParams()
+	s.wantGranted(p)
+	c := completeParams(p)
 	c.Retention, c.Tombstone = driver.RetainForever, 0
 	if left := s.complete(c).LifeLeft; left != driver.RetainForever {
 		s.Errorf("LifeLeft of the completion is %v, want RetainForever", left)
 	}
-	s.pass(s.short())
-	if left := s.expect(driver.DecisionCompleted, again(p)).LifeLeft; left != driver.RetainForever {
+	s.waitOut(s.shortDuration())
+	if left := s.wantDecision(driver.DecisionCompleted, withNewToken(p)).LifeLeft; left != driver.RetainForever {
 		s.Errorf("LifeLeft is %v, want RetainForever", left)
 	}
 }
 
 func retainedForDecades(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	c := completion(p)
+	p := s.claimParams()
+	s.wantGranted(p)
+	c := completeParams(p)
 	c.Retention = driver.RetainForever
 	s.complete(c)
 	for range 3 {
-		s.pass(10 * 365 * 24 * time.Hour)
+		s.waitOut(10 * 365 * 24 * time.Hour)
 		if _, ok := driver.As[driver.Purger](s.d); ok {
 			s.purge(100)
 		}
-		if res := s.expect(driver.DecisionCompleted, again(p)); !bytes.Equal(res.Outcome, outcome) {
-			s.Errorf("the outcome is %q, want %q", res.Outcome, outcome)
+		if res := s.wantDecision(driver.DecisionCompleted, withNewToken(p)); !bytes.Equal(res.Outcome, testOutcome) {
+			s.Errorf("the outcome is %q, want %q", res.Outcome, testOutcome)
 		}
 	}
 }
 
-// expired returns the claim of a key whose outcome has expired, leaving a tombstone of the given duration.
-func (s *suite) expired(tombstone time.Duration) driver.ClaimParams {
-	p := s.caller()
-	s.grant(p)
-	c := completion(p)
+// makeExpiredKey returns the claim of a key whose outcome has expired, leaving a tombstone of the given duration.
+func (s *suite) makeExpiredKey(tombstone time.Duration) driver.ClaimParams {
+	p := s.claimParams()
+	s.wantGranted(p)
+	c := completeParams(p)
 	c.Retention, c.Tombstone = time.Millisecond, tombstone
 	s.complete(c)
-	s.pass(c.Retention)
+	s.waitOut(c.Retention)
 	return p
 }
 
 func tombstoneFollows(s *suite) {
 	sent := s.now()
 	tombstone := 300 * time.Millisecond
-	p := s.expired(tombstone)
-	s.endsAfter(time.Millisecond+tombstone, sent, driver.DecisionExpired, func() driver.ClaimResult {
-		res := s.try(again(p))
+	p := s.makeExpiredKey(tombstone)
+	s.wantFreeAfter(time.Millisecond+tombstone, sent, driver.DecisionExpired, func() driver.ClaimResult {
+		res := s.claim(withNewToken(p))
 		if res.Decision == driver.DecisionExpired {
-			s.within("LifeLeft", res.LifeLeft, tombstone)
+			s.wantPositiveAtMost("LifeLeft", res.LifeLeft, tombstone)
 			if len(res.Outcome) != 0 || res.CompletedAt.IsZero() {
 				s.Errorf("outcome %q, completed at %v; want none, and the time", res.Outcome, res.CompletedAt)
 			}
@@ -119,32 +119,32 @@ func tombstoneFollows(s *suite) {
 }
 
 func expiredIsUnchanged(s *suite) {
-	p := s.expired(long)
-	s.unchanged(p, func() {
-		s.expect(driver.DecisionExpired, again(p))
-		s.lost(p, "Renew", "Release")
+	p := s.makeExpiredKey(longDuration)
+	s.wantRecordUnchanged(p, func() {
+		s.wantDecision(driver.DecisionExpired, withNewToken(p))
+		s.wantErrLost(p, "Renew", "Release")
 		if _, ok := driver.As[driver.Purger](s.d); ok {
 			s.purge(100)
 		}
 	})
 }
 
-func stubIsKept(s *suite) {
-	p := s.caller()
-	won := s.grant(p)
+func releasedRecordIsKept(s *suite) {
+	p := s.claimParams()
+	won := s.wantGranted(p)
 	if _, err := s.d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token}); err != nil {
 		s.Fatalf("Release returned %v", err)
 	}
 	s.advance(driver.FenceMemory - time.Second)
-	p = again(p)
-	res := s.grant(p)
+	p = withNewToken(p)
+	res := s.wantGranted(p)
 	if res.Generation != won.Generation || res.Attempt != 2 || res.Fence <= won.Fence {
 		s.Errorf("generation %d, attempt %d, fence %d; want %d, 2, above %d",
 			res.Generation, res.Attempt, res.Fence, won.Generation, won.Fence)
 	}
 	s.release(p)
-	s.pass(2 * driver.FenceMemory)
-	if late := s.grant(again(p)); late.Attempt != 1 || late.Generation != late.Fence || late.Fence <= res.Fence {
+	s.waitOut(2 * driver.FenceMemory)
+	if late := s.wantGranted(withNewToken(p)); late.Attempt != 1 || late.Generation != late.Fence || late.Fence <= res.Fence {
 		s.Errorf("long after the release: generation %d, attempt %d, fence %d; want a new generation above %d",
 			late.Generation, late.Attempt, late.Fence, res.Fence)
 	}

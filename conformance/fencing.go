@@ -25,7 +25,7 @@ var fencingCases = []testCase{
 	{
 		"fencing/rises-after-a-purge",
 		"The first claim after the record of a key was purged has a higher fence than all previous ones.",
-		needs{declaresLeases, purger, freeTime}, fenceRisesAfterPurge,
+		needs{declaresLeases, purger, advanceableClock}, fenceRisesAfterPurge,
 	},
 	{
 		"fencing/generation-outlives-attempts",
@@ -35,14 +35,14 @@ var fencingCases = []testCase{
 }
 
 func firstFenceIsTheClock(s *suite) {
-	res := s.grant(s.caller())
-	if d := time.UnixMicro(res.Fence).Sub(res.ClaimedAt).Abs(); d > long {
+	res := s.wantGranted(s.claimParams())
+	if d := time.UnixMicro(res.Fence).Sub(res.ClaimedAt).Abs(); d > longDuration {
 		s.Errorf("the fence %d is %v away from %v, when the claim was granted", res.Fence, d, res.ClaimedAt)
 	}
 }
 
-// rises returns a function that checks that each claim has a higher fence than the previous one.
-func (s *suite) rises() func(after string, res driver.ClaimResult) {
+// risingFenceChecker returns a function that checks that each claim has a higher fence than the previous one.
+func (s *suite) risingFenceChecker() func(after string, res driver.ClaimResult) {
 	var last int64
 	return func(after string, res driver.ClaimResult) {
 		if res.Fence <= last {
@@ -53,66 +53,66 @@ func (s *suite) rises() func(after string, res driver.ClaimResult) {
 }
 
 func fenceRises(s *suite) {
-	rises := s.rises()
+	rises := s.risingFenceChecker()
 	p := atLeastOnce(time.Millisecond)
-	rises("nothing", s.grant(p))
+	rises("nothing", s.wantGranted(p))
 	for range 3 {
 		s.release(p)
-		p = again(p)
-		rises("a release", s.grant(p))
-		s.pass(p.Lease)
-		p = again(p)
-		rises("the end of the lease", s.grant(p))
-		c := completion(p)
+		p = withNewToken(p)
+		rises("a release", s.wantGranted(p))
+		s.waitOut(p.Lease)
+		p = withNewToken(p)
+		rises("the end of the lease", s.wantGranted(p))
+		c := completeParams(p)
 		c.Retention = time.Millisecond
 		s.complete(c)
-		s.pass(c.Retention)
-		p = again(p)
-		rises("a completion", s.grant(p))
+		s.waitOut(c.Retention)
+		p = withNewToken(p)
+		rises("a completion", s.wantGranted(p))
 	}
 }
 
 func fenceRisesAfterForget(s *suite) {
-	rises := s.rises()
-	p := s.caller()
+	rises := s.risingFenceChecker()
+	p := s.claimParams()
 	for range 5 { // so fast that the clock may show the same time
-		res := s.grant(p)
+		res := s.wantGranted(p)
 		rises("a forget", res)
-		s.complete(completion(p))
-		s.resolved(p, res.Fence, driver.ResolveForget)
-		p = again(p)
+		s.complete(completeParams(p))
+		s.wantResolved(p, res.Fence, driver.ResolveForget)
+		p = withNewToken(p)
 	}
 }
 
 func fenceRisesAfterPurge(s *suite) {
-	rises := s.rises()
-	p := s.caller()
+	rises := s.risingFenceChecker()
+	p := s.claimParams()
 	for range 2 {
-		rises("a purge", s.grant(p))
-		s.complete(completion(p))
-		s.pass(long + driver.FenceMemory)
+		rises("a purge", s.wantGranted(p))
+		s.complete(completeParams(p))
+		s.waitOut(longDuration + driver.FenceMemory)
 		s.purge(100)
-		p = again(p)
+		p = withNewToken(p)
 	}
 }
 
 func generationOutlivesAttempts(s *suite) {
 	p := atLeastOnce(time.Millisecond)
-	first := s.grant(p)
-	s.pass(p.Lease)
-	p = again(p)
-	s.grant(p)
+	first := s.wantGranted(p)
+	s.waitOut(p.Lease)
+	p = withNewToken(p)
+	s.wantGranted(p)
 	s.release(p)
-	p = again(p)
-	if res := s.grant(p); res.Generation != first.Generation || res.Attempt != 3 {
+	p = withNewToken(p)
+	if res := s.wantGranted(p); res.Generation != first.Generation || res.Attempt != 3 {
 		s.Errorf("after a takeover and a release: generation %d, attempt %d; want %d, 3",
 			res.Generation, res.Attempt, first.Generation)
 	}
-	c := completion(p)
+	c := completeParams(p)
 	c.Retention = time.Millisecond
 	s.complete(c)
-	s.pass(c.Retention)
-	res := s.grant(again(p))
+	s.waitOut(c.Retention)
+	res := s.wantGranted(withNewToken(p))
 	if res.Generation != res.Fence || res.Generation <= first.Generation || res.Attempt != 1 || res.TookOver {
 		s.Errorf("after the retention of the outcome: generation %d, fence %d, attempt %d, TookOver %v; want a new generation, attempt 1",
 			res.Generation, res.Fence, res.Attempt, res.TookOver)

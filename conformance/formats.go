@@ -24,37 +24,37 @@ var formatCases = []testCase{
 func newerRecordIsLeftAlone(s *suite) {
 	for what, end := range map[string]func(p driver.ClaimParams){
 		"live":      func(driver.ClaimParams) {},
-		"completed": func(p driver.ClaimParams) { s.complete(completion(p)) },
+		"completed": func(p driver.ClaimParams) { s.complete(completeParams(p)) },
 		"uncertain": func(p driver.ClaimParams) { s.complete(toUncertain(p)) },
 	} {
-		p := s.caller()
-		p.Key, p.Format = key(what), format+1
-		s.grant(p)
+		p := s.claimParams()
+		p.Key, p.Format = key(what), testFormat+1
+		s.wantGranted(p)
 		end(p)
-		s.unchanged(p, func() { s.newer(what, p) })
+		s.wantRecordUnchanged(p, func() { s.wantErrNewerFormat(what, p) })
 	}
-	released := s.caller()
-	released.Key, released.Format = key("released"), format+1
-	gen := s.grant(released).Generation
+	released := s.claimParams()
+	released.Key, released.Format = key("released"), testFormat+1
+	gen := s.wantGranted(released).Generation
 	s.release(released)
-	s.newer("released", released)
-	if res := s.grant(again(released)); res.Generation != gen || res.Attempt != 2 {
+	s.wantErrNewerFormat("released", released)
+	if res := s.wantGranted(withNewToken(released)); res.Generation != gen || res.Attempt != 2 {
 		s.Errorf("released: generation %d, attempt %d; want %d, 2", res.Generation, res.Attempt, gen)
 	}
 	if declaresAtLeastOnce.met(s) {
 		p := atLeastOnce(time.Millisecond)
-		p.Key, p.Format = key("expired"), format+1
-		s.grant(p)
-		s.pass(p.Lease)
-		s.newer("expired", p)
-		s.renew(p, long) // the owner must still own the key
+		p.Key, p.Format = key("expired"), testFormat+1
+		s.wantGranted(p)
+		s.waitOut(p.Lease)
+		s.wantErrNewerFormat("expired", p)
+		s.renew(p, longDuration) // the owner must still own the key
 	}
 }
 
-// newer checks that claims with a lower format return ErrNewerFormat.
-func (s *suite) newer(what string, p driver.ClaimParams) {
-	for _, old := range []driver.ClaimParams{p, again(p)} { // with the token of the owner, and with another one
-		old.Format = format
+// wantErrNewerFormat checks that claims with a lower format return ErrNewerFormat.
+func (s *suite) wantErrNewerFormat(what string, p driver.ClaimParams) {
+	for _, old := range []driver.ClaimParams{p, withNewToken(p)} { // with the token of the owner, and with another one
+		old.Format = testFormat
 		if res, err := s.d.Claim(s.ctx, old); !errors.Is(err, driver.ErrNewerFormat) {
 			s.Errorf("%s: the claim with a lower format returned %v, %v; want ErrNewerFormat", what, res.Decision, err)
 		}
@@ -62,28 +62,28 @@ func (s *suite) newer(what string, p driver.ClaimParams) {
 }
 
 func olderRecordIsServed(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	next := again(p)
-	next.Format = format + 1
-	if res := s.expect(driver.DecisionInFlight, next); res.Format != format {
-		s.Errorf("in flight the format is %d, want %d", res.Format, format)
+	p := s.claimParams()
+	s.wantGranted(p)
+	next := withNewToken(p)
+	next.Format = testFormat + 1
+	if res := s.wantDecision(driver.DecisionInFlight, next); res.Format != testFormat {
+		s.Errorf("in flight the format is %d, want %d", res.Format, testFormat)
 	}
-	s.complete(completion(p))
-	if res := s.expect(driver.DecisionCompleted, next); res.Format != format {
-		s.Errorf("after the completion the format is %d, want %d", res.Format, format)
+	s.complete(completeParams(p))
+	if res := s.wantDecision(driver.DecisionCompleted, next); res.Format != testFormat {
+		s.Errorf("after the completion the format is %d, want %d", res.Format, testFormat)
 	}
 	if !declaresAtLeastOnce.met(s) {
 		return
 	}
 	p = atLeastOnce(time.Millisecond)
 	p.Key = key("expired")
-	s.grant(p)
-	s.pass(p.Lease)
-	next = again(p)
-	next.Format = format + 1
-	if res := s.grant(next); !res.TookOver || res.Format != format+1 {
-		s.Errorf("TookOver %v, format %d; want a takeover in format %d", res.TookOver, res.Format, format+1)
+	s.wantGranted(p)
+	s.waitOut(p.Lease)
+	next = withNewToken(p)
+	next.Format = testFormat + 1
+	if res := s.wantGranted(next); !res.TookOver || res.Format != testFormat+1 {
+		s.Errorf("TookOver %v, format %d; want a takeover in format %d", res.TookOver, res.Format, testFormat+1)
 	}
-	s.newer("taken over", next)
+	s.wantErrNewerFormat("taken over", next)
 }

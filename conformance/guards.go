@@ -7,38 +7,38 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-var guardCases = []testCase{
+var atMostOnceCases = []testCase{
 	{
 		"guards/live-guard-is-in-flight",
 		"While the lease of an AtMostOnce claim lasts, other claims return DecisionInFlight.",
-		needs{declaresAtMostOnce}, liveGuardIsInFlight,
+		needs{declaresAtMostOnce}, liveAtMostOnceClaimIsInFlight,
 	},
 	{
 		"guards/lapsed-guard-is-uncertain",
 		"After the lease of an AtMostOnce claim has expired, other claims return DecisionUncertain with its fence and the end " +
 			"of its lease, and never take over the key.",
-		needs{declaresAtMostOnce}, lapsedGuardIsUncertain,
+		needs{declaresAtMostOnce}, lapsedAtMostOnceClaimIsUncertain,
 	},
 	{
 		"guards/record-rule-wins",
 		"The OnLapse of the record decides: a claim with TakeOver does not take over an AtMostOnce key whose lease has expired.",
-		needs{declaresAtMostOnce}, guardRuleWins,
+		needs{declaresAtMostOnce}, storedUncertainRuleWins,
 	},
 	{
 		"guards/lease-rule-wins",
 		"The OnLapse of the record decides: a claim with Uncertain takes over an AtLeastOnce key whose lease has expired, and " +
 			"stores its own OnLapse.",
-		needs{declaresAtLeastOnce, declaresAtMostOnce}, leaseRuleWins,
+		needs{declaresAtLeastOnce, declaresAtMostOnce}, storedTakeOverRuleWins,
 	},
 	{
 		"guards/late-owner-completes",
 		"The owner of an AtMostOnce claim can complete it after its lease has expired, and the outcome is replayed.",
-		needs{declaresAtMostOnce}, lateGuardCompletes,
+		needs{declaresAtMostOnce}, lateAtMostOnceOwnerCompletes,
 	},
 	{
 		"guards/renewed-guard-is-in-flight-again",
 		"The owner of an AtMostOnce claim can renew it after its lease has expired, and then other claims return DecisionInFlight again.",
-		needs{declaresAtMostOnce}, renewedGuardIsInFlight,
+		needs{declaresAtMostOnce}, renewedAtMostOnceClaimIsInFlight,
 	},
 	{
 		"guards/lapsed-claim-knows-itself",
@@ -48,7 +48,7 @@ var guardCases = []testCase{
 	{
 		"guards/given-back-guard-runs-again",
 		"After an AtMostOnce claim was released, the next claim is granted.",
-		needs{declaresAtMostOnce}, givenBackGuardRuns,
+		needs{declaresAtMostOnce}, releasedAtMostOnceKeyRunsAgain,
 	},
 	{
 		"guards/completing-to-uncertain-holds-at-once",
@@ -59,7 +59,7 @@ var guardCases = []testCase{
 	{
 		"guards/kept-for-ever",
 		"An uncertain record with RetainForever never expires, and Purge does not delete it.",
-		needs{declaresAtMostOnce, freeTime}, guardIsKeptForEver,
+		needs{declaresAtMostOnce, advanceableClock}, uncertainKeyIsKeptForEver,
 	},
 	{
 		"guards/retention-counts-from-the-lapse",
@@ -73,29 +73,29 @@ var guardCases = []testCase{
 	},
 }
 
-func liveGuardIsInFlight(s *suite) {
-	p := atMostOnce(long)
-	s.grant(p)
-	res := s.expect(driver.DecisionInFlight, again(p))
-	s.within("LeaseLeft", res.LeaseLeft, long)
+func liveAtMostOnceClaimIsInFlight(s *suite) {
+	p := atMostOnce(longDuration)
+	s.wantGranted(p)
+	res := s.wantDecision(driver.DecisionInFlight, withNewToken(p))
+	s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, longDuration)
 }
 
 // uncertainClaim returns an AtMostOnce claim whose lease has expired, and its result.
 func (s *suite) uncertainClaim() (driver.ClaimParams, driver.ClaimResult) {
 	p := atMostOnce(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
-	res := s.grant(p)
-	s.pass(p.Lease)
+	res := s.wantGranted(p)
+	s.waitOut(p.Lease)
 	return p, res
 }
 
-func lapsedGuardIsUncertain(s *suite) {
+func lapsedAtMostOnceClaimIsUncertain(s *suite) {
 	p, won := s.uncertainClaim()
-	s.unchanged(p, func() {
+	s.wantRecordUnchanged(p, func() {
 		for _, other := range []string{"mine", "other"} {
-			dup := again(p)
+			dup := withNewToken(p)
 			dup.Fingerprint = fingerprint(other)
-			res := s.expect(driver.DecisionUncertain, dup)
+			res := s.wantDecision(driver.DecisionUncertain, dup)
 			if res.Fence != won.Fence || res.LifeLeft != driver.RetainForever || len(res.Outcome) != 0 {
 				s.Errorf("fence %d, LifeLeft %v, outcome %q; want %d, RetainForever, none",
 					res.Fence, res.LifeLeft, res.Outcome, won.Fence)
@@ -103,97 +103,97 @@ func lapsedGuardIsUncertain(s *suite) {
 			if !bytes.Equal(res.Fingerprint, p.Fingerprint) {
 				s.Errorf("the stored fingerprint is %q, want %q", res.Fingerprint, p.Fingerprint)
 			}
-			s.sameTime("CompletedAt", res.CompletedAt, won.ClaimedAt.Add(max(p.Lease, s.caps.ClockPrecision)))
+			s.wantSameTime("CompletedAt", res.CompletedAt, won.ClaimedAt.Add(max(p.Lease, s.caps.ClockPrecision)))
 		}
 	})
 }
 
-func guardRuleWins(s *suite) {
+func storedUncertainRuleWins(s *suite) {
 	p, _ := s.uncertainClaim()
-	taker := atLeastOnce(long)
+	taker := atLeastOnce(longDuration)
 	taker.Fingerprint = p.Fingerprint
-	s.unchanged(p, func() { s.expect(driver.DecisionUncertain, taker) })
+	s.wantRecordUnchanged(p, func() { s.wantDecision(driver.DecisionUncertain, taker) })
 }
 
-func leaseRuleWins(s *suite) {
-	s.grant(atLeastOnce(time.Millisecond))
-	s.pass(time.Millisecond)
+func storedTakeOverRuleWins(s *suite) {
+	s.wantGranted(atLeastOnce(time.Millisecond))
+	s.waitOut(time.Millisecond)
 	p := atMostOnce(time.Millisecond)
-	if res := s.grant(p); !res.TookOver || res.OnLapse != driver.Uncertain {
+	if res := s.wantGranted(p); !res.TookOver || res.OnLapse != driver.Uncertain {
 		s.Errorf("TookOver %v, OnLapse %v; want TookOver, Uncertain", res.TookOver, res.OnLapse)
 	}
-	s.pass(p.Lease)
-	s.expect(driver.DecisionUncertain, atLeastOnce(long))
+	s.waitOut(p.Lease)
+	s.wantDecision(driver.DecisionUncertain, atLeastOnce(longDuration))
 }
 
-func lateGuardCompletes(s *suite) {
+func lateAtMostOnceOwnerCompletes(s *suite) {
 	p, _ := s.uncertainClaim()
-	s.expect(driver.DecisionUncertain, again(p))
-	s.complete(completion(p))
-	if res := s.expect(driver.DecisionCompleted, again(p)); !bytes.Equal(res.Outcome, outcome) {
-		s.Errorf("the outcome is %q, want %q", res.Outcome, outcome)
+	s.wantDecision(driver.DecisionUncertain, withNewToken(p))
+	s.complete(completeParams(p))
+	if res := s.wantDecision(driver.DecisionCompleted, withNewToken(p)); !bytes.Equal(res.Outcome, testOutcome) {
+		s.Errorf("the outcome is %q, want %q", res.Outcome, testOutcome)
 	}
 }
 
-func renewedGuardIsInFlight(s *suite) {
+func renewedAtMostOnceClaimIsInFlight(s *suite) {
 	p, _ := s.uncertainClaim()
-	s.renew(p, long)
-	s.expect(driver.DecisionInFlight, again(p))
+	s.renew(p, longDuration)
+	s.wantDecision(driver.DecisionInFlight, withNewToken(p))
 }
 
-func givenBackGuardRuns(s *suite) {
-	p := atMostOnce(long)
-	s.grant(p)
+func releasedAtMostOnceKeyRunsAgain(s *suite) {
+	p := atMostOnce(longDuration)
+	s.wantGranted(p)
 	s.release(p)
-	if res := s.grant(again(p)); res.TookOver || res.Attempt != 2 {
+	if res := s.wantGranted(withNewToken(p)); res.TookOver || res.Attempt != 2 {
 		s.Errorf("TookOver %v, attempt %d; want no takeover, attempt 2", res.TookOver, res.Attempt)
 	}
 }
 
 func uncertainAtOnce(s *suite) {
-	p := atMostOnce(long)
-	won := s.grant(p)
+	p := atMostOnce(longDuration)
+	won := s.wantGranted(p)
 	done := s.complete(toUncertain(p))
-	s.unchanged(p, func() {
-		res := s.expect(driver.DecisionUncertain, again(p))
-		s.sameTime("CompletedAt", res.CompletedAt, done.CompletedAt)
+	s.wantRecordUnchanged(p, func() {
+		res := s.wantDecision(driver.DecisionUncertain, withNewToken(p))
+		s.wantSameTime("CompletedAt", res.CompletedAt, done.CompletedAt)
 		if res.Fence != won.Fence || len(res.Outcome) != 0 || res.LifeLeft != driver.RetainForever {
 			s.Errorf("fence %d, outcome %q, LifeLeft %v; want %d, none, RetainForever",
 				res.Fence, res.Outcome, res.LifeLeft, won.Fence)
 		}
-		if !s.complete(completion(p)).Already {
+		if !s.complete(completeParams(p)).Already {
 			s.Errorf("the second completion did not return Already")
 		}
-		s.lost(p, "Renew", "Release")
+		s.wantErrLost(p, "Renew", "Release")
 	})
 }
 
-func guardIsKeptForEver(s *suite) {
+func uncertainKeyIsKeptForEver(s *suite) {
 	p, _ := s.uncertainClaim()
-	second := again(p)
+	second := withNewToken(p)
 	second.Key = key("completed to uncertain")
-	s.grant(second)
+	s.wantGranted(second)
 	s.complete(toUncertain(second))
 	for range 3 {
-		s.pass(1000 * time.Hour)
+		s.waitOut(1000 * time.Hour)
 		if _, ok := driver.As[driver.Purger](s.d); ok {
 			s.purge(100)
 		}
-		s.expect(driver.DecisionUncertain, again(p))
-		s.expect(driver.DecisionUncertain, again(second))
+		s.wantDecision(driver.DecisionUncertain, withNewToken(p))
+		s.wantDecision(driver.DecisionUncertain, withNewToken(second))
 	}
 }
 
 func retentionCountsFromLapse(s *suite) {
-	p := atMostOnce(s.short())
+	p := atMostOnce(s.shortDuration())
 	p.Retention = 200 * time.Millisecond
 	sent := s.now()
-	won := s.grant(p)
-	s.pass(p.Lease)
-	s.endsAfter(p.Lease+p.Retention, sent, driver.DecisionUncertain, func() driver.ClaimResult {
-		res := s.try(again(p))
+	won := s.wantGranted(p)
+	s.waitOut(p.Lease)
+	s.wantFreeAfter(p.Lease+p.Retention, sent, driver.DecisionUncertain, func() driver.ClaimResult {
+		res := s.claim(withNewToken(p))
 		if res.Decision == driver.DecisionUncertain {
-			s.within("LifeLeft", res.LifeLeft, p.Retention)
+			s.wantPositiveAtMost("LifeLeft", res.LifeLeft, p.Retention)
 		} else if res.Generation != res.Fence || res.Attempt != 1 || res.Fence <= won.Fence || res.TookOver {
 			s.Errorf("the claim after the retention is %+v, want a new generation with a higher fence", res)
 		}
@@ -205,9 +205,9 @@ func uncertainTombstone(s *suite) {
 	p := atMostOnce(time.Millisecond)
 	p.Retention, p.Tombstone = time.Millisecond, 300*time.Millisecond
 	sent := s.now()
-	s.grant(p)
-	s.pass(p.Lease + p.Retention)
-	s.endsAfter(p.Lease+p.Retention+p.Tombstone, sent, driver.DecisionExpired, func() driver.ClaimResult {
-		return s.try(again(p))
+	s.wantGranted(p)
+	s.waitOut(p.Lease + p.Retention)
+	s.wantFreeAfter(p.Lease+p.Retention+p.Tombstone, sent, driver.DecisionExpired, func() driver.ClaimResult {
+		return s.claim(withNewToken(p))
 	})
 }

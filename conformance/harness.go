@@ -91,14 +91,14 @@ func HandleFrom(ctx context.Context) (driver.Driver, bool) {
 }
 
 func withHandle(ctx context.Context, d driver.Driver) context.Context {
-	if w, ok := d.(prefixed); ok {
+	if w, ok := d.(prefixingDriver); ok {
 		d = w.d
 	}
 	return context.WithValue(ctx, handleKey{}, d)
 }
 
-// timeIsFree reports whether a case can advance the clock without waiting in real time.
-func (h Harness) timeIsFree() bool { return h.Bubble || h.Advance != nil }
+// canAdvanceClock reports whether a case can advance the clock without waiting in real time.
+func (h Harness) canAdvanceClock() bool { return h.Bubble || h.Advance != nil }
 
 // Case describes one case of the suite.
 type Case struct {
@@ -127,14 +127,14 @@ type testCase struct {
 func allCases() []testCase {
 	var all []testCase
 	for _, group := range [][]testCase{
-		capabilityCases, claimCases, settlingCases, leaseCases, takeoverCases,
-		fencingCases, guardCases, uncertaintyCases, resolvingCases, resolvingRaceCases,
+		capabilityCases, claimCases, claimEndCases, leaseCases, takeoverCases,
+		fencingCases, atMostOnceCases, uncertaintyCases, resolvingCases, resolvingRaceCases,
 		transactionCases, rollbackCases, nestingCases, hidingCases, expiryCases, purgingCases, erasingCases,
 		keyCases, outcomeCases, cancellationCases, goroutineCases, clockCases, waitingCases,
-		contentionCases, latecomerCases, formatCases,
+		contentionCases, lateOwnerCases, formatCases,
 		inspectingCases, resumingCases, schedulingCases,
 		stepCases, correctingCases, ownerCases, abilityCases, wrapperCases,
-		executeCases, executeDeadCases, executeInboxCases, silenceCases,
+		executeCases, executeDeadCases, executeExactlyOnceCases, silenceCases,
 	} {
 		all = append(all, group...)
 	}

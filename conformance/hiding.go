@@ -33,11 +33,11 @@ var hidingCases = []testCase{
 
 var errRollBack = errors.New("roll back")
 
-// writesHidden tries to write an effect as an AtLeastOnce function would, and reports whether that has succeeded.
-func (s *suite) writesHidden(ctx context.Context, id string) bool {
+// tryHiddenWrite tries to write an effect as an AtLeastOnce function would, and reports whether that has succeeded.
+func (s *suite) tryHiddenWrite(ctx context.Context, id string) bool {
 	defer func() { _ = recover() }() // a harness may take the transaction for granted
 
-	ctx, cancel := context.WithTimeout(ctx, s.patience())
+	ctx, cancel := context.WithTimeout(ctx, s.hangTimeout())
 	defer cancel()
 	return s.h.Effect(driver.HideTransactions(ctx), id) == nil
 }
@@ -53,21 +53,21 @@ func hiddenEffect(s *suite) {
 	id := newID()
 	written := false
 	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(newID()), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
-		written = s.writesHidden(ctx, id)
+		written = s.tryHiddenWrite(ctx, id)
 		return driver.CompleteParams{}, errRollBack
 	})
 
 	s.wantRollback(err)
 	if written {
-		s.effects(id, 1)
+		s.wantEffects(id, 1)
 	}
 }
 
 func otherTransactionsStay(s *suite) {
 	id := newID()
-	write := s.failing(id, func() error { return errRollBack })
+	write := s.failingTransactFunc(id, func() error { return errRollBack })
 	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(newID()), func(outer context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
-		apart, cancel := context.WithTimeout(driver.HideTransactions(outer), s.patience())
+		apart, cancel := context.WithTimeout(driver.HideTransactions(outer), s.hangTimeout())
 		defer cancel()
 		_, err := s.transactOn(s.d, apart, exactlyOnce(id), func(inner context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 			return write(driver.HideOuterTransactions(inner, outer), c)
@@ -76,11 +76,11 @@ func otherTransactionsStay(s *suite) {
 	})
 
 	s.wantRollback(err)
-	s.effects(id, 0)
+	s.wantEffects(id, 0)
 }
 
-// find calls FindTransaction, and checks whether the result carries a transaction.
-func (s *suite) find(ctx context.Context, want bool) context.Context {
+// findTransaction calls FindTransaction, and checks whether the result carries a transaction.
+func (s *suite) findTransaction(ctx context.Context, want bool) context.Context {
 	f, _ := driver.As[driver.TransactionFinder](s.d)
 	ctx = f.FindTransaction(ctx)
 	if got := ctx.Value(driver.TransactionKey{}) != nil; got != want {
@@ -90,13 +90,13 @@ func (s *suite) find(ctx context.Context, want bool) context.Context {
 }
 
 func foundIsJoined(s *suite) {
-	s.find(s.ctx, false)
+	s.findTransaction(s.ctx, false)
 
 	id := newID()
 	joinAndReturn := func(end error) error {
 		return s.h.InTransaction(s.ctx, func(ctx context.Context) error {
 			p := exactlyOnce(id)
-			res, err := s.transactOn(s.d, s.find(ctx, true), p, s.effect(p, id))
+			res, err := s.transactOn(s.d, s.findTransaction(ctx, true), p, s.effectFunc(p, id))
 			if err != nil {
 				return err
 			}
@@ -108,26 +108,26 @@ func foundIsJoined(s *suite) {
 	}
 
 	s.wantRollback(joinAndReturn(errRollBack))
-	s.effects(id, 0)
+	s.wantEffects(id, 0)
 
 	if err := joinAndReturn(nil); err != nil {
 		s.Errorf("InTransaction returned %v", err)
 	}
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }
 
 func foundIsHidden(s *suite) {
 	id := newID()
 	written := false
 	err := s.h.InTransaction(s.ctx, func(ctx context.Context) error {
-		ctx = s.find(ctx, true)
-		s.find(driver.HideTransactions(ctx), false)
-		written = s.writesHidden(ctx, id)
+		ctx = s.findTransaction(ctx, true)
+		s.findTransaction(driver.HideTransactions(ctx), false)
+		written = s.tryHiddenWrite(ctx, id)
 		return errRollBack
 	})
 
 	s.wantRollback(err)
 	if written {
-		s.effects(id, 1)
+		s.wantEffects(id, 1)
 	}
 }

@@ -59,8 +59,8 @@ func (s *suite) inspect(k driver.Key) driver.InspectResult {
 	return res
 }
 
-// shows inspects the key of p, and checks the state of its record.
-func (s *suite) shows(p driver.ClaimParams, want driver.State) driver.Record {
+// wantState inspects the key of p, and checks the state of its record.
+func (s *suite) wantState(p driver.ClaimParams, want driver.State) driver.Record {
 	res := s.inspect(p.Key)
 	if !res.Found || res.Record.State != want {
 		s.Fatalf("Inspect returned found %v, %v; want %v", res.Found, res.Record.State, want)
@@ -69,44 +69,44 @@ func (s *suite) shows(p driver.ClaimParams, want driver.State) driver.Record {
 }
 
 func inspectShows(s *suite) {
-	p := s.caller()
+	p := s.claimParams()
 	p.Fingerprint = fingerprint("mine")
 	if s.inspect(p.Key).Found {
 		s.Errorf("there is a record before the first claim")
 	}
-	won := s.grant(p)
-	r := s.shows(p, driver.StateClaimed)
-	s.within("LeaseLeft", r.LeaseLeft, long)
-	s.holds(r, p, won)
+	won := s.wantGranted(p)
+	r := s.wantState(p, driver.StateClaimed)
+	s.wantPositiveAtMost("LeaseLeft", r.LeaseLeft, longDuration)
+	s.wantRecordOfClaim(r, p, won)
 
-	done := s.complete(completion(p))
-	r = s.shows(p, driver.StateCompleted)
-	s.holds(r, p, won)
-	s.within("LifeLeft", r.LifeLeft, long)
-	s.sameTime("CompletedAt", r.CompletedAt, done.CompletedAt)
-	if !bytes.Equal(r.Outcome, outcome) {
-		s.Errorf("the outcome is %q, want %q", r.Outcome, outcome)
+	done := s.complete(completeParams(p))
+	r = s.wantState(p, driver.StateCompleted)
+	s.wantRecordOfClaim(r, p, won)
+	s.wantPositiveAtMost("LifeLeft", r.LifeLeft, longDuration)
+	s.wantSameTime("CompletedAt", r.CompletedAt, done.CompletedAt)
+	if !bytes.Equal(r.Outcome, testOutcome) {
+		s.Errorf("the outcome is %q, want %q", r.Outcome, testOutcome)
 	}
 
 	p.Key = key("released")
-	won = s.grant(p)
+	won = s.wantGranted(p)
 	s.release(p)
-	if r = s.shows(p, driver.StateReleased); r.Fence != won.Fence || r.Generation != won.Generation || r.Attempt != 1 {
+	if r = s.wantState(p, driver.StateReleased); r.Fence != won.Fence || r.Generation != won.Generation || r.Attempt != 1 {
 		s.Errorf("the released record is %+v, the claim was %+v", r, won)
 	}
 
 	p.Key = key("uncertain")
-	won = s.grant(p)
+	won = s.wantGranted(p)
 	s.complete(toUncertain(p))
-	r = s.shows(p, driver.StateUncertain)
-	s.holds(r, p, won)
+	r = s.wantState(p, driver.StateUncertain)
+	s.wantRecordOfClaim(r, p, won)
 	if r.LifeLeft != driver.RetainForever || len(r.Outcome) != 0 {
 		s.Errorf("LifeLeft %v, outcome %q; want RetainForever, none", r.LifeLeft, r.Outcome)
 	}
 }
 
-// holds checks that the record contains what the claim has stored.
-func (s *suite) holds(r driver.Record, p driver.ClaimParams, won driver.ClaimResult) {
+// wantRecordOfClaim checks that the record contains what the claim has stored.
+func (s *suite) wantRecordOfClaim(r driver.Record, p driver.ClaimParams, won driver.ClaimResult) {
 	got := driver.Record{
 		Key: r.Key, Guarantee: r.Guarantee, OnLapse: r.OnLapse, Fence: r.Fence, Generation: r.Generation,
 		Attempt: r.Attempt, Fingerprint: r.Fingerprint, Format: r.Format,
@@ -118,20 +118,20 @@ func (s *suite) holds(r driver.Record, p driver.ClaimParams, won driver.ClaimRes
 	if !reflect.DeepEqual(got, want) {
 		s.Errorf("the record is %+v, want %+v", got, want)
 	}
-	s.sameTime("ClaimedAt", r.ClaimedAt, won.ClaimedAt)
+	s.wantSameTime("ClaimedAt", r.ClaimedAt, won.ClaimedAt)
 }
 
 func inspectShowsLapses(s *suite) {
 	p := atLeastOnce(time.Millisecond)
-	s.grant(p)
+	s.wantGranted(p)
 	g := atMostOnce(time.Millisecond)
 	g.Key = key("at-most-once")
-	s.grant(g)
-	s.pass(p.Lease)
-	if r := s.shows(p, driver.StateClaimed); r.LeaseLeft != 0 {
+	s.wantGranted(g)
+	s.waitOut(p.Lease)
+	if r := s.wantState(p, driver.StateClaimed); r.LeaseLeft != 0 {
 		s.Errorf("LeaseLeft is %v after the lease has expired, want 0", r.LeaseLeft)
 	}
-	if r := s.shows(g, driver.StateUncertain); r.LeaseLeft != 0 || r.LifeLeft != driver.RetainForever || r.CompletedAt.IsZero() {
+	if r := s.wantState(g, driver.StateUncertain); r.LeaseLeft != 0 || r.LifeLeft != driver.RetainForever || r.CompletedAt.IsZero() {
 		s.Errorf("after the lease of an AtMostOnce claim: LeaseLeft %v, LifeLeft %v, CompletedAt %v; want 0, RetainForever, the end of the lease",
 			r.LeaseLeft, r.LifeLeft, r.CompletedAt)
 	}
@@ -139,44 +139,44 @@ func inspectShowsLapses(s *suite) {
 
 func inspectShowsExpiry(s *suite) {
 	if tombstones.met(s) {
-		p := s.expired(long)
-		r := s.shows(p, driver.StateExpired)
-		s.within("LifeLeft", r.LifeLeft, long)
+		p := s.makeExpiredKey(longDuration)
+		r := s.wantState(p, driver.StateExpired)
+		s.wantPositiveAtMost("LifeLeft", r.LifeLeft, longDuration)
 		if len(r.Outcome) != 0 || r.CompletedAt.IsZero() {
 			s.Errorf("outcome %q, CompletedAt %v; want none, and the time", r.Outcome, r.CompletedAt)
 		}
 	}
-	p := s.caller()
+	p := s.claimParams()
 	p.Key = key("gone")
-	s.grant(p)
-	c := completion(p)
+	s.wantGranted(p)
+	c := completeParams(p)
 	c.Retention = time.Millisecond
 	s.complete(c)
-	s.pass(c.Retention)
+	s.waitOut(c.Retention)
 	if res := s.inspect(p.Key); res.Found {
 		s.Errorf("Inspect still returns an expired record, in %v", res.Record.State)
 	}
 }
 
 func inspectChangesNothing(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	s.unchanged(p, func() { s.inspect(p.Key) })
-	s.complete(completion(p))
-	s.unchanged(p, func() { s.inspect(p.Key) })
+	p := s.claimParams()
+	s.wantGranted(p)
+	s.wantRecordUnchanged(p, func() { s.inspect(p.Key) })
+	s.complete(completeParams(p))
+	s.wantRecordUnchanged(p, func() { s.inspect(p.Key) })
 }
 
-// list returns the states of all records, by key.
-func (s *suite) list(p driver.ListParams) map[driver.Key]driver.State {
+// listStates returns the states of all records, by key.
+func (s *suite) listStates(p driver.ListParams) map[driver.Key]driver.State {
 	states := make(map[driver.Key]driver.State)
-	for k, r := range s.records(p) {
+	for k, r := range s.listRecords(p) {
 		states[k] = r.State
 	}
 	return states
 }
 
-// records returns the records of all pages, by key. It checks that no page has more than Limit.
-func (s *suite) records(p driver.ListParams) map[driver.Key]driver.Record {
+// listRecords returns the records of all pages, by key. It checks that no page has more than Limit.
+func (s *suite) listRecords(p driver.ListParams) map[driver.Key]driver.Record {
 	l, _ := driver.As[driver.Lister](s.d)
 	all := make(map[driver.Key]driver.Record)
 	for range 100 {
@@ -206,16 +206,16 @@ func listsEveryRecord(s *suite) {
 			continue
 		}
 		for i := range 5 {
-			p := s.caller()
+			p := s.claimParams()
 			p.Key = driver.Key{Scope: scope, ID: fmt.Sprint("ID:\x00", i)}
-			s.grant(p)
+			s.wantGranted(p)
 			want[scope][p.Key] = driver.StateClaimed
 			want[""][p.Key] = driver.StateClaimed
 		}
 	}
 	for scope, records := range want {
 		for _, limit := range []int{1, 5, 1000} {
-			if got := s.list(driver.ListParams{Scope: scope, Limit: limit}); !reflect.DeepEqual(got, records) {
+			if got := s.listStates(driver.ListParams{Scope: scope, Limit: limit}); !reflect.DeepEqual(got, records) {
 				s.Errorf("scope %q, limit %d: %d records %v, want %d", scope, limit, len(got), got, len(records))
 			}
 		}
@@ -226,12 +226,12 @@ func listsEveryRecord(s *suite) {
 func listsKeySpace(s *suite) {
 	var want []driver.Key
 	for _, scope := range []string{"3:pay,1:a,", "3:pay,1:b,", "pay"} {
-		p := s.caller()
+		p := s.claimParams()
 		p.Key = driver.Key{Scope: scope, ID: "ID"}
-		s.grant(p)
+		s.wantGranted(p)
 		want = append(want, p.Key)
 	}
-	got := s.list(driver.ListParams{KeySpace: "pay", Limit: 2})
+	got := s.listStates(driver.ListParams{KeySpace: "pay", Limit: 2})
 	for _, k := range want {
 		if got[k] != driver.StateClaimed {
 			s.Errorf("List with the key space \"pay\" returned %v, want also %v", got, k)
@@ -243,14 +243,14 @@ func listsByState(s *suite) {
 	want := make(map[driver.Key]driver.State)
 	for state, end := range map[driver.State]func(p driver.ClaimParams){
 		driver.StateClaimed:   func(driver.ClaimParams) {},
-		driver.StateCompleted: func(p driver.ClaimParams) { s.complete(completion(p)) },
+		driver.StateCompleted: func(p driver.ClaimParams) { s.complete(completeParams(p)) },
 		driver.StateUncertain: func(p driver.ClaimParams) { s.complete(toUncertain(p)) },
 		driver.StateReleased:  s.release,
 	} {
 		for i := range 3 {
-			p := s.caller()
+			p := s.claimParams()
 			p.Key = key(fmt.Sprint(state, i))
-			s.grant(p)
+			s.wantGranted(p)
 			end(p)
 			want[p.Key] = state
 		}
@@ -258,8 +258,8 @@ func listsByState(s *suite) {
 	if declaresAtMostOnce.met(s) {
 		g := atMostOnce(time.Millisecond)
 		g.Key = key("expired at-most-once")
-		s.grant(g)
-		s.pass(g.Lease)
+		s.wantGranted(g)
+		s.waitOut(g.Lease)
 		want[g.Key] = driver.StateUncertain
 	}
 	for state := driver.StateClaimed; state <= driver.StateReleased; state++ {
@@ -269,15 +269,15 @@ func listsByState(s *suite) {
 				some[k] = st
 			}
 		}
-		if got := s.list(driver.ListParams{State: state, Limit: 2}); !reflect.DeepEqual(got, some) {
+		if got := s.listStates(driver.ListParams{State: state, Limit: 2}); !reflect.DeepEqual(got, some) {
 			s.Errorf("List with %v returned %v, want %v", state, got, some)
 		}
 	}
-	if got := s.list(driver.ListParams{Limit: 2}); !reflect.DeepEqual(got, want) {
+	if got := s.listStates(driver.ListParams{Limit: 2}); !reflect.DeepEqual(got, want) {
 		s.Errorf("List returned %v, want %v", got, want)
 	}
 
-	got := s.list(driver.ListParams{SkipCompleted: true, Limit: 2})
+	got := s.listStates(driver.ListParams{SkipCompleted: true, Limit: 2})
 	for k, state := range want {
 		if state != driver.StateCompleted && got[k] != state {
 			s.Errorf("List with SkipCompleted returned %v, want also %v in %v", got, k, state)

@@ -31,9 +31,9 @@ var keyCases = []testCase{
 	},
 }
 
-// distinct checks that each key has its own record. It completes each with a different outcome, and reads them all
+// wantDistinctRecords checks that each key has its own record. It completes each with a different outcome, and reads them all
 // again.
-func (s *suite) distinct(keys []driver.Key) {
+func (s *suite) wantDistinctRecords(keys []driver.Key) {
 	seen := make(map[driver.Key]bool)
 	for _, k := range keys {
 		if seen[k] {
@@ -48,7 +48,7 @@ func (s *suite) distinct(keys []driver.Key) {
 		}
 		s.parallel(callers, func(caller int) {
 			for i := caller; i < len(keys); i += callers {
-				p := s.caller()
+				p := s.claimParams()
 				p.Key = keys[i]
 				f(i, p)
 			}
@@ -60,12 +60,12 @@ func (s *suite) distinct(keys []driver.Key) {
 			s.Errorf("the claim of %q returned %v, %v; want Claimed", p.Key, res.Decision, err)
 			return
 		}
-		c := completion(p)
+		c := completeParams(p)
 		c.Outcome, c.Retention = strconv.AppendInt(nil, int64(i), 10), time.Hour // so that it does not expire before the last key is done
 		s.complete(c)
 	})
 	each(func(i int, p driver.ClaimParams) {
-		if res := s.try(p); string(res.Outcome) != strconv.Itoa(i) {
+		if res := s.claim(p); string(res.Outcome) != strconv.Itoa(i) {
 			s.Errorf("the outcome of %q is %q, want %d", p.Key, res.Outcome, i)
 		}
 	})
@@ -82,7 +82,7 @@ func keyBytesDistinguish(s *suite) {
 	for _, id := range ids {
 		keys = append(keys, key(id), driver.Key{Scope: id, ID: "id"})
 	}
-	s.distinct(keys)
+	s.wantDistinctRecords(keys)
 }
 
 func everyByteDistinguishes(s *suite) {
@@ -91,11 +91,11 @@ func everyByteDistinguishes(s *suite) {
 		c := string([]byte{byte(b)})
 		keys = append(keys, key(c+"tail"), key("mid"+c+"dle"), key("head"+c))
 	}
-	s.distinct(keys)
+	s.wantDistinctRecords(keys)
 }
 
 func scopeAndIDStayApart(s *suite) {
-	s.distinct([]driver.Key{
+	s.wantDistinctRecords([]driver.Key{
 		{Scope: "a:b", ID: "c"}, {Scope: "a", ID: "b:c"},
 		{Scope: "a", ID: "bc"}, {Scope: "ab", ID: "c"},
 		{Scope: "a\x00", ID: "b"}, {Scope: "a", ID: "\x00b"},
@@ -117,5 +117,5 @@ func longKeysAreWhole(s *suite) {
 				driver.Key{Scope: long, ID: "id"})
 		}
 	}
-	s.distinct(keys)
+	s.wantDistinctRecords(keys)
 }

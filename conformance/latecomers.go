@@ -9,7 +9,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-var latecomerCases = []testCase{
+var lateOwnerCases = []testCase{
 	{
 		"contention/late-completion-or-takeover",
 		"If an owner whose lease has expired completes its claim while others claim the key, either it succeeds and they get " +
@@ -35,19 +35,19 @@ func lateCompletionOrTakeover(s *suite) {
 	for round := range 10 {
 		p := atLeastOnce(time.Millisecond)
 		p.Key = key(fmt.Sprint("round", round))
-		s.grant(p)
-		s.pass(p.Lease)
-		p.Lease = long
+		s.wantGranted(p)
+		s.waitOut(p.Lease)
+		p.Lease = longDuration
 		var completed, granted atomic.Int32
 		s.parallel(8, func(i int) {
 			d := handles[i%len(handles)]
 			if i == 0 {
-				if _, err := d.Complete(s.ctx, completion(p)); err == nil {
+				if _, err := d.Complete(s.ctx, completeParams(p)); err == nil {
 					completed.Add(1)
 				}
 				return
 			}
-			if s.tryOn(d, again(p)).Decision == driver.DecisionClaimed {
+			if s.claimOn(d, withNewToken(p)).Decision == driver.DecisionClaimed {
 				granted.Add(1)
 			}
 		})
@@ -57,17 +57,17 @@ func lateCompletionOrTakeover(s *suite) {
 	}
 }
 
-// lateOrTakeover runs several rounds. In each, an owner whose lease has expired makes its call while others claim the
+// raceLateOwnerWithTakeover runs several rounds. In each, an owner whose lease has expired makes its call while others claim the
 // key. judge gets the error of that call, and the claims that were granted.
-func (s *suite) lateOrTakeover(
+func (s *suite) raceLateOwnerWithTakeover(
 	call func(d driver.Driver, p driver.ClaimParams) error,
 	judge func(p driver.ClaimParams, err error, winners []driver.ClaimParams),
 ) {
 	handles := s.handles(4)
 	for round := range 10 {
-		p := named(atLeastOnce(time.Millisecond), fmt.Sprint("round", round))
-		s.grant(p)
-		s.pass(p.Lease)
+		p := withKeyID(atLeastOnce(time.Millisecond), fmt.Sprint("round", round))
+		s.wantGranted(p)
+		s.waitOut(p.Lease)
 		callers := make([]driver.ClaimParams, 8)
 		granted := make([]bool, len(callers))
 		var err error
@@ -77,9 +77,9 @@ func (s *suite) lateOrTakeover(
 				err = call(d, p)
 				return
 			}
-			callers[i] = again(p)
-			callers[i].Lease = long
-			granted[i] = s.tryOn(d, callers[i]).Decision == driver.DecisionClaimed
+			callers[i] = withNewToken(p)
+			callers[i].Lease = longDuration
+			granted[i] = s.claimOn(d, callers[i]).Decision == driver.DecisionClaimed
 		})
 		var winners []driver.ClaimParams
 		for i, c := range callers {
@@ -92,8 +92,8 @@ func (s *suite) lateOrTakeover(
 }
 
 func lateRenewalOrTakeover(s *suite) {
-	s.lateOrTakeover(func(d driver.Driver, p driver.ClaimParams) error {
-		_, err := d.Renew(s.ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: long})
+	s.raceLateOwnerWithTakeover(func(d driver.Driver, p driver.ClaimParams) error {
+		_, err := d.Renew(s.ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: longDuration})
 		return err
 	}, func(p driver.ClaimParams, err error, winners []driver.ClaimParams) {
 		owner := p
@@ -104,13 +104,13 @@ func lateRenewalOrTakeover(s *suite) {
 		default:
 			s.Fatalf("the renewal returned %v, and %d claims took over; want one of them", err, len(winners))
 		}
-		s.expect(driver.DecisionInFlight, again(p))
-		s.complete(completion(owner))
+		s.wantDecision(driver.DecisionInFlight, withNewToken(p))
+		s.complete(completeParams(owner))
 	})
 }
 
 func lateReleaseOrTakeover(s *suite) {
-	s.lateOrTakeover(func(d driver.Driver, p driver.ClaimParams) error {
+	s.raceLateOwnerWithTakeover(func(d driver.Driver, p driver.ClaimParams) error {
 		_, err := d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token})
 		return err
 	}, func(p driver.ClaimParams, err error, winners []driver.ClaimParams) {
@@ -118,10 +118,10 @@ func lateReleaseOrTakeover(s *suite) {
 			s.Fatalf("the release returned %v, and %d claims were granted, want at most one", err, len(winners))
 		}
 		if len(winners) == 0 { // all claims came before the release
-			s.grant(again(p))
+			s.wantGranted(withNewToken(p))
 			return
 		}
-		s.expect(driver.DecisionInFlight, again(p))
-		s.complete(completion(winners[0]))
+		s.wantDecision(driver.DecisionInFlight, withNewToken(p))
+		s.complete(completeParams(winners[0]))
 	})
 }

@@ -47,20 +47,20 @@ var leaseCases = []testCase{
 func (s *suite) leaseEndsOnTime(ttl time.Duration) {
 	p := atLeastOnce(ttl)
 	sent := s.now()
-	s.grant(p)
-	s.endsAfter(ttl, sent, driver.DecisionInFlight, func() driver.ClaimResult {
-		res := s.try(again(p))
+	s.wantGranted(p)
+	s.wantFreeAfter(ttl, sent, driver.DecisionInFlight, func() driver.ClaimResult {
+		res := s.claim(withNewToken(p))
 		if res.Decision == driver.DecisionInFlight {
-			s.within("LeaseLeft", res.LeaseLeft, ttl)
+			s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, ttl)
 		}
 		return res
 	})
 }
 
-// endsAfter checks that a lease or retention of length d ends on time. It calls claim repeatedly, and expects the given
+// wantFreeAfter checks that a lease or retention of length d ends on time. It calls claim repeatedly, and expects the given
 // decision until d has elapsed, and a granted claim afterwards. sent is the time at which the request that started the
-// lease or retention was sent; that request must have returned before endsAfter is called.
-func (s *suite) endsAfter(d, sent time.Duration, while driver.Decision, claim func() driver.ClaimResult) {
+// lease or retention was sent; that request must have returned before wantFreeAfter is called.
+func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, claim func() driver.ClaimResult) {
 	began := s.now()
 	for {
 		asked := s.now()
@@ -85,70 +85,70 @@ func shortLeasesRoundUp(s *suite) {
 	for _, ttl := range []time.Duration{1, 500 * time.Microsecond} {
 		p := atLeastOnce(ttl)
 		p.Key = key(ttl.String())
-		res := s.grant(p)
-		s.within("LeaseLeft", res.LeaseLeft, max(ttl, s.caps.ClockPrecision))
-		s.pass(ttl)
-		if next := s.grant(again(p)); !next.TookOver {
+		res := s.wantGranted(p)
+		s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, max(ttl, s.caps.ClockPrecision))
+		s.waitOut(ttl)
+		if next := s.wantGranted(withNewToken(p)); !next.TookOver {
 			s.Errorf("the next claim is not a takeover")
 		}
 	}
 }
 
 func renewalKeepsTheKey(s *suite) {
-	p := atLeastOnce(s.short())
-	s.grant(p)
-	s.within("LeaseLeft", s.renew(p, long).LeaseLeft, long)
-	s.pass(2 * p.Lease)
-	res := s.expect(driver.DecisionInFlight, again(p))
-	s.within("LeaseLeft for another caller", res.LeaseLeft, long)
-	s.complete(completion(p))
+	p := atLeastOnce(s.shortDuration())
+	s.wantGranted(p)
+	s.wantPositiveAtMost("LeaseLeft", s.renew(p, longDuration).LeaseLeft, longDuration)
+	s.waitOut(2 * p.Lease)
+	res := s.wantDecision(driver.DecisionInFlight, withNewToken(p))
+	s.wantPositiveAtMost("LeaseLeft for another caller", res.LeaseLeft, longDuration)
+	s.complete(completeParams(p))
 }
 
 func renewedLeaseEnds(s *suite) {
 	p := atLeastOnce(time.Millisecond)
-	s.grant(p)
+	s.wantGranted(p)
 	sent := s.now()
 	s.renew(p, 300*time.Millisecond)
-	s.endsAfter(300*time.Millisecond, sent, driver.DecisionInFlight, func() driver.ClaimResult {
-		return s.try(again(p))
+	s.wantFreeAfter(300*time.Millisecond, sent, driver.DecisionInFlight, func() driver.ClaimResult {
+		return s.claim(withNewToken(p))
 	})
 }
 
 func lapsedOwnerStillOwns(s *suite) {
 	for what, end := range map[string]func(p driver.ClaimParams){
 		"renew": func(p driver.ClaimParams) {
-			s.renew(p, long)
-			s.expect(driver.DecisionInFlight, again(p))
+			s.renew(p, longDuration)
+			s.wantDecision(driver.DecisionInFlight, withNewToken(p))
 		},
 		"complete": func(p driver.ClaimParams) {
-			s.complete(completion(p))
-			s.expect(driver.DecisionCompleted, again(p))
+			s.complete(completeParams(p))
+			s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 		},
 		"release": func(p driver.ClaimParams) {
 			s.release(p)
-			if s.grant(again(p)).TookOver {
+			if s.wantGranted(withNewToken(p)).TookOver {
 				s.Errorf("the claim after the release is a takeover")
 			}
 		},
 	} {
 		p := atLeastOnce(time.Millisecond)
 		p.Key = key(what)
-		s.grant(p)
-		s.pass(p.Lease)
+		s.wantGranted(p)
+		s.waitOut(p.Lease)
 		end(p)
 	}
 }
 
 func (s *suite) lapsedClaimKnowsItself(p driver.ClaimParams) {
-	won := s.grant(p)
-	s.pass(p.Lease)
-	p.Lease = long
-	res := s.grant(p)
+	won := s.wantGranted(p)
+	s.waitOut(p.Lease)
+	p.Lease = longDuration
+	res := s.wantGranted(p)
 	if !res.Own || res.Fence != won.Fence || res.Attempt != won.Attempt || res.LeaseLeft != 0 {
 		s.Errorf("Own %v, fence %d, attempt %d, LeaseLeft %v; want Own, fence %d, attempt %d, nothing left",
 			res.Own, res.Fence, res.Attempt, res.LeaseLeft, won.Fence, won.Attempt)
 	}
-	if next := s.try(again(p)); next.Decision == driver.DecisionInFlight {
+	if next := s.claim(withNewToken(p)); next.Decision == driver.DecisionInFlight {
 		s.Errorf("the repeated claim has renewed the lease: %v are left", next.LeaseLeft)
 	}
 }

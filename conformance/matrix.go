@@ -39,8 +39,8 @@ func severity(cell string) int {
 	}
 }
 
-// worse merges the results of another run of the same driver into c. The worse result of each case counts.
-func (c column) worse(other column) {
+// mergeWorse merges the results of another run of the same driver into c. The worse result of each case counts.
+func (c column) mergeWorse(other column) {
 	for name, cell := range other {
 		if c[name] == "" || severity(cell) > severity(c[name]) {
 			c[name] = cell
@@ -48,7 +48,7 @@ func (c column) worse(other column) {
 	}
 }
 
-const matrixHead = `# Conformance
+const reportHeader = `# Conformance
 
 Each row is a test case of [package conformance](https://pkg.go.dev/github.com/idem-go/idem/conformance) and the rule that it
 checks. ` + kept + ` means that the driver keeps the rule. "needs" means that the case does not apply, because the driver or its test
@@ -60,14 +60,14 @@ does not have what the cell names. "unproven" means that the rule applies, but w
 func (m matrix) String() string {
 	drivers := slices.Sorted(maps.Keys(m))
 	var b strings.Builder
-	b.WriteString(matrixHead + "\n")
-	row(&b, "", drivers)
-	ruler(&b, len(drivers))
+	b.WriteString(reportHeader + "\n")
+	writeRow(&b, "", drivers)
+	writeSeparatorRow(&b, len(drivers))
 	for _, sum := range []struct {
 		title    string
 		severity int
 	}{{"rules kept", 1}, {"not applicable", 0}, {"unproven", 2}, {"known failures", 3}, {"failures", 4}} {
-		row(&b, sum.title, each(drivers, func(d string) string { return strconv.Itoa(m[d].count(sum.severity)) }))
+		writeRow(&b, sum.title, mapStrings(drivers, func(d string) string { return strconv.Itoa(m[d].count(sum.severity)) }))
 	}
 	group := ""
 	for _, c := range Cases() {
@@ -75,10 +75,10 @@ func (m matrix) String() string {
 		if head != group {
 			group = head
 			b.WriteString("\n## " + group + "\n\n")
-			row(&b, "case", drivers)
-			ruler(&b, len(drivers))
+			writeRow(&b, "case", drivers)
+			writeSeparatorRow(&b, len(drivers))
 		}
-		row(&b, "**"+rest+"**<br>"+c.Rule, each(drivers, func(d string) string { return m[d][c.Name] }))
+		writeRow(&b, "**"+rest+"**<br>"+c.Rule, mapStrings(drivers, func(d string) string { return m[d][c.Name] }))
 	}
 	return b.String()
 }
@@ -92,7 +92,7 @@ func (c column) count(severe int) (n int) {
 	return n
 }
 
-func each(list []string, f func(string) string) []string {
+func mapStrings(list []string, f func(string) string) []string {
 	all := make([]string, len(list))
 	for i, s := range list {
 		all[i] = f(s)
@@ -100,17 +100,17 @@ func each(list []string, f func(string) string) []string {
 	return all
 }
 
-var escape = strings.NewReplacer("|", `\|`, "\n", " ")
+var cellEscaper = strings.NewReplacer("|", `\|`, "\n", " ")
 
-func row(b *strings.Builder, title string, cells []string) {
-	b.WriteString("| " + escape.Replace(title))
+func writeRow(b *strings.Builder, title string, cells []string) {
+	b.WriteString("| " + cellEscaper.Replace(title))
 	for _, c := range cells {
-		b.WriteString(" | " + escape.Replace(c))
+		b.WriteString(" | " + cellEscaper.Replace(c))
 	}
 	b.WriteString(" |\n")
 }
 
-func ruler(b *strings.Builder, columns int) {
+func writeSeparatorRow(b *strings.Builder, columns int) {
 	b.WriteString("|---" + strings.Repeat("|---", columns) + "|\n")
 }
 
@@ -126,7 +126,7 @@ func parseMatrix(text string) matrix {
 			group = head
 			continue
 		}
-		cells := split(line)
+		cells := splitRow(line)
 		switch {
 		case len(cells) == 0 || group == "":
 		case cells[0] == "case":
@@ -144,12 +144,12 @@ func parseMatrix(text string) matrix {
 	return m
 }
 
-// split returns the cells of a row.
-func split(line string) []string {
+// splitRow returns the cells of a row.
+func splitRow(line string) []string {
 	inner, ok := strings.CutPrefix(line, "| ")
 	if !ok {
 		return nil
 	}
 	cells := strings.Split(strings.TrimSuffix(inner, " |"), " | ")
-	return each(cells, func(s string) string { return strings.ReplaceAll(s, `\|`, "|") })
+	return mapStrings(cells, func(s string) string { return strings.ReplaceAll(s, `\|`, "|") })
 }

@@ -64,7 +64,7 @@ var expiryFaults = []fault{
 		return next(p)
 	}},
 	{name: "purges what has lapsed too early", purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
-		m.purgeState(driver.StateClaimed, long+time.Minute)
+		m.purgeState(driver.StateClaimed, longDuration+time.Minute)
 		return next(p)
 	}},
 	{name: "purges a lapsed lease before its retention ends", purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {

@@ -56,7 +56,7 @@ func inSession(ctx context.Context, fn func(context.Context) error) error {
 	p := driver.TransactParams{Claim: exactlyOnce(newID())}
 	_, err := d.(*mutant).Store.Transact(ctx, p, func(tx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		s := &session{tx: tx.Value(driver.TransactionKey{})}
-		return completion(p.Claim), fn(context.WithValue(ctx, sessionKey{}, s))
+		return completeParams(p.Claim), fn(context.WithValue(ctx, sessionKey{}, s))
 	})
 	return err
 }

@@ -108,7 +108,7 @@ var transactionFaults = []fault{
 		res, err := next(ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 			done, err := fn(ctx, c)
 			if err != nil {
-				failure, done = err, completion(p.Claim)
+				failure, done = err, completeParams(p.Claim)
 			}
 			return done, nil
 		})
@@ -138,7 +138,7 @@ var transactionFaults = []fault{
 				returned = true
 			}()
 			if <-ended != nil {
-				return completion(p.Claim), nil
+				return completeParams(p.Claim), nil
 			}
 			return done, err
 		})
@@ -192,7 +192,7 @@ var transactionFaults = []fault{
 		res, err := next(ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 			done, err := fn(ctx, c)
 			if err != nil {
-				failure, done = err, completion(p.Claim)
+				failure, done = err, completeParams(p.Claim)
 			}
 			return done, nil
 		})

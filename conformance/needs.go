@@ -53,15 +53,15 @@ var (
 	counting            = feature(driver.FeatureCount, "FeatureCount")
 	dueTimes            = feature(driver.FeatureDueAt, "FeatureDueAt")
 
-	inspector  = ability[driver.Inspector]("an Inspector")
-	lister     = ability[driver.Lister]("a Lister")
-	resolver   = ability[driver.Resolver]("a Resolver")
-	purger     = ability[driver.Purger]("a Purger")
-	resumer    = ability[driver.Resumer]("a Resumer")
-	scheduler  = ability[driver.Scheduler]("a Scheduler")
-	stepKeeper = ability[driver.StepKeeper]("a StepKeeper")
-	overlapper = ability[driver.Overlapper]("an Overlapper")
-	finder     = ability[driver.TransactionFinder]("a TransactionFinder")
+	inspector  = implements[driver.Inspector]("an Inspector")
+	lister     = implements[driver.Lister]("a Lister")
+	resolver   = implements[driver.Resolver]("a Resolver")
+	purger     = implements[driver.Purger]("a Purger")
+	resumer    = implements[driver.Resumer]("a Resumer")
+	scheduler  = implements[driver.Scheduler]("a Scheduler")
+	stepKeeper = implements[driver.StepKeeper]("a StepKeeper")
+	overlapper = implements[driver.Overlapper]("an Overlapper")
+	finder     = implements[driver.TransactionFinder]("a TransactionFinder")
 
 	savepoints      = need{"savepoints", func(s *suite) bool { return !s.caps.NoSavepoints }}
 	singleWriter    = need{"SingleWriter", func(s *suite) bool { return s.caps.SingleWriter }}
@@ -70,8 +70,8 @@ var (
 	declaresLeases = need{"AtLeastOnce or AtMostOnce", func(s *suite) bool {
 		return declaresAtLeastOnce.met(s) || declaresAtMostOnce.met(s)
 	}}
-	freeTime = need{"Bubble or Advance", func(s *suite) bool {
-		return s.h.timeIsFree()
+	advanceableClock = need{"Bubble or Advance", func(s *suite) bool {
+		return s.h.canAdvanceClock()
 	}}
 	shared     = need{"Shared", func(s *suite) bool { return s.caps.Shared }}
 	skewed     = need{"Skewed", func(s *suite) bool { return s.h.Skewed != nil }}
@@ -89,7 +89,7 @@ func feature(f driver.Features, name string) need {
 	return need{name, func(s *suite) bool { return s.caps.Features.Has(f) }}
 }
 
-func ability[T any](name string) need {
+func implements[T any](name string) need {
 	return need{name, func(s *suite) bool {
 		_, ok := driver.As[T](s.d)
 		return ok

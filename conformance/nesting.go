@@ -62,10 +62,10 @@ func hiddenTransaction(s *suite) {
 		if ctx.Value(driver.TransactionKey{}) == nil {
 			s.Errorf("the context of fn carries nothing under driver.TransactionKey")
 		}
-		ctx, cancel := context.WithTimeout(ctx, s.patience())
+		ctx, cancel := context.WithTimeout(ctx, s.hangTimeout())
 		defer cancel()
 		q := exactlyOnce(inner)
-		res, err := s.transactOn(s.d, driver.HideTransactions(ctx), q, s.effect(q, inner))
+		res, err := s.transactOn(s.d, driver.HideTransactions(ctx), q, s.effectFunc(q, inner))
 		switch {
 		case s.caps.SingleWriter && !errors.Is(err, driver.ErrNested):
 			s.Errorf("the transaction inside returned %v, want ErrNested", err)
@@ -78,7 +78,7 @@ func hiddenTransaction(s *suite) {
 		s.Errorf("Transact returned %v, want fn's error unchanged", err)
 	}
 	if !s.caps.SingleWriter {
-		s.effects(inner, 1)
+		s.wantEffects(inner, 1)
 	}
 }
 
@@ -87,21 +87,21 @@ func innerJoins(s *suite) {
 	p := exactlyOnce(outer)
 	res := s.transact(p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 		q := exactlyOnce(inner)
-		res, err := s.transactOn(s.d, ctx, q, s.effect(q, inner))
+		res, err := s.transactOn(s.d, ctx, q, s.effectFunc(q, inner))
 		if err != nil {
 			return driver.CompleteParams{}, err
 		}
 		if res.Claim.Decision != driver.DecisionClaimed || !res.Claim.Joined {
 			s.Errorf("the inner claim returned %v, Joined %v; want Claimed, Joined", res.Claim.Decision, res.Claim.Joined)
 		}
-		return s.effect(p, outer)(ctx, c)
+		return s.effectFunc(p, outer)(ctx, c)
 	})
 	if res.Claim.Joined {
 		s.Errorf("the outer claim returned Joined")
 	}
 	for _, id := range []string{outer, inner} {
-		s.effects(id, 1)
-		if d := s.transact(exactlyOnce(id), s.notCalled).Claim.Decision; d != driver.DecisionCompleted {
+		s.wantEffects(id, 1)
+		if d := s.transact(exactlyOnce(id), s.failIfCalled).Claim.Decision; d != driver.DecisionCompleted {
 			s.Errorf("after the commit, a claim returned %v; want Completed", d)
 		}
 	}
@@ -112,19 +112,19 @@ func innerFailure(s *suite) {
 	p := exactlyOnce(outer)
 	failure := errors.New("inner fn failed")
 	s.transact(p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-		_, err := s.transactOn(s.d, ctx, exactlyOnce(inner), s.failing(inner, func() error { return failure }))
+		_, err := s.transactOn(s.d, ctx, exactlyOnce(inner), s.failingTransactFunc(inner, func() error { return failure }))
 		if err != failure { //nolint:errorlint // the error must be unchanged
 			s.Errorf("the inner Transact returned %v, want fn's error unchanged", err)
 		}
-		return s.effect(p, outer)(ctx, c)
+		return s.effectFunc(p, outer)(ctx, c)
 	})
-	s.effects(outer, 1)
-	s.rolledBack(exactlyOnce(inner), inner)
+	s.wantEffects(outer, 1)
+	s.wantRolledBack(exactlyOnce(inner), inner)
 }
 
-// around runs a transaction that writes the effect id before and after it calls inner. It ignores a panic of inner, and
+// transactAround runs a transaction that writes the effect id before and after it calls inner. It ignores a panic of inner, and
 // an error of the second write.
-func (s *suite) around(id string, inner func(ctx context.Context)) error {
+func (s *suite) transactAround(id string, inner func(ctx context.Context)) error {
 	p := exactlyOnce(id)
 	_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		if err := s.h.Effect(ctx, id); err != nil {
@@ -135,7 +135,7 @@ func (s *suite) around(id string, inner func(ctx context.Context)) error {
 			inner(ctx)
 		}()
 		_ = s.h.Effect(ctx, id)
-		return completion(p), nil
+		return completeParams(p), nil
 	})
 	return err
 }
@@ -146,39 +146,39 @@ func innerFailsTheWhole(s *suite) {
 		"panicked": func() error { panic(errRollBack) },
 	} {
 		outer, inner := newID(), newID()
-		err := s.around(outer, func(ctx context.Context) {
-			_, err := s.transactOn(s.d, ctx, exactlyOnce(inner), s.failing(inner, end))
+		err := s.transactAround(outer, func(ctx context.Context) {
+			_, err := s.transactOn(s.d, ctx, exactlyOnce(inner), s.failingTransactFunc(inner, end))
 			s.wantRollback(err)
 		})
 
 		if err == nil || isTransient(err) {
 			s.Errorf("after the inner fn %s, the outer Transact returned %v; want an error that is not retried", how, err)
 		}
-		s.rolledBack(exactlyOnce(inner), inner)
-		s.rolledBack(exactlyOnce(outer), outer)
+		s.wantRolledBack(exactlyOnce(inner), inner)
+		s.wantRolledBack(exactlyOnce(outer), outer)
 	}
 }
 
 func innerKeyIsHeld(s *suite) {
 	outer, inner := newID(), newID()
-	s.during(exactlyOnce(inner), inner, func() {
+	s.whileTransactionOpen(exactlyOnce(inner), inner, func() {
 		var res driver.TransactResult
 		var innerErr error
-		err := s.around(outer, func(ctx context.Context) {
-			res, innerErr = s.transactOn(s.d, ctx, exactlyOnce(inner), s.notCalled)
+		err := s.transactAround(outer, func(ctx context.Context) {
+			res, innerErr = s.transactOn(s.d, ctx, exactlyOnce(inner), s.failIfCalled)
 		})
 
 		switch {
 		case innerErr == nil && err == nil && res.Claim.Decision == driver.DecisionInFlight:
-			s.effects(outer, 2)
+			s.wantEffects(outer, 2)
 		case errors.Is(innerErr, driver.ErrConflict) && errors.Is(err, driver.ErrConflict):
-			s.rolledBack(exactlyOnce(outer), outer)
+			s.wantRolledBack(exactlyOnce(outer), outer)
 		default:
 			s.Errorf("the inner Transact returned %v, %v, and the outer one %v; want InFlight and a commit, or ErrConflict twice",
 				res.Claim.Decision, innerErr, err)
 		}
 	})
-	s.effects(inner, 1)
+	s.wantEffects(inner, 1)
 }
 
 func outerFailure(s *suite) {
@@ -186,7 +186,7 @@ func outerFailure(s *suite) {
 	failure := errors.New("outer fn failed")
 	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(outer), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		q := exactlyOnce(inner)
-		if _, err := s.transactOn(s.d, ctx, q, s.effect(q, inner)); err != nil {
+		if _, err := s.transactOn(s.d, ctx, q, s.effectFunc(q, inner)); err != nil {
 			s.Errorf("the inner Transact returned %v", err)
 		}
 		return driver.CompleteParams{}, failure
@@ -194,40 +194,40 @@ func outerFailure(s *suite) {
 	if err != failure { //nolint:errorlint // the error must be unchanged
 		s.Errorf("Transact returned %v, want fn's error unchanged", err)
 	}
-	s.rolledBack(exactlyOnce(inner), inner)
-	s.rolledBack(exactlyOnce(outer), outer)
+	s.wantRolledBack(exactlyOnce(inner), inner)
+	s.wantRolledBack(exactlyOnce(outer), outer)
 }
 
 func innerReplays(s *suite) {
 	outer, inner := newID(), newID()
 	q := exactlyOnce(inner)
-	s.transact(q, s.effect(q, inner))
+	s.transact(q, s.effectFunc(q, inner))
 	p := exactlyOnce(outer)
 	s.transact(p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-		res, err := s.transactOn(s.d, ctx, again(q), s.notCalled)
+		res, err := s.transactOn(s.d, ctx, withNewToken(q), s.failIfCalled)
 		if err != nil || res.Claim.Decision != driver.DecisionCompleted {
 			s.Errorf("the inner Transact returned %v, %v; want Completed", res.Claim.Decision, err)
 		}
-		return s.effect(p, outer)(ctx, c)
+		return s.effectFunc(p, outer)(ctx, c)
 	})
-	s.effects(outer, 1)
-	s.effects(inner, 1)
+	s.wantEffects(outer, 1)
+	s.wantEffects(inner, 1)
 }
 
 func claimInside(s *suite) {
 	id := newID()
-	inside := s.caller()
+	inside := s.claimParams()
 	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(id), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		var res driver.ClaimResult
 		var err error
-		s.answersAtOnce("the claim inside", func() { res, err = s.d.Claim(ctx, inside) })
+		s.wantNoLockWait("the claim inside", func() { res, err = s.d.Claim(ctx, inside) })
 		switch {
 		case s.caps.SingleWriter && !errors.Is(err, driver.ErrNested):
 			s.Errorf("the claim inside returned %v, want ErrNested", err)
 		case !s.caps.SingleWriter && (err != nil || res.Decision != driver.DecisionClaimed):
 			s.Errorf("the claim inside returned %v, %v; want Claimed", res.Decision, err)
 		case !s.caps.SingleWriter:
-			s.expect(driver.DecisionInFlight, again(inside))
+			s.wantDecision(driver.DecisionInFlight, withNewToken(inside))
 		}
 		return driver.CompleteParams{}, errRollBack
 	})
@@ -235,6 +235,6 @@ func claimInside(s *suite) {
 		s.Errorf("Transact returned no error")
 	}
 	if !s.caps.SingleWriter {
-		s.expect(driver.DecisionInFlight, again(inside))
+		s.wantDecision(driver.DecisionInFlight, withNewToken(inside))
 	}
 }

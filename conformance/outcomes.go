@@ -46,15 +46,15 @@ func everyByte() []byte {
 	return all
 }
 
-// stores completes a new key with the outcome, and checks that a duplicate gets the same bytes.
-func (s *suite) stores(id string, want []byte) {
-	p := s.caller()
+// wantOutcomeRoundTrip completes a new key with the outcome, and checks that a duplicate gets the same bytes.
+func (s *suite) wantOutcomeRoundTrip(id string, want []byte) {
+	p := s.claimParams()
 	p.Key = key(id)
-	s.grant(p)
-	c := completion(p)
+	s.wantGranted(p)
+	c := completeParams(p)
 	c.Outcome = want
 	s.complete(c)
-	if got := s.expect(driver.DecisionCompleted, again(p)).Outcome; !bytes.Equal(got, want) {
+	if got := s.wantDecision(driver.DecisionCompleted, withNewToken(p)).Outcome; !bytes.Equal(got, want) {
 		s.Errorf("%s: the outcome has %d bytes, and is not the stored one of %d bytes", id, len(got), len(want))
 	}
 }
@@ -64,80 +64,80 @@ func outcomesAreExact(s *suite) {
 		"\x00", "\x00a", "a\x00", "a\x00b", "\xff\xfe", "0", "null", "{}", "''", `""`, " ", "\n", "1e3",
 		string(everyByte()),
 	} {
-		s.stores(fmt.Sprintf("%.20q", text), []byte(text))
+		s.wantOutcomeRoundTrip(fmt.Sprintf("%.20q", text), []byte(text))
 	}
 }
 
 func largeOutcomesAreWhole(s *suite) {
 	for _, n := range []int{1<<16 - 1, 1 << 16, 1<<16 + 1, 1 << 20} {
 		if s.caps.MaxOutcome == 0 || n <= s.caps.MaxOutcome {
-			s.stores(fmt.Sprint(n, " bytes"), sized(n))
+			s.wantOutcomeRoundTrip(fmt.Sprint(n, " bytes"), randomBytes(n))
 		}
 	}
 }
 
-// tooLarge is above 16 MiB, a common limit of databases.
-const tooLarge = 17 << 20
+// oversizedOutcomeSize is above 16 MiB, a common limit of databases.
+const oversizedOutcomeSize = 17 << 20
 
-// sized returns n random bytes, so that compression does not make them smaller.
-func sized(n int) []byte {
-	b := noise()
+// randomBytes returns n random bytes, so that compression does not make them smaller.
+func randomBytes(n int) []byte {
+	b := randomData()
 	if n > len(b) {
 		b = bytes.Repeat(b, n/len(b)+1)
 	}
 	return b[:n]
 }
 
-var noise = sync.OnceValue(func() []byte {
-	b := make([]byte, tooLarge)
+var randomData = sync.OnceValue(func() []byte {
+	b := make([]byte, oversizedOutcomeSize)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
 	return b
 })
 
 func tooLargeIsAnError(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	c := completion(p)
-	c.Outcome = sized(tooLarge)
+	p := s.claimParams()
+	s.wantGranted(p)
+	c := completeParams(p)
+	c.Outcome = randomBytes(oversizedOutcomeSize)
 	if _, err := s.d.Complete(s.ctx, c); err != nil {
 		if !errors.Is(err, driver.ErrTooLarge) {
 			s.Errorf("Complete with 17 MiB returned %v, want ErrTooLarge", err)
 		}
-		s.expect(driver.DecisionInFlight, again(p))
-		c.Outcome = outcome
+		s.wantDecision(driver.DecisionInFlight, withNewToken(p))
+		c.Outcome = testOutcome
 		s.complete(c)
 	}
-	if got := s.expect(driver.DecisionCompleted, again(p)).Outcome; !bytes.Equal(got, c.Outcome) {
+	if got := s.wantDecision(driver.DecisionCompleted, withNewToken(p)).Outcome; !bytes.Equal(got, c.Outcome) {
 		s.Errorf("the outcome has %d bytes, and is not the stored one of %d bytes", len(got), len(c.Outcome))
 	}
 }
 
 func limitIsExact(s *suite) {
 	n := s.caps.MaxOutcome
-	s.stores("at the limit", sized(n))
-	p := s.caller()
-	s.grant(p)
-	s.unchanged(p, func() {
-		c := completion(p)
-		c.Outcome = sized(n + 1)
+	s.wantOutcomeRoundTrip("at the limit", randomBytes(n))
+	p := s.claimParams()
+	s.wantGranted(p)
+	s.wantRecordUnchanged(p, func() {
+		c := completeParams(p)
+		c.Outcome = randomBytes(n + 1)
 		if _, err := s.d.Complete(s.ctx, c); !errors.Is(err, driver.ErrTooLarge) {
 			s.Errorf("Complete with %d bytes returned %v, want ErrTooLarge", n+1, err)
 		}
 	})
-	s.complete(completion(p))
+	s.complete(completeParams(p))
 }
 
 func fingerprintsAreExact(s *suite) {
 	for i, f := range [][]byte{everyByte()[:64], everyByte()[192:], []byte("v1: \x00"), []byte("v1: \x00\x00"), []byte("v1: A"), []byte("v1: a ")} {
-		p := s.caller()
+		p := s.claimParams()
 		p.Key = key(fmt.Sprint("fingerprint", i))
 		p.Fingerprint = f
-		s.grant(p)
-		if got := s.expect(driver.DecisionInFlight, again(p)).Fingerprint; !bytes.Equal(got, f) {
+		s.wantGranted(p)
+		if got := s.wantDecision(driver.DecisionInFlight, withNewToken(p)).Fingerprint; !bytes.Equal(got, f) {
 			s.Errorf("while the key is in flight, the fingerprint is %q, want %q", got, f)
 		}
-		s.complete(completion(p))
-		if got := s.expect(driver.DecisionCompleted, again(p)).Fingerprint; !bytes.Equal(got, f) {
+		s.complete(completeParams(p))
+		if got := s.wantDecision(driver.DecisionCompleted, withNewToken(p)).Fingerprint; !bytes.Equal(got, f) {
 			s.Errorf("after the completion, the fingerprint is %q, want %q", got, f)
 		}
 	}

@@ -42,62 +42,62 @@ var ownerCases = []testCase{
 
 // ownedBy returns p with a new token and this owner.
 func ownedBy(p driver.ClaimParams, owner string) driver.ClaimParams {
-	p = again(p)
+	p = withNewToken(p)
 	p.Owner = owner
 	return p
 }
 
-// tells checks that a duplicate of p gets the decision and the owner.
-func (s *suite) tells(p driver.ClaimParams, d driver.Decision, owner string) {
-	if res := s.expect(d, ownedBy(p, "a duplicate")); res.Owner != owner {
+// wantOwner checks that a duplicate of p gets the decision and the owner.
+func (s *suite) wantOwner(p driver.ClaimParams, d driver.Decision, owner string) {
+	if res := s.wantDecision(d, ownedBy(p, "a duplicate")); res.Owner != owner {
 		s.Errorf("the owner of the key is %q, want %q", res.Owner, owner)
 	}
 }
 
 func duplicateLearnsTheOwner(s *suite) {
-	p := ownedBy(s.caller(), "first")
-	s.grant(p)
-	s.tells(p, driver.DecisionInFlight, "first")
+	p := ownedBy(s.claimParams(), "first")
+	s.wantGranted(p)
+	s.wantOwner(p, driver.DecisionInFlight, "first")
 	s.release(p)
 	p = ownedBy(p, "second")
-	s.grant(p)
-	s.tells(p, driver.DecisionInFlight, "second")
-	s.complete(completion(p))
-	s.tells(p, driver.DecisionCompleted, "second")
+	s.wantGranted(p)
+	s.wantOwner(p, driver.DecisionInFlight, "second")
+	s.complete(completeParams(p))
+	s.wantOwner(p, driver.DecisionCompleted, "second")
 }
 
 func uncertainKeyTellsTheOwner(s *suite) {
 	p := ownedBy(atMostOnce(time.Millisecond), "expired")
-	s.grant(p)
-	s.pass(p.Lease)
-	s.tells(p, driver.DecisionUncertain, "expired")
+	s.wantGranted(p)
+	s.waitOut(p.Lease)
+	s.wantOwner(p, driver.DecisionUncertain, "expired")
 
-	p = ownedBy(atMostOnce(long), "completed")
+	p = ownedBy(atMostOnce(longDuration), "completed")
 	p.Key = key("completed")
-	s.grant(p)
+	s.wantGranted(p)
 	s.complete(toUncertain(p))
-	s.tells(p, driver.DecisionUncertain, "completed")
+	s.wantOwner(p, driver.DecisionUncertain, "completed")
 }
 
 func takeoverReplacesTheOwner(s *suite) {
 	for _, owner := range []string{"second", ""} {
 		p := ownedBy(atLeastOnce(time.Millisecond), "first")
 		p.Key = key("taken over by " + owner)
-		s.grant(p)
-		s.pass(p.Lease)
+		s.wantGranted(p)
+		s.waitOut(p.Lease)
 		p = ownedBy(p, owner)
-		p.Lease = long
-		s.grant(p)
-		s.tells(p, driver.DecisionInFlight, owner)
+		p.Lease = longDuration
+		s.wantGranted(p)
+		s.wantOwner(p, driver.DecisionInFlight, owner)
 	}
 }
 
 func ownerIsUnchanged(s *suite) {
 	owner := "host-1 \"a\" 'b' \\ `c` %s $1 ? :id\r\n\tZürich Αθήνα 🔑 "
 	owner += strings.Repeat("x", driver.MaxOwner-len(owner))
-	p := ownedBy(s.caller(), owner)
-	s.grant(p)
-	s.tells(p, driver.DecisionInFlight, owner)
+	p := ownedBy(s.claimParams(), owner)
+	s.wantGranted(p)
+	s.wantOwner(p, driver.DecisionInFlight, owner)
 }
 
 func recordsShowTheOwner(s *suite) {
@@ -107,21 +107,21 @@ func recordsShowTheOwner(s *suite) {
 		owner string
 	}{
 		{driver.StateClaimed, func(driver.ClaimParams) {}, "host-1"},
-		{driver.StateCompleted, func(p driver.ClaimParams) { s.complete(completion(p)) }, "host-1"},
+		{driver.StateCompleted, func(p driver.ClaimParams) { s.complete(completeParams(p)) }, "host-1"},
 		{driver.StateUncertain, func(p driver.ClaimParams) { s.complete(toUncertain(p)) }, "host-1"},
 		{driver.StateReleased, s.release, ""},
 	} {
-		p := ownedBy(s.caller(), "host-1")
+		p := ownedBy(s.claimParams(), "host-1")
 		p.Key = key(c.state.String())
-		s.grant(p)
+		s.wantGranted(p)
 		c.end(p)
-		if r := s.shows(p, c.state); r.Owner != c.owner {
+		if r := s.wantState(p, c.state); r.Owner != c.owner {
 			s.Errorf("Inspect shows the owner %q of a record in %v, want %q", r.Owner, c.state, c.owner)
 		}
 		if !lister.met(s) {
 			continue
 		}
-		if r := s.records(driver.ListParams{Scope: p.Key.Scope, Limit: 10})[p.Key]; r.Owner != c.owner {
+		if r := s.listRecords(driver.ListParams{Scope: p.Key.Scope, Limit: 10})[p.Key]; r.Owner != c.owner {
 			s.Errorf("List shows the owner %q of a record in %v, want %q", r.Owner, c.state, c.owner)
 		}
 	}
@@ -130,13 +130,13 @@ func recordsShowTheOwner(s *suite) {
 func transactionStoresTheOwner(s *suite) {
 	id := newID()
 	p := ownedBy(exactlyOnce(id), "first")
-	s.during(p, id, func() {
-		c := s.transact(ownedBy(p, "a duplicate"), s.notCalled).Claim
+	s.whileTransactionOpen(p, id, func() {
+		c := s.transact(ownedBy(p, "a duplicate"), s.failIfCalled).Claim
 		if c.Decision != driver.DecisionInFlight || c.Owner != "" && c.Owner != p.Owner {
 			s.Errorf("a duplicate got %v, owner %q; want InFlight, %q or none", c.Decision, c.Owner, p.Owner)
 		}
 	})
-	if r := s.shows(p, driver.StateCompleted); r.Owner != p.Owner {
+	if r := s.wantState(p, driver.StateCompleted); r.Owner != p.Owner {
 		s.Errorf("the committed record has the owner %q, want %q", r.Owner, p.Owner)
 	}
 }

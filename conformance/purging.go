@@ -19,12 +19,12 @@ var purgingCases = []testCase{
 	{
 		"purging/spares-fence-memory",
 		"Purge deletes no record earlier than FenceMemory after its last change.",
-		needs{declaresAtLeastOnce, purger, freeTime}, purgeSparesFenceMemory,
+		needs{declaresAtLeastOnce, purger, advanceableClock}, purgeSparesFenceMemory,
 	},
 	{
 		"purging/deletes-what-is-over",
 		"Purge deletes expired records, up to Limit in each call, until a result below Limit says that there are no more.",
-		needs{declaresLeases, purger, freeTime}, purgeDeletesWhatIsOver,
+		needs{declaresLeases, purger, advanceableClock}, purgeDeletesWhatIsOver,
 	},
 	{
 		"purging/races-with-claims",
@@ -51,48 +51,48 @@ func (s *suite) purge(limit int) int {
 }
 
 func purgeLeavesWhatIsKept(s *suite) {
-	live, done, released := s.caller(), s.caller(), s.caller()
+	live, done, released := s.claimParams(), s.claimParams(), s.claimParams()
 	done.Key, released.Key = key("done"), key("released")
-	s.grant(live)
-	s.grant(done)
-	s.complete(completion(done))
-	gen := s.grant(released).Generation
+	s.wantGranted(live)
+	s.wantGranted(done)
+	s.complete(completeParams(done))
+	gen := s.wantGranted(released).Generation
 	s.release(released)
 	var expired driver.ClaimParams
 	if declaresAtLeastOnce.met(s) {
 		expired = atLeastOnce(time.Millisecond)
 		expired.Key = key("expired")
-		s.grant(expired)
+		s.wantGranted(expired)
 	}
 	var doubtful driver.ClaimParams
 	if declaresAtMostOnce.met(s) {
 		doubtful = atMostOnce(time.Millisecond)
 		doubtful.Key = key("doubtful")
-		s.grant(doubtful)
+		s.wantGranted(doubtful)
 	}
-	s.pass(time.Millisecond)
+	s.waitOut(time.Millisecond)
 	s.purge(100)
-	s.expect(driver.DecisionInFlight, again(live))
-	s.complete(completion(live))
-	s.expect(driver.DecisionCompleted, again(done))
-	if res := s.grant(again(released)); res.Generation != gen || res.Attempt != 2 {
+	s.wantDecision(driver.DecisionInFlight, withNewToken(live))
+	s.complete(completeParams(live))
+	s.wantDecision(driver.DecisionCompleted, withNewToken(done))
+	if res := s.wantGranted(withNewToken(released)); res.Generation != gen || res.Attempt != 2 {
 		s.Errorf("the released key's generation is %d, attempt %d; want %d, 2", res.Generation, res.Attempt, gen)
 	}
-	if declaresAtLeastOnce.met(s) && !s.grant(again(expired)).TookOver {
+	if declaresAtLeastOnce.met(s) && !s.wantGranted(withNewToken(expired)).TookOver {
 		s.Errorf("the claim whose lease has expired was deleted")
 	}
 	if declaresAtMostOnce.met(s) {
-		s.expect(driver.DecisionUncertain, again(doubtful))
+		s.wantDecision(driver.DecisionUncertain, withNewToken(doubtful))
 	}
 }
 
 func purgeSparesFenceMemory(s *suite) {
-	p := atLeastOnce(long)
-	s.grant(p)
-	s.pass(p.Lease)
+	p := atLeastOnce(longDuration)
+	s.wantGranted(p)
+	s.waitOut(p.Lease)
 	s.advance(driver.FenceMemory - time.Second)
 	s.purge(100)
-	if res := s.grant(again(p)); !res.TookOver || res.Attempt != 2 {
+	if res := s.wantGranted(withNewToken(p)); !res.TookOver || res.Attempt != 2 {
 		s.Errorf("TookOver %v, attempt %d: the claim whose lease has expired was deleted", res.TookOver, res.Attempt)
 	}
 }
@@ -100,17 +100,17 @@ func purgeSparesFenceMemory(s *suite) {
 func purgeDeletesWhatIsOver(s *suite) {
 	const n = 7
 	for i := range n {
-		p := s.caller()
+		p := s.claimParams()
 		p.Key = key(fmt.Sprint("over", i))
-		s.grant(p)
-		s.complete(completion(p))
+		s.wantGranted(p)
+		s.complete(completeParams(p))
 	}
-	keep := s.caller()
-	s.grant(keep)
-	c := completion(keep)
+	keep := s.claimParams()
+	s.wantGranted(keep)
+	c := completeParams(keep)
 	c.Retention = driver.RetainForever
 	s.complete(c)
-	s.pass(long + driver.FenceMemory)
+	s.waitOut(longDuration + driver.FenceMemory)
 
 	var purged int
 	for {
@@ -126,11 +126,11 @@ func purgeDeletesWhatIsOver(s *suite) {
 	if k := s.purge(100); k != 0 {
 		s.Errorf("%d more records were purged after a result below Limit", k)
 	}
-	s.expect(driver.DecisionCompleted, again(keep))
+	s.wantDecision(driver.DecisionCompleted, withNewToken(keep))
 	for i := range n {
-		p := s.caller()
+		p := s.claimParams()
 		p.Key = key(fmt.Sprint("over", i))
-		if res := s.grant(p); res.Attempt != 1 {
+		if res := s.wantGranted(p); res.Attempt != 1 {
 			s.Errorf("the claim of a purged key has attempt %d, want 1", res.Attempt)
 		}
 	}
@@ -139,15 +139,15 @@ func purgeDeletesWhatIsOver(s *suite) {
 func purgeRacesWithClaims(s *suite) {
 	handles := s.handles(4)
 	for round := range 5 {
-		p := s.caller()
+		p := s.claimParams()
 		p.Key = key(fmt.Sprint("round", round))
-		s.grant(p)
-		c := completion(p)
+		s.wantGranted(p)
+		c := completeParams(p)
 		c.Retention = time.Millisecond
 		s.complete(c)
-		s.pass(c.Retention)
-		if s.h.timeIsFree() {
-			s.pass(driver.FenceMemory)
+		s.waitOut(c.Retention)
+		if s.h.canAdvanceClock() {
+			s.waitOut(driver.FenceMemory)
 		}
 		var granted atomic.Int32
 		var mu sync.Mutex
@@ -157,8 +157,8 @@ func purgeRacesWithClaims(s *suite) {
 				s.purge(10)
 				return
 			}
-			q := again(p)
-			if s.tryOn(handles[i%len(handles)], q).Decision == driver.DecisionClaimed {
+			q := withNewToken(p)
+			if s.claimOn(handles[i%len(handles)], q).Decision == driver.DecisionClaimed {
 				granted.Add(1)
 				mu.Lock()
 				winner = q
@@ -168,7 +168,7 @@ func purgeRacesWithClaims(s *suite) {
 		if n := granted.Load(); n != 1 {
 			s.Fatalf("%d claims were granted, want 1", n)
 		}
-		s.complete(completion(winner))
+		s.complete(completeParams(winner))
 	}
 }
 

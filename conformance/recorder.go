@@ -26,8 +26,8 @@ type recorder struct {
 	cleanups []func()
 }
 
-// record runs f and then its cleanups, even if f fails, panics or exits.
-func record(t testing.TB, f func(r *recorder)) *recorder {
+// runRecorded runs f and then its cleanups, even if f fails, panics or exits.
+func runRecorded(t testing.TB, f func(r *recorder)) *recorder {
 	r := &recorder{TB: t}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -40,7 +40,7 @@ func record(t testing.TB, f func(r *recorder)) *recorder {
 				r.Fail()
 			}
 		}()
-		defer r.catch()
+		defer r.recoverPanic()
 		f(r)
 		returned = true
 	}()
@@ -48,8 +48,8 @@ func record(t testing.TB, f func(r *recorder)) *recorder {
 	return r
 }
 
-// catch turns a panic into a failure.
-func (r *recorder) catch() {
+// recoverPanic turns a panic into a failure.
+func (r *recorder) recoverPanic() {
 	if v := recover(); v != nil {
 		r.Errorf("panic: %v\n%s", v, debug.Stack())
 	}
@@ -67,7 +67,7 @@ func (r *recorder) cleanup() {
 	r.cleanups = slices.Delete(r.cleanups, n-1, n)
 	r.mu.Unlock()
 	defer r.cleanup() // runs the remaining cleanups even if f calls FailNow
-	defer r.catch()
+	defer r.recoverPanic()
 	f()
 }
 

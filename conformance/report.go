@@ -25,13 +25,13 @@ var reports = struct {
 	begun map[[2]string]bool // by file and driver
 }{begun: make(map[[2]string]bool)}
 
-// findings collects the results of one run.
-type findings struct {
+// runResults collects the results of one run.
+type runResults struct {
 	mu    sync.Mutex
 	cells column
 }
 
-func (f *findings) add(name, cell string) {
+func (f *runResults) add(name, cell string) {
 	if cell == "" {
 		return
 	}
@@ -61,9 +61,9 @@ func (c testCase) cell(knownFailures map[string]string, r *recorder) string {
 	}
 }
 
-// cellWithout returns the result of a case that was left out. It is unproven if the rule applies to the driver, and only
+// cellForUnmetNeed returns the result of a case that was left out. It is unproven if the rule applies to the driver, and only
 // the harness lacks something.
-func (s *suite) cellWithout(what string) string {
+func (s *suite) cellForUnmetNeed(what string) string {
 	hasOwnClock := s.caps.Shared && !s.caps.ApplicationClock && !s.h.Bubble
 	if what == skewed.what && hasOwnClock || what == ownTransactions.what {
 		return unproven + needsWord + what
@@ -72,7 +72,7 @@ func (s *suite) cellWithout(what string) string {
 }
 
 // publish writes the results to the file named by -conformance.report, or compares them with those in [Harness].Report.
-func (f *findings) publish(t testing.TB, h Harness) {
+func (f *runResults) publish(t testing.TB, h Harness) {
 	t.Helper()
 	driver := cmp.Or(h.Name, t.Name())
 	reports.mu.Lock()
@@ -87,7 +87,7 @@ func (f *findings) publish(t testing.TB, h Harness) {
 	}
 }
 
-func (f *findings) write(file, driver string) error {
+func (f *runResults) write(file, driver string) error {
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -97,13 +97,13 @@ func (f *findings) write(file, driver string) error {
 		m[driver] = make(column)
 		reports.begun[id] = true
 	}
-	m[driver].worse(f.cells)
+	m[driver].mergeWorse(f.cells)
 	return os.WriteFile(file, []byte(m.String()), 0o644)
 }
 
 // compare fails the test if the report in the file differs from the results. It does not compare cases that did not
 // run.
-func (f *findings) compare(t testing.TB, file, driver string) {
+func (f *runResults) compare(t testing.TB, file, driver string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -115,17 +115,17 @@ func (f *findings) compare(t testing.TB, file, driver string) {
 		m[driver] = make(column)
 	}
 	maps.Copy(m[driver], f.cells)
-	if line, was, is, ok := difference(string(text), m.String()); !ok {
+	if line, was, is, ok := firstDifference(string(text), m.String()); !ok {
 		t.Errorf("conformance: %s is out of date: write it again with -conformance.report; line %d is\n%s\nand should be\n%s",
 			file, line, was, is)
 	}
 }
 
-// difference returns the first line in which two texts differ.
-func difference(a, b string) (line int, was, is string, same bool) {
+// firstDifference returns the first line in which two texts differ.
+func firstDifference(a, b string) (line int, was, is string, same bool) {
 	left, right := strings.Split(a, "\n"), strings.Split(b, "\n")
 	for i := range max(len(left), len(right)) {
-		was, is = at(left, i), at(right, i)
+		was, is = lineAt(left, i), lineAt(right, i)
 		if was != is {
 			return i + 1, was, is, false
 		}
@@ -133,7 +133,7 @@ func difference(a, b string) (line int, was, is string, same bool) {
 	return 0, "", "", true
 }
 
-func at(lines []string, i int) string {
+func lineAt(lines []string, i int) string {
 	if i < len(lines) {
 		return lines[i]
 	}

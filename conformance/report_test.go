@@ -19,7 +19,7 @@ func TestParsedMatrixIsTheSame(t *testing.T) {
 	}
 	text := m.String()
 	if again := parseMatrix(text).String(); again != text {
-		line, was, is, _ := difference(text, again)
+		line, was, is, _ := firstDifference(text, again)
 		t.Errorf("line %d was\n%s\nand is now\n%s", line, was, is)
 	}
 	if len(parseMatrix("# Another text\n\n| a | table |\n")) != 0 {
@@ -31,8 +31,8 @@ func TestCellOfACase(t *testing.T) {
 	t.Parallel()
 	c := testCase{name: "group/case"}
 	known := map[string]string{c.name: "the reason"}
-	passes := record(t, func(*recorder) {})
-	fails := record(t, func(r *recorder) { r.Fail() })
+	passes := runRecorded(t, func(*recorder) {})
+	fails := runRecorded(t, func(r *recorder) { r.Fail() })
 	for _, e := range []struct {
 		r     *recorder
 		known map[string]string
@@ -42,8 +42,8 @@ func TestCellOfACase(t *testing.T) {
 		{r: passes, known: known, want: broken},
 		{r: fails, want: broken},
 		{r: fails, known: known, want: knownFailure + "the reason"},
-		{r: record(t, func(r *recorder) { r.Log("opened"); r.Skip("needs more") }), want: "needs more"},
-		{r: record(t, func(r *recorder) { r.Skip("there is no server") }), want: ""},
+		{r: runRecorded(t, func(r *recorder) { r.Log("opened"); r.Skip("needs more") }), want: "needs more"},
+		{r: runRecorded(t, func(r *recorder) { r.Skip("there is no server") }), want: ""},
 	} {
 		if got := c.cell(e.known, e.r); got != e.want {
 			t.Errorf("the cell is %q, want %q", got, e.want)
@@ -58,7 +58,7 @@ func TestRunsWithTheSameNameShareAColumn(t *testing.T) {
 	stale := matrix{"shared": {first: broken}, "other": {first: kept}}
 	testenv.Must(t, os.WriteFile(file, []byte(stale.String()), 0o600))
 	for _, cells := range []column{{first: kept, second: broken}, {first: "needs more", second: kept}} {
-		testenv.Must(t, (&findings{cells: cells}).write(file, "shared"))
+		testenv.Must(t, (&runResults{cells: cells}).write(file, "shared"))
 	}
 	text, err := os.ReadFile(file)
 	testenv.Must(t, err)
@@ -88,7 +88,7 @@ func TestOutdatedReportFailsTheTest(t *testing.T) {
 			testenv.Must(t, os.WriteFile(file, []byte(e.text), 0o600))
 		}
 		v := &verdict{TB: t}
-		(&findings{cells: column{name: kept}}).compare(v, file, "mine")
+		(&runResults{cells: column{name: kept}}).compare(v, file, "mine")
 		if v.failed != e.failed {
 			t.Errorf("%s: the test failed: %v, with %q", what, v.failed, v.text)
 		}
@@ -100,8 +100,8 @@ func TestSharedDriverWithoutTheCasesOnClocksIsUnproven(t *testing.T) {
 	for shared, want := range map[bool]string{true: "**unproven**: needs Skewed", false: "needs Skewed"} {
 		h := fault{caps: func(c *driver.Capabilities) { c.Shared = shared }}.harnessFor(false)
 		h.Skewed = nil
-		found := &findings{cells: make(column)}
-		h.applicable(t, found)
+		found := &runResults{cells: make(column)}
+		h.applicableCases(t, found)
 
 		if got := found.cells["clocks/lease-is-the-backends"]; got != want {
 			t.Errorf("Shared is %v: got the cell %q, want %q", shared, got, want)

@@ -65,10 +65,10 @@ var resolvingCases = []testCase{
 
 var allActions = []driver.ResolveAction{driver.ResolveCompleted, driver.ResolveNotRun, driver.ResolveForget}
 
-func resolution(p driver.ClaimParams, fence int64, a driver.ResolveAction) driver.ResolveParams {
-	r := driver.ResolveParams{Key: p.Key, Fence: fence, Action: a, Format: format}
+func resolveParams(p driver.ClaimParams, fence int64, a driver.ResolveAction) driver.ResolveParams {
+	r := driver.ResolveParams{Key: p.Key, Fence: fence, Action: a, Format: testFormat}
 	if a == driver.ResolveCompleted {
-		r.Outcome, r.Retention = []byte("resolved"), long
+		r.Outcome, r.Retention = []byte("resolved"), longDuration
 	}
 	return r
 }
@@ -82,15 +82,15 @@ func (s *suite) resolve(p driver.ResolveParams) driver.ResolveResult {
 	return res
 }
 
-// resolved calls Resolve, and checks that the action is applied.
-func (s *suite) resolved(p driver.ClaimParams, fence int64, a driver.ResolveAction) {
-	if res := s.resolve(resolution(p, fence, a)); !res.Applied {
+// wantResolved calls Resolve, and checks that the action is applied.
+func (s *suite) wantResolved(p driver.ClaimParams, fence int64, a driver.ResolveAction) {
+	if res := s.resolve(resolveParams(p, fence, a)); !res.Applied {
 		s.Fatalf("%v was not applied to the record in %v with fence %d", a, res.State, res.Fence)
 	}
 }
 
-// refused calls Resolve. It checks that the action is not applied, and that the result has this state and fence.
-func (s *suite) refused(p driver.ResolveParams, state driver.State, fence int64) driver.ResolveResult {
+// wantResolveRefused calls Resolve. It checks that the action is not applied, and that the result has this state and fence.
+func (s *suite) wantResolveRefused(p driver.ResolveParams, state driver.State, fence int64) driver.ResolveResult {
 	res := s.resolve(p)
 	if res.Applied || res.State != state || res.Fence != fence {
 		s.Errorf("%v with fence %d returned applied %v, %v, fence %d; want not applied, %v, %d",
@@ -101,20 +101,20 @@ func (s *suite) refused(p driver.ResolveParams, state driver.State, fence int64)
 
 func resolveCompleted(s *suite) {
 	p, won := s.uncertainClaim()
-	s.resolved(p, won.Fence, driver.ResolveCompleted)
-	res := s.expect(driver.DecisionCompleted, again(p))
+	s.wantResolved(p, won.Fence, driver.ResolveCompleted)
+	res := s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 	if string(res.Outcome) != "resolved" || !bytes.Equal(res.Fingerprint, p.Fingerprint) {
 		s.Errorf("outcome %q, fingerprint %q; want \"resolved\" and %q", res.Outcome, res.Fingerprint, p.Fingerprint)
 	}
-	s.within("LifeLeft", res.LifeLeft, long)
-	s.unchanged(p, func() { s.lost(p, "Complete", "Release", "Renew") })
+	s.wantPositiveAtMost("LifeLeft", res.LifeLeft, longDuration)
+	s.wantRecordUnchanged(p, func() { s.wantErrLost(p, "Complete", "Release", "Renew") })
 }
 
 func resolveNotRun(s *suite) {
 	p, won := s.uncertainClaim()
-	s.resolved(p, won.Fence, driver.ResolveNotRun)
-	s.lost(p, "Complete", "Release", "Renew")
-	res := s.grant(again(p))
+	s.wantResolved(p, won.Fence, driver.ResolveNotRun)
+	s.wantErrLost(p, "Complete", "Release", "Renew")
+	res := s.wantGranted(withNewToken(p))
 	if res.Generation != won.Generation || res.Attempt != 2 || res.Fence <= won.Fence || res.TookOver {
 		s.Errorf("generation %d, attempt %d, fence %d, TookOver %v; want %d, 2, above %d, no takeover",
 			res.Generation, res.Attempt, res.Fence, res.TookOver, won.Generation, won.Fence)
@@ -123,18 +123,18 @@ func resolveNotRun(s *suite) {
 
 func resolveForget(s *suite) {
 	for what, end := range map[string]func(p driver.ClaimParams){
-		"completed": func(p driver.ClaimParams) { s.complete(completion(p)) },
+		"completed": func(p driver.ClaimParams) { s.complete(completeParams(p)) },
 		"uncertain": func(p driver.ClaimParams) { s.complete(toUncertain(p)) },
 		"released":  s.release,
 	} {
-		p := s.caller()
+		p := s.claimParams()
 		p.Key = key(what)
 		p.Fingerprint = fingerprint("mine")
-		won := s.grant(p)
+		won := s.wantGranted(p)
 		end(p)
-		s.resolved(p, won.Fence, driver.ResolveForget)
-		s.lost(p, "Complete", "Release", "Renew")
-		res := s.grant(again(p))
+		s.wantResolved(p, won.Fence, driver.ResolveForget)
+		s.wantErrLost(p, "Complete", "Release", "Renew")
+		res := s.wantGranted(withNewToken(p))
 		if res.Attempt != 1 || res.Generation != res.Fence || res.Fence <= won.Fence || res.TookOver {
 			s.Errorf("after %s and ResolveForget, the claim returned %+v; want a new generation with a fence above %d", what, res, won.Fence)
 		}
@@ -144,69 +144,69 @@ func resolveForget(s *suite) {
 func forgetLapsedLease(s *suite) {
 	p := atLeastOnce(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
-	won := s.grant(p)
-	s.pass(p.Lease)
-	s.resolved(p, won.Fence, driver.ResolveForget)
-	s.lost(p, "Complete", "Release", "Renew")
-	other := again(p)
+	won := s.wantGranted(p)
+	s.waitOut(p.Lease)
+	s.wantResolved(p, won.Fence, driver.ResolveForget)
+	s.wantErrLost(p, "Complete", "Release", "Renew")
+	other := withNewToken(p)
 	other.Fingerprint = fingerprint("other")
-	if res := s.grant(other); res.TookOver || res.Attempt != 1 {
+	if res := s.wantGranted(other); res.TookOver || res.Attempt != 1 {
 		s.Errorf("after ResolveForget, the claim returned TookOver %v, attempt %d; want no takeover, attempt 1", res.TookOver, res.Attempt)
 	}
 }
 
 func resolveSwapsByFence(s *suite) {
 	p, won := s.uncertainClaim()
-	s.unchanged(p, func() {
+	s.wantRecordUnchanged(p, func() {
 		for _, a := range allActions {
 			for _, fence := range []int64{0, won.Fence - 1, won.Fence + 1} {
-				s.refused(resolution(p, fence, a), driver.StateUncertain, won.Fence)
+				s.wantResolveRefused(resolveParams(p, fence, a), driver.StateUncertain, won.Fence)
 			}
 		}
 	})
-	s.complete(completion(p)) // the owner must still own the key
+	s.complete(completeParams(p)) // the owner must still own the key
 }
 
 func liveClaimIsNotResolved(s *suite) {
-	p := s.caller()
-	won := s.grant(p)
-	s.unchanged(p, func() {
+	p := s.claimParams()
+	won := s.wantGranted(p)
+	s.wantRecordUnchanged(p, func() {
 		for _, a := range allActions {
-			res := s.refused(resolution(p, won.Fence, a), driver.StateClaimed, won.Fence)
-			s.within("LeaseLeft", res.LeaseLeft, long)
+			res := s.wantResolveRefused(resolveParams(p, won.Fence, a), driver.StateClaimed, won.Fence)
+			s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, longDuration)
 		}
 	})
-	s.complete(completion(p))
+	s.complete(completeParams(p))
 }
 
 func outcomesAreNotReplaced(s *suite) {
-	p := s.caller()
-	won := s.grant(p)
-	s.complete(completion(p))
-	s.unchanged(p, func() {
+	p := s.claimParams()
+	won := s.wantGranted(p)
+	s.complete(completeParams(p))
+	s.wantRecordUnchanged(p, func() {
 		for _, a := range []driver.ResolveAction{driver.ResolveCompleted, driver.ResolveNotRun} {
-			s.refused(resolution(p, won.Fence, a), driver.StateCompleted, won.Fence)
+			s.wantResolveRefused(resolveParams(p, won.Fence, a), driver.StateCompleted, won.Fence)
 		}
 	})
 }
 
 func resolveAbsent(s *suite) {
-	p := s.caller()
+	p := s.claimParams()
 	for _, a := range allActions {
-		s.refused(resolution(p, 1, a), 0, 0)
+		s.wantResolveRefused(resolveParams(p, 1, a), 0, 0)
 	}
-	s.grant(p)
+	s.wantGranted(p)
 }
 
 func resolveNewerFormat(s *suite) {
 	p := atMostOnce(time.Millisecond)
-	p.Format = format + 1
-	won := s.grant(p)
-	s.pass(p.Lease)
+	p.Format = testFormat + 1
+	won := s.wantGranted(p)
+	s.waitOut(p.Lease)
 	r, _ := driver.As[driver.Resolver](s.d)
-	s.unchanged(p, func() {
+	s.wantRecordUnchanged(p, func() {
 		for _, a := range allActions {
-			if _, err := r.Resolve(s.ctx, resolution(p, won.Fence, a)); !errors.Is(err, driver.ErrNewerFormat) {
+			if _, err := r.Resolve(s.ctx, resolveParams(p, won.Fence, a)); !errors.Is(err, driver.ErrNewerFormat) {
 				s.Errorf("%v returned %v, want ErrNewerFormat", a, err)
 			}
 		}
@@ -214,27 +214,27 @@ func resolveNewerFormat(s *suite) {
 }
 
 func retainProlongs(s *suite) {
-	p := s.caller()
-	won := s.grant(p)
-	s.complete(completion(p))
-	retain := resolution(p, won.Fence, driver.ResolveRetain)
-	for _, d := range []time.Duration{3 * long, time.Millisecond} {
+	p := s.claimParams()
+	won := s.wantGranted(p)
+	s.complete(completeParams(p))
+	retain := resolveParams(p, won.Fence, driver.ResolveRetain)
+	for _, d := range []time.Duration{3 * longDuration, time.Millisecond} {
 		retain.Retention = d
 		if res := s.resolve(retain); !res.Applied {
 			s.Errorf("ResolveRetain was not applied to a record in %v", res.State)
 		}
-		res := s.expect(driver.DecisionCompleted, again(p))
-		if !bytes.Equal(res.Outcome, completion(p).Outcome) {
+		res := s.wantDecision(driver.DecisionCompleted, withNewToken(p))
+		if !bytes.Equal(res.Outcome, completeParams(p).Outcome) {
 			s.Errorf("after ResolveRetain, the outcome is %q", res.Outcome)
 		}
-		if s.within("LifeLeft", res.LifeLeft, 3*long); res.LifeLeft < 2*long {
-			s.Errorf("LifeLeft is %v after a retention of %v", res.LifeLeft, 3*long)
+		if s.wantPositiveAtMost("LifeLeft", res.LifeLeft, 3*longDuration); res.LifeLeft < 2*longDuration {
+			s.Errorf("LifeLeft is %v after a retention of %v", res.LifeLeft, 3*longDuration)
 		}
 	}
-	s.resolved(p, won.Fence, driver.ResolveForget)
-	p = again(p)
-	won = s.grant(p)
+	s.wantResolved(p, won.Fence, driver.ResolveForget)
+	p = withNewToken(p)
+	won = s.wantGranted(p)
 	s.release(p)
 	retain.Fence = won.Fence
-	s.refused(retain, driver.StateReleased, won.Fence)
+	s.wantResolveRefused(retain, driver.StateReleased, won.Fence)
 }

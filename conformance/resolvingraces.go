@@ -22,8 +22,8 @@ var resolvingRaceCases = []testCase{
 	},
 }
 
-// resolvesOn calls Resolve on d, and reports whether the action was applied.
-func (s *suite) resolvesOn(d driver.Driver, p driver.ResolveParams) bool {
+// tryResolveOn calls Resolve on d, and reports whether the action was applied.
+func (s *suite) tryResolveOn(d driver.Driver, p driver.ResolveParams) bool {
 	r, _ := driver.As[driver.Resolver](d)
 	res, err := r.Resolve(s.ctx, p)
 	if err != nil {
@@ -34,9 +34,9 @@ func (s *suite) resolvesOn(d driver.Driver, p driver.ResolveParams) bool {
 
 // uncertainClaimOf makes an AtMostOnce claim of the key and lets its lease expire. It returns the claim and its result.
 func (s *suite) uncertainClaimOf(id string) (driver.ClaimParams, driver.ClaimResult) {
-	p := named(atMostOnce(time.Millisecond), id)
-	won := s.grant(p)
-	s.pass(p.Lease)
+	p := withKeyID(atMostOnce(time.Millisecond), id)
+	won := s.wantGranted(p)
+	s.waitOut(p.Lease)
 	return p, won
 }
 
@@ -47,7 +47,7 @@ func oneResolveApplies(s *suite) {
 		var applied atomic.Int32
 		s.race(round, 8, func(i int) {
 			action := []driver.ResolveAction{driver.ResolveCompleted, driver.ResolveNotRun}[i%2]
-			if s.resolvesOn(handles[i/2], resolution(p, won.Fence, action)) {
+			if s.tryResolveOn(handles[i/2], resolveParams(p, won.Fence, action)) {
 				applied.Add(1)
 			}
 		})
@@ -66,16 +66,16 @@ func lateOwnerOrOperator(s *suite) {
 		s.race(round, 2, func(i int) {
 			d := handles[(i+round)%len(handles)]
 			if i == 0 {
-				_, err = d.Complete(s.ctx, completion(p))
+				_, err = d.Complete(s.ctx, completeParams(p))
 				return
 			}
-			applied = s.resolvesOn(d, resolution(p, won.Fence, driver.ResolveNotRun))
+			applied = s.tryResolveOn(d, resolveParams(p, won.Fence, driver.ResolveNotRun))
 		})
 		switch {
 		case applied && errors.Is(err, driver.ErrLost):
-			s.grant(again(p))
+			s.wantGranted(withNewToken(p))
 		case !applied && err == nil:
-			s.expect(driver.DecisionCompleted, again(p))
+			s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 		default:
 			s.Errorf("Complete returned %v, and Resolve was applied: %v; want exactly one success", err, applied)
 		}

@@ -38,7 +38,7 @@ var resumingCases = []testCase{
 	{
 		"resuming/purge-leaves-unfinished-keys",
 		"Purge deletes no unfinished key, however old it is.",
-		needs{declaresAtLeastOnce, resumer, purger, freeTime}, purgeLeavesUnfinished,
+		needs{declaresAtLeastOnce, resumer, purger, advanceableClock}, purgeLeavesUnfinished,
 	},
 	{
 		"resuming/finds-uncertain-keys-that-can-be-asked-about",
@@ -88,8 +88,8 @@ var resumingCases = []testCase{
 	},
 }
 
-// unfinished returns the unfinished keys of the scope that the cases use.
-func (s *suite) unfinished() []driver.UnfinishedKey {
+// listUnfinished returns the unfinished keys of the scope that the cases use.
+func (s *suite) listUnfinished() []driver.UnfinishedKey {
 	r, _ := driver.As[driver.Resumer](s.d)
 	res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 100})
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *suite) unfinished() []driver.UnfinishedKey {
 // wantUnfinished checks that these keys are unfinished, and no others.
 func (s *suite) wantUnfinished(when string, ids ...string) {
 	var got []string
-	for _, k := range s.unfinished() {
+	for _, k := range s.listUnfinished() {
 		got = append(got, k.Key.ID)
 		if string(k.Input) != "input of "+k.Key.ID || k.Unfinished == (k.State == driver.StateUncertain) {
 			s.Errorf("%s: the key %q has the input %q, and its record says unfinished: %v", when, k.Key.ID, k.Input, k.Unfinished)
@@ -113,8 +113,8 @@ func (s *suite) wantUnfinished(when string, ids ...string) {
 	}
 }
 
-// input returns claim parameters with an Input, which makes the key resumable.
-func input(id string, d time.Duration) driver.ClaimParams {
+// resumableClaim returns claim parameters with an Input, which makes the key resumable.
+func resumableClaim(id string, d time.Duration) driver.ClaimParams {
 	p := atLeastOnce(d)
 	p.Key = key(id)
 	p.Input = []byte("input of " + id)
@@ -122,22 +122,22 @@ func input(id string, d time.Duration) driver.ClaimParams {
 }
 
 func findsLapsedInputs(s *suite) {
-	ttl := s.short()
-	expired, live, done, other := input("expired", ttl), input("live", time.Hour), input("done", ttl), input("other", ttl)
+	ttl := s.shortDuration()
+	expired, live, done, other := resumableClaim("expired", ttl), resumableClaim("live", time.Hour), resumableClaim("done", ttl), resumableClaim("other", ttl)
 	other.Key.Scope += "2"
 	without := atLeastOnce(ttl)
 	without.Key = key("without")
 	for _, p := range []driver.ClaimParams{expired, live, done, other, without} {
-		s.grant(p)
+		s.wantGranted(p)
 	}
-	s.complete(completion(done))
-	s.pass(ttl)
+	s.complete(completeParams(done))
+	s.waitOut(ttl)
 	s.wantUnfinished("after the lease", "expired")
-	next := again(expired)
-	if res := s.grant(next); !res.TookOver || res.Attempt != 2 {
+	next := withNewToken(expired)
+	if res := s.wantGranted(next); !res.TookOver || res.Attempt != 2 {
 		s.Errorf("the next claim returned %+v, want a takeover", res)
 	}
-	s.complete(completion(next))
+	s.complete(completeParams(next))
 	s.wantUnfinished("after the completion")
 }
 
@@ -148,61 +148,61 @@ func (s *suite) releaseAs(p driver.ClaimParams, unfinished bool) {
 }
 
 func releaseDecidesAboutInput(s *suite) {
-	nothing, half := input("nothing", time.Hour), input("half", time.Hour)
-	s.grant(nothing)
+	nothing, half := resumableClaim("nothing", time.Hour), resumableClaim("half", time.Hour)
+	s.wantGranted(nothing)
 	s.releaseAs(nothing, false)
-	s.grant(half)
+	s.wantGranted(half)
 	s.releaseAs(half, true)
 	s.releaseAs(half, true) // sent again
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("after a release", "half")
-	next := again(half)
-	if res := s.grant(next); !res.TookOver || res.Attempt != 2 {
+	next := withNewToken(half)
+	if res := s.wantGranted(next); !res.TookOver || res.Attempt != 2 {
 		s.Errorf("the next claim returned %+v, want a takeover", res)
 	}
-	if res := s.try(next); !res.Own || !res.TookOver {
+	if res := s.claim(next); !res.Own || !res.TookOver {
 		s.Errorf("the repeated claim returned %+v, want Own and TookOver", res)
 	}
 	s.wantUnfinished("while the next run has the key")
 	s.releaseAs(next, false)
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("after a release without Unfinished")
 }
 
 func unfinishedKeyKeepsItsRequest(s *suite) {
-	released, expired := input("released", time.Hour), input("expired", time.Millisecond)
+	released, expired := resumableClaim("released", time.Hour), resumableClaim("expired", time.Millisecond)
 	for _, p := range []*driver.ClaimParams{&released, &expired} {
 		p.Fingerprint = fingerprint("first")
-		s.grant(*p)
+		s.wantGranted(*p)
 	}
 	s.releaseAs(released, true)
-	s.pass(expired.Lease)
-	if s.h.timeIsFree() {
-		s.pass(2 * driver.FenceMemory)
+	s.waitOut(expired.Lease)
+	if s.h.canAdvanceClock() {
+		s.waitOut(2 * driver.FenceMemory)
 	}
 	for _, p := range []driver.ClaimParams{released, expired} {
-		other := again(p)
+		other := withNewToken(p)
 		other.Fingerprint = fingerprint("second")
-		if res := s.expect(driver.DecisionInFlight, other); !bytes.Equal(res.Fingerprint, p.Fingerprint) {
+		if res := s.wantDecision(driver.DecisionInFlight, other); !bytes.Equal(res.Fingerprint, p.Fingerprint) {
 			s.Errorf("%s: the claim of another request returned the fingerprint %q", p.Key.ID, res.Fingerprint)
 		}
-		same := again(p)
+		same := withNewToken(p)
 		same.Input = nil
-		s.grant(same)
+		s.wantGranted(same)
 		s.releaseAs(same, true)
 	}
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("after claims without an input", "expired", "released")
 }
 
 func oneCallerPostpones(s *suite) {
 	const pause = time.Minute
-	p := input("expired", time.Millisecond)
-	fence := s.grant(p).Fence
-	s.pass(p.Lease)
+	p := resumableClaim("expired", time.Millisecond)
+	fence := s.wantGranted(p).Fence
+	s.waitOut(p.Lease)
 	r, _ := driver.As[driver.Resumer](s.d)
 	postpone := func(fence int64) bool {
-		res, err := r.Postpone(s.ctx, driver.PostponeParams{Key: p.Key, Fence: fence, For: pause, Format: format})
+		res, err := r.Postpone(s.ctx, driver.PostponeParams{Key: p.Key, Fence: fence, For: pause, Format: testFormat})
 		if err != nil {
 			s.Errorf("Postpone returned %v", err)
 		}
@@ -221,84 +221,84 @@ func oneCallerPostpones(s *suite) {
 		s.Errorf("%d callers have postponed the key, want 1", mine.Load())
 	}
 	s.wantUnfinished("while the key is postponed")
-	if s.h.timeIsFree() {
-		s.pass(pause)
+	if s.h.canAdvanceClock() {
+		s.waitOut(pause)
 		s.wantUnfinished("afterwards", "expired")
 	}
 }
 
 func renewedLeaseIsNotUnfinished(s *suite) {
-	ttl := s.short()
-	p := input("renewed", ttl)
-	s.grant(p)
+	ttl := s.shortDuration()
+	p := resumableClaim("renewed", ttl)
+	s.wantGranted(p)
 	s.renew(p, time.Hour)
-	s.pass(ttl)
+	s.waitOut(ttl)
 	s.wantUnfinished("while the lease lasts")
-	q := input("expired", ttl)
-	s.grant(q)
+	q := resumableClaim("expired", ttl)
+	s.wantGranted(q)
 	s.renew(q, 2*ttl)
-	s.pass(2 * ttl)
+	s.waitOut(2 * ttl)
 	s.wantUnfinished("after the renewed lease", "expired")
 }
 
 func purgeLeavesUnfinished(s *suite) {
-	p := input("expired", time.Millisecond)
-	s.grant(p)
-	s.pass(1000 * time.Hour)
+	p := resumableClaim("expired", time.Millisecond)
+	s.wantGranted(p)
+	s.waitOut(1000 * time.Hour)
 	s.purge(100)
 	s.wantUnfinished("after weeks", "expired")
 }
 
 func findsUncertainInputs(s *suite) {
-	ttl := s.short()
+	ttl := s.shortDuration()
 	var claims []driver.ClaimParams
 	for _, id := range []string{"asked", "given up", "expired"} {
-		p := input(id, ttl)
+		p := resumableClaim(id, ttl)
 		p.OnLapse, p.Guarantee, p.Retention = driver.Uncertain, driver.AtMostOnce, driver.RetainForever
-		s.grant(p)
+		s.wantGranted(p)
 		claims = append(claims, p)
 	}
 	asked := toUncertain(claims[0])
 	asked.Unfinished = true
 	s.complete(asked)
 	s.complete(toUncertain(claims[1]))
-	s.pass(ttl)
+	s.waitOut(ttl)
 	s.wantUnfinished("of three uncertain keys", "asked", "expired")
 	for _, p := range claims {
-		s.expect(driver.DecisionUncertain, again(p))
+		s.wantDecision(driver.DecisionUncertain, withNewToken(p))
 	}
 }
 
 func notRunMakesUnfinished(s *suite) {
-	p := input("given up", time.Hour)
+	p := resumableClaim("given up", time.Hour)
 	p.OnLapse, p.Retention = driver.Uncertain, driver.RetainForever
-	won := s.grant(p)
+	won := s.wantGranted(p)
 	s.complete(toUncertain(p))
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("while the outcome is unknown")
 	res := s.resolve(driver.ResolveParams{Key: p.Key, Fence: won.Fence, Action: driver.ResolveNotRun, Retention: time.Hour, Format: p.Format})
 	if !res.Applied {
 		s.Errorf("Resolve was not applied: %+v", res)
 	}
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("after it was resolved as not run", "given up")
-	if k := s.unfinished(); len(k) != 1 || !k[0].Resolved {
+	if k := s.listUnfinished(); len(k) != 1 || !k[0].Resolved {
 		s.Errorf("Unfinished returned %+v, want one key with Resolved", k)
 	}
 }
 
 func keepsTheFirstInput(s *suite) {
 	for _, state := range []driver.State{driver.StateClaimed, driver.StateReleased} {
-		p, _ := s.leftUnfinished(state)
+		p, _ := s.makeUnfinishedKey(state)
 		p.SameInput = true
 		for _, in := range []string{"another input", ""} {
-			other := again(p)
+			other := withNewToken(p)
 			other.Input = []byte(in)
-			if res := s.expect(driver.DecisionInFlight, other); !bytes.Equal(res.Input, p.Input) || res.LeaseLeft != 0 {
+			if res := s.wantDecision(driver.DecisionInFlight, other); !bytes.Equal(res.Input, p.Input) || res.LeaseLeft != 0 {
 				s.Errorf("%v: the claim returned the input %q and a lease of %v, want %q and none", state, res.Input, res.LeaseLeft, p.Input)
 			}
 		}
-		if res := s.grant(again(p)); !bytes.Equal(res.Input, p.Input) {
+		if res := s.wantGranted(withNewToken(p)); !bytes.Equal(res.Input, p.Input) {
 			s.Errorf("%v: the granted claim returned the input %q, want %q", state, res.Input, p.Input)
 		}
 	}
@@ -309,7 +309,7 @@ func tellsDeathFromFailure(s *suite) {
 		p := atMostOnce(time.Millisecond)
 		p.Key = key(id)
 		p.Input = []byte("input of " + id)
-		s.grant(p)
+		s.wantGranted(p)
 		if id == "failed" {
 			c := toUncertain(p)
 			c.Unfinished = true
@@ -317,9 +317,9 @@ func tellsDeathFromFailure(s *suite) {
 		}
 	}
 
-	s.pass(time.Millisecond)
+	s.waitOut(time.Millisecond)
 	s.wantUnfinished("after the lease", "died", "failed")
-	for _, k := range s.unfinished() {
+	for _, k := range s.listUnfinished() {
 		if want := k.Key.ID == "died"; k.Lapsed != want {
 			s.Errorf("%s: Lapsed is %v, want %v", k.Key.ID, k.Lapsed, want)
 		}
@@ -336,13 +336,13 @@ func (s *suite) releaseNotBegun(p driver.ClaimParams) {
 }
 
 func countsRunsThatBegan(s *suite) {
-	p := atMostOnce(long)
-	s.grant(p)
+	p := atMostOnce(longDuration)
+	s.wantGranted(p)
 	s.releaseNotBegun(p)
 
 	for i, want := range []int{1, 2, 2} {
-		p = again(p)
-		res := s.grant(p)
+		p = withNewToken(p)
+		res := s.wantGranted(p)
 		if res.Attempt != want {
 			s.Errorf("claim %d has the attempt %d, want %d", i+2, res.Attempt, want)
 		}
@@ -354,24 +354,24 @@ func countsRunsThatBegan(s *suite) {
 }
 
 func survivesUnbegunClaim(s *suite) {
-	fresh := input("fresh", long)
-	s.grant(fresh)
+	fresh := resumableClaim("fresh", longDuration)
+	s.wantGranted(fresh)
 	s.releaseNotBegun(fresh)
 
-	p := input("resolved", long)
-	won := s.grant(p)
+	p := resumableClaim("resolved", longDuration)
+	won := s.wantGranted(p)
 	s.complete(toUncertain(p))
-	s.resolved(p, won.Fence, driver.ResolveNotRun)
+	s.wantResolved(p, won.Fence, driver.ResolveNotRun)
 	for _, began := range []bool{false, true} {
-		p = again(p)
-		s.grant(p)
+		p = withNewToken(p)
+		s.wantGranted(p)
 		if began {
 			s.releaseAs(p, true)
 		} else {
 			s.releaseNotBegun(p)
 		}
-		s.pass(0)
-		if k := s.unfinished(); len(k) != 1 || k[0].Key != p.Key || k[0].Resolved == began {
+		s.waitOut(0)
+		if k := s.listUnfinished(); len(k) != 1 || k[0].Key != p.Key || k[0].Resolved == began {
 			s.Errorf("after a run that began (%v), Unfinished returned %+v; want %q with Resolved %v", began, k, p.Key.ID, !began)
 		}
 	}
@@ -390,28 +390,28 @@ func countsKeysWithInputs(s *suite) {
 		s.Errorf("an empty scope has Total %d and Oldest %v", total, oldest)
 	}
 
-	postponed, began := input("postponed", time.Hour), s.now()
-	s.grant(postponed)
+	postponed, began := resumableClaim("postponed", time.Hour), s.now()
+	s.wantGranted(postponed)
 	s.releaseAs(postponed, true)
-	s.pass(s.short())
-	postponed = again(postponed) // a second run does not make the key younger
-	fence := s.grant(postponed).Fence
+	s.waitOut(s.shortDuration())
+	postponed = withNewToken(postponed) // a second run does not make the key younger
+	fence := s.wantGranted(postponed).Fence
 	s.releaseAs(postponed, true)
 	if _, err := r.Postpone(s.ctx, driver.PostponeParams{Key: postponed.Key, Fence: fence, For: time.Hour, Format: postponed.Format}); err != nil {
 		s.Fatalf("Postpone returned %v", err)
 	}
 
-	due, done, other, without := input("due", time.Hour), input("done", time.Hour), input("other", time.Hour), atLeastOnce(time.Hour)
+	due, done, other, without := resumableClaim("due", time.Hour), resumableClaim("done", time.Hour), resumableClaim("other", time.Hour), atLeastOnce(time.Hour)
 	other.Key.Scope += "2"
-	for _, p := range []driver.ClaimParams{due, done, other, without, input("running", time.Hour)} {
-		s.grant(p)
+	for _, p := range []driver.ClaimParams{due, done, other, without, resumableClaim("running", time.Hour)} {
+		s.wantGranted(p)
 	}
 	s.releaseAs(due, true)
-	s.complete(completion(done))
+	s.complete(completeParams(done))
 
 	total, oldest := count()
-	if limit := s.now() - began + 2*s.caps.ClockPrecision + s.skew(); total != 3 || oldest < s.short() || oldest > limit {
-		s.Errorf("Total is %d and Oldest is %v, want 3 and from %v to %v", total, oldest, s.short(), limit)
+	if limit := s.now() - began + 2*s.caps.ClockPrecision + s.skew(); total != 3 || oldest < s.shortDuration() || oldest > limit {
+		s.Errorf("Total is %d and Oldest is %v, want 3 and from %v to %v", total, oldest, s.shortDuration(), limit)
 	}
 }
 
@@ -419,10 +419,10 @@ func pagesByDueAt(s *suite) {
 	r, _ := driver.As[driver.Resumer](s.d)
 	want := []string{"d", "a", "c", "b"}
 	for _, id := range want {
-		p := input(id, time.Hour)
-		s.grant(p)
+		p := resumableClaim(id, time.Hour)
+		s.wantGranted(p)
 		s.releaseAs(p, true)
-		s.pass(2 * s.caps.ClockPrecision)
+		s.waitOut(2 * s.caps.ClockPrecision)
 	}
 
 	var got []string
@@ -454,7 +454,7 @@ func pagesByDueAt(s *suite) {
 func inspectsUnfinished(s *suite) {
 	r, _ := driver.As[driver.Resumer](s.d)
 	i, _ := driver.As[driver.Inspector](s.d)
-	p := input("waiting", time.Hour)
+	p := resumableClaim("waiting", time.Hour)
 	dueAt := func() time.Time {
 		res, err := i.Inspect(s.ctx, driver.InspectParams{Key: p.Key, Unfinished: true})
 		if err != nil || !slices.Equal(res.Input, p.Input) || res.Resolved {
@@ -464,9 +464,9 @@ func inspectsUnfinished(s *suite) {
 	}
 
 	began := s.now()
-	granted := s.grant(p)
+	granted := s.wantGranted(p)
 	s.releaseAs(p, true)
-	s.pass(0)
+	s.waitOut(0)
 	released := dueAt()
 	if _, err := r.Postpone(s.ctx, driver.PostponeParams{Key: p.Key, Fence: granted.Fence, For: time.Hour, Format: p.Format}); err != nil {
 		s.Fatalf("Postpone returned %v", err)

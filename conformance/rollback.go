@@ -63,16 +63,16 @@ var rollbackCases = []testCase{
 	},
 }
 
-// rolledBack checks that the transaction has left neither an effect nor a record, and that the next one runs.
-func (s *suite) rolledBack(p driver.ClaimParams, id string) {
-	s.effects(id, 0)
-	if c := s.commits(p, id); c.Attempt != 1 || c.TookOver {
+// wantRolledBack checks that the transaction has left neither an effect nor a record, and that the next one runs.
+func (s *suite) wantRolledBack(p driver.ClaimParams, id string) {
+	s.wantEffects(id, 0)
+	if c := s.wantCommit(p, id); c.Attempt != 1 || c.TookOver {
 		s.Errorf("the next claim has attempt %d, TookOver %v; want attempt 1 of a key without a record", c.Attempt, c.TookOver)
 	}
 }
 
-// failing returns a fn that writes the effect and then calls end.
-func (s *suite) failing(id string, end func() error) driver.TransactFunc {
+// failingTransactFunc returns a fn that writes the effect and then calls end.
+func (s *suite) failingTransactFunc(id string, end func() error) driver.TransactFunc {
 	return func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		if err := s.h.Effect(ctx, id); err != nil {
 			s.Errorf("Effect returned %v", err)
@@ -85,11 +85,11 @@ func failureRollsBack(s *suite) {
 	id := newID()
 	p := exactlyOnce(id)
 	failure := errors.New("fn failed")
-	_, err := s.transactOn(s.d, s.ctx, p, s.failing(id, func() error { return failure }))
+	_, err := s.transactOn(s.d, s.ctx, p, s.failingTransactFunc(id, func() error { return failure }))
 	if err != failure { //nolint:errorlint // the error must be unchanged
 		s.Errorf("Transact returned %v, want fn's error unchanged", err)
 	}
-	s.rolledBack(p, id)
+	s.wantRolledBack(p, id)
 }
 
 func panicRollsBack(s *suite) {
@@ -102,10 +102,10 @@ func panicRollsBack(s *suite) {
 				s.Errorf("Transact panicked with %v, want the value of fn's panic", v)
 			}
 		}()
-		_, err := s.transactOn(s.d, s.ctx, p, s.failing(id, func() error { panic(value) }))
+		_, err := s.transactOn(s.d, s.ctx, p, s.failingTransactFunc(id, func() error { panic(value) }))
 		s.Errorf("Transact returned %v after a panic", err)
 	}()
-	s.rolledBack(p, id)
+	s.wantRolledBack(p, id)
 }
 
 func goexitRollsBack(s *suite) {
@@ -114,24 +114,24 @@ func goexitRollsBack(s *suite) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, err := s.transactOn(s.d, s.ctx, p, s.failing(id, func() error {
+		_, err := s.transactOn(s.d, s.ctx, p, s.failingTransactFunc(id, func() error {
 			runtime.Goexit()
 			return nil
 		}))
 		s.Errorf("Transact returned %v after Goexit", err)
 	}()
 	<-ended
-	s.rolledBack(p, id)
+	s.wantRolledBack(p, id)
 }
 
 func failedCompletionRollsBack(s *suite) {
 	id := newID()
 	p := exactlyOnce(id)
-	_, err := s.transactOn(s.d, s.ctx, p, s.failing(id, func() error { return nil })) // the parameters of the completion are not valid
+	_, err := s.transactOn(s.d, s.ctx, p, s.failingTransactFunc(id, func() error { return nil })) // the parameters of the completion are not valid
 	if !errors.Is(err, driver.ErrInvalid) {
 		s.Errorf("Transact returned %v, want ErrInvalid", err)
 	}
-	s.rolledBack(p, id)
+	s.wantRolledBack(p, id)
 }
 
 func cancellationRollsBack(s *suite) {
@@ -139,14 +139,14 @@ func cancellationRollsBack(s *suite) {
 		id := newID()
 		p := exactlyOnce(id)
 		ctx, cancel := context.WithCancel(s.ctx)
-		_, err := s.transactOn(s.d, ctx, p, s.failing(id, func() error {
+		_, err := s.transactOn(s.d, ctx, p, s.failingTransactFunc(id, func() error {
 			cancel()
 			return ctx.Err()
 		}))
 		if !errors.Is(err, context.Canceled) {
 			s.Errorf("Transact returned %v, want context.Canceled", err)
 		}
-		s.rolledBack(p, id)
+		s.wantRolledBack(p, id)
 	}
 }
 
@@ -157,31 +157,31 @@ func lateCancellation(s *suite) {
 	defer cancel()
 	_, err := s.transactOn(s.d, ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 		defer cancel()
-		return s.effect(p, id)(ctx, c)
+		return s.effectFunc(p, id)(ctx, c)
 	})
 	switch {
 	case err == nil:
-		s.effects(id, 1)
+		s.wantEffects(id, 1)
 	case !errors.Is(err, driver.ErrUnknown):
-		s.effects(id, 0)
+		s.wantEffects(id, 0)
 	}
-	s.transactUntilFinal(s.d, p, s.effect(p, id))
-	s.effects(id, 1)
+	s.transactUntilFinal(s.d, p, s.effectFunc(p, id))
+	s.wantEffects(id, 1)
 }
 
 func cutConnection(s *suite) {
 	id := newID()
 	p := exactlyOnce(id)
 	_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-		done, err := s.effect(p, id)(ctx, c)
+		done, err := s.effectFunc(p, id)(ctx, c)
 		s.h.Interrupt(s, s.d)
 		return done, err
 	})
 	if err == nil {
-		s.effects(id, 1)
+		s.wantEffects(id, 1)
 	}
-	s.transactUntilFinal(s.d, p, s.effect(p, id))
-	s.effects(id, 1)
+	s.transactUntilFinal(s.d, p, s.effectFunc(p, id))
+	s.wantEffects(id, 1)
 }
 
 // cutCommit breaks the connection during the commit, a little later in each round. Then another transaction of the key
@@ -194,7 +194,7 @@ func cutCommit(s *suite) {
 		p := exactlyOnce(id)
 		cut := make(chan struct{})
 		_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-			done, err := s.effect(p, id)(ctx, c)
+			done, err := s.effectFunc(p, id)(ctx, c)
 			go func() {
 				defer close(cut)
 				time.Sleep(time.Duration(round) * 100 * time.Microsecond)
@@ -203,32 +203,32 @@ func cutCommit(s *suite) {
 			return done, err
 		})
 		<-cut
-		stranger := again(p)
-		committed := s.transactUntilFinal(s.d, stranger, s.effect(stranger, id)).Claim.Decision == driver.DecisionCompleted
+		stranger := withNewToken(p)
+		committed := s.transactUntilFinal(s.d, stranger, s.effectFunc(stranger, id)).Claim.Decision == driver.DecisionCompleted
 		switch {
 		case err == nil && !committed:
 			s.Errorf("round %d: Transact succeeded, but the transaction was rolled back", round)
 		case err != nil && !errors.Is(err, driver.ErrUnknown) && committed:
 			s.Errorf("round %d: Transact returned %v, but the transaction was committed", round, err)
 		}
-		s.effects(id, 1)
+		s.wantEffects(id, 1)
 	}
 }
 
 func earlierRecordStays(s *suite) {
 	id := newID()
-	p := s.caller()
+	p := s.claimParams()
 	p.Key = key(id)
-	first := s.grant(p)
+	first := s.wantGranted(p)
 	s.release(p)
 	in := exactlyOnce(id)
 	for range 2 {
-		_, err := s.transactOn(s.d, s.ctx, again(in), s.failing(id, func() error { return errors.New("fn failed") }))
+		_, err := s.transactOn(s.d, s.ctx, withNewToken(in), s.failingTransactFunc(id, func() error { return errors.New("fn failed") }))
 		if err == nil {
 			s.Errorf("Transact returned no error")
 		}
 	}
-	if c := s.commits(in, id); c.Generation != first.Generation || c.Attempt != 2 || c.Fence <= first.Fence {
+	if c := s.wantCommit(in, id); c.Generation != first.Generation || c.Attempt != 2 || c.Fence <= first.Fence {
 		s.Errorf("generation %d, attempt %d, fence %d; want %d, 2, above %d",
 			c.Generation, c.Attempt, c.Fence, first.Generation, first.Fence)
 	}
@@ -239,8 +239,8 @@ func cancelledBeforeItBegins(s *suite) {
 	p := exactlyOnce(id)
 	ctx, cancel := context.WithCancel(s.ctx)
 	cancel()
-	if _, err := s.transactOn(s.d, ctx, p, s.notCalled); !errors.Is(err, context.Canceled) {
+	if _, err := s.transactOn(s.d, ctx, p, s.failIfCalled); !errors.Is(err, context.Canceled) {
 		s.Errorf("Transact returned %v, want context.Canceled", err)
 	}
-	s.rolledBack(p, id)
+	s.wantRolledBack(p, id)
 }

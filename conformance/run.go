@@ -10,11 +10,11 @@ import (
 // all cases have ended. It leaves out cases that need something that the driver does not have, and logs their number.
 func Run(t *testing.T, h Harness) {
 	t.Helper()
-	if err := h.check(); err != "" {
+	if err := h.validate(); err != "" {
 		t.Fatal("conformance: " + err)
 	}
-	found := &findings{cells: make(column)}
-	cases := h.applicable(t, found)
+	found := &runResults{cells: make(column)}
+	cases := h.applicableCases(t, found)
 	for len(cases) > 0 {
 		group, _, _ := strings.Cut(cases[0].name, "/")
 		n := 0
@@ -27,17 +27,17 @@ func Run(t *testing.T, h Harness) {
 	found.publish(t, h)
 }
 
-// applicable returns the test cases that can run. It leaves out those that need a feature which the driver or the
+// applicableCases returns the test cases that can run. It leaves out those that need a feature which the driver or the
 // harness lacks.
-func (h Harness) applicable(t *testing.T, found *findings) (cases []testCase) {
+func (h Harness) applicableCases(t *testing.T, found *runResults) (cases []testCase) {
 	t.Helper()
 	leftOut := make(map[string]int) // the number of cases, by what is missing
-	r := h.record(t, func(r *recorder) {
+	r := h.runRecorded(t, func(r *recorder) {
 		s := newSuite(r, h)
 		for _, c := range allCases() {
 			if what := c.needs.missing(s); what != "" {
 				leftOut[what]++
-				found.add(c.name, s.cellWithout(what))
+				found.add(c.name, s.cellForUnmetNeed(what))
 				continue
 			}
 			cases = append(cases, c)
@@ -57,7 +57,7 @@ func (h Harness) applicable(t *testing.T, found *findings) (cases []testCase) {
 
 // runGroup runs the cases of a group in parallel, and waits for them. Waiting lets the caller of [Run] close the
 // harness's resources as soon as Run returns.
-func runGroup(t *testing.T, h Harness, group string, cases []testCase, found *findings) {
+func runGroup(t *testing.T, h Harness, group string, cases []testCase, found *runResults) {
 	t.Helper()
 	t.Run(group, func(t *testing.T) {
 		for _, c := range cases {
@@ -71,8 +71,8 @@ func runGroup(t *testing.T, h Harness, group string, cases []testCase, found *fi
 	})
 }
 
-// check returns a message if the harness is not valid.
-func (h Harness) check() string {
+// validate returns a message if the harness is not valid.
+func (h Harness) validate() string {
 	if h.Open == nil {
 		return "Harness.Open is required"
 	}
@@ -102,7 +102,7 @@ func (h Harness) check() string {
 
 // execute runs the case, and returns what it recorded.
 func (c testCase) execute(t *testing.T, h Harness) *recorder {
-	return h.record(t, func(r *recorder) {
+	return h.runRecorded(t, func(r *recorder) {
 		s := newSuite(r, h)
 		if what := c.needs.missing(s); what != "" {
 			r.Skip(needsWord + what)
@@ -111,12 +111,12 @@ func (c testCase) execute(t *testing.T, h Harness) *recorder {
 	})
 }
 
-// record runs f, in a bubble of package synctest if the harness asks for one.
-func (h Harness) record(t *testing.T, f func(r *recorder)) (r *recorder) {
+// runRecorded runs f, in a bubble of package synctest if the harness asks for one.
+func (h Harness) runRecorded(t *testing.T, f func(r *recorder)) (r *recorder) {
 	if !h.Bubble {
-		return record(t, f)
+		return runRecorded(t, f)
 	}
-	synctest.Test(t, func(t *testing.T) { r = record(t, f) })
+	synctest.Test(t, func(t *testing.T) { r = runRecorded(t, f) })
 	return r
 }
 

@@ -53,7 +53,7 @@ func TestRecorderRecordsHowACaseEnds(t *testing.T) {
 		},
 	} {
 		cleaned := false
-		r := record(t, func(r *recorder) {
+		r := runRecorded(t, func(r *recorder) {
 			r.Cleanup(func() { cleaned = true })
 			c.run(r)
 		})
@@ -74,11 +74,11 @@ func TestHarnessIsChecked(t *testing.T) {
 		"reason":    {Open: open, KnownFailures: map[string]string{known: ""}},
 		"required":  {Peer: func(testing.TB, driver.Driver) driver.Driver { return nil }},
 	} {
-		if err := h.check(); !strings.Contains(err, what) {
+		if err := h.validate(); !strings.Contains(err, what) {
 			t.Errorf("check returned %q, want a message with %q", err, what)
 		}
 	}
-	if err := (Harness{Open: open, KnownFailures: map[string]string{known: "reason"}}).check(); err != "" {
+	if err := (Harness{Open: open, KnownFailures: map[string]string{known: "reason"}}).validate(); err != "" {
 		t.Errorf("check returned %q for a valid harness", err)
 	}
 }
@@ -114,9 +114,9 @@ func TestKnownFailuresMustFail(t *testing.T) {
 	t.Parallel()
 	c := testCase{name: "group/case", rule: "The rule."}
 	known := map[string]string{c.name: "the reason"}
-	passes := record(t, func(*recorder) {})
-	fails := record(t, func(r *recorder) { r.Error(errors.New("the cause")) })
-	skips := record(t, func(r *recorder) { r.Skip("needs more") })
+	passes := runRecorded(t, func(*recorder) {})
+	fails := runRecorded(t, func(r *recorder) { r.Error(errors.New("the cause")) })
+	skips := runRecorded(t, func(r *recorder) { r.Skip("needs more") })
 	for what, e := range map[string]struct {
 		r               *recorder
 		known           map[string]string

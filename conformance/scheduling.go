@@ -51,7 +51,7 @@ func (s *suite) schedule(ctx context.Context, p driver.ClaimParams, want driver.
 func (s *suite) inTransaction(ctx context.Context, id string, f func(ctx context.Context) error) {
 	p := exactlyOnce(id)
 	res, err := s.transactOn(s.d, ctx, p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
-		return completion(p), f(ctx)
+		return completeParams(p), f(ctx)
 	})
 	if err != nil && !errors.Is(err, errRolledBack) || err == nil && res.Claim.Decision != driver.DecisionClaimed {
 		s.Errorf("the transaction of the key %q returned %v, %v", id, res.Claim.Decision, err)
@@ -59,7 +59,7 @@ func (s *suite) inTransaction(ctx context.Context, id string, f func(ctx context
 }
 
 func commitMakesUnfinished(s *suite) {
-	p := input("scheduled", time.Hour)
+	p := resumableClaim("scheduled", time.Hour)
 	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
 		s.schedule(ctx, p, driver.DecisionClaimed)
 		if !s.caps.SingleWriter { // such a store may have only one connection
@@ -67,58 +67,58 @@ func commitMakesUnfinished(s *suite) {
 		}
 		return nil
 	})
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("after the commit", "scheduled")
 
-	if res := s.grant(again(p)); res.Attempt != 1 {
+	if res := s.wantGranted(withNewToken(p)); res.Attempt != 1 {
 		s.Errorf("the first claim is attempt %d, want 1", res.Attempt)
 	}
 }
 
 func rollbackSchedulesNothing(s *suite) {
-	p := input("scheduled", time.Hour)
+	p := resumableClaim("scheduled", time.Hour)
 	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
 		s.schedule(ctx, p, driver.DecisionClaimed)
 		return errRolledBack
 	})
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("after the rollback")
 
-	if res := s.grant(again(p)); res.TookOver {
+	if res := s.wantGranted(withNewToken(p)); res.TookOver {
 		s.Errorf("the claim after the rollback has taken over a record")
 	}
 }
 
 func scheduleKeepsRecords(s *suite) {
-	done, waiting, twice := input("done", time.Hour), input("waiting", time.Hour), input("twice", time.Hour)
-	s.grant(done)
-	s.complete(completion(done))
-	s.grant(waiting)
+	done, waiting, twice := resumableClaim("done", time.Hour), resumableClaim("waiting", time.Hour), resumableClaim("twice", time.Hour)
+	s.wantGranted(done)
+	s.complete(completeParams(done))
+	s.wantGranted(waiting)
 	s.releaseAs(waiting, true)
 
 	withOtherInput := func(p driver.ClaimParams) driver.ClaimParams {
-		p = again(p)
+		p = withNewToken(p)
 		p.Input = []byte("another input")
 		return p
 	}
 	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
-		s.schedule(ctx, again(done), driver.DecisionCompleted)
+		s.schedule(ctx, withNewToken(done), driver.DecisionCompleted)
 		s.schedule(ctx, withOtherInput(waiting), driver.DecisionInFlight)
 		s.schedule(ctx, twice, driver.DecisionClaimed)
 		s.schedule(ctx, withOtherInput(twice), driver.DecisionInFlight)
 		return nil
 	})
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("after the commit", "twice", "waiting")
-	s.expect(driver.DecisionCompleted, again(done))
+	s.wantDecision(driver.DecisionCompleted, withNewToken(done))
 }
 
 func scheduleNeedsTransaction(s *suite) {
 	d, _ := driver.As[driver.Scheduler](s.d)
-	if _, err := d.Schedule(s.ctx, input("scheduled", time.Hour)); !errors.Is(err, driver.ErrInvalid) {
+	if _, err := d.Schedule(s.ctx, resumableClaim("scheduled", time.Hour)); !errors.Is(err, driver.ErrInvalid) {
 		s.Errorf("Schedule returned %v, want ErrInvalid", err)
 	}
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("after the call")
 }
 
@@ -126,25 +126,25 @@ func savepointUndoesItsOwnKeys(s *suite) {
 	s.inTransaction(s.ctx, "outer", func(outer context.Context) error {
 		scheduled := make(chan struct{})
 		s.inTransaction(outer, "inner", func(inner context.Context) error {
-			s.schedule(inner, input("inside", time.Hour), driver.DecisionClaimed)
+			s.schedule(inner, resumableClaim("inside", time.Hour), driver.DecisionClaimed)
 			go func() {
 				defer close(scheduled)
-				defer s.catch()
-				s.schedule(outer, input("beside", time.Hour), driver.DecisionClaimed)
+				defer s.recoverPanic()
+				s.schedule(outer, resumableClaim("beside", time.Hour), driver.DecisionClaimed)
 			}()
 			select {
 			case <-scheduled:
-			case <-time.After(s.short()): // a driver may let the goroutine wait for the end of the savepoint
+			case <-time.After(s.shortDuration()): // a driver may let the goroutine wait for the end of the savepoint
 			}
 			return errRolledBack
 		})
 		select {
 		case <-scheduled:
-		case <-time.After(s.patience()):
+		case <-time.After(s.hangTimeout()):
 			s.Errorf("Schedule has not returned after the end of the savepoint")
 		}
 		return nil
 	})
-	s.pass(0)
+	s.waitOut(0)
 	s.wantUnfinished("after the commit", "beside")
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-var settlingCases = []testCase{
+var claimEndCases = []testCase{
 	{
 		"settling/completing-twice-keeps-the-first-outcome",
 		"A second completion with the same token succeeds with Already and changes nothing.",
@@ -37,7 +37,7 @@ var settlingCases = []testCase{
 	{
 		"settling/stranger-changes-nothing",
 		"Complete, Release and Renew with a token that does not hold the key are ErrLost and leave the record as it is.",
-		needs{declaresLeases}, strangerChangesNothing,
+		needs{declaresLeases}, wrongTokenChangesNothing,
 	},
 	{
 		"settling/renew-never-shortens",
@@ -52,135 +52,135 @@ var settlingCases = []testCase{
 	{
 		"settling/any-handle-settles",
 		"The owner can renew, complete and release its claim through every handle of the store.",
-		needs{declaresLeases}, anyHandleSettles,
+		needs{declaresLeases}, anyHandleEndsClaim,
 	},
 	{
 		"settling/broken-parameters-are-refused",
 		"Complete, Release and Renew with invalid parameters return ErrInvalid and change nothing.",
-		needs{declaresLeases}, brokenSettlingIsRefused,
+		needs{declaresLeases}, invalidClaimEndIsRefused,
 	},
 }
 
 func completingTwice(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	first := s.complete(completion(p))
+	p := s.claimParams()
+	s.wantGranted(p)
+	first := s.complete(completeParams(p))
 	if first.Already {
 		s.Errorf("the first completion returned Already")
 	}
-	second := completion(p)
-	second.Outcome, second.Retention = []byte("another outcome"), 10*long
-	s.unchanged(p, func() {
+	second := completeParams(p)
+	second.Outcome, second.Retention = []byte("another outcome"), 10*longDuration
+	s.wantRecordUnchanged(p, func() {
 		res := s.complete(second)
 		if !res.Already {
 			s.Errorf("the second completion did not return Already")
 		}
-		s.sameTime("CompletedAt", res.CompletedAt, first.CompletedAt)
+		s.wantSameTime("CompletedAt", res.CompletedAt, first.CompletedAt)
 	})
-	res := s.expect(driver.DecisionCompleted, again(p))
-	if !bytes.Equal(res.Outcome, outcome) {
-		s.Errorf("the outcome is %q, want the first, %q", res.Outcome, outcome)
+	res := s.wantDecision(driver.DecisionCompleted, withNewToken(p))
+	if !bytes.Equal(res.Outcome, testOutcome) {
+		s.Errorf("the outcome is %q, want the first, %q", res.Outcome, testOutcome)
 	}
-	s.within("LifeLeft", res.LifeLeft, long)
+	s.wantPositiveAtMost("LifeLeft", res.LifeLeft, longDuration)
 }
 
 func releasingTwice(s *suite) {
-	p := s.caller()
-	s.grant(p)
+	p := s.claimParams()
+	s.wantGranted(p)
 	s.release(p)
 	s.release(p)
 }
 
 func completedIsFinal(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	s.complete(completion(p))
-	s.unchanged(p, func() { s.lost(p, "Renew", "Release") })
+	p := s.claimParams()
+	s.wantGranted(p)
+	s.complete(completeParams(p))
+	s.wantRecordUnchanged(p, func() { s.wantErrLost(p, "Renew", "Release") })
 }
 
 func releasedIsFinal(s *suite) {
-	p := s.caller()
-	s.grant(p)
+	p := s.claimParams()
+	s.wantGranted(p)
 	s.release(p)
-	s.lost(p, "Complete", "Renew")
-	next := again(p)
-	s.grant(next)
-	s.unchanged(p, func() { s.lost(p, "Complete", "Renew", "Release") })
-	s.complete(completion(next))
+	s.wantErrLost(p, "Complete", "Renew")
+	next := withNewToken(p)
+	s.wantGranted(next)
+	s.wantRecordUnchanged(p, func() { s.wantErrLost(p, "Complete", "Renew", "Release") })
+	s.complete(completeParams(next))
 }
 
 func absentIsLost(s *suite) {
-	p := s.caller()
-	s.lost(p, "Complete", "Release", "Renew")
-	if res := s.grant(p); res.Attempt != 1 {
+	p := s.claimParams()
+	s.wantErrLost(p, "Complete", "Release", "Renew")
+	if res := s.wantGranted(p); res.Attempt != 1 {
 		s.Errorf("the first claim has attempt %d, want 1", res.Attempt)
 	}
 }
 
-func strangerChangesNothing(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	s.unchanged(p, func() { s.lost(again(p), "Complete", "Release", "Renew") })
-	s.complete(completion(p))
-	s.unchanged(p, func() { s.lost(again(p), "Complete", "Release", "Renew") })
+func wrongTokenChangesNothing(s *suite) {
+	p := s.claimParams()
+	s.wantGranted(p)
+	s.wantRecordUnchanged(p, func() { s.wantErrLost(withNewToken(p), "Complete", "Release", "Renew") })
+	s.complete(completeParams(p))
+	s.wantRecordUnchanged(p, func() { s.wantErrLost(withNewToken(p), "Complete", "Release", "Renew") })
 }
 
 func renewNeverShortens(s *suite) {
-	p := s.caller()
-	s.grant(p)
-	res := s.renew(p, 10*long)
-	s.within("LeaseLeft after prolonging", res.LeaseLeft, 10*long)
+	p := s.claimParams()
+	s.wantGranted(p)
+	res := s.renew(p, 10*longDuration)
+	s.wantPositiveAtMost("LeaseLeft after prolonging", res.LeaseLeft, 10*longDuration)
 	res = s.renew(p, time.Millisecond)
-	if least := 10*long - s.now() - time.Second; res.LeaseLeft < least {
+	if least := 10*longDuration - s.now() - time.Second; res.LeaseLeft < least {
 		s.Errorf("a short renewal left %v of the lease, want at least %v", res.LeaseLeft, least)
 	}
-	dup := s.expect(driver.DecisionInFlight, again(p))
-	if least := 10*long - s.now() - time.Second; dup.LeaseLeft < least {
+	dup := s.wantDecision(driver.DecisionInFlight, withNewToken(p))
+	if least := 10*longDuration - s.now() - time.Second; dup.LeaseLeft < least {
 		s.Errorf("another caller sees %v left of the lease, want at least %v", dup.LeaseLeft, least)
 	}
 }
 
 func secondClaimIsRenewed(s *suite) {
-	p := s.caller()
-	p.Lease = s.short()
-	s.grant(p)
-	s.renew(p, s.short())
+	p := s.claimParams()
+	p.Lease = s.shortDuration()
+	s.wantGranted(p)
+	s.renew(p, s.shortDuration())
 	s.release(p)
-	p = again(p)
-	s.grant(p)
-	s.renew(p, long)
-	s.pass(2 * s.short())
-	s.expect(driver.DecisionInFlight, again(p))
-	s.complete(completion(p))
+	p = withNewToken(p)
+	s.wantGranted(p)
+	s.renew(p, longDuration)
+	s.waitOut(2 * s.shortDuration())
+	s.wantDecision(driver.DecisionInFlight, withNewToken(p))
+	s.complete(completeParams(p))
 }
 
-func anyHandleSettles(s *suite) {
+func anyHandleEndsClaim(s *suite) {
 	other := s.peer()
-	p := s.caller()
-	s.grant(p)
-	if _, err := other.Renew(s.ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: long}); err != nil {
+	p := s.claimParams()
+	s.wantGranted(p)
+	if _, err := other.Renew(s.ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: longDuration}); err != nil {
 		s.Errorf("Renew through another handle returned %v", err)
 	}
 	if _, err := other.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token}); err != nil {
 		s.Errorf("Release through another handle returned %v", err)
 	}
-	p = again(p)
-	s.grant(p)
-	if _, err := other.Complete(s.ctx, completion(p)); err != nil {
+	p = withNewToken(p)
+	s.wantGranted(p)
+	if _, err := other.Complete(s.ctx, completeParams(p)); err != nil {
 		s.Errorf("Complete through another handle returned %v", err)
 	}
-	s.expect(driver.DecisionCompleted, again(p))
+	s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 }
 
-func brokenSettlingIsRefused(s *suite) {
-	p := s.caller()
-	s.grant(p)
+func invalidClaimEndIsRefused(s *suite) {
+	p := s.claimParams()
+	s.wantGranted(p)
 	invalid := func(what string, err error) {
 		if !errors.Is(err, driver.ErrInvalid) {
 			s.Errorf("%s returned %v, want ErrInvalid", what, err)
 		}
 	}
-	s.unchanged(p, func() {
+	s.wantRecordUnchanged(p, func() {
 		for what, spoil := range map[string]func(c *driver.CompleteParams){
 			"no state":               func(c *driver.CompleteParams) { c.To = 0 },
 			"no outcome":             func(c *driver.CompleteParams) { c.Outcome = nil },
@@ -189,7 +189,7 @@ func brokenSettlingIsRefused(s *suite) {
 			"a tombstone below zero": func(c *driver.CompleteParams) { c.Tombstone = -1 },
 			"no format":              func(c *driver.CompleteParams) { c.Format = 0 },
 		} {
-			c := completion(p)
+			c := completeParams(p)
 			spoil(&c)
 			_, err := s.d.Complete(s.ctx, c)
 			invalid("completing with "+what, err)

@@ -42,16 +42,16 @@ const silentLease = 3 * time.Second
 // connections.
 func (s *suite) remoteOperation(g idem.Guarantee, opts ...idem.OperationOption) (*idem.Operation, Network) {
 	d, network := s.h.Remote(s, s.d)
-	op := s.operation(d, g, opts...)
+	op := s.newOperation(d, g, opts...)
 	s.Cleanup(func() { // closing a client may wait for its connections
 		network.Deliver()
-		ctx, cancel := context.WithTimeout(context.Background(), long)
+		ctx, cancel := context.WithTimeout(context.Background(), longDuration)
 		defer cancel()
 		_ = op.Drain(ctx) // a case that has failed may leave work behind
 	})
 
 	s.parallel(4, func(int) {
-		p := atLeastOnce(long)
+		p := atLeastOnce(longDuration)
 		p.Key = key(newID())
 		if _, err := d.Claim(s.ctx, p); err != nil {
 			s.Errorf("before the silence, Claim returned %v", err)
@@ -62,24 +62,24 @@ func (s *suite) remoteOperation(g idem.Guarantee, opts ...idem.OperationOption) 
 
 // callUntilItSucceeds repeats a call as a client would.
 func (s *suite) callUntilItSucceeds(op *idem.Operation, fn func(context.Context) (string, error)) {
-	ctx, cancel := context.WithTimeout(withHandle(s.ctx, op.Driver()), long)
+	ctx, cancel := context.WithTimeout(withHandle(s.ctx, op.Driver()), longDuration)
 	defer cancel()
 	for {
-		_, err := idem.Execute(ctx, number, fn, idem.On(op))
+		_, err := idem.Execute(ctx, executeKey, fn, idem.On(op))
 		var e *idem.Error
 		switch {
 		case err == nil:
 			return
 		case ctx.Err() != nil || !errors.As(err, &e) || !e.Retryable():
-			s.Fatalf("the call returned %v, want a success within %v", err, long)
+			s.Fatalf("the call returned %v, want a success within %v", err, longDuration)
 		}
-		time.Sleep(s.short())
+		time.Sleep(s.shortDuration())
 	}
 }
 
 // drain waits for what the operation does in the background.
 func (s *suite) drain(op *idem.Operation) {
-	ctx, cancel := context.WithTimeout(s.ctx, long)
+	ctx, cancel := context.WithTimeout(s.ctx, longDuration)
 	defer cancel()
 	if err := op.Drain(ctx); err != nil {
 		s.Fatalf("Drain returned %v, although the store can be reached", err)
@@ -93,7 +93,7 @@ func outcomeOutlastsSilence(s *suite) {
 		return "ran", nil
 	})
 	s.drain(op)
-	s.replays(s.operation(s.d, idem.AtLeastOnce), "ran")
+	s.wantReplay(s.newOperation(s.d, idem.AtLeastOnce), "ran")
 }
 
 func claimOutlastsSilence(s *suite) {
@@ -106,25 +106,25 @@ func claimOutlastsSilence(s *suite) {
 		return "ran", nil
 	})
 	s.drain(op)
-	s.replays(s.operation(s.d, idem.AtLeastOnce), "ran")
+	s.wantReplay(s.newOperation(s.d, idem.AtLeastOnce), "ran")
 	if runs.Load() != 1 {
 		s.Errorf("the function ran %d times, want once", runs.Load())
 	}
 }
 
 func lateClaimBlocksNothing(s *suite) {
-	op, network := s.remoteOperation(idem.AtLeastOnce, idem.WithLeaseTTL(2*long))
+	op, network := s.remoteOperation(idem.AtLeastOnce, idem.WithLeaseTTL(2*longDuration))
 	network.SilenceAll(faults.ToServer)
 
-	ctx, cancel := context.WithTimeout(s.ctx, s.short())
+	ctx, cancel := context.WithTimeout(s.ctx, s.shortDuration())
 	defer cancel()
-	if _, err := idem.Execute(ctx, number, s.neverRuns, idem.On(op)); !errors.Is(err, idem.ErrStore) {
+	if _, err := idem.Execute(ctx, executeKey, s.failIfRun, idem.On(op)); !errors.Is(err, idem.ErrStore) {
 		s.Errorf("in a silent network, the call returned %v, want ErrStore", err)
 	}
 
 	network.Deliver()
 	s.drain(op)
-	s.runs(s.operation(s.d, idem.AtLeastOnce))
+	s.wantRun(s.newOperation(s.d, idem.AtLeastOnce))
 }
 
 func deadTransactionFreesItsKey(s *suite) {
@@ -136,5 +136,5 @@ func deadTransactionFreesItsKey(s *suite) {
 		defer silence()
 		return "ran", s.h.Effect(ctx, id)
 	})
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }

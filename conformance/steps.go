@@ -17,7 +17,7 @@ var stepCases = []testCase{
 	{
 		"steps/go-away-after-their-key",
 		"Purge deletes the steps of a key that was completed, has expired or was forgotten.",
-		needs{declaresAtLeastOnce, stepKeeper, resolver, purger, freeTime}, stepsGoAway,
+		needs{declaresAtLeastOnce, stepKeeper, resolver, purger, advanceableClock}, stepsGoAway,
 	},
 	{
 		"steps/are-listed",
@@ -27,7 +27,7 @@ var stepCases = []testCase{
 	{
 		"steps/reserve-the-key-for-their-request",
 		"A key with a finished step is never granted to a claim with another fingerprint.",
-		needs{declaresAtLeastOnce, stepKeeper, freeTime}, stepsReserveTheKey,
+		needs{declaresAtLeastOnce, stepKeeper, advanceableClock}, stepsReserveTheKey,
 	},
 	{
 		"steps/are-kept-only-if-every-claim-says-so",
@@ -40,12 +40,12 @@ const weeks = 1000 * time.Hour
 
 // finishStep stores a step with a short retention, and returns the claim of the step.
 func (s *suite) finishStep(of driver.Key, generation int64, name string) driver.ClaimParams {
-	p := atLeastOnce(long)
+	p := atLeastOnce(longDuration)
 	p.Key = driver.Key{Scope: "steps", ID: newID()}
-	s.grant(p)
+	s.wantGranted(p)
 
-	c := completion(p)
-	c.Retention = s.short()
+	c := completeParams(p)
+	c.Retention = s.shortDuration()
 	c.Step = &driver.StepOf{Key: of, Generation: generation, Name: name}
 	s.complete(c)
 	s.complete(c) // sent again
@@ -60,57 +60,57 @@ func withSteps(p driver.ClaimParams, id string) driver.ClaimParams {
 }
 
 func stepsOutliveTheirRetention(s *suite) {
-	p := withSteps(atMostOnce(long), "unknown")
-	step := s.finishStep(p.Key, s.grant(p).Generation, "charge")
+	p := withSteps(atMostOnce(longDuration), "unknown")
+	step := s.finishStep(p.Key, s.wantGranted(p).Generation, "charge")
 	s.complete(toUncertain(p))
 
-	s.pass(s.short())
-	s.expect(driver.DecisionCompleted, again(step))
-	if s.h.timeIsFree() && purger.met(s) {
-		s.pass(weeks)
+	s.waitOut(s.shortDuration())
+	s.wantDecision(driver.DecisionCompleted, withNewToken(step))
+	if s.h.canAdvanceClock() && purger.met(s) {
+		s.waitOut(weeks)
 		s.purge(100)
-		s.expect(driver.DecisionCompleted, again(step))
+		s.wantDecision(driver.DecisionCompleted, withNewToken(step))
 	}
 }
 
 func stepsGoAway(s *suite) {
 	var steps []driver.ClaimParams
 	for _, ending := range []string{"completed", "expired", "forgotten"} {
-		p := withSteps(atLeastOnce(long), ending)
-		won := s.grant(p)
+		p := withSteps(atLeastOnce(longDuration), ending)
+		won := s.wantGranted(p)
 		steps = append(steps, s.finishStep(p.Key, won.Generation, "charge"))
 		if ending == "completed" {
-			c := completion(p)
+			c := completeParams(p)
 			c.Retention = driver.RetainForever
 			s.complete(c)
 			continue
 		}
 		s.release(p)
 		if ending == "forgotten" {
-			s.resolved(p, won.Fence, driver.ResolveForget)
+			s.wantResolved(p, won.Fence, driver.ResolveForget)
 		}
 	}
 
 	for range 2 { // a driver may have to delete the key first
-		s.pass(weeks)
+		s.waitOut(weeks)
 		s.purge(100)
 	}
 	for _, step := range steps {
-		s.grant(again(step))
+		s.wantGranted(withNewToken(step))
 	}
 }
 
 func stepsAreListed(s *suite) {
 	prefix := strings.Repeat("k", driver.MaxKeyPart-1)
-	p := withSteps(atLeastOnce(long), prefix+"1")
-	other := withSteps(atLeastOnce(long), prefix+"2")
-	won := s.grant(p)
+	p := withSteps(atLeastOnce(longDuration), prefix+"1")
+	other := withSteps(atLeastOnce(longDuration), prefix+"2")
+	won := s.wantGranted(p)
 	want := []string{"7:charge,", strings.Repeat("\xff", driver.MaxKeyPart)}
 	for _, name := range want {
 		s.finishStep(p.Key, won.Generation, name)
 	}
 	s.finishStep(p.Key, won.Generation-1, "of an earlier generation")
-	s.finishStep(other.Key, s.grant(other).Generation, "of another key")
+	s.finishStep(other.Key, s.wantGranted(other).Generation, "of another key")
 
 	keeper, _ := driver.As[driver.StepKeeper](s.d)
 	res, err := keeper.Steps(s.ctx, driver.StepsParams{Key: p.Key, Generation: won.Generation})
@@ -129,25 +129,25 @@ func stepsAreListed(s *suite) {
 
 func stepsReserveTheKey(s *suite) {
 	for _, ending := range []string{"released", "lapsed"} {
-		p := withSteps(atLeastOnce(long), ending)
+		p := withSteps(atLeastOnce(longDuration), ending)
 		p.Fingerprint = fingerprint("first")
 		p.Retention = time.Hour
-		s.finishStep(p.Key, s.grant(p).Generation, "charge")
+		s.finishStep(p.Key, s.wantGranted(p).Generation, "charge")
 		if ending == "released" {
 			s.releaseAs(p, false)
 		}
 
-		s.pass(2 * driver.FenceMemory)
-		other := again(p)
+		s.waitOut(2 * driver.FenceMemory)
+		other := withNewToken(p)
 		other.Fingerprint = fingerprint("second")
-		s.expect(driver.DecisionInFlight, other)
-		s.grant(again(p))
+		s.wantDecision(driver.DecisionInFlight, other)
+		s.wantGranted(withNewToken(p))
 	}
 }
 
 func stepsKeptByAllClaims(s *suite) {
 	claim := func(p driver.ClaimParams, when string, want bool) int64 {
-		res := s.grant(p)
+		res := s.wantGranted(p)
 		if res.StepsKept != want {
 			s.Errorf("%s, StepsKept is %v, want %v", when, res.StepsKept, want)
 		}
@@ -156,24 +156,24 @@ func stepsKeptByAllClaims(s *suite) {
 
 	p := withSteps(atLeastOnce(time.Millisecond), "key")
 	claim(p, "in the first claim", true)
-	s.pass(p.Lease)
+	s.waitOut(p.Lease)
 
-	p = withSteps(atMostOnce(long), "key")
+	p = withSteps(atMostOnce(longDuration), "key")
 	claim(p, "after an expired lease", true)
-	s.renew(p, 2*long)
+	s.renew(p, 2*longDuration)
 	s.release(p)
 
-	p = again(p)
+	p = withNewToken(p)
 	fence := claim(p, "after a release", true)
 	s.complete(toUncertain(p))
-	s.resolved(p, fence, driver.ResolveNotRun)
+	s.wantResolved(p, fence, driver.ResolveNotRun)
 
-	p = again(p)
+	p = withNewToken(p)
 	claim(p, "after an unknown outcome", true)
 	s.release(p)
 
-	earlier := atMostOnce(long)
+	earlier := atMostOnce(longDuration)
 	claim(earlier, "in a claim without KeepSteps", false)
 	s.release(earlier)
-	claim(again(p), "after a claim without KeepSteps", false)
+	claim(withNewToken(p), "after a claim without KeepSteps", false)
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// long is a lease or retention that outlasts a case, unless the case advances the clock.
-const long = time.Minute
+// longDuration is a lease or retention that outlasts a case, unless the case advances the clock.
+const longDuration = time.Minute
 
-// format is the record format that most cases use.
-const format = 1
+// testFormat is the record format that most cases use.
+const testFormat = 1
 
 // suite is passed to each case. It contains a driver with an empty store.
 type suite struct {
@@ -71,16 +71,16 @@ func (s *suite) advance(d time.Duration) {
 	s.ahead += max(0, d-time.Since(before))
 }
 
-// short returns a lease or retention whose end a case can wait for.
-func (s *suite) short() time.Duration {
+// shortDuration returns a lease or retention whose end a case can wait for.
+func (s *suite) shortDuration() time.Duration {
 	return max(100*time.Millisecond, 20*s.caps.ClockPrecision, 2*s.skew())
 }
 
 // skew returns how much later than it should a lease may end, if the driver uses the clocks of the application.
 func (s *suite) skew() time.Duration { return 2 * s.caps.MaxClockSkew }
 
-// pass waits until a lease or retention of length d that has already begun is certain to have ended.
-func (s *suite) pass(d time.Duration) {
+// waitOut waits until a lease or retention of length d that has already begun is certain to have ended.
+func (s *suite) waitOut(d time.Duration) {
 	s.advance(d + 2*s.caps.ClockPrecision + s.skew() + time.Millisecond)
 }
 
@@ -90,7 +90,7 @@ func (s *suite) parallel(n int, f func(i int)) {
 	var wg sync.WaitGroup
 	for i := range n {
 		wg.Go(func() {
-			defer s.catch()
+			defer s.recoverPanic()
 			<-start
 			f(i)
 		})
@@ -123,7 +123,7 @@ func key(id string) driver.Key { return driver.Key{Scope: "conformance", ID: id}
 func atLeastOnce(ttl time.Duration) driver.ClaimParams {
 	return driver.ClaimParams{
 		Key: key("key"), Token: newToken(), Lease: ttl, OnLapse: driver.TakeOver,
-		Guarantee: driver.AtLeastOnce, Format: format,
+		Guarantee: driver.AtLeastOnce, Format: testFormat,
 	}
 }
 
@@ -134,27 +134,27 @@ func atMostOnce(ttl time.Duration) driver.ClaimParams {
 	return p
 }
 
-// caller returns the parameters for a claim with a long lease, under a guarantee that the driver declares.
-func (s *suite) caller() driver.ClaimParams {
+// claimParams returns the parameters for a claim with a long lease, under a guarantee that the driver declares.
+func (s *suite) claimParams() driver.ClaimParams {
 	if s.caps.Guarantees.Has(driver.AtLeastOnce) {
-		return atLeastOnce(long)
+		return atLeastOnce(longDuration)
 	}
-	return atMostOnce(long)
+	return atMostOnce(longDuration)
 }
 
-// again returns p with a new token, as another caller would send it.
-func again(p driver.ClaimParams) driver.ClaimParams {
+// withNewToken returns p with a new token, as another caller would send it.
+func withNewToken(p driver.ClaimParams) driver.ClaimParams {
 	p.Token = newToken()
 	return p
 }
 
 func fingerprint(s string) []byte { return []byte("v1: " + s) }
 
-// try makes the claim, and fails the case if it returns an error.
-func (s *suite) try(p driver.ClaimParams) driver.ClaimResult { return s.tryOn(s.d, p) }
+// claim makes the claim, and fails the case if it returns an error.
+func (s *suite) claim(p driver.ClaimParams) driver.ClaimResult { return s.claimOn(s.d, p) }
 
-func (s *suite) tryOn(d driver.Driver, p driver.ClaimParams) driver.ClaimResult {
-	defer s.timed()()
+func (s *suite) claimOn(d driver.Driver, p driver.ClaimParams) driver.ClaimResult {
+	defer s.startTimer()()
 	res, err := d.Claim(s.ctx, p)
 	if err != nil {
 		s.Fatalf("Claim returned %v", err)
@@ -162,38 +162,38 @@ func (s *suite) tryOn(d driver.Driver, p driver.ClaimParams) driver.ClaimResult 
 	return res
 }
 
-// expect makes the claim, and checks its decision.
-func (s *suite) expect(d driver.Decision, p driver.ClaimParams) driver.ClaimResult {
-	res := s.try(p)
+// wantDecision makes the claim, and checks its decision.
+func (s *suite) wantDecision(d driver.Decision, p driver.ClaimParams) driver.ClaimResult {
+	res := s.claim(p)
 	if res.Decision != d {
 		s.Fatalf("the claim returned %v, want %v", res.Decision, d)
 	}
 	return res
 }
 
-// grant makes the claim, and checks that it is granted.
-func (s *suite) grant(p driver.ClaimParams) driver.ClaimResult {
-	return s.expect(driver.DecisionClaimed, p)
+// wantGranted makes the claim, and checks that it is granted.
+func (s *suite) wantGranted(p driver.ClaimParams) driver.ClaimResult {
+	return s.wantDecision(driver.DecisionClaimed, p)
 }
 
-var outcome = []byte("outcome")
+var testOutcome = []byte("outcome")
 
-func completion(p driver.ClaimParams) driver.CompleteParams {
+func completeParams(p driver.ClaimParams) driver.CompleteParams {
 	return driver.CompleteParams{
-		Key: p.Key, Token: p.Token, To: driver.StateCompleted, Outcome: outcome,
-		Retention: long, Format: p.Format,
+		Key: p.Key, Token: p.Token, To: driver.StateCompleted, Outcome: testOutcome,
+		Retention: longDuration, Format: p.Format,
 	}
 }
 
 // toUncertain returns the parameters for a completion to StateUncertain.
 func toUncertain(p driver.ClaimParams) driver.CompleteParams {
-	c := completion(p)
+	c := completeParams(p)
 	c.To, c.Outcome, c.Retention = driver.StateUncertain, nil, driver.RetainForever
 	return c
 }
 
 func (s *suite) complete(c driver.CompleteParams) driver.CompleteResult {
-	defer s.timed()()
+	defer s.startTimer()()
 	res, err := s.d.Complete(s.ctx, c)
 	if err != nil {
 		s.Fatalf("Complete returned %v", err)
@@ -202,7 +202,7 @@ func (s *suite) complete(c driver.CompleteParams) driver.CompleteResult {
 }
 
 func (s *suite) tryRelease(p driver.ClaimParams) error {
-	_, err := s.d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: long})
+	_, err := s.d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: longDuration})
 	return err
 }
 

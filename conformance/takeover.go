@@ -22,7 +22,7 @@ var takeoverCases = []testCase{
 	{
 		"takeover/stale-claim-is-a-stranger",
 		"After a takeover, the claim of the previous owner, sent again, returns DecisionInFlight without Own.",
-		needs{declaresAtLeastOnce}, staleClaimIsAStranger,
+		needs{declaresAtLeastOnce}, staleClaimIsNotOwn,
 	},
 	{
 		"takeover/another-fingerprint-takes-nothing",
@@ -43,23 +43,23 @@ var takeoverCases = []testCase{
 	{
 		"takeover/any-fingerprint-after-fence-memory",
 		"If a lease expired more than FenceMemory ago, a claim with any fingerprint is granted.",
-		needs{declaresAtLeastOnce, freeTime}, anyFingerprintAfterFenceMemory,
+		needs{declaresAtLeastOnce, advanceableClock}, anyFingerprintAfterFenceMemory,
 	},
 	{
 		"takeover/abandoned-lease-keeps-its-generation",
 		"A record whose lease has expired remembers its generation and attempt until its retention is over.",
-		needs{declaresAtLeastOnce, purger, freeTime}, abandonedLeaseKeepsItsGeneration,
+		needs{declaresAtLeastOnce, purger, advanceableClock}, abandonedLeaseKeepsItsGeneration,
 	},
 }
 
 func lapsedLeaseIsTakenOver(s *suite) {
 	p := atLeastOnce(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
-	before := s.grant(p)
+	before := s.wantGranted(p)
 	for attempt := 2; attempt <= 3; attempt++ {
-		s.pass(p.Lease)
-		p = again(p)
-		res := s.grant(p)
+		s.waitOut(p.Lease)
+		p = withNewToken(p)
+		res := s.wantGranted(p)
 		if res.Generation != before.Generation || res.Attempt != attempt || res.Fence <= before.Fence {
 			s.Errorf("generation %d, attempt %d, fence %d; want %d, %d, above %d",
 				res.Generation, res.Attempt, res.Fence, before.Generation, attempt, before.Fence)
@@ -68,36 +68,36 @@ func lapsedLeaseIsTakenOver(s *suite) {
 			s.Errorf("TookOver %v, Own %v, fingerprint %q; want TookOver, not Own, %q",
 				res.TookOver, res.Own, res.Fingerprint, p.Fingerprint)
 		}
-		s.within("LeaseLeft", res.LeaseLeft, p.Lease)
+		s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, p.Lease)
 		before.Fence = res.Fence
 	}
 }
 
-// takenOver returns two claims of one key: old, whose lease has expired, and now, which took over the key.
-func (s *suite) takenOver() (old, now driver.ClaimParams) {
+// makeTakenOverKey returns two claims of one key: old, whose lease has expired, and now, which took over the key.
+func (s *suite) makeTakenOverKey() (old, now driver.ClaimParams) {
 	old = atLeastOnce(time.Millisecond)
-	s.grant(old)
-	s.pass(old.Lease)
-	now = again(old)
-	now.Lease = long
-	s.grant(now)
+	s.wantGranted(old)
+	s.waitOut(old.Lease)
+	now = withNewToken(old)
+	now.Lease = longDuration
+	s.wantGranted(now)
 	return old, now
 }
 
 func staleOwnerChangesNothing(s *suite) {
-	old, now := s.takenOver()
-	s.unchanged(now, func() { s.lost(old, "Complete", "Release", "Renew") })
-	s.complete(completion(now))
-	s.unchanged(now, func() { s.lost(old, "Complete", "Release", "Renew") })
+	old, now := s.makeTakenOverKey()
+	s.wantRecordUnchanged(now, func() { s.wantErrLost(old, "Complete", "Release", "Renew") })
+	s.complete(completeParams(now))
+	s.wantRecordUnchanged(now, func() { s.wantErrLost(old, "Complete", "Release", "Renew") })
 }
 
-func staleClaimIsAStranger(s *suite) {
-	old, now := s.takenOver()
-	if res := s.expect(driver.DecisionInFlight, old); res.Own {
+func staleClaimIsNotOwn(s *suite) {
+	old, now := s.makeTakenOverKey()
+	if res := s.wantDecision(driver.DecisionInFlight, old); res.Own {
 		s.Errorf("the claim of the previous owner is Own")
 	}
-	s.complete(completion(now))
-	if res := s.expect(driver.DecisionCompleted, old); res.Own {
+	s.complete(completeParams(now))
+	if res := s.wantDecision(driver.DecisionCompleted, old); res.Own {
 		s.Errorf("after the completion, the claim of the previous owner is Own")
 	}
 }
@@ -105,21 +105,21 @@ func staleClaimIsAStranger(s *suite) {
 func anotherFingerprintTakesNothing(s *suite) {
 	p := atLeastOnce(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
-	s.grant(p)
-	s.pass(p.Lease)
+	s.wantGranted(p)
+	s.waitOut(p.Lease)
 	for range 2 {
-		other := again(p)
+		other := withNewToken(p)
 		other.Fingerprint = fingerprint("other")
-		res := s.expect(driver.DecisionInFlight, other)
+		res := s.wantDecision(driver.DecisionInFlight, other)
 		if res.LeaseLeft != 0 || !bytes.Equal(res.Fingerprint, p.Fingerprint) {
 			s.Errorf("LeaseLeft %v, fingerprint %q; want 0, %q", res.LeaseLeft, res.Fingerprint, p.Fingerprint)
 		}
 	}
-	same := again(p)
-	if res := s.grant(same); !res.TookOver {
+	same := withNewToken(p)
+	if res := s.wantGranted(same); !res.TookOver {
 		s.Errorf("the claim with the same fingerprint did not take over")
 	}
-	s.complete(completion(same))
+	s.complete(completeParams(same))
 }
 
 func incomparableFingerprintsTakeOver(s *suite) {
@@ -127,11 +127,11 @@ func incomparableFingerprintsTakeOver(s *suite) {
 		p := atLeastOnce(time.Millisecond)
 		p.Key = key(f[0] + " then " + f[1])
 		p.Fingerprint = []byte(f[0])
-		s.grant(p)
-		s.pass(p.Lease)
-		next := again(p)
+		s.wantGranted(p)
+		s.waitOut(p.Lease)
+		next := withNewToken(p)
 		next.Fingerprint = []byte(f[1])
-		if res := s.try(next); res.Decision != driver.DecisionClaimed || !res.TookOver {
+		if res := s.claim(next); res.Decision != driver.DecisionClaimed || !res.TookOver {
 			s.Errorf("a claim with fingerprint %q after %q returned %v, TookOver %v; want a takeover", f[1], f[0], res.Decision, res.TookOver)
 		}
 	}
@@ -140,44 +140,44 @@ func incomparableFingerprintsTakeOver(s *suite) {
 func takeoverKeepsTheFingerprint(s *suite) {
 	p := atLeastOnce(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
-	s.grant(p)
+	s.wantGranted(p)
 	for _, f := range []struct{ given, before string }{
 		{"", "v1: mine"},
 		{"v2: new", "v1: mine"},
 		{"v2: new", "v2: new"},
 	} {
-		s.pass(p.Lease)
-		next := again(p)
+		s.waitOut(p.Lease)
+		next := withNewToken(p)
 		next.Fingerprint = []byte(f.given)
-		if res := s.grant(next); string(res.Fingerprint) != f.before {
+		if res := s.wantGranted(next); string(res.Fingerprint) != f.before {
 			s.Errorf("a takeover with fingerprint %q returned the previous fingerprint %q, want %q", f.given, res.Fingerprint, f.before)
 		}
 	}
 }
 
 func anyFingerprintAfterFenceMemory(s *suite) {
-	p := atLeastOnce(long)
+	p := atLeastOnce(longDuration)
 	p.Fingerprint = fingerprint("mine")
-	before := s.grant(p)
-	s.pass(p.Lease + driver.FenceMemory)
-	other := again(p)
+	before := s.wantGranted(p)
+	s.waitOut(p.Lease + driver.FenceMemory)
+	other := withNewToken(p)
 	other.Fingerprint = fingerprint("other")
-	if res := s.grant(other); res.Fence <= before.Fence {
+	if res := s.wantGranted(other); res.Fence <= before.Fence {
 		s.Errorf("the fence is %d after %d", res.Fence, before.Fence)
 	}
-	dup := s.expect(driver.DecisionInFlight, again(p))
+	dup := s.wantDecision(driver.DecisionInFlight, withNewToken(p))
 	if !bytes.Equal(dup.Fingerprint, other.Fingerprint) {
 		s.Errorf("the stored fingerprint is %q, want %q", dup.Fingerprint, other.Fingerprint)
 	}
 }
 
 func abandonedLeaseKeepsItsGeneration(s *suite) {
-	p := atLeastOnce(long)
+	p := atLeastOnce(longDuration)
 	p.Retention = 3 * driver.FenceMemory
-	before := s.grant(p)
-	s.pass(p.Lease + 2*driver.FenceMemory)
+	before := s.wantGranted(p)
+	s.waitOut(p.Lease + 2*driver.FenceMemory)
 	s.purge(100)
-	if res := s.grant(again(p)); res.Generation != before.Generation || res.Attempt != 2 {
+	if res := s.wantGranted(withNewToken(p)); res.Generation != before.Generation || res.Attempt != 2 {
 		s.Errorf("generation %d, attempt %d; want %d, 2", res.Generation, res.Attempt, before.Generation)
 	}
 }

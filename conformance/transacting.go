@@ -8,35 +8,35 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// atOnce is the time limit for a call that must not wait for a lock. Even a slow server answers sooner, and the default
+// noLockWaitLimit is the time limit for a call that must not wait for a lock. Even a slow server answers sooner, and the default
 // lock timeouts of all databases are longer.
-const atOnce = 2 * time.Second
+const noLockWaitLimit = 2 * time.Second
 
-// answersAtOnce checks that call does not wait for a lock. It tries several times, because a call can also be slow on
+// wantNoLockWait checks that call does not wait for a lock. It tries several times, because a call can also be slow on
 // a busy machine.
-func (s *suite) answersAtOnce(what string, call func()) {
+func (s *suite) wantNoLockWait(what string, call func()) {
 	var took time.Duration
 	for range 5 {
 		sent := time.Now()
 		call()
-		if took = time.Since(sent); took <= atOnce {
+		if took = time.Since(sent); took <= noLockWaitLimit {
 			return
 		}
 	}
 	s.Errorf("%s took %v: it must not wait for a lock", what, took)
 }
 
-// patience returns the time limit for a call that could wait for ever. In a synctest bubble, a short limit is enough.
-func (s *suite) patience() time.Duration {
+// hangTimeout returns the time limit for a call that could wait for ever. In a synctest bubble, a short limit is enough.
+func (s *suite) hangTimeout() time.Duration {
 	if s.h.Bubble {
-		return 2 * atOnce
+		return 2 * noLockWaitLimit
 	}
-	return long
+	return longDuration
 }
 
 // exactlyOnce returns the parameters for a claim of an ExactlyOnce operation, with a new token.
 func exactlyOnce(id string) driver.ClaimParams {
-	p := atLeastOnce(long)
+	p := atLeastOnce(longDuration)
 	p.Key = key(id)
 	p.Guarantee = driver.ExactlyOnce
 	return p
@@ -59,21 +59,21 @@ func (s *suite) transact(p driver.ClaimParams, fn driver.TransactFunc) driver.Tr
 	return res
 }
 
-// effect returns a TransactFunc that writes the effect with this id, and returns an outcome for p.
-func (s *suite) effect(p driver.ClaimParams, id string) driver.TransactFunc {
+// effectFunc returns a TransactFunc that writes the effect with this id, and returns an outcome for p.
+func (s *suite) effectFunc(p driver.ClaimParams, id string) driver.TransactFunc {
 	return func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
-		return completion(p), s.h.Effect(ctx, id)
+		return completeParams(p), s.h.Effect(ctx, id)
 	}
 }
 
-// notCalled is a TransactFunc that fails the case if it is called.
-func (s *suite) notCalled(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
+// failIfCalled is a TransactFunc that fails the case if it is called.
+func (s *suite) failIfCalled(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
 	s.Errorf("fn was called")
 	return driver.CompleteParams{}, errors.New("fn was called")
 }
 
-// effects checks that there are n committed effects.
-func (s *suite) effects(id string, n int) {
+// wantEffects checks that there are n committed effects.
+func (s *suite) wantEffects(id string, n int) {
 	got, err := s.h.Effects(s.ctx, id)
 	if err != nil {
 		s.Fatalf("Effects returned %v", err)
@@ -83,32 +83,32 @@ func (s *suite) effects(id string, n int) {
 	}
 }
 
-// commits checks that another transaction of the key runs and commits.
-func (s *suite) commits(p driver.ClaimParams, id string) driver.ClaimResult {
-	p = again(p)
-	res := s.transact(p, s.effect(p, id))
+// wantCommit checks that another transaction of the key runs and commits.
+func (s *suite) wantCommit(p driver.ClaimParams, id string) driver.ClaimResult {
+	p = withNewToken(p)
+	res := s.transact(p, s.effectFunc(p, id))
 	if res.Claim.Decision != driver.DecisionClaimed {
 		s.Errorf("the next transaction returned %v, want Claimed", res.Claim.Decision)
 	}
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 	return res.Claim
 }
 
-// during begins a transaction for the key in another goroutine, and calls f while that transaction is open. The
+// whileTransactionOpen begins a transaction for the key in another goroutine, and calls f while that transaction is open. The
 // transaction commits after f returns.
-func (s *suite) during(p driver.ClaimParams, id string, f func()) {
+func (s *suite) whileTransactionOpen(p driver.ClaimParams, id string, f func()) {
 	entered, leave, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		defer s.catch()
+		defer s.recoverPanic()
 		_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 			err := s.h.Effect(ctx, id)
 			close(entered)
 			select {
 			case <-leave:
-			case <-time.After(4 * s.patience()): // only happens if f waits for this transaction
+			case <-time.After(4 * s.hangTimeout()): // only happens if f waits for this transaction
 			}
-			return completion(p), err
+			return completeParams(p), err
 		})
 		if err != nil {
 			s.Errorf("the transaction that holds the key returned %v", err)
@@ -134,8 +134,8 @@ func (s *suite) transactUntilFinal(d driver.Driver, p driver.ClaimParams, fn dri
 	for began := time.Now(); ; {
 		res, err := s.transactOn(d, s.ctx, p, fn)
 		switch {
-		case time.Since(began) > long:
-			s.Fatalf("there is no final result after %v: %v, %v", long, res.Claim.Decision, err)
+		case time.Since(began) > longDuration:
+			s.Fatalf("there is no final result after %v: %v, %v", longDuration, res.Claim.Decision, err)
 		case err != nil && !isTransient(err):
 			s.Fatalf("Transact returned %v", err)
 		case err == nil && res.Claim.Decision != driver.DecisionInFlight:

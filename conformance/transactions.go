@@ -77,7 +77,7 @@ func transactCommits(s *suite) {
 	var given driver.ClaimResult
 	res := s.transact(p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 		given = c
-		return completion(p), s.h.Effect(ctx, id)
+		return completeParams(p), s.h.Effect(ctx, id)
 	})
 	if given.Decision != driver.DecisionClaimed || given.Fence <= 0 || given.Generation != given.Fence || given.Attempt != 1 {
 		s.Errorf("fn got the claim %+v, want a first one", given)
@@ -88,56 +88,56 @@ func transactCommits(s *suite) {
 	if res.Complete.CompletedAt.IsZero() || res.Complete.Already {
 		s.Errorf("Transact returned the completion %+v", res.Complete)
 	}
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }
 
 func transactReplays(s *suite) {
 	id := newID()
 	p := exactlyOnce(id)
 	p.Fingerprint = fingerprint("mine")
-	won := s.transact(p, s.effect(p, id))
+	won := s.transact(p, s.effectFunc(p, id))
 	for _, d := range s.handles(2) {
-		res, err := s.transactOn(d, s.ctx, again(p), s.notCalled)
+		res, err := s.transactOn(d, s.ctx, withNewToken(p), s.failIfCalled)
 		if err != nil {
 			s.Fatalf("the duplicate returned %v", err)
 		}
 		c := res.Claim
-		if c.Decision != driver.DecisionCompleted || c.Own || !bytes.Equal(c.Outcome, outcome) ||
+		if c.Decision != driver.DecisionCompleted || c.Own || !bytes.Equal(c.Outcome, testOutcome) ||
 			!bytes.Equal(c.Fingerprint, p.Fingerprint) || c.Fence != won.Claim.Fence {
 			s.Errorf("the duplicate returned %+v, want the outcome of fence %d", c, won.Claim.Fence)
 		}
 	}
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }
 
 func ownCommitIsRecognised(s *suite) {
 	id := newID()
 	p := exactlyOnce(id)
 	s.transact(p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
-		c := completion(p)
-		c.Retention = s.short()
+		c := completeParams(p)
+		c.Retention = s.shortDuration()
 		return c, s.h.Effect(ctx, id)
 	})
 	for range 2 {
-		if res := s.transact(p, s.notCalled); res.Claim.Decision != driver.DecisionCompleted || !res.Claim.Own {
+		if res := s.transact(p, s.failIfCalled); res.Claim.Decision != driver.DecisionCompleted || !res.Claim.Own {
 			s.Errorf("the repeated Transact returned %v, Own %v; want Completed, Own", res.Claim.Decision, res.Claim.Own)
 		}
-		s.pass(s.short())
+		s.waitOut(s.shortDuration())
 	}
 }
 
 func ownCommitIsRecognisedBehindATombstone(s *suite) {
 	p := exactlyOnce(newID())
 	s.transact(p, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
-		c := completion(p)
+		c := completeParams(p)
 		c.Retention = time.Millisecond
-		c.Tombstone = long
+		c.Tombstone = longDuration
 		return c, nil
 	})
-	s.pass(time.Millisecond)
+	s.waitOut(time.Millisecond)
 
 	recognised := func(when string) {
-		if res := s.transact(p, s.notCalled); res.Claim.Decision != driver.DecisionCompleted || !res.Claim.Own {
+		if res := s.transact(p, s.failIfCalled); res.Claim.Decision != driver.DecisionCompleted || !res.Claim.Own {
 			s.Errorf("%s, the repeated Transact returned %v, Own %v; want Completed, Own", when, res.Claim.Decision, res.Claim.Own)
 		}
 	}
@@ -151,27 +151,27 @@ func ownCommitIsRecognisedBehindATombstone(s *suite) {
 func loserAnswersAtOnce(s *suite) {
 	id := newID()
 	p := exactlyOnce(id)
-	s.during(p, id, func() {
-		ctx, cancel := context.WithTimeout(s.ctx, s.patience())
+	s.whileTransactionOpen(p, id, func() {
+		ctx, cancel := context.WithTimeout(s.ctx, s.hangTimeout())
 		defer cancel()
 		var res driver.TransactResult
 		var err error
-		s.answersAtOnce("the duplicate", func() { res, err = s.transactOn(s.d, ctx, again(p), s.notCalled) })
+		s.wantNoLockWait("the duplicate", func() { res, err = s.transactOn(s.d, ctx, withNewToken(p), s.failIfCalled) })
 		if err != nil || res.Claim.Decision != driver.DecisionInFlight || res.Claim.Own {
 			s.Errorf("the duplicate returned %v, Own %v, %v; want InFlight", res.Claim.Decision, res.Claim.Own, err)
 		}
 	})
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }
 
 func inFlightIsVisible(s *suite) {
 	id := newID()
 	p := exactlyOnce(id)
 	p.Fingerprint = fingerprint("mine")
-	s.during(p, id, func() {
-		dup := again(p)
+	s.whileTransactionOpen(p, id, func() {
+		dup := withNewToken(p)
 		dup.Fingerprint = fingerprint("other")
-		c := s.transact(dup, s.notCalled).Claim
+		c := s.transact(dup, s.failIfCalled).Claim
 		if c.Decision != driver.DecisionInFlight {
 			s.Errorf("the decision is %v, want InFlight", c.Decision)
 		}
@@ -184,16 +184,16 @@ func inFlightIsVisible(s *suite) {
 func otherKeysGoOn(s *suite) {
 	id, other := newID(), newID()
 	p := exactlyOnce(id)
-	s.during(p, id, func() {
-		ctx, cancel := context.WithTimeout(s.ctx, s.patience())
+	s.whileTransactionOpen(p, id, func() {
+		ctx, cancel := context.WithTimeout(s.ctx, s.hangTimeout())
 		defer cancel()
 		q := exactlyOnce(other)
-		if _, err := s.transactOn(s.d, ctx, q, s.effect(q, other)); err != nil {
+		if _, err := s.transactOn(s.d, ctx, q, s.effectFunc(q, other)); err != nil {
 			s.Errorf("the transaction of another key returned %v", err)
 		}
-		s.effects(other, 1)
+		s.wantEffects(other, 1)
 	})
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }
 
 func oneCommits(s *suite) {
@@ -202,7 +202,7 @@ func oneCommits(s *suite) {
 	var ran, replayed atomic.Int32
 	s.parallel(16, func(i int) {
 		p := exactlyOnce(id)
-		switch c := s.transactUntilFinal(handles[i%len(handles)], p, s.effect(p, id)).Claim; c.Decision {
+		switch c := s.transactUntilFinal(handles[i%len(handles)], p, s.effectFunc(p, id)).Claim; c.Decision {
 		case driver.DecisionClaimed:
 			ran.Add(1)
 		case driver.DecisionCompleted:
@@ -218,18 +218,18 @@ func oneCommits(s *suite) {
 	if ran.Load() != 1 || replayed.Load() != 15 {
 		s.Errorf("%d transactions ran and %d replayed, want 1 and 15", ran.Load(), replayed.Load())
 	}
-	s.effects(id, 1)
+	s.wantEffects(id, 1)
 }
 
 func transactKeepsOut(s *suite) {
-	p := s.caller()
-	s.grant(p)
+	p := s.claimParams()
+	s.wantGranted(p)
 	in := exactlyOnce(p.Key.ID)
-	if d := s.transact(in, s.notCalled).Claim.Decision; d != driver.DecisionInFlight {
+	if d := s.transact(in, s.failIfCalled).Claim.Decision; d != driver.DecisionInFlight {
 		s.Errorf("Transact returned %v, want InFlight", d)
 	}
-	s.complete(completion(p))
-	if d := s.transact(in, s.notCalled).Claim.Decision; d != driver.DecisionCompleted {
+	s.complete(completeParams(p))
+	if d := s.transact(in, s.failIfCalled).Claim.Decision; d != driver.DecisionCompleted {
 		s.Errorf("after the completion, Transact returned %v; want Completed", d)
 	}
 }
@@ -238,12 +238,12 @@ func transactAfterRetention(s *suite) {
 	id := newID()
 	p := exactlyOnce(id)
 	won := s.transact(p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
-		c := completion(p)
+		c := completeParams(p)
 		c.Retention = time.Millisecond
 		return c, nil
 	})
-	s.pass(time.Millisecond)
-	c := s.commits(p, id)
+	s.waitOut(time.Millisecond)
+	c := s.wantCommit(p, id)
 	if c.Fence <= won.Claim.Fence || c.Generation != c.Fence || c.Attempt != 1 {
 		s.Errorf("fence %d, generation %d, attempt %d; want a new generation above fence %d",
 			c.Fence, c.Generation, c.Attempt, won.Claim.Fence)
@@ -253,7 +253,7 @@ func transactAfterRetention(s *suite) {
 func brokenTransactIsRefused(s *suite) {
 	p := exactlyOnce(newID())
 	p.Lease = 0
-	if _, err := s.transactOn(s.d, s.ctx, p, s.notCalled); !errors.Is(err, driver.ErrInvalid) {
+	if _, err := s.transactOn(s.d, s.ctx, p, s.failIfCalled); !errors.Is(err, driver.ErrInvalid) {
 		s.Errorf("Transact returned %v, want ErrInvalid", err)
 	}
 }

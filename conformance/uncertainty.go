@@ -37,9 +37,9 @@ var uncertaintyCases = []testCase{
 	},
 }
 
-// over returns a copy of p with a new token, and with Over set to fence.
-func over(p driver.ClaimParams, fence int64) driver.ClaimParams {
-	p = again(p)
+// withOver returns a copy of p with a new token, and with Over set to fence.
+func withOver(p driver.ClaimParams, fence int64) driver.ClaimParams {
+	p = withNewToken(p)
 	p.Over = fence
 	return p
 }
@@ -48,49 +48,49 @@ func reconcilingTakes(s *suite) {
 	for _, how := range []string{"expired", "completed to uncertain"} {
 		p := atMostOnce(time.Millisecond)
 		p.Key = key(how)
-		won := s.grant(p)
+		won := s.wantGranted(p)
 		if how == "expired" {
-			s.pass(p.Lease)
+			s.waitOut(p.Lease)
 		} else {
 			s.complete(toUncertain(p))
 		}
-		p.Lease = long
-		rec := over(p, won.Fence)
-		res := s.grant(rec)
+		p.Lease = longDuration
+		rec := withOver(p, won.Fence)
+		res := s.wantGranted(rec)
 		if res.Generation != won.Generation || res.Attempt != 2 || res.Fence <= won.Fence || !res.TookOver {
 			s.Errorf("%s: generation %d, attempt %d, fence %d, TookOver %v; want %d, 2, above %d, TookOver",
 				how, res.Generation, res.Attempt, res.Fence, res.TookOver, won.Generation, won.Fence)
 		}
-		s.expect(driver.DecisionInFlight, over(p, won.Fence))
-		s.complete(completion(rec))
-		s.expect(driver.DecisionCompleted, again(p))
+		s.wantDecision(driver.DecisionInFlight, withOver(p, won.Fence))
+		s.complete(completeParams(rec))
+		s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 	}
 }
 
 func anotherFenceTakesNothing(s *suite) {
 	p, won := s.uncertainClaim()
-	s.unchanged(p, func() {
+	s.wantRecordUnchanged(p, func() {
 		for _, fence := range []int64{won.Fence - 1, won.Fence + 1, 1} {
-			s.expect(driver.DecisionUncertain, over(p, fence))
+			s.wantDecision(driver.DecisionUncertain, withOver(p, fence))
 		}
 	})
 }
 
 func onlyUncertainIsReconciled(s *suite) {
-	p := atMostOnce(long)
-	won := s.grant(p)
-	s.unchanged(p, func() { s.expect(driver.DecisionInFlight, over(p, won.Fence)) })
-	s.complete(completion(p))
-	s.unchanged(p, func() { s.expect(driver.DecisionCompleted, over(p, won.Fence)) })
+	p := atMostOnce(longDuration)
+	won := s.wantGranted(p)
+	s.wantRecordUnchanged(p, func() { s.wantDecision(driver.DecisionInFlight, withOver(p, won.Fence)) })
+	s.complete(completeParams(p))
+	s.wantRecordUnchanged(p, func() { s.wantDecision(driver.DecisionCompleted, withOver(p, won.Fence)) })
 }
 
 func oneReconciles(s *suite) {
 	p, won := s.uncertainClaim()
-	p.Lease = long
+	p.Lease = longDuration
 	handles := s.handles(4)
 	var granted atomic.Int32
 	s.parallel(32, func(i int) {
-		switch d := s.tryOn(handles[i%len(handles)], over(p, won.Fence)).Decision; d {
+		switch d := s.claimOn(handles[i%len(handles)], withOver(p, won.Fence)).Decision; d {
 		case driver.DecisionClaimed:
 			granted.Add(1)
 		case driver.DecisionInFlight:
@@ -105,12 +105,12 @@ func oneReconciles(s *suite) {
 
 func oldOwnerIsLost(s *suite) {
 	p, won := s.uncertainClaim()
-	rec := over(p, won.Fence)
-	now := s.grant(rec)
-	s.lost(p, "Complete", "Release", "Renew")
-	s.pass(rec.Lease)
-	if res := s.expect(driver.DecisionUncertain, again(p)); res.Fence != now.Fence {
+	rec := withOver(p, won.Fence)
+	now := s.wantGranted(rec)
+	s.wantErrLost(p, "Complete", "Release", "Renew")
+	s.waitOut(rec.Lease)
+	if res := s.wantDecision(driver.DecisionUncertain, withNewToken(p)); res.Fence != now.Fence {
 		s.Errorf("the uncertain record has fence %d, want that of the claim with Over, %d", res.Fence, now.Fence)
 	}
-	s.expect(driver.DecisionUncertain, over(p, won.Fence))
+	s.wantDecision(driver.DecisionUncertain, withOver(p, won.Fence))
 }

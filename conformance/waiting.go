@@ -27,14 +27,14 @@ var waitingCases = []testCase{
 func leaseAfterWait(s *suite) {
 	const wait = 200 * time.Millisecond
 	id := newID()
-	p := atLeastOnce(long)
+	p := atLeastOnce(longDuration)
 	p.Key = key(id)
 	entered, ended := make(chan struct{}), make(chan struct{})
 	var over time.Duration // the earliest time at which the key was free
 	go func() {
 		defer close(ended)
-		defer s.catch()
-		_, _ = s.transactOn(s.d, s.ctx, exactlyOnce(id), s.failing(id, func() error {
+		defer s.recoverPanic()
+		_, _ = s.transactOn(s.d, s.ctx, exactlyOnce(id), s.failingTransactFunc(id, func() error {
 			close(entered)
 			time.Sleep(wait)
 			over = s.now()
@@ -56,7 +56,7 @@ func leaseAfterWait(s *suite) {
 		if claimed = s.now(); err == nil && res.Decision == driver.DecisionClaimed {
 			break
 		}
-		if claimed-began > long {
+		if claimed-began > longDuration {
 			s.Fatalf("a minute after the transaction, the claim still returns %v, %v", res.Decision, err)
 		}
 		time.Sleep(time.Millisecond)
@@ -65,8 +65,8 @@ func leaseAfterWait(s *suite) {
 	if claimed < over {
 		return // the claim did not wait
 	}
-	left := s.expect(driver.DecisionInFlight, again(p)).LeaseLeft
-	if least := long - (s.now() - over) - s.caps.ClockPrecision; left < least {
+	left := s.wantDecision(driver.DecisionInFlight, withNewToken(p)).LeaseLeft
+	if least := longDuration - (s.now() - over) - s.caps.ClockPrecision; left < least {
 		s.Errorf("only %v are left of the lease, want at least %v: it began before the wait", left, least)
 	}
 }
@@ -78,8 +78,8 @@ func timedWhenDecided(s *suite) {
 	s.parallel(8, func(i int) {
 		d := handles[i%len(handles)]
 		for range 20 {
-			p := s.caller()
-			res := s.tryOn(d, p)
+			p := s.claimParams()
+			res := s.claimOn(d, p)
 			if res.Decision != driver.DecisionClaimed {
 				continue
 			}
