@@ -16,17 +16,17 @@ import (
 // crashEnv is the environment variable with the number of the point at which a child process is killed.
 const crashEnv = "IDEM_FAULTS_CRASH_AT"
 
-// pointsFile is the file descriptor to which a child process writes the names of the points that it reaches.
-const pointsFile = 3
+// pointsFD is the file descriptor to which a child process writes the names of the points that it reaches.
+const pointsFD = 3
 
 // Crasher counts the points that a child process reaches, and kills the process at one of them. A nil Crasher does
 // nothing. A Crasher may be used concurrently.
 type Crasher struct {
-	at  int
-	out *os.File
+	crashAt int
+	out     *os.File
 
-	mu sync.Mutex
-	n  int
+	mu         sync.Mutex
+	pointCount int
 }
 
 // CrasherFromEnv returns the Crasher of a process that [Crash] has started. In other processes, it returns nil.
@@ -35,7 +35,7 @@ func CrasherFromEnv() *Crasher {
 	if err != nil {
 		return nil
 	}
-	return &Crasher{at: at, out: os.NewFile(pointsFile, "points")}
+	return &Crasher{crashAt: at, out: os.NewFile(pointsFD, "points")}
 }
 
 // Point marks a place at which the process can be killed. If this is the point that was passed to [Crash], the
@@ -46,9 +46,9 @@ func (c *Crasher) Point(name string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.n++
+	c.pointCount++
 	_, _ = fmt.Fprintln(c.out, name)
-	if c.n != c.at {
+	if c.pointCount != c.crashAt {
 		return
 	}
 	if p, err := os.FindProcess(os.Getpid()); err == nil {

@@ -31,7 +31,7 @@ type Call struct {
 // what plan returns. plan is called concurrently. For Transact, After means that the reply to the commit is lost, so
 // that Transact returns an error that wraps driver.ErrUnknown; Twice has no effect.
 func Inject(d driver.Driver, plan func(Call) CallFault) driver.Driver {
-	return &injected{Driver: d, plan: plan, counts: map[string]int{}}
+	return &faultInjectingDriver{Driver: d, plan: plan, counts: map[string]int{}}
 }
 
 // Seeded returns a plan for [Inject] that selects a share of the calls at random, and one of the given faults for
@@ -49,9 +49,9 @@ func Seeded(seed uint64, share float64, ways ...CallFault) func(Call) CallFault 
 	}
 }
 
-// injected is the driver that Inject returns. Its Unwrap method lets [driver.As] find the wrapped driver's optional
+// faultInjectingDriver is the driver that Inject returns. Its Unwrap method lets [driver.As] find the wrapped driver's optional
 // interfaces.
-type injected struct {
+type faultInjectingDriver struct {
 	driver.Driver
 
 	plan func(Call) CallFault
@@ -60,11 +60,11 @@ type injected struct {
 	counts map[string]int
 }
 
-var _ driver.Transactor = (*injected)(nil)
+var _ driver.Transactor = (*faultInjectingDriver)(nil)
 
-func (d *injected) Unwrap() driver.Driver { return d.Driver }
+func (d *faultInjectingDriver) Unwrap() driver.Driver { return d.Driver }
 
-func (d *injected) next(method string) CallFault {
+func (d *faultInjectingDriver) nextFault(method string) CallFault {
 	d.mu.Lock()
 	d.counts[method]++
 	n := d.counts[method]
@@ -72,8 +72,8 @@ func (d *injected) next(method string) CallFault {
 	return d.plan(Call{Method: method, N: n})
 }
 
-// meet runs call with the fault f injected.
-func meet[R any](ctx context.Context, f CallFault, call func() (R, error)) (R, error) {
+// callWithFault runs call with the fault f injected.
+func callWithFault[R any](ctx context.Context, f CallFault, call func() (R, error)) (R, error) {
 	var none R
 	if f.Delay > 0 {
 		t := time.NewTimer(f.Delay)
@@ -97,30 +97,30 @@ func meet[R any](ctx context.Context, f CallFault, call func() (R, error)) (R, e
 	return res, err
 }
 
-func (d *injected) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	return meet(ctx, d.next("Claim"), func() (driver.ClaimResult, error) { return d.Driver.Claim(ctx, p) })
+func (d *faultInjectingDriver) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	return callWithFault(ctx, d.nextFault("Claim"), func() (driver.ClaimResult, error) { return d.Driver.Claim(ctx, p) })
 }
 
-func (d *injected) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
-	return meet(ctx, d.next("Complete"), func() (driver.CompleteResult, error) { return d.Driver.Complete(ctx, p) })
+func (d *faultInjectingDriver) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+	return callWithFault(ctx, d.nextFault("Complete"), func() (driver.CompleteResult, error) { return d.Driver.Complete(ctx, p) })
 }
 
-func (d *injected) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
-	return meet(ctx, d.next("Release"), func() (driver.ReleaseResult, error) { return d.Driver.Release(ctx, p) })
+func (d *faultInjectingDriver) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
+	return callWithFault(ctx, d.nextFault("Release"), func() (driver.ReleaseResult, error) { return d.Driver.Release(ctx, p) })
 }
 
-func (d *injected) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
-	return meet(ctx, d.next("Renew"), func() (driver.RenewResult, error) { return d.Driver.Renew(ctx, p) })
+func (d *faultInjectingDriver) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
+	return callWithFault(ctx, d.nextFault("Renew"), func() (driver.RenewResult, error) { return d.Driver.Renew(ctx, p) })
 }
 
-func (d *injected) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+func (d *faultInjectingDriver) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
 	t, ok := driver.As[driver.Transactor](d.Driver)
 	if !ok {
 		return driver.TransactResult{}, errors.ErrUnsupported
 	}
-	f := d.next("Transact")
+	f := d.nextFault("Transact")
 	f.Twice = false
-	res, err := meet(ctx, f, func() (driver.TransactResult, error) { return t.Transact(ctx, p, fn) })
+	res, err := callWithFault(ctx, f, func() (driver.TransactResult, error) { return t.Transact(ctx, p, fn) })
 	if f.After && errors.Is(err, ErrInjected) {
 		err = errors.Join(driver.ErrUnknown, err)
 	}

@@ -11,20 +11,20 @@ import (
 // Claim and Renew report that the whole lease is left. An owner keeps its key until another claim takes it over. If the
 // owner dies, its keys are free at once, so a test need not wait for a lease to expire. Under AtMostOnce or PolicyHold,
 // the outcome of such a key is unknown instead.
-func WithLapsedLeases(d driver.Driver) driver.Driver { return &expired{d} }
+func WithLapsedLeases(d driver.Driver) driver.Driver { return &lapsedLeaseDriver{d} }
 
-// expired is the driver that WithLapsedLeases returns. Through its method Unwrap, [driver.As] finds the optional
+// lapsedLeaseDriver is the driver that WithLapsedLeases returns. Through its method Unwrap, [driver.As] finds the optional
 // interfaces of the wrapped driver.
-type expired struct{ driver.Driver }
+type lapsedLeaseDriver struct{ driver.Driver }
 
-func (d *expired) Unwrap() driver.Driver { return d.Driver }
+func (d *lapsedLeaseDriver) Unwrap() driver.Driver { return d.Driver }
 
-// shortest is the shortest lease. Every driver rounds it up to the precision of its clock.
-const shortest = time.Nanosecond
+// shortestLease is the shortest lease. Every driver rounds it up to the precision of its clock.
+const shortestLease = time.Nanosecond
 
-func (d *expired) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+func (d *lapsedLeaseDriver) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	asked := p.Lease
-	p.Lease = min(asked, shortest)
+	p.Lease = min(asked, shortestLease)
 	res, err := d.Driver.Claim(ctx, p)
 	if res.Decision == driver.DecisionClaimed {
 		res.LeaseLeft = asked
@@ -32,9 +32,9 @@ func (d *expired) Claim(ctx context.Context, p driver.ClaimParams) (driver.Claim
 	return res, err
 }
 
-func (d *expired) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
+func (d *lapsedLeaseDriver) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
 	asked := p.Lease
-	p.Lease = min(asked, shortest)
+	p.Lease = min(asked, shortestLease)
 	res, err := d.Driver.Renew(ctx, p)
 	res.LeaseLeft = asked
 	return res, err
@@ -43,15 +43,15 @@ func (d *expired) Renew(ctx context.Context, p driver.RenewParams) (driver.Renew
 // WithEarlyRenewals returns a driver that reports at most two thirds of each lease as remaining. The engine therefore
 // renews the lease immediately and keeps renewing it, as it would for a long-running function. A test of renewals need
 // not wait for a third of the lease to pass.
-func WithEarlyRenewals(d driver.Driver) driver.Driver { return &early{d} }
+func WithEarlyRenewals(d driver.Driver) driver.Driver { return &earlyRenewalDriver{d} }
 
-// early is the driver that WithEarlyRenewals returns. Its Unwrap method lets [driver.As] find the wrapped driver's
+// earlyRenewalDriver is the driver that WithEarlyRenewals returns. Its Unwrap method lets [driver.As] find the wrapped driver's
 // optional interfaces.
-type early struct{ driver.Driver }
+type earlyRenewalDriver struct{ driver.Driver }
 
-func (d *early) Unwrap() driver.Driver { return d.Driver }
+func (d *earlyRenewalDriver) Unwrap() driver.Driver { return d.Driver }
 
-func (d *early) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+func (d *earlyRenewalDriver) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	res, err := d.Driver.Claim(ctx, p)
 	if res.Decision == driver.DecisionClaimed {
 		res.LeaseLeft = min(res.LeaseLeft, p.Lease*2/3)
@@ -59,7 +59,7 @@ func (d *early) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	return res, err
 }
 
-func (d *early) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
+func (d *earlyRenewalDriver) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
 	res, err := d.Driver.Renew(ctx, p)
 	res.LeaseLeft = min(res.LeaseLeft, p.Lease*2/3)
 	return res, err

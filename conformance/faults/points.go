@@ -14,54 +14,54 @@ func WithPoints(d driver.Driver, c *Crasher) driver.Driver {
 	if c == nil {
 		return d
 	}
-	return &pointed{Driver: d, c: c}
+	return &crashPointDriver{Driver: d, crasher: c}
 }
 
-// pointed is the driver that WithPoints returns. Its Unwrap method lets [driver.As] find the wrapped driver's optional
+// crashPointDriver is the driver that WithPoints returns. Its Unwrap method lets [driver.As] find the wrapped driver's optional
 // interfaces.
-type pointed struct {
+type crashPointDriver struct {
 	driver.Driver
 
-	c *Crasher
+	crasher *Crasher
 }
 
-var _ driver.Transactor = (*pointed)(nil)
+var _ driver.Transactor = (*crashPointDriver)(nil)
 
-func (p *pointed) Unwrap() driver.Driver { return p.Driver }
+func (p *crashPointDriver) Unwrap() driver.Driver { return p.Driver }
 
-func (p *pointed) around(call string) (after func()) {
-	p.c.Point("before " + call)
-	return func() { p.c.Point("after " + call) }
+func (p *crashPointDriver) markPoints(call string) (after func()) {
+	p.crasher.Point("before " + call)
+	return func() { p.crasher.Point("after " + call) }
 }
 
-func (p *pointed) Claim(ctx context.Context, q driver.ClaimParams) (driver.ClaimResult, error) {
-	defer p.around("Claim")()
+func (p *crashPointDriver) Claim(ctx context.Context, q driver.ClaimParams) (driver.ClaimResult, error) {
+	defer p.markPoints("Claim")()
 	return p.Driver.Claim(ctx, q)
 }
 
-func (p *pointed) Complete(ctx context.Context, q driver.CompleteParams) (driver.CompleteResult, error) {
-	defer p.around("Complete")()
+func (p *crashPointDriver) Complete(ctx context.Context, q driver.CompleteParams) (driver.CompleteResult, error) {
+	defer p.markPoints("Complete")()
 	return p.Driver.Complete(ctx, q)
 }
 
-func (p *pointed) Release(ctx context.Context, q driver.ReleaseParams) (driver.ReleaseResult, error) {
-	defer p.around("Release")()
+func (p *crashPointDriver) Release(ctx context.Context, q driver.ReleaseParams) (driver.ReleaseResult, error) {
+	defer p.markPoints("Release")()
 	return p.Driver.Release(ctx, q)
 }
 
-func (p *pointed) Renew(ctx context.Context, q driver.RenewParams) (driver.RenewResult, error) {
-	defer p.around("Renew")()
+func (p *crashPointDriver) Renew(ctx context.Context, q driver.RenewParams) (driver.RenewResult, error) {
+	defer p.markPoints("Renew")()
 	return p.Driver.Renew(ctx, q)
 }
 
-func (p *pointed) Transact(ctx context.Context, q driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+func (p *crashPointDriver) Transact(ctx context.Context, q driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
 	t, ok := driver.As[driver.Transactor](p.Driver)
 	if !ok {
 		return driver.TransactResult{}, errors.ErrUnsupported
 	}
-	defer p.around("Transact")()
+	defer p.markPoints("Transact")()
 	return t.Transact(ctx, q, func(ctx context.Context, claim driver.ClaimResult) (driver.CompleteParams, error) {
-		defer p.around("the function")()
+		defer p.markPoints("the function")()
 		return fn(ctx, claim)
 	})
 }

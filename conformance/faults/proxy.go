@@ -40,28 +40,28 @@ const (
 // Proxy forwards the connections of clients to a server, and can cut them, stall them or make them hang. It may be used
 // concurrently.
 type Proxy struct {
-	listener net.Listener
-	target   string
-	all      sync.WaitGroup
+	listener   net.Listener
+	target     string
+	goroutines sync.WaitGroup
 
-	mu     sync.Mutex
-	closed bool
-	links  map[*link]struct{}
-	handle func(Message) Fault
-	counts [ToClient + 1]int
-	trips  int
+	mu            sync.Mutex
+	closed        bool
+	connPairs     map[*connPair]struct{}
+	faultFor      func(Message) Fault
+	messageCounts [ToClient + 1]int
+	roundTrips    int
 
-	silent    silence       // of new connections
-	delivered chan struct{} // closed and replaced by Deliver
+	newConnsSilenced silencedDirections // of new connections
+	delivered        chan struct{}      // closed and replaced by Deliver
 }
 
-// link is a connection of a client and the matching connection to the server.
-type link struct {
-	client, server net.Conn
-	answered, dead bool    // answered: the server sent the last message; dead: forwarding has stopped; both protected by Proxy.mu
-	silent         silence // protected by Proxy.mu
-	once           sync.Once
-	cut            chan struct{}
+// connPair is a connection of a client and the matching connection to the server.
+type connPair struct {
+	client, server          net.Conn
+	serverSentLast, stopped bool               // answered: the server sent the last message; dead: forwarding has stopped; both protected by Proxy.mu
+	silenced                silencedDirections // protected by Proxy.mu
+	closeOnce               sync.Once
+	closed                  chan struct{}
 }
 
 // NewProxy returns a proxy that listens on a free local port. target is the address of the server, with its port. The
@@ -71,8 +71,8 @@ func NewProxy(target string) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{listener: l, target: target, links: map[*link]struct{}{}, delivered: make(chan struct{})}
-	p.all.Go(p.accept)
+	p := &Proxy{listener: l, target: target, connPairs: map[*connPair]struct{}{}, delivered: make(chan struct{})}
+	p.goroutines.Go(p.accept)
 	return p, nil
 }
 
@@ -84,7 +84,7 @@ func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 func (p *Proxy) Handle(f func(Message) Fault) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.handle, p.counts = f, [ToClient + 1]int{}
+	p.faultFor, p.messageCounts = f, [ToClient + 1]int{}
 }
 
 // RoundTrips returns the number of round trips since the proxy was created. A round trip begins when a client sends its
@@ -92,15 +92,15 @@ func (p *Proxy) Handle(f func(Message) Fault) {
 func (p *Proxy) RoundTrips() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.trips
+	return p.roundTrips
 }
 
 // Cut breaks all connections that are open now.
 func (p *Proxy) Cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for l := range p.links {
-		l.end()
+	for l := range p.connPairs {
+		l.close()
 	}
 }
 
@@ -111,7 +111,7 @@ func (p *Proxy) Close() error {
 	p.mu.Unlock()
 	err := p.listener.Close()
 	p.Cut()
-	p.all.Wait()
+	p.goroutines.Wait()
 	return err
 }
 
@@ -122,7 +122,7 @@ func (p *Proxy) accept() {
 			return
 		}
 		if err == nil {
-			p.all.Go(func() { p.serve(client) })
+			p.goroutines.Go(func() { p.serve(client) })
 		}
 	}
 }
@@ -133,40 +133,40 @@ func (p *Proxy) serve(client net.Conn) {
 		_ = client.Close()
 		return
 	}
-	l := &link{client: client, server: server, answered: true, cut: make(chan struct{})}
+	l := &connPair{client: client, server: server, serverSentLast: true, closed: make(chan struct{})}
 	p.mu.Lock()
-	p.links[l] = struct{}{}
-	l.silent = p.silent
+	p.connPairs[l] = struct{}{}
+	l.silenced = p.newConnsSilenced
 	if p.closed {
-		l.end()
+		l.close()
 	}
 	p.mu.Unlock()
 	var both sync.WaitGroup
-	both.Go(func() { p.pump(l, ToServer, client, server) })
-	both.Go(func() { p.pump(l, ToClient, server, client) })
+	both.Go(func() { p.forward(l, ToServer, client, server) })
+	both.Go(func() { p.forward(l, ToClient, server, client) })
 	both.Wait()
 	p.mu.Lock()
-	delete(p.links, l)
+	delete(p.connPairs, l)
 	p.mu.Unlock()
 }
 
-// pump forwards the messages of one side, until one of the connections ends.
-func (p *Proxy) pump(l *link, d Direction, from io.Reader, to io.Writer) {
-	defer l.end()
+// forward forwards the messages of one side, until one of the connections ends.
+func (p *Proxy) forward(l *connPair, d Direction, from io.Reader, to io.Writer) {
+	defer l.close()
 	buffer := make([]byte, 1<<16)
 	for {
 		n, err := from.Read(buffer)
-		if !p.outlastSilence(l, d) {
+		if !p.waitWhileSilenced(l, d) {
 			return
 		}
-		if n > 0 && !p.pass(l, Message{Direction: d, Data: buffer[:n]}, to) || err != nil {
+		if n > 0 && !p.forwardMessage(l, Message{Direction: d, Data: buffer[:n]}, to) || err != nil {
 			return
 		}
 	}
 }
 
-func (p *Proxy) pass(l *link, m Message, to io.Writer) bool {
-	fault := p.judge(l, &m)
+func (p *Proxy) forwardMessage(l *connPair, m Message, to io.Writer) bool {
+	fault := p.decideFault(l, &m)
 	data := m.Data
 	switch fault {
 	case CutBefore:
@@ -174,7 +174,7 @@ func (p *Proxy) pass(l *link, m Message, to io.Writer) bool {
 	case CutWithin:
 		data = data[:len(data)/2]
 	case Stall:
-		<-l.cut
+		<-l.closed
 		return false
 	case Pass, CutAfter:
 	}
@@ -182,29 +182,29 @@ func (p *Proxy) pass(l *link, m Message, to io.Writer) bool {
 	return err == nil && fault == Pass
 }
 
-func (p *Proxy) judge(l *link, m *Message) Fault {
+func (p *Proxy) decideFault(l *connPair, m *Message) Fault {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if m.Direction == ToServer && l.answered {
-		p.trips++
+	if m.Direction == ToServer && l.serverSentLast {
+		p.roundTrips++
 	}
-	l.answered = m.Direction == ToClient
-	p.counts[m.Direction]++
-	m.N = p.counts[m.Direction]
-	if l.dead {
+	l.serverSentLast = m.Direction == ToClient
+	p.messageCounts[m.Direction]++
+	m.N = p.messageCounts[m.Direction]
+	if l.stopped {
 		return CutBefore
 	}
 	fault := Pass
-	if p.handle != nil {
-		fault = p.handle(*m)
+	if p.faultFor != nil {
+		fault = p.faultFor(*m)
 	}
-	l.dead = fault != Pass
+	l.stopped = fault != Pass
 	return fault
 }
 
-func (l *link) end() {
-	l.once.Do(func() {
-		close(l.cut)
+func (l *connPair) close() {
+	l.closeOnce.Do(func() {
+		close(l.closed)
 		_ = l.client.Close()
 		_ = l.server.Close()
 	})

@@ -1,9 +1,9 @@
 package faults
 
-// silence says in which directions data is held back.
-type silence [ToClient + 1]bool
+// silencedDirections says in which directions data is held back.
+type silencedDirections [ToClient + 1]bool
 
-func (s *silence) add(directions []Direction) {
+func (s *silencedDirections) add(directions []Direction) {
 	for _, d := range directions {
 		s[d] = true
 	}
@@ -14,15 +14,15 @@ func (s *silence) add(directions []Direction) {
 func (p *Proxy) Silence(directions ...Direction) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for l := range p.links {
-		l.silent.add(directions)
+	for l := range p.connPairs {
+		l.silenced.add(directions)
 	}
 }
 
 // SilenceAll is like [Proxy.Silence], but also applies to new connections. The proxy still accepts them.
 func (p *Proxy) SilenceAll(directions ...Direction) {
 	p.mu.Lock()
-	p.silent.add(directions)
+	p.newConnsSilenced.add(directions)
 	p.mu.Unlock()
 	p.Silence(directions...)
 }
@@ -32,26 +32,26 @@ func (p *Proxy) SilenceAll(directions ...Direction) {
 func (p *Proxy) Deliver() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.silent = silence{}
-	for l := range p.links {
-		l.silent = silence{}
+	p.newConnsSilenced = silencedDirections{}
+	for l := range p.connPairs {
+		l.silenced = silencedDirections{}
 	}
 	close(p.delivered)
 	p.delivered = make(chan struct{})
 }
 
-// outlastSilence waits while the link is silent in the direction. It returns false if the link is cut first.
-func (p *Proxy) outlastSilence(l *link, d Direction) bool {
+// waitWhileSilenced waits while the link is silent in the direction. It returns false if the link is cut first.
+func (p *Proxy) waitWhileSilenced(l *connPair, d Direction) bool {
 	for {
 		p.mu.Lock()
-		silent, delivered := l.silent[d], p.delivered
+		silent, delivered := l.silenced[d], p.delivered
 		p.mu.Unlock()
 		if !silent {
 			return true
 		}
 		select {
 		case <-delivered:
-		case <-l.cut:
+		case <-l.closed:
 			return false
 		}
 	}
