@@ -58,7 +58,7 @@ type Proxy struct {
 // connPair is a connection of a client and the matching connection to the server.
 type connPair struct {
 	client, server          net.Conn
-	serverSentLast, stopped bool               // answered: the server sent the last message; dead: forwarding has stopped; both protected by Proxy.mu
+	serverSentLast, stopped bool               // serverSentLast and stopped are protected by Proxy.mu
 	silenced                silencedDirections // protected by Proxy.mu
 	closeOnce               sync.Once
 	closed                  chan struct{}
