@@ -14,8 +14,8 @@ import (
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
-// skew is short, so that leases expire in tests that run in real time.
-const skew = 5 * time.Millisecond
+// clockSkew is short, so that leases expire in tests that run in real time.
+const clockSkew = 5 * time.Millisecond
 
 // Harness returns the harness with which [Run] tests the driver. Pass it to histories.Check, which tests random
 // programs. The clock of every second handle is ahead by the whole skew that the driver allows.
@@ -25,50 +25,50 @@ func (c Config) Harness() conformance.Harness {
 }
 
 type harness struct {
-	config Config
-	places sync.Map // from a testing.TB, and from each of its drivers, to their *place
+	config        Config
+	storesByOwner sync.Map // from a testing.TB, and from each of its drivers, to their *place
 }
 
-// place is the data of one case.
-type place struct {
-	backend idemkv.Backend
-	ahead   atomic.Int64 // how far the clocks were moved
-	peers   atomic.Int64
+// testStore is the data of one case.
+type testStore struct {
+	backend     idemkv.Backend
+	clockOffset atomic.Int64 // how far the clocks were moved
+	peerCount   atomic.Int64
 }
 
 func (h *harness) open(t testing.TB) driver.Driver {
 	t.Helper()
-	p := &place{backend: h.config.open(t)}
-	h.places.Store(t, p)
-	t.Cleanup(func() { h.places.Delete(t) })
-	return h.handle(t, p, p.backend, 0)
+	p := &testStore{backend: h.config.open(t)}
+	h.storesByOwner.Store(t, p)
+	t.Cleanup(func() { h.storesByOwner.Delete(t) })
+	return h.newDriver(t, p, p.backend, 0)
 }
 
 func (h *harness) peer(t testing.TB, d driver.Driver) driver.Driver {
 	t.Helper()
-	p := h.place(t, d)
-	return h.handle(t, p, h.config.peer(t, p.backend), time.Duration(p.peers.Add(1)%2)*skew)
+	p := h.storeFor(t, d)
+	return h.newDriver(t, p, h.config.peer(t, p.backend), time.Duration(p.peerCount.Add(1)%2)*clockSkew)
 }
 
-// handle returns a driver whose clock is ahead of that of the place by the given offset.
-func (h *harness) handle(t testing.TB, p *place, b idemkv.Backend, offset time.Duration) driver.Driver {
+// newDriver returns a driver whose clock is ahead of that of the place by the given offset.
+func (h *harness) newDriver(t testing.TB, p *testStore, b idemkv.Backend, offset time.Duration) driver.Driver {
 	t.Helper()
-	gated := &gate{backend: b}
-	clock := func() time.Time { return time.Now().Add(time.Duration(p.ahead.Load()) + offset) }
-	store := h.config.newStore(t, gated, idemkv.WithClock(clock), idemkv.WithClockSkew(skew))
+	gated := &closableBackend{backend: b}
+	clock := func() time.Time { return time.Now().Add(time.Duration(p.clockOffset.Load()) + offset) }
+	store := h.config.newStore(t, gated, idemkv.WithClock(clock), idemkv.WithClockSkew(clockSkew))
 
-	h.places.Store(store, p)
+	h.storesByOwner.Store(store, p)
 	t.Cleanup(func() {
 		gated.close()
-		h.places.Delete(store)
+		h.storesByOwner.Delete(store)
 	})
 	return store
 }
 
-func (h *harness) place(t testing.TB, of any) *place {
+func (h *harness) storeFor(t testing.TB, of any) *testStore {
 	t.Helper()
-	found, _ := h.places.Load(of)
-	p, ok := found.(*place)
+	found, _ := h.storesByOwner.Load(of)
+	p, ok := found.(*testStore)
 	if !ok {
 		t.Fatal("kvtest: the harness has not opened this store")
 	}
@@ -77,13 +77,13 @@ func (h *harness) place(t testing.TB, of any) *place {
 
 func (h *harness) advance(t testing.TB, d time.Duration) {
 	t.Helper()
-	h.place(t, t).ahead.Add(int64(d))
+	h.storeFor(t, t).clockOffset.Add(int64(d))
 }
 
 // contains reads the values of all records.
 func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
 	t.Helper()
-	b := h.place(t, d).backend
+	b := h.storeFor(t, d).backend
 	keys, err := scanAll(t.Context(), b, "r/", "r/", 100)
 	if err != nil {
 		t.Fatal(err)
@@ -100,55 +100,55 @@ func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
 	return false
 }
 
-// gate keeps a sweep, which runs in the background, from using a backend after its test has ended.
-type gate struct {
+// closableBackend keeps a sweep, which runs in the background, from using a backend after its test has ended.
+type closableBackend struct {
 	backend idemkv.Backend
 
 	mu     sync.RWMutex // each request holds it for reading
 	closed bool
 }
 
-var errClosed = errors.New("the test has ended")
+var errTestEnded = errors.New("the test has ended")
 
 // close waits for the running requests, and refuses all later ones.
-func (g *gate) close() {
+func (g *closableBackend) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed = true
 }
 
-func (g *gate) Get(ctx context.Context, key string) ([]byte, string, error) {
+func (g *closableBackend) Get(ctx context.Context, key string) ([]byte, string, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.closed {
-		return nil, "", errClosed
+		return nil, "", errTestEnded
 	}
 	return g.backend.Get(ctx, key)
 }
 
-func (g *gate) Put(ctx context.Context, key string, value []byte, revision string) (string, bool, error) {
+func (g *closableBackend) Put(ctx context.Context, key string, value []byte, revision string) (string, bool, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.closed {
-		return "", false, errClosed
+		return "", false, errTestEnded
 	}
 	return g.backend.Put(ctx, key, value, revision)
 }
 
-func (g *gate) Delete(ctx context.Context, key, revision string) (bool, error) {
+func (g *closableBackend) Delete(ctx context.Context, key, revision string) (bool, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.closed {
-		return false, errClosed
+		return false, errTestEnded
 	}
 	return g.backend.Delete(ctx, key, revision)
 }
 
-func (g *gate) Scan(ctx context.Context, folder, after string, limit int) ([]string, error) {
+func (g *closableBackend) Scan(ctx context.Context, folder, after string, limit int) ([]string, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if g.closed {
-		return nil, errClosed
+		return nil, errTestEnded
 	}
 	return g.backend.Scan(ctx, folder, after, limit)
 }

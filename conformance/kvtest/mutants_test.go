@@ -242,7 +242,7 @@ func TestEachMistakeIsNamedByItsRule(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) { // in a bubble, all racers reach the pause of a mutant before one goes on
 					open := func(testing.TB) idemkv.Backend { return &mutated{mutant: m, data: &kvmem.Backend{Kind: m.kind}} }
-					err := r.check(newSubject(t, Config{Open: open}))
+					err := r.check(newBackendUnderTest(t, Config{Open: open}))
 					if err == nil {
 						t.Fatal("the rule has accepted the backend")
 					}
@@ -322,11 +322,11 @@ func (m *mutated) count(key string) int {
 // cached reads a key. If stale is true, it returns the last value that it has read with stale false, or the first one.
 func (m *mutated) cached(key string, stale bool) ([]byte, string, error) {
 	if last, ok := m.notes.Load(key); ok && stale {
-		return last.(item).value, last.(item).revision, nil
+		return last.(versionedValue).value, last.(versionedValue).revision, nil
 	}
 	value, revision, err := m.data.Get(background, key)
 	if revision != "" {
-		m.notes.Store(key, item{value, revision})
+		m.notes.Store(key, versionedValue{value, revision})
 	}
 	return value, revision, err
 }

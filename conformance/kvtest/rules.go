@@ -16,13 +16,13 @@ import (
 type rule struct {
 	name  string
 	text  string
-	check func(s *subject) error
+	check func(s *backendUnderTest) error
 }
 
 // run checks the rule on a new backend.
 func (r rule) run(t testing.TB, c Config) error {
 	t.Helper()
-	switch err := r.check(newSubject(t, c)); {
+	switch err := r.check(newBackendUnderTest(t, c)); {
 	case err == nil:
 		return nil
 	case isTimeout(err):
@@ -60,13 +60,13 @@ var rules = []rule{
 
 const someKey = "r/key"
 
-func missingKeyIsNoError(s *subject) error {
-	_, err := s.expect(someKey, nil, "in an empty store")
+func missingKeyIsNoError(s *backendUnderTest) error {
+	_, err := s.expectValue(someKey, nil, "in an empty store")
 	return err
 }
 
 // failureIsAnError provokes failures with a context that has ended. A backend that ignores contexts has to answer rightly.
-func failureIsAnError(s *subject) error {
+func failureIsAnError(s *backendUnderTest) error {
 	ended, cancel := context.WithCancel(s.ctx)
 	cancel()
 	b := s.handles[0]
@@ -74,11 +74,11 @@ func failureIsAnError(s *subject) error {
 		return fmt.Errorf("with a context that had ended, %s returned no error, and said that %s: return the client's error", method, answer)
 	}
 
-	replaced, err := s.write(0, "r/replaced", s.newValue(), "")
+	replaced, err := s.putAndVerify(0, "r/replaced", s.newValue(), "")
 	if err != nil {
 		return err
 	}
-	deleted, err := s.write(0, "r/deleted", s.newValue(), "")
+	deleted, err := s.putAndVerify(0, "r/deleted", s.newValue(), "")
 	if err != nil {
 		return err
 	}
@@ -98,46 +98,46 @@ func failureIsAnError(s *subject) error {
 	return nil
 }
 
-func emptyFolderIsNoError(s *subject) error { return s.expectScan(0, "r/", "r/", 10, nil) }
+func emptyFolderIsNoError(s *backendUnderTest) error { return s.expectScan(0, "r/", "r/", 10, nil) }
 
-func getIsFresh(s *subject) error {
-	return together(4, func(i int) error {
+func getIsFresh(s *backendUnderTest) error {
+	return runConcurrently(4, func(i int) error {
 		key := fmt.Sprint(someKey, i)
-		if _, err := s.expect(key, nil, "in an empty store"); err != nil {
+		if _, err := s.expectValue(key, nil, "in an empty store"); err != nil {
 			return err
 		}
-		items, err := s.history(key, 25)
+		items, err := s.writeVersions(key, 25)
 		if err != nil {
 			return err
 		}
-		return s.delete(key, items[len(items)-1].revision)
+		return s.deleteAndVerify(key, items[len(items)-1].revision)
 	})
 }
 
-func valuesAreExact(s *subject) (err error) {
+func valuesAreExact(s *backendUnderTest) (err error) {
 	everyByte := make([]byte, 256)
 	for i := range everyByte {
 		everyByte[i] = byte(i)
 	}
-	largest := make([]byte, s.maxValue)
+	largest := make([]byte, s.maxValueSize)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(largest) // never fails
 
-	var last item
+	var last versionedValue
 	for _, value := range [][]byte{{0}, []byte(" a\x00b \n"), []byte("\xff\xfe"), []byte("007"), everyByte, largest, []byte("short")} {
-		if last, err = s.write(0, someKey, value, last.revision); err != nil {
+		if last, err = s.putAndVerify(0, someKey, value, last.revision); err != nil {
 			return fmt.Errorf("with a value of %d bytes: %w; if that is too large, add idemkv.WithMaxValueSize to Config.Options", len(value), err)
 		}
 	}
 	return nil
 }
 
-func valuesStayUnchanged(s *subject) error {
-	var last item
+func valuesStayUnchanged(s *backendUnderTest) error {
+	var last versionedValue
 	var returned, want [][]byte
 	for i := range 20 {
 		value := bytes.Repeat(s.newValue(), 200) // more than some stores keep beside the key
 		var err error
-		if last, err = s.write(i, someKey, slices.Clone(value), last.revision); err != nil {
+		if last, err = s.putAndVerify(i, someKey, slices.Clone(value), last.revision); err != nil {
 			return err
 		}
 		returned = append(returned, last.value)
@@ -149,56 +149,56 @@ func valuesStayUnchanged(s *subject) error {
 	return nil
 }
 
-func keysAreWhole(s *subject) error {
+func keysAreWhole(s *backendUnderTest) error {
 	long := "s/" + strings.Repeat("0123456789abcdef", 4) + strings.Repeat("z", 93)
 	keys := []string{long + "a", long + "b", long, "r/1", "r/01", "r/10", "e/1"}
 	values := make([][]byte, len(keys))
 	for i, key := range keys {
 		values[i] = s.newValue()
-		if _, err := s.write(0, key, values[i], ""); err != nil {
+		if _, err := s.putAndVerify(0, key, values[i], ""); err != nil {
 			return err
 		}
 	}
 	for i, key := range keys {
-		if _, err := s.expect(key, values[i], "after writes of other keys"); err != nil {
+		if _, err := s.expectValue(key, values[i], "after writes of other keys"); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func createNeedsMissingKey(s *subject) error {
+func createNeedsMissingKey(s *backendUnderTest) error {
 	for _, when := range []string{"for a new key", "for a key that was just deleted"} {
-		created, err := s.write(0, someKey, s.newValue(), "")
+		created, err := s.putAndVerify(0, someKey, s.newValue(), "")
 		if err != nil {
 			return fmt.Errorf("%s: %w", when, err)
 		}
-		if err := cmp.Or(s.refuse(someKey, "", created.value, "the key exists"), s.delete(someKey, created.revision)); err != nil {
+		if err := cmp.Or(s.expectPutRefused(someKey, "", created.value, "the key exists"), s.deleteAndVerify(someKey, created.revision)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func swapCompares(s *subject) error {
-	items, err := s.history(someKey, 3)
+func swapCompares(s *backendUnderTest) error {
+	items, err := s.writeVersions(someKey, 3)
 	if err != nil {
 		return err
 	}
 	last := items[2]
 	for _, old := range items[:2] {
-		if err := s.refuse(someKey, old.revision, last.value, "the key was written since"); err != nil {
+		if err := s.expectPutRefused(someKey, old.revision, last.value, "the key was written since"); err != nil {
 			return err
 		}
 	}
-	if err := s.delete(someKey, last.revision); err != nil {
+	if err := s.deleteAndVerify(someKey, last.revision); err != nil {
 		return err
 	}
-	return s.refuse(someKey, last.revision, nil, "the key was deleted since")
+	return s.expectPutRefused(someKey, last.revision, nil, "the key was deleted since")
 }
 
-func deleteCompares(s *subject) error {
-	items, err := s.history(someKey, 2)
+func deleteCompares(s *backendUnderTest) error {
+	items, err := s.writeVersions(someKey, 2)
 	if err != nil {
 		return err
 	}
@@ -209,11 +209,11 @@ func deleteCompares(s *subject) error {
 	if deleted {
 		return fmt.Errorf("Delete(%q) with an outdated revision returned true; want false", someKey)
 	}
-	if _, err := s.expect(someKey, items[1].value, "after a Delete with an outdated revision"); err != nil {
+	if _, err := s.expectValue(someKey, items[1].value, "after a Delete with an outdated revision"); err != nil {
 		return err
 	}
 
-	if err := s.delete(someKey, items[1].revision); err != nil {
+	if err := s.deleteAndVerify(someKey, items[1].revision); err != nil {
 		return err
 	}
 	if _, err := s.tryDelete(1, someKey, items[1].revision); err != nil {
@@ -222,11 +222,11 @@ func deleteCompares(s *subject) error {
 	return nil
 }
 
-func revisionsAreUniqueOrCount(s *subject) error {
+func revisionsAreUniqueOrCount(s *backendUnderTest) error {
 	const lives, writes = 6, 4
 	var revisions [lives][]string
 	for life := range revisions {
-		items, err := s.history(someKey, writes)
+		items, err := s.writeVersions(someKey, writes)
 		if err != nil {
 			return err
 		}
@@ -237,10 +237,10 @@ func revisionsAreUniqueOrCount(s *subject) error {
 			revisions[life] = append(revisions[life], it.revision)
 		}
 
-		if _, err := s.history(fmt.Sprint("r/other", life), 1); err != nil { // shows a revision that depends on other keys
+		if _, err := s.writeVersions(fmt.Sprint("r/other", life), 1); err != nil { // shows a revision that depends on other keys
 			return err
 		}
-		if err := s.delete(someKey, items[writes-1].revision); err != nil {
+		if err := s.deleteAndVerify(someKey, items[writes-1].revision); err != nil {
 			return err
 		}
 	}

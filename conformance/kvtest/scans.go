@@ -6,7 +6,7 @@ import (
 )
 
 // expectScan checks that scans from the given key on return the wanted keys, which are sorted.
-func (s *subject) expectScan(handle int, folder, after string, limit int, want []string) error {
+func (s *backendUnderTest) expectScan(handle int, folder, after string, limit int, want []string) error {
 	got, err := scanAll(s.ctx, s.handles[handle%2], folder, after, limit)
 	if err != nil {
 		return err
@@ -27,11 +27,11 @@ func (s *subject) expectScan(handle int, folder, after string, limit int, want [
 	return nil
 }
 
-// create creates the keys, a few at a time and not in their order.
-func (s *subject) create(keys []string) error {
-	return together(racers, func(racer int) error {
-		for i := len(keys) - 1 - racer; i >= 0; i -= racers {
-			_, written, err := s.try(racer, keys[i], s.newValue(), "")
+// createKeys creates the keys, a few at a time and not in their order.
+func (s *backendUnderTest) createKeys(keys []string) error {
+	return runConcurrently(concurrentWriters, func(racer int) error {
+		for i := len(keys) - 1 - racer; i >= 0; i -= concurrentWriters {
+			_, written, err := s.tryPut(racer, keys[i], s.newValue(), "")
 			if err != nil {
 				return err
 			}
@@ -43,14 +43,14 @@ func (s *subject) create(keys []string) error {
 	})
 }
 
-func scanSkipsNothing(s *subject) error {
+func scanSkipsNothing(s *backendUnderTest) error {
 	const many = 1100 // more than a page of most stores
 	keys := make([]string, many)
 	for i := range keys {
 		keys[i] = fmt.Sprintf("e/%x", 2*i) // of different lengths, and with gaps
 	}
 	slices.Sort(keys)
-	if err := s.create(keys); err != nil {
+	if err := s.createKeys(keys); err != nil {
 		return err
 	}
 
@@ -73,7 +73,7 @@ func scanSkipsNothing(s *subject) error {
 	return nil
 }
 
-func scanStaysInFolder(s *subject) error {
+func scanStaysInFolder(s *backendUnderTest) error {
 	folders := map[string][]string{
 		"e/": {"e/1", "e/2"},
 		"r/": {"r/e1"},
@@ -81,7 +81,7 @@ func scanStaysInFolder(s *subject) error {
 		"u/": {"u/0", "u/zz"},
 	}
 	for _, keys := range folders {
-		if err := s.create(keys); err != nil {
+		if err := s.createKeys(keys); err != nil {
 			return err
 		}
 	}
@@ -93,10 +93,10 @@ func scanStaysInFolder(s *subject) error {
 	return nil
 }
 
-func scanIsFresh(s *subject) error {
+func scanIsFresh(s *backendUnderTest) error {
 	for round := range 20 {
 		key := fmt.Sprint("u/", round)
-		created, err := s.write(round, key, s.newValue(), "")
+		created, err := s.putAndVerify(round, key, s.newValue(), "")
 		if err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func scanIsFresh(s *subject) error {
 			return err
 		}
 
-		if err := s.delete(key, created.revision); err != nil {
+		if err := s.deleteAndVerify(key, created.revision); err != nil {
 			return err
 		}
 		if err := s.expectScan(round+1, "u/", "u/", 100, nil); err != nil {

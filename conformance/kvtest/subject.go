@@ -13,70 +13,72 @@ import (
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
-// subject is an empty backend on which a rule is checked. Its methods return an error if the backend fails, or breaks
+// backendUnderTest is an empty backend on which a rule is checked. Its methods return an error if the backend fails, or breaks
 // a rule.
-type subject struct {
-	ctx      context.Context
-	logf     func(format string, args ...any)
-	handles  [2]idemkv.Backend // on the same data
-	maxValue int
-	values   atomic.Int64
+type backendUnderTest struct {
+	ctx          context.Context
+	logf         func(format string, args ...any)
+	handles      [2]idemkv.Backend // on the same data
+	maxValueSize int
+	valueCounter atomic.Int64
 }
 
-func newSubject(t testing.TB, c Config) *subject {
+func newBackendUnderTest(t testing.TB, c Config) *backendUnderTest {
 	t.Helper()
 	b := c.open(t)
 	peer := c.peer(t, b)
 
 	const overhead = 4 << 10 // see idemkv.WithMaxValueSize
-	return &subject{
-		ctx: t.Context(), logf: t.Logf, handles: [2]idemkv.Backend{patient{b}, patient{peer}},
-		maxValue: c.newStore(t, b).Capabilities().MaxOutcome + overhead,
+	return &backendUnderTest{
+		ctx: t.Context(), logf: t.Logf, handles: [2]idemkv.Backend{timeLimitedBackend{b}, timeLimitedBackend{peer}},
+		maxValueSize: c.newStore(t, b).Capabilities().MaxOutcome + overhead,
 	}
 }
 
-// item is what a key has. The zero item stands for a missing key.
-type item struct {
+// versionedValue is what a key has. The zero item stands for a missing key.
+type versionedValue struct {
 	value    []byte
 	revision string
 }
 
 // newValue returns a value that was never written before.
-func (s *subject) newValue() []byte { return fmt.Appendf(nil, "value %04d", s.values.Add(1)) }
-
-func (s *subject) get(handle int, key string) (item, error) {
-	value, revision, err := s.handles[handle%2].Get(s.ctx, key)
-	if err != nil {
-		return item{}, fmt.Errorf("Get(%q) returned an error: %w", key, err)
-	}
-	if (len(value) == 0) != (revision == "") {
-		return item{}, fmt.Errorf("Get(%q) returned the value %.40q with the revision %.40q; want both, or neither", key, value, revision)
-	}
-	return item{value, revision}, nil
+func (s *backendUnderTest) newValue() []byte {
+	return fmt.Appendf(nil, "value %04d", s.valueCounter.Add(1))
 }
 
-// expect checks that both handles see the value, and returns what they see. A nil value means that the key is missing.
-func (s *subject) expect(key string, want []byte, when string) (got item, err error) {
+func (s *backendUnderTest) get(handle int, key string) (versionedValue, error) {
+	value, revision, err := s.handles[handle%2].Get(s.ctx, key)
+	if err != nil {
+		return versionedValue{}, fmt.Errorf("Get(%q) returned an error: %w", key, err)
+	}
+	if (len(value) == 0) != (revision == "") {
+		return versionedValue{}, fmt.Errorf("Get(%q) returned the value %.40q with the revision %.40q; want both, or neither", key, value, revision)
+	}
+	return versionedValue{value, revision}, nil
+}
+
+// expectValue checks that both handles see the value, and returns what they see. A nil value means that the key is missing.
+func (s *backendUnderTest) expectValue(key string, want []byte, when string) (got versionedValue, err error) {
 	for handle := range s.handles {
 		if got, err = s.get(handle, key); err != nil {
 			return got, err
 		}
 		if !bytes.Equal(got.value, want) {
-			return got, fmt.Errorf("%s, Get(%q) returned %s; want %s", when, key, describe(got.value), describe(want))
+			return got, fmt.Errorf("%s, Get(%q) returned %s; want %s", when, key, describeValue(got.value), describeValue(want))
 		}
 	}
 	return got, nil
 }
 
-func describe(value []byte) string {
+func describeValue(value []byte) string {
 	if len(value) == 0 {
 		return "no value"
 	}
 	return fmt.Sprintf("%.40q (%d bytes)", value, len(value))
 }
 
-// try calls Put, and reports whether it has written.
-func (s *subject) try(handle int, key string, value []byte, revision string) (newRevision string, written bool, err error) {
+// tryPut calls Put, and reports whether it has written.
+func (s *backendUnderTest) tryPut(handle int, key string, value []byte, revision string) (newRevision string, written bool, err error) {
 	newRevision, written, err = s.handles[handle%2].Put(s.ctx, key, value, revision)
 	if err != nil {
 		return "", false, fmt.Errorf("Put(%q) with the revision %.40q returned an error: %w", key, revision, err)
@@ -84,26 +86,26 @@ func (s *subject) try(handle int, key string, value []byte, revision string) (ne
 	return newRevision, written, nil
 }
 
-// write makes a Put that has to succeed, and returns what the key has afterwards.
-func (s *subject) write(handle int, key string, value []byte, revision string) (item, error) {
-	newRevision, written, err := s.try(handle, key, value, revision)
+// putAndVerify makes a Put that has to succeed, and returns what the key has afterwards.
+func (s *backendUnderTest) putAndVerify(handle int, key string, value []byte, revision string) (versionedValue, error) {
+	newRevision, written, err := s.tryPut(handle, key, value, revision)
 	if err != nil {
-		return item{}, err
+		return versionedValue{}, err
 	}
 	if !written {
-		return item{}, fmt.Errorf("Put(%q) returned false, although the revision %.40q was the current one", key, revision)
+		return versionedValue{}, fmt.Errorf("Put(%q) returned false, although the revision %.40q was the current one", key, revision)
 	}
 
-	got, err := s.expect(key, value, "after a successful Put")
+	got, err := s.expectValue(key, value, "after a successful Put")
 	if err == nil && newRevision != "" && newRevision != got.revision {
 		err = fmt.Errorf("Put(%q) returned the new revision %.40q, but Get returns %.40q", key, newRevision, got.revision)
 	}
 	return got, err
 }
 
-// refuse makes a Put that has to fail, and checks that the key keeps its value.
-func (s *subject) refuse(key, revision string, current []byte, why string) error {
-	_, written, err := s.try(1, key, s.newValue(), revision)
+// expectPutRefused makes a Put that has to fail, and checks that the key keeps its value.
+func (s *backendUnderTest) expectPutRefused(key, revision string, current []byte, why string) error {
+	_, written, err := s.tryPut(1, key, s.newValue(), revision)
 	if isTimeout(err) {
 		return err
 	}
@@ -113,11 +115,11 @@ func (s *subject) refuse(key, revision string, current []byte, why string) error
 	if written {
 		return fmt.Errorf("Put(%q) with the revision %.40q returned true; want false, because %s", key, revision, why)
 	}
-	_, err = s.expect(key, current, "after a Put that returned false")
+	_, err = s.expectValue(key, current, "after a Put that returned false")
 	return err
 }
 
-func (s *subject) tryDelete(handle int, key, revision string) (bool, error) {
+func (s *backendUnderTest) tryDelete(handle int, key, revision string) (bool, error) {
 	deleted, err := s.handles[handle%2].Delete(s.ctx, key, revision)
 	if err != nil {
 		return false, fmt.Errorf("Delete(%q) with the revision %.40q returned an error: %w", key, revision, err)
@@ -125,8 +127,8 @@ func (s *subject) tryDelete(handle int, key, revision string) (bool, error) {
 	return deleted, nil
 }
 
-// delete makes a Delete that has to succeed.
-func (s *subject) delete(key, revision string) error {
+// deleteAndVerify makes a Delete that has to succeed.
+func (s *backendUnderTest) deleteAndVerify(key, revision string) error {
 	deleted, err := s.tryDelete(0, key, revision)
 	if err != nil {
 		return err
@@ -134,15 +136,15 @@ func (s *subject) delete(key, revision string) error {
 	if !deleted {
 		return fmt.Errorf("Delete(%q) returned false, although the revision %.40q was the current one", key, revision)
 	}
-	_, err = s.expect(key, nil, "after a successful Delete")
+	_, err = s.expectValue(key, nil, "after a successful Delete")
 	return err
 }
 
-// history creates a key and writes it until it has had n values. It returns them.
-func (s *subject) history(key string, n int) (items []item, err error) {
-	var last item
+// writeVersions creates a key and writes it until it has had n values. It returns them.
+func (s *backendUnderTest) writeVersions(key string, n int) (items []versionedValue, err error) {
+	var last versionedValue
 	for i := range n {
-		if last, err = s.write(i, key, s.newValue(), last.revision); err != nil {
+		if last, err = s.putAndVerify(i, key, s.newValue(), last.revision); err != nil {
 			return nil, err
 		}
 		items = append(items, last)
@@ -150,8 +152,8 @@ func (s *subject) history(key string, n int) (items []item, err error) {
 	return items, nil
 }
 
-// together calls f n times at once, and returns the first error.
-func together(n int, f func(i int) error) error {
+// runConcurrently calls f n times at once, and returns the first error.
+func runConcurrently(n int, f func(i int) error) error {
 	errs := make([]error, n)
 	start := make(chan struct{})
 	var running sync.WaitGroup
