@@ -26,10 +26,10 @@ func (c Config) Harness() conformance.Harness {
 
 type harness struct {
 	config        Config
-	storesByOwner sync.Map // from a testing.TB, and from each of its drivers, to their *place
+	storesByOwner sync.Map // maps a testing.TB, and each of its drivers, to their *testStore
 }
 
-// testStore is the data of one case.
+// testStore is the backend and the clock of one test case.
 type testStore struct {
 	backend     idemkv.Backend
 	clockOffset atomic.Int64 // how far the clocks were moved
@@ -50,7 +50,7 @@ func (h *harness) peer(t testing.TB, d driver.Driver) driver.Driver {
 	return h.newDriver(t, p, h.config.peer(t, p.backend), time.Duration(p.peerCount.Add(1)%2)*clockSkew)
 }
 
-// newDriver returns a driver whose clock is ahead of that of the place by the given offset.
+// newDriver returns a driver whose clock is ahead of that of the testStore by the given offset.
 func (h *harness) newDriver(t testing.TB, p *testStore, b idemkv.Backend, offset time.Duration) driver.Driver {
 	t.Helper()
 	gated := &closableBackend{backend: b}

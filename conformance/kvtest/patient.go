@@ -10,10 +10,10 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// requestTimeout limits how long one request may take. The test of a rule has no limit, because a slow backend can be right.
+// requestTimeout limits how long one request may take. The test of a rule has no limit, because a slow backend can be correct.
 const requestTimeout = 5 * time.Minute
 
-// errRequestTimeout takes the place of whatever a backend answers after its time has run out.
+// errRequestTimeout replaces whatever a backend returns after its time has run out.
 var errRequestTimeout = fmt.Errorf("there was no answer within %v: %w", requestTimeout, context.DeadlineExceeded)
 
 // isTimeout reports whether a request has reached our time limit, or that of the backend's client.

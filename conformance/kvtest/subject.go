@@ -35,7 +35,7 @@ func newBackendUnderTest(t testing.TB, c Config) *backendUnderTest {
 	}
 }
 
-// versionedValue is what a key has. The zero item stands for a missing key.
+// versionedValue is the value of a key, with its revision. The zero value stands for a missing key.
 type versionedValue struct {
 	value    []byte
 	revision string
