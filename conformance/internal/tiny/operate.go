@@ -18,9 +18,9 @@ func (s *Store) Inspect(_ context.Context, p driver.InspectParams) (driver.Inspe
 	defer s.Mu.Unlock()
 	now := s.Now()
 	r := s.Records[p.Key]
-	res := driver.InspectResult{Record: r.show(p.Key, now)}
+	res := driver.InspectResult{Record: r.toDriverRecord(p.Key, now)}
 	res.Found = res.Record.State != 0
-	if since, _ := r.unfinished(now); p.Unfinished && res.Record.Unfinished {
+	if since, _ := r.unfinishedSince(now); p.Unfinished && res.Record.Unfinished {
 		res.Input = r.Input
 		res.DueAt = r.dueAt(since)
 		res.Resolved = r.State == driver.StateReleased && r.Resolved
@@ -28,9 +28,9 @@ func (s *Store) Inspect(_ context.Context, p driver.InspectParams) (driver.Inspe
 	return res, nil
 }
 
-func (r Record) show(k driver.Key, now time.Time) driver.Record {
+func (r Record) toDriverRecord(k driver.Key, now time.Time) driver.Record {
 	state, end := r.At(now)
-	if state == 0 || r.over(now) {
+	if state == 0 || r.isDeletable(now) {
 		return driver.Record{}
 	}
 	rec := driver.Record{
@@ -38,15 +38,15 @@ func (r Record) show(k driver.Key, now time.Time) driver.Record {
 		Generation: r.Generation, Attempt: r.Attempt, Owner: r.Owner, Fingerprint: r.Fingerprint, Format: r.Format,
 		ClaimedAt: r.ClaimedAt,
 	}
-	_, unfinished := r.unfinished(now)
+	_, unfinished := r.unfinishedSince(now)
 	rec.Unfinished = unfinished && state != driver.StateUncertain
 	if state == driver.StateClaimed {
-		rec.LeaseLeft = left(now, end)
+		rec.LeaseLeft = timeLeft(now, end)
 		return rec
 	}
-	rec.LifeLeft = left(now, end)
+	rec.LifeLeft = timeLeft(now, end)
 	if state != driver.StateReleased {
-		rec.CompletedAt = r.ended()
+		rec.CompletedAt = r.retentionStart()
 	}
 	if state == driver.StateCompleted {
 		rec.Outcome = r.Outcome
@@ -64,7 +64,7 @@ func (s *Store) List(_ context.Context, p driver.ListParams) (driver.ListResult,
 	now := s.Now()
 	var all []driver.Record
 	for k, r := range s.Records {
-		rec := r.show(k, now)
+		rec := r.toDriverRecord(k, now)
 		if rec.State == 0 || p.Scope != "" && k.Scope != p.Scope || p.State != 0 && rec.State != p.State || k.String() <= p.After {
 			continue
 		}
@@ -92,7 +92,7 @@ func (s *Store) Resolve(_ context.Context, p driver.ResolveParams) (driver.Resol
 	case p.Action == driver.ResolveErase && p.AppliesTo(state) && r.Format <= p.Format:
 		s.erase(p.Key, state)
 		return driver.ResolveResult{Applied: true}, nil
-	case state == 0 || r.over(now):
+	case state == 0 || r.isDeletable(now):
 		return driver.ResolveResult{}, nil
 	case r.Format > p.Format:
 		return driver.ResolveResult{}, driver.ErrNewerFormat
@@ -106,7 +106,7 @@ func (s *Store) Resolve(_ context.Context, p driver.ResolveParams) (driver.Resol
 	if p.Action == driver.ResolveForget {
 		s.erase(p.Key, 0)
 	}
-	s.Records[p.Key] = r.resolved(now, p)
+	s.Records[p.Key] = r.applyResolution(now, p)
 	return driver.ResolveResult{Applied: true}, nil
 }
 
@@ -137,9 +137,9 @@ func (s *Store) Contains(text []byte) bool {
 	return false
 }
 
-func (r Record) resolved(now time.Time, p driver.ResolveParams) Record {
+func (r Record) applyResolution(now time.Time, p driver.ResolveParams) Record {
 	if p.Action == driver.ResolveRetain {
-		r.Retention = max(r.Retention, left(r.EndedAt, after(now, p.Retention)))
+		r.Retention = max(r.Retention, timeLeft(r.EndedAt, addRetention(now, p.Retention)))
 		return r
 	}
 	r.Token = driver.Token{}
@@ -148,7 +148,7 @@ func (r Record) resolved(now time.Time, p driver.ResolveParams) Record {
 	}
 	switch p.Action {
 	case driver.ResolveNotRun:
-		r = r.stub(now, p.Retention).keepInput(r)
+		r = r.toReleased(now, p.Retention).withInputOf(r)
 		r.Resolved = true
 		return r
 	case driver.ResolveGiveUp:
@@ -176,8 +176,8 @@ func (s *Store) Purge(_ context.Context, p driver.PurgeParams) (driver.PurgeResu
 	defer s.Mu.Unlock()
 	var res driver.PurgeResult
 	for k, r := range s.Records {
-		switch state, _ := s.pinned(r).At(s.Now()); {
-		case res.Purged < p.Limit && s.pinned(r).over(s.Now()):
+		switch state, _ := s.withStepRetention(r).At(s.Now()); {
+		case res.Purged < p.Limit && s.withStepRetention(r).isDeletable(s.Now()):
 			delete(s.Records, k)
 			res.Purged++
 		case res.Erased < p.Limit && state == driver.StateExpired && r.Outcome != nil:

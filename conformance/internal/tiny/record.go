@@ -9,22 +9,22 @@ import (
 // never is a time that the clock does not reach.
 var never = time.Unix(1<<55, 0)
 
-func after(t time.Time, d time.Duration) time.Time {
+func addRetention(t time.Time, d time.Duration) time.Time {
 	if d == driver.RetainForever {
 		return never
 	}
 	return t.Add(driver.RoundUp(d, Precision))
 }
 
-func left(now, t time.Time) time.Duration {
+func timeLeft(now, t time.Time) time.Duration {
 	if t.Equal(never) {
 		return driver.RetainForever
 	}
 	return max(t.Sub(now), 0)
 }
 
-// ended returns the time at which the retention begins: the end of the lease, or the time of the completion or release.
-func (r Record) ended() time.Time {
+// retentionStart returns the time at which the retention begins: the end of the lease, or the time of the completion or release.
+func (r Record) retentionStart() time.Time {
 	if r.State == driver.StateClaimed {
 		return r.LeaseEnd
 	}
@@ -42,24 +42,24 @@ func (r Record) At(now time.Time) (driver.State, time.Time) {
 	case state == driver.StateClaimed:
 		state = driver.StateUncertain
 	}
-	end := after(r.ended(), r.Retention)
+	end := addRetention(r.retentionStart(), r.Retention)
 	if now.Before(end) {
 		return state, end
 	}
-	if end = after(end, r.Tombstone); now.Before(end) {
+	if end = addRetention(end, r.Tombstone); now.Before(end) {
 		return driver.StateExpired, end
 	}
 	return 0, never
 }
 
-// over reports whether the record may be deleted.
-func (r Record) over(now time.Time) bool {
-	if _, ok := r.unfinished(now); ok {
+// isDeletable reports whether the record may be deleted.
+func (r Record) isDeletable(now time.Time) bool {
+	if _, ok := r.unfinishedSince(now); ok {
 		return false
 	}
 	state, end := r.At(now)
 	if state == driver.StateClaimed && !now.Before(end) {
-		return now.After(after(end, max(r.Retention+r.Tombstone, driver.FenceMemory)))
+		return now.After(addRetention(end, max(r.Retention+r.Tombstone, driver.FenceMemory)))
 	}
-	return state == 0 && now.Sub(r.ended()) > driver.FenceMemory
+	return state == 0 && now.Sub(r.retentionStart()) > driver.FenceMemory
 }

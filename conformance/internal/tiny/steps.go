@@ -6,8 +6,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// pinned returns r with an endless retention if it is a step of a generation that has no outcome.
-func (s *Store) pinned(r Record) Record {
+// withStepRetention returns r with an endless retention if it is a step of a generation that has no outcome.
+func (s *Store) withStepRetention(r Record) Record {
 	if r.Step == nil {
 		return r
 	}

@@ -45,10 +45,10 @@ type Record struct {
 
 // Store is the driver. Mu protects its other fields.
 type Store struct {
-	Mu      sync.Mutex
-	Records map[driver.Key]Record
-	Effects map[string]int // the numbers of committed effects, by ID
-	cut     chan struct{}  // closed when connections are cut
+	Mu          sync.Mutex
+	Records     map[driver.Key]Record
+	Effects     map[string]int // the numbers of committed effects, by ID
+	connsBroken chan struct{}  // closed when connections are cut
 
 	// These fields are optional. Change them only before the store is first used.
 	MaxOutcome int              // as in [driver.Capabilities]
@@ -71,7 +71,7 @@ var (
 func New() *Store {
 	return &Store{
 		Records: make(map[driver.Key]Record), Effects: make(map[string]int),
-		cut: make(chan struct{}), Now: time.Now,
+		connsBroken: make(chan struct{}), Now: time.Now,
 	}
 }
 
@@ -110,16 +110,16 @@ func (s *Store) ClaimAt(now time.Time, p driver.ClaimParams) (driver.ClaimResult
 }
 
 func (s *Store) claim(now time.Time, p driver.ClaimParams) (driver.ClaimResult, error) {
-	r := s.pinned(s.Records[p.Key])
+	r := s.withStepRetention(s.Records[p.Key])
 	state, end := r.At(now)
 	own := r.Token == p.Token
 	switch {
 	case r.InTx:
-		return r.answer(now, driver.DecisionInFlight), nil
+		return r.claimResult(now, driver.DecisionInFlight), nil
 	case r.Format > p.Format:
 		return driver.ClaimResult{}, driver.ErrNewerFormat
 	case own && r.State == driver.StateClaimed:
-		res := r.answer(now, driver.DecisionClaimed)
+		res := r.claimResult(now, driver.DecisionClaimed)
 		res.Own, res.TookOver = true, r.TookOver
 		return res, nil
 	case own && r.State == driver.StateReleased:
@@ -129,17 +129,17 @@ func (s *Store) claim(now time.Time, p driver.ClaimParams) (driver.ClaimResult, 
 	case state == 0:
 		return s.grant(now, p, Record{Fence: r.Fence}), nil
 	case p.SameInput && len(r.Input) > 0 && !bytes.Equal(r.Input, p.Input):
-	case state == driver.StateReleased && s.takeable(r, now.Sub(r.EndedAt), p),
+	case state == driver.StateReleased && s.canTakeOver(r, now.Sub(r.EndedAt), p),
 		state == driver.StateUncertain && p.Over == r.Fence,
-		state == driver.StateClaimed && !now.Before(end) && s.takeable(r, now.Sub(end), p):
+		state == driver.StateClaimed && !now.Before(end) && s.canTakeOver(r, now.Sub(end), p):
 		return s.grant(now, p, r), nil
 	}
-	res := r.answer(now, decisions[state])
+	res := r.claimResult(now, decisionByState[state])
 	res.Own = own
 	return res, nil
 }
 
-var decisions = map[driver.State]driver.Decision{
+var decisionByState = map[driver.State]driver.Decision{
 	driver.StateClaimed:   driver.DecisionInFlight,
 	driver.StateCompleted: driver.DecisionCompleted,
 	driver.StateUncertain: driver.DecisionUncertain,
@@ -147,8 +147,8 @@ var decisions = map[driver.State]driver.Decision{
 	driver.StateReleased:  driver.DecisionInFlight, // for a claim with another fingerprint
 }
 
-// takeable reports whether a claim may take over a key that has been free for the given duration.
-func (s *Store) takeable(r Record, free time.Duration, p driver.ClaimParams) bool {
+// canTakeOver reports whether a claim may take over a key that has been free for the given duration.
+func (s *Store) canTakeOver(r Record, free time.Duration, p driver.ClaimParams) bool {
 	return driver.SameFingerprint(r.Fingerprint, p.Fingerprint) ||
 		len(r.Input) == 0 && free > driver.FenceMemory && len(s.steps(p.Key, r.Generation)) == 0
 }
@@ -176,13 +176,13 @@ func (s *Store) grant(now time.Time, p driver.ClaimParams, before Record) driver
 		r.Input = before.Input
 	}
 	s.Records[p.Key] = r
-	res := r.answer(now, driver.DecisionClaimed)
+	res := r.claimResult(now, driver.DecisionClaimed)
 	res.Fingerprint = before.Fingerprint
 	res.TookOver = r.TookOver
 	return res
 }
 
-func (r Record) answer(now time.Time, d driver.Decision) driver.ClaimResult {
+func (r Record) claimResult(now time.Time, d driver.Decision) driver.ClaimResult {
 	res := driver.ClaimResult{
 		Decision: d, Fence: r.Fence, Generation: r.Generation, Attempt: r.Attempt, Fingerprint: r.Fingerprint,
 		OnLapse: r.OnLapse, Format: r.Format, ClaimedAt: r.ClaimedAt, DecidedAt: now, Input: r.Input, StepsKept: r.StepsKept,
@@ -198,8 +198,8 @@ func (r Record) answer(now time.Time, d driver.Decision) driver.ClaimResult {
 		res.Outcome = r.Outcome
 	}
 	_, end := r.At(now)
-	res.LifeLeft = left(now, end)
-	res.CompletedAt = r.ended()
+	res.LifeLeft = timeLeft(now, end)
+	res.CompletedAt = r.retentionStart()
 	return res
 }
 
@@ -240,7 +240,7 @@ func (s *Store) complete(now time.Time, p driver.CompleteParams) (driver.Complet
 		s.Records[p.Key] = r
 	}
 	return driver.CompleteResult{
-		CompletedAt: r.EndedAt, LifeLeft: left(now, after(r.EndedAt, r.Retention)), Already: already,
+		CompletedAt: r.EndedAt, LifeLeft: timeLeft(now, addRetention(r.EndedAt, r.Retention)), Already: already,
 	}, nil
 }
 
@@ -259,20 +259,20 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 	case r.Token != p.Token || r.State != driver.StateClaimed && r.State != driver.StateReleased:
 		return driver.ReleaseResult{}, driver.ErrLost
 	case r.State == driver.StateClaimed:
-		stub := r.stub(s.Now(), p.Keep)
+		stub := r.toReleased(s.Now(), p.Keep)
 		if p.NotBegun {
 			stub.Attempt--
 			stub.Resolved = r.Resolved
 		}
 		if p.Unfinished || p.NotBegun && r.TookOver {
-			stub = stub.keepInput(r)
+			stub = stub.withInputOf(r)
 		}
 		s.Records[p.Key] = stub
 	}
 	return driver.ReleaseResult{}, nil
 }
 
-func (r Record) stub(now time.Time, keep time.Duration) Record {
+func (r Record) toReleased(now time.Time, keep time.Duration) Record {
 	return Record{
 		Token: r.Token, State: driver.StateReleased, Guarantee: r.Guarantee, OnLapse: r.OnLapse,
 		Fence: r.Fence, Generation: r.Generation, Attempt: r.Attempt, Format: r.Format, Fingerprint: r.Fingerprint,
@@ -280,9 +280,9 @@ func (r Record) stub(now time.Time, keep time.Duration) Record {
 	}
 }
 
-// keepInput returns r, a released record, with the input copied from the given record. If there is an input, the record
+// withInputOf returns r, a released record, with the input copied from the given record. If there is an input, the record
 // is kept for ever.
-func (r Record) keepInput(of Record) Record {
+func (r Record) withInputOf(of Record) Record {
 	if len(of.Input) > 0 {
 		r.Input, r.Retention = of.Input, driver.RetainForever
 	}

@@ -12,14 +12,14 @@ import (
 
 // tx is a transaction: the records that a rollback restores, and the effects that a commit stores.
 type tx struct {
-	of      *Store
-	cut     <-chan struct{} // closed when its connection breaks
-	undo    []before
-	effects []string
+	store      *Store
+	connBroken <-chan struct{} // closed when its connection breaks
+	undo       []undoEntry
+	effects    []string
 }
 
-// before is a record as it was before the transaction.
-type before struct {
+// undoEntry is a record as it was before the transaction.
+type undoEntry struct {
 	key    driver.Key
 	record Record
 	depth  int // of the call that has changed it
@@ -38,10 +38,10 @@ func Innermost(ctx context.Context) context.Context {
 	return context.WithValue(ctx, depthKey{}, math.MaxInt)
 }
 
-// transaction returns the transaction of this store that ctx carries.
-func (s *Store) transaction(ctx context.Context) (*tx, bool) {
+// txFromContext returns the transaction of this store that ctx carries.
+func (s *Store) txFromContext(ctx context.Context) (*tx, bool) {
 	t, ok := ctx.Value(driver.TransactionKey{}).(*tx)
-	return t, ok && t.of == s
+	return t, ok && t.store == s
 }
 
 // Transact implements [driver.Transactor].
@@ -52,15 +52,15 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	if err := ctx.Err(); err != nil {
 		return driver.TransactResult{}, err
 	}
-	t, joined := s.transaction(ctx)
+	t, joined := s.txFromContext(ctx)
 	if !joined {
-		t = &tx{of: s}
+		t = &tx{store: s}
 		ctx = context.WithValue(ctx, driver.TransactionKey{}, t)
 	}
 	depth := depthOf(ctx) + 1
 	ctx = context.WithValue(ctx, depthKey{}, depth)
 	savepoint, effects := len(t.undo), len(t.effects)
-	claim, err := s.begin(t, depth, p.Claim)
+	claim, err := s.claimInTx(t, depth, p.Claim)
 	claim.Joined = joined
 	res := driver.TransactResult{Claim: claim}
 	if err != nil || claim.Decision != driver.DecisionClaimed {
@@ -77,22 +77,22 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	if err != nil {
 		return res, err
 	}
-	res.Complete, err = s.finish(ctx, t, done, joined)
+	res.Complete, err = s.completeAndCommit(ctx, t, done, joined)
 	succeeded = err == nil || errors.Is(err, driver.ErrUnknown)
 	return res, err
 }
 
-// begin claims the key within the transaction.
-func (s *Store) begin(t *tx, depth int, p driver.ClaimParams) (driver.ClaimResult, error) {
+// claimInTx claims the key within the transaction.
+func (s *Store) claimInTx(t *tx, depth int, p driver.ClaimParams) (driver.ClaimResult, error) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	if len(t.undo) == 0 {
-		t.cut = s.cut
+		t.connBroken = s.connsBroken
 	}
 	old := s.Records[p.Key]
 	res, err := s.claim(s.Now(), p)
 	if err == nil && res.Decision == driver.DecisionClaimed {
-		t.undo = append(t.undo, before{p.Key, old, depth})
+		t.undo = append(t.undo, undoEntry{p.Key, old, depth})
 		r := s.Records[p.Key]
 		r.InTx = true
 		s.Records[p.Key] = r
@@ -102,11 +102,11 @@ func (s *Store) begin(t *tx, depth int, p driver.ClaimParams) (driver.ClaimResul
 
 // Schedule implements [driver.Scheduler].
 func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	t, ok := s.transaction(ctx)
+	t, ok := s.txFromContext(ctx)
 	if !ok {
 		return driver.ClaimResult{}, driver.ErrInvalid
 	}
-	res, err := s.begin(t, depthOf(ctx), p)
+	res, err := s.claimInTx(t, depthOf(ctx), p)
 	if err != nil || res.Decision != driver.DecisionClaimed {
 		return res, err
 	}
@@ -114,21 +114,21 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	claimed := s.Records[p.Key]
-	r := claimed.stub(s.Now(), 0).keepInput(claimed)
+	r := claimed.toReleased(s.Now(), 0).withInputOf(claimed)
 	r.Attempt, r.InTx = r.Attempt-1, true
 	s.Records[p.Key] = r
 	return res, nil
 }
 
-// finish completes the record. If the transaction has not joined an outer one, finish also commits.
-func (s *Store) finish(ctx context.Context, t *tx, p driver.CompleteParams, joined bool) (driver.CompleteResult, error) {
+// completeAndCommit completes the record. If the transaction has not joined an outer one, finish also commits.
+func (s *Store) completeAndCommit(ctx context.Context, t *tx, p driver.CompleteParams, joined bool) (driver.CompleteResult, error) {
 	if err := p.Validate(); err != nil {
 		return driver.CompleteResult{}, err
 	}
 	if err := ctx.Err(); err != nil {
 		return driver.CompleteResult{}, err
 	}
-	res, err := s.completeIn(t, p)
+	res, err := s.completeInTx(t, p)
 	if err != nil || joined {
 		return res, err
 	}
@@ -144,17 +144,17 @@ func (s *Store) finish(ctx context.Context, t *tx, p driver.CompleteParams, join
 	select {
 	case <-committed:
 		return res, nil
-	case <-t.cut: // the backend still commits
+	case <-t.connBroken: // the backend still commits
 		return driver.CompleteResult{}, driver.ErrUnknown
 	}
 }
 
-// completeIn completes the record in the transaction.
-func (s *Store) completeIn(t *tx, p driver.CompleteParams) (driver.CompleteResult, error) {
+// completeInTx completes the record in the transaction.
+func (s *Store) completeInTx(t *tx, p driver.CompleteParams) (driver.CompleteResult, error) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	select {
-	case <-t.cut:
+	case <-t.connBroken:
 		return driver.CompleteResult{}, driver.ErrConflict
 	default:
 		return s.complete(s.Now(), p)
@@ -188,7 +188,7 @@ func (s *Store) rollback(t *tx, savepoint, depth int) {
 
 // Effect writes an effect in the transaction that ctx carries.
 func (s *Store) Effect(ctx context.Context, id string) error {
-	t, ok := s.transaction(ctx)
+	t, ok := s.txFromContext(ctx)
 	if !ok {
 		return errors.New("tiny: the context carries no transaction")
 	}
@@ -207,6 +207,6 @@ func (s *Store) Committed(id string) int {
 func (s *Store) Cut() {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
-	close(s.cut)
-	s.cut = make(chan struct{})
+	close(s.connsBroken)
+	s.connsBroken = make(chan struct{})
 }
