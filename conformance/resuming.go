@@ -123,7 +123,8 @@ func resumableClaim(id string, d time.Duration) driver.ClaimParams {
 
 func findsLapsedInputs(s *suite) {
 	ttl := s.shortDuration()
-	expired, live, done, other := resumableClaim("expired", ttl), resumableClaim("live", time.Hour), resumableClaim("done", ttl), resumableClaim("other", ttl)
+	expired, live, done, other := resumableClaim("expired", ttl), resumableClaim("live", time.Hour),
+		resumableClaim("done", ttl), resumableClaim("other", ttl)
 	other.Key.Scope += "2"
 	without := atLeastOnce(ttl)
 	without.Key = key("without")
@@ -401,7 +402,8 @@ func countsKeysWithInputs(s *suite) {
 		s.Fatalf("Postpone returned %v", err)
 	}
 
-	due, done, other, without := resumableClaim("due", time.Hour), resumableClaim("done", time.Hour), resumableClaim("other", time.Hour), atLeastOnce(time.Hour)
+	due, done, other, without := resumableClaim("due", time.Hour), resumableClaim("done", time.Hour),
+		resumableClaim("other", time.Hour), atLeastOnce(time.Hour)
 	other.Key.Scope += "2"
 	for _, p := range []driver.ClaimParams{due, done, other, without, resumableClaim("running", time.Hour)} {
 		s.wantGranted(p)

@@ -42,7 +42,9 @@ func (w *world) findFallbackPath(baseline *world) (fallbackPath, bool) {
 		case !end.completed:
 			failed = append(failed, end.step)
 		case !usual && len(failed) > 0:
-			return fallbackPath{crash: faultInjection{Crash, "after record" + end.step}, failedStep: failed[0], usualEffects: baseline.countNonRepeatable()}, true
+			return fallbackPath{
+				crash: faultInjection{Crash, "after record" + end.step}, failedStep: failed[0], usualEffects: baseline.countNonRepeatable(),
+			}, true
 		default:
 			failed = slices.DeleteFunc(failed, func(step string) bool { return step == end.step })
 		}

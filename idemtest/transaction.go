@@ -100,7 +100,9 @@ func (p *Process) isRetryAfterCallerLeft(token driver.Token) bool {
 	return again && p.responseLost
 }
 
-func (l *simulatedLeaseDriver) Transact(ctx context.Context, params driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+func (l *simulatedLeaseDriver) Transact(
+	ctx context.Context, params driver.TransactParams, fn driver.TransactFunc,
+) (res driver.TransactResult, err error) {
 	p := l.process
 	w := p.world
 	transactor, ok := driver.As[driver.Transactor](l.Driver)
