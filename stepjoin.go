@@ -12,16 +12,16 @@ import (
 	"github.com/idem-go/idem/internal/outcome"
 )
 
-// markIfUnfinished marks err as transient if it joins the permanent failure of one step and the transient failure of
-// another. Without the mark, the permanent failure would make err the answer, and the other step would never be repeated.
-// ctx is the context of the function or the step that has returned err.
-func markIfUnfinished(ctx context.Context, err error) error {
+// markTransientIfStepUnfinished marks err as transient if it joins the permanent failure of one step and the transient
+// failure of another. Without the mark, the permanent failure would make err the answer, and the other step would never be
+// repeated. ctx is the context of the function or the step that has returned err.
+func markTransientIfStepUnfinished(ctx context.Context, err error) error {
 	run := engine.FromContext(ctx)
 	if err == nil || run == nil {
 		return err
 	}
-	current := stepIn(ctx, run)
-	inside := slices.DeleteFunc(callOf(run).steps.failuresOf(run), func(f *stepFailure) bool { return !current.contains(f.step) })
+	current := currentStep(ctx, run)
+	inside := slices.DeleteFunc(callOfRun(run).steps.failuresOf(run), func(f *stepFailure) bool { return !current.contains(f.step) })
 	if len(inside) < 2 {
 		return err
 	}
