@@ -20,6 +20,9 @@ import (
 // If the server returns an error with a [Reason] other than FORBIDDEN, the error of the call
 // contains both the [*connect.Error] and an [*idem.Error]; [errors.As] finds each of them. If an
 // option is invalid, every call fails with an [*idem.Error] whose Reason is [idem.ErrConfig].
+//
+// If a function that idem runs returns such an error with [idem.ErrInProgress], that is a transient
+// failure.
 func ClientInterceptor(opts ...ClientOption) connect.Interceptor {
 	header, invalid := rpc.ClientKeyEntry("idemconnect", opts)
 	return connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {

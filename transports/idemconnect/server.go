@@ -33,6 +33,20 @@ import (
 //
 // If the handler returns an error without a code, the error has the same effect on the key as an
 // error returned by the function passed to [idem.Execute].
+//
+// The client gets such an error with the code that Connect gives it, usually unknown. If the
+// handler wraps an error with a code in [idem.Transient] or [idem.Permanent], that mark decides
+// what happens to the key, whatever the code is. The client still gets the code.
+//
+// # Rare cases
+//
+// A handler may return the [*idem.Error] of another call that it has made, to [idem.Execute] or to
+// another server. For ErrInProgress, ErrOutcomeUnknown, ErrStore and ErrLeaseLost, the client gets
+// the matching [Reason]. The message then says that another operation is the cause, and the
+// ErrorInfo has the metadata "nested": "true". For any other *idem.Error, the client gets
+// MISCONFIGURED, and the error is logged.
+//
+// Only procedures from a proto file can be protected.
 func Interceptor(procedures map[string]*idem.Operation, opts ...Option) (connect.Interceptor, error) {
 	i, err := rpc.New("idemconnect", rpc.Protocol[connect.AnyRequest, connect.AnyResponse](protocol{}), procedures, opts)
 	if err != nil {

@@ -22,6 +22,9 @@ import (
 // If the server returns a status with a [Reason] other than FORBIDDEN, the error of the call
 // contains both the status and an [*idem.Error], which [errors.As] finds. If an option is invalid,
 // every call fails with an [*idem.Error] whose Reason is [idem.ErrConfig].
+//
+// If a function that idem runs returns such an error with [idem.ErrInProgress], that is a transient
+// failure.
 func UnaryClientInterceptor(opts ...ClientOption) grpc.UnaryClientInterceptor {
 	entry, invalid := rpc.ClientKeyEntry("idemgrpc", opts)
 	return func(

@@ -77,6 +77,8 @@ type FingerprintFunc func(ctx context.Context, req proto.Message) ([]byte, error
 // WithFingerprint sets the function that computes the fingerprint of a request. If a key was used
 // with another fingerprint, the client gets KEY_REUSED. The message types are always compared
 // too. Default: the fingerprint covers the whole encoded request.
+//
+// So after you rename a message type, retries of earlier calls get KEY_REUSED.
 func WithFingerprint(f FingerprintFunc) Option {
 	return rpc.NewOption("WithFingerprint", f == nil, func(c *config) { c.Fingerprint = f })
 }

@@ -11,6 +11,14 @@ type Reason = rpc.Reason
 
 // The reasons. Each comment begins with the status code that the client gets. RetryInfo means that
 // the status says when to retry.
+//
+// A key is malformed if it is blank, longer than 255 bytes or not printable ASCII. While the first
+// call runs, a duplicate gets OutcomePending under AtMostOnce, and InProgress under the other
+// guarantees. Under ExactlyOnce, OutcomePending means that nobody knows yet whether the transaction
+// was committed. OutcomeUnknown follows a panic, the death of a process or a lost lease under
+// AtMostOnce. KeyExpired needs idem.WithTombstone; without it, the handler runs again. While an
+// ExactlyOnce call runs in another process, another request with its key gets InProgress instead of
+// KeyReused.
 const (
 	KeyMissing         = rpc.KeyMissing         // INVALID_ARGUMENT: the call has no key, and the method needs one
 	KeyInvalid         = rpc.KeyInvalid         // INVALID_ARGUMENT: the key is malformed, or the call has two keys

@@ -32,6 +32,18 @@ import (
 //
 // If the handler returns an error that is not a status, the error has the same effect on the key as
 // an error returned by the function passed to [idem.Execute].
+//
+// The client gets such an error with the code that gRPC gives it, usually UNKNOWN. If the handler
+// wraps a status in [idem.Transient] or [idem.Permanent], that mark decides what happens to the
+// key, whatever the code is. The client still gets the code.
+//
+// # Rare cases
+//
+// A handler may return the [*idem.Error] of another call that it has made, to [idem.Execute] or to
+// another server. For ErrInProgress, ErrOutcomeUnknown, ErrStore and ErrLeaseLost, the client gets
+// the matching [Reason]. The message then says that another operation is the cause, and the
+// ErrorInfo has the metadata "nested": "true". For any other *idem.Error, the client gets
+// MISCONFIGURED, and the error is logged.
 func UnaryServerInterceptor(methods map[string]*idem.Operation, opts ...Option) (grpc.UnaryServerInterceptor, error) {
 	i, err := rpc.New("idemgrpc", rpc.Protocol[any, any](protocol{}), methods, opts)
 	if err != nil {
