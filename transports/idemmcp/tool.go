@@ -28,12 +28,42 @@ import (
 // error, the error decides what happens to the key, as in [idem.Execute]. A result that has IsError
 // set but carries no Go error counts as a failure of [idem.KindDomain].
 //
-// If this package answers in place of the handler, the _meta of the result has the entry
-// idempotency_code, such as "in_progress" or "outcome_unknown". A replayed result has the entry
-// idempotency_replayed. docs/reference/mcp.md lists the codes.
+// The options of op apply, such as its failure policy and [idem.WithWait]. To change them for one
+// tool, pass the result of [idem.Operation.With].
 //
 // AddTool does not change tool. It returns an [*idem.Error] whose Reason is [idem.ErrConfig] if an
 // argument is invalid. Like mcp.AddTool, it panics if a schema is invalid.
+//
+// # Codes
+//
+// The _meta of a replayed result has the entry idempotency_replayed. If this package answers in
+// place of the handler, it has the entry idempotency_code:
+//
+//	code                 meaning                                               the model is told to
+//	key_missing          the call has no key                                   send a key
+//	key_invalid          it is blank, over 255 bytes or not printable ASCII    send a valid key
+//	key_reused           the key was used with other arguments                 use a new key for a new request
+//	forbidden            the principal is not known                            do nothing
+//	in_progress          the first call still runs, after any idem.WithWait    call again in N seconds, with the same key
+//	store_unavailable    the store does not answer                             call again with the same key
+//	interrupted          the handler has lost its lease                        call again with the same key
+//	outcome_unknown      the handler may have run                              find out before it tries again
+//	key_expired          the answer has expired (only idem.WithTombstone)      not repeat the request
+//	response_omitted     the answer could not be stored                        not repeat the request
+//	response_unreadable  it cannot be read, or does not fit the output schema  not repeat the request
+//	misconfigured        the server misuses idem; its log says how             not call again
+//
+// An error of the handler has no such entry: the client gets it as it would without idem. Only an
+// [*idem.Error] from a call inside the handler is replaced by one of these answers.
+//
+// # Rare cases
+//
+// A result that asks the client for input is not stored, so the handler runs again when the input
+// arrives. Under ExactlyOnce, its first run is rolled back. Under AtMostOnce, its outcome is
+// unknown.
+//
+// An answer that was stored without structured content is replayed without it, even if the tool now
+// has an output schema.
 func AddTool[In, Out any](
 	server *mcp.Server, tool *mcp.Tool, op *idem.Operation, fn mcp.ToolHandlerFor[In, Out], opts ...Option,
 ) error {
