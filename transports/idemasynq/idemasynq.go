@@ -21,7 +21,7 @@
 // There are two exceptions. A task is delayed if another worker is running it, or if the store
 // has not answered within half of the task's time. With [RetryDelay] and [IsFailure], a delay does
 // not use up a retry. asynq cannot delay a task that has no retries left, so such a task waits in
-// its worker, and is archived if its time runs out.
+// its worker, and is archived if its time runs out. A task that waits counts towards Concurrency.
 //
 // A task without a key is archived, unless you pass [idemqueue.WithOptionalKey].
 package idemasynq

@@ -8,6 +8,13 @@
 // Kafka stores one offset for each partition, not the state of each record. So while a record is
 // being retried, the later records of its partition wait, and Run polls no new records from any
 // partition. If a consumer dies, the records since its last commit are delivered again.
+//
+// A record that has failed is handled again after [idemqueue.Pause]. While the store does not
+// answer, the consumer keeps the records of one fetch, until a rebalance takes their partition
+// away.
+//
+// If Kafka rejects a commit because of a rebalance, Run does not repeat it. The new owner of the
+// partition may then get the record again, and deduplicates it as long as its outcome is kept.
 package idemkafka
 
 import (

@@ -5,6 +5,9 @@
 //	err = idemnats.Run(ctx, consumer, 10, handle)
 //
 // Create the consumer with jetstream.AckExplicitPolicy.
+//
+// A message that has failed is delivered again after [idemqueue.Pause]. While the store does not
+// answer, each worker of [Run] keeps one message, without a limit of time.
 package idemnats
 
 import (

@@ -19,6 +19,9 @@ const maxConcurrent = 32
 //
 // Messages with the same key are handled one after the other, and under ExactlyOnce all are. A failure
 // does not hold up other messages, unless you pass [WithOrder]. A panic propagates as in [idem.WrapBatch].
+//
+// Under ExactlyOnce, each message has its own transaction. Under the other guarantees, give a SQL
+// pool enough connections for the concurrent handlers.
 func BatchHandler[M any](
 	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) error, opts ...idem.WrapOption,
 ) (func(context.Context, []M) []Decision, error) {

@@ -32,5 +32,15 @@
 //	the key was used for another message                DeadLetter with idem.WithInputFingerprint; otherwise Ack
 //
 // No message is dropped silently: dead letters, acknowledgements of unknown outcomes and repeated
-// failures are logged, and sent to the observer of the operation.
+// failures are logged, and sent to the observer of the operation. The adapters add where the message
+// is, such as its offset. [idem.NoticeDeadLetter] gives the limits of the log.
+//
+// # Rare cases
+//
+// Under ExactlyOnce, a message that another consumer is handling gets Retry after a second. It also
+// gets Retry if the database refuses to commit what the handler has written, for example because of
+// a deferred constraint.
+//
+// If a call inside the handler returns idem.ErrUnreadable, the message gets Retry under AtLeastOnce
+// and ExactlyOnce, because another version of the program may be able to read that outcome.
 package idemqueue

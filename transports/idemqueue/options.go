@@ -28,7 +28,8 @@ type (
 //
 // Such a message is not protected: its handler runs at each delivery, and after a failure it is delivered again under
 // every guarantee. The handler runs under a random key, so it has an [idem.Attempt] and, under ExactlyOnce, a
-// transaction. A message whose key function fails is still a dead letter. Default: so is a message without a key.
+// transaction, but its DownstreamKey differs in each delivery. A message whose key function fails is still a dead letter.
+// Default: so is a message without a key.
 func WithOptionalKey() idem.WrapOption { return optionalKeyOption{} }
 
 // WithMaxFailures makes a message a dead letter when it has failed n times, so that messages which always fail do not
@@ -39,9 +40,13 @@ func WithOptionalKey() idem.WrapOption { return optionalKeyOption{} }
 // default calls it so. [idem.ReplayableOnly] has no say in that. Nor does it count if the store fails, if the message
 // waits for another consumer, if its context ends, or if the handler asks the broker for another delivery and returns nil.
 //
-// Each process counts in its memory, for up to 100,000 messages at a time. So with three processes, a message can fail
-// about three times as often. A message without a key is counted only if an adapter for its broker calls the handler.
-// Default: no limit.
+// All other failures count, such as a violated constraint, an error that idem does not know, a
+// commit that the database rejects, a stored outcome that cannot be read, and a nested call whose
+// unknown outcome waits for a person.
+//
+// Each process counts in its memory, for up to 100,000 messages at a time. So with three processes,
+// a message can fail about three times as often, and a restart resets the count. A message without
+// a key is counted only if an adapter for its broker calls the handler. Default: no limit.
 func WithMaxFailures(n int) idem.WrapOption { return maxFailuresOption{n: n} }
 
 // WithOrder makes [BatchHandler] keep the order of the messages for which group returns the same text, such as the
@@ -55,6 +60,9 @@ func WithOrder[M any](group func(M) string) idem.WrapOption { return orderOption
 //
 // Use it to change the limit of 20 seconds that the adapters for NATS, RabbitMQ, Kafka, Redis Streams and Watermill have,
 // or if you call the function of [Handler] yourself, which otherwise passes a cancellation on at once.
+//
+// With Handle, with Watermill and with the function of Handler, a deadline of the context is a
+// timeout for the handler, and is not extended.
 func StopWithin(ctx context.Context, d time.Duration) context.Context {
 	return delivery.WithStopLimit(ctx, d)
 }

@@ -12,6 +12,14 @@
 //
 // While another consumer runs the key, handle waits, because quorum queues drop a message that is
 // requeued too often.
+//
+// A message that has failed is held for [idemqueue.Pause], and then requeued. Classic queues do not
+// count deliveries, so with them the delay is always 100 ms.
+//
+// While the store does not answer, the consumer keeps as many messages as its prefetch count
+// allows, because a quorum queue drops a message after 20 deliveries by default. It can keep them
+// for the broker's consumer_timeout, 30 minutes by default, which a client cannot extend. Then the
+// broker delivers them again, which counts as one delivery.
 package idemrabbitmq
 
 import (

@@ -16,8 +16,10 @@
 // There are two exceptions. A job is snoozed if another worker is running a job with the same key,
 // or if the store fails or does not respond for a minute. Snoozing does not use up an attempt.
 //
-// A worker that returns river.JobSnooze asks to run again, and does so under every guarantee. Under
-// ExactlyOnce, its transaction is rolled back.
+// While it waits for the store, a job occupies one of the MaxWorkers.
+//
+// A worker that returns river.JobSnooze asks to run again, and does so under every guarantee. So
+// snooze before the worker has any effect. Under ExactlyOnce, its transaction is rolled back.
 //
 // A job without a key is cancelled. If the client also has such jobs, for example periodic ones, pass
 // [idemqueue.WithOptionalKey].

@@ -7,6 +7,10 @@
 //
 // Redis Streams have no negative acknowledgement. An entry that was not acknowledged stays
 // pending, and after Consumer.Idle a consumer of the group claims it and handles it again.
+//
+// While the store does not answer, a consumer keeps up to Consumer.Count entries. Other consumers
+// claim them after Consumer.Idle, which does no harm, because deliveries are not limited. Entries
+// that you trim while they are pending are lost, which is logged.
 package idemstreams
 
 import (

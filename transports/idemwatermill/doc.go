@@ -24,6 +24,9 @@
 //	                                                 acknowledged; otherwise the handler runs again
 //	AtMostOnce: an earlier run was interrupted       no messages and no error: the message is acknowledged
 //
+// How many messages the middleware can keep, and for how long, depends on the subscriber. Raise its
+// acknowledgement timeout, so that a message outlasts an outage of the store.
+//
 // In the following cases another delivery does not help. The middleware returns an error for which
 // [IsDeadLetter] returns true:
 //

@@ -27,6 +27,7 @@ var (
 	consumer jetstream.Consumer
 	charge   func(context.Context, jetstream.Msg) error
 	handle   func(context.Context, Message) idemqueue.Decision
+	m        Message
 	ctx      context.Context
 	orders   *idem.Operation
 	err      error
