@@ -20,6 +20,7 @@ var baselines = []*version{
 	{commit: "bab3d10", format: 2, stores: append([]testenv.Name{testenv.Mongo}, stores.Durable...)},
 	{commit: "5e5d2ed", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv}, stores.Durable...)},
 	{commit: "5088082", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv}, stores.Durable...)},
+	{commit: "84415b3", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv}, stores.Durable...)},
 }
 
 // checkout is the code under test.
