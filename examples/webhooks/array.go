@@ -12,12 +12,22 @@ import (
 
 // receiveArray books each event of an array in a transaction of its own.
 func receiveArray(deliveries *idem.Operation) http.Handler {
-	id := idem.KeyOf(func(e event) string { return e.ID })
+	id := func(element json.RawMessage) (string, error) {
+		var e event
+		err := json.Unmarshal(element, &e)
+		return e.ID, err
+	}
 	bookAll := must(idem.WrapBatch(deliveries, "event", id,
-		func(ctx context.Context, e event) (struct{}, error) { return struct{}{}, book(ctx, e) }))
+		func(ctx context.Context, element json.RawMessage) (struct{}, error) {
+			var e event
+			if err := json.Unmarshal(element, &e); err != nil {
+				return struct{}{}, err
+			}
+			return struct{}{}, book(ctx, e)
+		}))
 
 	return http.TimeoutHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var events []event
+		var events []json.RawMessage // so that a malformed event does not hold up the others
 		err := json.NewDecoder(r.Body).Decode(&events)
 		if err == nil {
 			_, failures := bookAll(r.Context(), events)

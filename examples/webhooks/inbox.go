@@ -35,7 +35,7 @@ func newInbox(
 // accept stores a job in the transaction of the delivery.
 func (in *inbox) accept(ctx context.Context, e event) error {
 	if e.Type != "paid" {
-		return nil
+		return book(ctx, e) // such an event needs no job
 	}
 	delivery, _ := idem.FromContext(ctx)
 	return in.enqueue(ctx, job{Key: delivery.StepKey("job"), Event: e})

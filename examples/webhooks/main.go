@@ -45,12 +45,12 @@ type event struct {
 
 // book writes in the transaction that also stores the ID of the event.
 func book(ctx context.Context, e event) error {
-	if e.Type != "paid" {
-		return nil // an error would only make the sender repeat the event
-	}
-	tx, ok := idemsql.Tx(ctx)
+	tx, ok := idemsql.Tx(ctx) // first, because idem reports a function that never asks for it
 	if !ok {
 		return errors.New("book needs an ExactlyOnce operation")
+	}
+	if e.Type != "paid" {
+		return nil // an error would only make the sender repeat the event
 	}
 	_, err := tx.ExecContext(ctx, "INSERT INTO payments VALUES ($1, $2)", e.Order, e.Cents)
 	return err

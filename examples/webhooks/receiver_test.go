@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
@@ -229,6 +230,37 @@ func TestEachEventOfAnArrayIsBookedOnce(t *testing.T) {
 	must(s.db.ExecContext(t.Context(), "DROP TRIGGER fail"))
 	wantAnswer(t, send(h, array("3", "2", "4", "4", "1")), "204")
 	s.wantBooked(t, "1", "2", "3", "4")
+}
+
+func TestMalformedEventDoesNotHoldUpTheOthersOfItsArray(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	array := `[{"id":"a","type":"paid","order":7}, {"type":"paid","order":"8"}, {"id":"c","type":"paid","order":"9"}]`
+	wantAnswer(t, send(verify(secret, receiveArray(s.deliveries)), delivery(array)), "500")
+	s.wantBooked(t, "9")
+}
+
+func TestIgnoredEventIsReportedOnlyAsAnEmptyTransaction(t *testing.T) {
+	t.Parallel()
+	store := newShop(t).deliveries.Driver()
+	deliveries := must(idem.New("watched", store, idem.ExactlyOnce, idem.WithObserver(idem.Observer{
+		Notice: func(_ context.Context, n idem.Notice) {
+			if !strings.Contains(fmt.Sprint(n.Err), "has written nothing") {
+				t.Errorf("got the notice %v: %v", n.Kind, n.Err)
+			}
+		},
+	})))
+	in := newInbox(store, deliveries, func(context.Context, string, string) error { return nil })
+
+	for name, handle := range map[string]func(context.Context, event) error{"direct": book, "inbox": in.accept} {
+		for _, kind := range []string{"paid", "declined"} {
+			body := fmt.Sprintf(`{"id":"%s-%s","type":%q,"order":"7"}`, name, kind, kind)
+			wantAnswer(t, send(verify(secret, receive(deliveries, handle)), delivery(body)), "204")
+		}
+	}
+	if err := in.jobs.Drain(t.Context()); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestEachStateOfAnObjectIsBookedOnce(t *testing.T) {
