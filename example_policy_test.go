@@ -10,7 +10,7 @@ import (
 )
 
 // CardDeclined is the provider's answer to a payment that it declines.
-type CardDeclined struct{ Code string }
+type CardDeclined struct{ Code string } //nolint:errname // the name of the README
 
 func (e *CardDeclined) Error() string { return "card declined: " + e.Code }
 

@@ -100,6 +100,7 @@ func TestRequestToASilentServerEndsWithoutADeadline(t *testing.T) {
 
 func TestSlowStatementIsNotTakenForSilence(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it waits for the watchdog")
 	slow := map[testenv.Name]string{
 		testenv.Postgres: "SELECT pg_sleep(12)", testenv.MySQL: "SELECT SLEEP(12)", testenv.MariaDB: "SELECT SLEEP(12)",
 	}

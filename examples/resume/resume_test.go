@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 const wantOutput = `server 1: charges 500 cents for order-7
@@ -16,6 +18,7 @@ server 2: mails the receipt
 
 func TestSecondServerFinishesThePaymentOfTheFirst(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it builds a program")
 	program := filepath.Join(t.TempDir(), "resume")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("the command failed: %v\n%s", err, out)

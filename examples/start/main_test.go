@@ -39,6 +39,7 @@ func TestTutorialShowsThisProgram(t *testing.T) {
 
 func TestPaymentIsBookedOnceThoughTheServiceIsKilled(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it builds a program")
 	url, db := database(t)
 	address := testenv.Address(t)
 	slow := build(t, address, "shop.go", "	w.WriteHeader(http.StatusCreated)\n", "	println(\"before the commit\")\n	select {}\n")
@@ -65,6 +66,7 @@ func TestPaymentIsBookedOnceThoughTheServiceIsKilled(t *testing.T) {
 
 func TestEventIsSentThoughTheServiceIsKilledAfterTheCommit(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it builds a program")
 	url, db := database(t)
 	address := testenv.Address(t)
 	hanging := build(t, address, "main.go", "	log.Printf(\"event", "	println(\"after the commit\")\n	select {}\n	log.Printf(\"event")
@@ -83,6 +85,7 @@ func TestEventIsSentThoughTheServiceIsKilledAfterTheCommit(t *testing.T) {
 
 func TestCustomersHaveTheirOwnKeysAndASignalLosesNoEvent(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it builds a program")
 	if runtime.GOOS == "windows" {
 		t.Skip("Windows has no SIGTERM")
 	}
