@@ -22,21 +22,21 @@ import (
 // pgx ignores BeforeAcquire if PrepareConn is set, so call your own hook and this one from one function.
 func RefuseBesideTransaction(ctx context.Context, _ *pgx.Conn) (keep bool, err error) {
 	if ctx.Value(driver.TransactionKey{}) != nil {
-		return true, errBeside
+		return true, errOutsideTransaction
 	}
 	return true, nil
 }
 
-var errBeside = fmt.Errorf("idempgx: %w: the statement was sent to the pool, although its context carries a transaction: "+
+var errOutsideTransaction = fmt.Errorf("idempgx: %w: the statement was sent to the pool, although its context carries a transaction: "+
 	"send it to idempgx.Tx(ctx)", driver.ErrInvalid)
 
-// ownRequest returns the context in which the store takes a connection for itself. It needs one inside a transaction, for
+// storeRequestContext returns the context in which the store takes a connection for itself. It needs one inside a transaction, for
 // example for a nested AtLeastOnce call.
-func ownRequest(ctx context.Context) context.Context { return driver.HideTransactions(ctx) }
+func storeRequestContext(ctx context.Context) context.Context { return driver.HideTransactions(ctx) }
 
-// ownConnector takes the connections that the store uses through database/sql.
-type ownConnector struct{ sqldriver.Connector }
+// storeConnector takes the connections that the store uses through database/sql.
+type storeConnector struct{ sqldriver.Connector }
 
-func (c ownConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {
-	return c.Connector.Connect(ownRequest(ctx))
+func (c storeConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {
+	return c.Connector.Connect(storeRequestContext(ctx))
 }

@@ -31,24 +31,24 @@ var isolationLevels = map[sql.IsolationLevel]pgx.TxIsoLevel{
 }
 
 func (p nativePool) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.NativeTx, error) {
-	return begin(ctx, p.pool, o)
+	return beginTx(ctx, p.pool, o)
 }
 
-// beginner is a pool or a connection.
-type beginner interface {
+// txBeginner is a pool or a connection.
+type txBeginner interface {
 	BeginTx(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error)
 }
 
-func begin(ctx context.Context, on beginner, o *sql.TxOptions) (idemsql.NativeTx, error) {
+func beginTx(ctx context.Context, on txBeginner, o *sql.TxOptions) (idemsql.NativeTx, error) {
 	options, err := txOptions(o)
 	if err != nil {
 		return nil, err
 	}
-	tx, err := on.BeginTx(ownRequest(ctx), options)
+	tx, err := on.BeginTx(storeRequestContext(ctx), options)
 	if err != nil {
 		return nil, err
 	}
-	return nativeTx{watchedTx{tx, new(watch)}}, nil
+	return nativeTx{watchedTx{tx, new(txState)}}, nil
 }
 
 func txOptions(o *sql.TxOptions) (pgx.TxOptions, error) {
@@ -74,21 +74,21 @@ func (t nativeTx) unwrap() pgx.Tx { return t.tx }
 
 func (t nativeTx) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
 	tag, err := t.tx.Exec(ctx, text, args...)
-	return sqldriver.RowsAffected(tag.RowsAffected()), translate(err)
+	return sqldriver.RowsAffected(tag.RowsAffected()), translateError(err)
 }
 
 func (t nativeTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
 	return query(ctx, t.tx, text, args, row)
 }
 
-func (t nativeTx) Commit(ctx context.Context) error { return translate(t.tx.Commit(ctx)) }
+func (t nativeTx) Commit(ctx context.Context) error { return translateError(t.tx.Commit(ctx)) }
 
-func (t nativeTx) Rollback(ctx context.Context) error { return translate(t.tx.Rollback(ctx)) }
+func (t nativeTx) Rollback(ctx context.Context) error { return translateError(t.tx.Rollback(ctx)) }
 
 // Conflicted reports whether a statement has met a deadlock or a serialization failure.
 func (t nativeTx) Conflicted() bool {
 	watched, ok := t.tx.(watchedTx)
-	return ok && watched.watch.conflicted.Load()
+	return ok && watched.state.conflicted.Load()
 }
 
 // querier is a connection or a transaction.
@@ -99,7 +99,7 @@ type querier interface {
 func query(ctx context.Context, on querier, text string, args []any, row func(scan func(...any) error) error) error {
 	rows, err := on.Query(ctx, text, args...)
 	if err != nil {
-		return translate(err)
+		return translateError(err)
 	}
 	defer rows.Close()
 	return eachRow(rows, row)
@@ -111,16 +111,16 @@ func eachRow(rows pgx.Rows, row func(scan func(...any) error) error) error {
 			return err
 		}
 	}
-	return translate(rows.Err())
+	return translateError(rows.Err())
 }
 
-// translate returns the error that package idemsql expects for an error of pgx.
-func translate(err error) error {
+// translateError returns the error that package idemsql expects for an error of pgx.
+func translateError(err error) error {
 	switch {
 	case errors.Is(err, pgx.ErrTxClosed):
 		return sql.ErrTxDone
 	case err != nil && strings.HasSuffix(err.Error(), "conn busy"): // pgx calls it safe to retry, but it would recur
-		return errBusy
+		return errTxBusy
 	}
 	return err
 }

@@ -36,9 +36,9 @@ func New(ctx context.Context, pool *pgxpool.Pool, opts ...idemsql.Option) (*Stor
 	return open(ctx, pool, opts, idemsql.New[*sql.DB])
 }
 
-type constructor func(context.Context, *sql.DB, ...idemsql.Option) (*idemsql.Store, error)
+type storeConstructor func(context.Context, *sql.DB, ...idemsql.Option) (*idemsql.Store, error)
 
-func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, construct constructor) (*Store, error) {
+func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, construct storeConstructor) (*Store, error) {
 	if pool == nil {
 		return nil, errors.New("idempgx: the pool is nil: open one with pgxpool.New")
 	}
@@ -46,7 +46,7 @@ func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, constr
 	// The pool's default_query_exec_mode decides whether statements are prepared.
 	native := nativePool{pool: pool, pipelined: canPipeline(pool.Config().ConnConfig)}
 	own := []idemsql.Option{idemsql.WithNativePool(native), idemsql.WithoutPreparedStatements()}
-	db := sql.OpenDB(ownConnector{stdlib.GetPoolConnector(pool)})
+	db := sql.OpenDB(storeConnector{stdlib.GetPoolConnector(pool)})
 	db.SetMaxIdleConns(0) // idle connections belong to the pool
 	store, err := construct(ctx, db, append(own, opts...)...)
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *Store) Join(ctx context.Context, tx pgx.Tx) context.Context {
 	if tx == nil {
 		panic("idempgx: Join: the transaction must not be nil")
 	}
-	if lent, ok := tx.(lentTx); ok {
+	if lent, ok := tx.(noCommitTx); ok {
 		return s.JoinNative(ctx, lent.native)
 	}
 	return s.JoinNative(ctx, nativeTx{tx})
@@ -85,7 +85,7 @@ func (s *Store) Join(ctx context.Context, tx pgx.Tx) context.Context {
 func Tx(ctx context.Context) (pgx.Tx, bool) {
 	found, _ := idemsql.Native(ctx)
 	if native, ok := found.(interface{ unwrap() pgx.Tx }); ok {
-		return lentTx{native.unwrap(), found}, true
+		return noCommitTx{native.unwrap(), found}, true
 	}
 	return nil, false
 }
@@ -107,17 +107,17 @@ func InTx[T any](fn func(ctx context.Context, tx pgx.Tx) (T, error)) func(contex
 var (
 	errNoTransaction = fmt.Errorf("idempgx: %w: the context carries no transaction: "+
 		"use InTx with an ExactlyOnce operation on a store of this package", driver.ErrInvalid)
-	errCommit = fmt.Errorf("idempgx: %w: the function must not commit its transaction: "+
+	errCommitByFunction = fmt.Errorf("idempgx: %w: the function must not commit its transaction: "+
 		"idem does that when the function has returned", driver.ErrInvalid)
-	errBusy = fmt.Errorf("idempgx: %w: the transaction is still in use: "+
+	errTxBusy = fmt.Errorf("idempgx: %w: the transaction is still in use: "+
 		"close all rows and batch results before you return or call idem", driver.ErrInvalid)
 )
 
-// lentTx is a transaction that its user cannot commit.
-type lentTx struct {
+// noCommitTx is a transaction that its user cannot commit.
+type noCommitTx struct {
 	pgx.Tx
 
 	native idemsql.NativeTx // the same transaction, as the store knows it
 }
 
-func (lentTx) Commit(context.Context) error { return errCommit }
+func (noCommitTx) Commit(context.Context) error { return errCommitByFunction }

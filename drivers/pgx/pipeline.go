@@ -11,19 +11,19 @@ import (
 // canPipeline reports whether the store may send BEGIN with the claim, and the outcome with COMMIT. The simple protocol is
 // what programs choose for a pooler that understands little. A tracer that knows no batches would miss the statements.
 func canPipeline(config *pgx.ConnConfig) bool {
-	return config.DefaultQueryExecMode != pgx.QueryExecModeSimpleProtocol && seesBatches(config.Tracer)
+	return config.DefaultQueryExecMode != pgx.QueryExecModeSimpleProtocol && tracesBatches(config.Tracer)
 }
 
 // Since pgx 5.12, a batch can begin a transaction. With earlier versions, BEGIN takes a round trip of its own.
 type (
-	beginningBatch   interface{ BeginTx(options pgx.TxOptions) }
-	beginningResults interface{ Tx() pgx.Tx }
+	txBeginningBatch   interface{ BeginTx(options pgx.TxOptions) }
+	batchResultsWithTx interface{ Tx() pgx.Tx }
 )
 
 // What the server says about its transaction after each request; see pgconn.PgConn.TxStatus.
 const (
-	noTransaction   = 'I'
-	goodTransaction = 'T'
+	txStatusIdle   = 'I'
+	txStatusActive = 'T'
 )
 
 // pipelinedTx is a transaction of the store that begins with its first query, and can end with its last one.
@@ -32,27 +32,27 @@ type pipelinedTx struct {
 
 	conn    *pgx.Conn
 	options pgx.TxOptions
-	watch   watch
+	state   txState
 }
 
 func (t *pipelinedTx) hasBegun() bool { return t.tx != nil }
 
-func (t *pipelinedTx) began(tx pgx.Tx) { t.tx = watchedTx{tx, &t.watch} }
+func (t *pipelinedTx) setTx(tx pgx.Tx) { t.tx = watchedTx{tx, &t.state} }
 
-// beginAlone begins the transaction, unless that has happened.
-func (t *pipelinedTx) beginAlone(ctx context.Context) error {
+// ensureBegun begins the transaction, unless that has happened.
+func (t *pipelinedTx) ensureBegun(ctx context.Context) error {
 	if t.hasBegun() {
 		return nil
 	}
-	tx, err := t.conn.BeginTx(ownRequest(ctx), t.options)
+	tx, err := t.conn.BeginTx(storeRequestContext(ctx), t.options)
 	if err == nil {
-		t.began(tx)
+		t.setTx(tx)
 	}
 	return err
 }
 
 func (t *pipelinedTx) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
-	if err := t.beginAlone(ctx); err != nil {
+	if err := t.ensureBegun(ctx); err != nil {
 		return nil, err
 	}
 	return t.nativeTx.Exec(ctx, text, args...)
@@ -60,9 +60,9 @@ func (t *pipelinedTx) Exec(ctx context.Context, text string, args ...any) (sql.R
 
 func (t *pipelinedTx) Query(ctx context.Context, text string, args []any, row func(scan func(...any) error) error) error {
 	batch := new(pgx.Batch)
-	beginning, canBegin := any(batch).(beginningBatch)
+	beginning, canBegin := any(batch).(txBeginningBatch)
 	if t.hasBegun() || !canBegin {
-		if err := t.beginAlone(ctx); err != nil {
+		if err := t.ensureBegun(ctx); err != nil {
 			return err
 		}
 		return t.nativeTx.Query(ctx, text, args, row)
@@ -72,23 +72,23 @@ func (t *pipelinedTx) Query(ctx context.Context, text string, args []any, row fu
 	batch.Queue(text, args...).Query(func(rows pgx.Rows) error { return eachRow(rows, row) })
 	results := t.conn.SendBatch(ctx, batch)
 	err := results.Close()
-	begun, ok := results.(beginningResults)
+	begun, ok := results.(batchResultsWithTx)
 	if !ok {
-		return errors.Join(errNoTx, err, t.conn.Close(ctx))
+		return errors.Join(errBatchReturnedNoTx, err, t.conn.Close(ctx))
 	}
-	if t.conn.PgConn().TxStatus() != noTransaction {
-		t.began(begun.Tx())
+	if t.conn.PgConn().TxStatus() != txStatusIdle {
+		t.setTx(begun.Tx())
 	}
-	return translate(err)
+	return translateError(err)
 }
 
 var (
-	errNoTx   = errors.New("idempgx: this version of pgx has begun a transaction, and has not returned it")
-	errBroken = errors.New("idempgx: the connection broke while the transaction began")
+	errBatchReturnedNoTx     = errors.New("idempgx: this version of pgx has begun a transaction, and has not returned it")
+	errConnBrokenDuringBegin = errors.New("idempgx: the connection broke while the transaction began")
 )
 
 func (t *pipelinedTx) Commit(ctx context.Context) error {
-	if err := t.beginAlone(ctx); err != nil {
+	if err := t.ensureBegun(ctx); err != nil {
 		return err
 	}
 	return t.nativeTx.Commit(ctx)
@@ -99,7 +99,7 @@ func (t *pipelinedTx) Rollback(ctx context.Context) error {
 	case t.hasBegun():
 		return t.nativeTx.Rollback(ctx)
 	case t.conn.IsClosed(): // the server may have begun the transaction, and may not know that the connection is gone
-		return errBroken
+		return errConnBrokenDuringBegin
 	}
 	return nil
 }
@@ -107,13 +107,13 @@ func (t *pipelinedTx) Rollback(ctx context.Context) error {
 // CanCommitWith returns false if the function has ended the transaction, or left it failed or busy. Sending the statements
 // one by one explains these mistakes.
 func (t *pipelinedTx) CanCommitWith() bool {
-	return t.isOpen() && t.conn.PgConn().TxStatus() == goodTransaction && !t.watch.bypassed.Load() && !t.watch.ended.Load()
+	return t.isOpen() && t.conn.PgConn().TxStatus() == txStatusActive && !t.state.usedDirectly.Load() && !t.state.endedByBatch.Load()
 }
 
 // isOpen reports whether the server has answered all requests, and has said that the transaction goes on.
 func (t *pipelinedTx) isOpen() bool {
 	wire := t.conn.PgConn()
-	return !wire.IsClosed() && !wire.IsBusy() && wire.TxStatus() != noTransaction
+	return !wire.IsClosed() && !wire.IsBusy() && wire.TxStatus() != txStatusIdle
 }
 
 // CommitWith sends a query and COMMIT together; package idemsql describes the results. An error alone does not show that the
@@ -129,6 +129,6 @@ func (t *pipelinedTx) CommitWith(
 	if err != nil && t.isOpen() {
 		return err, nil
 	}
-	t.watch.ended.Store(true)
+	t.state.endedByBatch.Store(true)
 	return nil, err
 }

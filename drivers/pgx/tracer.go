@@ -8,18 +8,18 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// seesBatches reports whether the tracer, which may be nil, is told of the statements in a batch. A multitracer.Tracer has the
+// tracesBatches reports whether the tracer, which may be nil, is told of the statements in a batch. A multitracer.Tracer has the
 // methods for that even if the tracers in it do not.
-func seesBatches(tracer pgx.QueryTracer) bool {
+func tracesBatches(tracer pgx.QueryTracer) bool {
 	if _, ok := tracer.(pgx.BatchTracer); !ok {
 		return tracer == nil
 	}
-	return !slices.ContainsFunc(tracersIn(tracer), func(inner pgx.QueryTracer) bool { return !seesBatches(inner) })
+	return !slices.ContainsFunc(innerTracers(tracer), func(inner pgx.QueryTracer) bool { return !tracesBatches(inner) })
 }
 
-// tracersIn returns the tracers of a multitracer.Tracer, or nil. A type assertion would miss one that a tracer of the program
+// innerTracers returns the tracers of a multitracer.Tracer, or nil. A type assertion would miss one that a tracer of the program
 // embeds, so it looks for the exported field.
-func tracersIn(tracer pgx.QueryTracer) []pgx.QueryTracer {
+func innerTracers(tracer pgx.QueryTracer) []pgx.QueryTracer {
 	multi := reflect.Indirect(reflect.ValueOf(tracer))
 	if multi.Kind() != reflect.Struct {
 		return nil

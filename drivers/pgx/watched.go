@@ -9,18 +9,18 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// watch is what the store knows about one of its transactions, including the savepoints.
-type watch struct {
+// txState is what the store knows about one of its transactions, including the savepoints.
+type txState struct {
 	// conflicted means that a statement has met a deadlock or a serialization failure. The store then repeats a function
 	// that fails, even if its error does not tell why, as that of an http.Handler does not.
 	conflicted atomic.Bool
 
-	ended    atomic.Bool // a batch has ended the transaction; see [endedTx]
-	bypassed atomic.Bool // the function has a value that uses pgx's transaction directly, so pgx has to end that
+	endedByBatch atomic.Bool // a batch has ended the transaction; see [endedTx]
+	usedDirectly atomic.Bool // the function has a value that uses pgx's transaction directly, so pgx has to end that
 }
 
-// note returns err.
-func (w *watch) note(err error) error {
+// noteConflict returns err.
+func (w *txState) noteConflict(err error) error {
 	const serializationFailure, deadlock = "40001", "40P01"
 	if err == nil {
 		return nil
@@ -36,85 +36,85 @@ func (w *watch) note(err error) error {
 type watchedTx struct {
 	pgx.Tx
 
-	watch *watch
+	state *txState
 }
 
-// current returns the transaction that gets the statements.
-func (t watchedTx) current() pgx.Tx {
-	if t.watch.ended.Load() {
+// activeTx returns the transaction that gets the statements.
+func (t watchedTx) activeTx() pgx.Tx {
+	if t.state.endedByBatch.Load() {
 		return endedTx{t.Tx}
 	}
 	return t.Tx
 }
 
-func (t watchedTx) Commit(ctx context.Context) error { return t.current().Commit(ctx) }
+func (t watchedTx) Commit(ctx context.Context) error { return t.activeTx().Commit(ctx) }
 
-func (t watchedTx) Rollback(ctx context.Context) error { return t.current().Rollback(ctx) }
+func (t watchedTx) Rollback(ctx context.Context) error { return t.activeTx().Rollback(ctx) }
 
 func (t watchedTx) Prepare(ctx context.Context, name, text string) (*pgconn.StatementDescription, error) {
-	return t.current().Prepare(ctx, name, text)
+	return t.activeTx().Prepare(ctx, name, text)
 }
 
 func (t watchedTx) LargeObjects() pgx.LargeObjects {
-	if t.watch.ended.Load() { // the result cannot be made to fail, and would use the connection of somebody else
+	if t.state.endedByBatch.Load() { // the result cannot be made to fail, and would use the connection of somebody else
 		panic("idempgx: LargeObjects was called after the transaction had ended: use it only until your function returns")
 	}
-	t.watch.bypassed.Store(true)
+	t.state.usedDirectly.Store(true)
 	return t.Tx.LargeObjects()
 }
 
 func (t watchedTx) Begin(ctx context.Context) (pgx.Tx, error) {
-	savepoint, err := t.current().Begin(ctx)
+	savepoint, err := t.activeTx().Begin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return watchedTx{savepoint, t.watch}, nil
+	return watchedTx{savepoint, t.state}, nil
 }
 
 func (t watchedTx) Exec(ctx context.Context, text string, args ...any) (pgconn.CommandTag, error) {
-	tag, err := t.current().Exec(ctx, text, args...)
-	return tag, t.watch.note(err)
+	tag, err := t.activeTx().Exec(ctx, text, args...)
+	return tag, t.state.noteConflict(err)
 }
 
 func (t watchedTx) Query(ctx context.Context, text string, args ...any) (pgx.Rows, error) {
-	rows, err := t.current().Query(ctx, text, args...) //nolint:sqlclosecheck // the caller closes them
-	return watchedRows{rows, t.watch}, t.watch.note(err)
+	rows, err := t.activeTx().Query(ctx, text, args...) //nolint:sqlclosecheck // the caller closes them
+	return watchedRows{rows, t.state}, t.state.noteConflict(err)
 }
 
 func (t watchedTx) QueryRow(ctx context.Context, text string, args ...any) pgx.Row {
-	return watchedRow{t.current().QueryRow(ctx, text, args...), t.watch}
+	return watchedRow{t.activeTx().QueryRow(ctx, text, args...), t.state}
 }
 
 func (t watchedTx) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, from pgx.CopyFromSource) (int64, error) {
-	n, err := t.current().CopyFrom(ctx, table, columns, from)
-	return n, t.watch.note(err)
+	n, err := t.activeTx().CopyFrom(ctx, table, columns, from)
+	return n, t.state.noteConflict(err)
 }
 
 func (t watchedTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
-	return watchedBatch{t.current().SendBatch(ctx, b), t.watch}
+	return watchedBatch{t.activeTx().SendBatch(ctx, b), t.state}
 }
 
 type watchedRows struct {
 	pgx.Rows
 
-	watch *watch
+	state *txState
 }
 
-func (r watchedRows) Err() error { return r.watch.note(r.Rows.Err()) }
+func (r watchedRows) Err() error { return r.state.noteConflict(r.Rows.Err()) }
 
 type watchedRow struct {
 	pgx.Row
 
-	watch *watch
+	state *txState
 }
 
-func (r watchedRow) Scan(into ...any) error { return r.watch.note(r.Row.Scan(into...)) }
+func (r watchedRow) Scan(into ...any) error { return r.state.noteConflict(r.Row.Scan(into...)) }
 
 type watchedBatch struct {
 	pgx.BatchResults
 
-	watch *watch
+	state *txState
 }
 
 // Close returns the first error of the batch.
-func (b watchedBatch) Close() error { return b.watch.note(b.BatchResults.Close()) }
+func (b watchedBatch) Close() error { return b.state.noteConflict(b.BatchResults.Close()) }
