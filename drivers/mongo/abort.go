@@ -9,21 +9,21 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 )
 
-// abortWait limits each request for the end of a transaction.
-const abortWait = 5 * time.Second
+// abortTimeout limits each request for the end of a transaction.
+const abortTimeout = 5 * time.Second
 
-// end aborts a transaction of the store unless it was committed, and ends its session. cause is the error that the call
+// endTransaction aborts a transaction of the store unless it was committed, and ends its session. cause is the error that the call
 // returns. If no server can be reached, the transaction lasts until its time limit.
-func (q request) end(ctx context.Context, tx *transaction, cause error) {
+func (q request) endTransaction(ctx context.Context, tx *transaction, cause error) {
 	// If the function has ended the session, somebody else may be using it by now.
 	if cause != nil && tx.committing || tx.session.TransactionRunning() {
 		_ = q.abort(ctx, tx, cause)
 	}
-	tx.session.EndSession(silent(ctx))
+	tx.session.EndSession(expiredContext(ctx))
 }
 
-// silent returns a context with which the client changes the state of a session without sending anything.
-func silent(ctx context.Context) context.Context {
+// expiredContext returns a context with which the client changes the state of a session without sending anything.
+func expiredContext(ctx context.Context) context.Context {
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), time.Unix(0, 0))
 	cancel()
 	return ctx
@@ -38,32 +38,32 @@ func (q request) abort(ctx context.Context, tx *transaction, cause error) error 
 	inside := mongo.NewSessionContext(outside, tx.session)
 
 	if tx.session.TransactionRunning() {
-		ctx, cancel := context.WithTimeout(inside, abortWait)
+		ctx, cancel := context.WithTimeout(inside, abortTimeout)
 		defer cancel()
 
-		err := q.admin(ctx, bson.D{field("abortTransaction", 1), field("writeConcern", doc("w", 1))}).Err()
+		err := q.runAdminCommand(ctx, bson.D{field("abortTransaction", 1), field("writeConcern", doc("w", 1))}).Err()
 		byConflict := hasCode(err, codeNoSuchTransaction) && hasCode(cause, codeWriteConflict)
-		if (err == nil || byConflict || wasAborted(err)) && (!unanswered || !tx.own) {
+		if (err == nil || byConflict || wasAborted(err)) && (!unanswered || !tx.ownedByStore) {
 			return nil
 		}
 	}
 
-	if tx.own {
-		_ = insist(inside, q.supersede)
+	if tx.ownedByStore {
+		_ = retryInterrupted(inside, q.startNextTransaction)
 	}
 
 	// Only the router of a transaction knows its shards, and the client leaves that router after an error. Every router
 	// sends killSessions to all shards. It spares a transaction whose commit has begun.
-	return insist(outside, func(ctx context.Context) error {
-		return q.admin(ctx, doc("killSessions", bson.A{tx.session.ID()})).Err()
+	return retryInterrupted(outside, func(ctx context.Context) error {
+		return q.runAdminCommand(ctx, doc("killSessions", bson.A{tx.session.ID()})).Err()
 	})
 }
 
-// supersede begins the next transaction of the session in ctx, on all shards that have records. They then refuse the
+// startNextTransaction begins the next transaction of the session in ctx, on all shards that have records. They then refuse the
 // previous one. Otherwise a command that arrives after the abort would begin it anew, and lock its documents.
-func (q request) supersede(ctx context.Context) error {
+func (q request) startNextTransaction(ctx context.Context) error {
 	session := mongo.SessionFromContext(ctx)
-	_ = session.AbortTransaction(silent(ctx))
+	_ = session.AbortTransaction(expiredContext(ctx))
 	if err := session.StartTransaction(transactionOptions); err != nil {
 		return err
 	}
@@ -71,13 +71,13 @@ func (q request) supersede(ctx context.Context) error {
 	return err
 }
 
-// insist repeats a request that was interrupted, within abortWait.
-func insist(ctx context.Context, send func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, abortWait)
+// retryInterrupted repeats a request that was interrupted, within abortTimeout.
+func retryInterrupted(ctx context.Context, send func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()
 	for try := 1; ; try++ {
 		err := send(ctx)
-		if !isInterruption(err) || !pauseAfter(ctx, try) {
+		if !isInterruption(err) || !waitBeforeRetry(ctx, try) {
 			return err
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// longWait is the wait after which a granted claim is renewed at once. A claim waits in the server while a transaction
+// defaultSlowClaimThreshold is the wait after which a granted claim is renewed at once. A claim waits in the server while a transaction
 // has its key, and the server has read its clock before.
-const longWait = 100 * time.Millisecond
+const defaultSlowClaimThreshold = 100 * time.Millisecond
 
 // Claim implements [driver.Driver]. It takes one round trip, and writes nothing unless the claim is granted. Claiming a
 // key that was released, or whose lease has expired, takes two.
@@ -23,9 +23,9 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 		return driver.ClaimResult{}, err
 	}
 
-	return do(ctx, s, "claim", func(ctx context.Context, q request) (driver.ClaimResult, error) {
+	return runRequest(ctx, s, "claim", func(ctx context.Context, q request) (driver.ClaimResult, error) {
 		res, waited, err := q.claim(ctx, &p)
-		if err != nil || waited <= s.longWait {
+		if err != nil || waited <= s.slowClaimThreshold {
 			return res, err
 		}
 
@@ -41,14 +41,14 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	})
 }
 
-// claim claims the key. If it is granted, waited is how long it may have waited; see [longWait].
+// claim claims the key. If it is granted, waited is how long it may have waited; see [defaultSlowClaimThreshold].
 func (q request) claim(ctx context.Context, p *driver.ClaimParams) (res driver.ClaimResult, waited time.Duration, err error) {
-	return q.claimUnless(ctx, p, func(*entry) bool { return false })
+	return q.claimUnless(ctx, p, func(*recordSnapshot) bool { return false })
 }
 
 // claimUnless is like claim, but does not write if skip returns true for the record that the claim would replace.
 func (q request) claimUnless(
-	ctx context.Context, p *driver.ClaimParams, skip func(*entry) bool,
+	ctx context.Context, p *driver.ClaimParams, skip func(*recordSnapshot) bool,
 ) (res driver.ClaimResult, waited time.Duration, err error) {
 	for {
 		sent := time.Now()
@@ -58,7 +58,7 @@ func (q request) claimUnless(
 		}
 		if inserted {
 			waited = time.Since(sent)
-			if q.liveClock {
+			if q.hasCurrentDate {
 				waited = e.clock.Between(e.ClaimedAt, e.clock.Now)
 			}
 			first, err := record.Claim(record.Record{}, p, clockAt(instant(e.ClaimedAt))) // as the server has done
@@ -78,8 +78,8 @@ func (q request) claimUnless(
 
 // insertOrRead inserts the record of a first claim, unless the key has a record. It returns the entry that the key has
 // afterwards.
-func (q request) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *entry, inserted bool, err error) {
-	empty := newEntry(p.Key)
+func (q request) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *recordSnapshot, inserted bool, err error) {
+	empty := newEmptySnapshot(p.Key)
 	claimed, err := record.Claim(empty.Record, p, empty.clock)
 	if err != nil {
 		return nil, false, err
@@ -87,20 +87,20 @@ func (q request) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *en
 	first := empty.encode(&claimed.Record)
 
 	fence := doc("$multiply", bson.A{doc("$toLong", "$$now"), fencesPerMilli})
-	byClock := append(first.times(), field("claimedAt", "$$now"), field("fence", fence), field(fieldGeneration, fence))
+	byClock := append(first.timeFieldExprs(), field("claimedAt", "$$now"), field("fence", fence), field(fieldGeneration, fence))
 	isNew := doc("$eq", bson.A{wholeDocument, doc(fieldID, "$_id")})
-	document := doc("$cond", bson.A{isNew, q.merged(bson.A{doc("$literal", first), byClock}), wholeDocument})
+	document := doc("$cond", bson.A{isNew, q.mergeObjectsExpr(bson.A{doc("$literal", first), byClock}), wholeDocument})
 
-	reading, err := q.modify(ctx,
+	reading, err := q.findAndModify(ctx,
 		field("query", doc(fieldID, first.ID)),
 		field("update", bson.A{doc("$replaceWith", document)}),
 		field("upsert", true),
-		field("fields", q.withClock()),
+		field("fields", q.clockProjection()),
 	)
 	if err != nil {
 		return nil, false, err
 	}
-	if e, err = decode(reading); err != nil {
+	if e, err = decodeSnapshot(reading); err != nil {
 		return nil, false, err
 	}
 	return e, e.revision == first.Revision, nil

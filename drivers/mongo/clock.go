@@ -18,16 +18,16 @@ func clockAt(now instant) record.Clock {
 	return record.Clock{Now: record.Time(now), Unit: time.Millisecond}
 }
 
-// indexed returns the value of an indexed field for the time t. It is 0, and so left out, if the time never comes.
-func indexed(t record.Time) instant {
+// indexedTime returns the value of an indexed field for the time t. It is 0, and so left out, if the time never comes.
+func indexedTime(t record.Time) instant {
 	if t == record.Never {
 		return 0
 	}
 	return instant(t)
 }
 
-// instantIn returns the value of a field, or 0 if it is not a time.
-func instantIn(document bson.Raw, name string) instant {
+// timeField returns the value of a field, or 0 if it is not a time.
+func timeField(document bson.Raw, name string) instant {
 	t, _ := document.Lookup(name).DateTimeOK()
 	return instant(t)
 }

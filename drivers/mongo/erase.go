@@ -22,7 +22,7 @@ const outcomesPerSweep = 50 // one in so many outcomes with a tombstone looks fo
 
 // eraseSteps deletes the finished steps of a key, up to a generation.
 func (q request) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
-	_, err := q.records.DeleteMany(ctx, bson.D{field(fieldStepOf, idOf(k)), field("step.generation", doc("$lte", generation))})
+	_, err := q.records.DeleteMany(ctx, bson.D{field(fieldStepOf, recordIDOf(k)), field("step.generation", doc("$lte", generation))})
 	return err
 }
 
@@ -32,7 +32,7 @@ func (q request) sweepOutcomes(ctx context.Context) {
 	if rand.IntN(outcomesPerSweep) != 0 { //nolint:gosec // nobody gains by knowing when
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
 	_, _ = q.eraseOutcomes(ctx, 2*outcomesPerSweep)
 }
@@ -40,17 +40,17 @@ func (q request) sweepOutcomes(ctx context.Context) {
 // eraseOutcomes erases up to limit outcomes whose retention is over.
 func (q request) eraseOutcomes(ctx context.Context, limit int) (erased int, err error) {
 	for erased < limit {
-		asked := min(limit-erased, purgeAtOnce)
+		asked := min(limit-erased, purgeBatchSize)
 		ids, now, err := q.findExpiredOutcomes(ctx, asked)
 		if err != nil || len(ids) == 0 {
 			return erased, err
 		}
 
-		planned := doc("$eq", bson.A{negated("$" + fieldReviewAt), doc("$add", bson.A{doc("$toLong", "$"+fieldEnd), "$retention"})})
+		planned := doc("$eq", bson.A{negatedTimeExpr("$" + fieldReviewAt), doc("$add", bson.A{doc("$toLong", "$"+fieldEnd), "$retention"})})
 		res, err := q.records.UpdateMany(ctx,
 			bson.D{
 				field(fieldID, doc("$in", ids)), field(fieldReviewAt, bson.D{field("$gte", -now), field("$lt", instant(0))}),
-				field(fieldState, driver.StateCompleted), field("layout", layout), field("$expr", planned),
+				field(fieldState, driver.StateCompleted), field("layout", layoutVersion), field("$expr", planned),
 			},
 			bson.D{
 				field("$set", bson.D{field("outcome", []byte(erasedOutcome)), field(fieldRevision, newRevision())}),
@@ -62,7 +62,7 @@ func (q request) eraseOutcomes(ctx context.Context, limit int) (erased int, err 
 		erased += min(int(res.ModifiedCount), len(ids))
 
 		if int(res.ModifiedCount) < len(ids) {
-			return erased, q.planAgain(ctx, ids)
+			return erased, q.recomputeEraseTimes(ctx, ids)
 		}
 		if len(ids) < asked {
 			break
@@ -74,7 +74,7 @@ func (q request) eraseOutcomes(ctx context.Context, limit int) (erased int, err 
 // findExpiredOutcomes returns up to limit records whose outcomes are due, the earliest first, and the server's time.
 func (q request) findExpiredOutcomes(ctx context.Context, limit int) (ids []recordID, now instant, err error) {
 	earliest := options.Find().
-		SetProjection(bson.D{field("at", "$"+fieldReviewAt), field(readingNow, q.now)}).
+		SetProjection(bson.D{field("at", "$"+fieldReviewAt), field(projectedNow, q.nowExpr)}).
 		SetSort(doc(fieldReviewAt, -1)).
 		SetLimit(int64(limit))
 
@@ -82,7 +82,7 @@ func (q request) findExpiredOutcomes(ctx context.Context, limit int) (ids []reco
 		if err != nil {
 			return nil, 0, err
 		}
-		var d due
+		var d dueRecord
 		if bson.Unmarshal(document, &d) != nil {
 			continue // see [driver.ResolveDiscard]
 		}
@@ -95,10 +95,10 @@ func (q request) findExpiredOutcomes(ctx context.Context, limit int) (ids []reco
 	return ids, now, nil
 }
 
-// planAgain corrects the times of records that an earlier version has changed.
-func (q request) planAgain(ctx context.Context, ids []recordID) error {
+// recomputeEraseTimes corrects the times of records that an earlier version has changed.
+func (q request) recomputeEraseTimes(ctx context.Context, ids []recordID) error {
 	for _, id := range ids {
-		_, err := change(ctx, q, id.key(), func(e *entry) (record.Result[struct{}], error) {
+		_, err := updateRecord(ctx, q, id.key(), func(e *recordSnapshot) (record.Result[struct{}], error) {
 			return record.Result[struct{}]{Changed: e.reviewAt < 0, Record: e.Record}, nil
 		})
 		if err != nil && !errors.Is(err, driver.ErrCorrupt) && !errors.Is(err, driver.ErrNewerFormat) {
@@ -108,7 +108,7 @@ func (q request) planAgain(ctx context.Context, ids []recordID) error {
 	return nil
 }
 
-// negated returns the expression for a time as a number, negated.
-func negated[T string | bson.D](time T) bson.D {
+// negatedTimeExpr returns the expression for a time as a number, negated.
+func negatedTimeExpr[T string | bson.D](time T) bson.D {
 	return doc("$multiply", bson.A{-1, doc("$toLong", time)})
 }

@@ -25,8 +25,8 @@ const (
 	codeAtlas                = 8000
 )
 
-// failed adds the name of the method to err.
-func failed(ctx context.Context, method string, err error) error {
+// wrapError adds the name of the method to err.
+func wrapError(ctx context.Context, method string, err error) error {
 	if ended := ctx.Err(); ended != nil && !errors.Is(err, ended) {
 		err = fmt.Errorf("%w: %w", ended, err)
 	}
@@ -41,8 +41,8 @@ func checkLimit(limit int) error {
 }
 
 func checkSize(data []byte) error {
-	if len(data) > maxBytes {
-		return fmt.Errorf("%w: %d bytes, but a document has room for %d", driver.ErrTooLarge, len(data), maxBytes)
+	if len(data) > maxPayloadSize {
+		return fmt.Errorf("%w: %d bytes, but a document has room for %d", driver.ErrTooLarge, len(data), maxPayloadSize)
 	}
 	return nil
 }
@@ -75,8 +75,8 @@ func isInterruption(err error) bool {
 // isUnknownExpression reports whether the server does not have an expression, or may not use it.
 func isUnknownExpression(err error) bool { return hasCode(err, 168, 224, 31325, codeAPIStrict) }
 
-// isForbidden reports whether the server does not let this client run a command.
-func isForbidden(err error) bool {
+// isCommandForbidden reports whether the server does not let this client run a command.
+func isCommandForbidden(err error) bool {
 	return hasCode(err, codeUnauthorized, codeCommandNotFound, codeAPIStrict, codeAtlas)
 }
 
@@ -87,17 +87,17 @@ func wasAborted(err error) bool {
 	return errors.As(err, &answer) && answer.HasErrorCodeWithMessage(codeNoSuchTransaction, "has been aborted")
 }
 
-var errAborted = errors.New("the server has aborted the transaction: return the errors of your commands from the function, " +
+var errAbortedByServer = errors.New("the server has aborted the transaction: return the errors of your commands from the function, " +
 	"and finish within transactionLifetimeLimitSeconds (60 by default)")
 
-// explain adds [driver.ErrConflict] to an error in a transaction, if another run of the function may succeed. The label
+// classifyTxError adds [driver.ErrConflict] to an error in a transaction, if another run of the function may succeed. The label
 // of the error is not enough, because timeouts and the commands after an ignored error have it too.
-func explain(err error) error {
+func classifyTxError(err error) error {
 	switch {
-	case errors.Is(err, driver.ErrConflict), errors.Is(err, errAborted):
+	case errors.Is(err, driver.ErrConflict), errors.Is(err, errAbortedByServer):
 		return err
 	case wasAborted(err):
-		return fmt.Errorf("%w: %w", errAborted, err)
+		return fmt.Errorf("%w: %w", errAbortedByServer, err)
 	case mongo.IsTimeout(err), errors.Is(err, context.Canceled):
 		return err
 	case hasLabel(err, labelTransient):

@@ -8,10 +8,10 @@ import (
 )
 
 // SetAhead makes the store add what ahead returns to the clock of the server.
-func (s *Store) SetAhead(ahead func() time.Duration) { s.ahead = ahead }
+func (s *Store) SetAhead(ahead func() time.Duration) { s.clockOffset = ahead }
 
 // SetLongWait sets after how long a wait a granted claim is renewed.
-func (s *Store) SetLongWait(d time.Duration) { s.longWait = d }
+func (s *Store) SetLongWait(d time.Duration) { s.slowClaimThreshold = d }
 
 // FieldsLostFrom returns the fields of a document that differ after it was read and written again.
 func FieldsLostFrom(document bson.Raw) (lost []string) {

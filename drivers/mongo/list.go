@@ -14,8 +14,8 @@ import (
 
 // Inspect implements [driver.Inspector].
 func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
-	return do(ctx, s, "inspect", func(ctx context.Context, q request) (driver.InspectResult, error) {
-		e, err := q.read(ctx, q.records, p.Key)
+	return runRequest(ctx, s, "inspect", func(ctx context.Context, q request) (driver.InspectResult, error) {
+		e, err := q.readSnapshot(ctx, q.records, p.Key)
 		if err != nil {
 			return driver.InspectResult{}, err
 		}
@@ -30,13 +30,13 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResul
 	if err := checkLimit(p.Limit); err != nil {
 		return driver.ListResult{}, err
 	}
-	ids, err := idsOfPage(p)
+	ids, err := pageIDFilter(p)
 	if err != nil {
 		return driver.ListResult{}, err
 	}
 
-	return do(ctx, s, "list", func(ctx context.Context, q request) (res driver.ListResult, err error) {
-		page := options.Find().SetProjection(q.withClock()).SetSort(doc(fieldID, 1)).SetLimit(int64(p.Limit))
+	return runRequest(ctx, s, "list", func(ctx context.Context, q request) (res driver.ListResult, err error) {
+		page := options.Find().SetProjection(q.clockProjection()).SetSort(doc(fieldID, 1)).SetLimit(int64(p.Limit))
 		read := 0
 		for reading, err := range q.find(ctx, doc(fieldID, ids), page) {
 			if err != nil {
@@ -44,9 +44,9 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResul
 			}
 			read++
 			if read == p.Limit {
-				res.Next = base64.RawURLEncoding.EncodeToString(reading.Lookup(readingRecord, fieldID).Value)
+				res.Next = base64.RawURLEncoding.EncodeToString(reading.Lookup(projectedRecord, fieldID).Value)
 			}
-			if shown, wanted := listed(reading, p); wanted {
+			if shown, wanted := toListedRecord(reading, p); wanted {
 				res.Records = append(res.Records, shown)
 			}
 		}
@@ -54,9 +54,9 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResul
 	})
 }
 
-// idsOfPage returns the condition for the _id of the records that follow p.After in p.Scope.
-func idsOfPage(p driver.ListParams) (bson.D, error) {
-	from := idOf(driver.Key{Scope: p.Scope})
+// pageIDFilter returns the condition for the _id of the records that follow p.After in p.Scope.
+func pageIDFilter(p driver.ListParams) (bson.D, error) {
+	from := recordIDOf(driver.Key{Scope: p.Scope})
 	if p.After != "" {
 		document, err := base64.RawURLEncoding.DecodeString(p.After)
 		if err != nil || bson.Raw(document).Validate() != nil || bson.Unmarshal(document, &from) != nil {
@@ -71,11 +71,11 @@ func idsOfPage(p driver.ListParams) (bson.D, error) {
 	return ids, nil
 }
 
-func listed(reading bson.Raw, p driver.ListParams) (driver.Record, bool) {
-	e, err := decode(reading)
+func toListedRecord(reading bson.Raw, p driver.ListParams) (driver.Record, bool) {
+	e, err := decodeSnapshot(reading)
 	if err != nil {
 		var id recordID
-		named := reading.Lookup(readingRecord, fieldID).Unmarshal(&id) == nil
+		named := reading.Lookup(projectedRecord, fieldID).Unmarshal(&id) == nil
 		return driver.Record{Key: id.key()}, named && p.State == 0
 	}
 

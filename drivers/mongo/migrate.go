@@ -11,13 +11,13 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// index is an index of the records that have a field. It is named after that field.
-type index struct {
+// partialIndex is an index of the records that have a field. It is named after that field.
+type partialIndex struct {
 	field string
 	keys  bson.D
 }
 
-var indexes = []index{
+var requiredIndexes = []partialIndex{
 	{fieldDeleteAt, doc(fieldDeleteAt, 1)},
 	{fieldResumeAt, bson.D{field(fieldScope, 1), field(fieldResumeAt, 1)}},
 	{fieldReviewAt, doc(fieldReviewAt, 1)},
@@ -34,8 +34,8 @@ func (s *Store) Migrate(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if !isInterruption(err) && !hasCode(err, codeConflictingOperation) || !pauseAfter(ctx, try) {
-			return failed(ctx, "migrate", err)
+		if !isInterruption(err) && !hasCode(err, codeConflictingOperation) || !waitBeforeRetry(ctx, try) {
+			return wrapError(ctx, "migrate", err)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func (s *Store) migrate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.server.Store(found)
+	s.serverInfo.Store(found)
 
 	present, err := s.records.Indexes().ListSpecifications(ctx)
 	if err != nil {
@@ -61,8 +61,8 @@ func (s *Store) migrate(ctx context.Context) error {
 		return err
 	}
 	if empty && found.isRouter() {
-		err := s.admin(ctx, bson.D{field("shardCollection", s.namespace()), field("key", doc(fieldID, "hashed"))}).Err()
-		if err != nil && !isForbidden(err) && !hasCode(err, codeAlreadyInitialized) {
+		err := s.runAdminCommand(ctx, bson.D{field("shardCollection", s.namespace()), field("key", doc(fieldID, "hashed"))}).Err()
+		if err != nil && !isCommandForbidden(err) && !hasCode(err, codeAlreadyInitialized) {
 			return err
 		}
 	}
@@ -85,11 +85,11 @@ func (s *Store) isEmpty(ctx context.Context) (bool, error) {
 }
 
 func missingIndexes(present []mongo.IndexSpecification) (missing []mongo.IndexModel) {
-	for _, wanted := range indexes {
+	for _, wanted := range requiredIndexes {
 		if slices.ContainsFunc(present, func(i mongo.IndexSpecification) bool { return i.Name == wanted.field }) {
 			continue
 		}
-		opts := options.Index().SetName(wanted.field).SetPartialFilterExpression(doc(wanted.field, exists))
+		opts := options.Index().SetName(wanted.field).SetPartialFilterExpression(doc(wanted.field, existsFilter))
 		if wanted.field == fieldDeleteAt {
 			opts.SetExpireAfterSeconds(0)
 		}

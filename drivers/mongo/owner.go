@@ -17,7 +17,7 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		return driver.CompleteResult{}, err
 	}
 
-	return do(ctx, s, "complete", func(ctx context.Context, q request) (driver.CompleteResult, error) {
+	return runRequest(ctx, s, "complete", func(ctx context.Context, q request) (driver.CompleteResult, error) {
 		res, err := q.complete(ctx, &p)
 		if err == nil && p.Step != nil {
 			q.sweepSteps(ctx)
@@ -31,7 +31,7 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 
 func (q request) complete(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, err error) {
 	if p.Step != nil {
-		if err := q.announceStep(ctx, p.Step); err != nil {
+		if err := q.markHasSteps(ctx, p.Step); err != nil {
 			return res, err
 		}
 	}
@@ -42,20 +42,20 @@ func (q request) complete(ctx context.Context, p *driver.CompleteParams) (res dr
 		}
 	}
 
-	return change(ctx, q, p.Key, func(e *entry) (record.Result[driver.CompleteResult], error) { return e.complete(p) })
+	return updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.CompleteResult], error) { return e.complete(p) })
 }
 
 // complete applies [record.Complete], and notes in the entry which key the step belongs to.
-func (e *entry) complete(p *driver.CompleteParams) (record.Result[driver.CompleteResult], error) {
+func (e *recordSnapshot) complete(p *driver.CompleteParams) (record.Result[driver.CompleteResult], error) {
 	if of := p.Step; of != nil {
-		e.step = &step{Of: idOf(of.Key), Generation: of.Generation, Name: []byte(of.Name)}
+		e.step = &step{Of: recordIDOf(of.Key), Generation: of.Generation, Name: []byte(of.Name)}
 	}
 	return record.Complete(e.Record, p, e.clock)
 }
 
 // storeOutcome completes a record without reading it, if it is claimed with the token.
 func (q request) storeOutcome(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, written bool, err error) {
-	e := newEntry(p.Key)
+	e := newEmptySnapshot(p.Key)
 	e.Record = record.Record{State: driver.StateClaimed, Token: p.Token} // what the query asks for
 	completed, err := e.complete(p)
 	if err != nil {
@@ -75,18 +75,18 @@ func (q request) storeOutcome(ctx context.Context, p *driver.CompleteParams) (re
 		values = append(values, field("step", d.Step))
 	}
 
-	reply, err := q.modify(ctx,
+	reply, err := q.findAndModify(ctx,
 		field("query", bson.D{field(fieldID, d.ID), field("token", p.Token[:]), field(fieldState, driver.StateClaimed)}),
 		field("update", bson.A{
 			doc("$unset", bson.A{"input", "stepsKept", fieldDeleteAt, fieldResumeAt}),
-			doc("$replaceWith", q.merged(bson.A{wholeDocument, doc("$literal", values), d.times()})),
+			doc("$replaceWith", q.mergeObjectsExpr(bson.A{wholeDocument, doc("$literal", values), d.timeFieldExprs()})),
 		}),
 		field("fields", doc(fieldEnd, 1)),
 	)
 	if reply == nil {
 		return res, false, err
 	}
-	return driver.CompleteResult{CompletedAt: instantIn(reply, fieldEnd).Time(), LifeLeft: completed.Answer.LifeLeft}, true, nil
+	return driver.CompleteResult{CompletedAt: timeField(reply, fieldEnd).Time(), LifeLeft: completed.Answer.LifeLeft}, true, nil
 }
 
 // Release implements [driver.Driver].
@@ -95,13 +95,13 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 		return driver.ReleaseResult{}, err
 	}
 
-	return do(ctx, s, "release", func(ctx context.Context, q request) (driver.ReleaseResult, error) {
+	return runRequest(ctx, s, "release", func(ctx context.Context, q request) (driver.ReleaseResult, error) {
 		return q.release(ctx, &p)
 	})
 }
 
 func (q request) release(ctx context.Context, p *driver.ReleaseParams) (driver.ReleaseResult, error) {
-	return change(ctx, q, p.Key, func(e *entry) (record.Result[driver.ReleaseResult], error) {
+	return updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.ReleaseResult], error) {
 		return record.Release(e.Record, p, e.clock)
 	})
 }
@@ -111,7 +111,7 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	if err := p.Validate(); err != nil {
 		return driver.RenewResult{}, err
 	}
-	return do(ctx, s, "renew", func(ctx context.Context, q request) (driver.RenewResult, error) {
+	return runRequest(ctx, s, "renew", func(ctx context.Context, q request) (driver.RenewResult, error) {
 		res, _, err := q.renew(ctx, p)
 		return res, err
 	})
@@ -119,7 +119,7 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 
 // renew also returns the time from which the rest of the lease is counted.
 func (q request) renew(ctx context.Context, p driver.RenewParams) (res driver.RenewResult, now time.Time, err error) {
-	res, err = change(ctx, q, p.Key, func(e *entry) (record.Result[driver.RenewResult], error) {
+	res, err = updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.RenewResult], error) {
 		now = e.clock.Date(e.clock.Now)
 		return record.Renew(e.Record, &p, e.clock)
 	})

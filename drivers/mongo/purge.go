@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	purgeAtOnce = 500 // the most records that one command names
+	purgeBatchSize = 500 // the most records that one command names
 
-	stepsPerSweep = 50 // one in so many finished steps looks for old ones
-	sweepTime     = time.Second
-	reviewEvery   = 24 * time.Hour // how often a step is looked at while its key can run again
+	stepsPerSweep       = 50 // one in so many finished steps looks for old ones
+	sweepTimeout        = time.Second
+	stepRecheckInterval = 24 * time.Hour // how often a step is looked at while its key can run again
 )
 
 // Purge implements [driver.Purger]. Programs need not call it: the server deletes expired records by a TTL index,
@@ -26,12 +26,12 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 		return driver.PurgeResult{}, err
 	}
 
-	return do(ctx, s, "purge", func(ctx context.Context, q request) (res driver.PurgeResult, err error) {
+	return runRequest(ctx, s, "purge", func(ctx context.Context, q request) (res driver.PurgeResult, err error) {
 		// Steps come last, because their keys have to be deleted first.
 		for _, purge := range []func(context.Context, int) (int, bool, error){q.purgeRecords, q.purgeSteps} {
 			for more := true; more && res.Purged < p.Limit; {
 				var purged int
-				purged, more, err = purge(ctx, min(p.Limit-res.Purged, purgeAtOnce))
+				purged, more, err = purge(ctx, min(p.Limit-res.Purged, purgeBatchSize))
 				if err != nil {
 					return res, err
 				}
@@ -49,7 +49,7 @@ func (q request) sweepSteps(ctx context.Context) {
 	if rand.IntN(stepsPerSweep) != 0 { //nolint:gosec // nobody gains by knowing when
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
 	_, _, _ = q.purgeSteps(ctx, 2*stepsPerSweep) //nolint:dogsled // the next sweep continues
 }
@@ -76,9 +76,9 @@ func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bo
 		return 0, false, err
 	}
 
-	var needed, ended []due
+	var needed, ended []dueRecord
 	for _, d := range steps {
-		if generation, open := generations[d.Step.Of.key()]; open && (generation == d.Step.Generation || generation == unreadable) {
+		if generation, open := generations[d.Step.Of.key()]; open && (generation == d.Step.Generation || generation == unreadableGeneration) {
 			needed = append(needed, d)
 		} else {
 			ended = append(ended, d)
@@ -86,8 +86,8 @@ func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bo
 	}
 
 	if len(needed) > 0 {
-		later := bson.D{field(fieldReviewAt, needed[0].Now+instant(reviewEvery.Milliseconds())), field(fieldRevision, newRevision())}
-		if _, err := q.records.UpdateMany(ctx, stillDue(fieldReviewAt, needed), doc("$set", later)); err != nil {
+		later := bson.D{field(fieldReviewAt, needed[0].Now+instant(stepRecheckInterval.Milliseconds())), field(fieldRevision, newRevision())}
+		if _, err := q.records.UpdateMany(ctx, stillDueFilter(fieldReviewAt, needed), doc("$set", later)); err != nil {
 			return 0, false, err
 		}
 	}
@@ -95,12 +95,12 @@ func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bo
 	return purged, len(steps) == limit, err
 }
 
-// unreadable stands for the generation of a record that cannot be read. Its steps are kept.
-const unreadable = -1
+// unreadableGeneration stands for the generation of a record that cannot be read. Its steps are kept.
+const unreadableGeneration = -1
 
 // openGenerations returns the generations of those keys of the steps that have no outcome. An expired record counts
 // until it is deleted.
-func (q request) openGenerations(ctx context.Context, steps []due) (map[driver.Key]int64, error) {
+func (q request) openGenerations(ctx context.Context, steps []dueRecord) (map[driver.Key]int64, error) {
 	ids := make([]recordID, len(steps))
 	for i, d := range steps {
 		ids[i] = d.Step.Of
@@ -118,15 +118,15 @@ func (q request) openGenerations(ctx context.Context, steps []due) (map[driver.K
 		}
 		generation, ok := document.Lookup(fieldGeneration).AsInt64OK()
 		if !ok {
-			generation = unreadable
+			generation = unreadableGeneration
 		}
 		generations[id.key()] = generation
 	}
 	return generations, nil
 }
 
-// due is a record whose time has come.
-type due struct {
+// dueRecord is a record whose time has come.
+type dueRecord struct {
 	ID   recordID `bson:"_id"`
 	Step step     `bson:"step"`
 	At   instant  `bson:"at"`
@@ -134,9 +134,9 @@ type due struct {
 }
 
 // findDue returns up to limit records in which the named time has passed, the earliest first.
-func (q request) findDue(ctx context.Context, name string, limit int) (records []due, err error) {
+func (q request) findDue(ctx context.Context, name string, limit int) (records []dueRecord, err error) {
 	earliest := options.Find().
-		SetProjection(bson.D{field("step", 1), field("at", "$"+name), field(readingNow, q.now)}).
+		SetProjection(bson.D{field("step", 1), field("at", "$"+name), field(projectedNow, q.nowExpr)}).
 		SetSort(doc(name, 1)).
 		SetLimit(int64(limit))
 
@@ -144,7 +144,7 @@ func (q request) findDue(ctx context.Context, name string, limit int) (records [
 		if err != nil {
 			return nil, err
 		}
-		var d due
+		var d dueRecord
 		if bson.Unmarshal(document, &d) != nil {
 			continue // see [driver.ResolveDiscard]
 		}
@@ -156,8 +156,8 @@ func (q request) findDue(ctx context.Context, name string, limit int) (records [
 	return records, nil
 }
 
-// stillDue returns the filter for those of the records that have not been claimed since they were found.
-func stillDue(name string, records []due) bson.D {
+// stillDueFilter returns the filter for those of the records that have not been claimed since they were found.
+func stillDueFilter(name string, records []dueRecord) bson.D {
 	ids := make([]recordID, len(records))
 	for i, d := range records {
 		ids[i] = d.ID
@@ -165,11 +165,11 @@ func stillDue(name string, records []due) bson.D {
 	return bson.D{field(fieldID, doc("$in", ids)), field(name, doc("$lte", records[len(records)-1].At))}
 }
 
-func (q request) deleteDue(ctx context.Context, name string, records []due) (int, error) {
+func (q request) deleteDue(ctx context.Context, name string, records []dueRecord) (int, error) {
 	if len(records) == 0 {
 		return 0, nil
 	}
-	res, err := q.records.DeleteMany(ctx, stillDue(name, records))
+	res, err := q.records.DeleteMany(ctx, stillDueFilter(name, records))
 	if err != nil {
 		return 0, err
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// layout is the version of the fields of a record.
-const layout = 1
+// layoutVersion is the version of the fields of a record.
+const layoutVersion = 1
 
 // The names of the fields that commands refer to.
 const (
@@ -34,7 +34,7 @@ type recordID struct {
 	ID    []byte `bson:"id"`
 }
 
-func idOf(k driver.Key) recordID { return recordID{Scope: []byte(k.Scope), ID: []byte(k.ID)} }
+func recordIDOf(k driver.Key) recordID { return recordID{Scope: []byte(k.Scope), ID: []byte(k.ID)} }
 
 func (id recordID) key() driver.Key { return driver.Key{Scope: string(id.Scope), ID: string(id.ID)} }
 
@@ -75,8 +75,8 @@ type stored struct {
 	ReviewAt instant `bson:"reviewAt,omitempty"` // when purgeSteps looks at the step; below 0: see erase.go
 }
 
-// entry is the record of a key as it was read, with the server's clock. If the key has no document, the record is zero.
-type entry struct {
+// recordSnapshot is the record of a key as it was read, with the server's clock. If the key has no document, the record is zero.
+type recordSnapshot struct {
 	record.Record
 	clock record.Clock
 
@@ -86,22 +86,24 @@ type entry struct {
 	reviewAt instant
 }
 
-// newEntry returns the entry of a key without a document. Its clock shows 0, so the times of a record that is made with
-// it are durations; see [stored.times].
-func newEntry(k driver.Key) *entry { return &entry{id: idOf(k), clock: clockAt(0)} }
+// newEmptySnapshot returns the entry of a key without a document. Its clock shows 0, so the times of a record that is made with
+// it are durations; see [stored.timeFieldExprs].
+func newEmptySnapshot(k driver.Key) *recordSnapshot {
+	return &recordSnapshot{id: recordIDOf(k), clock: clockAt(0)}
+}
 
 func newRevision() int64 { return rand.Int64() | 1 } //nolint:gosec // it only has to differ from the last one
 
-// The fields of a reading, which is what the server returns for a record; see [request.withClock].
+// The fields of a reading, which is what the server returns for a record; see [request.clockProjection].
 const (
-	readingRecord = "record"
-	readingNow    = "now"
+	projectedRecord = "record"
+	projectedNow    = "now"
 )
 
-// decode returns the entry of a reading.
-func decode(reading bson.Raw) (*entry, error) {
-	document, _ := reading.Lookup(readingRecord).DocumentOK()
-	if version, _ := document.Lookup("layout").AsInt64OK(); version > layout {
+// decodeSnapshot returns the entry of a reading.
+func decodeSnapshot(reading bson.Raw) (*recordSnapshot, error) {
+	document, _ := reading.Lookup(projectedRecord).DocumentOK()
+	if version, _ := document.Lookup("layout").AsInt64OK(); version > layoutVersion {
 		return nil, driver.ErrNewerFormat
 	}
 
@@ -109,14 +111,14 @@ func decode(reading bson.Raw) (*entry, error) {
 	if err := bson.Unmarshal(document, &d); err != nil {
 		return nil, fmt.Errorf("%w: a field has the wrong type", driver.ErrCorrupt) // err can quote the value
 	}
-	e := &entry{Record: d.record(), id: d.ID, revision: d.Revision, step: d.Step, reviewAt: d.ReviewAt}
+	e := &recordSnapshot{Record: d.record(), id: d.ID, revision: d.Revision, step: d.Step, reviewAt: d.ReviewAt}
 	lacksOutcome := d.State == driver.StateCompleted && len(d.Outcome) == 0 // see erasedOutcome
-	if d.Layout != layout || d.Revision == 0 || lacksOutcome || !e.Valid() {
+	if d.Layout != layoutVersion || d.Revision == 0 || lacksOutcome || !e.Valid() {
 		return nil, fmt.Errorf("%w: a field is missing or out of range", driver.ErrCorrupt)
 	}
 
 	// The server may have read its clock before another call wrote the record.
-	now := max(instantIn(reading, readingNow), d.ClaimedAt)
+	now := max(timeField(reading, projectedNow), d.ClaimedAt)
 	if d.State != driver.StateClaimed {
 		now = max(now, d.End)
 	}
@@ -158,10 +160,10 @@ func (d *stored) record() record.Record {
 }
 
 // encode returns the document that gives the entry the record r. It has a new revision.
-func (e *entry) encode(r *record.Record) *stored {
+func (e *recordSnapshot) encode(r *record.Record) *stored {
 	d := &stored{
 		ID:          e.id,
-		Layout:      layout,
+		Layout:      layoutVersion,
 		Format:      int(r.Format),
 		Revision:    newRevision(),
 		State:       r.State,
@@ -182,7 +184,7 @@ func (e *entry) encode(r *record.Record) *stored {
 		End:         instant(r.End),
 		Retention:   r.Retention,
 		Tombstone:   r.Tombstone,
-		DeleteAt:    indexed(r.DeleteAt(e.clock)),
+		DeleteAt:    indexedTime(r.DeleteAt(e.clock)),
 		ResumeAt:    instant(r.ResumeAt),
 	}
 	if token := r.Token; token != (driver.Token{}) {
@@ -195,9 +197,9 @@ func (e *entry) encode(r *record.Record) *stored {
 	switch {
 	case r.Pinned:
 		d.Step = e.step
-		d.ReviewAt = indexed(r.End.Add(max(r.Retention, e.clock.Span(driver.FenceMemory))))
+		d.ReviewAt = indexedTime(r.End.Add(max(r.Retention, e.clock.Span(driver.FenceMemory))))
 	case string(d.Outcome) != erasedOutcome:
-		d.ReviewAt = -indexed(r.EraseAt())
+		d.ReviewAt = -indexedTime(r.EraseAt())
 	}
 	return d
 }

@@ -9,29 +9,29 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// newRefusedSession returns a session that belongs to no client of the application. An ended session of its own client
+// newRejectingSession returns a session that belongs to no client of the application. An ended session of its own client
 // would not do: before it refuses a write, the client raises the number of the transaction for whoever has reused that
 // session, and a retry of theirs then takes effect twice.
-func newRefusedSession() *mongo.Session {
-	session, err := unconnected().StartSession()
+func newRejectingSession() *mongo.Session {
+	session, err := unconnectedClient().StartSession()
 	if err != nil {
 		panic(err) // without options, it cannot fail
 	}
 	return session
 }
 
-// unconnected returns a client that has no connections and no goroutines.
-var unconnected = sync.OnceValue(func() *mongo.Client {
-	client, err := mongo.Connect(options.Client().SetDialer(noNetwork{}))
+// unconnectedClient returns a client that has no connections and no goroutines.
+var unconnectedClient = sync.OnceValue(func() *mongo.Client {
+	client, err := mongo.Connect(options.Client().SetDialer(failingDialer{}))
 	if err != nil {
 		panic(err) // it fails only for invalid options
 	}
-	_ = client.Disconnect(silent(context.Background()))
+	_ = client.Disconnect(expiredContext(context.Background()))
 	return client
 })
 
-type noNetwork struct{}
+type failingDialer struct{}
 
-func (noNetwork) DialContext(context.Context, string, string) (net.Conn, error) {
+func (failingDialer) DialContext(context.Context, string, string) (net.Conn, error) {
 	return nil, net.ErrClosed
 }

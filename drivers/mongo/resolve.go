@@ -17,9 +17,9 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 		return driver.ResolveResult{}, err
 	}
 
-	return do(ctx, s, "resolve", func(ctx context.Context, q request) (res driver.ResolveResult, err error) {
+	return runRequest(ctx, s, "resolve", func(ctx context.Context, q request) (res driver.ResolveResult, err error) {
 		var ended int64 // the steps of generations up to this one are removed
-		res, err = change(ctx, q, p.Key, func(e *entry) (record.Result[driver.ResolveResult], error) {
+		res, err = updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.ResolveResult], error) {
 			resolved, eraseSteps, err := record.Resolve(e.Record, &p, e.clock)
 			ended = 0
 			if eraseSteps {
@@ -31,25 +31,25 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 			err = q.eraseSteps(ctx, p.Key, ended)
 		}
 		if p.Action == driver.ResolveDiscard && errors.Is(err, driver.ErrCorrupt) {
-			res.Applied, err = q.discard(ctx, p.Key)
+			res.Applied, err = q.deleteIfCorrupt(ctx, p.Key)
 		}
 		return res, err
 	})
 }
 
-// discard deletes the record of a key if it is corrupt.
-func (q request) discard(ctx context.Context, k driver.Key) (bool, error) {
-	reading, err := q.reading(ctx, q.latest, k)
+// deleteIfCorrupt deletes the record of a key if it is corrupt.
+func (q request) deleteIfCorrupt(ctx context.Context, k driver.Key) (bool, error) {
+	reading, err := q.readRaw(ctx, q.linearizableRecords, k)
 	if reading == nil {
 		return false, err
 	}
-	if _, err := decode(reading); !errors.Is(err, driver.ErrCorrupt) {
+	if _, err := decodeSnapshot(reading); !errors.Is(err, driver.ErrCorrupt) {
 		return false, err
 	}
 
 	// The revision may be what is damaged, so the whole document is compared.
-	unchanged := doc("$eq", bson.A{wholeDocument, doc("$literal", reading.Lookup(readingRecord))})
-	res, err := q.records.DeleteOne(ctx, bson.D{field(fieldID, idOf(k)), field("$expr", unchanged)})
+	unchanged := doc("$eq", bson.A{wholeDocument, doc("$literal", reading.Lookup(projectedRecord))})
+	res, err := q.records.DeleteOne(ctx, bson.D{field(fieldID, recordIDOf(k)), field("$expr", unchanged)})
 	if err != nil {
 		return false, err
 	}

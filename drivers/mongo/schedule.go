@@ -28,13 +28,13 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (res driver.
 	}
 	q, err := s.newRequest(ctx)
 	if err != nil {
-		return res, failed(ctx, "schedule", err)
+		return res, wrapError(ctx, "schedule", err)
 	}
 
-	err = q.inTurn(ctx, outer, func() (err error) {
+	err = q.withSessionLock(ctx, outer, func() (err error) {
 		res, err = q.schedule(mongo.NewSessionContext(ctx, outer.tx.session), &p)
 		if err != nil {
-			return failed(ctx, "schedule", explain(err))
+			return wrapError(ctx, "schedule", classifyTxError(err))
 		}
 		return nil
 	})
@@ -44,7 +44,7 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (res driver.
 func (q request) schedule(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	// A write would lock a call that waits already, and Postpone cannot pass over a lock.
 	waits := false
-	res, _, err := q.claimUnless(ctx, p, func(e *entry) bool {
+	res, _, err := q.claimUnless(ctx, p, func(e *recordSnapshot) bool {
 		waits = e.State == driver.StateReleased && bytes.Equal(e.Input(), p.Input)
 		return waits
 	})

@@ -11,32 +11,32 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// server describes what the client is connected to.
-type server struct {
+// serverInfo describes what the client is connected to.
+type serverInfo struct {
 	Message  string   `bson:"msg"`
 	Set      string   `bson:"setName"`
 	Writable bool     `bson:"isWritablePrimary"`
 	Arbiters []string `bson:"arbiters"`
 
-	// liveClock means that the server has the expression $currentDate, which reads the clock of the member that has the
+	// hasCurrentDate means that the server has the expression $currentDate, which reads the clock of the member that has the
 	// record. Otherwise there is only $$NOW: the time when the command arrived, behind a router by the router's clock.
-	liveClock bool
+	hasCurrentDate bool
 }
 
-func (s *server) isRouter() bool { return s.Message == "isdbgrid" }
+func (s *serverInfo) isRouter() bool { return s.Message == "isdbgrid" }
 
 var (
-	liveNow    = doc("$currentDate", bson.D{})
-	arrivalNow = doc("$toDate", "$$NOW")
+	currentDateExpr = doc("$currentDate", bson.D{})
+	arrivalTimeExpr = doc("$toDate", "$$NOW")
 )
 
 var errStandalone = fmt.Errorf("%w: the server is not a member of a replica set, so it has no transactions: "+
 	"start it with --replSet NAME and run rs.initiate(); one member is enough", driver.ErrUnfit)
 
 // describeServer asks the server what it is.
-func (s *Store) describeServer(ctx context.Context) (*server, error) {
-	found := new(server)
-	if err := s.admin(ctx, doc("hello", 1)).Decode(found); err != nil {
+func (s *Store) describeServer(ctx context.Context) (*serverInfo, error) {
+	found := new(serverInfo)
+	if err := s.runAdminCommand(ctx, doc("hello", 1)).Decode(found); err != nil {
 		return nil, err
 	}
 	if found.Set == "" && !found.isRouter() {
@@ -44,7 +44,7 @@ func (s *Store) describeServer(ctx context.Context) (*server, error) {
 	}
 
 	// A router checks a pipeline even if the database does not exist yet.
-	probe := mongo.Pipeline{doc("$match", doc(fieldID, 0)), doc("$project", doc(readingNow, liveNow))}
+	probe := mongo.Pipeline{doc("$match", doc(fieldID, 0)), doc("$project", doc(projectedNow, currentDateExpr))}
 	cursor, err := s.records.Aggregate(ctx, probe)
 	if isUnknownExpression(err) {
 		return found, nil
@@ -52,11 +52,11 @@ func (s *Store) describeServer(ctx context.Context) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	found.liveClock = true
+	found.hasCurrentDate = true
 	return found, errors.Join(cursor.Err(), cursor.Close(ctx))
 }
 
-// admin runs a command in the database admin.
-func (s *Store) admin(ctx context.Context, command bson.D) *mongo.SingleResult {
-	return s.client().Database("admin", ownOptions()).RunCommand(ctx, command)
+// runAdminCommand runs a command in the database admin.
+func (s *Store) runAdminCommand(ctx context.Context, command bson.D) *mongo.SingleResult {
+	return s.client().Database("admin", storeDatabaseOptions()).RunCommand(ctx, command)
 }

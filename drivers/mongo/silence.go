@@ -14,20 +14,20 @@ import (
 // of a transaction in the same way.
 
 const (
-	silence  = 5 * time.Second // how long a request may take before the server is pinged
-	pingTime = time.Second
-	pings    = 5 // how many are sent at once
+	slowRequestThreshold = 5 * time.Second // how long a request may take before the server is pinged
+	pingTimeout          = time.Second
+	concurrentPings      = 5 // how many are sent at once
 )
 
-// outlastSilence sends a request of the transaction. If the request is silent although the server answers pings, its
+// retryOnDeadConnection sends a request of the transaction. If the request is silent although the server answers pings, its
 // connection is dead. The request is then cancelled, which closes the connection, and sent again over another one.
-func (tx *transaction) outlastSilence(ctx context.Context, send func(context.Context) error) error {
+func (tx *transaction) retryOnDeadConnection(ctx context.Context, send func(context.Context) error) error {
 	for {
 		once, cancel := context.WithCancel(ctx)
 		client := tx.session.Client()
-		timer := time.AfterFunc(silence, func() {
+		timer := time.AfterFunc(slowRequestThreshold, func() {
 			for once.Err() == nil && !answersPings(withoutSession(once), client) {
-				pauseAfter(once, maxTries-1)
+				waitBeforeRetry(once, maxTries-1)
 			}
 			cancel()
 		})
@@ -45,12 +45,12 @@ func (tx *transaction) outlastSilence(ctx context.Context, send func(context.Con
 // answersPings pings the server over several connections at once, so that the client closes the idle ones that are dead
 // too. It reports whether all pings were answered in time.
 func answersPings(ctx context.Context, client *mongo.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, pingTime)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 
 	var failed atomic.Bool
 	var all sync.WaitGroup
-	for range pings {
+	for range concurrentPings {
 		all.Go(func() {
 			if client.Ping(ctx, readpref.Primary()) != nil {
 				failed.Store(true)

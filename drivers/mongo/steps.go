@@ -17,11 +17,11 @@ type step struct {
 	Name       []byte   `bson:"name"`
 }
 
-// announceStep reserves a key for its request, before one of its steps is stored.
-func (q request) announceStep(ctx context.Context, of *driver.StepOf) error {
+// markHasSteps reserves a key for its request, before one of its steps is stored.
+func (q request) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 	const hasSteps = "hasSteps"
 	_, err := q.records.UpdateOne(ctx,
-		bson.D{field(fieldID, idOf(of.Key)), field(fieldGeneration, of.Generation), field(hasSteps, doc("$ne", true))},
+		bson.D{field(fieldID, recordIDOf(of.Key)), field(fieldGeneration, of.Generation), field(hasSteps, doc("$ne", true))},
 		doc("$set", bson.D{field(hasSteps, true), field(fieldRevision, newRevision())}),
 	)
 	return err
@@ -29,8 +29,8 @@ func (q request) announceStep(ctx context.Context, of *driver.StepOf) error {
 
 // Steps implements [driver.StepKeeper]. It reads an index that contains only steps.
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (driver.StepsResult, error) {
-	return do(ctx, s, "list steps", func(ctx context.Context, q request) (res driver.StepsResult, err error) {
-		filter := bson.D{field(fieldStepOf, idOf(p.Key)), field("step.generation", p.Generation)}
+	return runRequest(ctx, s, "list steps", func(ctx context.Context, q request) (res driver.StepsResult, err error) {
+		filter := bson.D{field(fieldStepOf, recordIDOf(p.Key)), field("step.generation", p.Generation)}
 		names := options.Find().SetProjection(bson.D{field("step.name", 1), field(fieldEnd, 1)})
 
 		for document, err := range q.find(ctx, filter, names) {
@@ -38,7 +38,7 @@ func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (driver.StepsRe
 				return res, err
 			}
 			_, name, _ := document.Lookup("step", "name").BinaryOK()
-			res.Steps = append(res.Steps, driver.Step{Name: string(name), CompletedAt: instantIn(document, fieldEnd).Time()})
+			res.Steps = append(res.Steps, driver.Step{Name: string(name), CompletedAt: timeField(document, fieldEnd).Time()})
 		}
 		return res, nil
 	})

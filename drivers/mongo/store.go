@@ -40,20 +40,20 @@ import (
 // DefaultCollection is the name of the collection of records, unless [WithCollection] sets another.
 const DefaultCollection = "idem_records"
 
-// maxBytes limits an outcome or an input. A document has up to 16 MiB, and never contains both.
-const maxBytes = 15 << 20
+// maxPayloadSize limits an outcome or an input. A document has up to 16 MiB, and never contains both.
+const maxPayloadSize = 15 << 20
 
 // Store is a [driver.Driver] on a collection of MongoDB. Its methods may be called concurrently. It starts no
 // goroutines, and never disconnects its client.
 type Store struct {
-	given   *mongo.Database   // with the application's options
-	records *mongo.Collection // reads what a majority has
-	latest  *mongo.Collection // the same, but a read also proves that the server is still the primary
+	appDatabase         *mongo.Database   // with the application's options
+	records             *mongo.Collection // reads what a majority has
+	linearizableRecords *mongo.Collection // the same, but a read also proves that the server is still the primary
 
-	server atomic.Pointer[server] // nil until the first request
+	serverInfo atomic.Pointer[serverInfo] // nil until the first request
 
-	longWait time.Duration        // see [longWait]
-	ahead    func() time.Duration // tests add this to the clock of the server
+	slowClaimThreshold time.Duration        // see [defaultSlowClaimThreshold]
+	clockOffset        func() time.Duration // tests add this to the clock of the server
 }
 
 var (
@@ -118,12 +118,12 @@ func New(db *mongo.Database, opts ...Option) (*Store, error) {
 		return nil, err
 	}
 
-	own := db.Client().Database(db.Name(), ownOptions())
+	own := db.Client().Database(db.Name(), storeDatabaseOptions())
 	return &Store{
-		given:    db,
-		records:  own.Collection(c.collection),
-		latest:   own.Collection(c.collection, options.Collection().SetReadConcern(readconcern.Linearizable())),
-		longWait: longWait,
+		appDatabase:         db,
+		records:             own.Collection(c.collection),
+		linearizableRecords: own.Collection(c.collection, options.Collection().SetReadConcern(readconcern.Linearizable())),
+		slowClaimThreshold:  defaultSlowClaimThreshold,
 	}, nil
 }
 
@@ -139,17 +139,17 @@ func checkNames(database, collection string) error {
 	return nil
 }
 
-// ownOptions replaces all options that a database inherits from the application's client.
-func ownOptions() *options.DatabaseOptionsBuilder {
+// storeDatabaseOptions replaces all options that a database inherits from the application's client.
+func storeDatabaseOptions() *options.DatabaseOptionsBuilder {
 	return options.Database().
 		SetReadPreference(readpref.Primary()).
 		SetReadConcern(readconcern.Majority()).
 		SetWriteConcern(writeconcern.Majority()).
-		SetRegistry(registry).
+		SetRegistry(defaultBSONRegistry).
 		SetBSONOptions(&options.BSONOptions{})
 }
 
-var registry = bson.NewRegistry()
+var defaultBSONRegistry = bson.NewRegistry()
 
 // Capabilities implements [driver.Driver].
 func (s *Store) Capabilities() driver.Capabilities {
@@ -159,7 +159,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		Guarantees:     driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce),
 		Shared:         true,
 		NoSavepoints:   true,
-		MaxOutcome:     maxBytes,
+		MaxOutcome:     maxPayloadSize,
 		ClockPrecision: time.Millisecond,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect |
 			driver.FeatureNotBegun | driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,
@@ -174,6 +174,6 @@ func (s *Store) Overlaps(p driver.OverlapParams) driver.OverlapResult {
 	return driver.OverlapResult{Overlap: ok && other.namespace() == s.namespace() && p.Scope == p.OtherScope}
 }
 
-func (s *Store) client() *mongo.Client { return s.given.Client() }
+func (s *Store) client() *mongo.Client { return s.appDatabase.Client() }
 
-func (s *Store) namespace() string { return s.given.Name() + "." + s.records.Name() }
+func (s *Store) namespace() string { return s.appDatabase.Name() + "." + s.records.Name() }

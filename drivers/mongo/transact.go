@@ -17,7 +17,7 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-const commitWait = 30 * time.Second // longer than an election
+const commitTimeout = 30 * time.Second // longer than an election
 
 var transactionOptions = options.Transaction().
 	SetReadPreference(readpref.Primary()).
@@ -33,43 +33,43 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	}
 	q, err := s.newRequest(ctx)
 	if err != nil {
-		return driver.TransactResult{}, failed(ctx, "transact", err)
+		return driver.TransactResult{}, wrapError(ctx, "transact", err)
 	}
 	if outer, ok := ctx.Value(driver.TransactionKey{}).(*txContext); ok && outer.tx.session.Client() == s.client() {
-		return q.join(ctx, outer, &p.Claim, fn)
+		return q.joinTransaction(ctx, outer, &p.Claim, fn)
 	}
 
 	ctx = withoutSession(ctx)
 	for try := 1; ; try++ {
-		tx, claim, err := q.answerOrBegin(ctx, &p.Claim)
+		tx, claim, err := q.replayOrBegin(ctx, &p.Claim)
 		if tx != nil {
-			res, err := q.run(ctx, tx, claim, &p.Claim, fn)
+			res, err := q.runAndCommit(ctx, tx, claim, &p.Claim, fn)
 			if err == nil && p.Claim.Tombstone > 0 {
 				q.sweepOutcomes(ctx)
 			}
 			return res, err
 		}
 		if err == nil {
-			return driver.TransactResult{Claim: withoutOwnClaim(claim)}, nil
+			return driver.TransactResult{Claim: ownClaimAsUncertain(claim)}, nil
 		}
-		if !hasLabel(err, labelTransient) && !isInterruption(err) || !pauseAfter(ctx, try) {
-			return driver.TransactResult{}, failed(ctx, "transact", explain(err))
+		if !hasLabel(err, labelTransient) && !isInterruption(err) || !waitBeforeRetry(ctx, try) {
+			return driver.TransactResult{}, wrapError(ctx, "transact", classifyTxError(err))
 		}
 	}
 }
 
-// withoutOwnClaim changes the answer if an earlier transaction of the call has committed its claim without an outcome.
+// ownClaimAsUncertain changes the answer if an earlier transaction of the call has committed its claim without an outcome.
 // A part of the effect was committed too, so the function must not run again.
-func withoutOwnClaim(claim driver.ClaimResult) driver.ClaimResult {
+func ownClaimAsUncertain(claim driver.ClaimResult) driver.ClaimResult {
 	if claim.Decision == driver.DecisionClaimed && claim.Own {
 		claim.Decision = driver.DecisionUncertain
 	}
 	return claim
 }
 
-// answerOrBegin returns a transaction if it was granted the key, and otherwise only the answer to the claim.
-func (q request) answerOrBegin(ctx context.Context, p *driver.ClaimParams) (*transaction, driver.ClaimResult, error) {
-	e, err := q.read(ctx, q.records, p.Key)
+// replayOrBegin returns a transaction if it was granted the key, and otherwise only the answer to the claim.
+func (q request) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (*transaction, driver.ClaimResult, error) {
+	e, err := q.readSnapshot(ctx, q.records, p.Key)
 	if err != nil {
 		return nil, driver.ClaimResult{}, err
 	}
@@ -81,8 +81,8 @@ func (q request) answerOrBegin(ctx context.Context, p *driver.ClaimParams) (*tra
 	if err != nil {
 		return nil, driver.ClaimResult{}, err
 	}
-	tx := &transaction{session: session, own: true}
-	claim, err := q.begin(ctx, tx, p)
+	tx := &transaction{session: session, ownedByStore: true}
+	claim, err := q.beginWithClaim(ctx, tx, p)
 	if err == nil && claim.Decision == driver.DecisionClaimed && !claim.Own {
 		return tx, claim, nil
 	}
@@ -91,15 +91,15 @@ func (q request) answerOrBegin(ctx context.Context, p *driver.ClaimParams) (*tra
 		tx.committing = true
 		err = session.CommitTransaction(ctx)
 	}
-	q.end(ctx, tx, err)
+	q.endTransaction(ctx, tx, err)
 	if hasCode(err, codeWriteConflict) || mongo.IsDuplicateKeyError(err) {
 		return nil, driver.ClaimResult{Decision: driver.DecisionInFlight}, nil
 	}
 	return nil, claim, err
 }
 
-// begin starts the transaction with the claim.
-func (q request) begin(ctx context.Context, tx *transaction, p *driver.ClaimParams) (driver.ClaimResult, error) {
+// beginWithClaim starts the transaction with the claim.
+func (q request) beginWithClaim(ctx context.Context, tx *transaction, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	if err := tx.session.StartTransaction(transactionOptions); err != nil {
 		return driver.ClaimResult{}, err
 	}
@@ -107,11 +107,11 @@ func (q request) begin(ctx context.Context, tx *transaction, p *driver.ClaimPara
 	return claim, err
 }
 
-// run calls fn, stores the outcome and commits. The transaction has ended when run returns or panics.
-func (q request) run(
+// runAndCommit calls fn, stores the outcome and commits. The transaction has ended when run returns or panics.
+func (q request) runAndCommit(
 	ctx context.Context, tx *transaction, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
-	defer func() { q.end(ctx, tx, err) }()
+	defer func() { q.endTransaction(ctx, tx, err) }()
 	res.Claim = claim
 
 	completed, err := q.callAndComplete(q.newTxContext(ctx, tx, 1), claim, p, fn)
@@ -119,10 +119,10 @@ func (q request) run(
 		return res, err
 	}
 
-	committing, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitWait)
+	committing, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
 	defer cancel()
 	if err := tx.commit(committing); err != nil {
-		return res, failed(committing, "commit", err)
+		return res, wrapError(committing, "commit", err)
 	}
 	res.Complete = completed
 	return res, nil
@@ -132,22 +132,24 @@ func (q request) run(
 func (q request) callAndComplete(
 	c *txContext, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (driver.CompleteResult, error) {
-	completion, err := c.call(fn, claim)
-	err = c.tx.withFailure(err)
+	completion, err := c.runFunction(fn, claim)
+	err = c.tx.mergeJoinedFailure(err)
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), commitWait)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), commitTimeout)
 	defer cancel()
 	if !c.tx.session.TransactionRunning() {
-		return driver.CompleteResult{}, q.endedByFunction(ctx, p, &completion, err)
+		return driver.CompleteResult{}, q.handleEndedByFunction(ctx, p, &completion, err)
 	}
 	if err != nil {
-		return driver.CompleteResult{}, explain(err)
+		return driver.CompleteResult{}, classifyTxError(err)
 	}
-	return q.finish(ctx, c.tx, p, &completion)
+	return q.completeInTransaction(ctx, c.tx, p, &completion)
 }
 
-// finish stores the outcome in the transaction.
-func (q request) finish(ctx context.Context, tx *transaction, p *driver.ClaimParams, c *driver.CompleteParams) (driver.CompleteResult, error) {
+// completeInTransaction stores the outcome in the transaction.
+func (q request) completeInTransaction(
+	ctx context.Context, tx *transaction, p *driver.ClaimParams, c *driver.CompleteParams,
+) (driver.CompleteResult, error) {
 	if err := cmp.Or(c.Validate(), checkSize(c.Outcome)); err != nil {
 		return driver.CompleteResult{}, err
 	}
@@ -156,15 +158,15 @@ func (q request) finish(ctx context.Context, tx *transaction, p *driver.ClaimPar
 	}
 
 	var res driver.CompleteResult
-	err := tx.outlastSilence(ctx, func(ctx context.Context) (err error) {
+	err := tx.retryOnDeadConnection(ctx, func(ctx context.Context) (err error) {
 		res, err = q.complete(mongo.NewSessionContext(ctx, tx.session), c)
 		return err
 	})
 	if errors.Is(err, driver.ErrLost) { // the function has aborted the transaction, and begun another
-		return res, errEnded
+		return res, errEndedByFunction
 	}
 	if err != nil {
-		return res, failed(ctx, "complete", explain(err))
+		return res, wrapError(ctx, "complete", classifyTxError(err))
 	}
 	return res, nil
 }
@@ -173,7 +175,7 @@ func (q request) finish(ctx context.Context, tx *transaction, p *driver.ClaimPar
 func (tx *transaction) commit(ctx context.Context) error {
 	tx.committing = true
 	for try := 1; ; try++ {
-		err := tx.outlastSilence(ctx, tx.session.CommitTransaction)
+		err := tx.retryOnDeadConnection(ctx, tx.session.CommitTransaction)
 		switch {
 		case err == nil:
 			return nil
@@ -181,7 +183,7 @@ func (tx *transaction) commit(ctx context.Context) error {
 			return fmt.Errorf("%w: a transaction across shards cannot create collections or indexes: call CreateCollection first: %w",
 				driver.ErrInvalid, err)
 		case hasLabel(err, "UnknownTransactionCommitResult"):
-			if pauseAfter(ctx, try) {
+			if waitBeforeRetry(ctx, try) {
 				continue
 			}
 		case hasLabel(err, labelTransient) && !mongo.IsTimeout(err):
@@ -191,11 +193,11 @@ func (tx *transaction) commit(ctx context.Context) error {
 	}
 }
 
-var errEnded = fmt.Errorf("%w: the function has committed or aborted its transaction: leave that to idem", driver.ErrInvalid)
+var errEndedByFunction = fmt.Errorf("%w: the function has committed or aborted its transaction: leave that to idem", driver.ErrInvalid)
 
-// endedByFunction is called if the function has committed or aborted the transaction, and has returned failure. After a
+// handleEndedByFunction is called if the function has committed or aborted the transaction, and has returned failure. After a
 // commit, it stores the outcome, or that the outcome is unknown; see [driver.ErrCommitted].
-func (q request) endedByFunction(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams, failure error) error {
+func (q request) handleEndedByFunction(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams, failure error) error {
 	if failure != nil {
 		c = &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}
 	}
@@ -203,9 +205,9 @@ func (q request) endedByFunction(ctx context.Context, p *driver.ClaimParams, c *
 	_, err := q.Complete(ctx, *c)
 	switch {
 	case errors.Is(err, driver.ErrLost):
-		return cmp.Or(failure, errEnded)
+		return cmp.Or(failure, errEndedByFunction)
 	case err != nil: // a committed claim becomes uncertain when its lease expires
-		return errors.Join(failure, errEnded, err)
+		return errors.Join(failure, errEndedByFunction, err)
 	}
 	return fmt.Errorf("%w: %w", driver.ErrCommitted, cmp.Or(failure, driver.ErrUnknown))
 }

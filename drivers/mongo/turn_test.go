@@ -15,11 +15,11 @@ func TestCallDoesNotWaitForItsCallerForEver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		outer := &txContext{Context: t.Context(), tx: &transaction{session: new(mongo.Session)}}
-		leave, err := outer.takeTurn(t.Context())
+		leave, err := outer.lockSession(t.Context())
 		testenv.Must(t, err)
 		defer leave()
 
-		if _, err := (request{}).join(t.Context(), outer, nil, nil); !errors.Is(err, driver.ErrBusy) {
+		if _, err := (request{}).joinTransaction(t.Context(), outer, nil, nil); !errors.Is(err, driver.ErrBusy) {
 			t.Errorf("got %v, want ErrBusy", err)
 		}
 	})

@@ -12,11 +12,11 @@ import (
 
 // transaction is an open transaction.
 type transaction struct {
-	session    *mongo.Session
-	own        bool                          // a store has begun it, and not the application
-	committing bool                          // the store has sent the commit
-	failure    atomic.Pointer[error]         // of the first joined call that failed
-	ended      atomic.Pointer[mongo.Session] // see endedSession
+	session          *mongo.Session
+	ownedByStore     bool                          // a store has begun it, and not the application
+	committing       bool                          // the store has sent the commit
+	joinedFailure    atomic.Pointer[error]         // of the first joined call that failed
+	rejectingSession atomic.Pointer[mongo.Session] // see sessionAfterEnd
 }
 
 // txContext is a context that carries a transaction. Each function that runs in the transaction has one.
@@ -31,19 +31,19 @@ type txContext struct {
 	ended atomic.Bool // the function has returned
 }
 
-// innermostKey is the context key of the innermost txContext. Other drivers replace the value of
+// innermostTxKey is the context key of the innermost txContext. Other drivers replace the value of
 // [driver.TransactionKey].
-type innermostKey struct{}
+type innermostTxKey struct{}
 
 func (s *Store) newTxContext(ctx context.Context, tx *transaction, depth int) *txContext {
 	ctx = driver.WithHider(mongo.NewSessionContext(ctx, tx.session), tx.hide)
-	return &txContext{Context: ctx, tx: tx, db: s.given, depth: depth}
+	return &txContext{Context: ctx, tx: tx, db: s.appDatabase, depth: depth}
 }
 
 // Value implements [context.Context]. After the end of the transaction, it returns a session that the client refuses.
 // With the real one, the client would commit each further write separately.
 func (c *txContext) Value(key any) any {
-	if key == (driver.TransactionKey{}) || key == (innermostKey{}) {
+	if key == (driver.TransactionKey{}) || key == (innermostTxKey{}) {
 		return c
 	}
 
@@ -51,7 +51,7 @@ func (c *txContext) Value(key any) any {
 	if session, ok := value.(*mongo.Session); ok && session == c.tx.session {
 		c.MarkUsed()
 		if !c.isOpen() {
-			return c.tx.endedSession()
+			return c.tx.sessionAfterEnd()
 		}
 	}
 	return value
@@ -65,17 +65,17 @@ func (c *txContext) MarkUsed() { c.used.Store(true) }
 // Used implements [driver.WatchedTransaction].
 func (c *txContext) Used() bool { return c.used.Load() }
 
-// endedSession returns a session with which every command fails, with [mongo.ErrWrongClient].
-func (tx *transaction) endedSession() *mongo.Session {
-	if tx.ended.Load() == nil {
-		tx.ended.CompareAndSwap(nil, newRefusedSession())
+// sessionAfterEnd returns a session with which every command fails, with [mongo.ErrWrongClient].
+func (tx *transaction) sessionAfterEnd() *mongo.Session {
+	if tx.rejectingSession.Load() == nil {
+		tx.rejectingSession.CompareAndSwap(nil, newRejectingSession())
 	}
-	return tx.ended.Load()
+	return tx.rejectingSession.Load()
 }
 
 // hide removes the transaction from ctx.
 func (tx *transaction) hide(ctx context.Context) context.Context {
-	if session := mongo.SessionFromContext(ctx); session == tx.session || session == tx.ended.Load() {
+	if session := mongo.SessionFromContext(ctx); session == tx.session || session == tx.rejectingSession.Load() {
 		return withoutSession(ctx)
 	}
 	return ctx
@@ -91,7 +91,7 @@ func (s *Store) FindTransaction(ctx context.Context) context.Context {
 	if session == nil || !session.TransactionRunning() {
 		return ctx
 	}
-	if known, ok := ctx.Value(innermostKey{}).(*txContext); ok && known.tx.session == session {
+	if known, ok := ctx.Value(innermostTxKey{}).(*txContext); ok && known.tx.session == session {
 		return context.WithValue(ctx, driver.TransactionKey{}, known)
 	}
 	return s.newTxContext(ctx, &transaction{session: session}, 0)
@@ -107,26 +107,26 @@ func Database(ctx context.Context) (*mongo.Database, bool) {
 	return c.db, true
 }
 
-// turns has a channel for each [turn] that a call has taken. The channel is closed when the call ends. It is not a part
+// sessionLocks has a channel for each [sessionLockKey] that a call has taken. The channel is closed when the call ends. It is not a part
 // of the context, because calls in a transaction of the application have only the session in common.
-var turns sync.Map
+var sessionLocks sync.Map
 
-// turn is the right to use a session, which must not be used concurrently. A call passes it on to the calls of its
+// sessionLockKey is the right to use a session, which must not be used concurrently. A call passes it on to the calls of its
 // function, which have the next depth.
-type turn struct {
+type sessionLockKey struct {
 	session *mongo.Session
 	depth   int
 }
 
-// takeTurn waits until no other call runs in c.
-func (c *txContext) takeTurn(ctx context.Context) (leave func(), err error) {
-	t := turn{c.tx.session, c.depth}
+// lockSession waits until no other call runs in c.
+func (c *txContext) lockSession(ctx context.Context) (leave func(), err error) {
+	t := sessionLockKey{c.tx.session, c.depth}
 	mine := make(chan struct{})
 	for {
-		stored, taken := turns.LoadOrStore(t, mine)
+		stored, taken := sessionLocks.LoadOrStore(t, mine)
 		if !taken {
 			return func() {
-				turns.Delete(t)
+				sessionLocks.Delete(t)
 				close(mine)
 			}, nil
 		}
@@ -140,10 +140,10 @@ func (c *txContext) takeTurn(ctx context.Context) (leave func(), err error) {
 	}
 }
 
-// call calls fn with c, and waits for a joined call that fn has left running. c cannot be used afterwards.
-func (c *txContext) call(fn driver.TransactFunc, claim driver.ClaimResult) (driver.CompleteParams, error) {
+// runFunction calls fn with c, and waits for a joined call that fn has left running. c cannot be used afterwards.
+func (c *txContext) runFunction(fn driver.TransactFunc, claim driver.ClaimResult) (driver.CompleteParams, error) {
 	defer func() {
-		leave, _ := c.takeTurn(context.Background())
+		leave, _ := c.lockSession(context.Background())
 		c.ended.Store(true)
 		leave()
 	}()

@@ -17,19 +17,19 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 		return driver.UnfinishedResult{}, err
 	}
 
-	return do(ctx, s, "list unfinished keys", func(ctx context.Context, q request) (res driver.UnfinishedResult, err error) {
+	return runRequest(ctx, s, "list unfinished keys", func(ctx context.Context, q request) (res driver.UnfinishedResult, err error) {
 		if p.Count {
-			if res, err = q.count(ctx, dueFrom(p.Scope, time.Time{})); err != nil {
+			if res, err = q.countUnfinished(ctx, dueFromFilter(p.Scope, time.Time{})); err != nil {
 				return res, err
 			}
 		}
-		earliest := options.Find().SetProjection(q.withClock()).SetSort(doc(fieldResumeAt, 1)).SetBatchSize(inputsAtOnce)
+		earliest := options.Find().SetProjection(q.clockProjection()).SetSort(doc(fieldResumeAt, 1)).SetBatchSize(unfinishedBatchSize)
 
-		for reading, err := range q.find(ctx, dueFrom(p.Scope, p.From), earliest) {
+		for reading, err := range q.find(ctx, dueFromFilter(p.Scope, p.From), earliest) {
 			if err != nil {
 				return res, err
 			}
-			e, err := decode(reading)
+			e, err := decodeSnapshot(reading)
 			if err != nil || !e.Pending(e.clock) { // one damaged record must not hold up the others
 				continue
 			}
@@ -42,31 +42,31 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 	})
 }
 
-// dueFrom returns the filter for the records of a scope that have an input, and become due at from or later. from may be zero.
-func dueFrom(scope string, from time.Time) bson.D {
+// dueFromFilter returns the filter for the records of a scope that have an input, and become due at from or later. from may be zero.
+func dueFromFilter(scope string, from time.Time) bson.D {
 	if from.IsZero() {
-		return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, exists)}
+		return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, existsFilter)}
 	}
 	return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, doc("$gte", instant(clockAt(0).TimeOf(from))))}
 }
 
-// count returns a result without keys, for the records that match the filter.
-func (q request) count(ctx context.Context, filter bson.D) (res driver.UnfinishedResult, err error) {
-	ages := options.Find().SetProjection(bson.D{field(fieldID, 0), field(fieldGeneration, 1), field(readingNow, q.now)})
+// countUnfinished returns a result without keys, for the records that match the filter.
+func (q request) countUnfinished(ctx context.Context, filter bson.D) (res driver.UnfinishedResult, err error) {
+	ages := options.Find().SetProjection(bson.D{field(fieldID, 0), field(fieldGeneration, 1), field(projectedNow, q.nowExpr)})
 	for document, err := range q.find(ctx, filter, ages) {
 		if err != nil {
 			return res, err
 		}
 		res.Total++
 		if generation, ok := document.Lookup(fieldGeneration).AsInt64OK(); ok {
-			res.Oldest = max(res.Oldest, clockAt(instantIn(document, readingNow)).Age(generation))
+			res.Oldest = max(res.Oldest, clockAt(timeField(document, projectedNow)).Age(generation))
 		}
 	}
 	return res, nil
 }
 
-// inputsAtOnce limits how many inputs Unfinished reads in vain, because their functions are still running.
-const inputsAtOnce = 32
+// unfinishedBatchSize limits how many inputs Unfinished reads in vain, because their functions are still running.
+const unfinishedBatchSize = 32
 
 // Postpone implements [driver.Resumer].
 func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (driver.PostponeResult, error) {
@@ -74,8 +74,8 @@ func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (driver.P
 		return driver.PostponeResult{}, err
 	}
 
-	return do(ctx, s, "postpone", func(ctx context.Context, q request) (driver.PostponeResult, error) {
-		return change(ctx, q, p.Key, func(e *entry) (record.Result[driver.PostponeResult], error) {
+	return runRequest(ctx, s, "postpone", func(ctx context.Context, q request) (driver.PostponeResult, error) {
+		return updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.PostponeResult], error) {
 			return record.Postpone(e.Record, &p, e.clock), nil
 		})
 	})

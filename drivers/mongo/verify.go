@@ -20,8 +20,8 @@ type findings struct {
 	warnings []string
 }
 
-func fault(text string) findings   { return findings{faults: []string{text}} }
-func warning(text string) findings { return findings{warnings: []string{text}} }
+func faultFinding(text string) findings   { return findings{faults: []string{text}} }
+func warningFinding(text string) findings { return findings{warnings: []string{text}} }
 
 // Verify implements [driver.Verifier]. It returns an error that wraps [driver.ErrUnfit] if:
 //
@@ -40,7 +40,7 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 	ctx = withoutSession(ctx)
 	found, err := s.describeServer(ctx)
 	if err != nil {
-		return res, failed(ctx, "verify", err)
+		return res, wrapError(ctx, "verify", err)
 	}
 
 	all := found.check()
@@ -59,10 +59,10 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 			continue
 		}
 		f, err := c.check(ctx)
-		if isForbidden(err) {
-			f = warning("This client may not read " + c.subject + ". Verify once as a user with the roles read and clusterMonitor, without apiStrict.")
+		if isCommandForbidden(err) {
+			f = warningFinding("This client may not read " + c.subject + ". Verify once as a user with the roles read and clusterMonitor, without apiStrict.")
 		} else if err != nil {
-			return res, failed(ctx, "verify "+c.subject, err)
+			return res, wrapError(ctx, "verify "+c.subject, err)
 		}
 		all.faults = append(all.faults, f.faults...)
 		all.warnings = append(all.warnings, f.warnings...)
@@ -75,15 +75,15 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 	return res, nil
 }
 
-func (s *server) check() findings {
+func (s *serverInfo) check() findings {
 	switch {
 	case !s.Writable:
-		return fault("the server is not the primary: remove directConnection from the URL")
-	case s.isRouter() && !s.liveClock:
-		return warning("The clocks of the routers decide when leases and outcomes expire, so a router that is ahead ends them early. " +
+		return faultFinding("the server is not the primary: remove directConnection from the URL")
+	case s.isRouter() && !s.hasCurrentDate:
+		return warningFinding("The clocks of the routers decide when leases and outcomes expire, so a router that is ahead ends them early. " +
 			"Keep the clocks synchronised, or use MongoDB 8.3 without apiStrict, where the shard's clock decides.")
 	case len(s.Arbiters) > 0:
-		return warning("The replica set has an arbiter, so no call may find a majority while one member is down. " +
+		return warningFinding("The replica set has an arbiter, so no call may find a majority while one member is down. " +
 			"Replace the arbiter with a member that has data.")
 	}
 	return findings{}
@@ -95,7 +95,7 @@ func (s *Store) checkCollection(ctx context.Context) (findings, error) {
 		return findings{}, err
 	}
 	if capped, _ := collections[0].Options.Lookup("capped").BooleanOK(); capped || collections[0].Type != "collection" {
-		return fault("the collection is capped or a time series, so it can lose or repeat records: let Migrate create another"), nil
+		return faultFinding("the collection is capped or a time series, so it can lose or repeat records: let Migrate create another"), nil
 	}
 	return findings{}, nil
 }
@@ -107,11 +107,11 @@ func (s *Store) checkIndexes(ctx context.Context) (findings, error) {
 	}
 	for _, i := range present {
 		if i.ExpireAfterSeconds != nil && i.KeysDocument.Lookup(fieldDeleteAt).IsZero() {
-			return fault(fmt.Sprintf("the TTL index %q deletes records that are still needed: drop it, and use WithRetention", i.Name)), nil
+			return faultFinding(fmt.Sprintf("the TTL index %q deletes records that are still needed: drop it, and use WithRetention", i.Name)), nil
 		}
 	}
 	if len(missingIndexes(present)) > 0 {
-		return fault("the collection or one of its indexes is missing: call Migrate, or run `idem migrate`"), nil
+		return faultFinding("the collection or one of its indexes is missing: call Migrate, or run `idem migrate`"), nil
 	}
 	return findings{}, nil
 }
@@ -121,28 +121,28 @@ func (s *Store) checkShardKey(ctx context.Context) (findings, error) {
 		Key          bson.D `bson:"key"`
 		Unsplittable bool   `bson:"unsplittable"`
 	}
-	collections := s.client().Database("config", ownOptions()).Collection("collections")
+	collections := s.client().Database("config", storeDatabaseOptions()).Collection("collections")
 	err := collections.FindOne(ctx, doc(fieldID, s.namespace())).Decode(&sharding)
 	arguments := fmt.Sprintf(`(%q, {_id: "hashed"})`, s.namespace())
 
 	switch {
 	case errors.Is(err, mongo.ErrNoDocuments), sharding.Unsplittable:
-		return warning(`All records are on one shard. Create the index {_id: "hashed"}, and run sh.shardCollection` + arguments + "."), nil
+		return warningFinding(`All records are on one shard. Create the index {_id: "hashed"}, and run sh.shardCollection` + arguments + "."), nil
 	case err != nil:
 		return findings{}, err
 	case len(sharding.Key) != 1 || sharding.Key[0].Key != fieldID:
-		return fault("the shard key is not _id, so two shards can each grant a key: run sh.reshardCollection" + arguments), nil
+		return faultFinding("the shard key is not _id, so two shards can each grant a key: run sh.reshardCollection" + arguments), nil
 	}
 	return findings{}, nil
 }
 
 func (s *Store) checkJournal(ctx context.Context) (findings, error) {
-	reply, err := s.admin(ctx, doc("replSetGetConfig", 1)).Raw()
+	reply, err := s.runAdminCommand(ctx, doc("replSetGetConfig", 1)).Raw()
 	if err != nil {
 		return findings{}, err
 	}
 	if journaled, set := reply.Lookup("config", "writeConcernMajorityJournalDefault").BooleanOK(); set && !journaled {
-		return fault("a power failure can undo acknowledged writes: set writeConcernMajorityJournalDefault to true"), nil
+		return faultFinding("a power failure can undo acknowledged writes: set writeConcernMajorityJournalDefault to true"), nil
 	}
 	return findings{}, nil
 }
@@ -152,19 +152,19 @@ func (s *Store) checkJournal(ctx context.Context) (findings, error) {
 func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
 	const danger = " is not majority, so a failover can undo the application's own writes after a call has succeeded. Add w=majority to the URL."
 
-	if w := writeConcernOf(s.given); w.IsValid() {
+	if w := writeConcernOf(s.appDatabase); w.IsValid() {
 		if w.String() != majority {
-			return warning("The write concern of the client" + danger), nil
+			return warningFinding("The write concern of the client" + danger), nil
 		}
 		return findings{}, nil
 	}
 
-	reply, err := s.admin(ctx, doc("getDefaultRWConcern", 1)).Raw()
+	reply, err := s.runAdminCommand(ctx, doc("getDefaultRWConcern", 1)).Raw()
 	if err != nil {
 		return findings{}, err
 	}
 	if w, _ := reply.Lookup("defaultWriteConcern", "w").StringValueOK(); w != majority {
-		return warning("The default write concern" + danger), nil
+		return warningFinding("The default write concern" + danger), nil
 	}
 	return findings{}, nil
 }
