@@ -28,18 +28,18 @@ import (
 )
 
 const (
-	form     = "mongodb://USER:PASSWORD@HOST:PORT/DATABASE"
-	fullForm = form + "?PARAMETERS#COLLECTION"
+	urlFormat     = "mongodb://USER:PASSWORD@HOST:PORT/DATABASE"
+	fullURLFormat = urlFormat + "?PARAMETERS#COLLECTION"
 
-	greetWait = 15 * time.Second       // longer than an election
-	closeWait = 500 * time.Millisecond // closing tells the server to end the sessions, which also expire
+	firstPingTimeout  = 15 * time.Second       // longer than an election
+	disconnectTimeout = 500 * time.Millisecond // closing tells the server to end the sessions, which also expire
 
-	handshakeWait = 10 * time.Second // the client opens only two connections at a time, and would wait 30 s for each
-	maxIdleTime   = time.Minute      // the client has no lifetime for connections that are in use
+	defaultConnectTimeout = 10 * time.Second // the client opens only two connections at a time, and would wait 30 s for each
+	maxIdleTime           = time.Minute      // the client has no lifetime for connections that are in use
 )
 
-// parts splits a URL into the servers, the database and the parameters. Package url refuses some lists of hosts.
-var parts = regexp.MustCompile(`^([^:]+://[^/?]*)/?([^?]*?)/?(\?.*)?$`)
+// urlPartsPattern splits a URL into the servers, the database and the parameters. Package url refuses some lists of hosts.
+var urlPartsPattern = regexp.MustCompile(`^([^:]+://[^/?]*)/?([^?]*?)/?(\?.*)?$`)
 
 //nolint:gochecknoinits // a program imports the package for this
 func init() {
@@ -59,7 +59,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 	}
 
 	disconnect := func() error {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeWait)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), disconnectTimeout)
 		defer cancel()
 
 		return client.Disconnect(ctx)
@@ -79,7 +79,7 @@ func newStore(ctx context.Context, db *mongo.Database, name string, settings *op
 		return nil, err
 	}
 
-	if err := greet(ctx, db.Client(), settings); err != nil {
+	if err := pingPrimary(ctx, db.Client(), settings); err != nil {
 		return nil, err
 	}
 
@@ -111,14 +111,14 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 		return nil, "", err
 	}
 
-	part := parts.FindStringSubmatch(u.Address)
+	part := urlPartsPattern.FindStringSubmatch(u.Address)
 	if part == nil || strings.Contains(u.Address, "#") || strings.ContainsAny(u.Name, "?&") {
-		return nil, "", errors.New("the URL of the store is invalid: write " + fullForm)
+		return nil, "", errors.New("the URL of the store is invalid: write " + fullURLFormat)
 	}
 
 	servers, path, parameters := part[1], part[2], part[3]
 
-	database, err := databaseOf(path)
+	database, err := parseDatabaseName(path)
 	if err != nil {
 		return nil, "", err
 	}
@@ -128,7 +128,7 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 
 	settings := options.Client().ApplyURI(servers + "/" + path + parameters)
 	if err := settings.Validate(); err != nil {
-		return nil, "", fmt.Errorf("the URL of the store cannot be used; check %s: %w", suspect(u.Scheme, parameters, err), err)
+		return nil, "", fmt.Errorf("the URL of the store cannot be used; check %s: %w", describeInvalidPart(u.Scheme, parameters, err), err)
 	}
 
 	if security != nil {
@@ -140,7 +140,7 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 	}
 
 	if settings.ConnectTimeout == nil {
-		settings.SetConnectTimeout(handshakeWait)
+		settings.SetConnectTimeout(defaultConnectTimeout)
 	}
 
 	if settings.MaxConnIdleTime == nil {
@@ -159,28 +159,28 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 	return settings, database, nil
 }
 
-// forClient lists the parameters about TLS that the client reads itself. It can decrypt keys, and takes the user's name
+// clientTLSParameters lists the parameters about TLS that the client reads itself. It can decrypt keys, and takes the user's name
 // from the certificate.
-var forClient = []string{
+var clientTLSParameters = []string{
 	"tlsCertificateKeyFile", "tlsCertificateKeyFilePassword", "tlsCertificateFile", "tlsPrivateKeyFile",
 	"sslClientCertificateKeyFile", "sslClientCertificateKeyPassword", "tlsDisableOCSPEndpointCheck",
 }
 
 var (
-	switchedOff      = regexp.MustCompile(`(?i)(^|&)(tls|ssl)=false(&|$)`)
-	namesCertificate = regexp.MustCompile(`(?i)(^|&)(tls|sslClient)Certificate(Key)?File=`)
+	tlsDisabledPattern          = regexp.MustCompile(`(?i)(^|&)(tls|ssl)=false(&|$)`)
+	certificateParameterPattern = regexp.MustCompile(`(?i)(^|&)(tls|sslClient)Certificate(Key)?File=`)
 )
 
 // cutTLS returns the TLS settings that the URL asks for, or nil, and the rest of the URL.
 func cutTLS(u stores.URL) (*tls.Config, stores.URL, error) {
 	servers, query, _ := strings.Cut(u.Address, "?")
 	query = strings.ReplaceAll(query, ";", "&") // for MongoDB, a semicolon ends a parameter too
-	kept := forClient
+	kept := clientTLSParameters
 
 	switch {
-	case switchedOff.MatchString(query): // the client must see it, because TLS is the default of mongodb+srv
-		kept = append([]string{"tls", "ssl"}, forClient...)
-	case u.Scheme == "mongodb+srv" || namesCertificate.MatchString(query):
+	case tlsDisabledPattern.MatchString(query): // the client must see it, because TLS is the default of mongodb+srv
+		kept = append([]string{"tls", "ssl"}, clientTLSParameters...)
+	case u.Scheme == "mongodb+srv" || certificateParameterPattern.MatchString(query):
 		query = strings.TrimPrefix(query+"&useTLS=true", "&")
 	}
 
@@ -189,8 +189,8 @@ func cutTLS(u stores.URL) (*tls.Config, stores.URL, error) {
 	return u.TLS(kept...)
 }
 
-// suspect names the part of a URL that has caused err. Recent clients do not tell, even if the DNS has failed.
-func suspect(scheme, parameters string, err error) string {
+// describeInvalidPart names the part of a URL that has caused err. Recent clients do not tell, even if the DNS has failed.
+func describeInvalidPart(scheme, parameters string, err error) string {
 	for parameter := range strings.FieldsFuncSeq(parameters, func(r rune) bool { return strings.ContainsRune("?&;", r) }) {
 		name, _, hasValue := strings.Cut(parameter, "=")
 
@@ -207,12 +207,12 @@ func suspect(scheme, parameters string, err error) string {
 	return "the hosts and the parameters"
 }
 
-func databaseOf(path string) (string, error) {
-	const advice = "write " + form + ", with ?authSource=admin if the user is defined in the database admin"
+func parseDatabaseName(path string) (string, error) {
+	const advice = "write " + urlFormat + ", with ?authSource=admin if the user is defined in the database admin"
 
 	switch name, err := url.PathUnescape(path); {
 	case err != nil || strings.ContainsAny(name, "/\\. \"$&=\x00"):
-		return "", errors.New("the URL of the store has an invalid database name: write " + fullForm)
+		return "", errors.New("the URL of the store has an invalid database name: write " + fullURLFormat)
 	case name == "":
 		return "", errors.New("the URL of the store names no database: " + advice)
 	case name == "admin" || name == "config" || name == "local":
@@ -222,9 +222,9 @@ func databaseOf(path string) (string, error) {
 	}
 }
 
-// greet returns an error unless a primary answers and accepts the user. A server of another kind may never answer.
-func greet(ctx context.Context, client *mongo.Client, settings *options.ClientOptions) error {
-	wait := greetWait
+// pingPrimary returns an error unless a primary answers and accepts the user. A server of another kind may never answer.
+func pingPrimary(ctx context.Context, client *mongo.Client, settings *options.ClientOptions) error {
+	wait := firstPingTimeout
 	if settings.ServerSelectionTimeout != nil {
 		wait += *settings.ServerSelectionTimeout
 	}
