@@ -12,11 +12,11 @@ import (
 type method string
 
 const (
-	claims    method = "claim"
-	renews    method = "renew"
-	completes method = "complete"
-	doubts    method = "complete to uncertain"
-	releases  method = "release"
+	methodClaim             method = "claim"
+	methodRenew             method = "renew"
+	methodComplete          method = "complete"
+	methodCompleteUncertain method = "complete to uncertain"
+	methodRelease           method = "release"
 )
 
 // never is the end of a call that was not answered.
@@ -32,7 +32,7 @@ type call struct {
 	fingerprint    string
 	outcome        string
 
-	from, to time.Duration
+	start, end time.Duration
 }
 
 // answer is the result of a call.
@@ -41,8 +41,8 @@ type answer struct {
 	lost  bool  // the call returned ErrLost
 	claim driver.ClaimResult
 
-	already bool
-	left    time.Duration // what is left of a renewed lease
+	alreadyCompleted bool
+	leaseLeft        time.Duration // what is left of a renewed lease
 }
 
 // unknown reports whether the call failed in a way that leaves its effect unknown.
@@ -51,32 +51,32 @@ func (a answer) unknown() bool { return a.err != nil }
 func (c call) String() string {
 	text := fmt.Sprintf("%s %c", c.method, c.token)
 	switch c.method {
-	case claims:
+	case methodClaim:
 		text += fmt.Sprintf(" for %v, then %v", c.lease, c.onLapse)
 		if c.fingerprint != "" {
 			text += ", fingerprint " + c.fingerprint[driver.FingerprintPrefix:]
 		}
-	case renews:
+	case methodRenew:
 		text += fmt.Sprintf(" for %v", c.lease)
-	case completes:
+	case methodComplete:
 		text += " with " + c.outcome
-	case doubts, releases:
+	case methodCompleteUncertain, methodRelease:
 	}
 	return text
 }
 
-// text describes the answer to a call. It subtracts base from fences, so that they are short.
-func (a answer) text(m method, base int64) string {
+// describe describes the answer to a call. It subtracts base from fences, so that they are short.
+func (a answer) describe(m method, base int64) string {
 	switch {
 	case a.err != nil:
 		return "no answer: " + a.err.Error()
 	case a.lost:
 		return "lost"
-	case m == renews:
-		return fmt.Sprintf("ok, %v left", a.left)
-	case m != claims && a.already:
+	case m == methodRenew:
+		return fmt.Sprintf("ok, %v left", a.leaseLeft)
+	case m != methodClaim && a.alreadyCompleted:
 		return "ok, already"
-	case m != claims:
+	case m != methodClaim:
 		return "ok"
 	}
 	r := a.claim

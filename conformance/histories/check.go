@@ -56,53 +56,53 @@ func Check(t *testing.T, h conformance.Harness, o Options) {
 			handles = append(handles, d)
 		}
 	}
-	t.Run("step by step", func(t *testing.T) { checkSteps(t, handles) })
-	t.Run("at once", func(t *testing.T) { checkAtOnce(t, handles, o) })
+	t.Run("step by step", func(t *testing.T) { checkSequential(t, handles) })
+	t.Run("at once", func(t *testing.T) { checkConcurrent(t, handles, o) })
 }
 
 // totals contains the results of all histories.
 type totals struct {
-	mu                              sync.Mutex
-	histories, calls, unknown       int
-	takeovers, lost, broken, unsure int
-	shown                           []string
+	mu                                    sync.Mutex
+	histories, calls, unknown             int
+	takeovers, lost, violations, timedOut int
+	reports                               []string
 }
 
-func checkAtOnce(t *testing.T, handles []driver.Driver, o Options) {
+func checkConcurrent(t *testing.T, handles []driver.Driver, o Options) {
 	t.Helper()
-	s := search{
-		seed:     cmp.Or(*seedFlag, rand.Uint64()),
-		count:    cmp.Or(*countFlag, o.Histories, DefaultHistories),
-		parallel: cmp.Or(o.Parallel, DefaultParallel),
-		enough:   maxShown, html: *htmlFlag,
+	s := searchConfig{
+		seed:        cmp.Or(*seedFlag, rand.Uint64()),
+		count:       cmp.Or(*countFlag, o.Histories, DefaultHistories),
+		parallel:    cmp.Or(o.Parallel, DefaultParallel),
+		maxFailures: maxShown, htmlDir: *htmlFlag,
 	}
 	found := s.explore(t, handles)
-	for _, text := range found.shown {
+	for _, text := range found.reports {
 		t.Error(text)
 	}
 	t.Log(found.summary(s.seed))
-	if found.unsure > 0 {
-		t.Errorf("for %d histories, the search for an order took too long", found.unsure)
+	if found.timedOut > 0 {
+		t.Errorf("for %d histories, the search for an order took too long", found.timedOut)
 	}
 }
 
 func (n *totals) summary(seed uint64) string {
 	return fmt.Sprintf("%d histories from seed %d: %d calls, %d of them without an answer, %d takeovers, %d calls that returned ErrLost, "+
-		"%d histories that break a rule", n.histories, seed, n.calls, n.unknown, n.takeovers, n.lost, n.broken)
+		"%d histories that break a rule", n.histories, seed, n.calls, n.unknown, n.takeovers, n.lost, n.violations)
 }
 
-// search says which histories to check.
-type search struct {
+// searchConfig says which histories to check.
+type searchConfig struct {
 	seed            uint64 // the seed of the first history
 	count, parallel int
-	enough          int    // the search ends after this many histories that break a rule
-	html            string // the folder for drawings; empty: none
+	maxFailures     int    // the search ends after this many histories that break a rule
+	htmlDir         string // the folder for drawings; empty: none
 }
 
-// explore checks s.count histories. It stops early once s.enough of them have broken a rule or timed out.
-func (s search) explore(t testing.TB, handles []driver.Driver) *totals {
+// explore checks s.count histories. It stops early once s.maxFailures of them have broken a rule or timed out.
+func (s searchConfig) explore(t testing.TB, handles []driver.Driver) *totals {
 	t.Helper()
-	run := newRun()
+	run := newKeyPrefix()
 	caps := handles[0].Capabilities()
 	m := newModel(caps)
 	n := &totals{}
@@ -112,13 +112,13 @@ func (s search) explore(t testing.TB, handles []driver.Driver) *totals {
 		wg.Go(func() {
 			for seed := range seeds {
 				one := newHistory(seed, fmt.Sprintf("%s-%d", run, seed))
-				one.play(t.Context(), handles, caps)
-				n.add(one, one.check(m), s.html)
+				one.runProgram(t.Context(), handles, caps)
+				n.add(one, one.check(m), s.htmlDir)
 			}
 		})
 	}
 	for i := range s.count {
-		if n.stopped(s.enough) {
+		if n.hasEnoughFailures(s.maxFailures) {
 			break
 		}
 		seeds <- s.seed + uint64(i)
@@ -128,21 +128,21 @@ func (s search) explore(t testing.TB, handles []driver.Driver) *totals {
 	return n
 }
 
-// newRun returns a random key prefix, so that several tests can use the same store without sharing keys.
-func newRun() string { return strconv.FormatUint(rand.Uint64(), 36) }
+// newKeyPrefix returns a random key prefix, so that several tests can use the same store without sharing keys.
+func newKeyPrefix() string { return strconv.FormatUint(rand.Uint64(), 36) }
 
-func (n *totals) stopped(enough int) bool {
+func (n *totals) hasEnoughFailures(enough int) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.broken+n.unsure >= enough
+	return n.violations+n.timedOut >= enough
 }
 
-func (n *totals) add(h *history, o order, html string) {
+func (n *totals) add(h *history, o linearization, html string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.histories++
 	n.calls += len(h.calls)
-	for _, a := range h.answer {
+	for _, a := range h.answers {
 		switch {
 		case a.unknown():
 			n.unknown++
@@ -156,11 +156,11 @@ func (n *totals) add(h *history, o order, html string) {
 	case porcupine.Ok:
 		return
 	case porcupine.Unknown:
-		n.unsure++
+		n.timedOut++
 		return
 	case porcupine.Illegal:
 	}
-	n.broken++
+	n.violations++
 	text := "no order of the calls explains this history: " + h.timeline(o)
 	if html != "" {
 		file := filepath.Join(html, fmt.Sprintf("history-%d.html", h.seed))
@@ -169,5 +169,5 @@ func (n *totals) add(h *history, o order, html string) {
 			text += errors.Join(errors.New(", which could not be written"), err).Error()
 		}
 	}
-	n.shown = append(n.shown, text)
+	n.reports = append(n.reports, text)
 }

@@ -128,7 +128,7 @@ func (m mutant) find(t *testing.T, html string) (n *totals) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		m.Store = tiny.New()
-		n = search{seed: seed, count: within, parallel: 4, enough: 1, html: html}.explore(t, []driver.Driver{m, m, m})
+		n = searchConfig{seed: seed, count: within, parallel: 4, maxFailures: 1, htmlDir: html}.explore(t, []driver.Driver{m, m, m})
 	})
 	return n
 }
@@ -139,10 +139,10 @@ func TestMutants(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := m.find(t, "")
-			if n.broken == 0 {
+			if n.violations == 0 {
 				t.Fatalf("no history has found the fault: %s", n.summary(seed))
 			}
-			t.Logf("history %d has found the fault\n%s", n.histories, n.shown[0])
+			t.Logf("history %d has found the fault\n%s", n.histories, n.reports[0])
 		})
 	}
 }
@@ -152,11 +152,11 @@ func TestBrokenHistoryIsDrawn(t *testing.T) {
 	folder := t.TempDir()
 	n := mutants["takes over a live lease"].find(t, folder)
 	files, err := filepath.Glob(filepath.Join(folder, "*.html"))
-	if err != nil || n.broken == 0 || len(files) != n.broken {
+	if err != nil || n.violations == 0 || len(files) != n.violations {
 		t.Fatal(n.summary(seed), files, err)
 	}
 	page, err := os.ReadFile(files[0])
-	if err != nil || !strings.Contains(string(page), "Claimed") || !strings.Contains(n.shown[0], folder) {
-		t.Errorf("%v\n%s", err, n.shown[0])
+	if err != nil || !strings.Contains(string(page), "Claimed") || !strings.Contains(n.reports[0], folder) {
+		t.Errorf("%v\n%s", err, n.reports[0])
 	}
 }

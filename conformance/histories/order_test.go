@@ -16,11 +16,11 @@ var errNoAnswer = errors.New("no answer")
 func told(calls []call, answers []answer) *history {
 	h := newHistory(0, "key")
 	for i, c := range calls {
-		c.from, c.to = time.Duration(2*i+1)*time.Minute, time.Duration(2*i+2)*time.Minute
+		c.start, c.end = time.Duration(2*i+1)*time.Minute, time.Duration(2*i+2)*time.Minute
 		if answers[i].unknown() {
-			c.to = never
+			c.end = never
 		}
-		h.calls, h.answer = append(h.calls, c), append(h.answer, answers[i])
+		h.calls, h.answers = append(h.calls, c), append(h.answers, answers[i])
 	}
 	return h
 }
@@ -28,14 +28,14 @@ func told(calls []call, answers []answer) *history {
 func TestCallWithoutAnAnswerMayTakeEffectAtAnyLaterMomentOrNever(t *testing.T) {
 	t.Parallel()
 	claim := func(token byte) call {
-		return call{method: claims, token: token, lease: time.Hour, onLapse: driver.TakeOver}
+		return call{method: methodClaim, token: token, lease: time.Hour, onLapse: driver.TakeOver}
 	}
 	granted := answer{claim: driver.ClaimResult{
 		Decision: driver.DecisionClaimed, Fence: 7, Generation: 7, Attempt: 1, LeaseLeft: time.Hour,
 	}}
 	lost, unknown := answer{lost: true}, answer{err: errNoAnswer}
-	complete := call{method: completes, token: 'a', outcome: "x"}
-	release := call{method: releases, token: 'a'}
+	complete := call{method: methodComplete, token: 'a', outcome: "x"}
+	release := call{method: methodRelease, token: 'a'}
 	replay := answer{claim: driver.ClaimResult{
 		Decision: driver.DecisionCompleted, Fence: 7, Generation: 7, Attempt: 1, Outcome: []byte("x"),
 	}}

@@ -10,15 +10,15 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// maxTokens is the number of different tokens in checkSteps.
+// maxTokens is the number of different tokens in checkSequential.
 const maxTokens = 4
 
-// checkSteps compares the driver with the model after each call of one client.
-func checkSteps(t *testing.T, handles []driver.Driver) {
+// checkSequential compares the driver with the model after each call of one client.
+func checkSequential(t *testing.T, handles []driver.Driver) {
 	t.Helper()
 	caps := handles[0].Capabilities()
 	m := newModel(caps)
-	run := newRun()
+	run := newKeyPrefix()
 	keys := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		keys++
@@ -33,13 +33,13 @@ func checkSteps(t *testing.T, handles []driver.Driver) {
 				time.Sleep(pause)
 				continue
 			}
-			a := h.do(t.Context(), handles[c.handle], c)
+			a := h.sendAndRecord(t.Context(), handles[c.handle], c)
 			if a.unknown() {
-				rt.Fatalf("%v → %s", c, a.text(c.method, 0))
+				rt.Fatalf("%v → %s", c, a.describe(c.method, 0))
 			}
 			c = h.calls[len(h.calls)-1] // now it also has its times
-			if states = m.steps(states, c, a); len(states) == 0 {
-				rt.Fatalf("%v → %s: the rules do not allow this answer", c, a.text(c.method, 0))
+			if states = m.stepAll(states, c, a); len(states) == 0 {
+				rt.Fatalf("%v → %s: the rules do not allow this answer", c, a.describe(c.method, 0))
 			}
 		}
 	})
@@ -47,7 +47,9 @@ func checkSteps(t *testing.T, handles []driver.Driver) {
 
 // drawCall draws a call, or a pause in which leases expire.
 func drawCall(rt *rapid.T, handles int, caps driver.Capabilities) (call, time.Duration) {
-	what := rapid.SampledFrom([]method{claims, claims, claims, renews, releases, completes, doubts, ""}).Draw(rt, "method")
+	what := rapid.SampledFrom([]method{
+		methodClaim, methodClaim, methodClaim, methodRenew, methodRelease, methodComplete, methodCompleteUncertain, "",
+	}).Draw(rt, "method")
 	c := call{method: what}
 	if what == "" {
 		return c, rapid.SampledFrom([]time.Duration{5 * time.Millisecond, 15 * time.Millisecond}).Draw(rt, "pause")
@@ -55,7 +57,7 @@ func drawCall(rt *rapid.T, handles int, caps driver.Capabilities) (call, time.Du
 	c.handle = rapid.IntRange(0, handles-1).Draw(rt, "handle")
 	c.token = tokenNames[rapid.IntRange(0, maxTokens-1).Draw(rt, "token")]
 	switch what {
-	case claims:
+	case methodClaim:
 		lapses := []driver.OnLapse{driver.TakeOver}
 		if caps.Guarantees.Has(driver.AtMostOnce) {
 			lapses = append(lapses, driver.Uncertain)
@@ -66,11 +68,11 @@ func drawCall(rt *rapid.T, handles int, caps driver.Capabilities) (call, time.Du
 		c.onLapse = rapid.SampledFrom(lapses).Draw(rt, "lapse")
 		c.fingerprint = rapid.SampledFrom(fingerprints).Draw(rt, "fingerprint")
 		c.lease = drawLease(rt)
-	case renews:
+	case methodRenew:
 		c.lease = drawLease(rt)
-	case completes:
+	case methodComplete:
 		c.outcome = rapid.SampledFrom([]string{"x", "y"}).Draw(rt, "outcome")
-	case doubts, releases:
+	case methodCompleteUncertain, methodRelease:
 	}
 	return c, 0
 }

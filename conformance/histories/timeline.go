@@ -9,19 +9,19 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// order is the result of porcupine's linearizability check of a history.
-type order struct {
+// linearization is the result of porcupine's linearizability check of a history.
+type linearization struct {
 	result porcupine.CheckResult
 	model  porcupine.Model
 	info   porcupine.LinearizationInfo
 }
 
-// searchTime is the time limit for finding an order of the calls of one history.
-const searchTime = time.Minute
+// checkTimeout is the time limit for finding an order of the calls of one history.
+const checkTimeout = time.Minute
 
 // check looks for an order of the calls that the model allows.
-func (h *history) check(m model) order {
-	base := h.base()
+func (h *history) check(m model) linearization {
+	base := h.firstFence()
 	nondeterministic := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{state{}} },
 		Step: func(s, input, output any) (next []any) {
@@ -31,31 +31,31 @@ func (h *history) check(m model) order {
 			return next
 		},
 		DescribeOperation: func(input, output any) string {
-			c := input.(call)                                                //nolint:forcetypeassert // porcupine returns our values
-			return c.String() + " → " + output.(answer).text(c.method, base) //nolint:forcetypeassert // porcupine returns our values
+			c := input.(call)                                                    //nolint:forcetypeassert // porcupine returns our values
+			return c.String() + " → " + output.(answer).describe(c.method, base) //nolint:forcetypeassert // porcupine returns our values
 		},
 		DescribeState: func(s any) string { return s.(state).String() }, //nolint:forcetypeassert // porcupine returns our values
 	}
-	o := order{model: nondeterministic.ToModel()}
+	o := linearization{model: nondeterministic.ToModel()}
 	var end time.Duration // the end of all answered calls; one without an answer may take effect later
 	for _, c := range h.calls {
-		if end = max(end, c.from); c.to != never {
-			end = max(end, c.to)
+		if end = max(end, c.start); c.end != never {
+			end = max(end, c.end)
 		}
 	}
 	operations := make([]porcupine.Operation, len(h.calls))
 	for i, c := range h.calls {
 		operations[i] = porcupine.Operation{
-			ClientId: c.client, Input: c, Call: int64(c.from), Output: h.answer[i], Return: int64(min(c.to, end+time.Second)),
+			ClientId: c.client, Input: c, Call: int64(c.start), Output: h.answers[i], Return: int64(min(c.end, end+time.Second)),
 		}
 	}
-	o.result, o.info = porcupine.CheckOperationsVerbose(o.model, operations, searchTime)
+	o.result, o.info = porcupine.CheckOperationsVerbose(o.model, operations, checkTimeout)
 	return o
 }
 
-// base returns the first nonzero fence in the history's answers, or 0.
-func (h *history) base() int64 {
-	for _, a := range h.answer {
+// firstFence returns the first nonzero fence in the history's answers, or 0.
+func (h *history) firstFence() int64 {
+	for _, a := range h.answers {
 		if a.claim.Fence != 0 {
 			return a.claim.Fence
 		}
@@ -64,15 +64,15 @@ func (h *history) base() int64 {
 }
 
 func (s state) String() string {
-	if s.is == 0 {
+	if s.status == 0 {
 		return "no record"
 	}
-	return fmt.Sprintf("%v by %c, attempt %d, fence %d", s.is, s.token, s.attempt, s.fence)
+	return fmt.Sprintf("%v by %c, attempt %d, fence %d", s.status, s.token, s.attempt, s.fence)
 }
 
 // timeline returns the history as text. It lists all calls by their start time, and then the longest sequence of these
 // calls that breaks no rule.
-func (h *history) timeline(o order) string {
+func (h *history) timeline(o linearization) string {
 	type line struct {
 		call
 
@@ -81,16 +81,16 @@ func (h *history) timeline(o order) string {
 	lines := make([]line, len(h.calls))
 	for i, c := range h.calls {
 		to := "?"
-		if c.to != never {
-			to = millis(c.to)
+		if c.end != never {
+			to = millis(c.end)
 		}
 		lines[i] = line{c, fmt.Sprintf("%9s … %9s ms  client %d on handle %d: %v → %s",
-			millis(c.from), to, c.client, c.handle, c, h.answer[i].text(c.method, h.base()))}
+			millis(c.start), to, c.client, c.handle, c, h.answers[i].describe(c.method, h.firstFence()))}
 	}
-	slices.SortStableFunc(lines, func(a, b line) int { return int(a.from - b.from) })
+	slices.SortStableFunc(lines, func(a, b line) int { return int(a.start - b.start) })
 	var b strings.Builder
 	_, _ = fmt.Fprintf(&b, "key %q; %d was subtracted from all fences; repeat the program with -histories.count=1 -histories.seed=%d\n",
-		h.key.ID, h.base(), h.seed)
+		h.key.ID, h.firstFence(), h.seed)
 	for _, l := range lines {
 		b.WriteString(l.text + "\n")
 	}
