@@ -34,8 +34,8 @@ type Servers struct {
 	// AskAfter is that of [sockets.Watched], unless the timeout of the store is shorter.
 	AskAfter time.Duration
 
-	sockets sockets.Set
-	latest  atomic.Int64 // the index of the host that was suitable last
+	sockets          sockets.Set
+	lastSuitableHost atomic.Int64 // the index of the host that was suitable last
 }
 
 // HandshakeWait returns the default of [Servers.Handshake]. It is shorter if there is another host to try.
@@ -52,7 +52,7 @@ func (s *Servers) Open(ctx context.Context, source Source, o stores.Options) (st
 
 	source.NewPool = func() (*sql.DB, error) { return sql.OpenDB(s), nil }
 	source.Close = s.sockets.Close
-	source.connector = patient{s}
+	source.connector = slowHandshakeConnector{s}
 	source.watched = sockets.Watched{Sockets: &s.sockets, AskAfter: min(s.AskAfter, o.Timeout), Timeout: o.Timeout}
 
 	// A migration may take long, so first find out whether a server answers at all.
@@ -70,15 +70,15 @@ func (s *Servers) Connect(ctx context.Context) (driver.Conn, error) {
 	return s.connect(ctx, s.Handshake)
 }
 
-// patient is a connector whose handshake is not shortened by a short timeout, so that a busy server does not count as silent.
-type patient struct{ *Servers }
+// slowHandshakeConnector is a connector whose handshake is not shortened by a short timeout, so that a busy server does not count as silent.
+type slowHandshakeConnector struct{ *Servers }
 
 // Connect implements [driver.Connector].
-func (p patient) Connect(ctx context.Context) (driver.Conn, error) {
+func (p slowHandshakeConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	return p.connect(ctx, max(p.Handshake, HandshakeWait(len(p.Hosts), stores.Options{Timeout: GreetWait})))
 }
 
-var errUnsuitable = errors.New("the server does not have the role that target_session_attrs asks for")
+var errWrongServerRole = errors.New("the server does not have the role that target_session_attrs asks for")
 
 // connect returns a connection to a suitable host. It begins with the one that was suitable last, so that a silent host
 // delays only the first connection after a failover.
@@ -86,13 +86,13 @@ func (s *Servers) connect(ctx context.Context, limit time.Duration) (driver.Conn
 	var failures []error
 	var fallback *Host
 
-	first := int(s.latest.Load())
+	first := int(s.lastSuitableHost.Load())
 	for i := range s.Hosts {
 		index := (first + i) % len(s.Hosts)
 		host := &s.Hosts[index]
 		conn, err := s.connectTo(ctx, host, limit, s.Suitable)
 		if err == nil {
-			s.latest.Store(int64(index))
+			s.lastSuitableHost.Store(int64(index))
 			return conn, nil
 		}
 		if len(s.Hosts) == 1 {
@@ -100,11 +100,11 @@ func (s *Servers) connect(ctx context.Context, limit time.Duration) (driver.Conn
 		}
 
 		failures = append(failures, fmt.Errorf("%s: %w", host.Name, err))
-		if errors.Is(err, errUnsuitable) && !s.Insist && fallback == nil {
+		if errors.Is(err, errWrongServerRole) && !s.Insist && fallback == nil {
 			fallback = host
 		}
 		if ctx.Err() != nil {
-			s.latest.CompareAndSwap(int64(first), int64((index+1)%len(s.Hosts))) // or callers with short deadlines would all try this host
+			s.lastSuitableHost.CompareAndSwap(int64(first), int64((index+1)%len(s.Hosts))) // or callers with short deadlines would all try this host
 			return nil, errors.Join(failures...)
 		}
 	}
@@ -129,7 +129,7 @@ func (s *Servers) connectTo(ctx context.Context, host *Host, limit time.Duration
 	})
 }
 
-// checkRole returns errUnsuitable unless the query suitable is empty or returns 1.
+// checkRole returns errWrongServerRole unless the query suitable is empty or returns 1.
 func checkRole(ctx context.Context, conn driver.Conn, suitable string) error {
 	if suitable == "" {
 		return nil
@@ -149,7 +149,7 @@ func checkRole(ctx context.Context, conn driver.Conn, suitable string) error {
 		err = answer.Scan(row[0])
 	}
 	if err = errors.Join(err, rows.Close()); err == nil && answer.String != "1" {
-		return errUnsuitable
+		return errWrongServerRole
 	}
 	return err
 }

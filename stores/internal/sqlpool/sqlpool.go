@@ -15,8 +15,8 @@ import (
 	"github.com/idem-go/idem/stores"
 )
 
-// One in reserveShare connections is kept for [idemsql.WithSecondPool], so that busy functions cannot delay renewals.
-const reserveShare = 8
+// One in secondPoolDivisor connections is kept for [idemsql.WithSecondPool], so that busy functions cannot delay renewals.
+const secondPoolDivisor = 8
 
 // A connection is replaced when it has reached one of these ages, so that the pools follow a change in the DNS or behind
 // a proxy. One that is in use is never closed.
@@ -68,20 +68,20 @@ func (s Source) Open(ctx context.Context, o stores.Options) (_ stores.Store, err
 	var pools []*sql.DB
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, s.close(pools))
+			err = errors.Join(err, s.closePools(pools))
 		}
 	}()
 
-	reserve := o.MaxConnections / reserveShare
-	first, err := s.pool(o.MaxConnections - reserve)
+	reserve := o.MaxConnections / secondPoolDivisor
+	first, err := s.newBoundedPool(o.MaxConnections - reserve)
 	if err != nil {
 		return stores.Store{}, err
 	}
 	pools = append(pools, first)
 
-	opts := s.options(o)
+	opts := s.storeOptions(o)
 	if reserve > 0 {
-		second, err := s.pool(reserve)
+		second, err := s.newBoundedPool(reserve)
 		if err != nil {
 			return stores.Store{}, err
 		}
@@ -104,10 +104,10 @@ func (s Source) Open(ctx context.Context, o stores.Options) (_ stores.Store, err
 			db.SetConnMaxLifetime(maxLifetime)
 		}
 	}
-	return stores.Store{Driver: store, Close: func() error { return s.close(pools) }}, nil
+	return stores.Store{Driver: store, Close: func() error { return s.closePools(pools) }}, nil
 }
 
-func (s Source) close(pools []*sql.DB) error {
+func (s Source) closePools(pools []*sql.DB) error {
 	closePools := func() (err error) {
 		for _, db := range pools {
 			err = errors.Join(err, db.Close())
@@ -120,7 +120,7 @@ func (s Source) close(pools []*sql.DB) error {
 	return s.Close(closePools)
 }
 
-func (s Source) pool(size int) (*sql.DB, error) {
+func (s Source) newBoundedPool(size int) (*sql.DB, error) {
 	db, err := s.NewPool()
 	if err != nil {
 		return nil, err
@@ -130,8 +130,8 @@ func (s Source) pool(size int) (*sql.DB, error) {
 	return db, nil
 }
 
-func (s Source) options(o stores.Options) []idemsql.Option {
-	opts := []idemsql.Option{dialedTable{idemsql.WithTable(cmp.Or(s.Table, idemsql.DefaultTable)), s}}
+func (s Source) storeOptions(o stores.Options) []idemsql.Option {
+	opts := []idemsql.Option{tableOptionWithDialer{idemsql.WithTable(cmp.Or(s.Table, idemsql.DefaultTable)), s}}
 	if s.Unprepared {
 		opts = append(opts, idemsql.WithoutPreparedStatements())
 	}
@@ -141,14 +141,14 @@ func (s Source) options(o stores.Options) []idemsql.Option {
 	return opts
 }
 
-// dialedTable is the option for the table. It also hands the store its sockets, which is no option for users.
-type dialedTable struct {
+// tableOptionWithDialer is the option for the table. It also hands the store its sockets, which is no option for users.
+type tableOptionWithDialer struct {
 	idemsql.Option
 
 	source Source
 }
 
 // Dialer is for package idemsql.
-func (d dialedTable) Dialer() (driver.Connector, sockets.Watched) {
+func (d tableOptionWithDialer) Dialer() (driver.Connector, sockets.Watched) {
 	return d.source.connector, d.source.watched
 }
