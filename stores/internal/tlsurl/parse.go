@@ -25,7 +25,7 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 		name = strings.TrimSpace(unescape(name))
 		isForClient := slices.ContainsFunc(forClient, func(known string) bool { return strings.EqualFold(known, name) })
 		switch {
-		case isForClient, parameters[simplify(name)] == nil && !aboutTLS.MatchString(name):
+		case isForClient, parsersByName[normalize(name)] == nil && !tlsParameterPattern.MatchString(name):
 			kept = append(kept, pair)
 		default:
 			values[name] = strings.TrimSpace(unescape(value))
@@ -33,20 +33,20 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		switch apply := parameters[simplify(name)]; {
+		switch apply := parsersByName[normalize(name)]; {
 		case apply == nil:
-			return s, "", fmt.Errorf("the parameter %q of the store's URL is about TLS, and is not supported: %s", name, advice)
+			return s, "", fmt.Errorf("the parameter %q of the store's URL is about TLS, and is not supported: %s", name, tlsParameterAdvice)
 		case !apply(&s, values[name]):
-			return s, "", fmt.Errorf("the parameter %q of the store's URL has a value that is not supported: %s", name, advice)
+			return s, "", fmt.Errorf("the parameter %q of the store's URL has a value that is not supported: %s", name, tlsParameterAdvice)
 		}
 	}
 	return s, strings.TrimSuffix(base+"?"+strings.Join(kept, "&"), "?"), nil
 }
 
-const advice = "write sslmode=verify-full, verify-ca, require or disable, and name files with sslrootcert, sslcert and sslkey"
+const tlsParameterAdvice = "write sslmode=verify-full, verify-ca, require or disable, and name files with sslrootcert, sslcert and sslkey"
 
-// aboutTLS matches the names that must not be ignored. A name with a dot is a setting of the application.
-var aboutTLS = regexp.MustCompile(`(?i)^[^.]*(ssl|tls|certs?($|[_-]|file|path)|certificate|insecure|truststore|keystore)[^.]*$|` +
+// tlsParameterPattern matches the names that must not be ignored. A name with a dot is a setting of the application.
+var tlsParameterPattern = regexp.MustCompile(`(?i)^[^.]*(ssl|tls|certs?($|[_-]|file|path)|certificate|insecure|truststore|keystore)[^.]*$|` +
 	`^(ssl|tls)\.|^(ca|ca[_-]?(file|path)|sni|encrypt|secure|verify)$`)
 
 func unescape(text string) string {
@@ -56,37 +56,38 @@ func unescape(text string) string {
 	return text
 }
 
-// simplify returns a name or a value in lower case and without separators, so that ssl-mode, ssl_mode and sslMode are equal.
-func simplify(word string) string { return strings.ToLower(separators.Replace(word)) }
+// normalize returns a name or a value in lower case and without separators, so that ssl-mode, ssl_mode and sslMode are equal.
+func normalize(word string) string { return strings.ToLower(separatorRemover.Replace(word)) }
 
-var separators = strings.NewReplacer("-", "", "_", "")
+var separatorRemover = strings.NewReplacer("-", "", "_", "")
 
-// parameter applies the value of a parameter. It returns false if it does not understand the value.
-type parameter func(s *Settings, value string) bool
+// parameterParser applies the value of a parameter. It returns false if it does not understand the value.
+type parameterParser func(s *Settings, value string) bool
 
-// parameters has the spellings of libpq, MySQL's clients, JDBC, Prisma, Node.js, redis-py, the Go clients and MongoDB.
-var parameters = byName(map[string]parameter{
-	"ssl tls usessl usetls": setUse,
-	"sslmode tlsmode":       setMode,
-	"requiressl":            onSwitch(meaning{use: Required}, meaning{}),
+// parsersByName has the spellings of libpq, MySQL's clients, JDBC, Prisma, Node.js, redis-py, the Go clients and MongoDB.
+var parsersByName = expandAliases(map[string]parameterParser{
+	"ssl tls usessl usetls": parseSSLParameter,
+	"sslmode tlsmode":       parseSSLMode,
+	"requiressl":            boolParser(partialSettings{use: Required}, partialSettings{}),
 
-	"sslaccept":   oneOf(map[string]meaning{"strict": verified, "acceptinvalidcerts": unverified}),
-	"sslcertreqs": oneOf(certificateRequirements),
+	"sslaccept":   enumParser(map[string]partialSettings{"strict": verified, "acceptinvalidcerts": unverified}),
+	"sslcertreqs": enumParser(certificateRequirements),
 
 	"skipverify tlsskipverify insecureskipverify insecure tlsinsecure sslinsecure tlsallowinvalidcertificates sslallowinvalidcertificates " +
-		"trustservercertificate": onSwitch(unverified, meaning{}),
-	"rejectunauthorized verifyservercertificate sslverifyservercert sslverifycert": onSwitch(verified, unverified),
-	"sslcheckhostname sslverifyidentity":                                           onSwitch(verified, meaning{anyName: true}),
-	"tlsallowinvalidhostnames sslallowinvalidhostnames":                            onSwitch(meaning{anyName: true}, meaning{}),
+		"trustservercertificate": boolParser(unverified, partialSettings{}),
+	"rejectunauthorized verifyservercertificate sslverifyservercert sslverifycert": boolParser(verified, unverified),
+	"sslcheckhostname sslverifyidentity":                                           boolParser(verified, partialSettings{skipHostnameCheck: true}),
+	"tlsallowinvalidhostnames sslallowinvalidhostnames": boolParser(
+		partialSettings{skipHostnameCheck: true}, partialSettings{}),
 
-	"sslrootcert sslca sslcacert sslcacerts sslcafile sslcertificateauthorityfile tlsca tlscacert tlscacertfile tlscafile cacert": setFile(
+	"sslrootcert sslca sslcacert sslcacerts sslcafile sslcertificateauthorityfile tlsca tlscacert tlscacertfile tlscafile cacert": fileParser(
 		func(s *Settings) *string { return &s.CA }),
-	"sslcert sslcertfile tlscert tlscertfile tlscertificatefile tlscertificatekeyfile": setFile(func(s *Settings) *string { return &s.Certificate }),
-	"sslkey sslkeyfile tlskey tlskeyfile tlsprivatekeyfile":                            setFile(func(s *Settings) *string { return &s.Key }),
+	"sslcert sslcertfile tlscert tlscertfile tlscertificatefile tlscertificatekeyfile": fileParser(func(s *Settings) *string { return &s.Certificate }),
+	"sslkey sslkeyfile tlskey tlskeyfile tlsprivatekeyfile":                            fileParser(func(s *Settings) *string { return &s.Key }),
 })
 
-func byName(lists map[string]parameter) map[string]parameter {
-	all := map[string]parameter{}
+func expandAliases(lists map[string]parameterParser) map[string]parameterParser {
+	all := map[string]parameterParser{}
 	for names, apply := range lists {
 		for name := range strings.FieldsSeq(names) {
 			all[name] = apply
@@ -95,18 +96,18 @@ func byName(lists map[string]parameter) map[string]parameter {
 	return all
 }
 
-// meaning is what one value says. To ask for a check is to ask for TLS, but to waive one is not.
-type meaning struct {
-	use     Use
-	check   Check
-	anyName bool
+// partialSettings is what one value says. To ask for a check is to ask for TLS, but to waive one is not.
+type partialSettings struct {
+	use               Use
+	check             Check
+	skipHostnameCheck bool
 }
 
 var (
-	verified   = meaning{use: Required, check: Full}
-	unverified = meaning{check: None}
+	verified   = partialSettings{use: Required, check: Full}
+	unverified = partialSettings{check: None}
 
-	modes = map[string]meaning{
+	sslModes = map[string]partialSettings{
 		"":        {},
 		"disable": {use: Off}, "disabled": {use: Off},
 		"allow": {use: Preferred, check: IfNamedCA}, "prefer": {use: Preferred, check: IfNamedCA}, "preferred": {use: Preferred, check: IfNamedCA},
@@ -116,38 +117,38 @@ var (
 		"verifyfull": verified, "verifyidentity": verified,
 	}
 
-	certificateRequirements = map[string]meaning{
+	certificateRequirements = map[string]partialSettings{
 		"none": unverified, "certnone": unverified,
 		"optional": {use: Required}, "certoptional": {use: Required},
 		"required": {use: Required}, "certrequired": {use: Required},
 	}
 
 	// A parameter without a value is switched on.
-	switches = map[string]bool{
+	boolValues = map[string]bool{
 		"": true, "true": true, "t": true, "1": true, "yes": true, "on": true,
 		"false": false, "f": false, "0": false, "no": false, "off": false,
 	}
 
-	setMode = oneOf(modes)
+	parseSSLMode = enumParser(sslModes)
 )
 
-func (m meaning) addTo(s *Settings) {
+func (m partialSettings) addTo(s *Settings) {
 	s.Use = max(s.Use, m.use)
 	s.Check = max(s.Check, m.check)
-	s.anyName = s.anyName || m.anyName
+	s.skipHostnameCheck = s.skipHostnameCheck || m.skipHostnameCheck
 }
 
-func oneOf(meanings map[string]meaning) parameter {
+func enumParser(meanings map[string]partialSettings) parameterParser {
 	return func(s *Settings, value string) bool {
-		m, ok := meanings[simplify(value)]
+		m, ok := meanings[normalize(value)]
 		m.addTo(s)
 		return ok
 	}
 }
 
-func onSwitch(on, off meaning) parameter {
+func boolParser(on, off partialSettings) parameterParser {
 	return func(s *Settings, value string) bool {
-		isOn, ok := switches[simplify(value)]
+		isOn, ok := boolValues[normalize(value)]
 		if isOn {
 			on.addTo(s)
 		} else if ok {
@@ -157,7 +158,7 @@ func onSwitch(on, off meaning) parameter {
 	}
 }
 
-func setFile(field func(*Settings) *string) parameter {
+func fileParser(field func(*Settings) *string) parameterParser {
 	return func(s *Settings, value string) bool {
 		file := field(s)
 		if *file == "" {
@@ -167,10 +168,10 @@ func setFile(field func(*Settings) *string) parameter {
 	}
 }
 
-// setUse reads a switch, a mode, or the object of Node.js.
-func setUse(s *Settings, value string) bool {
+// parseSSLParameter reads a switch, a mode, or the object of Node.js.
+func parseSSLParameter(s *Settings, value string) bool {
 	if !strings.HasPrefix(value, "{") {
-		return onSwitch(meaning{use: Required}, meaning{use: Off})(s, value) || setMode(s, value)
+		return boolParser(partialSettings{use: Required}, partialSettings{use: Off})(s, value) || parseSSLMode(s, value)
 	}
 
 	object := struct {
@@ -182,7 +183,7 @@ func setUse(s *Settings, value string) bool {
 		return false
 	}
 
-	meaning{use: Required, check: None}.addTo(s)
+	partialSettings{use: Required, check: None}.addTo(s)
 	if object.RejectUnauthorized {
 		verified.addTo(s)
 	}

@@ -45,7 +45,7 @@ type Settings struct {
 	// Each of these is the name of a file in the PEM format, or the content of such a file.
 	CA, Certificate, Key string
 
-	anyName bool // a parameter waives the check of the host's name
+	skipHostnameCheck bool // a parameter waives the check of the host's name
 }
 
 // Wanted reports whether the URL asks for TLS, by a parameter or by naming a file.
@@ -64,7 +64,7 @@ func (s Settings) CheckOr(usual Check) Check {
 	case check == IfNamedCA:
 		return Chain
 	}
-	if check == Full && s.anyName {
+	if check == Full && s.skipHostnameCheck {
 		return Chain
 	}
 	return check
@@ -101,7 +101,9 @@ func (s Settings) Config(names ...string) (*tls.Config, error) {
 	}
 	config.InsecureSkipVerify = true // crypto/tls can only check for exactly one name
 	if check != None {
-		config.VerifyConnection = func(state tls.ConnectionState) error { return verify(state, config.RootCAs, check, names) }
+		config.VerifyConnection = func(state tls.ConnectionState) error {
+			return verifyServerCertificate(state, config.RootCAs, check, names)
+		}
 	}
 	return config, nil
 }
@@ -139,7 +141,7 @@ func Read(what, file string) ([]byte, error) {
 	return content, nil
 }
 
-func verify(state tls.ConnectionState, roots *x509.CertPool, check Check, names []string) error {
+func verifyServerCertificate(state tls.ConnectionState, roots *x509.CertPool, check Check, names []string) error {
 	leaf := state.PeerCertificates[0] // a client always gets one
 	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, intermediate := range state.PeerCertificates[1:] {
