@@ -32,39 +32,39 @@ func cutTLS(address string) (tlsurl.Settings, string, error) {
 	return security, "", err
 }
 
-// host opens connections to one server.
-type host struct {
-	network   string
-	connector func() (driver.Connector, error)
-	plain     driver.Connector // is tried if TLS fails; nil unless the URL says nothing about TLS
+// hostConnector opens connections to one server.
+type hostConnector struct {
+	network           string
+	newConnector      func() (driver.Connector, error)
+	plaintextFallback driver.Connector // is tried if TLS fails; nil unless the URL says nothing about TLS
 }
 
-func newHost(config *mysql.Config, security tlsurl.Settings) (*host, error) {
-	h := &host{network: config.Net}
-	dialOwnSockets(config)
+func newHostConnector(config *mysql.Config, security tlsurl.Settings) (*hostConnector, error) {
+	h := &hostConnector{network: config.Net}
+	useContextDialer(config)
 	unsaid := security.Use == 0 && !security.Wanted()
 
 	var err error
 	switch {
 	case config.TLSConfig != "", security.Use == tlsurl.Off, unsaid && h.network == "unix":
 	case unsaid:
-		h.plain, err = mysql.NewConnector(config)
+		h.plaintextFallback, err = mysql.NewConnector(config)
 		config.TLSConfig = "preferred"
 	case security == tlsurl.Settings{Use: tlsurl.Preferred, Check: tlsurl.IfNamedCA}:
 		config.TLSConfig = "preferred"
 	default:
-		connector, err := encrypting(config, security)
-		h.connector = func() (driver.Connector, error) { return connector, nil }
+		connector, err := newTLSConnector(config, security)
+		h.newConnector = func() (driver.Connector, error) { return connector, nil }
 		return h, err
 	}
 
 	// With "preferred", older clients change the connector when they meet a server without TLS.
-	h.connector = func() (driver.Connector, error) { return mysql.NewConnector(config) }
+	h.newConnector = func() (driver.Connector, error) { return mysql.NewConnector(config) }
 	return h, err
 }
 
-// encrypting returns a connector that insists on TLS. Older clients take the settings only by a registered name.
-func encrypting(config *mysql.Config, security tlsurl.Settings) (driver.Connector, error) {
+// newTLSConnector returns a connector that insists on TLS. Older clients take the settings only by a registered name.
+func newTLSConnector(config *mysql.Config, security tlsurl.Settings) (driver.Connector, error) {
 	settings, err := security.Config()
 	if err != nil {
 		return nil, err
@@ -79,8 +79,8 @@ func encrypting(config *mysql.Config, security tlsurl.Settings) (driver.Connecto
 	return mysql.NewConnector(config)
 }
 
-func (h *host) connect(ctx context.Context, dial sockets.DialFunc) (driver.Conn, error) {
-	connector, err := h.connector()
+func (h *hostConnector) connect(ctx context.Context, dial sockets.DialFunc) (driver.Conn, error) {
+	connector, err := h.newConnector()
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (h *host) connect(ctx context.Context, dial sockets.DialFunc) (driver.Conn,
 		return opened, err
 	}))
 	conn, err := connector.Connect(ctx)
-	if err == nil || h.plain == nil || opened == nil || sockets.IsSilent(opened) || ctx.Err() != nil {
+	if err == nil || h.plaintextFallback == nil || opened == nil || sockets.IsSilent(opened) || ctx.Err() != nil {
 		return conn, err
 	}
 
@@ -100,32 +100,32 @@ func (h *host) connect(ctx context.Context, dial sockets.DialFunc) (driver.Conn,
 		return nil, err
 	}
 	_ = opened.Close()
-	return h.plain.Connect(ctx)
+	return h.plaintextFallback.Connect(ctx)
 }
 
-// dialOwnSockets makes the client call dialOwn. The way in which it logs in depends on the network's name being "unix". So an
+// useContextDialer makes the client call dialFromContext. The way in which it logs in depends on the network's name being "unix". So an
 // older client, which lacks the field DialFunc, opens such a socket itself.
-func dialOwnSockets(config *mysql.Config) {
+func useContextDialer(config *mysql.Config) {
 	if config.Net != "unix" {
-		config.Net = ownNetwork
+		config.Net = customNetworkName
 		return
 	}
-	dial := reflect.ValueOf(func(ctx context.Context, _, address string) (net.Conn, error) { return dialOwn(ctx, address) })
+	dial := reflect.ValueOf(func(ctx context.Context, _, address string) (net.Conn, error) { return dialFromContext(ctx, address) })
 	if field := reflect.ValueOf(config).Elem().FieldByName("DialFunc"); field.IsValid() && field.Type() == dial.Type() {
 		field.Set(dial)
 	}
 }
 
-// ownNetwork is the name under which the client finds dialOwn. Older clients have no other way to choose a dialer.
-const ownNetwork = "idem"
+// customNetworkName is the name under which the client finds dialFromContext. Older clients have no other way to choose a dialer.
+const customNetworkName = "idem"
 
 type dialKey struct{}
 
-// dialOwn calls the function that [host.connect] has put into the context.
-func dialOwn(ctx context.Context, address string) (net.Conn, error) {
+// dialFromContext calls the function that [hostConnector.connect] has put into the context.
+func dialFromContext(ctx context.Context, address string) (net.Conn, error) {
 	dial, ok := ctx.Value(dialKey{}).(mysql.DialContextFunc)
 	if !ok {
-		return nil, errors.New("the network " + ownNetwork + " is only for stores that idem opens")
+		return nil, errors.New("the network " + customNetworkName + " is only for stores that idem opens")
 	}
 	return dial(ctx, address)
 }

@@ -22,7 +22,7 @@ import (
 func init() {
 	stores.Register("mysql", open)
 	stores.Register("mariadb", open)
-	mysql.RegisterDialContext(ownNetwork, dialOwn)
+	mysql.RegisterDialContext(customNetworkName, dialFromContext)
 }
 
 func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
@@ -30,7 +30,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 	if err != nil {
 		return stores.Store{}, err
 	}
-	configs, err := configsOf(address)
+	configs, err := parseHostConfigs(address)
 	if err != nil {
 		return stores.Store{}, err
 	}
@@ -46,7 +46,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 		servers.Suitable = "SELECT @@read_only IN ('0', 'OFF') AND @@innodb_read_only IN ('0', 'OFF')" // readers of Aurora set the second
 	}
 	for _, config := range configs {
-		h, err := newHost(config, security)
+		h, err := newHostConnector(config, security)
 		if err != nil {
 			return stores.Store{}, err
 		}
@@ -57,19 +57,19 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 
 var (
 	// Package url refuses lists of hosts.
-	aroundHosts = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?)([^/?]+)(.*)$`)
+	urlHostsPattern = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?)([^/?]+)(.*)$`)
 
-	errInvalid = errors.New("the URL of the store is invalid: write mysql://USER:PASSWORD@HOST:PORT/DATABASE")
+	errInvalidURL = errors.New("the URL of the store is invalid: write mysql://USER:PASSWORD@HOST:PORT/DATABASE")
 )
 
-// configsOf returns a configuration for each host of the address.
-func configsOf(address string) (configs []*mysql.Config, err error) {
-	part := aroundHosts.FindStringSubmatch(address)
+// parseHostConfigs returns a configuration for each host of the address.
+func parseHostConfigs(address string) (configs []*mysql.Config, err error) {
+	part := urlHostsPattern.FindStringSubmatch(address)
 	if part == nil {
-		return nil, errInvalid
+		return nil, errInvalidURL
 	}
 	for host := range strings.SplitSeq(part[2], ",") {
-		config, err := configOf(part[1] + host + part[3])
+		config, err := parseConfig(part[1] + host + part[3])
 		if err != nil {
 			return nil, err
 		}
@@ -78,10 +78,10 @@ func configsOf(address string) (configs []*mysql.Config, err error) {
 	return configs, nil
 }
 
-func configOf(address string) (*mysql.Config, error) {
+func parseConfig(address string) (*mysql.Config, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" || len(u.Path) < 2 {
-		return nil, errInvalid
+		return nil, errInvalidURL
 	}
 
 	server := "tcp(" + net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "3306")) + ")"
