@@ -31,7 +31,7 @@ func init() {
 }
 
 func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
-	s, err := settingsOf(u.Address)
+	s, err := parseConnParams(u.Address)
 	if err != nil {
 		return stores.Store{}, err
 	}
@@ -42,7 +42,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 	}
 	source := sqlpool.Source{Table: u.Name, Unprepared: s.behindPooler()}
 
-	if name := s.needsPgx(); name != "" {
+	if name := s.parameterNeedingPgx(); name != "" {
 		if !slices.Contains(sql.Drivers(), "pgx/v5") {
 			return stores.Store{}, fmt.Errorf(`the parameter %s needs pgx: add import _ "github.com/jackc/pgx/v5/stdlib"`, name)
 		}
@@ -58,7 +58,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 
 // openWithPgx leaves the sockets to pgx, which this package must not link. It knows lists of hosts, and closes a socket
 // when a context ends.
-func openWithPgx(ctx context.Context, s settings, source sqlpool.Source, o stores.Options) (stores.Store, error) {
+func openWithPgx(ctx context.Context, s connParams, source sqlpool.Source, o stores.Options) (stores.Store, error) {
 	hosts := strings.Count(s["host"], ",") + 1
 	if cmp.Or(s["connect_timeout"], os.Getenv("PGCONNECT_TIMEOUT")) == "" {
 		s["connect_timeout"] = strconv.Itoa(int(sqlpool.GreetWait.Seconds()))

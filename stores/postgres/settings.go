@@ -15,36 +15,36 @@ import (
 	"time"
 )
 
-// settings are the keywords of a connection, and their values.
-type settings map[string]string
+// connParams are the keywords of a connection, and their values.
+type connParams map[string]string
 
 var (
 	// Package url refuses hosts that libpq accepts: lists, and percent-encoded folders of sockets.
-	aroundHosts = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?)([^/?]*)(.*)$`)
+	urlHostsPattern = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?)([^/?]*)(.*)$`)
 
-	errInvalid = errors.New("the URL of the store is invalid: write postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE")
+	errInvalidURL = errors.New("the URL of the store is invalid: write postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE")
 )
 
-func settingsOf(address string) (settings, error) {
+func parseConnParams(address string) (connParams, error) {
 	security, address, err := cutTLS(address)
 	if err != nil {
 		return nil, err
 	}
-	part := aroundHosts.FindStringSubmatch(address)
+	part := urlHostsPattern.FindStringSubmatch(address)
 	if part == nil {
-		return nil, errInvalid
+		return nil, errInvalidURL
 	}
 	u, err := url.Parse(part[1] + "host" + part[3])
 	if err != nil {
-		return nil, errInvalid
+		return nil, errInvalidURL
 	}
 	servers, serversErr := url.PathUnescape(part[2])
 	parameters, err := url.ParseQuery(u.RawQuery)
 	if err != nil || serversErr != nil {
-		return nil, errInvalid
+		return nil, errInvalidURL
 	}
 
-	s := settings{"user": u.User.Username(), "dbname": strings.TrimPrefix(u.Path, "/")}
+	s := connParams{"user": u.User.Username(), "dbname": strings.TrimPrefix(u.Path, "/")}
 	s["password"], _ = u.User.Password()
 	s["host"], s["port"] = hostsAndPorts(servers)
 	maps.Copy(s, security)
@@ -71,8 +71,8 @@ func hostsAndPorts(servers string) (hostList, portList string) {
 	return strings.Join(hosts, ","), strings.Join(ports, ",")
 }
 
-// eachHost returns the settings for each host, in the order in which they are tried.
-func (s settings) eachHost() (each []settings, err error) {
+// splitByHost returns the settings for each host, in the order in which they are tried.
+func (s connParams) splitByHost() (each []connParams, err error) {
 	hosts := strings.Count(cmp.Or(s["host"], s["hostaddr"]), ",") + 1
 	for i := range hosts {
 		one := maps.Clone(s)
@@ -98,51 +98,53 @@ func (s settings) eachHost() (each []settings, err error) {
 }
 
 // connectTimeout returns the limit that the user has set for a handshake, or 0. The client reports an invalid one.
-func (s settings) connectTimeout() time.Duration {
+func (s connParams) connectTimeout() time.Duration {
 	limit, _ := time.ParseDuration(cmp.Or(s["connect_timeout"], os.Getenv("PGCONNECT_TIMEOUT")) + "s")
 	return max(limit, 0)
 }
 
 // behindPooler reports whether the settings ask for statements that are not prepared.
-func (s settings) behindPooler() bool {
+func (s connParams) behindPooler() bool {
 	mode := s["default_query_exec_mode"]
 	return s["pgbouncer"] == "true" || s["binary_parameters"] == "yes" || mode != "" && mode != "cache_statement"
 }
 
-// needsPgx returns the name of a security setting that lib/pq lacks, or "".
-func (s settings) needsPgx() string {
+// parameterNeedingPgx returns the name of a security setting that lib/pq lacks, or "".
+func (s connParams) parameterNeedingPgx() string {
 	for _, name := range []string{"channel_binding", "require_auth", "sslpassword"} {
-		if demands(s[name]) {
+		if isRequiredValue(s[name]) {
 			return name
 		}
 	}
 	return ""
 }
 
-func demands(value string) bool { return value != "" && value != "prefer" && value != "disable" }
+func isRequiredValue(value string) bool {
+	return value != "" && value != "prefer" && value != "disable"
+}
 
-// tuning matches settings that only tune some client. Other clients would send them to the server, which refuses them.
-var tuning = regexp.MustCompile(`^(pool_\w+|keepalives\w*|\w+_cache_capacity|tcp_user_timeout|sslcompression|` +
+// clientTuningPattern matches settings that only tune some client. Other clients would send them to the server, which refuses them.
+var clientTuningPattern = regexp.MustCompile(`^(pool_\w+|keepalives\w*|\w+_cache_capacity|tcp_user_timeout|sslcompression|` +
 	`pgbouncer|binary_parameters|default_query_exec_mode)$`)
 
-func (s settings) portable() settings {
+func (s connParams) withoutClientTuning() connParams {
 	kept := maps.Clone(s)
 	maps.DeleteFunc(kept, func(name, value string) bool {
-		return tuning.MatchString(name) || (name == "channel_binding" || name == "gssencmode") && !demands(value)
+		return clientTuningPattern.MatchString(name) || (name == "channel_binding" || name == "gssencmode") && !isRequiredValue(value)
 	})
 	return kept
 }
 
-func (s settings) forPq() settings {
-	kept := s.portable()
+func (s connParams) forPq() connParams {
+	kept := s.withoutClientTuning()
 	if s.behindPooler() {
 		kept["binary_parameters"] = "yes"
 	}
 	return kept
 }
 
-func (s settings) forPgx() settings {
-	kept := s.portable()
+func (s connParams) forPgx() connParams {
+	kept := s.withoutClientTuning()
 	if s.behindPooler() {
 		kept["default_query_exec_mode"] = "exec"
 	}
@@ -153,7 +155,7 @@ func (s settings) forPgx() settings {
 }
 
 // dsn returns the settings as a URL that has only parameters.
-func (s settings) dsn() string {
+func (s connParams) dsn() string {
 	pairs := make([]string, 0, len(s))
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		pairs = append(pairs, url.QueryEscape(name)+"="+url.QueryEscape(s[name]))

@@ -11,19 +11,19 @@ import (
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 
-// forClients lists the parameters about TLS that only lib/pq and pgx read. The server refuses those that a client lacks.
-var forClients = []string{
+// clientTLSParameters lists the parameters about TLS that only lib/pq and pgx read. The server refuses those that a client lacks.
+var clientTLSParameters = []string{
 	"sslpassword", "sslsni", "sslinline", "sslnegotiation", "sslcompression", "ssl_min_protocol_version", "ssl_max_protocol_version",
 }
 
 // cutTLS returns the parameters about TLS in the spelling of libpq, and the address without them. The clients negotiate
 // TLS themselves, because they also read the environment and the user's files.
-func cutTLS(address string) (settings, string, error) {
-	kept := forClients
+func cutTLS(address string) (connParams, string, error) {
+	kept := clientTLSParameters
 	_, query, _ := strings.Cut(address, "?")
 	parameters, _ := url.ParseQuery(query)
 	if strings.HasPrefix(parameters.Get("sslmode"), "pqgo-") { // a configuration that the program has registered with lib/pq
-		kept = append([]string{"sslmode"}, forClients...)
+		kept = append([]string{"sslmode"}, clientTLSParameters...)
 	}
 	t, rest, err := tlsurl.Parse(address, kept...)
 	if err != nil {
@@ -31,19 +31,19 @@ func cutTLS(address string) (settings, string, error) {
 	}
 
 	check := t.CheckOr(tlsurl.IfNamedCA)
-	s := settings{"sslmode": modeOf(t, check)}
+	s := connParams{"sslmode": sslModeOf(t, check)}
 	if t.Use == tlsurl.Off {
 		return s, rest, nil
 	}
 	s["sslcert"] = t.Certificate
-	s["sslkey"] = cmp.Or(t.Key, ifItHasAKey(t.Certificate))
+	s["sslkey"] = cmp.Or(t.Key, fileIfContainsKey(t.Certificate))
 	if check != tlsurl.None {
 		s["sslrootcert"] = t.CA
 	}
 
 	inline := slices.ContainsFunc([]string{s["sslcert"], s["sslkey"], s["sslrootcert"]}, tlsurl.IsInline)
 	if inline && parameters.Get("sslinline") != "true" {
-		return nil, "", errInline
+		return nil, "", errInlineCertificate
 	}
 
 	// lib/pq ignores a file that is missing, and then checks nothing.
@@ -54,19 +54,19 @@ func cutTLS(address string) (settings, string, error) {
 }
 
 // The clients would take such a value for the name of a file, and print it or ignore it.
-var errInline = errors.New("a parameter about TLS contains a certificate or a key instead of the name of its file: " +
+var errInlineCertificate = errors.New("a parameter about TLS contains a certificate or a key instead of the name of its file: " +
 	"name the files, or add sslinline=true and give the contents of all of sslcert, sslkey and sslrootcert")
 
-// ifItHasAKey returns the file of a certificate if that also contains the private key, and otherwise "".
-func ifItHasAKey(certificate string) string {
+// fileIfContainsKey returns the file of a certificate if that also contains the private key, and otherwise "".
+func fileIfContainsKey(certificate string) string {
 	if content, err := tlsurl.Read("the client certificate", certificate); err == nil && bytes.Contains(content, []byte("PRIVATE KEY-----")) {
 		return certificate
 	}
 	return ""
 }
 
-// modeOf returns the sslmode, or "" if the environment decides.
-func modeOf(t tlsurl.Settings, check tlsurl.Check) string {
+// sslModeOf returns the sslmode, or "" if the environment decides.
+func sslModeOf(t tlsurl.Settings, check tlsurl.Check) string {
 	switch {
 	case t.Use == tlsurl.Off:
 		return "disable"
