@@ -4,9 +4,28 @@
 //	payments, err := idem.New("payments", telemetry.Store(store), idem.AtLeastOnce,
 //		idem.WithObserver(telemetry.Observer()), idem.WithOwner(idemotel.Owner))
 //
-// Each call has a span. If a call returns a stored outcome, its span has a link to the span of
-// the call that ran the function. docs/reference/metrics.md describes the metrics and their
-// attributes, and suggests alerts.
+// docs/how-to/monitor.md describes the metrics and their attributes, and docs/reference/alerts.md
+// suggests alerts. A call with an invalid key or option is not counted, because it is rejected
+// before it begins. A run that leaves its outcome unknown counts as "ran" or "panicked", and has
+// the notice "outcome_unknown". [idem.NoticeKind] says when each notice is sent.
+//
+// # Traces
+//
+// Each call has a span that is named after its operation, such as "idem payments". It has the
+// attributes of the metric idem.call.duration, and idem.key. If the call has started a run or found
+// the record of one, it also has idem.attempt and idem.fence. Notices about the call are events of
+// the span.
+//
+// If a call has not run its function, its span has a link to the span of the run that has. For
+// that, [Owner] stores the ID of the span with the key. The ID also appears in the field Owner of
+// an [idem.Error] and of an [idem.Record]. There is no link in these cases:
+//
+//   - The run had no trace, or its operation did not have idem.WithOwner(idemotel.Owner).
+//   - The outcome has expired.
+//   - An ExactlyOnce run is in progress in another process, so its record is not visible yet.
+//
+// If the function of [idem.WithReconcile] has found out what happened, replays link to the call
+// that ran that function, not to the first run.
 package idemotel
 
 import (
