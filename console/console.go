@@ -32,7 +32,7 @@ func WithActions(who func(*http.Request) (string, error)) Option {
 		if who == nil {
 			return errors.New("console: WithActions needs a function that returns the name of the user")
 		}
-		h.who = who
+		h.authorize = who
 		return nil
 	}
 }
@@ -41,7 +41,7 @@ func WithActions(who func(*http.Request) (string, error)) Option {
 // can hold personal data.
 func WithResults() Option {
 	return func(h *handler) error {
-		h.results = true
+		h.showResults = true
 		return nil
 	}
 }

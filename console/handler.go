@@ -14,10 +14,10 @@ import (
 
 // handler serves the pages. Its fields do not change after [New].
 type handler struct {
-	store   *admin.Store
-	logger  *slog.Logger
-	who     func(*http.Request) (string, error) // nil: nobody may change records
-	results bool
+	store       *admin.Store
+	logger      *slog.Logger
+	authorize   func(*http.Request) (string, error) // nil: nobody may change records
+	showResults bool
 }
 
 // response is the answer to a request: a page, or a redirect to another page.
@@ -29,29 +29,29 @@ type response struct {
 	data     any
 }
 
-// files maps the files that the pages load to their paths in assets.
-var files = map[string]string{"style.css": "assets/style.css", "console.js": "assets/console.js"}
+// assetPaths maps the files that the pages load to their paths in assets.
+var assetPaths = map[string]string{"style.css": "assets/style.css", "console.js": "assets/console.js"}
 
-// policy is the Content-Security-Policy. The pages load only their own files, and no other site
+// contentSecurityPolicy is the Content-Security-Policy. The pages load only their own files, and no other site
 // can show them in a frame.
-const policy = "default-src 'none'; style-src 'self'; script-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 // ServeHTTP implements [http.Handler]. The last element of the path selects the page, and all links are relative, so
 // the console works below any path.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
-	header.Set("Content-Security-Policy", policy)
+	header.Set("Content-Security-Policy", contentSecurityPolicy)
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Referrer-Policy", "same-origin") // addresses contain keys
 	_, name := path.Split(r.URL.Path)
-	if file := files[name]; file != "" {
+	if file := assetPaths[name]; file != "" {
 		http.ServeFileFS(w, r, assets, file)
 		return
 	}
 	header.Set("Cache-Control", "no-store")
-	res, err := h.answer(w, r, name)
+	res, err := h.route(w, r, name)
 	if err != nil {
-		res = h.failure(r.Context(), err)
+		res = h.errorPage(r.Context(), err)
 	}
 	if res.redirect != "" {
 		// http.Redirect would build an absolute path from r.URL.Path, which is incomplete behind http.StripPrefix.
@@ -62,14 +62,14 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.write(w, r, res)
 }
 
-func (h *handler) answer(w http.ResponseWriter, r *http.Request, name string) (response, error) {
+func (h *handler) route(w http.ResponseWriter, r *http.Request, name string) (response, error) {
 	if r.Method == http.MethodPost {
-		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+		r.Body = http.MaxBytesReader(w, r.Body, maxFormSize)
 		if err := r.ParseForm(); err != nil {
-			return message(http.StatusBadRequest, "The form cannot be read", err.Error()), nil
+			return messagePage(http.StatusBadRequest, "The form cannot be read", err.Error()), nil
 		}
 		if name == "change" {
-			return h.change(r)
+			return h.handleChangeForm(r)
 		}
 	} else {
 		switch name {
@@ -81,11 +81,11 @@ func (h *handler) answer(w http.ResponseWriter, r *http.Request, name string) (r
 			return h.record(r)
 		}
 	}
-	return message(http.StatusNotFound, "There is no such page", "Choose one above."), nil
+	return messagePage(http.StatusNotFound, "There is no such page", "Choose one above."), nil
 }
 
-// maxForm is the size of the largest form, in bytes. A form can contain a result.
-const maxForm = 4 << 20
+// maxFormSize is the size of the largest form, in bytes. A form can contain a result.
+const maxFormSize = 4 << 20
 
 func (h *handler) write(w http.ResponseWriter, r *http.Request, res response) {
 	var body bytes.Buffer
@@ -105,37 +105,37 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, res response) {
 	_, _ = body.WriteTo(w) // an error means that the client has left
 }
 
-// message returns a page with a heading and a sentence.
-func message(status int, title, text string) response {
+// messagePage returns a page with a heading and a sentence.
+func messagePage(status int, title, text string) response {
 	return response{status: status, template: "message", title: title, data: text}
 }
 
-// failure returns the page for an error. Errors of a store can name servers and users, so they are only logged.
-func (h *handler) failure(ctx context.Context, err error) response {
+// errorPage returns the page for an error. Errors of a store can name servers and users, so they are only logged.
+func (h *handler) errorPage(ctx context.Context, err error) response {
 	switch {
 	case errors.Is(err, admin.ErrNotFound):
-		return message(http.StatusNotFound, "There is no such record", "The key has not run, or its record has expired or was deleted.")
+		return messagePage(http.StatusNotFound, "There is no such record", "The key has not run, or its record has expired or was deleted.")
 	case errors.Is(err, admin.ErrUnsupported):
-		return message(http.StatusNotImplemented, "This store cannot do that", sentence(err))
+		return messagePage(http.StatusNotImplemented, "This store cannot do that", errorSentence(err))
 	case ctx.Err() == nil:
 		h.logger.ErrorContext(ctx, "idem: the console could not read or change a record", "error", err)
 	}
-	return message(http.StatusServiceUnavailable, "The store does not answer",
+	return messagePage(http.StatusServiceUnavailable, "The store does not answer",
 		"The log of this program says why. If you were changing a record, look at it again.")
 }
 
-// sentence returns the text of an error as a sentence.
-func sentence(err error) string {
+// errorSentence returns the text of an error as a sentence.
+func errorSentence(err error) string {
 	text := err.Error()
 	return strings.ToUpper(text[:min(1, len(text))]) + strings.TrimSuffix(text[min(1, len(text)):], ".") + "."
 }
 
-// user returns the name of the user if the user may change records, and otherwise a sentence that says why not.
-func (h *handler) user(r *http.Request) (name, refusal string) {
-	if h.who == nil {
+// authorizedUser returns the name of the user if the user may change records, and otherwise a sentence that says why not.
+func (h *handler) authorizedUser(r *http.Request) (name, refusal string) {
+	if h.authorize == nil {
 		return "", "This console is read-only."
 	}
-	name, err := h.who(r)
+	name, err := h.authorize(r)
 	switch {
 	case err != nil:
 		return "", "You cannot change records: " + err.Error()

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// shownFirst is how many records the overview shows in each of its two lists.
-const shownFirst = 20
+// overviewListLength is how many records the overview shows in each of its two lists.
+const overviewListLength = 20
 
 func (h *handler) overview(r *http.Request) (response, error) {
 	query := r.URL.Query()
@@ -29,9 +29,9 @@ func (h *handler) overview(r *http.Request) (response, error) {
 		Partial                                  bool
 		Done                                     string
 	}{
-		o.Urgent[:min(shownFirst, len(o.Urgent))], o.Running[:min(shownFirst, len(o.Running))],
-		o.Urgent[min(shownFirst, len(o.Urgent)):], o.Running[min(shownFirst, len(o.Running)):],
-		o.Counts, admin.Statuses(), o.Backlog, o.Functions, o.Scanned, o.Partial, done[query.Get("done")],
+		o.Urgent[:min(overviewListLength, len(o.Urgent))], o.Running[:min(overviewListLength, len(o.Running))],
+		o.Urgent[min(overviewListLength, len(o.Urgent)):], o.Running[min(overviewListLength, len(o.Running)):],
+		o.Counts, admin.Statuses(), o.Backlog, o.Functions, o.Scanned, o.Partial, doneMessages[query.Get("done")],
 	}}, nil
 }
 
@@ -51,14 +51,14 @@ func (h *handler) list(r *http.Request) (response, error) {
 		Scan: scanSize(query),
 	}
 	if p.Status != "" && !p.Status.Known() {
-		return message(http.StatusBadRequest, "There is no such status", "Choose one from the list of records."), nil
+		return messagePage(http.StatusBadRequest, "There is no such status", "Choose one from the list of records."), nil
 	}
 	if p.Key != "" {
 		p.Scan = admin.ScanAll // the record with this key may be the last one in the store
 	}
 	page, err := h.store.List(r.Context(), p)
 	if errors.Is(err, admin.ErrPosition) {
-		return message(http.StatusBadRequest, "There is no such page", "Start again with the first page."), nil
+		return messagePage(http.StatusBadRequest, "There is no such page", "Start again with the first page."), nil
 	}
 	if err != nil {
 		return response{}, err
@@ -85,35 +85,35 @@ type recordData struct {
 	Corrects bool   // see [admin.Store.Corrects]
 	User     string // the name of the user; empty: the user may not change the record, and Refusal says why
 	Refusal  string
-	Done     string // the message after a change
-	Form     form   // the form that the user has just sent
-	Problem  string // why the form was not accepted
+	Done     string     // the message after a change
+	Form     changeForm // the form that the user has just sent
+	Problem  string     // why the form was not accepted
 }
 
 func (h *handler) record(r *http.Request) (response, error) {
-	return h.showRecord(r, form{}, "")
+	return h.showRecord(r, changeForm{}, "")
 }
 
 // showRecord returns the page of a record. If the user's form was not accepted, the page shows the form again and says
 // why.
-func (h *handler) showRecord(r *http.Request, f form, problem string) (response, error) {
-	record, err := h.store.Show(r.Context(), keyOf(r.URL.Query()))
+func (h *handler) showRecord(r *http.Request, f changeForm, problem string) (response, error) {
+	record, err := h.store.Show(r.Context(), keyFromQuery(r.URL.Query()))
 	if err != nil {
 		return response{}, err
 	}
-	user, refusal := h.user(r)
+	user, refusal := h.authorizedUser(r)
 	return response{template: "record", title: admin.Printable(record.Key), data: recordData{
-		Record: record, Now: time.Now(), Results: h.results, User: user, Refusal: refusal, Form: f, Problem: problem,
-		Corrects: h.store.Corrects(), Done: done[r.URL.Query().Get("done")],
+		Record: record, Now: time.Now(), Results: h.showResults, User: user, Refusal: refusal, Form: f, Problem: problem,
+		Corrects: h.store.Corrects(), Done: doneMessages[r.URL.Query().Get("done")],
 	}}, nil
 }
 
-// keyOf returns the key in the address of a page.
-func keyOf(query url.Values) driver.Key {
+// keyFromQuery returns the key in the address of a page.
+func keyFromQuery(query url.Values) driver.Key {
 	return driver.Key{Scope: query.Get("scope"), ID: query.Get("key")}
 }
 
-// linkTo returns the address of a page about a key. keyOf reads the key from it.
+// linkTo returns the address of a page about a key. keyFromQuery reads the key from it.
 func linkTo(page string, k driver.Key) string {
 	return page + "?" + url.Values{"scope": {k.Scope}, "key": {k.ID}}.Encode()
 }

@@ -23,8 +23,8 @@ var templates = parseTemplates("overview", "records", "record", "confirm", "mess
 func parseTemplates(names ...string) map[string]*template.Template {
 	funcs := template.FuncMap{
 		"ago": humanize.Time, "comma": func(n int) string { return humanize.Comma(int64(n)) }, "link": linkTo,
-		"meaning": meaningOf, "text": admin.Printable, "lines": admin.PrintableLines,
-		"json": indent, "whyOverdue": func() string { return admin.WhyOverdue },
+		"meaning": explainStatus, "text": admin.Printable, "lines": admin.PrintableLines,
+		"json": indentJSON, "whyOverdue": func() string { return admin.WhyOverdue },
 		"timeline": timeline, "utc": func(t time.Time) string { return t.UTC().Format(time.DateTime) },
 		"iso": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}
@@ -36,10 +36,10 @@ func parseTemplates(names ...string) map[string]*template.Template {
 	return pages
 }
 
-// meaningOf says what the status of a record means.
-func meaningOf(r admin.Record) string {
+// explainStatus says what the status of a record means.
+func explainStatus(r admin.Record) string {
 	if r.Status != admin.Released || r.Guarantee != driver.AtMostOnce {
-		return meaning[r.Status]
+		return statusExplanations[r.Status]
 	}
 	effect := "no effect"
 	if len(r.Steps) > 0 {
@@ -48,8 +48,8 @@ func meaningOf(r admin.Record) string {
 	return "The program or an operator has found that the last run had " + effect + ". The next call runs the function."
 }
 
-// meaning says what a status means for the next call.
-var meaning = map[admin.Status]string{
+// statusExplanations says what a status means for the next call.
+var statusExplanations = map[admin.Status]string{
 	admin.Unknown:    "The function may have run, and nobody recorded how it ended. Callers get an error until somebody records what happened.",
 	admin.Stuck:      "The process that ran the function has died. The next call runs the function.",
 	admin.Unfinished: "The function has begun and has not finished. Operation.Resume or the next call finishes it.",
@@ -63,8 +63,8 @@ var meaning = map[admin.Status]string{
 	admin.Released:   "The last run has no stored outcome, and may have had its effect. The next call runs the function.",
 }
 
-// indent formats JSON for people. Other text is not indented. In both cases, invisible characters are made visible.
-func indent(text string) string {
+// indentJSON formats JSON for people. Other text is not indented. In both cases, invisible characters are made visible.
+func indentJSON(text string) string {
 	var b bytes.Buffer
 	if err := json.Indent(&b, []byte(text), "", "  "); err != nil {
 		return admin.PrintableLines(text)

@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// span is a part of the bar that shows the times of a record.
-type span struct {
+// timelineSpan is a part of the bar that shows the times of a record.
+type timelineSpan struct {
 	Kind     string  // "run", "since" or "left"; a class of the style sheet
 	Text     string  // for example "ran for 2 minutes"
 	X, Width float64 // in percent of the bar
@@ -22,11 +22,11 @@ type span struct {
 // timeline returns the bar of a record: the run, the time since then, and the time until the
 // lease or the record expires. A run can take milliseconds and its record can last for years, so
 // the widths are logarithmic.
-func timeline(r admin.Record, now time.Time) []span {
-	var spans []span
+func timeline(r admin.Record, now time.Time) []timelineSpan {
+	var spans []timelineSpan
 	add := func(kind, format string, d time.Duration) {
 		d = max(0, d) // the clocks of the store and of this program can differ
-		spans = append(spans, span{Kind: kind, Text: fmt.Sprintf(format, duration(d)), Width: 1 + math.Log1p(d.Seconds())})
+		spans = append(spans, timelineSpan{Kind: kind, Text: fmt.Sprintf(format, formatDuration(d)), Width: 1 + math.Log1p(d.Seconds())})
 	}
 	switch {
 	case !r.CompletedAt.IsZero():
@@ -42,15 +42,15 @@ func timeline(r admin.Record, now time.Time) []span {
 	}
 	switch {
 	case r.LifeLeft == driver.RetainForever:
-		spans = append(spans, span{Kind: "left", Text: "kept for ever", Width: 8})
+		spans = append(spans, timelineSpan{Kind: "left", Text: "kept for ever", Width: 8})
 	case r.LifeLeft > 0 && r.Status != admin.Running:
 		add("left", "kept for another %s", r.LifeLeft)
 	}
-	return place(spans)
+	return layOutSpans(spans)
 }
 
-// place sets the positions and widths of the spans so that they fill the bar.
-func place(spans []span) []span {
+// layOutSpans sets the positions and widths of the spans so that they fill the bar.
+func layOutSpans(spans []timelineSpan) []timelineSpan {
 	total, x := 0.0, 0.0
 	for _, s := range spans {
 		total += s.Width
@@ -64,7 +64,7 @@ func place(spans []span) []span {
 
 const day = 24 * time.Hour
 
-func duration(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < time.Second:
 		return d.Round(time.Millisecond).String()
