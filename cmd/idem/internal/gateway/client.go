@@ -12,14 +12,14 @@ import (
 type timedUpload struct {
 	io.ReadCloser
 
-	conn  *http.ResponseController
-	limit time.Duration
-	call  *call
-	ended bool
+	conn        *http.ResponseController
+	readTimeout time.Duration
+	call        *call
+	ended       bool
 }
 
 func newTimedUpload(w http.ResponseWriter, body io.ReadCloser, limit time.Duration, c *call) *timedUpload {
-	u := &timedUpload{ReadCloser: body, conn: http.NewResponseController(w), limit: limit, call: c}
+	u := &timedUpload{ReadCloser: body, conn: http.NewResponseController(w), readTimeout: limit, call: c}
 	u.setDeadline(time.Now().Add(limit)) // if the request is refused unread, the server reads the body before it answers
 	return u
 }
@@ -29,14 +29,14 @@ func (u *timedUpload) Read(p []byte) (int, error) {
 	if u.ended { // now the server reads, to see whether the client leaves; a deadline would cancel the request
 		return u.ReadCloser.Read(p)
 	}
-	u.setDeadline(time.Now().Add(u.limit))
+	u.setDeadline(time.Now().Add(u.readTimeout))
 	n, err := u.ReadCloser.Read(p)
 	u.ended = err != nil
 	switch {
 	case errors.Is(err, io.EOF):
 		u.setDeadline(time.Time{})
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		u.call.stalled.Store(true)
+		u.call.uploadStalled.Store(true)
 	}
 	return n, err
 }
@@ -45,10 +45,10 @@ func (u *timedUpload) setDeadline(t time.Time) {
 	_ = u.conn.SetReadDeadline(t) // fails only if the connection is closed
 }
 
-// hasStalled reports whether the client has stopped sending the body of r.
-func hasStalled(r *http.Request) bool {
+// uploadHasStalled reports whether the client has stopped sending the body of r.
+func uploadHasStalled(r *http.Request) bool {
 	c := callOf(r.Context())
-	return c != nil && c.stalled.Load()
+	return c != nil && c.uploadStalled.Load()
 }
 
 // timedWriter is a response writer whose writes fail if they take longer than the limit. Without
@@ -56,7 +56,7 @@ func hasStalled(r *http.Request) bool {
 type timedWriter struct {
 	http.ResponseWriter
 
-	limit time.Duration
+	writeTimeout time.Duration
 }
 
 // Unwrap gives [http.ResponseController] access to the connection.
@@ -64,14 +64,14 @@ func (w timedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Write implements [http.ResponseWriter].
 func (w timedWriter) Write(p []byte) (int, error) {
-	w.setDeadline(time.Now().Add(w.limit))
+	w.setDeadline(time.Now().Add(w.writeTimeout))
 	defer w.setDeadline(time.Time{})
 	return w.ResponseWriter.Write(p)
 }
 
 // FlushError sends the buffered part of the response. [http.ResponseController] calls it.
 func (w timedWriter) FlushError() error {
-	w.setDeadline(time.Now().Add(w.limit))
+	w.setDeadline(time.Now().Add(w.writeTimeout))
 	defer w.setDeadline(time.Time{})
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }

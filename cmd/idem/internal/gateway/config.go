@@ -83,9 +83,9 @@ const (
 	atLeastOnce = "at-least-once"
 	atMostOnce  = "at-most-once"
 	exactlyOnce = "exactly-once"
-	required    = "required"
-	optional    = "optional"
-	ignored     = "ignored"
+	keyRequired = "required"
+	keyOptional = "optional"
+	keyIgnored  = "ignored"
 	none        = "none"
 )
 
@@ -97,15 +97,15 @@ func (c Config) Tidy() Config {
 	c.Admin = strings.TrimSpace(c.Admin)
 	c.Store = strings.TrimSpace(c.Store)
 	c.LogFormat = syntax.Word(c.LogFormat)
-	c.Policy = c.Policy.tidy()
+	c.Policy = c.Policy.normalized()
 	c.Routes = slices.Clone(c.Routes)
 	for i := range c.Routes {
-		c.Routes[i].Policy = c.Routes[i].tidy()
+		c.Routes[i].Policy = c.Routes[i].normalized()
 	}
 	return c
 }
 
-func (p Policy) tidy() Policy {
+func (p Policy) normalized() Policy {
 	p.Guarantee = syntax.Word(p.Guarantee)
 	p.Key = syntax.Word(p.Key)
 	p.Compare = syntax.Word(p.Compare)
@@ -138,14 +138,14 @@ func (c Config) Or(other Config) Config {
 	if c.TrustedProxies == nil {
 		c.TrustedProxies = other.TrustedProxies
 	}
-	c.Policy = c.Policy.or(other.Policy)
+	c.Policy = c.Policy.withDefaults(other.Policy)
 	if c.Routes == nil {
 		c.Routes = other.Routes
 	}
 	return c
 }
 
-func (p Policy) or(other Policy) Policy {
+func (p Policy) withDefaults(other Policy) Policy {
 	if p.NoEffect == nil {
 		p.NoEffect = other.NoEffect
 	}
@@ -174,7 +174,7 @@ func (c Config) WithDefaults() Config {
 		Listen: DefaultListen, Admin: DefaultAdmin, Timeout: DefaultTimeout, Drain: DefaultDrain,
 		StoreConnections: DefaultStoreConnections, StoreTimeout: DefaultStoreTimeout,
 		Policy: Policy{
-			Guarantee: atLeastOnce, Key: required, MaxBody: idemhttp.DefaultMaxBody, MaxResponse: idemhttp.DefaultMaxResponse,
+			Guarantee: atLeastOnce, Key: keyRequired, MaxBody: idemhttp.DefaultMaxBody, MaxResponse: idemhttp.DefaultMaxResponse,
 			NoEffect: []int{http.StatusUnauthorized},
 		},
 	})
@@ -193,8 +193,8 @@ func (c Config) checkLimits() error {
 	return nil
 }
 
-// upstream returns the address of the service.
-func (c Config) upstream() (*url.URL, error) {
+// upstreamURL returns the address of the service.
+func (c Config) upstreamURL() (*url.URL, error) {
 	u, err := url.Parse(c.Upstream)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, fmt.Errorf("the upstream %q is not the address of a service: write http://127.0.0.1:9000", withoutSecrets(c.Upstream))
@@ -217,8 +217,8 @@ func (p Policy) guarantee() (idem.Guarantee, error) {
 	return 0, fmt.Errorf("there is no guarantee %q: use at-least-once or at-most-once", p.Guarantee)
 }
 
-// operation returns the options for the operation of the policy.
-func (p Policy) operation() []idem.OperationOption {
+// operationOptions returns the options for the operation of the policy.
+func (p Policy) operationOptions() []idem.OperationOption {
 	opts := []idem.OperationOption{
 		idem.WithWait(p.Wait.Duration),
 		idem.WithMaxResultSize(int(p.MaxResponse) + 64<<10), // leave room for the headers
@@ -238,8 +238,8 @@ func (p Policy) keyOptions() ([]idemhttp.Option, error) {
 		idemhttp.WithPrincipal(p.principal), idemhttp.WithMaxBody(int64(p.MaxBody)), idemhttp.WithMaxResponse(int(p.MaxResponse)),
 	}
 	switch p.Key {
-	case required:
-	case optional:
+	case keyRequired:
+	case keyOptional:
 		opts = append(opts, idemhttp.WithOptionalKey())
 	default:
 		return nil, fmt.Errorf("the key is %q: use required, optional or ignored", p.Key)

@@ -7,15 +7,15 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// connections is a transport that chooses between an idle connection and a new one.
+// connChoosingTransport is a transport that chooses between an idle connection and a new one.
 //
 // A service closes an idle connection whenever it likes. A request that crosses the close is never read, but the gateway
 // cannot tell that from a crash after the effect. Under at-most-once, its outcome would be unknown.
-type connections struct {
-	pooled, single *http.Transport
+type connChoosingTransport struct {
+	pooled, singleUse *http.Transport
 }
 
-func newConnections() *connections {
+func newConnChoosingTransport() *connChoosingTransport {
 	pooled := http.DefaultTransport.(*http.Transport).Clone() //nolint:forcetypeassert // DefaultTransport is an *http.Transport
 	pooled.Proxy = nil
 	pooled.DisableCompression = true // otherwise it adds Accept-Encoding
@@ -35,13 +35,13 @@ func newConnections() *connections {
 			ClientSessionCache: tls.NewLRUClientSessionCache(0),
 		},
 	}
-	return &connections{pooled, single}
+	return &connChoosingTransport{pooled, single}
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (c *connections) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c *connChoosingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if _, hasKey := idem.FromContext(r.Context()); hasKey && callOf(r.Context()).newConnection {
-		return c.single.RoundTrip(r)
+		return c.singleUse.RoundTrip(r)
 	}
 	return c.pooled.RoundTrip(r)
 }

@@ -17,47 +17,47 @@ const (
 	exposeHeaders    = "Access-Control-Expose-Headers"
 	requestHeaders   = "Access-Control-Request-Headers"
 
-	// exposed are the headers that a page needs to repeat requests.
-	exposed = idemhttp.DefaultKeyHeader + ", " + idemhttp.DefaultReplayed + ", Retry-After"
+	// exposedHeaderNames are the headers that a page needs to repeat requests.
+	exposedHeaderNames = idemhttp.DefaultKeyHeader + ", " + idemhttp.DefaultReplayed + ", Retry-After"
 
-	maxGrants = 10000
+	maxCORSGrants = 10000
 )
 
 // cors lets pages on other origins read the responses that the gateway sends in place of the
 // service. The service alone decides which origins are allowed. A nil *cors changes no header.
 type cors struct {
 	mu     sync.Mutex
-	grants map[[sha256.Size]byte]grant // by origin, host and path
+	grants map[[sha256.Size]byte]corsGrant // by origin, host and path
 }
 
-// grant is what the service has allowed an origin to do.
-type grant struct{ read, credentials bool }
+// corsGrant is what the service has allowed an origin to do.
+type corsGrant struct{ read, credentials bool }
 
-func grantIn(response http.Header, origin string) grant {
+func parseCORSGrant(response http.Header, origin string) corsGrant {
 	allowed := response.Get(allowOrigin)
-	return grant{
+	return corsGrant{
 		read:        allowed == origin || allowed == "*",
 		credentials: allowed == origin && response.Get(allowCredentials) == "true",
 	}
 }
 
 // write adds the grant to the header of a response.
-func (g grant) write(response http.Header, origin string) {
+func (g corsGrant) write(response http.Header, origin string) {
 	response.Del(allowOrigin)
 	response.Del(allowCredentials)
 	response.Add("Vary", "Origin")
 	if g.read {
 		response.Set(allowOrigin, origin)
-		response.Add(exposeHeaders, exposed)
+		response.Add(exposeHeaders, exposedHeaderNames)
 	}
 	if g.credentials {
 		response.Set(allowCredentials, "true")
 	}
 }
 
-// request takes the key header out of a preflight request. The gateway allows that header itself,
+// rewritePreflight takes the key header out of a preflight request. The gateway allows that header itself,
 // so the service need not know it.
-func (c *cors) request(out *http.Request) {
+func (c *cors) rewritePreflight(out *http.Request) {
 	if c == nil || out.Method != http.MethodOptions {
 		return
 	}
@@ -69,63 +69,63 @@ func (c *cors) request(out *http.Request) {
 	}
 }
 
-// response notes what a response of the service allows, and extends that to the gateway's headers.
-func (c *cors) response(res *http.Response, r *http.Request) {
+// extendResponse notes what a response of the service allows, and extends that to the gateway's headers.
+func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" || r.Method != http.MethodOptions && !isProtected(r.Method) {
 		return
 	}
 
-	g := grantIn(res.Header, origin)
+	g := parseCORSGrant(res.Header, origin)
 	if g.read || res.StatusCode < http.StatusBadRequest { // error pages often lack the headers
-		c.remember(r, g)
+		c.storeGrant(r, g)
 	}
 	switch {
 	case g.read && r.Method == http.MethodOptions:
 		res.Header.Set(allowHeaders, strings.Join(append(res.Header.Values(allowHeaders), idemhttp.DefaultKeyHeader), ", "))
 	case g.read:
-		res.Header.Set(exposeHeaders, strings.Join(append(res.Header.Values(exposeHeaders), exposed), ", "))
+		res.Header.Set(exposeHeaders, strings.Join(append(res.Header.Values(exposeHeaders), exposedHeaderNames), ", "))
 	}
 }
 
-// replay adapts the header of a stored response that was not made for the origin of r.
-func (c *cors) replay(response http.Header, r *http.Request) {
+// adaptReplay adapts the header of a stored response that was not made for the origin of r.
+func (c *cors) adaptReplay(response http.Header, r *http.Request) {
 	origin := r.Header.Get("Origin")
-	if c == nil || origin == "" || grantIn(response, origin).read {
+	if c == nil || origin == "" || parseCORSGrant(response, origin).read {
 		return
 	}
-	g, _ := c.recall(r)
+	g, _ := c.loadGrant(r)
 	g.write(response, origin)
 }
 
-// problem adds headers to one of the gateway's own answers, which contain no data of the service.
-func (c *cors) problem(response http.Header, r *http.Request) {
+// addProblemHeaders adds headers to one of the gateway's own answers, which contain no data of the service.
+func (c *cors) addProblemHeaders(response http.Header, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" {
 		return
 	}
 
-	g, known := c.recall(r)
+	g, known := c.loadGrant(r)
 	// A browser sends these requests only if the service has accepted a preflight request. That may
 	// have passed through another gateway.
 	preflighted := r.Header.Get(idemhttp.DefaultKeyHeader) != "" || strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
 	if !known && preflighted {
-		g = grant{read: true, credentials: true}
+		g = corsGrant{read: true, credentials: true}
 	}
 	g.write(response, origin)
 }
 
-func (c *cors) remember(r *http.Request, g grant) {
+func (c *cors) storeGrant(r *http.Request, g corsGrant) {
 	key := grantKey(r)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.grants == nil || len(c.grants) >= maxGrants {
-		c.grants = map[[sha256.Size]byte]grant{}
+	if c.grants == nil || len(c.grants) >= maxCORSGrants {
+		c.grants = map[[sha256.Size]byte]corsGrant{}
 	}
 	c.grants[key] = g
 }
 
-func (c *cors) recall(r *http.Request) (g grant, known bool) {
+func (c *cors) loadGrant(r *http.Request) (g corsGrant, known bool) {
 	key := grantKey(r)
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -16,14 +16,14 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// maxDecoded is the largest size to which a stored body is decompressed, in bytes.
-const maxDecoded = 64 << 20
+// maxDecompressedSize is the largest size to which a stored body is decompressed, in bytes.
+const maxDecompressedSize = 64 << 20
 
-// makeReadable decompresses a stored response if the retry does not accept its encoding. If that
+// decompressIfNotAccepted decompresses a stored response if the retry does not accept its encoding. If that
 // fails, the response stays as the service sent it.
-func makeReadable(res *idemhttp.Response, r *http.Request) {
+func decompressIfNotAccepted(res *idemhttp.Response, r *http.Request) {
 	encoding := strings.ToLower(strings.Join(res.Header.Values("Content-Encoding"), ","))
-	if encoding == "" || accepts(r.Header, encoding) {
+	if encoding == "" || acceptsEncoding(r.Header, encoding) {
 		return
 	}
 
@@ -32,8 +32,8 @@ func makeReadable(res *idemhttp.Response, r *http.Request) {
 		return
 	}
 	defer decoder.Close()
-	body, err := io.ReadAll(io.LimitReader(decoder, maxDecoded+1))
-	if err != nil || len(body) > maxDecoded {
+	body, err := io.ReadAll(io.LimitReader(decoder, maxDecompressedSize+1))
+	if err != nil || len(body) > maxDecompressedSize {
 		return
 	}
 
@@ -52,7 +52,7 @@ func newDecoder(encoding string, src io.Reader) (io.ReadCloser, error) {
 	case "br":
 		return io.NopCloser(brotli.NewReader(src)), nil
 	case "zstd":
-		decoder, err := zstd.NewReader(src, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxDecoded))
+		decoder, err := zstd.NewReader(src, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxDecompressedSize))
 		if err != nil {
 			return nil, err
 		}
@@ -61,8 +61,8 @@ func newDecoder(encoding string, src io.Reader) (io.ReadCloser, error) {
 	return nil, errors.ErrUnsupported
 }
 
-// accepts reports whether Accept-Encoding names the encoding, with a weight above 0.
-func accepts(request http.Header, encoding string) bool {
+// acceptsEncoding reports whether Accept-Encoding names the encoding, with a weight above 0.
+func acceptsEncoding(request http.Header, encoding string) bool {
 	for entry := range strings.SplitSeq(strings.ToLower(strings.Join(request.Values("Accept-Encoding"), ",")), ",") {
 		name, weight, weighted := strings.Cut(strings.ReplaceAll(entry, " ", ""), ";q=")
 		if name == encoding {

@@ -17,7 +17,7 @@ var forwardingHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Ho
 type trustedProxies struct {
 	networks []netip.Prefix
 	logger   *slog.Logger
-	warn     sync.Once
+	warnOnce sync.Once
 }
 
 func newTrustedProxies(networks []string, logger *slog.Logger) (*trustedProxies, error) {
@@ -36,15 +36,15 @@ func newTrustedProxies(networks []string, logger *slog.Logger) (*trustedProxies,
 	return t, nil
 }
 
-// forward sets the forwarding headers of the outgoing request.
-func (t *trustedProxies) forward(p *httputil.ProxyRequest) {
+// setForwardingHeaders sets the forwarding headers of the outgoing request.
+func (t *trustedProxies) setForwardingHeaders(p *httputil.ProxyRequest) {
 	p.SetXForwarded()
 	for _, name := range forwardingHeaders {
 		received := p.In.Header[name]
 		switch {
 		case len(received) == 0:
 		case !t.contains(p.In.RemoteAddr):
-			t.warn.Do(func() {
+			t.warnOnce.Do(func() {
 				t.logger.Warn("the header "+name+" was not passed on; if its sender is your load balancer, add it to --trusted-proxies",
 					"sender", p.In.RemoteAddr)
 			})

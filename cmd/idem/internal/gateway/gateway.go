@@ -24,44 +24,44 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// alias is the name of the operation for all routes. Sharing one name keeps old records reachable
+// operationAlias is the name of the operation for all routes. Sharing one name keeps old records reachable
 // when the routes change.
-const alias = "gateway"
+const operationAlias = "gateway"
 
 // Gateway is the handler for requests. It may be used concurrently.
 type Gateway struct {
-	proxy    http.Handler
-	routes   http.ServeMux           // finds the pattern that matches a request; its handlers are not called
-	patterns []string                // in the order of the configuration
-	byName   map[string]http.Handler // the handler of each pattern
-	rest     http.Handler            // the handler for requests that match no pattern
-	ops      []operation             // one for each protected route
+	proxy            http.Handler
+	routes           http.ServeMux           // finds the pattern that matches a request; its handlers are not called
+	patterns         []string                // in the order of the configuration
+	handlerByPattern map[string]http.Handler // the handler of each pattern
+	defaultHandler   http.Handler            // the handler for requests that match no pattern
+	ops              []operation             // one for each protected route
 
 	store      driver.Driver
 	draining   context.Context //nolint:containedctx // it ends when the gateway begins to stop
 	beginDrain context.CancelFunc
 
-	timeout   time.Duration // how long a read from a client, or a write to it, may take
-	reuse     bool          // see [Config.ReuseConnections]
-	strict    bool
-	cors      *cors
-	telemetry *idemotel.Telemetry
-	metrics   http.Handler
-	console   http.Handler // nil: the console is switched off
+	clientTimeout    time.Duration // how long a read from a client, or a write to it, may take
+	reuseConnections bool          // see [Config.ReuseConnections]
+	strict           bool
+	cors             *cors
+	telemetry        *idemotel.Telemetry
+	metrics          http.Handler
+	console          http.Handler // nil: the console is switched off
 }
 
 // operation is the operation of a route.
 type operation struct {
 	*idem.Operation
 
-	what      string // describes the route, for error messages
-	retention Retention
+	description string // describes the route, for error messages
+	retention   Retention
 }
 
 // New returns a gateway. It returns an error if the configuration is invalid. It does not connect
 // to the store; [Gateway.Verify] checks whether the store supports the guarantees.
 func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
-	upstream, err := c.upstream()
+	upstream, err := c.upstreamURL()
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,10 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 		return nil, err
 	}
 
-	g := &Gateway{timeout: c.Timeout, reuse: c.ReuseConnections, strict: c.Strict, store: store, byName: map[string]http.Handler{}}
+	g := &Gateway{
+		clientTimeout: c.Timeout, reuseConnections: c.ReuseConnections, strict: c.Strict, store: store,
+		handlerByPattern: map[string]http.Handler{},
+	}
 	g.draining, g.beginDrain = context.WithCancel(context.Background())
 	if !c.NoCORS {
 		g.cors = &cors{}
@@ -88,20 +91,20 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 		}
 	}
 
-	store = &timedStore{Driver: store, limit: c.StoreTimeout, logger: logger}
-	g.rest = g.unrouted(logger)
+	store = &timedStore{Driver: store, timeout: c.StoreTimeout, logger: logger}
+	g.defaultHandler = g.newDefaultHandler(logger)
 	if len(c.Routes) == 0 {
-		g.rest, err = g.protect("every request", c.Policy, store, logger)
+		g.defaultHandler, err = g.protect("every request", c.Policy, store, logger)
 		return g, err
 	}
 	for _, route := range c.Routes {
 		what := fmt.Sprintf("the route %q", route.Match)
-		route.Policy = route.or(c.Policy)
+		route.Policy = route.withDefaults(c.Policy)
 		h, err := g.protect(what, route.Policy, store, logger)
 		if err != nil {
 			return nil, err
 		}
-		if err := g.add(route, h, logger); err != nil {
+		if err := g.addRoute(route, h, logger); err != nil {
 			return nil, fmt.Errorf("%s: %w", what, err)
 		}
 	}
@@ -111,18 +114,18 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 // protect returns a handler that applies the policy and then calls the proxy. what describes the
 // route, for error messages.
 func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *slog.Logger) (http.Handler, error) {
-	if p.Key == ignored {
+	if p.Key == keyIgnored {
 		return g.proxy, nil
 	}
 	guarantee, err := p.guarantee()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
-	settings := append(p.operation(), idem.WithLogger(logger), idem.WithObserver(g.telemetry.Observer()))
+	settings := append(p.operationOptions(), idem.WithLogger(logger), idem.WithObserver(g.telemetry.Observer()))
 	if g.strict {
 		settings = append(settings, idem.Strict())
 	}
-	op, err := idem.NewOperation(alias, g.telemetry.Store(store), guarantee, settings...)
+	op, err := idem.NewOperation(operationAlias, g.telemetry.Store(store), guarantee, settings...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
@@ -131,7 +134,7 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
-	opts = append(opts, idemhttp.WithAllHeaders(), idemhttp.WithBeforeReplay(g.adapt), idemhttp.WithProblemWriter(g.writeProblem))
+	opts = append(opts, idemhttp.WithAllHeaders(), idemhttp.WithBeforeReplay(g.adaptReplay), idemhttp.WithProblemWriter(g.writeProblem))
 	protect, err := idemhttp.New(op, append(opts, idemhttp.WithLogger(logger))...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
@@ -144,25 +147,25 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 		}
 		logger.Warn(hazard)
 	}
-	return g.asCall(protect(g.proxy), p), nil
+	return g.withCallAndTimeouts(protect(g.proxy), p), nil
 }
 
-// asCall returns a handler that passes each request to the middleware, with its [call] and its time limits.
-func (g *Gateway) asCall(protected http.Handler, p Policy) http.Handler {
+// withCallAndTimeouts returns a handler that passes each request to the middleware, with its [call] and its time limits.
+func (g *Gateway) withCallAndTimeouts(protected http.Handler, p Policy) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := &call{noEffect: p.NoEffect, newConnection: p.Guarantee == atMostOnce && !g.reuse}
+		c := &call{noEffectStatuses: p.NoEffect, newConnection: p.Guarantee == atMostOnce && !g.reuseConnections}
 		ctx := r.Context()
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			// The request continues even if its client leaves or stops reading, so that a retry finds the response.
 			ctx = context.WithoutCancel(ctx)
-			w = timedWriter{w, g.timeout}
+			w = timedWriter{w, g.clientTimeout}
 		}
 		ctx, c.cancel = context.WithCancel(ctx)
 		defer c.cancel()
 
 		r = r.WithContext(context.WithValue(ctx, callKey{}, c))
 		if r.ContentLength != 0 {
-			r.Body = newTimedUpload(w, r.Body, g.timeout, c)
+			r.Body = newTimedUpload(w, r.Body, g.clientTimeout, c)
 		}
 		protected.ServeHTTP(w, r)
 	})
@@ -170,11 +173,11 @@ func (g *Gateway) asCall(protected http.Handler, p Policy) http.Handler {
 
 // call is what the store and the proxy need to know about a request on a protected route.
 type call struct {
-	noEffect      []int              // see [Policy]
-	newConnection bool               // if the request has a key, it must not be sent over an idle connection
-	cancel        context.CancelFunc // ends the wait for the store, but not the request to the service
-	timedOut      sync.Once
-	stalled       atomic.Bool // the client has stopped sending its body
+	noEffectStatuses []int              // see [Policy]
+	newConnection    bool               // if the request has a key, it must not be sent over an idle connection
+	cancel           context.CancelFunc // ends the wait for the store, but not the request to the service
+	timedOut         sync.Once
+	uploadStalled    atomic.Bool // the client has stopped sending its body
 }
 
 type callKey struct{}
@@ -185,19 +188,19 @@ func callOf(ctx context.Context) *call {
 	return c
 }
 
-// adapt makes a stored response readable for the client that repeats the request.
-func (g *Gateway) adapt(res *idemhttp.Response, r *http.Request) {
-	makeReadable(res, r)
-	g.cors.replay(res.Header, r)
+// adaptReplay makes a stored response readable for the client that repeats the request.
+func (g *Gateway) adaptReplay(res *idemhttp.Response, r *http.Request) {
+	decompressIfNotAccepted(res, r)
+	g.cors.adaptReplay(res.Header, r)
 }
 
 // ServeHTTP implements [http.Handler].
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if h, ok := g.byName[g.match(r)]; ok {
+	if h, ok := g.handlerByPattern[g.match(r)]; ok {
 		h.ServeHTTP(w, r)
 		return
 	}
-	g.rest.ServeHTTP(w, r)
+	g.defaultHandler.ServeHTTP(w, r)
 }
 
 // Verify checks whether the store can provide the guarantees of all routes. It checks routes that need the same from the
@@ -211,7 +214,7 @@ func (g *Gateway) Verify(ctx context.Context) error {
 			continue
 		}
 		if err := op.Verify(ctx); err != nil {
-			return fmt.Errorf("%s: %w", op.what, err)
+			return fmt.Errorf("%s: %w", op.description, err)
 		}
 	}
 	return nil

@@ -21,29 +21,29 @@ func Parse(file []byte) (Config, error) {
 		return c, nil
 	}
 	if err := yaml.UnmarshalWithOptions(file, &c, yaml.Strict(), yaml.CustomUnmarshaler(unmarshalDuration)); err != nil {
-		return c, errors.New(withoutSecrets(explain(err)) + invisibleCause(file))
+		return c, errors.New(withoutSecrets(describeYAMLError(err)) + invisibleCharacterHint(file))
 	}
 	return c.Tidy(), nil
 }
 
-// kinds says how to write the values of each kind of field.
-var kinds = map[reflect.Kind]string{
+// syntaxHintByKind says how to write the values of each kind of field.
+var syntaxHintByKind = map[reflect.Kind]string{
 	reflect.Bool:   "true or false",
 	reflect.Int:    "a whole number",
 	reflect.String: "one value, in quotes if it begins with { or [",
 }
 
-// explain returns the text of an error of the YAML library, without the types of Go. It does not quote the file, which
+// describeYAMLError returns the text of an error of the YAML library, without the types of Go. It does not quote the file, which
 // may have passwords.
-func explain(err error) string {
-	if e, ok := errors.AsType[*yaml.TypeError](err); ok && e.Token != nil && kinds[e.DstType.Kind()] != "" {
-		return fmt.Sprintf("[%d:%d] the value is invalid: write %s", e.Token.Position.Line, e.Token.Position.Column, kinds[e.DstType.Kind()])
+func describeYAMLError(err error) string {
+	if e, ok := errors.AsType[*yaml.TypeError](err); ok && e.Token != nil && syntaxHintByKind[e.DstType.Kind()] != "" {
+		return fmt.Sprintf("[%d:%d] the value is invalid: write %s", e.Token.Position.Line, e.Token.Position.Column, syntaxHintByKind[e.DstType.Kind()])
 	}
 	return yaml.FormatError(err, false, false)
 }
 
-// invisibleCause returns advice for an invalid file, if it has characters that look like spaces.
-func invisibleCause(file []byte) string {
+// invisibleCharacterHint returns advice for an invalid file, if it has characters that look like spaces.
+func invisibleCharacterHint(file []byte) string {
 	for i, line := range strings.Split(string(file), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		switch {
@@ -56,9 +56,9 @@ func invisibleCause(file []byte) string {
 	return ""
 }
 
-var secret = regexp.MustCompile(`(?i)([a-z]\w*:(?://)?)\S.*(@)|(password\s*=).*`)
+var credentialsPattern = regexp.MustCompile(`(?i)([a-z]\w*:(?://)?)\S.*(@)|(password\s*=).*`)
 
 // withoutSecrets hides the credentials of URLs and DSNs in a message. After a typo, any value may end up in one.
 func withoutSecrets(message string) string {
-	return secret.ReplaceAllString(message, "${1}${3}xxxxx${2}")
+	return credentialsPattern.ReplaceAllString(message, "${1}${3}xxxxx${2}")
 }

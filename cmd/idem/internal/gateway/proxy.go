@@ -43,9 +43,9 @@ func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *s
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			setTarget(p, upstream)
-			trusted.forward(p)
-			g.cors.request(p.Out)
-			hideKey(p.Out.Header)
+			trusted.setForwardingHeaders(p)
+			g.cors.rewritePreflight(p.Out)
+			lowercaseKeyHeaders(p.Out.Header)
 			p.Out.Header.Del(fenceHeader)
 			p.Out.Header.Del(attemptHeader)
 			if a, ok := idem.FromContext(p.In.Context()); ok {
@@ -57,27 +57,27 @@ func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *s
 			if reachedNoService(res) {
 				return errNoInstance
 			}
-			g.cors.response(res, res.Request)
-			streamOf(res.Request.Context()).answered(res)
+			g.cors.extendResponse(res, res.Request)
+			streamOf(res.Request.Context()).handleResponse(res)
 			ctx := res.Request.Context()
-			if run, ok := idem.FromContext(ctx); ok && slices.Contains(callOf(ctx).noEffect, res.StatusCode) {
+			if run, ok := idem.FromContext(ctx); ok && slices.Contains(callOf(ctx).noEffectStatuses, res.StatusCode) {
 				return run.NoEffect()
 			}
 			return nil
 		},
-		BufferPool: &buffers{},
-		Transport:  &impatient{newConnections(), g.timeout},
+		BufferPool: &bufferPool{},
+		Transport:  &idleTimeoutTransport{newConnChoosingTransport(), g.clientTimeout},
 		ErrorLog:   slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			g.unanswered(w, r, err, logger)
+			g.handleUpstreamError(w, r, err, logger)
 		},
 	}
-	return g.endingStreams(keepingKey(proxy))
+	return g.endStreamsOnDrain(withKeyHeader(proxy))
 }
 
-// keepingKey returns a handler whose response has the key that the middleware has set, although the proxy clears the
+// withKeyHeader returns a handler whose response has the key that the middleware has set, although the proxy clears the
 // header after an informational response (1xx).
-func keepingKey(proxy http.Handler) http.Handler {
+func withKeyHeader(proxy http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if key := w.Header()[idemhttp.DefaultKeyHeader]; key != nil {
 			w = keyWriter{w, key}
@@ -117,13 +117,13 @@ func setTarget(p *httputil.ProxyRequest, upstream *url.URL) {
 	}
 }
 
-// buffers keeps the buffers through which the proxy copies responses.
-type buffers struct{ pool sync.Pool }
+// bufferPool keeps the buffers through which the proxy copies responses.
+type bufferPool struct{ pool sync.Pool }
 
 type buffer [32 << 10]byte
 
 // Get implements [httputil.BufferPool].
-func (b *buffers) Get() []byte {
+func (b *bufferPool) Get() []byte {
 	if free, ok := b.pool.Get().(*buffer); ok {
 		return free[:]
 	}
@@ -131,12 +131,12 @@ func (b *buffers) Get() []byte {
 }
 
 // Put implements [httputil.BufferPool].
-func (b *buffers) Put(used []byte) { b.pool.Put((*buffer)(used)) }
+func (b *bufferPool) Put(used []byte) { b.pool.Put((*buffer)(used)) }
 
-// hideKey lowercases the names of the idempotency key headers, so that Go's transport does not
+// lowercaseKeyHeaders lowercases the names of the idempotency key headers, so that Go's transport does not
 // recognise them. Otherwise the transport would resend the request if a connection breaks, and only
 // the store may decide whether a request runs again.
-func hideKey(h http.Header) {
+func lowercaseKeyHeaders(h http.Header) {
 	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
 		if values, ok := h[name]; ok {
 			delete(h, name)
@@ -145,9 +145,9 @@ func hideKey(h http.Header) {
 	}
 }
 
-// unanswered answers a request that the service has not answered. The outcome is unknown, unless
+// handleUpstreamError answers a request that the service has not answered. The outcome is unknown, unless
 // the request did not reach the service.
-func (g *Gateway) unanswered(w http.ResponseWriter, r *http.Request, err error, logger *slog.Logger) {
+func (g *Gateway) handleUpstreamError(w http.ResponseWriter, r *http.Request, err error, logger *slog.Logger) {
 	if errors.Is(context.Cause(r.Context()), errDraining) {
 		panic(http.ErrAbortHandler) // a browser opens an event stream again after a broken connection, but not after a 502
 	}
@@ -155,7 +155,7 @@ func (g *Gateway) unanswered(w http.ResponseWriter, r *http.Request, err error, 
 	if protected {
 		logger = logger.With("key", run.Key())
 	}
-	if !errors.Is(err, context.Canceled) && !hasStalled(r) {
+	if !errors.Is(err, context.Canceled) && !uploadHasStalled(r) {
 		logger.WarnContext(r.Context(), "the upstream did not answer", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
 	if protected {
@@ -168,23 +168,25 @@ func (g *Gateway) unanswered(w http.ResponseWriter, r *http.Request, err error, 
 		}
 	}
 	status, code := http.StatusBadGateway, "upstream_unavailable"
-	if errors.Is(err, errSilent) {
+	if errors.Is(err, errUpstreamTimeout) {
 		status, code = http.StatusGatewayTimeout, "upstream_timeout"
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	g.writeProblem(w, r, idemhttp.Problem{Type: problemType + code, Title: "The service did not answer", Status: status, Code: code})
+	g.writeProblem(w, r, idemhttp.Problem{Type: problemTypePrefix + code, Title: "The service did not answer", Status: status, Code: code})
 }
 
-// problemType is the beginning of the type of each problem.
-const problemType = "tag:idem-go,2026:problem:"
+// problemTypePrefix is the beginning of the type of each problem.
+const problemTypePrefix = "tag:idem-go,2026:problem:"
 
 // writeProblem sends one of the gateway's own answers.
 func (g *Gateway) writeProblem(w http.ResponseWriter, r *http.Request, p idemhttp.Problem) {
-	if hasStalled(r) { // clients retry after 408, but not after the middleware's 400
+	if uploadHasStalled(r) { // clients retry after 408, but not after the middleware's 400
 		const code = "body_timeout"
-		p = idemhttp.Problem{Type: problemType + code, Title: "The request body did not arrive in time", Status: http.StatusRequestTimeout, Code: code}
+		p = idemhttp.Problem{
+			Type: problemTypePrefix + code, Title: "The request body did not arrive in time", Status: http.StatusRequestTimeout, Code: code,
+		}
 	}
-	g.cors.problem(w.Header(), r)
+	g.cors.addProblemHeaders(w.Header(), r)
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(p.Status)
 	_ = json.NewEncoder(w).Encode(p) //nolint:errchkjson // it fails only if the client has left

@@ -15,8 +15,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// add registers the handler of a route. It returns an error if the route can never match.
-func (g *Gateway) add(route Route, h http.Handler, logger *slog.Logger) error {
+// addRoute registers the handler of a route. It returns an error if the route can never match.
+func (g *Gateway) addRoute(route Route, h http.Handler, logger *slog.Logger) error {
 	pattern, err := route.pattern(logger)
 	if err != nil {
 		return err
@@ -30,7 +30,7 @@ func (g *Gateway) add(route Route, h http.Handler, logger *slog.Logger) error {
 			"remove one, or make one match only a part of the other's requests", g.patterns[other])
 	}
 	g.patterns = append(g.patterns, pattern)
-	g.byName[pattern] = h
+	g.handlerByPattern[pattern] = h
 	return nil
 }
 
@@ -60,13 +60,13 @@ func (r Route) pattern(logger *slog.Logger) (string, error) {
 	where := "/" + after
 
 	switch {
-	case method != "" && !isProtected(method) && !isSafe(method) && r.Key != ignored:
+	case method != "" && !isProtected(method) && !isSafe(method) && r.Key != keyIgnored:
 		return "", errors.New("write one of the methods POST, PUT, PATCH and DELETE, or no method for all four")
 	case strings.ContainsAny(host, "*^") || strings.Count(host, ":") == 1:
 		return "", errors.New(`write a host without scheme, port and wildcard, as in "POST shop.example/payments", or only the path`)
 	case cleanPath(where) != where:
 		return "", fmt.Errorf("write the path as %q", cleanPath(where))
-	case isSafe(method) && r.Key != ignored:
+	case isSafe(method) && r.Key != keyIgnored:
 		logger.Warn("the route protects nothing, because requests with its method need no key", "route", r.Match)
 	case host != "" && host != "localhost" && !strings.ContainsAny(host, ".:"):
 		logger.Warn("the route matches only requests to the host "+host+"; if you mean a path, write /"+host+where, "route", r.Match)
@@ -109,9 +109,9 @@ func cleanPath(p string) string {
 	return clean
 }
 
-// unrouted returns the handler for requests that match no route. It reports the first one that has
+// newDefaultHandler returns the handler for requests that match no route. It reports the first one that has
 // a key, because its client relies on a protection that it does not get.
-func (g *Gateway) unrouted(logger *slog.Logger) http.Handler {
+func (g *Gateway) newDefaultHandler(logger *slog.Logger) http.Handler {
 	var warn sync.Once
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isProtected(r.Method) && r.Header.Get(idemhttp.DefaultKeyHeader) != "" {

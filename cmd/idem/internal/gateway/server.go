@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// errCutOff means that requests did not finish within the drain.
-var errCutOff = errors.New(`requests were still running, and were cut off: "idem list --status running" shows them until their lease ends; ` +
+// errDrainTimeout means that requests did not finish within the drain.
+var errDrainTimeout = errors.New(`requests were still running, and were cut off: "idem list --status running" shows them until their lease ends; ` +
 	`after that, at-least-once requests can be repeated, and "idem list --status unknown" shows the at-most-once requests that you must settle`)
 
 // Serve answers requests until ctx ends. Then it accepts no new requests, ends the event streams of
@@ -42,7 +42,7 @@ func (g *Gateway) Serve(ctx context.Context, c Config, logger *slog.Logger) erro
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Drain)
 		defer cancel()
 		if err = service.Shutdown(bounded); err != nil {
-			err = errCutOff
+			err = errDrainTimeout
 		}
 		err = errors.Join(err, g.drain(bounded))
 	}

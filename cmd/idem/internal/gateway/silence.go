@@ -21,12 +21,12 @@ func (e *upstreamError) Error() string { return e.text }
 func (e *upstreamError) ErrorType() string { return e.kind }
 
 var (
-	// errSilent means that the request was cancelled because the service sent nothing for too long.
-	errSilent = &upstreamError{"upstream_timeout", "the upstream sent nothing within the timeout"}
+	// errUpstreamTimeout means that the request was cancelled because the service sent nothing for too long.
+	errUpstreamTimeout = &upstreamError{"upstream_timeout", "the upstream sent nothing within the timeout"}
 	// errUnreached means that the request was never sent, because the connection or its TLS handshake failed.
 	errUnreached = &upstreamError{"upstream_unreached", "the upstream cannot be reached"}
-	// errBroken means that the service may have read the request.
-	errBroken = &upstreamError{"upstream_broken", "the connection to the upstream ended without a valid response"}
+	// errUpstreamBroken means that the service may have read the request.
+	errUpstreamBroken = &upstreamError{"upstream_broken", "the connection to the upstream ended without a valid response"}
 )
 
 // causedError is an [upstreamError] with the error of the transport.
@@ -40,26 +40,26 @@ func (e *causedError) Error() string { return e.text + ": " + e.cause.Error() }
 
 func (e *causedError) Unwrap() []error { return []error{e.upstreamError, e.cause} }
 
-// impatient is a transport that cancels a request if the service neither takes more of it nor sends more of
+// idleTimeoutTransport is a transport that cancels a request if the service neither takes more of it nor sends more of
 // the response within the time limit. The time to open a connection does not count.
-type impatient struct {
+type idleTimeoutTransport struct {
 	http.RoundTripper
 
-	limit time.Duration
+	idleTimeout time.Duration
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (t *impatient) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t *idleTimeoutTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
-	timer := time.AfterFunc(t.limit, func() { cancel(errSilent) })
+	timer := time.AfterFunc(t.idleTimeout, func() { cancel(errUpstreamTimeout) })
 	timer.Stop()
 	var connected atomic.Bool
 	sent := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
 		connected.Store(true)
-		timer.Reset(t.limit)
+		timer.Reset(t.idleTimeout)
 	}}
 	r = r.WithContext(httptrace.WithClientTrace(ctx, sent))
-	sending := &sentBody{ReadCloser: r.Body, timer: timer, limit: t.limit, hasDeadline: callOf(ctx) != nil}
+	sending := &timerResettingBody{ReadCloser: r.Body, timer: timer, idleTimeout: t.idleTimeout, hasDeadline: callOf(ctx) != nil}
 	if r.Body != nil {
 		r.Body = sending
 	}
@@ -67,27 +67,27 @@ func (t *impatient) RoundTrip(r *http.Request) (*http.Response, error) {
 	res, err := t.RoundTripper.RoundTrip(r)
 	sending.stopTimer()
 	switch {
-	case err != nil && errors.Is(context.Cause(ctx), errSilent):
-		return nil, errSilent
+	case err != nil && errors.Is(context.Cause(ctx), errUpstreamTimeout):
+		return nil, errUpstreamTimeout
 	case err != nil:
 		cancel(nil)
 		// A dial can also fail after GotConn: the transport replaces an idle connection that it could not write to.
 		if op, ok := errors.AsType[*net.OpError](err); !connected.Load() || ok && op.Op == "dial" {
 			return nil, &causedError{errUnreached, err}
 		}
-		return nil, &causedError{errBroken, err}
+		return nil, &causedError{errUpstreamBroken, err}
 	case res.StatusCode != http.StatusSwitchingProtocols: // otherwise the body is the connection itself
-		res.Body = &timedBody{res.Body, timer, t.limit, cancel}
+		res.Body = &timedBody{res.Body, timer, t.idleTimeout, cancel}
 	}
 	return res, nil
 }
 
-// sentBody is a request body that restarts the timer whenever a part of it is sent, until the response begins.
-type sentBody struct {
+// timerResettingBody is a request body that restarts the timer whenever a part of it is sent, until the response begins.
+type timerResettingBody struct {
 	io.ReadCloser
 
 	timer       *time.Timer
-	limit       time.Duration
+	idleTimeout time.Duration
 	hasDeadline bool // the body is a [timedUpload], or in memory
 
 	mu      sync.Mutex
@@ -95,7 +95,7 @@ type sentBody struct {
 }
 
 // Read implements [io.Reader].
-func (b *sentBody) Read(p []byte) (int, error) {
+func (b *timerResettingBody) Read(p []byte) (int, error) {
 	// The timer would fire just before that deadline. HTTP/2 does not wait for this read, so the service would be
 	// blamed for a client that stalls.
 	if b.hasDeadline {
@@ -105,7 +105,7 @@ func (b *sentBody) Read(p []byte) (int, error) {
 	return b.ReadCloser.Read(p)
 }
 
-func (b *sentBody) pauseTimer() {
+func (b *timerResettingBody) pauseTimer() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.stopped {
@@ -113,15 +113,15 @@ func (b *sentBody) pauseTimer() {
 	}
 }
 
-func (b *sentBody) restartTimer() {
+func (b *timerResettingBody) restartTimer() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.stopped {
-		b.timer.Reset(b.limit)
+		b.timer.Reset(b.idleTimeout)
 	}
 }
 
-func (b *sentBody) stopTimer() {
+func (b *timerResettingBody) stopTimer() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.stopped = true
@@ -132,14 +132,14 @@ func (b *sentBody) stopTimer() {
 type timedBody struct {
 	io.ReadCloser
 
-	timer  *time.Timer
-	limit  time.Duration
-	cancel context.CancelCauseFunc
+	timer       *time.Timer
+	readTimeout time.Duration
+	cancel      context.CancelCauseFunc
 }
 
 // Read implements [io.Reader].
 func (b *timedBody) Read(p []byte) (int, error) {
-	b.timer.Reset(b.limit)
+	b.timer.Reset(b.readTimeout)
 	defer b.timer.Stop()
 	return b.ReadCloser.Read(p)
 }

@@ -46,15 +46,15 @@ func TestWaitForTheBodyOfAProtectedRouteIsNoSilenceOfTheService(t *testing.T) {
 		want      error
 	}{
 		"the client stalls":        {true, stalled, os.ErrDeadlineExceeded},
-		"the service stalls":       {true, lateBody{limit / 2, io.EOF}, errSilent},
-		"the body has no deadline": {false, stalled, errSilent},
+		"the service stalls":       {true, lateBody{limit / 2, io.EOF}, errUpstreamTimeout},
+		"the body has no deadline": {false, stalled, errUpstreamTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx := t.Context()
 			if row.protected {
 				ctx = context.WithValue(ctx, callKey{}, &call{})
 			}
-			transport := &impatient{silentService{}, limit}
+			transport := &idleTimeoutTransport{silentService{}, limit}
 			_, err := transport.RoundTrip(httptest.NewRequestWithContext(ctx, http.MethodPost, "/", row.body)) //nolint:bodyclose // there is no response
 			if !errors.Is(err, row.want) {
 				t.Errorf("%s: got %v, want %v", name, err, row.want)

@@ -14,8 +14,8 @@ import (
 type timedStore struct {
 	driver.Driver
 
-	limit  time.Duration
-	logger *slog.Logger
+	timeout time.Duration
+	logger  *slog.Logger
 }
 
 // Unwrap returns the driver, so that [driver.As] finds its optional interfaces.
@@ -23,26 +23,26 @@ func (s *timedStore) Unwrap() driver.Driver { return s.Driver }
 
 // Claim implements [driver.Driver].
 func (s *timedStore) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	defer s.watch(ctx).Stop()
+	defer s.startTimeoutTimer(ctx).Stop()
 	return s.Driver.Claim(ctx, p)
 }
 
 // Complete implements [driver.Driver].
 func (s *timedStore) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
-	defer s.watch(ctx).Stop()
+	defer s.startTimeoutTimer(ctx).Stop()
 	return s.Driver.Complete(ctx, p)
 }
 
 // Release implements [driver.Driver].
 func (s *timedStore) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
-	defer s.watch(ctx).Stop()
+	defer s.startTimeoutTimer(ctx).Stop()
 	return s.Driver.Release(ctx, p)
 }
 
-func (s *timedStore) watch(ctx context.Context) *time.Timer {
-	return time.AfterFunc(s.limit, func() {
+func (s *timedStore) startTimeoutTimer(ctx context.Context) *time.Timer {
+	return time.AfterFunc(s.timeout, func() {
 		if call := callOf(ctx); call != nil {
-			call.timedOut.Do(func() { s.logger.ErrorContext(ctx, "the store did not answer", "within", s.limit) })
+			call.timedOut.Do(func() { s.logger.ErrorContext(ctx, "the store did not answer", "within", s.timeout) })
 			call.cancel()
 		}
 	})

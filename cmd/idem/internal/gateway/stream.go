@@ -27,11 +27,11 @@ func streamOf(ctx context.Context) *stream {
 	return s
 }
 
-// lastWrite is how long the client of a stream that is ended has for reading the rest.
-const lastWrite = time.Second
+// finalWriteTimeout is how long the client of a stream that is ended has for reading the rest.
+const finalWriteTimeout = time.Second
 
-// endingStreams returns a handler that ends the event streams of GET requests when the drain begins.
-func (g *Gateway) endingStreams(proxy http.Handler) http.Handler {
+// endStreamsOnDrain returns a handler that ends the event streams of GET requests when the drain begins.
+func (g *Gateway) endStreamsOnDrain(proxy http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			proxy.ServeHTTP(w, r)
@@ -40,7 +40,7 @@ func (g *Gateway) endingStreams(proxy http.Handler) http.Handler {
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
 		s := &stream{draining: g.draining, end: func() {
-			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(lastWrite)) // fails only if the connection is closed
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(finalWriteTimeout)) // fails only if the connection is closed
 			cancel(errDraining)
 		}}
 		s.endAtDrain(isEventStream(r.Header.Get("Accept"))) // some services send the header only with the first event
@@ -49,15 +49,15 @@ func (g *Gateway) endingStreams(proxy http.Handler) http.Handler {
 	})
 }
 
-// answered decides by the response whether the request is a stream. s may be nil.
-func (s *stream) answered(res *http.Response) {
+// handleResponse decides by the response whether the request is a stream. s may be nil.
+func (s *stream) handleResponse(res *http.Response) {
 	if s == nil {
 		return
 	}
 	endless := res.StatusCode == http.StatusOK && res.ContentLength < 0 && isEventStream(res.Header.Get("Content-Type"))
 	s.endAtDrain(endless)
 	if endless {
-		res.Body = &events{res.Body, s}
+		res.Body = &eventStreamBody{res.Body, s}
 	}
 }
 
@@ -76,15 +76,15 @@ func isEventStream(mediaType string) bool {
 	return kind == "text/event-stream"
 }
 
-// events is the body of an event stream. At the drain, it ends as if the service had ended it.
-type events struct {
+// eventStreamBody is the body of an event stream. At the drain, it ends as if the service had ended it.
+type eventStreamBody struct {
 	io.ReadCloser
 
 	stream *stream
 }
 
 // Read implements [io.Reader].
-func (e *events) Read(p []byte) (int, error) {
+func (e *eventStreamBody) Read(p []byte) (int, error) {
 	n, err := e.ReadCloser.Read(p)
 	if err != nil && e.stream.draining.Err() != nil {
 		err = io.EOF

@@ -38,13 +38,13 @@ func unmarshalDuration(d *time.Duration, node []byte) error {
 type Wait struct {
 	Duration time.Duration
 
-	stated bool
+	isSet bool
 }
 
 // UnmarshalYAML implements [yaml.BytesUnmarshaler].
 func (w *Wait) UnmarshalYAML(node []byte) error {
 	return setFrom(node, func(text string) (err error) {
-		w.stated = true
+		w.isSet = true
 		w.Duration, err = syntax.Duration(text)
 		return err
 	})
@@ -82,14 +82,14 @@ func (*Retention) Type() string { return "duration" }
 type Size int64
 
 var (
-	sizeWithUnit = regexp.MustCompile(`(?i)^\d+(\.\d+)? ?(b|[kmg](b|i|ib))$`)
-	bareLetter   = regexp.MustCompile(`(?i)^[\d.]+ ?[kmg]$`)
-	mayBeGrouped = regexp.MustCompile(`^[1-9]\d{0,2}\.\d{3}([^\deE]|$)`)
+	sizeWithUnit              = regexp.MustCompile(`(?i)^\d+(\.\d+)? ?(b|[kmg](b|i|ib))$`)
+	sizeWithBareLetter        = regexp.MustCompile(`(?i)^[\d.]+ ?[kmg]$`)
+	ambiguousThousandsPattern = regexp.MustCompile(`^[1-9]\d{0,2}\.\d{3}([^\deE]|$)`)
 )
 
 // UnmarshalYAML implements [yaml.BytesUnmarshaler].
 func (s *Size) UnmarshalYAML(node []byte) error {
-	if text, _, _ := strings.Cut(strings.TrimSpace(string(node)), " #"); mayBeGrouped.MatchString(text) { // YAML reads 1.000 as 1
+	if text, _, _ := strings.Cut(strings.TrimSpace(string(node)), " #"); ambiguousThousandsPattern.MatchString(text) { // YAML reads 1.000 as 1
 		return s.Set(text)
 	}
 	return setFrom(node, s.Set)
@@ -99,9 +99,9 @@ func (s *Size) UnmarshalYAML(node []byte) error {
 func (s *Size) Set(text string) error {
 	size := strings.Join(strings.Fields(text), " ")
 	switch {
-	case bareLetter.MatchString(size):
+	case sizeWithBareLetter.MatchString(size):
 		return fmt.Errorf("the unit of the size %q is ambiguous: write kB, MB or GB for powers of 1000, and KiB, MiB or GiB for powers of 1024", text)
-	case mayBeGrouped.MatchString(size):
+	case ambiguousThousandsPattern.MatchString(size):
 		return fmt.Errorf("the point in the size %q may separate thousands: write a whole number, such as 1500kB", text)
 	case sizeWithUnit.MatchString(size):
 		if n, err := humanize.ParseBytes(size); err == nil && n <= math.MaxInt {
