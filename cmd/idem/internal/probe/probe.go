@@ -57,25 +57,25 @@ func Run(ctx context.Context, t Target) ([]Finding, error) {
 	}
 	// If requests with different keys get the same response, a replay cannot be distinguished from a
 	// second run.
-	telling := t.send(ctx, t.URL, rand.Text(), t.Body).text() != first.text()
+	telling := t.send(ctx, t.URL, rand.Text(), t.Body).statusAndBody() != first.statusAndBody()
 	return []Finding{
 		{Test: "first request", Answer: first.summary(), Draft: "runs", Verdict: Yes},
-		repeated(first, t.send(ctx, t.URL, key, t.Body), telling),
-		t.parallel(ctx, telling),
-		t.changed(ctx, key, first),
-		t.withoutKey(ctx),
-		t.elsewhere(ctx, key, first),
+		checkRepeat(first, t.send(ctx, t.URL, key, t.Body), telling),
+		t.checkParallel(ctx, telling),
+		t.checkChangedBody(ctx, key, first),
+		t.checkWithoutKey(ctx),
+		t.checkOtherRoute(ctx, key, first),
 	}, nil
 }
 
-func repeated(first, again response, telling bool) Finding {
+func checkRepeat(first, again response, telling bool) Finding {
 	f := Finding{Test: "the same again", Answer: again.summary(), Draft: "the first response"}
 	switch {
 	case again.err != nil:
 		f.Verdict = No
-	case again.text() == first.text() && telling:
+	case again.statusAndBody() == first.statusAndBody() && telling:
 		f.Answer, f.Verdict = f.Answer+", the first response", Yes
-	case again.text() == first.text():
+	case again.statusAndBody() == first.statusAndBody():
 		f.Answer, f.Verdict = f.Answer+", as all responses", Open
 	case again.succeeded():
 		f.Answer, f.Verdict, f.Unsafe = f.Answer+", another response", No, true
@@ -85,8 +85,8 @@ func repeated(first, again response, telling bool) Finding {
 	return f
 }
 
-// parallel sends requests with one new key at the same time.
-func (t *Target) parallel(ctx context.Context, telling bool) Finding {
+// checkParallel sends requests with one new key at the same time.
+func (t *Target) checkParallel(ctx context.Context, telling bool) Finding {
 	key, answers := rand.Text(), make([]response, t.Parallel)
 	var all sync.WaitGroup
 	for i := range answers {
@@ -97,7 +97,7 @@ func (t *Target) parallel(ctx context.Context, telling bool) Finding {
 	results, others := map[string]bool{}, ""
 	for _, a := range answers {
 		if a.succeeded() {
-			results[a.text()] = true
+			results[a.statusAndBody()] = true
 		} else if a.status != http.StatusConflict {
 			f.Verdict, others = No, ", and "+a.summary()
 		}
@@ -116,28 +116,28 @@ func (t *Target) parallel(ctx context.Context, telling bool) Finding {
 	return f
 }
 
-// changed sends a different body with the key of the first request.
-func (t *Target) changed(ctx context.Context, key string, first response) Finding {
+// checkChangedBody sends a different body with the key of the first request.
+func (t *Target) checkChangedBody(ctx context.Context, key string, first response) Finding {
 	f := Finding{Test: "another body, the same key", Draft: "422"}
 	if t.OtherBody == "" {
 		f.Answer, f.Verdict = "give --other-data", Skipped
 		return f
 	}
-	return f.judge(t.send(ctx, t.URL, key, t.OtherBody), first, http.StatusUnprocessableEntity)
+	return f.withVerdict(t.send(ctx, t.URL, key, t.OtherBody), first, http.StatusUnprocessableEntity)
 }
 
-func (t *Target) withoutKey(ctx context.Context) Finding {
+func (t *Target) checkWithoutKey(ctx context.Context) Finding {
 	f := Finding{Test: "no key", Draft: "400, if a key is required"}
-	return f.judge(t.send(ctx, t.URL, "", t.Body), response{}, http.StatusBadRequest)
+	return f.withVerdict(t.send(ctx, t.URL, "", t.Body), response{}, http.StatusBadRequest)
 }
 
-// judge returns f with the verdict on the response a. want is the status that the draft requires.
-func (f Finding) judge(a, first response, want int) Finding {
+// withVerdict returns f with the verdict on the response a. want is the status that the draft requires.
+func (f Finding) withVerdict(a, first response, want int) Finding {
 	f.Answer, f.Verdict = a.summary(), No
 	switch {
 	case a.status == want:
 		f.Verdict = Yes
-	case a.err == nil && a.text() == first.text():
+	case a.err == nil && a.statusAndBody() == first.statusAndBody():
 		f.Answer += ", the first response"
 	case a.succeeded():
 		f.Answer += ", it has run"
@@ -145,14 +145,14 @@ func (f Finding) judge(a, first response, want int) Finding {
 	return f
 }
 
-// elsewhere sends the first request to another route.
-func (t *Target) elsewhere(ctx context.Context, key string, first response) Finding {
+// checkOtherRoute sends the first request to another route.
+func (t *Target) checkOtherRoute(ctx context.Context, key string, first response) Finding {
 	f := Finding{Test: "another URL, the same key", Draft: "does not say"}
 	if t.OtherURL == "" {
 		f.Answer, f.Verdict = "give --other-url", Skipped
 		return f
 	}
-	f = f.judge(t.send(ctx, t.OtherURL, key, t.Body), first, 0)
+	f = f.withVerdict(t.send(ctx, t.OtherURL, key, t.Body), first, 0)
 	f.Verdict = Open
 	return f
 }

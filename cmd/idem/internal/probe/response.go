@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// maxBody is how many bytes of a response are compared.
-const maxBody = 1 << 20
+// maxComparedBodySize is how many bytes of a response are compared.
+const maxComparedBodySize = 1 << 20
 
 // response is the answer to a request.
 type response struct {
@@ -33,15 +33,15 @@ func (t *Target) send(ctx context.Context, url, key, body string) response {
 	if err != nil {
 		return response{err: err}
 	}
-	text, err := io.ReadAll(io.LimitReader(res.Body, maxBody))
+	text, err := io.ReadAll(io.LimitReader(res.Body, maxComparedBodySize))
 	return response{status: res.StatusCode, body: string(text), err: errors.Join(err, res.Body.Close())}
 }
 
 func (r response) succeeded() bool { return r.err == nil && r.status >= 200 && r.status < 300 }
 
-// text returns the status and the body, by which responses are compared. Headers are left out,
+// statusAndBody returns the status and the body, by which responses are compared. Headers are left out,
 // because some of them change each time.
-func (r response) text() string { return strconv.Itoa(r.status) + " " + r.body }
+func (r response) statusAndBody() string { return strconv.Itoa(r.status) + " " + r.body }
 
 func (r response) summary() string {
 	if r.err != nil {
