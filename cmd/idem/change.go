@@ -15,11 +15,11 @@ import (
 
 // changeFlags are the flags of the commands that change a record.
 type changeFlags struct {
-	record *recordFlags
-	status string
-	yes    bool
-	audit  string
-	reason admin.Reason
+	record   *recordFlags
+	status   string
+	yes      bool
+	auditLog string
+	reason   admin.Reason
 }
 
 func addChangeFlags(cmd *cobra.Command) *changeFlags {
@@ -27,7 +27,7 @@ func addChangeFlags(cmd *cobra.Command) *changeFlags {
 	flags := cmd.Flags()
 	flags.StringVar(&f.reason.Why, "why", "", "the reason, for the audit log; required")
 	flags.StringVar(&f.reason.Who, "who", userName(), "your name, for the audit log")
-	flags.StringVar(&f.audit, "audit-log", "", "also append the audit log to this file")
+	flags.StringVar(&f.auditLog, "audit-log", "", "also append the audit log to this file")
 	flags.StringVar(&f.status, "if-status", "", "change the record only if it has this status; a run keeps its fence when it ends")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	_ = cmd.MarkFlagRequired("why")
@@ -44,9 +44,9 @@ func userName() string {
 
 var doneText = fmt.Sprintf("Done. Programs with a local cache may return the old answer for up to %.0f s.", idem.LocalCacheAge.Seconds())
 
-// warned puts a warning, if there is one, before the question and after the report of the change.
+// withWarning puts a warning, if there is one, before the question and after the report of the change.
 // A user who passes --yes reads only the report.
-func warned(warning, question string) (warnedQuestion, done string) {
+func withWarning(warning, question string) (warnedQuestion, done string) {
 	if warning == "" {
 		return question, doneText
 	}
@@ -76,7 +76,7 @@ func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	case given("operation") && f.record.operation == "":
 		return admin.Record{}, errors.New("--operation is empty: write the name of the operation")
 	case given("if-status") && !admin.Status(f.status).Known():
-		return admin.Record{}, fmt.Errorf("--if-status: %q is no status: use %s", f.status, strings.Join(statuses(), ", "))
+		return admin.Record{}, fmt.Errorf("--if-status: %q is no status: use %s", f.status, strings.Join(statusNames(), ", "))
 	}
 
 	r, err := f.record.find(cmd, s, key)
@@ -87,8 +87,8 @@ func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 		return r, fmt.Errorf("%w: its fence is %d now, not %d", admin.ErrChanged, r.Fence, f.record.fence)
 	case given("if-status") && f.status != string(r.Status):
 		return r, fmt.Errorf("%w: it is %s now, not %s", admin.ErrChanged, r.Status, f.status)
-	case f.yes && !given("fence") && f.record.namesAnother(&r):
-		return r, scopeNeededError(flagsOf(&r))
+	case f.yes && !given("fence") && f.record.selectsOtherRecord(&r):
+		return r, scopeNeededError(selectingFlags(&r))
 	}
 	return r, nil
 }
@@ -115,15 +115,15 @@ To run such a job, use idem retry.
 
 ` + findHelp,
 		Example: `  idem forget pay-42 --operation payments --why "test payment"`,
-		Args:    takesKey,
+		Args:    requireKeyArg,
 	}
 	f := addChangeFlags(cmd)
-	withStore(cmd, &f.audit, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+	withStore(cmd, &f.auditLog, func(cmd *cobra.Command, args []string, s *admin.Store) error {
 		r, err := f.find(cmd, s, args[0])
 		if err != nil {
 			return err
 		}
-		question, done := warned(r.ForgetWarning(), "Delete this record, and let the next call run the function again?")
+		question, done := withWarning(r.ForgetWarning(), "Delete this record, and let the next call run the function again?")
 		switch {
 		case r.Unsent():
 			question = "This is the only copy of an unsent job of idem.Later; idem retry would run it. Delete it, so that it never runs?"

@@ -25,7 +25,7 @@ on this machine can reach it, and only somebody who knows the address can open i
 
 With --actions, you can also record what happened to a key, run jobs of idem.Later again, and delete records.`,
 		Example: "  idem console --store postgres://idem@db/idem --actions --results",
-		Args:    takesNone,
+		Args:    requireNoArgs,
 	}
 	flags := cmd.Flags()
 	port := flags.Uint16("port", 0, "the port on 127.0.0.1 (default: any free port)")

@@ -26,7 +26,7 @@ func doctorCommand() *cobra.Command {
 		Long: `doctor connects to a store, and checks its schema and its settings for each guarantee that the store supports.
 It also claims and releases a test key. Its exit status is 1 if something has to be changed.`,
 		Example: "  idem doctor --store redis://cache --guarantee at-least-once",
-		Args:    takesNone,
+		Args:    requireNoArgs,
 	}
 	names := []string{guaranteeName(driver.AtLeastOnce), guaranteeName(driver.AtMostOnce), guaranteeName(driver.ExactlyOnce)}
 	only := cmd.Flags().StringSlice("guarantee", nil, "check only for this guarantee: "+strings.Join(names, ", ")+" (default all)")
@@ -48,7 +48,7 @@ It also claims and releases a test key. Its exit status is 1 if something has to
 		})
 		addUnsupported(&h, *only)
 		if *asJSON {
-			err = printJSON(cmd.OutOrStdout(), forDoctorJSON(&h))
+			err = printJSON(cmd.OutOrStdout(), toHealthJSON(&h))
 		} else {
 			showHealth(cmd.OutOrStdout(), &h)
 		}
@@ -71,31 +71,31 @@ func addUnsupported(h *admin.Health, names []string) {
 	}
 }
 
-// health is the result of doctor in the form that --json prints.
-type health struct {
-	Version      string    `json:"version"`
-	Store        string    `json:"store"`
-	Fit          bool      `json:"fit"`
-	RoundTripMS  float64   `json:"roundTripMs"`
-	ClockAheadMS float64   `json:"clockAheadMs"`
-	Problem      string    `json:"problem,omitempty"`
-	Guarantees   []fitness `json:"guarantees"`
+// healthJSON is the result of doctor in the form that --json prints.
+type healthJSON struct {
+	Version      string        `json:"version"`
+	Store        string        `json:"store"`
+	Fit          bool          `json:"fit"`
+	RoundTripMS  float64       `json:"roundTripMs"`
+	ClockAheadMS float64       `json:"clockAheadMs"`
+	Problem      string        `json:"problem,omitempty"`
+	Guarantees   []fitnessJSON `json:"guarantees"`
 }
 
-type fitness struct {
+type fitnessJSON struct {
 	Guarantee string   `json:"guarantee"`
 	Fit       bool     `json:"fit"`
 	Problem   string   `json:"problem,omitempty"`
 	Warnings  []string `json:"warnings,omitempty"`
 }
 
-func forDoctorJSON(h *admin.Health) health {
-	v := health{
+func toHealthJSON(h *admin.Health) healthJSON {
+	v := healthJSON{
 		Version: version(), Store: h.Driver, Fit: h.Fit(), Problem: h.Problem,
 		RoundTripMS: milliseconds(h.RoundTrip), ClockAheadMS: milliseconds(h.ClockAhead),
 	}
 	for _, f := range h.Guarantees {
-		v.Guarantees = append(v.Guarantees, fitness{guaranteeName(f.Guarantee), f.Problem == "", f.Problem, f.Warnings})
+		v.Guarantees = append(v.Guarantees, fitnessJSON{guaranteeName(f.Guarantee), f.Problem == "", f.Problem, f.Warnings})
 	}
 	return v
 }
@@ -109,7 +109,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 	t.AppendRow(table.Row{"store", h.Driver})
 	if h.RoundTrip > 0 {
 		t.AppendRow(table.Row{"round trip", h.RoundTrip.Round(10 * time.Microsecond)})
-		t.AppendRow(table.Row{"clock", clockText(h.ClockAhead)})
+		t.AppendRow(table.Row{"clock", formatClockOffset(h.ClockAhead)})
 	}
 	var advice []string
 	add := func(text string) {
@@ -141,7 +141,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 	}
 }
 
-func clockText(ahead time.Duration) string {
+func formatClockOffset(ahead time.Duration) string {
 	switch gap := ahead.Abs().Round(time.Second); {
 	case gap == 0:
 		return "as here"

@@ -49,7 +49,7 @@ func TestScriptOfTheErasureGuideFindsAllKeysOfAPerson(t *testing.T) {
 
 	var got []string
 	for line := range strings.Lines(string(printed)) {
-		var r record
+		var r recordJSON
 		testenv.Must(t, json.Unmarshal([]byte(line), &r))
 		got = append(got, r.Key)
 	}

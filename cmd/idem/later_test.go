@@ -102,7 +102,7 @@ func TestShowSaysWhatWaitsAndWhy(t *testing.T) {
 		}
 	}
 
-	got := parse[record](t, command(t, "show", "waiting", "--json", "--store", address)).Call
+	got := parse[recordJSON](t, command(t, "show", "waiting", "--json", "--store", address)).Call
 	if got == nil || got.LastError.Failure != "no topic \x1b[2J" || !got.NextTry.After(time.Now()) || got.Input.Result == nil {
 		t.Errorf("got %+v, want the error, the next try and the input", got)
 	}

@@ -23,21 +23,21 @@ died, then running and waiting ones, then all others; the oldest first.
 
 A store cannot sort its records, so list reads a part of them and says if there are more.`,
 		Example: "  idem list --store postgres://idem@db/idem --operation payments --status unknown",
-		Args:    takesNone,
+		Args:    requireNoArgs,
 	}
 	var p admin.ListParams
 	flags := cmd.Flags()
 	flags.StringVar(&p.Operation, "operation", "", "only the records of this operation")
-	status := flags.String("status", "", "only records with this status: "+strings.Join(statuses(), ", "))
+	status := flags.String("status", "", "only records with this status: "+strings.Join(statusNames(), ", "))
 	flags.IntVar(&p.Limit, "limit", admin.DefaultLimit, "how many records are shown at most, also with --scan 0 and --json")
 	flags.IntVar(&p.Scan, "scan", admin.DefaultScan,
 		"about how many records are read; 0: all. With --status, a SQL server may read many more to find them")
 	flags.StringVar(&p.After, "after", "", `show the next page: give the value of "next" that --json has printed`)
 	asJSON := flags.Bool("json", false, "print JSON")
-	_ = cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(statuses(), cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(statusNames(), cobra.ShellCompDirectiveNoFileComp))
 	withStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
 		if p.Status = admin.Status(syntax.Word(*status)); p.Status != "" && !p.Status.Known() {
-			return fmt.Errorf("%q is no status: use %s", *status, strings.Join(statuses(), ", "))
+			return fmt.Errorf("%q is no status: use %s", *status, strings.Join(statusNames(), ", "))
 		}
 		if p.Limit < 1 || p.Scan < 0 {
 			return errors.New("--limit must be above 0, and --scan not below 0")
@@ -50,41 +50,41 @@ A store cannot sort its records, so list reads a part of them and says if there 
 			return err
 		}
 		if *asJSON {
-			return printPage(cmd, &page)
+			return printPageJSON(cmd, &page)
 		}
-		showPage(cmd, &page)
+		printPageTable(cmd, &page)
 		return nil
 	})
 	return cmd
 }
 
-func statuses() (names []string) {
+func statusNames() (names []string) {
 	for _, s := range admin.Statuses() {
 		names = append(names, string(s))
 	}
 	return names
 }
 
-// printPage prints a page as JSON.
-func printPage(cmd *cobra.Command, page *admin.Page) error {
-	records := make([]record, len(page.Records))
+// printPageJSON prints a page as JSON.
+func printPageJSON(cmd *cobra.Command, page *admin.Page) error {
+	records := make([]recordJSON, len(page.Records))
 	for i := range page.Records {
-		records[i] = forPrograms(&page.Records[i])
+		records[i] = toRecordJSON(&page.Records[i])
 	}
 	type backlog struct {
 		Calls int       `json:"calls"`
 		Since time.Time `json:"since"`
 	}
 	return printJSON(cmd.OutOrStdout(), struct {
-		Records []record `json:"records"`
-		Backlog backlog  `json:"backlog,omitzero"`
-		Partial bool     `json:"partial"` // the store has records that were not read
-		Next    string   `json:"next,omitempty"`
+		Records []recordJSON `json:"records"`
+		Backlog backlog      `json:"backlog,omitzero"`
+		Partial bool         `json:"partial"` // the store has records that were not read
+		Next    string       `json:"next,omitempty"`
 	}{records, backlog(page.Backlog), page.Partial, page.Next})
 }
 
-// showPage prints a page as a table.
-func showPage(cmd *cobra.Command, page *admin.Page) {
+// printPageTable prints a page as a table.
+func printPageTable(cmd *cobra.Command, page *admin.Page) {
 	if len(page.Records) > 0 {
 		t := newTable(cmd.OutOrStdout())
 		t.AppendHeader(table.Row{"status", "began", "operation", "scopes", "key", "owner"})
@@ -110,8 +110,8 @@ func showPage(cmd *cobra.Command, page *admin.Page) {
 	}
 }
 
-// takesNone checks the arguments of a command that takes none.
-func takesNone(cmd *cobra.Command, args []string) error {
+// requireNoArgs checks the arguments of a command that takes none.
+func requireNoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return fmt.Errorf("there is an unexpected argument %q: %s takes only flags", args[0], cmd.CommandPath())
 	}

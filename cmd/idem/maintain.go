@@ -23,7 +23,7 @@ func migrateCommand() *cobra.Command {
 date, and programs may use the store while it runs. With --print it does not connect to the store.
 On MongoDB it creates the collection and its indexes, and behind a router it shards a new collection.`,
 		Example: "  idem migrate --store postgres://idem@db/idem --print > idem.sql",
-		Args:    takesNone,
+		Args:    requireNoArgs,
 	}
 	printOnly := cmd.Flags().Bool("print", false, "print the SQL that creates the tables, and change nothing")
 	address := addStoreFlag(cmd)
@@ -84,7 +84,7 @@ func purgeCommand() *cobra.Command {
 Programs do some of that with each call, so you need purge only if calls are rare, or if the table has grown nevertheless.
 You can interrupt it at any time.`,
 		Example: "  idem purge --store postgres://idem@db/idem",
-		Args:    takesNone,
+		Args:    requireNoArgs,
 	}
 	scan := cmd.Flags().Bool("scan", false, "also read all records, to erase the expired results that earlier versions of idem have stored")
 	withStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {

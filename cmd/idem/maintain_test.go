@@ -17,7 +17,7 @@ func TestDoctorSaysWhetherTheStoreIsFitForEachGuarantee(t *testing.T) {
 		t.Helper()
 		open(t, address)
 		got := command(t, "doctor", "--store", address, "--guarantee", "at-least-once", "--json")
-		if h := parse[health](t, got); !h.Fit || len(h.Guarantees) != 1 || !h.Guarantees[0].Fit || h.RoundTripMS <= 0 || h.Store == "" {
+		if h := parse[healthJSON](t, got); !h.Fit || len(h.Guarantees) != 1 || !h.Guarantees[0].Fit || h.RoundTripMS <= 0 || h.Store == "" {
 			t.Errorf("got %+v, want a store that is fit for one guarantee", h)
 		}
 	})

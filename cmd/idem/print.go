@@ -51,43 +51,43 @@ func newTable(w io.Writer) table.Writer {
 	return printableTable{t}
 }
 
-// record is a record in the form that --json prints.
-type record struct {
-	Operation    string     `json:"operation"`
-	Scopes       []string   `json:"scopes,omitempty"`
-	Key          string     `json:"key"`
-	Status       string     `json:"status"`
-	Guarantee    string     `json:"guarantee"`
-	Fence        int64      `json:"fence"`
-	Attempt      int        `json:"attempt"`
-	Owner        string     `json:"owner,omitempty"`
-	ClaimedAt    time.Time  `json:"claimedAt"`
-	EndedAt      *time.Time `json:"endedAt,omitempty"`
-	LeaseSeconds float64    `json:"leaseSeconds,omitempty"`
-	KeptSeconds  float64    `json:"keptSeconds,omitempty"`
-	KeptForever  bool       `json:"keptForever,omitempty"`
-	Outcome      *outcome   `json:"outcome,omitempty"`
-	Steps        []step     `json:"steps,omitempty"`
-	Call         *call      `json:"call,omitempty"`
-	Note         string     `json:"note,omitempty"`
+// recordJSON is a record in the form that --json prints.
+type recordJSON struct {
+	Operation    string         `json:"operation"`
+	Scopes       []string       `json:"scopes,omitempty"`
+	Key          string         `json:"key"`
+	Status       string         `json:"status"`
+	Guarantee    string         `json:"guarantee"`
+	Fence        int64          `json:"fence"`
+	Attempt      int            `json:"attempt"`
+	Owner        string         `json:"owner,omitempty"`
+	ClaimedAt    time.Time      `json:"claimedAt"`
+	EndedAt      *time.Time     `json:"endedAt,omitempty"`
+	LeaseSeconds float64        `json:"leaseSeconds,omitempty"`
+	KeptSeconds  float64        `json:"keptSeconds,omitempty"`
+	KeptForever  bool           `json:"keptForever,omitempty"`
+	Outcome      *outcomeJSON   `json:"outcome,omitempty"`
+	Steps        []stepJSON     `json:"steps,omitempty"`
+	Call         *laterCallJSON `json:"call,omitempty"`
+	Note         string         `json:"note,omitempty"`
 }
 
-// call is a call of idem.Later that has not succeeded.
-type call struct {
-	StoredAt   time.Time `json:"storedAt"`
-	NextTry    time.Time `json:"nextTry,omitzero"`
-	LastError  *outcome  `json:"lastError,omitempty"`
-	FailedAt   time.Time `json:"failedAt,omitzero"`
-	Input      *outcome  `json:"input,omitempty"`
-	DeadLetter bool      `json:"deadLetter,omitempty"` // its input is kept
+// laterCallJSON is a call of idem.Later that has not succeeded.
+type laterCallJSON struct {
+	StoredAt   time.Time    `json:"storedAt"`
+	NextTry    time.Time    `json:"nextTry,omitzero"`
+	LastError  *outcomeJSON `json:"lastError,omitempty"`
+	FailedAt   time.Time    `json:"failedAt,omitzero"`
+	Input      *outcomeJSON `json:"input,omitempty"`
+	DeadLetter bool         `json:"deadLetter,omitempty"` // its input is kept
 }
 
-type step struct {
+type stepJSON struct {
 	Name    string    `json:"name"`
 	EndedAt time.Time `json:"endedAt"`
 }
 
-type outcome struct {
+type outcomeJSON struct {
 	Result  json.RawMessage `json:"result,omitempty"`
 	Failure string          `json:"failure,omitempty"`
 	Type    string          `json:"type,omitempty"`
@@ -95,13 +95,13 @@ type outcome struct {
 	Problem string          `json:"problem,omitempty"`
 }
 
-func forPrograms(r *admin.Record) record {
-	v := record{
+func toRecordJSON(r *admin.Record) recordJSON {
+	v := recordJSON{
 		Operation: r.Operation, Scopes: r.Scopes, Key: r.Key, Status: string(r.Status), Guarantee: guaranteeName(r.Guarantee),
 		Fence: r.Fence, Attempt: r.Attempt, Owner: r.Owner, ClaimedAt: r.ClaimedAt, LeaseSeconds: r.LeaseLeft.Seconds(), Note: r.Note,
 	}
 	for _, s := range r.Steps {
-		v.Steps = append(v.Steps, step{s.Name, s.CompletedAt})
+		v.Steps = append(v.Steps, stepJSON{s.Name, s.CompletedAt})
 	}
 	if !r.CompletedAt.IsZero() {
 		v.EndedAt = &r.CompletedAt
@@ -109,21 +109,21 @@ func forPrograms(r *admin.Record) record {
 	if v.KeptForever = r.LifeLeft == driver.RetainForever; !v.KeptForever {
 		v.KeptSeconds = r.LifeLeft.Seconds()
 	}
-	v.Outcome = outcomeOf(r.Outcome)
+	v.Outcome = toOutcomeJSON(r.Outcome)
 	if c := r.Call; c != nil {
-		v.Call = &call{
-			StoredAt: c.StoredAt.UTC(), NextTry: c.NextTry, LastError: outcomeOf(c.LastError), FailedAt: c.FailedAt,
-			Input: outcomeOf(c.Input), DeadLetter: c.DeadLetter,
+		v.Call = &laterCallJSON{
+			StoredAt: c.StoredAt.UTC(), NextTry: c.NextTry, LastError: toOutcomeJSON(c.LastError), FailedAt: c.FailedAt,
+			Input: toOutcomeJSON(c.Input), DeadLetter: c.DeadLetter,
 		}
 	}
 	return v
 }
 
-func outcomeOf(o *admin.Outcome) *outcome {
+func toOutcomeJSON(o *admin.Outcome) *outcomeJSON {
 	if o == nil {
 		return nil
 	}
-	return &outcome{Result: o.Result, Failure: o.Failure, Type: o.Type, Codec: o.Codec, Problem: o.Problem}
+	return &outcomeJSON{Result: o.Result, Failure: o.Failure, Type: o.Type, Codec: o.Codec, Problem: o.Problem}
 }
 
 // guaranteeName returns the name of g as it is written in flags, in JSON and in the gateway's
@@ -134,8 +134,8 @@ func guaranteeName(g driver.Guarantee) string {
 	}[g]
 }
 
-// shellWord quotes text for a command line that the user may paste. Within double quotes, a shell would run commands.
-func shellWord(text string) string {
+// shellQuote quotes text for a command line that the user may paste. Within double quotes, a shell would run commands.
+func shellQuote(text string) string {
 	switch {
 	case admin.Printable(text) != text:
 		quoted := strconv.Quote(text)

@@ -14,8 +14,8 @@ import (
 	"github.com/idem-go/idem/cmd/idem/internal/probe"
 )
 
-// draft is the address of the specification with which probe compares an API.
-const draft = "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/"
+// ietfDraftURL is the address of the specification with which probe compares an API.
+const ietfDraftURL = "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/"
 
 func probeCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -64,7 +64,7 @@ request whose response contains a new number or time after each run.`,
 			return err
 		}
 		if *asJSON {
-			err = printJSON(cmd.OutOrStdout(), forProbeJSON(findings))
+			err = printJSON(cmd.OutOrStdout(), toFindingsJSON(findings))
 		} else {
 			showFindings(cmd, findings)
 		}
@@ -100,8 +100,8 @@ func probeClient(timeout time.Duration) *http.Client {
 	}
 }
 
-// finding is the result of a test in the form that --json prints.
-type finding struct {
+// findingJSON is the result of a test in the form that --json prints.
+type findingJSON struct {
 	Test     string `json:"test"`
 	Answer   string `json:"answer"`
 	Draft    string `json:"draft"`
@@ -109,9 +109,9 @@ type finding struct {
 	Unsafe   bool   `json:"unsafe"`
 }
 
-func forProbeJSON(findings []probe.Finding) (list []finding) {
+func toFindingsJSON(findings []probe.Finding) (list []findingJSON) {
 	for _, f := range findings {
-		list = append(list, finding{f.Test, f.Answer, f.Draft, string(f.Verdict), f.Unsafe})
+		list = append(list, findingJSON{f.Test, f.Answer, f.Draft, string(f.Verdict), f.Unsafe})
 	}
 	return list
 }
@@ -123,5 +123,5 @@ func showFindings(cmd *cobra.Command, findings []probe.Finding) {
 		t.AppendRow(table.Row{f.Test, f.Answer, f.Draft, f.Verdict})
 	}
 	t.Render()
-	_, _ = fmt.Fprintln(cmd.OutOrStdout(), "\nThe draft is", draft)
+	_, _ = fmt.Fprintln(cmd.OutOrStdout(), "\nThe draft is", ietfDraftURL)
 }

@@ -20,7 +20,7 @@ func TestProbeFindsOutWhetherAnAPIIsSafeToRetry(t *testing.T) {
 		t.Helper()
 		got.status = 0
 		var all strings.Builder
-		for _, f := range parse[[]finding](t, got) {
+		for _, f := range parse[[]findingJSON](t, got) {
 			fmt.Fprintf(&all, "%s: %s, unsafe %t\n", f.Test, f.Conforms, f.Unsafe)
 		}
 		return all.String()

@@ -20,7 +20,7 @@ import (
 var errDeclined = errors.New("card declined")
 
 type listed struct {
-	Records []record
+	Records []recordJSON
 	Partial bool
 	Next    string
 }
@@ -55,7 +55,7 @@ func TestOperatorFindsALostPaymentAndRecordsWhatHappened(t *testing.T) {
 		if len(all.Records) != 3 || all.Records[0].Key != "lost" || all.Records[0].Status != "unknown" || all.Partial {
 			t.Fatalf("got %+v, want three records, the unknown one first", all)
 		}
-		shown := parse[record](t, command(t, on("show", "paid", "--json")...))
+		shown := parse[recordJSON](t, command(t, on("show", "paid", "--json")...))
 		if got := strings.Join(strings.Fields(string(shown.Outcome.Result)), ""); got != `{"ID":"ch_7","Cents":500}` {
 			t.Errorf("got %+v with the result %s", shown, got)
 		}

@@ -29,14 +29,14 @@ idem.ErrUnreadable until you replace it. The function does not run again.
   idem resolve pay-42 --succeeded '{"id":"ch_7","cents":500}' --why "found in the bank's list"
   idem resolve pay-42 --not-run --why "the bank does not know it"
   idem resolve pay-42 --replace --failed "card declined" --why "ticket 7"`,
-		Args: takesKey,
+		Args: requireKeyArg,
 	}
 	found := addFindingFlags(cmd)
 	replace := cmd.Flags().Bool("replace", false, "replace the outcome that the key has; with --yes, this needs --fence")
 	unchecked := cmd.Flags().Bool("no-check", false, "do not check whether the key is that of an HTTP request")
 	f := addChangeFlags(cmd)
 
-	withStore(cmd, &f.audit, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+	withStore(cmd, &f.auditLog, func(cmd *cobra.Command, args []string, s *admin.Store) error {
 		finding, question, err := found.finding(cmd)
 		if err != nil {
 			return err
@@ -60,17 +60,17 @@ idem.ErrUnreadable until you replace it. The function does not run again.
 		}
 		done := doneText
 		if finding.Ends() {
-			question, done = warned(r.EndWarning(), question)
+			question, done = withWarning(r.EndWarning(), question)
 		}
 		return f.apply(cmd, &r, question, done, func(r admin.Record) error {
-			return withAdvice(record(cmd.Context(), r, finding, f.reason), &r)
+			return withFlagAdvice(record(cmd.Context(), r, finding, f.reason), &r)
 		})
 	})
 	return cmd
 }
 
-// withAdvice adds the flags that help to an error of resolving r.
-func withAdvice(err error, r *admin.Record) error {
+// withFlagAdvice adds the flags that help to an error of resolving r.
+func withFlagAdvice(err error, r *admin.Record) error {
 	switch {
 	case errors.Is(err, admin.ErrNotUnknown) && r.Status.Ended():
 		return fmt.Errorf("%w; to correct it, add --replace --fence %d", err, r.Fence)

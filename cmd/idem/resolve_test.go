@@ -36,7 +36,7 @@ func TestHTTPOutcomeIsCheckedAndCanBeReplaced(t *testing.T) {
 
 	wantChange(t, address, exitFailed, "--http-status", "resolve", "k", "--succeeded", `{"id":"ch_7"}`)
 	wantChange(t, address, exitDone, "Done", "resolve", "k", "--http-status", "402")
-	shown := parse[record](t, command(t, "show", "k", "--json", "--store", address))
+	shown := parse[recordJSON](t, command(t, "show", "k", "--json", "--store", address))
 	fence := strconv.FormatInt(shown.Fence, 10)
 
 	file := filepath.Join(t.TempDir(), "body.json")

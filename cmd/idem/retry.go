@@ -37,7 +37,7 @@ An event often has the key of its request. retry passes over records that are no
 		case !given("function") && len(args) == 0:
 			return errors.New("give a key, or --operation and --function")
 		case !given("function"):
-			return takesKey(cmd, args)
+			return requireKeyArg(cmd, args)
 		case len(args) > 0, given("scope"), given("fence"), given("if-status"):
 			return errors.New("--function selects all waiting jobs of a handler: leave out the key, --scope, --fence and --if-status")
 		case identity.Blank(*function), identity.Blank(f.record.operation):
@@ -46,7 +46,7 @@ An event often has the key of its request. retry passes over records that are no
 		return nil
 	}
 
-	withStore(cmd, &f.audit, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+	withStore(cmd, &f.auditLog, func(cmd *cobra.Command, args []string, s *admin.Store) error {
 		if len(args) == 0 {
 			return f.retryAll(cmd, s, *function)
 		}

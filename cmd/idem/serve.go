@@ -28,12 +28,12 @@ func serveCommand() *cobra.Command {
 		Long: `serve is a reverse proxy for an HTTP service. It supports the Idempotency-Key header, so that clients can safely repeat
 requests. docs/how-to/run-the-gateway.md describes it.`,
 		Example: "  idem serve --upstream http://127.0.0.1:9000",
-		Args:    takesNone,
+		Args:    requireNoArgs,
 	}
 	var c gateway.Config
 	file := addServeFlags(cmd.Flags(), &c)
 	cmd.RunE = action(func(cmd *cobra.Command, _ []string) error {
-		c, err := configure(c, *file)
+		c, err := completeConfig(c, *file)
 		if err != nil {
 			return err
 		}
@@ -101,7 +101,7 @@ func openGatewayStore(ctx context.Context, c gateway.Config, logger *slog.Logger
 
 	if c.Store == "" && c.Strict {
 		logger.Warn("no store is set, so the records are in a local file; replicas must not do that, because each has its own file, "+
-			"and a retry that reaches another replica runs again; set store or "+storeVariable, "store", stores.Name(address))
+			"and a retry that reaches another replica runs again; set store or "+storeEnvVar, "store", stores.Name(address))
 	} else {
 		logger.Info("the store is open", "store", stores.Name(address))
 	}
@@ -121,7 +121,7 @@ func addServeFlags(flags *pflag.FlagSet, c *gateway.Config) (file *string) {
 	text(&c.Listen, "listen", gateway.DefaultListen, "the address for clients")
 	text(&c.Admin, "admin", gateway.DefaultAdmin, "the address for /healthz, /readyz and /metrics")
 	flags.BoolVar(&c.Console, "console", false, "also show the records of the store at /console/ on the admin address, to everybody who can reach it")
-	text(&c.Store, "store", "$"+storeVariable+", or "+gateway.DefaultStore, "the store: "+stores.Forms)
+	text(&c.Store, "store", "$"+storeEnvVar+", or "+gateway.DefaultStore, "the store: "+stores.Forms)
 	flags.IntVar(&c.StoreConnections, "store-connections", 0,
 		fmt.Sprintf("the largest number of connections to a SQL or MongoDB store (default %d)", gateway.DefaultStoreConnections))
 	duration(&c.StoreTimeout, "store-timeout", gateway.DefaultStoreTimeout, "how long a request waits for the store before it gets 503")
@@ -176,9 +176,9 @@ func (f *durationFlag) String() string {
 // Type implements [pflag.Value].
 func (*durationFlag) Type() string { return "duration" }
 
-// configure adds the settings that the flags leave out. It takes them from the file, then from
+// completeConfig adds the settings that the flags leave out. It takes them from the file, then from
 // the environment, and then from the defaults.
-func configure(c gateway.Config, path string) (gateway.Config, error) {
+func completeConfig(c gateway.Config, path string) (gateway.Config, error) {
 	c = c.Tidy()
 	if path != "" {
 		file, err := os.ReadFile(path) //nolint:gosec // the user chooses the file
@@ -194,6 +194,6 @@ func configure(c gateway.Config, path string) (gateway.Config, error) {
 	if c.Upstream == "" {
 		return c, errors.New("the upstream is missing: give the address of the service, for example --upstream http://127.0.0.1:9000")
 	}
-	c.Store = cmp.Or(c.Store, os.Getenv(storeVariable))
+	c.Store = cmp.Or(c.Store, os.Getenv(storeEnvVar))
 	return c.WithDefaults(), nil
 }

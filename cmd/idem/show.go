@@ -23,7 +23,7 @@ func showCommand() *cobra.Command {
 		Long: "show prints all that the store knows about a key, with the stored result as JSON. For a job of idem.Later\n" +
 			"that has not succeeded, it also prints the last error, the next try and the input.\n\n" + findHelp,
 		Example: "  idem show pay-42 --store postgres://idem@db/idem --operation payments",
-		Args:    takesKey,
+		Args:    requireKeyArg,
 	}
 	which := addRecordFlags(cmd)
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
@@ -48,7 +48,7 @@ func showCommand() *cobra.Command {
 			return err
 		}
 		if *asJSON {
-			return printJSON(cmd.OutOrStdout(), forPrograms(&r))
+			return printJSON(cmd.OutOrStdout(), toRecordJSON(&r))
 		}
 		showRecord(cmd, &r)
 		return nil
@@ -56,8 +56,8 @@ func showCommand() *cobra.Command {
 	return cmd
 }
 
-// takesKey checks the arguments of a command that takes one key.
-func takesKey(_ *cobra.Command, args []string) error {
+// requireKeyArg checks the arguments of a command that takes one key.
+func requireKeyArg(_ *cobra.Command, args []string) error {
 	if len(args) != 1 || strings.TrimSpace(args[0]) == "" {
 		return errors.New("give one key, in quotes if it has spaces")
 	}
@@ -116,7 +116,7 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 		return s.Show(cmd.Context(), page.Records[i].Stored)
 	}
 	if f.onlyLater {
-		keepLater(&page)
+		keepOnlyLaterCalls(&page)
 	}
 	switch len(page.Records) {
 	case 0:
@@ -127,33 +127,33 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	var names strings.Builder
 	for i := range min(len(page.Records), admin.DefaultLimit) {
 		r := &page.Records[i]
-		fmt.Fprintf(&names, "\n  %s  # %s, fence %d", flagsOf(r), r.Status, r.Fence)
+		fmt.Fprintf(&names, "\n  %s  # %s, fence %d", selectingFlags(r), r.Status, r.Fence)
 	}
 	return admin.Record{}, fmt.Errorf("%d records have this key: select one of them with its flags%s", page.Found, names.String())
 }
 
 func (f *recordFlags) hasFence(r admin.Record) bool { return f.fence != 0 && r.Fence == f.fence }
 
-// keepLater removes the records that are not calls of idem.Later from a page that has such a call.
+// keepOnlyLaterCalls removes the records that are not calls of idem.Later from a page that has such a call.
 // It leaves a page alone that lacks some of the records that were found.
-func keepLater(page *admin.Page) {
+func keepOnlyLaterCalls(page *admin.Page) {
 	calls := slices.DeleteFunc(slices.Clone(page.Records), func(r admin.Record) bool { return r.Function() == "" })
 	if len(calls) > 0 && page.Found == len(page.Records) {
 		page.Records, page.Found = calls, len(calls)
 	}
 }
 
-// namesAnother reports whether the flags are the full name of a record other than r.
-func (f *recordFlags) namesAnother(r *admin.Record) bool {
+// selectsOtherRecord reports whether the flags are the full name of a record other than r.
+func (f *recordFlags) selectsOtherRecord(r *admin.Record) bool {
 	return f.operation != "" && r.Stored != admin.KeyOf(admin.Name{Operation: f.operation, Scopes: f.scopes, Key: r.Key})
 }
 
-// flagsOf returns the flags that select the record.
-func flagsOf(r *admin.Record) string {
+// selectingFlags returns the flags that select the record.
+func selectingFlags(r *admin.Record) string {
 	var flags strings.Builder
-	fmt.Fprintf(&flags, "--operation %s", shellWord(r.Operation))
+	fmt.Fprintf(&flags, "--operation %s", shellQuote(r.Operation))
 	for _, scope := range r.Scopes {
-		fmt.Fprintf(&flags, " --scope %s", shellWord(scope))
+		fmt.Fprintf(&flags, " --scope %s", shellQuote(scope))
 	}
 	return flags.String()
 }
@@ -171,15 +171,15 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 		row("scope", scope)
 	}
 	row("key", r.Key)
-	row("status", fmt.Sprintf("%s: %s", r.Status, meaningOf(r)))
+	row("status", fmt.Sprintf("%s: %s", r.Status, explainStatus(r)))
 	row("note", r.Note)
 	if r.Status == admin.Damaged {
 		t.Render()
 		return
 	}
 	row("guarantee", guaranteeName(r.Guarantee))
-	row("began", when(r.ClaimedAt))
-	row("ended", when(r.CompletedAt))
+	row("began", formatTime(r.ClaimedAt))
+	row("ended", formatTime(r.CompletedAt))
 	row("attempt", r.Attempt)
 	row("owner", r.Owner)
 	row("fence", r.Fence)
@@ -192,7 +192,7 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 		row("kept", "until "+time.Now().Add(r.LifeLeft).UTC().Format(time.DateTime))
 	}
 	for _, step := range r.Steps {
-		row("step", step.Name+": finished "+when(step.CompletedAt))
+		row("step", step.Name+": finished "+formatTime(step.CompletedAt))
 	}
 	if o := r.Outcome; o != nil {
 		row("type", o.Type)
@@ -211,13 +211,13 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 
 // showCall adds the rows about a call of idem.Later.
 func showCall(c *admin.Call, row func(name string, value any)) {
-	row("stored", when(c.StoredAt))
+	row("stored", formatTime(c.StoredAt))
 	if o := c.LastError; o != nil {
 		row("last error", o.Failure+o.Problem)
 		row("error type", o.Type)
-		row("failed", when(c.FailedAt))
+		row("failed", formatTime(c.FailedAt))
 	}
-	row("next try", when(c.NextTry))
+	row("next try", formatTime(c.NextTry))
 	if c.Overdue() {
 		row("note", admin.WhyOverdue)
 	}
@@ -230,8 +230,8 @@ func showCall(c *admin.Call, row func(name string, value any)) {
 	}
 }
 
-// meaningOf says what the status of a record means.
-func meaningOf(r *admin.Record) string {
+// explainStatus says what the status of a record means.
+func explainStatus(r *admin.Record) string {
 	switch {
 	case r.Call != nil && r.Call.DeadLetter:
 		return "a dead letter of idem.Later; idem retry sends it again"
@@ -244,11 +244,11 @@ func meaningOf(r *admin.Record) string {
 		}
 		return "the program or an operator has found that the last run had " + effect + "; the next call runs the function"
 	}
-	return meaning[r.Status]
+	return statusExplanations[r.Status]
 }
 
-// meaning says what a status means for the next call.
-var meaning = map[admin.Status]string{
+// statusExplanations says what a status means for the next call.
+var statusExplanations = map[admin.Status]string{
 	admin.Unknown:    "the function may have run; find out, and use idem resolve",
 	admin.Stuck:      "its process has died; the next call runs the function",
 	admin.Unfinished: "Operation.Resume or the next call finishes the function",
@@ -262,7 +262,7 @@ var meaning = map[admin.Status]string{
 	admin.Released:   "the last run has no stored outcome, and may have had its effect; the next call runs the function",
 }
 
-func when(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}

@@ -13,22 +13,22 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// storeVariable is the environment variable with the URL of the store. A URL in the environment
+// storeEnvVar is the environment variable with the URL of the store. A URL in the environment
 // is safer than in a flag, because all users of a machine can read the command lines of its
 // processes.
-const storeVariable = "IDEM_STORE"
+const storeEnvVar = "IDEM_STORE"
 
 // addStoreFlag adds --store, and returns a function that returns the URL.
 func addStoreFlag(cmd *cobra.Command) func() (string, error) {
-	flag := cmd.Flags().String("store", "", fmt.Sprintf("the store: %s (default $%s)", stores.Forms, storeVariable))
+	flag := cmd.Flags().String("store", "", fmt.Sprintf("the store: %s (default $%s)", stores.Forms, storeEnvVar))
 	return func() (string, error) {
 		if *flag != "" {
 			return *flag, nil
 		}
-		if address := os.Getenv(storeVariable); address != "" {
+		if address := os.Getenv(storeEnvVar); address != "" {
 			return address, nil
 		}
-		return "", fmt.Errorf("no store: give --store, or set %s, to %s", storeVariable, stores.Forms)
+		return "", fmt.Errorf("no store: give --store, or set %s, to %s", storeEnvVar, stores.Forms)
 	}
 }
 

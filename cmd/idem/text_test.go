@@ -54,9 +54,9 @@ func TestSuggestedFlagsMeanTheSameInAShell(t *testing.T) {
 	t.Parallel()
 	testenv.NeedProgram(t, "bash")
 	for _, scope := range []string{"plain", `a "b" \c`, "$(echo ran)", "`echo ran`", "it's $HOME!", "\x1b[2J'$(echo ran)\n"} {
-		got, err := exec.CommandContext(t.Context(), "bash", "-c", "printf %s "+shellWord(scope)).Output()
+		got, err := exec.CommandContext(t.Context(), "bash", "-c", "printf %s "+shellQuote(scope)).Output()
 		if string(got) != scope || err != nil {
-			t.Errorf("%s: got %q, %v; want %q", shellWord(scope), got, err, scope)
+			t.Errorf("%s: got %q, %v; want %q", shellQuote(scope), got, err, scope)
 		}
 	}
 }

@@ -25,7 +25,7 @@ import (
 // TestTranscriptsInTheGuidesAreTrue runs the commands of docs/reference/command.md.
 func TestTranscriptsInTheGuidesAreTrue(t *testing.T) {
 	t.Parallel()
-	runTranscripts(t, "../../docs/reference/command.md", storeVariable+"="+guideStore(t), "URL="+guideAPI(t))
+	runTranscripts(t, "../../docs/reference/command.md", storeEnvVar+"="+guideStore(t), "URL="+guideAPI(t))
 }
 
 // TestOperatorResolvesAPaymentAfterTheGatewayWasKilled runs the commands of docs/how-to/settle-an-unknown-outcome.md.
@@ -48,7 +48,7 @@ func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 	testenv.Must(t, err)
 	p.endLeases()
 	p.restart()
-	runTranscripts(t, "../../docs/how-to/settle-an-unknown-outcome.md", storeVariable+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
+	runTranscripts(t, "../../docs/how-to/settle-an-unknown-outcome.md", storeEnvVar+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
 	if n := arrived(t, service, "/slow"); n != "1" {
 		t.Errorf("the service got the payment %s times, want once", n)
 	}
