@@ -10,11 +10,11 @@ import (
 
 // agenda is a heap of entries of one scope. The entry with the earliest ResumeAt is its root.
 type agenda struct {
-	entries []*entry
-	places  map[*entry]int // the index of each entry; an entry has no room for it
+	byResumeAt []*entry
+	heapIndex  map[*entry]int // the index of each entry; an entry has no room for it
 }
 
-func newAgenda() *agenda { return &agenda{places: make(map[*entry]int)} }
+func newAgenda() *agenda { return &agenda{heapIndex: make(map[*entry]int)} }
 
 // addPending adds an entry to the agenda of its scope, if it has a ResumeAt.
 func (s *Store) addPending(e *entry) {
@@ -33,33 +33,33 @@ func (s *Store) dropPending(e *entry) {
 		return
 	}
 	a := s.pending[e.scope]
-	heap.Remove(a, a.places[e])
+	heap.Remove(a, a.heapIndex[e])
 	if a.Len() == 0 {
 		delete(s.pending, e.scope)
 	}
 }
 
-// inOrder yields the entries, the earliest first. It visits only those that it yields, and their children.
-func (a *agenda) inOrder(yield func(*entry) bool) {
+// earliestFirst yields the entries, the earliest first. It visits only those that it yields, and their children.
+func (a *agenda) earliestFirst(yield func(*entry) bool) {
 	next := newAgenda()
-	heap.Push(next, a.entries[0])
+	heap.Push(next, a.byResumeAt[0])
 	for next.Len() > 0 {
-		e := next.entries[0]
+		e := next.byResumeAt[0]
 		if !yield(e) {
 			return
 		}
 
 		heap.Pop(next)
-		first := 2*a.places[e] + 1
+		first := 2*a.heapIndex[e] + 1
 		for child := first; child < min(first+2, a.Len()); child++ {
-			heap.Push(next, a.entries[child])
+			heap.Push(next, a.byResumeAt[child])
 		}
 	}
 }
 
-// count returns the number of the entries that are pending, and the age of the oldest.
-func (a *agenda) count(c record.Clock) (total int, oldest time.Duration) {
-	for _, e := range a.entries {
+// countPending returns the number of the entries that are pending, and the age of the oldest.
+func (a *agenda) countPending(c record.Clock) (total int, oldest time.Duration) {
+	for _, e := range a.byResumeAt {
 		if e.Pending(c) {
 			total++
 			oldest = max(oldest, c.Age(e.Generation))
@@ -69,34 +69,34 @@ func (a *agenda) count(c record.Clock) (total int, oldest time.Duration) {
 }
 
 // Len implements [heap.Interface].
-func (a *agenda) Len() int { return len(a.entries) }
+func (a *agenda) Len() int { return len(a.byResumeAt) }
 
 // Less implements [heap.Interface].
 func (a *agenda) Less(i, j int) bool {
-	x, y := a.entries[i], a.entries[j]
+	x, y := a.byResumeAt[i], a.byResumeAt[j]
 	return cmp.Or(cmp.Compare(x.ResumeAt, y.ResumeAt), cmp.Compare(x.id, y.id)) < 0
 }
 
 // Swap implements [heap.Interface].
 func (a *agenda) Swap(i, j int) {
-	a.entries[i], a.entries[j] = a.entries[j], a.entries[i]
-	a.places[a.entries[i]] = i
-	a.places[a.entries[j]] = j
+	a.byResumeAt[i], a.byResumeAt[j] = a.byResumeAt[j], a.byResumeAt[i]
+	a.heapIndex[a.byResumeAt[i]] = i
+	a.heapIndex[a.byResumeAt[j]] = j
 }
 
 // Push implements [heap.Interface].
 func (a *agenda) Push(x any) {
 	e := x.(*entry) //nolint:forcetypeassert // nothing else is pushed
-	a.places[e] = len(a.entries)
-	a.entries = append(a.entries, e)
+	a.heapIndex[e] = len(a.byResumeAt)
+	a.byResumeAt = append(a.byResumeAt, e)
 }
 
 // Pop implements [heap.Interface].
 func (a *agenda) Pop() any {
-	last := len(a.entries) - 1
-	e := a.entries[last]
-	a.entries[last] = nil
-	a.entries = a.entries[:last]
-	delete(a.places, e)
+	last := len(a.byResumeAt) - 1
+	e := a.byResumeAt[last]
+	a.byResumeAt[last] = nil
+	a.byResumeAt = a.byResumeAt[:last]
+	delete(a.heapIndex, e)
 	return e
 }

@@ -26,7 +26,7 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 
 	c := s.clock()
 	from := c.TimeOf(p.From)
-	for e := range pending.inOrder {
+	for e := range pending.earliestFirst {
 		if len(res.Keys) == p.Limit || !c.Reached(e.ResumeAt) {
 			break
 		}
@@ -35,7 +35,7 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 		}
 	}
 	if p.Count {
-		res.Total, res.Oldest = pending.count(c)
+		res.Total, res.Oldest = pending.countPending(c)
 	}
 	return res, nil
 }
