@@ -9,7 +9,7 @@ import (
 )
 
 // dynamicTypes lists the types that can be stored in an empty interface. The first untaggedTypeCount types are stored without a
-// tag, because their first byte tells the type. Any other is stored as a list of two: an extension of type extDynamic that holds
+// tag, because their first byte tells the type. Any other is stored as a list of two: an extension of type extDynamicTypeTag that holds
 // the index of the type, and the value.
 //
 // The indexes are stored, so new types are added at the end.
@@ -28,7 +28,7 @@ var dynamicTypes = []reflect.Type{
 const untaggedTypeCount = 6
 
 // dynamicTag is what precedes the index of the type.
-var dynamicTag = []byte{0x92, formatFixExt1, extDynamic}
+var dynamicTag = []byte{0x92, formatFixExt1, extDynamicTypeTag}
 
 // interfaceMemoryCost returns about how many bytes of memory a value of t takes behind an interface, without
 // its elements.

@@ -85,7 +85,7 @@ func newCompositePlan(t reflect.Type) *plan {
 		r := newStructPlan(t)
 		p.write, p.read = r.write, r.read
 		if r.supplement != nil {
-			p.write = r.writeSupplemented
+			p.write = r.writeWithMarshalerSupplement
 		}
 	default:
 		p.write = func(*encoder, reflect.Value) error { return refuse(t, "return a concrete type") }

@@ -150,7 +150,7 @@ func (r *structPlan) readMember(d *decoder, v reflect.Value) error {
 		return r.fields[i].plan().read(d, r.fields[i].valueIn(v))
 	}
 	if len(name) > 0 && name[0] == ',' {
-		return r.readSupplement(d, v, string(name))
+		return r.readMarshalerSupplement(d, v, string(name))
 	}
 	d.data, _ = scan(d.data, 0) // another version of the type had this field
 	d.skipped = true

@@ -98,8 +98,8 @@ func callRecovering(t reflect.Type, method string, call func() error) (err error
 
 var msgpackComparison = shape.Comparison{Tag: "msgpack"}
 
-// writeSupplemented writes the fields of v, and its supplement if they lack some of its data.
-func (r *structPlan) writeSupplemented(e *encoder, v reflect.Value) error {
+// writeWithMarshalerSupplement writes the fields of v, and its supplement if they lack some of its data.
+func (r *structPlan) writeWithMarshalerSupplement(e *encoder, v reflect.Value) error {
 	start := len(e.out)
 	if err := r.write(e, v); err != nil || !v.CanInterface() {
 		return err
@@ -161,9 +161,9 @@ func (e *encoder) addMember(start int, name string, data []byte) error {
 	return writeString(e, reflect.ValueOf(string(data)))
 }
 
-// readSupplement decodes the supplement and merges it into v, whose fields have been read. A field keeps its value unless the
+// readMarshalerSupplement decodes the supplement and merges it into v, whose fields have been read. A field keeps its value unless the
 // supplement has the same value and more.
-func (r *structPlan) readSupplement(d *decoder, v reflect.Value, member string) error {
+func (r *structPlan) readMarshalerSupplement(d *decoder, v reflect.Value, member string) error {
 	i := slices.IndexFunc(supplements, func(s supplement) bool { return s.memberName == member })
 	if i < 0 || !d.nextIsText() || !v.CanSet() || !v.Addr().Type().Implements(supplements[i].reader) {
 		return newMismatchError("the result of a method", r.typ)

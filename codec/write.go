@@ -14,9 +14,9 @@ const (
 
 // The types of the extensions that the codec writes, besides extTime.
 const (
-	extDynamic      = 2
-	extPointerToNil = 3
-	extBigFloat     = 4
+	extDynamicTypeTag = 2
+	extPointerToNil   = 3
+	extBigFloat       = 4
 )
 
 func writeBool(e *encoder, v reflect.Value) error {
