@@ -58,8 +58,8 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	}
 }
 
-// ownClaimAsUncertain changes the answer if an earlier transaction of the call has committed its claim without an outcome.
-// A part of the effect was committed too, so the function must not run again.
+// ownClaimAsUncertain turns DecisionClaimed into DecisionUncertain if an earlier transaction of the call has committed its claim
+// without an outcome. A part of the effect was committed too, so the function must not run again.
 func ownClaimAsUncertain(claim driver.ClaimResult) driver.ClaimResult {
 	if claim.Decision == driver.DecisionClaimed && claim.Own {
 		claim.Decision = driver.DecisionUncertain

@@ -16,7 +16,7 @@ type transaction struct {
 	ownedByStore     bool                          // a store has begun it, and not the application
 	committing       bool                          // the store has sent the commit
 	joinedFailure    atomic.Pointer[error]         // of the first joined call that failed
-	rejectingSession atomic.Pointer[mongo.Session] // see sessionAfterEnd
+	rejectingSession atomic.Pointer[mongo.Session] // replaces session after the end, so that commands fail; nil until it is needed
 }
 
 // txContext is a context that carries a transaction. Each function that runs in the transaction has one.

@@ -13,7 +13,8 @@ import (
 // write from being committed. A transaction that the application has begun has no guard, because the store could not
 // remove it from a connection that database/sql returns to the pool.
 
-// escapedError says that writes may have escaped.
+// escapedError means that the database ended the transaction while the function ran, so the function's later writes may have been
+// committed outside it.
 type escapedError struct{}
 
 func (escapedError) Error() string {

@@ -35,8 +35,9 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 		return stores.Store{}, err
 	}
 
-	// The client closes a socket when a context ends. So the server is asked late: behind a load balancer, another one
-	// may answer.
+	// AskAfter is how long a statement may stall before the store asks the server whether it is still running. It is the whole
+	// timeout, because behind a load balancer that question may reach another server. A caller with a deadline need not wait so
+	// long: the client closes a socket when a context ends.
 	servers := &sqlpool.Servers{
 		Client:    &mysql.MySQLDriver{},
 		Handshake: sqlpool.HandshakeWait(len(configs), o) + configs[0].Timeout,

@@ -96,7 +96,7 @@ func newReadThenInsertBatch(d *dialect.Dialect, table string) dialect.Batch {
 	}
 }
 
-// newInsertReturningBatch claims keys on MariaDB.
+// newInsertReturningBatch returns the function that claims a batch of keys on MariaDB, with one INSERT ... RETURNING.
 func newInsertReturningBatch(d *dialect.Dialect, table string) dialect.Batch {
 	claims := compileBatchStatement(d, table, mariadbBatchClaimSQL)
 
