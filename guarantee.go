@@ -28,6 +28,20 @@ const (
 	// function. After a deadlock, the function runs again within the same call. Effects outside the
 	// transaction are not rolled back, even if they are writes to the same database. Package
 	// [github.com/idem-go/idem/drivers/sql] has an example.
+	//
+	// idem retries serialization failures, deadlocks and lock timeouts: for up to 10 seconds before
+	// the function has started, and afterwards by running the whole transaction up to 10 times in all.
+	// Then the call returns [ErrStore], which wraps the last error. In a transaction that idem begins,
+	// the function sees everything that was committed before the call. Until the database notices that
+	// a process has died, duplicates get [ErrInProgress]. An ExactlyOnce call inside a function of
+	// another guarantee begins its own transaction.
+	//
+	// If the function commits the transaction and then succeeds, idem stores the result and reports
+	// [NoticeTransaction]. If it commits and then fails, the outcome is unknown. The outcome is also
+	// unknown if the function continues to write after the database has rolled back a transaction that
+	// was passed to Join. idem misses that mistake if the process dies, if the connection or the
+	// transaction is closed, if the last write was rolled back too, and on SQLite if that write has
+	// changed no row.
 	ExactlyOnce = driver.ExactlyOnce
 )
 

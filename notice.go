@@ -49,6 +49,9 @@ const (
 	// reported once for each operation; a function that had nothing to write is right. It is also sent
 	// once if an AtLeastOnce or AtMostOnce function uses a MongoDB transaction of its caller, and each
 	// time that a function passed to [AfterCommit] panics or is rejected.
+	//
+	// Storing a job of [Later] does not count as using the transaction. On PostgreSQL, locking a row
+	// counts as writing.
 	NoticeTransaction = NoticeKind(engine.NoticeTransaction)
 
 	// NoticeHazard says that the program uses a form that can repeat an effect, or give one caller

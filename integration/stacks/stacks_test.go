@@ -169,7 +169,7 @@ func TestRiverInsertsItsJobInTheTransaction(t *testing.T) {
 
 func TestGuideShowsTheTestedRecipes(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/how-to/use-an-orm.md")
+	guide, err := os.ReadFile("../../docs/how-to/write-exactly-once.md")
 	testenv.Must(t, err)
 	tested, err := os.ReadFile("recipes_test.go")
 	testenv.Must(t, err)
