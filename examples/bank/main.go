@@ -1,6 +1,6 @@
 // Command bank is a service with gin, pgxpool and sqlc. It books each transfer once, pays out through a provider,
 // announces both in a Redis stream, and caches balances. docs/how-to/send-events.md and
-// docs/how-to/reserve-pay-and-book.md explain it.
+// docs/how-to/use-steps.md explain it.
 //
 //	DATABASE_URL=postgres://localhost/bank REDIS_URL=redis://localhost PROVIDER_URL=http://localhost:9000 go run .
 //	curl -u ada:demo -H 'Idempotency-Key: rent-1' --json '{"to": "bob", "cents": 500}' localhost:8080/transfers

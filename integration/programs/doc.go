@@ -24,7 +24,7 @@
 // later run takes the path of an earlier one, that its failure is stored only if it is declared, and that Resume leaves a call
 // alone whose client has got such a failure.
 //
-// TestPayoutPrograms takes those flags too. Its programs are the payout of docs/how-to/reserve-pay-and-book.md, for tenants whose IDs
+// TestPayoutPrograms takes those flags too. Its programs are the payout of docs/how-to/use-steps.md, for tenants whose IDs
 // repeat. Hours and weeks pass, the provider, the ledger and the broker are down, and callers leave or die during any
 // request, also during a commit. Then the faults stop, and an operator follows the guides. Each reservation must be
 // booked or released, each payment booked, and each call of Later must have run or be a dead letter. A step may be

@@ -5,20 +5,35 @@ package guide
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log"
+	"net/http"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 )
 
+type Payout struct {
+	Customer, Key string
+	Cents         int64
+}
+
 var (
-	ctx    context.Context
-	orders *idem.Operation
-	bank   struct {
-		Charge func(context.Context, string, int) (string, error)
+	ctx         context.Context
+	store       driver.Driver
+	ledger      *idem.Operation
+	ErrDeclined error
+	ErrFunds    error
+	debit       func(context.Context, string, int64) (int64, error)
+	provider    struct {
+		Pay func(context.Context, string, int64) (string, error)
 	}
-	ship       func(context.Context) (string, error)
-	refund     func(context.Context) (string, error)
-	ErrSoldOut error
-	mail       struct {
-		Receipt func(context.Context, string) error
-	}
+	tenantOf   func(context.Context) string
+	ofTenant   func(context.Context, string) context.Context
+	w          http.ResponseWriter
+	r          *http.Request
+	err        error
+	payout     Payout
+	payOutOnce func(context.Context, Payout) (int64, error)
+	book       func(context.Context, Payout, string) (int64, error)
 )
