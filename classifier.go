@@ -21,7 +21,7 @@ import (
 // default.
 //
 // The default recognises the errors of common clients by what they carry, such as an SQLSTATE, an
-// HTTP or gRPC status, or a method Temporary; docs/reference/known-errors.md lists the clients. It returns
+// HTTP or gRPC status, or a method Temporary (see "Clients" below). It returns
 //
 //   - KindInfrastructure for context errors, timeouts, network and connection errors, a full or
 //     failing disk, a server that is overloaded, locked or failing, and every error whose method
@@ -51,6 +51,56 @@ import (
 // [ErrInvalidKey], [ErrUnreadable]), and always KindInfrastructure if the nested call may succeed
 // later ([ErrInProgress], [ErrOutcomeUnknown], [ErrStore], [ErrLeaseLost]). If the nested function
 // has run ([ErrResultOmitted], [ErrKeyExpired]), the default says KindInfrastructure.
+//
+// So a nested ErrKeyExpired or ErrResultOmitted is stored only if the program declares it
+// permanent, and a nested ErrMismatch also by the default.
+//
+// # Clients
+//
+// An operation from [New] does not use the default to decide what it stores. A consumer that counts
+// the failures of a message uses it all the same, to leave out the transient ones. If any wrapped
+// or joined error is transient, so is the failure. The first three items apply to any client. These
+// errors are transient:
+//
+//   - one whose method Temporary, Timeout or Retryable returns true (net, net/http);
+//   - the HTTP statuses 408, 425, 429, 499 and 5xx in a field or method such as StatusCode, a
+//     response with Retry-After, and a provider's code for throttling, for rejected AWS credentials
+//     or for an idempotency key that is in use (Stripe, plutov/paypal, Twilio, AWS v2, Google APIs,
+//     Azure);
+//   - the gRPC codes Canceled, Unknown, DeadlineExceeded, ResourceExhausted, Aborted,
+//     Unimplemented, Internal, Unavailable and DataLoss (grpc-go, connect-go);
+//   - the SQLSTATE or number of a deadlock, a lock timeout, a failover, a limit of the server, or a
+//     prepared statement whose table has changed (pgx, lib/pq, go-sql-driver/mysql,
+//     modernc.org/sqlite, go-mssqldb);
+//   - a failover, a lack of memory, an exhausted pool or a conflict with another writer (rueidis,
+//     go-redis, redigo, gomemcache);
+//   - an election, a write conflict, too few replicas or no reachable host (mongo-driver; the
+//     connection errors of gocql);
+//   - a broker's closed connection, missing leader, missing responders or full stream (amqp091-go,
+//     nats.go, franz-go, sarama, kafka-go);
+//   - a closed connection, a full pool or retries that are used up (go-retryablehttp; the error
+//     values of fasthttp);
+//   - the close code of a WebSocket for a closed or cut connection, a restart or overload
+//     (gorilla/websocket);
+//   - an SMTP reply of 4xx, and a refused login (net/smtp).
+//
+// integration/classification tests these clients. It simulates the servers of the HTTP providers,
+// SQL Server, Memcached, MongoDB, Cassandra, Kafka and SMTP.
+//
+// # Rare cases
+//
+// The cause of a context is never stored because it may belong to another request: an errgroup
+// cancels a second payment with the decline of the first.
+//
+// The default does not know the statuses 401, 403, 409 and 423, or the codes Unauthenticated and
+// PermissionDenied, unless the list above makes them transient. It takes the io.EOF or
+// io.ErrUnexpectedEOF of a json.Decoder for a broken connection. It knows some errors only by their
+// text, such as "client closed" of franz-go and "too many requests" of gobreaker, so an undeclared
+// error of yours with that text is transient too.
+//
+// A nested call that leaves its outcome unknown returns the error of its function. The default may
+// call that permanent, so that the outer call stores "failed" for a charge that has happened. Make
+// the outer operation with New, or return [Transient] if [Info.LeftUnknown] is set.
 type ClassifierFunc func(error) FailureKind
 
 // WithClassifier sets a function that returns the kind of a failure. The classifier of the call is

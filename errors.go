@@ -40,6 +40,9 @@ var (
 	// [context.Cause] returns this error for that context. Retry the call. Under AtMostOnce or
 	// [PolicyHold], the retry can return [ErrOutcomeUnknown]. If the function needs more than an hour,
 	// raise [WithMaxLease].
+	//
+	// A call returns this error only if its function returns the cause of the context, and not another
+	// error such as [context.Canceled].
 	ErrLeaseLost error = reason("the lease is lost")
 	// ErrStore: the store failed, or the context ended too early, and the function did not run.
 	// Under ExactlyOnce, the function may have run, and its transaction was rolled back. Retry.

@@ -23,6 +23,10 @@ import (
 //
 // The name is stored with each error. Do not change it: a duplicate gets only the text of an error
 // whose name the program does not know.
+//
+// A duplicate also gets only the text if the stored error cannot be decoded. A field that was
+// renamed is read as zero, and that is not logged: keep its stored name with a tag. Of a failure
+// that is larger than [WithMaxResultSize], only the beginning of its text is stored.
 func Replayable[E error](name string) OperationOption {
 	r := outcome.Error{Name: name, Type: reflect.TypeFor[E]()}
 	r.Match = func(err error) bool {

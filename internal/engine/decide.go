@@ -79,7 +79,7 @@ const (
 )
 
 // Decide returns what happens to a key when its function has ended.
-// docs/reference/failures.md shows these rules as a table.
+// docs/how-to/declare-failures.md shows these rules as a table.
 func Decide(g driver.Guarantee, p Policy, e Ending) Action {
 	switch {
 	case g == driver.ExactlyOnce && e == Succeeded:

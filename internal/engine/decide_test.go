@@ -65,7 +65,7 @@ func TestDecideFollowsTheTable(t *testing.T) {
 
 func TestFailuresGuideHasTheTable(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/reference/failures.md")
+	guide, err := os.ReadFile("../../docs/how-to/declare-failures.md")
 	testenv.Must(t, err)
 	var head, rule, table strings.Builder
 	for _, column := range columns {
@@ -85,6 +85,6 @@ func TestFailuresGuideHasTheTable(t *testing.T) {
 		table.WriteString("\n")
 	}
 	if !strings.Contains(string(guide), table.String()) {
-		t.Errorf("docs/reference/failures.md must have this table:\n%s", &table)
+		t.Errorf("docs/how-to/declare-failures.md must have this table:\n%s", &table)
 	}
 }
