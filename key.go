@@ -24,6 +24,8 @@ type KeyFunc[In any] func(in In) (string, error)
 //
 // If the key is empty, 0 or an unset ID such as the nil UUID, the call returns [ErrInvalidKey].
 // Write the KeyFunc yourself if it can fail, or if the key has several parts; see [JoinKey].
+//
+// The text of a zero ULID, KSUID, xid or ObjectID is an unset ID too.
 func KeyOf[In any, K ~string | ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64](
 	part func(in In) K,
 ) KeyFunc[In] {

@@ -32,6 +32,12 @@ func (outerScopeOption) executeOption() {}
 // the option: make the principal a part of its key instead; see [JoinKey]. Adding the option changes
 // the stored key; see [WithFormerKey]. Default: a nested call inherits nothing, so all principals
 // share its keys. idem then reports [NoticeHazard], and [Strict] rejects the call; see [WithUniqueKeys].
+//
+// # Rare cases
+//
+// A request without an idempotency key has no scope to inherit. If a call with WithScope(1) makes
+// one with WithScope(1), idem assumes that the second has only repeated the scope. So if IDs of
+// different kinds can be equal, give each kind a prefix, as in "team-1".
 func WithOuterScope() ExecuteOption { return outerScopeOption{} }
 
 // WithUniqueKeys declares that two principals never use the same key for different requests, for example because
@@ -41,6 +47,9 @@ func WithOuterScope() ExecuteOption { return outerScopeOption{} }
 //
 // Default: a nested call without a scope counts as unique only if its key has a scope of the calls around it as one of
 // its parts (see [JoinKey]), or comes from [Attempt.StepKey]. Any other UUID needs this option.
+//
+// idem does not find the scope in a key that is joined in another way, such as tenant + ":" +
+// order.
 func WithUniqueKeys() Option {
 	return settingOption(func(s *settings, _ *Operation) error { s.uniqueKeys = true; return nil })
 }

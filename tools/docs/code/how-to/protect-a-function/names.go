@@ -4,6 +4,7 @@ package guide
 
 import (
 	"context"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -12,10 +13,14 @@ import (
 type Order struct{ ID int64 }
 
 var (
-	ctx         context.Context
-	payments    *idem.Operation
-	store       driver.Driver
-	order       Order
-	charge      func(context.Context) (string, error)
-	chargeOrder func(context.Context, Order) (string, error)
+	ctx          context.Context
+	payments     *idem.Operation
+	store        driver.Driver
+	order        Order
+	charge       func(context.Context) (string, error)
+	chargeOrder  func(context.Context, Order) (string, error)
+	orders       *idem.Operation
+	orderNumber  string
+	customer     string
+	sendInvoices func(context.Context) error
 )
