@@ -72,6 +72,25 @@ func New(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOption) (*O
 //     takes an unknown error for permanent. Duplicates then get that error, although a retry might succeed.
 //   - [WithStrictResults] and [WithDeadLetterInput] are off.
 //   - The unsafe patterns that Strict lists are accepted.
+//
+// Each difference has a risk, which one option prevents:
+//
+//   - An outage can become the final answer to a payment. Pass WithClassifier([ReplayableOnly]), or
+//     write "storedFailures: declared" in a configuration.
+//   - A middleware, interceptor, MCP tool or gateway route without a principal only logs a warning,
+//     and everybody who guesses a key gets the stored response. Pass WithPrincipal.
+//   - Two tenants with an order 1001 get the same receipt from a nested call or share a job. Pass
+//     [WithOuterScope], or use [JoinKey].
+//   - idem's clients send a random key, so the other service acts in each run. Call
+//     [ContextWithPurpose].
+//   - A reconciler asks at once, while a request that charges the card may be on its way. Pass
+//     [WithReconcileAfter].
+//   - A renamed field of a result is replayed as zero. Pass [WithStrictResults].
+//   - A dead letter cannot be sent again. Pass [WithDeadLetterInput].
+//
+// Before a running service switches to New, fix what the lines "idem: hazard" in its log report,
+// and declare its permanent errors. Any other error then makes the function run again, or its
+// outcome unknown under AtMostOnce. WithOuterScope and JoinKey change the key; see [WithFormerKey].
 func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOption) (*Operation, error) {
 	if identity.Blank(string(alias)) {
 		return nil, configError("", "the alias %q is blank: name the operation, for example \"payments\"", string(alias))

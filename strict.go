@@ -28,6 +28,15 @@ import (
 //
 // The last two do not undo what the function around them has already done. The list will not grow: every other
 // hazard is only reported, with [NoticeHazard].
+//
+// A middleware with WithWebhook needs no principal. An MCP tool cannot know at the start whether
+// requests will have a user, so it rejects each request over HTTP that has no principal. A tool's
+// result with IsError counts as a permanent failure, but under AtLeastOnce it is not stored in a
+// later run.
+//
+// A nested call is rejected only if a call around it has a principal or a scope, it has no scope at
+// all, and its key neither comes from [Attempt.StepKey] nor has such a scope as a part of
+// [JoinKey]. Strict does not compare inputs; see [WithFingerprint].
 func Strict() OperationOption {
 	return operationOnlyOption(func(op *Operation) error {
 		op.defaults.strict = true
