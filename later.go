@@ -50,6 +50,10 @@ import (
 // called concurrently.
 //
 // Package [github.com/idem-go/idem/drivers/sql] has an example.
+//
+// A process starts up to 64 new jobs of a handler at the same time, and Resume retries up to 8 for
+// the whole operation. The last error of a job is a record of its own, which counts towards
+// WithMaxRecords in the memory store. [WithoutErrorText] leaves out its text.
 func Later[In any](
 	op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) error, opts ...WrapOption,
 ) (func(context.Context, In) error, error) {
@@ -137,6 +141,9 @@ func (w *wrappedFunc[In, Out]) registerFormerName(given *Operation, name string)
 //
 // Other functions ignore this option. Later returns [ErrConfig] if the driver lacks [driver.FeatureCorrect].
 // Default: the input is deleted when the job ends, unless the operation is [Strict].
+//
+// To repeat a job whose input was not kept, call Operation.Forget with its key and [WithScope] with
+// the name of its handler, and then enqueue it again.
 func WithDeadLetterInput() Option {
 	return settingOption(func(s *settings, _ *Operation) error { s.keepsDeadLetters = true; return nil })
 }

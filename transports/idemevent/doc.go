@@ -15,4 +15,11 @@
 //
 // The key of an event comes from its method IdempotencyKey() string, or from [WithKey]. An event
 // without a key is an error, and no listener runs.
+//
+// Listeners with the same name and operation count as one, even in different dispatchers or
+// processes. Within one dispatcher, each name can be used once. A listener that has succeeded is
+// skipped for as long as its outcome is kept. Under ExactlyOnce, each listener has its own
+// transaction. Dispatch returns no error wherever package idemqueue would acknowledge a message.
+//
+// If you already have a dispatcher, wrap each of your listeners with [Listener].
 package idemevent
