@@ -40,6 +40,15 @@ import (
 // present key and scopes.
 //
 // The driver must be a [driver.Inspector]. Default: requests have no former key.
+//
+// # Rare cases
+//
+// A call needs no fingerprint if its former key contains the principal. idem recognises a key that
+// consists only of the principal, the key and separators, or that changes with the principal which
+// former gets. If it cannot confirm that, and the former key has a record, a call without a
+// fingerprint returns [ErrConfig]. The check is not exact: it does not find the principal in a code
+// that former looks up, such as "ACME-" for tenant 7, and for tenant 1 and the key "1001" it
+// accepts "1001-1", even if that 1 is the number of a try. So pass a fingerprint if you can.
 func WithFormerKey(former func(key string, scopes []string) (formerKey string, formerScopes []string)) Option {
 	return settingOption(func(s *settings, op *Operation) error {
 		if _, ok := driver.As[driver.Inspector](op.driver); !ok {

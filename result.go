@@ -53,6 +53,16 @@ func WithMaxResultSize(n int) OperationOption {
 // option, pass their default name in former, for example "example.com/shop.Receipt". A pointer to T
 // has the same name as T. The name also holds where T is a part of the result's type, as in []T or
 // Page[T]. Default: the import path and the name of the type.
+//
+// # Rare cases
+//
+// The major version in an import path is ignored: a Charge of example.com/sdk/v84 is read as one of
+// example.com/sdk/v85. If a package declares several types with the same name inside functions,
+// give each a fixed name.
+//
+// A value such as []T is stored with the Go name that T had then. If T was renamed since, and its
+// old Go name is not in former, the value is still read. But if a field then looks renamed, the
+// call returns [ErrUnreadable], even without [WithStrictResults].
 func WithTypeName[T any](name string, former ...string) OperationOption {
 	t := outcome.BaseType(reflect.TypeFor[T]())
 	return operationOnlyOption(func(op *Operation) error {

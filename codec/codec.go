@@ -11,6 +11,31 @@
 //
 // You can write your own codec. Give it a name that no other codec uses: the name is stored with
 // every record, and selects the codec that reads the record.
+//
+// For protobuf messages, use the module codec/protobuf.
+//
+// # Types that are rejected
+//
+// MessagePack and JSON reject
+//
+//   - any as the whole result, and interfaces with methods;
+//   - channels, functions, complex numbers, and structs that have only unexported fields and no
+//     marshal methods;
+//   - pointers to pointers, and maps with pointers as keys;
+//   - types that have a marshal method but no matching unmarshal method;
+//   - structs with an embedded field whose method would encode the whole struct, such as struct{
+//     time.Time; Note string }.
+//
+// A field of such a type with the tag `json:"-"` is left out instead.
+//
+// # Rare cases
+//
+// If a type encodes itself and its decoded value differs from the original, duplicates get the
+// decoded value, or idem.ErrUnreadable if it cannot decode its own encoding. idem logs "ignored
+// field" once.
+//
+// A decoded time has no monotonic clock reading, so compare it with Equal. A time in UTC stays in
+// UTC. Any other gets time.Local if its stored zone matches the local one, and a fixed zone if not.
 package codec
 
 import (

@@ -14,6 +14,11 @@ import (
 //
 // It refuses to encode text that is not valid UTF-8. A time keeps its offset in hours and
 // minutes, but not the abbreviation of its time zone. Years after 9999 are rejected.
+//
+// It also refuses NaN and infinities, and types whose embedded fields have the same name. An any
+// may hold only decoded JSON. The keys of maps must be strings, integers or an
+// [encoding.TextMarshaler]. The tags of fields, and the changes of a type that stay readable, are
+// those of encoding/json.
 func JSON() Codec { return jsonCodec{} }
 
 type jsonCodec struct{}

@@ -27,6 +27,15 @@ import (
 // A decoded value can take at most 32 times the memory of its encoding, plus 32 KiB. Append rejects
 // values beyond these limits; only values that consist almost entirely of empty elements reach the
 // second one. The memory limit does not cover what a type's own decoding method allocates.
+//
+// The limit does not cover the unused capacity of small maps either.
+//
+// A field with the tag `msgpack:"-"` is not stored, nor is the field ResultMetadata of the AWS
+// SDK's responses. Text that is not UTF-8, NaN and infinities are stored, and so are embedded
+// fields with the same name. An any may hold decoded JSON, numbers, times, and common slices and
+// maps such as []string, but no struct. The keys of maps may have any type without pointers or
+// interfaces. A stored integer can be read into a float if that is exact, and a stored nil only
+// into a type that can be nil.
 func MessagePack() Codec { return msgpackCodec{} }
 
 type msgpackCodec struct{}
