@@ -6,10 +6,14 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/codec/aead"
+	"github.com/idem-go/idem/codec/zstd"
 	"github.com/idem-go/idem/driver"
 )
 
 var (
 	store    driver.Driver
 	payments *idem.Operation
+	newest   []byte
+	older    []byte
 )
