@@ -160,8 +160,13 @@ func TestEachAlertIsInTheGuide(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	sections := map[string]string{} // by severity
+	for section := range strings.SplitSeq(string(guide), "\n## ") {
+		heading, text, _ := strings.Cut(section, "\n")
+		sections[strings.ToLower(heading)] = text
+	}
 	for _, a := range readAlerts(t) {
-		if !strings.Contains(string(guide), "| `"+a.Alert+"` | "+a.Labels["severity"]+" |") {
+		if !strings.Contains(sections[a.Labels["severity"]], "### "+a.Alert+"\n") {
 			t.Errorf("docs/reference/alerts.md does not describe the alert %s with the severity %s", a.Alert, a.Labels["severity"])
 		}
 	}
