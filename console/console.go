@@ -7,6 +7,15 @@
 //	mux.Handle("/idem/", login(pages))
 //
 // It cannot change anything without [WithActions], and shows no results without [WithResults].
+//
+// The overview reads only a part of a large store, and then marks its counts as partial. It links
+// to the oldest job of each handler, whose page can retry that job or all waiting jobs of the
+// handler. A form changes nothing if the record has changed since it was opened.
+//
+// # Security
+//
+// The console rejects cross-origin requests to change a record, and shows keys and results only as
+// text. Its pages load nothing from elsewhere, and cannot be shown in a frame.
 package console
 
 import (

@@ -27,8 +27,10 @@ func addChangeFlags(cmd *cobra.Command) *changeFlags {
 	flags := cmd.Flags()
 	flags.StringVar(&f.reason.Why, "why", "", "the reason, for the audit log; required")
 	flags.StringVar(&f.reason.Who, "who", userName(), "your name, for the audit log")
-	flags.StringVar(&f.auditLog, "audit-log", "", "also append the audit log to this file")
-	flags.StringVar(&f.status, "if-status", "", "change the record only if it has this status; a run keeps its fence when it ends")
+	flags.StringVar(&f.auditLog, "audit-log", "",
+		"also append the audit line (user, reason, key, former status) to this file, also if the store fails")
+	flags.StringVar(&f.status, "if-status", "",
+		"change the record only if it has this status; pass it with --fence, because a run keeps its fence when it ends")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	_ = cmd.MarkFlagRequired("why")
 	return f

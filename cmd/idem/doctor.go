@@ -24,7 +24,8 @@ func doctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check whether a store is fit for use, and say what to change",
 		Long: `doctor connects to a store, and checks its schema and its settings for each guarantee that the store supports.
-It also claims and releases a test key. Its exit status is 1 if something has to be changed.`,
+It also claims and releases a test key, and compares the clocks: "clock as here" means that the store's clock agrees with
+this machine's. Below the table, it says what to change. Its exit status is then 1.`,
 		Example: "  idem doctor --store redis://cache --guarantee at-least-once",
 		Args:    requireNoArgs,
 	}

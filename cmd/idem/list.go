@@ -21,7 +21,14 @@ func listCommand() *cobra.Command {
 		Long: `list shows the records of a store: those with an unknown outcome first, then stuck ones, whose process has
 died, then running and waiting ones, then all others; the oldest first.
 
-A store cannot sort its records, so list reads a part of them and says if there are more.`,
+A store cannot sort its records, so list reads a part of them and says if there are more. A SQL server applies two
+filters itself, and the records that they exclude do not count towards --scan: --operation, and a --status of unknown,
+stuck, unfinished, running, waiting or released. For --status it still reads the completed records, 2,000 in each
+statement, so that takes a while on a large table.
+
+"failed" includes an HTTP status of 400 or above, an error of an RPC or a tool, and a job that is a dead letter.
+"completed" is an outcome that this command cannot read, for example because it is encrypted. Under at-most-once,
+"released" means that the program or an operator has found that the run had no effect, apart from its finished steps.`,
 		Example: "  idem list --store postgres://idem@db/idem --operation payments --status unknown",
 		Args:    requireNoArgs,
 	}

@@ -1,5 +1,5 @@
 // Command idem shows and changes the records of idempotent operations, and makes HTTP services
-// safe to retry. docs/reference/command.md describes it.
+// safe to retry. idem --help and docs/how-to/settle-an-unknown-outcome.md describe it.
 package main
 
 import (
@@ -24,7 +24,7 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
-// The exit statuses. docs/reference/command.md lists them.
+// The exit statuses. The help of [rootCommand] lists them.
 const (
 	exitDone       = 0
 	exitFailed     = 1
@@ -88,9 +88,21 @@ func action(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command
 
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
-		Use:           "idem",
-		Short:         "Operate the stores of idempotent operations",
-		Long:          "idem shows and changes the records of idempotent operations, and makes HTTP services safe to retry.",
+		Use:   "idem",
+		Short: "Operate the stores of idempotent operations",
+		Long: `idem shows and changes the records of idempotent operations, and makes HTTP services safe to retry.
+
+Give the URL of the store in $IDEM_STORE. --store overrides it, but other users of the machine can see a password that
+is in a flag. Append #NAME to the URL if your program names its table, collection or Redis prefix.
+
+Exit statuses:
+  0  done
+  1  it failed, for example because the store does not answer; doctor: the schema or a setting must be changed;
+     probe: a repeated request has run again
+  2  the command line is wrong
+  3  there is no such record, or the command lacks its --scope
+  4  nothing was changed: you did not confirm the change, or the record has changed, is running or has a known outcome;
+     retry: there is no job that can run`,
 		Version:       version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,

@@ -25,7 +25,7 @@ On MongoDB it creates the collection and its indexes, and behind a router it sha
 		Example: "  idem migrate --store postgres://idem@db/idem --print > idem.sql",
 		Args:    requireNoArgs,
 	}
-	printOnly := cmd.Flags().Bool("print", false, "print the SQL that creates the tables, and change nothing")
+	printOnly := cmd.Flags().Bool("print", false, "print the SQL of all schema versions, also of applied ones, and change nothing")
 	address := addStoreFlag(cmd)
 	cmd.RunE = action(func(cmd *cobra.Command, _ []string) error {
 		url, err := address()

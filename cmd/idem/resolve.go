@@ -21,8 +21,8 @@ For a request behind idemhttp or idem serve, give the response with --http-statu
 it reports a failure.
 
 For any other key, write the result as idem show prints one, or as encoding/json would (protojson for gRPC and Connect).
-For a function that returns no result, write null. If a program cannot read the result, its calls return
-idem.ErrUnreadable until you replace it. The function does not run again.
+For an MCP tool, write its output. For a function that returns no result, write null. If a program cannot read the
+result, its calls return idem.ErrUnreadable until you replace it. The function does not run again.
 
 ` + findHelp,
 		Example: `  idem resolve pay-42 --http-status 201 --http-body '{"id":"ch_7"}' --why "found in the bank's list"

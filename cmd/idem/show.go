@@ -67,7 +67,7 @@ func requireKeyArg(_ *cobra.Command, args []string) error {
 const findHelp = `Without --operation, idem searches the whole store for the key. It also does that if you leave out --scope and the
 operation has the key only in a scope. If there is one such record, or one with the fence of --fence, idem uses it. The
 search takes some seconds if the store has a million records. A change with --operation and --yes needs the scopes of
-the record, or its fence.`
+the record, or its fence. If several records have the key, nothing is changed until you select one.`
 
 // recordFlags are the flags that select the record of a key.
 type recordFlags struct {

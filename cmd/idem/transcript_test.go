@@ -22,10 +22,16 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// TestTranscriptsInTheGuidesAreTrue runs the commands of docs/reference/command.md.
+const (
+	settleGuide = "../../docs/how-to/settle-an-unknown-outcome.md"
+	testGuide   = "../../docs/how-to/test-crashes.md"
+)
+
+// TestTranscriptsInTheGuidesAreTrue runs the commands that find a record, check a store and test an API.
 func TestTranscriptsInTheGuidesAreTrue(t *testing.T) {
 	t.Parallel()
-	runTranscripts(t, "../../docs/reference/command.md", storeEnvVar+"="+guideStore(t), "URL="+guideAPI(t))
+	guide := section(t, settleGuide, "Find a record") + section(t, testGuide, "Test a running API")
+	runTranscripts(t, guide, storeEnvVar+"="+guideStore(t), "URL="+guideAPI(t))
 }
 
 // TestOperatorResolvesAPaymentAfterTheGatewayWasKilled runs the commands of docs/how-to/settle-an-unknown-outcome.md.
@@ -48,23 +54,35 @@ func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 	testenv.Must(t, err)
 	p.endLeases()
 	p.restart()
-	runTranscripts(t, "../../docs/how-to/settle-an-unknown-outcome.md", storeEnvVar+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
+	guide := section(t, settleGuide, "Record the outcome with the command")
+	runTranscripts(t, guide, storeEnvVar+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
 	if n := arrived(t, service, "/slow"); n != "1" {
 		t.Errorf("the service got the payment %s times, want once", n)
 	}
 }
 
-// runTranscripts runs all commands for which a guide shows the output. It checks that the output
-// contains the lines that the guide shows.
-func runTranscripts(t *testing.T, path string, environ ...string) {
+// section returns the text of a guide between a heading of the second level and the next.
+func section(t *testing.T, path, heading string) string {
 	t.Helper()
 	guide, err := os.ReadFile(path)
 	testenv.Must(t, err)
+	_, text, found := strings.Cut(string(guide), "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("%s has no section %q", path, heading)
+	}
+	text, _, _ = strings.Cut(text, "\n## ")
+	return text
+}
+
+// runTranscripts runs all commands for which a guide shows the output. It checks that the output
+// contains the lines that the guide shows.
+func runTranscripts(t *testing.T, guide string, environ ...string) {
+	t.Helper()
 	bin := t.TempDir()
 	testenv.Must(t, os.Symlink(os.Args[0], filepath.Join(bin, "idem")))
 	environ = append(append(commandEnviron(), "PATH="+bin+":"+os.Getenv("PATH")), environ...)
 	ran := 0
-	for block := range strings.SplitSeq(string(guide), "```console\n") {
+	for block := range strings.SplitSeq(guide, "```console\n") {
 		block, _, ok := strings.Cut(block, "```")
 		if !ok || !strings.HasPrefix(block, "$ ") {
 			continue
@@ -87,7 +105,7 @@ func runTranscripts(t *testing.T, path string, environ ...string) {
 		}
 	}
 	if ran < 2 {
-		t.Errorf("%s has only %d transcripts", path, ran)
+		t.Errorf("the guide has only %d transcripts", ran)
 	}
 }
 

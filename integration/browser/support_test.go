@@ -1,5 +1,5 @@
 // Package browser_test uses the console in a real browser. To create the pictures of
-// docs/how-to/use-the-console.md again, run
+// docs/how-to/settle-an-unknown-outcome.md again, run
 //
 //	go test . -screenshots=../../docs/images
 package browser_test
