@@ -27,8 +27,7 @@ import (
 // A decoded value can take at most 32 times the memory of its encoding, plus 32 KiB. Append rejects
 // values beyond these limits; only values that consist almost entirely of empty elements reach the
 // second one. The memory limit does not cover what a type's own decoding method allocates.
-//
-// The limit does not cover the unused capacity of small maps either.
+// Nor does it cover the unused capacity of small maps.
 //
 // A field with the tag `msgpack:"-"` is not stored, nor is the field ResultMetadata of the AWS
 // SDK's responses. Text that is not UTF-8, NaN and infinities are stored, and so are embedded

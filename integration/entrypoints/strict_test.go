@@ -7,7 +7,7 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// Of the differences that docs/reference/guarantees.md lists, the table has one: an error that the program has not declared.
+// Of the differences that the comment of idem.NewOperation lists, the table has one: an error that the program has not declared.
 func TestStrictDiffersOnlyInUndeclaredErrors(t *testing.T) {
 	t.Parallel()
 	eachCell(t, func(t *testing.T, endingName string, c cell) {
