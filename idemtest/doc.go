@@ -21,4 +21,6 @@
 // functions and its handling of errors do not run, and its transaction is rolled back. Go cannot stop a goroutine
 // between such points, so a parallel goroutine can still reach what is not an [Effect]. Variables and locks outside the
 // function that builds the service survive. After the checks, the frozen goroutines get errors, so that they end.
+//
+// If steps run in parallel, their timeline can differ from one test run to the next.
 package idemtest

@@ -15,6 +15,15 @@ import (
 // replay differs from the first result, a key is stuck, a retry takes another path than the run before it, an effect comes too
 // early or is lost (see [After]), idem reports a misused transaction, or the function of [WithCheck] returns an error.
 // It also fails if an effect happens in a call whose operation is not on [Process.Store].
+//
+// After a fault, the client retries up to four times. If that gives it no answer, the key is stuck,
+// or the message would be retried for ever. A dead letter counts as a final failure. An unknown
+// outcome is allowed, also in a job or a nested call. While an outcome is unknown, a missing effect
+// does not fail the test, because an operator can still finish the request.
+//
+// If a fault makes the function continue with a step that it does not otherwise run, such as a
+// second provider, Explore also crashes it after that step. The retry must then not take the first
+// path as well.
 func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 	t.Helper()
 

@@ -43,6 +43,9 @@ func newConfig(build func(*Process) Call, opts []Option) (*config, error) {
 // WithStore sets the store. open is called at the start of each schedule, and must return an empty store. It is also the
 // place to empty your own tables. Default: a store in memory, which simulates transactions for [Transactional] effects,
 // but has no database for idemsql.Tx.
+//
+// On SQLite, code that begins a transaction of its own makes the test slow, because each
+// [Duplicate] then waits for the busy timeout.
 func WithStore(open func(testing.TB) driver.Driver) Option {
 	return func(c *config) error {
 		if open == nil {

@@ -40,6 +40,10 @@ type Process struct {
 }
 
 // Store returns the store as this process reaches it. Create all operations on it.
+//
+// The simulation belongs to this store, so it reaches a handler whatever context that gets. Only a
+// wrapper without Unwrap between the operation and this store hides it from a handler that has a
+// context of its own. Wrap the store of [WithStore] instead.
 func (p *Process) Store() driver.Driver { return p.store }
 
 // Operation returns an operation on [Process.Store] that logs nothing. An invalid option fails the test.
