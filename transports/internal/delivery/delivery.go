@@ -81,7 +81,7 @@ type handlerContext struct {
 
 func (c handlerContext) Value(key any) any {
 	switch key.(type) {
-	case messageKey, stopKey, stopLimitKey, beginKey:
+	case messageKey, stopContextKey, stopLimitKey, beginLimitKey:
 		return nil
 	}
 	return c.Context.Value(key)

@@ -10,20 +10,20 @@ import (
 
 // Limit limits the time until a handler begins, but not the time that it runs.
 type Limit struct {
-	inTime func() bool
-	cancel context.CancelFunc
+	stopTimer func() bool
+	cancel    context.CancelFunc
 }
 
 // NewLimit returns a context that is cancelled unless [Limit.Begin] is called within d.
 func NewLimit(ctx context.Context, d time.Duration) (context.Context, Limit) {
 	ctx, cancel := context.WithCancel(ctx)
-	return ctx, Limit{inTime: sync.OnceValue(time.AfterFunc(d, cancel).Stop), cancel: cancel}
+	return ctx, Limit{stopTimer: sync.OnceValue(time.AfterFunc(d, cancel).Stop), cancel: cancel}
 }
 
 // Begin lifts the limit. If it is too late, Begin releases the key of the run in ctx, and returns an
 // error: the handler must not be called.
 func (l Limit) Begin(ctx context.Context) error {
-	if l.inTime() {
+	if l.stopTimer() {
 		return nil
 	}
 	l.cancel() // the timer may not have done so yet
@@ -36,5 +36,5 @@ func (l Limit) Begin(ctx context.Context) error {
 // End cancels the context, and reports whether the limit had passed before a handler began.
 func (l Limit) End() (passed bool) {
 	l.cancel()
-	return !l.inTime()
+	return !l.stopTimer()
 }

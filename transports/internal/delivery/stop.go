@@ -14,9 +14,9 @@ import (
 const DefaultStopLimit = 20 * time.Second
 
 type (
-	stopLimitKey struct{} // a time.Duration
-	stopKey      struct{} // the context whose end stops the consumer
-	beginKey     struct{} // a Limit
+	stopLimitKey   struct{} // a time.Duration
+	stopContextKey struct{} // the context whose end stops the consumer
+	beginLimitKey  struct{} // a Limit
 )
 
 // WithStopLimit returns a context that carries the limit for [Finishing].
@@ -38,7 +38,7 @@ func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
 			cancel(fmt.Errorf("the handler has not finished within %v after its consumer was stopped: %w", limit, context.Canceled))
 		}
 	})
-	return context.WithValue(ctx, stopKey{}, stop), func() {
+	return context.WithValue(ctx, stopContextKey{}, stop), func() {
 		unwatch()
 		cancel(nil)
 	}
@@ -61,7 +61,7 @@ func FinishingMessage(stop context.Context) (context.Context, context.CancelFunc
 
 // FinishingIfAsked calls [FinishingMessage] if ctx has a limit that no adapter has applied.
 func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc) {
-	if ctx.Value(stopLimitKey{}) == nil || ctx.Value(stopKey{}) != nil {
+	if ctx.Value(stopLimitKey{}) == nil || ctx.Value(stopContextKey{}) != nil {
 		return ctx, func() {}
 	}
 	return FinishingMessage(ctx)
@@ -70,22 +70,22 @@ func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc)
 // UntilStop returns a context that is cancelled as soon as the consumer is stopped, unless [Begin] was called with it
 // before. So a stop ends the wait for a store or a key, but not a handler.
 func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
-	stop, ok := ctx.Value(stopKey{}).(context.Context)
+	stop, ok := ctx.Value(stopContextKey{}).(context.Context)
 	if !ok {
 		return ctx, func() {}
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
-	limit := Limit{inTime: sync.OnceValue(context.AfterFunc(stop, cancel)), cancel: cancel}
+	limit := Limit{stopTimer: sync.OnceValue(context.AfterFunc(stop, cancel)), cancel: cancel}
 	if stop.Err() != nil {
 		cancel() // AfterFunc would call it a moment later, when the store may have been asked
 	}
-	return context.WithValue(ctx, beginKey{}, limit), func() { limit.End() }
+	return context.WithValue(ctx, beginLimitKey{}, limit), func() { limit.End() }
 }
 
 // Begin is [Limit.Begin] for the context of [UntilStop].
 func Begin(ctx context.Context) error {
-	if limit, ok := ctx.Value(beginKey{}).(Limit); ok {
+	if limit, ok := ctx.Value(beginLimitKey{}).(Limit); ok {
 		return limit.Begin(ctx)
 	}
 	return nil
