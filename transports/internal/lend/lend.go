@@ -12,11 +12,11 @@ import (
 type Context struct {
 	context.Context //nolint:containedctx // it is a context itself
 
-	caller context.Context //nolint:containedctx // see above
+	callerCtx context.Context //nolint:containedctx // see above
 }
 
 // New returns the context to give to a handler that runs with run, for a caller that has the context caller.
-func New(run, caller context.Context) *Context { return &Context{Context: run, caller: caller} }
+func New(run, caller context.Context) *Context { return &Context{Context: run, callerCtx: caller} }
 
 // Value implements [context.Context].
 func (c *Context) Value(key any) any {
@@ -37,23 +37,23 @@ func (c *Context) IsIn(ctx context.Context) bool { return ctx.Value(c) != nil }
 func (c *Context) Outlive(ctx context.Context) context.Context {
 	switch {
 	case ctx == c:
-		return c.caller
+		return c.callerCtx
 	case !c.IsIn(ctx):
 		return ctx
 	}
-	return outliving{Context: c.caller, derived: context.WithoutCancel(ctx), run: context.WithoutCancel(c)}
+	return afterRunContext{Context: c.callerCtx, handlerCtx: context.WithoutCancel(ctx), runCtx: context.WithoutCancel(c)}
 }
 
-type outliving struct {
+type afterRunContext struct {
 	context.Context //nolint:containedctx // it is a context itself
 
-	derived, run context.Context //nolint:containedctx // see above
+	handlerCtx, runCtx context.Context //nolint:containedctx // see above
 }
 
 // Value returns the caller's value, unless the handler has set another. All values that a run adds are comparable.
-func (o outliving) Value(key any) any {
-	value := o.derived.Value(key)
-	if reflect.ValueOf(value).Comparable() && value == o.run.Value(key) {
+func (o afterRunContext) Value(key any) any {
+	value := o.handlerCtx.Value(key)
+	if reflect.ValueOf(value).Comparable() && value == o.runCtx.Value(key) {
 		return o.Context.Value(key)
 	}
 	return value
