@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// stableBody returns the body of a request, and the same bytes for the same request. fasthttp parses most uploads before
+// deterministicBody returns the body of a request, and the same bytes for the same request. fasthttp parses most uploads before
 // any handler runs, and keeps only maps of their fields. Its method Body then writes the fields anew, in a random order.
-func stableBody(request fastRequest, contentType string) []byte {
+func deterministicBody(request fastRequest, contentType string) []byte {
 	body := request.Body()
 	kind, params, err := mime.ParseMediaType(contentType)
 	if err != nil || kind != "multipart/form-data" || len(body) == 0 {
@@ -35,7 +35,7 @@ func sortParts(body []byte, boundary string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(parts, func(a, b part) int { return strings.Compare(a.name, b.name) })
+	slices.SortStableFunc(parts, func(a, b formPart) int { return strings.Compare(a.name, b.name) })
 
 	sorted := bytes.NewBuffer(make([]byte, 0, len(body)))
 	form := multipart.NewWriter(sorted)
@@ -55,14 +55,14 @@ func sortParts(body []byte, boundary string) ([]byte, error) {
 	return sorted.Bytes(), err
 }
 
-// part is a field or a file of a form.
-type part struct {
+// formPart is a field or a file of a form.
+type formPart struct {
 	name    string
 	header  textproto.MIMEHeader
 	content []byte
 }
 
-func readParts(body []byte, boundary string) (parts []part, err error) {
+func readParts(body []byte, boundary string) (parts []formPart, err error) {
 	form := multipart.NewReader(bytes.NewReader(body), boundary)
 	for {
 		p, err := form.NextRawPart()
@@ -76,6 +76,6 @@ func readParts(body []byte, boundary string) (parts []part, err error) {
 		if err != nil {
 			return nil, err
 		}
-		parts = append(parts, part{name: p.FormName(), header: p.Header, content: content})
+		parts = append(parts, formPart{name: p.FormName(), header: p.Header, content: content})
 	}
 }

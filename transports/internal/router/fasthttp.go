@@ -15,7 +15,7 @@ import (
 
 // These interfaces are the parts of valyala/fasthttp that [Fast] uses.
 type (
-	fastServer interface {
+	fastRequestCtx interface {
 		Method() []byte
 		Host() []byte
 	}
@@ -44,7 +44,7 @@ type FastResponse interface {
 type Fast[C any] struct {
 	Context C // see [Attach]
 
-	Server         fastServer
+	Server         fastRequestCtx
 	URI            string
 	RemoteAddr     string
 	Request        fastRequest
@@ -60,23 +60,23 @@ type Fast[C any] struct {
 	Routed     func() bool                 // reports whether the chain has reached a route
 	Timeout    func() (FastResponse, bool) // returns what a timeout has answered
 
-	link     chain.Link
-	outer    context.Context //nolint:containedctx // that of the request
-	status   int             // that of the response before the chain
-	passed   bool            // the chain has run without being recorded
-	recorded bool
+	link          chain.Link
+	requestCtx    context.Context //nolint:containedctx // that of the request
+	initialStatus int             // that of the response before the chain
+	passedThrough bool            // the chain has run without being recorded
+	recorded      bool
 }
 
 // Serve runs the rest of the chain inside protect. It returns an error that the router has yet to answer.
 func (f *Fast[C]) Serve(protect func(http.Handler) http.Handler) (err error) {
-	r, ok := f.request()
+	r, ok := f.toHTTPRequest()
 	if !ok {
 		f.Response.SetStatusCode(http.StatusBadRequest)
 		return nil
 	}
 	f.link = chain.Link{Errors: f.Errors, Render: f.renderCopy}
-	f.outer, f.status = f.GetContext(), f.Response.StatusCode()
-	out := &buffer{header: headerOf(f.ResponseHeader)}
+	f.requestCtx, f.initialStatus = f.GetContext(), f.Response.StatusCode()
+	out := &responseBuffer{header: toHTTPHeader(f.ResponseHeader)}
 	out.header.Del("Content-Type") // fasthttp reports one by default
 
 	defer func() {
@@ -92,17 +92,17 @@ func (f *Fast[C]) Serve(protect func(http.Handler) http.Handler) (err error) {
 			panic(p)
 		}
 	}()
-	protect(http.HandlerFunc(f.next)).ServeHTTP(out, Attach(r.WithContext(f.outer), f.Context, &f.link))
-	return f.finish(out)
+	protect(http.HandlerFunc(f.serveNext)).ServeHTTP(out, Attach(r.WithContext(f.requestCtx), f.Context, &f.link))
+	return f.writeResponse(out)
 }
 
-// request copies the request, because fasthttp reuses its memory.
-func (f *Fast[C]) request() (*http.Request, bool) {
+// toHTTPRequest copies the request, because fasthttp reuses its memory.
+func (f *Fast[C]) toHTTPRequest() (*http.Request, bool) {
 	u, err := url.ParseRequestURI(f.URI)
 	if err != nil {
 		return nil, false
 	}
-	header := headerOf(f.RequestHeader)
+	header := toHTTPHeader(f.RequestHeader)
 	body := &lazyBody{request: f.Request, contentType: header.Get("Content-Type")}
 	return &http.Request{
 		Method: string(f.Server.Method()), Host: string(f.Server.Host()), URL: u, RequestURI: f.URI, RemoteAddr: f.RemoteAddr,
@@ -110,10 +110,10 @@ func (f *Fast[C]) request() (*http.Request, bool) {
 	}, true
 }
 
-// next runs the rest of the chain, and copies its response to w.
-func (f *Fast[C]) next(w http.ResponseWriter, r *http.Request) {
+// serveNext runs the rest of the chain, and copies its response to w.
+func (f *Fast[C]) serveNext(w http.ResponseWriter, r *http.Request) {
 	if !idemhttp.Protects(w, r) {
-		f.passed = true
+		f.passedThrough = true
 		f.SetContext(r.Context())
 		f.link.End.Errors = chain.Returned(f.Next())
 		return
@@ -122,7 +122,7 @@ func (f *Fast[C]) next(w http.ResponseWriter, r *http.Request) {
 	idemhttp.DoNotRepeat(w, r)
 	f.recorded = true
 	f.setHeader(w.Header())
-	lent := lend.New(r.Context(), f.outer)
+	lent := lend.New(r.Context(), f.requestCtx)
 	f.SetContext(lent)
 	defer func() {
 		if f.link.End.Fate != chain.Abandoned { // otherwise the handler is still using the request
@@ -130,7 +130,7 @@ func (f *Fast[C]) next(w http.ResponseWriter, r *http.Request) {
 		}
 	}()
 
-	err := f.keepBody(r)
+	err := f.restoreBody(r)
 	if err == nil {
 		err = f.runChain(w)
 	}
@@ -141,8 +141,8 @@ func (f *Fast[C]) next(w http.ResponseWriter, r *http.Request) {
 	f.link.End.Errors = chain.Returned(err)
 }
 
-// keepBody gives the request its body back, if the middleware has read it from a stream.
-func (f *Fast[C]) keepBody(r *http.Request) error {
+// restoreBody gives the request its body back, if the middleware has read it from a stream.
+func (f *Fast[C]) restoreBody(r *http.Request) error {
 	if _, unread := r.Body.(*lazyBody); unread || f.Request.BodyStream() == nil {
 		return nil
 	}
@@ -163,21 +163,21 @@ func (f *Fast[C]) runChain(w http.ResponseWriter) error {
 
 	timeout, timedOut := f.Timeout()
 	switch {
-	case timedOut && (f.outer.Err() == nil || err != nil && f.Errors.Status(err) == timeout.StatusCode()):
+	case timedOut && (f.requestCtx.Err() == nil || err != nil && f.Errors.Status(err) == timeout.StatusCode()):
 		end.Fate = chain.Abandoned
-	case timedOut && err == nil && !f.removeTimeout(timeout):
+	case timedOut && err == nil && !f.stripTimeoutResponse(timeout):
 		end.Fate = chain.Lost
 	case !timedOut:
-		*end = f.endWith(err)
+		*end = f.chainEndFor(err)
 	}
 	return err
 }
 
-// endWith returns how a chain has ended that has returned err.
-func (f *Fast[C]) endWith(err error) (end chain.End) {
+// chainEndFor returns how a chain has ended that has returned err.
+func (f *Fast[C]) chainEndFor(err error) (end chain.End) {
 	status := f.Response.StatusCode()
 	if err != nil {
-		if status != f.status { // error handlers may keep it
+		if status != f.initialStatus { // error handlers may keep it
 			end.Status = status
 		}
 		status = f.Errors.Status(err)
@@ -188,15 +188,15 @@ func (f *Fast[C]) endWith(err error) (end chain.End) {
 	return end
 }
 
-// removeTimeout takes the answer of a timeout before the adapter out of the response, which it shares with the handler.
+// stripTimeoutResponse takes the answer of a timeout before the adapter out of the response, which it shares with the handler.
 // It returns false if the handler has written nothing since, because its response may have been overwritten.
-func (f *Fast[C]) removeTimeout(timeout FastResponse) bool {
+func (f *Fast[C]) stripTimeoutResponse(timeout FastResponse) bool {
 	body, _ := bytes.CutPrefix(f.Response.Body(), timeout.Body())
 	if f.Response.StatusCode() == timeout.StatusCode() {
 		if len(body) == 0 {
 			return false
 		}
-		f.Response.SetStatusCode(f.status)
+		f.Response.SetStatusCode(f.initialStatus)
 	}
 	f.Response.SetBody(bytes.Clone(body))
 	return true
@@ -204,9 +204,9 @@ func (f *Fast[C]) removeTimeout(timeout FastResponse) bool {
 
 // renderCopy implements [chain.Link].Render.
 func (f *Fast[C]) renderCopy(w http.ResponseWriter, err error) {
-	before := &buffer{header: headerOf(f.ResponseHeader), status: f.Response.StatusCode()}
+	before := &responseBuffer{header: toHTTPHeader(f.ResponseHeader), status: f.Response.StatusCode()}
 	before.body.Write(f.Response.Body())
-	defer f.set(before)
+	defer f.setResponse(before)
 
 	if f.Render(err) != nil {
 		f.Response.SetStatusCode(http.StatusInternalServerError)
@@ -217,11 +217,11 @@ func (f *Fast[C]) renderCopy(w http.ResponseWriter, err error) {
 	_, _ = w.Write(f.Response.Body())
 }
 
-// finish makes out the response, and returns the error for the earlier middlewares.
-func (f *Fast[C]) finish(out *buffer) error {
+// writeResponse makes out the response, and returns the error for the earlier middlewares.
+func (f *Fast[C]) writeResponse(out *responseBuffer) error {
 	end := f.link.End
 	switch {
-	case f.passed || end.Fate == chain.Abandoned || end.Fate == chain.Lost:
+	case f.passedThrough || end.Fate == chain.Abandoned || end.Fate == chain.Lost:
 		return end.Err()
 	case out.status == 0:
 		f.setHeader(out.header)
@@ -231,7 +231,7 @@ func (f *Fast[C]) finish(out *buffer) error {
 		return end.Err()
 	}
 
-	f.set(out)
+	f.setResponse(out)
 	switch {
 	case end.Err() == nil || !f.recorded: // the error handler would overwrite a stored response
 		return nil
@@ -248,8 +248,8 @@ type overruledError struct{ answer, cause error }
 func (e *overruledError) Error() string   { return e.answer.Error() }
 func (e *overruledError) Unwrap() []error { return []error{e.answer, e.cause} }
 
-// set makes b the response.
-func (f *Fast[C]) set(b *buffer) {
+// setResponse makes b the response.
+func (f *Fast[C]) setResponse(b *responseBuffer) {
 	f.setHeader(b.header)
 	f.ResponseHeader.Del("Content-Length") // fasthttp computes it from the body
 	f.Response.SetStatusCode(b.status)
@@ -258,7 +258,7 @@ func (f *Fast[C]) set(b *buffer) {
 
 // setHeader changes the fields of the response's header that differ from those of want.
 func (f *Fast[C]) setHeader(want http.Header) {
-	have := headerOf(f.ResponseHeader)
+	have := toHTTPHeader(f.ResponseHeader)
 	var stale []string // in the spelling of fasthttp
 	f.ResponseHeader.VisitAll(func(spelling, _ []byte) {
 		name := http.CanonicalHeaderKey(string(spelling))

@@ -10,11 +10,11 @@ import (
 // copyHeader gives to the fields of from.
 func copyHeader(to http.Header, from fastHeader) {
 	clear(to)
-	maps.Copy(to, headerOf(from))
+	maps.Copy(to, toHTTPHeader(from))
 }
 
-// headerOf copies a header, except the fields about the length, which fasthttp computes.
-func headerOf(from fastHeader) http.Header {
+// toHTTPHeader copies a header, except the fields about the length, which fasthttp computes.
+func toHTTPHeader(from fastHeader) http.Header {
 	header := http.Header{}
 	from.VisitAll(func(name, value []byte) { header.Add(string(name), string(value)) })
 	header.Del("Content-Length")
@@ -34,29 +34,29 @@ func (b *lazyBody) Read(p []byte) (int, error) {
 		b.reader = b.request.BodyStream()
 	}
 	if b.reader == nil {
-		b.reader = bytes.NewReader(stableBody(b.request, b.contentType))
+		b.reader = bytes.NewReader(deterministicBody(b.request, b.contentType))
 	}
 	return b.reader.Read(p)
 }
 
 func (*lazyBody) Close() error { return nil }
 
-// buffer is a response in memory.
-type buffer struct {
+// responseBuffer is a response in memory.
+type responseBuffer struct {
 	body   bytes.Buffer
 	header http.Header
 	status int
 }
 
-func (b *buffer) Header() http.Header { return b.header }
+func (b *responseBuffer) Header() http.Header { return b.header }
 
-func (b *buffer) WriteHeader(status int) {
+func (b *responseBuffer) WriteHeader(status int) {
 	if b.status == 0 {
 		b.status = status
 	}
 }
 
-func (b *buffer) Write(p []byte) (int, error) {
+func (b *responseBuffer) Write(p []byte) (int, error) {
 	b.WriteHeader(http.StatusOK)
 	return b.body.Write(p)
 }

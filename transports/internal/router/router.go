@@ -45,30 +45,30 @@ func WithPrincipal[C any](principal func(C) (string, error)) idemhttp.Option {
 type Loan struct {
 	Request *http.Request // for the rest of the chain
 
-	outer *http.Request
-	lent  *lend.Context
+	originalRequest *http.Request
+	runCtx          *lend.Context
 }
 
 // Lend returns the loan of inner, the request that the middleware has passed on in place of outer.
 func Lend(inner, outer *http.Request) Loan {
 	lent := lend.New(inner.Context(), outer.Context())
-	return Loan{Request: inner.WithContext(lent), outer: outer, lent: lent}
+	return Loan{Request: inner.WithContext(lent), originalRequest: outer, runCtx: lent}
 }
 
 // Return ends the loan. left is the request that the chain has left in the router's object, and the result is the one for
 // earlier middlewares: it has what the chain has added, but not the run.
 func (l Loan) Return(left *http.Request) *http.Request {
-	if l.outer.MultipartForm == nil && left.MultipartForm != nil { // the server removes its files
-		l.outer.MultipartForm = left.MultipartForm
+	if l.originalRequest.MultipartForm == nil && left.MultipartForm != nil { // the server removes its files
+		l.originalRequest.MultipartForm = left.MultipartForm
 	}
-	return left.WithContext(l.lent.Outlive(left.Context()))
+	return left.WithContext(l.runCtx.Outlive(left.Context()))
 }
 
 // Recycled reports whether the router has given its object to another request. That happens if a timeout has ended the
 // request while the chain was running. left is the request that the object has now.
 func (l Loan) Recycled(left *http.Request) bool {
-	if l.outer.Context().Err() == nil {
+	if l.originalRequest.Context().Err() == nil {
 		return false
 	}
-	return left == nil || left.URL != l.Request.URL && !l.lent.IsIn(left.Context()) // a handler may replace the context
+	return left == nil || left.URL != l.Request.URL && !l.runCtx.IsIn(left.Context()) // a handler may replace the context
 }
