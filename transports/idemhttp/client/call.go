@@ -13,25 +13,25 @@ import (
 	"github.com/cenkalti/backoff/v5"
 )
 
-// call is one request of the caller, which may be sent several times.
-type call struct {
+// retryableRequest is one request of the caller, which may be sent several times.
+type retryableRequest struct {
 	*Transport
 
-	request *http.Request
-	key     string
-	body    func() (io.ReadCloser, error) // returns the body for each try; nil: the body can be sent only once
-	length  int64
-	tries   uint
-	last    *http.Response // the response to the previous try
+	request       *http.Request
+	key           string
+	newBody       func() (io.ReadCloser, error) // returns the body for each try; nil: the body can be sent only once
+	contentLength int64
+	tries         uint
+	lastResponse  *http.Response // the response to the previous try
 }
 
-// newCall returns the call for a request, and copies the body if that is necessary. If it returns
+// newRetryableRequest prepares a request for retries, and copies the body if that is necessary. If it returns
 // an error, it has closed the body.
-func (t *Transport) newCall(r *http.Request, key string) (*call, error) {
-	c := &call{Transport: t, request: r, key: key, body: r.GetBody, length: r.ContentLength}
+func (t *Transport) newRetryableRequest(r *http.Request, key string) (*retryableRequest, error) {
+	c := &retryableRequest{Transport: t, request: r, key: key, newBody: r.GetBody, contentLength: r.ContentLength}
 	switch {
 	case r.Body == nil || r.Body == http.NoBody:
-		c.body = func() (io.ReadCloser, error) { return r.Body, nil }
+		c.newBody = func() (io.ReadCloser, error) { return r.Body, nil }
 	case r.GetBody != nil:
 		closeBody(r) // each try gets its own body from GetBody
 	case r.ContentLength <= t.maxBody:
@@ -44,7 +44,7 @@ func (t *Transport) newCall(r *http.Request, key string) (*call, error) {
 
 // copyBody copies the body, so that it can be sent again. If the body is longer than maxBody, the
 // request can be sent only once.
-func (c *call) copyBody() error {
+func (c *retryableRequest) copyBody() error {
 	r := c.request
 	all, err := io.ReadAll(io.LimitReader(r.Body, c.maxBody+1))
 	if err != nil {
@@ -61,37 +61,37 @@ func (c *call) copyBody() error {
 		return nil
 	}
 	closeBody(r)
-	c.length = int64(len(all))
-	c.body = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(all)), nil }
+	c.contentLength = int64(len(all))
+	c.newBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(all)), nil }
 	return nil
 }
 
-// errAnswer signals that a response should be retried after the usual backoff. It is never returned
+// errRetryableResponse signals that a response should be retried after the usual backoff. It is never returned
 // to the caller.
-var errAnswer = errors.New("a retry may get another response")
+var errRetryableResponse = errors.New("a retry may get another response")
 
-// try sends the request once. If a retry may get another response, it returns the response
+// sendOnce sends the request once. If a retry may get another response, it returns the response
 // together with an error.
-func (c *call) try() (*http.Response, error) {
-	c.discard()
+func (c *retryableRequest) sendOnce() (*http.Response, error) {
+	c.closeLastResponse()
 	r := c.request.Clone(c.request.Context())
 	r.Header.Set(c.keyHeader, c.key)
-	if c.body != nil {
-		body, err := c.body()
+	if c.newBody != nil {
+		body, err := c.newBody()
 		if err != nil {
 			return nil, backoff.Permanent(err)
 		}
-		r.Body, r.GetBody, r.ContentLength = body, c.body, c.length
+		r.Body, r.GetBody, r.ContentLength = body, c.newBody, c.contentLength
 		if body == nil || body == http.NoBody {
 			r.GetBody = nil
 		}
 	}
 	res, err := c.base.RoundTrip(r)
-	c.last = res
+	c.lastResponse = res
 	if err != nil || res.StatusCode != http.StatusConflict { // a request in progress has not failed
 		c.tries++
 	}
-	last := c.body == nil || c.tries >= c.maxTries
+	last := c.newBody == nil || c.tries >= c.maxTries
 	switch {
 	case err != nil && (last || r.Context().Err() != nil || !isTransient(err)):
 		return nil, backoff.Permanent(err)
@@ -100,14 +100,14 @@ func (c *call) try() (*http.Response, error) {
 	case last:
 		return res, nil
 	}
-	return res, c.judge(res)
+	return res, c.retryDecision(res)
 }
 
-// discard closes the response to the previous try. It does not read the rest of the body, which might never end.
-func (c *call) discard() {
-	if c.last != nil {
-		_ = c.last.Body.Close()
-		c.last = nil
+// closeLastResponse closes the response to the previous try. It does not read the rest of the body, which might never end.
+func (c *retryableRequest) closeLastResponse() {
+	if c.lastResponse != nil {
+		_ = c.lastResponse.Body.Close()
+		c.lastResponse = nil
 	}
 }
 
@@ -125,10 +125,10 @@ func isTransient(err error) bool {
 	return true
 }
 
-// judge returns nil if res should go to the caller without a retry. Otherwise it returns an error
+// retryDecision returns nil if res should go to the caller without a retry. Otherwise it returns an error
 // that says when to retry.
-func (c *call) judge(res *http.Response) error {
-	after, told := retryAfter(res)
+func (c *retryableRequest) retryDecision(res *http.Response) error {
+	after, told := parseRetryAfter(res)
 	switch res.StatusCode {
 	case http.StatusConflict:
 		if !told { // only a request that is in progress has a Retry-After
@@ -140,19 +140,19 @@ func (c *call) judge(res *http.Response) error {
 	}
 	deadline, bounded := c.request.Context().Deadline()
 	switch {
-	case res.Header.Get(c.replayed) != "":
+	case res.Header.Get(c.replayedHeader) != "":
 		return nil // a stored response does not change
 	case after == 0:
-		return errAnswer
+		return errRetryableResponse
 	case after > c.maxRetryAfter, bounded && time.Until(deadline) < after:
 		return nil
 	}
 	return &backoff.RetryAfterError{Duration: after}
 }
 
-// retryAfter returns how long the Retry-After header says to wait. The header contains seconds,
+// parseRetryAfter returns how long the Retry-After header says to wait. The header contains seconds,
 // or a date by the server's clock.
-func retryAfter(res *http.Response) (after time.Duration, told bool) {
+func parseRetryAfter(res *http.Response) (after time.Duration, told bool) {
 	value := res.Header.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(value, 10, 31); err == nil {
 		return time.Duration(seconds) * time.Second, true

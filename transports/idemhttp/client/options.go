@@ -27,25 +27,25 @@ type optionFunc func(*config) error
 func (f optionFunc) apply(c *config) error { return f(c) }
 
 type config struct {
-	keyHeader, replayed string
-	maxTries            uint
-	maxElapsed          time.Duration
-	maxRetryAfter       time.Duration
-	firstBackOff        time.Duration
-	maxBackOff          time.Duration
-	maxBody             int64
+	keyHeader, replayedHeader string
+	maxTries                  uint
+	maxElapsed                time.Duration
+	maxRetryAfter             time.Duration
+	firstBackOff              time.Duration
+	maxBackOff                time.Duration
+	maxBody                   int64
 }
 
 func newConfig(opts []Option) (config, error) {
 	c := config{
-		keyHeader:     DefaultKeyHeader,
-		replayed:      DefaultReplayed,
-		maxTries:      DefaultMaxTries,
-		maxElapsed:    DefaultMaxElapsedTime,
-		maxRetryAfter: DefaultMaxRetryAfter,
-		firstBackOff:  DefaultFirstBackOff,
-		maxBackOff:    DefaultMaxBackOff,
-		maxBody:       DefaultMaxBody,
+		keyHeader:      DefaultKeyHeader,
+		replayedHeader: DefaultReplayed,
+		maxTries:       DefaultMaxTries,
+		maxElapsed:     DefaultMaxElapsedTime,
+		maxRetryAfter:  DefaultMaxRetryAfter,
+		firstBackOff:   DefaultFirstBackOff,
+		maxBackOff:     DefaultMaxBackOff,
+		maxBody:        DefaultMaxBody,
 	}
 	for _, o := range opts {
 		if o == nil {
@@ -65,7 +65,7 @@ func WithHeaderNames(key, replayed string) Option {
 		if key == "" || replayed == "" {
 			return errors.New("WithHeaderNames: a header needs a name")
 		}
-		c.keyHeader, c.replayed = textproto.CanonicalMIMEHeaderKey(key), textproto.CanonicalMIMEHeaderKey(replayed)
+		c.keyHeader, c.replayedHeader = textproto.CanonicalMIMEHeaderKey(key), textproto.CanonicalMIMEHeaderKey(replayed)
 		return nil
 	})
 }

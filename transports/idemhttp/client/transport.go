@@ -38,8 +38,8 @@ func NewTransport(base http.RoundTripper, opts ...Option) (*Transport, error) {
 	return &Transport{config: c, base: base}, nil
 }
 
-// maxKey is the maximum length of a key, in bytes.
-const maxKey = 255
+// maxKeyLength is the maximum length of a key, in bytes.
+const maxKeyLength = 255
 
 type keyOfContext struct{}
 
@@ -54,29 +54,29 @@ func ContextWithKey(ctx context.Context, key string) context.Context {
 	return context.WithValue(ctx, keyOfContext{}, key)
 }
 
-var keyed = []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
+var keyedMethods = []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 
 // RoundTrip implements [http.RoundTripper]. If the transport gives up retrying, RoundTrip returns
 // the response or the error of the last try.
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !slices.Contains(keyed, r.Method) {
+	if !slices.Contains(keyedMethods, r.Method) {
 		return t.base.RoundTrip(r)
 	}
-	key, err := t.keyOf(r)
+	key, err := t.requestKey(r)
 	if err != nil {
 		closeBody(r)
 		return nil, fmt.Errorf("idemclient: %w", err)
 	}
-	c, err := t.newCall(r, key)
+	c, err := t.newRetryableRequest(r, key)
 	if err != nil {
 		return nil, err
 	}
 	wait := backoff.NewExponentialBackOff()
 	wait.InitialInterval, wait.MaxInterval = t.firstBackOff, t.maxBackOff
-	res, err := backoff.Retry(r.Context(), c.try,
+	res, err := backoff.Retry(r.Context(), c.sendOnce,
 		backoff.WithBackOff(wait), backoff.WithMaxElapsedTime(t.maxElapsed))
 	if res != nil && r.Context().Err() != nil {
-		c.discard()
+		c.closeLastResponse()
 		return nil, context.Cause(r.Context())
 	}
 	if res != nil { // after the last try, this is the response even if a retry might get another one
@@ -96,9 +96,9 @@ func (t *Transport) CloseIdleConnections() {
 	}
 }
 
-// keyOf returns the key from the header or the context of the request. After a redirect, it returns
+// requestKey returns the key from the header or the context of the request. After a redirect, it returns
 // the key of the original request. Otherwise [bridge.OutgoingKey] chooses one.
-func (t *Transport) keyOf(r *http.Request) (string, error) {
+func (t *Transport) requestKey(r *http.Request) (string, error) {
 	switch lines := r.Header.Values(t.keyHeader); len(lines) {
 	case 0:
 	case 1:
@@ -108,9 +108,9 @@ func (t *Transport) keyOf(r *http.Request) (string, error) {
 	}
 	if key, ok := r.Context().Value(keyOfContext{}).(string); ok {
 		printable := func(c byte) bool { return c >= ' ' && c <= '~' }
-		if len(key) > maxKey || strings.TrimSpace(key) == "" ||
+		if len(key) > maxKeyLength || strings.TrimSpace(key) == "" ||
 			slices.ContainsFunc([]byte(key), func(c byte) bool { return !printable(c) }) {
-			return "", fmt.Errorf("the key %.64q is invalid: use 1 to %d printable ASCII characters", key, maxKey)
+			return "", fmt.Errorf("the key %.64q is invalid: use 1 to %d printable ASCII characters", key, maxKeyLength)
 		}
 		return key, nil
 	}
