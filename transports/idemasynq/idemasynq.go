@@ -88,11 +88,11 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*asynq.Task], opts ...idem.
 				id, _ := asynq.GetTaskID(ctx)
 				return fmt.Sprintf("the task %q of the type %q", id, t.Type())
 			}
-			d := work{t, next}.decide(delivery.WithMessage(ctx, delivery.Message{Name: name, Rejected: endsTask}), handle)
+			d := work{t, next}.handleBeforeDeadline(delivery.WithMessage(ctx, delivery.Message{Name: name, Rejected: skipsRetry}), handle)
 			switch {
 			case d.Action == idemqueue.Ack:
 				return nil
-			case endsTask(d.Err):
+			case skipsRetry(d.Err):
 				return d.Err
 			case d.Action == idemqueue.DeadLetter:
 				return fmt.Errorf("%w: %w", d.Err, asynq.SkipRetry)
@@ -104,14 +104,14 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*asynq.Task], opts ...idem.
 	}, nil
 }
 
-// endsTask reports whether err tells asynq not to retry the task.
-func endsTask(err error) bool {
+// skipsRetry reports whether err tells asynq not to retry the task.
+func skipsRetry(err error) bool {
 	return errors.Is(err, asynq.SkipRetry) || errors.Is(err, asynq.RevokeTask)
 }
 
-// decide calls handle, and ends a wait while the task can still be delayed: at the deadline, asynq
+// handleBeforeDeadline calls handle, and ends a wait while the task can still be delayed: at the deadline, asynq
 // counts the task as failed, whatever the handler returns.
-func (w work) decide(ctx context.Context, handle func(context.Context, work) idemqueue.Decision) idemqueue.Decision {
+func (w work) handleBeforeDeadline(ctx context.Context, handle func(context.Context, work) idemqueue.Decision) idemqueue.Decision {
 	retried, _ := asynq.GetRetryCount(ctx)
 	if allowed, ok := asynq.GetMaxRetry(ctx); ok && retried >= allowed {
 		return handle(delivery.WithKeeping(ctx, delivery.ForStoreAndKey), w)
