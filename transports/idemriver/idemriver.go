@@ -44,16 +44,16 @@ import (
 // Metadata returns a function that takes the key from a field of the job's metadata. The field must
 // be a string or an integer. An empty string, 0 and null count as no key.
 func Metadata(name string) idem.KeyFunc[*rivertype.JobRow] {
-	return func(job *rivertype.JobRow) (string, error) { return member(job.Metadata, name) }
+	return func(job *rivertype.JobRow) (string, error) { return keyFromJSONField(job.Metadata, name) }
 }
 
 // Arg returns a function that takes the key from a field of the job's arguments, with the same
 // rules as [Metadata].
 func Arg(name string) idem.KeyFunc[*rivertype.JobRow] {
-	return func(job *rivertype.JobRow) (string, error) { return member(job.EncodedArgs, name) }
+	return func(job *rivertype.JobRow) (string, error) { return keyFromJSONField(job.EncodedArgs, name) }
 }
 
-func member(data []byte, name string) (key string, err error) {
+func keyFromJSONField(data []byte, name string) (key string, err error) {
 	if len(data) == 0 {
 		return "", nil
 	}
@@ -104,8 +104,8 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 	return river.WorkerMiddlewareFunc(func(ctx context.Context, job *rivertype.JobRow, inner func(context.Context) error) error {
 		ctx = delivery.WithMessage(delivery.WithKeeping(ctx, delivery.Never), delivery.Message{
 			Name:      func() string { return fmt.Sprintf("job %d of the kind %q", job.ID, job.Kind) },
-			Rejected:  cancels,
-			Postponed: snoozes,
+			Rejected:  isCancelError,
+			Postponed: isSnoozeError,
 		})
 		// River begins the timeout of a job in inner, so ctx has no deadline.
 		ctx, limit := delivery.NewLimit(ctx, river.JobTimeoutDefault)
@@ -124,7 +124,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 		switch {
 		case d.Action == idemqueue.Ack:
 			return nil
-		case cancels(returned), d.Action == idemqueue.Retry && snoozes(returned):
+		case isCancelError(returned), d.Action == idemqueue.Retry && isSnoozeError(returned):
 			return returned
 		case d.Action == idemqueue.DeadLetter:
 			return river.JobCancel(d.Err)
@@ -138,7 +138,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 // releaseIfSnoozed returns the failure of a run whose worker has returned err. If the worker snoozes the job, it
 // releases the key.
 func releaseIfSnoozed(ctx context.Context, err error) error {
-	if !snoozes(err) {
+	if !isSnoozeError(err) {
 		return err
 	}
 	attempt, _ := idem.FromContext(ctx)
@@ -146,5 +146,5 @@ func releaseIfSnoozed(ctx context.Context, err error) error {
 	return idem.Transient(err)
 }
 
-func snoozes(err error) bool { return errors.As(err, new(*rivertype.JobSnoozeError)) }
-func cancels(err error) bool { return errors.As(err, new(*rivertype.JobCancelError)) }
+func isSnoozeError(err error) bool { return errors.As(err, new(*rivertype.JobSnoozeError)) }
+func isCancelError(err error) bool { return errors.As(err, new(*rivertype.JobCancelError)) }
