@@ -9,40 +9,40 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// message is the message that [Run] passes to a handler. It postpones the handler's own
+// deferredAckMessage is the message that [Run] passes to a handler. It postpones the handler's own
 // acknowledgements until the outcome is known. Otherwise an Ack before a failed commit would lose
 // the message, and so would a Nak that is followed by a stored success.
-type message struct {
+type deferredAckMessage struct {
 	jetstream.Msg
 
 	nakDelay   atomic.Pointer[time.Duration] // nil: the handler has not asked for another delivery
 	terminated atomic.Bool
 }
 
-func (*message) Ack() error                      { return nil }
-func (*message) DoubleAck(context.Context) error { return nil }
-func (m *message) Nak() error                    { return m.NakWithDelay(0) }
+func (*deferredAckMessage) Ack() error                      { return nil }
+func (*deferredAckMessage) DoubleAck(context.Context) error { return nil }
+func (m *deferredAckMessage) Nak() error                    { return m.NakWithDelay(0) }
 
-func (m *message) NakWithDelay(delay time.Duration) error {
+func (m *deferredAckMessage) NakWithDelay(delay time.Duration) error {
 	m.nakDelay.Store(&delay)
 	return nil
 }
 
-func (m *message) Term() error {
+func (m *deferredAckMessage) Term() error {
 	m.terminated.Store(true)
 	return m.Msg.Term()
 }
 
-func (m *message) TermWithReason(reason string) error {
+func (m *deferredAckMessage) TermWithReason(reason string) error {
 	m.terminated.Store(true)
 	return m.Msg.TermWithReason(reason)
 }
 
-func (m *message) nacked() bool        { return m.nakDelay.Load() != nil }
-func (m *message) rejected(error) bool { return m.terminated.Load() }
+func (m *deferredAckMessage) nacked() bool        { return m.nakDelay.Load() != nil }
+func (m *deferredAckMessage) rejected(error) bool { return m.terminated.Load() }
 
-// name says where the message is.
-func (m *message) name() string {
+// describe says where the message is.
+func (m *deferredAckMessage) describe() string {
 	meta, err := m.Metadata()
 	if err != nil {
 		return fmt.Sprintf("a message with the subject %q", m.Subject())

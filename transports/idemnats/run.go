@@ -47,16 +47,16 @@ func Run(
 	}
 
 	r := &runner{consumer: consumer, config: config, handle: handle}
-	taking, stop := context.WithCancel(ctx) // if one worker fails, the others finish their messages and stop
+	fetchCtx, stop := context.WithCancel(ctx) // if one worker fails, the others finish their messages and stop
 	defer stop()
-	handling, end := delivery.Finishing(ctx)
+	handlerCtx, end := delivery.Finishing(ctx)
 	defer end()
 	errs := make([]error, workers)
 	var wg sync.WaitGroup
 	for i := range errs {
 		wg.Go(func() {
 			defer stop()
-			errs[i] = r.work(handling, taking)
+			errs[i] = r.runWorker(handlerCtx, fetchCtx)
 		})
 	}
 	wg.Wait()
@@ -65,15 +65,15 @@ func Run(
 
 // runner is what the workers of [Run] share.
 type runner struct {
-	consumer jetstream.Consumer
-	config   jetstream.ConsumerConfig
-	handle   func(context.Context, jetstream.Msg) idemqueue.Decision
-	checking sync.Mutex
+	consumer         jetstream.Consumer
+	config           jetstream.ConsumerConfig
+	handle           func(context.Context, jetstream.Msg) idemqueue.Decision
+	existenceCheckMu sync.Mutex
 }
 
-// work handles one message after the other until the context named taking ends. The handlers run
+// runWorker handles one message after the other until fetchCtx ends. The handlers run
 // with ctx.
-func (r *runner) work(ctx, taking context.Context) error {
+func (r *runner) runWorker(ctx, fetchCtx context.Context) error {
 	// Do not prefetch: the server would redeliver messages that wait too long in the client's
 	// buffer.
 	messages, err := r.consumer.Messages(jetstream.PullMaxMessages(1), jetstream.PullExpiry(pullExpiry(r.config)))
@@ -82,15 +82,15 @@ func (r *runner) work(ctx, taking context.Context) error {
 	}
 	defer messages.Stop()
 
-	for taking.Err() == nil {
-		m, err := messages.Next(jetstream.NextContext(taking))
+	for fetchCtx.Err() == nil {
+		m, err := messages.Next(jetstream.NextContext(fetchCtx))
 		switch {
 		case err == nil:
 			err = r.process(ctx, m)
-		case taking.Err() != nil:
+		case fetchCtx.Err() != nil:
 			return nil
 		case errors.Is(err, jetstream.ErrNoHeartbeat):
-			err = r.check(taking)
+			err = r.checkConsumerExists(fetchCtx)
 		}
 		if err != nil {
 			return err
@@ -102,7 +102,7 @@ func (r *runner) work(ctx, taking context.Context) error {
 // process handles a message, and tells the server the decision.
 func (r *runner) process(ctx context.Context, m jetstream.Msg) error {
 	return handleAndSettle(ctx, m, func(ctx context.Context, given jetstream.Msg) idemqueue.Decision {
-		release := hold(m, ackWait(r.config)/3)
+		release := keepInProgress(m, shortestAckWait(r.config)/3)
 		defer release()
 		return r.handle(ctx, given)
 	})
@@ -119,8 +119,8 @@ func Handle(ctx context.Context, m jetstream.Msg, handle func(context.Context, j
 }
 
 func handleAndSettle(ctx context.Context, m jetstream.Msg, handle func(context.Context, jetstream.Msg) idemqueue.Decision) error {
-	given := &message{Msg: m}
-	d := handle(delivery.WithMessage(ctx, delivery.Message{Name: given.name, Nacked: given.nacked, Rejected: given.rejected}), given)
+	given := &deferredAckMessage{Msg: m}
+	d := handle(delivery.WithMessage(ctx, delivery.Message{Name: given.describe, Nacked: given.nacked, Rejected: given.rejected}), given)
 
 	if delay := given.nakDelay.Load(); delay != nil && d.Action != idemqueue.DeadLetter {
 		d = idemqueue.Decision{Action: idemqueue.Retry, Delay: *delay}
@@ -131,13 +131,13 @@ func handleAndSettle(ctx context.Context, m jetstream.Msg, handle func(context.C
 	return nil
 }
 
-// check is called when a request for messages has had no answer. It returns an error if the
+// checkConsumerExists is called when a request for messages has had no answer. It returns an error if the
 // consumer no longer exists: the server reports a deletion only to workers that wait at that moment.
-func (r *runner) check(ctx context.Context) error {
-	if !r.checking.TryLock() { // another worker is asking
+func (r *runner) checkConsumerExists(ctx context.Context) error {
+	if !r.existenceCheckMu.TryLock() { // another worker is asking
 		return nil
 	}
-	defer r.checking.Unlock()
+	defer r.existenceCheckMu.Unlock()
 
 	_, err := r.consumer.Info(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) || errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -155,8 +155,8 @@ func pullExpiry(config jetstream.ConsumerConfig) time.Duration {
 	return min(cmp.Or(config.MaxRequestExpires, longest), longest)
 }
 
-// hold keeps telling the server that m is in progress, until release is called.
-func hold(m jetstream.Msg, every time.Duration) (release func()) {
+// keepInProgress keeps telling the server that m is in progress, until release is called.
+func keepInProgress(m jetstream.Msg, every time.Duration) (release func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -174,9 +174,9 @@ func hold(m jetstream.Msg, every time.Duration) (release func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// ackWait returns the shortest time after which the server delivers an unacknowledged message
+// shortestAckWait returns the shortest time after which the server delivers an unacknowledged message
 // again.
-func ackWait(config jetstream.ConsumerConfig) time.Duration {
+func shortestAckWait(config jetstream.ConsumerConfig) time.Duration {
 	shortest := config.AckWait
 	for _, wait := range config.BackOff {
 		shortest = min(shortest, wait)
