@@ -34,13 +34,13 @@ const (
 	DefaultCount = 10
 )
 
-// poll is how long a read waits for new entries. It is also the usual interval between two searches
+// pollInterval is how long a read waits for new entries. It is also the usual interval between two searches
 // for pending entries.
-const poll = 500 * time.Millisecond
+const pollInterval = 500 * time.Millisecond
 
-// first is the ID at which a search through the pending entries begins. Redis returns it at the
+// firstEntryID is the ID at which a search through the pending entries begins. Redis returns it at the
 // end of the search.
-const first = "0-0"
+const firstEntryID = "0-0"
 
 // Entry is an entry of a stream.
 type Entry = rueidis.XRangeEntry
@@ -81,11 +81,11 @@ func (c Consumer) Run(ctx context.Context, handle func(context.Context, Entry) i
 	if c.Count == 0 {
 		c.Count = DefaultCount
 	}
-	handling, end := delivery.Finishing(ctx)
+	handlerCtx, end := delivery.Finishing(ctx)
 	defer end()
 	decide := func(e Entry) idemqueue.Decision {
 		name := func() string { return fmt.Sprintf("entry %s of the stream %q", e.ID, c.Stream) }
-		return handle(delivery.WithMessage(handling, delivery.Message{Name: name}), e)
+		return handle(delivery.WithMessage(handlerCtx, delivery.Message{Name: name}), e)
 	}
 	return c.consume(ctx, decide)
 }
@@ -94,62 +94,62 @@ func (c Consumer) Run(ctx context.Context, handle func(context.Context, Entry) i
 func (c Consumer) consume(ctx context.Context, handle func(Entry) idemqueue.Decision) error {
 	b := c.Client.B()
 	err := c.Client.Do(ctx, b.XgroupCreate().Key(c.Stream).Group(c.Group).Id("0").Mkstream().Build()).Error()
-	if err != nil && !strings.HasPrefix(err.Error(), "BUSYGROUP") && !isFull(err) { // a full server refuses even if the group exists
-		return c.ended(ctx, err)
+	if err != nil && !strings.HasPrefix(err.Error(), "BUSYGROUP") && !isOutOfMemory(err) { // a full server refuses even if the group exists
+		return c.ignoreErrorIfStopped(ctx, err)
 	}
-	next, began := first, time.Time{} // the position and start time of the current search through the pending entries
+	next, began := firstEntryID, time.Time{} // the position and start time of the current search through the pending entries
 	for ctx.Err() == nil {
-		if next != first || time.Since(began) >= min(poll, c.Idle) {
-			if next == first {
+		if next != firstEntryID || time.Since(began) >= min(pollInterval, c.Idle) {
+			if next == firstEntryID {
 				began = time.Now()
 			}
-			if next, err = c.recover(ctx, next, handle); err != nil {
-				return c.ended(ctx, err)
+			if next, err = c.claimIdleEntries(ctx, next, handle); err != nil {
+				return c.ignoreErrorIfStopped(ctx, err)
 			}
 		}
-		wait := poll
-		if next != first {
+		wait := pollInterval
+		if next != firstEntryID {
 			wait = time.Millisecond
 		}
-		if err := c.read(ctx, wait, handle); err != nil {
-			return c.ended(ctx, err)
+		if err := c.readNewEntries(ctx, wait, handle); err != nil {
+			return c.ignoreErrorIfStopped(ctx, err)
 		}
 	}
 	return nil
 }
 
-// isFull reports whether the server has refused a command because it has reached maxmemory.
-func isFull(err error) bool { return err != nil && strings.HasPrefix(err.Error(), "OOM ") }
+// isOutOfMemory reports whether the server has refused a command because it has reached maxmemory.
+func isOutOfMemory(err error) bool { return err != nil && strings.HasPrefix(err.Error(), "OOM ") }
 
-func (Consumer) ended(ctx context.Context, err error) error {
+func (Consumer) ignoreErrorIfStopped(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the caller has stopped Run, so this is no failure
 	}
 	return err
 }
 
-// recover handles some of the entries that have been pending for longer than c.Idle, beginning
+// claimIdleEntries handles some of the entries that have been pending for longer than c.Idle, beginning
 // with the ID next. It returns the ID at which the next call continues, so that entries that fail
 // again and again do not block those behind them.
-func (c Consumer) recover(ctx context.Context, next string, handle func(Entry) idemqueue.Decision) (string, error) {
+func (c Consumer) claimIdleEntries(ctx context.Context, next string, handle func(Entry) idemqueue.Decision) (string, error) {
 	answer, err := c.Client.Do(ctx, c.Client.B().Xautoclaim().Key(c.Stream).Group(c.Group).Consumer(c.Name).
 		MinIdleTime(strconv.FormatInt(max(c.Idle.Milliseconds(), 1), 10)).Start(next).Count(c.Count).Build()).ToArray()
 	if err != nil || len(answer) < 2 {
-		return first, err
+		return firstEntryID, err
 	}
 	if next, err = answer[0].ToString(); err != nil {
-		return first, err
+		return firstEntryID, err
 	}
-	entries, err := c.claimed(ctx, answer)
+	entries, err := c.parseAutoclaimReply(ctx, answer)
 	if err != nil {
-		return first, err
+		return firstEntryID, err
 	}
-	return next, c.settle(ctx, entries, handle)
+	return next, c.handleEntries(ctx, entries, handle)
 }
 
-// claimed returns the entries in an answer to XAUTOCLAIM, and logs those that were trimmed from the
+// parseAutoclaimReply returns the entries in an answer to XAUTOCLAIM, and logs those that were trimmed from the
 // stream while they were pending.
-func (c Consumer) claimed(ctx context.Context, answer []rueidis.RedisMessage) (entries []Entry, err error) {
+func (c Consumer) parseAutoclaimReply(ctx context.Context, answer []rueidis.RedisMessage) (entries []Entry, err error) {
 	items, err := answer[1].ToArray()
 	if err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func (c Consumer) claimed(ctx context.Context, answer []rueidis.RedisMessage) (e
 	case len(answer) > 2:
 		trimmed, err = answer[2].AsStrSlice()
 	case len(entries) < len(items):
-		trimmed, err = c.dropTrimmed(ctx)
+		trimmed, err = c.ackTrimmedEntries(ctx)
 	}
 	if len(trimmed) > 0 {
 		delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: entries were deleted before they were acknowledged; trim the stream less",
@@ -179,10 +179,10 @@ func (c Consumer) claimed(ctx context.Context, answer []rueidis.RedisMessage) (e
 	return entries, err
 }
 
-// dropTrimmed acknowledges the consumer's pending entries that no longer exist, and returns their
+// ackTrimmedEntries acknowledges the consumer's pending entries that no longer exist, and returns their
 // IDs. From version 7 on, Redis does that itself.
-func (c Consumer) dropTrimmed(ctx context.Context) (ids []string, err error) {
-	pending, err := c.Client.Do(ctx, c.Client.B().Xreadgroup().Group(c.Group, c.Name).Streams().Key(c.Stream).Id(first).Build()).AsXRead()
+func (c Consumer) ackTrimmedEntries(ctx context.Context) (ids []string, err error) {
+	pending, err := c.Client.Do(ctx, c.Client.B().Xreadgroup().Group(c.Group, c.Name).Streams().Key(c.Stream).Id(firstEntryID).Build()).AsXRead()
 	for _, e := range pending[c.Stream] {
 		if e.FieldValues == nil {
 			ids = append(ids, e.ID)
@@ -194,8 +194,8 @@ func (c Consumer) dropTrimmed(ctx context.Context) (ids []string, err error) {
 	return ids, c.Client.Do(ctx, c.Client.B().Xack().Key(c.Stream).Group(c.Group).Id(ids...).Build()).Error()
 }
 
-// read waits for new entries and handles them.
-func (c Consumer) read(ctx context.Context, wait time.Duration, handle func(Entry) idemqueue.Decision) error {
+// readNewEntries waits for new entries and handles them.
+func (c Consumer) readNewEntries(ctx context.Context, wait time.Duration, handle func(Entry) idemqueue.Decision) error {
 	streams, err := c.Client.Do(ctx, c.Client.B().Xreadgroup().Group(c.Group, c.Name).Count(c.Count).
 		Block(wait.Milliseconds()).Streams().Key(c.Stream).Id(">").Build()).AsXRead()
 	if rueidis.IsRedisNil(err) {
@@ -204,25 +204,25 @@ func (c Consumer) read(ctx context.Context, wait time.Duration, handle func(Entr
 	if err != nil {
 		return err
 	}
-	return c.settle(ctx, streams[c.Stream], handle)
+	return c.handleEntries(ctx, streams[c.Stream], handle)
 }
 
-// settle handles entries, one after the other, until ctx ends.
-func (c Consumer) settle(ctx context.Context, entries []Entry, handle func(Entry) idemqueue.Decision) error {
+// handleEntries handles entries, one after the other, until ctx ends.
+func (c Consumer) handleEntries(ctx context.Context, entries []Entry, handle func(Entry) idemqueue.Decision) error {
 	for _, e := range entries {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the caller has stopped Run, so this is no failure
 		}
-		if err := c.tell(ctx, e, handle(e)); err != nil {
+		if err := c.applyDecision(ctx, e, handle(e)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// tell tells Redis what the handler decided about an entry. An entry that is to be handled again
+// applyDecision tells Redis what the handler decided about an entry. An entry that is to be handled again
 // stays pending.
-func (c Consumer) tell(ctx context.Context, e Entry, d idemqueue.Decision) error {
+func (c Consumer) applyDecision(ctx context.Context, e Entry, d idemqueue.Decision) error {
 	ctx = context.WithoutCancel(ctx)
 	switch d.Action {
 	case idemqueue.Retry:
@@ -233,7 +233,7 @@ func (c Consumer) tell(ctx context.Context, e Entry, d idemqueue.Decision) error
 			add = add.FieldValue(name, value)
 		}
 		err := c.Client.Do(ctx, add.Build()).Error()
-		if isFull(err) { // continue, so that the stream can be worked off and trimmed
+		if isOutOfMemory(err) { // continue, so that the stream can be worked off and trimmed
 			delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: the server is full, so a dead letter stays pending",
 				"stream", c.Stream, "id", e.ID, "error", d.Err)
 			return nil
