@@ -17,13 +17,13 @@ import (
 	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
-// handler contains the arguments of [Run].
-type handler struct {
-	client *kgo.Client
-	handle func(context.Context, *kgo.Record) idemqueue.Decision
-	dead   func(context.Context, *kgo.Record, error) error
+// consumer contains the arguments of [Run].
+type consumer struct {
+	client     *kgo.Client
+	handle     func(context.Context, *kgo.Record) idemqueue.Decision
+	deadLetter func(context.Context, *kgo.Record, error) error
 
-	handling context.Context //nolint:containedctx // for handle and dead; it outlasts the context of Run
+	handlerCtx context.Context //nolint:containedctx // for handle and deadLetter; it outlasts the context of Run
 }
 
 // Run handles the records that the client fetches, and commits the offsets of those that are
@@ -59,9 +59,9 @@ func Run(
 			Detail: "idemkafka: handle or dead is nil: pass one function that handles records, and one that keeps dead letters",
 		}
 	}
-	handling, end := delivery.Finishing(ctx)
+	handlerCtx, end := delivery.Finishing(ctx)
 	defer end()
-	h := handler{client, handle, dead, handling}
+	h := consumer{client, handle, dead, handlerCtx}
 	defer client.AllowRebalance()
 	for {
 		client.AllowRebalance()
@@ -69,7 +69,7 @@ func Run(
 		if fetches.IsClientClosed() {
 			return nil
 		}
-		err := h.all(ctx, fetches)
+		err := h.handleFetches(ctx, fetches)
 		if ctx.Err() != nil || errors.Is(err, kgo.ErrClientClosed) {
 			return nil // the caller has stopped Run, so this is no failure
 		}
@@ -79,14 +79,14 @@ func Run(
 	}
 }
 
-// all handles the fetched records of all partitions, and returns the joined errors.
-func (h handler) all(ctx context.Context, fetches kgo.Fetches) error {
+// handleFetches handles the fetched records of all partitions, and returns the joined errors.
+func (h consumer) handleFetches(ctx context.Context, fetches kgo.Fetches) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var errs []error
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		wg.Go(func() {
-			err := errors.Join(h.partition(ctx, p.Records), fetchError(ctx, p.Err))
+			err := errors.Join(h.handlePartition(ctx, p.Records), filterFetchError(ctx, p.Err))
 			mu.Lock()
 			defer mu.Unlock()
 			errs = append(errs, err)
@@ -96,49 +96,49 @@ func (h handler) all(ctx context.Context, fetches kgo.Fetches) error {
 	return errors.Join(errs...)
 }
 
-// fetchError returns err, unless it is about a session that the client renews itself.
-func fetchError(ctx context.Context, err error) error {
+// filterFetchError returns err, unless it is about a session that the client renews itself.
+func filterFetchError(ctx context.Context, err error) error {
 	var session *kgo.ErrGroupSession
 	var refusal *kerr.Error
-	if !errors.As(err, &session) || errors.As(err, &refusal) && !refusal.Retriable && !moved(err) {
+	if !errors.As(err, &session) || errors.As(err, &refusal) && !refusal.Retriable && !isRebalanceError(err) {
 		return err
 	}
 	delivery.Logger(ctx).WarnContext(ctx, "idemkafka: the consumer has lost its group, and joins it again", "error", err)
 	return nil
 }
 
-// partition handles the records of a partition in order, and commits those that are done. It makes
+// handlePartition handles the records of a partition in order, and commits those that are done. It makes
 // the client fetch the remaining records again.
-func (h handler) partition(ctx context.Context, records []*kgo.Record) error {
+func (h consumer) handlePartition(ctx context.Context, records []*kgo.Record) error {
 	if len(records) == 0 {
 		return nil
 	}
 	last := records[len(records)-1]
 
 	done := 0
-	for done < len(records) && h.settle(ctx, records[done], last) {
+	for done < len(records) && h.handleUntilDone(ctx, records[done], last) {
 		done++
 	}
 	var err error
 	if done > 0 {
 		err = h.commit(context.WithoutCancel(ctx), records[done-1], last)
 	}
-	if done < len(records) && h.owns(last) {
+	if done < len(records) && h.ownsPartition(last) {
 		next := records[done]
 		h.client.SetOffsets(map[string]map[int32]kgo.EpochOffset{
 			next.Topic: {next.Partition: {Epoch: next.LeaderEpoch, Offset: next.Offset}},
 		})
 	}
-	if moved(err) {
+	if isRebalanceError(err) {
 		return nil
 	}
 	return err
 }
 
-// owns reports whether the client still has the partition from which it has polled up to the
+// ownsPartition reports whether the client still has the partition from which it has polled up to the
 // record last. The client forgets that position when the partition is revoked. If it gets the
 // partition back, it fetches from the committed offset again.
-func (h handler) owns(last *kgo.Record) bool {
+func (h consumer) ownsPartition(last *kgo.Record) bool {
 	if polled, ok := h.client.UncommittedOffsets()[last.Topic][last.Partition]; ok {
 		return polled.Offset > last.Offset
 	}
@@ -150,10 +150,10 @@ var errRebalanced = errors.New("idemkafka: the group has rebalanced before the c
 
 // commit commits the record done, unless the partition was lost. Kafka accepts a commit from every
 // member of the group, so a late one would set the new owner's offset back.
-func (h handler) commit(ctx context.Context, done, last *kgo.Record) error {
+func (h consumer) commit(ctx context.Context, done, last *kgo.Record) error {
 	for {
 		_, generation := h.client.GroupMetadata()
-		if !h.owns(last) {
+		if !h.ownsPartition(last) {
 			return nil
 		}
 		err := h.client.CommitRecords(kgo.PreCommitFnContext(ctx, func(req *kmsg.OffsetCommitRequest) error {
@@ -168,30 +168,30 @@ func (h handler) commit(ctx context.Context, done, last *kgo.Record) error {
 	}
 }
 
-// moved reports whether a commit failed because the partitions are moving to other consumers.
+// isRebalanceError reports whether a commit failed because the partitions are moving to other consumers.
 // Those consumers resume from the last committed offset.
-func moved(err error) bool {
+func isRebalanceError(err error) bool {
 	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID) ||
 		errors.Is(err, kerr.StaleMemberEpoch) || errors.Is(err, kerr.FencedMemberEpoch)
 }
 
-// settle handles a record until it is done. It returns false if ctx ends or the partition is lost first.
-func (h handler) settle(ctx context.Context, r, last *kgo.Record) bool {
+// handleUntilDone handles a record until it is done. It returns false if ctx ends or the partition is lost first.
+func (h consumer) handleUntilDone(ctx context.Context, r, last *kgo.Record) bool {
 	name := func() string {
 		return fmt.Sprintf("offset %d in partition %d of the topic %q", r.Offset, r.Partition, r.Topic)
 	}
-	handling := delivery.WithMessage(h.handling, delivery.Message{Name: name})
+	handlerCtx := delivery.WithMessage(h.handlerCtx, delivery.Message{Name: name})
 
 	var d idemqueue.Decision
-	for try := 1; ctx.Err() == nil && h.owns(last); try++ {
+	for try := 1; ctx.Err() == nil && h.ownsPartition(last); try++ {
 		if d.Action != idemqueue.DeadLetter { // do not run the handler again only because dead has failed
-			d = h.handle(handling, r)
+			d = h.handle(handlerCtx, r)
 		}
 		if d.Action == idemqueue.Ack {
 			return true
 		}
 		if d.Action == idemqueue.DeadLetter {
-			err := h.dead(delivery.ForHandler(handling), r, d.Err)
+			err := h.deadLetter(delivery.ForHandler(handlerCtx), r, d.Err)
 			if err == nil {
 				return true
 			}
