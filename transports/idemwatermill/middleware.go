@@ -68,23 +68,23 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 	}
 	return func(h message.HandlerFunc) message.HandlerFunc {
 		return func(m *message.Message) ([]*message.Message, error) {
-			r := &run{consumed: m, caller: m.Context(), handler: h, transactional: op.Guarantee() == idem.ExactlyOnce}
+			r := &handlerRun{consumed: m, originalCtx: m.Context(), handler: h, transactional: op.Guarantee() == idem.ExactlyOnce}
 			ctx, end := deliveries.FinishingMessage(m.Context())
 			defer end()
 			name := func() string { return fmt.Sprintf("the message %q", m.UUID) }
 			about := deliveries.Message{Name: name, Content: m.Payload, Rejected: r.rejected}
 			out, d := process(deliveries.WithMessage(ctx, about), delivery{m, r.handle})
-			r.settle()
+			r.forwardAckOrNack()
 
 			switch {
 			case d.Action == idemqueue.Ack:
-				return r.toPublish(out), nil
+				return r.messagesToPublish(out), nil
 			case d.Action == idemqueue.DeadLetter && !r.rejected(d.Err):
-				return r.despiteFailure(), &deadLetterError{d.Err}
+				return r.messagesAfterFailure(), &deadLetterError{d.Err}
 			case errors.Is(d.Err, errNacked): // with an error, other middlewares would retry or set aside the message too
-				return r.despiteFailure(), nil
+				return r.messagesAfterFailure(), nil
 			}
-			return r.despiteFailure(), d.Err
+			return r.messagesAfterFailure(), d.Err
 		}
 	}, nil
 }
@@ -102,8 +102,8 @@ func (d delivery) key(of idem.KeyFunc[*message.Message]) (string, error) {
 	return idem.JoinKey(name, key), nil
 }
 
-// storedForm returns what is stored of the messages that a handler has returned.
-func storedForm(msgs []*message.Message) []produced {
+// toStoredMessages returns what is stored of the messages that a handler has returned.
+func toStoredMessages(msgs []*message.Message) []produced {
 	out := make([]produced, 0, len(msgs))
 	for _, m := range msgs {
 		out = append(out, produced{m.UUID, m.Metadata, m.Payload})
@@ -111,8 +111,8 @@ func storedForm(msgs []*message.Message) []produced {
 	return out
 }
 
-// messages turns stored messages into messages with the context ctx.
-func messages(ctx context.Context, out []produced) []*message.Message {
+// fromStoredMessages turns stored messages into messages with the context ctx.
+func fromStoredMessages(ctx context.Context, out []produced) []*message.Message {
 	msgs := make([]*message.Message, 0, len(out))
 	for _, p := range out {
 		m := message.NewMessage(p.UUID, p.Payload)

@@ -12,47 +12,47 @@ import (
 
 var errNacked = errors.New("idemwatermill: the handler has called Nack")
 
-// run notes what a handler does with its message, beyond what is stored.
-type run struct {
+// handlerRun notes what a handler does with its message, beyond what is stored.
+type handlerRun struct {
 	consumed      *message.Message
-	caller        context.Context //nolint:containedctx // that of the message before the run
+	originalCtx   context.Context //nolint:containedctx // that of the message before the run
 	handler       message.HandlerFunc
 	transactional bool
 
-	returned []*message.Message
-	stored   []produced // the stored form of returned
-	nacked   bool
-	dropped  bool // the handler has failed, and has acknowledged the message nevertheless
+	returned          []*message.Message
+	stored            []produced // the stored form of returned
+	nacked            bool
+	ackedDespiteError bool // the handler has failed, and has acknowledged the message nevertheless
 }
 
 // handle calls the handler with the context of the run. It returns an error if the handler has called Nack.
-func (r *run) handle(ctx context.Context) (_ []produced, err error) {
+func (r *handlerRun) handle(ctx context.Context) (_ []produced, err error) {
 	m := r.consumed
 	if r.transactional { // an Ack before a commit that fails would lose the message
 		m = message.NewMessage(m.UUID, m.Payload)
 		m.Metadata = r.consumed.Metadata
 	}
-	lent := lend.New(ctx, r.caller)
+	lent := lend.New(ctx, r.originalCtx)
 	m.SetContext(lent)
-	defer r.takeBack(m, lent)
+	defer r.restoreContexts(m, lent)
 
 	nackedBefore := isClosed(m.Nacked())
 	r.returned, err = r.handler(m)
 	r.nacked = isClosed(m.Nacked()) && !nackedBefore
-	r.dropped = isClosed(m.Acked()) && err != nil
+	r.ackedDespiteError = isClosed(m.Acked()) && err != nil
 	switch {
 	case err != nil:
 		return nil, err
 	case r.nacked:
 		return nil, idem.Transient(errNacked)
 	}
-	r.stored = storedForm(r.returned)
+	r.stored = toStoredMessages(r.returned)
 	return r.stored, nil
 }
 
-// takeBack takes the run out of the contexts of all messages. They keep the values that the handler has added, which
+// restoreContexts takes the run out of the contexts of all messages. They keep the values that the handler has added, which
 // publishers and earlier middlewares use for tracing. given is the message that the handler got.
-func (r *run) takeBack(given *message.Message, lent *lend.Context) {
+func (r *handlerRun) restoreContexts(given *message.Message, lent *lend.Context) {
 	given.SetContext(lent.Outlive(given.Context()))
 	r.consumed.SetContext(given.Context())
 	for _, m := range r.returned {
@@ -63,32 +63,32 @@ func (r *run) takeBack(given *message.Message, lent *lend.Context) {
 }
 
 // rejected reports whether the handler has dropped the message.
-func (r *run) rejected(error) bool { return r.dropped }
+func (r *handlerRun) rejected(error) bool { return r.ackedDespiteError }
 
-// settle passes on the acknowledgements that the router would not send itself.
-func (r *run) settle() {
+// forwardAckOrNack passes on the acknowledgements that the router would not send itself.
+func (r *handlerRun) forwardAckOrNack() {
 	switch {
 	case r.nacked:
 		r.consumed.Nack()
-	case r.dropped:
+	case r.ackedDespiteError:
 		r.consumed.Ack()
 	}
 }
 
-// toPublish returns the messages for the result out: the handler's own if out is the result of this run, and otherwise
+// messagesToPublish returns the messages for the result out: the handler's own if out is the result of this run, and otherwise
 // copies of the stored ones.
-func (r *run) toPublish(out []produced) []*message.Message {
+func (r *handlerRun) messagesToPublish(out []produced) []*message.Message {
 	switch {
 	case len(out) == 0:
 		return nil
 	case len(r.stored) > 0 && &out[0] == &r.stored[0]:
 		return r.returned
 	}
-	return messages(r.caller, out)
+	return fromStoredMessages(r.originalCtx, out)
 }
 
-// despiteFailure returns the messages that the handler has returned together with an error, or after a Nack.
-func (r *run) despiteFailure() []*message.Message {
+// messagesAfterFailure returns the messages that the handler has returned together with an error, or after a Nack.
+func (r *handlerRun) messagesAfterFailure() []*message.Message {
 	if r.transactional { // what they report was rolled back
 		return nil
 	}
