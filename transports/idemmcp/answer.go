@@ -24,7 +24,7 @@ type answer struct {
 	failure error // why the tool failed; nil if it succeeded
 }
 
-var errInput = errors.New("the tool asks the client for input")
+var errNeedsClientInput = errors.New("the tool asks the client for input")
 
 // newAnswer returns the answer for the return values of a handler. It is the same answer that the
 // SDK would send.
@@ -43,7 +43,7 @@ func newAnswer[Out any](res *mcp.CallToolResult, out Out, err error) answer {
 	}
 	output, err := encodeOutput(out)
 	if err != nil {
-		return textAnswer("response_omitted", "The tool has done its work, but its output cannot be encoded. Do not repeat the request.")
+		return errorAnswer("response_omitted", "The tool has done its work, but its output cannot be encoded. Do not repeat the request.")
 	}
 	return answer{Result: res, Output: output}
 }
@@ -61,9 +61,9 @@ func encodeOutput[Out any](out Out) (json.RawMessage, error) {
 	return json.Marshal(out)
 }
 
-// outcome returns the stored form of the answer. If the answer is not the outcome of the key, it
+// encodeForStore returns the stored form of the answer. If the answer is not the outcome of the key, it
 // returns the error from [handler.NotStored]. ctx is the context of the handler.
-func (a answer) outcome(ctx context.Context, op *idem.Operation) ([]byte, error) {
+func (a answer) encodeForStore(ctx context.Context, op *idem.Operation) ([]byte, error) {
 	var wrapped *jsonrpc.Error
 	switch {
 	case a.Error != nil && isPrecondition(a.Error):
@@ -73,7 +73,7 @@ func (a answer) outcome(ctx context.Context, op *idem.Operation) ([]byte, error)
 	case errors.As(a.failure, &wrapped) && isPrecondition(wrapped): // it may come from another server, after an effect
 		return nil, handler.NotStored(ctx, op, a.failure)
 	case a.Result != nil && (a.Result.InputRequests != nil || a.Result.RequestState != ""):
-		return nil, handler.NotStored(ctx, op, errInput)
+		return nil, handler.NotStored(ctx, op, errNeedsClientInput)
 	case a.failure != nil && !op.RecordsContext(ctx, a.failure):
 		return nil, handler.NotStored(ctx, op, a.failure)
 	}
@@ -86,8 +86,8 @@ func isPrecondition(e *jsonrpc.Error) bool {
 	return e.Code == mcp.CodeURLElicitationRequired || e.Code == mcp.CodeMissingRequiredClientCapabilities
 }
 
-// values returns the answer in the form in which a handler returns it.
-func (a answer) values() (*mcp.CallToolResult, any, error) {
+// handlerResults returns the answer in the form in which a handler returns it.
+func (a answer) handlerResults() (*mcp.CallToolResult, any, error) {
 	if a.Error != nil {
 		return nil, nil, a.Error
 	}
@@ -102,13 +102,13 @@ func (a answer) values() (*mcp.CallToolResult, any, error) {
 
 // The entries that this package adds to the _meta of a result.
 const (
-	codeEntry     = "idempotency_code"
-	replayedEntry = "idempotency_replayed"
+	metaCodeKey     = "idempotency_code"
+	metaReplayedKey = "idempotency_replayed"
 )
 
-// textAnswer returns an error result with a text for the model, and a code for programs. The codes are those of package idemhttp.
-func textAnswer(code, text string) answer {
+// errorAnswer returns an error result with a text for the model, and a code for programs. The codes are those of package idemhttp.
+func errorAnswer(code, text string) answer {
 	return answer{Result: &mcp.CallToolResult{
-		Meta: mcp.Meta{codeEntry: code}, IsError: true, Content: []mcp.Content{&mcp.TextContent{Text: text}},
+		Meta: mcp.Meta{metaCodeKey: code}, IsError: true, Content: []mcp.Content{&mcp.TextContent{Text: text}},
 	}}
 }

@@ -19,12 +19,12 @@ type optionFunc func(*config) error
 func (f optionFunc) apply(c *config) error { return f(c) }
 
 type config struct {
-	keyArgument string
-	compared    []string
-	principal   func(*mcp.CallToolRequest) (string, error)
-	shared      bool
-	statusTool  string
-	logger      *slog.Logger
+	keyArgument       string
+	comparedArguments []string
+	principal         func(*mcp.CallToolRequest) (string, error)
+	sharedKeys        bool
+	statusTool        string
+	logger            *slog.Logger
 }
 
 func newConfig(opts []Option) (config, error) {
@@ -64,7 +64,7 @@ func WithComparedArguments(names ...string) Option {
 		if len(names) == 0 {
 			return errors.New("WithComparedArguments: name an argument, or leave the option out")
 		}
-		c.compared = names
+		c.comparedArguments = names
 		return nil
 	})
 }
@@ -80,7 +80,7 @@ func WithComparedArguments(names ...string) Option {
 func WithPrincipal(f func(*mcp.CallToolRequest) (string, error)) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
-			return errNil("WithPrincipal")
+			return nilArgumentError("WithPrincipal")
 		}
 		c.principal = f
 		return nil
@@ -90,7 +90,7 @@ func WithPrincipal(f func(*mcp.CallToolRequest) (string, error)) Option {
 // WithoutPrincipal says that all callers of the tool share their keys. Default: see
 // [WithPrincipal].
 func WithoutPrincipal() Option {
-	return optionFunc(func(c *config) error { c.shared = true; return nil })
+	return optionFunc(func(c *config) error { c.sharedKeys = true; return nil })
 }
 
 // WithStatusTool names a tool that reports whether a request had its effect, for example
@@ -111,11 +111,13 @@ func WithStatusTool(name string) Option {
 func WithLogger(l *slog.Logger) Option {
 	return optionFunc(func(c *config) error {
 		if l == nil {
-			return errNil("WithLogger")
+			return nilArgumentError("WithLogger")
 		}
 		c.logger = l
 		return nil
 	})
 }
 
-func errNil(option string) error { return errors.New(option + ": the argument must not be nil") }
+func nilArgumentError(option string) error {
+	return errors.New(option + ": the argument must not be nil")
+}

@@ -20,7 +20,7 @@ var (
 )
 
 // principalOf returns the principal of the call, or "" if all callers share their keys.
-func (p *protected) principalOf(ctx context.Context, req *mcp.CallToolRequest) (string, error) {
+func (p *protectedTool) principalOf(ctx context.Context, req *mcp.CallToolRequest) (string, error) {
 	req = withToken(ctx, req)
 	if p.principal != nil {
 		principal, err := p.principal(req)
@@ -31,7 +31,7 @@ func (p *protected) principalOf(ctx context.Context, req *mcp.CallToolRequest) (
 	}
 
 	overHTTP := req.Extra != nil || ctx.Value(http.ServerContextKey) != nil
-	if p.shared || !overHTTP { // a server over stdio has one client
+	if p.sharedKeys || !overHTTP { // a server over stdio has one client
 		return "", nil
 	}
 	if req.Extra != nil && req.Extra.TokenInfo != nil && req.Extra.TokenInfo.UserID != "" {
@@ -40,7 +40,7 @@ func (p *protected) principalOf(ctx context.Context, req *mcp.CallToolRequest) (
 	if handler.IsStrict(p.op) {
 		return "", errNoUser
 	}
-	p.warn.Do(func() {
+	p.warnNoUserOnce.Do(func() {
 		p.logger.WarnContext(ctx, "idemmcp: requests over HTTP have no user, so all callers share their keys: a caller who guesses the key "+
 			"of another one gets the answer; use auth.RequireBearerToken with a UserID or WithPrincipal, or WithoutPrincipal if callers may share keys",
 			"tool", p.name)
@@ -60,25 +60,25 @@ func withToken(ctx context.Context, req *mcp.CallToolRequest) *mcp.CallToolReque
 	return &completed
 }
 
-// checkUnattributed returns an error if the only record of the key has no principal. Earlier
+// checkRecordWithoutPrincipal returns an error if the only record of the key has no principal. Earlier
 // versions stored all calls over SSE like that. Such a record may belong to another user, so it
 // must not be replayed, or to this user, so the handler must not run.
-func (p *protected) checkUnattributed(ctx context.Context, key, principal string) error {
+func (p *protectedTool) checkRecordWithoutPrincipal(ctx context.Context, key, principal string) error {
 	if _, ok := driver.As[driver.Inspector](p.op.Driver()); !ok {
 		return nil
 	}
-	used, err := p.isUsed(ctx, key, "")
+	used, err := p.isKeyUsed(ctx, key, "")
 	if err != nil || !used {
 		return err
 	}
-	used, err = p.isUsed(ctx, key, principal)
+	used, err = p.isKeyUsed(ctx, key, principal)
 	if err != nil || used {
 		return err
 	}
 	return &idem.Error{Reason: idem.ErrOutcomeUnknown, Final: true}
 }
 
-func (p *protected) isUsed(ctx context.Context, key, principal string) (bool, error) {
+func (p *protectedTool) isKeyUsed(ctx context.Context, key, principal string) (bool, error) {
 	record, found, err := p.op.Inspect(ctx, key, KeyOptions(p.name, principal)...)
 	return found && record.State != driver.StateReleased, err
 }

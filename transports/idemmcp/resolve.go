@@ -23,12 +23,12 @@ func adaptOutcome[Out any](value any, failure error) (any, error) {
 	case *mcp.CallToolResult:
 		return json.Marshal(newAnswer(v, out, nil))
 	case []byte:
-		if isAnswer(v) {
+		if isStoredAnswer(v) {
 			return v, nil
 		}
 	case json.RawMessage:
 		var shown []byte
-		if json.Unmarshal(v, &shown) == nil && isAnswer(shown) {
+		if json.Unmarshal(v, &shown) == nil && isStoredAnswer(shown) {
 			return shown, nil
 		}
 		if err := outcome.DecodeFromOperator(v, &out); err != nil {
@@ -47,8 +47,8 @@ func adaptOutcome[Out any](value any, failure error) (any, error) {
 	return json.Marshal(newAnswer(nil, value, nil))
 }
 
-// isAnswer reports whether data is the stored form of an answer.
-func isAnswer(data []byte) bool {
+// isStoredAnswer reports whether data is the stored form of an answer.
+func isStoredAnswer(data []byte) bool {
 	var a answer
 	return json.Unmarshal(data, &a) == nil && (a.Result != nil || a.Error != nil)
 }

@@ -17,16 +17,16 @@ import (
 const keyDescription = "Always send this. For each new request, make up a new text: what the request is for, and ten random letters and digits. " +
 	"To repeat a request, for example after a timeout, send the same text and the same arguments again: it is then carried out only once."
 
-// describe returns the tool as clients see it, and the description of the argument that contains
+// toolWithKeyArgument returns the tool as clients see it, and the description of the argument that contains
 // the key.
-func describe[In, Out any](tool *mcp.Tool, c config) (listed *mcp.Tool, ofKey string, err error) {
+func toolWithKeyArgument[In, Out any](tool *mcp.Tool, c config) (listed *mcp.Tool, ofKey string, err error) {
 	copied := *tool
 	listed = &copied
 	input, err := schemaOf(tool.InputSchema, reflect.TypeFor[In]())
 	if err != nil {
 		return nil, "", fmt.Errorf("the input schema: %w", err)
 	}
-	key, err := c.addKey(input)
+	key, err := c.addKeyArgument(input)
 	if err != nil {
 		return nil, "", err
 	}
@@ -66,14 +66,14 @@ func schemaOf(schema any, t reflect.Type) (*jsonschema.Schema, error) {
 	return s, json.Unmarshal(doc, s)
 }
 
-// addKey adds the key argument to a tool's input schema, and returns the schema of that argument.
+// addKeyArgument adds the key argument to a tool's input schema, and returns the schema of that argument.
 // The argument is optional, because a call can have its key in _meta. Also, the SDK's error for a
 // missing required argument would not tell the model what to send.
-func (c *config) addKey(input *jsonschema.Schema) (key *jsonschema.Schema, err error) {
+func (c *config) addKeyArgument(input *jsonschema.Schema) (key *jsonschema.Schema, err error) {
 	if input == nil || input.Type != "object" {
 		return nil, errors.New("the input must be an object: use a struct or a map")
 	}
-	for _, name := range c.compared {
+	for _, name := range c.comparedArguments {
 		if !hasArgument(input, name) {
 			return nil, fmt.Errorf("WithComparedArguments: the tool has no argument %q", name)
 		}

@@ -82,16 +82,16 @@ func AddTool[In, Out any](
 	if op, err = handler.Prepare[[]byte](op); err != nil {
 		return fmt.Errorf("idemmcp: the tool %q: %w", tool.Name, err)
 	}
-	listed, keyDescription, err := describe[In, Out](tool, c)
+	listed, keyDescription, err := toolWithKeyArgument[In, Out](tool, c)
 	if err != nil {
 		return configError("the tool %q: %v", tool.Name, err)
 	}
 	if err := idem.AdaptOutcomes(op, tool.Name, adaptOutcome[Out]); err != nil {
 		return err
 	}
-	p := &protected{config: c, name: tool.Name, op: op, keyDescription: keyDescription, output: outputSchemaOf(listed)}
+	p := &protectedTool{config: c, name: tool.Name, op: op, keyDescription: keyDescription, output: outputSchemaOf(listed)}
 	mcp.AddTool(server, listed, func(ctx context.Context, req *mcp.CallToolRequest, in In) (*mcp.CallToolResult, any, error) {
-		return p.call(ctx, req, in, func(ctx context.Context) answer { return newAnswer(fn(ctx, req, in)) }).values()
+		return p.handleCall(ctx, req, in, func(ctx context.Context) answer { return newAnswer(fn(ctx, req, in)) }).handlerResults()
 	})
 	return nil
 }
@@ -108,55 +108,55 @@ func KeyOptions(tool, principal string) []idem.KeyOption {
 	return opts
 }
 
-// protected is a tool whose handler runs once for each key.
-type protected struct {
+// protectedTool is a tool whose handler runs once for each key.
+type protectedTool struct {
 	config
 
 	name           string
 	op             *idem.Operation
 	keyDescription string // the description of the argument that contains the key
 	output         outputSchema
-	warn           sync.Once
+	warnNoUserOnce sync.Once
 }
 
-// call answers a request. It calls run, which runs the handler, unless the key already has an
+// handleCall answers a request. It calls run, which runs the handler, unless the key already has an
 // outcome.
-func (p *protected) call(ctx context.Context, req *mcp.CallToolRequest, in any, run func(context.Context) answer) answer {
-	key := p.key(req.Params)
+func (p *protectedTool) handleCall(ctx context.Context, req *mcp.CallToolRequest, in any, run func(context.Context) answer) answer {
+	key := p.keyFromParams(req.Params)
 	if key == "" {
-		return p.keyMissing()
+		return p.keyMissingAnswer()
 	}
 	if err := handler.CheckKey(key); err != nil {
-		return p.keyInvalid(err)
+		return p.keyInvalidAnswer(err)
 	}
 	principal, err := p.principalOf(ctx, req)
 	if err != nil {
 		p.logger.WarnContext(ctx, "idemmcp: a call was refused, because its principal is not known", "tool", p.name, "error", err)
-		return forbidden()
+		return forbiddenAnswer()
 	}
 	if principal != "" && p.principal == nil && req.Extra == nil {
-		if err := p.checkUnattributed(ctx, key, principal); err != nil {
-			return p.noAnswer(ctx, key, err)
+		if err := p.checkRecordWithoutPrincipal(ctx, key, principal); err != nil {
+			return p.answerForError(ctx, key, err)
 		}
 	}
 
 	var first answer
 	stored, answered, err := handler.Run(ctx, key, func(ctx context.Context) ([]byte, error) {
-		first = p.withoutInternals(ctx, key, run(ctx))
-		return first.outcome(ctx, p.op)
-	}, p.options(in, principal)...)
+		first = p.hideInternalError(ctx, key, run(ctx))
+		return first.encodeForStore(ctx, p.op)
+	}, p.executeOptions(in, principal)...)
 	switch {
 	case answered:
 		return first
 	case err != nil:
-		return p.noAnswer(ctx, key, err)
+		return p.answerForError(ctx, key, err)
 	}
-	return p.replay(ctx, key, stored)
+	return p.replayAnswer(ctx, key, stored)
 }
 
-// key returns the key of a call, or "" if the call has none. Errors are ignored, because the SDK
+// keyFromParams returns the key of a call, or "" if the call has none. Errors are ignored, because the SDK
 // has already checked the arguments.
-func (p *protected) key(params *mcp.CallToolParamsRaw) (key string) {
+func (p *protectedTool) keyFromParams(params *mcp.CallToolParamsRaw) (key string) {
 	var arguments map[string]json.RawMessage
 	_ = json.Unmarshal(params.Arguments, &arguments)
 	_ = json.Unmarshal(arguments[p.keyArgument], &key)
@@ -166,13 +166,13 @@ func (p *protected) key(params *mcp.CallToolParamsRaw) (key string) {
 	return key
 }
 
-// options returns the options of a call.
-func (p *protected) options(in any, principal string) []idem.ExecuteOption {
+// executeOptions returns the options of a call.
+func (p *protectedTool) executeOptions(in any, principal string) []idem.ExecuteOption {
 	opts := []idem.ExecuteOption{idem.On(p.op)}
 	for _, o := range KeyOptions(p.name, principal) {
 		opts = append(opts, o)
 	}
-	return append(opts, idem.WithFingerprint(in, p.compared...))
+	return append(opts, idem.WithFingerprint(in, p.comparedArguments...))
 }
 
 // configError returns an [*idem.Error] whose Reason is [idem.ErrConfig].
