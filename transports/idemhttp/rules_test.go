@@ -45,13 +45,13 @@ var onMemory = rules.Setup{Open: memory, Guarantee: idem.AtLeastOnce}
 
 func TestTableInTheGuideIsCorrect(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/reference/http.md")
+	guide, err := os.ReadFile("../../docs/how-to/serve-http.md")
 	testenv.Must(t, err)
 	var want strings.Builder
 	for _, row := range rules.Answers {
 		fmt.Fprintln(&want, row)
 	}
 	if !strings.Contains(string(guide), "|---|---|---|---|\n"+want.String()+"\n") {
-		t.Errorf("docs/reference/http.md does not contain this table:\n%s", want.String())
+		t.Errorf("docs/how-to/serve-http.md does not contain this table:\n%s", want.String())
 	}
 }

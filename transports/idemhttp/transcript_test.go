@@ -19,16 +19,13 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// TestTranscriptsInTheGuideAreCorrect runs each command of the guides to HTTP. It checks that the
+// TestTranscriptsInTheGuideAreCorrect runs each command of the guide to HTTP. It checks that the
 // output contains the lines that the guide shows.
 func TestTranscriptsInTheGuideAreCorrect(t *testing.T) {
 	t.Parallel()
 	testenv.NeedProgram(t, "curl")
-	guide, err := os.ReadFile("../../docs/reference/http.md")
+	guide, err := os.ReadFile("../../docs/how-to/serve-http.md")
 	testenv.Must(t, err)
-	howTo, err := os.ReadFile("../../docs/how-to/serve-http.md")
-	testenv.Must(t, err)
-	guide = append(guide, howTo...)
 	url := serveGuide(t)
 	ran := 0
 	for block := range strings.SplitSeq(string(guide), "```console\n") {

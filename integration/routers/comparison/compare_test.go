@@ -196,7 +196,7 @@ func judge(t *testing.T, all [][]difference) {
 				reasons[""] = true
 				continue
 			}
-			reasons[limits[i].row] = true
+			reasons[limits[i].phrase] = true
 		}
 		for reason := range reasons {
 			explained[reason]++
@@ -205,15 +205,26 @@ func judge(t *testing.T, all [][]difference) {
 	}
 	t.Logf("%d combinations, %d differ, %d of them without a known reason", len(all), differing, explained[""])
 
-	guide, err := os.ReadFile("../../../docs/reference/routers.md")
-	testenv.Must(t, err)
 	for _, l := range limits {
-		t.Logf("%5d: %s", explained[l.row], l.row)
-		if explained[l.row] == 0 {
-			t.Errorf("no request shows the limit %q: remove it here and in the guide", l.row)
+		t.Logf("%5d: %s", explained[l.phrase], l.phrase)
+		if explained[l.phrase] == 0 {
+			t.Errorf("no request shows the limit %q: remove it here and in its doc comment", l.phrase)
 		}
-		if !strings.Contains(string(guide), "| "+l.row) {
-			t.Errorf("docs/reference/routers.md has no row for the limit %q", l.row)
+	}
+}
+
+func TestEachLimitIsDocumented(t *testing.T) {
+	t.Parallel()
+	var words []string
+	for _, file := range []string{"idemhttp/doc.go", "idemgin/idemgin.go", "idemecho4/idemecho4.go"} {
+		source, err := os.ReadFile("../../../transports/" + file)
+		testenv.Must(t, err)
+		words = append(words, strings.Fields(strings.ReplaceAll(string(source), "//", ""))...)
+	}
+	documentation := strings.Join(words, " ")
+	for _, l := range limits {
+		if !strings.Contains(documentation, l.phrase) {
+			t.Errorf("no doc comment of idemhttp or its adapters describes the limit %q", l.phrase)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // limit is a difference that idem cannot mend.
 type limit struct {
-	row      string // how its row in the table of docs/reference/routers.md begins
+	phrase   string // from its description in the comments of idemhttp or of an adapter
 	explains func(difference) bool
 }
 
@@ -20,11 +20,11 @@ var limits = []limit{
 		stored := is(d.aspect, "header Content-Type", "header Location", "header Link", "header Vary", "header Etag")
 		return d.duplicate && isField && !stored && d.got == "" && (d.inside || is(d.handler, "headers", "trailer", "session"))
 	}},
-	{"A timeout before the adapter", func(d difference) bool {
+	{"a deadline that was set before the middleware", func(d difference) bool {
 		return d.handler == "context" && d.aspect == "body" && !d.duplicate && !d.inside &&
 			strings.Contains(strings.ToLower(d.middleware), "timeout") && d.guarantee != idem.ExactlyOnce
 	}},
-	{"A handler panics", func(d difference) bool {
+	{"If a handler panics", func(d difference) bool {
 		if d.router == "echo 4" && d.middleware == "Timeout" && d.handler == "stream" { // its Flush panics
 			return true
 		}
@@ -32,26 +32,26 @@ var limits = []limit{
 		rolledBack := strings.HasPrefix(d.handler, "panic") && d.guarantee == idem.ExactlyOnce && d.inside && d.got == ""
 		return !d.duplicate && (heldBack || rolledBack)
 	}},
-	{"An `ExactlyOnce` handler writes a success and fails", func(d difference) bool {
+	{"an ExactlyOnce handler writes a success and then returns an error", func(d difference) bool {
 		writesErrors := d.router == "gin" && d.middleware == "ErrorLogger" && d.inside && strings.HasSuffix(d.handler, "error")
 		return !d.duplicate && d.guarantee == idem.ExactlyOnce && (d.handler == "error after writing" || writesErrors) &&
 			!strings.HasPrefix(d.router, "Fiber")
 	}},
-	{"echo or Fiber: an error that idem cannot store", func(d difference) bool {
+	{"an error that idem cannot store", func(d difference) bool {
 		recovered := strings.HasPrefix(d.handler, "panic") && strings.EqualFold(d.middleware, "recover") && d.inside
 		unnamed := is(d.handler, "unnamed error", "unknown error", "error of binding") || recovered
 		hidden := d.duplicate && d.aspect == "error" && (strings.HasPrefix(d.router, "Fiber") || d.middleware == "Timeout")
 		return d.router != "gin" && unnamed && d.guarantee != idem.ExactlyOnce && (d.aspect == "renderings" || hidden)
 	}},
-	{"gin: an error that idem cannot store", func(d difference) bool {
+	{"writes no response and its error is not registered", func(d difference) bool {
 		return d.router == "gin" && d.handler == "unnamed error" && d.duplicate &&
 			(d.aspect == "runs" && d.guarantee == idem.AtLeastOnce || d.aspect == "status" && d.guarantee == idem.AtMostOnce)
 	}},
-	{"gin: a handler calls `c.Error` and sets no status", func(d difference) bool {
+	{"calls c.Error and sets no status", func(d difference) bool {
 		return d.router == "gin" && !d.duplicate && strings.HasSuffix(d.handler, "error") && is(d.aspect, "state", "status") &&
 			strings.Contains(d.got, "500") && strings.Contains(d.want, "200")
 	}},
-	{"The timeout of gin-contrib or echo 4", func(d difference) bool {
+	{"which can change the status or the body of an error", func(d difference) bool {
 		if d.router == "echo 4" {
 			return d.middleware == "Timeout" && d.inside && !d.duplicate && is(d.handler, "error after writing", "silence")
 		}
@@ -59,7 +59,7 @@ var limits = []limit{
 		swallows := d.inside && strings.Contains(d.handler, "error")
 		return d.router == "gin" && d.middleware == "timeout" && (keepsStatus || swallows || d.handler == "stream")
 	}},
-	{"A router's 404 behind another middleware", func(d difference) bool {
+	{"if the middleware wraps a whole router", func(d difference) bool {
 		return d.router == "net/http" && d.handler == unrouted && d.inside && d.aspect == "replayed"
 	}},
 }

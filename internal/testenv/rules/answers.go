@@ -57,7 +57,7 @@ func (r Row) check(t *testing.T, a Answer) {
 	}
 }
 
-// String returns the row as docs/reference/http.md shows it.
+// String returns the row as docs/how-to/serve-http.md shows it.
 func (r Row) String() string {
 	status, code := "the handler's", ""
 	if r.Code != "" {
@@ -76,7 +76,7 @@ var (
 	atMostOnce = []idem.Guarantee{idem.AtMostOnce}
 )
 
-// Answers is the table of answers, which docs/reference/http.md shows.
+// Answers is the table of answers, which docs/how-to/serve-http.md shows.
 var Answers = []Row{
 	{Situation: "the first request", Headers: []string{"Idempotency-Key"}, do: func(t *testing.T, s Setup) Answer {
 		t.Helper()

@@ -1,7 +1,0 @@
-//go:build snippets
-
-package guide
-
-import (
-	"github.com/idem-go/idem/transports/idemhttp"
-)
