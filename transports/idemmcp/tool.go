@@ -43,7 +43,7 @@ import (
 //	key_missing          the call has no key                                   send a key
 //	key_invalid          it is blank, over 255 bytes or not printable ASCII    send a valid key
 //	key_reused           the key was used with other arguments                 use a new key for a new request
-//	forbidden            the principal is not known                            do nothing
+//	forbidden            the principal is not known                            (no advice)
 //	in_progress          the first call still runs, after any idem.WithWait    call again in N seconds, with the same key
 //	store_unavailable    the store does not answer                             call again with the same key
 //	interrupted          the handler has lost its lease                        call again with the same key
