@@ -1,9 +1,10 @@
 package idemmemory_test
 
 import (
-	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,7 +98,8 @@ func key(id string) driver.Key { return driver.Key{Scope: "scope", ID: id} }
 // newToken returns a random token. The tests of this package do not import internal/testenv/stores, because go mod tidy would
 // then download the clients of all stores for each user of this package.
 func newToken() (token driver.Token) {
-	_, _ = rand.Read(token[:]) // never fails
+	binary.BigEndian.PutUint64(token[:8], rand.Uint64())
+	binary.BigEndian.PutUint64(token[8:], rand.Uint64())
 	return token
 }
 
