@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261226180718-26acbf182688
+require github.com/idem-go/idem v0.0.0-20261226233204-a2eeff23723c
 
 require go.mongodb.org/mongo-driver/v2 v2.7.0
 
