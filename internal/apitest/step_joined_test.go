@@ -12,11 +12,11 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// errorList is an error that cannot be compared with ==.
-type errorList []error
+// listError is an error that cannot be compared with ==.
+type listError []error
 
-func (l errorList) Error() string   { return errors.Join(l...).Error() }
-func (l errorList) Unwrap() []error { return l }
+func (l listError) Error() string   { return errors.Join(l...).Error() }
+func (l listError) Unwrap() []error { return l }
 
 // isAnswer reports whether a duplicate gets the error of fn without running it. Otherwise each further call must run fn, also
 // when it replays the failure of a step.
@@ -50,7 +50,7 @@ func TestErrorThatJoinsADeclinedAndAnUnfinishedStepIsTransient(t *testing.T) {
 		"joined in the other order":  {func(d, t error) error { return errors.Join(t, d) }, false},
 		"two verbs":                  {func(d, t error) error { return fmt.Errorf("%w, and then %w", d, t) }, false},
 		"each wrapped":               {func(d, t error) error { return wrap(errors.Join(wrap(d), wrap(t))) }, false},
-		"in a list":                  {func(d, t error) error { return errorList{d, t} }, false},
+		"in a list":                  {func(d, t error) error { return listError{d, t} }, false},
 		"the decline is marked":      {func(d, t error) error { return errors.Join(idem.Permanent(d), t) }, false},
 		"each is marked":             {func(d, t error) error { return errors.Join(idem.Permanent(d), idem.Permanent(t)) }, false},
 		"both are marked":            {func(d, t error) error { return idem.Permanent(errors.Join(d, t)) }, true},
@@ -74,7 +74,7 @@ func TestErrorThatJoinsADeclinedAndAnUnfinishedStepIsTransient(t *testing.T) {
 		"only the registered": {namesDeclined, idem.WithClassifier(idem.ReplayableOnly)},
 	} {
 		for name, c := range combinations {
-			for _, timeout := range []error{context.DeadlineExceeded, wrap(context.DeadlineExceeded), errorList{context.DeadlineExceeded}} {
+			for _, timeout := range []error{context.DeadlineExceeded, wrap(context.DeadlineExceeded), listError{context.DeadlineExceeded}} {
 				got := isAnswer(t, newOperation(t, idem.AtLeastOnce, opts...), func(ctx context.Context) error {
 					return c.combine(failedStep(ctx, "book", wrap(errDeclined)), failedStep(ctx, "refund", timeout))
 				})

@@ -13,7 +13,7 @@ import (
 )
 
 // Operation is the part of an *idem.Operation that only transports use.
-type Operation interface {
+type Operation interface { //nolint:interfacebloat // it stands in for unexported methods, and has one implementation
 	// Notify sends a notice to the observer of the operation, and logs it at a bounded rate. kind is an idem.NoticeKind.
 	Notify(ctx context.Context, kind uint8, call Call, reason error)
 	// Prospect returns what becomes of the key if its handler returns now. ctx is the context of the run. isOutcome says

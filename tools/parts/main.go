@@ -1,6 +1,6 @@
 // Command parts describes the parts of `make test-all`. Run it in the root of the repository:
 //
-//	parts                 prints the names of the parts
+//	parts                 prints all names
 //	parts NAME servers    prints the servers that a part needs
 //	parts NAME workspace  prints the folder in which go test must run
 //	parts NAME arguments  prints the flags and packages for go test

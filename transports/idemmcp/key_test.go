@@ -154,8 +154,8 @@ func TestClientsSeeTheKeyAndTheHint(t *testing.T) {
 
 type upload struct {
 	File *struct {
-		ID  string `json:"file_id"`
-		URL string `json:"download_url"`
+		ID  string `json:"fileId"`
+		URL string `json:"downloadUrl"`
 	} `json:"file"`
 	Labels map[string]string `json:"labels,omitempty"`
 }
@@ -168,16 +168,16 @@ func TestComparedArgumentCanBeAPath(t *testing.T) {
 			return nil, runs.Add(1), nil
 		}, idemmcp.WithoutPrincipal(), idemmcp.WithComparedArguments(paths...))
 	}
-	for _, wrong := range []string{"file.id", "files.file_id", "file.", ".file", "file.file_id.more", "labels..tray"} {
+	for _, wrong := range []string{"file.id", "files.fileId", "file.", ".file", "file.fileId.more", "labels..tray"} {
 		if err := add(wrong); !errors.Is(err, idem.ErrConfig) {
 			t.Errorf("%s: got %v, want ErrConfig", wrong, err)
 		}
 	}
 
-	testenv.Must(t, add("file.file_id", "labels.tray"))
+	testenv.Must(t, add("file.fileId", "labels.tray"))
 	client := serve(t, server)
 	send := func(id, url, tray string) string {
-		return `{"file":{"file_id":"` + id + `","download_url":"` + url + `"},"labels":{"tray":"` + tray + `"},"idempotency_key":"k"}`
+		return `{"file":{"fileId":"` + id + `","downloadUrl":"` + url + `"},"labels":{"tray":"` + tray + `"},"idempotency_key":"k"}`
 	}
 	call(t, client, "print", send("f1", "first", "a")).want(t, false, "1")
 	call(t, client, "print", send("f1", "second", "a")).want(t, false, "1")

@@ -38,7 +38,7 @@ func (s outputSchema) check(output json.RawMessage) error {
 		return err
 	}
 
-	if value == nil && s.resolved.Schema().Type == "object" {
+	if value == nil && s.resolved.Schema().Type == objectType {
 		value = map[string]any{}
 	}
 	if _, isObject := value.(map[string]any); isObject {

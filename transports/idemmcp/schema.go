@@ -12,6 +12,9 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
+// objectType is the type of an object in JSON Schema.
+const objectType = "object"
+
 // keyDescription tells a model how to use a key. It contains no example, because models copy
 // examples. It does not ask for a UUID, because models make up the same UUIDs again.
 const keyDescription = "Always send this. For each new request, make up a new text: what the request is for, and ten random letters and digits. " +
@@ -51,7 +54,7 @@ func schemaOf(schema any, t reflect.Type) (*jsonschema.Schema, error) {
 		return s.CloneSchemas(), nil
 	case nil:
 		if t == reflect.TypeFor[any]() {
-			return &jsonschema.Schema{Type: "object"}, nil
+			return &jsonschema.Schema{Type: objectType}, nil
 		}
 		if t.Kind() == reflect.Pointer {
 			t = t.Elem()
@@ -70,7 +73,7 @@ func schemaOf(schema any, t reflect.Type) (*jsonschema.Schema, error) {
 // The argument is optional, because a call can have its key in _meta. Also, the SDK's error for a
 // missing required argument would not tell the model what to send.
 func (c *config) addKeyArgument(input *jsonschema.Schema) (key *jsonschema.Schema, err error) {
-	if input == nil || input.Type != "object" {
+	if input == nil || input.Type != objectType {
 		return nil, errors.New("the input must be an object: use a struct or a map")
 	}
 	for _, name := range c.comparedArguments {
@@ -110,7 +113,7 @@ func mayHaveMember(s *jsonschema.Schema, path string) bool {
 	name, rest, deeper := strings.Cut(path, ".")
 	isTyped := s.Type != "" || s.Types != nil
 	switch member := s.Properties[name]; {
-	case name == "", isTyped && s.Type != "object" && !slices.Contains(s.Types, "object"):
+	case name == "", isTyped && s.Type != objectType && !slices.Contains(s.Types, objectType):
 		return false
 	case member == nil:
 		return len(s.Properties) == 0
