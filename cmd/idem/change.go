@@ -46,8 +46,8 @@ func userName() string {
 
 var doneText = fmt.Sprintf("Done. Programs with a local cache may return the old answer for up to %.0f s.", idem.LocalCacheAge.Seconds())
 
-// withWarning puts a warning, if there is one, before the question and after the report of the change.
-// A user who passes --yes reads only the report.
+// withWarning puts a warning, if there is one, before the confirmation prompt, and after the message that reports the
+// change. A user who passes --yes reads only that message.
 func withWarning(warning, question string) (warnedQuestion, done string) {
 	if warning == "" {
 		return question, doneText
@@ -70,7 +70,7 @@ func (f *changeFlags) apply(cmd *cobra.Command, r *admin.Record, question, done 
 	return err
 }
 
-// find returns the record to change. It returns an error if that is not the one that the flags describe.
+// find returns the record to change. It returns an error if the record does not match the flags, such as --fence and --if-status.
 func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admin.Record, error) {
 	given := cmd.Flags().Changed
 	f.status = syntax.Word(f.status)
@@ -95,7 +95,8 @@ func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	return r, nil
 }
 
-// scopeNeededError has the flags of a record that a script has not named in full. It may have meant a record without a scope.
+// scopeNeededError means that a command with --yes has found its key in a scope that it did not name. The script may have
+// meant a record without a scope. The value is the flags that select the record.
 type scopeNeededError string
 
 func (e scopeNeededError) Error() string {

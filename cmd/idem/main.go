@@ -47,7 +47,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, stderr io.Writer
 	if errors.Is(err, errLogged) {
 		return exitFailed
 	}
-	text := admin.PrintableLines(strings.ReplaceAll(err.Error(), "\t", "  ")) // it may quote a store or a server
+	text := admin.PrintableLines(strings.ReplaceAll(err.Error(), "\t", "  ")) // the error may quote a store or a server
 	_, _ = fmt.Fprintf(stderr, "%s: %s\n", cmd.CommandPath(), text)
 	status := exitStatus(err)
 	if status == exitUsage {
