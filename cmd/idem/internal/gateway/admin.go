@@ -12,7 +12,7 @@ import (
 )
 
 // admin returns the handler for the admin address. /healthz succeeds while the process runs.
-// /readyz succeeds while the gateway accepts requests and its store answers.
+// /readyz succeeds while the gateway accepts requests and its store responds.
 func (g *Gateway) admin(c Config, logger *slog.Logger) http.Handler {
 	ready := &readinessCheck{timeout: max(c.StoreTimeout, DefaultStoreTimeout), logger: logger}
 	if len(g.ops) > 0 { // otherwise no request needs the store
@@ -38,21 +38,21 @@ func (g *Gateway) admin(c Config, logger *slog.Logger) http.Handler {
 	return mux
 }
 
-// readinessCheck finds out whether the store answers, and logs when that changes. It does not check the store's settings: all
+// readinessCheck checks whether the store responds, and logs when that changes. It does not check the store's settings: all
 // gateways would fail at the same moment, although the store serves their requests.
 type readinessCheck struct {
-	store   driver.Inspector // nil: there is nothing to ask
+	store   driver.Inspector // nil: the store is not checked
 	timeout time.Duration
 	logger  *slog.Logger
 	failing atomic.Bool
 }
 
-// storeAnswers reads one key that has no record.
+// storeAnswers reports whether the store responds. It reads one key that has no record.
 func (r *readinessCheck) storeAnswers(ctx context.Context) bool {
 	if r.store == nil {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.timeout) // a probe that gives up says nothing about the store
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.timeout) // a cancelled probe says nothing about the store
 	defer cancel()
 	_, err := r.store.Inspect(ctx, driver.InspectParams{Key: driver.Key{Scope: "readyz", ID: "readyz"}})
 

@@ -20,13 +20,13 @@ type timedUpload struct {
 
 func newTimedUpload(w http.ResponseWriter, body io.ReadCloser, limit time.Duration, c *call) *timedUpload {
 	u := &timedUpload{ReadCloser: body, conn: http.NewResponseController(w), readTimeout: limit, call: c}
-	u.setDeadline(time.Now().Add(limit)) // if the request is refused unread, the server reads the body before it answers
+	u.setDeadline(time.Now().Add(limit)) // if the request is refused unread, the server reads the body before it responds
 	return u
 }
 
 // Read implements [io.Reader].
 func (u *timedUpload) Read(p []byte) (int, error) {
-	if u.ended { // now the server reads, to see whether the client leaves; a deadline would cancel the request
+	if u.ended { // net/http now reads only to detect a disconnect; a deadline would cancel the request
 		return u.ReadCloser.Read(p)
 	}
 	u.setDeadline(time.Now().Add(u.readTimeout))
@@ -52,7 +52,7 @@ func uploadHasStalled(r *http.Request) bool {
 }
 
 // timedWriter is a response writer whose writes fail if they take longer than the limit. Without
-// it, a client that stops reading would block its key.
+// the limit, a client that stops reading would block its key.
 type timedWriter struct {
 	http.ResponseWriter
 

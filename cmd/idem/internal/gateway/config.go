@@ -52,7 +52,7 @@ type Policy struct {
 	Webhook     string        `yaml:"webhook"`     // where the ID of a webhook is; see [KeySources] and [idemhttp.WithWebhook]
 	Compare     string        `yaml:"compare"`     // request (default), content or nothing
 	Scope       string        `yaml:"scope"`       // routes with the same scope share their keys
-	KeyHost     string        `yaml:"keyHost"`     // the host under which keys are stored; default: that of the request
+	KeyHost     string        `yaml:"keyHost"`     // the host under which keys are stored; default: the request's host
 	NoEffect    []int         `yaml:"noEffect"`    // the statuses that release the key under every guarantee; default 401
 }
 
@@ -89,8 +89,8 @@ const (
 	none        = "none"
 )
 
-// Tidy returns c in the spelling of the guides: words are in lower case, and nothing has surrounding spaces. Scope and
-// KeyHost stay as they are, because they are parts of stored keys.
+// Tidy returns c normalized to the spelling of the guides: keywords are in lower case, and no value has surrounding spaces.
+// Scope and KeyHost stay as they are, because they are parts of stored keys.
 func (c Config) Tidy() Config {
 	c.Upstream = strings.TrimSpace(c.Upstream)
 	c.Listen = strings.TrimSpace(c.Listen)
@@ -167,8 +167,8 @@ func (p Policy) withDefaults(other Policy) Policy {
 	}
 }
 
-// WithDefaults returns c, with the default for each field that is zero. Store stays empty, so that whoever opens the
-// store can tell that nobody has chosen one.
+// WithDefaults returns c, with the default for each field that is zero. Store stays empty, so that the code that opens the
+// store can tell that no store was configured.
 func (c Config) WithDefaults() Config {
 	return c.Or(Config{
 		Listen: DefaultListen, Admin: DefaultAdmin, Timeout: DefaultTimeout, Drain: DefaultDrain,
@@ -180,7 +180,7 @@ func (c Config) WithDefaults() Config {
 	})
 }
 
-// checkLimits returns an error if no request could succeed within a limit.
+// checkLimits returns an error if a limit is so low that no request could succeed.
 func (c Config) checkLimits() error {
 	switch {
 	case c.Timeout < time.Millisecond:
@@ -279,7 +279,7 @@ func (p Policy) duplicateOptions() (opts []idemhttp.Option, err error) {
 	switch p.Compare {
 	case "", "request":
 	case "content":
-		if p.Scope != "" || id != nil { // otherwise the default compares the same
+		if p.Scope != "" || id != nil { // otherwise the default fingerprint is equivalent
 			opts = append(opts, idemhttp.WithFingerprint(idemhttp.QueryAndBody))
 		}
 	case "nothing":

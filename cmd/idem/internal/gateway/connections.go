@@ -9,8 +9,9 @@ import (
 
 // connChoosingTransport is a transport that chooses between an idle connection and a new one.
 //
-// A service closes an idle connection whenever it likes. A request that crosses the close is never read, but the gateway
-// cannot tell that from a crash after the effect. Under at-most-once, its outcome would be unknown.
+// A service may close an idle connection at any time. A request that is sent while the connection closes is never read, but
+// the gateway cannot distinguish that from a crash after the effect. Under at-most-once, the request's outcome would be
+// unknown.
 type connChoosingTransport struct {
 	pooled, singleUse *http.Transport
 }
@@ -18,11 +19,11 @@ type connChoosingTransport struct {
 func newConnChoosingTransport() *connChoosingTransport {
 	pooled := http.DefaultTransport.(*http.Transport).Clone() //nolint:forcetypeassert // DefaultTransport is an *http.Transport
 	pooled.Proxy = nil
-	pooled.DisableCompression = true // otherwise it adds Accept-Encoding
+	pooled.DisableCompression = true // otherwise the transport adds Accept-Encoding
 	pooled.MaxIdleConnsPerHost = 64
 
 	// DisableKeepAlives would send "Connection: close". A service that refuses an upload unread then resets the connection,
-	// and its answer may be lost.
+	// and its response may be lost.
 	single := &http.Transport{
 		MaxIdleConnsPerHost:   -1,
 		DialContext:           pooled.DialContext, // this also turns off HTTP/2, which shares connections

@@ -17,7 +17,7 @@ const (
 	exposeHeaders    = "Access-Control-Expose-Headers"
 	requestHeaders   = "Access-Control-Request-Headers"
 
-	// exposedHeaderNames are the headers that a page needs to repeat requests.
+	// exposedHeaderNames are the headers that a script in a browser must be able to read in order to retry requests.
 	exposedHeaderNames = idemhttp.DefaultKeyHeader + ", " + idemhttp.DefaultReplayed + ", Retry-After"
 
 	maxCORSGrants = 10000
@@ -69,7 +69,8 @@ func (c *cors) rewritePreflight(out *http.Request) {
 	}
 }
 
-// extendResponse notes what a response of the service allows, and extends that to the gateway's headers.
+// extendResponse stores the CORS grant in a response of the service, and adds the gateway's headers to those that the
+// response allows or exposes.
 func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" || r.Method != http.MethodOptions && !isProtected(r.Method) {
@@ -77,7 +78,7 @@ func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	}
 
 	g := parseCORSGrant(res.Header, origin)
-	if g.read || res.StatusCode < http.StatusBadRequest { // error pages often lack the headers
+	if g.read || res.StatusCode < http.StatusBadRequest { // error pages often lack the CORS headers
 		c.storeGrant(r, g)
 	}
 	switch {
@@ -98,7 +99,8 @@ func (c *cors) adaptReplay(response http.Header, r *http.Request) {
 	g.write(response, origin)
 }
 
-// addProblemHeaders adds headers to one of the gateway's own answers, which contain no data of the service.
+// addProblemHeaders adds CORS headers to an error response that the gateway generates itself, and that therefore contains
+// no data of the service.
 func (c *cors) addProblemHeaders(response http.Header, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" {
@@ -106,8 +108,8 @@ func (c *cors) addProblemHeaders(response http.Header, r *http.Request) {
 	}
 
 	g, known := c.loadGrant(r)
-	// A browser sends these requests only if the service has accepted a preflight request. That may
-	// have passed through another gateway.
+	// A browser sends these requests only if the service has accepted a preflight request. The preflight request may have
+	// passed through another instance of the gateway.
 	preflighted := r.Header.Get(idemhttp.DefaultKeyHeader) != "" || strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
 	if !known && preflighted {
 		g = corsGrant{read: true, credentials: true}
@@ -133,7 +135,8 @@ func (c *cors) loadGrant(r *http.Request) (g corsGrant, known bool) {
 	return g, known
 }
 
-// grantKey is the same for an incoming request and its outgoing copy, which keeps RequestURI.
+// grantKey returns the key of r in cors.grants. The key is the same for an incoming request and its outgoing copy, which
+// keeps RequestURI.
 func grantKey(r *http.Request) [sha256.Size]byte {
 	path, _, _ := strings.Cut(r.RequestURI, "?")
 	return sha256.Sum256([]byte(r.Header.Get("Origin") + "\n" + r.Host + "\n" + path))

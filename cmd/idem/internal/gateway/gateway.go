@@ -38,7 +38,7 @@ type Gateway struct {
 	ops              []operation             // one for each protected route
 
 	store      driver.Driver
-	draining   context.Context //nolint:containedctx // it ends when the gateway begins to stop
+	draining   context.Context //nolint:containedctx // ends when the gateway begins to stop
 	beginDrain context.CancelFunc
 
 	clientTimeout    time.Duration // how long a read from a client, or a write to it, may take
@@ -156,7 +156,7 @@ func (g *Gateway) withCallAndTimeouts(protected http.Handler, p Policy) http.Han
 		c := &call{noEffectStatuses: p.NoEffect, newConnection: p.Guarantee == atMostOnce && !g.reuseConnections}
 		ctx := r.Context()
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			// The request continues even if its client leaves or stops reading, so that a retry finds the response.
+			// The request continues even if its client disconnects or stops reading, so that a retry finds the response.
 			ctx = context.WithoutCancel(ctx)
 			w = timedWriter{w, g.clientTimeout}
 		}
@@ -203,8 +203,8 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.defaultHandler.ServeHTTP(w, r)
 }
 
-// Verify checks whether the store can provide the guarantees of all routes. It checks routes that need the same from the
-// store only once, so that their warnings are not repeated.
+// Verify checks whether the store can provide the guarantees of all routes. It checks routes that have the same guarantee
+// and retention only once, so that their warnings are not repeated.
 func (g *Gateway) Verify(ctx context.Context) error {
 	for i, op := range g.ops {
 		same := func(other operation) bool {

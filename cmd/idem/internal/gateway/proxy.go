@@ -17,19 +17,19 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// Headers that tell the service about the run. The service can refuse a run with a lower fence
-// than the latest one.
+// Headers that tell the service the fence and the attempt number of the run. The service can refuse a run with a lower
+// fence than the highest that it has seen.
 const (
 	fenceHeader   = "Idempotency-Fence"
 	attemptHeader = "Idempotency-Attempt"
 )
 
 // unreachedHeader marks the 502 of a load balancer that has sent nothing of the request to the service. A status alone
-// cannot say that: a service may send each status that clients retry after an effect too.
+// cannot show that: a service may also send any retryable status after the effect has happened.
 const unreachedHeader = "Idempotency-Unreached"
 
 // reachedNoService reports whether res is a 502 with unreachedHeader. The header must repeat the fence of the request, because
-// a service may charge, and then pass on the 502 of a request of its own.
+// a service may have its effect, such as a charge, and then pass on the 502 that it got from another service.
 func reachedNoService(res *http.Response) bool {
 	fence := res.Request.Header.Get(fenceHeader)
 	return res.StatusCode == http.StatusBadGateway && fence != "" && res.Header.Get(unreachedHeader) == fence
@@ -145,8 +145,8 @@ func lowercaseKeyHeaders(h http.Header) {
 	}
 }
 
-// handleUpstreamError answers a request that the service has not answered. The outcome is unknown, unless
-// the request did not reach the service.
+// handleUpstreamError sends the error response for a request to which the service has not responded. The outcome is
+// unknown, unless the request did not reach the service.
 func (g *Gateway) handleUpstreamError(w http.ResponseWriter, r *http.Request, err error, logger *slog.Logger) {
 	if errors.Is(context.Cause(r.Context()), errDraining) {
 		panic(http.ErrAbortHandler) // a browser opens an event stream again after a broken connection, but not after a 502
@@ -178,7 +178,7 @@ func (g *Gateway) handleUpstreamError(w http.ResponseWriter, r *http.Request, er
 // problemTypePrefix is the beginning of the type of each problem.
 const problemTypePrefix = "tag:idem-go,2026:problem:"
 
-// writeProblem sends one of the gateway's own answers.
+// writeProblem sends an error response that the gateway generates itself.
 func (g *Gateway) writeProblem(w http.ResponseWriter, r *http.Request, p idemhttp.Problem) {
 	if uploadHasStalled(r) { // clients retry after 408, but not after the middleware's 400
 		const code = "body_timeout"
@@ -189,5 +189,5 @@ func (g *Gateway) writeProblem(w http.ResponseWriter, r *http.Request, p idemhtt
 	g.cors.addProblemHeaders(w.Header(), r)
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(p.Status)
-	_ = json.NewEncoder(w).Encode(p) //nolint:errchkjson // it fails only if the client has left
+	_ = json.NewEncoder(w).Encode(p) //nolint:errchkjson // it fails only if the client has disconnected
 }

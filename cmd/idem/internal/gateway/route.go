@@ -24,7 +24,7 @@ func (g *Gateway) addRoute(route Route, h http.Handler, logger *slog.Logger) err
 	if err := register(new(http.ServeMux), pattern); err != nil {
 		return fmt.Errorf("%w: write a pattern such as \"POST /payments/{id}\"", err)
 	}
-	if register(&g.routes, pattern) != nil { // that error names lines of Go code
+	if register(&g.routes, pattern) != nil { // the error of ServeMux names lines of Go code, so it is replaced
 		other := slices.IndexFunc(g.patterns, func(other string) bool { return register(new(http.ServeMux), other, pattern) != nil })
 		return fmt.Errorf("it conflicts with the route %q, because some requests match both and neither is more specific: "+
 			"remove one, or make one match only a part of the other's requests", g.patterns[other])
@@ -109,8 +109,8 @@ func cleanPath(p string) string {
 	return clean
 }
 
-// newDefaultHandler returns the handler for requests that match no route. It reports the first one that has
-// a key, because its client relies on a protection that it does not get.
+// newDefaultHandler returns the handler for requests that match no route. It logs a warning for the first such request that
+// has a key, because its client relies on a protection that it does not get.
 func (g *Gateway) newDefaultHandler(logger *slog.Logger) http.Handler {
 	var warn sync.Once
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

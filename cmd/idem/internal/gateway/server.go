@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// errDrainTimeout means that requests did not finish within the drain.
+// errDrainTimeout means that requests did not finish within [Config.Drain].
 var errDrainTimeout = errors.New(`requests were still running, and were cut off: "idem list --status running" shows them until their lease ends; ` +
 	`after that, at-least-once requests can be repeated, and "idem list --status unknown" shows the at-most-once requests that you must settle`)
 

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// upstreamError says what has happened to a request that the service has not answered.
+// upstreamError says what has happened to a request to which the service has not responded.
 type upstreamError struct{ kind, text string }
 
 func (e *upstreamError) Error() string { return e.text }
@@ -40,8 +40,8 @@ func (e *causedError) Error() string { return e.text + ": " + e.cause.Error() }
 
 func (e *causedError) Unwrap() []error { return []error{e.upstreamError, e.cause} }
 
-// idleTimeoutTransport is a transport that cancels a request if the service neither takes more of it nor sends more of
-// the response within the time limit. The time to open a connection does not count.
+// idleTimeoutTransport is a transport that cancels a request if the service neither reads more of the request nor sends
+// more of the response within the time limit. The time to open a connection does not count.
 type idleTimeoutTransport struct {
 	http.RoundTripper
 
@@ -88,7 +88,7 @@ type timerResettingBody struct {
 
 	timer       *time.Timer
 	idleTimeout time.Duration
-	hasDeadline bool // the body is a [timedUpload], or in memory
+	hasDeadline bool // the body is a [timedUpload], which has a read deadline, or is in memory
 
 	mu      sync.Mutex
 	stopped bool
@@ -96,8 +96,8 @@ type timerResettingBody struct {
 
 // Read implements [io.Reader].
 func (b *timerResettingBody) Read(p []byte) (int, error) {
-	// The timer would fire just before that deadline. HTTP/2 does not wait for this read, so the service would be
-	// blamed for a client that stalls.
+	// The timer would fire just before the read deadline of the body. HTTP/2 does not wait for this read, so the service would
+	// be blamed for a client that stalls.
 	if b.hasDeadline {
 		b.pauseTimer()
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// timedStore limits how long a client waits for the store. If the store does not answer in time, it
-// cancels the client's request. The engine then returns, and finishes its work in the background.
-// A deadline for the whole request would also count the time that the service needs.
+// timedStore limits how long a client waits for the store. If the store does not respond in time, timedStore cancels the
+// client's request. The engine then returns, and finishes its work in the background. A deadline for the whole request
+// would also count the time that the service needs.
 type timedStore struct {
 	driver.Driver
 

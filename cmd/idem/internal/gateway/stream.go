@@ -16,7 +16,7 @@ var errDraining = errors.New("the gateway is shutting down")
 type stream struct {
 	draining context.Context //nolint:containedctx // see [Gateway]
 	end      func()
-	stop     func() bool // keeps the drain from calling end; nil: it would not
+	stop     func() bool // keeps the drain from calling end; nil if end is not registered for the drain
 }
 
 type streamKey struct{}

@@ -18,7 +18,7 @@ import (
 // setFrom calls set with the text of a YAML value, unless that is empty.
 func setFrom(node []byte, set func(text string) error) error {
 	var text string
-	if yaml.Unmarshal(node, &text) != nil { // a list or a mapping, which set refuses with its own advice
+	if yaml.Unmarshal(node, &text) != nil { // a list or a mapping, which set refuses with its own error message
 		text = strings.TrimSpace(string(node))
 	}
 	if text == "" {
@@ -67,7 +67,7 @@ func (r *Retention) Set(text string) error {
 	return err
 }
 
-// String is empty for 0, so that the help shows no second default.
+// String returns "" for 0, so that the help shows no second default.
 func (r *Retention) String() string {
 	if *r == 0 {
 		return ""
