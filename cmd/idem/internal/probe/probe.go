@@ -37,7 +37,7 @@ const (
 // Finding is the result of a test.
 type Finding struct {
 	Test    string
-	Answer  string // what the API answered
+	Answer  string // what the API responded
 	Draft   string // what the draft demands
 	Verdict Verdict
 	Unsafe  bool // a repeated request has run again

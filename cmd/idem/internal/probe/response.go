@@ -12,7 +12,7 @@ import (
 // maxComparedBodySize is how many bytes of a response are compared.
 const maxComparedBodySize = 1 << 20
 
-// response is the answer to a request.
+// response is the response of the API to a request, or the error that prevented it.
 type response struct {
 	status int
 	body   string
