@@ -40,7 +40,7 @@ func Open(ctx context.Context, address string, o Options) (stores.Store, error) 
 }
 
 // Name returns the address of an open store for a log: without its user, its password, and all parameters that do not
-// say where the store is. Those may be secret too.
+// say where the store is. Such parameters may be secret too.
 func Name(address string) string {
 	u, _ := stores.Parse(address)
 	place, query, _ := strings.Cut(u.Address, "?")
@@ -49,7 +49,7 @@ func Name(address string) string {
 	}
 	place, _, _ = strings.Cut(place, ";")
 
-	parameters, _ := url.ParseQuery(query) // it leaves out those that are invalid
+	parameters, _ := url.ParseQuery(query) // ParseQuery skips invalid parameters
 	maps.DeleteFunc(parameters, func(name string, _ []string) bool { return name != "host" && name != "port" && name != "dbname" })
 	if len(parameters) > 0 {
 		place += "?" + parameters.Encode()
@@ -67,7 +67,7 @@ func IsMongoDB(address string) bool {
 }
 
 // Steps returns the steps that create the tables of the store at a URL. It does not connect to
-// the store. For Redis it returns none. It does not know MongoDB.
+// the store. For Redis it returns no steps, and for MongoDB an error.
 func Steps(address string) ([]idemsql.Step, error) {
 	u, err := stores.Parse(address)
 	if err != nil {
