@@ -21,7 +21,7 @@ const (
 	actionRetryAll  = "retry-all"
 )
 
-// forgotUnsentMessageKey is the key of a message in doneMessages.
+// forgotUnsentMessageKey is the key of the message in doneMessages that is shown after an unsent job was deleted.
 const forgotUnsentMessageKey = "forget-unsent"
 
 // changeForm is what a user fills in to change a record.
@@ -29,7 +29,7 @@ type changeForm struct {
 	Action              string
 	Result              string // JSON, if the action is succeeded
 	Failure             string // if the action is failed
-	Code, Headers, Body string // of the HTTP response, if the action is answered
+	Code, Headers, Body string // of the HTTP response, if the action is response
 	Why                 string
 	Fence               int64 // the fence of the record when the user saw it
 	Status              admin.Status
@@ -49,7 +49,7 @@ func readForm(r *http.Request) changeForm {
 	}
 }
 
-// finding returns what the user has found out about the key. Its errors are shown to the user.
+// finding returns the outcome of the key that the user has entered in the form. Its errors are shown to the user.
 func (f changeForm) finding() (admin.Finding, error) {
 	switch {
 	case f.Action == actionSucceeded:
@@ -92,7 +92,7 @@ func (h *handler) handleChangeForm(r *http.Request) (response, error) {
 	}
 	f, key := readForm(r), keyFromQuery(r.URL.Query())
 	finding, err := f.finding()
-	if f.Action == actionForget || f.Action == actionRetry || f.Action == actionRetryAll { // these record nothing
+	if f.Action == actionForget || f.Action == actionRetry || f.Action == actionRetryAll { // these actions record no finding
 		err = nil
 	}
 	if err == nil {

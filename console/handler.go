@@ -20,7 +20,7 @@ type handler struct {
 	showResults bool
 }
 
-// response is the answer to a request: a page, or a redirect to another page.
+// response is the result of handling a request: a page, or a redirect to another page.
 type response struct {
 	status   int    // 0: 200
 	redirect string // the address of another page, which the browser opens instead
@@ -102,7 +102,7 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, res response) {
 	if res.status != 0 {
 		w.WriteHeader(res.status)
 	}
-	_, _ = body.WriteTo(w) // an error means that the client has left
+	_, _ = body.WriteTo(w) // an error means that the client has disconnected
 }
 
 // messagePage returns a page with a heading and a sentence.
