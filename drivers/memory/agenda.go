@@ -11,7 +11,7 @@ import (
 // agenda is a heap of entries of one scope. The entry with the earliest ResumeAt is its root.
 type agenda struct {
 	byResumeAt []*entry
-	heapIndex  map[*entry]int // the index of each entry; an entry has no room for it
+	heapIndex  map[*entry]int // the index of each entry in byResumeAt; type entry has no room for another field
 }
 
 func newAgenda() *agenda { return &agenda{heapIndex: make(map[*entry]int)} }
@@ -39,7 +39,7 @@ func (s *Store) dropPending(e *entry) {
 	}
 }
 
-// earliestFirst yields the entries, the earliest first. It visits only those that it yields, and their children.
+// earliestFirst yields the entries, the earliest first. It visits only the entries that it yields, and their children in the heap.
 func (a *agenda) earliestFirst(yield func(*entry) bool) {
 	next := newAgenda()
 	heap.Push(next, a.byResumeAt[0])
