@@ -9,13 +9,13 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 )
 
-// abortTimeout limits each request for the end of a transaction.
+// abortTimeout limits each request that aborts a transaction.
 const abortTimeout = 5 * time.Second
 
 // endTransaction aborts a transaction of the store unless it was committed, and ends its session. cause is the error that the call
 // returns. If no server can be reached, the transaction lasts until its time limit.
 func (q request) endTransaction(ctx context.Context, tx *transaction, cause error) {
-	// If the function has ended the session, somebody else may be using it by now.
+	// If the function has ended the session, the client may have reused the session for another caller by now.
 	if cause != nil && tx.committing || tx.session.TransactionRunning() {
 		_ = q.abort(ctx, tx, cause)
 	}
@@ -52,15 +52,16 @@ func (q request) abort(ctx context.Context, tx *transaction, cause error) error 
 		_ = retryInterrupted(inside, q.startNextTransaction)
 	}
 
-	// Only the router of a transaction knows its shards, and the client leaves that router after an error. Every router
-	// sends killSessions to all shards. It spares a transaction whose commit has begun.
+	// Only the router of a transaction knows its shards, and the client unpins the session from that router after an error.
+	// Every router sends killSessions to all shards. killSessions spares a transaction whose commit has begun.
 	return retryInterrupted(outside, func(ctx context.Context) error {
 		return q.runAdminCommand(ctx, doc("killSessions", bson.A{tx.session.ID()})).Err()
 	})
 }
 
-// startNextTransaction begins the next transaction of the session in ctx, on all shards that have records. They then refuse the
-// previous one. Otherwise a command that arrives after the abort would begin it anew, and lock its documents.
+// startNextTransaction begins the next transaction of the session in ctx, on all shards that have records. The shards then
+// refuse the previous transaction. Otherwise a command that arrives after the abort would begin that transaction anew, and lock
+// its documents.
 func (q request) startNextTransaction(ctx context.Context) error {
 	session := mongo.SessionFromContext(ctx)
 	_ = session.AbortTransaction(expiredContext(ctx))

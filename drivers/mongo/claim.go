@@ -13,7 +13,7 @@ import (
 )
 
 // defaultSlowClaimThreshold is the wait after which a granted claim is renewed at once. A claim waits in the server while a transaction
-// has its key, and the server has read its clock before.
+// has locked its key. The server reads its clock before that wait, so the wait uses up a part of the lease.
 const defaultSlowClaimThreshold = 100 * time.Millisecond
 
 // Claim implements [driver.Driver]. It takes one round trip, and writes nothing unless the claim is granted. Claiming a
@@ -30,7 +30,7 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 		}
 
 		renewed, now, err := q.renew(ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: p.Lease})
-		if errors.Is(err, driver.ErrLost) { // the claim was granted, and is over already
+		if errors.Is(err, driver.ErrLost) { // the claim was granted, but has been lost already
 			res.DecidedAt = res.DecidedAt.Add(res.LeaseLeft)
 			res.LeaseLeft = 0
 			return res, nil
@@ -41,7 +41,8 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	})
 }
 
-// claim claims the key. If it is granted, waited is how long it may have waited; see [defaultSlowClaimThreshold].
+// claim claims the key. If the claim is granted, waited is how long it may have waited in the server; see
+// [defaultSlowClaimThreshold].
 func (q request) claim(ctx context.Context, p *driver.ClaimParams) (res driver.ClaimResult, waited time.Duration, err error) {
 	return q.claimUnless(ctx, p, func(*recordSnapshot) bool { return false })
 }
@@ -61,7 +62,7 @@ func (q request) claimUnless(
 			if q.hasCurrentDate {
 				waited = e.clock.Between(e.ClaimedAt, e.clock.Now)
 			}
-			first, err := record.Claim(record.Record{}, p, clockAt(instant(e.ClaimedAt))) // as the server has done
+			first, err := record.Claim(record.Record{}, p, clockAt(instant(e.ClaimedAt))) // repeats what the server has computed
 			return first.Answer, waited, err
 		}
 
@@ -76,8 +77,8 @@ func (q request) claimUnless(
 	}
 }
 
-// insertOrRead inserts the record of a first claim, unless the key has a record. It returns the entry that the key has
-// afterwards.
+// insertOrRead inserts the record of a first claim, unless the key has a record. It returns a snapshot of the record that
+// the key has afterwards.
 func (q request) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *recordSnapshot, inserted bool, err error) {
 	empty := newEmptySnapshot(p.Key)
 	claimed, err := record.Claim(empty.Record, p, empty.clock)

@@ -13,12 +13,13 @@ type instant = bson.DateTime
 
 const fencesPerMilli = 1000 // fences follow the clock in microseconds
 
-// clockAt returns the server's clock when it shows the time now.
+// clockAt returns a clock that shows the server time now, with the precision of BSON dates.
 func clockAt(now instant) record.Clock {
 	return record.Clock{Now: record.Time(now), Unit: time.Millisecond}
 }
 
-// indexedTime returns the value of an indexed field for the time t. It is 0, and so left out, if the time never comes.
+// indexedTime returns the value of an indexed field for the time t. If t is record.Never, the value is 0, so the field is
+// omitted from the document.
 func indexedTime(t record.Time) instant {
 	if t == record.Never {
 		return 0

@@ -13,10 +13,10 @@ import (
 )
 
 // Codec returns a codec for results that come from the client and have BSON values in an interface, such as [bson.M],
-// [bson.D] and *mongo.InsertOneResult. The default codec cannot store those, and is the better one for structs.
+// [bson.D] and *mongo.InsertOneResult. The default codec cannot store those, and is the better choice for structs.
 //
-// It rejects a value that BSON would change, such as a time with microseconds, an int in an interface, or an unexported
-// field. Duplicates then get idem.ErrResultOmitted.
+// The BSON codec rejects a value that BSON would change, such as a time with microseconds, an int in an interface, or an
+// unexported field. Duplicates then get idem.ErrResultOmitted.
 func Codec() codec.Codec { return bsonCodec{} }
 
 type bsonCodec struct{}

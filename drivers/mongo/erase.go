@@ -12,13 +12,14 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// A record with a tombstone outlives its outcome. Until that is erased, its reviewAt is the end of the retention, negated.
-// So it needs no further index, and earlier versions, which review only times above 0, do not take it for a step.
+// A record with a tombstone outlives its outcome. Until the outcome is erased, the record's reviewAt is the end of the
+// retention, negated. So erasing needs no further index, and earlier versions of the store, which process only a reviewAt
+// above 0, do not mistake the record for a step.
 
-// erasedOutcome takes the place of an outcome, because earlier versions refuse a completed record without one.
+// erasedOutcome is stored in place of an erased outcome, because earlier versions refuse a completed record without an outcome.
 const erasedOutcome = "\x00"
 
-const outcomesPerSweep = 50 // one in so many outcomes with a tombstone looks for expired ones
+const outcomesPerSweep = 50 // on average, one in this many completions with a tombstone erases expired outcomes
 
 // eraseSteps deletes the finished steps of a key, up to a generation.
 func (q request) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
@@ -26,10 +27,10 @@ func (q request) eraseSteps(ctx context.Context, k driver.Key, generation int64)
 	return err
 }
 
-// sweepOutcomes sometimes erases twice as many outcomes as are added between two sweeps. It ignores errors, because the
-// outcome of its caller is stored.
+// sweepOutcomes erases expired outcomes in one of outcomesPerSweep calls, chosen at random. It erases up to twice as many
+// as are added between two sweeps. It ignores errors, because its caller's outcome is already stored.
 func (q request) sweepOutcomes(ctx context.Context) {
-	if rand.IntN(outcomesPerSweep) != 0 { //nolint:gosec // nobody gains by knowing when
+	if rand.IntN(outcomesPerSweep) != 0 { //nolint:gosec // the timing of a sweep need not be unpredictable
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
@@ -71,7 +72,7 @@ func (q request) eraseOutcomes(ctx context.Context, limit int) (erased int, err 
 	return erased, nil
 }
 
-// findExpiredOutcomes returns up to limit records whose outcomes are due, the earliest first, and the server's time.
+// findExpiredOutcomes returns up to limit records whose outcomes have expired, the earliest first, and the server's time.
 func (q request) findExpiredOutcomes(ctx context.Context, limit int) (ids []recordID, now instant, err error) {
 	earliest := options.Find().
 		SetProjection(bson.D{field("at", "$"+fieldReviewAt), field(projectedNow, q.nowExpr)}).
@@ -95,7 +96,7 @@ func (q request) findExpiredOutcomes(ctx context.Context, limit int) (ids []reco
 	return ids, now, nil
 }
 
-// recomputeEraseTimes corrects the times of records that an earlier version has changed.
+// recomputeEraseTimes corrects the reviewAt of records that an earlier version of the store has changed.
 func (q request) recomputeEraseTimes(ctx context.Context, ids []recordID) error {
 	for _, id := range ids {
 		_, err := updateRecord(ctx, q, id.key(), func(e *recordSnapshot) (record.Result[struct{}], error) {

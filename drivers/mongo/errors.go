@@ -25,7 +25,7 @@ const (
 	codeAtlas                = 8000
 )
 
-// wrapError adds the name of the method to err.
+// wrapError adds the name of the method to err, and the error of ctx if ctx has ended.
 func wrapError(ctx context.Context, method string, err error) error {
 	if ended := ctx.Err(); ended != nil && !errors.Is(err, ended) {
 		err = fmt.Errorf("%w: %w", ended, err)
@@ -81,7 +81,7 @@ func isCommandForbidden(err error) bool {
 }
 
 // wasAborted reports whether the server knows the transaction, and has aborted it before this command. After an
-// election, the code and the label are the same, but the new primary does not know the transaction.
+// election, the error has the same code and label, but the new primary does not know the transaction.
 func wasAborted(err error) bool {
 	var answer mongo.ServerError
 	return errors.As(err, &answer) && answer.HasErrorCodeWithMessage(codeNoSuchTransaction, "has been aborted")
@@ -91,7 +91,8 @@ var errAbortedByServer = errors.New("the server has aborted the transaction: ret
 	"and finish within transactionLifetimeLimitSeconds (60 by default)")
 
 // classifyTxError adds [driver.ErrConflict] to an error in a transaction, if another run of the function may succeed. The label
-// of the error is not enough, because timeouts and the commands after an ignored error have it too.
+// of the error is not enough, because timeouts and the commands after an ignored error have the label TransientTransactionError
+// too.
 func classifyTxError(err error) error {
 	switch {
 	case errors.Is(err, driver.ErrConflict), errors.Is(err, errAbortedByServer):

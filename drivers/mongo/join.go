@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// sessionLockTimeout limits the wait for other calls in the transaction, one of which may be waiting for this call.
+// sessionLockTimeout limits the wait for other calls in the transaction, because one of them may be waiting for this call.
 const sessionLockTimeout = 10 * time.Second
 
 var (
@@ -32,7 +32,7 @@ func (q request) joinTransaction(
 	return res, err
 }
 
-// withSessionLock calls f while no other call runs in the transaction of outer. If f fails, so does the transaction.
+// withSessionLock calls f while no other call runs in the transaction of outer. If f fails, the whole transaction fails.
 func (q request) withSessionLock(ctx context.Context, outer *txContext, f func() error) (err error) {
 	waiting, cancel := context.WithTimeoutCause(ctx, sessionLockTimeout, errSessionBusy)
 	defer cancel()
@@ -91,8 +91,8 @@ func (q request) failTransaction(ctx context.Context, tx *transaction, cause err
 	return cause
 }
 
-// mergeJoinedFailure returns the error for a function that has returned err, in view of the calls that have joined the
-// transaction.
+// mergeJoinedFailure returns the error for a function that has returned err, combined with the first failure of a call that
+// has joined the transaction.
 func (tx *transaction) mergeJoinedFailure(err error) error {
 	joined := tx.joinedFailure.Load()
 	switch {

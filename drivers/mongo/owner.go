@@ -45,7 +45,7 @@ func (q request) complete(ctx context.Context, p *driver.CompleteParams) (res dr
 	return updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.CompleteResult], error) { return e.complete(p) })
 }
 
-// complete applies [record.Complete], and notes in the entry which key the step belongs to.
+// complete applies [record.Complete], and notes in the snapshot which key the step belongs to.
 func (e *recordSnapshot) complete(p *driver.CompleteParams) (record.Result[driver.CompleteResult], error) {
 	if of := p.Step; of != nil {
 		e.step = &step{Of: recordIDOf(of.Key), Generation: of.Generation, Name: []byte(of.Name)}
@@ -56,7 +56,7 @@ func (e *recordSnapshot) complete(p *driver.CompleteParams) (record.Result[drive
 // storeOutcome completes a record without reading it, if it is claimed with the token.
 func (q request) storeOutcome(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, written bool, err error) {
 	e := newEmptySnapshot(p.Key)
-	e.Record = record.Record{State: driver.StateClaimed, Token: p.Token} // what the query asks for
+	e.Record = record.Record{State: driver.StateClaimed, Token: p.Token} // the state and the token that the filter below requires
 	completed, err := e.complete(p)
 	if err != nil {
 		return res, false, err

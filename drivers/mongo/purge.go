@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	purgeBatchSize = 500 // the most records that one command names
+	purgeBatchSize = 500 // the most records that one command deletes or updates
 
-	stepsPerSweep       = 50 // one in so many finished steps looks for old ones
+	stepsPerSweep       = 50 // on average, one in this many finished steps purges old steps
 	sweepTimeout        = time.Second
-	stepRecheckInterval = 24 * time.Hour // how often a step is looked at while its key can run again
+	stepRecheckInterval = 24 * time.Hour // how often purgeSteps checks a step again while its key can still run
 )
 
 // Purge implements [driver.Purger]. Programs need not call it: the server deletes expired records by a TTL index,
@@ -43,10 +43,10 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	})
 }
 
-// sweepSteps sometimes looks at twice as many old steps as are added between two sweeps. It ignores errors, because the
-// step of its caller is stored.
+// sweepSteps purges old steps in one of stepsPerSweep calls, chosen at random. It checks up to twice as many as are added
+// between two sweeps. It ignores errors, because its caller's step is already stored.
 func (q request) sweepSteps(ctx context.Context) {
-	if rand.IntN(stepsPerSweep) != 0 { //nolint:gosec // nobody gains by knowing when
+	if rand.IntN(stepsPerSweep) != 0 { //nolint:gosec // the timing of a sweep need not be unpredictable
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
@@ -64,8 +64,8 @@ func (q request) purgeRecords(ctx context.Context, limit int) (purged int, more 
 	return purged, len(expired) == limit, err
 }
 
-// purgeSteps looks at up to limit steps whose retention is over. It deletes those whose generation has ended, and
-// postpones the others.
+// purgeSteps checks up to limit steps whose retention is over. It deletes those whose generation has ended, and schedules
+// the others for another check.
 func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bool, err error) {
 	steps, err := q.findDue(ctx, fieldReviewAt, limit)
 	if err != nil || len(steps) == 0 {
@@ -98,8 +98,8 @@ func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bo
 // unreadableGeneration stands for the generation of a record that cannot be read. Its steps are kept.
 const unreadableGeneration = -1
 
-// openGenerations returns the generations of those keys of the steps that have no outcome. An expired record counts
-// until it is deleted.
+// openGenerations returns the current generation of each key that one of the steps belongs to, unless that key has an
+// outcome. An expired record counts until it is deleted.
 func (q request) openGenerations(ctx context.Context, steps []dueRecord) (map[driver.Key]int64, error) {
 	ids := make([]recordID, len(steps))
 	for i, d := range steps {
@@ -125,7 +125,7 @@ func (q request) openGenerations(ctx context.Context, steps []dueRecord) (map[dr
 	return generations, nil
 }
 
-// dueRecord is a record whose time has come.
+// dueRecord is a record whose deleteAt or reviewAt has passed.
 type dueRecord struct {
 	ID   recordID `bson:"_id"`
 	Step step     `bson:"step"`
@@ -133,7 +133,7 @@ type dueRecord struct {
 	Now  instant  `bson:"now"`
 }
 
-// findDue returns up to limit records in which the named time has passed, the earliest first.
+// findDue returns up to limit records in which the time in the field name has passed, the earliest first.
 func (q request) findDue(ctx context.Context, name string, limit int) (records []dueRecord, err error) {
 	earliest := options.Find().
 		SetProjection(bson.D{field("step", 1), field("at", "$"+name), field(projectedNow, q.nowExpr)}).

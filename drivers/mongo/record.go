@@ -27,8 +27,8 @@ const (
 	fieldStepOf     = "step.of"
 )
 
-// recordID is the _id of a record. All text of callers is stored as binary data, so it need not be UTF-8, no collation
-// applies to it, and the server never takes it for an expression.
+// recordID is the _id of a record. Text that comes from callers is stored as binary data, so it need not be UTF-8, no
+// collation applies to it, and the server never takes it for an expression.
 type recordID struct {
 	Scope []byte `bson:"scope"`
 	ID    []byte `bson:"id"`
@@ -69,10 +69,10 @@ type stored struct {
 	Retention record.Span `bson:"retention"`
 	Tombstone record.Span `bson:"tombstone,omitempty"`
 
-	// Each of these has an index, and is left out if the time never comes.
+	// Each of these fields has an index, and is omitted if the event will never happen.
 	DeleteAt instant `bson:"deleteAt,omitempty"` // when the server deletes the record
 	ResumeAt instant `bson:"resumeAt,omitempty"` // when Unfinished returns the key
-	ReviewAt instant `bson:"reviewAt,omitempty"` // when purgeSteps looks at the step; below 0: see erase.go
+	ReviewAt instant `bson:"reviewAt,omitempty"` // when purgeSteps checks the step; below 0: see erase.go
 }
 
 // recordSnapshot is the record of a key as it was read, with the server's clock. If the key has no document, the record is zero.
@@ -86,21 +86,21 @@ type recordSnapshot struct {
 	reviewAt instant
 }
 
-// newEmptySnapshot returns the entry of a key without a document. Its clock shows 0, so the times of a record that is made with
-// it are durations; see [stored.timeFieldExprs].
+// newEmptySnapshot returns the snapshot of a key without a document. Its clock shows 0, so the times of a record that is made
+// with this clock are durations; see [stored.timeFieldExprs].
 func newEmptySnapshot(k driver.Key) *recordSnapshot {
 	return &recordSnapshot{id: recordIDOf(k), clock: clockAt(0)}
 }
 
-func newRevision() int64 { return rand.Int64() | 1 } //nolint:gosec // it only has to differ from the last one
+func newRevision() int64 { return rand.Int64() | 1 } //nolint:gosec // a revision only has to differ from the previous revision
 
-// The fields of a reading, which is what the server returns for a record; see [request.clockProjection].
+// The fields of a reading: the document in which the server returns a record and its own time; see [request.clockProjection].
 const (
 	projectedRecord = "record"
 	projectedNow    = "now"
 )
 
-// decodeSnapshot returns the entry of a reading.
+// decodeSnapshot decodes a document that [request.clockProjection] has produced.
 func decodeSnapshot(reading bson.Raw) (*recordSnapshot, error) {
 	document, _ := reading.Lookup(projectedRecord).DocumentOK()
 	if version, _ := document.Lookup("layout").AsInt64OK(); version > layoutVersion {
@@ -159,7 +159,7 @@ func (d *stored) record() record.Record {
 	return r
 }
 
-// encode returns the document that gives the entry the record r. It has a new revision.
+// encode returns the document that replaces the snapshot's record with r. The document has a new revision.
 func (e *recordSnapshot) encode(r *record.Record) *stored {
 	d := &stored{
 		ID:          e.id,

@@ -9,13 +9,14 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// newRejectingSession returns a session that belongs to no client of the application. An ended session of its own client
-// would not do: before it refuses a write, the client raises the number of the transaction for whoever has reused that
-// session, and a retry of theirs then takes effect twice.
+// newRejectingSession returns a session that belongs to no client of the application. Every command with it therefore
+// fails. An ended session of the application's client would not do: before it refuses a write, the client increments the
+// transaction number of the server session, which another caller may have reused, and a retried write of that caller then
+// takes effect twice.
 func newRejectingSession() *mongo.Session {
 	session, err := unconnectedClient().StartSession()
 	if err != nil {
-		panic(err) // without options, it cannot fail
+		panic(err) // without options, StartSession cannot fail
 	}
 	return session
 }
@@ -24,7 +25,7 @@ func newRejectingSession() *mongo.Session {
 var unconnectedClient = sync.OnceValue(func() *mongo.Client {
 	client, err := mongo.Connect(options.Client().SetDialer(failingDialer{}))
 	if err != nil {
-		panic(err) // it fails only for invalid options
+		panic(err) // Connect fails only for invalid options
 	}
 	_ = client.Disconnect(expiredContext(context.Background()))
 	return client

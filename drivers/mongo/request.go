@@ -66,7 +66,8 @@ func (s *Store) newRequest(ctx context.Context) (request, error) {
 	return q, nil
 }
 
-// resetClockIfUnsupported makes the next request choose its clock again, if err shows that a server was downgraded.
+// resetClockIfUnsupported makes the next request detect again which clock expression the server supports, if err shows that
+// a server was downgraded.
 func (q request) resetClockIfUnsupported(err error) {
 	if isUnknownExpression(err) {
 		q.serverInfo.Store(nil)
@@ -86,12 +87,12 @@ const (
 	wholeDocument = "$$ROOT"
 )
 
-// clockProjection returns the projection that turns a record into a reading: the record, and the server's clock.
+// clockProjection returns the projection that turns a record into a document with two fields: the record, and the server's time.
 func (q request) clockProjection() bson.D {
 	return bson.D{field(fieldID, 0), field(projectedRecord, wholeDocument), field(projectedNow, q.nowExpr)}
 }
 
-// readSnapshot returns the entry of a key.
+// readSnapshot reads the record of a key, together with the server's time.
 func (q request) readSnapshot(ctx context.Context, from *mongo.Collection, k driver.Key) (*recordSnapshot, error) {
 	reading, err := q.readRaw(ctx, from, k)
 	if err != nil {
@@ -138,12 +139,12 @@ func (q request) find(ctx context.Context, filter bson.D, opts *options.FindOpti
 	}
 }
 
-// updateRecord reads the record of a key, and writes it back if the rule has changed it. It begins again if another call has
+// updateRecord reads the record of a key, and writes it back if the rule has changed it. It starts over if another call has
 // written the record in between.
 //
 // Only a write or a linearizable read proves that the record was the latest. A former primary that has not noticed the
-// election yet may not have the claim, and its owner would be told that it has lost the key. The first read is an
-// ordinary one all the same, because a linearizable one can wait 100 ms for the journal.
+// election yet may not have the claim, and the claim's owner would be told that it has lost the key. The first read is an
+// ordinary read all the same, because a linearizable read can wait 100 ms for the journal.
 func updateRecord[A any](ctx context.Context, q request, k driver.Key, rule func(e *recordSnapshot) (record.Result[A], error)) (A, error) {
 	var none A
 	for from := q.records; ; from = q.linearizableRecords {
@@ -170,7 +171,7 @@ func updateRecord[A any](ctx context.Context, q request, k driver.Key, rule func
 	}
 }
 
-// replace writes the record r, unless the entry was written or deleted since it was read.
+// replace writes the record r, unless the document was written or deleted since the snapshot e was read.
 func (q request) replace(ctx context.Context, e *recordSnapshot, r *record.Record) (bool, error) {
 	unchanged := bson.D{field(fieldID, e.id), field(fieldRevision, e.revision)}
 	res, err := q.records.ReplaceOne(ctx, unchanged, e.encode(r))
@@ -204,15 +205,16 @@ func (q request) findAndModify(ctx context.Context, arguments ...bson.E) (bson.R
 	}
 }
 
-// mergeObjectsExpr returns the expression for a document that has the fields of all parts. They can use [timeFromNowExpr].
+// mergeObjectsExpr returns the expression for a document that has the fields of all parts. The parts can use [timeFromNowExpr].
 func (q request) mergeObjectsExpr(parts bson.A) bson.D {
 	return doc("$let", bson.D{field("vars", doc("now", q.nowExpr)), field("in", doc("$mergeObjects", parts))})
 }
 
-// timeFromNowExpr returns the expression for a time of a record that was made with a clock of 0.
+// timeFromNowExpr returns the expression for the server's time plus t. t is a time of a record that was made with a clock
+// that shows 0.
 func timeFromNowExpr(t instant) bson.D { return doc("$add", bson.A{"$$now", int64(t)}) }
 
-// timeFieldExprs returns the times that each change of d sets, counted from the server's clock instead of from 0.
+// timeFieldExprs returns the expressions for the time fields of d, counted from the server's clock instead of from 0.
 func (d *stored) timeFieldExprs() bson.D {
 	times := doc(fieldEnd, timeFromNowExpr(d.End))
 	if d.DeleteAt != 0 {
@@ -233,7 +235,7 @@ func (d *stored) timeFieldExprs() bson.D {
 // maxTries limits how often a command is sent. The client waits for a new primary before each try.
 const maxTries = 5
 
-// waitBeforeRetry waits after a failed try, and reports whether there may be another one.
+// waitBeforeRetry waits after a failed try, and reports whether another try is allowed.
 func waitBeforeRetry(ctx context.Context, try int) bool {
 	if try >= maxTries || ctx.Err() != nil {
 		return false

@@ -42,7 +42,7 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (res driver.
 }
 
 func (q request) schedule(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	// A write would lock a call that waits already, and Postpone cannot pass over a lock.
+	// If the same job is already scheduled, do not write: the write would lock its record, and Postpone cannot skip a locked record.
 	waits := false
 	res, _, err := q.claimUnless(ctx, p, func(e *recordSnapshot) bool {
 		waits = e.State == driver.StateReleased && bytes.Equal(e.Input(), p.Input)

@@ -33,7 +33,7 @@ var (
 var errStandalone = fmt.Errorf("%w: the server is not a member of a replica set, so it has no transactions: "+
 	"start it with --replSet NAME and run rs.initiate(); one member is enough", driver.ErrUnfit)
 
-// describeServer asks the server what it is.
+// describeServer queries the server's role, and whether it supports $currentDate.
 func (s *Store) describeServer(ctx context.Context) (*serverInfo, error) {
 	found := new(serverInfo)
 	if err := s.runAdminCommand(ctx, doc("hello", 1)).Decode(found); err != nil {
@@ -43,7 +43,7 @@ func (s *Store) describeServer(ctx context.Context) (*serverInfo, error) {
 		return nil, errStandalone
 	}
 
-	// A router checks a pipeline even if the database does not exist yet.
+	// A router validates a pipeline even if the database does not exist yet, so the probe also works before the first write.
 	probe := mongo.Pipeline{doc("$match", doc(fieldID, 0)), doc("$project", doc(projectedNow, currentDateExpr))}
 	cursor, err := s.records.Aggregate(ctx, probe)
 	if isUnknownExpression(err) {

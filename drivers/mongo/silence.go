@@ -10,17 +10,17 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 )
 
-// The engine limits the time of a request, and of a transaction until its claim is granted. This file limits the rest
-// of a transaction in the same way.
+// The engine limits how long it waits for a request, and for a transaction until its claim is granted. This file applies
+// the same kind of limit to the rest of a transaction, so that a connection that hangs is detected.
 
 const (
 	slowRequestThreshold = 5 * time.Second // how long a request may take before the server is pinged
 	pingTimeout          = time.Second
-	concurrentPings      = 5 // how many are sent at once
+	concurrentPings      = 5 // how many pings are sent at once
 )
 
-// retryOnDeadConnection sends a request of the transaction. If the request is silent although the server answers pings, its
-// connection is dead. The request is then cancelled, which closes the connection, and sent again over another one.
+// retryOnDeadConnection sends a request of the transaction. If the request hangs although the server responds to pings, its
+// connection is dead. The request is then cancelled, which closes the connection, and sent again over another connection.
 func (tx *transaction) retryOnDeadConnection(ctx context.Context, send func(context.Context) error) error {
 	for {
 		once, cancel := context.WithCancel(ctx)

@@ -17,7 +17,8 @@ type step struct {
 	Name       []byte   `bson:"name"`
 }
 
-// markHasSteps reserves a key for its request, before one of its steps is stored.
+// markHasSteps sets hasSteps in the record of a key, before one of its steps is stored. The mark reserves the key for the
+// request with the current fingerprint.
 func (q request) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 	const hasSteps = "hasSteps"
 	_, err := q.records.UpdateOne(ctx,

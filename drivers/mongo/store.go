@@ -12,10 +12,10 @@
 //
 // # Records
 //
-// A record is one document of up to 15 MiB, whose _id is the scope and the key as binary data. Its field layout is the
+// A record is one document of up to 15 MiB, whose _id is the scope and the key as binary data. Its field "layout" holds the
 // version of its format, which is 1. The server deletes expired records by a TTL index.
 //
-// A first call with a lease takes two round trips. If its claim has taken more than 100 ms, a third one renews the
+// A first call with a lease takes two round trips. If its claim has taken more than 100 ms, a third round trip renews the
 // lease. An ExactlyOnce call takes four, besides those of the function. A replay takes one, and writes nothing.
 package idemmongo
 
@@ -47,8 +47,8 @@ const maxPayloadSize = 15 << 20
 // goroutines, and never disconnects its client.
 type Store struct {
 	appDatabase         *mongo.Database   // with the application's options
-	records             *mongo.Collection // reads what a majority has
-	linearizableRecords *mongo.Collection // the same, but a read also proves that the server is still the primary
+	records             *mongo.Collection // reads with the read concern majority
+	linearizableRecords *mongo.Collection // like records, but a read also proves that the server is still the primary
 
 	serverInfo atomic.Pointer[serverInfo] // nil until the first request
 

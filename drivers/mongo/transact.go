@@ -67,7 +67,7 @@ func ownClaimAsUncertain(claim driver.ClaimResult) driver.ClaimResult {
 	return claim
 }
 
-// replayOrBegin returns a transaction if it was granted the key, and otherwise only the answer to the claim.
+// replayOrBegin returns a transaction if the claim in it was granted, and otherwise only the result of the claim.
 func (q request) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (*transaction, driver.ClaimResult, error) {
 	e, err := q.readSnapshot(ctx, q.records, p.Key)
 	if err != nil {
@@ -87,7 +87,7 @@ func (q request) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (*tra
 		return tx, claim, nil
 	}
 
-	if err == nil { // a transaction can read what no majority has yet, and its commit waits for that
+	if err == nil { // a transaction can read writes that no majority has yet; its commit waits until a majority has them
 		tx.committing = true
 		err = session.CommitTransaction(ctx)
 	}
@@ -107,7 +107,7 @@ func (q request) beginWithClaim(ctx context.Context, tx *transaction, p *driver.
 	return claim, err
 }
 
-// runAndCommit calls fn, stores the outcome and commits. The transaction has ended when run returns or panics.
+// runAndCommit calls fn, stores the outcome and commits. The transaction has ended when runAndCommit returns or panics.
 func (q request) runAndCommit(
 	ctx context.Context, tx *transaction, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
@@ -171,7 +171,8 @@ func (q request) completeInTransaction(
 	return res, nil
 }
 
-// commit commits the transaction. A broken connection does not end a transaction, so it repeats the request.
+// commit commits the transaction. A broken connection does not end a transaction, so commit repeats the request if the
+// result is unknown.
 func (tx *transaction) commit(ctx context.Context) error {
 	tx.committing = true
 	for try := 1; ; try++ {
@@ -195,8 +196,9 @@ func (tx *transaction) commit(ctx context.Context) error {
 
 var errEndedByFunction = fmt.Errorf("%w: the function has committed or aborted its transaction: leave that to idem", driver.ErrInvalid)
 
-// handleEndedByFunction is called if the function has committed or aborted the transaction, and has returned failure. After a
-// commit, it stores the outcome, or that the outcome is unknown; see [driver.ErrCommitted].
+// handleEndedByFunction is called if the function has committed or aborted the transaction, and has returned the error
+// failure, which may be nil. After a commit, it stores the outcome, or that the outcome is unknown; see
+// [driver.ErrCommitted].
 func (q request) handleEndedByFunction(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams, failure error) error {
 	if failure != nil {
 		c = &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}

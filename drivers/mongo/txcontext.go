@@ -15,7 +15,7 @@ type transaction struct {
 	session          *mongo.Session
 	ownedByStore     bool                          // a store has begun it, and not the application
 	committing       bool                          // the store has sent the commit
-	joinedFailure    atomic.Pointer[error]         // of the first joined call that failed
+	joinedFailure    atomic.Pointer[error]         // the error of the first joined call that failed
 	rejectingSession atomic.Pointer[mongo.Session] // replaces session after the end, so that commands fail; nil until it is needed
 }
 
@@ -25,9 +25,9 @@ type txContext struct {
 
 	tx    *transaction
 	db    *mongo.Database
-	depth int // how many ExactlyOnce functions of the transaction it is in
+	depth int // the number of nested ExactlyOnce functions around this context, in this transaction
 
-	used  atomic.Bool // somebody has asked for the session
+	used  atomic.Bool // the session was read from the context, or a call has joined
 	ended atomic.Bool // the function has returned
 }
 
@@ -41,7 +41,7 @@ func (s *Store) newTxContext(ctx context.Context, tx *transaction, depth int) *t
 }
 
 // Value implements [context.Context]. After the end of the transaction, it returns a session that the client refuses.
-// With the real one, the client would commit each further write separately.
+// With the real session, the client would commit each further write separately.
 func (c *txContext) Value(key any) any {
 	if key == (driver.TransactionKey{}) || key == (innermostTxKey{}) {
 		return c
@@ -107,12 +107,12 @@ func Database(ctx context.Context) (*mongo.Database, bool) {
 	return c.db, true
 }
 
-// sessionLocks has a channel for each [sessionLockKey] that a call has taken. The channel is closed when the call ends. It is not a part
-// of the context, because calls in a transaction of the application have only the session in common.
+// sessionLocks has a channel for each [sessionLockKey] that a call has locked. The channel is closed when the call ends. The locks are
+// not kept in the context, because calls in a transaction of the application have only the session in common.
 var sessionLocks sync.Map
 
-// sessionLockKey is the right to use a session, which must not be used concurrently. A call passes it on to the calls of its
-// function, which have the next depth.
+// sessionLockKey identifies the lock on a session, which must not be used concurrently. While a call holds the lock of its
+// depth, the calls nested in its function compete for the lock of the next depth.
 type sessionLockKey struct {
 	session *mongo.Session
 	depth   int

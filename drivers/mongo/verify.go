@@ -169,7 +169,8 @@ func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
 	return findings{}, nil
 }
 
-// writeConcernOf returns the option w of a database, or the zero Value if it has none. The client has no method for it.
+// writeConcernOf returns the option w of a database, or the zero Value if it has none. The client has no method that
+// returns the option.
 func writeConcernOf(db *mongo.Database) reflect.Value {
 	concern := reflect.ValueOf(db).Elem().FieldByName("writeConcern")
 	if !concern.IsValid() || concern.Type() != reflect.TypeFor[*writeconcern.WriteConcern]() || concern.IsNil() {
