@@ -104,7 +104,7 @@ func checkExists(ctx context.Context, db *mongo.Database, name string) error {
 	return nil
 }
 
-// parse returns the settings of the client, and the name of the database. For mongodb+srv it asks the DNS.
+// parse returns the settings of the client, and the name of the database. For mongodb+srv it makes DNS lookups.
 func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, error) {
 	security, u, err := cutTLS(u)
 	if err != nil {
@@ -159,8 +159,8 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 	return settings, database, nil
 }
 
-// clientTLSParameters lists the parameters about TLS that the client reads itself. It can decrypt keys, and takes the user's name
-// from the certificate.
+// clientTLSParameters lists the parameters about TLS that the client reads itself. The client can decrypt private keys, and takes
+// the user's name from the certificate.
 var clientTLSParameters = []string{
 	"tlsCertificateKeyFile", "tlsCertificateKeyFilePassword", "tlsCertificateFile", "tlsPrivateKeyFile",
 	"sslClientCertificateKeyFile", "sslClientCertificateKeyPassword", "tlsDisableOCSPEndpointCheck",
@@ -178,7 +178,7 @@ func cutTLS(u stores.URL) (*tls.Config, stores.URL, error) {
 	kept := clientTLSParameters
 
 	switch {
-	case tlsDisabledPattern.MatchString(query): // the client must see it, because TLS is the default of mongodb+srv
+	case tlsDisabledPattern.MatchString(query): // the client must see tls=false, because TLS is the default of mongodb+srv
 		kept = append([]string{"tls", "ssl"}, clientTLSParameters...)
 	case u.Scheme == "mongodb+srv" || certificateParameterPattern.MatchString(query):
 		query = strings.TrimPrefix(query+"&useTLS=true", "&")
@@ -189,7 +189,8 @@ func cutTLS(u stores.URL) (*tls.Config, stores.URL, error) {
 	return u.TLS(kept...)
 }
 
-// describeInvalidPart names the part of a URL that has caused err. Recent clients do not tell, even if the DNS has failed.
+// describeInvalidPart names the part of a URL that has caused err. The errors of recent clients do not name the cause, even
+// if a DNS lookup has failed.
 func describeInvalidPart(scheme, parameters string, err error) string {
 	for parameter := range strings.FieldsFuncSeq(parameters, func(r rune) bool { return strings.ContainsRune("?&;", r) }) {
 		name, _, hasValue := strings.Cut(parameter, "=")
@@ -222,7 +223,8 @@ func parseDatabaseName(path string) (string, error) {
 	}
 }
 
-// pingPrimary returns an error unless a primary answers and accepts the user. A server of another kind may never answer.
+// pingPrimary returns an error unless a primary responds and accepts the credentials. The wait is limited, because a server
+// that is not MongoDB may never respond.
 func pingPrimary(ctx context.Context, client *mongo.Client, settings *options.ClientOptions) error {
 	wait := firstPingTimeout
 	if settings.ServerSelectionTimeout != nil {
@@ -235,7 +237,7 @@ func pingPrimary(ctx context.Context, client *mongo.Client, settings *options.Cl
 	switch err := client.Ping(ctx, readpref.Primary()); {
 	case err == nil:
 		return nil
-	case settings.Auth != nil && strings.Contains(err.Error(), "auth error"): // the client has no public type for it
+	case settings.Auth != nil && strings.Contains(err.Error(), "auth error"): // the client has no exported type for this error
 		return fmt.Errorf("the store refuses the user of the database %q: check the password, "+
 			"and set authSource in the URL to the database in which the user is defined: %w", settings.Auth.AuthSource, err)
 	default:
