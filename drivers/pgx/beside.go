@@ -15,7 +15,7 @@ import (
 //	config.PrepareConn = idempgx.RefuseBesideTransaction
 //
 // The pool then refuses a statement whose context carries the transaction of an ExactlyOnce call or of [Store.Join].
-// Such a statement would not be rolled back with the call, so it could happen twice. To write beside the transaction on
+// Such a statement would not be rolled back with the call, so it could happen twice. To write outside the transaction on
 // purpose, for example an audit row, pass the context of [driver.HideTransactions]. The hook cannot recognise a statement
 // with an unrelated context, such as context.Background().
 //
@@ -30,11 +30,12 @@ func RefuseBesideTransaction(ctx context.Context, _ *pgx.Conn) (keep bool, err e
 var errOutsideTransaction = fmt.Errorf("idempgx: %w: the statement was sent to the pool, although its context carries a transaction: "+
 	"send it to idempgx.Tx(ctx)", driver.ErrInvalid)
 
-// storeRequestContext returns the context in which the store takes a connection for itself. It needs one inside a transaction, for
+// storeRequestContext returns the context in which the store takes a connection for itself. The context hides the caller's
+// transaction from [RefuseBesideTransaction], because the store may need a second connection while a transaction is open, for
 // example for a nested AtLeastOnce call.
 func storeRequestContext(ctx context.Context) context.Context { return driver.HideTransactions(ctx) }
 
-// storeConnector takes the connections that the store uses through database/sql.
+// storeConnector acquires the connections that the store uses through database/sql, with [storeRequestContext].
 type storeConnector struct{ sqldriver.Connector }
 
 func (c storeConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {

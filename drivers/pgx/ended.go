@@ -8,8 +8,9 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// endedTx answers as a closed transaction of pgx does. pgx does not notice a COMMIT in a batch, so it would send the late
-// statements of a function to a connection that somebody else has by then.
+// endedTx fails with pgx.ErrTxClosed, as a closed transaction of pgx does. pgx does not notice a COMMIT in a batch, so it
+// would send the statements that a function runs after the commit over a connection that another caller has acquired by
+// then.
 type endedTx struct{ pgx.Tx }
 
 func (endedTx) Begin(context.Context) (pgx.Tx, error) { return nil, pgx.ErrTxClosed }

@@ -119,7 +119,7 @@ func translateError(err error) error {
 	switch {
 	case errors.Is(err, pgx.ErrTxClosed):
 		return sql.ErrTxDone
-	case err != nil && strings.HasSuffix(err.Error(), "conn busy"): // pgx calls it safe to retry, but it would recur
+	case err != nil && strings.HasSuffix(err.Error(), "conn busy"): // pgx reports this error as safe to retry, but a retry would fail in the same way
 		return errTxBusy
 	}
 	return err

@@ -59,10 +59,10 @@ func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, constr
 func (s *Store) Unwrap() driver.Driver { return s.Store }
 
 // Close ends the goroutine of the store. It does not close the pool. Connections that still wait for a server that does
-// not respond, although their contexts were cancelled, are then taken out of the pool, so that it can be closed.
+// not respond, although their contexts were cancelled, are then taken out of the pool, so that the pool can be closed.
 //
-// That takes up to 30 seconds, and cancels no query. A store of package idemsql behind stdlib.OpenDBFromPool cannot do
-// it, so there the Close of the pool waits until the server responds.
+// Taking them out lasts up to 30 seconds, and cancels no query. A store of package idemsql behind stdlib.OpenDBFromPool
+// cannot take connections out of the pool, so with such a store the pool's Close waits until the server responds.
 func (s *Store) Close() error { return s.db.Close() }
 
 // Join returns a context in which ExactlyOnce operations use a transaction that the caller has begun on the store's
@@ -103,7 +103,7 @@ func InTx[T any](fn func(ctx context.Context, tx pgx.Tx) (T, error)) func(contex
 	}
 }
 
-// These are mistakes in the program, so they are never stored as outcomes.
+// These errors report mistakes in the program, so they are never stored as outcomes.
 var (
 	errNoTransaction = fmt.Errorf("idempgx: %w: the context carries no transaction: "+
 		"use InTx with an ExactlyOnce operation on a store of this package", driver.ErrInvalid)
@@ -117,7 +117,7 @@ var (
 type noCommitTx struct {
 	pgx.Tx
 
-	native idemsql.NativeTx // the same transaction, as the store knows it
+	native idemsql.NativeTx // the transaction in the form that package idemsql takes, for Join
 }
 
 func (noCommitTx) Commit(context.Context) error { return errCommitByFunction }

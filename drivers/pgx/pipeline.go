@@ -8,8 +8,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// canPipeline reports whether the store may send BEGIN with the claim, and the outcome with COMMIT. The simple protocol is
-// what programs choose for a pooler that understands little. A tracer that knows no batches would miss the statements.
+// canPipeline reports whether the store may send BEGIN with the claim, and the outcome with COMMIT. It may not with the
+// simple protocol, which programs choose for a connection pooler with limited protocol support, or with a tracer that does
+// not trace batches, which would miss the statements.
 func canPipeline(config *pgx.ConnConfig) bool {
 	return config.DefaultQueryExecMode != pgx.QueryExecModeSimpleProtocol && tracesBatches(config.Tracer)
 }
@@ -20,13 +21,13 @@ type (
 	batchResultsWithTx interface{ Tx() pgx.Tx }
 )
 
-// What the server says about its transaction after each request; see pgconn.PgConn.TxStatus.
+// The transaction statuses that the server reports after each request; see pgconn.PgConn.TxStatus.
 const (
 	txStatusIdle   = 'I'
 	txStatusActive = 'T'
 )
 
-// pipelinedTx is a transaction of the store that begins with its first query, and can end with its last one.
+// pipelinedTx is a transaction of the store that sends BEGIN together with its first query, and can send COMMIT with its last query.
 type pipelinedTx struct {
 	nativeTx // its tx is nil until the transaction has begun
 
@@ -104,20 +105,20 @@ func (t *pipelinedTx) Rollback(ctx context.Context) error {
 	return nil
 }
 
-// CanCommitWith returns false if the function has ended the transaction, or left it failed or busy. Sending the statements
-// one by one explains these mistakes.
+// CanCommitWith returns false if the function has ended the transaction, or left it failed or busy. The store then sends
+// the outcome and COMMIT separately, which gives an error that names the mistake.
 func (t *pipelinedTx) CanCommitWith() bool {
 	return t.isOpen() && t.conn.PgConn().TxStatus() == txStatusActive && !t.state.usedDirectly.Load() && !t.state.endedByBatch.Load()
 }
 
-// isOpen reports whether the server has answered all requests, and has said that the transaction goes on.
+// isOpen reports whether the server has responded to all requests, and has reported that the transaction is still open.
 func (t *pipelinedTx) isOpen() bool {
 	wire := t.conn.PgConn()
 	return !wire.IsClosed() && !wire.IsBusy() && wire.TxStatus() != txStatusIdle
 }
 
 // CommitWith sends a query and COMMIT together; package idemsql describes the results. An error alone does not show that the
-// COMMIT was skipped: a pooler that has lost its server makes one up.
+// COMMIT was skipped: a pooler that has lost its connection to the server generates an error itself.
 func (t *pipelinedTx) CommitWith(
 	ctx context.Context, text string, args []any, row func(scan func(...any) error) error,
 ) (queryErr, commitErr error) {

@@ -9,7 +9,7 @@ import (
 )
 
 // tracesBatches reports whether the tracer, which may be nil, is told of the statements in a batch. A multitracer.Tracer has the
-// methods for that even if the tracers in it do not.
+// methods of pgx.BatchTracer even if the tracers that it contains do not.
 func tracesBatches(tracer pgx.QueryTracer) bool {
 	if _, ok := tracer.(pgx.BatchTracer); !ok {
 		return tracer == nil
@@ -17,8 +17,8 @@ func tracesBatches(tracer pgx.QueryTracer) bool {
 	return !slices.ContainsFunc(innerTracers(tracer), func(inner pgx.QueryTracer) bool { return !tracesBatches(inner) })
 }
 
-// innerTracers returns the tracers of a multitracer.Tracer, or nil. A type assertion would miss one that a tracer of the program
-// embeds, so it looks for the exported field.
+// innerTracers returns the tracers of a multitracer.Tracer, or nil. A type assertion would miss a multitracer.Tracer that is
+// embedded in a tracer of the program, so innerTracers finds the exported field by reflection.
 func innerTracers(tracer pgx.QueryTracer) []pgx.QueryTracer {
 	multi := reflect.Indirect(reflect.ValueOf(tracer))
 	if multi.Kind() != reflect.Struct {

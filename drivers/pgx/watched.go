@@ -12,14 +12,14 @@ import (
 // txState is what the store knows about one of its transactions, including the savepoints.
 type txState struct {
 	// conflicted means that a statement has met a deadlock or a serialization failure. The store then repeats a function
-	// that fails, even if its error does not tell why, as that of an http.Handler does not.
+	// that fails, even if the function's error does not show the conflict, as is the case with an http.Handler.
 	conflicted atomic.Bool
 
 	endedByBatch atomic.Bool // a batch has ended the transaction; see [endedTx]
-	usedDirectly atomic.Bool // the function has a value that uses pgx's transaction directly, so pgx has to end that
+	usedDirectly atomic.Bool // the function has called LargeObjects, which bypasses watchedTx, so pgx's own Commit must be used
 }
 
-// noteConflict returns err.
+// noteConflict sets conflicted if err is a deadlock or a serialization failure. It returns err unchanged.
 func (w *txState) noteConflict(err error) error {
 	const serializationFailure, deadlock = "40001", "40P01"
 	if err == nil {
@@ -32,14 +32,14 @@ func (w *txState) noteConflict(err error) error {
 	return err
 }
 
-// watchedTx is a transaction, or one of its savepoints, whose errors are noted.
+// watchedTx is a transaction, or one of its savepoints, whose errors are passed to [txState.noteConflict].
 type watchedTx struct {
 	pgx.Tx
 
 	state *txState
 }
 
-// activeTx returns the transaction that gets the statements.
+// activeTx returns the transaction to send statements to: pgx's, or an [endedTx] after a batch has committed.
 func (t watchedTx) activeTx() pgx.Tx {
 	if t.state.endedByBatch.Load() {
 		return endedTx{t.Tx}
@@ -56,7 +56,7 @@ func (t watchedTx) Prepare(ctx context.Context, name, text string) (*pgconn.Stat
 }
 
 func (t watchedTx) LargeObjects() pgx.LargeObjects {
-	if t.state.endedByBatch.Load() { // the result cannot be made to fail, and would use the connection of somebody else
+	if t.state.endedByBatch.Load() { // the result cannot be made to fail, and would use another caller's connection
 		panic("idempgx: LargeObjects was called after the transaction had ended: use it only until your function returns")
 	}
 	t.state.usedDirectly.Store(true)
