@@ -16,11 +16,12 @@ var (
 	// https://github.com/go-sql-driver/mysql#dsn-data-source-name
 	mysqlDSN = regexp.MustCompile(`^(?:mysql://)?(?:([^:]*)(?::(.*))?@)?(tcp[46]?|unix)\(([^)]*)\)(/[^?#]*)\??(.*)$`)
 
-	// Without a server, the client connects to this machine. After the colon of a URL come two slashes.
+	// localMySQL matches a MySQL DSN without a server, with which the client connects to this machine. It does not match a
+	// URL, whose colon is followed by two slashes.
 	localMySQL = regexp.MustCompile(`^([^:/@]*)(:(?:/?[^/].*|/)?)?@(?:tcp)?(/[^/?#@]*(?:[?#].*)?)$`)
 )
 
-// isScheme reports whether a word before a colon is the kind of a store, as in sqlite:me@/x, and not the name of a user.
+// isScheme reports whether a word before a colon is the scheme of a store's URL, as in sqlite:me@/x, and not the name of a user.
 func isScheme(word string) bool {
 	word = strings.ToLower(word)
 	if slices.Contains([]string{"mysql", "mariadb"}, word) { // these are also usual names of users

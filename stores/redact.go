@@ -15,7 +15,7 @@ var (
 	inlineKey = regexp.MustCompile(`(?i)[?&;][\w.-]*=([^&]*PRIVATE(?: |\+|%20)KEY[^&]*|(?:MI|MH|MC4|LS0t)[^&.]{60,})`)
 )
 
-// secrets returns the passwords and keys in the URL, both encoded and decoded. The longest is the first.
+// secrets returns the passwords and keys in the URL, both encoded and decoded. They are sorted by length, the longest first.
 func (u URL) secrets() []string {
 	var found []string
 	// Errors name the user, so hiding a password that equals the name would reveal it.
@@ -43,7 +43,7 @@ func (u URL) redact(err error) error {
 	for _, secret := range u.secrets() {
 		// A short password must not be found inside other words.
 		word := regexp.MustCompile(`(^|\W)` + regexp.QuoteMeta(strings.ToValidUTF8(secret, "\uFFFD")) + `(\W|$)`)
-		for range 2 { // two neighbours share the character between them
+		for range 2 { // two adjacent matches share the character between them, so one pass misses the second
 			text = word.ReplaceAllString(text, "${1}xxxxx${2}")
 		}
 	}

@@ -66,8 +66,8 @@ type Options struct {
 	Existing bool
 	// MaxConnections bounds the pool, if the store has one. Default: [DefaultMaxConnections].
 	MaxConnections int
-	// Timeout is how long a statement waits if a SQL server answers nothing at all. It does not end a statement while the
-	// server reports any of the login as running. Default: [DefaultTimeout].
+	// Timeout is how long a statement waits if a SQL server does not respond at all. It does not end a statement while the
+	// server reports that any statement of the same database user is running. Default: [DefaultTimeout].
 	Timeout time.Duration
 	// AcceptLostWrites allows AtMostOnce although the store may lose acknowledged writes after a crash.
 	AcceptLostWrites bool
@@ -81,7 +81,7 @@ type Store struct {
 	Close  func() error // closes the connections, even if they hang; an [Opener] may leave it nil
 }
 
-// Opener opens one kind of store. The defaults of o are filled in. If it fails, it must leave nothing open.
+// Opener opens one kind of store. The defaults of o are filled in. If the Opener fails, it must leave nothing open.
 type Opener func(ctx context.Context, u URL, o Options) (Store, error)
 
 // ErrUnknownScheme means that no [Opener] is registered for a URL.
@@ -108,7 +108,7 @@ func Register(scheme string, open Opener) {
 	registry.openers[scheme] = open
 }
 
-// Open opens the store at an address that [Parse] accepts. The caller closes it. Errors do not contain the password,
+// Open opens the store at an address that [Parse] accepts. The caller closes the store. Errors do not contain the password,
 // even if those of the opener do.
 func Open(ctx context.Context, address string, o Options) (Store, error) {
 	if o.MaxConnections < 0 || o.Timeout < 0 {

@@ -91,7 +91,8 @@ func (u URL) encodeCredentials(rest string) (string, error) {
 	return credentials.String() + "@" + rest[host:], nil
 }
 
-// findHost returns the index of the host in rest. It does not guess, because the password is sent to that host.
+// findHost returns the index of the host in rest. It returns an error if the URL is ambiguous, because the password is sent
+// to that host.
 func (u URL) findHost(rest string) (int, error) {
 	for from := 0; ; {
 		end := from + strings.IndexAny(rest[from:]+"/", "/?#")
@@ -103,7 +104,7 @@ func (u URL) findHost(rest string) (int, error) {
 		switch {
 		case !valid && !anotherAt:
 			return 0, errors.New("the URL of the store has an invalid host or port: write SCHEME://USER:PASSWORD@HOST:PORT")
-		case !valid: // so it is a part of the password
+		case !valid: // what looked like a host is a part of the password
 			from = end + len(between)
 		case !anotherAt, inParameter.MatchString(between):
 			return start, nil
@@ -115,7 +116,7 @@ func (u URL) findHost(rest string) (int, error) {
 	}
 }
 
-// unescape decodes text. If it is not valid percent-encoding, it was not encoded.
+// unescape decodes text. Text that is not valid percent-encoding is returned unchanged, because it was not encoded.
 func unescape(text string) string {
 	if plain, err := url.PathUnescape(text); err == nil {
 		return plain
