@@ -24,14 +24,14 @@ type Servers struct {
 	Client driver.Driver
 	Hosts  []Host
 
-	// Handshake is how long a host may be silent while a connection is opened.
+	// Handshake is how long a host may take to respond while a connection is opened.
 	Handshake time.Duration
-	// Suitable is a query that returns 1 if a host is the one to use, and 0 if not. Empty: every host is.
+	// Suitable is a query that returns 1 if a host is suitable, and 0 if not. If the query is empty, every host is suitable.
 	Suitable string
-	// Insist makes Connect fail if no host is suitable. Otherwise it takes one that answers.
+	// Insist makes Connect fail if no host is suitable. Otherwise Connect falls back to a host that responds.
 	Insist bool
 
-	// AskAfter is that of [sockets.Watched], unless the timeout of the store is shorter.
+	// AskAfter is the value for the field AskAfter of [sockets.Watched], unless the timeout of the store is shorter.
 	AskAfter time.Duration
 
 	sockets          sockets.Set
@@ -48,14 +48,14 @@ func HandshakeWait(hosts int, o stores.Options) time.Duration {
 
 // Open opens a store on the servers. It fills in source.NewPool.
 func (s *Servers) Open(ctx context.Context, source Source, o stores.Options) (stores.Store, error) {
-	s.sockets.Watch(o.Timeout, (*sockets.Wait).End) // until the store knows its server, and can ask it
+	s.sockets.Watch(o.Timeout, (*sockets.Wait).End) // until the store can query its server, any wait ends at the timeout
 
 	source.NewPool = func() (*sql.DB, error) { return sql.OpenDB(s), nil }
 	source.Close = s.sockets.Close
 	source.connector = slowHandshakeConnector{s}
 	source.watched = sockets.Watched{Sockets: &s.sockets, AskAfter: min(s.AskAfter, o.Timeout), Timeout: o.Timeout}
 
-	// A migration may take long, so first find out whether a server answers at all.
+	// A migration may take long, so first find out whether a server responds at all.
 	if err := source.Greet(ctx, GreetWait+time.Duration(len(s.Hosts))*s.Handshake); err != nil {
 		return stores.Store{}, errors.Join(err, source.Close(func() error { return nil }))
 	}
@@ -70,7 +70,8 @@ func (s *Servers) Connect(ctx context.Context) (driver.Conn, error) {
 	return s.connect(ctx, s.Handshake)
 }
 
-// slowHandshakeConnector is a connector whose handshake is not shortened by a short timeout, so that a busy server does not count as silent.
+// slowHandshakeConnector is a connector whose handshake is not shortened by a short timeout, so that a busy server is not mistaken for one
+// that hangs.
 type slowHandshakeConnector struct{ *Servers }
 
 // Connect implements [driver.Connector].
@@ -80,8 +81,8 @@ func (p slowHandshakeConnector) Connect(ctx context.Context) (driver.Conn, error
 
 var errWrongServerRole = errors.New("the server does not have the role that target_session_attrs asks for")
 
-// connect returns a connection to a suitable host. It begins with the one that was suitable last, so that a silent host
-// delays only the first connection after a failover.
+// connect returns a connection to a suitable host. It begins with the host that was suitable last, so that a host that
+// hangs delays only the first connection after a failover.
 func (s *Servers) connect(ctx context.Context, limit time.Duration) (driver.Conn, error) {
 	var failures []error
 	var fallback *Host

@@ -19,7 +19,7 @@ import (
 const secondPoolDivisor = 8
 
 // A connection is replaced when it has reached one of these ages, so that the pools follow a change in the DNS or behind
-// a proxy. One that is in use is never closed.
+// a proxy. A connection that is in use is never closed.
 const (
 	maxIdleTime = time.Minute
 	maxLifetime = 5 * time.Minute
@@ -41,7 +41,8 @@ type Source struct {
 // GreetWait is the usual limit of [Source.Greet].
 const GreetWait = 10 * time.Second
 
-// Greet returns an error unless the server answers within wait. A server of another kind may never answer.
+// Greet pings the server, and returns an error unless it responds within wait. A server that speaks another protocol may
+// never respond.
 func (s Source) Greet(ctx context.Context, wait time.Duration) error {
 	db, err := s.NewPool()
 	if err != nil {
@@ -141,14 +142,15 @@ func (s Source) storeOptions(o stores.Options) []idemsql.Option {
 	return opts
 }
 
-// tableOptionWithDialer is the option for the table. It also hands the store its sockets, which is no option for users.
+// tableOptionWithDialer is the option for the table. It also passes the connector and the sockets to the store, for which
+// package idemsql has no exported option.
 type tableOptionWithDialer struct {
 	idemsql.Option
 
 	source Source
 }
 
-// Dialer is for package idemsql.
+// Dialer returns the connector and the sockets. Package idemsql finds the method by a type assertion.
 func (d tableOptionWithDialer) Dialer() (driver.Connector, sockets.Watched) {
 	return d.source.connector, d.source.watched
 }
