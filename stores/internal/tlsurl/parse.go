@@ -19,7 +19,7 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 	}
 
 	var kept []string
-	values := map[string]string{} // the last one of each name counts
+	values := map[string]string{} // if a name is repeated, its last value counts
 	for pair := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(pair, "=")
 		name = strings.TrimSpace(unescape(name))
@@ -45,7 +45,8 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 
 const tlsParameterAdvice = "write sslmode=verify-full, verify-ca, require or disable, and name files with sslrootcert, sslcert and sslkey"
 
-// tlsParameterPattern matches the names that must not be ignored. A name with a dot is a setting of the application.
+// tlsParameterPattern matches the names of parameters that seem to be about TLS, and so must not be ignored. A name with a
+// dot is a setting of the application.
 var tlsParameterPattern = regexp.MustCompile(`(?i)^[^.]*(ssl|tls|certs?($|[_-]|file|path)|certificate|insecure|truststore|keystore)[^.]*$|` +
 	`^(ssl|tls)\.|^(ca|ca[_-]?(file|path)|sni|encrypt|secure|verify)$`)
 
@@ -96,7 +97,8 @@ func expandAliases(lists map[string]parameterParser) map[string]parameterParser 
 	return all
 }
 
-// partialSettings is what one value says. To ask for a check is to ask for TLS, but to waive one is not.
+// partialSettings is what the value of one parameter adds to [Settings]. A value that demands a certificate check also
+// demands TLS; a value that waives the check does not.
 type partialSettings struct {
 	use               Use
 	check             Check
@@ -168,7 +170,7 @@ func fileParser(field func(*Settings) *string) parameterParser {
 	}
 }
 
-// parseSSLParameter reads a switch, a mode, or the object of Node.js.
+// parseSSLParameter parses a boolean, an sslmode, or the JSON object that Node.js clients take.
 func parseSSLParameter(s *Settings, value string) bool {
 	if !strings.HasPrefix(value, "{") {
 		return boolParser(partialSettings{use: Required}, partialSettings{use: Off})(s, value) || parseSSLMode(s, value)

@@ -30,8 +30,8 @@ type Check uint8
 const (
 	None      Check = iota + 1
 	IfNamedCA       // like Chain if the URL names a CA, otherwise like None
-	Chain           // a trusted CA has issued it, for any name
-	Full            // a trusted CA has issued it for the name of the host
+	Chain           // a trusted CA has issued the certificate, for any name
+	Full            // a trusted CA has issued the certificate for the name of the host
 )
 
 // SystemCA is the value of [Settings.CA] that stands for the authorities that the system trusts.
@@ -59,7 +59,7 @@ func (s Settings) CheckOr(usual Check) Check {
 	switch {
 	case check == IfNamedCA && s.CA == "":
 		return None
-	case check == IfNamedCA && s.CA == SystemCA: // anybody can get a certificate for some name from these
+	case check == IfNamedCA && s.CA == SystemCA: // anybody can get a certificate for some name from the system's CAs
 		check = Full
 	case check == IfNamedCA:
 		return Chain
@@ -91,7 +91,7 @@ func (s Settings) Config(names ...string) (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		// With the field Certificates, Go would send it only if the server names its issuer.
+		// With the field Certificates, Go would send the certificate only if the server names its issuer.
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	}
 
@@ -142,7 +142,7 @@ func Read(what, file string) ([]byte, error) {
 }
 
 func verifyServerCertificate(state tls.ConnectionState, roots *x509.CertPool, check Check, names []string) error {
-	leaf := state.PeerCertificates[0] // a client always gets one
+	leaf := state.PeerCertificates[0] // a TLS client always receives a certificate
 	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, intermediate := range state.PeerCertificates[1:] {
 		options.Intermediates.AddCert(intermediate)
