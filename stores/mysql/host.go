@@ -18,7 +18,7 @@ import (
 )
 
 // cutTLS returns what the address says about TLS, and the rest of it. If the parameter tls names a configuration that the
-// program has registered with the client, it stays in the address.
+// program has registered with the client, that parameter stays in the address.
 func cutTLS(address string) (tlsurl.Settings, string, error) {
 	security, rest, err := tlsurl.Parse(address)
 	if err == nil {
@@ -58,7 +58,7 @@ func newHostConnector(config *mysql.Config, security tlsurl.Settings) (*hostConn
 		return h, err
 	}
 
-	// With "preferred", older clients change the connector when they meet a server without TLS.
+	// With "preferred", older clients modify the connector when they meet a server without TLS, so each connection gets a new connector.
 	h.newConnector = func() (driver.Connector, error) { return mysql.NewConnector(config) }
 	return h, err
 }
@@ -103,8 +103,8 @@ func (h *hostConnector) connect(ctx context.Context, dial sockets.DialFunc) (dri
 	return h.plaintextFallback.Connect(ctx)
 }
 
-// useContextDialer makes the client call dialFromContext. The way in which it logs in depends on the network's name being "unix". So an
-// older client, which lacks the field DialFunc, opens such a socket itself.
+// useContextDialer makes the client call dialFromContext. How the client authenticates depends on whether the network is named "unix",
+// so that name is kept. An older client, which lacks the field DialFunc, therefore opens Unix sockets itself.
 func useContextDialer(config *mysql.Config) {
 	if config.Net != "unix" {
 		config.Net = customNetworkName

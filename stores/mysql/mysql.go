@@ -1,6 +1,7 @@
 // Package mysql registers the URLs mysql://USER:PASSWORD@HOST:PORT/DATABASE and mariadb://… with package stores. They
-// take the parameters of go-sql-driver/mysql, and socket and those about TLS of MySQL's own clients. As there, the
-// default of ssl-mode is PREFERRED. Of several hosts, separated by commas, the store uses one that is not read-only.
+// take the parameters of go-sql-driver/mysql, the parameter socket, and the TLS parameters of MySQL's own clients. As in
+// those clients, the default of ssl-mode is PREFERRED. Of several hosts, separated by commas, the store uses one that is
+// not read-only.
 package mysql
 
 import (
@@ -36,7 +37,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 	}
 
 	// AskAfter is how long a statement may stall before the store asks the server whether it is still running. It is the whole
-	// timeout, because behind a load balancer that question may reach another server. A caller with a deadline need not wait so
+	// timeout, because behind a load balancer that check may reach another server. A caller with a deadline need not wait so
 	// long: the client closes a socket when a context ends.
 	servers := &sqlpool.Servers{
 		Client:    &mysql.MySQLDriver{},
@@ -44,7 +45,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 		AskAfter:  o.Timeout,
 	}
 	if len(configs) > 1 {
-		servers.Suitable = "SELECT @@read_only IN ('0', 'OFF') AND @@innodb_read_only IN ('0', 'OFF')" // readers of Aurora set the second
+		servers.Suitable = "SELECT @@read_only IN ('0', 'OFF') AND @@innodb_read_only IN ('0', 'OFF')" // Aurora's readers set innodb_read_only
 	}
 	for _, config := range configs {
 		h, err := newHostConnector(config, security)
