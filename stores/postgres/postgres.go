@@ -56,7 +56,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 	return servers.Open(ctx, source, o)
 }
 
-// openWithPgx leaves the sockets to pgx, which this package must not link. It knows lists of hosts, and closes a socket
+// openWithPgx leaves the sockets to pgx, which this package must not link. pgx supports lists of hosts, and closes a socket
 // when a context ends.
 func openWithPgx(ctx context.Context, s connParams, source sqlpool.Source, o stores.Options) (stores.Store, error) {
 	hosts := strings.Count(s["host"], ",") + 1

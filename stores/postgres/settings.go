@@ -62,7 +62,7 @@ func hostsAndPorts(servers string) (hostList, portList string) {
 		if err != nil {
 			host = strings.Trim(server, "[]")
 		}
-		if server != servers { // alone, it gets its port from PGPORT
+		if server != servers { // a single host gets its default port from PGPORT
 			port = cmp.Or(port, "5432")
 		}
 		hosts = append(hosts, host)
@@ -92,12 +92,12 @@ func (s connParams) splitByHost() (each []connParams, err error) {
 	}
 
 	if s["load_balance_hosts"] == "random" {
-		rand.Shuffle(hosts, func(i, j int) { each[i], each[j] = each[j], each[i] }) //nolint:gosec // it only spreads the load
+		rand.Shuffle(hosts, func(i, j int) { each[i], each[j] = each[j], each[i] }) //nolint:gosec // the order only spreads the load
 	}
 	return each, nil
 }
 
-// connectTimeout returns the limit that the user has set for a handshake, or 0. The client reports an invalid one.
+// connectTimeout returns the limit that the user has set for a handshake, or 0. The client reports an invalid connect_timeout.
 func (s connParams) connectTimeout() time.Duration {
 	limit, _ := time.ParseDuration(cmp.Or(s["connect_timeout"], os.Getenv("PGCONNECT_TIMEOUT")) + "s")
 	return max(limit, 0)

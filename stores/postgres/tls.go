@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 
-// clientTLSParameters lists the parameters about TLS that only lib/pq and pgx read. The server refuses those that a client lacks.
+// clientTLSParameters lists the parameters about TLS that only lib/pq and pgx read. A client that does not know such a parameter
+// sends it to the server, which refuses it.
 var clientTLSParameters = []string{
 	"sslpassword", "sslsni", "sslinline", "sslnegotiation", "sslcompression", "ssl_min_protocol_version", "ssl_max_protocol_version",
 }
@@ -53,11 +54,12 @@ func cutTLS(address string) (connParams, string, error) {
 	return s, rest, err
 }
 
-// The clients would take such a value for the name of a file, and print it or ignore it.
+// errInlineCertificate refuses PEM data in a parameter without sslinline=true. The clients would take the data for the name
+// of a file, and print it or ignore it.
 var errInlineCertificate = errors.New("a parameter about TLS contains a certificate or a key instead of the name of its file: " +
 	"name the files, or add sslinline=true and give the contents of all of sslcert, sslkey and sslrootcert")
 
-// fileIfContainsKey returns the file of a certificate if that also contains the private key, and otherwise "".
+// fileIfContainsKey returns the file of a certificate if the file also contains the private key, and otherwise "".
 func fileIfContainsKey(certificate string) string {
 	if content, err := tlsurl.Read("the client certificate", certificate); err == nil && bytes.Contains(content, []byte("PRIVATE KEY-----")) {
 		return certificate
