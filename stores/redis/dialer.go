@@ -15,12 +15,12 @@ import (
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 
-// dialer opens the connections to servers and sentinels. rueidis limits the time for their answers.
+// dialer opens the connections to servers and sentinels. rueidis limits the time for their replies.
 type dialer struct {
 	network  string
 	limit    time.Duration // for the socket, and again for TLS
 	security tlsurl.Settings
-	hosts    []string // those that the URL names
+	hosts    []string // the hosts that the URL names
 	sockets  sockets.Set
 }
 
@@ -65,7 +65,7 @@ func (d *dialer) dial(ctx context.Context, address string, _ *net.Dialer, _ *tls
 }
 
 // configFor returns the settings for a server. Clusters and sentinels often name servers by their IP addresses, while the
-// certificates have a name of the URL. So both are accepted.
+// certificates have a host name from the URL. So a certificate for the address or for any host of the URL is accepted.
 func (d *dialer) configFor(address string) (*tls.Config, error) {
 	host, _, _ := net.SplitHostPort(address)
 	config, err := d.security.Config(append([]string{host}, d.hosts...)...)

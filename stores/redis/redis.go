@@ -111,12 +111,13 @@ func optionsOf(address string) (rueidis.ClientOption, error) {
 	options.Sentinel.MasterSet = cmp.Or(options.Sentinel.MasterSet, parameters.Get("master_name"))
 	options.Sentinel.Username = parameters.Get("sentinel_username")
 	options.Sentinel.Password = parameters.Get("sentinel_password")
-	options.ConnWriteTimeout = cmp.Or(options.ConnWriteTimeout, wait.Silence) // the limit for each answer
-	options.DisableCache = true                                               // the store does not use it, and it needs RESP3 and CLIENT TRACKING
+	options.ConnWriteTimeout = cmp.Or(options.ConnWriteTimeout, wait.Silence) // the limit for each reply
+	options.DisableCache = true                                               // the store does not use the cache, which needs RESP3 and CLIENT TRACKING
 	return options, err
 }
 
 // logIn connects to the server. A single word before the @ is a password for redis-cli, but a user for the Go clients.
+// logIn tries it as a password first, and as a user if the server refuses that.
 func logIn(options rueidis.ClientOption) (rueidis.Client, error) {
 	if options.Username != "" && options.Password == "" {
 		asPassword := options
@@ -128,7 +129,7 @@ func logIn(options rueidis.ClientOption) (rueidis.Client, error) {
 	return connect(options)
 }
 
-// connect returns a client for a cluster, or for a single server if that refuses the command CLUSTER.
+// connect returns a client for a cluster, or for a single server if the server refuses the command CLUSTER.
 func connect(options rueidis.ClientOption) (rueidis.Client, error) {
 	client, err := rueidis.NewClient(options)
 	if refused(err) && len(options.InitAddress) == 1 && strings.Contains(strings.ToLower(err.Error()), "cluster") {
