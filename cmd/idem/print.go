@@ -47,7 +47,7 @@ func newTable(w io.Writer) table.Writer {
 	style.Options = table.OptionsNoBordersAndSeparators
 	style.Box.PaddingLeft, style.Box.PaddingRight = "", "  "
 	t.SetStyle(style)
-	t.SuppressTrailingSpaces() // or one long cell would wrap every line
+	t.SuppressTrailingSpaces() // otherwise the padding for one long cell would make every line wrap
 	return printableTable{t}
 }
 
@@ -72,14 +72,14 @@ type recordJSON struct {
 	Note         string         `json:"note,omitempty"`
 }
 
-// laterCallJSON is a call of idem.Later that has not succeeded.
+// laterCallJSON is a job of idem.Later that has not succeeded.
 type laterCallJSON struct {
 	StoredAt   time.Time    `json:"storedAt"`
 	NextTry    time.Time    `json:"nextTry,omitzero"`
 	LastError  *outcomeJSON `json:"lastError,omitempty"`
 	FailedAt   time.Time    `json:"failedAt,omitzero"`
 	Input      *outcomeJSON `json:"input,omitempty"`
-	DeadLetter bool         `json:"deadLetter,omitempty"` // its input is kept
+	DeadLetter bool         `json:"deadLetter,omitempty"` // the job is a dead letter, and its input is kept
 }
 
 type stepJSON struct {

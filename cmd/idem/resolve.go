@@ -69,7 +69,7 @@ result, its calls return idem.ErrUnreadable until you replace it. The function d
 	return cmd
 }
 
-// withFlagAdvice adds the flags that help to an error of resolving r.
+// withFlagAdvice adds a hint about the flags to use to an error from resolving r.
 func withFlagAdvice(err error, r *admin.Record) error {
 	switch {
 	case errors.Is(err, admin.ErrNotUnknown) && r.Status.Ended():
@@ -80,7 +80,7 @@ func withFlagAdvice(err error, r *admin.Record) error {
 	return err
 }
 
-// findingFlags are the flags that say what happened.
+// findingFlags are the flags that state the outcome of a key.
 type findingFlags struct {
 	succeeded string
 	failed    string
@@ -109,7 +109,7 @@ func addFindingFlags(cmd *cobra.Command) *findingFlags {
 	return f
 }
 
-// finding returns what the flags say, and the question that confirms it.
+// finding returns the outcome that the flags state, and the prompt with which the user confirms it.
 func (f *findingFlags) finding(cmd *cobra.Command) (finding admin.Finding, question string, err error) {
 	switch given := cmd.Flags().Changed; {
 	case given("http-status"):

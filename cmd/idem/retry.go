@@ -68,7 +68,7 @@ An event often has the key of its request. retry passes over records that are no
 	return cmd
 }
 
-// retryAll makes the waiting calls of a function due.
+// retryAll makes the waiting jobs of a job handler due now.
 func (f *changeFlags) retryAll(cmd *cobra.Command, s *admin.Store, function string) error {
 	operation := f.record.operation
 	if !f.yes {

@@ -96,7 +96,7 @@ func openGatewayStore(ctx context.Context, c gateway.Config, logger *slog.Logger
 		AcceptLostWrites: c.AcceptLostWrites, AcceptFailover: c.AcceptFailover,
 	})
 	if err != nil {
-		return nil, nil, errors.Join(err, syntax.CheckVariable(c.Store)) // not checked before, because a password may look like a variable
+		return nil, nil, errors.Join(err, syntax.CheckVariable(c.Store)) // checked only after a failure, because a password may look like a variable
 	}
 
 	if c.Store == "" && c.Strict {

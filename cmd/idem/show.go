@@ -75,7 +75,7 @@ type recordFlags struct {
 	scopes    []string
 	fence     int64
 
-	onlyLater bool // the command changes only calls of idem.Later, so it passes over other records with the same key
+	onlyLater bool // the command changes only jobs of idem.Later, so it ignores other records with the same key
 }
 
 func addRecordFlags(cmd *cobra.Command) *recordFlags {
@@ -87,7 +87,8 @@ func addRecordFlags(cmd *cobra.Command) *recordFlags {
 	return f
 }
 
-// maxCandidates is among how many records with one key a fence can select. Each tenant may have the key "1".
+// maxCandidates limits how many records with the same key are searched for a fence. There can be many, because each tenant
+// may have the key "1".
 const maxCandidates = 100_000
 
 // find returns the record of a key. It searches the whole store if the flags do not identify the
@@ -99,7 +100,7 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 		return admin.Record{}, errors.New("--scope needs --operation")
 	case f.operation != "":
 		r, err := s.Show(cmd.Context(), admin.KeyOf(name))
-		if len(f.scopes) > 0 && errors.Is(err, admin.ErrNotFound) { // as in a program, the name of a function of Later is enough
+		if len(f.scopes) > 0 && errors.Is(err, admin.ErrNotFound) { // as in a program, the name of a job handler is enough as the scope
 			f.scopes = slices.Insert(f.scopes, 1, identity.LaterScope)
 			name.Scopes = f.scopes
 			r, err = s.Show(cmd.Context(), admin.KeyOf(name))
@@ -134,8 +135,8 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 
 func (f *recordFlags) hasFence(r admin.Record) bool { return f.fence != 0 && r.Fence == f.fence }
 
-// keepOnlyLaterCalls removes the records that are not calls of idem.Later from a page that has such a call.
-// It leaves a page alone that lacks some of the records that were found.
+// keepOnlyLaterCalls removes the records that are not jobs of idem.Later from a page that has such a job. It does not
+// change a page that lacks some of the records that were found.
 func keepOnlyLaterCalls(page *admin.Page) {
 	calls := slices.DeleteFunc(slices.Clone(page.Records), func(r admin.Record) bool { return r.Function() == "" })
 	if len(calls) > 0 && page.Found == len(page.Records) {
@@ -209,7 +210,7 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 	t.Render()
 }
 
-// showCall adds the rows about a call of idem.Later.
+// showCall adds the rows about a job of idem.Later.
 func showCall(c *admin.Call, row func(name string, value any)) {
 	row("stored", formatTime(c.StoredAt))
 	if o := c.LastError; o != nil {
