@@ -11,19 +11,17 @@
 // of errors are not stored.
 //
 // If the client disconnects or its deadline passes, the handler continues, and a retry gets its
-// answer. So set a timeout inside the handler. Under ExactlyOnce, the context of the handler
-// is cancelled instead.
+// response. So set a timeout inside the handler. Under ExactlyOnce, the context of the handler is cancelled instead.
 //
 // Calls are duplicates if they have the same procedure, principal and key. Without [WithPrincipal],
 // all clients share their keys: a client that guesses another client's key gets that client's
-// answer. The path prefix under which a handler is mounted makes no difference: if two handlers
-// implement a procedure differently, give each handler its own operation.
+// response. The path prefix under which a handler is mounted makes no difference: if two handlers implement a procedure
+// differently, give each handler its own operation.
 //
 // List connect.WithRecover before the interceptor. Otherwise WithRecover turns a panic into an
 // error before the interceptor sees it. Under AtMostOnce, the interceptor then stores that error
 // and returns it to duplicates, although the outcome is unknown.
 //
-// If the client cannot get an answer from the handler, it gets an error with a [Reason]. Clients
-// never see the text of an [*idem.Error]. A client with [ClientInterceptor] sends a key with each
-// unary call.
+// If the client cannot get a response from the handler, it gets an error with a [Reason]. Clients never see the text of an
+// [*idem.Error]. A client with [ClientInterceptor] sends a key with each unary call.
 package idemconnect

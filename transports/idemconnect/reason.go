@@ -5,9 +5,8 @@ import "github.com/idem-go/idem/transports/internal/rpc"
 // Domain is the domain of the google.rpc.ErrorInfo in each error that has a [Reason].
 const Domain = rpc.Domain
 
-// Reason says why a client gets no answer from the handler. The error contains it as the reason of
-// a google.rpc.ErrorInfo. The values are stable, so clients can rely on them. Package idemgrpc has
-// the same ones.
+// Reason says why a client gets no response from the handler. The error contains it as the reason of a
+// google.rpc.ErrorInfo. The values are stable, so clients can rely on them. Package idemgrpc has the same ones.
 type Reason = rpc.Reason
 
 // The reasons. Each comment begins with the error code that the client gets. RetryInfo means that
@@ -28,10 +27,10 @@ const (
 	OutcomePending     = rpc.OutcomePending     // aborted, RetryInfo: the outcome is unknown, and may still arrive
 	OutcomeUnknown     = rpc.OutcomeUnknown     // failed_precondition: the handler may have run, and its outcome is not recorded
 	KeyReused          = rpc.KeyReused          // failed_precondition: the key was used for another request
-	KeyExpired         = rpc.KeyExpired         // already_exists: the handler has run, and its answer is no longer kept
-	ResponseOmitted    = rpc.ResponseOmitted    // already_exists: the handler has run, and its answer could not be stored
+	KeyExpired         = rpc.KeyExpired         // already_exists: the handler has run, and its response is no longer kept
+	ResponseOmitted    = rpc.ResponseOmitted    // already_exists: the handler has run, and its response could not be stored
 	StoreUnavailable   = rpc.StoreUnavailable   // unavailable, RetryInfo: the store failed; retry with the same key
 	Interrupted        = rpc.Interrupted        // unavailable, RetryInfo: the handler was cancelled because its lease was lost
-	ResponseUnreadable = rpc.ResponseUnreadable // internal: this server cannot read the stored answer
+	ResponseUnreadable = rpc.ResponseUnreadable // internal: this server cannot read the stored response
 	Misconfigured      = rpc.Misconfigured      // internal: the server is configured incorrectly; its log says how
 )

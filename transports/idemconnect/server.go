@@ -26,8 +26,7 @@ import (
 //
 //   - AtLeastOnce: a final code (see [WithFinal]) is stored and replayed. After any other code, the
 //     failure policy of the operation decides; by default a retry runs the handler again.
-//   - AtMostOnce: every answer is stored and replayed. If the handler did not answer, duplicates
-//     get OUTCOME_UNKNOWN.
+//   - AtMostOnce: every response and error is stored and replayed. If the handler did not return, duplicates get OUTCOME_UNKNOWN.
 //   - ExactlyOnce: the handler gets its transaction from idemsql.Tx(ctx). Every code rolls the
 //     transaction back; see [WithRollback].
 //
