@@ -22,7 +22,7 @@ func (httpErrors) Status(err error) int {
 }
 
 func (httpErrors) Message(err error) (string, bool) {
-	e, ok := err.(*echo.HTTPError) //nolint:errorlint // New cannot make the errors around it
+	e, ok := err.(*echo.HTTPError) //nolint:errorlint // New cannot recreate errors that wrap it
 	if !ok || e.Unwrap() != nil {
 		return "", false
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/transports/internal/router"
 )
 
-// exchange is a request that passes the adapter.
+// exchange is the state of one request while it passes through the adapter.
 type exchange struct {
 	c       *echo.Context
 	next    echo.HandlerFunc
@@ -36,7 +36,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.SetRequest(loan.Request)
 	c.SetResponse(x.inner)
 	defer func() {
-		if x.link.End.Fate != chain.Lost { // otherwise c is no longer ours
+		if x.link.End.Fate != chain.Lost { // otherwise echo has reused c for another request
 			c.SetRequest(loan.Return(c.Request()))
 			c.SetResponse(x.outer)
 		}
@@ -63,13 +63,14 @@ func (x *exchange) render(w http.ResponseWriter, err error) {
 	x.c.Echo().HTTPErrorHandler(x.c, err)
 }
 
-// passOnHooks lets the functions that the chain has given to Before and After run when the router writes the response.
+// passOnHooks lets the functions that later handlers have registered with Response.Before and After run when the router
+// writes the response.
 func (x *exchange) passOnHooks() {
 	if x.inner == nil || x.link.End.Fate == chain.Lost || x.link.Answered || x.inner.Committed {
 		return
 	}
 	outer, err := echo.UnwrapResponse(x.outer)
-	if err != nil { // an earlier middleware hides it
+	if err != nil { // an earlier middleware hides the echo.Response
 		return
 	}
 	x.inner.ResponseWriter = chain.Discard(outer.Header())
@@ -77,8 +78,8 @@ func (x *exchange) passOnHooks() {
 	outer.After(func() { _, _ = x.inner.Write(nil) })
 }
 
-// finish returns the error for the earlier middlewares. If the middleware has answered, it keeps them from adding to the
-// response, because not every error handler asks whether that is committed.
+// finish returns the error for the earlier middlewares. If idem's middleware has written the response, finish keeps them
+// from adding to it, because not every error handler checks whether the response is committed.
 func (x *exchange) finish() error {
 	err := x.link.End.Err()
 	if err == nil || !x.link.Answered || x.link.End.Fate == chain.Lost {
