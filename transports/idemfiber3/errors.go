@@ -17,7 +17,7 @@ func (httpErrors) Status(err error) int {
 }
 
 func (httpErrors) Message(err error) (string, bool) {
-	e, ok := err.(*fiber.Error) //nolint:errorlint // New cannot make the errors around it
+	e, ok := err.(*fiber.Error) //nolint:errorlint // New cannot recreate errors that wrap it
 	if !ok {
 		return "", false
 	}
