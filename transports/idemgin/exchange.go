@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/transports/internal/router"
 )
 
-// exchange is a request that passes the adapter.
+// exchange is the state of one request while it passes through the adapter.
 type exchange struct {
 	c       *gin.Context
 	outer   gin.ResponseWriter
@@ -39,7 +39,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	earlier := len(c.Errors)
 	c.Request, c.Writer = loan.Request, x.inner
 	defer func() {
-		if fate := x.link.End.Fate; fate != chain.Abandoned && fate != chain.Lost { // otherwise c is no longer ours
+		if fate := x.link.End.Fate; fate != chain.Abandoned && fate != chain.Lost { // otherwise a handler or another request uses c
 			x.left = c.Writer
 			c.Request, c.Writer = loan.Return(c.Request), x.outer
 		}
@@ -48,16 +48,16 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	timedOut := x.inner.status == http.StatusRequestTimeout && c.IsAborted()
 	switch {
-	case loan.Recycled(c.Request), timedOut && x.outer.Written(): // a timeout before the adapter has answered
+	case loan.Recycled(c.Request), timedOut && x.outer.Written(): // a timeout middleware before the adapter has responded
 		x.link.End.Fate = chain.Lost
-	case timedOut && c.Writer != gin.ResponseWriter(x.inner): // a timeout after it has kept its writer for the handler
+	case timedOut && c.Writer != gin.ResponseWriter(x.inner): // a timeout after the adapter has left its writer to the running handler
 		x.link.End.Fate = chain.Abandoned
 	default:
 		x.link.End = x.end(c.Errors[min(earlier, len(c.Errors)):], r.Context().Value(driver.TransactionKey{}) != nil)
 	}
 }
 
-// end returns how a chain has ended that has added the given errors.
+// end returns how the rest of the chain has ended. added are the errors that the chain has added to c.Errors.
 func (x *exchange) end(added []*gin.Error, transacts bool) chain.End {
 	var end chain.End
 	for _, e := range added {
@@ -69,7 +69,7 @@ func (x *exchange) end(added []*gin.Error, transacts bool) chain.End {
 
 	status, written := x.inner.Status(), x.inner.Written()
 	claimsSuccess := status < http.StatusBadRequest && (written || x.inner.hasStatus)
-	end.Notes = claimsSuccess && !transacts // handlers also call c.Error to log what they have survived
+	end.Notes = claimsSuccess && !transacts // handlers also call c.Error to log errors from which they have recovered
 	if !written && (status >= http.StatusBadRequest || end.Notes || len(added) == 0) {
 		end.Status = status
 	}
@@ -87,20 +87,21 @@ func (x *exchange) finish() {
 		}
 	case x.inner == nil || x.left == nil:
 		return
-	case x.left != gin.ResponseWriter(x.inner) && !x.link.Answered: // a middleware has not taken its writer back
+	case x.left != gin.ResponseWriter(x.inner) && !x.link.Answered: // a later middleware has not restored c.Writer
 		x.inner.ResponseWriter = x.outer
 		c.Writer = x.left
 	}
 
 	switch {
-	case x.link.Answered && len(c.Errors) > 0: // the middleware has answered in place of the handler, so nobody else may
+	case x.link.Answered && len(c.Errors) > 0: // idem has responded in place of the handler, so further writes are discarded
 		c.Writer = &writer{ResponseWriter: chain.Discard(x.outer.Header().Clone()), status: x.outer.Status(), size: max(x.outer.Size(), 0)}
 	case end.Status != 0 && (end.Status != x.outer.Status() || x.inner != nil && x.inner.hasStatus):
 		x.outer.WriteHeader(end.Status)
 	case end.Status == 0 && end.Err() != nil && !end.Notes && !x.written():
-		x.outer.WriteHeader(http.StatusInternalServerError) // gin lets an error handler replace it
+		x.outer.WriteHeader(http.StatusInternalServerError) // gin lets an error handler replace this status
 	}
 }
 
-// written reports whether the response has begun. The writer of a timeout does not say so.
+// written reports whether the response has begun. It checks both writers, because the writer of a timeout middleware does
+// not report that.
 func (x *exchange) written() bool { return x.outer.Written() || x.inner != nil && x.inner.Written() }

@@ -18,7 +18,7 @@ type writer struct {
 	size      int
 }
 
-// unwritten is the size before the status is written.
+// unwritten is the value of writer.size before the status is written.
 const unwritten = -1
 
 func (w *writer) Unwrap() http.ResponseWriter { return w.ResponseWriter }
@@ -32,7 +32,7 @@ func (w *writer) Written() bool { return w.size != unwritten }
 func (w *writer) WriteHeader(status int) {
 	if status > 0 && !w.Written() {
 		w.status, w.hasStatus = status, true
-		if outer, ok := w.ResponseWriter.(gin.ResponseWriter); ok { // after the run
+		if outer, ok := w.ResponseWriter.(gin.ResponseWriter); ok { // true after the run, when finish has put gin's writer here
 			outer.WriteHeader(status)
 		}
 	}
@@ -72,7 +72,7 @@ func (w *writer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return conn, buffered, err
 }
 
-// CloseNotify never reports that the client has left, because the handler continues.
+// CloseNotify never reports that the client has disconnected, because the handler continues.
 func (*writer) CloseNotify() <-chan bool { return nil }
 
 func (*writer) Pusher() http.Pusher { return nil }
