@@ -11,14 +11,12 @@
 // handler sets are not stored.
 //
 // If the client disconnects or its deadline passes, the handler continues, and a retry gets its
-// answer. So set a timeout inside the handler. Under ExactlyOnce, the context of the handler
-// is cancelled instead.
+// response. So set a timeout inside the handler. Under ExactlyOnce, the context of the handler is cancelled instead.
 //
 // Calls are duplicates if they have the same method, principal and key. Without [WithPrincipal],
 // all clients share their keys: a client that guesses another client's key gets that client's
-// answer. If two servers implement a method differently, give each server its own operation.
+// response. If two servers implement a method differently, give each server its own operation.
 //
-// If the client cannot get an answer from the handler, it gets a status with a [Reason]. Clients
-// never see the text of an [*idem.Error]. A client with [UnaryClientInterceptor] sends a key with
-// each unary call.
+// If the client cannot get a response from the handler, it gets a status with a [Reason]. Clients never see the text of an
+// [*idem.Error]. A client with [UnaryClientInterceptor] sends a key with each unary call.
 package idemgrpc

@@ -5,8 +5,8 @@ import "github.com/idem-go/idem/transports/internal/rpc"
 // Domain is the domain of the google.rpc.ErrorInfo in each status that has a [Reason].
 const Domain = rpc.Domain
 
-// Reason says why a client gets no answer from the handler. The status contains it as the reason of
-// a google.rpc.ErrorInfo. The values are stable, so clients can rely on them.
+// Reason says why a client gets no response from the handler. The status contains it as the reason of a
+// google.rpc.ErrorInfo. The values are stable, so clients can rely on them.
 type Reason = rpc.Reason
 
 // The reasons. Each comment begins with the status code that the client gets. RetryInfo means that
@@ -27,10 +27,10 @@ const (
 	OutcomePending     = rpc.OutcomePending     // ABORTED, RetryInfo: the outcome is unknown, and may still arrive
 	OutcomeUnknown     = rpc.OutcomeUnknown     // FAILED_PRECONDITION: the handler may have run, and its outcome is not recorded
 	KeyReused          = rpc.KeyReused          // FAILED_PRECONDITION: the key was used for another request
-	KeyExpired         = rpc.KeyExpired         // ALREADY_EXISTS: the handler has run, and its answer is no longer kept
-	ResponseOmitted    = rpc.ResponseOmitted    // ALREADY_EXISTS: the handler has run, and its answer could not be stored
+	KeyExpired         = rpc.KeyExpired         // ALREADY_EXISTS: the handler has run, and its response is no longer kept
+	ResponseOmitted    = rpc.ResponseOmitted    // ALREADY_EXISTS: the handler has run, and its response could not be stored
 	StoreUnavailable   = rpc.StoreUnavailable   // UNAVAILABLE, RetryInfo: the store failed; retry with the same key
 	Interrupted        = rpc.Interrupted        // UNAVAILABLE, RetryInfo: the handler was cancelled because its lease was lost
-	ResponseUnreadable = rpc.ResponseUnreadable // INTERNAL: this server cannot read the stored answer
+	ResponseUnreadable = rpc.ResponseUnreadable // INTERNAL: this server cannot read the stored response
 	Misconfigured      = rpc.Misconfigured      // INTERNAL: the server is configured incorrectly; its log says how
 )

@@ -25,8 +25,7 @@ import (
 //
 //   - AtLeastOnce: a final code (see [WithFinal]) is stored and replayed. After any other code, the
 //     failure policy of the operation decides; by default a retry runs the handler again.
-//   - AtMostOnce: every answer is stored and replayed. If the handler did not answer, duplicates
-//     get OUTCOME_UNKNOWN.
+//   - AtMostOnce: every response and status is stored and replayed. If the handler did not return, duplicates get OUTCOME_UNKNOWN.
 //   - ExactlyOnce: the handler gets its transaction from idemsql.Tx(ctx). Every code except OK
 //     rolls the transaction back; see [WithRollback].
 //
@@ -60,16 +59,16 @@ func UnaryServerInterceptor(methods map[string]*idem.Operation, opts ...Option) 
 	}, nil
 }
 
-// noStream is the text of the error that [grpc.SetSendCompressor] returns after the client has left.
-// That error has neither a type nor a status, and must not become the outcome of the key.
+// noStream is the text of the error that [grpc.SetSendCompressor] returns after the client has disconnected. That error has
+// neither a type nor a status, and must not become the outcome of the key.
 const noStream = "failed to fetch the stream from the given context"
 
-// handlerContext is the context of a handler. While the client is there, it contains gRPC's own
-// stream, because [grpc.SetSendCompressor] accepts no other type.
+// handlerContext is the context of a handler. While the client is connected, the context contains gRPC's own stream,
+// because [grpc.SetSendCompressor] accepts no other type.
 type handlerContext struct {
 	context.Context //nolint:containedctx // it is a context itself
 
-	client context.Context //nolint:containedctx // it ends when the client leaves
+	client context.Context //nolint:containedctx // it ends when the client disconnects
 }
 
 // Value implements [context.Context].
@@ -81,8 +80,8 @@ func (c *handlerContext) Value(key any) any {
 	return v
 }
 
-// abandonedStream is the stream of a call whose client has left. It drops headers and trailers
-// without an error, so that the handler continues.
+// abandonedStream is the stream of a call whose client has disconnected. It drops headers and trailers without an error, so
+// that the handler continues.
 type abandonedStream struct{ grpc.ServerTransportStream }
 
 func (abandonedStream) SetHeader(metadata.MD) error  { return nil }
