@@ -88,7 +88,7 @@ func (c *retryableRequest) sendOnce() (*http.Response, error) {
 	}
 	res, err := c.base.RoundTrip(r)
 	c.lastResponse = res
-	if err != nil || res.StatusCode != http.StatusConflict { // a request in progress has not failed
+	if err != nil || res.StatusCode != http.StatusConflict { // a 409 for a request in progress does not count as a try
 		c.tries++
 	}
 	last := c.newBody == nil || c.tries >= c.maxTries
@@ -131,7 +131,7 @@ func (c *retryableRequest) retryDecision(res *http.Response) error {
 	after, told := parseRetryAfter(res)
 	switch res.StatusCode {
 	case http.StatusConflict:
-		if !told { // only a request that is in progress has a Retry-After
+		if !told { // only the 409 for a request that is in progress has a Retry-After
 			return nil
 		}
 	case http.StatusTooEarly, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
