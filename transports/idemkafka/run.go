@@ -136,20 +136,20 @@ func (h consumer) handlePartition(ctx context.Context, records []*kgo.Record) er
 }
 
 // ownsPartition reports whether the client still has the partition from which it has polled up to the
-// record last. The client forgets that position when the partition is revoked. If it gets the
-// partition back, it fetches from the committed offset again.
+// record last. The client forgets that position when the partition is revoked. If the client gets the partition back, it
+// fetches from the committed offset again.
 func (h consumer) ownsPartition(last *kgo.Record) bool {
 	if polled, ok := h.client.UncommittedOffsets()[last.Topic][last.Partition]; ok {
 		return polled.Offset > last.Offset
 	}
-	// A client that was set back has nothing uncommitted when it reaches its committed offset again.
+	// A client whose offset was rewound by SetOffsets has nothing uncommitted when it reaches its committed offset again.
 	return h.client.CommittedOffsets()[last.Topic][last.Partition].Offset == last.Offset+1
 }
 
 var errRebalanced = errors.New("idemkafka: the group has rebalanced before the commit")
 
 // commit commits the record done, unless the partition was lost. Kafka accepts a commit from every
-// member of the group, so a late one would set the new owner's offset back.
+// member of the group, so a late commit would rewind the new owner's offset.
 func (h consumer) commit(ctx context.Context, done, last *kgo.Record) error {
 	for {
 		_, generation := h.client.GroupMetadata()
@@ -184,7 +184,7 @@ func (h consumer) handleUntilDone(ctx context.Context, r, last *kgo.Record) bool
 
 	var d idemqueue.Decision
 	for try := 1; ctx.Err() == nil && h.ownsPartition(last); try++ {
-		if d.Action != idemqueue.DeadLetter { // do not run the handler again only because dead has failed
+		if d.Action != idemqueue.DeadLetter { // do not run the handler again only because deadLetter has failed
 			d = h.handle(handlerCtx, r)
 		}
 		if d.Action == idemqueue.Ack {
