@@ -29,7 +29,7 @@ var errNeedsClientInput = errors.New("the tool asks the client for input")
 // newAnswer returns the answer for the return values of a handler. It is the same answer that the
 // SDK would send.
 func newAnswer[Out any](res *mcp.CallToolResult, out Out, err error) answer {
-	if protocol, ok := err.(*jsonrpc.Error); ok { //nolint:errorlint // the SDK looks at the error itself too
+	if protocol, ok := err.(*jsonrpc.Error); ok { //nolint:errorlint // the SDK does not unwrap the error either
 		return answer{Error: protocol, failure: err}
 	}
 	if res == nil || err != nil {
@@ -70,7 +70,7 @@ func (a answer) encodeForStore(ctx context.Context, op *idem.Operation) ([]byte,
 		attempt, _ := idem.FromContext(ctx)
 		_ = attempt.NoEffect() // cannot fail during the run
 		return nil, handler.NotStored(ctx, op, a.failure)
-	case errors.As(a.failure, &wrapped) && isPrecondition(wrapped): // it may come from another server, after an effect
+	case errors.As(a.failure, &wrapped) && isPrecondition(wrapped): // the error may come from another server, after an effect
 		return nil, handler.NotStored(ctx, op, a.failure)
 	case a.Result != nil && (a.Result.InputRequests != nil || a.Result.RequestState != ""):
 		return nil, handler.NotStored(ctx, op, errNeedsClientInput)

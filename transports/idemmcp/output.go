@@ -9,7 +9,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// outputSchema tells whether the SDK would send a stored output. The zero value accepts every output.
+// outputSchema validates a stored output as the SDK does before it sends an output. The zero value accepts every output.
 type outputSchema struct{ resolved *jsonschema.Resolved }
 
 // outputSchemaOf returns the schema of the tool's output. It ignores errors, because the SDK panics if a schema is invalid.
@@ -26,7 +26,7 @@ func outputSchemaOf(tool *mcp.Tool) outputSchema {
 }
 
 // check returns an error if the output does not fit the schema. Like the SDK, it takes null for an empty object, and fills in
-// defaults. It does that in a copy, so a replay has the stored bytes.
+// defaults. It changes only a copy, so a replay has the stored bytes.
 func (s outputSchema) check(output json.RawMessage) error {
 	if s.resolved == nil || output == nil {
 		return nil
@@ -50,8 +50,8 @@ func (s outputSchema) check(output json.RawMessage) error {
 	return s.resolved.Validate(&value)
 }
 
-// withExactNumbers replaces each [json.Number] in a decoded value, because the validator takes that for a string. A float64
-// would round a large ID.
+// withExactNumbers replaces each [json.Number] in a decoded value, because the validator takes a json.Number for a string.
+// A float64 would round a large ID.
 func withExactNumbers(value any) any {
 	switch v := value.(type) {
 	case json.Number:
@@ -61,7 +61,7 @@ func withExactNumbers(value any) any {
 		if n, err := strconv.ParseUint(v.String(), 10, 64); err == nil {
 			return n
 		}
-		f, _ := v.Float64() // after an error, it is an infinity
+		f, _ := v.Float64() // after an error, f is an infinity
 		return f
 	case map[string]any:
 		for name, member := range v {

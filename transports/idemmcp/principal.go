@@ -48,8 +48,8 @@ func (p *protectedTool) principalOf(ctx context.Context, req *mcp.CallToolReques
 	return "", nil
 }
 
-// withToken returns the request with its token in Extra. Only the streamable transport puts it
-// there. Over SSE, the token is in the context of the session.
+// withToken returns the request with its token in Extra. Only the streamable transport puts the token there. Over SSE, the
+// token is in the context of the session.
 func withToken(ctx context.Context, req *mcp.CallToolRequest) *mcp.CallToolRequest {
 	token := auth.TokenInfoFromContext(ctx)
 	if req.Extra != nil || token == nil {
@@ -61,8 +61,8 @@ func withToken(ctx context.Context, req *mcp.CallToolRequest) *mcp.CallToolReque
 }
 
 // checkRecordWithoutPrincipal returns an error if the only record of the key has no principal. Earlier
-// versions stored all calls over SSE like that. Such a record may belong to another user, so it
-// must not be replayed, or to this user, so the handler must not run.
+// versions stored all calls over SSE without a principal. Such a record may belong to another user, so it must not be
+// replayed, or to this user, so the handler must not run.
 func (p *protectedTool) checkRecordWithoutPrincipal(ctx context.Context, key, principal string) error {
 	if _, ok := driver.As[driver.Inspector](p.op.Driver()); !ok {
 		return nil

@@ -96,7 +96,7 @@ func (p *protectedTool) replayAnswer(ctx context.Context, key string, stored []b
 	if err := json.Unmarshal(stored, &a); err != nil || a.Result == nil && a.Error == nil {
 		return p.answerForError(ctx, key, &idem.Error{Reason: idem.ErrUnreadable, Err: err})
 	}
-	if err := p.output.check(a.Output); err != nil { // the SDK would answer with an error of the protocol
+	if err := p.output.check(a.Output); err != nil { // the SDK would respond with a protocol error
 		return p.unavailableAnswer(ctx, key, "response_unreadable", fmt.Errorf("the stored output no longer fits the schema of the tool: %w", err))
 	}
 	if a.Result != nil {
