@@ -131,10 +131,10 @@ func handleAndSettle(ctx context.Context, m jetstream.Msg, handle func(context.C
 	return nil
 }
 
-// checkConsumerExists is called when a request for messages has had no answer. It returns an error if the
-// consumer no longer exists: the server reports a deletion only to workers that wait at that moment.
+// checkConsumerExists is called when a request for messages has had no response. It returns an error if the consumer no
+// longer exists: the server reports a deletion only to workers that wait at that moment.
 func (r *runner) checkConsumerExists(ctx context.Context) error {
-	if !r.existenceCheckMu.TryLock() { // another worker is asking
+	if !r.existenceCheckMu.TryLock() { // another worker is checking
 		return nil
 	}
 	defer r.existenceCheckMu.Unlock()
@@ -148,8 +148,8 @@ func (r *runner) checkConsumerExists(ctx context.Context) error {
 	return nil
 }
 
-// pullExpiry returns how long a request for messages waits. The server refuses one that would wait
-// longer than MaxRequestExpires.
+// pullExpiry returns how long a pull request for messages waits. The server refuses a request that would wait longer than
+// MaxRequestExpires.
 func pullExpiry(config jetstream.ConsumerConfig) time.Duration {
 	const longest = 10 * time.Second
 	return min(cmp.Or(config.MaxRequestExpires, longest), longest)
