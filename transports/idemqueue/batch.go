@@ -87,7 +87,7 @@ func (b batcher[M]) handleAll(ctx context.Context, messages []M) []Decision {
 }
 
 // plan returns the indexes of the messages, in lanes that may be handled at the same time. previous has, for each message
-// that is not the first of its group, the index of the one before it.
+// that is not the first of its group, the index of the previous message of that group.
 func (b batcher[M]) plan(messages []M) (lanes [][]int, previous map[int]int) {
 	type laneName struct{ group, key string }
 	laneOf := map[laneName]int{}
@@ -115,13 +115,14 @@ func (b batcher[M]) plan(messages []M) (lanes [][]int, previous map[int]int) {
 
 // behind returns the decision for a message that has to wait for an earlier one, whose decision is Retry.
 func behind(earlier Decision) Decision {
-	if _, waits := earlier.Err.(behindError); !waits { //nolint:errorlint // it is never wrapped here
+	if _, waits := earlier.Err.(behindError); !waits { //nolint:errorlint // a behindError is never wrapped here
 		earlier.Err = behindError{earlier.Err}
 	}
 	return earlier
 }
 
-// behindError does not wrap the error of the earlier message, which says nothing about this one.
+// behindError is the error of a message that waits for an earlier message of its group. It does not wrap the earlier
+// message's error, which says nothing about the waiting message.
 type behindError struct{ earlier error }
 
 func (e behindError) Error() string {

@@ -49,7 +49,7 @@ func newConsumer[M, Out any](
 	return c, err
 }
 
-// handle handles a message, and reports the decision if somebody has to know it.
+// handle handles a message, and reports the decision to the log and the observer if it needs attention; see [reporter].
 func (c *consumer[M, Out]) handle(ctx context.Context, m M) (Out, Decision) {
 	ctx, end := delivery.FinishingIfAsked(ctx)
 	defer end()
@@ -63,7 +63,8 @@ func (c *consumer[M, Out]) handle(ctx context.Context, m M) (Out, Decision) {
 	return res.Value, d
 }
 
-// untilDecided repeats call for as long as the consumer keeps the message. g says what a failure of the handler means.
+// untilDecided repeats call for as long as the consumer keeps the message. The guarantee g decides what a failure of the
+// handler means.
 func (c *consumer[M, Out]) untilDecided(
 	ctx context.Context, m M, g idem.Guarantee, call func(context.Context, M) (idem.Result[Out], error),
 ) (res idem.Result[Out], d Decision) {
@@ -111,16 +112,16 @@ func (c *consumer[M, Out]) hasNoKey(m M) bool {
 	return key == "" && err == nil
 }
 
-// withoutKey returns the call for one delivery of a message that has no key. Its tries share a random key, so that a
-// commit without a reply is not repeated.
+// withoutKey returns the call for one delivery of a message that has no key. Its tries share a random key, so that the
+// handler does not run again if the reply to a commit is lost.
 func (c *consumer[M, Out]) withoutKey() func(context.Context, M) (idem.Result[Out], error) {
 	key, opts := handler.WithoutKey(c.op)
-	var out Out // nobody else can ask for it, so it is not stored
+	var out Out // no duplicate can request the result, so it is not stored
 	return func(ctx context.Context, m M) (idem.Result[Out], error) {
 		res, err := idem.ExecuteResult(ctx, key, func(ctx context.Context) (_ struct{}, err error) {
 			out, err = c.run(ctx, m)
 			if attempt, ok := idem.FromContext(ctx); ok && c.op.Guarantee() != idem.ExactlyOnce {
-				_ = attempt.NoEffect() // leaves no unknown outcome under a key that nobody knows
+				_ = attempt.NoEffect() // so a failure leaves no unknown outcome under the random key
 			}
 			return struct{}{}, err
 		}, opts...)

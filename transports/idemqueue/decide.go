@@ -17,7 +17,7 @@ func decide(ctx context.Context, op *idem.Operation, g idem.Guarantee, info idem
 	switch {
 	case err == nil:
 		return Decision{Action: Ack}
-	case info.Ran && g == idem.AtMostOnce && !info.NoEffect, // a redelivery would not run it
+	case info.Ran && g == idem.AtMostOnce && !info.NoEffect, // a redelivery would not run the handler
 		info.Ran && ctx.Err() == nil && wouldFailAgain(op, err):
 		return Decision{Action: DeadLetter, Err: err}
 	case info.Ran:
@@ -42,7 +42,7 @@ func wouldFailAgain(op *idem.Operation, err error) bool {
 	switch op.Classify(err) {
 	case idem.KindBug:
 		return !errors.Is(err, idem.ErrUnreadable)
-	case idem.KindDomain: // also the kind of every error that nobody knows
+	case idem.KindDomain: // also the kind of every unrecognised error
 		return failure.Marked(err) == idem.KindDomain
 	default:
 		return false

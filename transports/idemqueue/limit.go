@@ -42,13 +42,13 @@ func (l *failureLimit) apply(ctx context.Context, info idem.Info, d Decision) De
 	case d.Action != Retry:
 		l.forget(id)
 	case ctx.Err() == nil && l.counts(info, d.Err) && l.add(id) >= l.max:
-		l.forget(id) // if somebody returns the message to its queue, it gets all its tries again
+		l.forget(id) // if the message is returned to its queue, its count starts at 0
 		return Decision{Action: DeadLetter, Err: fmt.Errorf("idemqueue: the message has reached WithMaxFailures(%d): %w", l.max, d.Err)}
 	}
 	return d
 }
 
-// identify returns the ID of a message, or false if it has no key and no adapter knows it.
+// identify returns the ID of a message, or false if it has no key and no adapter has supplied its name.
 func identify(message delivery.Message, key string) (messageID, bool) {
 	switch {
 	case key != "":
@@ -59,7 +59,7 @@ func identify(message delivery.Message, key string) (messageID, bool) {
 	return sha256.Sum256(append([]byte("name "+message.Name()), message.Content...)), true
 }
 
-// counts reports whether err says something about the message, and not about an outage or another consumer.
+// counts reports whether err counts as a failure of the message. It does not if the cause is an outage or another consumer.
 func (l *failureLimit) counts(info idem.Info, err error) bool {
 	problem, ok := errs.As[*idem.Error](err)
 	switch {
@@ -67,7 +67,7 @@ func (l *failureLimit) counts(info idem.Info, err error) bool {
 		return problem.Err != nil && !handler.IsTransient(l.op, problem.Err)
 	case ok && !info.Ran:
 		return errors.Is(err, idem.ErrUnreadable)
-	case ok && problem.Final && errors.Is(problem.Reason, idem.ErrOutcomeUnknown): // a nested call waits for a person
+	case ok && problem.Final && errors.Is(problem.Reason, idem.ErrOutcomeUnknown): // an operator must resolve a nested call
 		return true
 	}
 	return !handler.IsTransient(l.op, err)
@@ -82,7 +82,7 @@ func (l *failureLimit) add(id messageID) int {
 		l.failures = map[messageID]int{}
 	}
 	if l.failures[id] == 0 && len(l.failures) >= maxCounted {
-		for other := range l.failures { // a random one: if messages fail in turn, the oldest is the next to return
+		for other := range l.failures { // evict a random entry: if messages fail in turn, the oldest is redelivered next
 			delete(l.failures, other)
 			break
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
-// The options of this package embed the interface to implement it. They never reach package idem.
+// The options of this package embed idem.WrapOption only to implement that interface. They never reach package idem.
 type (
 	optionalKeyOption struct{ idem.WrapOption }
 	maxFailuresOption struct {
@@ -29,7 +29,7 @@ type (
 // Such a message is not protected: its handler runs at each delivery, and after a failure it is delivered again under
 // every guarantee. The handler runs under a random key, so it has an [idem.Attempt] and, under ExactlyOnce, a
 // transaction, but its DownstreamKey differs in each delivery. A message whose key function fails is still a dead letter.
-// Default: so is a message without a key.
+// Default: a message without a key is a dead letter.
 func WithOptionalKey() idem.WrapOption { return optionalKeyOption{} }
 
 // WithMaxFailures makes a message a dead letter when it has failed n times, so that messages which always fail do not
@@ -37,12 +37,13 @@ func WithOptionalKey() idem.WrapOption { return optionalKeyOption{} }
 // return [idem.ErrConfig] if n is below 1.
 //
 // A failure does not count if it is transient: if it is marked with [idem.Transient], or if your classifier or the
-// default calls it so. [idem.ReplayableOnly] has no say in that. Nor does it count if the store fails, if the message
-// waits for another consumer, if its context ends, or if the handler asks the broker for another delivery and returns nil.
+// default classifier says that it is transient. [idem.ReplayableOnly] does not affect this. Nor does a failure count if the
+// store fails, if the message waits for another consumer, if its context ends, or if the handler asks the broker for
+// another delivery and returns nil.
 //
 // All other failures count, such as a violated constraint, an error that idem does not know, a
 // commit that the database rejects, a stored outcome that cannot be read, and a nested call whose
-// unknown outcome waits for a person.
+// unknown outcome an operator must resolve.
 //
 // Each process counts in its memory, for up to 100,000 messages at a time. So with three processes,
 // a message can fail about three times as often, and a restart resets the count. A message without

@@ -25,8 +25,8 @@ const (
 )
 
 // outlast calls try until try returns nil or ctx ends. try returns the result of
-// reasonToKeep. The consumer keeps the message in the meantime, because brokers drop a message that was
-// delivered too often.
+// [reasonToKeep], which is not nil while the store or the key is unavailable. The consumer keeps the message in the
+// meantime, because brokers drop a message that was delivered too often.
 func outlast(ctx context.Context, logger *slog.Logger, try func() (outage error)) {
 	warned := false
 	for n := 1; ; n++ {
@@ -56,7 +56,7 @@ func Keep(ctx context.Context) context.Context {
 }
 
 // reasonToKeep returns d.Err if the consumer keeps the message and tries again, and nil otherwise.
-// The store or the key that it waits for may be that of a call inside the handler.
+// The store or the key that the consumer waits for may belong to a call inside the handler.
 func reasonToKeep[M any](ctx context.Context, message M, info idem.Info, d Decision) error {
 	if d.Action != Retry || spoiledByHandler(info, d.Err) {
 		return nil

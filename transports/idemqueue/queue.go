@@ -16,7 +16,7 @@ type Action uint8
 const (
 	Ack        Action = 1 // acknowledge the message: it is done
 	Retry      Action = 2 // deliver the message again, after the delay
-	DeadLetter Action = 3 // set the message aside for a person: another delivery would not help
+	DeadLetter Action = 3 // set the message aside for an operator: another delivery would not help
 )
 
 // String returns the action's name.

@@ -57,14 +57,14 @@ func isFailure(message delivery.Message, info idem.Info, err error) bool {
 	return !isAny(err, idem.ErrInProgress, idem.ErrOutcomeUnknown, context.Canceled)
 }
 
-// failsAgain notes a failure, and reports whether the message has failed before. The store does not always know that:
+// failsAgain records a failure, and reports whether the message has failed before. The store does not always know that:
 // under ExactlyOnce, a failure leaves no record.
 func (r *reporter) failsAgain(info idem.Info) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	again := r.failing[info.Key] || info.Attempt > 1 || info.Key == "" // without a key, nobody can tell
-	if len(r.failing) >= maxFailing {                                  // more messages may be failing in turn than fit
+	again := r.failing[info.Key] || info.Attempt > 1 || info.Key == "" // without a key, the first failure cannot be told apart
+	if len(r.failing) >= maxFailing {                                  // more messages may be failing in turn than the map can hold
 		again = true
 		r.failing = nil
 	}
