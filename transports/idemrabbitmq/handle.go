@@ -34,7 +34,7 @@ func Handle(ctx context.Context, m amqp.Delivery, handle func(context.Context, a
 	return Settle(ctx, m, d)
 }
 
-// deferredAcknowledger notes what a handler tells the broker.
+// deferredAcknowledger records a handler's calls of Nack and Reject, and ignores Ack. It sends nothing to the broker.
 type deferredAcknowledger struct {
 	requeue atomic.Pointer[bool] // nil: the handler has not refused the message
 }
