@@ -109,7 +109,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 		})
 		// River begins the timeout of a job in inner, so ctx has no deadline.
 		ctx, limit := delivery.NewLimit(ctx, river.JobTimeoutDefault)
-		var returned error // by the worker
+		var returned error // the error that the worker has returned
 		d := handle(ctx, work{job, func(ctx context.Context) error {
 			if err := limit.Begin(ctx); err != nil {
 				return err
