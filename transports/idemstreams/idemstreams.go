@@ -94,7 +94,7 @@ func (c Consumer) Run(ctx context.Context, handle func(context.Context, Entry) i
 func (c Consumer) consume(ctx context.Context, handle func(Entry) idemqueue.Decision) error {
 	b := c.Client.B()
 	err := c.Client.Do(ctx, b.XgroupCreate().Key(c.Stream).Group(c.Group).Id("0").Mkstream().Build()).Error()
-	if err != nil && !strings.HasPrefix(err.Error(), "BUSYGROUP") && !isOutOfMemory(err) { // a full server refuses even if the group exists
+	if err != nil && !strings.HasPrefix(err.Error(), "BUSYGROUP") && !isOutOfMemory(err) { // at maxmemory, Redis refuses even if the group exists
 		return c.ignoreErrorIfStopped(ctx, err)
 	}
 	next, began := firstEntryID, time.Time{} // the position and start time of the current search through the pending entries
@@ -147,8 +147,8 @@ func (c Consumer) claimIdleEntries(ctx context.Context, next string, handle func
 	return next, c.handleEntries(ctx, entries, handle)
 }
 
-// parseAutoclaimReply returns the entries in an answer to XAUTOCLAIM, and logs those that were trimmed from the
-// stream while they were pending.
+// parseAutoclaimReply returns the entries in a reply to XAUTOCLAIM, and logs those that were trimmed from the stream while
+// they were pending.
 func (c Consumer) parseAutoclaimReply(ctx context.Context, answer []rueidis.RedisMessage) (entries []Entry, err error) {
 	items, err := answer[1].ToArray()
 	if err != nil {
@@ -233,7 +233,7 @@ func (c Consumer) applyDecision(ctx context.Context, e Entry, d idemqueue.Decisi
 			add = add.FieldValue(name, value)
 		}
 		err := c.Client.Do(ctx, add.Build()).Error()
-		if isOutOfMemory(err) { // continue, so that the stream can be worked off and trimmed
+		if isOutOfMemory(err) { // continue, so that the stream can be consumed and trimmed
 			delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: the server is full, so a dead letter stays pending",
 				"stream", c.Stream, "id", e.ID, "error", d.Err)
 			return nil
