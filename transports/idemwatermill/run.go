@@ -12,10 +12,10 @@ import (
 
 var errNacked = errors.New("idemwatermill: the handler has called Nack")
 
-// handlerRun notes what a handler does with its message, beyond what is stored.
+// handlerRun records what a handler does with its message, beyond what is stored.
 type handlerRun struct {
 	consumed      *message.Message
-	originalCtx   context.Context //nolint:containedctx // that of the message before the run
+	originalCtx   context.Context //nolint:containedctx // the context of the message before the run
 	handler       message.HandlerFunc
 	transactional bool
 
@@ -50,8 +50,9 @@ func (r *handlerRun) handle(ctx context.Context) (_ []produced, err error) {
 	return r.stored, nil
 }
 
-// restoreContexts takes the run out of the contexts of all messages. They keep the values that the handler has added, which
-// publishers and earlier middlewares use for tracing. given is the message that the handler got.
+// restoreContexts removes the attempt, the transaction and the cancellation of the run from the contexts of all messages.
+// The contexts keep the values that the handler has added, which publishers and earlier middlewares use for tracing. given
+// is the message that the handler got.
 func (r *handlerRun) restoreContexts(given *message.Message, lent *lend.Context) {
 	given.SetContext(lent.Outlive(given.Context()))
 	r.consumed.SetContext(given.Context())
@@ -89,7 +90,7 @@ func (r *handlerRun) messagesToPublish(out []produced) []*message.Message {
 
 // messagesAfterFailure returns the messages that the handler has returned together with an error, or after a Nack.
 func (r *handlerRun) messagesAfterFailure() []*message.Message {
-	if r.transactional { // what they report was rolled back
+	if r.transactional { // the effects that the messages report were rolled back
 		return nil
 	}
 	return r.returned
