@@ -1,5 +1,5 @@
-// Package chain has what the adapter of a router and package idemhttp tell each other about a request, beyond what an
-// http.ResponseWriter can say.
+// Package chain passes information about a request between the adapter of a router and package idemhttp, where an
+// http.ResponseWriter cannot carry it. A chain is the router's sequence of middlewares and handlers for a request.
 package chain
 
 import (
@@ -9,9 +9,9 @@ import (
 
 // Link connects an adapter with the middleware, for one request.
 type Link struct {
-	// Errors knows the router's own errors. It is nil if the router has none.
+	// Errors inspects and creates the router's own errors. It is nil if the router has none.
 	Errors Errors
-	// Render writes to w what the router's central error handler answers to err, and leaves the response of the request as
+	// Render writes to w the response of the router's central error handler for err, and leaves the response of the request as
 	// it is. It is nil if the router has no such handler.
 	Render func(w http.ResponseWriter, err error)
 
@@ -24,13 +24,13 @@ type Link struct {
 
 // End says how the rest of a chain has ended.
 type End struct {
-	Errors []Error // what the router gets back; the last one counts
-	Notes  bool    // the errors only accompany a success
+	Errors []Error // the errors that are returned to the router; the last one counts
+	Notes  bool    // the errors were only recorded for logging, and the request has succeeded
 	Status int     // a status that the router has been given, and has not written yet; 0: none
 	Fate   Fate
 }
 
-// Err returns the error that counts, or nil.
+// Err returns the last of the errors, or nil.
 func (e End) Err() error {
 	if len(e.Errors) == 0 {
 		return nil
@@ -49,26 +49,26 @@ func Returned(err error) []Error {
 // Error is an error of a handler.
 type Error struct {
 	Err     error
-	Flags   uint64 // what the router keeps beside it
-	Partial bool   // the router keeps more beside it, which is not stored
+	Flags   uint64 // the flags that the router keeps with Err, such as gin's ErrorType
+	Partial bool   // the router keeps further data with Err, which is not stored
 }
 
-// Fate says whose answer the response is.
+// Fate says who has produced the response: the handler, the router or a timeout middleware.
 type Fate uint8
 
 // The fates.
 const (
-	Handled   Fate = iota // the handler's
+	Handled   Fate = iota // the handler has produced the response
 	Unrouted              // no route matches, so a 404 or 405 is the router's
-	Abandoned             // a timeout has answered, and the handler is still running
-	Lost                  // the handler has finished, but a timeout has spoiled its response
+	Abandoned             // a timeout middleware has responded, and the handler is still running
+	Lost                  // the handler has finished, but a timeout middleware has made its response unusable
 )
 
-// Errors knows the errors with which a router's handlers state a status.
+// Errors inspects and creates the errors with which a router's handlers state a status.
 type Errors interface {
 	// Status returns the status that err, or an error in it, states. It returns 0 if there is none.
 	Status(err error) int
-	// Message returns the message of an error that New can make again.
+	// Message returns the message of an error that New can recreate.
 	Message(err error) (message string, ok bool)
 	// New returns an error with a status and a message.
 	New(status int, message string) error
@@ -85,7 +85,7 @@ func From(ctx context.Context) *Link {
 	return link
 }
 
-// Discard is a response that nobody gets.
+// Discard is an [http.ResponseWriter] that discards what is written to it.
 type Discard http.Header
 
 // Header implements [http.ResponseWriter].
