@@ -9,14 +9,14 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// Keeping says for what a consumer keeps a message, instead of returning it to the broker.
+// Keeping says in which situations a consumer keeps a message, instead of returning it to the broker.
 type Keeping uint8
 
 // The values of Keeping.
 const (
-	ForStore       Keeping = iota // while the store does not answer
-	ForStoreAndKey                // also while another call runs the key; for brokers that count each return
-	Never                         // for brokers that postpone a message without counting that
+	ForStore       Keeping = iota // while the store is unavailable
+	ForStoreAndKey                // also while another call runs the key; for brokers that count each redelivery
+	Never                         // for brokers that postpone a message without counting a delivery
 )
 
 type keepingKey struct{}
@@ -27,13 +27,13 @@ func WithKeeping(ctx context.Context, k Keeping) context.Context {
 }
 
 // amqpDelivery is a message of RabbitMQ. Its adapter sees it only after the handler has returned,
-// so it cannot use [WithKeeping].
+// so the adapter cannot use [WithKeeping].
 type amqpDelivery interface {
 	Nack(multiple, requeue bool) error
 	Reject(requeue bool) error
 }
 
-// KeepingOf returns for what the message is kept.
+// KeepingOf returns in which situations the consumer keeps the message.
 func KeepingOf[M any](ctx context.Context, message M) Keeping {
 	if _, ok := any(message).(amqpDelivery); ok {
 		return ForStoreAndKey
@@ -50,7 +50,7 @@ var (
 
 // Message is what only the adapter knows about a message. Each function may be nil. err is the error of the handler.
 type Message struct {
-	Name      func() string        // says where a person finds the message, without its content
+	Name      func() string        // identifies the message for an operator, without its content
 	Nacked    func() bool          // the handler has refused the message, so it has failed even if it returns nil
 	Rejected  func(err error) bool // the handler has said that the message is not to be delivered again
 	Postponed func(err error) bool // the handler has asked for a later delivery, which is no failure
@@ -72,7 +72,8 @@ func MessageOf(ctx context.Context) Message {
 }
 
 // ForHandler returns the context for the handler of a message. If the handler passes other messages to package
-// idemqueue, they are a part of its work: they are not its message, and a stop does not keep them from beginning.
+// idemqueue, those messages are a part of its work: the [Message] in ctx does not describe them, and stopping the consumer
+// does not keep their handlers from beginning.
 func ForHandler(ctx context.Context) context.Context { return handlerContext{ctx} }
 
 type handlerContext struct {

@@ -20,15 +20,15 @@ func NewLimit(ctx context.Context, d time.Duration) (context.Context, Limit) {
 	return ctx, Limit{stopTimer: sync.OnceValue(time.AfterFunc(d, cancel).Stop), cancel: cancel}
 }
 
-// Begin lifts the limit. If it is too late, Begin releases the key of the run in ctx, and returns an
-// error: the handler must not be called.
+// Begin stops the timer. If the limit has already passed, Begin releases the key of the run in ctx, and returns an error:
+// the handler must not be called.
 func (l Limit) Begin(ctx context.Context) error {
 	if l.stopTimer() {
 		return nil
 	}
 	l.cancel() // the timer may not have done so yet
 	if attempt, ok := idem.FromContext(ctx); ok {
-		_ = attempt.NoEffect() // fails under ExactlyOnce, where the error rolls back
+		_ = attempt.NoEffect() // fails under ExactlyOnce, where the returned error rolls the transaction back
 	}
 	return context.Canceled
 }

@@ -12,7 +12,7 @@ func WithLogger(ctx context.Context, l *slog.Logger) context.Context {
 	return context.WithValue(ctx, loggerKey{}, l)
 }
 
-// Logger returns the logger for what a consumer has to say about its broker.
+// Logger returns the logger for a consumer's log lines about its broker.
 func Logger(ctx context.Context) *slog.Logger {
 	if l, _ := ctx.Value(loggerKey{}).(*slog.Logger); l != nil {
 		return l

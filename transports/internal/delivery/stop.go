@@ -44,8 +44,8 @@ func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// FinishingMessage is like [Finishing], for the context of one message. Its deadline is a time limit for the handler,
-// and stays.
+// FinishingMessage is like [Finishing], for the context of one message. The deadline of that context is a time limit for
+// the handler, so the returned context keeps it.
 func FinishingMessage(stop context.Context) (context.Context, context.CancelFunc) {
 	ctx, end := Finishing(stop)
 	deadline, limited := stop.Deadline()
@@ -59,7 +59,7 @@ func FinishingMessage(stop context.Context) (context.Context, context.CancelFunc
 	}
 }
 
-// FinishingIfAsked calls [FinishingMessage] if ctx has a limit that no adapter has applied.
+// FinishingIfAsked calls [FinishingMessage] if ctx has a limit from [WithStopLimit] that no adapter has applied.
 func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc) {
 	if ctx.Value(stopLimitKey{}) == nil || ctx.Value(stopContextKey{}) != nil {
 		return ctx, func() {}
@@ -78,7 +78,7 @@ func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	limit := Limit{stopTimer: sync.OnceValue(context.AfterFunc(stop, cancel)), cancel: cancel}
 	if stop.Err() != nil {
-		cancel() // AfterFunc would call it a moment later, when the store may have been asked
+		cancel() // AfterFunc would cancel a moment later, when a request to the store may have been sent
 	}
 	return context.WithValue(ctx, beginLimitKey{}, limit), func() { limit.End() }
 }
