@@ -1,5 +1,5 @@
-// Package handler runs the handler of a request as an operation. The transports that answer their
-// caller use [Prepare] and [Run]; idemqueue and idemevent use [ForRedelivery].
+// Package handler runs the handler of a request as an operation. The transports that send a response to their caller use
+// [Prepare] and [Run]; idemqueue and idemevent use [ForRedelivery].
 package handler
 
 import (
@@ -31,7 +31,7 @@ func Prepare[R any](op *idem.Operation) (*idem.Operation, error) {
 
 // namedScope implements [bridge.NamedScope].
 type namedScope struct {
-	idem.Option // nil; it makes this type an option
+	idem.Option // always nil; embedded only to implement idem.Option
 }
 
 var _ bridge.NamedScope = namedScope{}
@@ -88,14 +88,15 @@ func Run[R any](
 	ctx context.Context, key string, handle func(context.Context) (R, error), opts ...idem.ExecuteOption,
 ) (stored R, answered bool, err error) {
 	res, err := idem.ExecuteResult(ctx, key, handle, opts...)
-	if e, ok := err.(*notStoredError); ok { //nolint:errorlint // a stored failure may wrap one of a nested call
+	if e, ok := err.(*notStoredError); ok { //nolint:errorlint // a stored failure may wrap the notStoredError of a nested call
 		return stored, e.interrupted == nil, e.interrupted
 	}
 	return res.Value, err == nil && !res.Replayed, err
 }
 
 // WithoutKey returns the arguments of [Run] for a request that has no key, but needs the transaction
-// of an ExactlyOnce operation. Its record only tells whether a commit without a reply has succeeded.
+// of an ExactlyOnce operation. The record of the random key only serves to find out whether a commit succeeded if its reply
+// was lost.
 func WithoutKey(op *idem.Operation) (key string, opts []idem.ExecuteOption) {
 	return rand.Text(), []idem.ExecuteOption{idem.On(op), idem.WithScope(identity.KeylessScope), idem.WithRetention(time.Minute)}
 }
