@@ -1,6 +1,6 @@
-// Package lend passes the context of a run to a handler that may leave contexts behind: in the messages that it
-// publishes, or in the request that a router's other middlewares read afterwards. Such a context must keep the values
-// that the handler has added, and must lose the run, its transaction and its end.
+// Package lend passes the context of a run to a handler that may keep derived contexts after the run: in the messages that
+// it publishes, or in the request that a router's other middlewares read afterwards. Such a context must keep the values
+// that the handler has added, and must lose the attempt, the transaction and the cancellation of the run.
 package lend
 
 import (
@@ -12,7 +12,7 @@ import (
 type Context struct {
 	context.Context //nolint:containedctx // it is a context itself
 
-	callerCtx context.Context //nolint:containedctx // see above
+	callerCtx context.Context //nolint:containedctx // the context of the caller, outside the run
 }
 
 // New returns the context to give to a handler that runs with run, for a caller that has the context caller.
@@ -32,8 +32,8 @@ func (*Context) String() string { return "idem run" }
 // IsIn reports whether ctx is derived from c.
 func (c *Context) IsIn(ctx context.Context) bool { return ctx.Value(c) != nil }
 
-// Outlive returns what takes the place of ctx after the run. If ctx is derived from c, that is the caller's context with
-// the values that were added to c. Otherwise it is ctx.
+// Outlive returns the context that replaces ctx after the run. If ctx is derived from c, the result is the caller's context
+// with the values that were added to c. Otherwise the result is ctx.
 func (c *Context) Outlive(ctx context.Context) context.Context {
 	switch {
 	case ctx == c:
@@ -47,7 +47,7 @@ func (c *Context) Outlive(ctx context.Context) context.Context {
 type afterRunContext struct {
 	context.Context //nolint:containedctx // it is a context itself
 
-	handlerCtx, runCtx context.Context //nolint:containedctx // see above
+	handlerCtx, runCtx context.Context //nolint:containedctx // afterRunContext looks up values in both
 }
 
 // Value returns the caller's value, unless the handler has set another. All values that a run adds are comparable.
