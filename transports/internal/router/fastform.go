@@ -10,8 +10,9 @@ import (
 	"strings"
 )
 
-// deterministicBody returns the body of a request, and the same bytes for the same request. fasthttp parses most uploads before
-// any handler runs, and keeps only maps of their fields. Its method Body then writes the fields anew, in a random order.
+// deterministicBody returns the body of a request, in a form that has the same bytes each time the same request is sent.
+// fasthttp parses most uploads before any handler runs, and keeps only maps of their fields. Its method Body then writes the
+// fields anew, in a random order.
 func deterministicBody(request fastRequest, contentType string) []byte {
 	body := request.Body()
 	kind, params, err := mime.ParseMediaType(contentType)

@@ -58,16 +58,16 @@ type Fast[C any] struct {
 	Next       func() error                // runs the rest of the chain
 	Render     func(err error) error       // the central error handler
 	Routed     func() bool                 // reports whether the chain has reached a route
-	Timeout    func() (FastResponse, bool) // returns what a timeout has answered
+	Timeout    func() (FastResponse, bool) // returns the response of a timeout middleware, if one has fired
 
 	link          chain.Link
-	requestCtx    context.Context //nolint:containedctx // that of the request
-	initialStatus int             // that of the response before the chain
+	requestCtx    context.Context //nolint:containedctx // the context of the request before the chain
+	initialStatus int             // the status of the response before the chain
 	passedThrough bool            // the chain has run without being recorded
 	recorded      bool
 }
 
-// Serve runs the rest of the chain inside protect. It returns an error that the router has yet to answer.
+// Serve runs the rest of the chain inside protect. It returns an error for which the router has yet to write a response.
 func (f *Fast[C]) Serve(protect func(http.Handler) http.Handler) (err error) {
 	r, ok := f.toHTTPRequest()
 	if !ok {
@@ -151,7 +151,7 @@ func (f *Fast[C]) restoreBody(r *http.Request) error {
 	return err
 }
 
-// runChain runs the rest of the chain, notes whose answer it has left, and copies the header to w.
+// runChain runs the rest of the chain, records in f.link.End who has produced the response, and copies the header to w.
 func (f *Fast[C]) runChain(w http.ResponseWriter) error {
 	end := &f.link.End
 	defer func() {
@@ -173,11 +173,11 @@ func (f *Fast[C]) runChain(w http.ResponseWriter) error {
 	return err
 }
 
-// chainEndFor returns how a chain has ended that has returned err.
+// chainEndFor returns how the rest of the chain has ended. err is the error that the chain has returned.
 func (f *Fast[C]) chainEndFor(err error) (end chain.End) {
 	status := f.Response.StatusCode()
 	if err != nil {
-		if status != f.initialStatus { // error handlers may keep it
+		if status != f.initialStatus { // error handlers may keep this status
 			end.Status = status
 		}
 		status = f.Errors.Status(err)
@@ -188,8 +188,9 @@ func (f *Fast[C]) chainEndFor(err error) (end chain.End) {
 	return end
 }
 
-// stripTimeoutResponse takes the answer of a timeout before the adapter out of the response, which it shares with the handler.
-// It returns false if the handler has written nothing since, because its response may have been overwritten.
+// stripTimeoutResponse removes what a timeout middleware before the adapter has written from the response, which that
+// middleware shares with the handler. It returns false if the handler has written nothing since the timeout, because the
+// handler's response may have been overwritten.
 func (f *Fast[C]) stripTimeoutResponse(timeout FastResponse) bool {
 	body, _ := bytes.CutPrefix(f.Response.Body(), timeout.Body())
 	if f.Response.StatusCode() == timeout.StatusCode() {
@@ -217,7 +218,7 @@ func (f *Fast[C]) renderCopy(w http.ResponseWriter, err error) {
 	_, _ = w.Write(f.Response.Body())
 }
 
-// writeResponse makes out the response, and returns the error for the earlier middlewares.
+// writeResponse copies out into the router's response, and returns the error for the earlier middlewares.
 func (f *Fast[C]) writeResponse(out *responseBuffer) error {
 	end := f.link.End
 	switch {
@@ -241,14 +242,14 @@ func (f *Fast[C]) writeResponse(out *responseBuffer) error {
 	return end.Err()
 }
 
-// overruledError is the error of a handler in whose place the middleware has answered. The error handler overwrites
-// that answer, so the error repeats its status.
+// overruledError is the error of a handler in whose place idem's middleware has responded. The router's error handler
+// overwrites that response, so the error carries the same status.
 type overruledError struct{ answer, cause error }
 
 func (e *overruledError) Error() string   { return e.answer.Error() }
 func (e *overruledError) Unwrap() []error { return []error{e.answer, e.cause} }
 
-// setResponse makes b the response.
+// setResponse replaces the router's response with b.
 func (f *Fast[C]) setResponse(b *responseBuffer) {
 	f.setHeader(b.header)
 	f.ResponseHeader.Del("Content-Length") // fasthttp computes it from the body

@@ -7,7 +7,7 @@ import (
 	"net/http"
 )
 
-// copyHeader gives to the fields of from.
+// copyHeader replaces the fields of to with the fields of from.
 func copyHeader(to http.Header, from fastHeader) {
 	clear(to)
 	maps.Copy(to, toHTTPHeader(from))
@@ -22,7 +22,7 @@ func toHTTPHeader(from fastHeader) http.Header {
 	return header
 }
 
-// lazyBody leaves the body of a request alone unless the middleware reads it.
+// lazyBody is a request body that is not fetched from fasthttp unless the middleware reads it.
 type lazyBody struct {
 	request     fastRequest
 	contentType string

@@ -26,7 +26,7 @@ func Context[C any](r *http.Request) (C, bool) {
 	return c, ok
 }
 
-// WithPrincipal is [idemhttp.WithPrincipal] for a function of the router's object.
+// WithPrincipal is [idemhttp.WithPrincipal] for a function that takes the router's context object.
 func WithPrincipal[C any](principal func(C) (string, error)) idemhttp.Option {
 	if principal == nil {
 		return idemhttp.WithPrincipal(nil)
@@ -41,7 +41,8 @@ func WithPrincipal[C any](principal func(C) (string, error)) idemhttp.Option {
 	})
 }
 
-// Loan is the request of a run, which a router keeps in the object that all its middlewares share.
+// Loan tracks the request that an adapter puts into the router's context object for the duration of a run. All middlewares
+// share that object, so [Loan.Return] must take the run's context out of the request afterwards.
 type Loan struct {
 	Request *http.Request // for the rest of the chain
 
@@ -55,17 +56,17 @@ func Lend(inner, outer *http.Request) Loan {
 	return Loan{Request: inner.WithContext(lent), originalRequest: outer, runCtx: lent}
 }
 
-// Return ends the loan. left is the request that the chain has left in the router's object, and the result is the one for
-// earlier middlewares: it has what the chain has added, but not the run.
+// Return ends the loan. left is the request that the chain has left in the router's context object. The result is the
+// request for earlier middlewares: its context has the values that the chain has added, but not those of the run.
 func (l Loan) Return(left *http.Request) *http.Request {
-	if l.originalRequest.MultipartForm == nil && left.MultipartForm != nil { // the server removes its files
+	if l.originalRequest.MultipartForm == nil && left.MultipartForm != nil { // so that net/http removes the form's temporary files
 		l.originalRequest.MultipartForm = left.MultipartForm
 	}
 	return left.WithContext(l.runCtx.Outlive(left.Context()))
 }
 
-// Recycled reports whether the router has given its object to another request. That happens if a timeout has ended the
-// request while the chain was running. left is the request that the object has now.
+// Recycled reports whether the router has reused its context object for another request. That happens if a timeout has
+// ended the request while the chain was running. left is the request that the object has now.
 func (l Loan) Recycled(left *http.Request) bool {
 	if l.originalRequest.Context().Err() == nil {
 		return false
