@@ -17,7 +17,7 @@ import (
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
-// answer is the answer of a handler: a response or an error.
+// answer is what a handler has returned: a response or an error.
 type answer[Res any] struct {
 	response Res
 	message  proto.Message    // the message in the response

@@ -57,8 +57,8 @@ func (i *Interceptor[Req, Res]) Call(
 	return i.run(ctx, m.operation, keys[0], func(ctx context.Context) (Res, error) { return handle(ctx, req) }, opts)
 }
 
-// runWithoutKey runs an ExactlyOnce handler in a transaction. If nobody knows whether that was
-// committed, the client is not told to retry, because a retry would not be recognised.
+// runWithoutKey runs an ExactlyOnce handler in a transaction. If it is unknown whether the transaction was committed, the
+// client is not told to retry, because a retry would not be recognised.
 func (i *Interceptor[Req, Res]) runWithoutKey(ctx context.Context, op *idem.Operation, handle func(context.Context) (Res, error)) (Res, error) {
 	res, err := i.run(ctx, op, "", handle, nil)
 	if e := ReasonOf(i.protocol.Status(err)); e != nil && errors.Is(e, idem.ErrOutcomeUnknown) {

@@ -45,7 +45,7 @@ func encode(m proto.Message) ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(m)
 }
 
-// maxPacked is how many levels of Any are unpacked. Each level copies the bytes inside it.
+// maxPacked is how many levels of nested google.protobuf.Any messages are unpacked. Each level copies the bytes inside it.
 const maxPacked = 8
 
 // encodeRepacked is like encode, but first encodes the content of each Any in m again, because a

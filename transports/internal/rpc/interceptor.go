@@ -1,6 +1,6 @@
 // Package rpc contains the common part of idemgrpc and idemconnect. It runs the calls of methods as
-// operations, stores the answers, and tells clients why they get no answer. It is a separate
-// module, so that the root module does not depend on protobuf.
+// operations, stores the responses and errors of their handlers, and tells clients why they get no response. It is a
+// separate module, so that the root module does not depend on protobuf.
 package rpc
 
 import (

@@ -17,7 +17,7 @@ import (
 // Domain is the domain of the google.rpc.ErrorInfo in each status that has a [Reason].
 const Domain = "idem-go"
 
-// Reason says why a client gets no answer from the handler.
+// Reason says why a client gets no response from the handler.
 type Reason string
 
 // The reasons.

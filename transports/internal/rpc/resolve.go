@@ -68,7 +68,7 @@ func (i *Interceptor[Req, Res]) adapter(types responseTypes) idem.OutcomeAdapter
 	}
 }
 
-// parseShown reads a response in the form that the command shows.
+// parseShown parses a stored response in the JSON form that the command idem show prints.
 func parseShown(entered []byte) (r Response, ok bool) {
 	var members map[string]json.RawMessage
 	if json.Unmarshal(entered, &members) != nil || members["Type"] == nil && members["Status"] == nil {
