@@ -123,7 +123,7 @@ func (r keyRing) deriveCipher(id string, salt []byte) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// zeroNonce returns a constant. That is safe, because each derived key encrypts only one outcome.
+// zeroNonce returns a nonce of zeros. A constant nonce is safe, because each derived key encrypts only one outcome.
 func zeroNonce(gcm cipher.AEAD) []byte { return make([]byte, gcm.NonceSize()) }
 
 // additionalData returns the data to authenticate: the bytes before the ciphertext (head), and the record's
