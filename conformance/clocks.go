@@ -63,7 +63,7 @@ func (s *suite) withClockBehind(f func(b *suite)) {
 	select {
 	case r := <-ended:
 		if r == nil {
-			s.FailNow() // catch has recorded the panic
+			s.FailNow() // recoverPanic has recorded the panic
 		}
 		if r.Failed() {
 			s.Fatalf("in an application whose clock is decades behind:\n%s", r.text())

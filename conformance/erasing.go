@@ -55,7 +55,7 @@ func (s *suite) storeSecret(id string, retention, tombstone time.Duration) (p dr
 	return p, fence, c.Outcome
 }
 
-// wantTombstone checks that the key still refuses to run, and knows its request.
+// wantTombstone checks that the key still refuses to run, and that its tombstone has the fingerprint of p.
 func (s *suite) wantTombstone(p driver.ClaimParams) {
 	if got := s.wantDecision(driver.DecisionExpired, withNewToken(p)).Fingerprint; !bytes.Equal(got, p.Fingerprint) {
 		s.Errorf("the tombstone has the fingerprint %q, want %q", got, p.Fingerprint)
@@ -139,7 +139,7 @@ func erasingTakesSteps(s *suite) {
 	type call struct {
 		p      driver.ClaimParams
 		fence  int64
-		result []byte // of its step
+		result []byte // the result of the key's step
 	}
 	calls := map[string]call{}
 	for _, id := range []string{"completed", "released", "expired", "other"} {
@@ -166,7 +166,7 @@ func erasingTakesSteps(s *suite) {
 	s.wantResolved(calls["completed"].p, calls["completed"].fence, driver.ResolveForget)
 	s.wantResolved(calls["released"].p, calls["released"].fence, driver.ResolveForget)
 	s.wantResolved(calls["expired"].p, 0, driver.ResolveErase)
-	s.resolve(resolveParams(calls["other"].p, 0, driver.ResolveErase)) // it is running
+	s.resolve(resolveParams(calls["other"].p, 0, driver.ResolveErase)) // this key is still running
 	for id, c := range calls {
 		s.wantStored("the step of the "+id+" key", c.result, id == "other")
 	}

@@ -170,7 +170,7 @@ func duplicateGetsErrInProgress(s *suite) {
 	d, lasts := s.d, func() { time.Sleep(longDuration / 2) } // called four times, so the function runs for twice the lease
 	switch {
 	case s.h.Bubble:
-	case s.caps.Ephemeral: // the engine does not renew its leases
+	case s.caps.Ephemeral: // the engine does not renew the leases of an ephemeral store
 		lasts = func() {}
 	default:
 		d, lasts = s.earlyRenewingDriver()

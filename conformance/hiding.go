@@ -35,7 +35,7 @@ var errRollBack = errors.New("roll back")
 
 // tryHiddenWrite tries to write an effect as an AtLeastOnce function would, and reports whether that has succeeded.
 func (s *suite) tryHiddenWrite(ctx context.Context, id string) bool {
-	defer func() { _ = recover() }() // a harness may take the transaction for granted
+	defer func() { _ = recover() }() // Effect may panic if the context carries no transaction
 
 	ctx, cancel := context.WithTimeout(ctx, s.hangTimeout())
 	defer cancel()

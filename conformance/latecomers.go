@@ -58,7 +58,7 @@ func lateCompletionOrTakeover(s *suite) {
 }
 
 // raceLateOwnerWithTakeover runs several rounds. In each, an owner whose lease has expired makes its call while others claim the
-// key. judge gets the error of that call, and the claims that were granted.
+// key. The function judge gets the error of that call, and the claims that were granted.
 func (s *suite) raceLateOwnerWithTakeover(
 	call func(d driver.Driver, p driver.ClaimParams) error,
 	judge func(p driver.ClaimParams, err error, winners []driver.ClaimParams),

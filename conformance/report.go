@@ -19,7 +19,7 @@ import (
 var reportFlag = flag.String("conformance.report", "",
 	"write the results of the conformance suite into a Markdown table in `file`; only one test process at a time may do that")
 
-// reports contains the columns that this process has begun to write. Its mutex also protects the file.
+// reports records the columns of the report that this process has begun to write. Its mutex also protects the file.
 var reports = struct {
 	mu    sync.Mutex
 	begun map[[2]string]bool // by file and driver
@@ -61,8 +61,8 @@ func (c testCase) cell(knownFailures map[string]string, r *recorder) string {
 	}
 }
 
-// cellForUnmetNeed returns the result of a case that was left out. It is unproven if the rule applies to the driver, and only
-// the harness lacks something.
+// cellForUnmetNeed returns the result of a case that was left out. The result is "unproven" if the rule applies to the
+// driver, and only the harness lacks something.
 func (s *suite) cellForUnmetNeed(what string) string {
 	hasOwnClock := s.caps.Shared && !s.caps.ApplicationClock && !s.h.Bubble
 	if what == skewed.what && hasOwnClock || what == ownTransactions.what {

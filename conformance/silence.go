@@ -35,11 +35,11 @@ var silenceCases = []testCase{
 	},
 }
 
-// silentLease makes the engine notice silence after a second.
+// silentLease is a lease with which the engine detects a hanging connection after a second.
 const silentLease = 3 * time.Second
 
-// remoteOperation returns an operation on a handle behind a network that can go silent. The client has a few idle
-// connections.
+// remoteOperation returns an operation on a handle behind a network whose connections can be made to hang. The client has a
+// few idle connections.
 func (s *suite) remoteOperation(g idem.Guarantee, opts ...idem.OperationOption) (*idem.Operation, Network) {
 	d, network := s.h.Remote(s, s.d)
 	op := s.newOperation(d, g, opts...)

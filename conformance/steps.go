@@ -52,7 +52,7 @@ func (s *suite) finishStep(of driver.Key, generation int64, name string) driver.
 	return p
 }
 
-// withSteps returns p with a key, as the engine sends it to a StepKeeper.
+// withSteps returns p with the key id and with KeepSteps, as the engine sends a claim to a StepKeeper.
 func withSteps(p driver.ClaimParams, id string) driver.ClaimParams {
 	p.Key = key(id)
 	p.KeepSteps = true

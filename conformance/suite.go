@@ -76,7 +76,7 @@ func (s *suite) shortDuration() time.Duration {
 	return max(100*time.Millisecond, 20*s.caps.ClockPrecision, 2*s.skew())
 }
 
-// skew returns how much later than it should a lease may end, if the driver uses the clocks of the application.
+// skew returns by how much the end of a lease may be late, if the driver uses the clocks of the application.
 func (s *suite) skew() time.Duration { return 2 * s.caps.MaxClockSkew }
 
 // waitOut waits until a lease or retention of length d that has already begun is certain to have ended.
