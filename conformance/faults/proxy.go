@@ -51,7 +51,7 @@ type Proxy struct {
 	messageCounts [ToClient + 1]int
 	roundTrips    int
 
-	newConnsSilenced silencedDirections // of new connections
+	newConnsSilenced silencedDirections // the directions in which new connections hang
 	delivered        chan struct{}      // closed and replaced by Deliver
 }
 
@@ -67,7 +67,7 @@ type connPair struct {
 // NewProxy returns a proxy that listens on a free local port. target is the address of the server, with its port. The
 // caller must call [Proxy.Close].
 func NewProxy(target string) (*Proxy, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // it does not wait
+	l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // Listen does not block
 	if err != nil {
 		return nil, err
 	}

@@ -9,8 +9,8 @@ func (s *silencedDirections) add(directions []Direction) {
 	}
 }
 
-// Silence makes the open connections hang: it holds back what they send in the given directions, even that they were closed.
-// New connections work, as after a failover behind one address.
+// Silence makes the open connections hang: the proxy holds back the data that they send in the given directions, and also
+// the close of a connection. New connections work, as after a failover behind one address.
 func (p *Proxy) Silence(directions ...Direction) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -40,7 +40,7 @@ func (p *Proxy) Deliver() {
 	p.delivered = make(chan struct{})
 }
 
-// waitWhileSilenced waits while the link is silent in the direction. It returns false if the link is cut first.
+// waitWhileSilenced waits while the connections of l hang in the direction d. It returns false if they are cut first.
 func (p *Proxy) waitWhileSilenced(l *connPair, d Direction) bool {
 	for {
 		p.mu.Lock()
