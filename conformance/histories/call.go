@@ -19,7 +19,7 @@ const (
 	methodRelease           method = "release"
 )
 
-// never is the end of a call that was not answered.
+// never is the end time of a call whose result is unknown.
 const never = time.Duration(math.MaxInt64)
 
 // call is one call of the driver. Its times are measured from the beginning of the history, with the monotonic clock.

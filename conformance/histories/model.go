@@ -14,7 +14,8 @@ type model struct {
 	precision time.Duration // the precision of the backend's clock
 }
 
-// newModel returns the model of a driver. Clocks that differ look like one clock that is coarser by their difference.
+// newModel returns the model of a driver. It treats clocks that differ by up to MaxClockSkew as one clock whose precision
+// is coarser by that amount.
 func newModel(caps driver.Capabilities) model {
 	return model{precision: caps.ClockPrecision + caps.MaxClockSkew}
 }
@@ -32,13 +33,13 @@ type state struct {
 	generation     int64 // 0: not known yet
 	attempt        int
 
-	now                              time.Duration // the earliest possible time
+	now                              time.Duration // the earliest time at which the last call can have taken effect
 	earliestLeaseEnd, latestLeaseEnd time.Duration // the lease ends between these; the latest may be never
 	backendLeaseEnd                  int64         // the end of the lease by the backend's clock, in µs; 0: not known
 }
 
 // step returns the possible states of the record after a call with this answer. If the rules do not allow the answer,
-// there are none. If there was no answer, there can be several.
+// there is no possible state. If the call's result is unknown, there can be several states.
 func (m model) step(s state, c call, a answer) []state {
 	s.now = max(s.now, c.start)
 	if s.now > c.end {

@@ -37,7 +37,7 @@ func checkSequential(t *testing.T, handles []driver.Driver) {
 			if a.unknown() {
 				rt.Fatalf("%v → %s", c, a.describe(c.method, 0))
 			}
-			c = h.calls[len(h.calls)-1] // now it also has its times
+			c = h.calls[len(h.calls)-1] // c now also has its start and end times
 			if states = m.stepAll(states, c, a); len(states) == 0 {
 				rt.Fatalf("%v → %s: the rules do not allow this answer", c, a.describe(c.method, 0))
 			}
