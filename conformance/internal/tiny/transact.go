@@ -13,7 +13,7 @@ import (
 // tx is a transaction: the records that a rollback restores, and the effects that a commit stores.
 type tx struct {
 	store      *Store
-	connBroken <-chan struct{} // closed when its connection breaks
+	connBroken <-chan struct{} // closed when the transaction's connection breaks
 	undo       []undoEntry
 	effects    []string
 }
@@ -22,7 +22,7 @@ type tx struct {
 type undoEntry struct {
 	key    driver.Key
 	record Record
-	depth  int // of the call that has changed it
+	depth  int // the nesting depth of the Transact call that has changed the record
 }
 
 // depthKey is the context key for the number of calls of Transact that a context is inside of.
@@ -120,7 +120,7 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	return res, nil
 }
 
-// completeAndCommit completes the record. If the transaction has not joined an outer one, finish also commits.
+// completeAndCommit completes the record. If the transaction has not joined an outer one, completeAndCommit also commits.
 func (s *Store) completeAndCommit(ctx context.Context, t *tx, p driver.CompleteParams, joined bool) (driver.CompleteResult, error) {
 	if err := p.Validate(); err != nil {
 		return driver.CompleteResult{}, err
