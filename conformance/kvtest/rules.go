@@ -65,7 +65,7 @@ func missingKeyIsNoError(s *backendUnderTest) error {
 	return err
 }
 
-// failureIsAnError provokes failures with a context that has ended. A backend that ignores contexts has to answer rightly.
+// failureIsAnError provokes failures with a context that has ended. A backend that ignores contexts has to return correct results.
 func failureIsAnError(s *backendUnderTest) error {
 	ended, cancel := context.WithCancel(s.ctx)
 	cancel()
@@ -135,7 +135,7 @@ func valuesStayUnchanged(s *backendUnderTest) error {
 	var last versionedValue
 	var returned, want [][]byte
 	for i := range 20 {
-		value := bytes.Repeat(s.newValue(), 200) // more than some stores keep beside the key
+		value := bytes.Repeat(s.newValue(), 200) // larger than the values that some stores keep inline with the key
 		var err error
 		if last, err = s.putAndVerify(i, someKey, slices.Clone(value), last.revision); err != nil {
 			return err
@@ -237,7 +237,7 @@ func revisionsAreUniqueOrCount(s *backendUnderTest) error {
 			revisions[life] = append(revisions[life], it.revision)
 		}
 
-		if _, err := s.writeVersions(fmt.Sprint("r/other", life), 1); err != nil { // shows a revision that depends on other keys
+		if _, err := s.writeVersions(fmt.Sprint("r/other", life), 1); err != nil { // reveals a revision that depends on writes of other keys
 			return err
 		}
 		if err := s.deleteAndVerify(someKey, items[writes-1].revision); err != nil {

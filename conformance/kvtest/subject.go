@@ -140,7 +140,7 @@ func (s *backendUnderTest) deleteAndVerify(key, revision string) error {
 	return err
 }
 
-// writeVersions creates a key and writes it until it has had n values. It returns them.
+// writeVersions creates a key and writes it until it has had n values. It returns those values with their revisions.
 func (s *backendUnderTest) writeVersions(key string, n int) (items []versionedValue, err error) {
 	var last versionedValue
 	for i := range n {
