@@ -36,7 +36,7 @@ type consumer struct {
 // an error. You can then call Run again with the same client: records that are not done are fetched
 // again. A rebalance or an expired session is not an error: Run leaves the partitions that it has
 // lost, and their next consumer resumes from the last committed offset. With
-// kgo.BlockRebalanceOnPoll, Run allows rebalances between polls, and once a record must be retried.
+// kgo.BlockRebalanceOnPoll, Run allows rebalances between polls, and as soon as a record must be retried.
 //
 // When ctx ends, Run begins no more records. It waits for the running handlers, whose contexts end 20
 // seconds later (see [idemqueue.StopWithin]), and commits what is done.
