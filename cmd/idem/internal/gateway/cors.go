@@ -69,8 +69,8 @@ func (c *cors) rewritePreflight(out *http.Request) {
 	}
 }
 
-// extendResponse stores the CORS grant in a response of the service, and adds the gateway's headers to those that the
-// response allows or exposes.
+// extendResponse remembers the CORS access that a response of the service grants, and adds the gateway's headers to those
+// that the response allows or exposes.
 func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" || r.Method != http.MethodOptions && !isProtected(r.Method) {
