@@ -91,8 +91,7 @@ var errAbortedByServer = errors.New("the server has aborted the transaction: ret
 	"and finish within transactionLifetimeLimitSeconds (60 by default)")
 
 // classifyTxError adds [driver.ErrConflict] to an error in a transaction, if another run of the function may succeed. The label
-// of the error is not enough, because timeouts and the commands after an ignored error have the label TransientTransactionError
-// too.
+// TransientTransactionError is not enough, because timeouts and the commands after an ignored error have that label too.
 func classifyTxError(err error) error {
 	switch {
 	case errors.Is(err, driver.ErrConflict), errors.Is(err, errAbortedByServer):

@@ -133,7 +133,7 @@ type dueRecord struct {
 	Now  instant  `bson:"now"`
 }
 
-// findDue returns up to limit records in which the time in the field name has passed, the earliest first.
+// findDue returns up to limit records whose time in the field with the given name has passed, the earliest first.
 func (q request) findDue(ctx context.Context, name string, limit int) (records []dueRecord, err error) {
 	earliest := options.Find().
 		SetProjection(bson.D{field("step", 1), field("at", "$"+name), field(projectedNow, q.nowExpr)}).
