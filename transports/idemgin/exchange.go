@@ -50,7 +50,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case loan.Recycled(c.Request), timedOut && x.outer.Written(): // a timeout middleware before the adapter has responded
 		x.link.End.Fate = chain.Lost
-	case timedOut && c.Writer != gin.ResponseWriter(x.inner): // a timeout after the adapter has left its writer to the running handler
+	case timedOut && c.Writer != gin.ResponseWriter(x.inner): // a later timeout middleware has kept its writer for the running handler
 		x.link.End.Fate = chain.Abandoned
 	default:
 		x.link.End = x.end(c.Errors[min(earlier, len(c.Errors)):], r.Context().Value(driver.TransactionKey{}) != nil)
