@@ -67,7 +67,7 @@ func (l *failureLimit) counts(info idem.Info, err error) bool {
 		return problem.Err != nil && !handler.IsTransient(l.op, problem.Err)
 	case ok && !info.Ran:
 		return errors.Is(err, idem.ErrUnreadable)
-	case ok && problem.Final && errors.Is(problem.Reason, idem.ErrOutcomeUnknown): // an operator must resolve a nested call
+	case ok && problem.Final && errors.Is(problem.Reason, idem.ErrOutcomeUnknown): // a nested call's unknown outcome needs an operator
 		return true
 	}
 	return !handler.IsTransient(l.op, err)
