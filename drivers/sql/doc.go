@@ -36,6 +36,16 @@
 //     waits for up to [BusyWait], and then returns idem.ErrStore. The same is true for two stores in one process, so use
 //     one Store for each table.
 //
+// # Locks
+//
+// Under AtLeastOnce and AtMostOnce, a duplicate never waits for a lock. Under ExactlyOnce, it waits only in the cases
+// above: on a server it tries the lock of its key with pg_try_advisory_xact_lock or GET_LOCK(…, 0), and on SQLite the store
+// knows which keys it is running.
+//
+// On a server, expired records are deleted with SKIP LOCKED. If two processes change the schema, one waits for an advisory
+// lock on PostgreSQL, and for GET_LOCK, for up to 60 seconds, on MySQL and MariaDB. On SQLite, deleting, changing the schema
+// and the duplicate of a joined call all wait for the lock of the file.
+//
 // # Timeouts
 //
 // A call whose context ends returns at once, unless its function is still running or it has joined a transaction. The

@@ -88,8 +88,22 @@ func WithTable(name string) Option {
 // WithReadFirst makes a call read the record of its key before it claims the key. Use it for operations that get mostly
 // duplicates: it saves requests for each duplicate, and costs one more request for each new key. On MySQL it has an
 // effect on all operations, on PostgreSQL and MariaDB only on ExactlyOnce operations. On SQLite it has none, because
-// the store always reads first. Default: a call reads first only after eight replays in a row.
-// docs/reference/performance.md has the numbers.
+// the store always reads first. docs/reference/performance.md has the numbers.
+//
+// Default: a call reads first only in a series of replays, as in a retry storm or when a consumer is rewound. The series
+// begins after eight replays in a row, and each further replay costs only that read. The first call that finds no stored
+// outcome ends it, and takes one more round trip. ExactlyOnce calls and other calls form separate series.
+//
+// # Rare cases
+//
+// A series saves nothing where the read could return another answer than a claim, or would slow down new keys:
+//
+//   - On a read-only server, in a cluster with several primaries, and under READ UNCOMMITTED on MySQL and MariaDB.
+//   - For AtLeastOnce and AtMostOnce, while all connections of the pool are in use, because a new key would wait for a
+//     connection twice; and while claims are batched.
+//   - For ExactlyOnce, if a read before BEGIN might see other rows than the transaction: a hook of the pool reads the
+//     context and the store lacks [WithPassiveHooks], a hook sets search_path at BEGIN, or the table has row-level
+//     security.
 func WithReadFirst() Option {
 	return optionFunc(func(c *config) error {
 		c.readFirst = true
@@ -108,6 +122,11 @@ func WithReadFirst() Option {
 //
 // A sweep also erases the expired results of records with a tombstone. So that it can find them, each such result has a
 // second row until it is erased. That costs one more statement, and these results are not stored in batches.
+//
+// While an old transaction is open, such as that of a backup, a server keeps deleted rows in its indexes. A sweep skips
+// them by beginning where the last one ended. One sweep in 64, at least one each minute, and the first of a process read
+// them all. So does every sweep if hooks of the pool read contexts, because each may be in the table of another tenant;
+// see [WithPassiveHooks].
 func WithSweep(n int) Option {
 	return optionFunc(func(c *config) error {
 		if n < 0 {
@@ -130,6 +149,20 @@ func WithoutPreparedStatements() Option {
 
 // WithoutBatches makes each call send its own statements. By default, concurrent calls share statements, unless hooks of
 // the pool read values from their contexts; see [WithPassiveHooks].
+//
+// The store begins to batch when more than 32 calls claim keys at the same time, or more than 32 store outcomes; on SQLite,
+// more than one. The calls of a batch share their round trips and commits. The store keeps batching for a second
+// afterwards. If a batch fails, each of its calls sends its own statements.
+//
+// Transactions, the results of steps, writes above 4 KiB and replays above 64 KiB are not batched. In a cluster with
+// several primaries, nothing is batched unless the session's own wsrep_sync_wait or group_replication_consistency already
+// makes the node catch up before each statement.
+//
+// # Rare cases
+//
+// If the row of one call is locked, that delays the other calls of its batch by about 50 ms on PostgreSQL, and by a few
+// round trips on MySQL and MariaDB. On MySQL, the delay is up to 2 s if the lock is on a gap of an index, or on a row that
+// was inserted between the batch's read and its write.
 func WithoutBatches() Option {
 	return optionFunc(func(c *config) error {
 		c.unbatched = true
