@@ -100,8 +100,9 @@ func (op *Operation) Correct(ctx context.Context, key string, o Outcome, opts ..
 
 // Forget deletes the record of a key, even a damaged one. The next call runs the function as
 // if the key were new, which may move money a second time. Forget returns [ErrInProgress] if a call
-// is running the key. It returns nil if there is no record. With [driver.FeatureErase], which all
-// drivers of idem have, it also removes the results of the key's steps.
+// is running the key. It returns nil if there is no record, so pass the scopes that the call had:
+// with others, it deletes nothing. With [driver.FeatureErase], which all drivers of idem have, it
+// also removes the results of the key's steps.
 //
 // For a job of [Later], pass [WithScope] with the name of its handler. A process that does not have the handler looks
 // for a job if the key has no other record in that scope; it never deletes both. If the job is still waiting, Forget

@@ -3,6 +3,7 @@
 package guide
 
 import (
+	"context"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -12,6 +13,8 @@ import (
 )
 
 var (
+	ctx      context.Context
+	key      string
 	store    driver.Driver
 	payments *idem.Operation
 	newest   []byte
