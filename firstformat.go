@@ -13,11 +13,31 @@ import (
 )
 
 // WithFirstFormat sets whether calls look for records of the first format, which kept the keys of
-// wrapped functions and HTTP routes in other scopes; see docs/internals/formats.md. Looking costs a
+// wrapped functions and HTTP routes in other scopes; see docs/upgrading.md. Looking costs a
 // read for each such call. Pass false when those records have expired, and for a function that was
 // added later: the first format did not store the names of functions, so the new function would get
-// the outcomes of the old ones. Default: the SQL and Redis stores find out whether they were used
-// with that format; with other drivers, false.
+// the outcomes of the old ones. idem logs when a function uses such a record. Default: the SQL and
+// Redis stores find out whether they were used with that format; with other drivers, and behind a
+// wrapper without Unwrap, false.
+//
+// A SQL store knows it from its table, in which owner is then the last column. So pass true if you
+// copy the rows into a new table.
+//
+// A Redis store searches its keys once, a thousand with each call, and notes the answer under its
+// prefix and "first-format". Until it has the answer, calls make the extra read, and the bytes of a
+// record decide. If they cannot, the call returns [ErrStore] and does not run. Without the permission
+// SCAN the search never ends, so pass false to save the read.
+//
+// [Operation.Inspect], Resolve and Forget find these records with today's options. For an HTTP route
+// with wildcards, pass its pattern as the path of idemhttp.KeyOptions. For Watermill, pass the key
+// without the handler's name.
+//
+// # Rare cases
+//
+// idem recognises a record of the first format by its missing owner. But a key that was released
+// after a failure has no owner either, whichever version wrote it. So in a store that was used with
+// the first format, a wrapped function may adopt the released record of an [Execute] call that has
+// the same key and no scope. Give such calls a scope, or different keys.
 func WithFirstFormat(look bool) Option {
 	return settingOption(func(s *settings, op *Operation) error {
 		if _, ok := driver.As[driver.Inspector](op.driver); look && !ok {

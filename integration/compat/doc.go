@@ -1,4 +1,4 @@
-// Package compat checks the promises of docs/reference/compatibility.md against the released commits. `make compat` runs it. It
+// Package compat checks the promises of docs/upgrading.md against the released commits. `make compat` runs it. It
 // needs the history of the repository.
 //
 // To add a baseline, add a line to the variable baselines, and let that commit write its fixtures:

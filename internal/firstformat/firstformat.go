@@ -1,6 +1,6 @@
 // Package firstformat has what stores tell package idem about records of the first format.
 // That format kept the keys of wrapped functions and HTTP routes in other scopes; see
-// docs/internals/formats.md.
+// idem.WithFirstFormat.
 package firstformat
 
 import (
