@@ -99,3 +99,16 @@
 // triggers on all tables instead, which takes milliseconds. Triggers cannot protect virtual tables: if the database has
 // one, and SQLite rolls the transaction back by itself, the outcome is unknown.
 package idemsql
+
+// The files of this package belong to the API or to the protocol:
+//
+//   - The API: store.go, options.go, tx.go, native.go, migrate.go, verify.go, dialects.go, dsn.go and deprecated.go.
+//   - A claim and its end: claim.go, replaystreak.go, localclaims.go, complete.go, lease.go and confirm.go.
+//   - Transactions: transact.go, owntx.go, commit.go, pipeline.go, join.go, txcontext.go, searchpath.go, escaped.go and
+//     starvation.go.
+//   - The other methods of a driver: inspect.go, list.go, resolve.go, steps.go, resume.go, schedule.go, purge.go, sweep.go,
+//     sweepstate.go, erase.go and firstformat.go.
+//   - Sending a statement: executor.go, keys.go, sender.go, prepare.go, pool.go, retry.go, writerlock.go, errors.go, batch.go
+//     and batchconn.go.
+//
+// The SQL of each database is below internal/dialect.

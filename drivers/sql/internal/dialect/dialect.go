@@ -1,4 +1,3 @@
-// Package dialect says what the SQL driver needs to know of a database. Each folder below it describes one database.
 package dialect
 
 import (
