@@ -14,7 +14,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-const schema = "CREATE TABLE IF NOT EXISTS payments (id TEXT PRIMARY KEY, customer TEXT NOT NULL, cents BIGINT NOT NULL)"
+const schema = `CREATE TABLE IF NOT EXISTS payments (
+	id TEXT PRIMARY KEY, customer TEXT NOT NULL, cents BIGINT NOT NULL)`
 
 type payment struct {
 	ID    string `json:"id"`
@@ -42,12 +43,14 @@ func newShop(store driver.Driver, publish publisher) (*shop, error) {
 	}
 
 	paymentID := idem.KeyOf(func(p payment) string { return p.ID })
-	announce, err := idem.Later(events, "announce", paymentID, func(ctx context.Context, p payment) error {
+	send := func(ctx context.Context, p payment) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		attempt, _ := idem.FromContext(ctx)
 		return publish(ctx, attempt.StepKey("event"), p)
-	}, idem.WithUniqueKeys()) // no two customers have a payment with the same ID
+	}
+	// The keys are unique, because no two customers have a payment with the same ID.
+	announce, err := idem.Later(events, "announce", paymentID, send, idem.WithUniqueKeys())
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +88,8 @@ func (s *shop) pay(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return errors.New("pay needs an ExactlyOnce operation")
 	}
-	_, err = tx.ExecContext(ctx, "INSERT INTO payments (id, customer, cents) VALUES ($1, $2, $3)", p.ID, customer, p.Cents)
+	const insert = "INSERT INTO payments (id, customer, cents) VALUES ($1, $2, $3)"
+	_, err = tx.ExecContext(ctx, insert, p.ID, customer, p.Cents)
 	if err != nil {
 		return err
 	}
