@@ -102,7 +102,7 @@ var Answers = []Row{
 		return s.pay(t).Send(Request{})
 	}},
 	{
-		Situation: "the key is blank, longer than 255 bytes or not printable ASCII; the header occurs twice; an unquoted key contains a comma",
+		Situation: "the key is blank, longer than 255 bytes or not printable ASCII; the header occurs twice; an unquoted key contains a comma or a quote",
 		Status:    400, Code: "key_invalid",
 		do: func(t *testing.T, s Setup) Answer {
 			t.Helper()
