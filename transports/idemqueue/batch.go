@@ -35,7 +35,7 @@ func BatchHandler[M any](
 		order.group = func(M) string { return "" }
 	}
 
-	key = oneAtATime(key)
+	key = serializeKeyFunc(key)
 	handle, err := Handler(op, name, key, fn, opts...)
 	if err != nil {
 		return nil, err
@@ -44,8 +44,8 @@ func BatchHandler[M any](
 	return b.handleAll, nil
 }
 
-// oneAtATime returns a key function that may be called concurrently, although key may not.
-func oneAtATime[M any](key idem.KeyFunc[M]) idem.KeyFunc[M] {
+// serializeKeyFunc returns a key function that may be called concurrently, although key may not.
+func serializeKeyFunc[M any](key idem.KeyFunc[M]) idem.KeyFunc[M] {
 	var mu sync.Mutex
 	return func(m M) (string, error) {
 		mu.Lock()
@@ -66,11 +66,11 @@ func (b batcher[M]) handleAll(ctx context.Context, messages []M) []Decision {
 	ctx, end := delivery.FinishingIfAsked(ctx)
 	defer end()
 
-	lanes, previous := b.plan(messages)
+	lanes, previous := b.assignLanes(messages)
 	decisions := make([]Decision, len(messages))
 	handle := func(i int) {
 		if before, ok := previous[i]; ok && decisions[before].Action == Retry {
-			decisions[i] = behind(decisions[before])
+			decisions[i] = decideBlockedMessage(decisions[before])
 			return
 		}
 		decisions[i] = b.handle(ctx, messages[i])
@@ -86,9 +86,9 @@ func (b batcher[M]) handleAll(ctx context.Context, messages []M) []Decision {
 	return decisions
 }
 
-// plan returns the indexes of the messages, in lanes that may be handled at the same time. previous has, for each message
+// assignLanes returns the indexes of the messages, in lanes that may be handled at the same time. previous has, for each message
 // that is not the first of its group, the index of the previous message of that group.
-func (b batcher[M]) plan(messages []M) (lanes [][]int, previous map[int]int) {
+func (b batcher[M]) assignLanes(messages []M) (lanes [][]int, previous map[int]int) {
 	type laneName struct{ group, key string }
 	laneOf := map[laneName]int{}
 	previous = map[int]int{}
@@ -113,8 +113,8 @@ func (b batcher[M]) plan(messages []M) (lanes [][]int, previous map[int]int) {
 	return lanes, previous
 }
 
-// behind returns the decision for a message that has to wait for an earlier one, whose decision is Retry.
-func behind(earlier Decision) Decision {
+// decideBlockedMessage returns the decision for a message that has to wait for an earlier one, whose decision is Retry.
+func decideBlockedMessage(earlier Decision) Decision {
 	if _, waits := earlier.Err.(behindError); !waits { //nolint:errorlint // a behindError is never wrapped here
 		earlier.Err = behindError{earlier.Err}
 	}

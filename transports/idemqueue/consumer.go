@@ -15,18 +15,18 @@ import (
 
 // consumer implements [Handler], [Processor] and [BatchHandler].
 type consumer[M, Out any] struct {
-	op          *idem.Operation
-	key         idem.KeyFunc[M]
-	fn          func(context.Context, M) (Out, error)
-	wrapped     func(context.Context, M) (idem.Result[Out], error)
-	omitted     Action // the action if fn has succeeded, but its result was not stored
-	optionalKey bool
-	limit       failureLimit
-	reporter    reporter
+	op              *idem.Operation
+	key             idem.KeyFunc[M]
+	fn              func(context.Context, M) (Out, error)
+	wrapped         func(context.Context, M) (idem.Result[Out], error)
+	onResultOmitted Action // the action if fn has succeeded, but its result was not stored
+	optionalKey     bool
+	limit           failureLimit
+	reporter        reporter
 }
 
 func newConsumer[M, Out any](
-	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) (Out, error), omitted Action, opts []idem.WrapOption,
+	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) (Out, error), onResultOmitted Action, opts []idem.WrapOption,
 ) (*consumer[M, Out], error) {
 	if slices.ContainsFunc(opts, isOrderOption) {
 		return nil, configError("WithOrder is for BatchHandler, and its function must take the same type of message")
@@ -42,7 +42,7 @@ func newConsumer[M, Out any](
 	}
 
 	c := &consumer[M, Out]{
-		op: op, key: key, fn: fn, omitted: omitted, optionalKey: optionalKey,
+		op: op, key: key, fn: fn, onResultOmitted: onResultOmitted, optionalKey: optionalKey,
 		limit: failureLimit{op: op, max: failures.n}, reporter: reporter{op: op, name: name},
 	}
 	c.wrapped, err = idem.WrapResult(op, name, key, c.run, opts...)
@@ -54,18 +54,18 @@ func (c *consumer[M, Out]) handle(ctx context.Context, m M) (Out, Decision) {
 	ctx, end := delivery.FinishingIfAsked(ctx)
 	defer end()
 
-	res, d := c.untilDecided(ctx, m, c.op.Guarantee(), c.wrapped)
+	res, d := c.callUntilDecided(ctx, m, c.op.Guarantee(), c.wrapped)
 	if c.optionalKey && d.Action == DeadLetter && !res.Ran && c.hasNoKey(m) {
-		res, d = c.untilDecided(ctx, m, idem.AtLeastOnce, c.withoutKey())
+		res, d = c.callUntilDecided(ctx, m, idem.AtLeastOnce, c.keylessCall())
 	}
 	d = c.limit.apply(ctx, res.Info, d)
 	c.reporter.report(ctx, res.Info, d)
 	return res.Value, d
 }
 
-// untilDecided repeats call for as long as the consumer keeps the message. The guarantee g decides what a failure of the
+// callUntilDecided repeats call for as long as the consumer keeps the message. The guarantee g decides what a failure of the
 // handler means.
-func (c *consumer[M, Out]) untilDecided(
+func (c *consumer[M, Out]) callUntilDecided(
 	ctx context.Context, m M, g idem.Guarantee, call func(context.Context, M) (idem.Result[Out], error),
 ) (res idem.Result[Out], d Decision) {
 	try := func() error {
@@ -76,7 +76,7 @@ func (c *consumer[M, Out]) untilDecided(
 		res, err = call(ctx, m)
 		d = decide(ctx, c.op, g, res.Info, err)
 		if d.Action == Ack && errors.Is(err, idem.ErrResultOmitted) {
-			d.Action = c.omitted
+			d.Action = c.onResultOmitted
 		}
 		if rejected := delivery.MessageOf(ctx).Rejected; rejected != nil && rejected(err) {
 			d = Decision{Action: DeadLetter, Err: cmp.Or(err, delivery.ErrRejected)}
@@ -86,7 +86,7 @@ func (c *consumer[M, Out]) untilDecided(
 
 	waiting, end := delivery.UntilStop(ctx)
 	defer end()
-	outlast(waiting, bridge.Of(c.op).Logger(), try)
+	retryDuringOutage(waiting, bridge.Of(c.op).Logger(), try)
 	return res, d
 }
 
@@ -112,9 +112,9 @@ func (c *consumer[M, Out]) hasNoKey(m M) bool {
 	return key == "" && err == nil
 }
 
-// withoutKey returns the call for one delivery of a message that has no key. Its tries share a random key, so that the
+// keylessCall returns the call for one delivery of a message that has no key. Its tries share a random key, so that the
 // handler does not run again if the reply to a commit is lost.
-func (c *consumer[M, Out]) withoutKey() func(context.Context, M) (idem.Result[Out], error) {
+func (c *consumer[M, Out]) keylessCall() func(context.Context, M) (idem.Result[Out], error) {
 	key, opts := handler.WithoutKey(c.op)
 	var out Out // no duplicate can request the result, so it is not stored
 	return func(ctx context.Context, m M) (idem.Result[Out], error) {

@@ -21,7 +21,7 @@ func decide(ctx context.Context, op *idem.Operation, g idem.Guarantee, info idem
 		info.Ran && ctx.Err() == nil && wouldFailAgain(op, err):
 		return Decision{Action: DeadLetter, Err: err}
 	case info.Ran:
-		return Decision{Action: Retry, Delay: delay(err), Err: err}
+		return Decision{Action: Retry, Delay: retryDelay(err), Err: err}
 	case isReplayed(err): // the failure is stored, so a redelivery would return it again
 		return Decision{Action: DeadLetter, Err: err}
 	case !ok: // the database refused to commit what the handler wrote
@@ -32,7 +32,7 @@ func decide(ctx context.Context, op *idem.Operation, g idem.Guarantee, info idem
 	case isAny(e.Reason, idem.ErrMismatch, idem.ErrInvalidKey), errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final:
 		return Decision{Action: DeadLetter, Err: err}
 	}
-	return Decision{Action: Retry, Delay: delay(err), Err: err}
+	return Decision{Action: Retry, Delay: retryDelay(err), Err: err}
 }
 
 // wouldFailAgain reports whether the handler has said that its failure is permanent, or will keep failing
@@ -54,9 +54,9 @@ func isReplayed(err error) bool {
 	return ok
 }
 
-// delay returns when to deliver a message again, or 0 if err does not say. err may come from the
+// retryDelay returns when to deliver a message again, or 0 if err does not say. err may come from the
 // call itself or from a call that the handler made.
-func delay(err error) time.Duration {
+func retryDelay(err error) time.Duration {
 	e, ok := errs.As[*idem.Error](err)
 	switch {
 	case !ok:

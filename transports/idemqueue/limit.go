@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
-// maxCounted is how many failing messages a [failureLimit] remembers.
-const maxCounted = 100_000
+// maxCountedMessages is how many failing messages a [failureLimit] remembers.
+const maxCountedMessages = 100_000
 
 // failureLimit implements [WithMaxFailures].
 type failureLimit struct {
@@ -33,7 +33,7 @@ func (l *failureLimit) apply(ctx context.Context, info idem.Info, d Decision) De
 	if l.max == 0 {
 		return d
 	}
-	id, ok := identify(delivery.MessageOf(ctx), info.Key)
+	id, ok := identifyMessage(delivery.MessageOf(ctx), info.Key)
 	if !ok {
 		return d
 	}
@@ -41,15 +41,15 @@ func (l *failureLimit) apply(ctx context.Context, info idem.Info, d Decision) De
 	switch {
 	case d.Action != Retry:
 		l.forget(id)
-	case ctx.Err() == nil && l.counts(info, d.Err) && l.add(id) >= l.max:
+	case ctx.Err() == nil && l.countsAsFailure(info, d.Err) && l.addFailure(id) >= l.max:
 		l.forget(id) // if the message is returned to its queue, its count starts at 0
 		return Decision{Action: DeadLetter, Err: fmt.Errorf("idemqueue: the message has reached WithMaxFailures(%d): %w", l.max, d.Err)}
 	}
 	return d
 }
 
-// identify returns the ID of a message, or false if it has no key and no adapter has supplied its name.
-func identify(message delivery.Message, key string) (messageID, bool) {
+// identifyMessage returns the ID of a message, or false if it has no key and no adapter has supplied its name.
+func identifyMessage(message delivery.Message, key string) (messageID, bool) {
 	switch {
 	case key != "":
 		return sha256.Sum256([]byte("key " + key)), true
@@ -59,11 +59,11 @@ func identify(message delivery.Message, key string) (messageID, bool) {
 	return sha256.Sum256(append([]byte("name "+message.Name()), message.Content...)), true
 }
 
-// counts reports whether err counts as a failure of the message. It does not if the cause is an outage or another consumer.
-func (l *failureLimit) counts(info idem.Info, err error) bool {
+// countsAsFailure reports whether err counts as a failure of the message. It does not if the cause is an outage or another consumer.
+func (l *failureLimit) countsAsFailure(info idem.Info, err error) bool {
 	problem, ok := errs.As[*idem.Error](err)
 	switch {
-	case ok && spoiledByHandler(info, err):
+	case ok && isTxAbortedByHandler(info, err):
 		return problem.Err != nil && !handler.IsTransient(l.op, problem.Err)
 	case ok && !info.Ran:
 		return errors.Is(err, idem.ErrUnreadable)
@@ -73,15 +73,15 @@ func (l *failureLimit) counts(info idem.Info, err error) bool {
 	return !handler.IsTransient(l.op, err)
 }
 
-// add counts a failure, and returns how many the message has had.
-func (l *failureLimit) add(id messageID) int {
+// addFailure counts a failure, and returns how many the message has had.
+func (l *failureLimit) addFailure(id messageID) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	if l.failures == nil {
 		l.failures = map[messageID]int{}
 	}
-	if l.failures[id] == 0 && len(l.failures) >= maxCounted {
+	if l.failures[id] == 0 && len(l.failures) >= maxCountedMessages {
 		for other := range l.failures { // evict a random entry: if messages fail in turn, the oldest is redelivered next
 			delete(l.failures, other)
 			break

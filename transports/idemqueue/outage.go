@@ -24,10 +24,10 @@ const (
 	longestPause = 5 * time.Second
 )
 
-// outlast calls try until try returns nil or ctx ends. try returns the result of
+// retryDuringOutage calls try until try returns nil or ctx ends. try returns the result of
 // [reasonToKeep], which is not nil while the store or the key is unavailable. The consumer keeps the message in the
 // meantime, because brokers drop a message that was delivered too often.
-func outlast(ctx context.Context, logger *slog.Logger, try func() (outage error)) {
+func retryDuringOutage(ctx context.Context, logger *slog.Logger, try func() (outage error)) {
 	warned := false
 	for n := 1; ; n++ {
 		err := try()
@@ -58,7 +58,7 @@ func Keep(ctx context.Context) context.Context {
 // reasonToKeep returns d.Err if the consumer keeps the message and tries again, and nil otherwise.
 // The store or the key that the consumer waits for may belong to a call inside the handler.
 func reasonToKeep[M any](ctx context.Context, message M, info idem.Info, d Decision) error {
-	if d.Action != Retry || spoiledByHandler(info, d.Err) {
+	if d.Action != Retry || isTxAbortedByHandler(info, d.Err) {
 		return nil
 	}
 	keeping := delivery.KeepingOf(ctx, message)
@@ -68,9 +68,9 @@ func reasonToKeep[M any](ctx context.Context, message M, info idem.Info, d Decis
 	return nil
 }
 
-// spoiledByHandler reports whether a transaction has failed after its handler ran, and not because of a conflict or a
+// isTxAbortedByHandler reports whether a transaction has failed after its handler ran, and not because of a conflict or a
 // lost connection. That happens each time if the handler ignores an error, so the broker has to count the delivery.
-func spoiledByHandler(info idem.Info, err error) bool {
+func isTxAbortedByHandler(info idem.Info, err error) bool {
 	afterRun := info.Guarantee == idem.ExactlyOnce && info.Attempt > 0 && !info.Ran
 	return afterRun && errors.Is(err, idem.ErrStore) && !isAny(err, driver.ErrConflict, driver.ErrBusy, driver.ErrUnknown)
 }

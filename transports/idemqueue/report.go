@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
-// maxFailing is how many failing messages a [reporter] remembers.
-const maxFailing = 1024
+// maxFailingMessages is how many failing messages a [reporter] remembers.
+const maxFailingMessages = 1024
 
 // reporter sends a notice for each message that is dropped, or that fails again.
 type reporter struct {
@@ -64,7 +64,7 @@ func (r *reporter) failsAgain(info idem.Info) bool {
 	defer r.mu.Unlock()
 
 	again := r.failing[info.Key] || info.Attempt > 1 || info.Key == "" // without a key, the first failure cannot be told apart
-	if len(r.failing) >= maxFailing {                                  // more messages may be failing in turn than the map can hold
+	if len(r.failing) >= maxFailingMessages {                          // more messages may be failing in turn than the map can hold
 		again = true
 		r.failing = nil
 	}
