@@ -63,7 +63,7 @@ func Listener[E any](
 	case fn == nil:
 		return nil, configError("the listener %q is nil", name)
 	}
-	c := config[E]{key: identity[E]}
+	c := config[E]{key: keyOfIdentified[E]}
 	for _, o := range opts {
 		if o == nil {
 			return nil, configError("the listener %q: an option must not be nil", name)
@@ -83,7 +83,7 @@ func Listener[E any](
 	}
 	return func(ctx context.Context, e E) error {
 		res, err := wrapped(ctx, e)
-		if res.Ran || !done(op.Guarantee(), err) {
+		if res.Ran || !isAlreadyHandled(op.Guarantee(), err) {
 			return err
 		}
 		if errors.Is(err, idem.ErrOutcomeUnknown) {
@@ -93,14 +93,14 @@ func Listener[E any](
 	}, nil
 }
 
-// done reports whether err means that the listener has run before and never runs again.
-func done(g idem.Guarantee, err error) bool {
+// isAlreadyHandled reports whether err means that the listener has run before and never runs again.
+func isAlreadyHandled(g idem.Guarantee, err error) bool {
 	e, ok := err.(*idem.Error) //nolint:errorlint // errors.As could find the error of another key
 	return ok && (errors.Is(e.Reason, idem.ErrKeyExpired) || errors.Is(e.Reason, idem.ErrResultOmitted) ||
 		errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final && g == idem.AtMostOnce)
 }
 
-func identity[E any](e E) (string, error) {
+func keyOfIdentified[E any](e E) (string, error) {
 	if i, ok := any(e).(Identified); ok {
 		return i.IdempotencyKey(), nil
 	}
