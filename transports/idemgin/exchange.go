@@ -13,20 +13,20 @@ import (
 
 // exchange is the state of one request while it passes through the adapter.
 type exchange struct {
-	c       *gin.Context
-	outer   gin.ResponseWriter
-	request *http.Request
-	link    chain.Link
+	c               *gin.Context
+	outer           gin.ResponseWriter
+	originalRequest *http.Request
+	link            chain.Link
 
-	ran   bool
-	inner *writer            // nil: the response was not recorded
-	left  gin.ResponseWriter // what the chain has left in c.Writer
+	chainRan         bool
+	inner            *writer            // nil: the response was not recorded
+	writerAfterChain gin.ResponseWriter // what the chain has left in c.Writer
 }
 
 // ServeHTTP runs the rest of the chain.
 func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := x.c
-	x.ran = true
+	x.chainRan = true
 	if !idemhttp.Protects(w, r) {
 		c.Request = r
 		c.Next()
@@ -34,13 +34,13 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	idemhttp.DoNotRepeat(w, r)
-	loan := router.Lend(r, x.request)
+	loan := router.Lend(r, x.originalRequest)
 	x.inner = &writer{ResponseWriter: w, status: x.outer.Status(), size: unwritten}
 	earlier := len(c.Errors)
 	c.Request, c.Writer = loan.Request, x.inner
 	defer func() {
 		if fate := x.link.End.Fate; fate != chain.Abandoned && fate != chain.Lost { // otherwise a handler or another request uses c
-			x.left = c.Writer
+			x.writerAfterChain = c.Writer
 			c.Request, c.Writer = loan.Return(c.Request), x.outer
 		}
 	}()
@@ -53,12 +53,12 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case timedOut && c.Writer != gin.ResponseWriter(x.inner): // a later timeout middleware has kept its writer for the running handler
 		x.link.End.Fate = chain.Abandoned
 	default:
-		x.link.End = x.end(c.Errors[min(earlier, len(c.Errors)):], r.Context().Value(driver.TransactionKey{}) != nil)
+		x.link.End = x.chainEnd(c.Errors[min(earlier, len(c.Errors)):], r.Context().Value(driver.TransactionKey{}) != nil)
 	}
 }
 
-// end returns how the rest of the chain has ended. added are the errors that the chain has added to c.Errors.
-func (x *exchange) end(added []*gin.Error, transacts bool) chain.End {
+// chainEnd returns how the rest of the chain has ended. added are the errors that the chain has added to c.Errors.
+func (x *exchange) chainEnd(added []*gin.Error, inTransaction bool) chain.End {
 	var end chain.End
 	for _, e := range added {
 		end.Errors = append(end.Errors, chain.Error{Err: e.Err, Flags: uint64(e.Type), Partial: e.Meta != nil})
@@ -69,7 +69,7 @@ func (x *exchange) end(added []*gin.Error, transacts bool) chain.End {
 
 	status, written := x.inner.Status(), x.inner.Written()
 	claimsSuccess := status < http.StatusBadRequest && (written || x.inner.hasStatus)
-	end.Notes = claimsSuccess && !transacts // handlers also call c.Error to log errors from which they have recovered
+	end.Notes = claimsSuccess && !inTransaction // handlers also call c.Error to log errors from which they have recovered
 	if !written && (status >= http.StatusBadRequest || end.Notes || len(added) == 0) {
 		end.Status = status
 	}
@@ -80,16 +80,16 @@ func (x *exchange) end(added []*gin.Error, transacts bool) chain.End {
 func (x *exchange) finish() {
 	c, end := x.c, x.link.End
 	switch {
-	case !x.ran:
+	case !x.chainRan:
 		c.Abort()
 		for _, e := range end.Errors {
 			c.Errors = append(c.Errors, &gin.Error{Err: e.Err, Type: gin.ErrorType(e.Flags)})
 		}
-	case x.inner == nil || x.left == nil:
+	case x.inner == nil || x.writerAfterChain == nil:
 		return
-	case x.left != gin.ResponseWriter(x.inner) && !x.link.Answered: // a later middleware has not restored c.Writer
+	case x.writerAfterChain != gin.ResponseWriter(x.inner) && !x.link.Answered: // a later middleware has not restored c.Writer
 		x.inner.ResponseWriter = x.outer
-		c.Writer = x.left
+		c.Writer = x.writerAfterChain
 	}
 
 	switch {
