@@ -12,11 +12,11 @@ import (
 
 // exchange is the state of one request while it passes through the adapter.
 type exchange struct {
-	c       echo.Context
-	next    echo.HandlerFunc
-	outer   *echo.Response
-	request *http.Request
-	link    chain.Link
+	c               echo.Context
+	next            echo.HandlerFunc
+	outer           *echo.Response
+	originalRequest *http.Request
+	link            chain.Link
 
 	inner *echo.Response // nil: the response was not recorded
 }
@@ -30,7 +30,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	loan := router.Lend(r, x.request)
+	loan := router.Lend(r, x.originalRequest)
 	x.inner = echo.NewResponse(w, x.c.Echo())
 	x.inner.Status = http.StatusOK
 	c.SetRequest(loan.Request)
@@ -62,9 +62,9 @@ func (x *exchange) render(w http.ResponseWriter, err error) {
 	x.c.Error(err)
 }
 
-// passOnHooks lets the functions that later handlers have registered with Response.Before and After run when the router
+// forwardResponseHooks lets the functions that later handlers have registered with Response.Before and After run when the router
 // writes the response.
-func (x *exchange) passOnHooks() {
+func (x *exchange) forwardResponseHooks() {
 	if x.inner == nil || x.link.End.Fate == chain.Lost || x.link.Answered || x.inner.Committed {
 		return
 	}
@@ -81,7 +81,7 @@ func (x *exchange) finish() error {
 	if err == nil || !x.link.Answered || x.link.End.Fate == chain.Lost {
 		return err
 	}
-	if !flushes(x.outer.Writer) { // Timeout holds the response back, and would drop it after an error
+	if !canFlush(x.outer.Writer) { // Timeout holds the response back, and would drop it after an error
 		return nil
 	}
 
@@ -92,8 +92,8 @@ func (x *exchange) finish() error {
 	return err
 }
 
-// flushes reports whether w, or a writer inside it, can send a response before the handler has returned.
-func flushes(w http.ResponseWriter) bool {
+// canFlush reports whether w, or a writer inside it, can send a response before the handler has returned.
+func canFlush(w http.ResponseWriter) bool {
 	for {
 		if wrapper, ok := w.(interface{ Unwrap() http.ResponseWriter }); ok {
 			w = wrapper.Unwrap()
