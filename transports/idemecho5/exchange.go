@@ -12,11 +12,11 @@ import (
 
 // exchange is the state of one request while it passes through the adapter.
 type exchange struct {
-	c       *echo.Context
-	next    echo.HandlerFunc
-	outer   http.ResponseWriter
-	request *http.Request
-	link    chain.Link
+	c               *echo.Context
+	next            echo.HandlerFunc
+	outer           http.ResponseWriter
+	originalRequest *http.Request
+	link            chain.Link
 
 	inner *echo.Response // nil: the response was not recorded
 }
@@ -30,7 +30,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	loan := router.Lend(r, x.request)
+	loan := router.Lend(r, x.originalRequest)
 	x.inner = echo.NewResponse(w, x.c.Logger())
 	x.inner.Status = http.StatusOK
 	c.SetRequest(loan.Request)
@@ -63,9 +63,9 @@ func (x *exchange) render(w http.ResponseWriter, err error) {
 	x.c.Echo().HTTPErrorHandler(x.c, err)
 }
 
-// passOnHooks lets the functions that later handlers have registered with Response.Before and After run when the router
+// forwardResponseHooks lets the functions that later handlers have registered with Response.Before and After run when the router
 // writes the response.
-func (x *exchange) passOnHooks() {
+func (x *exchange) forwardResponseHooks() {
 	if x.inner == nil || x.link.End.Fate == chain.Lost || x.link.Answered || x.inner.Committed {
 		return
 	}
