@@ -17,22 +17,22 @@ import (
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
-// answer is what a handler has returned: a response or an error.
-type answer[Res any] struct {
-	response Res
-	message  proto.Message    // the message in the response
-	err      error            // the error that the client gets; nil: the client gets the response
-	status   *statuspb.Status // the status of err
-	failure  error            // the handler's error, unless it is a status that the handler chose itself
+// handlerResult is what a handler has returned: a response or an error.
+type handlerResult[Res any] struct {
+	response   Res
+	message    proto.Message    // the message in the response
+	clientErr  error            // the error that the client gets; nil: the client gets the response
+	status     *statuspb.Status // the status of clientErr
+	handlerErr error            // the handler's error, unless it is a status that the handler chose itself
 }
 
-// answerOf turns the return values of a handler into an answer.
-func (i *Interceptor[Req, Res]) answerOf(res Res, err error) answer[Res] {
+// toHandlerResult turns the return values of a handler into a handlerResult.
+func (i *Interceptor[Req, Res]) toHandlerResult(res Res, err error) handlerResult[Res] {
 	if err == nil {
 		if m, ok := i.protocol.Message(res).(proto.Message); ok && m.ProtoReflect().IsValid() {
-			return answer[Res]{response: res, message: m}
+			return handlerResult[Res]{response: res, message: m}
 		}
-		return i.withStatus(code.Code_INTERNAL, fmt.Sprintf("the handler returned %T, which is not a message", i.protocol.Message(res)))
+		return i.statusResult(code.Code_INTERNAL, fmt.Sprintf("the handler returned %T, which is not a message", i.protocol.Message(res)))
 	}
 	s := i.protocol.Status(err)
 	nested := ReasonOf(s) // set if a call that the handler made to another server had no result
@@ -40,24 +40,24 @@ func (i *Interceptor[Req, Res]) answerOf(res Res, err error) answer[Res] {
 	case s != nil && nested != nil:
 		err = fmt.Errorf("%w (%w)", err, nested)
 	case s != nil && s.GetCode() == int32(code.Code_OK): // an error cannot have this status
-		return i.withStatus(code.Code_UNKNOWN, s.GetMessage())
+		return i.statusResult(code.Code_UNKNOWN, s.GetMessage())
 	case s != nil && failure.Marked(err) != idem.KindUnknown: // idem.Transient or idem.Permanent decides, not the code
-		return answer[Res]{err: err, status: s, failure: err}
+		return handlerResult[Res]{clientErr: err, status: s, handlerErr: err}
 	case s != nil:
-		return answer[Res]{err: err, status: s}
+		return handlerResult[Res]{clientErr: err, status: s}
 	default:
 		nested, _ = errs.As[*idem.Error](err)
 	}
 	if nested != nil {
 		s = nestedStatus(nested)
-		return answer[Res]{err: i.protocol.Error(s), status: s, failure: err}
+		return handlerResult[Res]{clientErr: i.protocol.Error(s), status: s, handlerErr: err}
 	}
-	return answer[Res]{err: err, status: &statuspb.Status{Code: int32(codeOf(err)), Message: err.Error()}, failure: err}
+	return handlerResult[Res]{clientErr: err, status: &statuspb.Status{Code: int32(codeOf(err)), Message: err.Error()}, handlerErr: err}
 }
 
-func (i *Interceptor[Req, Res]) withStatus(c code.Code, text string) answer[Res] {
+func (i *Interceptor[Req, Res]) statusResult(c code.Code, text string) handlerResult[Res] {
 	s := &statuspb.Status{Code: int32(c), Message: text}
-	return answer[Res]{err: i.protocol.Error(s), status: s}
+	return handlerResult[Res]{clientErr: i.protocol.Error(s), status: s}
 }
 
 // codeOf returns the code that gRPC and Connect use for an error without a status.
@@ -71,13 +71,13 @@ func codeOf(err error) code.Code {
 	return code.Code_UNKNOWN
 }
 
-// isOutcome reports whether the answer is the outcome of the key. If so, duplicates get it.
-func (i *Interceptor[Req, Res]) isOutcome(ctx context.Context, op *idem.Operation, a answer[Res]) bool {
-	if a.failure != nil {
-		return op.RecordsContext(ctx, a.failure)
+// isOutcome reports whether the result is the outcome of the key. If so, duplicates get it.
+func (i *Interceptor[Req, Res]) isOutcome(ctx context.Context, op *idem.Operation, result handlerResult[Res]) bool {
+	if result.handlerErr != nil {
+		return op.RecordsContext(ctx, result.handlerErr)
 	}
-	if a.err != nil {
-		c := uint32(a.status.GetCode()) //nolint:gosec // there are 17 codes
+	if result.clientErr != nil {
+		c := uint32(result.status.GetCode()) //nolint:gosec // there are 17 codes
 		return handler.IsOutcome(op, i.Final(c), i.Failed(c))
 	}
 	return handler.IsOutcome(op, true, false)
@@ -90,16 +90,16 @@ type Response struct {
 	Status  []byte // a google.rpc.Status; nil: the answer is the message
 }
 
-// stored returns the stored form of the answer.
-func (a answer[Res]) stored() (r Response, err error) {
+// toResponse returns the stored form of the result.
+func (h handlerResult[Res]) toResponse() (r Response, err error) {
 	deterministic := proto.MarshalOptions{Deterministic: true}
-	if a.err != nil {
-		text := string([]rune(a.status.GetMessage())) // protobuf needs UTF-8; gRPC replaces invalid bytes in the same way
-		r.Status, err = deterministic.Marshal(&statuspb.Status{Code: a.status.GetCode(), Message: text, Details: a.status.GetDetails()})
+	if h.clientErr != nil {
+		text := string([]rune(h.status.GetMessage())) // protobuf needs UTF-8; gRPC replaces invalid bytes in the same way
+		r.Status, err = deterministic.Marshal(&statuspb.Status{Code: h.status.GetCode(), Message: text, Details: h.status.GetDetails()})
 		return r, err
 	}
-	r.Type = string(a.message.ProtoReflect().Descriptor().FullName())
-	r.Message, err = deterministic.Marshal(a.message)
+	r.Type = string(h.message.ProtoReflect().Descriptor().FullName())
+	r.Message, err = deterministic.Marshal(h.message)
 	return r, err
 }
 

@@ -51,7 +51,7 @@ func (i *Interceptor[Req, Res]) Call(
 	}
 	fingerprint, err := i.fingerprint(ctx, m, req)
 	if err != nil {
-		return res, i.fail(ctx, keys[0], fmt.Errorf("the request of %s has no fingerprint: %w", name, err))
+		return res, i.errorForClient(ctx, keys[0], fmt.Errorf("the request of %s has no fingerprint: %w", name, err))
 	}
 	opts = append(opts, fingerprint...)
 	return i.run(ctx, m.operation, keys[0], func(ctx context.Context) (Res, error) { return handle(ctx, req) }, opts)
@@ -76,34 +76,34 @@ func (i *Interceptor[Req, Res]) run(
 		storedKey, opts = handler.WithoutKey(op)
 	}
 
-	var a answer[Res]
+	var result handlerResult[Res]
 	stored, answered, err := handler.Run(ctx, storedKey, func(ctx context.Context) (Response, error) {
 		res, err := handle(ctx)
-		a = i.answerOf(res, bridge.Of(op).MarkIfUnfinished(ctx, err))
-		if a.failure != nil && a.status.GetCode() == int32(code.Code_INTERNAL) { // the client does not learn the cause
-			handler.LoggerFor(i.Logger, key).ErrorContext(ctx, i.pkg+": the handler failed", "error", a.failure)
+		result = i.toHandlerResult(res, bridge.Of(op).MarkIfUnfinished(ctx, err))
+		if result.handlerErr != nil && result.status.GetCode() == int32(code.Code_INTERNAL) { // the client does not learn the cause
+			handler.LoggerFor(i.Logger, key).ErrorContext(ctx, i.pkg+": the handler failed", "error", result.handlerErr)
 		}
-		if !i.isOutcome(ctx, op, a) {
-			return Response{}, handler.NotStored(ctx, op, cmp.Or(a.failure, a.err))
+		if !i.isOutcome(ctx, op, result) {
+			return Response{}, handler.NotStored(ctx, op, cmp.Or(result.handlerErr, result.clientErr))
 		}
-		return a.stored()
+		return result.toResponse()
 	}, opts...)
 	switch {
 	case answered:
-		return a.response, a.err
+		return result.response, result.clientErr
 	case err != nil:
-		return none, i.fail(ctx, key, err)
+		return none, i.errorForClient(ctx, key, err)
 	}
 	m, s, err := stored.decode()
 	if err != nil {
-		return none, i.fail(ctx, key, &idem.Error{Reason: idem.ErrUnreadable, Err: err})
+		return none, i.errorForClient(ctx, key, &idem.Error{Reason: idem.ErrUnreadable, Err: err})
 	}
 	return i.protocol.Replay(ctx, m, s)
 }
 
-// fail returns the error for a client that gets no answer from the handler. It logs err if the
+// errorForClient returns the error for a client that gets no answer from the handler. It logs err if the
 // cause is on the server's side.
-func (i *Interceptor[Req, Res]) fail(ctx context.Context, key string, err error) error {
+func (i *Interceptor[Req, Res]) errorForClient(ctx context.Context, key string, err error) error {
 	s := newStatus(Misconfigured, "")
 	if e, ok := errs.As[*idem.Error](err); ok {
 		s = statusOf(e)

@@ -18,7 +18,7 @@ func (i *Interceptor[Req, Res]) fingerprint(ctx context.Context, m method, req R
 	if !ok {
 		return nil, fmt.Errorf("%T is not a message", i.protocol.Message(req))
 	}
-	types := fmt.Sprintf("%s\x00%s\x00", message.ProtoReflect().Descriptor().FullName(), m.response)
+	types := fmt.Sprintf("%s\x00%s\x00", message.ProtoReflect().Descriptor().FullName(), m.responseType)
 
 	compute := i.Fingerprint
 	if compute == nil {
@@ -29,11 +29,11 @@ func (i *Interceptor[Req, Res]) fingerprint(ctx context.Context, m method, req R
 		return nil, err
 	}
 	asSent := append([]byte(types), request...)
-	if i.Fingerprint != nil || len(packedIn(message.ProtoReflect())) == 0 {
+	if i.Fingerprint != nil || len(findAnyMessages(message.ProtoReflect())) == 0 {
 		return []idem.ExecuteOption{idem.WithFingerprintBytes(asSent), firstFormatFingerprint(asSent)}, nil
 	}
 
-	request, err = encodeRepacked(proto.Clone(message), maxPacked)
+	request, err = encodeNormalizingAny(proto.Clone(message), maxAnyDepth)
 	return []idem.ExecuteOption{
 		idem.WithFingerprintBytes(append([]byte(types), request...)),
 		idem.WithFormerFingerprint(func() idem.ExecuteOption { return idem.WithFingerprintBytes(asSent) }),
@@ -45,21 +45,21 @@ func encode(m proto.Message) ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(m)
 }
 
-// maxPacked is how many levels of nested google.protobuf.Any messages are unpacked. Each level copies the bytes inside it.
-const maxPacked = 8
+// maxAnyDepth is how many levels of nested google.protobuf.Any messages are unpacked. Each level copies the bytes inside it.
+const maxAnyDepth = 8
 
-// encodeRepacked is like encode, but first encodes the content of each Any in m again, because a
+// encodeNormalizingAny is like encode, but first encodes the content of each Any in m again, because a
 // client writes the entries of a map in random order. Content of an unknown type stays as it is.
-func encodeRepacked(m proto.Message, levels int) ([]byte, error) {
+func encodeNormalizingAny(m proto.Message, levels int) ([]byte, error) {
 	if levels == 0 {
 		return encode(m)
 	}
-	for _, packed := range packedIn(m.ProtoReflect()) {
+	for _, packed := range findAnyMessages(m.ProtoReflect()) {
 		content, err := packed.UnmarshalNew()
 		if err != nil {
 			continue
 		}
-		packed.Value, err = encodeRepacked(content, levels-1)
+		packed.Value, err = encodeNormalizingAny(content, levels-1)
 		if err != nil {
 			return nil, err
 		}
@@ -67,8 +67,8 @@ func encodeRepacked(m proto.Message, levels int) ([]byte, error) {
 	return encode(m)
 }
 
-// packedIn returns the outermost Any messages in m.
-func packedIn(m protoreflect.Message) []*anypb.Any {
+// findAnyMessages returns the outermost Any messages in m.
+func findAnyMessages(m protoreflect.Message) []*anypb.Any {
 	if packed, ok := m.Interface().(*anypb.Any); ok {
 		return []*anypb.Any{packed}
 	}
@@ -79,14 +79,14 @@ func packedIn(m protoreflect.Message) []*anypb.Any {
 		case field.Message() == nil, field.IsMap() && field.MapValue().Message() == nil:
 		case field.IsMap():
 			for _, element := range value.Map().Range {
-				found = append(found, packedIn(element.Message())...)
+				found = append(found, findAnyMessages(element.Message())...)
 			}
 		case field.IsList():
 			for i := range value.List().Len() {
-				found = append(found, packedIn(value.List().Get(i).Message())...)
+				found = append(found, findAnyMessages(value.List().Get(i).Message())...)
 			}
 		default:
-			found = append(found, packedIn(value.Message())...)
+			found = append(found, findAnyMessages(value.Message())...)
 		}
 	}
 	return found

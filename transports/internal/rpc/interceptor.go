@@ -43,9 +43,9 @@ type Interceptor[Req, Res any] struct {
 
 // method is a protected method.
 type method struct {
-	operation *idem.Operation
-	scope     string                // the scope of its keys
-	response  protoreflect.FullName // the type of the response; "" if the method is not in a proto file
+	operation    *idem.Operation
+	scope        string                // the scope of its keys
+	responseType protoreflect.FullName // the type of the response; "" if the method is not in a proto file
 }
 
 // New returns an interceptor for the methods in operations. It returns an error if a method cannot
@@ -62,7 +62,7 @@ func New[Req, Res any](
 	}
 	i := &Interceptor[Req, Res]{Config: c, pkg: pkg, protocol: p, methods: map[string]method{}}
 	for name, op := range operations {
-		m, err := c.method(name, op)
+		m, err := c.newMethod(name, op)
 		if err != nil {
 			return nil, ConfigError(pkg, fmt.Errorf("%s: %w", name, err))
 		}
@@ -86,12 +86,12 @@ func New[Req, Res any](
 	return i, nil
 }
 
-// method returns the method with this name, or an error if it cannot be protected.
-func (c *Config[Req]) method(name string, op *idem.Operation) (method, error) {
+// newMethod returns the method with this name, or an error if it cannot be protected.
+func (c *Config[Req]) newMethod(name string, op *idem.Operation) (method, error) {
 	streams, found := c.Undescribed[name]
 	m := method{operation: op, scope: name}
 	if d := findMethod(name); d != nil {
-		streams, found, m.response = d.IsStreamingClient() || d.IsStreamingServer(), true, d.Output().FullName()
+		streams, found, m.responseType = d.IsStreamingClient() || d.IsStreamingServer(), true, d.Output().FullName()
 	}
 	switch {
 	case op == nil:

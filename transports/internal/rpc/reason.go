@@ -39,15 +39,15 @@ const (
 
 // problem describes the status that belongs to a reason.
 type problem struct {
-	reason Reason
-	code   code.Code
-	err    error  // the Reason of the matching [idem.Error]; nil if there is none
-	final  bool   // the problem is only for an [idem.Error] whose Final is true
-	text   string // the message for the client
-	nested string // the message if a call inside the handler has the problem; "": report Misconfigured instead
+	reason     Reason
+	code       code.Code
+	err        error  // the Reason of the matching [idem.Error]; nil if there is none
+	final      bool   // the problem is only for an [idem.Error] whose Final is true
+	text       string // the message for the client
+	nestedText string // the message if a call inside the handler has the problem; "": report Misconfigured instead
 }
 
-// problems contains all problems. The order matters: problemOf returns the first match.
+// problems contains all problems. The order matters: problemForError returns the first match.
 var problems = []problem{
 	{KeyInvalid, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "the idempotency key is invalid", ""},
 	{KeyMissing, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "the call needs an idempotency key", ""},
@@ -68,16 +68,16 @@ var problems = []problem{
 	{KeyReused, code.Code_FAILED_PRECONDITION, idem.ErrMismatch, false, "the idempotency key was used for another request", ""},
 	{KeyExpired, code.Code_ALREADY_EXISTS, idem.ErrKeyExpired, false, "the answer to this idempotency key is no longer kept", ""},
 	{ResponseOmitted, code.Code_ALREADY_EXISTS, idem.ErrResultOmitted, false, "the answer to this idempotency key was not kept", ""},
-	{StoreUnavailable, code.Code_UNAVAILABLE, idem.ErrStore, false, "the idempotency store is unavailable", unavailable},
-	{Interrupted, code.Code_UNAVAILABLE, idem.ErrLeaseLost, false, "the call was interrupted", unavailable},
+	{StoreUnavailable, code.Code_UNAVAILABLE, idem.ErrStore, false, "the idempotency store is unavailable", nestedUnavailableText},
+	{Interrupted, code.Code_UNAVAILABLE, idem.ErrLeaseLost, false, "the call was interrupted", nestedUnavailableText},
 	{ResponseUnreadable, code.Code_INTERNAL, idem.ErrUnreadable, false, "the answer to this idempotency key cannot be read", ""},
 	{Misconfigured, code.Code_INTERNAL, idem.ErrConfig, false, "the server is misconfigured", ""},
 }
 
-const unavailable = "another operation that this call needs is unavailable"
+const nestedUnavailableText = "another operation that this call needs is unavailable"
 
-// problemWith returns the first problem with the reason, or an empty one.
-func problemWith(r Reason) problem {
+// problemForReason returns the first problem with the reason, or an empty one.
+func problemForReason(r Reason) problem {
 	for _, p := range problems {
 		if p.reason == r {
 			return p
@@ -86,19 +86,19 @@ func problemWith(r Reason) problem {
 	return problem{}
 }
 
-// problemOf returns the problem of an [idem.Error].
-func problemOf(e *idem.Error) problem {
+// problemForError returns the problem of an [idem.Error].
+func problemForError(e *idem.Error) problem {
 	for _, p := range problems {
 		if p.err != nil && errors.Is(e.Reason, p.err) && (e.Final || !p.final) {
 			return p
 		}
 	}
-	return problemWith(Misconfigured)
+	return problemForReason(Misconfigured)
 }
 
 // newStatus returns the status for a reason. detail is added to the message; it may be empty.
 func newStatus(r Reason, detail string) *statuspb.Status {
-	p := problemWith(r)
+	p := problemForReason(r)
 	if detail != "" {
 		p.text += ": " + detail
 	}
@@ -106,17 +106,17 @@ func newStatus(r Reason, detail string) *statuspb.Status {
 }
 
 // statusOf returns the status for a call that ended with e.
-func statusOf(e *idem.Error) *statuspb.Status { return problemOf(e).status(e.RetryAfter, nil) }
+func statusOf(e *idem.Error) *statuspb.Status { return problemForError(e).status(e.RetryAfter, nil) }
 
 // nestedStatus returns the status to send when a call inside the handler has ended with e. The
 // status never describes the inner call as if it were the client's own. For example, the client
 // does not get KEY_REUSED if the key of the inner call was reused.
 func nestedStatus(e *idem.Error) *statuspb.Status {
-	p := problemOf(e)
-	if p.nested == "" {
+	p := problemForError(e)
+	if p.nestedText == "" {
 		return newStatus(Misconfigured, "")
 	}
-	p.text = p.nested
+	p.text = p.nestedText
 	return p.status(e.RetryAfter, map[string]string{"nested": "true"})
 }
 
@@ -148,7 +148,7 @@ func ReasonOf(s *statuspb.Status) *idem.Error {
 		var retry errdetails.RetryInfo
 		switch {
 		case d.UnmarshalTo(&info) == nil && info.GetDomain() == Domain:
-			p := problemWith(Reason(info.GetReason())) // empty for a reason that only a later version has
+			p := problemForReason(Reason(info.GetReason())) // empty for a reason that only a later version has
 			e.Reason, e.Final = p.err, p.final
 		case d.UnmarshalTo(&retry) == nil:
 			e.RetryAfter = retry.GetRetryDelay().AsDuration()

@@ -26,19 +26,19 @@ func KeyOptions[Req, Res any](p Protocol[Req, Res], scope, principal string) []i
 		opts = append(opts, idem.WithScope(principal))
 	}
 	i := &Interceptor[Req, Res]{protocol: p}
-	return append(opts, idem.WithOutcomeAdapter(i.adapter(responseTypes{response})))
+	return append(opts, idem.WithOutcomeAdapter(i.outcomeAdapter(responseTypes{response})))
 }
 
 // adaptOutcomes lets the operations accept the messages and the errors of handlers as outcomes.
 func (i *Interceptor[Req, Res]) adaptOutcomes() error {
 	types := map[string]responseTypes{}
 	for _, m := range i.methods {
-		if !slices.Contains(types[m.scope], m.response) {
-			types[m.scope] = append(types[m.scope], m.response)
+		if !slices.Contains(types[m.scope], m.responseType) {
+			types[m.scope] = append(types[m.scope], m.responseType)
 		}
 	}
 	for _, m := range i.methods {
-		if err := idem.AdaptOutcomes(m.operation, m.scope, i.adapter(types[m.scope])); err != nil {
+		if err := idem.AdaptOutcomes(m.operation, m.scope, i.outcomeAdapter(types[m.scope])); err != nil {
 			return err
 		}
 	}
@@ -48,15 +48,15 @@ func (i *Interceptor[Req, Res]) adaptOutcomes() error {
 // responseTypes are the types that the methods of a scope return. "" stands for any type.
 type responseTypes []protoreflect.FullName
 
-func (i *Interceptor[Req, Res]) adapter(types responseTypes) idem.OutcomeAdapter {
+func (i *Interceptor[Req, Res]) outcomeAdapter(types responseTypes) idem.OutcomeAdapter {
 	return func(value any, failure error) (any, error) {
 		if failure != nil {
 			var none Res
-			return i.answerOf(none, failure).stored()
+			return i.toHandlerResult(none, failure).toResponse()
 		}
 
 		if entered, ok := value.(json.RawMessage); ok {
-			if shown, ok := parseShown(entered); ok {
+			if shown, ok := parseResponseJSON(entered); ok {
 				return shown, nil
 			}
 		}
@@ -64,12 +64,12 @@ func (i *Interceptor[Req, Res]) adapter(types responseTypes) idem.OutcomeAdapter
 		if err != nil {
 			return nil, err
 		}
-		return answer[Res]{message: m}.stored()
+		return handlerResult[Res]{message: m}.toResponse()
 	}
 }
 
-// parseShown parses a stored response in the JSON form that the command idem show prints.
-func parseShown(entered []byte) (r Response, ok bool) {
+// parseResponseJSON parses a stored response in the JSON form that the command idem show prints.
+func parseResponseJSON(entered []byte) (r Response, ok bool) {
 	var members map[string]json.RawMessage
 	if json.Unmarshal(entered, &members) != nil || members["Type"] == nil && members["Status"] == nil {
 		return r, false
