@@ -31,7 +31,7 @@ func MethodsByOption(ext protoreflect.ExtensionType, r *idem.Registry) (map[stri
 		return nil, configError("%s is not a string option of methods: extend google.protobuf.MethodOptions", desc.FullName())
 	}
 	methods, errs := map[string]*idem.Operation{}, []error(nil)
-	for _, m := range methodsWith(ext) {
+	for _, m := range methodsWithOption(ext) {
 		op, err := r.Operation(idem.Alias(proto.GetExtension(m.Options(), ext).(string))) //nolint:forcetypeassert // it is of StringKind
 		if err != nil {
 			errs = append(errs, configError("%s: %w", m.FullName(), err))
@@ -47,8 +47,8 @@ func MethodsByOption(ext protoreflect.ExtensionType, r *idem.Registry) (map[stri
 	return methods, nil
 }
 
-// methodsWith returns the methods that have the option.
-func methodsWith(option protoreflect.ExtensionType) (found []protoreflect.MethodDescriptor) {
+// methodsWithOption returns the methods that have the option.
+func methodsWithOption(option protoreflect.ExtensionType) (found []protoreflect.MethodDescriptor) {
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
 			methods := f.Services().Get(i).Methods()

@@ -51,7 +51,7 @@ func UnaryServerInterceptor(methods map[string]*idem.Operation, opts ...Option) 
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		return i.Call(ctx, info.FullMethod, req, func(run context.Context, req any) (any, error) {
 			res, err := handler(&handlerContext{run, ctx}, req)
-			if err != nil && ctx.Err() != nil && strings.Contains(err.Error(), noStream) {
+			if err != nil && ctx.Err() != nil && strings.Contains(err.Error(), noStreamErrorText) {
 				err = idem.Transient(err)
 			}
 			return res, err
@@ -59,22 +59,22 @@ func UnaryServerInterceptor(methods map[string]*idem.Operation, opts ...Option) 
 	}, nil
 }
 
-// noStream is the text of the error that [grpc.SetSendCompressor] returns after the client has disconnected. That error has
+// noStreamErrorText is the text of the error that [grpc.SetSendCompressor] returns after the client has disconnected. That error has
 // neither a type nor a status, and must not become the outcome of the key.
-const noStream = "failed to fetch the stream from the given context"
+const noStreamErrorText = "failed to fetch the stream from the given context"
 
 // handlerContext is the context of a handler. While the client is connected, the context contains gRPC's own stream,
 // because [grpc.SetSendCompressor] accepts no other type.
 type handlerContext struct {
 	context.Context //nolint:containedctx // it is a context itself
 
-	client context.Context //nolint:containedctx // it ends when the client disconnects
+	clientCtx context.Context //nolint:containedctx // it ends when the client disconnects
 }
 
 // Value implements [context.Context].
 func (c *handlerContext) Value(key any) any {
 	v := c.Context.Value(key)
-	if s, ok := v.(grpc.ServerTransportStream); ok && c.client.Err() != nil {
+	if s, ok := v.(grpc.ServerTransportStream); ok && c.clientCtx.Err() != nil {
 		return abandonedStream{s}
 	}
 	return v
