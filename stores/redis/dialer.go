@@ -17,15 +17,15 @@ import (
 
 // dialer opens the connections to servers and sentinels. rueidis limits the time for their replies.
 type dialer struct {
-	network  string
-	limit    time.Duration // for the socket, and again for TLS
-	security tlsurl.Settings
-	hosts    []string // the hosts that the URL names
-	sockets  sockets.Set
+	network     string
+	timeout     time.Duration // for the socket, and again for TLS
+	tlsSettings tlsurl.Settings
+	hosts       []string // the hosts that the URL names
+	sockets     sockets.Set
 }
 
-func newDialer(scheme string, options rueidis.ClientOption, security tlsurl.Settings) (*dialer, error) {
-	d := &dialer{network: "tcp", limit: cmp.Or(options.Dialer.Timeout, rueidis.DefaultDialTimeout), security: security}
+func newDialer(scheme string, options rueidis.ClientOption, tlsSettings tlsurl.Settings) (*dialer, error) {
+	d := &dialer{network: "tcp", timeout: cmp.Or(options.Dialer.Timeout, rueidis.DefaultDialTimeout), tlsSettings: tlsSettings}
 	if scheme == "unix" {
 		d.network = "unix"
 	}
@@ -34,28 +34,28 @@ func newDialer(scheme string, options rueidis.ClientOption, security tlsurl.Sett
 		d.hosts = append(d.hosts, host)
 	}
 
-	if !security.Wanted() {
+	if !tlsSettings.Wanted() {
 		return d, nil
 	}
-	_, err := security.Config() // reports a missing file before anything is sent
+	_, err := tlsSettings.Config() // reports a missing file before anything is sent
 	return d, err
 }
 
 // dial is a [rueidis.ClientOption.DialCtxFn].
 func (d *dialer) dial(ctx context.Context, address string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
-	if !d.security.Wanted() {
-		return d.sockets.Dial(ctx, d.network, address, d.limit)
+	if !d.tlsSettings.Wanted() {
+		return d.sockets.Dial(ctx, d.network, address, d.timeout)
 	}
-	config, err := d.configFor(address)
+	config, err := d.tlsConfigFor(address)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := d.sockets.Dial(ctx, d.network, address, d.limit)
+	conn, err := d.sockets.Dial(ctx, d.network, address, d.timeout)
 	if err != nil {
 		return nil, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, d.limit)
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	encrypted := tls.Client(conn, config)
 	if err := encrypted.HandshakeContext(ctx); err != nil {
@@ -64,11 +64,11 @@ func (d *dialer) dial(ctx context.Context, address string, _ *net.Dialer, _ *tls
 	return encrypted, nil
 }
 
-// configFor returns the settings for a server. Clusters and sentinels often name servers by their IP addresses, while the
+// tlsConfigFor returns the settings for a server. Clusters and sentinels often name servers by their IP addresses, while the
 // certificates have a host name from the URL. So a certificate for the address or for any host of the URL is accepted.
-func (d *dialer) configFor(address string) (*tls.Config, error) {
+func (d *dialer) tlsConfigFor(address string) (*tls.Config, error) {
 	host, _, _ := net.SplitHostPort(address)
-	config, err := d.security.Config(append([]string{host}, d.hosts...)...)
+	config, err := d.tlsSettings.Config(append([]string{host}, d.hosts...)...)
 	if err != nil {
 		return nil, err
 	}

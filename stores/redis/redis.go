@@ -34,18 +34,18 @@ func init() {
 }
 
 func open(_ context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
-	security, address, err := tlsurl.Parse(u.Address)
+	tlsSettings, address, err := tlsurl.Parse(u.Address)
 	if err != nil {
 		return stores.Store{}, err
 	}
 	if u.Scheme == "rediss" || u.Scheme == "valkeys" {
-		security.Use = tlsurl.Required
+		tlsSettings.Use = tlsurl.Required
 	}
-	options, err := optionsOf(address)
+	options, err := parseClientOptions(address)
 	if err != nil {
 		return stores.Store{}, errors.New("the URL of the store is invalid: write redis://USER:PASSWORD@HOST:PORT/NUMBER")
 	}
-	d, err := newDialer(u.Scheme, options, security)
+	d, err := newDialer(u.Scheme, options, tlsSettings)
 	if err != nil {
 		return stores.Store{}, err
 	}
@@ -76,12 +76,12 @@ func open(_ context.Context, u stores.URL, o stores.Options) (stores.Store, erro
 	return stores.Store{Driver: store, Close: closeAll}, nil
 }
 
-// otherHosts finds the hosts after the first one, which package url refuses.
-var otherHosts = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?[^/?,@]*),([^/?@]*)([/?].*)?$`)
+// multiHostURL finds the hosts after the first one, which package url refuses.
+var multiHostURL = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?[^/?,@]*),([^/?@]*)([/?].*)?$`)
 
-func optionsOf(address string) (rueidis.ClientOption, error) {
+func parseClientOptions(address string) (rueidis.ClientOption, error) {
 	var others []string
-	if part := otherHosts.FindStringSubmatch(address); part != nil {
+	if part := multiHostURL.FindStringSubmatch(address); part != nil {
 		address = part[1] + part[3]
 		others = strings.Split(part[2], ",")
 	}
@@ -122,7 +122,7 @@ func logIn(options rueidis.ClientOption) (rueidis.Client, error) {
 	if options.Username != "" && options.Password == "" {
 		asPassword := options
 		asPassword.Username, asPassword.Password = "", options.Username
-		if client, err := connect(asPassword); !refused(err) {
+		if client, err := connect(asPassword); !isErrorReply(err) {
 			return client, err
 		}
 	}
@@ -132,14 +132,14 @@ func logIn(options rueidis.ClientOption) (rueidis.Client, error) {
 // connect returns a client for a cluster, or for a single server if the server refuses the command CLUSTER.
 func connect(options rueidis.ClientOption) (rueidis.Client, error) {
 	client, err := rueidis.NewClient(options)
-	if refused(err) && len(options.InitAddress) == 1 && strings.Contains(strings.ToLower(err.Error()), "cluster") {
+	if isErrorReply(err) && len(options.InitAddress) == 1 && strings.Contains(strings.ToLower(err.Error()), "cluster") {
 		options.ForceSingleClient = true
 		return rueidis.NewClient(options)
 	}
 	return client, err
 }
 
-func refused(err error) bool {
+func isErrorReply(err error) bool {
 	_, ok := errs.As[*rueidis.RedisError](err)
 	return ok
 }
