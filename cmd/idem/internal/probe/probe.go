@@ -57,23 +57,23 @@ func Run(ctx context.Context, t Target) ([]Finding, error) {
 	}
 	// If requests with different keys get the same response, a replay cannot be distinguished from a
 	// second run.
-	telling := t.send(ctx, t.URL, rand.Text(), t.Body).statusAndBody() != first.statusAndBody()
+	variesByKey := t.send(ctx, t.URL, rand.Text(), t.Body).statusAndBody() != first.statusAndBody()
 	return []Finding{
 		{Test: "first request", Answer: first.summary(), Draft: "runs", Verdict: Yes},
-		checkRepeat(first, t.send(ctx, t.URL, key, t.Body), telling),
-		t.checkParallel(ctx, telling),
+		checkRepeat(first, t.send(ctx, t.URL, key, t.Body), variesByKey),
+		t.checkParallel(ctx, variesByKey),
 		t.checkChangedBody(ctx, key, first),
 		t.checkWithoutKey(ctx),
 		t.checkOtherRoute(ctx, key, first),
 	}, nil
 }
 
-func checkRepeat(first, again response, telling bool) Finding {
+func checkRepeat(first, again response, variesByKey bool) Finding {
 	f := Finding{Test: "the same again", Answer: again.summary(), Draft: "the first response"}
 	switch {
 	case again.err != nil:
 		f.Verdict = No
-	case again.statusAndBody() == first.statusAndBody() && telling:
+	case again.statusAndBody() == first.statusAndBody() && variesByKey:
 		f.Answer, f.Verdict = f.Answer+", the first response", Yes
 	case again.statusAndBody() == first.statusAndBody():
 		f.Answer, f.Verdict = f.Answer+", as all responses", Open
@@ -86,7 +86,7 @@ func checkRepeat(first, again response, telling bool) Finding {
 }
 
 // checkParallel sends requests with one new key at the same time.
-func (t *Target) checkParallel(ctx context.Context, telling bool) Finding {
+func (t *Target) checkParallel(ctx context.Context, variesByKey bool) Finding {
 	key, answers := rand.Text(), make([]response, t.Parallel)
 	var all sync.WaitGroup
 	for i := range answers {
@@ -108,7 +108,7 @@ func (t *Target) checkParallel(ctx context.Context, telling bool) Finding {
 		f.Verdict, f.Unsafe = No, true
 	case len(results) == 0:
 		f.Verdict = No
-	case !telling && f.Verdict == Yes:
+	case !variesByKey && f.Verdict == Yes:
 		f.Answer, f.Verdict = "one response, as always", Open
 	default:
 		f.Answer = "one response" + others
