@@ -35,8 +35,8 @@ type call struct {
 	start, end time.Duration
 }
 
-// answer is the result of a call.
-type answer struct {
+// callResult is the result of a call.
+type callResult struct {
 	err   error // any error except ErrLost
 	lost  bool  // the call returned ErrLost
 	claim driver.ClaimResult
@@ -46,7 +46,7 @@ type answer struct {
 }
 
 // unknown reports whether the call failed in a way that leaves its effect unknown.
-func (a answer) unknown() bool { return a.err != nil }
+func (r callResult) unknown() bool { return r.err != nil }
 
 func (c call) String() string {
 	text := fmt.Sprintf("%s %c", c.method, c.token)
@@ -66,32 +66,32 @@ func (c call) String() string {
 }
 
 // describe describes the answer to a call. It subtracts base from fences, so that they are short.
-func (a answer) describe(m method, base int64) string {
+func (r callResult) describe(m method, base int64) string {
 	switch {
-	case a.err != nil:
-		return "no answer: " + a.err.Error()
-	case a.lost:
+	case r.err != nil:
+		return "no answer: " + r.err.Error()
+	case r.lost:
 		return "lost"
 	case m == methodRenew:
-		return fmt.Sprintf("ok, %v left", a.leaseLeft)
-	case m != methodClaim && a.alreadyCompleted:
+		return fmt.Sprintf("ok, %v left", r.leaseLeft)
+	case m != methodClaim && r.alreadyCompleted:
 		return "ok, already"
 	case m != methodClaim:
 		return "ok"
 	}
-	r := a.claim
-	text := fmt.Sprintf("%v, fence %+d, generation %+d, attempt %d", r.Decision, r.Fence-base, r.Generation-base, r.Attempt)
-	switch r.Decision {
+	claim := r.claim
+	text := fmt.Sprintf("%v, fence %+d, generation %+d, attempt %d", claim.Decision, claim.Fence-base, claim.Generation-base, claim.Attempt)
+	switch claim.Decision {
 	case driver.DecisionClaimed, driver.DecisionInFlight:
-		text += fmt.Sprintf(", %v left", r.LeaseLeft)
+		text += fmt.Sprintf(", %v left", claim.LeaseLeft)
 	case driver.DecisionCompleted:
-		text += ", " + string(r.Outcome)
+		text += ", " + string(claim.Outcome)
 	case driver.DecisionUncertain, driver.DecisionExpired:
 	}
-	if r.Own {
+	if claim.Own {
 		text += ", own"
 	}
-	if r.TookOver {
+	if claim.TookOver {
 		text += ", took over"
 	}
 	return text

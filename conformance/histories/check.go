@@ -142,13 +142,13 @@ func (n *totals) add(h *history, o linearization, html string) {
 	defer n.mu.Unlock()
 	n.histories++
 	n.calls += len(h.calls)
-	for _, a := range h.answers {
+	for _, result := range h.results {
 		switch {
-		case a.unknown():
+		case result.unknown():
 			n.unknown++
-		case a.lost:
+		case result.lost:
 			n.lost++
-		case a.claim.TookOver:
+		case result.claim.TookOver:
 			n.takeovers++
 		}
 	}

@@ -7,27 +7,27 @@ import (
 )
 
 // claim returns the possible states after a claim. There can be several, because the lease may have expired or not.
-func (m model) claim(s state, c call, a answer) []state {
+func (m model) claim(s state, c call, result callResult) []state {
 	switch {
 	case s.status == 0:
-		return m.grant(s, c, a, false)
+		return m.grant(s, c, result, false)
 	case s.status == driver.StateReleased && s.token == c.token:
-		return stateIf(s, a.lost)
+		return stateIf(s, result.lost)
 	case s.status == driver.StateReleased:
-		return m.claimFreeKey(s, c, a, false)
-	case a.lost || a.unknown() && s.status != driver.StateClaimed:
+		return m.claimFreeKey(s, c, result, false)
+	case result.lost || result.unknown() && s.status != driver.StateClaimed:
 		return nil
 	case s.status == driver.StateCompleted:
-		r := a.claim
+		r := result.claim
 		after, ok := s.mergeClaimResult(r)
 		return stateIf(after, ok && r.Decision == driver.DecisionCompleted && string(r.Outcome) == s.outcome && r.Own == (s.token == c.token))
 	case s.status == driver.StateUncertain:
-		after, ok := s.mergeClaimResult(a.claim)
-		return stateIf(after, ok && a.claim.Decision == driver.DecisionUncertain)
+		after, ok := s.mergeClaimResult(result.claim)
+		return stateIf(after, ok && result.claim.Decision == driver.DecisionUncertain)
 	case s.token == c.token:
-		return m.claimWithSameToken(s, c, a)
+		return m.claimWithSameToken(s, c, result)
 	}
-	return append(m.claimDuringLease(s, c, a), m.claimAfterLease(s, c, a)...)
+	return append(m.claimDuringLease(s, c, result), m.claimAfterLease(s, c, result)...)
 }
 
 func stateIf(s state, ok bool) []state {
@@ -38,22 +38,22 @@ func stateIf(s state, ok bool) []state {
 }
 
 // claimWithSameToken handles a claim that is sent again with the same token.
-func (m model) claimWithSameToken(s state, c call, a answer) []state {
-	if a.unknown() {
+func (m model) claimWithSameToken(s state, c call, result callResult) []state {
+	if result.unknown() {
 		return nil // the claim changes nothing
 	}
-	r := a.claim
+	r := result.claim
 	after, ok := s.mergeClaimResult(r)
 	ok = ok && r.Decision == driver.DecisionClaimed && r.Own && r.LeaseLeft >= s.earliestLeaseEnd-c.end-m.tolerance()
 	return stateIf(after, ok && (s.latestLeaseEnd == never || r.LeaseLeft <= max(0, s.latestLeaseEnd-c.start)+m.tolerance()))
 }
 
 // claimDuringLease handles a claim of another caller while the lease lasts.
-func (m model) claimDuringLease(s state, c call, a answer) []state {
-	if a.unknown() || !s.leaseMayBeValid(c) {
+func (m model) claimDuringLease(s state, c call, result callResult) []state {
+	if result.unknown() || !s.leaseMayBeValid(c) {
 		return nil
 	}
-	r := a.claim
+	r := result.claim
 	after, ok := s.mergeClaimResult(r)
 	ok = ok && r.Decision == driver.DecisionInFlight && !r.Own
 	if s.latestLeaseEnd != never {
@@ -69,36 +69,36 @@ func (m model) claimDuringLease(s state, c call, a answer) []state {
 }
 
 // claimAfterLease handles a claim that another caller makes after the owner's lease has expired.
-func (m model) claimAfterLease(s state, c call, a answer) []state {
+func (m model) claimAfterLease(s state, c call, result callResult) []state {
 	s, ok := s.afterLeaseExpiry(c)
 	switch {
 	case !ok:
 		return nil
-	case s.onLapse == driver.Uncertain && !a.unknown():
-		after, ok := s.mergeClaimResult(a.claim)
-		return stateIf(after, ok && a.claim.Decision == driver.DecisionUncertain && !a.claim.Own)
+	case s.onLapse == driver.Uncertain && !result.unknown():
+		after, ok := s.mergeClaimResult(result.claim)
+		return stateIf(after, ok && result.claim.Decision == driver.DecisionUncertain && !result.claim.Own)
 	case s.onLapse == driver.Uncertain:
 		return nil
 	}
-	return m.claimFreeKey(s, c, a, true)
+	return m.claimFreeKey(s, c, result, true)
 }
 
 // claimFreeKey handles a claim of a key that was released, or whose lease has expired. A claim with a different fingerprint
 // does not get the key.
-func (m model) claimFreeKey(s state, c call, a answer, tookOver bool) []state {
+func (m model) claimFreeKey(s state, c call, result callResult, tookOver bool) []state {
 	switch {
 	case driver.SameFingerprint([]byte(s.fingerprint), []byte(c.fingerprint)):
-		return m.grant(s, c, a, tookOver)
-	case !a.unknown():
-		after, ok := s.mergeClaimResult(a.claim)
-		return stateIf(after, ok && a.claim.Decision == driver.DecisionInFlight && a.claim.LeaseLeft == 0)
+		return m.grant(s, c, result, tookOver)
+	case !result.unknown():
+		after, ok := s.mergeClaimResult(result.claim)
+		return stateIf(after, ok && result.claim.Decision == driver.DecisionInFlight && result.claim.LeaseLeft == 0)
 	}
 	return nil
 }
 
 // grant returns the state after a claim that the driver has to grant. It returns nil if the answer is not a valid
 // grant.
-func (m model) grant(s state, c call, a answer, tookOver bool) []state {
+func (m model) grant(s state, c call, result callResult, tookOver bool) []state {
 	end := s.backendLeaseEnd
 	s.earliestLeaseEnd, s.latestLeaseEnd = m.leaseEndBounds(c)
 	s.token, s.onLapse, s.outcome, s.fence, s.backendLeaseEnd = c.token, c.onLapse, "", 0, 0
@@ -110,11 +110,11 @@ func (m model) grant(s state, c call, a answer, tookOver bool) []state {
 	if c.fingerprint != "" {
 		s.fingerprint = c.fingerprint
 	}
-	if a.unknown() {
+	if result.unknown() {
 		return []state{s}
 	}
-	r := a.claim
-	if a.lost || r.Decision != driver.DecisionClaimed || r.Own || r.TookOver != tookOver {
+	r := result.claim
+	if result.lost || r.Decision != driver.DecisionClaimed || r.Own || r.TookOver != tookOver {
 		return nil
 	}
 	if r.LeaseLeft < c.lease-(c.end-c.start)-m.tolerance() || r.LeaseLeft > c.lease+m.tolerance() {

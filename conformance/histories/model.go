@@ -40,19 +40,19 @@ type state struct {
 
 // step returns the possible states of the record after a call with this answer. If the rules do not allow the answer,
 // there is no possible state. If the call's result is unknown, there can be several states.
-func (m model) step(s state, c call, a answer) []state {
+func (m model) step(s state, c call, result callResult) []state {
 	s.now = max(s.now, c.start)
 	if s.now > c.end {
 		return nil
 	}
 	var next []state
-	if a.unknown() {
+	if result.unknown() {
 		next = append(next, s) // the call did not take effect
 	}
 	if c.method == methodClaim {
-		return append(next, m.claim(s, c, a)...)
+		return append(next, m.claim(s, c, result)...)
 	}
-	after, ok := m.applyOwnerCall(s, c, a)
+	after, ok := m.applyOwnerCall(s, c, result)
 	if ok {
 		next = append(next, after)
 	}
@@ -60,21 +60,22 @@ func (m model) step(s state, c call, a answer) []state {
 }
 
 // stepAll returns the possible states after the call, if the record was in one of the given states.
-func (m model) stepAll(states []state, c call, a answer) (next []state) {
+func (m model) stepAll(states []state, c call, result callResult) (next []state) {
 	for _, s := range states {
-		next = append(next, m.step(s, c, a)...)
+		next = append(next, m.step(s, c, result)...)
 	}
 	return next
 }
 
 // applyOwnerCall handles the calls that only the owner of a claim may make.
-func (m model) applyOwnerCall(s state, c call, a answer) (state, bool) {
+func (m model) applyOwnerCall(s state, c call, result callResult) (state, bool) {
 	owns := s.token == c.token
 	claimed := owns && s.status == driver.StateClaimed
 	already := owns && (c.method == methodComplete || c.method == methodCompleteUncertain) &&
 		(s.status == driver.StateCompleted || s.status == driver.StateUncertain)
 	released := owns && c.method == methodRelease && s.status == driver.StateReleased
-	if ok := claimed || already || released; !a.unknown() && (ok == a.lost || ok && already != a.alreadyCompleted) || a.unknown() && !claimed {
+	ok := claimed || already || released
+	if !result.unknown() && (ok == result.lost || ok && already != result.alreadyCompleted) || result.unknown() && !claimed {
 		return s, false
 	}
 	if !claimed {
@@ -90,7 +91,7 @@ func (m model) applyOwnerCall(s state, c call, a answer) (state, bool) {
 	case methodRenew:
 		first, last := m.leaseEndBounds(c)
 		s.earliestLeaseEnd, s.latestLeaseEnd, s.backendLeaseEnd = max(s.earliestLeaseEnd, first), max(s.latestLeaseEnd, last), 0
-		if !a.unknown() && a.leaseLeft < c.lease-(c.end-c.start)-m.tolerance() {
+		if !result.unknown() && result.leaseLeft < c.lease-(c.end-c.start)-m.tolerance() {
 			return s, false
 		}
 	case methodClaim:

@@ -13,14 +13,14 @@ import (
 var errNoAnswer = errors.New("no answer")
 
 // told returns a history with these calls. Each begins after the end of the previous one.
-func told(calls []call, answers []answer) *history {
+func told(calls []call, answers []callResult) *history {
 	h := newHistory(0, "key")
 	for i, c := range calls {
 		c.start, c.end = time.Duration(2*i+1)*time.Minute, time.Duration(2*i+2)*time.Minute
 		if answers[i].unknown() {
 			c.end = never
 		}
-		h.calls, h.answers = append(h.calls, c), append(h.answers, answers[i])
+		h.calls, h.results = append(h.calls, c), append(h.results, answers[i])
 	}
 	return h
 }
@@ -30,48 +30,48 @@ func TestCallWithoutAnAnswerMayTakeEffectAtAnyLaterMomentOrNever(t *testing.T) {
 	claim := func(token byte) call {
 		return call{method: methodClaim, token: token, lease: time.Hour, onLapse: driver.TakeOver}
 	}
-	granted := answer{claim: driver.ClaimResult{
+	granted := callResult{claim: driver.ClaimResult{
 		Decision: driver.DecisionClaimed, Fence: 7, Generation: 7, Attempt: 1, LeaseLeft: time.Hour,
 	}}
-	lost, unknown := answer{lost: true}, answer{err: errNoAnswer}
+	lost, unknown := callResult{lost: true}, callResult{err: errNoAnswer}
 	complete := call{method: methodComplete, token: 'a', outcome: "x"}
 	release := call{method: methodRelease, token: 'a'}
-	replay := answer{claim: driver.ClaimResult{
+	replay := callResult{claim: driver.ClaimResult{
 		Decision: driver.DecisionCompleted, Fence: 7, Generation: 7, Attempt: 1, Outcome: []byte("x"),
 	}}
 	inFlight := granted
 	inFlight.claim.Decision, inFlight.claim.LeaseLeft = driver.DecisionInFlight, time.Minute
 	for what, e := range map[string]struct {
 		calls   []call
-		answers []answer
+		answers []callResult
 		illegal bool
 	}{
 		"it is the last call": {
-			calls: []call{claim('a'), complete}, answers: []answer{granted, unknown},
+			calls: []call{claim('a'), complete}, answers: []callResult{granted, unknown},
 		},
 		"it took effect": {
-			calls: []call{claim('a'), complete, claim('b')}, answers: []answer{granted, unknown, replay},
+			calls: []call{claim('a'), complete, claim('b')}, answers: []callResult{granted, unknown, replay},
 		},
 		"it did not take effect": {
-			calls: []call{claim('a'), complete, claim('b')}, answers: []answer{granted, unknown, inFlight},
+			calls: []call{claim('a'), complete, claim('b')}, answers: []callResult{granted, unknown, inFlight},
 		},
 		"it took effect later": {
 			calls:   []call{claim('a'), complete, claim('b'), claim('b')},
-			answers: []answer{granted, unknown, inFlight, replay},
+			answers: []callResult{granted, unknown, inFlight, replay},
 		},
 		"it cannot be undone": {
 			calls:   []call{claim('a'), complete, claim('b'), claim('b')},
-			answers: []answer{granted, unknown, replay, inFlight}, illegal: true,
+			answers: []callResult{granted, unknown, replay, inFlight}, illegal: true,
 		},
 		"it cannot take effect before it was sent": {
 			calls:   []call{claim('a'), claim('b'), complete},
-			answers: []answer{granted, replay, unknown}, illegal: true,
+			answers: []callResult{granted, replay, unknown}, illegal: true,
 		},
 		"an answer that contradicts it": {
-			calls: []call{claim('a'), release, complete}, answers: []answer{granted, {}, {}}, illegal: true,
+			calls: []call{claim('a'), release, complete}, answers: []callResult{granted, {}, {}}, illegal: true,
 		},
 		"an answer that follows from it": {
-			calls: []call{claim('a'), release, complete}, answers: []answer{granted, unknown, lost},
+			calls: []call{claim('a'), release, complete}, answers: []callResult{granted, unknown, lost},
 		},
 	} {
 		want := porcupine.Ok

@@ -37,7 +37,7 @@ type history struct {
 	tokens      []driver.Token // in the order of tokenNames
 	clientCount int            // the number of clients, including those that replace a crashed one
 	calls       []call
-	answers     []answer
+	results     []callResult
 }
 
 // newHistory returns a history without calls.
@@ -139,37 +139,37 @@ func (c *client) makeCall(ctx context.Context, m method, token byte) {
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(c.rng.Int64N(int64(3*time.Millisecond))))
 		defer cancel()
 	}
-	a := c.sendAndRecord(ctx, c.d, one)
+	result := c.sendAndRecord(ctx, c.d, one)
 	switch {
-	case a.unknown(): // the call may still take effect, so the timeline shows later calls as those of another client
+	case result.unknown(): // the call may still take effect, so the timeline shows later calls as those of another client
 		c.id = c.newClientID()
 	case token == c.token && m == methodClaim:
-		c.holdsKey = a.claim.Decision == driver.DecisionClaimed
-	case token == c.token && (m != methodRenew || a.lost):
+		c.holdsKey = result.claim.Decision == driver.DecisionClaimed
+	case token == c.token && (m != methodRenew || result.lost):
 		c.holdsKey = false
 	}
 }
 
 // sendAndRecord makes a call, and adds it to the history with its answer.
-func (h *history) sendAndRecord(ctx context.Context, d driver.Driver, c call) answer {
+func (h *history) sendAndRecord(ctx context.Context, d driver.Driver, c call) callResult {
 	c.start = time.Since(h.startedAt)
-	a := h.send(ctx, d, c)
+	result := h.send(ctx, d, c)
 	c.end = time.Since(h.startedAt)
 	switch {
-	case errors.Is(a.err, driver.ErrLost):
-		a = answer{lost: true}
-	case errors.Is(a.err, driver.ErrConflict), errors.Is(a.err, driver.ErrBusy):
-		return a // the call has certainly changed nothing
-	case a.err != nil:
+	case errors.Is(result.err, driver.ErrLost):
+		result = callResult{lost: true}
+	case errors.Is(result.err, driver.ErrConflict), errors.Is(result.err, driver.ErrBusy):
+		return result // the call has certainly changed nothing
+	case result.err != nil:
 		c.end = never
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.calls, h.answers = append(h.calls, c), append(h.answers, a)
-	return a
+	h.calls, h.results = append(h.calls, c), append(h.results, result)
+	return result
 }
 
-func (h *history) send(ctx context.Context, d driver.Driver, c call) (a answer) {
+func (h *history) send(ctx context.Context, d driver.Driver, c call) (result callResult) {
 	token := h.tokenOf(c.token)
 	switch c.method {
 	case methodClaim:
@@ -177,26 +177,26 @@ func (h *history) send(ctx context.Context, d driver.Driver, c call) (a answer) 
 		if c.onLapse == driver.Uncertain {
 			guarantee = driver.AtMostOnce
 		}
-		a.claim, a.err = d.Claim(ctx, driver.ClaimParams{
+		result.claim, result.err = d.Claim(ctx, driver.ClaimParams{
 			Key: h.key, Token: token, Fingerprint: []byte(c.fingerprint), Lease: c.lease, OnLapse: c.onLapse,
 			Guarantee: guarantee, Retention: recordRetention, Format: format,
 		})
 	case methodRenew:
 		var res driver.RenewResult
-		res, a.err = d.Renew(ctx, driver.RenewParams{Key: h.key, Token: token, Lease: c.lease})
-		a.leaseLeft = res.LeaseLeft
+		res, result.err = d.Renew(ctx, driver.RenewParams{Key: h.key, Token: token, Lease: c.lease})
+		result.leaseLeft = res.LeaseLeft
 	case methodComplete, methodCompleteUncertain:
 		p := driver.CompleteParams{Key: h.key, Token: token, To: driver.StateUncertain, Retention: recordRetention, Format: format}
 		if c.method == methodComplete {
 			p.To, p.Outcome = driver.StateCompleted, []byte(c.outcome)
 		}
 		var res driver.CompleteResult
-		res, a.err = d.Complete(ctx, p)
-		a.alreadyCompleted = res.Already
+		res, result.err = d.Complete(ctx, p)
+		result.alreadyCompleted = res.Already
 	case methodRelease:
-		_, a.err = d.Release(ctx, driver.ReleaseParams{Key: h.key, Token: token, Keep: recordRetention})
+		_, result.err = d.Release(ctx, driver.ReleaseParams{Key: h.key, Token: token, Keep: recordRetention})
 	}
-	return a
+	return result
 }
 
 // tokenNames contains the names of the tokens. No program has more steps than there are names.

@@ -33,13 +33,13 @@ func checkSequential(t *testing.T, handles []driver.Driver) {
 				time.Sleep(pause)
 				continue
 			}
-			a := h.sendAndRecord(t.Context(), handles[c.handle], c)
-			if a.unknown() {
-				rt.Fatalf("%v → %s", c, a.describe(c.method, 0))
+			result := h.sendAndRecord(t.Context(), handles[c.handle], c)
+			if result.unknown() {
+				rt.Fatalf("%v → %s", c, result.describe(c.method, 0))
 			}
 			c = h.calls[len(h.calls)-1] // c now also has its start and end times
-			if states = m.stepAll(states, c, a); len(states) == 0 {
-				rt.Fatalf("%v → %s: the rules do not allow this answer", c, a.describe(c.method, 0))
+			if states = m.stepAll(states, c, result); len(states) == 0 {
+				rt.Fatalf("%v → %s: the rules do not allow this answer", c, result.describe(c.method, 0))
 			}
 		}
 	})

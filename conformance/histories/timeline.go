@@ -25,14 +25,14 @@ func (h *history) check(m model) linearization {
 	nondeterministic := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{state{}} },
 		Step: func(s, input, output any) (next []any) {
-			for _, one := range m.step(s.(state), input.(call), output.(answer)) { //nolint:forcetypeassert // porcupine returns our values
+			for _, one := range m.step(s.(state), input.(call), output.(callResult)) { //nolint:forcetypeassert // porcupine returns our values
 				next = append(next, one)
 			}
 			return next
 		},
 		DescribeOperation: func(input, output any) string {
-			c := input.(call)                                                    //nolint:forcetypeassert // porcupine returns our values
-			return c.String() + " → " + output.(answer).describe(c.method, base) //nolint:forcetypeassert // porcupine returns our values
+			c := input.(call)                                                        //nolint:forcetypeassert // porcupine returns our values
+			return c.String() + " → " + output.(callResult).describe(c.method, base) //nolint:forcetypeassert // porcupine returns our values
 		},
 		DescribeState: func(s any) string { return s.(state).String() }, //nolint:forcetypeassert // porcupine returns our values
 	}
@@ -46,7 +46,7 @@ func (h *history) check(m model) linearization {
 	operations := make([]porcupine.Operation, len(h.calls))
 	for i, c := range h.calls {
 		operations[i] = porcupine.Operation{
-			ClientId: c.client, Input: c, Call: int64(c.start), Output: h.answers[i], Return: int64(min(c.end, end+time.Second)),
+			ClientId: c.client, Input: c, Call: int64(c.start), Output: h.results[i], Return: int64(min(c.end, end+time.Second)),
 		}
 	}
 	o.result, o.info = porcupine.CheckOperationsVerbose(o.model, operations, checkTimeout)
@@ -55,9 +55,9 @@ func (h *history) check(m model) linearization {
 
 // firstFence returns the first nonzero fence in the history's answers, or 0.
 func (h *history) firstFence() int64 {
-	for _, a := range h.answers {
-		if a.claim.Fence != 0 {
-			return a.claim.Fence
+	for _, result := range h.results {
+		if result.claim.Fence != 0 {
+			return result.claim.Fence
 		}
 	}
 	return 0
@@ -85,7 +85,7 @@ func (h *history) timeline(o linearization) string {
 			to = millis(c.end)
 		}
 		lines[i] = line{c, fmt.Sprintf("%9s … %9s ms  client %d on handle %d: %v → %s",
-			millis(c.start), to, c.client, c.handle, c, h.answers[i].describe(c.method, h.firstFence()))}
+			millis(c.start), to, c.client, c.handle, c, h.results[i].describe(c.method, h.firstFence()))}
 	}
 	slices.SortStableFunc(lines, func(a, b line) int { return int(a.start - b.start) })
 	var b strings.Builder
