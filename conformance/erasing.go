@@ -11,7 +11,7 @@ var erasingCases = []testCase{
 	{
 		"erasing/purge-erases-expired-outcomes",
 		"Purge erases the outcome of a record whose retention is over, whether it was completed or resolved, and keeps the tombstone.",
-		needs{erasing, declaresAtMostOnce, tombstones, resolver, purger, contents}, purgeErasesOutcomes,
+		needs{erasing, declaresAtMostOnce, tombstones, resolver, purger, searchableStore}, purgeErasesOutcomes,
 	},
 	{
 		"erasing/spares-what-is-retained",
@@ -21,12 +21,12 @@ var erasingCases = []testCase{
 	{
 		"erasing/resolve-erases-one-outcome",
 		"ResolveErase erases an expired outcome whatever the fence is, and keeps the tombstone.",
-		needs{erasing, declaresLeases, tombstones, resolver, contents}, resolveErasesOutcome,
+		needs{erasing, declaresLeases, tombstones, resolver, searchableStore}, resolveErasesOutcome,
 	},
 	{
 		"erasing/takes-the-steps-of-a-free-key",
 		"ResolveForget removes the steps of its key, and so does ResolveErase if the key has expired, but the steps of other keys stay.",
-		needs{erasing, declaresAtLeastOnce, stepKeeper, resolver, contents}, erasingTakesSteps,
+		needs{erasing, declaresAtLeastOnce, stepKeeper, resolver, searchableStore}, erasingTakesSteps,
 	},
 }
 

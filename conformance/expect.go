@@ -29,16 +29,16 @@ func (s *suite) wantErrLost(p driver.ClaimParams, calls ...string) {
 // wantRecordUnchanged checks that f does not change the record of the key. It claims the key before and after f, and compares the
 // results. Neither claim may be granted.
 func (s *suite) wantRecordUnchanged(p driver.ClaimParams, f func()) {
-	look := func() driver.ClaimResult {
+	observeRecord := func() driver.ClaimResult {
 		res := s.claim(withNewToken(p))
 		if res.Decision == driver.DecisionClaimed {
 			s.Fatal("another caller was granted the key")
 		}
 		return withoutRelativeTimes(res)
 	}
-	before := look()
+	before := observeRecord()
 	f()
-	if after := look(); !reflect.DeepEqual(before, after) {
+	if after := observeRecord(); !reflect.DeepEqual(before, after) {
 		s.Errorf("the record has changed:\n  before %+v\n  after  %+v", before, after)
 	}
 }

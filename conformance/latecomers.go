@@ -58,10 +58,10 @@ func lateCompletionOrTakeover(s *suite) {
 }
 
 // raceLateOwnerWithTakeover runs several rounds. In each, an owner whose lease has expired makes its call while others claim the
-// key. The function judge gets the error of that call, and the claims that were granted.
+// key. The function checkRound gets the error of that call, and the claims that were granted.
 func (s *suite) raceLateOwnerWithTakeover(
 	call func(d driver.Driver, p driver.ClaimParams) error,
-	judge func(p driver.ClaimParams, err error, winners []driver.ClaimParams),
+	checkRound func(p driver.ClaimParams, err error, winners []driver.ClaimParams),
 ) {
 	handles := s.handles(4)
 	for round := range 10 {
@@ -87,7 +87,7 @@ func (s *suite) raceLateOwnerWithTakeover(
 				winners = append(winners, c)
 			}
 		}
-		judge(p, err, winners)
+		checkRound(p, err, winners)
 	}
 }
 

@@ -47,7 +47,7 @@ var (
 	tombstones          = feature(driver.FeatureTombstone, "FeatureTombstone")
 	reconciling         = feature(driver.FeatureReconcile, "FeatureReconcile")
 	correcting          = feature(driver.FeatureCorrect, "FeatureCorrect")
-	uncounting          = feature(driver.FeatureNotBegun, "FeatureNotBegun")
+	declaresNotBegun    = feature(driver.FeatureNotBegun, "FeatureNotBegun")
 	firstInput          = feature(driver.FeatureFirstInput, "FeatureFirstInput")
 	erasing             = feature(driver.FeatureErase, "FeatureErase")
 	counting            = feature(driver.FeatureCount, "FeatureCount")
@@ -73,12 +73,12 @@ var (
 	advanceableClock = need{"Bubble or Advance", func(s *suite) bool {
 		return s.h.canAdvanceClock()
 	}}
-	shared     = need{"Shared", func(s *suite) bool { return s.caps.Shared }}
-	skewed     = need{"Skewed", func(s *suite) bool { return s.h.Skewed != nil }}
-	interrupts = need{"Interrupt", func(s *suite) bool { return s.h.Interrupt != nil }}
-	remote     = need{"Remote", func(s *suite) bool { return s.h.Remote != nil }}
-	contents   = need{"Contains", func(s *suite) bool { return s.h.Contains != nil }}
-	limited    = need{"a MaxOutcome", func(s *suite) bool { return s.caps.MaxOutcome > 0 }}
+	shared          = need{"Shared", func(s *suite) bool { return s.caps.Shared }}
+	skewed          = need{"Skewed", func(s *suite) bool { return s.h.Skewed != nil }}
+	interrupts      = need{"Interrupt", func(s *suite) bool { return s.h.Interrupt != nil }}
+	remote          = need{"Remote", func(s *suite) bool { return s.h.Remote != nil }}
+	searchableStore = need{"Contains", func(s *suite) bool { return s.h.Contains != nil }}
+	limited         = need{"a MaxOutcome", func(s *suite) bool { return s.caps.MaxOutcome > 0 }}
 )
 
 func declares(g driver.Guarantee) need {

@@ -64,12 +64,12 @@ var resumingCases = []testCase{
 	{
 		"resuming/counts-only-runs-that-began",
 		"A claim that ends with NotBegun does not count as an attempt.",
-		needs{declaresAtMostOnce, reconciling, uncounting}, countsRunsThatBegan,
+		needs{declaresAtMostOnce, reconciling, declaresNotBegun}, countsRunsThatBegan,
 	},
 	{
 		"resuming/survives-a-claim-that-did-not-begin",
 		"After a release with NotBegun, a key is unfinished and resolved only if it was before the claim.",
-		needs{declaresAtLeastOnce, declaresAtMostOnce, resumer, resolver, uncounting}, survivesUnbegunClaim,
+		needs{declaresAtLeastOnce, declaresAtMostOnce, resumer, resolver, declaresNotBegun}, survivesUnbegunClaim,
 	},
 	{
 		"resuming/counts-postponed-and-running-keys",
