@@ -92,7 +92,7 @@ func (q request) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *re
 	isNew := doc("$eq", bson.A{wholeDocument, doc(fieldID, "$_id")})
 	document := doc("$cond", bson.A{isNew, q.mergeObjectsExpr(bson.A{doc("$literal", first), byClock}), wholeDocument})
 
-	reading, err := q.findAndModify(ctx,
+	rawSnapshot, err := q.findAndModify(ctx,
 		field("query", doc(fieldID, first.ID)),
 		field("update", bson.A{doc("$replaceWith", document)}),
 		field("upsert", true),
@@ -101,7 +101,7 @@ func (q request) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *re
 	if err != nil {
 		return nil, false, err
 	}
-	if e, err = decodeSnapshot(reading); err != nil {
+	if e, err = decodeSnapshot(rawSnapshot); err != nil {
 		return nil, false, err
 	}
 	return e, e.revision == first.Revision, nil

@@ -38,15 +38,15 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResul
 	return runRequest(ctx, s, "list", func(ctx context.Context, q request) (res driver.ListResult, err error) {
 		page := options.Find().SetProjection(q.clockProjection()).SetSort(doc(fieldID, 1)).SetLimit(int64(p.Limit))
 		read := 0
-		for reading, err := range q.find(ctx, doc(fieldID, ids), page) {
+		for rawSnapshot, err := range q.find(ctx, doc(fieldID, ids), page) {
 			if err != nil {
 				return res, err
 			}
 			read++
 			if read == p.Limit {
-				res.Next = base64.RawURLEncoding.EncodeToString(reading.Lookup(projectedRecord, fieldID).Value)
+				res.Next = base64.RawURLEncoding.EncodeToString(rawSnapshot.Lookup(projectedRecord, fieldID).Value)
 			}
-			if shown, wanted := toListedRecord(reading, p); wanted {
+			if shown, wanted := toListedRecord(rawSnapshot, p); wanted {
 				res.Records = append(res.Records, shown)
 			}
 		}
@@ -71,11 +71,11 @@ func pageIDFilter(p driver.ListParams) (bson.D, error) {
 	return ids, nil
 }
 
-func toListedRecord(reading bson.Raw, p driver.ListParams) (driver.Record, bool) {
-	e, err := decodeSnapshot(reading)
+func toListedRecord(rawSnapshot bson.Raw, p driver.ListParams) (driver.Record, bool) {
+	e, err := decodeSnapshot(rawSnapshot)
 	if err != nil {
 		var id recordID
-		named := reading.Lookup(projectedRecord, fieldID).Unmarshal(&id) == nil
+		named := rawSnapshot.Lookup(projectedRecord, fieldID).Unmarshal(&id) == nil
 		return driver.Record{Key: id.key()}, named && p.State == 0
 	}
 

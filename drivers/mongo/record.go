@@ -94,15 +94,15 @@ func newEmptySnapshot(k driver.Key) *recordSnapshot {
 
 func newRevision() int64 { return rand.Int64() | 1 } //nolint:gosec // a revision only has to differ from the previous revision
 
-// The fields of a reading: the document in which the server returns a record and its own time; see [request.clockProjection].
+// The fields of a raw snapshot: the document in which the server returns a record and its own time; see [request.clockProjection].
 const (
 	projectedRecord = "record"
 	projectedNow    = "now"
 )
 
 // decodeSnapshot decodes a document that [request.clockProjection] has produced.
-func decodeSnapshot(reading bson.Raw) (*recordSnapshot, error) {
-	document, _ := reading.Lookup(projectedRecord).DocumentOK()
+func decodeSnapshot(rawSnapshot bson.Raw) (*recordSnapshot, error) {
+	document, _ := rawSnapshot.Lookup(projectedRecord).DocumentOK()
 	if version, _ := document.Lookup("layout").AsInt64OK(); version > layoutVersion {
 		return nil, driver.ErrNewerFormat
 	}
@@ -118,7 +118,7 @@ func decodeSnapshot(reading bson.Raw) (*recordSnapshot, error) {
 	}
 
 	// The server may have read its clock before another call wrote the record.
-	now := max(timeField(reading, projectedNow), d.ClaimedAt)
+	now := max(timeField(rawSnapshot, projectedNow), d.ClaimedAt)
 	if d.State != driver.StateClaimed {
 		now = max(now, d.End)
 	}

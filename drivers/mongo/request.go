@@ -94,19 +94,19 @@ func (q request) clockProjection() bson.D {
 
 // readSnapshot reads the record of a key, together with the server's time.
 func (q request) readSnapshot(ctx context.Context, from *mongo.Collection, k driver.Key) (*recordSnapshot, error) {
-	reading, err := q.readRaw(ctx, from, k)
+	rawSnapshot, err := q.readRaw(ctx, from, k)
 	if err != nil {
 		return nil, err
 	}
-	if reading == nil {
+	if rawSnapshot == nil {
 		return newEmptySnapshot(k), nil
 	}
-	return decodeSnapshot(reading)
+	return decodeSnapshot(rawSnapshot)
 }
 
 // readRaw is like readSnapshot, but does not decode the record. It returns nil if there is none.
 func (q request) readRaw(ctx context.Context, from *mongo.Collection, k driver.Key) (bson.Raw, error) {
-	reading, err := from.FindOne(ctx, doc(fieldID, recordIDOf(k)), options.FindOne().SetProjection(q.clockProjection())).Raw()
+	rawSnapshot, err := from.FindOne(ctx, doc(fieldID, recordIDOf(k)), options.FindOne().SetProjection(q.clockProjection())).Raw()
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return nil, nil
 	}
@@ -114,7 +114,7 @@ func (q request) readRaw(ctx context.Context, from *mongo.Collection, k driver.K
 		q.resetClockIfUnsupported(err)
 		return nil, err
 	}
-	return reading, nil
+	return rawSnapshot, nil
 }
 
 // find returns the documents that match a filter. A document is valid until the next one is read.
@@ -186,8 +186,8 @@ func (q request) replace(ctx context.Context, e *recordSnapshot, r *record.Recor
 // ignores the projection.
 func (q request) findAndModify(ctx context.Context, arguments ...bson.E) (bson.Raw, error) {
 	command := append(bson.D{field("findAndModify", q.records.Name()), field("new", true)}, arguments...)
-	alone := mongo.SessionFromContext(ctx) == nil
-	if alone {
+	outsideSession := mongo.SessionFromContext(ctx) == nil
+	if outsideSession {
 		command = append(command, field("writeConcern", doc("w", majority)))
 	}
 
@@ -199,7 +199,7 @@ func (q request) findAndModify(ctx context.Context, arguments ...bson.E) (bson.R
 		}
 
 		q.resetClockIfUnsupported(err)
-		if !alone || !isInterruption(err) && !mongo.IsDuplicateKeyError(err) || !waitBeforeRetry(ctx, try) {
+		if !outsideSession || !isInterruption(err) && !mongo.IsDuplicateKeyError(err) || !waitBeforeRetry(ctx, try) {
 			return nil, err
 		}
 	}

@@ -39,16 +39,16 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 
 // deleteIfCorrupt deletes the record of a key if it is corrupt.
 func (q request) deleteIfCorrupt(ctx context.Context, k driver.Key) (bool, error) {
-	reading, err := q.readRaw(ctx, q.linearizableRecords, k)
-	if reading == nil {
+	rawSnapshot, err := q.readRaw(ctx, q.linearizableRecords, k)
+	if rawSnapshot == nil {
 		return false, err
 	}
-	if _, err := decodeSnapshot(reading); !errors.Is(err, driver.ErrCorrupt) {
+	if _, err := decodeSnapshot(rawSnapshot); !errors.Is(err, driver.ErrCorrupt) {
 		return false, err
 	}
 
 	// The revision may be what is damaged, so the whole document is compared.
-	unchanged := doc("$eq", bson.A{wholeDocument, doc("$literal", reading.Lookup(projectedRecord))})
+	unchanged := doc("$eq", bson.A{wholeDocument, doc("$literal", rawSnapshot.Lookup(projectedRecord))})
 	res, err := q.records.DeleteOne(ctx, bson.D{field(fieldID, recordIDOf(k)), field("$expr", unchanged)})
 	if err != nil {
 		return false, err

@@ -25,11 +25,11 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 		}
 		earliest := options.Find().SetProjection(q.clockProjection()).SetSort(doc(fieldResumeAt, 1)).SetBatchSize(unfinishedBatchSize)
 
-		for reading, err := range q.find(ctx, dueFromFilter(p.Scope, p.From), earliest) {
+		for rawSnapshot, err := range q.find(ctx, dueFromFilter(p.Scope, p.From), earliest) {
 			if err != nil {
 				return res, err
 			}
-			e, err := decodeSnapshot(reading)
+			e, err := decodeSnapshot(rawSnapshot)
 			if err != nil || !e.Pending(e.clock) { // one damaged record must not hold up the others
 				continue
 			}
