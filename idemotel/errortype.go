@@ -19,7 +19,7 @@ func errorTypeOf(err error) attribute.KeyValue {
 	if errors.As(err, &named) && named.ErrorType() != "" {
 		return errorTypeKey.String(named.ErrorType())
 	}
-	if cause := onlyCause(err); cause != nil {
+	if cause := unwrapSingle(err); cause != nil {
 		return errorTypeOf(cause)
 	}
 	if t := reflect.TypeOf(err); t.PkgPath() != "" {
@@ -28,8 +28,8 @@ func errorTypeOf(err error) attribute.KeyValue {
 	return errorTypeKey.String(fmt.Sprintf("%T", err))
 }
 
-// onlyCause returns the single error that a transport, fmt.Errorf or errors.Join has wrapped, or nil.
-func onlyCause(err error) error {
+// unwrapSingle returns the single error that a transport, fmt.Errorf or errors.Join has wrapped, or nil.
+func unwrapSingle(err error) error {
 	if carrier, ok := err.(bridge.Carrier); ok {
 		return carrier.HandlerError()
 	}

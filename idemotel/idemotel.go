@@ -42,8 +42,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// scope is the name of the instrumentation.
-const scope = "github.com/idem-go/idem/idemotel"
+// instrumentationScope is the name of the instrumentation.
+const instrumentationScope = "github.com/idem-go/idem/idemotel"
 
 // Telemetry reports the calls of operations. One Telemetry is enough for all operations of a
 // program. It may be used concurrently.
@@ -82,12 +82,12 @@ func New(opts ...Option) (*Telemetry, error) {
 		}
 		o(&to)
 	}
-	meter := to.meters.Meter(scope)
+	meter := to.meters.Meter(instrumentationScope)
 	created, err := newInstruments(meter)
 	if err != nil {
 		return nil, err
 	}
-	return &Telemetry{meter: meter, tracer: to.tracers.Tracer(scope), instruments: created}, nil
+	return &Telemetry{meter: meter, tracer: to.tracers.Tracer(instrumentationScope), instruments: created}, nil
 }
 
 // Observer returns the observer that reports the calls of an operation. Pass it to
@@ -106,7 +106,7 @@ func (t *Telemetry) begin(ctx context.Context, info idem.Info) context.Context {
 // notice counts an event, and adds it to the span of the call.
 func (t *Telemetry) notice(ctx context.Context, n idem.Notice) {
 	kind := noticeKey.String(noticeName(n.Kind))
-	t.notices.Add(ctx, 1, labels(n.Info, kind))
+	t.notices.Add(ctx, 1, callAttributes(n.Info, kind))
 	if n.Kind == idem.NoticeUnclassified || n.Kind == idem.NoticeIgnoredField || n.Kind == idem.NoticeTransaction || n.Kind == idem.NoticeHazard {
 		return // they are about the program, and only its first call would have the event
 	}
@@ -124,9 +124,9 @@ func (t *Telemetry) end(ctx context.Context, info idem.Info, err error, took tim
 	if failure.Valid() {
 		attributes = append(attributes, failure)
 	}
-	t.calls.Record(ctx, took.Seconds(), labels(info, attributes...))
+	t.callDuration.Record(ctx, took.Seconds(), callAttributes(info, attributes...))
 	if info.Ran || info.RunTime > 0 {
-		t.runs.Record(ctx, info.RunTime.Seconds(), labels(info))
+		t.runDuration.Record(ctx, info.RunTime.Seconds(), callAttributes(info))
 	}
 
 	span := trace.SpanFromContext(ctx)

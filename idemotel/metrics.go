@@ -27,36 +27,36 @@ const (
 	errorKey   = attribute.Key("idem.error")
 )
 
-// seconds contains the bounds of the histograms. A request to a store in memory takes
+// durationBuckets contains the bounds of the histograms. A request to a store in memory takes
 // microseconds, and a payment can take a minute.
-var seconds = metric.WithExplicitBucketBoundaries(0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
+var durationBuckets = metric.WithExplicitBucketBoundaries(0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 
 // instruments contains the metrics.
 type instruments struct {
-	calls    metric.Float64Histogram
-	runs     metric.Float64Histogram
-	requests metric.Float64Histogram
-	notices  metric.Int64Counter
+	callDuration    metric.Float64Histogram
+	runDuration     metric.Float64Histogram
+	requestDuration metric.Float64Histogram
+	notices         metric.Int64Counter
 }
 
 func newInstruments(m metric.Meter) (i instruments, err error) {
 	histogram := func(name, description string) metric.Float64Histogram {
-		h, failed := m.Float64Histogram(name, metric.WithUnit("s"), metric.WithDescription(description), seconds)
+		h, failed := m.Float64Histogram(name, metric.WithUnit("s"), metric.WithDescription(description), durationBuckets)
 		err = errors.Join(err, failed)
 		return h
 	}
-	i.calls = histogram("idem.call.duration", "Duration of calls, with all waiting.")
-	i.runs = histogram("idem.function.duration", "Duration of the functions that calls ran.")
-	i.requests = histogram("idem.store.duration", "Duration of requests to the store.")
+	i.callDuration = histogram("idem.call.duration", "Duration of calls, with all waiting.")
+	i.runDuration = histogram("idem.function.duration", "Duration of the functions that calls ran.")
+	i.requestDuration = histogram("idem.store.duration", "Duration of requests to the store.")
 	notices, failed := m.Int64Counter("idem.notices", metric.WithUnit("{notice}"),
 		metric.WithDescription("Special events during calls, such as a lost lease."))
 	i.notices = notices
 	return i, errors.Join(err, failed)
 }
 
-// labels returns the attributes for a metric of a call: its operation, its guarantee, and any
+// callAttributes returns the attributes for a metric of a call: its operation, its guarantee, and any
 // additional attributes given.
-func labels(info idem.Info, more ...attribute.KeyValue) metric.MeasurementOption {
+func callAttributes(info idem.Info, more ...attribute.KeyValue) metric.MeasurementOption {
 	all := append([]attribute.KeyValue{
 		operationKey.String(string(info.Operation)), guaranteeKey.String(info.Guarantee.String()),
 	}, more...)

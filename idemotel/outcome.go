@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// refusals maps each reason why a call has no result to the value of the attribute idem.outcome.
-var refusals = []struct {
+// errorOutcomes maps each reason why a call has no result to the value of the attribute idem.outcome.
+var errorOutcomes = []struct {
 	reason error
 	name   string
 }{
@@ -26,13 +26,13 @@ var refusals = []struct {
 // outcomeOf returns how a call ended, and the attribute error.type if it failed.
 func outcomeOf(info idem.Info, err error) (outcome string, failure attribute.KeyValue) {
 	if info.Ran {
-		return ran(err)
+		return outcomeOfRun(err)
 	}
 	if replayed, ok := errs.As[*idem.ReplayedError](err); ok {
 		return "replayed", errorTypeKey.String(replayed.Name)
 	}
 	if refused, ok := errs.As[*idem.Error](err); ok {
-		name := refusalOf(refused)
+		name := outcomeOfError(refused)
 		return name, errorTypeKey.String(name)
 	}
 	switch {
@@ -41,21 +41,21 @@ func outcomeOf(info idem.Info, err error) (outcome string, failure attribute.Key
 	case err == nil: // the call did not return
 		return "panicked", errorTypeKey.String("panicked")
 	}
-	return ran(err) // the database refused what the function wrote
+	return outcomeOfRun(err) // the database refused what the function wrote
 }
 
-func ran(err error) (outcome string, failure attribute.KeyValue) {
+func outcomeOfRun(err error) (outcome string, failure attribute.KeyValue) {
 	if err != nil {
 		failure = errorTypeOf(err)
 	}
 	return "ran", failure
 }
 
-func refusalOf(e *idem.Error) string {
+func outcomeOfError(e *idem.Error) string {
 	if errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.RetryAfter > 0 {
 		return "in_progress" // another call runs the key under AtMostOnce, or a commit is not confirmed yet
 	}
-	for _, r := range refusals {
+	for _, r := range errorOutcomes {
 		if errors.Is(e.Reason, r.reason) {
 			return r.name
 		}

@@ -13,9 +13,9 @@ import (
 // traceparent is the name of the header in which W3C Trace Context describes a span.
 const traceparent = "traceparent"
 
-var spanText = regexp.MustCompile(`\b00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}\b`)
+var traceparentPattern = regexp.MustCompile(`\b00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}\b`)
 
-var process = func() string {
+var processDescription = func() string {
 	host, err := os.Hostname()
 	if err != nil {
 		host = "an unknown host"
@@ -31,16 +31,16 @@ func Owner(ctx context.Context) string {
 	header := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, header)
 	if header[traceparent] == "" {
-		return process
+		return processDescription
 	}
-	return "trace " + header[traceparent] + ", " + process
+	return "trace " + header[traceparent] + ", " + processDescription
 }
 
 // linkToRun links the span of a call that did not run its function to the span of the call that
 // did. It reads the other span from owner, a string produced by [Owner]. There is no link if both
 // spans are the same, which happens if WithReconcile found the outcome.
 func linkToRun(span trace.Span, owner string) {
-	header := propagation.MapCarrier{traceparent: spanText.FindString(owner)}
+	header := propagation.MapCarrier{traceparent: traceparentPattern.FindString(owner)}
 	run := trace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), header))
 	if run.IsValid() && run.SpanID() != span.SpanContext().SpanID() {
 		span.AddLink(trace.Link{SpanContext: run})

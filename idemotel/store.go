@@ -18,7 +18,7 @@ func (t *Telemetry) Store(d driver.Driver) driver.Driver {
 	if d == nil {
 		return nil // idem.New returns an error for a nil driver
 	}
-	return &store{Driver: d, requests: t.requests, name: d.Capabilities().Name}
+	return &store{Driver: d, requestDuration: t.requestDuration, name: d.Capabilities().Name}
 }
 
 // store measures the requests to a driver. Optional interfaces other than [driver.Transactor] are
@@ -26,8 +26,8 @@ func (t *Telemetry) Store(d driver.Driver) driver.Driver {
 type store struct {
 	driver.Driver
 
-	requests metric.Float64Histogram
-	name     string
+	requestDuration metric.Float64Histogram
+	name            string
 }
 
 var _ driver.Transactor = (*store)(nil)
@@ -97,13 +97,13 @@ func (s *store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 func (s *store) record(ctx context.Context, request string, took time.Duration, err error) {
 	attributes := []attribute.KeyValue{storeKey.String(s.name), requestKey.String(request)}
 	if err != nil {
-		attributes = append(attributes, storeFailure(err))
+		attributes = append(attributes, storeErrorType(err))
 	}
-	s.requests.Record(ctx, took.Seconds(), metric.WithAttributeSet(attribute.NewSet(attributes...)))
+	s.requestDuration.Record(ctx, took.Seconds(), metric.WithAttributeSet(attribute.NewSet(attributes...)))
 }
 
-// storeFailures maps known driver errors to values of the attribute error.type.
-var storeFailures = []struct {
+// storeErrorTypes maps known driver errors to values of the attribute error.type.
+var storeErrorTypes = []struct {
 	err  error
 	name string
 }{
@@ -114,9 +114,9 @@ var storeFailures = []struct {
 	{driver.ErrUnknown, "no_reply"},
 }
 
-// storeFailure returns the attribute error.type for an error of a driver.
-func storeFailure(err error) attribute.KeyValue {
-	for _, f := range storeFailures {
+// storeErrorType returns the attribute error.type for an error of a driver.
+func storeErrorType(err error) attribute.KeyValue {
+	for _, f := range storeErrorTypes {
 		if errors.Is(err, f.err) {
 			return errorTypeKey.String(f.name)
 		}
