@@ -69,14 +69,14 @@ type Operation struct {
 	invalidVariable string // the name of a variable that [FromEnv] could not read
 }
 
-var notInName = regexp.MustCompile(`\W`)
+var nonWordCharacter = regexp.MustCompile(`\W`)
 
 // FromEnv reads the operations with the aliases from the environment. For "payments" it reads IDEM_PAYMENTS_STORE,
 // IDEM_PAYMENTS_GUARANTEE, IDEM_PAYMENTS_MAX_LEASE and so on. IDEM_STORE is the store of operations that name none.
 func FromEnv(aliases ...idem.Alias) Config {
 	c := Config{Store: os.Getenv("IDEM_STORE"), Operations: map[string]Operation{}}
 	for _, alias := range aliases {
-		prefix := "IDEM_" + strings.ToUpper(notInName.ReplaceAllString(string(alias), "_")) + "_"
+		prefix := "IDEM_" + strings.ToUpper(nonWordCharacter.ReplaceAllString(string(alias), "_")) + "_"
 		o := Operation{
 			Store:            os.Getenv(prefix + "STORE"),
 			Guarantee:        os.Getenv(prefix + "GUARANTEE"),
@@ -155,17 +155,17 @@ func (o *Operation) options() ([]idem.OperationOption, error) {
 		name, text string
 		option     durationOption
 	}{
-		{"retention", o.Retention, forOperation(idem.WithRetention)},
-		{"failureRetention", o.FailureRetention, forOperation(idem.WithFailureRetention)},
+		{"retention", o.Retention, toDurationOption(idem.WithRetention)},
+		{"failureRetention", o.FailureRetention, toDurationOption(idem.WithFailureRetention)},
 		{"tombstone", o.Tombstone, idem.WithTombstone},
-		{"lease", o.Lease, forOperation(idem.WithLeaseTTL)},
-		{"maxLease", o.MaxLease, forOperation(idem.WithMaxLease)},
-		{"wait", o.Wait, forOperation(idem.WithWait)},
+		{"lease", o.Lease, toDurationOption(idem.WithLeaseTTL)},
+		{"maxLease", o.MaxLease, toDurationOption(idem.WithMaxLease)},
+		{"wait", o.Wait, toDurationOption(idem.WithWait)},
 	} {
 		if strings.TrimSpace(field.text) == "" {
 			continue
 		}
-		d, err := duration(field.name, field.text)
+		d, err := parseDuration(field.name, field.text)
 		if err != nil {
 			return nil, err
 		}
@@ -176,12 +176,12 @@ func (o *Operation) options() ([]idem.OperationOption, error) {
 
 type durationOption func(time.Duration) idem.OperationOption
 
-func forOperation(option func(time.Duration) idem.Option) durationOption {
+func toDurationOption(option func(time.Duration) idem.Option) durationOption {
 	return func(d time.Duration) idem.OperationOption { return option(d) }
 }
 
-// duration reads a field. Its error does not quote the text, which after a typo may be the URL of the next line.
-func duration(name, text string) (time.Duration, error) {
+// parseDuration reads a field. Its error does not quote the text, which after a typo may be the URL of the next line.
+func parseDuration(name, text string) (time.Duration, error) {
 	if strings.EqualFold(strings.TrimSpace(text), "forever") {
 		return idem.RetainForever, nil
 	}

@@ -26,10 +26,10 @@ type Registry struct {
 // Open opens the stores, builds the operations, and verifies that each store can uphold its guarantees. The error for
 // an invalid field wraps [idem.ErrConfig]. No error contains a password.
 func Open(ctx context.Context, c Config, opts ...Option) (*Registry, error) {
-	b := &builder{config: c, drivers: map[string]driver.Driver{}, own: map[string][]idem.OperationOption{}}
+	b := &builder{config: c, drivers: map[string]driver.Driver{}, optionsByAlias: map[string][]idem.OperationOption{}}
 	for _, apply := range opts {
 		if apply == nil {
-			return nil, invalid("", errors.New("an option must not be nil"))
+			return nil, configError("", errors.New("an option must not be nil"))
 		}
 		apply(b)
 	}
@@ -49,8 +49,8 @@ func (r *Registry) Context(ctx context.Context) context.Context {
 	return idem.ContextWithRegistry(ctx, r.Registry)
 }
 
-// closeWait is how long Close waits for the stores after its context has ended.
-const closeWait = time.Second
+// closeGracePeriod is how long Close waits for the stores after its context has ended.
+const closeGracePeriod = time.Second
 
 // Close drains the operations (see [idem.Registry.Drain]), and then closes the stores, even if ctx has ended. It returns
 // at most a second after that end; a store that needs longer is closed in the background. Call it when no more calls
@@ -69,34 +69,34 @@ func (r *Registry) Close(ctx context.Context) error {
 	select {
 	case err := <-closed:
 		return errors.Join(drained, err)
-	case <-time.After(closeWait):
+	case <-time.After(closeGracePeriod):
 		return errors.Join(drained, fmt.Errorf("idemconfig: a store is still being closed: %w", ctx.Err()))
 	}
 }
 
 type builder struct {
-	config  Config
-	common  []idem.OperationOption
-	own     map[string][]idem.OperationOption // by alias
-	drivers map[string]driver.Driver          // by address, or by the name given to WithStore
-	opened  []stores.Store
+	config         Config
+	commonOptions  []idem.OperationOption
+	optionsByAlias map[string][]idem.OperationOption
+	drivers        map[string]driver.Driver // by address, or by the name given to WithStore
+	opened         []stores.Store
 }
 
-func invalid(alias string, err error) error {
+func configError(alias string, err error) error {
 	return &idem.Error{Reason: idem.ErrConfig, Operation: idem.Alias(alias), Err: err}
 }
 
 func (b *builder) build(ctx context.Context) (*idem.Registry, error) {
 	aliases := slices.Sorted(maps.Keys(b.config.Operations))
 	if len(aliases) == 0 {
-		return nil, invalid("", errors.New(`the configuration is empty: list the aliases below "operations"`))
+		return nil, configError("", errors.New(`the configuration is empty: list the aliases below "operations"`))
 	}
 	if _, exact := b.config.Operations[b.config.Default]; !exact {
 		b.config.Default = strings.TrimSpace(b.config.Default)
 	}
-	for _, needed := range append(slices.Sorted(maps.Keys(b.own)), b.config.Default) {
+	for _, needed := range append(slices.Sorted(maps.Keys(b.optionsByAlias)), b.config.Default) {
 		if needed != "" && !slices.Contains(aliases, needed) {
-			return nil, invalid(needed, fmt.Errorf("the configuration has no such operation, only %q", aliases))
+			return nil, configError(needed, fmt.Errorf("the configuration has no such operation, only %q", aliases))
 		}
 	}
 
@@ -119,37 +119,37 @@ func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation,
 	o := b.config.Operations[alias]
 	guarantee, err := o.guarantee()
 	if err != nil {
-		return nil, invalid(alias, err)
+		return nil, configError(alias, err)
 	}
 	opts, err := o.options()
 	if err != nil {
-		return nil, invalid(alias, err)
+		return nil, configError(alias, err)
 	}
 	classifier, err := o.classifier() // it goes first, so that it is asked after the classifiers of the program
 	if err != nil {
-		return nil, invalid(alias, err)
+		return nil, configError(alias, err)
 	}
 	address, err := addressOf(cmp.Or(strings.TrimSpace(o.Store), b.config.Store))
 	if err != nil {
-		return nil, invalid(alias, err)
+		return nil, configError(alias, err)
 	}
 
-	store, err := b.store(ctx, address)
+	store, err := b.openStore(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("idemconfig: %s: %w", alias, err)
 	}
-	return idem.NewOperation(idem.Alias(alias), store, guarantee, slices.Concat(classifier, b.common, b.own[alias], opts)...)
+	return idem.NewOperation(idem.Alias(alias), store, guarantee, slices.Concat(classifier, b.commonOptions, b.optionsByAlias[alias], opts)...)
 }
 
-// store opens each address once, so that nested ExactlyOnce calls share a transaction.
-func (b *builder) store(ctx context.Context, address string) (driver.Driver, error) {
+// openStore opens each address once, so that nested ExactlyOnce calls share a transaction.
+func (b *builder) openStore(ctx context.Context, address string) (driver.Driver, error) {
 	if d, known := b.drivers[address]; known {
 		return d, nil
 	}
 
-	timeout, err := duration("storeTimeout", cmp.Or(strings.TrimSpace(b.config.StoreTimeout), "0s"))
+	timeout, err := parseDuration("storeTimeout", cmp.Or(strings.TrimSpace(b.config.StoreTimeout), "0s"))
 	if err != nil {
-		return nil, invalid("", err)
+		return nil, configError("", err)
 	}
 	store, err := stores.Open(ctx, address, stores.Options{
 		Existing:         b.config.SkipMigration,

@@ -16,11 +16,11 @@ func WithStore(name string, store driver.Driver) Option {
 
 // WithOptions adds options to all operations, such as a logger. The configuration takes precedence.
 func WithOptions(opts ...idem.OperationOption) Option {
-	return func(b *builder) { b.common = append(b.common, opts...) }
+	return func(b *builder) { b.commonOptions = append(b.commonOptions, opts...) }
 }
 
 // WithOperation makes [Open] fail unless the configuration has the alias, and adds options to that operation, such as
 // a classifier. The configuration takes precedence.
 func WithOperation(alias idem.Alias, opts ...idem.OperationOption) Option {
-	return func(b *builder) { b.own[string(alias)] = append(b.own[string(alias)], opts...) }
+	return func(b *builder) { b.optionsByAlias[string(alias)] = append(b.optionsByAlias[string(alias)], opts...) }
 }
