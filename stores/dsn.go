@@ -10,15 +10,15 @@ import (
 
 var (
 	// https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING-KEYWORD-VALUE
-	keyword = regexp.MustCompile(`^(\w[\w.]*)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s\\]|\\.)*))\s*`)
-	escaped = regexp.MustCompile(`\\(.)`)
+	keywordPair     = regexp.MustCompile(`^(\w[\w.]*)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s\\]|\\.)*))\s*`)
+	backslashEscape = regexp.MustCompile(`\\(.)`)
 
 	// https://github.com/go-sql-driver/mysql#dsn-data-source-name
 	mysqlDSN = regexp.MustCompile(`^(?:mysql://)?(?:([^:]*)(?::(.*))?@)?(tcp[46]?|unix)\(([^)]*)\)(/[^?#]*)\??(.*)$`)
 
-	// localMySQL matches a MySQL DSN without a server, with which the client connects to this machine. It does not match a
+	// hostlessMySQLDSN matches a MySQL DSN without a server, with which the client connects to this machine. It does not match a
 	// URL, whose colon is followed by two slashes.
-	localMySQL = regexp.MustCompile(`^([^:/@]*)(:(?:/?[^/].*|/)?)?@(?:tcp)?(/[^/?#@]*(?:[?#].*)?)$`)
+	hostlessMySQLDSN = regexp.MustCompile(`^([^:/@]*)(:(?:/?[^/].*|/)?)?@(?:tcp)?(/[^/?#@]*(?:[?#].*)?)$`)
 )
 
 // isScheme reports whether a word before a colon is the scheme of a store's URL, as in sqlite:me@/x, and not the name of a user.
@@ -33,11 +33,11 @@ func isScheme(word string) bool {
 
 // dsnToURL returns the URL for the DSN of a database. It returns other addresses unchanged.
 func dsnToURL(address string) (string, error) {
-	if keyword.MatchString(address) {
+	if keywordPair.MatchString(address) {
 		return keywordsToURL(address)
 	}
 
-	if part := localMySQL.FindStringSubmatch(address); len(part) > 0 && !isScheme(part[1]) {
+	if part := hostlessMySQLDSN.FindStringSubmatch(address); len(part) > 0 && !isScheme(part[1]) {
 		address = part[1] + part[2] + "@tcp(127.0.0.1:3306)" + part[3]
 	}
 	part := mysqlDSN.FindStringSubmatch(address)
@@ -57,11 +57,11 @@ func dsnToURL(address string) (string, error) {
 func keywordsToURL(rest string) (string, error) {
 	parameters := url.Values{}
 	for rest != "" {
-		pair := keyword.FindStringSubmatch(rest)
+		pair := keywordPair.FindStringSubmatch(rest)
 		if len(pair) == 0 || strings.HasPrefix(pair[3], "'") || strings.Contains(strings.ToLower(pair[0]), ";password=") {
 			return "", errors.New("the keywords of the store are invalid: write host=HOST user=USER password='PASSWORD' dbname=DATABASE")
 		}
-		parameters.Set(pair[1], escaped.ReplaceAllString(pair[2]+pair[3], "$1"))
+		parameters.Set(pair[1], backslashEscape.ReplaceAllString(pair[2]+pair[3], "$1"))
 		rest = rest[len(pair[0]):]
 	}
 	return "postgres:///?" + parameters.Encode(), nil

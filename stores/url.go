@@ -21,12 +21,12 @@ func (u URL) String() string { return u.Scheme + ":…" }
 func (u URL) GoString() string { return u.String() }
 
 var (
-	validScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*$`)
-	validHosts  = regexp.MustCompile(`^((\[[^\]]*\]|[^:,]*)(:\d+)?(,|$))*$`)
-	inParameter = regexp.MustCompile(`^[^#?]*\?[\w.-]+=[^#]*$`)
+	validScheme      = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*$`)
+	validHosts       = regexp.MustCompile(`^((\[[^\]]*\]|[^:,]*)(:\d+)?(,|$))*$`)
+	endsInQueryValue = regexp.MustCompile(`^[^#?]*\?[\w.-]+=[^#]*$`)
 
-	errNoURL     = errors.New("the store is not a URL: write one such as postgres://USER:PASSWORD@HOST/DATABASE or sqlite:idem.db")
-	errAmbiguous = errors.New("it is not clear where the password ends in the URL of the store: " +
+	errNoURL             = errors.New("the store is not a URL: write one such as postgres://USER:PASSWORD@HOST/DATABASE or sqlite:idem.db")
+	errAmbiguousPassword = errors.New("it is not clear where the password ends in the URL of the store: " +
 		"in passwords and names, write %2F for /, %3F for ?, %23 for # and %40 for @")
 )
 
@@ -60,7 +60,7 @@ func Parse(address string) (URL, error) {
 		rest = "//" + server
 	}
 
-	if before, name, _ := strings.Cut(rest, "#"); u.namesPrefix() || !strings.ContainsAny(name, "@/") {
+	if before, name, _ := strings.Cut(rest, "#"); u.nameIsKeyPrefix() || !strings.ContainsAny(name, "@/") {
 		rest = before
 		u.Name = name
 	}
@@ -68,8 +68,8 @@ func Parse(address string) (URL, error) {
 	return u, nil
 }
 
-// namesPrefix reports whether the name is a prefix of keys. Unlike the name of a table, it may contain any character.
-func (u URL) namesPrefix() bool {
+// nameIsKeyPrefix reports whether the name is a prefix of keys. Unlike the name of a table, it may contain any character.
+func (u URL) nameIsKeyPrefix() bool {
 	return strings.HasPrefix(u.Scheme, "redis") || strings.HasPrefix(u.Scheme, "valkey")
 }
 
@@ -106,12 +106,12 @@ func (u URL) findHost(rest string) (int, error) {
 			return 0, errors.New("the URL of the store has an invalid host or port: write SCHEME://USER:PASSWORD@HOST:PORT")
 		case !valid: // what looked like a host is a part of the password
 			from = end + len(between)
-		case !anotherAt, inParameter.MatchString(between):
+		case !anotherAt, endsInQueryValue.MatchString(between):
 			return start, nil
-		case u.namesPrefix() && strings.Contains(between, "#") && !strings.HasPrefix(host, ":"):
+		case u.nameIsKeyPrefix() && strings.Contains(between, "#") && !strings.HasPrefix(host, ":"):
 			return start, nil
 		default:
-			return 0, errAmbiguous
+			return 0, errAmbiguousPassword
 		}
 	}
 }
