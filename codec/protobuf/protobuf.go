@@ -31,7 +31,7 @@ type protobuf struct{}
 // New returns the codec, which is named "protobuf".
 func New() codec.Codec { return protobuf{} }
 
-var errAbsent = errors.New("protobuf: the stored bytes were not written by this codec")
+var errForeignEncoding = errors.New("protobuf: the stored bytes were not written by this codec")
 
 func (protobuf) Name() string { return "protobuf" }
 
@@ -54,7 +54,7 @@ func (p protobuf) Decode(data []byte, v any) error {
 	case len(data) == 1 && data[0] == absent:
 		return nil
 	case len(data) == 0 || data[0] != present:
-		return errAbsent
+		return errForeignEncoding
 	}
 	target := reflect.ValueOf(v).Elem()
 	target.Set(reflect.New(target.Type().Elem()))
