@@ -47,7 +47,7 @@ func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimRes
 		return Grant(r, state, p, c), nil
 	}
 
-	res.Answer = r.answer(decision, c)
+	res.Answer = r.claimResult(decision, c)
 	res.Answer.Own = own
 	return res, nil
 }
@@ -72,7 +72,7 @@ func (r *Record) ReservedUntil(c Clock) Time { return r.End.Add(c.Span(driver.Fe
 // Grant makes the claim the owner of a record that is in the given state. It is the second half of [Claim], for a store
 // that grants a claim later than it was decided.
 func Grant(r Record, state driver.State, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimResult]) {
-	fence := max(r.Fence+1, c.fence())
+	fence := max(r.Fence+1, c.minFence())
 	if state == Free {
 		r = Record{Generation: fence, StepsKept: true}
 	}
@@ -103,15 +103,15 @@ func Grant(r Record, state driver.State, p *driver.ClaimParams, c Clock) (res Re
 	r.Tombstone = c.Span(p.Tombstone)
 	r.setUnfinished(true)
 
-	res.Answer = r.answer(driver.DecisionClaimed, c)
+	res.Answer = r.claimResult(driver.DecisionClaimed, c)
 	res.Answer.Fingerprint = fingerprintBefore
 	res.Changed = true
 	res.Record = r
 	return res
 }
 
-// answer describes the record to a claim that gets the given decision.
-func (r *Record) answer(d driver.Decision, c Clock) (res driver.ClaimResult) {
+// claimResult describes the record to a claim that gets the given decision.
+func (r *Record) claimResult(d driver.Decision, c Clock) (res driver.ClaimResult) {
 	res.Decision = d
 	res.Fence = r.Fence
 	res.Generation = r.Generation

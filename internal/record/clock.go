@@ -98,8 +98,8 @@ func (c Clock) leaseEnd(lease time.Duration) Time {
 	return c.after(min(lease, driver.RetainForever-time.Second))
 }
 
-// fence returns the lowest fence that a claim can get now: the time in µs.
-func (c Clock) fence() int64 { return int64(c.Now) * int64(c.Unit) / int64(time.Microsecond) }
+// minFence returns the lowest fence that a claim can get now: the time in µs.
+func (c Clock) minFence() int64 { return int64(c.Now) * int64(c.Unit) / int64(time.Microsecond) }
 
 // Age returns the time since a generation began. The number of a generation is a fence, which follows the clock.
 func (c Clock) Age(generation int64) time.Duration {
