@@ -3,10 +3,10 @@ package parallel
 
 import "runtime"
 
-// end is how the goroutine of a group ended.
-type end struct {
-	panicked any
-	exited   bool // it called runtime.Goexit
+// goroutineExit is how the goroutine of a group ended.
+type goroutineExit struct {
+	panicValue any
+	exited     bool // it called runtime.Goexit
 }
 
 // Groups calls handle for each index in groups, and returns when all calls have
@@ -15,14 +15,14 @@ type end struct {
 // [runtime.Goexit], the rest of its group is skipped. Once the other groups have
 // finished, the panic or the exit is repeated in the caller's goroutine.
 func Groups(groups [][]int, limit int, handle func(i int)) {
-	slots, ends := make(chan struct{}, limit), make(chan end, len(groups))
+	slots, ends := make(chan struct{}, limit), make(chan goroutineExit, len(groups))
 	for _, group := range groups {
 		slots <- struct{}{}
 		go func() {
-			e := end{exited: true}
+			e := goroutineExit{exited: true}
 			defer func() {
 				if p := recover(); p != nil {
-					e = end{panicked: p}
+					e = goroutineExit{panicValue: p}
 				}
 				<-slots
 				ends <- e
@@ -33,16 +33,16 @@ func Groups(groups [][]int, limit int, handle func(i int)) {
 			e.exited = false
 		}()
 	}
-	var all end
+	var all goroutineExit
 	for range groups {
 		e := <-ends
-		if all.panicked == nil {
-			all.panicked = e.panicked
+		if all.panicValue == nil {
+			all.panicValue = e.panicValue
 		}
 		all.exited = all.exited || e.exited
 	}
-	if all.panicked != nil {
-		panic(all.panicked)
+	if all.panicValue != nil {
+		panic(all.panicValue)
 	}
 	if all.exited {
 		runtime.Goexit()
