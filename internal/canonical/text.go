@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-var errNoText = errors.New("the document contains text that is not valid UTF-8")
+var errInvalidUTF8 = errors.New("the document contains text that is not valid UTF-8")
 
 // HidesText reports whether a document that [encoding/json.Marshal] has written
 // contains text that was not valid UTF-8. Marshal replaces such bytes by the
@@ -42,7 +42,7 @@ func (w *writer) text(i int) (text []byte, end int, err error) {
 	text = w.doc[i+1 : end-1]
 	switch {
 	case !utf8.Valid(text):
-		return nil, 0, errNoText
+		return nil, 0, errInvalidUTF8
 	case bytes.IndexByte(text, '\\') >= 0:
 		text, err = unescape(text)
 	}
@@ -75,10 +75,10 @@ func unescape(text []byte) ([]byte, error) {
 			text = text[4:]
 			if utf16.IsSurrogate(r) {
 				if !bytes.HasPrefix(text, []byte(`\u`)) {
-					return nil, errNoText
+					return nil, errInvalidUTF8
 				}
 				if r = utf16.DecodeRune(r, hex(text[2:])); r == utf8.RuneError {
-					return nil, errNoText
+					return nil, errInvalidUTF8
 				}
 				text = text[6:]
 			}
