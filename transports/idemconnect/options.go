@@ -37,13 +37,17 @@ func WithKeyHeader(name string) KeyHeaderOption {
 // principal has its own keys. f runs before the handler, with the context that the earlier
 // interceptors have prepared. If f returns a [connect.Error], the client gets that error. If f
 // returns any other error or an empty principal, the client gets permission_denied, and the error
-// is logged. Default: all clients share their keys, and a warning is logged.
+// is logged.
+//
+// An operation from [idem.New] needs this option or [WithoutPrincipal]: otherwise [Interceptor]
+// returns [idem.ErrConfig]. If all operations are from [idem.NewOperation] without [idem.Strict],
+// all clients share their keys by default, and a warning is logged.
 func WithPrincipal(f func(context.Context, connect.AnyRequest) (string, error)) Option {
 	return rpc.NewOption("WithPrincipal", f == nil, func(c *config) { c.Principal = f })
 }
 
-// WithoutPrincipal says that all clients may share their keys. It suppresses the warning that is
-// logged without [WithPrincipal].
+// WithoutPrincipal says that all clients may share their keys. It prevents the error or the
+// warning that [WithPrincipal] describes.
 func WithoutPrincipal() Option {
 	return rpc.NewOption("WithoutPrincipal", false, func(c *config) { c.SharedKeys = true })
 }

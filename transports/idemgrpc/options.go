@@ -39,15 +39,19 @@ func WithKeyEntry(name string) KeyEntryOption {
 // principal has its own keys. f runs before the handler, with the context that the earlier
 // interceptors have prepared. If f returns a status as its error, the client gets that status. If f
 // returns any other error or an empty principal, the client gets PERMISSION_DENIED, and the error
-// is logged. Default: all clients share their keys, and a warning is logged.
+// is logged.
+//
+// An operation from [idem.New] needs this option or [WithoutPrincipal]: otherwise
+// [UnaryServerInterceptor] returns [idem.ErrConfig]. If all operations are from [idem.NewOperation]
+// without [idem.Strict], all clients share their keys by default, and a warning is logged.
 func WithPrincipal(f func(context.Context) (string, error)) Option {
 	return rpc.NewOption("WithPrincipal", f == nil, func(c *config) {
 		c.Principal = func(ctx context.Context, _ any) (string, error) { return f(ctx) }
 	})
 }
 
-// WithoutPrincipal says that all clients may share their keys. It suppresses the warning that is
-// logged without [WithPrincipal].
+// WithoutPrincipal says that all clients may share their keys. It prevents the error or the
+// warning that [WithPrincipal] describes.
 func WithoutPrincipal() Option {
 	return rpc.NewOption("WithoutPrincipal", false, func(c *config) { c.SharedKeys = true })
 }

@@ -74,9 +74,9 @@ func WithComparedArguments(names ...string) Option {
 // use the ID of a session: a client that connects again gets a new session, and its retry would run
 // the handler again.
 //
-// Default: the UserID of the request's token (see auth.RequireBearerToken of the SDK). Callers
-// over HTTP without a UserID share their keys, and a warning is logged. Under [idem.Strict], their
-// calls are rejected.
+// Default: the UserID of the request's token (see auth.RequireBearerToken of the SDK). With an
+// operation from [idem.New], a call over HTTP without a UserID is rejected. With an operation from
+// [idem.NewOperation] without [idem.Strict], such callers share their keys, and a warning is logged.
 func WithPrincipal(f func(*mcp.CallToolRequest) (string, error)) Option {
 	return optionFunc(func(c *config) error {
 		if f == nil {
