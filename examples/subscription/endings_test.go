@@ -61,7 +61,7 @@ func (e ending) play(t *testing.T) string {
 	t.Helper()
 	payments := &provider{next: e.charge, done: map[string]int{}}
 	mails := &provider{next: e.mail, done: map[string]int{}}
-	db := newDatabase(t)
+	db := newBubbleDatabase(t)
 	store := must(idemsql.Open(t.Context(), db))
 	s := newService(store, providers{
 		charge: func(ctx context.Context, key, _ string, _ int64) (string, error) { return key, payments.do(ctx, key) },

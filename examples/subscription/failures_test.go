@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"database/sql"
-	sqldriver "database/sql/driver"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,13 +16,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"modernc.org/sqlite"
-
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/bubbledb"
 )
 
 const address = "office@example.com"
@@ -33,13 +31,7 @@ var errOutage = errors.New("the provider is down")
 func TestMain(m *testing.M) {
 	testenv.UseMemory()
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // the tests cause thousands of warnings
-	sqlite.MustRegisterScalarFunction("unixepoch", 1, clockOfGo)
 	m.Run()
-}
-
-// clockOfGo replaces the clock of SQLite, so that time passes for the store too when a test sleeps in a synctest bubble.
-func clockOfGo(*sqlite.FunctionContext, []sqldriver.Value) (sqldriver.Value, error) {
-	return float64(time.Now().UnixMilli()) / 1000, nil
 }
 
 func TestDuplicateGetsTheFirstSubscription(t *testing.T) {
@@ -185,9 +177,17 @@ type fixture struct {
 	failures map[string]error
 }
 
+// newBubbleDatabase is like newDatabase, but follows the clock of a synctest bubble.
+func newBubbleDatabase(t *testing.T) *sql.DB {
+	t.Helper()
+	db := bubbledb.New(t)
+	must(db.ExecContext(t.Context(), schema))
+	return db
+}
+
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	f := &fixture{db: newDatabase(t), failures: map[string]error{}}
+	f := &fixture{db: newBubbleDatabase(t), failures: map[string]error{}}
 	f.service = newService(must(idemsql.Open(t.Context(), f.db)), providers{
 		charge: func(_ context.Context, key, _ string, _ int64) (string, error) { return key, f.call("charge") },
 		mail:   func(context.Context, string, string) error { return f.call("mail") },

@@ -5,7 +5,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"database/sql"
-	sqldriver "database/sql/driver"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -17,14 +16,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
-
-	"modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/bubbledb"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -36,13 +33,7 @@ const (
 func TestMain(m *testing.M) {
 	testenv.UseMemory()
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // the tests cause thousands of warnings
-	sqlite.MustRegisterScalarFunction("unixepoch", 1, clockOfGo)
 	m.Run()
-}
-
-// clockOfGo replaces the clock of SQLite, so that time passes for the store too when a test sleeps in a synctest bubble.
-func clockOfGo(*sqlite.FunctionContext, []sqldriver.Value) (sqldriver.Value, error) {
-	return float64(time.Now().UnixMilli()) / 1000, nil
 }
 
 // shop is an SQLite database with the table of the program, and the operation on it.
@@ -59,8 +50,7 @@ func newShop(tb testing.TB) *shop {
 
 func openShop(tb testing.TB, file string) *shop {
 	tb.Helper()
-	db := must(sql.Open("sqlite", idemsql.SQLiteDSN(file)))
-	tb.Cleanup(func() { _ = db.Close() })
+	db := bubbledb.Open(tb, file)
 	must(db.ExecContext(tb.Context(), schema))
 	store := must(idemsql.Open(tb.Context(), db))
 	return &shop{db: db, store: store, deliveries: newDeliveries(store)}
