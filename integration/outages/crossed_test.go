@@ -3,6 +3,7 @@ package outages_test
 import (
 	"bufio"
 	"context"
+	"errors"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -201,7 +202,14 @@ func TestCallersThatLeaveALockedTableBlockNoKeyAndTransactionsFreeThePool(t *tes
 			t.Errorf("%d functions have run after their callers had left, want none", n)
 		}
 		for i := range poolSize {
-			testenv.Must(t, idem.Do(t.Context(), strconv.Itoa(i), func(context.Context) error { return nil }, idem.On(x.op)))
+			var err error
+			poll(t, func() bool {
+				err = idem.Do(t.Context(), strconv.Itoa(i), func(context.Context) error { return nil }, idem.On(x.op))
+				// MySQL runs the claim of a client that has gone when it gets the lock, and only then rolls its transaction back.
+				rollingBack := !x.leased() && !x.site.postgres && errors.Is(err, idem.ErrInProgress)
+				return !rollingBack
+			})
+			testenv.Must(t, err)
 		}
 	})
 }
