@@ -51,6 +51,10 @@ func TestMistakeIsFoundBehindEveryDoor(t *testing.T) {
 
 			for door := range doors {
 				output, failed := exploreFaulty(t, name, door)
+				for try := 1; try < maxExplorations && differOnlyInCancels(failures(failed, door), failures(usual, door)); try++ {
+					_, usual = exploreFaulty(t, name, "net-http")
+					output, failed = exploreFaulty(t, name, door)
+				}
 				if !strings.Contains(output, program.finding) || !failed[program.schedule] {
 					t.Errorf("%s: want %q in the schedule %q, got\n%s", door, program.finding, program.schedule, output)
 				}
@@ -61,6 +65,18 @@ func TestMistakeIsFoundBehindEveryDoor(t *testing.T) {
 			}
 		})
 	}
+}
+
+// maxExplorations limits how often a program is explored behind one door. Explore gives a server one second to notice that its
+// client has left. If the machine stalls for longer, a schedule with a cancellation runs without it, and may end differently.
+const maxExplorations = 4
+
+// differOnlyInCancels reports whether two lists of schedules differ, but are equal without those that cancel the caller.
+func differOnlyInCancels(a, b []string) bool {
+	withoutCancels := func(schedules []string) []string {
+		return slices.DeleteFunc(slices.Clone(schedules), func(s string) bool { return strings.HasPrefix(s, "cancel") })
+	}
+	return !slices.Equal(a, b) && slices.Equal(withoutCancels(a), withoutCancels(b))
 }
 
 var result = regexp.MustCompile(`--- (PASS|FAIL): [^/ ]+/[^/ ]+/[^/ ]+/?(\S*) `)
