@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261226234224-b7934d7ebd87
+require github.com/idem-go/idem v0.0.0-20261227042441-0431f218687e
 
 require google.golang.org/protobuf v1.33.0
 

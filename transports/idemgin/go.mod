@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gin-gonic/gin v1.9.1
-	github.com/idem-go/idem v0.0.0-20261226234224-b7934d7ebd87
+	github.com/idem-go/idem v0.0.0-20261227042441-0431f218687e
 )
 
 require (
