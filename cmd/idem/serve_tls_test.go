@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"sync/atomic"
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
@@ -37,14 +36,14 @@ func beforeTLS(t *testing.T, settings *tls.Config) (*process, *httptest.Server) 
 	return startWith(t, []string{"SSL_CERT_FILE=" + roots}, "--upstream", service.URL, "--guarantee", "at-most-once"), service
 }
 
-func TestNewConnectionOffersHTTP11AndResumesItsTLSSession(t *testing.T) {
+func TestNewConnectionSpeaksHTTP11AndResumesItsTLSSession(t *testing.T) {
 	t.Parallel()
 	for name, version := range map[string]uint16{"TLS 1.2": tls.VersionTLS12, "TLS 1.3": tls.VersionTLS13} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p, _ := beforeTLS(t, &tls.Config{MaxVersion: version, NextProtos: []string{"h2", "http/1.1"}})
 			for i := range 3 {
-				want := fmt.Sprintf(`HTTP/1.1 "http/1.1" resumed=%v`, i > 0)
+				want := fmt.Sprintf(`HTTP/1.1 "" resumed=%v`, i > 0)
 				if a := p.post("/pay", fmt.Sprint("pay-", i), "500"); a.body != want {
 					t.Errorf("payment %d: got %d %q, want %q", i, a.status, a.body, want)
 				}
@@ -58,6 +57,7 @@ func TestNewConnectionNeedsNeitherALPNNorResumptionFromTheService(t *testing.T) 
 	for name, settings := range map[string]*tls.Config{
 		"without ALPN":                  {NextProtos: []string{}},
 		"names only h2, takes HTTP/1.1": {NextProtos: []string{"h2"}},
+		"refuses HTTP/1.1 by ALPN only": {NextProtos: []string{"other"}}, // with h2, a server of Go accepts HTTP/1.1 too
 		"without session tickets":       {SessionTicketsDisabled: true},
 		"forgets its sessions": {
 			UnwrapSession: func([]byte, tls.ConnectionState) (*tls.SessionState, error) { return nil, nil }, //nolint:nilnil // no such session
@@ -73,27 +73,5 @@ func TestNewConnectionNeedsNeitherALPNNorResumptionFromTheService(t *testing.T) 
 				}
 			}
 		})
-	}
-}
-
-func TestRequestCanBeRetriedIfTheServiceRefusesHTTP11ByALPN(t *testing.T) {
-	t.Parallel()
-	var mended atomic.Bool
-	var service atomic.Pointer[httptest.Server]
-	p, started := beforeTLS(t, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		settings := service.Load().TLS.Clone()
-		if !mended.Load() {
-			settings.NextProtos = []string{"other"} // with h2, a server of Go would accept HTTP/1.1 too
-		}
-		return settings, nil
-	}})
-	service.Store(started)
-
-	if a := p.post("/pay", "k", "500"); a.status != http.StatusBadGateway {
-		t.Errorf("got %d %q, want 502", a.status, a.body)
-	}
-	mended.Store(true)
-	if a := p.post("/pay", "k", "500"); a.status != http.StatusOK || a.header.Get("Idempotency-Replayed") != "" {
-		t.Errorf("the retry got %+v, want a new response with the status 200", a)
 	}
 }

@@ -30,11 +30,8 @@ func newConnChoosingTransport() *connChoosingTransport {
 		TLSHandshakeTimeout:   pooled.TLSHandshakeTimeout,
 		ExpectContinueTimeout: pooled.ExpectContinueTimeout,
 		DisableCompression:    true,
-		TLSClientConfig: &tls.Config{
-			// Without ALPN, a service that speaks only HTTP/2 may answer with an error status, which would be stored.
-			NextProtos:         []string{"http/1.1"},
-			ClientSessionCache: tls.NewLRUClientSessionCache(0),
-		},
+		// ALPN is not offered, because a service may refuse "http/1.1" there although it speaks HTTP/1.1 to clients without ALPN.
+		TLSClientConfig: &tls.Config{ClientSessionCache: tls.NewLRUClientSessionCache(0)},
 	}
 	return &connChoosingTransport{pooled, single}
 }
