@@ -13,9 +13,11 @@
 // If the client disconnects or its deadline passes, the handler continues, and a retry gets its
 // response. So set a timeout inside the handler. Under ExactlyOnce, the context of the handler is cancelled instead.
 //
-// Calls are duplicates if they have the same procedure, principal and key. Without [WithPrincipal],
-// all clients share their keys: a client that guesses another client's key gets that client's
-// response. The path prefix under which a handler is mounted makes no difference: if two handlers implement a procedure
+// Calls are duplicates if they have the same procedure, principal and key. An operation from [idem.New]
+// needs [WithPrincipal] or [WithoutPrincipal]. Without a principal, all clients share their keys: a client that guesses
+// another client's key gets that client's response.
+//
+// The path prefix under which a handler is mounted makes no difference: if two handlers implement a procedure
 // differently, give each handler its own operation.
 //
 // List connect.WithRecover before the interceptor. Otherwise WithRecover turns a panic into an
