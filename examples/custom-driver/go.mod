@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261227042441-0431f218687e
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261227042441-0431f218687e
+	github.com/idem-go/idem v0.0.0-20261227043259-4080ef8f2e26
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261227043259-4080ef8f2e26
 	go.etcd.io/bbolt v1.5.0
 )
 
