@@ -19,7 +19,7 @@ func listCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List records, unknown and stuck ones first",
 		Long: `list shows the records of a store: those with an unknown outcome first, then stuck ones, whose process has
-died, then running and waiting ones, then all others; the oldest first.
+died, then running and waiting ones, then all others; the oldest first. BEGAN is when the last run began.
 
 A store cannot sort its records, so list reads a part of them and says if there are more. A SQL server applies two
 filters itself, and the records that they exclude do not count towards --scan: --operation, and a --status of unknown,

@@ -74,12 +74,12 @@ func FirstKey[M any](keys ...idem.KeyFunc[M]) idem.KeyFunc[M] {
 // is cancelled. Keeping the message avoids redeliveries, which brokers limit. It also pauses a
 // consumer that reaches its limit of unacknowledged messages.
 //
+// A warning is logged after a few seconds of such an outage. The outage still uses up a delivery if
+// it makes a running handler fail, or if the consumer is stopped while it keeps the message.
+//
 // The name says what fn does. It is stored, and separates the keys of fn from those of the other
 // handlers of op; see [idem.Wrap]. Give each handler its own name: otherwise one handler skips the
 // messages that another has handled.
-//
-// A warning is logged after a few seconds of such an outage. The outage still uses up a delivery if
-// it makes a running handler fail, or if the consumer is stopped while it keeps the message.
 func Handler[M any](
 	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) error, opts ...idem.WrapOption,
 ) (func(context.Context, M) Decision, error) {
