@@ -11,17 +11,17 @@ type TransactionFinder interface {
 	FindTransaction(ctx context.Context) context.Context
 }
 
-// hiderKey is the context key of the innermost hider.
-type hiderKey struct{}
+// txHiderKey is the context key of the innermost hider.
+type txHiderKey struct{}
 
-// hider is an element of the list of hiders in a context.
-type hider struct {
+// txHider is an element of the list of hiders in a context.
+type txHider struct {
 	hide  func(context.Context) context.Context
-	outer *hider
+	outer *txHider
 }
 
-func hiderIn(ctx context.Context) *hider {
-	h, _ := ctx.Value(hiderKey{}).(*hider)
+func innermostTxHider(ctx context.Context) *txHider {
+	h, _ := ctx.Value(txHiderKey{}).(*txHider)
 	return h
 }
 
@@ -32,15 +32,15 @@ func hiderIn(ctx context.Context) *hider {
 // hide returns a context in which the client does not find this transaction. It must leave any other transaction
 // alone, and may be called more than once. The hiders that ctx already has are kept.
 func WithHider(ctx context.Context, hide func(context.Context) context.Context) context.Context {
-	return context.WithValue(ctx, hiderKey{}, &hider{hide: hide, outer: hiderIn(ctx)})
+	return context.WithValue(ctx, txHiderKey{}, &txHider{hide: hide, outer: innermostTxHider(ctx)})
 }
 
 // HideTransactions returns a context that carries no transaction: it applies all hiders of ctx, and sets the value of
 // [TransactionKey] to nil. If there is nothing to hide, it returns ctx. The engine calls it for the functions of
 // AtLeastOnce and AtMostOnce operations.
 func HideTransactions(ctx context.Context) context.Context {
-	if hiderIn(ctx) != nil {
-		ctx = context.WithValue(HideOuterTransactions(ctx, ctx), hiderKey{}, nil)
+	if innermostTxHider(ctx) != nil {
+		ctx = context.WithValue(HideOuterTransactions(ctx, ctx), txHiderKey{}, nil)
 	}
 	if ctx.Value(TransactionKey{}) != nil {
 		ctx = context.WithValue(ctx, TransactionKey{}, nil)
@@ -51,7 +51,7 @@ func HideTransactions(ctx context.Context) context.Context {
 // HideOuterTransactions applies the hiders of outer to ctx, which is derived from outer. A transaction that has begun
 // in between stays visible. The engine calls it for an ExactlyOnce function that has not joined a transaction.
 func HideOuterTransactions(ctx, outer context.Context) context.Context {
-	for h := hiderIn(outer); h != nil; h = h.outer {
+	for h := innermostTxHider(outer); h != nil; h = h.outer {
 		ctx = h.hide(ctx) //nolint:fatcontext // one layer for each transaction
 	}
 	return ctx
