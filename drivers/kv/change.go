@@ -17,8 +17,8 @@ const maxUpdateTries = 20
 var (
 	contentionBackoff = wait.Backoff{First: 100 * time.Microsecond, Longest: 50 * time.Millisecond}
 
-	errContended    = fmt.Errorf("%w: other calls have changed the record %d times in a row: try again", driver.ErrUnknown, maxUpdateTries)
-	errSlowCreation = fmt.Errorf("%w: creating the record has taken more than %v: try again", driver.ErrUnknown, maxCreationTime)
+	errContended              = fmt.Errorf("%w: other calls have changed the record %d times in a row: try again", driver.ErrUnknown, maxUpdateTries)
+	errRecordCreatedTooSlowly = fmt.Errorf("%w: creating the record has taken more than %v: try again", driver.ErrUnknown, maxRecordCreationTime)
 )
 
 // snapshot is a record as it was read or written.
@@ -30,8 +30,8 @@ type snapshot struct {
 	nonce    nonce
 	clock    record.Clock // the current time, for the rules of package record
 
-	// unfinishedRevision is the revision of the record's entry in the index of unfinished keys, if this process has written it.
-	unfinishedRevision string
+	// unfinishedEntryRevision is the revision of the record's entry in the index of unfinished keys, if this process has written it.
+	unfinishedEntryRevision string
 }
 
 // readRecord returns the record with the given ID. If its value cannot be read, the snapshot still has the revision.
@@ -178,8 +178,8 @@ func (s *Store) writeRecord(ctx context.Context, seen *snapshot, next storedReco
 		}
 		revision = latest.revision
 	}
-	if written.mayLackEntries(s.now()) {
-		return latest, false, errSlowCreation
+	if written.mayLackIndexEntries(s.now()) {
+		return latest, false, errRecordCreatedTooSlowly
 	}
 
 	written.revision = revision

@@ -15,11 +15,11 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	if err := cmp.Or(p.Validate(), s.checkSize(p.Input), checkFingerprint(p.Fingerprint)); err != nil {
 		return driver.ClaimResult{}, err
 	}
-	p.Lease = s.storedLease(p.Lease)
+	p.Lease = s.leaseWithSkew(p.Lease)
 
 	res, err := updateRecord(ctx, s, recordIDOf(p.Key), func(seen *snapshot) (updatePlan[driver.ClaimResult], error) {
 		res, err := record.Claim(seen.Record, &p, seen.clock)
-		if res.Answer.Decision == driver.DecisionClaimed && !res.Changed && seen.mayLackEntries(seen.clock) {
+		if res.Answer.Decision == driver.DecisionClaimed && !res.Changed && seen.mayLackIndexEntries(seen.clock) {
 			res.Changed = true // the function may run only if the record can be found
 			res.Record = seen.Record
 		}
@@ -31,7 +31,7 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 		return d, err
 	})
 	if res.Decision == driver.DecisionClaimed {
-		res.LeaseLeft = s.ownersLease(res.LeaseLeft)
+		res.LeaseLeft = s.leaseWithoutSkew(res.LeaseLeft)
 		s.sweepIfDue()
 	}
 	return res, err
@@ -44,14 +44,14 @@ func checkFingerprint(fingerprint []byte) error {
 	return nil
 }
 
-// storedLease returns the lease that other processes see. It is longer than the owner's by the skew, so even the fastest clock
+// leaseWithSkew returns the lease that other processes see. It is longer than the owner's by the skew, so even the fastest clock
 // does not see it expire while the owner counts on it.
-func (s *Store) storedLease(lease time.Duration) time.Duration {
+func (s *Store) leaseWithSkew(lease time.Duration) time.Duration {
 	return min(lease, driver.RetainForever-s.skew) + s.skew
 }
 
-// ownersLease returns how much of a stored lease its owner can count on.
-func (s *Store) ownersLease(left time.Duration) time.Duration {
+// leaseWithoutSkew returns how much of a stored lease its owner can count on.
+func (s *Store) leaseWithoutSkew(left time.Duration) time.Duration {
 	return max(left-driver.RoundUp(s.skew, clockUnit), 0)
 }
 
@@ -65,7 +65,7 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		res, err := record.Complete(seen.Record, &p, seen.clock)
 		d := planFromRule(seen, res)
 		if d.next != nil && p.Step != nil {
-			d.next.step, err = s.linkStep(ctx, seen.id, p.Step)
+			d.next.step, err = s.addStepLink(ctx, seen.id, p.Step)
 		}
 		return d, err
 	})
@@ -88,12 +88,12 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	if err := p.Validate(); err != nil {
 		return driver.RenewResult{}, err
 	}
-	p.Lease = s.storedLease(p.Lease)
+	p.Lease = s.leaseWithSkew(p.Lease)
 
 	res, err := updateClaimedRecord(ctx, s, recordIDOf(p.Key), func(seen *snapshot) (updatePlan[driver.RenewResult], error) {
 		res, err := record.Renew(seen.Record, &p, seen.clock)
 		return planFromRule(seen, res), err
 	})
-	res.LeaseLeft = s.ownersLease(res.LeaseLeft)
+	res.LeaseLeft = s.leaseWithoutSkew(res.LeaseLeft)
 	return res, err
 }

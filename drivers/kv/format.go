@@ -53,8 +53,8 @@ type stepLink struct {
 	name       string
 }
 
-// flags returns the boolean fields of a record. The first one is stored in the lowest bit.
-func (r *storedRecord) flags() []*bool {
+// flagFields returns the boolean fields of a record. The first one is stored in the lowest bit.
+func (r *storedRecord) flagFields() []*bool {
 	return []*bool{&r.TookOver, &r.StepsKept, &r.Resolved, &r.HasSteps, &r.Pinned, &r.isFirstWrite}
 }
 
@@ -65,7 +65,7 @@ func (r *storedRecord) encode(n nonce) []byte {
 	}
 
 	var flags int64
-	for bit, flag := range r.flags() {
+	for bit, flag := range r.flagFields() {
 		if *flag {
 			flags |= 1 << bit
 		}
@@ -101,7 +101,7 @@ func decodeRecord(id recordID, value []byte) (storedRecord, nonce, error) {
 	r.Guarantee = driver.Guarantee(in.readUint8())
 	r.OnLapse = driver.OnLapse(in.readUint8())
 	flags := in.readInt()
-	for bit, flag := range r.flags() {
+	for bit, flag := range r.flagFields() {
 		*flag = flags&(1<<bit) != 0
 	}
 

@@ -200,12 +200,12 @@ func TestLargestRecordFitsTheLargestValue(t *testing.T) {
 			Owner: long[:driver.MaxOwner], Fingerprint: make([]byte, maxFingerprint), Payload: make([]byte, defaultMaxValueSize-recordOverhead),
 		},
 		key: key, writtenAt: large, step: stepLink{recordIDOf(key), large, long},
-		expiryEntry: newEntryKey(expiryFolder, large), unfinishedEntry: newEntryKey(recordIDOf(key).unfinishedPrefix(), large),
+		expiryEntry: newEntryKey(expiryFolder, large), unfinishedEntry: newEntryKey(recordIDOf(key).unfinishedEntryPrefix(), large),
 	}
 	if size := len(r.encode(nonce{})); size > defaultMaxValueSize {
 		t.Errorf("the value has %d bytes, want up to %d", size, defaultMaxValueSize)
 	}
-	if size := len(linkKey(recordIDOf(key), r.step)); size > 160 {
+	if size := len(stepLinkKey(recordIDOf(key), r.step)); size > 160 {
 		t.Errorf("the longest key has %d characters, want up to 160", size)
 	}
 	if size := len(new(storedRecord).encode(nonce{})); size != 14 {

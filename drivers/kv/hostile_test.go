@@ -311,7 +311,7 @@ func (w *world) deliver(r *pending) {
 	}
 	if r.writesRecord() {
 		written, _, _ := decodeRecord(recordID(r.key[len(recordFolder):]), after)
-		w.late[r.key] = written.mayLackEntries(newStore(w.t, w.data).now())
+		w.late[r.key] = written.mayLackIndexEntries(newStore(w.t, w.data).now())
 		w.checkStepIsNotNeeded(r, before, after)
 	}
 	checkEntries(w.t, w.data, w.late)
@@ -364,7 +364,7 @@ func checkEntries(t *testing.T, b *kvmem.Backend, late map[string]bool) {
 		for _, need := range []struct {
 			entry string
 			due   record.Time
-		}{{r.expiryEntry, r.expiryDue(written)}, {r.unfinishedEntry, resumeAt}} {
+		}{{r.expiryEntry, r.nextExpiryCheckAt(written)}, {r.unfinishedEntry, resumeAt}} {
 			value, _, _ := b.Get(context.Background(), need.entry)
 			if target, _ := decodeEntry(value); need.due != record.Never && (target != id || entryDueTime(need.entry) > need.due) {
 				t.Errorf("the record of %q is due at %x, but its entry %q is missing, late, or leads to another record", r.key.ID, need.due, need.entry)

@@ -24,22 +24,23 @@ import (
 // about to swap. That writer has read the record before the entry existed, so its swap now fails.
 //
 // If there is no record, the cleaner has nothing to swap, and cannot stop a writer that is about to create one. So it leaves
-// the entry for [orphanEntryGracePeriod]. A creation that takes longer than [maxCreationTime] is not reported as a success, so its function
-// does not run, and the next writer gives the record new entries. If nobody asks for the key again, [Store.scrub] does.
+// the entry for [orphanEntryGracePeriod]. A creation that takes longer than [maxRecordCreationTime] is not reported as a success,
+// so its function does not run, and the next writer gives the record new entries. If nobody asks for the key again, [Store.scrub]
+// does.
 const (
-	// maxCreationTime is also too short for another record of the key to be created and deleted, which takes [driver.FenceMemory]. So
-	// a granted claim has a higher fence than all earlier ones.
-	maxCreationTime        = driver.FenceMemory / 2
+	// maxRecordCreationTime is also too short for another record of the key to be created and deleted, which takes
+	// [driver.FenceMemory]. So a granted claim has a higher fence than all earlier ones.
+	maxRecordCreationTime  = driver.FenceMemory / 2
 	orphanEntryGracePeriod = time.Hour
 )
 
-// mayLackEntries reports whether the record may have been created so slowly that its entries were deleted before.
-func (r *storedRecord) mayLackEntries(c record.Clock) bool {
-	return r.isFirstWrite && c.Reached(r.writtenAt.Add(toClockSpan(maxCreationTime)))
+// mayLackIndexEntries reports whether the record may have been created so slowly that its entries were deleted before.
+func (r *storedRecord) mayLackIndexEntries(c record.Clock) bool {
+	return r.isFirstWrite && c.Reached(r.writtenAt.Add(toClockSpan(maxRecordCreationTime)))
 }
 
-// expiryDue returns when a purge has to look at the record, or [record.Never].
-func (r *storedRecord) expiryDue(c record.Clock) record.Time {
+// nextExpiryCheckAt returns when a purge has to look at the record, or [record.Never].
+func (r *storedRecord) nextExpiryCheckAt(c record.Clock) record.Time {
 	if r.State == record.Free {
 		return record.Never
 	}
@@ -65,12 +66,12 @@ type indexEntry struct {
 // writeIndexEntries writes the index entries that next lacks, and returns them.
 func (s *Store) writeIndexEntries(ctx context.Context, seen, next *snapshot, isCleanup bool) (added []indexEntry, err error) {
 	c := seen.clock
-	if seen.mayLackEntries(c) {
+	if seen.mayLackIndexEntries(c) {
 		next.expiryEntry = ""
 		next.unfinishedEntry = ""
 	}
 
-	switch due := next.expiryDue(c); {
+	switch due := next.nextExpiryCheckAt(c); {
 	case due == record.Never:
 		next.expiryEntry = ""
 	case entryDueTime(next.expiryEntry) > due:
@@ -96,10 +97,10 @@ func (s *Store) writeIndexEntries(ctx context.Context, seen, next *snapshot, isC
 			return nil, err
 		}
 		next.unfinishedEntry = e.key
-		next.unfinishedRevision = e.revision
+		next.unfinishedEntryRevision = e.revision
 		added = append(added, e)
 	default:
-		next.unfinishedRevision = seen.unfinishedRevision
+		next.unfinishedEntryRevision = seen.unfinishedEntryRevision
 	}
 	return added, nil
 }
@@ -122,7 +123,7 @@ func (s *Store) addEntry(ctx context.Context, prefix string, due record.Time, id
 
 // addUnfinishedEntry writes an entry that says when the record is unfinished. It uses a spare one if it can.
 func (s *Store) addUnfinishedEntry(ctx context.Context, next *snapshot) (indexEntry, error) {
-	prefix := next.id.unfinishedPrefix()
+	prefix := next.id.unfinishedEntryPrefix()
 	halfway := next.clock.Now + (next.ResumeAt-next.clock.Now)/2
 	if spare, ok := s.spareEntries.take(prefix, halfway, next.ResumeAt); ok {
 		revision, written, err := s.backend.put(ctx, spare.key, encodeEntry(next.id), spare.revision)
@@ -152,7 +153,7 @@ func (s *Store) releaseOldEntries(ctx context.Context, before, written *snapshot
 	if isRetired(before.expiryEntry) {
 		s.tryDeleteEntry(ctx, indexEntry{key: before.expiryEntry})
 	}
-	switch e := (indexEntry{before.unfinishedEntry, before.unfinishedRevision}); {
+	switch e := (indexEntry{before.unfinishedEntry, before.unfinishedEntryRevision}); {
 	case !isRetired(e.key):
 	case e.revision == "":
 		s.tryDeleteEntry(ctx, e)
@@ -208,8 +209,8 @@ func (s *Store) readEntryAndRecord(ctx context.Context, entryKey string) (f entr
 	return f, err == nil, err
 }
 
-// isInGracePeriod reports whether the entry is so new that its writer may not have written the record yet.
-func (f *entryWithRecord) isInGracePeriod() bool {
+// isInOrphanGracePeriod reports whether the entry is so new that its writer may not have written the record yet.
+func (f *entryWithRecord) isInOrphanGracePeriod() bool {
 	return !f.record.clock.Reached(entryDueTime(f.key).Add(toClockSpan(orphanEntryGracePeriod)))
 }
 
@@ -238,7 +239,7 @@ func (s *Store) cleanUpEntry(ctx context.Context, f *entryWithRecord, erase bool
 		d.isCleanup = true
 		return d, nil
 	})
-	if err != nil || !exists && f.isInGracePeriod() {
+	if err != nil || !exists && f.isInOrphanGracePeriod() {
 		return false, err
 	}
 	return erased, s.deleteKey(ctx, f.key, f.revision)

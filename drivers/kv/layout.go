@@ -26,7 +26,7 @@ const (
 	recordFolder     = "r/"
 	expiryFolder     = "e/"
 	unfinishedFolder = "u/"
-	linkFolder       = "s/"
+	stepLinkFolder   = "s/"
 
 	hexNumberLength = 16 // of SCOPE, TIME, RANDOM and GENERATION
 	idLength        = 64
@@ -54,11 +54,13 @@ func parseID(text string) (recordID, bool) {
 // key returns the key of the record in the backend.
 func (id recordID) key() string { return recordFolder + string(id) }
 
-// unfinishedPrefix returns the beginning of the keys of the entries that say when the record is unfinished.
-func (id recordID) unfinishedPrefix() string { return unfinishedFolder + string(id[:hexNumberLength]) }
+// unfinishedEntryPrefix returns the beginning of the keys of the entries that say when the record is unfinished.
+func (id recordID) unfinishedEntryPrefix() string {
+	return unfinishedFolder + string(id[:hexNumberLength])
+}
 
-// linkPrefix returns the beginning of the names of the links to the steps of the record.
-func (id recordID) linkPrefix() string { return string(id[hexNumberLength:]) }
+// stepLinkPrefix returns the beginning of the names of the links to the steps of the record.
+func (id recordID) stepLinkPrefix() string { return string(id[hexNumberLength:]) }
 
 // newEntryKey returns a key that was never used before, for an index entry that is due at the given time.
 func newEntryKey(prefix string, due record.Time) string {
@@ -85,13 +87,13 @@ func rangeDueBy(folder, prefix string, t record.Time) keyRange {
 	return r
 }
 
-// linkKey returns the key of the link to a finished step.
-func linkKey(step recordID, of stepLink) string {
-	return linkFolder + of.parent.linkPrefix() + fixedWidthHex(of.generation) + string(step)
+// stepLinkKey returns the key of the link to a finished step.
+func stepLinkKey(step recordID, of stepLink) string {
+	return stepLinkFolder + of.parent.stepLinkPrefix() + fixedWidthHex(of.generation) + string(step)
 }
 
-// parseLinkKey returns the record that a link points to, and the generation. It returns false if the key is not that of a link.
-func parseLinkKey(key string) (step recordID, generation int64, ok bool) {
+// parseStepLinkKey returns the record that a link points to, and the generation. It returns false if the key is not that of a link.
+func parseStepLinkKey(key string) (step recordID, generation int64, ok bool) {
 	if len(key) < hexNumberLength+idLength {
 		return "", 0, false
 	}

@@ -8,9 +8,10 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// scrub checks the next few keys of each folder except the expiry index, so that repeated calls cover all keys. It repairs what no
-// index entry points to, because a process has died or a write has arrived very late. No call's result depends on these repairs.
-func (s *Store) scrub(ctx context.Context) error {
+// scrubNextKeys checks the next few keys of each folder except the expiry index, so that repeated calls cover all keys. It repairs
+// what no index entry points to, because a process has died or a write has arrived very late. No call's result depends on these
+// repairs.
+func (s *Store) scrubNextKeys(ctx context.Context) error {
 	for _, round := range []struct {
 		folder string
 		keys   int
@@ -18,7 +19,7 @@ func (s *Store) scrub(ctx context.Context) error {
 	}{
 		{unfinishedFolder, pageSize, s.scrubUnfinishedEntry},
 		{recordFolder, maxConcurrentVisits, s.scrubRecord},
-		{linkFolder, maxConcurrentVisits, s.scrubLink},
+		{stepLinkFolder, maxConcurrentVisits, s.scrubStepLink},
 	} {
 		keys, err := s.nextKeysToScrub(ctx, round.folder, round.keys)
 		if err != nil {
@@ -65,7 +66,7 @@ func (s *Store) scrubUnfinishedEntry(ctx context.Context, key string) error {
 	if !s.now().Reached(entryDueTime(key)) {
 		return nil
 	}
-	_, err := s.handleUnfinishedEntry(ctx, key)
+	_, err := s.readUnfinishedOrCleanUp(ctx, key)
 	return err
 }
 
@@ -76,7 +77,7 @@ func (s *Store) scrubRecord(ctx context.Context, key string) error {
 		return nil
 	}
 	_, err := updateRecord(ctx, s, id, func(seen *snapshot) (d updatePlan[struct{}], _ error) {
-		if seen.mayLackEntries(seen.clock) {
+		if seen.mayLackIndexEntries(seen.clock) {
 			d.next = &seen.storedRecord
 			d.isCleanup = true
 		}
@@ -88,9 +89,9 @@ func (s *Store) scrubRecord(ctx context.Context, key string) error {
 	return err
 }
 
-// scrubLink deletes a link that leads to no step, once its generation has ended.
-func (s *Store) scrubLink(ctx context.Context, key string) error {
-	step, err := s.followLink(ctx, key)
+// scrubStepLink deletes a link that leads to no step, once its generation has ended.
+func (s *Store) scrubStepLink(ctx context.Context, key string) error {
+	step, err := s.readLinkedStep(ctx, key)
 	if err != nil || step.State != record.Free {
 		return err
 	}
@@ -100,7 +101,7 @@ func (s *Store) scrubLink(ctx context.Context, key string) error {
 		return err
 	}
 	parent, err := decodeEntry(value)
-	_, generation, ok := parseLinkKey(key)
+	_, generation, ok := parseStepLinkKey(key)
 	if err != nil || !ok {
 		return nil //nolint:nilerr // it is gone, or this program must not touch it
 	}

@@ -16,12 +16,12 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.Pur
 	}
 
 	wanted := func() int { return p.Limit - max(res.Purged, res.Erased) }
-	err = visitRange(ctx, s.backend, rangeDueBy(expiryFolder, "", s.now().Now), wanted, s.handleExpiryEntry, func(_ string, one driver.PurgeResult) {
+	err = visitRange(ctx, s.backend, rangeDueBy(expiryFolder, "", s.now().Now), wanted, s.purgeByExpiryEntry, func(_ string, one driver.PurgeResult) {
 		res.Purged += one.Purged
 		res.Erased += one.Erased
 	})
 	if err == nil && wanted() > 0 {
-		err = s.scrub(ctx)
+		err = s.scrubNextKeys(ctx)
 	}
 	if err != nil {
 		return driver.PurgeResult{}, err
@@ -29,15 +29,15 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.Pur
 	return res, nil
 }
 
-// handleExpiryEntry handles an entry of the expiry index that is due. It deletes the record, erases its outcome, or gives it a
+// purgeByExpiryEntry handles an entry of the expiry index that is due. It deletes the record, erases its outcome, or gives it a
 // later entry.
-func (s *Store) handleExpiryEntry(ctx context.Context, entryKey string) (res driver.PurgeResult, err error) {
+func (s *Store) purgeByExpiryEntry(ctx context.Context, entryKey string) (res driver.PurgeResult, err error) {
 	f, ok, err := s.readEntryAndRecord(ctx, entryKey)
 	if !ok {
 		return res, err
 	}
 	r := &f.record
-	if r.State == driver.StateClaimed && !r.clock.Reached(r.End) && f.isInGracePeriod() {
+	if r.State == driver.StateClaimed && !r.clock.Reached(r.End) && f.isInOrphanGracePeriod() {
 		return res, nil // the completion is about to make use of the entry
 	}
 
@@ -70,7 +70,7 @@ func (s *Store) purgeIfExpired(ctx context.Context, r *snapshot) (purged bool, e
 		if needed, err := s.isStepNeeded(ctx, r.step); err != nil || needed {
 			return false, err
 		}
-		if err := s.deleteKey(ctx, linkKey(r.id, r.step), ""); err != nil {
+		if err := s.deleteKey(ctx, stepLinkKey(r.id, r.step), ""); err != nil {
 			return false, err
 		}
 	}

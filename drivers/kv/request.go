@@ -148,8 +148,8 @@ func visitRange[T any](
 	return nil
 }
 
-// wantAll is the wanted argument of visitRange for visiting every key.
-func wantAll() int { return maxConcurrentVisits }
+// wantAllResults is the wanted argument of visitRange for visiting every key.
+func wantAllResults() int { return maxConcurrentVisits }
 
 // visitConcurrently calls visit for all keys at the same time. It returns their results, or the first error.
 func visitConcurrently[T any](ctx context.Context, keys []string, visit func(context.Context, string) (T, error)) ([]T, error) {

@@ -42,7 +42,7 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 			ended = seen.Fence
 		case p.Action == driver.ResolveErase && seen.State == record.Free:
 			// Steps can outlive the record of their key. A generation that begins during this call has a higher number.
-			ended = int64(seen.clock.Now.Add(-toClockSpan(maxCreationTime)))
+			ended = int64(seen.clock.Now.Add(-toClockSpan(maxRecordCreationTime)))
 		default:
 			ended = 0
 		}

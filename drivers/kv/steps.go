@@ -18,9 +18,9 @@ import (
 // stepRecheckInterval is how often a purge looks at a step that has outlived its retention.
 const stepRecheckInterval = 24 * time.Hour
 
-// linkStep reserves the key of a step for its request, and links it to the step. It does neither if the generation has
+// addStepLink reserves the key of a step for its request, and links it to the step. It does neither if the generation has
 // ended. It returns what the record of the step has to remember.
-func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) (stepLink, error) {
+func (s *Store) addStepLink(ctx context.Context, step recordID, of *driver.StepOf) (stepLink, error) {
 	link := stepLink{parent: recordIDOf(of.Key), generation: of.Generation, name: of.Name[:min(len(of.Name), driver.MaxKeyPart)]}
 
 	open, err := updateRecord(ctx, s, link.parent, func(parent *snapshot) (d updatePlan[bool], err error) {
@@ -39,7 +39,7 @@ func (s *Store) linkStep(ctx context.Context, step recordID, of *driver.StepOf) 
 		return link, err
 	}
 
-	_, _, err = s.backend.put(ctx, linkKey(step, link), encodeEntry(link.parent), "") // it may exist already
+	_, _, err = s.backend.put(ctx, stepLinkKey(step, link), encodeEntry(link.parent), "") // it may exist already
 	return link, err
 }
 
@@ -60,8 +60,8 @@ func (s *Store) isStepNeeded(ctx context.Context, step stepLink) (bool, error) {
 
 // Steps implements [driver.StepKeeper].
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
-	links := rangeWithPrefix(linkFolder, recordIDOf(p.Key).linkPrefix()+fixedWidthHex(p.Generation))
-	err = visitRange(ctx, s.backend, links, wantAll, s.followLink, func(_ string, step snapshot) {
+	links := rangeWithPrefix(stepLinkFolder, recordIDOf(p.Key).stepLinkPrefix()+fixedWidthHex(p.Generation))
+	err = visitRange(ctx, s.backend, links, wantAllResults, s.readLinkedStep, func(_ string, step snapshot) {
 		if step.State == driver.StateCompleted {
 			res.Steps = append(res.Steps, driver.Step{Name: step.step.name, CompletedAt: step.clock.Date(step.End)})
 		}
@@ -72,10 +72,10 @@ func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.Ste
 	return res, nil
 }
 
-// followLink returns the step that a link leads to. It returns the zero snapshot if there is no such step, or if its record
+// readLinkedStep returns the step that a link leads to. It returns the zero snapshot if there is no such step, or if its record
 // cannot be read.
-func (s *Store) followLink(ctx context.Context, key string) (snapshot, error) {
-	id, _, ok := parseLinkKey(key)
+func (s *Store) readLinkedStep(ctx context.Context, key string) (snapshot, error) {
+	id, _, ok := parseStepLinkKey(key)
 	if !ok {
 		return snapshot{}, nil
 	}
@@ -83,7 +83,7 @@ func (s *Store) followLink(ctx context.Context, key string) (snapshot, error) {
 	if isUnreadable(err) {
 		return snapshot{}, nil
 	}
-	if err != nil || step.step == (stepLink{}) || linkKey(id, step.step) != key {
+	if err != nil || step.step == (stepLink{}) || stepLinkKey(id, step.step) != key {
 		return snapshot{}, err
 	}
 	return step, nil
@@ -92,7 +92,7 @@ func (s *Store) followLink(ctx context.Context, key string) (snapshot, error) {
 // eraseSteps forgets the finished steps of a key, up to a generation. A purge deletes what is left of them.
 func (s *Store) eraseSteps(ctx context.Context, parent recordID, generation int64) error {
 	erase := func(ctx context.Context, key string) (driver.ResolveResult, error) {
-		step, err := s.followLink(ctx, key)
+		step, err := s.readLinkedStep(ctx, key)
 		if err != nil || step.State == record.Free {
 			return driver.ResolveResult{}, err
 		}
@@ -103,7 +103,7 @@ func (s *Store) eraseSteps(ctx context.Context, parent recordID, generation int6
 		})
 	}
 
-	links := rangeWithPrefix(linkFolder, parent.linkPrefix())
+	links := rangeWithPrefix(stepLinkFolder, parent.stepLinkPrefix())
 	links.before = links.after + fixedWidthHex(generation) + keyUpperBound
-	return visitRange(ctx, s.backend, links, wantAll, erase, func(string, driver.ResolveResult) {})
+	return visitRange(ctx, s.backend, links, wantAllResults, erase, func(string, driver.ResolveResult) {})
 }

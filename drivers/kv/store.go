@@ -14,7 +14,7 @@ import (
 // Store is a driver that keeps its records in a [Backend]. It may be used concurrently, and need not be closed.
 type Store struct {
 	config
-	holder
+	traitsHolder
 
 	backend      timeLimitedBackend
 	claims       claimCache
@@ -24,7 +24,7 @@ type Store struct {
 	probedRevisionKind atomic.Pointer[revisionKind] // nil until the backend was probed
 }
 
-type holder = traits.Holder
+type traitsHolder = traits.Holder
 
 var (
 	_ driver.Driver     = (*Store)(nil)
@@ -53,7 +53,7 @@ func New(backend Backend, opts ...Option) (*Store, error) {
 
 	s := &Store{config: c, backend: timeLimitedBackend{backend}}
 	s.sweeper.log = new(traits.Log)
-	s.holder = traits.Hold(traits.Traits{Log: s.sweeper.log})
+	s.traitsHolder = traits.Hold(traits.Traits{Log: s.sweeper.log})
 	s.sweeper.lastStart = s.now().Now
 	s.sweeper.scrubCursors = make(map[string]string)
 	return s, nil

@@ -83,7 +83,7 @@ func (w *sweeper) recordResult(err error) {
 
 // sweep does what [Store.Purge] does, without a limit.
 func (s *Store) sweep(ctx context.Context) error {
-	if err := s.scrub(ctx); err != nil {
+	if err := s.scrubNextKeys(ctx); err != nil {
 		return err
 	}
 
@@ -94,7 +94,7 @@ func (s *Store) sweep(ctx context.Context) error {
 		// Other processes may be sweeping the same page. With a random order, they share the work instead of repeating it.
 		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] }) //nolint:gosec // nobody gains by knowing the order
 		for group := range slices.Chunk(keys, 4*maxConcurrentVisits) {
-			if _, err := visitConcurrently(ctx, group, s.handleExpiryEntry); err != nil {
+			if _, err := visitConcurrently(ctx, group, s.purgeByExpiryEntry); err != nil {
 				return err
 			}
 		}

@@ -33,7 +33,7 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	if !p.From.IsZero() {
 		entries.after += fixedWidthHex(int64(now.TimeOf(p.From)))
 	}
-	err = visitRange(ctx, s.backend, entries, wanted, s.handleUnfinishedEntry, func(entryKey string, r *snapshot) {
+	err = visitRange(ctx, s.backend, entries, wanted, s.readUnfinishedOrCleanUp, func(entryKey string, r *snapshot) {
 		if r != nil && r.key.Scope == p.Scope && !slices.ContainsFunc(due, func(other dueRecord) bool { return other.id == r.id }) {
 			due = append(due, dueRecord{r, entryDueTime(entryKey)})
 		}
@@ -52,8 +52,8 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	return res, nil
 }
 
-// handleUnfinishedEntry returns the record of an entry if it is unfinished now. Otherwise it cleans the entry, and returns nil.
-func (s *Store) handleUnfinishedEntry(ctx context.Context, entryKey string) (due *snapshot, err error) {
+// readUnfinishedOrCleanUp returns the record of an entry if it is unfinished now. Otherwise it cleans the entry, and returns nil.
+func (s *Store) readUnfinishedOrCleanUp(ctx context.Context, entryKey string) (due *snapshot, err error) {
 	f, ok, err := s.readEntryAndRecord(ctx, entryKey)
 	if !ok {
 		return nil, err
@@ -73,7 +73,7 @@ func (s *Store) countUnfinished(ctx context.Context, scope string) (res driver.U
 		f, _, err := s.readEntryAndRecord(ctx, entryKey)
 		return f.record, err
 	}
-	err = visitRange(ctx, s.backend, rangeWithPrefix(unfinishedFolder, scopeHash(scope)), wantAll, follow, func(entryKey string, r snapshot) {
+	err = visitRange(ctx, s.backend, rangeWithPrefix(unfinishedFolder, scopeHash(scope)), wantAllResults, follow, func(entryKey string, r snapshot) {
 		if r.referencesEntry(entryKey) && r.key.Scope == scope && r.Pending(r.clock) {
 			res.Total++
 			res.Oldest = max(res.Oldest, r.clock.Age(r.Generation))

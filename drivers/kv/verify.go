@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// overdueWarningAge is how long an entry of the expiry index must have been due before Verify warns.
-const overdueWarningAge = 24 * time.Hour
+// overduePurgeWarningAge is how long an entry of the expiry index must have been due before Verify warns.
+const overduePurgeWarningAge = 24 * time.Hour
 
 // probeKeyLifetime is how long sweeps leave the key of checkRevisions alone.
 const probeKeyLifetime = time.Hour
@@ -46,7 +46,7 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 	if err != nil {
 		return driver.VerifyResult{}, err
 	}
-	if len(first) > 0 && s.now().Reached(entryDueTime(first[0]).Add(toClockSpan(overdueWarningAge))) {
+	if len(first) > 0 && s.now().Reached(entryDueTime(first[0]).Add(toClockSpan(overduePurgeWarningAge))) {
 		res.Warnings = append(res.Warnings, fmt.Sprintf("The index entry %s has been due for more than a day. Call Purge. "+
 			"If the entry stays, it or its record is damaged, or has a newer format.", first[0]))
 	}
@@ -76,7 +76,7 @@ func (s *Store) probeRevisionKind(ctx context.Context) (revisionKind, error) {
 	var revisions [2]string
 	for i := range revisions {
 		var err error
-		if revisions[i], err = s.createAndDelete(ctx, key); err != nil {
+		if revisions[i], err = s.createAndDeleteProbeKey(ctx, key); err != nil {
 			return revisionsAreReused, err
 		}
 	}
@@ -89,8 +89,8 @@ func (s *Store) probeRevisionKind(ctx context.Context) (revisionKind, error) {
 	return kind, nil
 }
 
-// createAndDelete returns the revision that the key has had. It checks the backend on the way.
-func (s *Store) createAndDelete(ctx context.Context, key string) (revision string, err error) {
+// createAndDeleteProbeKey returns the revision that the key has had. It checks the backend on the way.
+func (s *Store) createAndDeleteProbeKey(ctx context.Context, key string) (revision string, err error) {
 	value := newProbeValue()
 	for _, v := range [][]byte{value, newProbeValue()} { // the second write has to fail
 		if _, _, err := s.backend.put(ctx, key, v, ""); err != nil {
