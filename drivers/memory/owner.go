@@ -23,7 +23,7 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		return driver.CompleteResult{}, driver.ErrLost
 	}
 	c := s.clock()
-	parent := s.openParent(p.Step, c)
+	parent := s.findUnfinishedParent(p.Step, c)
 	if parent == nil {
 		p.Step = nil // no key needs the step, so it expires like any other record
 	}

@@ -14,9 +14,9 @@ type step struct {
 	name string
 }
 
-// openParent returns the entry of the key that a step belongs to. It returns nil if of is nil, or if the generation of
+// findUnfinishedParent returns the entry of the key that a step belongs to. It returns nil if of is nil, or if the generation of
 // the step has ended.
-func (s *Store) openParent(of *driver.StepOf, c record.Clock) *entry {
+func (s *Store) findUnfinishedParent(of *driver.StepOf, c record.Clock) *entry {
 	if of == nil {
 		return nil
 	}
