@@ -14,7 +14,7 @@ const abortTimeout = 5 * time.Second
 
 // endTransaction aborts a transaction of the store unless it was committed, and ends its session. cause is the error that the call
 // returns. If no server can be reached, the transaction lasts until its time limit.
-func (q request) endTransaction(ctx context.Context, tx *transaction, cause error) {
+func (q queryRunner) endTransaction(ctx context.Context, tx *transaction, cause error) {
 	// If the function has ended the session, the client may have reused the session for another caller by now.
 	if cause != nil && tx.committing || tx.session.TransactionRunning() {
 		_ = q.abort(ctx, tx, cause)
@@ -32,7 +32,7 @@ func expiredContext(ctx context.Context) context.Context {
 // abort ends the transaction in the servers, even if ctx has ended. It does not use Session.AbortTransaction, which
 // hides its errors. After that method, the client would also commit each further write of the application separately,
 // and Session.WithTransaction would report success.
-func (q request) abort(ctx context.Context, tx *transaction, cause error) error {
+func (q queryRunner) abort(ctx context.Context, tx *transaction, cause error) error {
 	unanswered := ctx.Err() != nil || errors.Is(cause, context.Canceled) || mongo.IsTimeout(cause) || mongo.IsNetworkError(cause)
 	outside := withoutSession(context.WithoutCancel(ctx))
 	inside := mongo.NewSessionContext(outside, tx.session)
@@ -43,13 +43,13 @@ func (q request) abort(ctx context.Context, tx *transaction, cause error) error 
 
 		err := q.runAdminCommand(ctx, bson.D{field("abortTransaction", 1), field("writeConcern", doc("w", 1))}).Err()
 		byConflict := hasCode(err, codeNoSuchTransaction) && hasCode(cause, codeWriteConflict)
-		if (err == nil || byConflict || wasAborted(err)) && (!unanswered || !tx.ownedByStore) {
+		if (err == nil || byConflict || isAlreadyAbortedError(err)) && (!unanswered || !tx.ownedByStore) {
 			return nil
 		}
 	}
 
 	if tx.ownedByStore {
-		_ = retryInterrupted(inside, q.startNextTransaction)
+		_ = retryInterrupted(inside, q.supersedeTransaction)
 	}
 
 	// Only the router of a transaction knows its shards, and the client unpins the session from that router after an error.
@@ -59,10 +59,10 @@ func (q request) abort(ctx context.Context, tx *transaction, cause error) error 
 	})
 }
 
-// startNextTransaction begins the next transaction of the session in ctx, on all shards that have records. The shards then
+// supersedeTransaction begins the next transaction of the session in ctx, on all shards that have records. The shards then
 // refuse the previous transaction. Otherwise a command that arrives after the abort would begin that transaction anew, and lock
 // its documents.
-func (q request) startNextTransaction(ctx context.Context) error {
+func (q queryRunner) supersedeTransaction(ctx context.Context) error {
 	session := mongo.SessionFromContext(ctx)
 	_ = session.AbortTransaction(expiredContext(ctx))
 	if err := session.StartTransaction(transactionOptions); err != nil {

@@ -23,7 +23,7 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 		return driver.ClaimResult{}, err
 	}
 
-	return runRequest(ctx, s, "claim", func(ctx context.Context, q request) (driver.ClaimResult, error) {
+	return withQueryRunner(ctx, s, "claim", func(ctx context.Context, q queryRunner) (driver.ClaimResult, error) {
 		res, waited, err := q.claim(ctx, &p)
 		if err != nil || waited <= s.slowClaimThreshold {
 			return res, err
@@ -43,12 +43,12 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 
 // claim claims the key. If the claim is granted, waited is how long it may have waited in the server; see
 // [defaultSlowClaimThreshold].
-func (q request) claim(ctx context.Context, p *driver.ClaimParams) (res driver.ClaimResult, waited time.Duration, err error) {
+func (q queryRunner) claim(ctx context.Context, p *driver.ClaimParams) (res driver.ClaimResult, waited time.Duration, err error) {
 	return q.claimUnless(ctx, p, func(*recordSnapshot) bool { return false })
 }
 
 // claimUnless is like claim, but does not write if skip returns true for the record that the claim would replace.
-func (q request) claimUnless(
+func (q queryRunner) claimUnless(
 	ctx context.Context, p *driver.ClaimParams, skip func(*recordSnapshot) bool,
 ) (res driver.ClaimResult, waited time.Duration, err error) {
 	for {
@@ -62,7 +62,7 @@ func (q request) claimUnless(
 			if q.hasCurrentDate {
 				waited = e.clock.Between(e.ClaimedAt, e.clock.Now)
 			}
-			first, err := record.Claim(record.Record{}, p, clockAt(instant(e.ClaimedAt))) // repeats what the server has computed
+			first, err := record.Claim(record.Record{}, p, clockAt(serverTime(e.ClaimedAt))) // repeats what the server has computed
 			return first.Answer, waited, err
 		}
 
@@ -79,7 +79,7 @@ func (q request) claimUnless(
 
 // insertOrRead inserts the record of a first claim, unless the key has a record. It returns a snapshot of the record that
 // the key has afterwards.
-func (q request) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *recordSnapshot, inserted bool, err error) {
+func (q queryRunner) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *recordSnapshot, inserted bool, err error) {
 	empty := newEmptySnapshot(p.Key)
 	claimed, err := record.Claim(empty.Record, p, empty.clock)
 	if err != nil {
@@ -89,8 +89,8 @@ func (q request) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *re
 
 	fence := doc("$multiply", bson.A{doc("$toLong", "$$now"), fencesPerMilli})
 	byClock := append(first.timeFieldExprs(), field("claimedAt", "$$now"), field("fence", fence), field(fieldGeneration, fence))
-	isNew := doc("$eq", bson.A{wholeDocument, doc(fieldID, "$_id")})
-	document := doc("$cond", bson.A{isNew, q.mergeObjectsExpr(bson.A{doc("$literal", first), byClock}), wholeDocument})
+	isNew := doc("$eq", bson.A{rootDocumentExpr, doc(fieldID, "$_id")})
+	document := doc("$cond", bson.A{isNew, q.mergeObjectsExpr(bson.A{doc("$literal", first), byClock}), rootDocumentExpr})
 
 	rawSnapshot, err := q.findAndModify(ctx,
 		field("query", doc(fieldID, first.ID)),

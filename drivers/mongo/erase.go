@@ -19,27 +19,27 @@ import (
 // erasedOutcome is stored in place of an erased outcome, because earlier versions refuse a completed record without an outcome.
 const erasedOutcome = "\x00"
 
-const outcomesPerSweep = 50 // on average, one in this many completions with a tombstone erases expired outcomes
+const completionsPerEraseSweep = 50 // on average, one in this many completions with a tombstone erases expired outcomes
 
 // eraseSteps deletes the finished steps of a key, up to a generation.
-func (q request) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
+func (q queryRunner) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
 	_, err := q.records.DeleteMany(ctx, bson.D{field(fieldStepOf, recordIDOf(k)), field("step.generation", doc("$lte", generation))})
 	return err
 }
 
-// sweepOutcomes erases expired outcomes in one of outcomesPerSweep calls, chosen at random. It erases up to twice as many
+// sweepOutcomes erases expired outcomes in one of completionsPerEraseSweep calls, chosen at random. It erases up to twice as many
 // as are added between two sweeps. It ignores errors, because its caller's outcome is already stored.
-func (q request) sweepOutcomes(ctx context.Context) {
-	if rand.IntN(outcomesPerSweep) != 0 { //nolint:gosec // the timing of a sweep need not be unpredictable
+func (q queryRunner) sweepOutcomes(ctx context.Context) {
+	if rand.IntN(completionsPerEraseSweep) != 0 { //nolint:gosec // the timing of a sweep need not be unpredictable
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	_, _ = q.eraseOutcomes(ctx, 2*outcomesPerSweep)
+	_, _ = q.eraseOutcomes(ctx, 2*completionsPerEraseSweep)
 }
 
 // eraseOutcomes erases up to limit outcomes whose retention is over.
-func (q request) eraseOutcomes(ctx context.Context, limit int) (erased int, err error) {
+func (q queryRunner) eraseOutcomes(ctx context.Context, limit int) (erased int, err error) {
 	for erased < limit {
 		asked := min(limit-erased, purgeBatchSize)
 		ids, now, err := q.findExpiredOutcomes(ctx, asked)
@@ -50,7 +50,7 @@ func (q request) eraseOutcomes(ctx context.Context, limit int) (erased int, err 
 		planned := doc("$eq", bson.A{negatedTimeExpr("$" + fieldReviewAt), doc("$add", bson.A{doc("$toLong", "$"+fieldEnd), "$retention"})})
 		res, err := q.records.UpdateMany(ctx,
 			bson.D{
-				field(fieldID, doc("$in", ids)), field(fieldReviewAt, bson.D{field("$gte", -now), field("$lt", instant(0))}),
+				field(fieldID, doc("$in", ids)), field(fieldReviewAt, bson.D{field("$gte", -now), field("$lt", serverTime(0))}),
 				field(fieldState, driver.StateCompleted), field("layout", layoutVersion), field("$expr", planned),
 			},
 			bson.D{
@@ -73,13 +73,13 @@ func (q request) eraseOutcomes(ctx context.Context, limit int) (erased int, err 
 }
 
 // findExpiredOutcomes returns up to limit records whose outcomes have expired, the earliest first, and the server's time.
-func (q request) findExpiredOutcomes(ctx context.Context, limit int) (ids []recordID, now instant, err error) {
+func (q queryRunner) findExpiredOutcomes(ctx context.Context, limit int) (ids []recordID, now serverTime, err error) {
 	earliest := options.Find().
-		SetProjection(bson.D{field("at", "$"+fieldReviewAt), field(projectedNow, q.nowExpr)}).
+		SetProjection(bson.D{field("at", "$"+fieldReviewAt), field(snapshotFieldNow, q.nowExpr)}).
 		SetSort(doc(fieldReviewAt, -1)).
 		SetLimit(int64(limit))
 
-	for document, err := range q.find(ctx, doc(fieldReviewAt, doc("$lt", instant(0))), earliest) {
+	for document, err := range q.find(ctx, doc(fieldReviewAt, doc("$lt", serverTime(0))), earliest) {
 		if err != nil {
 			return nil, 0, err
 		}
@@ -97,7 +97,7 @@ func (q request) findExpiredOutcomes(ctx context.Context, limit int) (ids []reco
 }
 
 // recomputeEraseTimes corrects the reviewAt of records that an earlier version of the store has changed.
-func (q request) recomputeEraseTimes(ctx context.Context, ids []recordID) error {
+func (q queryRunner) recomputeEraseTimes(ctx context.Context, ids []recordID) error {
 	for _, id := range ids {
 		_, err := updateRecord(ctx, q, id.key(), func(e *recordSnapshot) (record.Result[struct{}], error) {
 			return record.Result[struct{}]{Changed: e.reviewAt < 0, Record: e.Record}, nil

@@ -22,7 +22,7 @@ const (
 	codeNoSuchTransaction    = 251
 	codeNotInTransaction     = 263
 	codeAPIStrict            = 323
-	codeAtlas                = 8000
+	codeAtlasError           = 8000
 )
 
 // wrapError adds the name of the method to err, and the error of ctx if ctx has ended.
@@ -77,12 +77,12 @@ func isUnknownExpression(err error) bool { return hasCode(err, 168, 224, 31325, 
 
 // isCommandForbidden reports whether the server does not let this client run a command.
 func isCommandForbidden(err error) bool {
-	return hasCode(err, codeUnauthorized, codeCommandNotFound, codeAPIStrict, codeAtlas)
+	return hasCode(err, codeUnauthorized, codeCommandNotFound, codeAPIStrict, codeAtlasError)
 }
 
-// wasAborted reports whether the server knows the transaction, and has aborted it before this command. After an
+// isAlreadyAbortedError reports whether the server knows the transaction, and has aborted it before this command. After an
 // election, the error has the same code and label, but the new primary does not know the transaction.
-func wasAborted(err error) bool {
+func isAlreadyAbortedError(err error) bool {
 	var answer mongo.ServerError
 	return errors.As(err, &answer) && answer.HasErrorCodeWithMessage(codeNoSuchTransaction, "has been aborted")
 }
@@ -96,7 +96,7 @@ func classifyTxError(err error) error {
 	switch {
 	case errors.Is(err, driver.ErrConflict), errors.Is(err, errAbortedByServer):
 		return err
-	case wasAborted(err):
+	case isAlreadyAbortedError(err):
 		return fmt.Errorf("%w: %w", errAbortedByServer, err)
 	case mongo.IsTimeout(err), errors.Is(err, context.Canceled):
 		return err

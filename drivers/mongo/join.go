@@ -18,11 +18,11 @@ var (
 	errSessionBusy      = fmt.Errorf("%w: another call runs in the transaction: give a nested call the context of its own caller", driver.ErrBusy)
 	errTransactionEnded = fmt.Errorf("%w: the transaction of the context has ended: wait for all calls before you end it", driver.ErrInvalid)
 	errPanicked         = errors.New("the function has panicked")
-	errNoSavepoint      = errors.New("a call that has joined the transaction has failed, and MongoDB cannot undo that call alone: return its error")
+	errJoinedCallFailed = errors.New("a call that has joined the transaction has failed, and MongoDB cannot undo that call alone: return its error")
 )
 
 // joinTransaction runs fn in the transaction of outer. If the call fails, so does the transaction.
-func (q request) joinTransaction(
+func (q queryRunner) joinTransaction(
 	ctx context.Context, outer *txContext, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
 	err = q.withSessionLock(ctx, outer, func() (err error) {
@@ -33,7 +33,7 @@ func (q request) joinTransaction(
 }
 
 // withSessionLock calls f while no other call runs in the transaction of outer. If f fails, the whole transaction fails.
-func (q request) withSessionLock(ctx context.Context, outer *txContext, f func() error) (err error) {
+func (q queryRunner) withSessionLock(ctx context.Context, outer *txContext, f func() error) (err error) {
 	waiting, cancel := context.WithTimeoutCause(ctx, sessionLockTimeout, errSessionBusy)
 	defer cancel()
 	leave, err := outer.lockSession(waiting)
@@ -59,7 +59,7 @@ func (q request) withSessionLock(ctx context.Context, outer *txContext, f func()
 	return f()
 }
 
-func (q request) runJoined(
+func (q queryRunner) runJoined(
 	ctx context.Context, outer *txContext, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
 	tx := outer.tx
@@ -68,7 +68,7 @@ func (q request) runJoined(
 		return res, wrapError(ctx, "claim", classifyTxError(err))
 	}
 	claim.Joined = true
-	res.Claim = ownClaimAsUncertain(claim)
+	res.Claim = uncertainIfClaimCommitted(claim)
 	if res.Claim.Decision != driver.DecisionClaimed {
 		return res, nil
 	}
@@ -79,7 +79,7 @@ func (q request) runJoined(
 
 // failTransaction makes sure that the transaction is not committed, after a joined call has failed with cause. It returns the
 // error for that call.
-func (q request) failTransaction(ctx context.Context, tx *transaction, cause error) error {
+func (q queryRunner) failTransaction(ctx context.Context, tx *transaction, cause error) error {
 	first := tx.joinedFailure.CompareAndSwap(nil, &cause)
 	if !first || tx.ownedByStore || !tx.session.TransactionRunning() {
 		return cause
@@ -99,7 +99,7 @@ func (tx *transaction) mergeJoinedFailure(err error) error {
 	case joined == nil:
 		return err
 	case err == nil:
-		return fmt.Errorf("%w: %w", errNoSavepoint, *joined)
+		return fmt.Errorf("%w: %w", errJoinedCallFailed, *joined)
 	case errors.Is(*joined, driver.ErrConflict) && !errors.Is(err, driver.ErrConflict):
 		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
 	}

@@ -14,7 +14,7 @@ import (
 
 // Inspect implements [driver.Inspector].
 func (s *Store) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
-	return runRequest(ctx, s, "inspect", func(ctx context.Context, q request) (driver.InspectResult, error) {
+	return withQueryRunner(ctx, s, "inspect", func(ctx context.Context, q queryRunner) (driver.InspectResult, error) {
 		e, err := q.readSnapshot(ctx, q.records, p.Key)
 		if err != nil {
 			return driver.InspectResult{}, err
@@ -35,7 +35,7 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResul
 		return driver.ListResult{}, err
 	}
 
-	return runRequest(ctx, s, "list", func(ctx context.Context, q request) (res driver.ListResult, err error) {
+	return withQueryRunner(ctx, s, "list", func(ctx context.Context, q queryRunner) (res driver.ListResult, err error) {
 		page := options.Find().SetProjection(q.clockProjection()).SetSort(doc(fieldID, 1)).SetLimit(int64(p.Limit))
 		read := 0
 		for rawSnapshot, err := range q.find(ctx, doc(fieldID, ids), page) {
@@ -44,7 +44,7 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResul
 			}
 			read++
 			if read == p.Limit {
-				res.Next = base64.RawURLEncoding.EncodeToString(rawSnapshot.Lookup(projectedRecord, fieldID).Value)
+				res.Next = base64.RawURLEncoding.EncodeToString(rawSnapshot.Lookup(snapshotFieldRecord, fieldID).Value)
 			}
 			if shown, wanted := toListedRecord(rawSnapshot, p); wanted {
 				res.Records = append(res.Records, shown)
@@ -75,7 +75,7 @@ func toListedRecord(rawSnapshot bson.Raw, p driver.ListParams) (driver.Record, b
 	e, err := decodeSnapshot(rawSnapshot)
 	if err != nil {
 		var id recordID
-		named := rawSnapshot.Lookup(projectedRecord, fieldID).Unmarshal(&id) == nil
+		named := rawSnapshot.Lookup(snapshotFieldRecord, fieldID).Unmarshal(&id) == nil
 		return driver.Record{Key: id.key()}, named && p.State == 0
 	}
 

@@ -17,7 +17,7 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		return driver.CompleteResult{}, err
 	}
 
-	return runRequest(ctx, s, "complete", func(ctx context.Context, q request) (driver.CompleteResult, error) {
+	return withQueryRunner(ctx, s, "complete", func(ctx context.Context, q queryRunner) (driver.CompleteResult, error) {
 		res, err := q.complete(ctx, &p)
 		if err == nil && p.Step != nil {
 			q.sweepSteps(ctx)
@@ -29,7 +29,7 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	})
 }
 
-func (q request) complete(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, err error) {
+func (q queryRunner) complete(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, err error) {
 	if p.Step != nil {
 		if err := q.markHasSteps(ctx, p.Step); err != nil {
 			return res, err
@@ -54,7 +54,7 @@ func (e *recordSnapshot) complete(p *driver.CompleteParams) (record.Result[drive
 }
 
 // storeOutcome completes a record without reading it, if it is claimed with the token.
-func (q request) storeOutcome(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, written bool, err error) {
+func (q queryRunner) storeOutcome(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, written bool, err error) {
 	e := newEmptySnapshot(p.Key)
 	e.Record = record.Record{State: driver.StateClaimed, Token: p.Token} // the state and the token that the filter below requires
 	completed, err := e.complete(p)
@@ -79,7 +79,7 @@ func (q request) storeOutcome(ctx context.Context, p *driver.CompleteParams) (re
 		field("query", bson.D{field(fieldID, d.ID), field("token", p.Token[:]), field(fieldState, driver.StateClaimed)}),
 		field("update", bson.A{
 			doc("$unset", bson.A{"input", "stepsKept", fieldDeleteAt, fieldResumeAt}),
-			doc("$replaceWith", q.mergeObjectsExpr(bson.A{wholeDocument, doc("$literal", values), d.timeFieldExprs()})),
+			doc("$replaceWith", q.mergeObjectsExpr(bson.A{rootDocumentExpr, doc("$literal", values), d.timeFieldExprs()})),
 		}),
 		field("fields", doc(fieldEnd, 1)),
 	)
@@ -95,12 +95,12 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 		return driver.ReleaseResult{}, err
 	}
 
-	return runRequest(ctx, s, "release", func(ctx context.Context, q request) (driver.ReleaseResult, error) {
+	return withQueryRunner(ctx, s, "release", func(ctx context.Context, q queryRunner) (driver.ReleaseResult, error) {
 		return q.release(ctx, &p)
 	})
 }
 
-func (q request) release(ctx context.Context, p *driver.ReleaseParams) (driver.ReleaseResult, error) {
+func (q queryRunner) release(ctx context.Context, p *driver.ReleaseParams) (driver.ReleaseResult, error) {
 	return updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.ReleaseResult], error) {
 		return record.Release(e.Record, p, e.clock)
 	})
@@ -111,14 +111,14 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	if err := p.Validate(); err != nil {
 		return driver.RenewResult{}, err
 	}
-	return runRequest(ctx, s, "renew", func(ctx context.Context, q request) (driver.RenewResult, error) {
+	return withQueryRunner(ctx, s, "renew", func(ctx context.Context, q queryRunner) (driver.RenewResult, error) {
 		res, _, err := q.renew(ctx, p)
 		return res, err
 	})
 }
 
 // renew also returns the time from which the rest of the lease is counted.
-func (q request) renew(ctx context.Context, p driver.RenewParams) (res driver.RenewResult, now time.Time, err error) {
+func (q queryRunner) renew(ctx context.Context, p driver.RenewParams) (res driver.RenewResult, now time.Time, err error) {
 	res, err = updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.RenewResult], error) {
 		now = e.clock.Date(e.clock.Now)
 		return record.Renew(e.Record, &p, e.clock)

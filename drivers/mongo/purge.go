@@ -14,9 +14,9 @@ import (
 const (
 	purgeBatchSize = 500 // the most records that one command deletes or updates
 
-	stepsPerSweep       = 50 // on average, one in this many finished steps purges old steps
-	sweepTimeout        = time.Second
-	stepRecheckInterval = 24 * time.Hour // how often purgeSteps checks a step again while its key can still run
+	finishedStepsPerSweep = 50 // on average, one in this many finished steps purges old steps
+	sweepTimeout          = time.Second
+	stepRecheckInterval   = 24 * time.Hour // how often purgeSteps checks a step again while its key can still run
 )
 
 // Purge implements [driver.Purger]. Programs need not call it: the server deletes expired records by a TTL index,
@@ -26,7 +26,7 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 		return driver.PurgeResult{}, err
 	}
 
-	return runRequest(ctx, s, "purge", func(ctx context.Context, q request) (res driver.PurgeResult, err error) {
+	return withQueryRunner(ctx, s, "purge", func(ctx context.Context, q queryRunner) (res driver.PurgeResult, err error) {
 		// Steps come last, because their keys have to be deleted first.
 		for _, purge := range []func(context.Context, int) (int, bool, error){q.purgeRecords, q.purgeSteps} {
 			for more := true; more && res.Purged < p.Limit; {
@@ -43,19 +43,19 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	})
 }
 
-// sweepSteps purges old steps in one of stepsPerSweep calls, chosen at random. It checks up to twice as many as are added
+// sweepSteps purges old steps in one of finishedStepsPerSweep calls, chosen at random. It checks up to twice as many as are added
 // between two sweeps. It ignores errors, because its caller's step is already stored.
-func (q request) sweepSteps(ctx context.Context) {
-	if rand.IntN(stepsPerSweep) != 0 { //nolint:gosec // the timing of a sweep need not be unpredictable
+func (q queryRunner) sweepSteps(ctx context.Context) {
+	if rand.IntN(finishedStepsPerSweep) != 0 { //nolint:gosec // the timing of a sweep need not be unpredictable
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	_, _, _ = q.purgeSteps(ctx, 2*stepsPerSweep) //nolint:dogsled // the next sweep continues
+	_, _, _ = q.purgeSteps(ctx, 2*finishedStepsPerSweep) //nolint:dogsled // the next sweep continues
 }
 
 // purgeRecords deletes up to limit expired records, and reports whether there may be more.
-func (q request) purgeRecords(ctx context.Context, limit int) (purged int, more bool, err error) {
+func (q queryRunner) purgeRecords(ctx context.Context, limit int) (purged int, more bool, err error) {
 	expired, err := q.findDue(ctx, fieldDeleteAt, limit)
 	if err != nil {
 		return 0, false, err
@@ -66,12 +66,12 @@ func (q request) purgeRecords(ctx context.Context, limit int) (purged int, more 
 
 // purgeSteps checks up to limit steps whose retention is over. It deletes those whose generation has ended, and schedules
 // the others for another check.
-func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bool, err error) {
+func (q queryRunner) purgeSteps(ctx context.Context, limit int) (purged int, more bool, err error) {
 	steps, err := q.findDue(ctx, fieldReviewAt, limit)
 	if err != nil || len(steps) == 0 {
 		return 0, false, err
 	}
-	generations, err := q.openGenerations(ctx, steps)
+	generations, err := q.openParentGenerations(ctx, steps)
 	if err != nil {
 		return 0, false, err
 	}
@@ -86,7 +86,7 @@ func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bo
 	}
 
 	if len(needed) > 0 {
-		later := bson.D{field(fieldReviewAt, needed[0].Now+instant(stepRecheckInterval.Milliseconds())), field(fieldRevision, newRevision())}
+		later := bson.D{field(fieldReviewAt, needed[0].Now+serverTime(stepRecheckInterval.Milliseconds())), field(fieldRevision, newRevision())}
 		if _, err := q.records.UpdateMany(ctx, stillDueFilter(fieldReviewAt, needed), doc("$set", later)); err != nil {
 			return 0, false, err
 		}
@@ -98,9 +98,9 @@ func (q request) purgeSteps(ctx context.Context, limit int) (purged int, more bo
 // unreadableGeneration stands for the generation of a record that cannot be read. Its steps are kept.
 const unreadableGeneration = -1
 
-// openGenerations returns the current generation of each key that one of the steps belongs to, unless that key has an
+// openParentGenerations returns the current generation of each key that one of the steps belongs to, unless that key has an
 // outcome. An expired record counts until it is deleted.
-func (q request) openGenerations(ctx context.Context, steps []dueRecord) (map[driver.Key]int64, error) {
+func (q queryRunner) openParentGenerations(ctx context.Context, steps []dueRecord) (map[driver.Key]int64, error) {
 	ids := make([]recordID, len(steps))
 	for i, d := range steps {
 		ids[i] = d.Step.Of
@@ -127,20 +127,20 @@ func (q request) openGenerations(ctx context.Context, steps []dueRecord) (map[dr
 
 // dueRecord is a record whose deleteAt or reviewAt has passed.
 type dueRecord struct {
-	ID   recordID `bson:"_id"`
-	Step step     `bson:"step"`
-	At   instant  `bson:"at"`
-	Now  instant  `bson:"now"`
+	ID   recordID   `bson:"_id"`
+	Step step       `bson:"step"`
+	At   serverTime `bson:"at"`
+	Now  serverTime `bson:"now"`
 }
 
 // findDue returns up to limit records whose time in the field with the given name has passed, the earliest first.
-func (q request) findDue(ctx context.Context, name string, limit int) (records []dueRecord, err error) {
+func (q queryRunner) findDue(ctx context.Context, name string, limit int) (records []dueRecord, err error) {
 	earliest := options.Find().
-		SetProjection(bson.D{field("step", 1), field("at", "$"+name), field(projectedNow, q.nowExpr)}).
+		SetProjection(bson.D{field("step", 1), field("at", "$"+name), field(snapshotFieldNow, q.nowExpr)}).
 		SetSort(doc(name, 1)).
 		SetLimit(int64(limit))
 
-	for document, err := range q.find(ctx, doc(name, doc("$gt", instant(0))), earliest) {
+	for document, err := range q.find(ctx, doc(name, doc("$gt", serverTime(0))), earliest) {
 		if err != nil {
 			return nil, err
 		}
@@ -165,7 +165,7 @@ func stillDueFilter(name string, records []dueRecord) bson.D {
 	return bson.D{field(fieldID, doc("$in", ids)), field(name, doc("$lte", records[len(records)-1].At))}
 }
 
-func (q request) deleteDue(ctx context.Context, name string, records []dueRecord) (int, error) {
+func (q queryRunner) deleteDue(ctx context.Context, name string, records []dueRecord) (int, error) {
 	if len(records) == 0 {
 		return 0, nil
 	}

@@ -64,15 +64,15 @@ type stored struct {
 	HasSteps  bool  `bson:"hasSteps,omitempty"`
 	Step      *step `bson:"step,omitempty"` // set if the record is that of a finished step
 
-	ClaimedAt instant     `bson:"claimedAt"`
-	End       instant     `bson:"end"`
+	ClaimedAt serverTime  `bson:"claimedAt"`
+	End       serverTime  `bson:"end"`
 	Retention record.Span `bson:"retention"`
 	Tombstone record.Span `bson:"tombstone,omitempty"`
 
 	// Each of these fields has an index, and is omitted if the event will never happen.
-	DeleteAt instant `bson:"deleteAt,omitempty"` // when the server deletes the record
-	ResumeAt instant `bson:"resumeAt,omitempty"` // when Unfinished returns the key
-	ReviewAt instant `bson:"reviewAt,omitempty"` // when purgeSteps checks the step; below 0: see erase.go
+	DeleteAt serverTime `bson:"deleteAt,omitempty"` // when the server deletes the record
+	ResumeAt serverTime `bson:"resumeAt,omitempty"` // when Unfinished returns the key
+	ReviewAt serverTime `bson:"reviewAt,omitempty"` // when purgeSteps checks the step; below 0: see erase.go
 }
 
 // recordSnapshot is the record of a key as it was read, with the server's clock. If the key has no document, the record is zero.
@@ -83,7 +83,7 @@ type recordSnapshot struct {
 	id       recordID
 	revision int64
 	step     *step
-	reviewAt instant
+	reviewAt serverTime
 }
 
 // newEmptySnapshot returns the snapshot of a key without a document. Its clock shows 0, so the times of a record that is made
@@ -94,15 +94,16 @@ func newEmptySnapshot(k driver.Key) *recordSnapshot {
 
 func newRevision() int64 { return rand.Int64() | 1 } //nolint:gosec // a revision only has to differ from the previous revision
 
-// The fields of a raw snapshot: the document in which the server returns a record and its own time; see [request.clockProjection].
+// The fields of a raw snapshot: the document in which the server returns a record and its own time; see
+// [queryRunner.clockProjection].
 const (
-	projectedRecord = "record"
-	projectedNow    = "now"
+	snapshotFieldRecord = "record"
+	snapshotFieldNow    = "now"
 )
 
-// decodeSnapshot decodes a document that [request.clockProjection] has produced.
+// decodeSnapshot decodes a document that [queryRunner.clockProjection] has produced.
 func decodeSnapshot(rawSnapshot bson.Raw) (*recordSnapshot, error) {
-	document, _ := rawSnapshot.Lookup(projectedRecord).DocumentOK()
+	document, _ := rawSnapshot.Lookup(snapshotFieldRecord).DocumentOK()
 	if version, _ := document.Lookup("layout").AsInt64OK(); version > layoutVersion {
 		return nil, driver.ErrNewerFormat
 	}
@@ -118,7 +119,7 @@ func decodeSnapshot(rawSnapshot bson.Raw) (*recordSnapshot, error) {
 	}
 
 	// The server may have read its clock before another call wrote the record.
-	now := max(timeField(rawSnapshot, projectedNow), d.ClaimedAt)
+	now := max(timeField(rawSnapshot, snapshotFieldNow), d.ClaimedAt)
 	if d.State != driver.StateClaimed {
 		now = max(now, d.End)
 	}
@@ -180,12 +181,12 @@ func (e *recordSnapshot) encode(r *record.Record) *stored {
 		StepsKept:   r.StepsKept,
 		Resolved:    r.Resolved,
 		HasSteps:    r.HasSteps,
-		ClaimedAt:   instant(r.ClaimedAt),
-		End:         instant(r.End),
+		ClaimedAt:   serverTime(r.ClaimedAt),
+		End:         serverTime(r.End),
 		Retention:   r.Retention,
 		Tombstone:   r.Tombstone,
-		DeleteAt:    indexedTime(r.DeleteAt(e.clock)),
-		ResumeAt:    instant(r.ResumeAt),
+		DeleteAt:    serverTimeOrZero(r.DeleteAt(e.clock)),
+		ResumeAt:    serverTime(r.ResumeAt),
 	}
 	if token := r.Token; token != (driver.Token{}) {
 		d.Token = token[:]
@@ -197,9 +198,9 @@ func (e *recordSnapshot) encode(r *record.Record) *stored {
 	switch {
 	case r.Pinned:
 		d.Step = e.step
-		d.ReviewAt = indexedTime(r.End.Add(max(r.Retention, e.clock.Span(driver.FenceMemory))))
+		d.ReviewAt = serverTimeOrZero(r.End.Add(max(r.Retention, e.clock.Span(driver.FenceMemory))))
 	case string(d.Outcome) != erasedOutcome:
-		d.ReviewAt = -indexedTime(r.EraseAt())
+		d.ReviewAt = -serverTimeOrZero(r.EraseAt())
 	}
 	return d
 }

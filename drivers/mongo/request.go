@@ -18,20 +18,20 @@ import (
 // replaces the record if its revision is still the same. The two frequent changes need no read, and are one command
 // each: the first claim of a key, and the completion with an outcome.
 
-// request sends the commands for one call of a method.
-type request struct {
+// queryRunner sends the commands for one call of a method.
+type queryRunner struct {
 	*Store
 
 	hasCurrentDate bool   // see [serverInfo]
 	nowExpr        bson.D // the expression for the server's clock
 }
 
-// runRequest calls f outside of the session that ctx may carry, and adds the name of the method to its error.
-func runRequest[T any](ctx context.Context, s *Store, method string, f func(context.Context, request) (T, error)) (T, error) {
+// withQueryRunner calls f outside of the session that ctx may carry, and adds the name of the method to its error.
+func withQueryRunner[T any](ctx context.Context, s *Store, method string, f func(context.Context, queryRunner) (T, error)) (T, error) {
 	var none T
 	ctx = withoutSession(ctx)
 
-	q, err := s.newRequest(ctx)
+	q, err := s.newQueryRunner(ctx)
 	if err != nil {
 		return none, wrapError(ctx, method, err)
 	}
@@ -42,21 +42,21 @@ func runRequest[T any](ctx context.Context, s *Store, method string, f func(cont
 	return res, nil
 }
 
-func (s *Store) newRequest(ctx context.Context) (request, error) {
+func (s *Store) newQueryRunner(ctx context.Context) (queryRunner, error) {
 	if err := ctx.Err(); err != nil {
-		return request{}, err
+		return queryRunner{}, err
 	}
 
 	known := s.serverInfo.Load()
 	if known == nil {
 		var err error
 		if known, err = s.describeServer(withoutSession(ctx)); err != nil {
-			return request{}, err
+			return queryRunner{}, err
 		}
 		s.serverInfo.Store(known)
 	}
 
-	q := request{Store: s, hasCurrentDate: known.hasCurrentDate, nowExpr: arrivalTimeExpr}
+	q := queryRunner{Store: s, hasCurrentDate: known.hasCurrentDate, nowExpr: commandArrivalTimeExpr}
 	if known.hasCurrentDate {
 		q.nowExpr = currentDateExpr
 	}
@@ -66,9 +66,9 @@ func (s *Store) newRequest(ctx context.Context) (request, error) {
 	return q, nil
 }
 
-// resetClockIfUnsupported makes the next request detect again which clock expression the server supports, if err shows that
+// forgetServerIfDowngraded makes the next request detect again which clock expression the server supports, if err shows that
 // a server was downgraded.
-func (q request) resetClockIfUnsupported(err error) {
+func (q queryRunner) forgetServerIfDowngraded(err error) {
 	if isUnknownExpression(err) {
 		q.serverInfo.Store(nil)
 	}
@@ -83,17 +83,17 @@ func field[V any](name string, value V) bson.E { return bson.E{Key: name, Value:
 var existsFilter = doc("$exists", true)
 
 const (
-	majority      = "majority"
-	wholeDocument = "$$ROOT"
+	majorityConcern  = "majority"
+	rootDocumentExpr = "$$ROOT"
 )
 
 // clockProjection returns the projection that turns a record into a document with two fields: the record, and the server's time.
-func (q request) clockProjection() bson.D {
-	return bson.D{field(fieldID, 0), field(projectedRecord, wholeDocument), field(projectedNow, q.nowExpr)}
+func (q queryRunner) clockProjection() bson.D {
+	return bson.D{field(fieldID, 0), field(snapshotFieldRecord, rootDocumentExpr), field(snapshotFieldNow, q.nowExpr)}
 }
 
 // readSnapshot reads the record of a key, together with the server's time.
-func (q request) readSnapshot(ctx context.Context, from *mongo.Collection, k driver.Key) (*recordSnapshot, error) {
+func (q queryRunner) readSnapshot(ctx context.Context, from *mongo.Collection, k driver.Key) (*recordSnapshot, error) {
 	rawSnapshot, err := q.readRaw(ctx, from, k)
 	if err != nil {
 		return nil, err
@@ -105,24 +105,24 @@ func (q request) readSnapshot(ctx context.Context, from *mongo.Collection, k dri
 }
 
 // readRaw is like readSnapshot, but does not decode the record. It returns nil if there is none.
-func (q request) readRaw(ctx context.Context, from *mongo.Collection, k driver.Key) (bson.Raw, error) {
+func (q queryRunner) readRaw(ctx context.Context, from *mongo.Collection, k driver.Key) (bson.Raw, error) {
 	rawSnapshot, err := from.FindOne(ctx, doc(fieldID, recordIDOf(k)), options.FindOne().SetProjection(q.clockProjection())).Raw()
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return nil, nil
 	}
 	if err != nil {
-		q.resetClockIfUnsupported(err)
+		q.forgetServerIfDowngraded(err)
 		return nil, err
 	}
 	return rawSnapshot, nil
 }
 
 // find returns the documents that match a filter. A document is valid until the next one is read.
-func (q request) find(ctx context.Context, filter bson.D, opts *options.FindOptionsBuilder) iter.Seq2[bson.Raw, error] {
+func (q queryRunner) find(ctx context.Context, filter bson.D, opts *options.FindOptionsBuilder) iter.Seq2[bson.Raw, error] {
 	return func(yield func(bson.Raw, error) bool) {
 		cursor, err := q.records.Find(ctx, filter, opts)
 		if err != nil {
-			q.resetClockIfUnsupported(err)
+			q.forgetServerIfDowngraded(err)
 			yield(nil, err)
 			return
 		}
@@ -145,7 +145,7 @@ func (q request) find(ctx context.Context, filter bson.D, opts *options.FindOpti
 // Only a write or a linearizable read proves that the record was the latest. A former primary that has not noticed the
 // election yet may not have the claim, and the claim's owner would be told that it has lost the key. The first read is an
 // ordinary read all the same, because a linearizable read can wait 100 ms for the journal.
-func updateRecord[A any](ctx context.Context, q request, k driver.Key, rule func(e *recordSnapshot) (record.Result[A], error)) (A, error) {
+func updateRecord[A any](ctx context.Context, q queryRunner, k driver.Key, rule func(e *recordSnapshot) (record.Result[A], error)) (A, error) {
 	var none A
 	for from := q.records; ; from = q.linearizableRecords {
 		e, err := q.readSnapshot(ctx, from, k)
@@ -172,7 +172,7 @@ func updateRecord[A any](ctx context.Context, q request, k driver.Key, rule func
 }
 
 // replace writes the record r, unless the document was written or deleted since the snapshot e was read.
-func (q request) replace(ctx context.Context, e *recordSnapshot, r *record.Record) (bool, error) {
+func (q queryRunner) replace(ctx context.Context, e *recordSnapshot, r *record.Record) (bool, error) {
 	unchanged := bson.D{field(fieldID, e.id), field(fieldRevision, e.revision)}
 	res, err := q.records.ReplaceOne(ctx, unchanged, e.encode(r))
 	if err != nil {
@@ -184,11 +184,11 @@ func (q request) replace(ctx context.Context, e *recordSnapshot, r *record.Recor
 // findAndModify runs findAndModify, and returns the document after the change, or nil if none has matched. The change must be
 // safe to repeat. The client's retryable writes are not used: they store a copy of each document, and their second try
 // ignores the projection.
-func (q request) findAndModify(ctx context.Context, arguments ...bson.E) (bson.Raw, error) {
+func (q queryRunner) findAndModify(ctx context.Context, arguments ...bson.E) (bson.Raw, error) {
 	command := append(bson.D{field("findAndModify", q.records.Name()), field("new", true)}, arguments...)
 	outsideSession := mongo.SessionFromContext(ctx) == nil
 	if outsideSession {
-		command = append(command, field("writeConcern", doc("w", majority)))
+		command = append(command, field("writeConcern", doc("w", majorityConcern)))
 	}
 
 	for try := 1; ; try++ {
@@ -198,7 +198,7 @@ func (q request) findAndModify(ctx context.Context, arguments ...bson.E) (bson.R
 			return document, nil
 		}
 
-		q.resetClockIfUnsupported(err)
+		q.forgetServerIfDowngraded(err)
 		if !outsideSession || !isInterruption(err) && !mongo.IsDuplicateKeyError(err) || !waitBeforeRetry(ctx, try) {
 			return nil, err
 		}
@@ -206,13 +206,13 @@ func (q request) findAndModify(ctx context.Context, arguments ...bson.E) (bson.R
 }
 
 // mergeObjectsExpr returns the expression for a document that has the fields of all parts. The parts can use [timeFromNowExpr].
-func (q request) mergeObjectsExpr(parts bson.A) bson.D {
+func (q queryRunner) mergeObjectsExpr(parts bson.A) bson.D {
 	return doc("$let", bson.D{field("vars", doc("now", q.nowExpr)), field("in", doc("$mergeObjects", parts))})
 }
 
 // timeFromNowExpr returns the expression for the server's time plus t. t is a time of a record that was made with a clock
 // that shows 0.
-func timeFromNowExpr(t instant) bson.D { return doc("$add", bson.A{"$$now", int64(t)}) }
+func timeFromNowExpr(t serverTime) bson.D { return doc("$add", bson.A{"$$now", int64(t)}) }
 
 // timeFieldExprs returns the expressions for the time fields of d, counted from the server's clock instead of from 0.
 func (d *stored) timeFieldExprs() bson.D {
@@ -232,12 +232,12 @@ func (d *stored) timeFieldExprs() bson.D {
 	return times
 }
 
-// maxTries limits how often a command is sent. The client waits for a new primary before each try.
-const maxTries = 5
+// maxCommandTries limits how often a command is sent. The client waits for a new primary before each try.
+const maxCommandTries = 5
 
 // waitBeforeRetry waits after a failed try, and reports whether another try is allowed.
 func waitBeforeRetry(ctx context.Context, try int) bool {
-	if try >= maxTries || ctx.Err() != nil {
+	if try >= maxCommandTries || ctx.Err() != nil {
 		return false
 	}
 	select {

@@ -17,7 +17,7 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 		return driver.ResolveResult{}, err
 	}
 
-	return runRequest(ctx, s, "resolve", func(ctx context.Context, q request) (res driver.ResolveResult, err error) {
+	return withQueryRunner(ctx, s, "resolve", func(ctx context.Context, q queryRunner) (res driver.ResolveResult, err error) {
 		var ended int64 // the steps of generations up to this one are removed
 		res, err = updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.ResolveResult], error) {
 			resolved, eraseSteps, err := record.Resolve(e.Record, &p, e.clock)
@@ -38,7 +38,7 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 }
 
 // deleteIfCorrupt deletes the record of a key if it is corrupt.
-func (q request) deleteIfCorrupt(ctx context.Context, k driver.Key) (bool, error) {
+func (q queryRunner) deleteIfCorrupt(ctx context.Context, k driver.Key) (bool, error) {
 	rawSnapshot, err := q.readRaw(ctx, q.linearizableRecords, k)
 	if rawSnapshot == nil {
 		return false, err
@@ -48,7 +48,7 @@ func (q request) deleteIfCorrupt(ctx context.Context, k driver.Key) (bool, error
 	}
 
 	// The revision may be what is damaged, so the whole document is compared.
-	unchanged := doc("$eq", bson.A{wholeDocument, doc("$literal", rawSnapshot.Lookup(projectedRecord))})
+	unchanged := doc("$eq", bson.A{rootDocumentExpr, doc("$literal", rawSnapshot.Lookup(snapshotFieldRecord))})
 	res, err := q.records.DeleteOne(ctx, bson.D{field(fieldID, recordIDOf(k)), field("$expr", unchanged)})
 	if err != nil {
 		return false, err

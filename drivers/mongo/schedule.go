@@ -26,7 +26,7 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (res driver.
 	if !ok || outer.tx.session.Client() != s.client() {
 		return res, errOtherTransaction
 	}
-	q, err := s.newRequest(ctx)
+	q, err := s.newQueryRunner(ctx)
 	if err != nil {
 		return res, wrapError(ctx, "schedule", err)
 	}
@@ -41,7 +41,7 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (res driver.
 	return res, err
 }
 
-func (q request) schedule(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+func (q queryRunner) schedule(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	// If the same job is already scheduled, do not write: the write would lock its record, and Postpone cannot skip a locked record.
 	waits := false
 	res, _, err := q.claimUnless(ctx, p, func(e *recordSnapshot) bool {

@@ -26,8 +26,8 @@ type serverInfo struct {
 func (s *serverInfo) isRouter() bool { return s.Message == "isdbgrid" }
 
 var (
-	currentDateExpr = doc("$currentDate", bson.D{})
-	arrivalTimeExpr = doc("$toDate", "$$NOW")
+	currentDateExpr        = doc("$currentDate", bson.D{})
+	commandArrivalTimeExpr = doc("$toDate", "$$NOW")
 )
 
 var errStandalone = fmt.Errorf("%w: the server is not a member of a replica set, so it has no transactions: "+
@@ -44,7 +44,7 @@ func (s *Store) describeServer(ctx context.Context) (*serverInfo, error) {
 	}
 
 	// A router validates a pipeline even if the database does not exist yet, so the probe also works before the first write.
-	probe := mongo.Pipeline{doc("$match", doc(fieldID, 0)), doc("$project", doc(projectedNow, currentDateExpr))}
+	probe := mongo.Pipeline{doc("$match", doc(fieldID, 0)), doc("$project", doc(snapshotFieldNow, currentDateExpr))}
 	cursor, err := s.records.Aggregate(ctx, probe)
 	if isUnknownExpression(err) {
 		return found, nil

@@ -27,7 +27,7 @@ func (tx *transaction) retryOnDeadConnection(ctx context.Context, send func(cont
 		client := tx.session.Client()
 		timer := time.AfterFunc(slowRequestThreshold, func() {
 			for once.Err() == nil && !answersPings(withoutSession(once), client) {
-				waitBeforeRetry(once, maxTries-1)
+				waitBeforeRetry(once, maxCommandTries-1)
 			}
 			cancel()
 		})

@@ -10,7 +10,7 @@ import (
 )
 
 // step says which key a finished step belongs to. The two records can be on different shards, and cannot be changed
-// together. So the step does not expire: [request.purgeSteps] deletes it after the generation of its key has ended.
+// together. So the step does not expire: [queryRunner.purgeSteps] deletes it after the generation of its key has ended.
 type step struct {
 	Of         recordID `bson:"of"`
 	Generation int64    `bson:"generation"`
@@ -19,7 +19,7 @@ type step struct {
 
 // markHasSteps sets hasSteps in the record of a key, before one of its steps is stored. The mark reserves the key for the
 // request with the current fingerprint.
-func (q request) markHasSteps(ctx context.Context, of *driver.StepOf) error {
+func (q queryRunner) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 	const hasSteps = "hasSteps"
 	_, err := q.records.UpdateOne(ctx,
 		bson.D{field(fieldID, recordIDOf(of.Key)), field(fieldGeneration, of.Generation), field(hasSteps, doc("$ne", true))},
@@ -30,7 +30,7 @@ func (q request) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 
 // Steps implements [driver.StepKeeper]. It reads an index that contains only steps.
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (driver.StepsResult, error) {
-	return runRequest(ctx, s, "list steps", func(ctx context.Context, q request) (res driver.StepsResult, err error) {
+	return withQueryRunner(ctx, s, "list steps", func(ctx context.Context, q queryRunner) (res driver.StepsResult, err error) {
 		filter := bson.D{field(fieldStepOf, recordIDOf(p.Key)), field("step.generation", p.Generation)}
 		names := options.Find().SetProjection(bson.D{field("step.name", 1), field(fieldEnd, 1)})
 

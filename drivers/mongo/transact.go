@@ -31,7 +31,7 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	if err := p.Claim.Validate(); err != nil {
 		return driver.TransactResult{}, err
 	}
-	q, err := s.newRequest(ctx)
+	q, err := s.newQueryRunner(ctx)
 	if err != nil {
 		return driver.TransactResult{}, wrapError(ctx, "transact", err)
 	}
@@ -50,7 +50,7 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 			return res, err
 		}
 		if err == nil {
-			return driver.TransactResult{Claim: ownClaimAsUncertain(claim)}, nil
+			return driver.TransactResult{Claim: uncertainIfClaimCommitted(claim)}, nil
 		}
 		if !hasLabel(err, labelTransient) && !isInterruption(err) || !waitBeforeRetry(ctx, try) {
 			return driver.TransactResult{}, wrapError(ctx, "transact", classifyTxError(err))
@@ -58,9 +58,9 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	}
 }
 
-// ownClaimAsUncertain turns DecisionClaimed into DecisionUncertain if an earlier transaction of the call has committed its claim
-// without an outcome. A part of the effect was committed too, so the function must not run again.
-func ownClaimAsUncertain(claim driver.ClaimResult) driver.ClaimResult {
+// uncertainIfClaimCommitted turns DecisionClaimed into DecisionUncertain if an earlier transaction of the call has committed its
+// claim without an outcome. A part of the effect was committed too, so the function must not run again.
+func uncertainIfClaimCommitted(claim driver.ClaimResult) driver.ClaimResult {
 	if claim.Decision == driver.DecisionClaimed && claim.Own {
 		claim.Decision = driver.DecisionUncertain
 	}
@@ -68,7 +68,7 @@ func ownClaimAsUncertain(claim driver.ClaimResult) driver.ClaimResult {
 }
 
 // replayOrBegin returns a transaction if the claim in it was granted, and otherwise only the result of the claim.
-func (q request) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (*transaction, driver.ClaimResult, error) {
+func (q queryRunner) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (*transaction, driver.ClaimResult, error) {
 	e, err := q.readSnapshot(ctx, q.records, p.Key)
 	if err != nil {
 		return nil, driver.ClaimResult{}, err
@@ -99,7 +99,7 @@ func (q request) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (*tra
 }
 
 // beginWithClaim starts the transaction with the claim.
-func (q request) beginWithClaim(ctx context.Context, tx *transaction, p *driver.ClaimParams) (driver.ClaimResult, error) {
+func (q queryRunner) beginWithClaim(ctx context.Context, tx *transaction, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	if err := tx.session.StartTransaction(transactionOptions); err != nil {
 		return driver.ClaimResult{}, err
 	}
@@ -108,7 +108,7 @@ func (q request) beginWithClaim(ctx context.Context, tx *transaction, p *driver.
 }
 
 // runAndCommit calls fn, stores the outcome and commits. The transaction has ended when runAndCommit returns or panics.
-func (q request) runAndCommit(
+func (q queryRunner) runAndCommit(
 	ctx context.Context, tx *transaction, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
 	defer func() { q.endTransaction(ctx, tx, err) }()
@@ -129,7 +129,7 @@ func (q request) runAndCommit(
 }
 
 // callAndComplete calls fn, and stores its outcome if the transaction can still be committed.
-func (q request) callAndComplete(
+func (q queryRunner) callAndComplete(
 	c *txContext, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (driver.CompleteResult, error) {
 	completion, err := c.runFunction(fn, claim)
@@ -138,7 +138,7 @@ func (q request) callAndComplete(
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), commitTimeout)
 	defer cancel()
 	if !c.tx.session.TransactionRunning() {
-		return driver.CompleteResult{}, q.handleEndedByFunction(ctx, p, &completion, err)
+		return driver.CompleteResult{}, q.handleTxEndedByFunction(ctx, p, &completion, err)
 	}
 	if err != nil {
 		return driver.CompleteResult{}, classifyTxError(err)
@@ -147,7 +147,7 @@ func (q request) callAndComplete(
 }
 
 // completeInTransaction stores the outcome in the transaction.
-func (q request) completeInTransaction(
+func (q queryRunner) completeInTransaction(
 	ctx context.Context, tx *transaction, p *driver.ClaimParams, c *driver.CompleteParams,
 ) (driver.CompleteResult, error) {
 	if err := cmp.Or(c.Validate(), checkSize(c.Outcome)); err != nil {
@@ -163,7 +163,7 @@ func (q request) completeInTransaction(
 		return err
 	})
 	if errors.Is(err, driver.ErrLost) { // the function has aborted the transaction, and begun another
-		return res, errEndedByFunction
+		return res, errTxEndedByFunction
 	}
 	if err != nil {
 		return res, wrapError(ctx, "complete", classifyTxError(err))
@@ -194,12 +194,12 @@ func (tx *transaction) commit(ctx context.Context) error {
 	}
 }
 
-var errEndedByFunction = fmt.Errorf("%w: the function has committed or aborted its transaction: leave that to idem", driver.ErrInvalid)
+var errTxEndedByFunction = fmt.Errorf("%w: the function has committed or aborted its transaction: leave that to idem", driver.ErrInvalid)
 
-// handleEndedByFunction is called if the function has committed or aborted the transaction, and has returned the error
+// handleTxEndedByFunction is called if the function has committed or aborted the transaction, and has returned the error
 // failure, which may be nil. After a commit, it stores the outcome, or that the outcome is unknown; see
 // [driver.ErrCommitted].
-func (q request) handleEndedByFunction(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams, failure error) error {
+func (q queryRunner) handleTxEndedByFunction(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams, failure error) error {
 	if failure != nil {
 		c = &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}
 	}
@@ -207,9 +207,9 @@ func (q request) handleEndedByFunction(ctx context.Context, p *driver.ClaimParam
 	_, err := q.Complete(ctx, *c)
 	switch {
 	case errors.Is(err, driver.ErrLost):
-		return cmp.Or(failure, errEndedByFunction)
+		return cmp.Or(failure, errTxEndedByFunction)
 	case err != nil: // a committed claim becomes uncertain when its lease expires
-		return errors.Join(failure, errEndedByFunction, err)
+		return errors.Join(failure, errTxEndedByFunction, err)
 	}
 	return fmt.Errorf("%w: %w", driver.ErrCommitted, cmp.Or(failure, driver.ErrUnknown))
 }

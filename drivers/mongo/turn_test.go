@@ -19,7 +19,7 @@ func TestCallDoesNotWaitForItsCallerForEver(t *testing.T) {
 		testenv.Must(t, err)
 		defer leave()
 
-		if _, err := (request{}).joinTransaction(t.Context(), outer, nil, nil); !errors.Is(err, driver.ErrBusy) {
+		if _, err := (queryRunner{}).joinTransaction(t.Context(), outer, nil, nil); !errors.Is(err, driver.ErrBusy) {
 			t.Errorf("got %v, want ErrBusy", err)
 		}
 	})

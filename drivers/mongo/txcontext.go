@@ -36,7 +36,7 @@ type txContext struct {
 type innermostTxKey struct{}
 
 func (s *Store) newTxContext(ctx context.Context, tx *transaction, depth int) *txContext {
-	ctx = driver.WithHider(mongo.NewSessionContext(ctx, tx.session), tx.hide)
+	ctx = driver.WithHider(mongo.NewSessionContext(ctx, tx.session), tx.hideFromContext)
 	return &txContext{Context: ctx, tx: tx, db: s.appDatabase, depth: depth}
 }
 
@@ -73,8 +73,8 @@ func (tx *transaction) sessionAfterEnd() *mongo.Session {
 	return tx.rejectingSession.Load()
 }
 
-// hide removes the transaction from ctx.
-func (tx *transaction) hide(ctx context.Context) context.Context {
+// hideFromContext removes the transaction from ctx.
+func (tx *transaction) hideFromContext(ctx context.Context) context.Context {
 	if session := mongo.SessionFromContext(ctx); session == tx.session || session == tx.rejectingSession.Load() {
 		return withoutSession(ctx)
 	}

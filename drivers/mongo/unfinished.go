@@ -17,7 +17,7 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 		return driver.UnfinishedResult{}, err
 	}
 
-	return runRequest(ctx, s, "list unfinished keys", func(ctx context.Context, q request) (res driver.UnfinishedResult, err error) {
+	return withQueryRunner(ctx, s, "list unfinished keys", func(ctx context.Context, q queryRunner) (res driver.UnfinishedResult, err error) {
 		if p.Count {
 			if res, err = q.countUnfinished(ctx, dueFromFilter(p.Scope, time.Time{})); err != nil {
 				return res, err
@@ -47,19 +47,19 @@ func dueFromFilter(scope string, from time.Time) bson.D {
 	if from.IsZero() {
 		return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, existsFilter)}
 	}
-	return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, doc("$gte", instant(clockAt(0).TimeOf(from))))}
+	return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, doc("$gte", serverTime(clockAt(0).TimeOf(from))))}
 }
 
 // countUnfinished returns a result without keys, for the records that match the filter.
-func (q request) countUnfinished(ctx context.Context, filter bson.D) (res driver.UnfinishedResult, err error) {
-	ages := options.Find().SetProjection(bson.D{field(fieldID, 0), field(fieldGeneration, 1), field(projectedNow, q.nowExpr)})
+func (q queryRunner) countUnfinished(ctx context.Context, filter bson.D) (res driver.UnfinishedResult, err error) {
+	ages := options.Find().SetProjection(bson.D{field(fieldID, 0), field(fieldGeneration, 1), field(snapshotFieldNow, q.nowExpr)})
 	for document, err := range q.find(ctx, filter, ages) {
 		if err != nil {
 			return res, err
 		}
 		res.Total++
 		if generation, ok := document.Lookup(fieldGeneration).AsInt64OK(); ok {
-			res.Oldest = max(res.Oldest, clockAt(timeField(document, projectedNow)).Age(generation))
+			res.Oldest = max(res.Oldest, clockAt(timeField(document, snapshotFieldNow)).Age(generation))
 		}
 	}
 	return res, nil
@@ -74,7 +74,7 @@ func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (driver.P
 		return driver.PostponeResult{}, err
 	}
 
-	return runRequest(ctx, s, "postpone", func(ctx context.Context, q request) (driver.PostponeResult, error) {
+	return withQueryRunner(ctx, s, "postpone", func(ctx context.Context, q queryRunner) (driver.PostponeResult, error) {
 		return updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.PostponeResult], error) {
 			return record.Postpone(e.Record, &p, e.clock), nil
 		})

@@ -153,7 +153,7 @@ func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
 	const danger = " is not majority, so a failover can undo the application's own writes after a call has succeeded. Add w=majority to the URL."
 
 	if w := writeConcernOf(s.appDatabase); w.IsValid() {
-		if w.String() != majority {
+		if w.String() != majorityConcern {
 			return warningFinding("The write concern of the client" + danger), nil
 		}
 		return findings{}, nil
@@ -163,7 +163,7 @@ func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
 	if err != nil {
 		return findings{}, err
 	}
-	if w, _ := reply.Lookup("defaultWriteConcern", "w").StringValueOK(); w != majority {
+	if w, _ := reply.Lookup("defaultWriteConcern", "w").StringValueOK(); w != majorityConcern {
 		return warningFinding("The default write concern" + danger), nil
 	}
 	return findings{}, nil
