@@ -30,14 +30,14 @@ func RefuseBesideTransaction(ctx context.Context, _ *pgx.Conn) (keep bool, err e
 var errOutsideTransaction = fmt.Errorf("idempgx: %w: the statement was sent to the pool, although its context carries a transaction: "+
 	"send it to idempgx.Tx(ctx)", driver.ErrInvalid)
 
-// storeRequestContext returns the context in which the store takes a connection for itself. The context hides the caller's
+// withoutCallerTx returns the context in which the store takes a connection for itself. The context hides the caller's
 // transaction from [RefuseBesideTransaction], because the store may need a second connection while a transaction is open, for
 // example for a nested AtLeastOnce call.
-func storeRequestContext(ctx context.Context) context.Context { return driver.HideTransactions(ctx) }
+func withoutCallerTx(ctx context.Context) context.Context { return driver.HideTransactions(ctx) }
 
-// storeConnector acquires the connections that the store uses through database/sql, with [storeRequestContext].
+// storeConnector acquires the connections that the store uses through database/sql, with [withoutCallerTx].
 type storeConnector struct{ sqldriver.Connector }
 
 func (c storeConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {
-	return c.Connector.Connect(storeRequestContext(ctx))
+	return c.Connector.Connect(withoutCallerTx(ctx))
 }

@@ -17,8 +17,8 @@ import (
 
 // nativePool implements [idemsql.NativePool].
 type nativePool struct {
-	pool      *pgxpool.Pool
-	pipelined bool // see canPipeline
+	pool        *pgxpool.Pool
+	canPipeline bool // see canPipeline
 }
 
 var isolationLevels = map[sql.IsolationLevel]pgx.TxIsoLevel{
@@ -44,11 +44,11 @@ func beginTx(ctx context.Context, on txBeginner, o *sql.TxOptions) (idemsql.Nati
 	if err != nil {
 		return nil, err
 	}
-	tx, err := on.BeginTx(storeRequestContext(ctx), options)
+	tx, err := on.BeginTx(withoutCallerTx(ctx), options)
 	if err != nil {
 		return nil, err
 	}
-	return nativeTx{watchedTx{tx, new(txState)}}, nil
+	return nativeTx{conflictTrackingTx{tx, new(txState)}}, nil
 }
 
 func txOptions(o *sql.TxOptions) (pgx.TxOptions, error) {
@@ -87,7 +87,7 @@ func (t nativeTx) Rollback(ctx context.Context) error { return translateError(t.
 
 // Conflicted reports whether a statement has met a deadlock or a serialization failure.
 func (t nativeTx) Conflicted() bool {
-	watched, ok := t.tx.(watchedTx)
+	watched, ok := t.tx.(conflictTrackingTx)
 	return ok && watched.state.conflicted.Load()
 }
 

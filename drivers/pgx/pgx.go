@@ -44,7 +44,7 @@ func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, constr
 	}
 
 	// The pool's default_query_exec_mode decides whether statements are prepared.
-	native := nativePool{pool: pool, pipelined: canPipeline(pool.Config().ConnConfig)}
+	native := nativePool{pool: pool, canPipeline: canPipeline(pool.Config().ConnConfig)}
 	own := []idemsql.Option{idemsql.WithNativePool(native), idemsql.WithoutPreparedStatements()}
 	db := sql.OpenDB(storeConnector{stdlib.GetPoolConnector(pool)})
 	db.SetMaxIdleConns(0) // idle connections belong to the pool

@@ -38,14 +38,14 @@ type pipelinedTx struct {
 
 func (t *pipelinedTx) hasBegun() bool { return t.tx != nil }
 
-func (t *pipelinedTx) setTx(tx pgx.Tx) { t.tx = watchedTx{tx, &t.state} }
+func (t *pipelinedTx) setTx(tx pgx.Tx) { t.tx = conflictTrackingTx{tx, &t.state} }
 
 // ensureBegun begins the transaction, unless that has happened.
 func (t *pipelinedTx) ensureBegun(ctx context.Context) error {
 	if t.hasBegun() {
 		return nil
 	}
-	tx, err := t.conn.BeginTx(storeRequestContext(ctx), t.options)
+	tx, err := t.conn.BeginTx(withoutCallerTx(ctx), t.options)
 	if err == nil {
 		t.setTx(tx)
 	}
@@ -108,7 +108,7 @@ func (t *pipelinedTx) Rollback(ctx context.Context) error {
 // CanCommitWith returns false if the function has ended the transaction, or left it failed or busy. The store then sends
 // the outcome and COMMIT separately, which gives an error that names the mistake.
 func (t *pipelinedTx) CanCommitWith() bool {
-	return t.isOpen() && t.conn.PgConn().TxStatus() == txStatusActive && !t.state.usedDirectly.Load() && !t.state.endedByBatch.Load()
+	return t.isOpen() && t.conn.PgConn().TxStatus() == txStatusActive && !t.state.usedLargeObjects.Load() && !t.state.endedByBatch.Load()
 }
 
 // isOpen reports whether the server has responded to all requests, and has reported that the transaction is still open.

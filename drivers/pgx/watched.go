@@ -15,8 +15,8 @@ type txState struct {
 	// that fails, even if the function's error does not show the conflict, as is the case with an http.Handler.
 	conflicted atomic.Bool
 
-	endedByBatch atomic.Bool // a batch has ended the transaction; see [endedTx]
-	usedDirectly atomic.Bool // the function has called LargeObjects, which bypasses watchedTx, so pgx's own Commit must be used
+	endedByBatch     atomic.Bool // a batch has ended the transaction; see [endedTx]
+	usedLargeObjects atomic.Bool // the function has called LargeObjects, which bypasses conflictTrackingTx, so pgx's own Commit must be used
 }
 
 // noteConflict sets conflicted if err is a deadlock or a serialization failure. It returns err unchanged.
@@ -32,89 +32,93 @@ func (w *txState) noteConflict(err error) error {
 	return err
 }
 
-// watchedTx is a transaction, or one of its savepoints, whose errors are passed to [txState.noteConflict].
-type watchedTx struct {
+// conflictTrackingTx is a transaction, or one of its savepoints, whose errors are passed to [txState.noteConflict].
+type conflictTrackingTx struct {
 	pgx.Tx
 
 	state *txState
 }
 
-// activeTx returns the transaction to send statements to: pgx's, or an [endedTx] after a batch has committed.
-func (t watchedTx) activeTx() pgx.Tx {
+// statementTarget returns the transaction to send statements to: pgx's, or an [endedTx] after a batch has committed.
+func (t conflictTrackingTx) statementTarget() pgx.Tx {
 	if t.state.endedByBatch.Load() {
 		return endedTx{t.Tx}
 	}
 	return t.Tx
 }
 
-func (t watchedTx) Commit(ctx context.Context) error { return t.activeTx().Commit(ctx) }
+func (t conflictTrackingTx) Commit(ctx context.Context) error { return t.statementTarget().Commit(ctx) }
 
-func (t watchedTx) Rollback(ctx context.Context) error { return t.activeTx().Rollback(ctx) }
-
-func (t watchedTx) Prepare(ctx context.Context, name, text string) (*pgconn.StatementDescription, error) {
-	return t.activeTx().Prepare(ctx, name, text)
+func (t conflictTrackingTx) Rollback(ctx context.Context) error {
+	return t.statementTarget().Rollback(ctx)
 }
 
-func (t watchedTx) LargeObjects() pgx.LargeObjects {
+func (t conflictTrackingTx) Prepare(ctx context.Context, name, text string) (*pgconn.StatementDescription, error) {
+	return t.statementTarget().Prepare(ctx, name, text)
+}
+
+func (t conflictTrackingTx) LargeObjects() pgx.LargeObjects {
 	if t.state.endedByBatch.Load() { // the result cannot be made to fail, and would use another caller's connection
 		panic("idempgx: LargeObjects was called after the transaction had ended: use it only until your function returns")
 	}
-	t.state.usedDirectly.Store(true)
+	t.state.usedLargeObjects.Store(true)
 	return t.Tx.LargeObjects()
 }
 
-func (t watchedTx) Begin(ctx context.Context) (pgx.Tx, error) {
-	savepoint, err := t.activeTx().Begin(ctx)
+func (t conflictTrackingTx) Begin(ctx context.Context) (pgx.Tx, error) {
+	savepoint, err := t.statementTarget().Begin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return watchedTx{savepoint, t.state}, nil
+	return conflictTrackingTx{savepoint, t.state}, nil
 }
 
-func (t watchedTx) Exec(ctx context.Context, text string, args ...any) (pgconn.CommandTag, error) {
-	tag, err := t.activeTx().Exec(ctx, text, args...)
+func (t conflictTrackingTx) Exec(ctx context.Context, text string, args ...any) (pgconn.CommandTag, error) {
+	tag, err := t.statementTarget().Exec(ctx, text, args...)
 	return tag, t.state.noteConflict(err)
 }
 
-func (t watchedTx) Query(ctx context.Context, text string, args ...any) (pgx.Rows, error) {
-	rows, err := t.activeTx().Query(ctx, text, args...) //nolint:sqlclosecheck // the caller closes them
-	return watchedRows{rows, t.state}, t.state.noteConflict(err)
+func (t conflictTrackingTx) Query(ctx context.Context, text string, args ...any) (pgx.Rows, error) {
+	rows, err := t.statementTarget().Query(ctx, text, args...) //nolint:sqlclosecheck // the caller closes them
+	return conflictTrackingRows{rows, t.state}, t.state.noteConflict(err)
 }
 
-func (t watchedTx) QueryRow(ctx context.Context, text string, args ...any) pgx.Row {
-	return watchedRow{t.activeTx().QueryRow(ctx, text, args...), t.state}
+func (t conflictTrackingTx) QueryRow(ctx context.Context, text string, args ...any) pgx.Row {
+	return conflictTrackingRow{t.statementTarget().QueryRow(ctx, text, args...), t.state}
 }
 
-func (t watchedTx) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, from pgx.CopyFromSource) (int64, error) {
-	n, err := t.activeTx().CopyFrom(ctx, table, columns, from)
+func (t conflictTrackingTx) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, from pgx.CopyFromSource) (int64, error) {
+	n, err := t.statementTarget().CopyFrom(ctx, table, columns, from)
 	return n, t.state.noteConflict(err)
 }
 
-func (t watchedTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
-	return watchedBatch{t.activeTx().SendBatch(ctx, b), t.state}
+func (t conflictTrackingTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
+	return conflictTrackingBatch{t.statementTarget().SendBatch(ctx, b), t.state}
 }
 
-type watchedRows struct {
+type conflictTrackingRows struct {
 	pgx.Rows
 
 	state *txState
 }
 
-func (r watchedRows) Err() error { return r.state.noteConflict(r.Rows.Err()) }
+func (r conflictTrackingRows) Err() error { return r.state.noteConflict(r.Rows.Err()) }
 
-type watchedRow struct {
+type conflictTrackingRow struct {
 	pgx.Row
 
 	state *txState
 }
 
-func (r watchedRow) Scan(into ...any) error { return r.state.noteConflict(r.Row.Scan(into...)) }
+func (r conflictTrackingRow) Scan(into ...any) error {
+	return r.state.noteConflict(r.Row.Scan(into...))
+}
 
-type watchedBatch struct {
+type conflictTrackingBatch struct {
 	pgx.BatchResults
 
 	state *txState
 }
 
 // Close returns the first error of the batch.
-func (b watchedBatch) Close() error { return b.state.noteConflict(b.BatchResults.Close()) }
+func (b conflictTrackingBatch) Close() error { return b.state.noteConflict(b.BatchResults.Close()) }
