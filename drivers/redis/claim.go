@@ -157,7 +157,7 @@ func verdictToDecision(v verdict) driver.Decision {
 		return driver.DecisionUncertain
 	case verdict(driver.StateExpired):
 		return driver.DecisionExpired
-	default: // verdictOK, verdictOwn
+	default: // verdictOK, verdictOwnClaim
 		return driver.DecisionClaimed
 	}
 }

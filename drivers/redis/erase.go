@@ -15,8 +15,8 @@ import (
 // number only makes an entry unique.
 
 const (
-	erasuresPerCompletion = 2 // more than the one entry that a completion adds
-	eraseBatchSize        = 256
+	maxErasuresPerCompletion = 2 // more than the one entry that a completion adds
+	eraseBatchSize           = 256
 
 	// eraseRecheckDelay postpones the entry of a record whose completion has not arrived yet.
 	eraseRecheckDelay = time.Minute
@@ -34,7 +34,7 @@ func needsOutcomeErasure(retention, tombstone time.Duration) bool {
 func (s *Store) completeAndScheduleErase(ctx context.Context, p *driver.CompleteParams) (scriptReply, error) {
 	g := keyGeneration{p.Key, int64(binary.BigEndian.Uint32(p.Token[:]))}
 	replies := sendScripts(ctx, s.client, []scriptRequest{
-		s.eraseIndex().listDue(g.shard(), erasuresPerCompletion),
+		s.eraseIndex().listDue(g.shard(), maxErasuresPerCompletion),
 		s.eraseIndex().setDueAfter(g, p.Retention),
 		completeScript.request(s.redisKey(p.Key), completeArgs(nil, p)...),
 	})
@@ -101,7 +101,7 @@ func (s *Store) indexUpdateAfterErase(e indexEntry, a scriptReply) scriptRequest
 	case a.verdict == verdictRefused && state == int64(driver.StateCompleted) && until < neverMicros:
 		return s.eraseIndex().setDueAt(e.keyGeneration, until)
 	}
-	return s.eraseIndex().remove(e.keyGeneration, e.ifUnchanged())
+	return s.eraseIndex().remove(e.keyGeneration, e.conditionIfUnchanged())
 }
 
 // erase applies [driver.ResolveErase].
@@ -116,7 +116,7 @@ func (s *Store) erase(ctx context.Context, p *driver.ResolveParams) (scriptReply
 // eraseSteps deletes the steps of a generation that has ended, and then their list. It ignores a permission error, because a Redis
 // user who may not read the list cannot have added a step to it.
 func (s *Store) eraseSteps(ctx context.Context, g keyGeneration) error {
-	steps, err := s.listedSteps(ctx, g)
+	steps, err := s.readStepList(ctx, g)
 	if err != nil && isDeniedInScript(err) || err == nil && len(steps) == 0 {
 		return nil
 	}

@@ -36,7 +36,7 @@ type firstFormatSearch struct {
 // MayHaveFirstFormat reports whether the store may have records of the first format; see idem.WithFirstFormat. While
 // that is not known, it returns true, and each call searches about a thousand more keys. It may be called concurrently.
 func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
-	search := &s.firstFormat
+	search := &s.firstFormatSearch
 	if search.result.Load() == nil && search.mu.TryLock() {
 		done := make(chan struct{})
 		go func() { // some clients ignore the context while a request hangs
@@ -65,7 +65,7 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 // is known to have held that format. Until that is known, the bytes of the record decide. IsFirstFormat returns an
 // error if they cannot. It may be called concurrently.
 func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error) {
-	if known := s.firstFormat.result.Load(); known != nil && *known != firstFormatSearchDenied {
+	if known := s.firstFormatSearch.result.Load(); known != nil && *known != firstFormatSearchDenied {
 		return *known == firstFormatFound, nil
 	}
 
@@ -78,13 +78,13 @@ func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error
 	if probe.Value == int64(1) {
 		found = []string{firstFormatFound}
 	}
-	answer, err := s.syncFirstFormatMarker(ctx, found...)
+	answer, err := s.getOrSetFirstFormatMarker(ctx, found...)
 
 	switch {
 	case err != nil:
 		return false, err
 	case answer != "":
-		s.firstFormat.result.Store(&answer)
+		s.firstFormatSearch.result.Store(&answer)
 		return answer == firstFormatFound, nil
 	case r.State == driver.StateReleased: // it has no owner in any format
 		return false, nil
@@ -98,7 +98,7 @@ func isRefusedCommand(err error) bool {
 
 // searchFirstFormat continues the search. It returns "" if there are more keys to look at.
 func (s *Store) searchFirstFormat(ctx context.Context) (string, error) {
-	if answer, err := s.syncFirstFormatMarker(ctx); answer != "" || err != nil {
+	if answer, err := s.getOrSetFirstFormatMarker(ctx); answer != "" || err != nil {
 		return answer, err
 	}
 	masters, err := s.masters(ctx)
@@ -106,7 +106,7 @@ func (s *Store) searchFirstFormat(ctx context.Context) (string, error) {
 		return "", err
 	}
 
-	l := &pageReader{Store: s, params: driver.ListParams{Limit: maxScanCount}, cursor: s.firstFormat.cursor, masters: masters}
+	l := &pageReader{Store: s, params: driver.ListParams{Limit: maxScanCount}, cursor: s.firstFormatSearch.cursor, masters: masters}
 	if id := mastersFingerprint(masters); l.cursor.Masters != id || l.cursor.Done >= len(masters) {
 		l.cursor = listCursor{Masters: id}
 	}
@@ -122,19 +122,19 @@ func (s *Store) searchFirstFormat(ctx context.Context) (string, error) {
 			return "", reply.Err
 		}
 		if reply.Value == int64(1) {
-			return s.syncFirstFormatMarker(ctx, firstFormatFound)
+			return s.getOrSetFirstFormatMarker(ctx, firstFormatFound)
 		}
 	}
 
-	s.firstFormat.cursor = l.cursor
+	s.firstFormatSearch.cursor = l.cursor
 	if l.cursor.Done < len(masters) {
 		return "", nil
 	}
-	return s.syncFirstFormatMarker(ctx, firstFormatAbsent)
+	return s.getOrSetFirstFormatMarker(ctx, firstFormatAbsent)
 }
 
-// syncFirstFormatMarker stores newValue in the marker, if one is given, and returns the value of the marker.
-func (s *Store) syncFirstFormatMarker(ctx context.Context, newValue ...string) (string, error) {
+// getOrSetFirstFormatMarker stores newValue in the marker, if one is given, and returns the value of the marker.
+func (s *Store) getOrSetFirstFormatMarker(ctx context.Context, newValue ...string) (string, error) {
 	reply := s.client.Do(ctx, firstFormatMarkerScript.evalCommand(s.prefix+firstFormatMarkerKey, newValue))[0]
 	return asString(reply.Value), reply.Err
 }

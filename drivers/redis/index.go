@@ -39,12 +39,12 @@ type indexEntry struct {
 
 // Conditions for changing an entry: only if it is due, or only if it does not exist.
 const (
-	ifDue     = "due"
-	ifMissing = "missing"
+	conditionIfDue     = "due"
+	conditionIfMissing = "missing"
 )
 
-// ifUnchanged returns the condition that nobody has moved the entry since it was read.
-func (e indexEntry) ifUnchanged() string { return strconv.FormatInt(e.dueAt, 10) }
+// conditionIfUnchanged returns the condition that nobody has moved the entry since it was read.
+func (e indexEntry) conditionIfUnchanged() string { return strconv.FormatInt(e.dueAt, 10) }
 
 // listDue returns a request for the entries of a shard that are due; see [parseIndexEntries].
 func (x dueIndex) listDue(shard, limit int) scriptRequest {
@@ -87,7 +87,7 @@ func (x dueIndex) entryRequest(action string, g keyGeneration, value string, con
 // parseIndexEntries returns the entries in answers to [dueIndex.listDue].
 func parseIndexEntries(answers ...scriptReply) (all []indexEntry) {
 	for _, a := range answers {
-		for _, pair := range a.pairs() {
+		for _, pair := range a.nameValuePairs() {
 			digits, name, _ := strings.Cut(pair[0], ":")
 			number, _ := strconv.ParseInt(digits, 10, 64)
 			at, _ := strconv.ParseFloat(pair[1], 64)

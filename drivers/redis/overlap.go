@@ -31,7 +31,7 @@ func (s *Store) Overlaps(p driver.OverlapParams) driver.OverlapResult {
 		short, long = long, short
 	}
 	rest, extends := strings.CutPrefix(long, short)
-	return driver.OverlapResult{Overlap: extends && canStartRecordKey(rest)}
+	return driver.OverlapResult{Overlap: extends && prefixExtensionCollides(rest)}
 }
 
 func sameServer(a, b Client) bool {
@@ -39,11 +39,11 @@ func sameServer(a, b Client) bool {
 	return slices.ContainsFunc(a.Addrs(), func(addr string) bool { return slices.Contains(addrs, addr) })
 }
 
-// canStartRecordKey reports whether the part of a Redis key after the prefix can begin with s followed by a digit. That part
+// prefixExtensionCollides reports whether the part of a Redis key after the prefix can begin with s followed by a digit. That part
 // begins with the length of the scope, from 1 to [driver.MaxKeyPart], and a colon. s is the longer of two prefixes with
 // the shorter one cut off: "8:" for "idem:8:" and "idem:". A digit always follows s, because the store with the longer
 // prefix appends a scope length too.
-func canStartRecordKey(s string) bool {
+func prefixExtensionCollides(s string) bool {
 	digits, _, colon := strings.Cut(s, ":")
 	n, err := strconv.Atoi(digits)
 	return err == nil && digits[0] >= '1' && digits[0] <= '9' && n <= driver.MaxKeyPart &&

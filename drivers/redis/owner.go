@@ -73,7 +73,7 @@ func parseCompleteResult(a scriptReply, err error, p *driver.CompleteParams) (dr
 	return driver.CompleteResult{
 		CompletedAt: microsToTime(a.intAt(2)),
 		LifeLeft:    timeLeft(a.intAt(0), a.intAt(1)),
-		Already:     a.verdict == verdictAlready,
+		Already:     a.verdict == verdictAlreadyCompleted,
 	}, nil
 }
 

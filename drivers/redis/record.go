@@ -34,12 +34,12 @@ const (
 // The flags of a record; the same numbers are in state.lua. Older versions of idem know only flagTookOver, and clear the other
 // flags when they claim the key.
 const (
-	flagTookOver  byte = 1 << iota
-	flagStepsKept      // see [driver.ClaimResult.StepsKept]
-	flagHasSteps       // a step has finished
-	flagResolved       // no run has begun since the key was resolved as not run
-	flagNoAttempt      // the attempt is 0, although 1 is stored
-	flagReconcile      // the record was completed with [driver.CompleteParams.Unfinished]
+	flagTookOver       byte = 1 << iota
+	flagStepsKept           // see [driver.ClaimResult.StepsKept]
+	flagHasSteps            // a step has finished
+	flagResolved            // no run has begun since the key was resolved as not run
+	flagAttemptIsZero       // the attempt is 0, although 1 is stored
+	flagNeedsReconcile      // the record was completed with [driver.CompleteParams.Unfinished]
 )
 
 // The scripts use these values for a time or a duration that has no limit.
@@ -97,7 +97,7 @@ func decodeRecord(b []byte) (r record, ok bool) {
 		owner:               b[ownerAt:outcomeAt],
 		outcome:             b[outcomeAt:],
 	}
-	if r.hasFlag(flagNoAttempt) {
+	if r.hasFlag(flagAttemptIsZero) {
 		r.attempt = 0
 	}
 	if b[4] == layoutVersionWithInput {

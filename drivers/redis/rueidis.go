@@ -15,23 +15,23 @@ import (
 // rueidisClient implements [Client] with rueidis. rueidis repeats commands that are marked as reads, and may send
 // them to replicas. So rueidisClient marks no command as a read.
 type rueidisClient struct {
-	client rueidis.Client
-	place  *traits.Place // nil for a single node
-	log    *traits.Log
+	client        rueidis.Client
+	tenantRouting *traits.Place // nil for a single node
+	log           *traits.Log
 }
 
 func newRueidisClient(client rueidis.Client) rueidisClient {
 	log := new(traits.Log)
-	return rueidisClient{client: client, place: traits.NewPlace("", "idemredis", log), log: log}
+	return rueidisClient{client: client, tenantRouting: traits.NewPlace("", "idemredis", log), log: log}
 }
 
 // Traits is for [traits.OfClient].
 func (c rueidisClient) Traits() traits.Traits {
-	return traits.Traits{NeedsDeadline: true, SharesConnections: true, Place: c.place, Log: c.log}
+	return traits.Traits{NeedsDeadline: true, SharesConnections: true, Place: c.tenantRouting, Log: c.log}
 }
 
 func (c rueidisClient) Do(ctx context.Context, commands ...Command) []Reply {
-	ctx = c.place.Observe(ctx)
+	ctx = c.tenantRouting.Observe(ctx)
 	if len(commands) != 1 {
 		return toReplies(c.client.DoMulti(ctx, buildCommands(c.client.B(), commands)...))
 	}
@@ -54,7 +54,7 @@ func (c rueidisClient) disconnectFromReplica(ctx context.Context) {
 func (c rueidisClient) DoOnOneConn(ctx context.Context, commands ...Command) []Reply {
 	conn, release := c.client.Dedicate()
 	defer release()
-	return toReplies(conn.DoMulti(c.place.Observe(ctx), buildCommands(conn.B(), commands)...))
+	return toReplies(conn.DoMulti(c.tenantRouting.Observe(ctx), buildCommands(conn.B(), commands)...))
 }
 
 func (c rueidisClient) DoOnNode(ctx context.Context, addr string, commands ...Command) ([]Reply, error) {

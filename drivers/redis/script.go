@@ -141,13 +141,13 @@ type verdict int64
 
 // The same numbers are in state.lua.
 const (
-	verdictOK      verdict = 10
-	verdictOwn     verdict = 11
-	verdictAlready verdict = 12
-	verdictRefused verdict = 13
-	verdictLost    verdict = 14
-	verdictNewer   verdict = 15
-	verdictCorrupt verdict = 16
+	verdictOK               verdict = 10
+	verdictOwnClaim         verdict = 11
+	verdictAlreadyCompleted verdict = 12
+	verdictRefused          verdict = 13
+	verdictClaimLost        verdict = 14
+	verdictNewerFormat      verdict = 15
+	verdictCorrupt          verdict = 16
 )
 
 // scriptReply is the parsed reply of a script.
@@ -161,8 +161,8 @@ type scriptReply struct {
 	number       int64
 }
 
-// parseScriptReply parses the reply of a script. It converts verdictLost, verdictNewer and verdictCorrupt to the matching errors of
-// package driver.
+// parseScriptReply parses the reply of a script. It converts verdictClaimLost, verdictNewerFormat and verdictCorrupt to the
+// matching errors of package driver.
 func parseScriptReply(r Reply) (scriptReply, error) {
 	if r.Err != nil {
 		return scriptReply{}, r.Err
@@ -181,9 +181,9 @@ func parseScriptReply(r Reply) (scriptReply, error) {
 	var err error
 	a := scriptReply{verdict: verdict(v), values: values[1:]}
 	switch a.verdict {
-	case verdictLost:
+	case verdictClaimLost:
 		err = driver.ErrLost
-	case verdictNewer:
+	case verdictNewerFormat:
 		err = driver.ErrNewerFormat
 	case verdictCorrupt:
 		err = driver.ErrCorrupt
@@ -209,8 +209,8 @@ func (a scriptReply) bytesAt(i int) []byte {
 	return []byte(asString(a.values[i]))
 }
 
-// pairs returns the value after the verdict, which is a list of names and values.
-func (a scriptReply) pairs() (pairs [][2]string) {
+// nameValuePairs returns the value after the verdict, which is a list of names and values.
+func (a scriptReply) nameValuePairs() (pairs [][2]string) {
 	if len(a.values) == 0 {
 		return nil
 	}

@@ -14,8 +14,8 @@ import (
 // steps has an entry in the review index, and each step that finishes checks some entries that are due.
 
 const (
-	reviewsPerStep     = 2 // more than the one entry that a step can add
-	stepReviewInterval = 24 * time.Hour
+	maxReviewsPerFinishedStep = 2 // more than the one entry that a step can add
+	stepReviewInterval        = 24 * time.Hour
 )
 
 func (s *Store) stepReviewIndex() dueIndex { return dueIndex(s.prefix + "~review:") }
@@ -24,8 +24,8 @@ func (s *Store) stepReviewIndex() dueIndex { return dueIndex(s.prefix + "~review
 // retention of the step in ms, a colon, and its name.
 func (s *Store) stepListKey(g keyGeneration) string { return s.prefix + "~steps:" + g.String() }
 
-// listedStep is an entry of the hash that lists the steps of a generation.
-type listedStep struct {
+// stepListEntry is an entry of the hash that lists the steps of a generation.
+type stepListEntry struct {
 	redisKey        string
 	retentionMillis int64
 	name            string
@@ -37,7 +37,7 @@ func (s *Store) completeStep(ctx context.Context, p driver.CompleteParams) (driv
 	g := keyGeneration{p.Step.Key, p.Step.Generation}
 	retention := max(p.Retention, driver.FenceMemory)
 	answers, err := s.runScripts(ctx,
-		s.stepReviewIndex().listDue(g.shard(), reviewsPerStep),
+		s.stepReviewIndex().listDue(g.shard(), maxReviewsPerFinishedStep),
 		s.stepReviewIndex().setDueAfter(g, retention),
 		stepsScript.request(s.stepListKey(g), "add", p.Key.String(), strconv.FormatInt(retention.Milliseconds(), 10)+":"+p.Step.Name))
 	kept := err == nil
@@ -92,7 +92,7 @@ func (s *Store) expireStepsIfEnded(ctx context.Context, g keyGeneration) error {
 // expireSteps lets the steps of a generation expire after their retention. It removes the entry in the index last, so
 // that a review repeats the work if it is interrupted.
 func (s *Store) expireSteps(ctx context.Context, g keyGeneration) error {
-	steps, err := s.listedSteps(ctx, g)
+	steps, err := s.readStepList(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -111,19 +111,19 @@ func (s *Store) expireSteps(ctx context.Context, g keyGeneration) error {
 	return err
 }
 
-func (s *Store) listedSteps(ctx context.Context, g keyGeneration) (steps []listedStep, err error) {
+func (s *Store) readStepList(ctx context.Context, g keyGeneration) (steps []stepListEntry, err error) {
 	a, err := stepsScript.run(ctx, s.client, s.stepListKey(g), []string{"list"})
-	for _, pair := range a.pairs() {
+	for _, pair := range a.nameValuePairs() {
 		digits, name, _ := strings.Cut(pair[1], ":")
 		retention, _ := strconv.ParseInt(digits, 10, 64)
-		steps = append(steps, listedStep{redisKey: s.prefix + pair[0], retentionMillis: retention, name: name})
+		steps = append(steps, stepListEntry{redisKey: s.prefix + pair[0], retentionMillis: retention, name: name})
 	}
 	return steps, err
 }
 
 // Steps implements [driver.StepKeeper].
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (res driver.StepsResult, err error) {
-	steps, err := s.listedSteps(ctx, keyGeneration{p.Key, p.Generation})
+	steps, err := s.readStepList(ctx, keyGeneration{p.Key, p.Generation})
 	if err != nil {
 		return res, wrapError("list steps", err)
 	}

@@ -18,13 +18,13 @@ const clockPrecision = time.Microsecond
 // share their records. A Store need not be closed.
 type Store struct {
 	config
-	holder
+	traitsHolder
 
-	client      Client
-	firstFormat firstFormatSearch
+	client            Client
+	firstFormatSearch firstFormatSearch
 }
 
-type holder = traits.Holder
+type traitsHolder = traits.Holder
 
 var (
 	_ driver.Driver     = (*Store)(nil)
@@ -64,7 +64,7 @@ func NewWithClient(client Client, opts ...Option) (*Store, error) {
 	if c.confirmsClaims() {
 		t.ClaimWait = 2 * c.waitTimeout // for the replicas, and then for the disk
 	}
-	return &Store{config: c, holder: traits.Hold(t), client: client}, nil
+	return &Store{config: c, traitsHolder: traits.Hold(t), client: client}, nil
 }
 
 // Capabilities implements [driver.Driver].

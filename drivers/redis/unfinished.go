@@ -29,7 +29,7 @@ func (s *Store) addToUnfinishedIndex(ctx context.Context, k driver.Key, claim *d
 	switch {
 	case claim.Decision == driver.DecisionClaimed:
 	case claim.Decision == driver.DecisionInFlight && claim.LeaseLeft == 0:
-		condition = []string{ifMissing}
+		condition = []string{conditionIfMissing}
 	default:
 		return nil
 	}
@@ -136,18 +136,18 @@ func (x dueIndex) fixStaleEntry(e indexEntry, a scriptReply) scriptRequest {
 	r, readable := decodeRecord(a.bytesAt(2))
 	switch {
 	case a.verdict == 0, readable && (r.generation != e.number || len(r.input) == 0):
-		return x.remove(e.keyGeneration, e.ifUnchanged())
+		return x.remove(e.keyGeneration, e.conditionIfUnchanged())
 	case r.state == driver.StateClaimed:
-		return x.setDueAfter(e.keyGeneration, timeLeft(a.intAt(0), r.leaseEndOrChangedAt), e.ifUnchanged())
+		return x.setDueAfter(e.keyGeneration, timeLeft(a.intAt(0), r.leaseEndOrChangedAt), e.conditionIfUnchanged())
 	}
-	return x.setDueAfter(e.keyGeneration, blockedKeyRecheckDelay, e.ifUnchanged())
+	return x.setDueAfter(e.keyGeneration, blockedKeyRecheckDelay, e.conditionIfUnchanged())
 }
 
 // parseUnfinishedKey returns the key in a reply of look.lua. ok is false if the key is not unfinished.
 func parseUnfinishedKey(key driver.Key, a scriptReply) (k driver.UnfinishedKey, ok bool) {
 	rec, found := parseInspectReply(key, a)
 	r, _ := decodeRecord(a.bytesAt(2))
-	if !found || len(r.input) == 0 || rec.LeaseLeft > 0 || r.state == driver.StateUncertain && !r.hasFlag(flagReconcile) {
+	if !found || len(r.input) == 0 || rec.LeaseLeft > 0 || r.state == driver.StateUncertain && !r.hasFlag(flagNeedsReconcile) {
 		return k, false
 	}
 
@@ -191,7 +191,7 @@ func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (res driv
 		return res, nil
 	}
 
-	answers, err := s.runScripts(ctx, s.unfinishedIndex(p.Key.Scope).setDueAfter(keyGeneration{p.Key, k.Generation}, p.For, ifDue))
+	answers, err := s.runScripts(ctx, s.unfinishedIndex(p.Key.Scope).setDueAfter(keyGeneration{p.Key, k.Generation}, p.For, conditionIfDue))
 	if err != nil {
 		return res, wrapError("postpone", err)
 	}

@@ -27,7 +27,7 @@ import (
 // Under both guarantees, Verify only warns of no-appendfsync-on-rewrite yes, and of missing permissions to write. It
 // also warns if records of AtMostOnce may be kept for ever.
 func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
-	v := &verification{Store: s, atMostOnce: p.Guarantees.Has(driver.AtMostOnce), hasRetention: p.Expiring.Has(driver.AtMostOnce)}
+	v := &verification{Store: s, atMostOnce: p.Guarantees.Has(driver.AtMostOnce), atMostOnceHasRetention: p.Expiring.Has(driver.AtMostOnce)}
 	if err := v.run(ctx); err != nil {
 		return driver.VerifyResult{}, wrapError("verify", err)
 	}
@@ -41,11 +41,11 @@ func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.Verif
 type verification struct {
 	*Store
 
-	atMostOnce   bool
-	hasRetention bool   // the AtMostOnce operations have a retention
-	nodePrefix   string // "address: " of the node being checked, to prefix messages; empty without a cluster
-	warnings     []string
-	errs         []error
+	atMostOnce             bool
+	atMostOnceHasRetention bool   // the AtMostOnce operations have a retention
+	nodePrefix             string // "address: " of the node being checked, to prefix messages; empty without a cluster
+	warnings               []string
+	errs                   []error
 }
 
 func (v *verification) warnf(format string, args ...any) {
@@ -99,13 +99,13 @@ func (v *verification) run(ctx context.Context) error {
 
 	if len(v.errs) == 0 { // a write to a replica would make the store close its connection
 		v.nodePrefix = ""
-		v.tryWrites(ctx)
+		v.checkWritePermissions(ctx)
 	}
 	return nil
 }
 
-// tryWrites runs the write commands of a call on a scratch key, and warns if the server refuses one.
-func (v *verification) tryWrites(ctx context.Context) {
+// checkWritePermissions runs the write commands of a call on a scratch key, and warns if the server refuses one.
+func (v *verification) checkWritePermissions(ctx context.Context) {
 	if err := v.client.Do(ctx, verifyScript.evalCommand(v.prefix+"verify", nil))[0].Err; err != nil {
 		v.warnf("The server refuses a write (%v), so calls fail or lose their outcomes. docs/reference/servers.md lists the permissions.", err)
 	}
@@ -169,7 +169,7 @@ func (v *verification) checkMemory(m node) {
 		v.warnf("%.0f %% of the server's memory is used. When it is full, calls with new keys fail. "+
 			"Raise maxmemory, or shorten the retention of your operations.", 100*used/limit)
 	}
-	if limit > 0 && v.atMostOnce && !v.hasRetention {
+	if limit > 0 && v.atMostOnce && !v.atMostOnceHasRetention {
 		v.warnf("An AtMostOnce operation keeps its keys for ever, unless it has WithRetention. "+
 			"A million keys take about %d MB and the size of their outcomes; at most %.0f MB are free.", recordOverheadBytes, max(0, limit-used)/1e6)
 	}
