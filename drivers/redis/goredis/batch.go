@@ -43,7 +43,7 @@ func newPipeliningClient(s singleNodeClient) pipeliningClient {
 
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		for i, reply := range sendPipeline(s.place.Observe(ctx), s.client, commands) {
+		for i, reply := range sendPipeline(s.tenantRouting.Observe(ctx), s.client, commands) {
 			requests[i].replies = []idemredis.Reply{reply}
 		}
 	}
@@ -56,10 +56,10 @@ func (p pipeliningClient) Do(ctx context.Context, commands ...idemredis.Command)
 	if len(commands) != 1 || commands[0].Key() == 0 || commandSize(commands[0]) > maxBatchedCommandSize {
 		return p.singleNodeClient.Do(ctx, commands...)
 	}
-	if !p.place.Fixed() {
+	if !p.tenantRouting.Fixed() {
 		replies := p.singleNodeClient.Do(ctx, commands...)
 		if replies[0].Err == nil {
-			p.place.Answered()
+			p.tenantRouting.Answered()
 		}
 		return replies
 	}

@@ -30,11 +30,11 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 	switch c := client.(type) {
 	case *redis.Client:
 		if c != nil {
-			return idemredis.NewWithClient(newPipeliningClient(singleNodeClient{client: c, hookObserver: newHookObserver()}), opts...)
+			return idemredis.NewWithClient(newPipeliningClient(singleNodeClient{client: c, contextReadDetector: newContextReadDetector()}), opts...)
 		}
 	case *redis.ClusterClient:
 		if c != nil {
-			return idemredis.NewWithClient(clusterClient{client: c, hookObserver: newHookObserver()}, opts...)
+			return idemredis.NewWithClient(clusterClient{client: c, contextReadDetector: newContextReadDetector()}, opts...)
 		}
 	case nil:
 	default:
@@ -43,31 +43,31 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 	return nil, errors.New("idemgoredis: the client is nil: open one with redis.NewClient or redis.NewClusterClient")
 }
 
-// hookObserver notices whether the hooks of a client read the context.
-type hookObserver struct {
-	place *traits.Place
-	log   *traits.Log
+// contextReadDetector notices whether the hooks of a client read the context.
+type contextReadDetector struct {
+	tenantRouting *traits.Place
+	log           *traits.Log
 }
 
-func newHookObserver() hookObserver {
+func newContextReadDetector() contextReadDetector {
 	log := new(traits.Log)
-	return hookObserver{place: traits.NewPlace("github.com/redis/go-redis/v9", "idemredis", log), log: log}
+	return contextReadDetector{tenantRouting: traits.NewPlace("github.com/redis/go-redis/v9", "idemredis", log), log: log}
 }
 
 // Traits is for [traits.OfClient].
-func (h hookObserver) Traits() traits.Traits {
-	return traits.Traits{NeedsDeadline: true, Place: h.place, Log: h.log}
+func (h contextReadDetector) Traits() traits.Traits {
+	return traits.Traits{NeedsDeadline: true, Place: h.tenantRouting, Log: h.log}
 }
 
 // singleNodeClient is a client of one server. Behind Sentinel, that is the current master.
 type singleNodeClient struct {
-	hookObserver
+	contextReadDetector
 
 	client *redis.Client
 }
 
 func (s singleNodeClient) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
-	return sendCommands(s.place.Observe(ctx), s.client, commands)
+	return sendCommands(s.tenantRouting.Observe(ctx), s.client, commands)
 }
 
 // DoOnOneConn uses a pipeline, which runs on a single connection. The reply to WAIT may take until the deadline of the
@@ -89,13 +89,13 @@ func (s singleNodeClient) Addrs() []string { return []string{s.client.Options().
 
 // clusterClient is a client of a cluster.
 type clusterClient struct {
-	hookObserver
+	contextReadDetector
 
 	client *redis.ClusterClient
 }
 
 func (c clusterClient) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
-	return sendCommands(c.place.Observe(ctx), c.client, commands)
+	return sendCommands(c.tenantRouting.Observe(ctx), c.client, commands)
 }
 
 // DoOnOneConn uses the client of the key's master, because the cluster client would send a command without a key, such
