@@ -24,7 +24,7 @@ const (
 	minCallersToBatch    = 32
 
 	maxBatchedOutcomeSize = 4 << 10 // the largest outcome or input in a batch, in bytes
-	batchSizeUpperBound   = 1 << 20 // more than the bytes of any batch
+	batchBytesUpperBound  = 1 << 20 // more than the bytes of any batch
 )
 
 type batcher = batch.Batcher[*dialect.BatchRequest]
@@ -38,7 +38,7 @@ func (s *Store) batchLimits() batch.Limits {
 
 // initBatchers sets the batchers that the database supports.
 func (s *Store) initBatchers(limits batch.Limits) {
-	if s.config.unbatched || s.clusterSyncSetting != nil || s.maxOutcome < batchSizeUpperBound {
+	if s.config.unbatched || s.clusterSyncSetting != nil || s.maxOutcome < batchBytesUpperBound {
 		return
 	}
 
@@ -58,12 +58,12 @@ func (s *Store) initBatchers(limits batch.Limits) {
 // canJoinBatch reports whether the request m may be sent in a batch of b, which may be nil.
 func (s *Store) canJoinBatch(ctx context.Context, b *batcher, m *dialect.BatchRequest) bool {
 	outcome, _ := m.Args[param.Outcome].([]byte)
-	return b != nil && s.tenancy.Fixed() && len(outcome) <= maxBatchedOutcomeSize && txFromContext(ctx, openTxKey{}) == nil && b.Accepts(ctx)
+	return b != nil && s.tenantRouting.Fixed() && len(outcome) <= maxBatchedOutcomeSize && txFromContext(ctx, openTxKey{}) == nil && b.Accepts(ctx)
 }
 
-// wrapErrorAfterBatch adjusts err, the error of a request that was sent alone after its batch gave no result. If the batch may have
-// been committed, the error must not promise that nothing has changed. err may be nil.
-func (s *Store) wrapErrorAfterBatch(m *dialect.BatchRequest, err error) error {
+// wrapIfBatchMaybeCommitted adjusts err, the error of a request that was sent alone after its batch gave no result. If the batch
+// may have been committed, the error must not promise that nothing has changed. err may be nil.
+func (s *Store) wrapIfBatchMaybeCommitted(m *dialect.BatchRequest, err error) error {
 	if m.MaybeCommitted && (s.isErrorKind(err, failure.Full) || errors.Is(err, driver.ErrBusy)) {
 		return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 	}
@@ -91,7 +91,7 @@ func (s *Store) newBatchSender(run dialect.Batch) batch.Send[*dialect.BatchReque
 			discardBatchResults(members, !s.isErrorKind(err, failure.Refused))
 			return
 		}
-		s.acceptBatchResults(members)
+		s.finalizeBatchResults(members)
 	}
 }
 
@@ -106,9 +106,9 @@ func recoverAndReleaseBatch(members *[]*dialect.BatchRequest, release func(panic
 	}
 }
 
-// acceptBatchResults is called after a batch has committed. It drops the records whose outcomes were truncated, so that they are
+// finalizeBatchResults is called after a batch has committed. It drops the records whose outcomes were truncated, so that they are
 // read again.
-func (s *Store) acceptBatchResults(members []*dialect.BatchRequest) {
+func (s *Store) finalizeBatchResults(members []*dialect.BatchRequest) {
 	answered := 0
 	for _, m := range members {
 		if m.Existing != nil && len(m.Existing.Outcome) > dialect.MaxBatchedReplay {
@@ -118,7 +118,7 @@ func (s *Store) acceptBatchResults(members []*dialect.BatchRequest) {
 			answered++
 		}
 	}
-	s.batchProbe.Answered(answered)
+	s.batchTestHook.Answered(answered)
 }
 
 // discardBatchResults clears the members' results after an error, because the server sends rows before it commits them.
@@ -176,5 +176,5 @@ func (s *Store) runBatchInTx(ctx context.Context, take func() []*dialect.BatchRe
 		discardBatchResults(members, !s.isErrorKind(err, failure.Refused))
 		return
 	}
-	s.acceptBatchResults(members)
+	s.finalizeBatchResults(members)
 }

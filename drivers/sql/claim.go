@@ -27,7 +27,7 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	if err := p.Validate(); err != nil {
 		return driver.ClaimResult{}, err
 	}
-	if err := s.checkNotNestedInWriter(ctx); err != nil {
+	if err := s.checkNoSingleWriterDeadlock(ctx); err != nil {
 		return driver.ClaimResult{}, err
 	}
 	res, err := s.claimOutsideTx(ctx, &p)
@@ -55,7 +55,7 @@ func (s *Store) claimOutsideTx(ctx context.Context, p *driver.ClaimParams) (driv
 			return res, err
 		}
 	}
-	if res, ok := s.localClaims.resultIfInFlight(p.Key, s.dialect.Unit); ok && !s.tenancy.Varies() {
+	if res, ok := s.localClaims.resultIfInFlight(p.Key, s.dialect.Unit); ok && !s.tenantRouting.Varies() {
 		return res, nil
 	}
 
@@ -70,7 +70,7 @@ func (s *Store) claimOutsideTx(ctx context.Context, p *driver.ClaimParams) (driv
 		}
 	}
 	res, err := in.claimUnbatched(ctx, p, a, m.Existing)
-	return res, s.wrapErrorAfterBatch(m, err)
+	return res, s.wrapIfBatchMaybeCommitted(m, err)
 }
 
 // claimUnbatched claims the key with separate statements, when no batch has decided the claim. seen is the record that was read
@@ -138,7 +138,7 @@ func (s executor) insertClaim(ctx context.Context, p *driver.ClaimParams, a *row
 	var now int64
 	switch {
 	case s.tx != nil && s.dialect.TxClaimReturnsRecord:
-		site := cmp.Or(s.claimSite, new(claimSite))
+		site := cmp.Or(s.claimTable, new(claimTable))
 		now, existing, err = s.readStatusAndRecord(ctx, stmt.ClaimInTx, a, &site.schema, &site.searchPath, &site.hasRowSecurity)
 		if existing != nil && !recordDecidesClaim(existing, p) {
 			existing = nil // taking over needs the lock, and only reread tells whether this transaction has it
@@ -151,7 +151,7 @@ func (s executor) insertClaim(ctx context.Context, p *driver.ClaimParams, a *row
 		now, _, err = s.writeRecord(ctx, stmt.Claim, a)
 	}
 	if err == nil && now == stmt.RecordExists && existing == nil {
-		now, existing, err = s.reread(ctx, a)
+		now, existing, err = s.readAfterNoOpWrite(ctx, a)
 	}
 	switch {
 	case err != nil, now == stmt.RecordExists:
@@ -179,9 +179,9 @@ func (s executor) resultForLockedKey(ctx context.Context, p *driver.ClaimParams,
 	return res, err
 }
 
-// reread reads the record after a write that had no effect, because the record exists or has changed. It returns
+// readAfterNoOpWrite reads the record after a write that had no effect, because the record exists or has changed. It returns
 // stmt.LockedElsewhere if another transaction has locked the key.
-func (s executor) reread(ctx context.Context, a *row.Args) (n int64, r *row.Record, err error) {
+func (s executor) readAfterNoOpWrite(ctx context.Context, a *row.Args) (n int64, r *row.Record, err error) {
 	if s.tx != nil {
 		return s.readStatusAndRecord(ctx, stmt.ReadInTx, a)
 	}
@@ -226,7 +226,7 @@ func (s executor) claimExisting(
 	case done:
 		return nil, rules.Grant(before, v.State, p, row.ClockAt(now, s.dialect.Unit)).Answer, nil
 	}
-	_, changed, err = s.reread(ctx, a)
+	_, changed, err = s.readAfterNoOpWrite(ctx, a)
 	return changed, res, err
 }
 

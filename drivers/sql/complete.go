@@ -21,11 +21,11 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 	if err := p.Validate(); err != nil {
 		return driver.CompleteResult{}, err
 	}
-	if err := s.checkNotNestedInWriter(ctx); err != nil {
+	if err := s.checkNoSingleWriterDeadlock(ctx); err != nil {
 		return driver.CompleteResult{}, err
 	}
 
-	ctx = wait.WithSilence(ctx, wait.SilenceIn(ctx)+uploadAllowance(p.Outcome))
+	ctx = wait.WithSilence(ctx, wait.SilenceIn(ctx)+extraUploadTimeout(p.Outcome))
 	res, err := s.completeOutsideTx(ctx, &p)
 	if err == nil && res.Already {
 		err = s.confirmReplicated(ctx, p.Key, p.Token)
@@ -53,20 +53,20 @@ func (s *Store) completeOutsideTx(ctx context.Context, p *driver.CompleteParams)
 		res, err = executor{Store: s}.completeWithArgs(ctx, p, m.Args)
 		return err
 	})
-	return res, s.wrapErrorAfterBatch(m, err)
+	return res, s.wrapIfBatchMaybeCommitted(m, err)
 }
 
-// uploadAllowance returns the extra time limit for sending a large outcome. During the upload, the server's session looks idle.
-func uploadAllowance(outcome []byte) time.Duration {
+// extraUploadTimeout returns the extra time limit for sending a large outcome. During the upload, the server's session looks idle.
+func extraUploadTimeout(outcome []byte) time.Duration {
 	const perMiB = 3 * time.Second
 	return time.Duration(len(outcome)>>20) * perMiB
 }
 
-// uploadAllowanceInTx is uploadAllowance for an ExactlyOnce call. It allows for a link of 50 kB a second, because a transaction has
-// no lease that could expire, and an aborted transaction would run its function again with the same limit.
-func uploadAllowanceInTx(outcome []byte) time.Duration {
+// extraUploadTimeoutInTx is extraUploadTimeout for an ExactlyOnce call. It allows for a link of 50 kB a second, because a
+// transaction has no lease that could expire, and an aborted transaction would run its function again with the same limit.
+func extraUploadTimeoutInTx(outcome []byte) time.Duration {
 	const perByte, longest = 20 * time.Microsecond, 30 * time.Second
-	return max(uploadAllowance(outcome), min(time.Duration(len(outcome))*perByte, longest))
+	return max(extraUploadTimeout(outcome), min(time.Duration(len(outcome))*perByte, longest))
 }
 
 // newCompleteResult returns the result of a completion that was written at the time now.
@@ -122,7 +122,7 @@ func (s executor) decodeCompleteResult(p *driver.CompleteParams, n int64) driver
 // writeCompletion ends the claim, and returns the time. done is false if the key is not claimed with the token.
 func (s executor) writeCompletion(ctx context.Context, p *driver.CompleteParams, a *row.Args) (now int64, done bool, err error) {
 	if p.To == driver.StateUncertain {
-		return s.writeUncertain(ctx, p)
+		return s.writeUnknownOutcome(ctx, p)
 	}
 	if err := s.prepareCompletion(ctx, p, a); err != nil {
 		return 0, false, err
@@ -139,12 +139,12 @@ func (s executor) prepareCompletion(ctx context.Context, p *driver.CompleteParam
 		}
 		a.SetRetention(s.dialect.Unit, driver.RetainForever, 0)
 	}
-	a[param.Writes] = 1 + s.scheduledJobs
+	a[param.Writes] = 1 + s.scheduledJobCount
 	return s.addEraseTask(ctx, p.Key, string(p.Token[:]), p.Retention, p.Tombstone)
 }
 
-// writeUncertain is writeCompletion for an unknown outcome. It reads the record first, because most of it is kept.
-func (s executor) writeUncertain(ctx context.Context, p *driver.CompleteParams) (now int64, done bool, err error) {
+// writeUnknownOutcome is writeCompletion for an unknown outcome. It reads the record first, because most of it is kept.
+func (s executor) writeUnknownOutcome(ctx context.Context, p *driver.CompleteParams) (now int64, done bool, err error) {
 	for range maxRecordChangeRetries {
 		r, err := s.readOwnedRecord(ctx, row.KeyArgs(p.Key), p.Token)
 		if err != nil || r.State != driver.StateClaimed || r.Format > int64(p.Format) {

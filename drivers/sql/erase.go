@@ -78,7 +78,7 @@ func (s executor) eraseDue(ctx context.Context, due []eraseTask) (int, error) {
 		r := records[m.recordKey]
 		if r != nil && r.HasExpiredOutcome() {
 			expired = append(expired, m.recordKey)
-		} else if after, again := m.nextCheck(r); again {
+		} else if after, again := m.recheckDelay(r); again {
 			if err := s.execForKeys(ctx, `UPDATE {table} SET `+row.PostponeEraseTask(after), []driver.Key{m.rowKey}); err != nil {
 				return 0, err
 			}
@@ -93,9 +93,9 @@ func (s executor) eraseDue(ctx context.Context, due []eraseTask) (int, error) {
 	return len(expired), s.execForKeys(ctx, `DELETE FROM {table}`, done)
 }
 
-// nextCheck reports whether the task must run again, and after how many µs. r is the task's record, which may be nil and has no
+// recheckDelay reports whether the task must run again, and after how many µs. r is the task's record, which may be nil and has no
 // expired outcome.
-func (m eraseTask) nextCheck(r *row.Record) (after int64, again bool) {
+func (m eraseTask) recheckDelay(r *row.Record) (after int64, again bool) {
 	switch {
 	case r == nil || r.Garbled:
 		return 0, false

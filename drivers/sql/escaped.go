@@ -49,10 +49,10 @@ func (s executor) blockKeyAfterEscapedWrites(ctx context.Context, p *driver.Clai
 // t. Those writes would have been committed outside the transaction.
 func (s executor) mayHaveWrittenAfterRollback(ctx context.Context, t *txContext, cause error) bool {
 	switch {
-	case s.dialect.NewGuard == nil, t.guarded:
+	case s.dialect.NewGuard == nil, t.hasGuard:
 		return false
 	case errors.Is(cause, errIgnoredStatementFailure):
 		return true
 	}
-	return s.dialect.WroteAfterRollback(ctx, s.tx, t.joined.Load() || t.scheduledJobs.Load() > 0 || errors.Is(cause, driver.ErrConflict))
+	return s.dialect.WroteAfterRollback(ctx, s.tx, t.joinedByNestedCall.Load() || t.scheduledJobCount.Load() > 0 || errors.Is(cause, driver.ErrConflict))
 }

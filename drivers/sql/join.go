@@ -34,9 +34,9 @@ func (t *txContext) JoinedBy(d driver.Driver) bool {
 	return ok && store.poolIdentity() == t.poolID
 }
 
-// checkNotNestedInWriter returns an error if the database has a single writer, and ctx carries an open transaction on this store's
-// pool. The call would wait for that transaction for ever.
-func (s *Store) checkNotNestedInWriter(ctx context.Context) error {
+// checkNoSingleWriterDeadlock returns an error if the database has a single writer, and ctx carries an open transaction on this
+// store's pool. The call would wait for that transaction for ever.
+func (s *Store) checkNoSingleWriterDeadlock(ctx context.Context) error {
 	if !s.dialect.SingleWriter {
 		return nil
 	}
@@ -54,9 +54,9 @@ func (s *Store) join(ctx context.Context, t *txContext, p *driver.ClaimParams, f
 		return driver.TransactResult{}, s.wrapError("join", err)
 	}
 	defer t.unlock()
-	t.joined.Store(true)
+	t.joinedByNestedCall.Store(true)
 	in, a := s.executorForTx(t), s.txClaimArgs(p)
-	if !s.dialect.LockEndsWithTx && !t.guarded { // the lock would outlast the transaction, and no guard would release it
+	if !s.dialect.LockEndsWithTx && !t.hasGuard { // the lock would outlast the transaction, and no guard would release it
 		a[param.Lock] = nil // nobody would release the lock
 	}
 	// Read first, because a claim would lock the key until the transaction ends, even if there is an outcome to replay.
@@ -82,10 +82,10 @@ func (s executor) runInSavepoint(
 	detached := context.WithoutCancel(ctx)
 	inner := &txContext{
 		tx: t.tx, poolID: t.poolID, txPool: t.txPool, savepointDepth: t.savepointDepth + 1,
-		inExactlyOnceFunction: true, guarded: t.guarded, callLock: make(chan struct{}, 1),
+		inExactlyOnceFunction: true, hasGuard: t.hasGuard, callLock: make(chan struct{}, 1),
 	}
 	inner.begunBy = t.begunBy
-	inner.handedOut.Store(t.handedOut.Load() || t.markedUsed.Load()) // fn may have got the transaction from its caller
+	inner.exposedToApplication.Store(t.exposedToApplication.Load() || t.markedUsed.Load()) // fn may have got the transaction from its caller
 	defer inner.ended.Store(true)
 	var ran, closed, kept bool
 	defer func() {
@@ -101,7 +101,7 @@ func (s executor) runInSavepoint(
 		}
 		err = s.rollbackFailedFunction(detached, inner, name, p, err)
 	}()
-	s.claimSite = new(claimSite)
+	s.claimTable = new(claimTable)
 	if res.Claim, err = s.claim(ctx, p, a, nil); err != nil {
 		return driver.TransactResult{}, s.wrapError("join", s.wrapConflict(err))
 	}
@@ -111,7 +111,7 @@ func (s executor) runInSavepoint(
 			return driver.TransactResult{}, s.wrapError("join", s.wrapConflict(err))
 		}
 		ran = true
-		c, err := fn(inner.withParent(driver.HideTransactions(ctx)), res.Claim)
+		c, err := fn(inner.setParentContext(driver.HideTransactions(ctx)), res.Claim)
 		if err != nil {
 			return res, s.wrapConflict(err)
 		}
@@ -146,7 +146,7 @@ func (s executor) rollbackFailedFunction(ctx context.Context, t *txContext, name
 
 	switch err := s.rollbackTo(ctx, name); {
 	case errors.Is(err, sql.ErrTxDone):
-		return s.blockIfCommitted(ctx, p, cause)
+		return s.blockKeyIfCommitted(ctx, p, cause)
 	case err != nil && wentOn:
 		return s.blockKeyAfterEscapedWrites(ctx, p, cause)
 	}

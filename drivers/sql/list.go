@@ -59,7 +59,7 @@ func (s executor) readPage(ctx context.Context, a *row.Args, p *driver.ListParam
 	err = s.forEachRecord(ctx, id, a, func(k driver.Key, r *row.Record) {
 		last = k
 		rows++
-		if rec, found := recordIfRequested(p, k, r); found {
+		if rec, found := recordIfMatchesFilters(p, k, r); found {
 			res.Records = append(res.Records, rec)
 		}
 	})
@@ -69,8 +69,8 @@ func (s executor) readPage(ctx context.Context, a *row.Args, p *driver.ListParam
 	return res, err
 }
 
-// recordIfRequested converts a row to a record. found is false if the row does not match the filters of p.
-func recordIfRequested(p *driver.ListParams, k driver.Key, r *row.Record) (rec driver.Record, found bool) {
+// recordIfMatchesFilters converts a row to a record. found is false if the row does not match the filters of p.
+func recordIfMatchesFilters(p *driver.ListParams, k driver.Key, r *row.Record) (rec driver.Record, found bool) {
 	first, ok := nextRequestedScope(p, k.Scope)
 	if !ok || first != k.Scope || k.Scope == stepLinkScope || p.SkipCompleted && r.State == driver.StateCompleted {
 		return driver.Record{}, false

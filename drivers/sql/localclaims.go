@@ -22,14 +22,14 @@ type localClaim struct {
 	ended   chan struct{} // closed when the transaction has ended
 
 	// These are set before granted is closed.
-	result       driver.ClaimResult
-	owner        string
-	estimatedEnd time.Time
+	result            driver.ClaimResult
+	owner             string
+	estimatedLeaseEnd time.Time
 }
 
-// add returns a new entry if no other transaction of this process has claimed the key.
+// addOrAwaitOther returns a new entry if no other transaction of this process has claimed the key.
 // Otherwise it returns the entry of that transaction. While another call is claiming the key, add waits for the result.
-func (l *localClaims) add(ctx context.Context, k driver.Key, place *traits.Place) (own, other *localClaim, err error) {
+func (l *localClaims) addOrAwaitOther(ctx context.Context, k driver.Key, place *traits.Place) (own, other *localClaim, err error) {
 	for !place.Varies() {
 		l.mu.Lock()
 		c := l.byKey[k]
@@ -87,11 +87,11 @@ func (l *localClaims) resultIfInFlight(k driver.Key, unit time.Duration) (res dr
 	}
 }
 
-// grant makes the granted claim visible to other calls of the key.
-func (c *localClaim) grant(res driver.ClaimResult, p *driver.ClaimParams) {
+// markGranted makes the granted claim visible to other calls of the key.
+func (c *localClaim) markGranted(res driver.ClaimResult, p *driver.ClaimParams) {
 	c.result = res
 	c.owner = p.Owner
-	c.estimatedEnd = time.Now().Add(p.Lease)
+	c.estimatedLeaseEnd = time.Now().Add(p.Lease)
 	close(c.granted)
 }
 
@@ -101,7 +101,7 @@ func (c *localClaim) inFlightResult(unit time.Duration) driver.ClaimResult {
 	return driver.ClaimResult{
 		Decision:  driver.DecisionInFlight,
 		Owner:     c.owner,
-		LeaseLeft: max(driver.RoundUp(time.Until(c.estimatedEnd), unit), unit),
+		LeaseLeft: max(driver.RoundUp(time.Until(c.estimatedLeaseEnd), unit), unit),
 		OnLapse:   c.result.OnLapse,
 		Format:    c.result.Format,
 		ClaimedAt: c.result.ClaimedAt,

@@ -47,13 +47,13 @@ func Steps(d Dialect, opts ...Option) ([]Step, error) {
 // Migrate also accepts existing tables that are empty, including the version table, as after a schema-only dump or a
 // test that truncates all tables.
 func (s *Store) Migrate(ctx context.Context) error {
-	if err := s.checkNotNestedInWriter(ctx); err != nil {
+	if err := s.checkNoSingleWriterDeadlock(ctx); err != nil {
 		return err
 	}
 	if err := s.retryWrite(ctx, newRetryBudget(), func() error { return s.migrate(ctx) }); err != nil {
 		return s.wrapError("migrate", err)
 	}
-	if err := s.initSchemaStore(ctx); err != nil {
+	if err := s.initQualifiedStore(ctx); err != nil {
 		return s.wrapError("migrate", err)
 	}
 	return nil

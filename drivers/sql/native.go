@@ -110,7 +110,7 @@ func Native(ctx context.Context) (NativeTx, bool) {
 	if _, standard := t.tx.(sqlconn.StandardTx); standard {
 		return nil, false
 	}
-	t.handedOut.Store(true)
+	t.exposedToApplication.Store(true)
 	return t.tx, true
 }
 
@@ -124,7 +124,7 @@ func (s *Store) JoinNative(ctx context.Context, tx NativeTx) context.Context {
 	}
 	t := &txContext{tx: tx, poolID: s.poolIdentity(), txPool: &s.pool, callLock: make(chan struct{}, 1)}
 	t.MarkUsed() // the caller has it already
-	return t.withParent(ctx)
+	return t.setParentContext(ctx)
 }
 
 func sameTx(a, b NativeTx) bool {

@@ -25,7 +25,7 @@ func (s *Store) openPools(db *sqlx.DB) {
 	s.conns = sqlconn.NewPool(sqlconn.Config{
 		DB: db, Native: adaptNativePool(c.nativePool), Dialer: c.dialer,
 		Server: s.dialect.Server, Table: c.table, Lost: s.dialect.IsConnLost,
-		Pgx: c.isPgx, Unprepared: c.unprepared, Place: s.tenancy, Log: s.log,
+		Pgx: c.isPgx, Unprepared: c.unprepared, Place: s.tenantRouting, Log: s.log,
 	})
 
 	s.secondPool = &s.pool

@@ -27,7 +27,7 @@ func (s *Store) prepare(ctx context.Context, p *pool, id stmt.ID) (*sql.Stmt, er
 
 // txStatementsPrepared reports whether the statements of a transaction are prepared on p, or need no preparation.
 func (s *Store) txStatementsPrepared(p *pool) bool {
-	qualified, _ := executor{Store: s, targetPool: p}.forSchemaStore()
+	qualified, _ := executor{Store: s, targetPool: p}.forQualifiedStore()
 	return s.config.unprepared || s.config.isPgx ||
 		p.prepared[stmt.ClaimExisting].Load() != nil && qualified.targetPool.prepared[stmt.Complete].Load() != nil
 }
@@ -43,7 +43,7 @@ func (s *Store) prepareTxStatements(ctx context.Context, p *pool) error {
 	}
 	defer c.Release()
 
-	qualified, _ := executor{Store: s, targetPool: p}.forSchemaStore()
+	qualified, _ := executor{Store: s, targetPool: p}.forQualifiedStore()
 	for _, id := range [...]stmt.ID{stmt.ClaimInTx, stmt.ReadInTx, stmt.ClaimExisting, stmt.Complete} {
 		in := executor{Store: s, targetPool: p}
 		if id == stmt.Complete {

@@ -17,7 +17,7 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	if p.Limit <= 0 {
 		return driver.PurgeResult{}, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
 	}
-	if err := s.checkNotNestedInWriter(ctx); err != nil {
+	if err := s.checkNoSingleWriterDeadlock(ctx); err != nil {
 		return driver.PurgeResult{}, err
 	}
 	var res driver.PurgeResult
@@ -27,7 +27,7 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 		if err != nil {
 			return err
 		}
-		erased, err := purgeBatches(ctx, executor{Store: s}.runEraseTasks, p.Limit-res.Erased)
+		erased, err := purgeDueRows(ctx, executor{Store: s}.runEraseTasks, p.Limit-res.Erased)
 		res.Erased += erased
 		return err
 	})
@@ -43,7 +43,7 @@ func (s executor) purge(ctx context.Context, limit int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	steps, err := purgeBatches(ctx, s.purgeDueSteps, limit-n)
+	steps, err := purgeDueRows(ctx, s.purgeDueSteps, limit-n)
 	return n + steps, err
 }
 
@@ -61,8 +61,8 @@ func (s executor) purgeRecords(ctx context.Context, from int64, limit int) (int,
 // deletes or postpones each row that it finds. counted is the number to report in [driver.PurgeResult].
 type dueRowHandler func(ctx context.Context, from int64, limit int) (found, counted int, err error)
 
-// purgeBatches handles due rows until it has counted limit, or none is left.
-func purgeBatches(ctx context.Context, batch dueRowHandler, limit int) (counted int, err error) {
+// purgeDueRows handles due rows until it has counted limit, or none is left.
+func purgeDueRows(ctx context.Context, batch dueRowHandler, limit int) (counted int, err error) {
 	for counted < limit {
 		asked := min(limit-counted, maxKeysPerStatement)
 		found, n, err := batch(ctx, 0, asked)

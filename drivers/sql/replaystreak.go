@@ -35,16 +35,16 @@ func (s *replayStreak) record(d driver.Decision) {
 	}
 }
 
-// expectsReplay reports whether a call should read before it claims. It never should on a cluster node, which would have to sync
-// first.
-func (s *Store) expectsReplay(streak *replayStreak) bool {
+// shouldReadBeforeClaim reports whether a call should read before it claims. It never should on a cluster node, which would have to
+// sync first.
+func (s *Store) shouldReadBeforeClaim(streak *replayStreak) bool {
 	return streak.isActive() && s.clusterSyncSetting == nil && s.statements[stmt.Replay].SQL != ""
 }
 
 // tryReplayOutsideTx returns the stored outcome of the key during a replay streak. Otherwise the decision is 0. It does not read if
 // the pool is full, because a new key would then wait for a connection twice.
 func (s executor) tryReplayOutsideTx(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	if !s.expectsReplay(&s.leaseReplayStreak) || s.choosePool(ctx).conns.Exhausted() {
+	if !s.shouldReadBeforeClaim(&s.leaseReplayStreak) || s.choosePool(ctx).conns.Exhausted() {
 		return driver.ClaimResult{}, nil
 	}
 	return s.readStoredOutcome(ctx, &s.leaseReplayStreak, p)
@@ -53,7 +53,7 @@ func (s executor) tryReplayOutsideTx(ctx context.Context, p *driver.ClaimParams)
 // tryReplayBeforeBegin is tryReplayOutsideTx for a transaction, on its connection. A hook that reads contexts may choose the table of
 // a tenant at BEGIN, which the read would miss.
 func (o *ownedTx) tryReplayBeforeBegin(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	if !o.expectsReplay(&o.txReplayStreak) || !o.tenancy.Fixed() || !o.conn.Connected() {
+	if !o.shouldReadBeforeClaim(&o.txReplayStreak) || !o.tenantRouting.Fixed() || !o.conn.Connected() {
 		return driver.ClaimResult{}, nil
 	}
 	return o.executor().readStoredOutcome(ctx, &o.txReplayStreak, p)
@@ -62,8 +62,8 @@ func (o *ownedTx) tryReplayBeforeBegin(ctx context.Context, p *driver.ClaimParam
 // updateReplayStreak records the decision of a transaction's claim, if a read before BEGIN would have seen the same rows. Otherwise
 // it resets the streak: a hook at BEGIN may set a search_path, or a variable that row-level security uses.
 func (o *ownedTx) updateReplayStreak(d driver.Decision) {
-	qualified := o.schemaStore.Load()
-	if o.dialect.SearchPath != nil && (qualified == nil || qualified.schema != string(o.claimSite.schema) || o.claimSite.hasRowSecurity) {
+	qualified := o.qualifiedStore.Load()
+	if o.dialect.SearchPath != nil && (qualified == nil || qualified.schema != string(o.claimTable.schema) || o.claimTable.hasRowSecurity) {
 		o.txReplayStreak.reset()
 		return
 	}

@@ -31,7 +31,7 @@ const maxReadOnlyRetries = 2
 // retryBudget says how long one call keeps trying.
 type retryBudget struct {
 	busyDeadline    time.Time // zero: no other writer has blocked the call yet
-	pauses          int       // how many pauses the call has made
+	backoffCount    int       // how many pauses the call has made
 	reconnectsLeft  int       // how many more connections may break
 	readOnlyRetries int       // how many connections have reached a read-only server
 	mayHaveWritten  bool      // a connection broke, so an earlier try may have changed something
@@ -68,8 +68,8 @@ func (b *retryBudget) allowReconnect(ctx context.Context, idle int) bool {
 }
 
 func (b *retryBudget) nextPause() time.Duration {
-	b.pauses++
-	return retryBackoff.Jittered(b.pauses)
+	b.backoffCount++
+	return retryBackoff.Jittered(b.backoffCount)
 }
 
 // retry calls f again if it fails because of another writer, a broken connection or a read-only server.
@@ -120,7 +120,7 @@ func validateAndWrite[P interface{ Validate() error }, R any](
 	if err := p.Validate(); err != nil {
 		return none, err
 	}
-	if err := s.checkNotNestedInWriter(ctx); err != nil {
+	if err := s.checkNoSingleWriterDeadlock(ctx); err != nil {
 		return none, err
 	}
 	err := s.retryWrite(ctx, b, func() (err error) {

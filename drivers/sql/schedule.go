@@ -35,13 +35,13 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 		return driver.ClaimResult{}, s.wrapError("schedule", err)
 	}
 	defer t.unlock()
-	t.scheduledJobs.Add(1)
+	t.scheduledJobCount.Add(1)
 
 	in, err := s.executorForTx(t).forOriginalSearchPath(ctx, t)
 	if err != nil {
 		return driver.ClaimResult{}, s.wrapError("schedule", s.wrapConflict(err))
 	}
-	res, err := in.schedule(ctx, &p, t.guarded)
+	res, err := in.schedule(ctx, &p, t.hasGuard)
 	if err != nil {
 		return driver.ClaimResult{}, s.wrapError("schedule", s.wrapConflict(err))
 	}

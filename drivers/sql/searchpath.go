@@ -17,9 +17,9 @@ import (
 // table: the one that the pool's own path finds. The schema store is a copy of the store whose statements qualify that table with
 // its schema.
 
-// initSchemaStore sets s.schemaStore if the database has a search path and the table exists.
-func (s *Store) initSchemaStore(ctx context.Context) error {
-	if s.dialect.SearchPath == nil || s.schemaStore.Load() != nil {
+// initQualifiedStore sets s.qualifiedStore if the database has a search path and the table exists.
+func (s *Store) initQualifiedStore(ctx context.Context) error {
+	if s.dialect.SearchPath == nil || s.qualifiedStore.Load() != nil {
 		return nil
 	}
 	var schema, path string
@@ -31,7 +31,10 @@ func (s *Store) initSchemaStore(ctx context.Context) error {
 		return err
 	}
 
-	qualified := &Store{pool: pool{db: s.db, conns: s.conns}, tenancy: s.tenancy, dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome}
+	qualified := &Store{
+		pool: pool{db: s.db, conns: s.conns}, tenantRouting: s.tenantRouting,
+		dialect: s.dialect, config: s.config, maxOutcome: s.maxOutcome,
+	}
 	qualified.log = s.log
 	qualified.schema = schema
 	qualified.searchPath = path
@@ -42,24 +45,25 @@ func (s *Store) initSchemaStore(ctx context.Context) error {
 	if s.secondPool != &s.pool {
 		qualified.secondPool = &pool{db: s.secondPool.db, conns: s.secondPool.conns}
 	}
-	s.schemaStore.CompareAndSwap(nil, qualified)
+	s.qualifiedStore.CompareAndSwap(nil, qualified)
 	return nil
 }
 
 // isSafeInTemplate reports whether name can be inserted into the template of a statement without escaping.
 func isSafeInTemplate(name string) bool { return !strings.ContainsAny(name, `:{'\`) }
 
-// claimSite identifies the table in which a transaction has claimed its key. Its fields are nil if the table is not known.
-type claimSite struct {
+// claimTable identifies the table in which a transaction has claimed its key. Its fields are nil if the table is not known.
+type claimTable struct {
 	schema     []byte // the schema of the table, quoted if necessary
 	searchPath []byte // the schemas of the search_path at that time, as an array
 
 	hasRowSecurity bool // row-level security applies; known only if the claim has found a record
 }
 
-// forSchemaStore returns the executor with the statements of the schema store. If there is no schema store, it returns s and false.
-func (s executor) forSchemaStore() (executor, bool) {
-	qualified := s.schemaStore.Load()
+// forQualifiedStore returns the executor with the statements of the schema store. If there is no schema store, it returns s and
+// false.
+func (s executor) forQualifiedStore() (executor, bool) {
+	qualified := s.qualifiedStore.Load()
 	if qualified == nil {
 		return s, false
 	}
@@ -75,7 +79,7 @@ func (s executor) forSchemaStore() (executor, bool) {
 
 // locateTableAndRead is [executor.decideByReading] for a joined transaction. It also returns the executor with which to claim the key.
 func (s executor) locateTableAndRead(ctx context.Context, p *driver.ClaimParams, a *row.Args) (executor, driver.ClaimResult, error) {
-	if qualified, ok := s.forSchemaStore(); ok {
+	if qualified, ok := s.forQualifiedStore(); ok {
 		n, seen, err := qualified.readStatusAndRecord(ctx, stmt.Locate, a)
 		switch {
 		case err != nil:
@@ -96,10 +100,10 @@ func (s executor) locateTableAndRead(ctx context.Context, p *driver.ClaimParams,
 
 // forClaimTable returns the executor with statements for the table that has the claim. If that is not known, it returns false.
 func (s executor) forClaimTable() (executor, bool) {
-	if s.claimSite == nil || s.claimSite.schema == nil {
+	if s.claimTable == nil || s.claimTable.schema == nil {
 		return s, false
 	}
-	if qualified, ok := s.forSchemaStore(); ok && qualified.schema == string(s.claimSite.schema) {
+	if qualified, ok := s.forQualifiedStore(); ok && qualified.schema == string(s.claimTable.schema) {
 		return qualified, true
 	}
 	return s, true
@@ -110,7 +114,7 @@ func (s executor) completeInClaimTable(ctx context.Context, c *driver.CompletePa
 	if at, ok := s.forClaimTable(); ok {
 		return at.complete(ctx, c)
 	}
-	if qualified, ok := s.forSchemaStore(); ok {
+	if qualified, ok := s.forQualifiedStore(); ok {
 		if res, err := qualified.complete(ctx, c); !errors.Is(err, driver.ErrLost) {
 			return res, err
 		}
@@ -124,15 +128,15 @@ func (s executor) completeInClaimTable(ctx context.Context, c *driver.CompletePa
 // If the application began the transaction, its original path is unknown. Its jobs go to the default table, unless the pool may
 // have set the path of a tenant.
 func (s executor) forOriginalSearchPath(ctx context.Context, t *txContext) (executor, error) {
-	qualified, hasQualified := s.forSchemaStore()
-	if t.begunBy == nil || t.begunBy.claimSite.schema == nil {
-		if s.tenancy.Varies() {
+	qualified, hasQualified := s.forQualifiedStore()
+	if t.begunBy == nil || t.begunBy.claimTable.schema == nil {
+		if s.tenantRouting.Varies() {
 			return s, nil
 		}
 		return qualified, nil
 	}
 
-	site := t.begunBy.claimSite
+	site := t.begunBy.claimTable
 	schema := string(site.schema)
 	switch {
 	case hasQualified && qualified.searchPath == string(site.searchPath):

@@ -16,14 +16,14 @@ import (
 type statementSender struct {
 	sqlconn.Statements
 
-	borrowed *sqlconn.Conn    // a connection that close releases; may be nil
-	pool     *sqlconn.Pool    // the pool of borrowed
-	setting  *sqlconn.Setting // what close restores on borrowed; may be nil
+	borrowed         *sqlconn.Conn    // a connection that close releases; may be nil
+	pool             *sqlconn.Pool    // the pool of borrowed
+	settingToRestore *sqlconn.Setting // what close restores on borrowed; may be nil
 }
 
 func (s statementSender) close(ctx context.Context) {
 	if s.borrowed != nil {
-		s.borrowed.RestoreAndRelease(ctx, s.setting)
+		s.borrowed.RestoreAndRelease(ctx, s.settingToRestore)
 	}
 }
 
@@ -70,7 +70,7 @@ func (s executor) senderFor(ctx context.Context, id stmt.ID) (statementSender, e
 		return s.borrowSender(ctx, true)
 	}
 	st, err := s.prepare(ctx, p, id)
-	return statementSender{Statements: sqlconn.Stmt{Stmt: st, Place: s.tenancy}}, err
+	return statementSender{Statements: sqlconn.Stmt{Stmt: st, Place: s.tenantRouting}}, err
 }
 
 // txSender returns a sender for statements of the executor's transaction.
@@ -94,7 +94,7 @@ func (s executor) borrowSender(ctx context.Context, prepared bool) (statementSen
 	if err := c.ApplySetting(ctx, s.clusterSyncSetting); err != nil {
 		return statementSender{}, err
 	}
-	return statementSender{Statements: c.Statements(prepared), borrowed: c, pool: p.conns, setting: s.clusterSyncSetting}, nil
+	return statementSender{Statements: c.Statements(prepared), borrowed: c, pool: p.conns, settingToRestore: s.clusterSyncSetting}, nil
 }
 
 // unpreparedSender returns a sender for a statement that is not prepared.

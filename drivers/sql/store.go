@@ -28,37 +28,37 @@ type DB interface {
 // statements stay open until the pool is closed, so create one Store for a table and keep it.
 type Store struct {
 	pool
-	holder
+	traitsHolder
 
-	tenancy    *traits.Place
-	log        *traits.Log
-	secondPool *pool // for renewals and for calls inside transactions; the first pool, unless WithSecondPool set another one
-	dialect    *dialect.Dialect
-	config     config
-	maxOutcome int // in bytes
+	tenantRouting *traits.Place
+	log           *traits.Log
+	secondPool    *pool // for renewals and for calls inside transactions; the first pool, unless WithSecondPool set another one
+	dialect       *dialect.Dialect
+	config        config
+	maxOutcome    int // in bytes
 
-	hadFirstFormat atomic.Pointer[bool]       // nil: not known yet
-	dueIndexCheck  atomic.Pointer[indexCheck] // nil until the index has been checked
+	hadFirstFormat atomic.Pointer[bool]          // nil: not known yet
+	dueIndexCheck  atomic.Pointer[dueIndexCheck] // nil until the index has been checked
 
 	clusterSyncSetting *sqlconn.Setting      // nil unless the server is a node of a cluster with several primaries
-	schemaStore        atomic.Pointer[Store] // see initSchemaStore
+	qualifiedStore     atomic.Pointer[Store] // see initQualifiedStore
 	schema             string                // set only in a schema store: the schema of its table
 	searchPath         string                // set only in a schema store: the schemas of the pool's own search_path
 
-	statements  [stmt.Total]dialect.Statement
-	localClaims localClaims
-	starvation  starvationWatch
-	sweeps      sweepState
-	writerLock  chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
+	statements         [stmt.Total]dialect.Statement
+	localClaims        localClaims
+	starvationDetector poolStarvationDetector
+	sweeps             sweepState
+	writerLock         chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 
 	leaseReplayStreak, txReplayStreak replayStreak // for Claim and for Transact
 
 	claimBatcher, completionBatcher *batcher        // nil if requests are not batched
 	idleBatchConns                  chan *batchConn // see releaseBatchConn
-	batchProbe                      *batch.Probe
+	batchTestHook                   *batch.Probe
 }
 
-type holder = traits.Holder
+type traitsHolder = traits.Holder
 
 var (
 	_ driver.Driver     = (*Store)(nil)
@@ -116,26 +116,26 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	c.isPgx = failure.DeclaredIn(pooled.Driver(), "github.com/jackc/pgx")
 	s := &Store{dialect: d, config: c, statements: d.Statements(c.table)}
 	s.log = new(traits.Log)
-	s.tenancy = traits.NewPlace("", "idemsql", s.log)
+	s.tenantRouting = traits.NewPlace("", "idemsql", s.log)
 	if c.passiveHooks {
-		s.tenancy.Fix()
+		s.tenantRouting.Fix()
 	}
 	s.openPools(pooled)
-	s.holder = traits.Hold(traits.Traits{
-		LimitsRequests: true, SkipsCompleted: true, WhyNoExactlyOnce: d.WhyNoExactlyOnce, Place: s.tenancy, Log: s.log,
+	s.traitsHolder = traits.Hold(traits.Traits{
+		LimitsRequests: true, SkipsCompleted: true, WhyNoExactlyOnce: d.WhyNoExactlyOnce, Place: s.tenantRouting, Log: s.log,
 	})
 	if d.SingleWriter {
 		s.writerLock = make(chan struct{}, 1)
 	}
-	if err := s.readServerSettings(s.tenancy.Observe(ctx)); err != nil {
+	if err := s.readServerSettings(s.tenantRouting.Observe(ctx)); err != nil {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
 	_ = s.detectFirstFormat(ctx) // after an error, IsFirstFormat looks again
-	s.batchProbe = batch.ProbeIn(ctx)
-	if s.batchProbe != nil {
-		s.tenancy.Answered()
+	s.batchTestHook = batch.ProbeIn(ctx)
+	if s.batchTestHook != nil {
+		s.tenantRouting.Answered()
 	}
-	s.initBatchers(s.batchProbe.Force(s.batchLimits()))
+	s.initBatchers(s.batchTestHook.Force(s.batchLimits()))
 	return s, nil
 }
 
@@ -150,7 +150,7 @@ func (s *Store) readServerSettings(ctx context.Context) error {
 		s.maxOutcome = min(s.maxOutcome, settings.MaxOutcome)
 		s.clusterSyncSetting = settings.ClusterSync
 	}
-	return s.initSchemaStore(ctx)
+	return s.initQualifiedStore(ctx)
 }
 
 func toSqlxDB[T DB](db T) *sqlx.DB {

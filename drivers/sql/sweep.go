@@ -92,7 +92,7 @@ func (s *Store) sweepServer(ctx context.Context) {
 	go func() {
 		defer close(done)
 		defer s.sweeps.end()
-		s.sweepAndClose(context.WithoutCancel(ctx), to)
+		s.sweepAndCloseSender(context.WithoutCancel(ctx), to)
 	}()
 	select {
 	case <-done:
@@ -101,8 +101,8 @@ func (s *Store) sweepServer(ctx context.Context) {
 	}
 }
 
-// sweepAndClose sweeps on the connection of to, within sweepTimeout and then stepSweepTimeout.
-func (s *Store) sweepAndClose(ctx context.Context, to statementSender) {
+// sweepAndCloseSender sweeps on the connection of to, within sweepTimeout and then stepSweepTimeout.
+func (s *Store) sweepAndCloseSender(ctx context.Context, to statementSender) {
 	defer func() {
 		if panicked := recover(); panicked != nil { // no caller could recover it in this goroutine
 			s.log.Logger().ErrorContext(ctx, "idemsql: the client has panicked while expired records were deleted", "panic", panicked)
@@ -115,7 +115,7 @@ func (s *Store) sweepAndClose(ctx context.Context, to statementSender) {
 	defer to.close(ctx)
 
 	var from sweepCursor
-	if !s.tenancy.Varies() { // otherwise each sweep may be in the table of another tenant
+	if !s.tenantRouting.Varies() { // otherwise each sweep may be in the table of another tenant
 		from = s.sweeps.nextCursor()
 	}
 	next, err := executor{Store: s, conn: to.borrowed}.sweepFrom(ctx, from, func() { limit.Reset(stepSweepTimeout) })
@@ -151,16 +151,16 @@ func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beforeSteps f
 	}
 
 	beforeSteps()
-	if next.stepLinks, err = sweepBatches(ctx, s.purgeDueSteps, link, now, limit-purged); err != nil {
+	if next.stepLinks, err = sweepDueRows(ctx, s.purgeDueSteps, link, now, limit-purged); err != nil {
 		return sweepCursor{}, err
 	}
-	next.eraseTasks, err = sweepBatches(ctx, s.runEraseTasks, eraseTask, now, limit)
+	next.eraseTasks, err = sweepDueRows(ctx, s.runEraseTasks, eraseTask, now, limit)
 	return next, err
 }
 
-// sweepBatches handles up to limit rows from the earliest one that is due, and returns where the next sweep begins. Rows that
+// sweepDueRows handles up to limit rows from the earliest one that is due, and returns where the next sweep begins. Rows that
 // are only postponed count too, so that many of them do not make a sweep slow.
-func sweepBatches(ctx context.Context, batch dueRowHandler, earliest sql.NullInt64, now int64, limit int) (next int64, err error) {
+func sweepDueRows(ctx context.Context, batch dueRowHandler, earliest sql.NullInt64, now int64, limit int) (next int64, err error) {
 	if !earliest.Valid {
 		return now, nil
 	}

@@ -27,10 +27,10 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	if t := s.joinableTx(ctx); t != nil {
 		return s.join(ctx, t, &p.Claim, fn)
 	}
-	if err := s.checkNotNestedInWriter(ctx); err != nil {
+	if err := s.checkNoSingleWriterDeadlock(ctx); err != nil {
 		return driver.TransactResult{}, err
 	}
-	local, other, err := s.localClaims.add(ctx, p.Claim.Key, s.tenancy)
+	local, other, err := s.localClaims.addOrAwaitOther(ctx, p.Claim.Key, s.tenantRouting)
 	if err != nil {
 		return driver.TransactResult{}, s.wrapError("transact", err)
 	}
@@ -88,7 +88,7 @@ func (s *Store) transact(
 	if claim.Decision != driver.DecisionClaimed {
 		return driver.TransactResult{Claim: claim}, nil
 	}
-	local.grant(claim, p)
+	local.markGranted(claim, p)
 	return s.runAndCommit(ctx, o, claim, p, fn)
 }
 
@@ -132,7 +132,7 @@ func (s *Store) beginAndClaim(ctx context.Context, p *driver.ClaimParams, a *row
 
 	o.end() // release the connection first, because the next statement may need it
 	if err == nil && claim.Decision == driver.DecisionClaimed {
-		claim = s.blockPartlyCommitted(ctx, p, claim)
+		claim = s.blockKeyAfterPartialCommit(ctx, p, claim)
 	}
 	return nil, claim, err
 }
@@ -146,11 +146,11 @@ func (s *Store) txClaimArgs(p *driver.ClaimParams) *row.Args {
 	return a
 }
 
-// blockPartlyCommitted marks the outcome as unknown. It is called if an earlier transaction of the same call committed the
+// blockKeyAfterPartialCommit marks the outcome as unknown. It is called if an earlier transaction of the same call committed the
 // claim without an outcome. That happens if the function commits its transaction, or sends a statement that does so. A
 // part of the effect was committed too, so the function must not run again.
-func (s *Store) blockPartlyCommitted(ctx context.Context, p *driver.ClaimParams, claim driver.ClaimResult) driver.ClaimResult {
-	_ = s.markUnknown(ctx, p)
+func (s *Store) blockKeyAfterPartialCommit(ctx context.Context, p *driver.ClaimParams, claim driver.ClaimResult) driver.ClaimResult {
+	_ = s.markOutcomeUnknown(ctx, p)
 	claim.Decision, claim.Owner = driver.DecisionUncertain, p.Owner
 	return claim
 }
@@ -163,7 +163,7 @@ func (s *Store) runAndCommit(
 	res := driver.TransactResult{Claim: claim}
 	t := &txContext{
 		tx: o.tx, poolID: s.poolIdentity(), txPool: o.txPool,
-		inExactlyOnceFunction: true, guarded: !o.lacksGuard(), callLock: make(chan struct{}, 1),
+		inExactlyOnceFunction: true, hasGuard: !o.lacksGuard(), callLock: make(chan struct{}, 1),
 	}
 	t.begunBy = o
 	defer t.ended.Store(true)
@@ -176,10 +176,10 @@ func (s *Store) runAndCommit(
 	}
 	commitCtx, stop := o.commitContext(p.Lease)
 	defer stop()
-	o.conn.ExtendHangTimeout(uploadAllowanceInTx(c.Outcome))
+	o.conn.ExtendHangTimeout(extraUploadTimeoutInTx(c.Outcome))
 	in := o.executor()
-	in.scheduledJobs = t.scheduledJobs.Load()
-	if pipe, ok := o.pipelineFor(&c); ok {
+	in.scheduledJobCount = t.scheduledJobCount.Load()
+	if pipe, ok := o.asPipeliningTx(&c); ok {
 		res.Complete, err = o.completeAndCommitPipelined(commitCtx, pipe, in, p, &c)
 	} else {
 		res.Complete, err = o.completeThenCommit(ctx, commitCtx, in, p, &c)
@@ -203,7 +203,7 @@ func (o *ownedTx) callFunction(
 		switch ended := o.rollback(); {
 		case errors.Is(ended, sql.ErrTxDone):
 			o.end() // release the connection first, because the next statement may need it
-			err = o.blockIfCommitted(ctx, p, err)
+			err = o.blockKeyIfCommitted(ctx, p, err)
 		case ended != nil && o.lacksGuard(): // SQLite refuses a rollback after it has rolled back automatically
 			o.end()
 			err = executor{Store: o.Store}.blockKeyAfterEscapedWrites(ctx, p, err)
@@ -211,29 +211,30 @@ func (o *ownedTx) callFunction(
 	}()
 
 	defer o.conn.WatchFunction(ctx)()
-	o.starvation.functionStarted(o.Store)
-	defer o.starvation.functionEnded()
-	if c, err = fn(t.withParent(ctx), claim); err != nil {
+	o.starvationDetector.functionStarted(o.Store)
+	defer o.starvationDetector.functionEnded()
+	if c, err = fn(t.setParentContext(ctx), claim); err != nil {
 		return c, o.wrapConflict(wrapIfTxConflicted(o.tx, err))
 	}
 	succeeded = true
 	return c, nil
 }
 
-// blockIfCommitted is called if a function has ended its transaction, and the call has failed with cause. If the claim
-// was committed, a part of the effect may be too. Then blockIfCommitted marks the outcome as unknown, and adds
+// blockKeyIfCommitted is called if a function has ended its transaction, and the call has failed with cause. If the claim
+// was committed, a part of the effect may be too. Then blockKeyIfCommitted marks the outcome as unknown, and adds
 // [driver.ErrCommitted] to cause.
-func (s *Store) blockIfCommitted(ctx context.Context, p *driver.ClaimParams, cause error) error {
+func (s *Store) blockKeyIfCommitted(ctx context.Context, p *driver.ClaimParams, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), minCommitTimeout)
 	defer cancel()
-	if s.markUnknown(ctx, p) != nil {
+	if s.markOutcomeUnknown(ctx, p) != nil {
 		return cause
 	}
 	return fmt.Errorf("%w: %w", driver.ErrCommitted, cause)
 }
 
-// markUnknown marks the outcome of a committed claim as unknown. If it fails, the outcome becomes unknown when the lease expires.
-func (s *Store) markUnknown(ctx context.Context, p *driver.ClaimParams) error {
+// markOutcomeUnknown marks the outcome of a committed claim as unknown. If it fails, the outcome becomes unknown when the lease
+// expires.
+func (s *Store) markOutcomeUnknown(ctx context.Context, p *driver.ClaimParams) error {
 	_, err := executor{Store: s}.complete(ctx, unknownOutcomeParams(p))
 	return err
 }

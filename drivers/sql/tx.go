@@ -23,7 +23,7 @@ func Tx(ctx context.Context) (*sqlx.Tx, bool) {
 	}
 	standard, ok := t.tx.(sqlconn.StandardTx)
 	if ok {
-		t.handedOut.Store(true)
+		t.exposedToApplication.Store(true)
 	}
 	return standard.Tx, ok
 }

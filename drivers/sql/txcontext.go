@@ -20,14 +20,14 @@ type txContext struct {
 	begunBy               *ownedTx     // nil if the application began the transaction
 	savepointDepth        int          // the number of open savepoints
 	inExactlyOnceFunction bool         // the context belongs to an ExactlyOnce function, and was not returned by Join
-	guarded               bool         // see [dialect.Guard]
+	hasGuard              bool         // see [dialect.Guard]
 
-	handedOut  atomic.Bool // Tx or Native has returned the transaction to the application
-	markedUsed atomic.Bool // see MarkUsed
-	joined     atomic.Bool // a nested call has joined it
-	ended      atomic.Bool // the store's call that owns the transaction has returned
+	exposedToApplication atomic.Bool // Tx or Native has returned the transaction to the application
+	markedUsed           atomic.Bool // see MarkUsed
+	joinedByNestedCall   atomic.Bool // a nested call has joined it
+	ended                atomic.Bool // the store's call that owns the transaction has returned
 
-	scheduledJobs atomic.Int64 // counts the calls of Schedule
+	scheduledJobCount atomic.Int64 // counts the calls of Schedule
 
 	// callLock is a semaphore that a call holds while it runs in the transaction. Only one can run at a time, because
 	// otherwise the savepoint of one call could roll back the writes of another.
@@ -51,16 +51,19 @@ func (t *txContext) MarkUsed() { t.markedUsed.Store(true) }
 
 // Used implements [driver.WatchedTransaction].
 func (t *txContext) Used() bool {
-	return t.handedOut.Load() || t.mayWriteNothing() || t.scheduledJobs.Load() > 0
+	return t.exposedToApplication.Load() || t.isExemptFromWriteCheck() || t.scheduledJobCount.Load() > 0
 }
 
-// mayWriteNothing reports whether it is no mistake if the function writes nothing: it called MarkUsed, or a nested call joined.
-func (t *txContext) mayWriteNothing() bool { return t.markedUsed.Load() || t.joined.Load() }
+// isExemptFromWriteCheck reports whether it is no mistake if the function writes nothing: it called MarkUsed, or a nested call
+// joined.
+func (t *txContext) isExemptFromWriteCheck() bool {
+	return t.markedUsed.Load() || t.joinedByNestedCall.Load()
+}
 
 // wroteNothing reports whether the function has written nothing except jobs of Schedule. byServer is true if the database has
 // reported that the function wrote no row.
 func (t *txContext) wroteNothing(byServer bool) bool {
-	return !t.mayWriteNothing() && (byServer || !t.handedOut.Load())
+	return !t.isExemptFromWriteCheck() && (byServer || !t.exposedToApplication.Load())
 }
 
 // txFromContext returns the transaction that ctx carries under the key, or nil.
@@ -69,7 +72,7 @@ func txFromContext(ctx context.Context, key any) *txContext {
 	return t
 }
 
-func (t *txContext) withParent(ctx context.Context) context.Context {
+func (t *txContext) setParentContext(ctx context.Context) context.Context {
 	t.Context = ctx
 	return t
 }

@@ -41,7 +41,7 @@ type verification struct {
 //   - an innodb_doublewrite that cannot repair a page
 //   - group_replication_consistency=EVENTUAL with a single primary
 func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
-	if err := s.checkNotNestedInWriter(ctx); err != nil {
+	if err := s.checkNoSingleWriterDeadlock(ctx); err != nil {
 		return driver.VerifyResult{}, err
 	}
 	v := &verification{Store: s}
@@ -72,7 +72,7 @@ func (v *verification) run(ctx context.Context) (err error) {
 		return err
 	}
 	v.checkSessionsVisible(ctx)
-	if err := v.initSchemaStore(ctx); err != nil || v.config.unprepared || v.clusterSyncSetting != nil {
+	if err := v.initQualifiedStore(ctx); err != nil || v.config.unprepared || v.clusterSyncSetting != nil {
 		return err
 	}
 	for _, p := range []*pool{&v.pool, v.secondPool} {
@@ -82,7 +82,7 @@ func (v *verification) run(ctx context.Context) (err error) {
 		if p.conns.Remote() {
 			_ = v.prepareTxStatements(ctx, p) // the user may lack the right to write, which has been reported
 		}
-		if qualified, ok := (executor{Store: v.Store, targetPool: p}).forSchemaStore(); ok {
+		if qualified, ok := (executor{Store: v.Store, targetPool: p}).forQualifiedStore(); ok {
 			if _, err := qualified.prepare(ctx, qualified.targetPool, stmt.Locate); err != nil {
 				return err
 			}
@@ -126,7 +126,7 @@ func (v *verification) checkSchemaAndSettings(ctx context.Context) error {
 		v.checks.Warnf("The pool has no limit, so a burst of calls can use up the connections of the server. " +
 			"Call SetMaxOpenConns and SetMaxIdleConns with the same number, such as 20.")
 	}
-	return v.tryWrites(ctx)
+	return v.checkWritePermissions(ctx)
 }
 
 // checkSessionsVisible warns if the store cannot list the server's sessions, which the watchdog needs.
@@ -153,8 +153,8 @@ func (v *verification) checkDueIndex(ctx context.Context) error {
 	return nil
 }
 
-// tryWrites runs each kind of write that calls need, on no row, and warns of those that the server refuses.
-func (v *verification) tryWrites(ctx context.Context) error {
+// checkWritePermissions runs each kind of write that calls need, on no row, and warns of those that the server refuses.
+func (v *verification) checkWritePermissions(ctx context.Context) error {
 	const noRow = " WHERE scope = 'verify' AND id = 'verify' AND 1 = 0"
 	for _, write := range [...]struct{ statement, otherwise string }{
 		{"INSERT INTO {table} SELECT * FROM {table}", "calls with new keys fail"},
