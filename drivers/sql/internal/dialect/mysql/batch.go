@@ -19,17 +19,17 @@ import (
 // In these statements, {members} is a table with a row for each member of the batch, and a :parameter is a column of
 // that table. The order of joins and the index are fixed, because a scan would lock the rows of other keys.
 const (
-	joinMemberRecordSQL = ` STRAIGHT_JOIN {table} AS t FORCE INDEX (PRIMARY) ON t.scope = :scope AND t.id = :id`
+	joinRecordsByKeySQL = ` STRAIGHT_JOIN {table} AS t FORCE INDEX (PRIMARY) ON t.scope = :scope AND t.id = :id`
 	whereClaimHeldSQL   = ` WHERE t.state = 1 AND t.token = :token AND t.format <= :format`
 
 	// truncatedRecordColumns is {record} with enough of the outcome to see whether it is above dialect.MaxBatchedReplay.
 	truncatedRecordColumns = `{numbers}, token, fingerprint, owner, LEFT(outcome, {replay} + 1)`
 
 	// batchReadSQL fails at once if a row is locked, even one that is not committed yet.
-	batchReadSQL = `SELECT place, 0, ` + truncatedRecordColumns + ` FROM {members}` + joinMemberRecordSQL + ` FOR SHARE OF t NOWAIT`
+	batchReadSQL = `SELECT place, 0, ` + truncatedRecordColumns + ` FROM {members}` + joinRecordsByKeySQL + ` FOR SHARE OF t NOWAIT`
 
-	// batchCompletedAtSQL returns the time at which each member's token has completed its key.
-	batchCompletedAtSQL = `SELECT place, ended_at, {numbers}, token, fingerprint, owner, NULL FROM {members}` + joinMemberRecordSQL + `
+	// batchReadCompletionTimesSQL returns the time at which each member's token has completed its key.
+	batchReadCompletionTimesSQL = `SELECT place, ended_at, {numbers}, token, fingerprint, owner, NULL FROM {members}` + joinRecordsByKeySQL + `
 WHERE t.state = :to AND t.token = :token`
 )
 
@@ -50,13 +50,13 @@ SET ended_at = LAST_INSERT_ID({started}),
 	//nolint:unqueryvet // the columns are those of {members}
 	mysqlBatchCompleteSQL = `
 UPDATE /*+ SET_VAR(sql_safe_updates = 0) NO_MERGE(b) */
-	(SELECT b.* FROM {members}` + joinMemberRecordSQL + ` FOR UPDATE OF t SKIP LOCKED) AS b` + joinMemberRecordSQL + setOutcomeSQL + whereClaimHeldSQL
+	(SELECT b.* FROM {members}` + joinRecordsByKeySQL + ` FOR UPDATE OF t SKIP LOCKED) AS b` + joinRecordsByKeySQL + setOutcomeSQL + whereClaimHeldSQL
 
 	mariadbBatchClaimSQL = `SET STATEMENT innodb_lock_wait_timeout = 0 FOR` + batchInsertSQL + `
 ON DUPLICATE KEY UPDATE fence = {table}.fence RETURNING scope, id, ` + truncatedRecordColumns
 
 	mariadbBatchCompleteSQL = `SET STATEMENT innodb_lock_wait_timeout = 0, sql_safe_updates = 0 FOR
-UPDATE {members}` + joinMemberRecordSQL + setOutcomeSQL + whereClaimHeldSQL
+UPDATE {members}` + joinRecordsByKeySQL + setOutcomeSQL + whereClaimHeldSQL
 )
 
 // shortRowLockWait limits the waits that MySQL's batches cannot refuse: for a locked gap of an index, and for a row that
@@ -80,7 +80,7 @@ func newReadThenInsertBatch(d *dialect.Dialect, table string) dialect.Batch {
 	inserts := compileBatchStatement(d, table, batchInsertSQL)
 
 	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) error {
-		if err := d.QueryBatchResults(ctx, conn, reads.sql, reads.bindMembers(members), members); err != nil {
+		if err := d.QueryBatchResults(ctx, conn, reads.sql, reads.encodeArgs(members), members); err != nil {
 			return err
 		}
 		absent := slices.DeleteFunc(slices.Clone(members), (*dialect.BatchRequest).HasResult)
@@ -88,7 +88,7 @@ func newReadThenInsertBatch(d *dialect.Dialect, table string) dialect.Batch {
 			return nil
 		}
 
-		at, _, err := inserts.writeMembers(ctx, conn, absent)
+		at, _, err := inserts.execBatch(ctx, conn, absent)
 		for _, m := range absent {
 			m.WrittenAt = at
 		}
@@ -101,7 +101,7 @@ func newInsertReturningBatch(d *dialect.Dialect, table string) dialect.Batch {
 	claims := compileBatchStatement(d, table, mariadbBatchClaimSQL)
 
 	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) error {
-		return conn.Query(ctx, claims.sql, claims.bindMembers(members), row.ScanKeyed(d.Unit, func(k driver.Key, found *row.Record) {
+		return conn.Query(ctx, claims.sql, claims.encodeArgs(members), row.ScanKeyed(d.Unit, func(k driver.Key, found *row.Record) {
 			i, ok := slices.BinarySearchFunc(members, k, dialect.CompareKey)
 			if !ok {
 				return
@@ -121,10 +121,10 @@ func newInsertReturningBatch(d *dialect.Dialect, table string) dialect.Batch {
 // statement finds out which.
 func newCompletionBatch(d *dialect.Dialect, table, template string) dialect.Batch {
 	completions := compileBatchStatement(d, table, template)
-	completed := compileBatchStatement(d, table, batchCompletedAtSQL)
+	completed := compileBatchStatement(d, table, batchReadCompletionTimesSQL)
 
 	return func(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) error {
-		at, changed, err := completions.writeMembers(ctx, conn, members)
+		at, changed, err := completions.execBatch(ctx, conn, members)
 		if err != nil || changed == 0 {
 			return err
 		}
@@ -135,7 +135,7 @@ func newCompletionBatch(d *dialect.Dialect, table, template string) dialect.Batc
 			return nil
 		}
 
-		if d.QueryBatchResults(ctx, conn, completed.sql, completed.bindMembers(members), members) != nil {
+		if d.QueryBatchResults(ctx, conn, completed.sql, completed.encodeArgs(members), members) != nil {
 			return driver.ErrUnknown // whatever the error says, the UPDATE was committed
 		}
 		for _, m := range members {
@@ -180,8 +180,8 @@ func compileBatchStatement(d *dialect.Dialect, table, template string) batchStat
 	return batchStatement{sql: d.Compile(template, table).SQL, params: fields}
 }
 
-// bindMembers returns the arguments of the statement. A field that is left out is NULL.
-func (st batchStatement) bindMembers(members []*dialect.BatchRequest) []any {
+// encodeArgs returns the arguments of the statement. A field that is left out is NULL.
+func (st batchStatement) encodeArgs(members []*dialect.BatchRequest) []any {
 	const usualField = 32 // bytes
 	text := make([]byte, 0, usualField*len(st.params)*len(members))
 
@@ -210,9 +210,9 @@ func (st batchStatement) bindMembers(members []*dialect.BatchRequest) []any {
 	return []any{text}
 }
 
-// writeMembers runs the statement, and returns its time and the number of rows that it has changed.
-func (st batchStatement) writeMembers(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) (at, changed int64, err error) {
-	res, err := conn.Exec(ctx, st.sql, st.bindMembers(members)...)
+// execBatch runs the statement, and returns its time and the number of rows that it has changed.
+func (st batchStatement) execBatch(ctx context.Context, conn sqlconn.Statements, members []*dialect.BatchRequest) (at, changed int64, err error) {
+	res, err := conn.Exec(ctx, st.sql, st.encodeArgs(members)...)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -16,12 +16,12 @@ func clusterSyncSetting(variables map[string]string) *sqlconn.Setting {
 		statements = 7 // the bits of wsrep_sync_wait for SELECT, UPDATE and DELETE, and INSERT
 	)
 	waits, _ := strconv.Atoi(variables["wsrep_sync_wait"])
-	if variables["wsrep_on"] == switchedOn && waits&statements != statements {
+	if variables["wsrep_on"] == variableOn && waits&statements != statements {
 		return &sqlconn.Setting{On: galera + strconv.Itoa(waits|statements), Off: galera + strconv.Itoa(waits)}
 	}
 
 	level := variables["group_replication_consistency"]
-	if variables["group_replication_single_primary_mode"] == switchedOff && (level == "EVENTUAL" || level == "BEFORE_ON_PRIMARY_FAILOVER") {
+	if variables["group_replication_single_primary_mode"] == variableOff && (level == "EVENTUAL" || level == "BEFORE_ON_PRIMARY_FAILOVER") {
 		return &sqlconn.Setting{On: group + "'BEFORE'", Off: group + "'" + level + "'"}
 	}
 	return nil

@@ -19,10 +19,10 @@ func checkReplicas(ctx context.Context, v *dialect.Verification, variables map[s
 // (https://dev.mysql.com/doc/refman/8.4/en/replication-semisync.html).
 func semisynchronousRisks(variables map[string]string, replicas int) (warnings []string) {
 	prefix, count := "rpl_semi_sync_source_", "wait_for_replica_count"
-	if variables[prefix+"enabled"] != switchedOn {
+	if variables[prefix+"enabled"] != variableOn {
 		prefix, count = "rpl_semi_sync_master_", "wait_for_slave_count"
 	}
-	if variables[prefix+"enabled"] != switchedOn {
+	if variables[prefix+"enabled"] != variableOn {
 		if replicas > 0 {
 			warnings = append(warnings, dialect.AsynchronousReplica+"Use semisynchronous replication.")
 		}

@@ -32,8 +32,8 @@ func readSettings(ctx context.Context, db *sql.DB, unprepared bool) (dialect.Set
 
 // The values of a switch in SHOW VARIABLES.
 const (
-	switchedOn  = "ON"
-	switchedOff = "OFF"
+	variableOn  = "ON"
+	variableOff = "OFF"
 )
 
 // querier is a pool or a connection.

@@ -63,10 +63,10 @@ func checkDataLossRisks(ctx context.Context, v *dialect.Verification) error {
 	if err != nil {
 		return err
 	}
-	if doublewrite := variables["innodb_doublewrite"]; doublewrite == switchedOff || doublewrite == "DETECT_ONLY" {
+	if doublewrite := variables["innodb_doublewrite"]; doublewrite == variableOff || doublewrite == "DETECT_ONLY" {
 		v.Warnf("With innodb_doublewrite=%s, a power failure may damage records, unless the storage writes pages atomically.", doublewrite)
 	}
-	if variables["group_replication_single_primary_mode"] == switchedOn && variables["group_replication_consistency"] == "EVENTUAL" {
+	if variables["group_replication_single_primary_mode"] == variableOn && variables["group_replication_consistency"] == "EVENTUAL" {
 		v.Warnf("With group_replication_consistency=EVENTUAL, a new primary answers before it has applied the latest claims. " +
 			"Then their outcomes are not stored. Set it to BEFORE_ON_PRIMARY_FAILOVER.")
 	}
