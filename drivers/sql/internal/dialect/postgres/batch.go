@@ -12,11 +12,11 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// batchWhereSQL ends the query for the members of a batch. Both conditions are always true.
+// batchLockTimeoutAndPlanSQL ends the query for the members of a batch. Both conditions are always true.
 //
 // The first makes the batch fail soon if a row is locked, so that only that member waits. The setting ends with the
 // statement. The second makes the planner expect one row, or else it would keep a plan that scans a table that was small.
-const batchWhereSQL = ` WHERE (SELECT set_config('lock_timeout', '50ms', true)) IS NOT NULL AND place + 0 = place`
+const batchLockTimeoutAndPlanSQL = ` WHERE (SELECT set_config('lock_timeout', '50ms', true)) IS NOT NULL AND place + 0 = place`
 
 // batchClaimSQL and batchCompleteSQL are stmt.Claim and stmt.Complete with an array for each parameter. A row begins with
 // the place of its member, counted from 1.
@@ -28,16 +28,16 @@ WITH b AS MATERIALIZED (
 	SELECT b.*, r.*, {now} AS n
 	FROM unnest(CAST(:scope AS bytea[]), CAST(:id AS bytea[]), CAST(:token AS bytea[]), CAST(:format AS smallint[]),
 		CAST(:guarantee AS smallint[]), CAST(:on_lapse AS smallint[]), CAST(:fingerprint AS bytea[]), CAST(:owner AS bytea[]),
-		CAST(:lease AS bigint[]), ` + retentionArraysSQL + `) WITH ORDINALITY
+		CAST(:lease AS bigint[]), ` + retentionAndOutcomeArraysSQL + `) WITH ORDINALITY
 		AS b (scope, id, token, format, guarantee, on_lapse, fingerprint, owner, lease, retention, tombstone, sign, keep, outcome, place)
 	LEFT JOIN LATERAL (SELECT {record} FROM {table} AS t WHERE t.scope = b.scope AND t.id = b.id
 		AND coalesce(octet_length(t.outcome), 0) <= {replay} LIMIT 1)
-		AS r (numbers, old_token, old_fingerprint, old_owner, old_outcome) ON true` + batchWhereSQL + `),
+		AS r (numbers, old_token, old_fingerprint, old_owner, old_outcome) ON true` + batchLockTimeoutAndPlanSQL + `),
 i AS (
 	INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over,
 		fingerprint, owner, claimed_at, lease_end, retention, tombstone, purge_at, outcome)
 	SELECT scope, id, format, 1, guarantee, on_lapse, token, n AS fence, n AS generation, 1, false,
-		fingerprint, owner, n, n + lease, retention, tombstone, ` + memberPurgeAt(`n + lease`) + `, outcome
+		fingerprint, owner, n, n + lease, retention, tombstone, ` + batchPurgeAtSQL(`n + lease`) + `, outcome
 	FROM b WHERE numbers IS NULL ON CONFLICT (scope, id) DO NOTHING RETURNING scope, id)
 SELECT place, CASE WHEN numbers IS NULL THEN n ELSE 0 END, numbers, old_token, old_fingerprint, old_owner, old_outcome
 FROM b WHERE numbers IS NOT NULL OR (scope, id) IN (SELECT scope, id FROM i)`
@@ -46,20 +46,20 @@ FROM b WHERE numbers IS NOT NULL OR (scope, id) IN (SELECT scope, id FROM i)`
 WITH b AS MATERIALIZED (
 	SELECT *, {now} AS n
 	FROM unnest(CAST(:scope AS bytea[]), CAST(:id AS bytea[]), CAST(:token AS bytea[]), CAST(:format AS smallint[]),
-		CAST(:to AS smallint[]), ` + retentionArraysSQL + `) WITH ORDINALITY
-		AS b (scope, id, token, format, state, retention, tombstone, sign, keep, outcome, place)` + batchWhereSQL + `)
+		CAST(:to AS smallint[]), ` + retentionAndOutcomeArraysSQL + `) WITH ORDINALITY
+		AS b (scope, id, token, format, state, retention, tombstone, sign, keep, outcome, place)` + batchLockTimeoutAndPlanSQL + `)
 UPDATE {table} AS t SET state = b.state, format = b.format, lease_end = NULL, ended_at = n,
 	outcome = b.outcome, retention = b.retention, tombstone = b.tombstone,
-	purge_at = CASE WHEN purge_at - n - keep BETWEEN 0 AND keep / 8 THEN purge_at ELSE ` + memberPurgeAt(`n`) + ` END
+	purge_at = CASE WHEN purge_at - n - keep BETWEEN 0 AND keep / 8 THEN purge_at ELSE ` + batchPurgeAtSQL(`n`) + ` END
 FROM b WHERE t.scope = b.scope AND t.id = b.id AND t.state = 1 AND t.token = b.token AND t.format <= b.format
 RETURNING place, ended_at, ` + emptyRecordColumns
 )
 
-const retentionArraysSQL = `CAST(:retention AS bigint[]), CAST(:tombstone AS bigint[]), CAST(:sign AS bigint[]), CAST(:keep AS bigint[]),
+const retentionAndOutcomeArraysSQL = `CAST(:retention AS bigint[]), CAST(:tombstone AS bigint[]), CAST(:sign AS bigint[]), CAST(:keep AS bigint[]),
 		CAST(:outcome AS bytea[])`
 
-// memberPurgeAt is [row.PurgeAt] with the columns of a member in place of parameters.
-func memberPurgeAt(end string) string { return strings.ReplaceAll(row.PurgeAt(end), ":", "b.") }
+// batchPurgeAtSQL is [row.PurgeAt] with the columns of a member in place of parameters.
+func batchPurgeAtSQL(end string) string { return strings.ReplaceAll(row.PurgeAt(end), ":", "b.") }
 
 func newBatches(d *dialect.Dialect, table string) (claims, completions dialect.Batch) {
 	return newArrayBatch(d, table, batchClaimSQL), newArrayBatch(d, table, batchCompleteSQL)

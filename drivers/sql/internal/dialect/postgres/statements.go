@@ -56,7 +56,7 @@ UPDATE {table} AS t SET format = CAST(:format AS smallint), state = 1, guarantee
 	attempt = CASE WHEN CAST(:fresh AS bigint) = 1 THEN 1 ELSE attempt + 1 END,
 	took_over = CAST(:took_over AS bigint) = 1, fingerprint = :fingerprint, owner = :owner,
 	claimed_at = n, lease_end = n + :lease, ended_at = NULL,
-	retention = :retention, tombstone = :tombstone, purge_at = ` + typedPurgeAt(`n + :lease`) + `, outcome = :outcome
+	retention = :retention, tombstone = :tombstone, purge_at = ` + purgeAtWithCastsSQL(`n + :lease`) + `, outcome = :outcome
 FROM c WHERE t.scope = c.scope AND t.id = c.id AND n > :from AND n <= :until
 RETURNING claimed_at`,
 
@@ -82,7 +82,7 @@ RETURNING lease_end - {now}`,
 	stmt.Resolve: `
 UPDATE {table} SET state = CAST(:to AS smallint), format = :format, token = :token, outcome = :outcome, lease_end = NULL,
 	ended_at = coalesce(:ended, {now}),
-	retention = :retention, tombstone = :tombstone, purge_at = ` + typedPurgeAt(`coalesce(:ended, {now})`) + `,
+	retention = :retention, tombstone = :tombstone, purge_at = ` + purgeAtWithCastsSQL(`coalesce(:ended, {now})`) + `,
 	attempt = attempt - :uncounted, fence = fence + :raise
 WHERE ` + recordUnchangedSQL + ` AND {now} > :from AND {now} <= :until
 RETURNING ended_at`,
@@ -124,7 +124,7 @@ UNION ALL
 	stmt.HasDueIndex: hasDueIndexSQL,
 
 	stmt.Postpone: `
-UPDATE {table} SET purge_at = ` + typedPurgeAt(`{now}`) + `
+UPDATE {table} SET purge_at = ` + purgeAtWithCastsSQL(`{now}`) + `
 WHERE scope = :scope AND id = :id AND EXISTS (
 	SELECT FROM {table} WHERE scope = :scope AND id = :id AND fence = :fence AND format <= :format AND +` + row.IsUnfinished + `
 	FOR UPDATE SKIP LOCKED)
@@ -159,7 +159,7 @@ INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence
 SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 1, CAST(:guarantee AS smallint),
 	CAST(:on_lapse AS smallint), CAST(:token AS bytea), n AS fence, n AS generation, 1, false, CAST(:fingerprint AS bytea), CAST(:owner AS bytea),
 	n, n + CAST(:lease AS bigint), CAST(:retention AS bigint), CAST(:tombstone AS bigint),
-	` + typedPurgeAt(`n + CAST(:lease AS bigint)`) + `, CAST(:outcome AS bytea)`
+	` + purgeAtWithCastsSQL(`n + CAST(:lease AS bigint)`) + `, CAST(:outcome AS bytea)`
 
 // completeSQL leaves purge_at unchanged if that delays the purge by at most an eighth of :keep, to avoid an index update.
 // cmin counts the earlier statements of the transaction that have written or locked rows. If all of them are the store's
@@ -168,12 +168,12 @@ var completeSQL = `
 UPDATE {table} SET state = CAST(:to AS smallint), format = :format, lease_end = NULL, ended_at = {now},
 	outcome = :outcome,
 	retention = :retention, tombstone = :tombstone,
-	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND CAST(:keep AS bigint) / 8 THEN purge_at ELSE ` + typedPurgeAt(`{now}`) + ` END
+	purge_at = CASE WHEN purge_at - {now} - :keep BETWEEN 0 AND CAST(:keep AS bigint) / 8 THEN purge_at ELSE ` + purgeAtWithCastsSQL(`{now}`) + ` END
 WHERE scope = :scope AND id = :id AND state = 1 AND token = :token AND format <= :format
 RETURNING CASE WHEN CAST(CAST(cmin AS text) AS bigint) = :writes THEN -ended_at ELSE ended_at END`
 
-// typedPurgeAt is [row.PurgeAt] with the types of the parameters, which the server cannot always infer.
-func typedPurgeAt(end string) string {
+// purgeAtWithCastsSQL is [row.PurgeAt] with the types of the parameters, which the server cannot always infer.
+func purgeAtWithCastsSQL(end string) string {
 	return strings.NewReplacer(":sign", "CAST(:sign AS bigint)", ":keep", "CAST(:keep AS bigint)").Replace(row.PurgeAt(end))
 }
 
