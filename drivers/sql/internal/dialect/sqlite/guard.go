@@ -13,7 +13,7 @@ import (
 // commitGuard uses SQLite's commit hook to reject every commit until Allow is called
 // (https://www.sqlite.org/c3ref/commit_hook.html). Without the hook, it uses [guardTriggers].
 type commitGuard struct {
-	protected     bool
+	isInstalled   bool
 	triggers      guardTriggers
 	commitAllowed atomic.Bool
 }
@@ -28,11 +28,11 @@ func (g *commitGuard) Start(ctx context.Context, c *sqlx.Conn) error {
 			}
 			register.Call([]reflect.Value{hook})
 		}
-		g.protected = ok
+		g.isInstalled = ok
 		return nil
 	})
-	if err == nil && !g.protected {
-		g.protected = g.triggers.create(ctx, c)
+	if err == nil && !g.isInstalled {
+		g.isInstalled = g.triggers.create(ctx, c)
 	}
 	return err
 }
@@ -51,7 +51,7 @@ func (g *commitGuard) commitHook() int32 {
 	return 1
 }
 
-func (g *commitGuard) IsEffective() bool { return g.protected }
+func (g *commitGuard) IsEffective() bool { return g.isInstalled }
 
 func (g *commitGuard) AllowCommit() { g.commitAllowed.Store(true) }
 

@@ -44,7 +44,7 @@ var Dialect = dialect.Dialect{
 		Undo:            []string{`ROLLBACK`},
 		HasVersionTable: `SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{table}_version'`,
 		Columns:         `SELECT name FROM pragma_table_info('{table}') ORDER BY cid`,
-		AddDueIndex:     `CREATE INDEX {table}_due ON {table} (` + indexedScopeSQL + `, purge_at) WHERE purge_at < 0`,
+		AddDueIndex:     `CREATE INDEX {table}_due ON {table} (` + dueIndexScopeExpr + `, purge_at) WHERE purge_at < 0`,
 		OwnerType:       "BLOB",
 	},
 }

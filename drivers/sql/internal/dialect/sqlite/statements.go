@@ -68,8 +68,8 @@ SELECT scope, id, {head} FROM {table} WHERE rowid IN (
 	SELECT place FROM (SELECT rowid AS place FROM {table} WHERE (scope, id) > (:scope, :id) ORDER BY scope, id LIMIT 1 OFFSET :limit - 1))
 ORDER BY +scope, +id`, // the plus keeps SQLite from reading the whole primary key for its order
 
-	stmt.Count: dialect.CountToResume + ` AND ` + indexedScopeSQL + ` = :scope`,
-	stmt.Unfinished: `SELECT ` + row.DueAt + `, scope, id, {record} FROM {table} WHERE ` + row.IsDueFrom + ` AND ` + indexedScopeSQL + ` = :scope
+	stmt.Count: dialect.CountToResume + ` AND ` + dueIndexScopeExpr + ` = :scope`,
+	stmt.Unfinished: `SELECT ` + row.DueAt + `, scope, id, {record} FROM {table} WHERE ` + row.IsDueFrom + ` AND ` + dueIndexScopeExpr + ` = :scope
 ORDER BY ` + row.LongestUnfinishedFirst + ` LIMIT :limit`,
 
 	stmt.HasDueIndex: `SELECT count(*) FROM sqlite_master WHERE type = 'index' AND name = '{table}_due'`,
@@ -89,9 +89,9 @@ const (
 	recordUnchangedSQL = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base
 	AND {now} > :from AND {now} <= :until`
 
-	// indexedScopeSQL is the scope as the index of unfinished keys has it. In a table without that index, the cast keeps SQLite
+	// dueIndexScopeExpr is the scope as the index of unfinished keys has it. In a table without that index, the cast keeps SQLite
 	// from using the primary key, with which it would read all finished records of the scope.
-	indexedScopeSQL = `CAST(scope AS BLOB)`
+	dueIndexScopeExpr = `CAST(scope AS BLOB)`
 )
 
 var insertClaimSQL = `
