@@ -15,7 +15,7 @@ import (
 // so an encoding never changes.
 //
 //	purge_at   From 0: when the row may be deleted. Below 0: when the key becomes unfinished, negated. From
-//	           stepLinkTimeBase: when a link is reviewed (see ../../steps.go), plus stepLinkTimeBase. From eraseTaskTimeBase:
+//	           stepLinkPurgeAtBase: when a link is reviewed (see ../../steps.go), plus stepLinkPurgeAtBase. From eraseTaskPurgeAtBase:
 //	           the same for an erase task (see ../../erase.go). One index finds all four.
 //	outcome    Until the record is completed, the input of a function that can be resumed. After it has been erased, only
 //	           its first byte, because earlier versions refuse a completed record without an outcome.
@@ -24,9 +24,9 @@ import (
 //	token      Zero: Resolve has written the record.
 
 const (
-	stepLinkTimeBase    = `4000000000000000000`
-	eraseTaskTimeBase   = `5000000000000000000`
-	eraseTaskTimeOffset = 1e18 // from stepLinkTimeBase to eraseTaskTimeBase
+	stepLinkPurgeAtBase    = `4000000000000000000`
+	eraseTaskPurgeAtBase   = `5000000000000000000`
+	eraseTaskPurgeAtOffset = 1e18 // from stepLinkPurgeAtBase to eraseTaskPurgeAtBase
 )
 
 // Conditions and assignments for statements.
@@ -35,28 +35,28 @@ const (
 	IsUnfinished   = `purge_at BETWEEN -{started} AND -1`
 	IsToResume     = `purge_at < 0`
 	IsDueFrom      = IsToResume + ` AND purge_at BETWEEN -{started} AND :until` // the first half lets the server use a partial index
-	IsDueLink      = `purge_at BETWEEN ` + stepLinkTimeBase + ` + :review_from AND ` + stepLinkTimeBase + ` + {started}`
-	IsDueEraseTask = `purge_at BETWEEN ` + eraseTaskTimeBase + ` + :remind_from AND ` + eraseTaskTimeBase + ` + {started}`
+	IsDueLink      = `purge_at BETWEEN ` + stepLinkPurgeAtBase + ` + :review_from AND ` + stepLinkPurgeAtBase + ` + {started}`
+	IsDueEraseTask = `purge_at BETWEEN ` + eraseTaskPurgeAtBase + ` + :remind_from AND ` + eraseTaskPurgeAtBase + ` + {started}`
 	HasNoInput     = `outcome IS NULL`
 
 	DueAt                  = `-purge_at`
-	LinkDueAt              = `purge_at - ` + stepLinkTimeBase
-	EraseTaskDueAt         = `purge_at - ` + eraseTaskTimeBase
+	LinkDueAt              = `purge_at - ` + stepLinkPurgeAtBase
+	EraseTaskDueAt         = `purge_at - ` + eraseTaskPurgeAtBase
 	LongestUnfinishedFirst = `purge_at DESC`
 
-	ReviewAfterKeep = stepLinkTimeBase + ` + {started} + :keep`
-	ReviewTomorrow  = `purge_at = ` + stepLinkTimeBase + ` + {started} + 86400000000`
+	ReviewAfterKeep = stepLinkPurgeAtBase + ` + {started} + :keep`
+	ReviewTomorrow  = `purge_at = ` + stepLinkPurgeAtBase + ` + {started} + 86400000000`
 	KeepOnlyMarks   = `tombstone = CASE WHEN tombstone < 0 THEN tombstone ELSE 0 END`
 
 	EraseExpiredOutcome = `outcome = CASE WHEN state = 2 AND ended_at + retention < {started} THEN substr(outcome, 1, 1) ELSE outcome END`
 )
 
 // SetEraseTaskDueAfter makes the row that stmt.InsertLink inserts an erase task, which is due after the given µs.
-func (a *Args) SetEraseTaskDueAfter(us int64) { a[param.Keep] = eraseTaskTimeOffset + us }
+func (a *Args) SetEraseTaskDueAfter(us int64) { a[param.Keep] = eraseTaskPurgeAtOffset + us }
 
 // PostponeEraseTask returns the assignment that postpones an erase task by the given µs.
 func PostponeEraseTask(us int64) string {
-	return `purge_at = ` + eraseTaskTimeBase + ` + {started} + ` + strconv.FormatInt(us, 10)
+	return `purge_at = ` + eraseTaskPurgeAtBase + ` + {started} + ` + strconv.FormatInt(us, 10)
 }
 
 // PurgeAt returns the SQL for the purge_at that [Args.SetRetention] or [Args.ResumeAfter] has asked for. end is the SQL
@@ -118,8 +118,8 @@ func MarksOf(r *rules.Record) (m Marks) {
 	return m
 }
 
-// splitMarks returns the tombstone and the marks in a value of the column tombstone.
-func splitMarks(column sql.NullInt64) (sql.NullInt64, Marks) {
+// decodeTombstoneColumn returns the tombstone and the marks in a value of the column tombstone.
+func decodeTombstoneColumn(column sql.NullInt64) (sql.NullInt64, Marks) {
 	if column.Int64 >= 0 {
 		return column, 0
 	}

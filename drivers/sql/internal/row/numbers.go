@@ -56,7 +56,7 @@ func (n numbersScanner) Scan(src any) error {
 	r.ClaimedAt = f.nextInt64()
 	r.LeaseEnd, r.EndedAt = f.nextNullInt64(), f.nextNullInt64()
 	r.Retention = f.nextNullInt64()
-	r.Tombstone, r.marks = splitMarks(f.nextNullInt64())
+	r.Tombstone, r.marks = decodeTombstoneColumn(f.nextNullInt64())
 	r.Now = f.nextInt64()
 	r.Garbled = f.invalid || f.rest != ""
 	return nil
