@@ -18,20 +18,20 @@ type Dialer struct {
 // watchSockets reports each socket of d that waits too long for a reply to the watchdog, even if the user sent the statement.
 func (w *watchdog) watchSockets(d *Dialer) {
 	d.Sockets.Watch(d.AskAfter, func(silent *sockets.Wait) {
-		w.addStalled(context.Background(), &socketWait{Wait: silent, dialer: d})
+		w.addStalled(context.Background(), &stalledSocket{Wait: silent, dialer: d})
 	})
 }
 
-// socketWait is the [stalledWait] of a socket. Its statement is unknown, so it cannot be matched to a session by text or age.
-type socketWait struct {
+// stalledSocket is the [stalledWait] of a socket. Its statement is unknown, so it cannot be matched to a session by text or age.
+type stalledSocket struct {
 	*sockets.Wait
 
 	dialer *Dialer
 }
 
-func (s *socketWait) isDone() bool { return s.Over() }
+func (s *stalledSocket) isDone() bool { return s.Over() }
 
-func (s *socketWait) isConnDead(report *sessionReport) bool {
+func (s *stalledSocket) isConnDead(report *sessionReport) bool {
 	switch {
 	case report.startedAt.Before(s.Since()):
 		return false
@@ -41,6 +41,6 @@ func (s *socketWait) isConnDead(report *sessionReport) bool {
 	return len(report.activeSessions(func(running Session) bool { return running.SameUser })) == 0
 }
 
-func (s *socketWait) closeConn() { s.End() }
+func (s *stalledSocket) closeConn() { s.End() }
 
-func (s *socketWait) scheduleRecheck() { s.ReportAgain(min(s.dialer.AskAfter, sessionCheckTimeout)) }
+func (s *stalledSocket) scheduleRecheck() { s.ReportAgain(min(s.dialer.AskAfter, sessionCheckTimeout)) }

@@ -16,8 +16,8 @@ import (
 // find the orphaned session and kill it. A session that is running a statement is left alone, because it may be committing.
 
 const (
-	orphanKillWait    = 2 * time.Second  // how long a call waits for its orphaned transaction to be killed
-	orphanKillTimeout = 15 * time.Minute // how long the store keeps trying in the background
+	orphanKillCallerWait   = 2 * time.Second  // how long a call waits for its orphaned transaction to be killed
+	orphanKillRetryTimeout = 15 * time.Minute // how long the store keeps trying in the background
 )
 
 var orphanKillBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: wait.Silence}
@@ -36,7 +36,7 @@ func (c *Conn) KillOrphanedTx() {
 	}
 	ctx := context.WithoutCancel(c.ctx)
 	ended := make(chan struct{})
-	until := time.Now().Add(orphanKillTimeout)
+	until := time.Now().Add(orphanKillRetryTimeout)
 
 	var try func(n int)
 	try = func(n int) {
@@ -52,7 +52,7 @@ func (c *Conn) KillOrphanedTx() {
 	try(1)
 
 	if errors.Is(c.Err(), ErrSilent) {
-		wait.For(ctx, ended, orphanKillWait)
+		wait.For(ctx, ended, orphanKillCallerWait)
 	}
 }
 

@@ -115,15 +115,15 @@ func unwrapPQConn(conn any) io.Closer {
 
 // prepare returns the statement with this text, and prepares it if necessary. It returns nil if the text has to be sent.
 func (c *Conn) prepare(ctx context.Context, text string) (driverStmt, error) {
-	if _, ok := c.cached.prepared[text]; !ok {
+	if _, ok := c.cacheEntry.prepared[text]; !ok {
 		err := c.doRequest(ctx, kindAutocommit, func(ctx context.Context) error {
-			return c.sql.Raw(func(inner any) error { return c.cached.prepare(ctx, inner, text) })
+			return c.sql.Raw(func(inner any) error { return c.cacheEntry.prepare(ctx, inner, text) })
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	return c.cached.prepared[text], nil
+	return c.cacheEntry.prepared[text], nil
 }
 
 func (c *cachedConn) prepare(ctx context.Context, conn any, text string) (err error) {

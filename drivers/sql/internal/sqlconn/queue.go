@@ -51,7 +51,7 @@ func (q *slotQueue) acquireSlot(ctx context.Context, prio priority) error {
 	q.mu.Lock()
 	q.waiters[prio].Remove(waiter)
 	q.mu.Unlock()
-	if isClosed(admitted) {
+	if isChanClosed(admitted) {
 		q.releaseSlot()
 	}
 	return ctx.Err()

@@ -16,8 +16,8 @@ func (c *Conn) Discard() { c.discarded.Store(true) }
 // Discarded reports whether Release will close the connection.
 func (c *Conn) Discarded() bool { return c.discarded.Load() }
 
-// slotReleaseDelay is how long a client may take to close an aborted connection. After that, the slot is released anyway.
-const slotReleaseDelay = 250 * time.Millisecond
+// abortedConnCloseTimeout is how long a client may take to close an aborted connection. After that, the slot is released anyway.
+const abortedConnCloseTimeout = 250 * time.Millisecond
 
 // abort closes the connection, and makes its pending request return cause. Only pgx also asks the server to cancel the statement.
 func (c *Conn) abort(cause error) {
@@ -45,7 +45,7 @@ func (c *Conn) abortWith(cause error, closeConn func()) {
 		c.Discard()
 		c.abortErr = cause
 		close(c.aborted)
-		time.AfterFunc(slotReleaseDelay, c.freeSlot)
+		time.AfterFunc(abortedConnCloseTimeout, c.freeSlot)
 		closeConn()
 	})
 }
@@ -59,8 +59,8 @@ func (c *Conn) freeSlot() {
 
 // socket returns the closer that interrupts a pending request, or nil if only cancelling the context can interrupt it.
 func (c *Conn) socket() io.Closer {
-	if b := c.published.Load(); b != nil && b.cached != nil {
-		return b.cached.socket
+	if b := c.atomicBorrowedConn.Load(); b != nil && b.cacheEntry != nil {
+		return b.cacheEntry.socket
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (c *Conn) socket() io.Closer {
 // Release gives the connection back to the pool, or closes it. It does not wait for an abandoned request.
 func (c *Conn) Release() {
 	if r := c.abandonedRequest; r != nil {
-		go c.closeAfterRequest(r)
+		go c.closeWhenRequestReturns(r)
 		return
 	}
 	if c.sawReadOnlyError {
@@ -80,8 +80,8 @@ func (c *Conn) Release() {
 // StuckRemedy tells the user how to make the client close a connection that hangs.
 const StuckRemedy = "Set readTimeout in the DSN of MySQL, or connect_timeout in that of PostgreSQL."
 
-// closeAfterRequest closes the connection when its abandoned request has returned.
-func (c *Conn) closeAfterRequest(r *request) {
+// closeWhenRequestReturns closes the connection when its abandoned request has returned.
+func (c *Conn) closeWhenRequestReturns(r *request) {
 	select {
 	case <-r.done:
 	case <-c.aborted:
@@ -140,7 +140,7 @@ func (c *Conn) closeDiscarded() {
 		_ = c.tx.Rollback(c.ctx) // database/sql keeps the connection until its transaction has ended
 	}
 	if c.sql != nil {
-		c.pool.connCache.forget(c.cached)
+		c.pool.connCache.forget(c.cacheEntry)
 		discardConn(c.sql.Conn)
 	}
 }

@@ -26,7 +26,7 @@ func TestStatementIsStoppedOnlyIfThatEndsNoWaitForAStandby(t *testing.T) {
 		"a hidden lock wait, and new work":  {sessionReport{sessions: []Session{hiddenWaiting, hiddenWaiting, hiddenWorking}}, false},
 		"a lock wait, and long hidden work": {sessionReport{sessions: []Session{waiting, hiddenWorking, hiddenWorking}}, false},
 	} {
-		for kind, want := range map[requestKind]bool{kindAutocommit: c.want, kindCommit: c.want, kindBegin: true, kindInSession: true} {
+		for kind, want := range map[requestKind]bool{kindAutocommit: c.want, kindCommit: c.want, kindBegin: true, kindInTxOrSetting: true} {
 			r := &request{kind: kind, startedAt: now.Add(-time.Second)}
 			if got := r.isSafeToCancel(&c.answer); got != want {
 				t.Errorf("%s, request of kind %d: got %v, want %v", name, kind, got, want)

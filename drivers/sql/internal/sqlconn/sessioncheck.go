@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// sampleInterval is the pause between the two samples of a session check. A request that was ahead of the check in a pooler's
+	// sessionSampleInterval is the pause between the two samples of a session check. A request that was ahead of the check in a pooler's
 	// queue has run for that long by the second sample, or has finished.
-	sampleInterval = time.Second
-	// minQueuedRequestAge is the least age that a request from a pooler's queue has in the second sample.
-	minQueuedRequestAge = sampleInterval * 9 / 10
+	sessionSampleInterval = time.Second
+	// minSecondSampleAge is the least age that a request from a pooler's queue has in the second sample.
+	minSecondSampleAge = sessionSampleInterval * 9 / 10
 	// firstSampleTimeout limits the first sample on a pooled connection, which may be dead too.
 	firstSampleTimeout = time.Second
 	// sessionCheckTimeout limits the rest of a session check, after sampling on the pool has failed.
@@ -47,7 +47,7 @@ type sessionReport struct {
 // commitsWaitForStandby reports whether commits are blocked by a missing standby. No connection may be closed then: pgx would send
 // a cancel request, which ends the wait and exposes the commit.
 func (report *sessionReport) commitsWaitForStandby() bool {
-	return report.lacksStandby || slices.ContainsFunc(report.sessions, func(s Session) bool { return s.WaitsForStandby && s.Age >= minQueuedRequestAge })
+	return report.lacksStandby || slices.ContainsFunc(report.sessions, func(s Session) bool { return s.WaitsForStandby && s.Age >= minSecondSampleAge })
 }
 
 // activeSessions returns the sessions that match and are not idle.
@@ -55,8 +55,8 @@ func (report *sessionReport) activeSessions(matches func(Session) bool) []Sessio
 	return slices.DeleteFunc(slices.Clone(report.sessions), func(s Session) bool { return s.Idle || !matches(s) })
 }
 
-// inBothSamples reports whether both samples contain the given transaction of a hidden session.
-func (report *sessionReport) inBothSamples(transaction string) bool {
+// hasHiddenTxInBothSamples reports whether both samples contain the given transaction of a hidden session.
+func (report *sessionReport) hasHiddenTxInBothSamples(transaction string) bool {
 	return len(report.activeSessions(func(s Session) bool { return s.HiddenTxID == transaction })) > 1
 }
 
@@ -82,7 +82,7 @@ func (report *sessionReport) addSample(ctx context.Context, c *Conn) error {
 // collectSamples calls sample until the report has two samples, and calls onSample after each.
 func (report *sessionReport) collectSamples(sample func() error, onSample func(*sessionReport)) error {
 	for report.samples < 2 {
-		time.Sleep(time.Until(report.lastSampleAt.Add(sampleInterval)))
+		time.Sleep(time.Until(report.lastSampleAt.Add(sessionSampleInterval)))
 		if err := sample(); err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (p *Pool) connectForSessionCheck(ctx context.Context, mayDial bool, onServe
 		_ = db.Close()
 	}
 
-	for _, inside := range []*Pool{p.sibling, p} {
+	for _, inside := range []*Pool{p.otherPool, p} {
 		if inside == nil || inside.Exhausted() || ctx.Err() != nil {
 			continue
 		}
@@ -205,12 +205,12 @@ func (p *Pool) unpooledConnector() sqldriver.Connector {
 	case p.pgxPool != nil:
 		return p.pgxPool.connector
 	}
-	return privateConnector(p.config.DB.DB)
+	return unexportedConnectorField(p.config.DB.DB)
 }
 
-// privateConnector returns the unexported field connector of a *sql.DB. It returns nil if the field is missing or has another type,
-// which a test detects.
-func privateConnector[DB any](db *DB) sqldriver.Connector {
+// unexportedConnectorField returns the unexported field connector of a *sql.DB. It returns nil if the field is missing or has
+// another type, which a test detects.
+func unexportedConnectorField[DB any](db *DB) sqldriver.Connector {
 	field := reflect.ValueOf(db).Elem().FieldByName("connector")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[sqldriver.Connector]() {
 		return nil

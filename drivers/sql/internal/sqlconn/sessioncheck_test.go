@@ -18,17 +18,17 @@ func TestConnectorOfAPoolIsFound(t *testing.T) {
 	connector := new(noServer)
 	db := sql.OpenDB(connector)
 	defer db.Close()
-	if got := privateConnector(db); got != connector {
+	if got := unexportedConnectorField(db); got != connector {
 		t.Errorf("got %v, want the connector of the pool", got)
 	}
 }
 
 func TestChangedPoolHasNoConnector(t *testing.T) {
 	t.Parallel()
-	if got := privateConnector(&struct{ opener sqldriver.Connector }{noServer{}}); got != nil {
+	if got := unexportedConnectorField(&struct{ opener sqldriver.Connector }{noServer{}}); got != nil {
 		t.Errorf("without the field: got %v, want nil", got)
 	}
-	if got := privateConnector(&struct{ connector noServer }{}); got != nil {
+	if got := unexportedConnectorField(&struct{ connector noServer }{}); got != nil {
 		t.Errorf("with another type: got %v, want nil", got)
 	}
 }

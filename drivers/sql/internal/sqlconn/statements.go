@@ -36,14 +36,14 @@ func (c *Conn) Statements(prepared bool) Statements {
 		w.client = pgxTextRunner{c.sql.Conn}
 	default:
 		w.client = sqlRunner{c.sql}
-		w.usePrepared = prepared && c.cached != nil && !config.Unprepared
+		w.usePrepared = prepared && c.cacheEntry != nil && !config.Unprepared
 	}
 	return w
 }
 
 // InTransaction wraps tx so that the watchdog watches its statements. tx must belong to the transaction of c.
 func (c *Conn) InTransaction(tx Statements) Statements {
-	return &watchedStatements{conn: c, kind: kindInSession, client: tx}
+	return &watchedStatements{conn: c, kind: kindInTxOrSetting, client: tx}
 }
 
 // watchedStatements sends each statement as a request of conn, so that the watchdog notices if it hangs.
