@@ -9,20 +9,23 @@ import (
 )
 
 var (
-	userAndPassword = regexp.MustCompile(`^[^:]*:/*([^:/]*):(.*?)@`)
-	secretParameter = regexp.MustCompile(`(?i)[?&;][\w.-]*(?:password|passwd|pwd|secret|token|authMechanismProperties)[\w.-]*=([^&]*)`)
+	userAndPasswordPattern = regexp.MustCompile(`^[^:]*:/*([^:/]*):(.*?)@`)
+	secretParameterPattern = regexp.MustCompile(`(?i)[?&;][\w.-]*(?:password|passwd|pwd|secret|token|authMechanismProperties)[\w.-]*=([^&]*)`)
 	// A private key may stand where the name of its file should, also as bare base64.
-	inlineKey = regexp.MustCompile(`(?i)[?&;][\w.-]*=([^&]*PRIVATE(?: |\+|%20)KEY[^&]*|(?:MI|MH|MC4|LS0t)[^&.]{60,})`)
+	inlinePrivateKeyPattern = regexp.MustCompile(`(?i)[?&;][\w.-]*=([^&]*PRIVATE(?: |\+|%20)KEY[^&]*|(?:MI|MH|MC4|LS0t)[^&.]{60,})`)
 )
 
 // secrets returns the passwords and keys in the URL, both encoded and decoded. They are sorted by length, the longest first.
 func (u URL) secrets() []string {
 	var found []string
 	// Errors name the user, so hiding a password that equals the name would reveal it.
-	if match := userAndPassword.FindStringSubmatch(u.Address + "#" + u.Name); len(match) > 0 && match[1] != match[2] {
+	if match := userAndPasswordPattern.FindStringSubmatch(u.Address + "#" + u.Name); len(match) > 0 && match[1] != match[2] {
 		found = append(strings.Split(match[2], "#"), unescape(match[2]))
 	}
-	for _, match := range slices.Concat(secretParameter.FindAllStringSubmatch(u.Address, -1), inlineKey.FindAllStringSubmatch(u.Address, -1)) {
+	for _, match := range slices.Concat(
+		secretParameterPattern.FindAllStringSubmatch(u.Address, -1),
+		inlinePrivateKeyPattern.FindAllStringSubmatch(u.Address, -1),
+	) {
 		short, _, _ := strings.Cut(match[1], ";") // for MongoDB, a semicolon ends a parameter too
 		for _, value := range []string{match[1], short} {
 			plain, _ := url.QueryUnescape(value)

@@ -100,7 +100,7 @@ func Register(scheme string, open Opener) {
 
 	scheme = strings.ToLower(scheme)
 	switch {
-	case open == nil || !validScheme.MatchString(scheme):
+	case open == nil || !validSchemePattern.MatchString(scheme):
 		panic(fmt.Sprintf("stores: Register(%q) needs a scheme such as \"redis\", and an opener", scheme))
 	case registry.openers[scheme] != nil:
 		panic(fmt.Sprintf("stores: the scheme %q is registered twice", scheme))
@@ -121,7 +121,7 @@ func Open(ctx context.Context, address string, o Options) (Store, error) {
 	if err != nil {
 		return Store{}, err
 	}
-	open, err := openerOf(u.Scheme)
+	open, err := openerForScheme(u.Scheme)
 	if err != nil {
 		return Store{}, err
 	}
@@ -136,7 +136,7 @@ func Open(ctx context.Context, address string, o Options) (Store, error) {
 	return store, nil
 }
 
-func openerOf(scheme string) (Opener, error) {
+func openerForScheme(scheme string) (Opener, error) {
 	registry.mu.Lock()
 	defer registry.mu.Unlock()
 
@@ -144,11 +144,11 @@ func openerOf(scheme string) (Opener, error) {
 		return open, nil
 	}
 	return nil, fmt.Errorf("%w %q: this program has only %q; import the package %s",
-		ErrUnknownScheme, scheme, slices.Sorted(maps.Keys(registry.openers)), packageOf(scheme))
+		ErrUnknownScheme, scheme, slices.Sorted(maps.Keys(registry.openers)), importPathForScheme(scheme))
 }
 
-// packageOf names the package that registers a scheme.
-func packageOf(scheme string) string {
+// importPathForScheme names the package that registers a scheme.
+func importPathForScheme(scheme string) string {
 	const module = "github.com/idem-go/idem/"
 
 	switch scheme {

@@ -21,9 +21,9 @@ func (u URL) String() string { return u.Scheme + ":…" }
 func (u URL) GoString() string { return u.String() }
 
 var (
-	validScheme      = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*$`)
-	validHosts       = regexp.MustCompile(`^((\[[^\]]*\]|[^:,]*)(:\d+)?(,|$))*$`)
-	endsInQueryValue = regexp.MustCompile(`^[^#?]*\?[\w.-]+=[^#]*$`)
+	validSchemePattern      = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*$`)
+	validHostsPattern       = regexp.MustCompile(`^((\[[^\]]*\]|[^:,]*)(:\d+)?(,|$))*$`)
+	endsInQueryValuePattern = regexp.MustCompile(`^[^#?]*\?[\w.-]+=[^#]*$`)
 
 	errNoURL             = errors.New("the store is not a URL: write one such as postgres://USER:PASSWORD@HOST/DATABASE or sqlite:idem.db")
 	errAmbiguousPassword = errors.New("it is not clear where the password ends in the URL of the store: " +
@@ -49,7 +49,7 @@ func Parse(address string) (URL, error) {
 	}
 
 	scheme, rest, found := strings.Cut(address, ":")
-	if !validScheme.MatchString(scheme) || !found && scheme != "memory" {
+	if !validSchemePattern.MatchString(scheme) || !found && scheme != "memory" {
 		return URL{}, errNoURL
 	}
 	u := URL{Scheme: strings.ToLower(scheme)}
@@ -99,14 +99,14 @@ func (u URL) findHost(rest string) (int, error) {
 		start := strings.LastIndex(rest[:end], "@") + 1
 		host := rest[start:end]
 		between, _, anotherAt := strings.Cut(rest[end:], "@")
-		valid := validHosts.MatchString(host)
+		valid := validHostsPattern.MatchString(host)
 
 		switch {
 		case !valid && !anotherAt:
 			return 0, errors.New("the URL of the store has an invalid host or port: write SCHEME://USER:PASSWORD@HOST:PORT")
 		case !valid: // what looked like a host is a part of the password
 			from = end + len(between)
-		case !anotherAt, endsInQueryValue.MatchString(between):
+		case !anotherAt, endsInQueryValuePattern.MatchString(between):
 			return start, nil
 		case u.nameIsKeyPrefix() && strings.Contains(between, "#") && !strings.HasPrefix(host, ":"):
 			return start, nil
