@@ -52,8 +52,8 @@ func (s *Servers) Open(ctx context.Context, source Source, o stores.Options) (st
 
 	source.NewPool = func() (*sql.DB, error) { return sql.OpenDB(s), nil }
 	source.Close = s.sockets.Close
-	source.connector = slowHandshakeConnector{s}
-	source.watched = sockets.Watched{Sockets: &s.sockets, AskAfter: min(s.AskAfter, o.Timeout), Timeout: o.Timeout}
+	source.connector = longHandshakeTimeoutConnector{s}
+	source.watchedSockets = sockets.Watched{Sockets: &s.sockets, AskAfter: min(s.AskAfter, o.Timeout), Timeout: o.Timeout}
 
 	// A migration may take long, so first find out whether a server responds at all.
 	if err := source.Greet(ctx, GreetWait+time.Duration(len(s.Hosts))*s.Handshake); err != nil {
@@ -70,12 +70,12 @@ func (s *Servers) Connect(ctx context.Context) (driver.Conn, error) {
 	return s.connect(ctx, s.Handshake)
 }
 
-// slowHandshakeConnector is a connector whose handshake is not shortened by a short timeout, so that a busy server is not mistaken for one
-// that hangs.
-type slowHandshakeConnector struct{ *Servers }
+// longHandshakeTimeoutConnector is a connector whose handshake is not shortened by a short timeout, so that a busy server is not
+// mistaken for one that hangs.
+type longHandshakeTimeoutConnector struct{ *Servers }
 
 // Connect implements [driver.Connector].
-func (p slowHandshakeConnector) Connect(ctx context.Context) (driver.Conn, error) {
+func (p longHandshakeTimeoutConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	return p.connect(ctx, max(p.Handshake, HandshakeWait(len(p.Hosts), stores.Options{Timeout: GreetWait})))
 }
 

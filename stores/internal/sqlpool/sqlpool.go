@@ -34,8 +34,8 @@ type Source struct {
 	// Close calls closePools, and limits how long that takes. nil: no limit.
 	Close func(closePools func() error) error
 
-	connector driver.Connector // opens connections that no pool counts; nil: the client dials its own sockets
-	watched   sockets.Watched
+	connector      driver.Connector // opens connections that no pool counts; nil: the client dials its own sockets
+	watchedSockets sockets.Watched
 }
 
 // GreetWait is the usual limit of [Source.Greet].
@@ -152,5 +152,5 @@ type tableOptionWithDialer struct {
 
 // Dialer returns the connector and the sockets. Package idemsql finds the method by a type assertion.
 func (d tableOptionWithDialer) Dialer() (driver.Connector, sockets.Watched) {
-	return d.source.connector, d.source.watched
+	return d.source.connector, d.source.watchedSockets
 }
