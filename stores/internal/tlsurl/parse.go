@@ -25,7 +25,7 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 		name = strings.TrimSpace(unescape(name))
 		isForClient := slices.ContainsFunc(forClient, func(known string) bool { return strings.EqualFold(known, name) })
 		switch {
-		case isForClient, parsersByName[normalize(name)] == nil && !tlsParameterPattern.MatchString(name):
+		case isForClient, parsersByName[foldCaseAndSeparators(name)] == nil && !tlsParameterPattern.MatchString(name):
 			kept = append(kept, pair)
 		default:
 			values[name] = strings.TrimSpace(unescape(value))
@@ -33,7 +33,7 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		switch apply := parsersByName[normalize(name)]; {
+		switch apply := parsersByName[foldCaseAndSeparators(name)]; {
 		case apply == nil:
 			return s, "", fmt.Errorf("the parameter %q of the store's URL is about TLS, and is not supported: %s", name, tlsParameterAdvice)
 		case !apply(&s, values[name]):
@@ -57,8 +57,11 @@ func unescape(text string) string {
 	return text
 }
 
-// normalize returns a name or a value in lower case and without separators, so that ssl-mode, ssl_mode and sslMode are equal.
-func normalize(word string) string { return strings.ToLower(separatorRemover.Replace(word)) }
+// foldCaseAndSeparators returns a name or a value in lower case and without separators, so that ssl-mode, ssl_mode and sslMode are
+// equal.
+func foldCaseAndSeparators(word string) string {
+	return strings.ToLower(separatorRemover.Replace(word))
+}
 
 var separatorRemover = strings.NewReplacer("-", "", "_", "")
 
@@ -71,13 +74,13 @@ var parsersByName = expandAliases(map[string]parameterParser{
 	"sslmode tlsmode":       parseSSLMode,
 	"requiressl":            boolParser(partialSettings{use: Required}, partialSettings{}),
 
-	"sslaccept":   enumParser(map[string]partialSettings{"strict": verified, "acceptinvalidcerts": unverified}),
-	"sslcertreqs": enumParser(certificateRequirements),
+	"sslaccept":   enumParser(map[string]partialSettings{"strict": verifyFullTLS, "acceptinvalidcerts": skipVerifyTLS}),
+	"sslcertreqs": enumParser(certReqsValues),
 
 	"skipverify tlsskipverify insecureskipverify insecure tlsinsecure sslinsecure tlsallowinvalidcertificates sslallowinvalidcertificates " +
-		"trustservercertificate": boolParser(unverified, partialSettings{}),
-	"rejectunauthorized verifyservercertificate sslverifyservercert sslverifycert": boolParser(verified, unverified),
-	"sslcheckhostname sslverifyidentity":                                           boolParser(verified, partialSettings{skipHostnameCheck: true}),
+		"trustservercertificate": boolParser(skipVerifyTLS, partialSettings{}),
+	"rejectunauthorized verifyservercertificate sslverifyservercert sslverifycert": boolParser(verifyFullTLS, skipVerifyTLS),
+	"sslcheckhostname sslverifyidentity":                                           boolParser(verifyFullTLS, partialSettings{skipHostnameCheck: true}),
 	"tlsallowinvalidhostnames sslallowinvalidhostnames": boolParser(
 		partialSettings{skipHostnameCheck: true}, partialSettings{}),
 
@@ -106,8 +109,8 @@ type partialSettings struct {
 }
 
 var (
-	verified   = partialSettings{use: Required, check: Full}
-	unverified = partialSettings{check: None}
+	verifyFullTLS = partialSettings{use: Required, check: Full}
+	skipVerifyTLS = partialSettings{check: None}
 
 	sslModes = map[string]partialSettings{
 		"":        {},
@@ -116,11 +119,11 @@ var (
 		"require": {use: Required, check: IfNamedCA}, "required": {use: Required, check: IfNamedCA},
 		"noverify": {use: Required, check: None}, "skipverify": {use: Required, check: None},
 		"verifyca":   {use: Required, check: Chain},
-		"verifyfull": verified, "verifyidentity": verified,
+		"verifyfull": verifyFullTLS, "verifyidentity": verifyFullTLS,
 	}
 
-	certificateRequirements = map[string]partialSettings{
-		"none": unverified, "certnone": unverified,
+	certReqsValues = map[string]partialSettings{
+		"none": skipVerifyTLS, "certnone": skipVerifyTLS,
 		"optional": {use: Required}, "certoptional": {use: Required},
 		"required": {use: Required}, "certrequired": {use: Required},
 	}
@@ -142,7 +145,7 @@ func (m partialSettings) addTo(s *Settings) {
 
 func enumParser(meanings map[string]partialSettings) parameterParser {
 	return func(s *Settings, value string) bool {
-		m, ok := meanings[normalize(value)]
+		m, ok := meanings[foldCaseAndSeparators(value)]
 		m.addTo(s)
 		return ok
 	}
@@ -150,7 +153,7 @@ func enumParser(meanings map[string]partialSettings) parameterParser {
 
 func boolParser(on, off partialSettings) parameterParser {
 	return func(s *Settings, value string) bool {
-		isOn, ok := boolValues[normalize(value)]
+		isOn, ok := boolValues[foldCaseAndSeparators(value)]
 		if isOn {
 			on.addTo(s)
 		} else if ok {
@@ -187,7 +190,7 @@ func parseSSLParameter(s *Settings, value string) bool {
 
 	partialSettings{use: Required, check: None}.addTo(s)
 	if object.RejectUnauthorized {
-		verified.addTo(s)
+		verifyFullTLS.addTo(s)
 	}
 	return true
 }
