@@ -86,7 +86,7 @@ func (h *hostConnector) connect(ctx context.Context, dial sockets.DialFunc) (dri
 	}
 
 	var opened net.Conn
-	ctx = context.WithValue(ctx, dialKey{}, mysql.DialContextFunc(func(ctx context.Context, address string) (conn net.Conn, err error) {
+	ctx = context.WithValue(ctx, dialFuncContextKey{}, mysql.DialContextFunc(func(ctx context.Context, address string) (conn net.Conn, err error) {
 		opened, err = dial(ctx, h.network, address)
 		return opened, err
 	}))
@@ -119,11 +119,11 @@ func useContextDialer(config *mysql.Config) {
 // customNetworkName is the name under which the client finds dialFromContext. Older clients have no other way to choose a dialer.
 const customNetworkName = "idem"
 
-type dialKey struct{}
+type dialFuncContextKey struct{}
 
 // dialFromContext calls the function that [hostConnector.connect] has put into the context.
 func dialFromContext(ctx context.Context, address string) (net.Conn, error) {
-	dial, ok := ctx.Value(dialKey{}).(mysql.DialContextFunc)
+	dial, ok := ctx.Value(dialFuncContextKey{}).(mysql.DialContextFunc)
 	if !ok {
 		return nil, errors.New("the network " + customNetworkName + " is only for stores that idem opens")
 	}
