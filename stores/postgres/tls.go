@@ -37,7 +37,7 @@ func cutTLS(address string) (connParams, string, error) {
 		return s, rest, nil
 	}
 	s["sslcert"] = t.Certificate
-	s["sslkey"] = cmp.Or(t.Key, fileIfContainsKey(t.Certificate))
+	s["sslkey"] = cmp.Or(t.Key, pathIfContainsPrivateKey(t.Certificate))
 	if check != tlsurl.None {
 		s["sslrootcert"] = t.CA
 	}
@@ -59,8 +59,8 @@ func cutTLS(address string) (connParams, string, error) {
 var errInlineCertificate = errors.New("a parameter about TLS contains a certificate or a key instead of the name of its file: " +
 	"name the files, or add sslinline=true and give the contents of all of sslcert, sslkey and sslrootcert")
 
-// fileIfContainsKey returns the file of a certificate if the file also contains the private key, and otherwise "".
-func fileIfContainsKey(certificate string) string {
+// pathIfContainsPrivateKey returns the file of a certificate if the file also contains the private key, and otherwise "".
+func pathIfContainsPrivateKey(certificate string) string {
 	if content, err := tlsurl.Read("the client certificate", certificate); err == nil && bytes.Contains(content, []byte("PRIVATE KEY-----")) {
 		return certificate
 	}
