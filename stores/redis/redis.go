@@ -51,7 +51,7 @@ func open(_ context.Context, u stores.URL, o stores.Options) (stores.Store, erro
 	}
 	options.DialCtxFn = d.dial
 
-	client, err := logIn(options)
+	client, err := connectWithAuthFallback(options)
 	if err != nil {
 		return stores.Store{}, errors.Join(fmt.Errorf("the store cannot be reached: %w", err), d.sockets.Close(func() error { return nil }))
 	}
@@ -116,9 +116,9 @@ func parseClientOptions(address string) (rueidis.ClientOption, error) {
 	return options, err
 }
 
-// logIn connects to the server. A single word before the @ is a password for redis-cli, but a user for the Go clients.
-// logIn tries it as a password first, and as a user if the server refuses that.
-func logIn(options rueidis.ClientOption) (rueidis.Client, error) {
+// connectWithAuthFallback connects to the server. A single word before the @ is a password for redis-cli, but a user for the Go
+// clients. connectWithAuthFallback tries it as a password first, and as a user if the server refuses that.
+func connectWithAuthFallback(options rueidis.ClientOption) (rueidis.Client, error) {
 	if options.Username != "" && options.Password == "" {
 		asPassword := options
 		asPassword.Username, asPassword.Password = "", options.Username
