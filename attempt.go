@@ -101,13 +101,13 @@ func (a *Attempt) NoEffect() error {
 // If two programs have operations with the same name and share an account at the other service,
 // give the operations different key spaces; see [WithKeySpace].
 func (a *Attempt) DownstreamKey(purpose string) string {
-	if c := a.call(); a.step != "" && c.steps.notePurpose(stepPath{a.run, a.step}, purpose) {
-		c.reportOnce(a.run, engine.NoticeHazard, sharedPurposeHazard)
+	if c := a.call(); a.step != "" && c.steps.recordPurposeAndCheckReuse(stepPath{a.run, a.step}, purpose) {
+		c.reportOnce(a.run, engine.NoticeHazard, sharedPurposeHazardText)
 	}
-	return identity.DownstreamKey(stableKey(a.run), purpose, nil)
+	return identity.DownstreamKey(downstreamBaseKey(a.run), purpose, nil)
 }
 
-const sharedPurposeHazard = "two steps have asked for a DownstreamKey with the same purpose, so a provider takes the second request " +
+const sharedPurposeHazardText = "two steps have asked for a DownstreamKey with the same purpose, so a provider takes the second request " +
 	"for a repetition of the first: use Attempt.StepKey, unless both steps mean the same request"
 
 // StepKey is like [Attempt.DownstreamKey], but the key also depends on the step whose context was
@@ -118,7 +118,7 @@ const sharedPurposeHazard = "two steps have asked for a DownstreamKey with the s
 // in steps. For a nested step, pass all names, outermost first.
 func (a *Attempt) StepKey(purpose string, steps ...string) string {
 	names, _ := identity.SplitParts(a.step)
-	return identity.DownstreamKey(stableKey(a.run), purpose, append(names, steps...))
+	return identity.DownstreamKey(downstreamBaseKey(a.run), purpose, append(names, steps...))
 }
 
 // ContextWithPurpose returns a context for one request of idem's clients for HTTP, gRPC and Connect.
@@ -130,14 +130,14 @@ func (a *Attempt) StepKey(purpose string, steps ...string) string {
 // the client sends a new key in each run, and the other service acts each time; see [NoticeHazard].
 // [Strict] rejects such a request.
 func ContextWithPurpose(ctx context.Context, purpose string) context.Context {
-	return context.WithValue(ctx, purposeKey{}, strings.Clone(purpose))
+	return context.WithValue(ctx, downstreamPurposeCtxKey{}, strings.Clone(purpose))
 }
 
-type purposeKey struct{}
+type downstreamPurposeCtxKey struct{}
 
-// notePurpose records that the step p has used a purpose. It reports whether another step, neither inside nor around p, has used it
+// recordPurposeAndCheckReuse records that the step p has used a purpose. It reports whether another step, neither inside nor around p, has used it
 // first.
-func (s *stepTracker) notePurpose(p stepPath, purpose string) bool {
+func (s *stepTracker) recordPurposeAndCheckReuse(p stepPath, purpose string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	first, used := s.firstStepByPurpose[purpose]

@@ -18,22 +18,22 @@ import (
 // call holds the parts of a call that do not depend on the type of its result. [task] embeds it
 // and adds the function.
 type call struct {
-	op                 *Operation
-	settings           *settings  // the operation's, or a copy that the call has changed
-	key                string     // as passed by the caller
-	scope              string     // the stored form of the nested scopes; see [requestIdentity]
-	inheritedScopes    scopeRange // the scopes that WithOuterScope has added
-	storedType         *outcome.Type
-	formerFingerprints formerFingerprints
-	wrapInfo           *wrappedCallInfo // nil unless a wrapped function makes the call
-	adapter            OutcomeAdapter   // set by WithOutcomeAdapter
-	engineCall         engine.Call      // the call that is passed to the engine; as a field, it needs no allocation
-	parent             *call            // the call that a step belongs to; nil: the call is not a step
-	isTxStep           bool             // the call is a step of [StepOn]
-	stableKeyID        string           // see stableKey; if empty, the ID of the record is used
-	steps              stepTracker
-	measuresRunTime    bool          // set if there is an Observer.End, which needs runTime
-	runTime            time.Duration // how long the function ran
+	op                  *Operation
+	settings            *settings  // the operation's, or a copy that the call has changed
+	key                 string     // as passed by the caller
+	scope               string     // the stored form of the nested scopes; see [requestIdentity]
+	inheritedScopes     scopeRange // the scopes that WithOuterScope has added
+	storedResultType    *outcome.Type
+	formerFingerprints  formerFingerprints
+	wrapInfo            *wrappedCallInfo // nil unless a wrapped function makes the call
+	outcomeAdapter      OutcomeAdapter   // set by WithOutcomeAdapter
+	engineCall          engine.Call      // the call that is passed to the engine; as a field, it needs no allocation
+	parent              *call            // the call that a step belongs to; nil: the call is not a step
+	isTxStep            bool             // the call is a step of [StepOn]
+	downstreamBaseKeyID string           // see downstreamBaseKey; if empty, the ID of the record is used
+	steps               stepTracker
+	measuresRunTime     bool          // set if there is an Observer.End, which needs runTime
+	runTime             time.Duration // how long the function ran
 }
 
 // task is a function and its result. It embeds [call], which holds the parts that do not depend on
@@ -62,7 +62,7 @@ func (t *task[T]) Run(ctx context.Context) (err error) {
 		defer func() { t.runTime += time.Since(began) }()
 	}
 	if t.op.withoutOutcomes {
-		skipRecording(ctx)
+		skipStoringOutcome(ctx)
 	}
 	t.value, err = t.fn(ctx)
 	return markTransientIfStepUnfinished(ctx, err)
@@ -93,8 +93,8 @@ type requestIdentity struct {
 	ignoredFields      []string   // the parts of the request that the fingerprint does not cover
 	expectedFence      int64
 	expectedState      driver.State // set by IfUnchanged
-	adapter            OutcomeAdapter
-	firstFormat        bridge.FirstFormatOption
+	outcomeAdapter     OutcomeAdapter
+	firstFormatLocator bridge.FirstFormatOption
 }
 
 // applyOption adds the option o to the request. It ignores options that do not set a field of the request.
@@ -111,15 +111,15 @@ func (r *requestIdentity) applyOption(o any, op *Operation) (err error) {
 		}
 		r.expectedFence = int64(o)
 	case bridge.FirstFormatOption:
-		r.firstFormat = o
-	case unchangedOption:
+		r.firstFormatLocator = o
+	case ifUnchangedOption:
 		if o.fence <= 0 || o.state == 0 {
 			return errors.New("IfUnchanged: the record is empty: pass one that Inspect has found")
 		}
 		r.expectedFence = o.fence
 		r.expectedState = o.state
 	case adapterOption:
-		r.adapter = OutcomeAdapter(o)
+		r.outcomeAdapter = OutcomeAdapter(o)
 		err = errIfNil("WithOutcomeAdapter", o == nil)
 	case fingerprintOption:
 		var found identity.Fingerprints
@@ -139,7 +139,7 @@ func (c *call) findOperation(ctx context.Context, opts []ExecuteOption) (err err
 	var alias Alias
 	for _, o := range opts {
 		switch o := o.(type) {
-		case onOption:
+		case onOperationOption:
 			if !o.op.isValid() || c.op != nil {
 				return c.newError(ErrConfig, errors.New("On takes one operation, which must be made by New or NewOperation and not nil"))
 			}

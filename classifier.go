@@ -140,7 +140,7 @@ func markKind(err error, kind FailureKind) error {
 func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	kind, declared := c.classify(ctx, err)
 	verdict := failureVerdict(ctx, kind, declared)
-	run := c.op.innermostOwnRun(ctx)
+	run := c.op.ownRunFromContext(ctx)
 	if run == nil || run.StoresNothing() {
 		return verdict
 	}
@@ -148,7 +148,7 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	running := callOfRun(run)
 	switch {
 	case verdict != engine.NotPermanent && running.steps.divergedFromEarlierRun(run):
-		running.reportOnce(ctx, engine.NoticeHazard, divergedRunHazard)
+		running.reportOnce(ctx, engine.NoticeHazard, divergedRunHazardText)
 		return engine.NotPermanent
 	case verdict == engine.AssumedPermanent && isJobScope(splitScopes(running.scope)):
 		// No notice here, because every failure of a job is reported anyway.
@@ -157,20 +157,20 @@ func (c *call) Judge(ctx context.Context, err error) engine.Verdict {
 	case !c.storesFailure(verdict, run):
 		running.reportAmbiguousFailure(ctx, err)
 	case kind == KindUnknown && !errors.Is(err, bridge.ErrErrorResult):
-		running.reportUnclassified(ctx, err)
+		running.reportUnclassifiedError(ctx, err)
 	}
 	return verdict
 }
 
 // IsRefusal implements [engine.Task].
 func (c *call) IsRefusal(ctx context.Context, err error) bool {
-	kind, declared := c.withoutStrictness().classify(ctx, err)
+	kind, declared := c.withLenientClassifier().classify(ctx, err)
 	return failureVerdict(ctx, kind, declared) != engine.NotPermanent
 }
 
-// withoutStrictness returns a call that classifies like c, but without [Strict] and [ReplayableOnly]. Those options treat every
+// withLenientClassifier returns a call that classifies like c, but without [Strict] and [ReplayableOnly]. Those options treat every
 // undeclared error as transient. That decides what is stored, but does not tell whether a service is down.
-func (c *call) withoutStrictness() *call {
+func (c *call) withLenientClassifier() *call {
 	s := *c.settings
 	s.strict = false
 	if own := s.classifier; own != nil {
@@ -184,8 +184,8 @@ func (c *call) withoutStrictness() *call {
 	return &call{op: c.op, settings: &s}
 }
 
-// reportUnclassified reports that err is stored although the program has not classified it.
-func (c *call) reportUnclassified(ctx context.Context, err error) {
+// reportUnclassifiedError reports that err is stored although the program has not classified it.
+func (c *call) reportUnclassifiedError(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
 	c.reportOnce(ctx, engine.NoticeUnclassified, "idem does not know this error of type "+name+", and stores it as a permanent failure: "+
 		"return idem.Transient(err) if a retry may succeed and idem.Permanent(err) if not, or use WithClassifier")
@@ -213,8 +213,8 @@ func failureVerdict(ctx context.Context, kind FailureKind, declared bool) engine
 	return engine.NotPermanent
 }
 
-// innermostOwnRun returns the innermost run that ctx belongs to, or nil if that is not a run of op.
-func (op *Operation) innermostOwnRun(ctx context.Context) *engine.Run {
+// ownRunFromContext returns the innermost run that ctx belongs to, or nil if that is not a run of op.
+func (op *Operation) ownRunFromContext(ctx context.Context) *engine.Run {
 	run := engine.FromContext(ctx)
 	if run == nil || callOfRun(run).op.engine != op.engine {
 		return nil
@@ -244,10 +244,10 @@ func (c *call) runClassifiers(ctx context.Context, err error) (kind FailureKind,
 	if failure.Interrupted(ctx, err) || failure.IsKeyConflict(err) {
 		return KindInfrastructure, false
 	}
-	if kind := classifyNested(err); kind != KindUnknown {
+	if kind := classifyNestedCallError(err); kind != KindUnknown {
 		return kind, false
 	}
-	if kind := c.declaredKind(err); kind != KindUnknown {
+	if kind := c.declaredFailureKind(err); kind != KindUnknown {
 		return kind, true
 	}
 	if errors.Is(err, ErrResultOmitted) || errors.Is(err, ErrKeyExpired) {
@@ -262,9 +262,9 @@ func (c *call) runClassifiers(ctx context.Context, err error) (kind FailureKind,
 	return kind, false
 }
 
-// declaredKind returns the kind that the program has stated for err: with Transient or Permanent, with a classifier, or by
+// declaredFailureKind returns the kind that the program has stated for err: with Transient or Permanent, with a classifier, or by
 // registering the error. It returns KindUnknown if the program has stated no kind.
-func (c *call) declaredKind(err error) FailureKind {
+func (c *call) declaredFailureKind(err error) FailureKind {
 	if kind := failure.Marked(err); kind != KindUnknown {
 		return kind
 	}
@@ -276,7 +276,7 @@ func (c *call) declaredKind(err error) FailureKind {
 	switch {
 	case kind == KindDomain, kind == KindInfrastructure, kind == KindBug:
 		return kind
-	case c.op.format.Knows(err):
+	case c.op.outcomeFormat.Knows(err):
 		return KindDomain
 	case kind == kindReplayableOnly, c.settings.strict && !errors.Is(err, bridge.ErrErrorResult):
 		return KindInfrastructure
@@ -284,9 +284,9 @@ func (c *call) declaredKind(err error) FailureKind {
 	return KindUnknown
 }
 
-// classifyNested classifies the idem errors that must never be stored as an outcome, such as
+// classifyNestedCallError classifies the idem errors that must never be stored as an outcome, such as
 // ErrInProgress from a nested call. It returns KindUnknown for all other errors.
-func classifyNested(err error) (kind FailureKind) {
+func classifyNestedCallError(err error) (kind FailureKind) {
 	_ = outcome.Guard(func() error {
 		for _, bug := range [...]error{ErrConfig, ErrInvalidKey, ErrUnreadable, errStepOfOtherRequest, driver.ErrInvalid} {
 			if errors.Is(err, bug) {

@@ -12,7 +12,7 @@ import (
 )
 
 // An earlier version of idem or of the program may have stored a request under another key, or with another fingerprint.
-// Two functions handle all such cases: locateAcrossVersions chooses the record of a call, and recheckForEarlierVersions examines a
+// Two functions handle all such cases: locateAcrossVersions chooses the record of a call, and handleEarlierVersionRecord examines a
 // record that the call has not written. The cases are
 //
 //   - the first format, in firstformat.go;
@@ -21,10 +21,10 @@ import (
 
 // recordLocation says which record a call uses.
 type recordLocation struct {
-	key          driver.Key
-	generation   int64  // see [engine.Call]
-	withoutInput bool   // the call stores no input, because Resume does not search the scope of key
-	ownerSuffix  string // see nestedOwnerSuffix
+	key              driver.Key
+	generation       int64  // see [engine.Call]
+	skipStoringInput bool   // the call stores no input, because Resume does not search the scope of key
+	ownerSuffix      string // see outerScopeOwnerSuffix
 }
 
 // locateAcrossVersions returns the record of a call. It has the present key, unless an earlier version has stored the
@@ -35,7 +35,7 @@ func (c *call) locateAcrossVersions(ctx context.Context, present driver.Key, r *
 		return recordLocation{}, err
 	}
 	if found { // if the record expires now, its generation changes, and duplicates use the present key
-		return recordLocation{key: record.Key, generation: record.Generation, withoutInput: true}, nil
+		return recordLocation{key: record.Key, generation: record.Generation, skipStoringInput: true}, nil
 	}
 
 	key, err := c.chooseKeyAcrossVersions(ctx, present, r)
@@ -43,7 +43,7 @@ func (c *call) locateAcrossVersions(ctx context.Context, present driver.Key, r *
 		return recordLocation{}, err
 	}
 	if key == present && r.inheritedScopes != (scopeRange{}) {
-		return recordLocation{key: key, ownerSuffix: nestedOwnerSuffix}, nil
+		return recordLocation{key: key, ownerSuffix: outerScopeOwnerSuffix}, nil
 	}
 	return recordLocation{key: key}, nil
 }
@@ -57,9 +57,9 @@ func (t *targetRecord) locateAcrossVersions(ctx context.Context, r *requestIdent
 	return t.switchToFormerKey(ctx, r)
 }
 
-// recheckForEarlierVersions examines the engine's answer to a call whose function has not run. It returns that answer unchanged,
+// handleEarlierVersionRecord examines the engine's answer to a call whose function has not run. It returns that answer unchanged,
 // unless the record has a former fingerprint of the request, or is only a marker that the request has moved to another key.
-func (c *call) recheckForEarlierVersions(
+func (c *call) handleEarlierVersionRecord(
 	ctx context.Context, e *engine.Engine, engineCall *engine.Call, a engine.Answer,
 ) (_ engine.Answer, err error) {
 	if isMergedKeyMarker(a.Record.Outcome, a.Record.Owner) {
@@ -116,13 +116,13 @@ const (
 	// whose present key has such a marker removes it.
 	mergedKeyMarkerOwner = "idem.WithOuterScope"
 
-	// nestedOwnerSuffix is appended to the owner of a call with [WithOuterScope] that runs under its present key. It distinguishes
+	// outerScopeOwnerSuffix is appended to the owner of a call with [WithOuterScope] that runs under its present key. It distinguishes
 	// that record from the record of a caller whose scopes were merged.
-	nestedOwnerSuffix = " (idem.WithOuterScope)"
+	outerScopeOwnerSuffix = " (idem.WithOuterScope)"
 )
 
-// mergedScopesAddress returns the address that earlier releases used for the request, or false if that is the present one.
-func (r *requestIdentity) mergedScopesAddress(key string) (identity.Address, bool) {
+// legacyMergedScopesAddress returns the address that earlier releases used for the request, or false if that is the present one.
+func (r *requestIdentity) legacyMergedScopesAddress(key string) (identity.Address, bool) {
 	if r.inheritedScopes.to-r.inheritedScopes.from < 2 {
 		return identity.Address{}, false
 	}
@@ -139,17 +139,17 @@ func (r *requestIdentity) mergedScopesAddress(key string) (identity.Address, boo
 	return address, len(distinct) < len(inherited)
 }
 
-const mergedScopesHazard = "WithOuterScope inherits equal scopes, and the driver is not a driver.Inspector, so they count only once, " +
+const mergedScopesHazardText = "WithOuterScope inherits equal scopes, and the driver is not a driver.Inspector, so they count only once, " +
 	"and callers with the scopes 1, 1, 2 and 1, 2, 1 get each other's outcome: give each kind of ID a prefix, such as \"team-1\""
 
 // chooseMergedOrPresentKey returns the key under which a call with [WithOuterScope] runs; see [call.chooseKeyAcrossVersions].
 func (c *call) chooseMergedOrPresentKey(ctx context.Context, present driver.Key, r *requestIdentity) (driver.Key, error) {
-	merged, differs := r.mergedScopesAddress(c.key)
+	merged, differs := r.legacyMergedScopesAddress(c.key)
 	if !differs {
 		return present, nil
 	}
 	if _, ok := driver.As[driver.Inspector](c.op.driver); !ok {
-		c.reportOnce(ctx, engine.NoticeHazard, mergedScopesHazard)
+		c.reportOnce(ctx, engine.NoticeHazard, mergedScopesHazardText)
 		return c.op.storedKeyFor(merged), nil
 	}
 

@@ -37,8 +37,8 @@ func WithoutOutcomes() OperationOption {
 	})
 }
 
-// skipRecording implements [WithoutOutcomes] for the run of ctx.
-func skipRecording(ctx context.Context) {
+// skipStoringOutcome implements [WithoutOutcomes] for the run of ctx.
+func skipStoringOutcome(ctx context.Context) {
 	if run := engine.FromContext(ctx); run.Step == nil {
 		_ = run.DoNotRecord() // fails only after the function has returned
 	}

@@ -43,7 +43,7 @@ func WithFirstFormat(look bool) Option {
 		if _, ok := driver.As[driver.Inspector](op.driver); look && !ok {
 			return errors.New("WithFirstFormat needs a driver that implements driver.Inspector: leave the option out")
 		}
-		s.firstFormat = &look
+		s.readFirstFormat = &look
 		return nil
 	})
 }
@@ -63,9 +63,9 @@ func (n firstFormatFuncLocator) FirstFormatAddresses(present identity.Address) [
 	return []identity.Address{former}
 }
 
-// firstFormatInput returns the input of a wrapped function if it had another key in the first format,
+// asFirstFormatInput returns the input of a wrapped function if it had another key in the first format,
 // and otherwise nil.
-func firstFormatInput[In any](in In) bridge.FirstFormatInput {
+func asFirstFormatInput[In any](in In) bridge.FirstFormatInput {
 	if _, ok := any((*In)(nil)).(bridge.FirstFormatInput); !ok { // a type assertion on in would allocate
 		return nil
 	}
@@ -76,21 +76,21 @@ func firstFormatInput[In any](in In) bridge.FirstFormatInput {
 // adoptFirstFormatRecord returns the record of the first format that the request has under a key other
 // than present. If there is one, it adapts the call to that record.
 func (c *call) adoptFirstFormatRecord(ctx context.Context, present driver.Key, r *requestIdentity) (driver.Record, bool, error) {
-	if r.firstFormat == nil && c.wrapInfo == nil || !c.looksForFirstFormat(ctx) {
+	if r.firstFormatLocator == nil && c.wrapInfo == nil || !c.mayHaveFirstFormatRecords(ctx) {
 		return driver.Record{}, false, nil
 	}
-	source := r.firstFormat
+	source := r.firstFormatLocator
 	if source == nil {
-		source = firstFormatFuncLocator{c.wrapInfo.firstFormat}
+		source = firstFormatFuncLocator{c.wrapInfo.firstFormatInput}
 	}
 
 	address := r.address(c.key)
-	record, found, err := c.findFirstFormat(ctx, present, source.FirstFormatAddresses(address))
+	record, found, err := c.findFirstFormatRecord(ctx, present, source.FirstFormatAddresses(address))
 	if err != nil || !found {
 		return driver.Record{}, false, err
 	}
-	if r.firstFormat == nil {
-		c.warnOfNamelessRecord(ctx, address.Scopes[0])
+	if r.firstFormatLocator == nil {
+		c.warnRecordLacksFuncName(ctx, address.Scopes[0])
 	}
 
 	settings := *c.settings
@@ -99,9 +99,9 @@ func (c *call) adoptFirstFormatRecord(ctx context.Context, present driver.Key, r
 	return record, true, nil
 }
 
-// warnOfNamelessRecord logs, once for each function, that a first-format record does not tell which function wrote it.
-func (c *call) warnOfNamelessRecord(ctx context.Context, name string) {
-	if c.op.wrappedFuncNames.CompareAndSwap(name, false, true) {
+// warnRecordLacksFuncName logs, once for each function, that a first-format record does not tell which function wrote it.
+func (c *call) warnRecordLacksFuncName(ctx context.Context, name string) {
+	if c.op.firstFormatWarnedByFunc.CompareAndSwap(name, false, true) {
 		c.op.log().LogAttrs(ctx, slog.LevelWarn, "idem: a function uses a record of the first format, which does not name its function; "+
 			"if this function was added later, pass WithFirstFormat(false) to it",
 			slog.String("operation", string(c.op.alias)), slog.String("function", name))
@@ -111,19 +111,19 @@ func (c *call) warnOfNamelessRecord(ctx context.Context, name string) {
 // switchToFirstFormatKey points t at the request's record of the first format, if there is one.
 func (t *targetRecord) switchToFirstFormatKey(ctx context.Context, r *requestIdentity) error {
 	address := r.address(t.key)
-	if len(address.Scopes) == 0 || !t.looksForFirstFormat(ctx) {
+	if len(address.Scopes) == 0 || !t.mayHaveFirstFormatRecords(ctx) {
 		return nil
 	}
-	source := r.firstFormat
+	source := r.firstFormatLocator
 	if source == nil {
 		source = firstFormatFuncLocator{}
 	}
 
-	record, found, err := t.findFirstFormat(ctx, t.storedKey, source.FirstFormatAddresses(address))
+	record, found, err := t.findFirstFormatRecord(ctx, t.storedKey, source.FirstFormatAddresses(address))
 	if found {
-		_, isFunction := t.op.wrappedFuncNames.Load(address.Scopes[0])
+		_, isFunction := t.op.firstFormatWarnedByFunc.Load(address.Scopes[0])
 		t.storedKey = record.Key
-		t.mayBelongToOtherCall = r.firstFormat == nil && !isFunction && r.expectedFence == 0
+		t.mayBelongToOtherCall = r.firstFormatLocator == nil && !isFunction && r.expectedFence == 0
 	}
 	return err
 }
@@ -132,17 +132,17 @@ func (t *targetRecord) switchToFirstFormatKey(ctx context.Context, r *requestIde
 var errAmbiguousFirstFormatRecord = errors.New("the key has a record of the first format, which does not have the first scope " +
 	"and may belong to another call: look at it with Inspect, and pass the result to IfUnchanged")
 
-func (c *call) looksForFirstFormat(ctx context.Context) bool {
-	if c.settings.firstFormat != nil {
-		return *c.settings.firstFormat
+func (c *call) mayHaveFirstFormatRecords(ctx context.Context) bool {
+	if c.settings.readFirstFormat != nil {
+		return *c.settings.readFirstFormat
 	}
 	store, ok := driver.As[firstformat.Store](c.op.driver)
 	return ok && store.MayHaveFirstFormat(ctx)
 }
 
-// findFirstFormat returns the record of the first format at one of the addresses. A record under the
+// findFirstFormatRecord returns the record of the first format at one of the addresses. A record under the
 // present key takes precedence.
-func (c *call) findFirstFormat(ctx context.Context, present driver.Key, addresses []identity.Address) (driver.Record, bool, error) {
+func (c *call) findFirstFormatRecord(ctx context.Context, present driver.Key, addresses []identity.Address) (driver.Record, bool, error) {
 	for _, address := range addresses {
 		key := c.op.storedKeyFor(address)
 		if key == present {
@@ -172,7 +172,7 @@ func (c *call) findFirstFormat(ctx context.Context, present driver.Key, addresse
 // certain, it returns an error.
 func (c *call) isFirstFormat(ctx context.Context, record *driver.Record) (bool, error) {
 	store, asks := driver.As[firstformat.Judge](c.op.driver)
-	if !asks || c.settings.firstFormat != nil { // the program has said that the store was used with that format
+	if !asks || c.settings.readFirstFormat != nil { // the program has said that the store was used with that format
 		return true, nil
 	}
 	first, err := engine.Once(ctx, store.IsFirstFormat, *record)

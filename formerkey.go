@@ -156,7 +156,7 @@ func (c *call) chooseFormerOrPresentKey(ctx context.Context, former formerKeyLoc
 		case formerKeyWasUsed(&seen):
 			return c.chooseKeyByFingerprint(present, former, &seen.Record, r.fingerprint)
 		}
-		if marked, err := c.markMoved(ctx, former.key, owner, seen.Record.Attempt); marked || err != nil {
+		if marked, err := c.markFormerKeyMoved(ctx, former.key, owner, seen.Record.Attempt); marked || err != nil {
 			return present, err
 		}
 	}
@@ -179,7 +179,7 @@ func formerKeyWasUsed(seen *driver.InspectResult) bool {
 func (c *call) chooseKeyByFingerprint(present driver.Key, former formerKeyLocation, record *driver.Record, fingerprint []byte) (driver.Key, error) {
 	stored := record.Fingerprint
 	switch {
-	case former.isolation == sharedByMergedScopes && strings.HasSuffix(record.Owner, nestedOwnerSuffix):
+	case former.isolation == sharedByMergedScopes && strings.HasSuffix(record.Owner, outerScopeOwnerSuffix):
 		return present, nil
 	case former.isolation == isolatedByCaller, len(fingerprint) > 0 && bytes.Equal(stored, fingerprint):
 		return former.key, nil
@@ -205,9 +205,9 @@ func (c *call) chooseKeyByFingerprint(present driver.Key, former formerKeyLocati
 	return present, nil
 }
 
-// markMoved stores movedMarkerOutcome under a former key whose record was seen with the given number of
+// markFormerKeyMoved stores movedMarkerOutcome under a former key whose record was seen with the given number of
 // attempts. marked is false if an earlier version of the program has used the key since then.
-func (c *call) markMoved(ctx context.Context, key driver.Key, owner string, attempts int) (marked bool, err error) {
+func (c *call) markFormerKeyMoved(ctx context.Context, key driver.Key, owner string, attempts int) (marked bool, err error) {
 	s := *c.settings
 	s.Policy = engine.PolicyRelease
 	s.FailOpen = false
@@ -265,7 +265,7 @@ func (movedMarkerTask) Judge(context.Context, error) engine.Verdict { return eng
 // callers have shared, because t has no fingerprint to compare.
 func (t *targetRecord) switchToFormerKey(ctx context.Context, r *requestIdentity) error {
 	c := call{op: t.op, settings: t.settings, key: t.key, scope: r.scope}
-	if wrapped := t.hint.opWithOptions; wrapped != nil {
+	if wrapped := t.funcInfo.opWithOptions; wrapped != nil {
 		c.settings = &wrapped.defaults
 	}
 	if len(c.settings.formerKeys) == 0 {
@@ -314,7 +314,7 @@ const (
 	isolatedByCaller     formerKeyIsolation = iota // each caller had a separate former key
 	maybeSharedByCallers                           // the key contains the text of each caller scope, perhaps by chance
 	sharedByCallers                                // the key lacks a scope of the caller
-	sharedByMergedScopes                           // the key has only one of several equal scopes; see [requestIdentity.mergedScopesAddress]
+	sharedByMergedScopes                           // the key has only one of several equal scopes; see [requestIdentity.legacyMergedScopesAddress]
 )
 
 // isolationOf returns the isolation of the former address that f has returned for present. The last callerScopes scopes of present

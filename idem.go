@@ -116,7 +116,7 @@ func execute(ctx context.Context, key string, w anyTask, opts []ExecuteOption) (
 	c.engineCall.Task = w
 	info, a, err := c.callEngine(ctx, c.op.engine, w, &c.engineCall)
 	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
-		c.op.resolveHints.resultTypes.put(runID{c.engineCall.Key, a.Record.Fence}, c.storedType) // for Resolve
+		c.op.resolveHints.resultTypes.put(runID{c.engineCall.Key, a.Record.Fence}, c.storedResultType) // for Resolve
 	}
 	return info, err
 }
@@ -138,7 +138,7 @@ func (c *call) prepare(ctx context.Context, w anyTask, opts []ExecuteOption) (r 
 	if identity.Blank(c.key) {
 		return r, c.newError(ErrInvalidKey, errors.New("the key is blank: use a key that names the request, for example the number of an order"))
 	}
-	if c.storedType, err = c.op.resultType(w.resultType(), c.settings); err != nil {
+	if c.storedResultType, err = c.op.resultType(w.resultType(), c.settings); err != nil {
 		return r, c.newError(ErrConfig, err)
 	}
 
@@ -146,7 +146,7 @@ func (c *call) prepare(ctx context.Context, w anyTask, opts []ExecuteOption) (r 
 	c.formerFingerprints = r.formerFingerprints
 	c.scope = r.scope
 	c.inheritedScopes = r.inheritedScopes
-	c.adapter = r.adapter
+	c.outcomeAdapter = r.outcomeAdapter
 	if err := c.checkKeySharedByPrincipals(ctx); err != nil {
 		return r, err
 	}
@@ -164,7 +164,7 @@ func (c *call) newEngineCall(ctx context.Context, r *requestIdentity) (engineCal
 		return engine.Call{}, "", err
 	}
 	engineCall = engine.Call{Key: at.key, Generation: at.generation, Fingerprint: r.fingerprint}
-	if c.wrapInfo != nil && c.wrapInfo.input != nil && !at.withoutInput {
+	if c.wrapInfo != nil && c.wrapInfo.input != nil && !at.skipStoringInput {
 		engineCall.Resumable = true
 		engineCall.Input = c.encodeInput(ctx, at.key)
 	}
@@ -175,7 +175,7 @@ func (c *call) newEngineCall(ctx context.Context, r *requestIdentity) (engineCal
 func (c *call) callEngine(ctx context.Context, e *engine.Engine, w anyTask, engineCall *engine.Call) (Info, engine.Answer, error) {
 	a, err := e.Execute(ctx, engineCall)
 	if err == nil && !a.Ran {
-		a, err = c.recheckForEarlierVersions(ctx, e, engineCall, a)
+		a, err = c.handleEarlierVersionRecord(ctx, e, engineCall, a)
 	}
 
 	info := c.info()

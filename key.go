@@ -57,9 +57,9 @@ func JoinKey(parts ...string) string {
 	return key
 }
 
-// withUnsetKeyNotice wraps a key function so that it reports IDs which were never set. Unlike [KeyOf], it does not refuse them,
+// withZeroIDNotice wraps a key function so that it reports IDs which were never set. Unlike [KeyOf], it does not refuse them,
 // because a program may use such a key on purpose, for example a counter with leading zeros, and may have records under it.
-func withUnsetKeyNotice[In any](op *Operation, name string, keyFunc KeyFunc[In]) KeyFunc[In] {
+func withZeroIDNotice[In any](op *Operation, name string, keyFunc KeyFunc[In]) KeyFunc[In] {
 	return func(in In) (string, error) {
 		key, err := keyFunc(in)
 		if err == nil && identity.Unset(key) {

@@ -121,13 +121,13 @@ func (w *wrappedFunc[In, Out]) registerFormerName(given *Operation, name string)
 	if identity.Blank(name) {
 		return errors.New("the name is blank: pass the one that the earlier version gave to Later")
 	}
-	f := w.resumeFunction(identity.JoinScope(w.op.keySpace, slices.Concat([]string{name}, w.scopes[1:])...))
+	f := w.newResumeFunction(identity.JoinScope(w.op.keySpace, slices.Concat([]string{name}, w.scopes[1:])...))
 	f.Name = name
 	if !w.op.resumables.add(f) {
 		return errNameTaken
 	}
 	result, err := w.op.resultType(reflect.TypeFor[Out](), &w.op.defaults)
-	given.setScopeHint(name, scopeHint{resultType: result, baseOp: given, opWithOptions: w.op, isJob: true})
+	given.setScopeFuncInfo(name, scopeFuncInfo{resultType: result, baseOp: given, opWithOptions: w.op, isJob: true})
 	return err
 }
 
@@ -229,7 +229,7 @@ type jobStartGate struct {
 
 // enqueueJob queues the first run of a stored job. Drain waits for it.
 func (op *Operation) enqueueJob(queue *parallel.Queue, start func()) {
-	gate := &op.resumables.jobStarts
+	gate := &op.resumables.jobStartGate
 	closings := gate.drainCount.Load()
 	done := op.engine.Track()
 	queued := queue.Add(func() {
@@ -252,7 +252,7 @@ func (op *Operation) stopStartingJobsAtHalfDeadline(ctx context.Context) (end fu
 	if !ok {
 		return func() {}
 	}
-	gate := &op.resumables.jobStarts
+	gate := &op.resumables.jobStartGate
 	closed := make(chan struct{})
 	closeGate := func() {
 		gate.drainCount.Add(1)
@@ -313,7 +313,7 @@ func (w *wrappedFunc[In, Out]) runJob(ctx context.Context, k *driver.UnfinishedK
 	case err == nil:
 		op.dropLastError(ctx, k, &res.Info)
 	case res.Recorded:
-		op.notifyOfDelivery(ctx, NoticeDeadLetter.String(), w.scopes[0], Notice{Kind: NoticeDeadLetter, Info: about, Err: err})
+		op.notifyAboutMessageOrJob(ctx, NoticeDeadLetter.String(), w.scopes[0], Notice{Kind: NoticeDeadLetter, Info: about, Err: err})
 		if !op.defaults.KeepInput {
 			op.dropLastError(ctx, k, &res.Info)
 		}
@@ -329,7 +329,7 @@ func (w *wrappedFunc[In, Out]) runJob(ctx context.Context, k *driver.UnfinishedK
 		if k.Attempt == 0 {
 			message = "a job has failed, and will be tried again"
 		}
-		op.notifyOfDelivery(ctx, message, w.scopes[0], Notice{Kind: NoticeRepeatedFailure, Info: about, Err: err}, hint...)
+		op.notifyAboutMessageOrJob(ctx, message, w.scopes[0], Notice{Kind: NoticeRepeatedFailure, Info: about, Err: err}, hint...)
 	}
 }
 
@@ -350,7 +350,7 @@ func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey
 		fence, attempt = seen.Record.Fence, seen.Record.Attempt
 	}
 
-	format := op.format
+	format := op.outcomeFormat
 	format.Errors = nil // this error is never replayed
 	format.MaxResult = maxLastErrorSize
 	last := engine.LastFailure{Fence: fence}
@@ -374,7 +374,7 @@ func (op *Operation) dropLastError(ctx context.Context, k *driver.UnfinishedKey,
 // affected.
 func (op *Operation) logLastErrorWriteFailure(ctx context.Context, verb string, err error) {
 	text := "idem: the last error of a call of Later could not be " + verb
-	if err != nil && op.logLimit(NoticeNotRecorded).Allow(text, func(int) {}) {
+	if err != nil && op.logRateLimiter(NoticeNotRecorded).Allow(text, func(int) {}) {
 		op.log().LogAttrs(ctx, slog.LevelWarn, text, slog.String("operation", string(op.alias)), slog.String("error", err.Error()))
 	}
 }

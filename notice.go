@@ -141,7 +141,7 @@ func (c *call) Notify(ctx context.Context, n engine.Notice) {
 
 	switch {
 	case kind == NoticeWaiting, kind == NoticeTakeover, kind == NoticeRetry, kind == NoticeResumed:
-	case kind != NoticeOutcomeUnknown || c.op.mayLog(kind, ""):
+	case kind != NoticeOutcomeUnknown || c.op.allowLogLine(kind, ""):
 		c.op.logCallWarning(ctx, kind.String(), notice.Info, n.Err)
 	}
 }
@@ -185,14 +185,14 @@ func (op *Operation) sendNotice(ctx context.Context, to Observer, n Notice) {
 // reportOnce sends a notice with the text, unless the operation has sent the same text before. The text names types and fields, but
 // no data, so the set of sent texts stays small.
 func (c *call) reportOnce(ctx context.Context, kind engine.NoticeKind, text string) {
-	if _, reported := c.op.reportedNotices.LoadOrStore(text, true); !reported {
+	if _, reported := c.op.sentNoticesAndLogLimits.LoadOrStore(text, true); !reported {
 		cmp.Or(c.parent, c).Notify(ctx, engine.Notice{Kind: kind, Err: errors.New(text)})
 	}
 }
 
-// notifyOfDelivery sends a notice about a broker message or a job, and logs message and more at a limited rate. handler is the name
-// of the function. notifyOfDelivery sets the operation in n.
-func (op *Operation) notifyOfDelivery(ctx context.Context, message, handler string, n Notice, more ...slog.Attr) {
+// notifyAboutMessageOrJob sends a notice about a broker message or a job, and logs message and more at a limited rate. handler is the name
+// of the function. notifyAboutMessageOrJob sets the operation in n.
+func (op *Operation) notifyAboutMessageOrJob(ctx context.Context, message, handler string, n Notice, more ...slog.Attr) {
 	n.Info.Operation = op.alias
 	n.Info.Guarantee = op.guarantee
 	op.sendNotice(ctx, op.defaults.observer, n)
@@ -201,22 +201,22 @@ func (op *Operation) notifyOfDelivery(ctx context.Context, message, handler stri
 	if n.Kind == NoticeRepeatedFailure {
 		subject = JoinKey(handler, n.Info.Key)
 	}
-	if op.mayLog(n.Kind, subject) {
+	if op.allowLogLine(n.Kind, subject) {
 		op.logCallWarning(ctx, message, n.Info, n.Err, append([]slog.Attr{slog.String("handler", handler)}, more...)...)
 	}
 }
 
-// mayLog reports whether the limit for the kind allows another line; see [ratelog.Limit.Allow]. If not, a later line says how
+// allowLogLine reports whether the limit for the kind allows another line; see [ratelog.Limit.Allow]. If not, a later line says how
 // many were left out.
-func (op *Operation) mayLog(kind NoticeKind, subject string) bool {
-	return op.logLimit(kind).Allow(subject, func(omitted int) {
+func (op *Operation) allowLogLine(kind NoticeKind, subject string) bool {
+	return op.logRateLimiter(kind).Allow(subject, func(omitted int) {
 		op.log().Warn("idem: "+kind.String()+": there were too many to log each",
 			slog.String("operation", string(op.alias)), slog.Int("omitted", omitted))
 	})
 }
 
-// logLimit returns the limit for the notices of one kind, so that a flood of one kind does not hide another.
-func (op *Operation) logLimit(kind NoticeKind) *ratelog.Limit {
-	limit, _ := op.reportedNotices.LoadOrStore(kind, new(ratelog.Limit))
+// logRateLimiter returns the limit for the notices of one kind, so that a flood of one kind does not hide another.
+func (op *Operation) logRateLimiter(kind NoticeKind) *ratelog.Limit {
+	limit, _ := op.sentNoticesAndLogLimits.LoadOrStore(kind, new(ratelog.Limit))
 	return limit.(*ratelog.Limit) //nolint:forcetypeassert // nothing else is stored under a kind
 }

@@ -36,22 +36,22 @@ type Operation struct {
 
 	nestedScopePrefix string // the stored prefix of all scopes nested in the key space
 
-	defaults        settings
-	fingerprintKey  []byte
-	format          outcome.Format
-	typeNames       map[reflect.Type][]string // set by WithTypeName: the name that is stored, then the former ones
-	resultTypeCache *sync.Map                 // from reflect.Type to *outcome.Type, for the codec of the operation
-	reportedNotices *sync.Map                 // the texts that reportOnce has sent, and the log limit of each NoticeKind
-	logger          *slog.Logger              // nil: slog.Default()
-	cacheSize       int                       // of the local cache; 0: off
+	defaults                settings
+	fingerprintKey          []byte
+	outcomeFormat           outcome.Format
+	typeNames               map[reflect.Type][]string // set by WithTypeName: the name that is stored, then the former ones
+	resultTypeCache         *sync.Map                 // from reflect.Type to *outcome.Type, for the codec of the operation
+	sentNoticesAndLogLimits *sync.Map                 // the texts that reportOnce has sent, and the log limit of each NoticeKind
+	logger                  *slog.Logger              // nil: slog.Default()
+	cacheSize               int                       // of the local cache; 0: off
 
 	withoutOutcomes bool // see WithoutOutcomes
 
-	engine           *engine.Engine
-	stepEngine       *engine.Engine  // see Step
-	resumables       *resumableFuncs // see Resume
-	resolveHints     *resolveHints   // see Resolve
-	wrappedFuncNames *sync.Map       // for each name, whether warnOfNamelessRecord has logged it
+	engine                  *engine.Engine
+	stepEngine              *engine.Engine  // see Step
+	resumables              *resumableFuncs // see Resume
+	resolveHints            *resolveHints   // see Resolve
+	firstFormatWarnedByFunc *sync.Map       // for each name, whether warnRecordLacksFuncName has logged it
 }
 
 // New returns an operation with the name alias and the guarantee g that keeps its records in d. It
@@ -103,7 +103,7 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 	if err := op.checkDriver(); err != nil {
 		return nil, configError(alias, "%w", err)
 	}
-	op.format.MaxResult, op.format.MaxStored = DefaultMaxResultSize, op.caps.MaxOutcome
+	op.outcomeFormat.MaxResult, op.outcomeFormat.MaxStored = DefaultMaxResultSize, op.caps.MaxOutcome
 	op.defaults = settings{codec: codec.MessagePack(), Settings: engine.Settings{
 		LeaseTTL: DefaultLeaseTTL, MaxLease: DefaultMaxLease, Retention: DefaultRetention, Wait: DefaultWait,
 		Policy: engine.Policy(DefaultFailurePolicy),
@@ -128,8 +128,8 @@ func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOp
 	if err := op.checkDefaults(); err != nil {
 		return nil, configError(alias, "%w", err)
 	}
-	op.reportedNotices = new(sync.Map)
-	op.wrappedFuncNames = new(sync.Map)
+	op.sentNoticesAndLogLimits = new(sync.Map)
+	op.firstFormatWarnedByFunc = new(sync.Map)
 	op.resetTypeCache()
 	op.storedScope, op.nestedScopePrefix = identity.JoinScope(op.keySpace), identity.AppendPart("", op.keySpace)
 	traits.Of(d).Log.Adopt(op.logger)
@@ -155,7 +155,7 @@ func (op *Operation) With(opts ...Option) (*Operation, error) {
 		case settingOption:
 			err = o(&changed.defaults, op)
 		case bridge.NamedScope:
-			changed.defaults.firstScopeIsName = true
+			changed.defaults.firstScopeIsFuncName = true
 		default:
 			err = errNilOption
 		}
@@ -172,7 +172,7 @@ func (op *Operation) With(opts ...Option) (*Operation, error) {
 
 // checkDefaults returns an error if the options of the operation contradict each other.
 func (op *Operation) checkDefaults() error {
-	for _, e := range op.format.Errors {
+	for _, e := range op.outcomeFormat.Errors {
 		if err := e.Check(op.defaults.codec); err != nil {
 			return err
 		}
@@ -241,11 +241,11 @@ func (op *Operation) Drain(ctx context.Context) error {
 // logs a warning for each setting that is a risk but does not break the guarantee. If the driver
 // has nothing to check, Verify returns nil.
 func (op *Operation) Verify(ctx context.Context) error {
-	return op.verify(ctx, []*Operation{op})
+	return op.verifyStore(ctx, []*Operation{op})
 }
 
-// verify checks the store of op for all operations that use it.
-func (op *Operation) verify(ctx context.Context, users []*Operation) error {
+// verifyStore checks the store of op for all operations that use it.
+func (op *Operation) verifyStore(ctx context.Context, users []*Operation) error {
 	v, ok := driver.As[driver.Verifier](op.driver)
 	if !ok {
 		return nil
@@ -271,8 +271,8 @@ func (op *Operation) verify(ctx context.Context, users []*Operation) error {
 	return nil
 }
 
-// overlaps reports whether the two operations may share records.
-func (op *Operation) overlaps(other *Operation) bool {
+// mayShareRecordsWith reports whether the two operations may share records.
+func (op *Operation) mayShareRecordsWith(other *Operation) bool {
 	if o, ok := driver.As[driver.Overlapper](op.driver); ok {
 		return o.Overlaps(driver.OverlapParams{Scope: op.storedScope, Other: engine.Base(other.driver), OtherScope: other.storedScope}).Overlap
 	}

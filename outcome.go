@@ -36,12 +36,12 @@ func Failed(err error) Outcome { return Outcome{action: driver.ResolveCompleted,
 // NotRun says that the function did not run, or that it had no effect. The next call runs it.
 func NotRun() Outcome { return Outcome{action: driver.ResolveNotRun} }
 
-// checkOutcome returns a result or a failure in the form in which the function of the key returns it.
-func (c *call) checkOutcome(key driver.Key, o Outcome) (Outcome, error) {
+// checkAndAdaptOutcome returns a result or a failure in the form in which the function of the key returns it.
+func (c *call) checkAndAdaptOutcome(key driver.Key, o Outcome) (Outcome, error) {
 	switch {
 	case o.action != driver.ResolveCompleted:
 		return o, errors.New("the outcome is empty: use Succeeded, Failed or NotRun")
-	case o.err != nil && classifyNested(o.err) != KindUnknown:
+	case o.err != nil && classifyNestedCallError(o.err) != KindUnknown:
 		return o, fmt.Errorf("Failed: this error of idem says nothing about how the function ended: find that out, and record it: %w", o.err)
 	case o.err == nil && o.value == nil:
 		return o, errors.New("Failed(nil): pass the error of the function, or use Succeeded")
@@ -72,7 +72,7 @@ func (c *call) encodeOutcome(key driver.Key, o Outcome, want *outcome.Type) ([]b
 
 	value := reflect.New(t)
 	value.Elem().Set(reflect.ValueOf(o.value))
-	stored, whole, err := c.op.format.Result(key, c.settings.codec, found, value.Interface())
+	stored, whole, err := c.op.outcomeFormat.Result(key, c.settings.codec, found, value.Interface())
 	if whole {
 		c.reportUnstoredField(key, found, value.Interface(), stored)
 	} else if err == nil {

@@ -56,7 +56,7 @@ func WithReconcileAfter(d time.Duration) Option {
 			return errors.New("WithReconcileAfter: the database knows what happened to an ExactlyOnce call: leave the option out")
 		}
 		s.ReconcileAfter = d
-		s.reconcileAfterSet = true
+		s.hasReconcileAfter = true
 		return nil
 	})
 	if d == 0 {
@@ -78,9 +78,9 @@ func (c *call) Reconcile(ctx context.Context, key driver.Key) engine.Finding {
 		return engine.Finding{NotRun: true}
 	}
 
-	if o, err = c.checkOutcome(key, o); err != nil {
+	if o, err = c.checkAndAdaptOutcome(key, o); err != nil {
 		return engine.Finding{Err: err}
 	}
-	stored, err := c.encodeOutcome(key, o, c.storedType)
+	stored, err := c.encodeOutcome(key, o, c.storedResultType)
 	return engine.Finding{Outcome: stored, Failure: o.err, Err: err}
 }

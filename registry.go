@@ -17,7 +17,7 @@ type Registry struct {
 	ops       map[Alias]*Operation
 }
 
-type registryKey struct{}
+type registryCtxKey struct{}
 
 // NewRegistry returns a registry of def and others. def is the operation of calls without an alias.
 // If def is nil, such calls return [ErrConfig]. NewRegistry returns [ErrConfig] if two operations
@@ -36,7 +36,7 @@ func NewRegistry(def *Operation, others ...*Operation) (*Registry, error) {
 			return nil, configError(op.alias, "two operations of the registry have this alias: rename one")
 		}
 		for _, other := range all[:i] {
-			if op.overlaps(other) || other.overlaps(op) {
+			if op.mayShareRecordsWith(other) || other.mayShareRecordsWith(op) {
 				return nil, configError(op.alias, "the operation would share its records with %q in the same store: "+
 					"give one of them WithKeySpace", string(other.alias))
 			}
@@ -78,7 +78,7 @@ func (r *Registry) Verify(ctx context.Context) error {
 		stores[i].users = append(stores[i].users, op)
 	}
 	for _, s := range stores {
-		if err := s.op.verify(ctx, s.users); err != nil {
+		if err := s.op.verifyStore(ctx, s.users); err != nil {
 			return err
 		}
 	}
@@ -113,13 +113,13 @@ func (r *Registry) aliases() []Alias {
 // ContextWithRegistry returns a copy of ctx that carries r. Calls with this context take their
 // operations from r, unless they have the option [On].
 func ContextWithRegistry(ctx context.Context, r *Registry) context.Context {
-	return context.WithValue(ctx, registryKey{}, r)
+	return context.WithValue(ctx, registryCtxKey{}, r)
 }
 
 // findInRegistry returns the operation with the alias from the registry in ctx, or the default operation if
 // alias is empty.
 func findInRegistry(ctx context.Context, alias Alias) (*Operation, error) {
-	r, _ := ctx.Value(registryKey{}).(*Registry)
+	r, _ := ctx.Value(registryCtxKey{}).(*Registry)
 	switch {
 	case r == nil:
 		return nil, configError(alias, "the call has no operation: pass idem.On(op), "+

@@ -50,11 +50,11 @@ func (c *call) resultFromRecord(ctx context.Context, w anyTask, key driver.Key, 
 
 // replay decodes a stored outcome.
 func (c *call) replay(ctx context.Context, w anyTask, key driver.Key, record *driver.ClaimResult) error {
-	plain, err := c.op.format.Open(key, record.Outcome)
+	plain, err := c.op.outcomeFormat.Open(key, record.Outcome)
 	if err != nil {
 		return c.newError(ErrUnreadable, err)
 	}
-	if payload, ok := c.storedType.Cut(plain); ok {
+	if payload, ok := c.storedResultType.Cut(plain); ok {
 		return c.decodeResult(ctx, w, c.settings.codec, payload, c.settings.strictResults)
 	}
 
@@ -67,20 +67,20 @@ func (c *call) replay(ctx context.Context, w anyTask, key driver.Key, record *dr
 	case o.Kind == envelope.Failure:
 		replayed := &ReplayedError{Name: o.Name, Message: o.Text, At: record.CompletedAt}
 		if reader, ok := c.settings.codecByName(o.Codec); ok {
-			replayed.Err = c.op.format.DecodeErrors(reader, o.Payload)
+			replayed.Err = c.op.outcomeFormat.DecodeErrors(reader, o.Payload)
 		}
-		return c.replayAdapted(w, key, Failed(replayed), func() error { return replayed })
+		return c.replayThroughAdapter(w, key, Failed(replayed), func() error { return replayed })
 	case needsNoResult:
 		return nil
 	case o.Kind == envelope.Omitted:
 		return c.newError(ErrResultOmitted, nil)
 	case outcome.IsFromOperator(&o):
-		return c.replayAdapted(w, key, Succeeded(json.RawMessage(o.Payload)), func() error {
+		return c.replayThroughAdapter(w, key, Succeeded(json.RawMessage(o.Payload)), func() error {
 			return c.decodeIntoResult(w, func(v any) error { return outcome.DecodeFromOperator(o.Payload, v) })
 		})
 	}
 
-	reader, match, err := c.settings.codecForResult(&o, c.storedType)
+	reader, match, err := c.settings.codecForResult(&o, c.storedResultType)
 	if err != nil {
 		return c.newError(ErrUnreadable, err)
 	}
@@ -96,7 +96,7 @@ func (c *call) decodeResult(ctx context.Context, w anyTask, reader codec.Codec, 
 			return err
 		}
 
-		text := "the stored result has a value in the field " + quoteTruncated(dropped) + ", which " + c.storedType.Name + " does not have, " +
+		text := "the stored result has a value in the field " + quoteTruncated(dropped) + ", which " + c.storedResultType.Name + " does not have, " +
 			"and another field was not stored: if the field was renamed, name it in the tag of the new one, as in `msgpack:\",alias:Old\"` or `json:\"old\"`"
 		if strict {
 			return errors.New(text)

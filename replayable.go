@@ -84,7 +84,7 @@ func ReplayableSentinel(name string, target error) OperationOption {
 // errors are still stored. The option does not change the log: for example, the line "outcome unknown"
 // has the whole text of the error. Default: texts are stored.
 func WithoutErrorText() OperationOption {
-	return operationOnlyOption(func(op *Operation) error { op.format.HideText = true; return nil })
+	return operationOnlyOption(func(op *Operation) error { op.outcomeFormat.HideText = true; return nil })
 }
 
 // binaryUnmarshalerFor returns an unmarshaler that decodes into *e, or nil if the type has no method
@@ -151,14 +151,14 @@ func registerReplayable(e outcome.Error) OperationOption {
 		if identity.Blank(e.Name) {
 			return errors.New("Replayable: the name is blank: pass a name that you will not change, because it is stored")
 		}
-		for _, other := range op.format.Errors {
+		for _, other := range op.outcomeFormat.Errors {
 			if other.Name == e.Name || other.Type == e.Type && e.Type != nil {
 				return fmt.Errorf("Replayable(%q): another error of the operation has this name or type: leave one out", e.Name)
 			}
 		}
 		named := e
 		named.Name = strings.Clone(e.Name)
-		op.format.Errors = append(op.format.Errors, named)
+		op.outcomeFormat.Errors = append(op.outcomeFormat.Errors, named)
 		return nil
 	})
 }

@@ -26,20 +26,22 @@ type Record struct {
 	LifeLeft  time.Duration // how long the outcome, or its tombstone, is kept; RetainForever: for ever
 }
 
-type unchangedOption struct {
+type ifUnchangedOption struct {
 	fence int64
 	state driver.State
 }
 
-func (unchangedOption) wrapOption()    {}
-func (unchangedOption) executeOption() {}
-func (unchangedOption) keyOption()     {}
+func (ifUnchangedOption) wrapOption()    {}
+func (ifUnchangedOption) executeOption() {}
+func (ifUnchangedOption) keyOption()     {}
 
 // IfUnchanged makes [Operation.Resolve], [Operation.Correct] and [Operation.Forget] change a record
 // only if it still has the Fence and the State of seen, a result of [Operation.Inspect]. So they
 // leave alone a run that began later, and an outcome that arrived later. [Execute] rejects
 // this option. Correct requires it. Default: Resolve and Forget change the record that the key has now.
-func IfUnchanged(seen Record) KeyOption { return unchangedOption{fence: seen.Fence, state: seen.State} }
+func IfUnchanged(seen Record) KeyOption {
+	return ifUnchangedOption{fence: seen.Fence, state: seen.State}
+}
 
 // Inspect returns the record of a key, and does not change it. ok is false if the store has no
 // record of the key. For a job of [Later], pass [WithScope] with the name of its handler. Unlike [Operation.Forget],
@@ -143,10 +145,10 @@ type targetRecord struct {
 	expectedFence int64        // the fence that the record must have; 0: any
 	expectedState driver.State // the state that the record must have; 0: any
 
-	hint                 scopeHint  // the hint for the scope of the present key
-	mayBelongToOtherCall bool       // see errAmbiguousFirstFormatRecord
-	isJob                bool       // the key is that of a job
-	jobKey               driver.Key // the key of the job, if the first scope names a job handler; zero without a scope
+	funcInfo             scopeFuncInfo // the hint for the scope of the present key
+	mayBelongToOtherCall bool          // see errAmbiguousFirstFormatRecord
+	isJob                bool          // the key is that of a job
+	jobKey               driver.Key    // the key of the job, if the first scope names a job handler; zero without a scope
 }
 
 func (op *Operation) newTarget(ctx context.Context, key string, opts []KeyOption) (*targetRecord, error) {
@@ -168,10 +170,10 @@ func (op *Operation) newTarget(ctx context.Context, key string, opts []KeyOption
 	}
 	t.storedKey, t.expectedFence = r.storedKey(op, t.key), r.expectedFence
 	t.expectedState = r.expectedState
-	t.adapter = r.adapter
-	t.hint = op.resolveHints.forKey(t.storedKey)
+	t.outcomeAdapter = r.outcomeAdapter
+	t.funcInfo = op.resolveHints.funcInfoForKey(t.storedKey)
 	scopes := splitScopes(r.scope)
-	t.isJob = t.hint.isJob || isJobScope(scopes)
+	t.isJob = t.funcInfo.isJob || isJobScope(scopes)
 	if len(scopes) > 0 && !isJobScope(scopes) { // the caller may leave out the scope that Later adds
 		ofJob := slices.Concat(scopes[:1], []string{identity.LaterScope}, scopes[1:])
 		t.jobKey = driver.Key{Scope: identity.JoinScope(op.keySpace, ofJob...), ID: t.storedKey.ID}
@@ -220,13 +222,13 @@ func (t *targetRecord) stateChangedError(was, is driver.State) error {
 
 // storeOutcome stores an outcome. If replace is true, the record may be in any state.
 func (t *targetRecord) storeOutcome(ctx context.Context, o Outcome, replace bool) (err error) {
-	expected := t.hint
+	expected := t.funcInfo
 	if expected.baseOp == t.op { // use the codec and the retention of the wrapped function
 		t.op = expected.opWithOptions
 		t.settings = &t.op.defaults
 	}
 	if o.action != driver.ResolveNotRun {
-		if o, err = t.checkOutcome(t.storedKey, o); err != nil {
+		if o, err = t.checkAndAdaptOutcome(t.storedKey, o); err != nil {
 			return t.newError(ErrConfig, err)
 		}
 	}
@@ -382,39 +384,39 @@ func (t *targetRecord) unsupportedError(ability string) error {
 // Resolve, Correct and Forget use it to reject mistakes.
 type resolveHints struct {
 	mu      sync.RWMutex
-	byScope map[string]scopeHint // by the stored form of the first scope
+	byScope map[string]scopeFuncInfo // by the stored form of the first scope
 
 	resultTypes     recentRunCache[*outcome.Type] // of the calls whose runs have ended without an outcome
 	inspectedStates recentRunCache[driver.State]  // what Inspect has last returned
 }
 
-// scopeHint describes the wrapped function or the handler that the keys of a scope belong to.
-type scopeHint struct {
-	adapter       OutcomeAdapter
-	resultType    *outcome.Type // nil: not known
-	baseOp        *Operation    // the operation that was passed to Wrap
-	opWithOptions *Operation    // baseOp with the options of Wrap
-	isJob         bool          // the function is a job handler of [Later]
+// scopeFuncInfo describes the wrapped function or the handler that the keys of a scope belong to.
+type scopeFuncInfo struct {
+	outcomeAdapter OutcomeAdapter
+	resultType     *outcome.Type // nil: not known
+	baseOp         *Operation    // the operation that was passed to Wrap
+	opWithOptions  *Operation    // baseOp with the options of Wrap
+	isJob          bool          // the function is a job handler of [Later]
 }
 
-// setScopeHint sets the hint for a scope. If two functions have the same name but different result types, the scope keeps only its
+// setScopeFuncInfo sets the hint for a scope. If two functions have the same name but different result types, the scope keeps only its
 // adapter.
-func (op *Operation) setScopeHint(scope string, e scopeHint) {
+func (op *Operation) setScopeFuncInfo(scope string, e scopeFuncInfo) {
 	x := op.resolveHints
 	x.mu.Lock()
 	defer x.mu.Unlock()
 
 	stored := identity.AppendPart(op.nestedScopePrefix, scope)
 	if known, ok := x.byScope[stored]; ok && e.resultType != nil && (known.resultType == nil || known.resultType.Name != e.resultType.Name) {
-		e = scopeHint{adapter: known.adapter}
+		e = scopeFuncInfo{outcomeAdapter: known.outcomeAdapter}
 	}
 	if x.byScope == nil {
-		x.byScope = make(map[string]scopeHint)
+		x.byScope = make(map[string]scopeFuncInfo)
 	}
 	x.byScope[stored] = e
 }
 
-func (x *resolveHints) forKey(key driver.Key) scopeHint {
+func (x *resolveHints) funcInfoForKey(key driver.Key) scopeFuncInfo {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for scope, e := range x.byScope {
@@ -422,7 +424,7 @@ func (x *resolveHints) forKey(key driver.Key) scopeHint {
 			return e
 		}
 	}
-	return scopeHint{}
+	return scopeFuncInfo{}
 }
 
 // runID identifies a run of a key.

@@ -42,7 +42,7 @@ func WithMaxResultSize(n int) OperationOption {
 		if n < 1 {
 			return fmt.Errorf("WithMaxResultSize(%d): pass a number of bytes above 0", n)
 		}
-		op.format.MaxResult = n
+		op.outcomeFormat.MaxResult = n
 		return nil
 	})
 }
@@ -99,7 +99,7 @@ func WithTransforms(t ...codec.Transform) OperationOption {
 				return fmt.Errorf("WithTransforms: %T has the name %q: each transform needs its own name", transform, name)
 			}
 		}
-		op.format.Transforms = slices.Clone(t)
+		op.outcomeFormat.Transforms = slices.Clone(t)
 		return nil
 	})
 }
@@ -139,7 +139,7 @@ func (op *Operation) resetTypeCache() {
 // encodeResultOrFailure returns the bytes to store for an outcome: the failure if there is one, otherwise the
 // value.
 func (c *call) encodeResultOrFailure(key driver.Key, value any, failure error, omitDetails bool) (stored []byte) {
-	f := &c.op.format
+	f := &c.op.outcomeFormat
 	var whole bool
 	var err error
 	switch {
@@ -150,10 +150,10 @@ func (c *call) encodeResultOrFailure(key driver.Key, value any, failure error, o
 	case omitDetails:
 		return f.Omitted(key)
 	default:
-		stored, whole, err = f.Result(key, c.settings.codec, c.storedType, value)
+		stored, whole, err = f.Result(key, c.settings.codec, c.storedResultType, value)
 	}
 	if whole {
-		c.reportUnstoredField(key, c.storedType, value, stored)
+		c.reportUnstoredField(key, c.storedResultType, value, stored)
 	}
 	if err != nil {
 		c.Notify(context.Background(), engine.Notice{
@@ -165,7 +165,7 @@ func (c *call) encodeResultOrFailure(key driver.Key, value any, failure error, o
 
 // reportUnstoredField sends a notice if the encoding stored lacks a part of value, such as an unexported field.
 func (c *call) reportUnstoredField(key driver.Key, t *outcome.Type, value any, stored []byte) {
-	if path := c.op.format.Loss(key, t, value, stored); path != "" {
+	if path := c.op.outcomeFormat.Loss(key, t, value, stored); path != "" {
 		c.reportOnce(context.Background(), engine.NoticeIgnoredField, "the stored value does not keep "+path+", so a replay differs or fails: "+
 			"export the field, give its type methods that encode and decode all of it, or give the field the tags `json:\"-\" msgpack:\"-\"`")
 	}

@@ -51,7 +51,7 @@ func WithOuterScope() ExecuteOption { return outerScopeOption{} }
 // idem does not find the scope in a key that is joined in another way, such as tenant + ":" +
 // order.
 func WithUniqueKeys() Option {
-	return settingOption(func(s *settings, _ *Operation) error { s.uniqueKeys = true; return nil })
+	return settingOption(func(s *settings, _ *Operation) error { s.keysAreGloballyUnique = true; return nil })
 }
 
 var errNoOuterScope = errors.New("WithOuterScope: no call around this one has a principal or a scope: " +
@@ -82,21 +82,21 @@ func (r *requestIdentity) inheritScopes(scopes []string, op *Operation) {
 // outerScopes returns the scopes that identify the caller in all runs that ctx belongs to, outermost
 // first.
 func outerScopes(ctx context.Context) []string {
-	scopes, _ := collectScopes(ctx)
+	scopes, _ := collectOuterScopes(ctx)
 	return scopes
 }
 
-// collectScopes implements outerScopes. If a call begins with all scopes of the calls around it, the program has repeated them, and
+// collectOuterScopes implements outerScopes. If a call begins with all scopes of the calls around it, the program has repeated them, and
 // they count once. repeating reports whether every call so far has done that. After a call that has not, equal scopes are kept:
 // otherwise the nestings (1), (2), (1, 2) and (1), (1), (1, 2) would get the same scopes.
-func collectScopes(ctx context.Context) (scopes []string, repeating bool) {
+func collectOuterScopes(ctx context.Context) (scopes []string, repeating bool) {
 	run := engine.FromContext(ctx)
 	if run == nil {
 		return nil, true
 	}
 	repeating = true
 	if !run.Resumed { // the keys of a resumed run must not depend on the caller of ResumeOnce
-		scopes, repeating = collectScopes(run.Parent)
+		scopes, repeating = collectOuterScopes(run.Parent)
 	}
 
 	c := callOfRun(run)
@@ -120,20 +120,20 @@ func (c *call) callerScopes() []string {
 	switch {
 	case isJobScope(scopes):
 		return scopes[2:]
-	case c.settings.firstScopeIsName && len(scopes) > 0:
+	case c.settings.firstScopeIsFuncName && len(scopes) > 0:
 		return scopes[1:]
 	}
 	return scopes
 }
 
-const sharedKeyHazard = "a call without a scope is made inside a call that has a principal or a scope, so principals that use the same key " +
+const sharedKeyHazardText = "a call without a scope is made inside a call that has a principal or a scope, so principals that use the same key " +
 	"get each other's outcome: if the key is unique across all of them, pass idem.WithUniqueKeys(); otherwise make the principal " +
 	"a part of the key with idem.JoinKey, or except for Resumable and Later, pass idem.WithOuterScope()"
 
 // checkKeySharedByPrincipals reports a nested call whose key does not depend on the principal of the calls
 // around it. Under [Strict], it also returns an error.
 func (c *call) checkKeySharedByPrincipals(ctx context.Context) error {
-	if c.settings.uniqueKeys || c.wrapInfo != nil && c.wrapInfo.resumedKey != nil { // a resumed call has its key already
+	if c.settings.keysAreGloballyUnique || c.wrapInfo != nil && c.wrapInfo.resumedKey != nil { // a resumed call has its key already
 		return nil
 	}
 	outer := slices.DeleteFunc(outerScopes(ctx), func(scope string) bool { return scope == identity.KeylessScope })
@@ -145,5 +145,5 @@ func (c *call) checkKeySharedByPrincipals(ctx context.Context) error {
 		return nil
 	}
 
-	return c.refuseIfStrict(ctx, sharedKeyHazard)
+	return c.refuseIfStrict(ctx, sharedKeyHazardText)
 }

@@ -26,9 +26,9 @@ type stepFailure struct {
 	replayed          bool // an earlier run has stored the failure
 	begunByEarlierRun bool // an earlier run has begun the step too, and may have had its effect
 
-	mu              sync.Mutex // held while the failure is being stored
-	functionMovedOn bool       // the function has gone on to another step
-	fence           int64      // of the record in which this run has stored the failure; 0: none
+	mu                    sync.Mutex // held while the failure is being stored
+	continuedAfterFailure bool       // the function has gone on to another step
+	fence                 int64      // of the record in which this run has stored the failure; 0: none
 }
 
 // runStoredStep runs w as the given step of c's function. First it stores the failures of the other steps that the function has
@@ -60,7 +60,7 @@ func (c *call) runStoredStep(ctx context.Context, step stepPath, w anyTask) (eng
 	if _, replayed := err.(*ReplayedError); replayed && !a.Ran { //nolint:errorlint // a wrapped error belongs to another call
 		verdict = engine.DeclaredPermanent
 		f.replayed = true
-		f.err = Permanent(c.withTraces(err, step, a.Record.Outcome))
+		f.err = Permanent(c.withWrappedErrorHashes(err, step, a.Record.Outcome))
 	} else if a.Ran {
 		kind, declared := c.classify(ctx, err)
 		verdict = failureVerdict(ctx, kind, declared)
@@ -83,9 +83,9 @@ func (e *tracedError) Unwrap() error          { return e.error }
 func (e *tracedError) Is(target error) bool   { return e.traces.Has(target) }
 func (e *tracedError) Traces() outcome.Traces { return e.traces }
 
-// withTraces returns the replayed failure of a step, with the traces in its stored form.
-func (c *call) withTraces(replayed error, step stepPath, stored []byte) error {
-	plain, err := c.op.format.Open(step.recordKey(), stored)
+// withWrappedErrorHashes returns the replayed failure of a step, with the traces in its stored form.
+func (c *call) withWrappedErrorHashes(replayed error, step stepPath, stored []byte) error {
+	plain, err := c.op.outcomeFormat.Open(step.recordKey(), stored)
 	if err != nil {
 		return replayed
 	}
@@ -115,11 +115,11 @@ func storeOuterStepFailures(ctx context.Context) error {
 	return nil
 }
 
-const repeatedStepHazard = "the function has gone on after the failure of a step that an earlier run had begun too. " +
+const repeatedStepHazardText = "the function has gone on after the failure of a step that an earlier run had begun too. " +
 	"That is safe if the error is the provider's answer for the key, such as \"declined\". " +
 	"It can pay twice if the error is only about this try, such as \"cannot connect\": go on after that only if Attempt.Number is 1"
 
-const undeclaredStepFailureHazard = "the function has gone on to another step or call after a failure that is not declared as permanent, " +
+const undeclaredFailureHazardText = "the function has gone on to another step or call after a failure that is not declared as permanent, " +
 	"so a later run may take another path: go on only after an error that is registered with idem.Replayable or idem.ReplayableSentinel, " +
 	"and return all others. Independent steps that run in parallel are safe"
 
@@ -129,9 +129,9 @@ func (c *call) storeFailureBeforeNextStep(ctx context.Context, f *stepFailure) e
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.functionMovedOn, f.replayed:
+	case f.continuedAfterFailure, f.replayed:
 	case !f.declaredPermanent:
-		c.reportOnce(ctx, engine.NoticeHazard, undeclaredStepFailureHazard)
+		c.reportOnce(ctx, engine.NoticeHazard, undeclaredFailureHazardText)
 	default:
 		fence, err := c.storeStepFailure(ctx, f)
 		if err != nil {
@@ -139,10 +139,10 @@ func (c *call) storeFailureBeforeNextStep(ctx context.Context, f *stepFailure) e
 		}
 		f.fence = fence
 		if f.begunByEarlierRun {
-			c.reportOnce(ctx, engine.NoticeHazard, repeatedStepHazard)
+			c.reportOnce(ctx, engine.NoticeHazard, repeatedStepHazardText)
 		}
 	}
-	f.functionMovedOn = true
+	f.continuedAfterFailure = true
 	return nil
 }
 
@@ -170,7 +170,7 @@ func (c *call) clearFailureBeforeRetry(ctx context.Context, f *stepFailure) erro
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.fence == 0 || !c.op.caps.Features.Has(driver.FeatureCorrect) {
-		f.functionMovedOn = true // a parallel step must not store it any more
+		f.continuedAfterFailure = true // a parallel step must not store it any more
 		return nil
 	}
 
@@ -219,7 +219,7 @@ func (s *stepTracker) dropFailures(p stepPath, all bool) {
 	}
 }
 
-const divergedRunHazard = "an earlier run has gone on after the failure of a step, but this run has ended there, so its failure is not stored: " +
+const divergedRunHazardText = "an earlier run has gone on after the failure of a step, but this run has ended there, so its failure is not stored: " +
 	"a later run can recognise an error only with errors.Is, by its type and text, unless you register it with idem.Replayable or " +
 	"idem.ReplayableSentinel, and its text does not depend on unexported fields"
 
@@ -230,6 +230,6 @@ func (s *stepTracker) divergedFromEarlierRun(run *engine.Run) bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		replayed, _ := errs.As[*ReplayedError](f.err)
-		return f.replayed && !f.functionMovedOn && replayed.Err == nil
+		return f.replayed && !f.continuedAfterFailure && replayed.Err == nil
 	})
 }

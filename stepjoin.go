@@ -30,7 +30,7 @@ func markTransientIfStepUnfinished(ctx context.Context, err error) error {
 		if failure.Marked(err) == KindInfrastructure {
 			return nil
 		}
-		if unfinished := stepFailures(inside).unfinishedIn(err); unfinished != nil {
+		if unfinished := stepFailureList(inside).transientErrorsIn(err); unfinished != nil {
 			err = &failure.MarkedError{Err: err, Kind: KindInfrastructure, UnfinishedSteps: unfinished}
 		}
 		return nil
@@ -38,12 +38,12 @@ func markTransientIfStepUnfinished(ctx context.Context, err error) error {
 	return err
 }
 
-// stepFailures are failures of steps, in the order in which the steps have ended.
-type stepFailures []*stepFailure
+// stepFailureList are failures of steps, in the order in which the steps have ended.
+type stepFailureList []*stepFailure
 
-// unfinishedIn returns the errors of the transient failures in err, if err also holds a permanent one, and no [Permanent]
+// transientErrorsIn returns the errors of the transient failures in err, if err also holds a permanent one, and no [Permanent]
 // encloses them all. Otherwise it returns nil.
-func (all stepFailures) unfinishedIn(err error) (unfinished []error) {
+func (all stepFailureList) transientErrorsIn(err error) (unfinished []error) {
 	held := map[*stepFailure]bool{} // true: it is inside a Permanent
 	mostInOneMark := 0
 	for _, part := range failure.Find(err, func(err error) bool { return isMarkedPermanent(err) || all.has(err) }) {
@@ -85,13 +85,13 @@ func isMarkedPermanent(err error) bool {
 	return ok && marked.Kind == KindDomain
 }
 
-func (all stepFailures) has(err error) bool { return all.find(err) != nil }
+func (all stepFailureList) has(err error) bool { return all.find(err) != nil }
 
 // find returns the failure that err stands for, or nil. That is the failure of the last step that has returned this very
 // error, which is the outer one if a step has passed on the error of a step inside it. Otherwise it is a permanent failure
 // that wraps err: a function often returns the sentinel in place of the step's error, and a later run gets that error as a
 // [*ReplayedError].
-func (all stepFailures) find(err error) *stepFailure {
+func (all stepFailureList) find(err error) *stepFailure {
 	isComparable := reflect.ValueOf(err).Comparable()
 	for _, f := range slices.Backward(all) {
 		if isComparable && f.err == err || !isComparable && reflect.DeepEqual(f.err, err) { //nolint:errorlint,govet // the very error

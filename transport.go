@@ -38,7 +38,7 @@ func CheckResultType[T any](op *Operation) error {
 func (op *Operation) RecordsContext(ctx context.Context, err error) bool {
 	c := call{op: op, settings: &op.defaults}
 	return c.storesFailure(engine.DeclaredPermanent, nil) &&
-		c.storesFailure(c.Judge(ctx, markTransientIfStepUnfinished(ctx, err)), op.innermostOwnRun(ctx))
+		c.storesFailure(c.Judge(ctx, markTransientIfStepUnfinished(ctx, err)), op.ownRunFromContext(ctx))
 }
 
 // FailurePolicy, for authors of transports, returns the policy that decides what happens to a key
@@ -70,15 +70,15 @@ func AdaptOutcomes(op *Operation, scope string, f OutcomeAdapter) error {
 	if !op.isValid() || f == nil {
 		return configError("", "AdaptOutcomes needs an operation that was made by New or NewOperation, and an adapter")
 	}
-	op.setScopeHint(scope, scopeHint{adapter: f})
+	op.setScopeFuncInfo(scope, scopeFuncInfo{outcomeAdapter: f})
 	return nil
 }
 
 // adaptOutcome returns the result to which the key's [OutcomeAdapter] converts o, or nil if o stays as it is.
 func (c *call) adaptOutcome(key driver.Key, o Outcome) (result any, err error) {
-	adapter := c.op.resolveHints.forKey(key).adapter
+	adapter := c.op.resolveHints.funcInfoForKey(key).outcomeAdapter
 	if adapter == nil {
-		adapter = c.adapter
+		adapter = c.outcomeAdapter
 	}
 	if adapter != nil {
 		err = outcome.Guard(func() (err error) {
@@ -89,9 +89,9 @@ func (c *call) adaptOutcome(key driver.Key, o Outcome) (result any, err error) {
 	return result, err
 }
 
-// replayAdapted sets the result of w to the adapter's conversion of a stored outcome. If the conversion does not have the call's
+// replayThroughAdapter sets the result of w to the adapter's conversion of a stored outcome. If the conversion does not have the call's
 // result type, it calls unadapted instead.
-func (c *call) replayAdapted(w anyTask, key driver.Key, o Outcome, unadapted func() error) error {
+func (c *call) replayThroughAdapter(w anyTask, key driver.Key, o Outcome, unadapted func() error) error {
 	result, err := c.adaptOutcome(key, o)
 	if err != nil {
 		return c.newError(ErrUnreadable, err)
@@ -105,7 +105,7 @@ func (c *call) replayAdapted(w anyTask, key driver.Key, o Outcome, unadapted fun
 
 func init() { //nolint:gochecknoinits // the only way to reach the transports without an exported name
 	bridge.Of = func(op any) bridge.Operation { return transportOperation{op.(*Operation)} } //nolint:forcetypeassert,reassign // see bridge.Of
-	bridge.KeyOfRun = downstreamKeyForClient                                                 //nolint:reassign // see bridge.KeyOfRun
+	bridge.KeyOfRun = keyForOutgoingRequest                                                  //nolint:reassign // see bridge.KeyOfRun
 }
 
 // transportOperation gives the transports access to the internals of an operation. It implements [bridge.Operation].
@@ -114,7 +114,7 @@ type transportOperation struct{ op *Operation }
 // IsPermanent implements [bridge.Operation].
 func (b transportOperation) IsPermanent(ctx context.Context, err error) bool {
 	c := call{op: b.op, settings: &b.op.defaults}
-	facts := engine.Facts{Verdict: c.Judge(ctx, markTransientIfStepUnfinished(ctx, err)), FollowsRun: b.op.innermostOwnRun(ctx).FollowsRun()}
+	facts := engine.Facts{Verdict: c.Judge(ctx, markTransientIfStepUnfinished(ctx, err)), FollowsRun: b.op.ownRunFromContext(ctx).FollowsRun()}
 	return facts.Ending() == engine.FailedDomain
 }
 
@@ -130,7 +130,7 @@ func (b transportOperation) Logger() *slog.Logger { return b.op.log() }
 func (b transportOperation) Notify(ctx context.Context, k uint8, about bridge.Call, reason error) {
 	info := Info{Key: about.Key, Fence: about.Fence, Attempt: about.Attempt}
 	kind := NoticeKind(k)
-	b.op.notifyOfDelivery(ctx, kind.String(), about.Name, Notice{Kind: kind, Info: info, Err: reason})
+	b.op.notifyAboutMessageOrJob(ctx, kind.String(), about.Name, Notice{Kind: kind, Info: info, Err: reason})
 }
 
 // Prospect implements [bridge.Operation].
@@ -139,7 +139,7 @@ func (b transportOperation) Prospect(ctx context.Context, isOutcome bool) bridge
 	if isOutcome {
 		verdict = engine.Success
 	}
-	switch b.op.innermostOwnRun(ctx).ActionAfter(verdict) {
+	switch b.op.ownRunFromContext(ctx).ActionAfter(verdict) {
 	case engine.Hold:
 		return bridge.Unknown
 	case engine.Release, engine.Rollback:
@@ -155,7 +155,7 @@ func (b transportOperation) IsTransient(err error) bool {
 		return slices.ContainsFunc(steps, b.IsTransient)
 	}
 	c := call{op: b.op, settings: &b.op.defaults}
-	kind, _ := c.withoutStrictness().classify(context.Background(), err)
+	kind, _ := c.withLenientClassifier().classify(context.Background(), err)
 	return kind == KindInfrastructure
 }
 
@@ -190,7 +190,7 @@ func (b transportOperation) Backlogs(ctx context.Context) (all []bridge.Backlog,
 
 // EncodeFailure implements [bridge.Operation].
 func (b transportOperation) EncodeFailure(err error) (stored []byte, named bool) {
-	stored, _ = b.op.format.Failure(driver.Key{}, b.op.defaults.codec, err, false) // after an error, stored has no details
+	stored, _ = b.op.outcomeFormat.Failure(driver.Key{}, b.op.defaults.codec, err, false) // after an error, stored has no details
 	return stored, b.decodeFailure(stored).Err != nil
 }
 
@@ -199,7 +199,7 @@ func (b transportOperation) DecodeFailure(stored []byte) error { return b.decode
 
 // decodeFailure returns what can be read of a stored failure.
 func (b transportOperation) decodeFailure(stored []byte) *ReplayedError {
-	plain, err := b.op.format.Open(driver.Key{}, stored)
+	plain, err := b.op.outcomeFormat.Open(driver.Key{}, stored)
 	if err != nil {
 		return &ReplayedError{}
 	}
@@ -210,18 +210,18 @@ func (b transportOperation) decodeFailure(stored []byte) *ReplayedError {
 
 	replayed := &ReplayedError{Name: o.Name, Message: o.Text}
 	if codec, ok := b.op.defaults.codecByName(o.Codec); ok {
-		replayed.Err = b.op.format.DecodeErrors(codec, o.Payload)
+		replayed.Err = b.op.outcomeFormat.DecodeErrors(codec, o.Payload)
 	}
 	return replayed
 }
 
-// downstreamKeyForClient implements [bridge.KeyOfRun].
-func downstreamKeyForClient(ctx context.Context) (string, error) {
+// keyForOutgoingRequest implements [bridge.KeyOfRun].
+func keyForOutgoingRequest(ctx context.Context) (string, error) {
 	attempt, ok := FromContext(ctx)
 	if !ok || attempt.run.Step != nil { // the function of a step gets the surrounding run, never the run of the step's record
 		return "", nil
 	}
-	if purpose, _ := ctx.Value(purposeKey{}).(string); !identity.Blank(purpose) {
+	if purpose, _ := ctx.Value(downstreamPurposeCtxKey{}).(string); !identity.Blank(purpose) {
 		return attempt.StepKey(purpose), nil
 	}
 
@@ -229,8 +229,8 @@ func downstreamKeyForClient(ctx context.Context) (string, error) {
 	if c.op.guarantee == AtMostOnce || attempt.run.Ended() { // a function of AfterCommit does not run again either
 		return "", nil
 	}
-	return "", c.refuseIfStrict(ctx, randomKeyHazard)
+	return "", c.refuseIfStrict(ctx, randomKeyHazardText)
 }
 
-const randomKeyHazard = "a client of idem sends a random key from inside a run, so the other service acts again in the next run: " +
+const randomKeyHazardText = "a client of idem sends a random key from inside a run, so the other service acts again in the next run: " +
 	"pass the context of the request through idem.ContextWithPurpose"

@@ -92,13 +92,13 @@ func newWrapped[In, Out any](
 	}
 	name = strings.Clone(name)
 	w := &wrappedFunc[In, Out]{op: op, fn: fn, opts: []ExecuteOption{WithScope(name)}}
-	op.wrappedFuncNames.LoadOrStore(name, false)
+	op.firstFormatWarnedByFunc.LoadOrStore(name, false)
 	var defaults []Option
 	for _, o := range opts {
 		switch o := o.(type) {
 		case nil:
 			return nil, configError(op.alias, "%s: %w", caller, errNilOption)
-		case onOption, Alias:
+		case onOperationOption, Alias:
 			return nil, configError(op.alias, "%s: the first argument is the operation: leave out On and the alias", caller)
 		case inputFingerprintOption:
 			w.fingerprint = &inputFingerprintOption{fields: cloneStrings(o.fields)}
@@ -118,8 +118,8 @@ func newWrapped[In, Out any](
 	if w.op, err = op.With(defaults...); err != nil {
 		return nil, err
 	}
-	w.op.defaults.firstScopeIsName = true
-	w.keyFunc = withUnsetKeyNotice(w.op, name, key)
+	w.op.defaults.firstScopeIsFuncName = true
+	w.keyFunc = withZeroIDNotice(w.op, name, key)
 	w.opts = append(w.opts, On(w.op))
 	r, err := (&call{op: w.op}).applyOptions(context.Background(), w.opts)
 	if err != nil {
@@ -129,7 +129,7 @@ func newWrapped[In, Out any](
 	if err != nil {
 		return nil, configError(op.alias, "%s: %w", caller, err)
 	}
-	op.setScopeHint(name, scopeHint{resultType: result, baseOp: op, opWithOptions: w.op, isJob: isJobScope(splitScopes(r.scope))})
+	op.setScopeFuncInfo(name, scopeFuncInfo{resultType: result, baseOp: op, opWithOptions: w.op, isJob: isJobScope(splitScopes(r.scope))})
 	if w.resumable {
 		err = w.registerResumable(&r)
 	}
@@ -138,9 +138,9 @@ func newWrapped[In, Out any](
 
 // wrappedCallInfo holds what a wrapped function passes to its call, besides the options.
 type wrappedCallInfo struct {
-	input       any                     // a pointer to the input; nil: the function is not Resumable
-	resumedKey  *driver.UnfinishedKey   // the key that Resume runs again; nil for an ordinary call
-	firstFormat bridge.FirstFormatInput // see [firstFormatFuncLocator]
+	input            any                     // a pointer to the input; nil: the function is not Resumable
+	resumedKey       *driver.UnfinishedKey   // the key that Resume runs again; nil for an ordinary call
+	firstFormatInput bridge.FirstFormatInput // see [firstFormatFuncLocator]
 
 	inputErr error // why the input could not be stored
 }
@@ -154,12 +154,12 @@ func (w *wrappedFunc[In, Out]) call(ctx context.Context, in In, key string, keyE
 	}
 
 	var t task[Out]
-	t.wrapInfo = &wrappedCallInfo{resumedKey: resumed, firstFormat: firstFormatInput(in)}
+	t.wrapInfo = &wrappedCallInfo{resumedKey: resumed, firstFormatInput: asFirstFormatInput(in)}
 	if w.resumable {
 		t.wrapInfo.input = &in // the call may replace it with the first input of the key
 	}
 	t.fn = func(ctx context.Context) (Out, error) {
-		t.reportLostInput(ctx)
+		t.reportUnstoredInput(ctx)
 		return w.fn(ctx, in)
 	}
 	info, err := execute(ctx, key, &t, w.optionsFor(in))
