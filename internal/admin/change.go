@@ -38,14 +38,14 @@ type Finding struct {
 	action      driver.ResolveAction
 	outcome     []byte
 
-	result     []byte // the JSON in outcome; nil: the finding is not a result
-	isResponse bool
-	skipCheck  bool
+	result              []byte // the JSON in outcome; nil: the finding is not a result
+	isResponse          bool
+	skipResultKindCheck bool
 }
 
 // Unchecked returns a finding that [Store.Check] always accepts.
 func (f Finding) Unchecked() Finding {
-	f.skipCheck = true
+	f.skipResultKindCheck = true
 	return f
 }
 
@@ -78,7 +78,7 @@ func (s *Store) Resolve(ctx context.Context, shown Record, f Finding, why Reason
 	if !shown.Status.Open() {
 		return fmt.Errorf("%w: this one is %s", ErrNotUnknown, shown.Status)
 	}
-	return s.storeFinding(ctx, "resolve as ", shown, f, why)
+	return s.resolveWithFinding(ctx, "resolve as ", shown, f, why)
 }
 
 // Correct is like [Store.Resolve], but also replaces an outcome. The key is never free in between.
@@ -86,13 +86,13 @@ func (s *Store) Correct(ctx context.Context, shown Record, f Finding, why Reason
 	if !shown.Status.Ended() {
 		return s.Resolve(ctx, shown, f, why)
 	}
-	return s.storeFinding(ctx, "correct to ", shown, f, why)
+	return s.resolveWithFinding(ctx, "correct to ", shown, f, why)
 }
 
 // Corrects reports whether the driver can give an outcome to records whose status is not unknown.
 func (s *Store) Corrects() bool { return s.driver.Capabilities().Features.Has(driver.FeatureCorrect) }
 
-func (s *Store) storeFinding(ctx context.Context, verb string, shown Record, f Finding, why Reason) error {
+func (s *Store) resolveWithFinding(ctx context.Context, verb string, shown Record, f Finding, why Reason) error {
 	if shown.Status != Unknown && !s.Corrects() {
 		return fmt.Errorf("the driver %s can resolve only records whose status is unknown: %w", s.driver.Capabilities().Name, ErrUnsupported)
 	}

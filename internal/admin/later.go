@@ -71,7 +71,7 @@ func (s *Store) describeJob(ctx context.Context, seen *driver.InspectResult) (*C
 	}
 
 	if len(last.Failure) > 0 {
-		c.LastError = readStored(last.Failure, "error")
+		c.LastError = decodeForDisplay(last.Failure, "error")
 		c.FailedAt = last.WrittenAt
 	}
 	// The store learns of the backoff only after Resume has read the job.

@@ -72,7 +72,7 @@ func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
 		return Page{}, errors.New("the limit of a page must be above 0")
 	}
 	var page Page
-	part := driver.ListParams{After: at.Part, KeySpace: p.Operation, SkipCompleted: p.Status.neverCompleted()}
+	part := driver.ListParams{After: at.Part, KeySpace: p.Operation, SkipCompleted: p.Status.impliesNotCompleted()}
 	next, err := scanRecords(ctx, l, part, p.Scan, func(records []driver.Record) { page.add(records, &p, at.Last) })
 	if err != nil {
 		return Page{}, err
@@ -163,7 +163,7 @@ type sortKey struct {
 }
 
 func sortKeyOf(r *Record) sortKey {
-	return sortKey{Rank: r.Status.rank(), Time: r.ClaimedAt, Key: []byte(r.Stored.String())}
+	return sortKey{Rank: r.Status.urgencyRank(), Time: r.ClaimedAt, Key: []byte(r.Stored.String())}
 }
 
 func (p sortKey) compare(other sortKey) int {

@@ -15,12 +15,12 @@ import (
 	"github.com/idem-go/idem/codec"
 )
 
-// maxDepth is how deeply the values of package codec may be nested.
-const maxDepth = 1000
+// maxMsgpackDepth is how deeply the values of package codec may be nested.
+const maxMsgpackDepth = 1000
 
-// maxKeyDepth is how deeply map keys may be nested inside map keys. Each level escapes the JSON of
+// maxNestedMapKeyDepth is how deeply map keys may be nested inside map keys. Each level escapes the JSON of
 // the inner key again, which can double its length.
-const maxKeyDepth = 3
+const maxNestedMapKeyDepth = 3
 
 // msgpackToJSON writes a MessagePack value as JSON. Bytes become base64, as in encoding/json, so that
 // a program can read the JSON into the same type.
@@ -46,7 +46,7 @@ func fromMessagePack(data []byte) (json.RawMessage, []Text, error) {
 }
 
 func (t *msgpackToJSON) writeValue() error {
-	if len(t.path) > maxDepth || t.keyDepth > maxKeyDepth {
+	if len(t.path) > maxMsgpackDepth || t.keyDepth > maxNestedMapKeyDepth {
 		return errors.New("it is nested too deeply")
 	}
 	code, err := t.dec.PeekCode()

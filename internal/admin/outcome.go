@@ -38,12 +38,12 @@ func parseOutcome(stored []byte) (envelope.Outcome, error) {
 	return envelope.Parse(data)
 }
 
-func readOutcome(stored []byte) *Outcome { return readStored(stored, "outcome") }
+func readOutcome(stored []byte) *Outcome { return decodeForDisplay(stored, "outcome") }
 
-func readInput(stored []byte) *Outcome { return readStored(stored, "input") }
+func readInput(stored []byte) *Outcome { return decodeForDisplay(stored, "input") }
 
-// readStored reads anything that is stored like an outcome. what is its name in sentences.
-func readStored(stored []byte, what string) *Outcome {
+// decodeForDisplay reads anything that is stored like an outcome. what is its name in sentences.
+func decodeForDisplay(stored []byte, what string) *Outcome {
 	o, err := parseOutcome(stored)
 	if err == nil {
 		o.Name, _, err = outcome.CutValues(&o)

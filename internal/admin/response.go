@@ -105,7 +105,7 @@ func (r *response) check() error {
 // response, or the other way round. A record without an outcome does not say what its callers expect. So Check
 // goes by the results in the same scope, or else by the name of the scope.
 func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
-	if f.result == nil || f.skipCheck {
+	if f.result == nil || f.skipResultKindCheck {
 		return nil
 	}
 

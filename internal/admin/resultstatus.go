@@ -37,7 +37,7 @@ func statusOfResult(r *driver.Record, o *envelope.Outcome) Status {
 		return statusOfResponse(o)
 	case o.Name == rpcResponseTypeName:
 		var messageType string
-		if bytes.HasPrefix(o.Payload, []byte(`{"Type":""`)) || readField(o, "Type", &messageType) && messageType == "" {
+		if bytes.HasPrefix(o.Payload, []byte(`{"Type":""`)) || decodeMsgpackField(o, "Type", &messageType) && messageType == "" {
 			return Failed
 		}
 	case o.Name == mcpResultTypeName:
@@ -48,7 +48,7 @@ func statusOfResult(r *driver.Record, o *envelope.Outcome) Status {
 
 func statusOfResponse(o *envelope.Outcome) Status {
 	var status int
-	if match := jsonStatusPattern.FindSubmatch(o.Payload); !readField(o, "Status", &status) && o.Codec == "json" && match != nil {
+	if match := jsonStatusPattern.FindSubmatch(o.Payload); !decodeMsgpackField(o, "Status", &status) && o.Codec == "json" && match != nil {
 		status, _ = strconv.Atoi(string(match[1]))
 	}
 	switch {
@@ -76,8 +76,8 @@ func statusOfMCPResult(payload []byte, truncated bool) Status {
 	return Succeeded
 }
 
-// readField decodes a field of a struct in MessagePack, and reports whether it could. What follows the field may be missing.
-func readField[T any](o *envelope.Outcome, name string, into *T) bool {
+// decodeMsgpackField decodes a field of a struct in MessagePack, and reports whether it could. What follows the field may be missing.
+func decodeMsgpackField[T any](o *envelope.Outcome, name string, into *T) bool {
 	d := msgpack.NewDecoder(bytes.NewReader(o.Payload))
 	n, err := d.DecodeMapLen()
 	for ; o.Codec == "msgpack" && err == nil && n > 0; n-- {

@@ -29,12 +29,12 @@ func (s *Store) Retry(ctx context.Context, shown Record, why Reason) error {
 		case !s.Corrects():
 			return s.retryUnsupportedError()
 		case now.Status == Waiting:
-			return sendResolve(ctx, r, dueNowParams(now.Stored, now.Fence, now.State))
+			return sendResolve(ctx, r, retryNowParams(now.Stored, now.Fence, now.State))
 		}
 
 		// The last failure keeps the input until the call has run, so Retry can be repeated if it stops between its requests.
 		if now.State == driver.StateCompleted {
-			if err := sendResolve(ctx, r, dueNowParams(now.Stored, now.Fence, now.State)); err != nil {
+			if err := sendResolve(ctx, r, retryNowParams(now.Stored, now.Fence, now.State)); err != nil {
 				return err
 			}
 		}
@@ -46,8 +46,8 @@ func (s *Store) Retry(ctx context.Context, shown Record, why Reason) error {
 	})
 }
 
-// dueNowParams returns the request that lets a key run without a backoff.
-func dueNowParams(key driver.Key, fence int64, state driver.State) driver.ResolveParams {
+// retryNowParams returns the request that lets a key run without a backoff.
+func retryNowParams(key driver.Key, fence int64, state driver.State) driver.ResolveParams {
 	return driver.ResolveParams{
 		Key: key, Fence: fence, From: state, Action: driver.ResolveNotRun, Retention: driver.RetainForever, Format: engine.RecordFormat,
 	}
@@ -85,7 +85,7 @@ func (s *Store) RetryAll(ctx context.Context, operation, function string, why Re
 			name := NameOf(found.Key)
 			return !found.Unfinished || name.Operation != operation || name.Function() != function
 		})
-		n, err := makeDueNow(ctx, r, records)
+		n, err := retryRecordsNow(ctx, r, records)
 		changed += n
 		first = cmp.Or(first, err)
 	})
@@ -96,8 +96,8 @@ func (s *Store) RetryAll(ctx context.Context, operation, function string, why Re
 	return changed, err
 }
 
-// makeDueNow makes the records due now, unless they have changed since they were read.
-func makeDueNow(ctx context.Context, r driver.Resolver, records []driver.Record) (changed int, first error) {
+// retryRecordsNow makes the records due now, unless they have changed since they were read.
+func retryRecordsNow(ctx context.Context, r driver.Resolver, records []driver.Record) (changed int, first error) {
 	each := make([][]int, len(records))
 	for i := range each {
 		each[i] = []int{i}
@@ -105,7 +105,7 @@ func makeDueNow(ctx context.Context, r driver.Resolver, records []driver.Record)
 	results := make([]driver.ResolveResult, len(records))
 	errs := make([]error, len(records))
 	parallel.Groups(each, maxConcurrentRetries, func(i int) {
-		results[i], errs[i] = r.Resolve(ctx, dueNowParams(records[i].Key, records[i].Fence, records[i].State))
+		results[i], errs[i] = r.Resolve(ctx, retryNowParams(records[i].Key, records[i].Fence, records[i].State))
 	})
 
 	for _, res := range results {

@@ -90,15 +90,15 @@ func (s Status) Open() bool {
 	return s == Unknown || s == Stuck || s == Unfinished || s == Waiting || s == Released
 }
 
-// neverCompleted reports whether the status implies that the record is not completed. A damaged record may be completed.
-func (s Status) neverCompleted() bool { return s.Open() || s == Running }
+// impliesNotCompleted reports whether the status implies that the record is not completed. A damaged record may be completed.
+func (s Status) impliesNotCompleted() bool { return s.Open() || s == Running }
 
 // Ended reports whether a key with this status has an outcome, or had one.
 func (s Status) Ended() bool { return s == Succeeded || s == Failed || s == Completed || s == Expired }
 
-// rank returns the place of the status in a list: unknown records come first, then stuck,
+// urgencyRank returns the place of the status in a list: unknown records come first, then stuck,
 // unfinished and damaged ones, then running and waiting ones, then all others.
-func (s Status) rank() int {
+func (s Status) urgencyRank() int {
 	switch s {
 	case Unknown:
 		return 0
