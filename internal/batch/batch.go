@@ -22,9 +22,9 @@ const (
 	// Stall is the time after which a lane is free again, although its batch has not returned.
 	Stall = 50 * time.Millisecond
 
-	// busyHoldTime is how long batching continues after there were many callers. Otherwise the first callers of each burst would be
+	// keepBatchingFor is how long batching continues after there were many callers. Otherwise the first callers of each burst would be
 	// sent alone.
-	busyHoldTime = time.Second
+	keepBatchingFor = time.Second
 )
 
 // Send sends a batch, and writes the answers into its requests. It calls take once, as late as it can, to get the
@@ -48,29 +48,29 @@ type Batcher[T any] struct {
 	callers  atomic.Int64
 	disabled atomic.Bool // a batch has panicked
 
-	mu         sync.Mutex
-	freeLanes  int              // below 0 if full batches have started without a lane
-	openBatch  *pendingBatch[T] // the batch that accepts members; may be nil
-	lastBusyAt time.Time        // when there last were more than a few callers
+	mu                sync.Mutex
+	freeSendSlots     int              // below 0 if full batches have started without a lane
+	openBatch         *pendingBatch[T] // the batch that accepts members; may be nil
+	lastManyCallersAt time.Time        // when there last were more than a few callers
 }
 
 // pendingBatch is a batch that is being filled or sent. Batcher.mu guards its fields.
 type pendingBatch[T any] struct {
-	members       []member[T]
+	members       []batchMember[T]
 	activeMembers int                // how many members still wait for their result
 	cancel        context.CancelFunc // nil until the batch has started
 	requestsTaken bool
 	done          chan struct{}
 }
 
-type member[T any] struct {
+type batchMember[T any] struct {
 	request   T
 	cancelled bool
 }
 
 // New returns a Batcher.
 func New[T any](limits Limits, send Send[T]) *Batcher[T] {
-	return &Batcher[T]{send: send, limits: limits, freeLanes: limits.Lanes}
+	return &Batcher[T]{send: send, limits: limits, freeSendSlots: limits.Lanes}
 }
 
 // Do calls finish between [Batcher.Enter] and [Batcher.Leave], unless Enter returns an error.
@@ -118,8 +118,8 @@ func (b *Batcher[T]) join(request T) (g *pendingBatch[T], index int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if callers := b.callers.Load(); callers > b.limits.Few {
-		b.lastBusyAt = time.Now()
-	} else if callers == 1 || time.Since(b.lastBusyAt) > busyHoldTime {
+		b.lastManyCallersAt = time.Now()
+	} else if callers == 1 || time.Since(b.lastManyCallersAt) > keepBatchingFor {
 		return nil, 0
 	}
 
@@ -127,11 +127,11 @@ func (b *Batcher[T]) join(request T) (g *pendingBatch[T], index int) {
 		b.openBatch = &pendingBatch[T]{done: make(chan struct{})}
 	}
 	g = b.openBatch
-	g.members = append(g.members, member[T]{request: request})
+	g.members = append(g.members, batchMember[T]{request: request})
 	g.activeMembers++
 
 	full := len(g.members) == Size
-	if full || b.freeLanes > 0 {
+	if full || b.freeSendSlots > 0 {
 		b.startBatch(g)
 	}
 	if full {
@@ -170,7 +170,7 @@ func (b *Batcher[T]) startBatch(g *pendingBatch[T]) {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	g.cancel = cancel
-	b.freeLanes--
+	b.freeSendSlots--
 	go func() {
 		defer cancel()
 		b.runBatch(ctx, g)
@@ -182,11 +182,11 @@ func (b *Batcher[T]) runBatch(ctx context.Context, g *pendingBatch[T]) {
 	runtime.Gosched()
 	time.Sleep(b.limits.Linger)
 
-	passLane := sync.OnceFunc(func() { b.releaseLane(g) })
-	stalled := time.AfterFunc(Stall, passLane)
+	releaseSlot := sync.OnceFunc(func() { b.releaseSendSlot(g) })
+	stalled := time.AfterFunc(Stall, releaseSlot)
 	b.sendAndRecover(ctx, g)
 	stalled.Stop()
-	passLane()
+	releaseSlot()
 	close(g.done)
 }
 
@@ -218,13 +218,13 @@ func (b *Batcher[T]) takeRequests(g *pendingBatch[T]) []T {
 	return requests
 }
 
-// releaseLane gives the lane of g to the next batch.
-func (b *Batcher[T]) releaseLane(g *pendingBatch[T]) {
+// releaseSendSlot gives the lane of g to the next batch.
+func (b *Batcher[T]) releaseSendSlot(g *pendingBatch[T]) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closeToNewMembers(g)
-	b.freeLanes++
-	if b.freeLanes > 0 && b.openBatch != nil {
+	b.freeSendSlots++
+	if b.freeSendSlots > 0 && b.openBatch != nil {
 		b.startBatch(b.openBatch)
 	}
 }

@@ -11,19 +11,19 @@ import (
 type Probe struct {
 	OnlyFull bool // requests wait until they fill a batch; set it before the store is opened
 
-	sharedBatches atomic.Int64
+	multiRequestBatches atomic.Int64
 }
 
-type probeKey struct{}
+type probeCtxKey struct{}
 
 // Into returns a context that gives p to the stores that are opened with it.
 func (p *Probe) Into(ctx context.Context) context.Context {
-	return context.WithValue(ctx, probeKey{}, p)
+	return context.WithValue(ctx, probeCtxKey{}, p)
 }
 
 // ProbeIn returns the probe of ctx, or nil.
 func ProbeIn(ctx context.Context) *Probe {
-	p, _ := ctx.Value(probeKey{}).(*Probe)
+	p, _ := ctx.Value(probeCtxKey{}).(*Probe)
 	return p
 }
 
@@ -41,9 +41,9 @@ func (p *Probe) Force(usual Limits) Limits {
 // Answered records that a batch has answered n requests.
 func (p *Probe) Answered(n int) {
 	if p != nil && n > 1 {
-		p.sharedBatches.Add(1)
+		p.multiRequestBatches.Add(1)
 	}
 }
 
 // Shared returns the number of batches that have answered several requests.
-func (p *Probe) Shared() int64 { return p.sharedBatches.Load() }
+func (p *Probe) Shared() int64 { return p.multiRequestBatches.Load() }
