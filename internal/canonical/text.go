@@ -71,13 +71,13 @@ func unescape(text []byte) ([]byte, error) {
 		case 't':
 			char = '\t'
 		case 'u':
-			r := hex(text)
+			r := decodeHexEscape(text)
 			text = text[4:]
 			if utf16.IsSurrogate(r) {
 				if !bytes.HasPrefix(text, []byte(`\u`)) {
 					return nil, errInvalidUTF8
 				}
-				if r = utf16.DecodeRune(r, hex(text[2:])); r == utf8.RuneError {
+				if r = utf16.DecodeRune(r, decodeHexEscape(text[2:])); r == utf8.RuneError {
 					return nil, errInvalidUTF8
 				}
 				text = text[6:]
@@ -90,9 +90,9 @@ func unescape(text []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// hex decodes the four digits of an escape sequence. The document is valid, so
+// decodeHexEscape decodes the four digits of an escape sequence. The document is valid, so
 // all four are present.
-func hex(digits []byte) rune {
+func decodeHexEscape(digits []byte) rune {
 	n, _ := strconv.ParseUint(string(digits[:4]), 16, 16)
 	return rune(n)
 }
