@@ -66,8 +66,8 @@ func (h *commitHooks) add(f func()) error {
 	return nil
 }
 
-// drainTo passes the pending hooks, and all that are added later, to handle. h may be nil.
-func (h *commitHooks) drainTo(handle func(func()) error) {
+// forwardHooksTo passes the pending hooks, and all that are added later, to handle. h may be nil.
+func (h *commitHooks) forwardHooksTo(handle func(func()) error) {
 	if h == nil {
 		return
 	}
@@ -84,17 +84,17 @@ func (h *commitHooks) drainTo(handle func(func()) error) {
 // commit runs the hooks, because their run has succeeded. The hooks of a joined run move to the outer run instead.
 func (h *commitHooks) commit() {
 	if h != nil && h.outer != nil {
-		h.drainTo(h.outer.add)
+		h.forwardHooksTo(h.outer.add)
 		return
 	}
-	h.drainTo(func(f func()) error {
+	h.forwardHooksTo(func(f func()) error {
 		f()
 		return nil
 	})
 }
 
 // discard drops the hooks, because their run was rolled back.
-func (h *commitHooks) discard() { h.drainTo(func(func()) error { return errRolledBack }) }
+func (h *commitHooks) discard() { h.forwardHooksTo(func(func()) error { return errRolledBack }) }
 
 func (h *commitHooks) isEmpty() bool {
 	h.mu.Lock()
@@ -149,8 +149,8 @@ func AfterAnyCommit(ctx context.Context, f func()) {
 // have been committed, for example because the context was cancelled during the commit, the engine queries its status in the
 // background, for up to outcomeRetryLimit.
 func (e *Engine) resolveCommitHooksAfterError(ctx context.Context, task Task, claim driver.ClaimParams, t *transactionResult) {
-	after, lost := t.commitHooks, t.err
-	mayBeCommitted := t.ran && t.failure == nil && !t.joined && errors.Is(lost, driver.ErrUnknown) && !errors.Is(lost, errNotCommitted)
+	after, lost := t.commitHooks, t.driverErr
+	mayBeCommitted := t.ran && t.funcErr == nil && !t.joined && errors.Is(lost, driver.ErrUnknown) && !errors.Is(lost, errNotCommitted)
 	if !mayBeCommitted || after.isEmpty() {
 		after.discard()
 		return

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// metadataLease is the lease of a claim that only changes a record, and runs no function.
-const metadataLease = request.BackgroundLimit
+// recordUpdateLease is the lease of a claim that only changes a record, and runs no function.
+const recordUpdateLease = request.BackgroundLimit
 
 // claim claims the key. If the reply is lost, it sends the claim again with the same token. If no reply arrives at all,
 // the store may have granted the claim, so claim revokes it. sent is the time of the try that was answered.
@@ -24,10 +24,10 @@ func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (res
 		sent = time.Now()
 	}
 	claimCtx := ctx
-	if e.limited.store != nil {
-		claimCtx = wait.WithSilence(ctx, wait.SilenceOf(p.Lease, 1)+e.limited.claimWait)
+	if e.timeLimited.store != nil {
+		claimCtx = wait.WithSilence(ctx, wait.SilenceOf(p.Lease, 1)+e.timeLimited.claimWait)
 	}
-	res, err := request.Send(claimCtx, e.limited.store, request.Claim, e.limited.claim, *p, retrying)
+	res, err := request.Send(claimCtx, e.timeLimited.store, request.Claim, e.timeLimited.claim, *p, retrying)
 	if err != nil {
 		if maybeGranted || request.MayHaveArrived(err) {
 			e.revoke(ctx, c, p)
@@ -35,7 +35,7 @@ func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (res
 		return res, sent, StoreProblem(ctx, err)
 	}
 
-	if maybeGranted && res.Decision == driver.DecisionInFlight && hasEffectAfterLease(p) {
+	if maybeGranted && res.Decision == driver.DecisionInFlight && leaseExpiryHasEffect(p) {
 		e.revoke(ctx, c, p) // an earlier request may still arrive, after the other call has released the key
 	}
 	return res, sent, nil
@@ -57,14 +57,14 @@ func (e *Engine) claimParams(c *Call, unknownFence int64) driver.ClaimParams {
 		Over:        unknownFence,
 		Input:       c.Input,
 		SameInput:   c.Resumable && e.caps.Features.Has(driver.FeatureFirstInput),
-		KeepSteps:   e.keepsSteps && c.Step == nil && e.transactor == nil,
+		KeepSteps:   e.driverKeepsSteps && c.Step == nil && e.transactor == nil,
 		Format:      RecordFormat,
 	}
 	switch {
 	case e.guarantee == driver.ExactlyOnce: // the claim is visible without an outcome only if the function itself has committed the transaction
 		p.OnLapse = driver.Uncertain
 	case e.guarantee == driver.AtMostOnce, s.Policy == PolicyHold, unknownFence != 0:
-		p.OnLapse, p.Retention = driver.Uncertain, e.unknownRetention(s, c.Input)
+		p.OnLapse, p.Retention = driver.Uncertain, e.unknownOutcomeRetention(s, c.Input)
 	}
 	return p
 }
@@ -96,7 +96,7 @@ func (e *Engine) renewIfHalfExpired(ctx context.Context, claim *driver.ClaimPara
 		return end, &Problem{Reason: StoreFailed, Detail: "the reply of the store came after the end of the lease: raise WithLeaseTTL"}
 	}
 	sent := time.Now()
-	res, err := e.limited.Renew(wait.WithSilence(ctx, max(claim.Lease/2, wait.SilenceOf(claim.Lease, 1))),
+	res, err := e.timeLimited.Renew(wait.WithSilence(ctx, max(claim.Lease/2, wait.SilenceOf(claim.Lease, 1))),
 		driver.RenewParams{Key: claim.Key, Token: claim.Token, Lease: claim.Lease})
 	if err != nil {
 		return end, StoreProblem(ctx, err)

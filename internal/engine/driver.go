@@ -53,10 +53,10 @@ func (d *timeLimitedDriver) Renew(ctx context.Context, p driver.RenewParams) (dr
 
 // Inspect reads a record for a call.
 func (e *Engine) Inspect(ctx context.Context, key driver.Key) (driver.InspectResult, error) {
-	if e.limited.store == nil {
+	if e.timeLimited.store == nil {
 		return Inspect(ctx, e.fullDriver, key)
 	}
-	return inspect(ctx, e.fullDriver, e.limited.store, key)
+	return inspect(ctx, e.fullDriver, e.timeLimited.store, key)
 }
 
 // Inspect is [Engine.Inspect] for infrequent reads. Each call has a separate probe for dead connections.
@@ -94,9 +94,9 @@ func (e *Engine) beginSimulatedCall(ctx context.Context) (leave func()) {
 	return e.simulation.Begin(ctx)
 }
 
-// prepareContext adds to the context of a caller what only the driver knows: the transaction that the program has begun
+// withDriverContextValues adds to the context of a caller what only the driver knows: the transaction that the program has begun
 // with its client, and the [Simulation] that the driver belongs to.
-func (e *Engine) prepareContext(ctx context.Context) context.Context {
+func (e *Engine) withDriverContextValues(ctx context.Context) context.Context {
 	if e.simulation != nil {
 		ctx = WithSimulation(ctx, e.simulation)
 	}

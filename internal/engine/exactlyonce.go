@@ -30,12 +30,12 @@ var errNotCommitted = errors.New("the transaction was not committed")
 
 // transactionResult describes how a transaction ended, and how the function in it ended.
 type transactionResult struct {
-	res     driver.TransactResult
-	err     error  // the error of the driver; nil: the transaction was committed, or the key was not granted
-	ran     bool   // the function was called
-	failure error  // the error of the function
-	joined  bool   // the transaction belongs to the caller, who commits it or rolls it back
-	outcome []byte // the stored form of the result
+	driverResult driver.TransactResult
+	driverErr    error  // the error of the driver; nil: the transaction was committed, or the key was not granted
+	ran          bool   // the function was called
+	funcErr      error  // the error of the function
+	joined       bool   // the transaction belongs to the caller, who commits it or rolls it back
+	outcome      []byte // the stored form of the result
 
 	commitHooks *commitHooks // nil if the function was not called
 }
@@ -49,7 +49,7 @@ func (e *Engine) executeInTransaction(ctx context.Context, c *Call, flight *infl
 		snapshot := e.snapshotCache()
 		t := e.runInTransaction(ctx, c, flight, claim, omitResult)
 		e.resolveUnknownCommit(ctx, c.Task, claim, &t)
-		if t.err == nil {
+		if t.driverErr == nil {
 			e.reportEmptyTransaction(ctx, c.Task, &t)
 			a := e.answerFromTransaction(c, &t, inTransaction(ctx), snapshot)
 			if a.Ran {
@@ -60,59 +60,60 @@ func (e *Engine) executeInTransaction(ctx context.Context, c *Call, flight *infl
 			return a, nil
 		}
 		e.resolveCommitHooksAfterError(ctx, c.Task, claim, &t)
-		if errors.Is(t.err, driver.ErrCommitted) && !errors.Is(t.err, driver.ErrUnknown) {
-			return reportUnknownOutcome(ctx, c, Answer{Record: t.res.Claim}, t.err), &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
+		if errors.Is(t.driverErr, driver.ErrCommitted) && !errors.Is(t.driverErr, driver.ErrUnknown) {
+			return reportUnknownOutcome(ctx, c, Answer{Record: t.driverResult.Claim}, t.driverErr),
+				&Problem{Reason: OutcomeUnknown, Final: true, Err: t.driverErr}
 		}
-		again, err := t.retryOrError(ctx, c, omitResult, runs >= maxTransactionRuns || ctx.Err() != nil)
-		if !again && t.failure != nil && !t.joined && errors.Is(t.err, driver.ErrConflict) {
+		again, err := t.shouldRetry(ctx, c, omitResult, runs >= maxTransactionRuns || ctx.Err() != nil)
+		if !again && t.funcErr != nil && !t.joined && errors.Is(t.driverErr, driver.ErrConflict) {
 			detail := fmt.Sprintf("the transaction was rolled back by a conflict in run %d, the last of this call", runs)
-			return Answer{Record: t.res.Claim}, &Problem{Reason: StoreFailed, RetryAfter: defaultRetryAfter, Detail: detail, Err: t.failure}
+			return Answer{Record: t.driverResult.Claim}, &Problem{Reason: StoreFailed, RetryAfter: defaultRetryAfter, Detail: detail, Err: t.funcErr}
 		}
 		if !again {
-			return Answer{Ran: t.failure != nil, Record: t.res.Claim}, err
+			return Answer{Ran: t.funcErr != nil, Record: t.driverResult.Claim}, err
 		}
-		omitResult = omitResult || t.failure == nil && errors.Is(t.err, driver.ErrTooLarge)
-		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: t.err})
+		omitResult = omitResult || t.funcErr == nil && errors.Is(t.driverErr, driver.ErrTooLarge)
+		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Err: t.driverErr})
 		wait.Sleep(ctx, retryBackoff.Jittered(runs))
 	}
 }
 
 // resolveUnknownCommit updates t with the result of pollCommitStatus, if the store has not confirmed the commit.
 func (e *Engine) resolveUnknownCommit(ctx context.Context, task Task, claim driver.ClaimParams, t *transactionResult) {
-	if !t.ran || t.failure != nil || t.joined || !errors.Is(t.err, driver.ErrUnknown) {
+	if !t.ran || t.funcErr != nil || t.joined || !errors.Is(t.driverErr, driver.ErrUnknown) {
 		return
 	}
-	if errors.Is(t.err, driver.ErrCommitted) {
+	if errors.Is(t.driverErr, driver.ErrCommitted) {
 		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: driver.ErrCommitted})
 	}
-	t.res, t.err = e.pollCommitStatus(ctx, claim, t.err)
+	t.driverResult, t.driverErr = e.pollCommitStatus(ctx, claim, t.driverErr)
 }
 
-// retryOrError decides what happens after a transaction that was not committed. again is true if the function should run again.
+// shouldRetry decides what happens after a transaction that was not committed. again is true if the function should run again.
 // Otherwise err is the error for the caller. omitResult reports whether the outcome was sent without its result.
-func (t *transactionResult) retryOrError(ctx context.Context, c *Call, omitResult, isLastRun bool) (again bool, err error) {
-	if t.ran && t.failure == nil && errors.Is(t.err, driver.ErrTooLarge) && !omitResult && !isLastRun {
+func (t *transactionResult) shouldRetry(ctx context.Context, c *Call, omitResult, isLastRun bool) (again bool, err error) {
+	if t.ran && t.funcErr == nil && errors.Is(t.driverErr, driver.ErrTooLarge) && !omitResult && !isLastRun {
 		return true, nil // the next run stores the success without its result
 	}
 	isLastRun = isLastRun || t.joined // only the caller can repeat a transaction that it has begun
 	switch {
-	case t.failure != nil:
-		return !isLastRun && errors.Is(t.err, driver.ErrConflict), t.failure
+	case t.funcErr != nil:
+		return !isLastRun && errors.Is(t.driverErr, driver.ErrConflict), t.funcErr
 	case !t.ran:
-		return false, StoreProblem(ctx, t.err)
-	case isAnyError(t.err, driver.ErrConflict, driver.ErrBusy, errNotCommitted):
-		return !isLastRun, StoreProblem(ctx, t.err)
-	case errors.Is(t.err, driver.ErrUnknown):
+		return false, StoreProblem(ctx, t.driverErr)
+	case isAnyError(t.driverErr, driver.ErrConflict, driver.ErrBusy, errNotCommitted):
+		return !isLastRun, StoreProblem(ctx, t.driverErr)
+	case errors.Is(t.driverErr, driver.ErrUnknown):
 		if t.joined { // the caller has to roll its transaction back
-			return false, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.err}
+			return false, &Problem{Reason: OutcomeUnknown, Final: true, Err: t.driverErr}
 		}
 		return false, &Problem{
-			Reason: OutcomeUnknown, RetryAfter: defaultRetryAfter, Detail: "the store has not confirmed the end of the transaction", Err: t.err,
+			Reason: OutcomeUnknown, RetryAfter: defaultRetryAfter, Detail: "the store has not confirmed the end of the transaction", Err: t.driverErr,
 		}
-	case !request.IsFinal(t.err) && c.Task.IsRefusal(ctx, t.err): // what the function wrote violates a constraint
-		return false, t.err
+	case !request.IsFinal(t.driverErr) && c.Task.IsRefusal(ctx, t.driverErr): // what the function wrote violates a constraint
+		return false, t.driverErr
 	}
-	return false, StoreProblem(ctx, t.err)
+	return false, StoreProblem(ctx, t.driverErr)
 }
 
 // pollCommitStatus finds out whether a transaction was committed, if the reply to the commit was lost. It claims the key again with
@@ -154,7 +155,7 @@ func (e *Engine) runInTransaction(
 	ctx context.Context, call *Call, flight *inflight.Work[leaderState], claim driver.ClaimParams, omitResult bool,
 ) (t transactionResult) {
 	c := *call // otherwise the closure would move every call to the heap, even under the other guarantees
-	t.res, t.err = e.transact(ctx, claim, func(tx context.Context, granted driver.ClaimResult) (driver.CompleteParams, error) {
+	t.driverResult, t.driverErr = e.transact(ctx, claim, func(tx context.Context, granted driver.ClaimResult) (driver.CompleteParams, error) {
 		if ctx.Err() != nil {
 			return driver.CompleteParams{}, ctx.Err()
 		}
@@ -168,11 +169,11 @@ func (e *Engine) runInTransaction(
 		e.inFlight.Report(flight, leaderState{run: run})
 		t.ran, t.joined = true, granted.Joined
 		ending := Succeeded
-		if t.failure = c.Task.Run(run); t.failure != nil {
+		if t.funcErr = c.Task.Run(run); t.funcErr != nil {
 			ending = Failed
 		}
 		if Decide(e.guarantee, c.Settings.Policy, ending) == Rollback {
-			return driver.CompleteParams{}, t.failure
+			return driver.CompleteParams{}, t.funcErr
 		}
 		e.reportUnusedTransaction(tx, c.Task)
 		retention := run.stop().retention
@@ -192,24 +193,24 @@ var ErrWroteNothing = errors.New("the ExactlyOnce function has succeeded, but ha
 // reportEmptyTransaction reports the first transaction in which the function has written nothing. A function that never asks for
 // its transaction is more likely a bug, so that is still reported afterwards.
 func (e *Engine) reportEmptyTransaction(ctx context.Context, task Task, t *transactionResult) {
-	if t.res.Complete.WroteNothing && !t.joined && !e.misuseReported.Load() && !e.emptyTxReported.Swap(true) {
+	if t.driverResult.Complete.WroteNothing && !t.joined && !e.txMisuseReported.Load() && !e.emptyTxReported.Swap(true) {
 		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: ErrWroteNothing})
 	}
 }
 
 // answerFromTransaction returns the answer of a call whose transaction has ended without an error. If the reply to the commit was
-// lost, t.res comes from pollCommitStatus, and t.res.Claim.Own reports whether this call completed the record. inOuterTx reports
+// lost, t.driverResult comes from pollCommitStatus, and t.res.Claim.Own reports whether this call completed the record. inOuterTx reports
 // whether the call was made in a transaction.
 func (e *Engine) answerFromTransaction(c *Call, t *transactionResult, inOuterTx bool, snapshot cacheSnapshot) Answer {
-	a := Answer{Ran: t.ran, Record: t.res.Claim}
+	a := Answer{Ran: t.ran, Record: t.driverResult.Claim}
 	if a.Record.Decision == driver.DecisionClaimed {
 		if t.joined {
 			return a
 		}
-		a.Record = toCompletedRecord(a.Record, c, t.outcome, t.res.Complete)
+		a.Record = toCompletedRecord(a.Record, c, t.outcome, t.driverResult.Complete)
 	}
 	a.Recorded = a.Record.Decision == driver.DecisionCompleted
-	a.Ran = t.ran && (a.Record.Own || t.res.Claim.Decision == driver.DecisionClaimed) && a.Recorded
+	a.Ran = t.ran && (a.Record.Own || t.driverResult.Claim.Decision == driver.DecisionClaimed) && a.Recorded
 	if !inOuterTx { // otherwise the transaction belongs to the caller, who may still roll it back
 		e.cacheOutcome(c.Key, &a.Record, snapshot)
 	}

@@ -12,7 +12,7 @@ import (
 func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
 	leave := e.beginSimulatedCall(ctx)
 	defer leave()
-	ctx = e.prepareContext(ctx)
+	ctx = e.withDriverContextValues(ctx)
 
 	a, err := e.execute(ctx, c)
 	a.commitHooks.commit()           // after execute, so that duplicates do not wait for the hooks
@@ -41,7 +41,7 @@ func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 		return e.executeAsLeader(ctx, c, nil, driver.ClaimResult{}, &w)
 	}
 	var last driver.ClaimResult
-	for !e.tenancy.Varies() {
+	for !e.tenantRouting.Varies() {
 		flight := new(inflight.Work[leaderState])
 		leader := e.inFlight.Join(c.Key, flight)
 		if leader == nil {

@@ -24,7 +24,7 @@ type runResult struct {
 // finishClaim ends a claim. It decides whether the outcome is stored, the key is released, or the outcome becomes unknown,
 // and tells the store. It returns the given Answer, updated with the store's reply. partlyDone is explained at [runState].
 func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimParams, end runResult, partlyDone bool, a Answer) Answer {
-	s := endClaimRequest{failure: end.failure, fence: a.Record.Fence, attempt: a.Record.Attempt, reportAfter: endClaimRetryLimit(c, claim)}
+	s := endClaimRequest{failure: end.failure, fence: a.Record.Fence, attempt: a.Record.Attempt, reportFailureAfter: endClaimRetryLimit(c, claim)}
 	s.Key, s.Token, s.Format = c.Key, claim.Token, RecordFormat
 	s.release = e.releaseParams(c, claim, &a.Record, partlyDone, a.Ran && !end.rolledBack)
 	switch end.ending {
@@ -37,7 +37,7 @@ func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimPa
 	switch Decide(e.guarantee, c.Settings.Policy, end.ending) {
 	case Store:
 		s.Retention = cmp.Or(end.retention, c.Settings.RetentionOf(end.failure))
-		if end.failure != nil && c.Settings.KeepInput && len(a.Record.Input) > 0 && !e.keepDeadLetter(ctx, c, &a.Record, s.Retention) {
+		if end.failure != nil && c.Settings.KeepInput && len(a.Record.Input) > 0 && !e.storeDeadLetterInput(ctx, c, &a.Record, s.Retention) {
 			s.release.Unfinished = true
 			break
 		}
@@ -47,7 +47,7 @@ func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimPa
 		}
 		s.To = driver.StateCompleted
 		s.Tombstone = c.Settings.Tombstone
-		if e.keepsSteps {
+		if e.driverKeepsSteps {
 			s.Step = c.Step
 		}
 	case Hold:
@@ -60,7 +60,7 @@ func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimPa
 	case Rollback:
 	}
 	snapshot := e.snapshotCache()
-	res, err := e.sendUpdate(ctx, c, &s)
+	res, err := e.sendEndClaim(ctx, c, &s)
 	done := err == nil
 	a.Record.CompletedAt = res.CompletedAt
 	if s.To == driver.StateCompleted && (done || end.ending == Resolved) { // the caller gets what WithReconcile found, even if it was not stored
@@ -83,7 +83,7 @@ func (e *Engine) letLeaseExpire(ctx context.Context, release driver.ReleaseParam
 		return
 	}
 	time.AfterFunc(lease, func() {
-		_, _ = e.limited.Release(context.WithoutCancel(ctx), release) // after an error, the long lease expires
+		_, _ = e.timeLimited.Release(context.WithoutCancel(ctx), release) // after an error, the long lease expires
 	})
 }
 
@@ -112,7 +112,7 @@ func (e *Engine) unknownOutcomeParams(c *Call, claim *driver.ClaimParams, grante
 		To:         driver.StateUncertain,
 		Unfinished: len(input) > 0 && claim.OnLapse == driver.Uncertain,
 		NotBegun:   e.skipsAttemptCount(ran),
-		Retention:  e.unknownRetention(c.Settings, input),
+		Retention:  e.unknownOutcomeRetention(c.Settings, input),
 		Format:     RecordFormat,
 	}
 }

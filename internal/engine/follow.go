@@ -57,7 +57,7 @@ func (e *Engine) waitForLeader(ctx context.Context, c *Call, leader *inflight.Wo
 	}
 	for {
 		state, finished, changed := e.inFlight.Watch(leader)
-		if e.tenancy.Varies() { // the leader's request has shown that calls may belong to different tenants
+		if e.tenantRouting.Varies() { // the leader's request has shown that calls may belong to different tenants
 			return a, false, nil
 		}
 		if state.exceededMaxLease() {

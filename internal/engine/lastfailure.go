@@ -101,7 +101,7 @@ func DeleteLastFailure(ctx context.Context, d driver.Driver, call driver.Key) er
 // this process was suspended, because that failure would never be deleted.
 func (e *Engine) WriteLastFailure(ctx context.Context, call driver.Key, f *LastFailure, life time.Duration) error {
 	claim := driver.ClaimParams{
-		Key: LastFailureKey(call), Token: newToken(), Owner: schedulerOwner, Lease: metadataLease, OnLapse: driver.TakeOver,
+		Key: LastFailureKey(call), Token: newToken(), Owner: jobClaimOwner, Lease: recordUpdateLease, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Retention: min(life, century), Format: RecordFormat,
 	}
 	write := func(ctx context.Context, f *LastFailure) (struct{}, error) {
@@ -122,12 +122,12 @@ func generationHasEnded(seen *driver.InspectResult, fence int64) bool {
 }
 
 func (e *Engine) writeLastFailure(ctx context.Context, claim driver.ClaimParams, f *LastFailure, life time.Duration) error {
-	res, err := e.limited.Claim(ctx, claim)
+	res, err := e.timeLimited.Claim(ctx, claim)
 	switch {
 	case err != nil:
 		return err
 	case res.Decision == driver.DecisionClaimed:
-		_, err = e.limited.Complete(ctx, driver.CompleteParams{
+		_, err = e.timeLimited.Complete(ctx, driver.CompleteParams{
 			Key: claim.Key, Token: claim.Token, To: driver.StateCompleted, Outcome: f.encode(), Retention: life, Format: RecordFormat,
 		})
 		return err
@@ -158,9 +158,9 @@ func (e *Engine) KeepsLastFailures() bool {
 	return inspects && resolves && e.caps.Features.Has(driver.FeatureCorrect)
 }
 
-// keepDeadLetter stores the input of a call whose failure is about to replace it. It returns false if the call must stay
+// storeDeadLetterInput stores the input of a call whose failure is about to replace it. It returns false if the call must stay
 // unfinished, because its record has the only copy.
-func (e *Engine) keepDeadLetter(ctx context.Context, c *Call, granted *driver.ClaimResult, retention time.Duration) bool {
+func (e *Engine) storeDeadLetterInput(ctx context.Context, c *Call, granted *driver.ClaimResult, retention time.Duration) bool {
 	life := retention
 	if life != driver.RetainForever {
 		life = Sum(life, c.Settings.LeaseTTL) // the retention of the failure begins a little later

@@ -25,22 +25,22 @@ func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done
 // another run of the function.
 func (e *Engine) markUnknownByClaim(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	claim := driver.ClaimParams{
-		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: metadataLease,
+		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: recordUpdateLease,
 		OnLapse: driver.Uncertain, Guarantee: e.guarantee, Retention: driver.RetainForever, Format: RecordFormat,
-		KeepSteps: e.keepsSteps,
+		KeepSteps: e.driverKeepsSteps,
 	}
 	if k.State == driver.StateUncertain {
 		claim.Over = k.Fence
 	}
-	res, err := e.limited.Claim(ctx, claim)
+	res, err := e.timeLimited.Claim(ctx, claim)
 	switch {
 	case err != nil, res.Decision != driver.DecisionClaimed:
 		return false, err
 	case res.Generation != k.Generation: // the old record was deleted, and the claim has made a new one
-		_, err = e.limited.Release(ctx, driver.ReleaseParams{Key: k.Key, Token: claim.Token})
+		_, err = e.timeLimited.Release(ctx, driver.ReleaseParams{Key: k.Key, Token: claim.Token})
 		return false, err
 	}
-	_, err = e.limited.Complete(ctx, driver.CompleteParams{
+	_, err = e.timeLimited.Complete(ctx, driver.CompleteParams{
 		Key: k.Key, Token: claim.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: RecordFormat,
 	})
 	if errors.Is(err, driver.ErrLost) {

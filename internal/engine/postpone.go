@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// postponeUntilRetried is how long a key is hidden from Resume while it waits for its caller to retry.
-const postponeUntilRetried = century
+// indefinitePostponement is how long a key is hidden from Resume while it waits for its caller to retry.
+const indefinitePostponement = century
 
 // postponeResumeUntilRetry keeps Resume from finishing a call that has ended with [FailedAmbiguously]. The caller treats the
 // failure as final, and may pay in another way. The key stays unfinished, so a retry or an operator can continue it.
@@ -19,7 +19,7 @@ const postponeUntilRetried = century
 // the store has confirmed that Resume leaves the key alone.
 func (e *Engine) postponeResumeUntilRetry(ctx context.Context, c *Call, a Answer, failure error) (Answer, error) {
 	if outer := FromContext(ctx); outer != nil { // the outer function probably returns the same error, which must not be stored either
-		outer.nestedAmbiguous.Store(true)
+		outer.nestedCallFailedAmbiguously.Store(true)
 	}
 
 	resumer, resumes := driver.As[driver.Resumer](e.fullDriver)
@@ -30,7 +30,7 @@ func (e *Engine) postponeResumeUntilRetry(ctx context.Context, c *Call, a Answer
 
 	postponeCtx, cancel := withCancelGrace(ctx, time.Now().Add(century))
 	defer cancel()
-	p := driver.PostponeParams{Key: c.Key, Fence: a.Record.Fence, For: postponeUntilRetried, Format: RecordFormat}
+	p := driver.PostponeParams{Key: c.Key, Fence: a.Record.Fence, For: indefinitePostponement, Format: RecordFormat}
 	res, err := Once(postponeCtx, resumer.Postpone, p)
 	if err != nil || !res.Postponed {
 		a.Ran = false
@@ -38,9 +38,9 @@ func (e *Engine) postponeResumeUntilRetry(ctx context.Context, c *Call, a Answer
 		return a, &Problem{Reason: OutcomeUnknown, RetryAfter: defaultRetryAfter, Detail: detail, Err: err}
 	}
 
-	c.Task.Notify(ctx, Notice{Kind: NoticeNotResumed, Fence: a.Record.Fence, Attempt: a.Record.Attempt, Err: errLeftToCaller})
+	c.Task.Notify(ctx, Notice{Kind: NoticeNotResumed, Fence: a.Record.Fence, Attempt: a.Record.Attempt, Err: errAwaitingCallerRetry})
 	return a, failure
 }
 
-var errLeftToCaller = errors.New("the caller has received a failure, although an earlier run may have had its effect: " +
+var errAwaitingCallerRetry = errors.New("the caller has received a failure, although an earlier run may have had its effect: " +
 	"the call stays unfinished until it is retried or resolved")

@@ -29,10 +29,10 @@ func (s *Settings) RetentionOf(failure error) time.Duration {
 	return s.Retention
 }
 
-// unknownRetention returns how long an unknown outcome is kept. It is at least StepRetention: if somebody finds out
+// unknownOutcomeRetention returns how long an unknown outcome is kept. It is at least StepRetention: if somebody finds out
 // that the function has not run, the next run needs the finished steps. An unknown outcome leaves no tombstone, because
 // a tombstone means that the function has run. A key with an input waits for Resume, and does not expire.
-func (e *Engine) unknownRetention(s *Settings, input []byte) time.Duration {
+func (e *Engine) unknownOutcomeRetention(s *Settings, input []byte) time.Duration {
 	if e.guarantee != driver.AtMostOnce || len(input) > 0 {
 		return driver.RetainForever
 	}

@@ -42,18 +42,18 @@ type Run struct {
 	noEffectStepPaths []string // for each call of NoEffect, the path of its step
 	stepMayHaveEffect bool     // a step has failed, not permanently, and without a call of NoEffect
 
-	nestedAmbiguous atomic.Bool // a nested call has ended with [FailedAmbiguously]
+	nestedCallFailedAmbiguously atomic.Bool // a nested call has ended with [FailedAmbiguously]
 }
 
 // runState is what a function and its steps have told their run, besides the result.
 type runState struct {
-	retention   time.Duration // the argument of Retain; 0: use the settings
-	unrecorded  bool          // the function has called DoNotRecord
-	noEffect    bool          // see [Run.hadNoEffect]; set by stop
-	abandoned   bool          // see [Run.Abandon]
-	partlyDone  bool          // a step has finished or may have committed, in this run or possibly in an earlier one
-	rolledBack  bool          // see [Run.RolledBack]
-	stepUnknown bool          // a step was refused, because it may have finished before
+	retention          time.Duration // the argument of Retain; 0: use the settings
+	doNotRecord        bool          // the function has called DoNotRecord
+	noEffect           bool          // see [Run.hadNoEffect]; set by stop
+	abandoned          bool          // see [Run.Abandon]
+	partlyDone         bool          // a step has finished or may have committed, in this run or possibly in an earlier one
+	rolledBack         bool          // see [Run.RolledBack]
+	stepOutcomeUnknown bool          // a step was refused, because it may have finished before
 }
 
 type runKey struct{}
@@ -149,7 +149,7 @@ func (r *Run) startLeaseKeeper() {
 	defer r.mu.Unlock()
 	if r.keeper == nil && !r.ended && !r.leaseEnd.IsZero() {
 		ttl := r.engine.leaseTTL(r.Settings)
-		r.keeper = lease.Keep(r.Parent, r.engine.limited, lease.Params{
+		r.keeper = lease.Keep(r.Parent, r.engine.timeLimited, lease.Params{
 			Renew:   driver.RenewParams{Key: r.Key, Token: r.token, Lease: r.Settings.LeaseTTL},
 			End:     r.leaseEnd,
 			LastEnd: r.leaseEnd.Add(r.Settings.MaxLease - ttl),
@@ -194,15 +194,15 @@ func (r *Run) stop() runState {
 func (r *Run) stopAndSummarize(v Verdict, failure error) runResult {
 	state := r.stop()
 	return runResult{
-		ending: r.ending(v, state), failure: failure, retention: state.retention,
+		ending: r.classifyEnding(v, state), failure: failure, retention: state.retention,
 		abandoned: state.abandoned, rolledBack: state.rolledBack, returnedNil: v == Success,
 	}
 }
 
-func (r *Run) ending(v Verdict, state runState) Ending {
+func (r *Run) classifyEnding(v Verdict, state runState) Ending {
 	facts := Facts{
 		Verdict: v, FollowsRun: r.FollowsRun(),
-		NoEffect: state.noEffect, Unrecorded: state.unrecorded, StepUnknown: state.stepUnknown,
+		NoEffect: state.noEffect, Unrecorded: state.doNotRecord, StepUnknown: state.stepOutcomeUnknown,
 	}
 	return facts.Ending()
 }
@@ -216,11 +216,13 @@ func (r *Run) ActionAfter(v Verdict) Action {
 	state := r.state
 	state.noEffect = r.hadNoEffect()
 	r.mu.Unlock()
-	return Decide(r.engine.guarantee, r.Settings.Policy, r.ending(v, state))
+	return Decide(r.engine.guarantee, r.Settings.Policy, r.classifyEnding(v, state))
 }
 
 // FollowsRun reports whether an earlier run of the key, or of a nested call that has failed, may have had its effect.
-func (r *Run) FollowsRun() bool { return r.Attempt > 1 || r.tookOver || r.nestedAmbiguous.Load() }
+func (r *Run) FollowsRun() bool {
+	return r.Attempt > 1 || r.tookOver || r.nestedCallFailedAmbiguously.Load()
+}
 
 // waitForLeaseKeeper waits until the goroutine that renews the lease of a stopped run has ended.
 func (r *Run) waitForLeaseKeeper() {
@@ -261,7 +263,7 @@ func (r *Run) mayBeginStep(now time.Time) bool {
 func (r *Run) RefuseStep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.state.stepUnknown = true
+	r.state.stepOutcomeUnknown = true
 }
 
 // MayHaveEffect tells the run that a part of its work may have been done. If its key is released, it stays unfinished,
@@ -290,7 +292,7 @@ func (r *Run) Ended() bool {
 
 // DoNotRecord makes the run end without storing its outcome. It returns an error if the function
 // has returned.
-func (r *Run) DoNotRecord() error { return r.updateIfRunning(func() { r.state.unrecorded = true }) }
+func (r *Run) DoNotRecord() error { return r.updateIfRunning(func() { r.state.doNotRecord = true }) }
 
 // NoEffect declares that the function has had no effect. When the function returns, its key is released, even under AtMostOnce.
 // step is the path of the step that calls NoEffect, or "". The declaration of a step does not cover another step that has failed,
@@ -313,7 +315,7 @@ func (r *Run) Abandon() error { return r.updateIfRunning(func() { r.state.abando
 func (r *Run) StoresNothing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.hadNoEffect() || r.state.unrecorded
+	return r.hadNoEffect() || r.state.doNotRecord
 }
 
 // Retain sets how long the outcome of the run is kept. It returns an error if the function has

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// schedulerOwner is the owner of a claim that only stores a job. Such a claim is revoked if its reply is lost, so it does not
+	// jobClaimOwner is the owner of a claim that only stores a job. Such a claim is revoked if its reply is lost, so it does not
 	// prove to other calls that the job is stored.
-	schedulerOwner = "idem.Later"
+	jobClaimOwner = "idem.Later"
 
 	// maxScheduleTries is how often the engine tries to claim a key under which another call is about to store a job.
 	maxScheduleTries = 8
@@ -26,15 +26,15 @@ const (
 //
 // The returned context carries the transaction in the form that the engine knows, and the [Simulation] if there is one.
 func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver.ClaimResult, error) {
-	ctx = e.prepareContext(ctx)
-	c.Owner = schedulerOwner
+	ctx = e.withDriverContextValues(ctx)
+	c.Owner = jobClaimOwner
 
 	for try := 1; ; try++ {
 		record, problem := e.scheduleOnce(ctx, c)
 		if problem != nil {
 			return ctx, record, c.Task.Error(problem)
 		}
-		undecided := len(record.Input) == 0 || record.Owner == schedulerOwner
+		undecided := len(record.Input) == 0 || record.Owner == jobClaimOwner
 		if record.Decision != driver.DecisionInFlight || !undecided || !driver.SameFingerprint(record.Fingerprint, c.Fingerprint) {
 			return ctx, record, nil
 		}
@@ -74,8 +74,8 @@ func (e *Engine) scheduleOnce(ctx context.Context, c *Call) (driver.ClaimResult,
 // call has the key.
 func Reschedule(ctx context.Context, d driver.Driver, key driver.Key, input []byte) (stored bool, err error) {
 	claim := driver.ClaimParams{
-		Key: key, Token: newToken(), Owner: schedulerOwner, Input: input, SameInput: true, KeepSteps: true,
-		Lease: metadataLease, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce, Retention: StepRetention, Format: RecordFormat,
+		Key: key, Token: newToken(), Owner: jobClaimOwner, Input: input, SameInput: true, KeepSteps: true,
+		Lease: recordUpdateLease, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce, Retention: StepRetention, Format: RecordFormat,
 	}
 	res, err := d.Claim(ctx, claim)
 	if err != nil || res.Decision != driver.DecisionClaimed {

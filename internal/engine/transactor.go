@@ -9,9 +9,9 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// txGrant is a claim that the store has granted in a transaction. The driver keeps the
-// transaction open until the function's result arrives on txGrant.result.
-type txGrant struct {
+// grantedTxClaim is a claim that the store has granted in a transaction. The driver keeps the
+// transaction open until the function's result arrives on grantedTxClaim.result.
+type grantedTxClaim struct {
 	tx     context.Context //nolint:containedctx // the goroutine of the driver passes it to that of the call
 	claim  driver.ClaimResult
 	result chan functionResult
@@ -26,7 +26,7 @@ var errFunctionDidNotReturn = errors.New("the function did not return")
 
 // pendingTransaction is a transaction of the driver whose claim has been answered, or whose caller's context has ended.
 type pendingTransaction struct {
-	grant       *txGrant // nil: the function does not run
+	grant       *grantedTxClaim // nil: the function does not run
 	replies     chan wait.Reply[driver.TransactResult]
 	stopWaiting func() // tells the driver that the caller no longer waits to run the function
 }
@@ -47,7 +47,7 @@ func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driv
 		begin := func(limit context.Context, claim driver.ClaimParams) (pendingTransaction, error) {
 			return e.beginTransaction(ctx, limit, claim)
 		}
-		t, err = request.Send(wait.WithSilence(ctx, wait.Silence), e.limited.store, request.Begin, begin, claim, nil)
+		t, err = request.Send(wait.WithSilence(ctx, wait.Silence), e.timeLimited.store, request.Begin, begin, claim, nil)
 	}
 	if err != nil {
 		return res, err
@@ -58,7 +58,7 @@ func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driv
 		joined = t.grant.claim.Joined
 		t.grant.runFunction(ctx, fn, t.replies)
 	}
-	r, ok := receiveReply(ctx, t.replies, joined)
+	r, ok := receiveTxReply(ctx, t.replies, joined)
 	if !ok { // the transaction may be committing right now
 		trackUntilReply(&e.background, t.replies)
 		r.Err = errors.Join(driver.ErrUnknown, ctx.Err())
@@ -69,7 +69,7 @@ func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driv
 // beginTransaction begins a transaction, and waits for the answer to its claim. It returns an error only if limit ends first, and ctx
 // does not. The driver does not get limit, because the function keeps the caller's deadline.
 func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.ClaimParams) (pendingTransaction, error) {
-	grants := make(chan *txGrant)
+	grants := make(chan *grantedTxClaim)
 	waiting, leave := context.WithCancel(context.Background())
 	t := pendingTransaction{replies: make(chan wait.Reply[driver.TransactResult], 1), stopWaiting: leave}
 	driverCtx, done := context.WithCancel(ctx)
@@ -78,7 +78,7 @@ func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.Claim
 		defer done()
 		p := driver.TransactParams{Claim: claim}
 		res, err := e.transactor.Transact(driverCtx, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-			g := &txGrant{tx, c, make(chan functionResult, 1)}
+			g := &grantedTxClaim{tx, c, make(chan functionResult, 1)}
 			select {
 			case grants <- g:
 				end := <-g.result
@@ -107,8 +107,8 @@ func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.Claim
 	return t, nil
 }
 
-// receiveReply is like [wait.Receive], but ignores ctx if the call has joined a transaction.
-func receiveReply(ctx context.Context, replies <-chan wait.Reply[driver.TransactResult], joined bool) (wait.Reply[driver.TransactResult], bool) {
+// receiveTxReply is like [wait.Receive], but ignores ctx if the call has joined a transaction.
+func receiveTxReply(ctx context.Context, replies <-chan wait.Reply[driver.TransactResult], joined bool) (wait.Reply[driver.TransactResult], bool) {
 	if joined {
 		return <-replies, true
 	}
@@ -118,12 +118,12 @@ func receiveReply(ctx context.Context, replies <-chan wait.Reply[driver.Transact
 // runFunction calls the function. If it panics or calls runtime.Goexit, call waits until the
 // driver has rolled back the transaction, and then lets the panic or the exit
 // continue.
-func (g *txGrant) runFunction(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
+func (g *grantedTxClaim) runFunction(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
 	end, returned := functionResult{err: errFunctionDidNotReturn}, false
 	defer func() {
 		g.result <- end
 		if !returned {
-			_, _ = receiveReply(ctx, replies, g.claim.Joined)
+			_, _ = receiveTxReply(ctx, replies, g.claim.Joined)
 		}
 	}()
 	end.completion, end.err = fn(g.tx, g.claim)

@@ -9,7 +9,7 @@ import (
 )
 
 // A context carries its innermost open transaction under [driver.TransactionKey]. Only this file reads that key. A
-// transaction that the program has begun is there only after [Engine.prepareContext].
+// transaction that the program has begun is there only after [Engine.withDriverContextValues].
 
 // transactionFromContext returns the driver's value for the innermost open transaction of ctx, or nil.
 func transactionFromContext(ctx context.Context) any { return ctx.Value(driver.TransactionKey{}) }
@@ -23,14 +23,14 @@ func (e *Engine) Joins(ctx context.Context) bool {
 	if tx == nil || commitHooksFromContext(ctx) == nil { // the program has hidden that transaction, or has begun another one
 		return false
 	}
-	if shared, ok := tx.(sharedTransaction); ok {
+	if shared, ok := tx.(joinableTransaction); ok {
 		return shared.JoinedBy(e.baseDriver)
 	}
 	return FromContext(ctx).engine.baseDriver == e.baseDriver
 }
 
-// sharedTransaction is a transaction that other drivers can join too.
-type sharedTransaction interface{ JoinedBy(d driver.Driver) bool }
+// joinableTransaction is a transaction that other drivers can join too.
+type joinableTransaction interface{ JoinedBy(d driver.Driver) bool }
 
 // mongoSession is what the client of MongoDB keeps in a context.
 type mongoSession interface{ TransactionRunning() bool }
@@ -41,7 +41,7 @@ var errOuterMongoTransaction = errors.New("the function uses a MongoDB transacti
 // reportOuterMongoTransaction reports the first function that finds its caller's MongoDB transaction in its context.
 func (r *Run) reportOuterMongoTransaction(s mongoSession) {
 	hidden := reflect.ValueOf(s).IsZero()
-	if !hidden && s.TransactionRunning() && !r.engine.misuseReported.Swap(true) {
+	if !hidden && s.TransactionRunning() && !r.engine.txMisuseReported.Swap(true) {
 		r.Task.Notify(r.Parent, Notice{Kind: NoticeTransaction, Fence: r.Fence, Attempt: r.Attempt, Err: errOuterMongoTransaction})
 	}
 }
@@ -60,7 +60,7 @@ var errTransactionUnused = errors.New("the ExactlyOnce function has succeeded wi
 // reportUnusedTransaction reports the first function that has succeeded without asking for the transaction in ctx.
 func (e *Engine) reportUnusedTransaction(ctx context.Context, task Task) {
 	tx, watched := transactionFromContext(ctx).(driver.WatchedTransaction)
-	if watched && !tx.Used() && !e.misuseReported.Swap(true) {
+	if watched && !tx.Used() && !e.txMisuseReported.Swap(true) {
 		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: errTransactionUnused})
 	}
 }

@@ -7,8 +7,8 @@ import (
 
 // The causes of an unknown outcome whose function has returned no error.
 var (
-	errPanicked   = errors.New("the function has panicked, or has ended its goroutine")
-	errUnrecorded = errors.New("the function has called Attempt.DoNotRecord")
+	errPanicked          = errors.New("the function has panicked, or has ended its goroutine")
+	errDoNotRecordCalled = errors.New("the function has called Attempt.DoNotRecord")
 )
 
 // unknownOutcomeCause returns why a run has not ended with an outcome.
@@ -17,7 +17,7 @@ func (end *runResult) unknownOutcomeCause() error {
 	case end.failure != nil:
 		return end.failure
 	case end.returnedNil:
-		return errUnrecorded
+		return errDoNotRecordCalled
 	}
 	return errPanicked
 }

@@ -26,16 +26,16 @@ func withCancelGrace(ctx context.Context, until time.Time) (context.Context, con
 type endClaimRequest struct {
 	driver.CompleteParams
 
-	failure     error                // the failure in Outcome; nil: Outcome holds a result
-	release     driver.ReleaseParams // the request if To is zero
-	fence       int64                // the fence of the run
-	attempt     int                  // the number of the run
-	reportAfter time.Duration        // how long the store may fail before that is reported; see [endClaimRetryLimit]
+	failure            error                // the failure in Outcome; nil: Outcome holds a result
+	release            driver.ReleaseParams // the request if To is zero
+	fence              int64                // the fence of the run
+	attempt            int                  // the number of the run
+	reportFailureAfter time.Duration        // how long the store may fail before that is reported; see [endClaimRetryLimit]
 }
 
-// hasEffectAfterLease reports whether a claim has consequences after its lease has expired: the outcome of the key becomes
+// leaseExpiryHasEffect reports whether a claim has consequences after its lease has expired: the outcome of the key becomes
 // unknown, or Resume runs its function again.
-func hasEffectAfterLease(claim *driver.ClaimParams) bool {
+func leaseExpiryHasEffect(claim *driver.ClaimParams) bool {
 	return claim.OnLapse == driver.Uncertain || len(claim.Input) > 0
 }
 
@@ -44,21 +44,21 @@ func hasEffectAfterLease(claim *driver.ClaimParams) bool {
 const outcomeRetryLimit = time.Hour
 
 // endClaimRetryLimit returns how long the engine tries to end a claim before it reports the failure. The limit
-// is [outcomeRetryLimit] for a step or if [hasEffectAfterLease] is true, and LeaseTTL otherwise.
+// is [outcomeRetryLimit] for a step or if [leaseExpiryHasEffect] is true, and LeaseTTL otherwise.
 func endClaimRetryLimit(c *Call, claim *driver.ClaimParams) time.Duration {
-	if c.Step != nil || hasEffectAfterLease(claim) {
+	if c.Step != nil || leaseExpiryHasEffect(claim) {
 		return outcomeRetryLimit
 	}
 	return c.Settings.LeaseTTL
 }
 
-// sendUpdate sends the update to the store, and repeats it while the store fails. It returns when the store has confirmed the
+// sendEndClaim sends the update to the store, and repeats it while the store fails. It returns when the store has confirmed the
 // update, when LeaseTTL has passed, or one grace period after the end of ctx. The error is nil if the store has
-// confirmed it. If sendUpdate returns without a reply, the engine keeps retrying in the background; see [outcomeRetryLimit].
+// confirmed it. If sendEndClaim returns without a reply, the engine keeps retrying in the background; see [outcomeRetryLimit].
 // It does not repeat a request after an error that would stay the same, such as [driver.ErrLost].
-func (e *Engine) sendUpdate(ctx context.Context, c *Call, s *endClaimRequest) (driver.CompleteResult, error) {
+func (e *Engine) sendEndClaim(ctx context.Context, c *Call, s *endClaimRequest) (driver.CompleteResult, error) {
 	if e.caps.Ephemeral { // such a driver replies at once, so a context with a deadline would only cost time
-		if res, err := e.sendUpdateOnce(context.WithoutCancel(ctx), c, s); err == nil {
+		if res, err := e.sendEndClaimOnce(context.WithoutCancel(ctx), c, s); err == nil {
 			return res, nil
 		}
 	}
@@ -66,62 +66,62 @@ func (e *Engine) sendUpdate(ctx context.Context, c *Call, s *endClaimRequest) (d
 	sending, cancel := withCancelGrace(ctx, began.Add(c.Settings.LeaseTTL))
 	defer cancel()
 	for try := 1; ; try++ {
-		res, err := e.sendUpdateOnce(wait.WithSilence(sending, wait.SilenceOf(c.Settings.LeaseTTL, try)), c, s)
+		res, err := e.sendEndClaimOnce(wait.WithSilence(sending, wait.SilenceOf(c.Settings.LeaseTTL, try)), c, s)
 		if err == nil || request.IsFinal(err) {
-			reportFailedUpdate(ctx, c, s, err)
+			reportEndClaimFailure(ctx, c, s, err)
 			return res, err
 		}
 		if !wait.Sleep(sending, retryBackoff.Jittered(try)) {
-			e.sendUpdateInBackground(ctx, *c, *s, began, err)
+			e.retryEndClaimInBackground(ctx, *c, *s, began, err)
 			return res, err
 		}
 		c.Task.Notify(ctx, Notice{Kind: NoticeRetry, Fence: s.fence, Attempt: s.attempt, Err: err})
 	}
 }
 
-// sendUpdateInBackground repeats the update in the background. It was first sent at the time began, and has last failed with err.
-// After s.reportAfter, sendUpdateInBackground reports the failure and stops, unless the update is an outcome; see [outcomeRetryLimit].
-func (e *Engine) sendUpdateInBackground(ctx context.Context, c Call, s endClaimRequest, began time.Time, err error) {
+// retryEndClaimInBackground repeats the update in the background. It was first sent at the time began, and has last failed with err.
+// After s.reportFailureAfter, retryEndClaimInBackground reports the failure and stops, unless the update is an outcome; see [outcomeRetryLimit].
+func (e *Engine) retryEndClaimInBackground(ctx context.Context, c Call, s endClaimRequest, began time.Time, err error) {
 	reported := false
 	report := func(err error, last bool) {
-		if err != nil && !reported && (last || time.Since(began) >= s.reportAfter) {
+		if err != nil && !reported && (last || time.Since(began) >= s.reportFailureAfter) {
 			reported = true
-			reportFailedUpdate(ctx, &c, &s, err)
+			reportEndClaimFailure(ctx, &c, &s, err)
 		}
 	}
 
-	until := began.Add(s.reportAfter)
+	until := began.Add(s.reportFailureAfter)
 	if s.To != 0 {
-		until = began.Add(max(s.reportAfter, outcomeRetryLimit))
+		until = began.Add(max(s.reportFailureAfter, outcomeRetryLimit))
 	}
 	report(err, false)
 	if !time.Now().Before(until) {
 		return
 	}
 	e.background.retryUntil(ctx, c.Settings.LeaseTTL, until, func(ctx context.Context) error {
-		_, err := e.sendUpdateOnce(ctx, &c, &s)
+		_, err := e.sendEndClaimOnce(ctx, &c, &s)
 		report(err, false)
 		return err
 	}, func(err error) { report(err, true) })
 }
 
-// sendUpdateOnce sends the update once. If the outcome is too large for the store, sendUpdateOnce sends a second request: a
+// sendEndClaimOnce sends the update once. If the outcome is too large for the store, sendEndClaimOnce sends a second request: a
 // success without its result, or a shortened failure.
-func (e *Engine) sendUpdateOnce(ctx context.Context, c *Call, s *endClaimRequest) (res driver.CompleteResult, err error) {
+func (e *Engine) sendEndClaimOnce(ctx context.Context, c *Call, s *endClaimRequest) (res driver.CompleteResult, err error) {
 	if s.To != 0 {
-		res, err = e.limited.Complete(ctx, s.CompleteParams)
+		res, err = e.timeLimited.Complete(ctx, s.CompleteParams)
 		if s.To != driver.StateCompleted || !errors.Is(err, driver.ErrTooLarge) {
 			return res, err
 		}
 		s.Outcome = c.Task.Encode(c.Key, s.failure, true)
-		return e.limited.Complete(ctx, s.CompleteParams)
+		return e.timeLimited.Complete(ctx, s.CompleteParams)
 	}
-	_, err = e.limited.Release(ctx, s.release)
+	_, err = e.timeLimited.Release(ctx, s.release)
 	return res, err
 }
 
-// reportFailedUpdate notifies the task that the update has failed with err, unless that is nil.
-func reportFailedUpdate(ctx context.Context, c *Call, s *endClaimRequest, err error) {
+// reportEndClaimFailure notifies the task that the update has failed with err, unless that is nil.
+func reportEndClaimFailure(ctx context.Context, c *Call, s *endClaimRequest, err error) {
 	switch {
 	case err == nil:
 		return
