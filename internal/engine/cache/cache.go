@@ -14,12 +14,12 @@ import (
 // and no timer: an expired entry stays in memory until another one needs its
 // place.
 type Cache[K comparable, V any] struct {
-	mu        sync.RWMutex
-	index     map[K]int // the index in slots of each key
-	slots     []slot[K, V]
-	clockHand int   // the slot that [Cache.allocateSlot] examines next
-	capacity  int   // the largest number of slots
-	deletions int64 // how often Delete was called
+	mu          sync.RWMutex
+	index       map[K]int // the index in slots of each key
+	slots       []slot[K, V]
+	clockHand   int   // the slot that [Cache.allocateSlot] examines next
+	capacity    int   // the largest number of slots
+	deleteCount int64 // how often Delete was called
 }
 
 type slot[K comparable, V any] struct {
@@ -40,7 +40,7 @@ func New[K comparable, V any](size int) *Cache[K, V] {
 func (c *Cache[K, V]) Version() int64 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.deletions
+	return c.deleteCount
 }
 
 // Get returns the value of key. ok is false if the key has no value, or if the
@@ -64,7 +64,7 @@ func (c *Cache[K, V]) Get(key K) (value V, ok bool) {
 func (c *Cache[K, V]) Put(key K, value V, until time.Time, version int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.deletions != version {
+	if c.deleteCount != version {
 		return
 	}
 	i, ok := c.index[key]
@@ -100,7 +100,7 @@ func (c *Cache[K, V]) allocateSlot() int {
 func (c *Cache[K, V]) Delete(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.deletions++
+	c.deleteCount++
 	if i, ok := c.index[key]; ok {
 		delete(c.index, key)
 		c.slots[i] = slot[K, V]{}
