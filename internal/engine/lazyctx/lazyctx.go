@@ -24,9 +24,9 @@ type cancelContext struct {
 	cancel context.CancelCauseFunc
 }
 
-// sharedCancelled is the child of all contexts that end before somebody waits for them, so
+// sharedCancelledChild is the child of all contexts that end before somebody waits for them, so
 // that ending them allocates nothing.
-var sharedCancelled = func() *cancelContext {
+var sharedCancelledChild = func() *cancelContext {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(nil)
 	return &cancelContext{ctx, cancel}
@@ -36,7 +36,7 @@ var sharedCancelled = func() *cancelContext {
 // Only the first call has an effect.
 func (c *Context) Cancel(cause error) {
 	// A context whose parent has ended keeps the error of its parent.
-	if cause == nil && c.Parent.Err() == nil && c.child.CompareAndSwap(nil, sharedCancelled) {
+	if cause == nil && c.Parent.Err() == nil && c.child.CompareAndSwap(nil, sharedCancelledChild) {
 		return
 	}
 	c.ensureChild().cancel(cause)
@@ -58,7 +58,7 @@ func (c *Context) Err() error {
 
 // Value implements [context.Context].
 func (c *Context) Value(key any) any {
-	if child := c.child.Load(); child != nil && child != sharedCancelled {
+	if child := c.child.Load(); child != nil && child != sharedCancelledChild {
 		return child.Value(key)
 	}
 	return c.Parent.Value(key)
