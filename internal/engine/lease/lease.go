@@ -45,17 +45,17 @@ type Params struct {
 // Keeper renews a lease each time a third of it has passed. It waits on timers, because most functions return before
 // the first renewal and need no goroutine.
 type Keeper struct {
-	renewer  Renewer
-	params   Params
-	ctx      lazyctx.Context // the context of the renewals
-	inFlight sync.WaitGroup  // a renewal that was sent, and the call of Lost
+	renewer          Renewer
+	params           Params
+	ctx              lazyctx.Context // the context of the renewals
+	renewalsInFlight sync.WaitGroup  // a renewal that was sent, and the call of Lost
 
-	mu          sync.Mutex
-	stopped     bool        // stopped or lost
-	leaseEnd    time.Time   // when the lease ends
-	failures    int         // how many renewals in a row have failed
-	renewTimer  *time.Timer // calls renew
-	expiryTimer *time.Timer // calls expire shortly before end
+	mu                  sync.Mutex
+	stopped             bool        // stopped or lost
+	leaseEnd            time.Time   // when the lease ends
+	consecutiveFailures int         // how many renewals in a row have failed
+	renewTimer          *time.Timer // calls renew
+	expiryTimer         *time.Timer // calls expire shortly before end
 }
 
 // Keep starts to renew a lease. The renewals carry the values of ctx, and continue after
@@ -72,8 +72,8 @@ func Keep(ctx context.Context, r Renewer, p Params) *Keeper {
 // untilRenewal returns the pause before the next renewal.
 func (k *Keeper) untilRenewal() time.Duration {
 	lease := k.params.Renew.Lease
-	if k.failures > 0 {
-		return wait.Backoff{First: firstRetryDelay, Longest: min(maxRetryDelay, lease/safetyMarginDivisor)}.Jittered(k.failures)
+	if k.consecutiveFailures > 0 {
+		return wait.Backoff{First: firstRetryDelay, Longest: min(maxRetryDelay, lease/safetyMarginDivisor)}.Jittered(k.consecutiveFailures)
 	}
 	return max(time.Until(k.leaseEnd.Add(-lease+lease/3)), min(lease, time.Second)/safetyMarginDivisor)
 }
@@ -95,10 +95,10 @@ func (k *Keeper) renew() {
 		k.mu.Unlock()
 		return
 	}
-	try := k.failures + 1
-	k.inFlight.Add(1)
+	try := k.consecutiveFailures + 1
+	k.renewalsInFlight.Add(1)
 	k.mu.Unlock()
-	defer k.inFlight.Done()
+	defer k.renewalsInFlight.Done()
 
 	sent := time.Now()
 	res, err := k.sendRenewal(min(k.params.Renew.Lease, k.params.LastEnd.Sub(sent)), try)
@@ -113,10 +113,10 @@ func (k *Keeper) renew() {
 		return
 	}
 	if err == nil {
-		k.failures = 0
+		k.consecutiveFailures = 0
 		k.extendLease(sent.Add(res.LeaseLeft))
 	} else {
-		k.failures++
+		k.consecutiveFailures++
 	}
 	k.renewTimer.Reset(k.untilRenewal())
 }
@@ -169,9 +169,9 @@ func (k *Keeper) reportLost(cause error) {
 		return
 	}
 	k.stopped = true
-	k.inFlight.Add(1)
+	k.renewalsInFlight.Add(1)
 	k.mu.Unlock()
-	defer k.inFlight.Done() // deferred, because Lost may end the goroutine
+	defer k.renewalsInFlight.Done() // deferred, because Lost may end the goroutine
 	k.ctx.Cancel(nil)
 	k.params.Lost(cause)
 }
@@ -189,4 +189,4 @@ func (k *Keeper) Stop() {
 
 // Wait waits until the last renewal of a stopped Keeper has returned. That takes as long
 // as the driver needs to notice the end of its context.
-func (k *Keeper) Wait() { k.inFlight.Wait() }
+func (k *Keeper) Wait() { k.renewalsInFlight.Wait() }
