@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	burstTimeout     = time.Second
-	probeInterval    = wait.Silence // the least time from the beginning of one probe to the next
-	wideProbeBackoff = wait.Longest // the least time between wide probes, if the last one got no reply
+	probeBurstTimeout = time.Second
+	probeInterval     = wait.Silence // the least time from the beginning of one probe to the next
+	largeProbeBackoff = wait.Longest // the least time between wide probes, if the last one got no reply
 )
 
 // The numbers of reads that a probe sends at once. The next burst follows only if no read was answered.
 var (
-	narrowBurstSizes = []int{5}
+	smallProbeBurstSizes = []int{5}
 	// A lease leaves time for only one more try that hangs, so its probe has to close all dead connections.
-	wideBurstSizes = []int{16, 32}
+	largeProbeBurstSizes = []int{16, 32}
 )
 
 // deadConnProbe makes the client close its dead connections after a request has hung. It sends concurrent harmless reads, and a
@@ -35,48 +35,48 @@ var (
 type deadConnProbe struct {
 	inspector driver.Inspector // nil: the driver has no harmless request
 
-	mu                 sync.Mutex
-	nextAt, nextWideAt time.Time     // when another probe may begin
-	lastDone           chan struct{} // closed when the last probe has ended
+	mu                            sync.Mutex
+	nextProbeAt, nextLargeProbeAt time.Time     // when another probe may begin
+	lastProbeDone                 chan struct{} // closed when the last probe has ended
 }
 
 // run starts a probe unless one has begun recently. It returns when the last probe has ended, or when ctx ends.
-func (p *deadConnProbe) run(ctx context.Context, leaseAtRisk bool) {
+func (p *deadConnProbe) run(ctx context.Context, leaseMayExpire bool) {
 	if p.inspector == nil {
 		return
 	}
 	select {
-	case <-p.startIfDue(context.WithoutCancel(ctx), leaseAtRisk):
+	case <-p.startIfDue(context.WithoutCancel(ctx), leaseMayExpire):
 	case <-ctx.Done():
 	}
 }
 
 // startIfDue starts a probe if one is due. It returns a channel that is closed when the last probe has ended.
-func (p *deadConnProbe) startIfDue(ctx context.Context, leaseAtRisk bool) <-chan struct{} {
+func (p *deadConnProbe) startIfDue(ctx context.Context, leaseMayExpire bool) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	isWide := leaseAtRisk && !now.Before(p.nextWideAt)
-	if !isWide && now.Before(p.nextAt) {
-		return p.lastDone
+	isLarge := leaseMayExpire && !now.Before(p.nextLargeProbeAt)
+	if !isLarge && now.Before(p.nextProbeAt) {
+		return p.lastProbeDone
 	}
 
-	bursts := narrowBurstSizes
-	if isWide {
-		bursts = wideBurstSizes
-		p.nextWideAt = now.Add(wideProbeBackoff)
+	bursts := smallProbeBurstSizes
+	if isLarge {
+		bursts = largeProbeBurstSizes
+		p.nextLargeProbeAt = now.Add(largeProbeBackoff)
 	}
 	ended := make(chan struct{})
-	p.lastDone = ended
-	p.nextAt = now.Add(probeInterval)
+	p.lastProbeDone = ended
+	p.nextProbeAt = now.Add(probeInterval)
 
 	go func() {
 		defer close(ended)
 		answered := slices.ContainsFunc(bursts, func(reads int) bool { return p.sendBurst(ctx, reads) })
-		if isWide && answered { // the store is not slow
+		if isLarge && answered { // the store is not slow
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.nextWideAt = now.Add(probeInterval)
+			p.nextLargeProbeAt = now.Add(probeInterval)
 		}
 	}()
 	return ended
@@ -84,7 +84,7 @@ func (p *deadConnProbe) startIfDue(ctx context.Context, leaseAtRisk bool) <-chan
 
 // sendBurst sends n reads at once, and reports whether one of them was answered in time.
 func (p *deadConnProbe) sendBurst(ctx context.Context, n int) bool {
-	ctx, cancel := context.WithTimeout(ctx, burstTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeBurstTimeout)
 	defer cancel()
 
 	var answered atomic.Bool

@@ -34,14 +34,14 @@ type retryLimits struct {
 	// fixedTimeout is the time limit of the only try, on every store. If it is 0, the first try may hang for [wait.SilenceIn], and
 	// each further try for twice as long. That does not apply to a driver that limits its own requests.
 	fixedTimeout time.Duration
-	// retryHangFor is the total time for which a request that hangs is sent again.
-	retryHangFor time.Duration
+	// hangRetryBudget is the total time for which a request that hangs is sent again.
+	hangRetryBudget time.Duration
 	// retries is how often the request is sent again after a lost reply or a conflict.
 	retries int
 	// waitAfterCancel means that Send waits for the request even after its context has ended.
 	waitAfterCancel bool
-	// leaseAtRisk means that a lease may expire while the request hangs.
-	leaseAtRisk bool
+	// leaseMayExpire means that a lease may expire while the request hangs.
+	leaseMayExpire bool
 }
 
 // mayRepeat reports whether a request is sent again after the given number of failures, of which err is the last.
@@ -50,10 +50,10 @@ func (l *retryLimits) mayRepeat(failures int, err error) bool {
 }
 
 var limitsByKind = [...]retryLimits{
-	Claim:         {retryHangFor: wait.Longest, retries: 2},
-	Read:          {retryHangFor: wait.Longest},
-	Begin:         {retryHangFor: wait.Longest, waitAfterCancel: true},
-	Update:        {leaseAtRisk: true},
+	Claim:         {hangRetryBudget: wait.Longest, retries: 2},
+	Read:          {hangRetryBudget: wait.Longest},
+	Begin:         {hangRetryBudget: wait.Longest, waitAfterCancel: true},
+	Update:        {leaseMayExpire: true},
 	Once:          {fixedTimeout: wait.Longest},
 	InTransaction: {fixedTimeout: wait.Longest, waitAfterCancel: true},
 	Background:    {fixedTimeout: BackgroundLimit},
@@ -93,11 +93,11 @@ func Send[P, R any](
 	if l.fixedTimeout > 0 {
 		limited, cancel := context.WithTimeout(ctx, l.fixedTimeout)
 		defer cancel()
-		return callSend(limited, l.waitAfterCancel, send, p)
+		return sendOrAbandonOnCancel(limited, l.waitAfterCancel, send, p)
 	}
 
 	if s == nil {
-		return sendWithoutLimit(ctx, l, send, p, retrying)
+		return sendWithoutTimeout(ctx, l, send, p, retrying)
 	}
 
 	began, limit, failures := time.Now(), wait.SilenceIn(ctx), 0
@@ -112,7 +112,7 @@ func Send[P, R any](
 			failures++
 		}
 		again := silent || l.mayRepeat(failures, err)
-		if !again || time.Since(began) >= l.retryHangFor || !wait.Sleep(ctx, Backoff.Jittered(try)) {
+		if !again || time.Since(began) >= l.hangRetryBudget || !wait.Sleep(ctx, Backoff.Jittered(try)) {
 			if silent {
 				err = fmt.Errorf("%w within %v: it may be slow or out of reach, or all connections of the client's pool may be in use",
 					err, time.Since(began).Round(time.Second))
@@ -123,12 +123,12 @@ func Send[P, R any](
 		if retrying != nil {
 			retrying(err)
 		}
-		limit = min(2*limit, max(l.retryHangFor-time.Since(began), time.Second))
+		limit = min(2*limit, max(l.hangRetryBudget-time.Since(began), time.Second))
 	}
 }
 
-// sendWithoutLimit is Send for a driver that replies at once. Reading the clock and the context would be a tenth of its call.
-func sendWithoutLimit[P, R any](
+// sendWithoutTimeout is Send for a driver that replies at once. Reading the clock and the context would be a tenth of its call.
+func sendWithoutTimeout[P, R any](
 	ctx context.Context, l *retryLimits, send func(context.Context, P) (R, error), p P, retrying func(error),
 ) (R, error) {
 	for try := 1; ; try++ {
@@ -147,13 +147,13 @@ func sendOnce[P, R any](
 	ctx context.Context, s *Store, l *retryLimits, limit time.Duration, send func(context.Context, P) (R, error), p P,
 ) (R, error) {
 	if s.traits.LimitsRequests {
-		return callSend(wait.WithSilence(ctx, limit), l.waitAfterCancel || s.obeysContext, send, p)
+		return sendOrAbandonOnCancel(wait.WithSilence(ctx, limit), l.waitAfterCancel || s.obeysContext, send, p)
 	}
 
 	limited, cancel := s.withTryTimeout(ctx, limit)
 	defer cancel()
-	res, err := callSend(limited, l.waitAfterCancel || s.obeysContext, send, p)
-	if s.traits.SharesConnections && !HasEnded(limited) && isOtherRequestsDeadline(err) {
+	res, err := sendOrAbandonOnCancel(limited, l.waitAfterCancel || s.obeysContext, send, p)
+	if s.traits.SharesConnections && !HasEnded(limited) && isDeadlineOfOtherRequest(err) {
 		return res, errNoReply
 	}
 	if err == nil || IsFinal(err) || HasEnded(ctx) || !HasEnded(limited) && !isNetworkTimeout(err) {
@@ -161,7 +161,7 @@ func sendOnce[P, R any](
 	}
 
 	silent := HasEnded(limited)
-	s.probe.run(ctx, l.leaseAtRisk)
+	s.probe.run(ctx, l.leaseMayExpire)
 	if silent { // the caller's context has not ended, so do not return a context error
 		return res, errNoReply
 	}
@@ -182,8 +182,8 @@ func (s *Store) withTryTimeout(ctx context.Context, limit time.Duration) (contex
 	}
 }
 
-// callSend calls send. Unless await is true, it returns soon after ctx has ended.
-func callSend[P, R any](ctx context.Context, await bool, send func(context.Context, P) (R, error), p P) (R, error) {
+// sendOrAbandonOnCancel calls send. Unless await is true, it returns soon after ctx has ended.
+func sendOrAbandonOnCancel[P, R any](ctx context.Context, await bool, send func(context.Context, P) (R, error), p P) (R, error) {
 	if await {
 		return send(ctx, p)
 	}
@@ -214,9 +214,9 @@ func HasEnded(ctx context.Context) bool {
 	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }
 
-// isOtherRequestsDeadline reports whether a request whose context has not ended has failed with the deadline of another request on
+// isDeadlineOfOtherRequest reports whether a request whose context has not ended has failed with the deadline of another request on
 // the same connection, which may have been a probe. It excludes network timeouts, which wrap the same error.
-func isOtherRequestsDeadline(err error) bool {
+func isDeadlineOfOtherRequest(err error) bool {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return false
 	}
