@@ -13,11 +13,11 @@ import (
 const (
 	maxConcurrentRuns = 8 // how many functions run at the same time
 
-	// A function may be the reason why its process has died. So if the process has died in attempt runAloneFromAttempt or later,
+	// A function may be the reason why its process has died. So if the process has died in attempt minAttemptToRunAlone or later,
 	// the function runs alone. If the process has died in attempt maxAttempts or later, the function does not run
 	// again.
-	runAloneFromAttempt = 2
-	maxAttempts         = 10
+	minAttemptToRunAlone = 2
+	maxAttempts          = 10
 
 	// A key that this process cannot run is reported once in incompatibleReportInterval, and so are up to maxIncompatibleReports keys of a
 	// function.
@@ -31,7 +31,7 @@ var ErrHanging = errors.New("no further call can be resumed, because those that 
 
 var (
 	errTooManyCrashes = errors.New("the process has died in the tenth attempt or later")
-	errTooOld         = errors.New("the function has not finished within 24 hours")
+	errMaxAgeExceeded = errors.New("the function has not finished within 24 hours")
 	errNewerFormat    = errors.New("its record has the format of a later version of idem")
 )
 
@@ -59,22 +59,22 @@ func (s *dueKeyScanner) handleDueKey(ctx context.Context, k *driver.UnfinishedKe
 
 	died := k.Lapsed || k.State == driver.StateClaimed
 	if reason := reasonToGiveUp(k, died); reason != nil && !s.function.Scheduled {
-		return s.applyInBackground(ctx, k, s.giveUpUpdate(k, reason), results)
+		return s.applyInBackground(ctx, k, s.newGiveUpUpdate(k, reason), results)
 	}
 	if left := backoffForKey(k, s.function) - k.Idle; left > 0 && !k.Resolved && !s.ignoreBackoff {
-		return s.applyInBackground(ctx, k, s.postponeUpdate(k, left), results)
+		return s.applyInBackground(ctx, k, s.newPostponeUpdate(k, left), results)
 	}
 
 	run, incompatible := s.function.Prepare(k)
 	switch {
 	case incompatible != nil && k.DueAt.IsZero(): // with this driver, each round would read the key again
-		return s.applyInBackground(ctx, k, s.postponeIncompatibleUpdate(k, incompatible), results)
+		return s.applyInBackground(ctx, k, s.newIncompatibleKeyUpdate(k, incompatible), results)
 	case incompatible != nil:
 		s.reportIncompatible(ctx, k, incompatible)
 		return false
-	case died && k.Attempt >= runAloneFromAttempt:
+	case died && k.Attempt >= minAttemptToRunAlone:
 		if !s.acquireSlots(ctx, maxConcurrentRuns, s.function.Lease) { // no other function can begin while it waits
-			return s.applyInBackground(ctx, k, s.postponeUpdate(k, s.function.Lease), results)
+			return s.applyInBackground(ctx, k, s.newPostponeUpdate(k, s.function.Lease), results)
 		}
 		s.startRun(ctx, k, run, maxConcurrentRuns, results)
 	case s.acquireOneSlot(ctx):
@@ -92,7 +92,7 @@ func reasonToGiveUp(k *driver.UnfinishedKey, died bool) error {
 	case died && k.Attempt >= maxAttempts:
 		return errTooManyCrashes
 	case k.Age > MaxAge:
-		return errTooOld
+		return errMaxAgeExceeded
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func (s *dueKeyScanner) startRun(ctx context.Context, k *driver.UnfinishedKey, r
 	s.running.Go(func() {
 		defer done()
 		defer s.releaseSlots(slots)
-		if s.applyUpdate(ctx, k, s.postponeUpdate(k, s.function.Lease), results) { // keeps other processes away until the function has claimed the key
+		if s.applyUpdate(ctx, k, s.newPostponeUpdate(k, s.function.Lease), results) { // keeps other processes away until the function has claimed the key
 			run(context.WithoutCancel(ctx)) // a function that has begun is not interrupted when ctx ends
 		}
 	})
@@ -133,7 +133,7 @@ func (r *resumer) applyUpdate(ctx context.Context, k *driver.UnfinishedKey, upda
 	}
 
 	r.mu.Lock()
-	delete(r.updating, k.Key)
+	delete(r.keysBeingUpdated, k.Key)
 	r.mu.Unlock()
 	results <- updateResult{keyID: k.Key.ID, handled: handled, err: err}
 	return handled
@@ -142,17 +142,17 @@ func (r *resumer) applyUpdate(ctx context.Context, k *driver.UnfinishedKey, upda
 func (r *resumer) markUpdating(key driver.Key) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.updating[key] = true
+	r.keysBeingUpdated[key] = true
 }
 
 func (r *resumer) isUpdating(key driver.Key) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.updating[key]
+	return r.keysBeingUpdated[key]
 }
 
-// postponeUpdate returns the update that hides a key from [driver.Resumer.Unfinished] for the duration d.
-func (r *resumer) postponeUpdate(k *driver.UnfinishedKey, d time.Duration) keyUpdate {
+// newPostponeUpdate returns the update that hides a key from [driver.Resumer.Unfinished] for the duration d.
+func (r *resumer) newPostponeUpdate(k *driver.UnfinishedKey, d time.Duration) keyUpdate {
 	return func(ctx context.Context) (bool, error) {
 		p := driver.PostponeParams{Key: k.Key, Fence: k.Fence, For: d, Format: engine.RecordFormat}
 		res, err := request.Send(ctx, nil, request.Background, r.store.Postpone, p, nil)
@@ -160,20 +160,20 @@ func (r *resumer) postponeUpdate(k *driver.UnfinishedKey, d time.Duration) keyUp
 	}
 }
 
-// giveUpUpdate returns the update that makes the outcome of a key unknown.
-func (s *dueKeyScanner) giveUpUpdate(k *driver.UnfinishedKey, reason error) keyUpdate {
+// newGiveUpUpdate returns the update that makes the outcome of a key unknown.
+func (s *dueKeyScanner) newGiveUpUpdate(k *driver.UnfinishedKey, reason error) keyUpdate {
 	return func(ctx context.Context) (bool, error) {
 		if err := s.function.GiveUp(ctx, k, reason); err != nil { // the record may be damaged
-			return s.postponeIncompatibleUpdate(k, err)(ctx)
+			return s.newIncompatibleKeyUpdate(k, err)(ctx)
 		}
 		return true, nil
 	}
 }
 
-// postponeIncompatibleUpdate returns the update that postpones and reports a key which this process cannot run.
-func (s *dueKeyScanner) postponeIncompatibleUpdate(k *driver.UnfinishedKey, reason error) keyUpdate {
+// newIncompatibleKeyUpdate returns the update that postpones and reports a key which this process cannot run.
+func (s *dueKeyScanner) newIncompatibleKeyUpdate(k *driver.UnfinishedKey, reason error) keyUpdate {
 	return func(ctx context.Context) (bool, error) {
-		postponed, err := s.postponeUpdate(k, incompatibleReportInterval)(ctx)
+		postponed, err := s.newPostponeUpdate(k, incompatibleReportInterval)(ctx)
 		if postponed {
 			s.function.Incompatible(ctx, k, reason)
 		}
@@ -183,12 +183,12 @@ func (s *dueKeyScanner) postponeIncompatibleUpdate(k *driver.UnfinishedKey, reas
 
 // reportIncompatible reports a key that this process cannot run, at a limited rate. The key stays due for other processes.
 func (s *dueKeyScanner) reportIncompatible(ctx context.Context, k *driver.UnfinishedKey, reason error) {
-	if time.Since(s.reportedAt) >= incompatibleReportInterval {
-		s.reported = make(map[string]bool)
-		s.reportedAt = time.Now()
+	if time.Since(s.reportsClearedAt) >= incompatibleReportInterval {
+		s.reportedIncompatible = make(map[string]bool)
+		s.reportsClearedAt = time.Now()
 	}
-	if !s.reported[k.Key.ID] && len(s.reported) < maxIncompatibleReports {
-		s.reported[k.Key.ID] = true
+	if !s.reportedIncompatible[k.Key.ID] && len(s.reportedIncompatible) < maxIncompatibleReports {
+		s.reportedIncompatible[k.Key.ID] = true
 		s.function.Incompatible(ctx, k, reason)
 	}
 }

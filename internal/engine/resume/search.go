@@ -16,8 +16,8 @@ const (
 	// updateResultTimeout is how long a page waits for the updates of its last keys. An update that waits for a lock continues.
 	updateResultTimeout = 200 * time.Millisecond
 
-	// clockSlack is more than the unit of any store's clock.
-	clockSlack = time.Second
+	// storeClockTolerance is more than the unit of any store's clock.
+	storeClockTolerance = time.Second
 )
 
 // dueKeyScanner finds the due keys of one function.
@@ -33,12 +33,12 @@ type dueKeyScanner struct {
 	*resumer
 	function *Function
 
-	mainPassStart    time.Time // zero if no key is known to be skipped
-	reviewCursor     pageCursor
-	reviewSkippedKey bool // the review has skipped a key since it began with the earliest one
+	mainPassMinDueAt    time.Time // zero if no key is known to be skipped
+	rescanCursor        pageCursor
+	rescanHasSkippedKey bool // the review has skipped a key since it began with the earliest one
 
-	reported   map[string]bool // the IDs that were reported as incompatible
-	reportedAt time.Time       // when reported was last cleared
+	reportedIncompatible map[string]bool // the IDs that were reported as incompatible
+	reportsClearedAt     time.Time       // when reported was last cleared
 }
 
 func (r *resumer) scannerFor(f *Function) *dueKeyScanner {
@@ -51,43 +51,43 @@ func (r *resumer) scannerFor(f *Function) *dueKeyScanner {
 // pageHandler handles the next page of a pass over the due keys. goOn reports whether the round should call it again.
 type pageHandler func(context.Context) (goOn bool, err error)
 
-// passes returns the passes of a round.
-func (s *dueKeyScanner) passes() []pageHandler {
-	at := pageCursor{from: s.mainPassStart}
+// passesForRound returns the passes of a round.
+func (s *dueKeyScanner) passesForRound() []pageHandler {
+	at := pageCursor{minDueAt: s.mainPassMinDueAt}
 	main := func(ctx context.Context) (bool, error) {
 		p, err := s.handlePage(ctx, at)
-		if p.full && !p.lastSkippedDueAt.IsZero() && !p.lastSkippedDueAt.Before(s.mainPassStart) {
-			s.mainPassStart = p.lastSkippedDueAt.Add(time.Nanosecond)
+		if p.full && !p.lastSkippedDueAt.IsZero() && !p.lastSkippedDueAt.Before(s.mainPassMinDueAt) {
+			s.mainPassMinDueAt = p.lastSkippedDueAt.Add(time.Nanosecond)
 		}
-		at = at.after(&p)
-		return p.full && !p.allDueAfterStart, err
+		at = at.nextAfter(&p)
+		return p.full && !p.allDueAfterOnceStarted, err
 	}
-	if s.mainPassStart.IsZero() {
+	if s.mainPassMinDueAt.IsZero() {
 		return []pageHandler{main}
 	}
-	return []pageHandler{main, s.reviewPage}
+	return []pageHandler{main, s.rescanSkippedKeys}
 }
 
-// reviewPage is the pass over the keys before mainPassStart. Within a round, it continues only while it finds keys that can run.
-func (s *dueKeyScanner) reviewPage(ctx context.Context) (goOn bool, err error) {
-	p, err := s.handlePage(ctx, s.reviewCursor)
-	s.reviewSkippedKey = s.reviewSkippedKey || len(p.skipped) > 0
+// rescanSkippedKeys is the pass over the keys before mainPassMinDueAt. Within a round, it continues only while it finds keys that can run.
+func (s *dueKeyScanner) rescanSkippedKeys(ctx context.Context) (goOn bool, err error) {
+	p, err := s.handlePage(ctx, s.rescanCursor)
+	s.rescanHasSkippedKey = s.rescanHasSkippedKey || len(p.skipped) > 0
 	switch {
 	case p.full:
-		s.reviewCursor = s.reviewCursor.after(&p)
+		s.rescanCursor = s.rescanCursor.nextAfter(&p)
 	case err == nil:
-		if !s.reviewSkippedKey {
-			s.mainPassStart = time.Time{}
+		if !s.rescanHasSkippedKey {
+			s.mainPassMinDueAt = time.Time{}
 		}
-		s.reviewCursor = pageCursor{}
-		s.reviewSkippedKey = false
+		s.rescanCursor = pageCursor{}
+		s.rescanHasSkippedKey = false
 	}
-	return p.full && p.handled > 0, err
+	return p.full && p.handledCount > 0, err
 }
 
 // pageCursor says where a page begins.
 type pageCursor struct {
-	from time.Time
+	minDueAt time.Time
 
 	// Keys that are due at the same time have no order, and a driver without [driver.FeatureDueAt] reports no due time at all. So a
 	// page may begin with keys that the previous page has skipped, and must then be longer.
@@ -97,12 +97,12 @@ type pageCursor struct {
 
 func (c pageCursor) limit() int { return pageSize + 2*c.skippedTwice }
 
-// after returns the cursor that follows a page.
-func (c pageCursor) after(p *pageResult) pageCursor {
-	if p.lastDueAt.After(c.from) {
-		return pageCursor{from: p.lastDueAt, skipped: p.skipped}
+// nextAfter returns the cursor that follows a page.
+func (c pageCursor) nextAfter(p *pageResult) pageCursor {
+	if p.lastDueAt.After(c.minDueAt) {
+		return pageCursor{minDueAt: p.lastDueAt, skipped: p.skipped}
 	}
-	next := pageCursor{from: c.from, skipped: p.skipped}
+	next := pageCursor{minDueAt: c.minDueAt, skipped: p.skipped}
 	for id := range p.skipped {
 		if c.skipped[id] {
 			next.skippedTwice++
@@ -113,10 +113,10 @@ func (c pageCursor) after(p *pageResult) pageCursor {
 
 // pageResult says what happened to the keys of one page.
 type pageResult struct {
-	full             bool            // there may be more keys
-	allDueAfterStart bool            // all keys have become due after Once began
-	handled          int             // how many keys are not due any more
-	skipped          map[string]bool // the IDs of the keys that are still due
+	full                   bool            // there may be more keys
+	allDueAfterOnceStarted bool            // all keys have become due after Once began
+	handledCount           int             // how many keys are not due any more
+	skipped                map[string]bool // the IDs of the keys that are still due
 
 	lastDueAt        time.Time // the latest DueAt
 	lastSkippedDueAt time.Time // the latest DueAt of a skipped key
@@ -126,15 +126,15 @@ type pageResult struct {
 func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageResult, err error) {
 	var minIdle time.Duration
 	if !s.onceStartedAt.IsZero() { // Once must end, although calls fail again and new ones arrive
-		minIdle = time.Since(s.onceStartedAt) - clockSlack
+		minIdle = time.Since(s.onceStartedAt) - storeClockTolerance
 	}
-	params := driver.UnfinishedParams{Scope: s.function.Scope, Limit: at.limit(), From: at.from}
+	params := driver.UnfinishedParams{Scope: s.function.Scope, Limit: at.limit(), From: at.minDueAt}
 	res, err := request.Send(ctx, nil, request.Background, s.store.Unfinished, params, nil)
 	if err != nil || len(res.Keys) == 0 {
 		return p, err
 	}
 
-	p = pageResult{full: len(res.Keys) >= at.limit(), allDueAfterStart: true, skipped: make(map[string]bool)}
+	p = pageResult{full: len(res.Keys) >= at.limit(), allDueAfterOnceStarted: true, skipped: make(map[string]bool)}
 	results := make(chan updateResult, len(res.Keys))
 	asked := 0
 	for i := range res.Keys {
@@ -143,7 +143,7 @@ func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageRe
 		if minIdle > 0 && k.Idle < minIdle {
 			continue
 		}
-		p.allDueAfterStart = false
+		p.allDueAfterOnceStarted = false
 		if ctx.Err() == nil && s.handleDueKey(ctx, k, results) {
 			asked++
 		}
@@ -151,7 +151,7 @@ func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageRe
 
 	err = p.awaitUpdates(results, asked)
 	for i := range res.Keys {
-		p.noteDueTime(&res.Keys[i])
+		p.trackDueTime(&res.Keys[i])
 	}
 	return p, err
 }
@@ -167,7 +167,7 @@ func (p *pageResult) awaitUpdates(results <-chan updateResult, n int) (err error
 		select {
 		case a := <-results:
 			if a.handled {
-				p.handled++
+				p.handledCount++
 				delete(p.skipped, a.keyID)
 			}
 			if a.err != nil && !errors.Is(a.err, driver.ErrCorrupt) { // a damaged record says nothing about the store
@@ -178,13 +178,13 @@ func (p *pageResult) awaitUpdates(results <-chan updateResult, n int) (err error
 			n = 0
 		}
 	}
-	if p.handled > 0 || failures < pageSize/2 {
+	if p.handledCount > 0 || failures < pageSize/2 {
 		return nil
 	}
 	return err
 }
 
-func (p *pageResult) noteDueTime(k *driver.UnfinishedKey) {
+func (p *pageResult) trackDueTime(k *driver.UnfinishedKey) {
 	if k.DueAt.After(p.lastDueAt) {
 		p.lastDueAt = k.DueAt
 	}
