@@ -10,7 +10,7 @@ func amqpKind(err error) Kind {
 	if !DeclaredIn(err, "github.com/rabbitmq/amqp091-go", "github.com/streadway/amqp") {
 		return Other
 	}
-	switch readNumber(err, "Code") {
+	switch intAtPaths(err, "Code") {
 	case 320, 501, 503, 504, 505, 541: // closed by the server, a broken frame, a closed channel, an internal error
 		return Lost
 	case 311, 313, 405, 506: // no room, no consumers, a locked queue, no resources
@@ -33,7 +33,7 @@ func kafkaKind(err error) Kind {
 	if !DeclaredIn(err, "github.com/twmb/franz-go", "github.com/IBM/sarama", "github.com/Shopify/sarama", "github.com/segmentio/kafka-go") {
 		return Other
 	}
-	code := readNumber(err, "Code")
+	code := intAtPaths(err, "Code")
 	if v := reflect.ValueOf(err); v.CanInt() {
 		code = int(v.Int())
 	}
@@ -52,7 +52,7 @@ func natsKind(err error) Kind {
 	if !DeclaredIn(err, "github.com/nats-io/nats.go") {
 		return Other
 	}
-	if status := readNumber(err, "Code"); status >= 400 {
+	if status := intAtPaths(err, "Code"); status >= 400 {
 		return httpKind(status)
 	}
 	return Other

@@ -6,9 +6,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// recognisers return the kind of one error, or Other. They need not unwrap it.
-var recognisers = [...]func(error) Kind{
-	selfDescribedKind, stdlibErrorKind, textKind, serviceKind, webSocketKind,
+// errorClassifiers return the kind of one error, or Other. They need not unwrap it.
+var errorClassifiers = [...]func(error) Kind{
+	kindFromErrorMethods, stdlibErrorKind, kindFromErrorText, httpOrRPCKind, webSocketKind,
 	SQLite, Postgres, MySQL, Redis, sqlServerKind, mongoKind, cassandraKind,
 	amqpKind, kafkaKind, natsKind,
 }
@@ -18,10 +18,10 @@ var recognisers = [...]func(error) Kind{
 func Classify(err error) driver.FailureKind {
 	kind := driver.KindUnknown
 	for _, part := range flattenErrors(err) {
-		if isNetworkOrSystem(part) {
+		if isNetworkOrSystemError(part) {
 			return driver.KindInfrastructure
 		}
-		for _, recognise := range recognisers {
+		for _, recognise := range errorClassifiers {
 			switch recognise(part) {
 			case Refused, Full, Unavailable, Denied, Aborted, Lost:
 				return driver.KindInfrastructure
@@ -79,10 +79,11 @@ func directCauses(err error) []error {
 	return inner
 }
 
-// selfDescribedKind recognises an error whose methods say that it is transient. A false result proves nothing: Temporary is false
+// kindFromErrorMethods recognises an error whose methods say that it is transient. A false result proves nothing: Temporary is false
 // for a refused connection.
-func selfDescribedKind(err error) Kind {
-	for _, v := range readPaths(err, "Timeout()", "Temporary()", "Retryable()", "RetryableError()", "IsRetryable()", "IsRetriable()", "SafeToRetry()") {
+func kindFromErrorMethods(err error) Kind {
+	for _, v := range valuesAtPaths(err,
+		"Timeout()", "Temporary()", "Retryable()", "RetryableError()", "IsRetryable()", "IsRetriable()", "SafeToRetry()") {
 		if v.Kind() == reflect.Bool && v.Bool() {
 			return Unavailable
 		}

@@ -14,7 +14,7 @@ var keyConflictCodes = []string{
 // before. That proves an earlier request, and says nothing about its outcome.
 func IsKeyConflict(err error) bool {
 	for _, part := range flattenErrors(err) {
-		for _, code := range readStrings(part, "Type", "ErrorCode()", "Code()", "Name", "Details.Issue") {
+		for _, code := range stringsAtPaths(part, "Type", "ErrorCode()", "Code()", "Name", "Details.Issue") {
 			if slices.Contains(keyConflictCodes, code) {
 				return true
 			}

@@ -28,7 +28,7 @@ func mongoKind(err error) Kind {
 	case "ServerSelectionError", "ConnectionError", "WaitQueueTimeoutError", "PoolError":
 		return Lost
 	}
-	if len(readPaths(err, "WriteConcernError", "WriteConcernErrors")) > 0 { // the write may have taken effect
+	if len(valuesAtPaths(err, "WriteConcernError", "WriteConcernErrors")) > 0 { // the write may have taken effect
 		return Unavailable
 	}
 
@@ -53,7 +53,7 @@ func cassandraKind(err error) Kind {
 		return Other
 	}
 	const functionFailure = 0x1400
-	if code := readNumber(err, "Code()"); code >= 0x1000 && code < 0x2000 && code != functionFailure { // too few replicas, overload, timeouts
+	if code := intAtPaths(err, "Code()"); code >= 0x1000 && code < 0x2000 && code != functionFailure { // too few replicas, overload, timeouts
 		return Unavailable
 	}
 	return Other
@@ -62,10 +62,10 @@ func cassandraKind(err error) Kind {
 // sqlServerKind recognises an error number of SQL Server and Azure SQL.
 func sqlServerKind(err error) Kind {
 	const lowestFaultOfServer = 17 // lower severities are faults of the statement
-	if readNumber(err, "SQLErrorClass()") >= lowestFaultOfServer {
+	if intAtPaths(err, "SQLErrorClass()") >= lowestFaultOfServer {
 		return Unavailable
 	}
-	switch readNumber(err, "SQLErrorNumber()") {
+	switch intAtPaths(err, "SQLErrorNumber()") {
 	case 1205, 1222, 3960, 41301, 41302, 41305, 41325: // deadlocks, lock timeouts, conflicts
 		return Refused
 	case 976, 983, 3906, 4060, 4221, 6005, 10928, 10929, 40197, 40501, 40613, 49918, 49919, 49920: // failovers, limits

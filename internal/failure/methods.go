@@ -2,7 +2,7 @@ package failure
 
 import "reflect"
 
-// methodLookups finds the methods that a path of [readPaths] may name. Each name must be a constant in its call of MethodByName:
+// methodLookups finds the methods that a path of [valuesAtPaths] may name. Each name must be a constant in its call of MethodByName:
 // after a call with a variable, the linker keeps every exported method of the user's program.
 var methodLookups = map[string]func(reflect.Value) reflect.Value{
 	"Code":           func(v reflect.Value) reflect.Value { return v.MethodByName("Code") },

@@ -33,7 +33,7 @@ func Postgres(err error) Kind {
 // isStalePlan reports whether a table has changed since the statement was prepared. The server may
 // translate the message, but not the name of its routine.
 func isStalePlan(err error) bool {
-	texts := readStrings(err, "Routine", "Message")
+	texts := stringsAtPaths(err, "Routine", "Message")
 	return slices.Contains(texts, "RevalidateCachedQuery") || slices.Contains(texts, "cached plan must not change result type")
 }
 

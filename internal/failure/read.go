@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// readPaths returns the values that err has at the given paths. A path consists of exported fields and
+// valuesAtPaths returns the values that err has at the given paths. A path consists of exported fields and
 // of [methodLookups] without arguments, for example "GRPCStatus().Code()". A slice stands for its elements.
-func readPaths(err error, paths ...string) []reflect.Value {
+func valuesAtPaths(err error, paths ...string) []reflect.Value {
 	var found []reflect.Value //nolint:prealloc // most errors have none of the paths
 	for _, path := range paths {
 		found = append(found, valuesAtPath(reflect.ValueOf(err), path)...)
@@ -15,9 +15,9 @@ func readPaths(err error, paths ...string) []reflect.Value {
 	return found
 }
 
-// readNumber returns the first integer that err has at one of the paths, or 0.
-func readNumber(err error, paths ...string) int {
-	for _, v := range readPaths(err, paths...) {
+// intAtPaths returns the first integer that err has at one of the paths, or 0.
+func intAtPaths(err error, paths ...string) int {
+	for _, v := range valuesAtPaths(err, paths...) {
 		if v.CanInt() || v.CanUint() {
 			return int(v.Convert(reflect.TypeFor[int]()).Int())
 		}
@@ -25,10 +25,10 @@ func readNumber(err error, paths ...string) int {
 	return 0
 }
 
-// readStrings returns the strings that err has at the paths.
-func readStrings(err error, paths ...string) []string {
+// stringsAtPaths returns the strings that err has at the paths.
+func stringsAtPaths(err error, paths ...string) []string {
 	var texts []string
-	for _, v := range readPaths(err, paths...) {
+	for _, v := range valuesAtPaths(err, paths...) {
 		if v.Kind() == reflect.String {
 			texts = append(texts, v.String())
 		}

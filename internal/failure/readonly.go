@@ -11,7 +11,7 @@ func ReadOnly(err error) bool {
 		if !DeclaredIn(err, MySQLClient) {
 			return 0, false
 		}
-		return readNumber(err, "Number"), true
+		return intAtPaths(err, "Number"), true
 	})
 	return slices.Contains([]int{1290, 1792, 1836}, number) // --read-only, a read-only transaction, read-only mode
 }

@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// serviceKind recognises the response of a service that is called over HTTP or gRPC.
-func serviceKind(err error) Kind {
+// httpOrRPCKind recognises the response of a service that is called over HTTP or gRPC.
+func httpOrRPCKind(err error) Kind {
 	if hasTransientCode(err) {
 		return Unavailable
 	}
@@ -18,7 +18,7 @@ func serviceKind(err error) Kind {
 	if status == 0 {
 		return rpcKind(err)
 	}
-	if asksForRetry(err) {
+	if hasRetryHeader(err) {
 		return Unavailable
 	}
 	return httpKind(status)
@@ -63,16 +63,16 @@ func httpStatus(err error) int {
 		paths = append([]string{"Status"}, paths...)
 	}
 	for _, path := range paths {
-		if status := readNumber(err, path); status >= 400 && status <= 599 {
+		if status := intAtPaths(err, path); status >= 400 && status <= 599 {
 			return status
 		}
 	}
 	return 0
 }
 
-// asksForRetry reports whether a header of the response tells the client to try again.
-func asksForRetry(err error) bool {
-	for _, v := range readPaths(err, "Header", "Response.Header", "RawResponse.Header", "LastResponse.Header") {
+// hasRetryHeader reports whether a header of the response tells the client to try again.
+func hasRetryHeader(err error) bool {
+	for _, v := range valuesAtPaths(err, "Header", "Response.Header", "RawResponse.Header", "LastResponse.Header") {
 		var header textproto.MIMEHeader
 		if !v.CanConvert(reflect.TypeOf(header)) {
 			continue
@@ -113,14 +113,14 @@ func hasTransientCode(err error) bool {
 	if DeclaredIn(err, "github.com/stripe/stripe-go") && typeName(err) == "RateLimitError" {
 		return true
 	}
-	codes := readStrings(err, "ErrorCode()", "Code()", "Code", "Errors.Reason", "CancellationReasons.Code", "Details.Issue")
+	codes := stringsAtPaths(err, "ErrorCode()", "Code()", "Code", "Errors.Reason", "CancellationReasons.Code", "Details.Issue")
 	return slices.ContainsFunc(codes, func(code string) bool { return slices.Contains(transientServiceCodes, code) })
 }
 
 // rpcKind recognises a status of gRPC or Connect (https://grpc.io/docs/guides/status-codes/). The
 // transient codes are those that the interceptors of idem do not store either.
 func rpcKind(err error) Kind {
-	for _, code := range readPaths(err, "GRPCStatus().Code()", "Code()") {
+	for _, code := range valuesAtPaths(err, "GRPCStatus().Code()", "Code()") {
 		if !code.CanUint() || !DeclaredIn(code.Interface(), "google.golang.org/grpc", "connectrpc.com/connect", "github.com/bufbuild/connect-go") {
 			continue
 		}
@@ -142,7 +142,7 @@ func webSocketKind(err error) Kind {
 		!DeclaredIn(err, "github.com/gorilla/websocket", "github.com/fasthttp/websocket", "github.com/coder/websocket", "nhooyr.io/websocket") {
 		return Other
 	}
-	switch readNumber(err, "Code") {
+	switch intAtPaths(err, "Code") {
 	case 1000, 1001, 1005, 1006, 1015: // closed before the reply, a shutdown, no code, a cut connection, TLS
 		return Lost
 	case 1011, 1012, 1013, 1014: // an internal error, a restart, overload, a bad gateway

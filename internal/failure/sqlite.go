@@ -8,7 +8,7 @@ const SQLiteClient = "modernc.org/sqlite"
 func SQLite(err error) Kind {
 	kind, _ := findInChain(err, func(err error) (Kind, bool) {
 		if DeclaredIn(err, "github.com/mattn/go-sqlite3") {
-			return sqliteCodeKind(readNumber(err, "Code")), true
+			return sqliteCodeKind(intAtPaths(err, "Code")), true
 		}
 		e, ok := err.(interface{ Code() int })
 		if !ok || !DeclaredIn(err, SQLiteClient) {

@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// isNetworkOrSystem reports whether err is a failure of the network or of the system,
+// isNetworkOrSystemError reports whether err is a failure of the network or of the system,
 // or a timeout, so that another run may succeed.
-func isNetworkOrSystem(err error) bool {
+func isNetworkOrSystemError(err error) bool {
 	var (
 		retryable interface{ Retryable() bool }
 		timeout   interface{ Timeout() bool }
@@ -45,7 +45,7 @@ func isNetworkOrSystem(err error) bool {
 func stdlibErrorKind(err error) Kind {
 	switch {
 	case DeclaredIn(err, "net/textproto"): // a reply of SMTP or FTP
-		switch code := readNumber(err, "Code"); {
+		switch code := intAtPaths(err, "Code"); {
 		case code == 530, code == 534, code == 535, code == 538: // the program's own login (RFC 4954)
 			return Denied
 		case code/100 == 4:
@@ -60,7 +60,7 @@ func stdlibErrorKind(err error) Kind {
 		}
 	case DeclaredIn(err, "crypto/tls"):
 		return Lost
-	case DeclaredIn(err, "os/exec") && readNumber(err, "ExitCode()") < 0: // a signal has ended the process
+	case DeclaredIn(err, "os/exec") && intAtPaths(err, "ExitCode()") < 0: // a signal has ended the process
 		return Lost
 	}
 	return Other

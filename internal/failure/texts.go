@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// textKind recognises an error that has no code, such as an error variable of a client. Matching on
+// kindFromErrorText recognises an error that has no code, such as an error variable of a client. Matching on
 // the text avoids importing the package that declares the error.
-func textKind(err error) Kind {
+func kindFromErrorText(err error) Kind {
 	text := clientErrorText(err)
 	if kind, ok := kindByErrorText[text]; ok {
 		return kind
