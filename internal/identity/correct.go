@@ -20,8 +20,8 @@ type jsonNode = any
 // addedMemberPrefix begins the names of the members that a [jsonCorrector] adds. No field has such a name in JSON.
 const addedMemberPrefix = "\x00"
 
-// maxHiddenDepth limits the nesting of values that encoding/json does not see. Deeper nesting is treated as a cycle.
-const maxHiddenDepth = 32
+// maxUnencodedDepth limits the nesting of values that encoding/json does not see. Deeper nesting is treated as a cycle.
+const maxUnencodedDepth = 32
 
 // jsonCorrector walks a request beside its JSON, and corrects the JSON where it would make different
 // requests equal, or equal ones different. Its rules never change, because fingerprints are stored.
@@ -29,21 +29,21 @@ const maxHiddenDepth = 32
 // Data is added even if it is zero. Otherwise an amount of 0 would have the former fingerprint of
 // every other amount.
 type jsonCorrector struct {
-	changed bool
-	ignored []string // see [Fingerprints]
+	jsonChanged     bool
+	uncomparedParts []string // see [Fingerprints]
 }
 
 // valueLocation says where in a request a value is.
 type valueLocation struct {
-	path          string // for error messages; it contains no data
-	addressable   bool   // encoding/json has found the methods with a pointer receiver
-	behindPointer bool   // a pointer refers to the value
-	nested        bool   // the value is not the request itself
-	hiddenDepth   int    // how many of the surrounding values JSON does not see
+	path           string // for error messages; it contains no data
+	addressable    bool   // encoding/json has found the methods with a pointer receiver
+	behindPointer  bool   // a pointer refers to the value
+	belowRoot      bool   // the value is not the request itself
+	unencodedDepth int    // how many of the surrounding values JSON does not see
 }
 
 func (p valueLocation) child(name string, addressable bool) valueLocation {
-	return valueLocation{path: p.path + name, addressable: addressable, nested: true, hiddenDepth: p.hiddenDepth}
+	return valueLocation{path: p.path + name, addressable: addressable, belowRoot: true, unencodedDepth: p.unencodedDepth}
 }
 
 func (p valueLocation) cannotCompareError(why error) error {
@@ -66,7 +66,7 @@ func (c *jsonCorrector) correctRequest(v reflect.Value, data []byte, fields []st
 
 // correctValue returns the corrected form of doc, which is the JSON of v.
 func (c *jsonCorrector) correctValue(v reflect.Value, doc jsonNode, at valueLocation) (jsonNode, error) {
-	if !v.IsValid() || !needsCorrection(v.Type()) || shape.NoData(v.Type()) {
+	if !v.IsValid() || !needsJSONCorrection(v.Type()) || shape.NoData(v.Type()) {
 		return doc, nil
 	}
 	switch v.Kind() { //nolint:exhaustive // values of other kinds have no parts
@@ -143,10 +143,10 @@ func (c *jsonCorrector) correctInterface(v reflect.Value, doc jsonNode, at value
 	}
 
 	t := shape.Deref(v.Elem().Type())
-	if marshalMethod(t, true) != "" || hasSyncState(t) || isProtobufOneofCase(t) {
+	if marshalMethod(t, true) != "" || hasLockChanOrFunc(t) || isProtobufOneofCase(t) {
 		return doc, nil
 	}
-	c.changed = true
+	c.jsonChanged = true
 	return map[string]jsonNode{addedMemberPrefix + t.Name(): doc}, nil
 }
 
@@ -174,7 +174,7 @@ func (c *jsonCorrector) correctStruct(v reflect.Value, doc jsonNode, at valueLoc
 	}
 	if marshalMethod(t, true) != "" && slices.ContainsFunc(jsonFieldsOf(t), func(m jsonField) bool { return m.isData && m.jsonName == "" }) {
 		// The method needs a pointer, as that of big.Int does.
-		return object, c.addHiddenValue(object, "", v, at)
+		return object, c.addUnencodedValue(object, "", v, at)
 	}
 	for _, m := range jsonFieldsOf(t) {
 		if err := c.correctField(v, &m, object, at); err != nil {
@@ -185,7 +185,7 @@ func (c *jsonCorrector) correctStruct(v reflect.Value, doc jsonNode, at valueLoc
 }
 
 func (c *jsonCorrector) replaceWithText(doc jsonNode, text string) jsonNode {
-	c.changed = c.changed || doc != text
+	c.jsonChanged = c.jsonChanged || doc != text
 	return text
 }
 
@@ -203,7 +203,7 @@ func (c *jsonCorrector) correctPromotedMarshaler(v reflect.Value, method string,
 		object[addedMemberPrefix] = doc
 	}
 	for _, f := range fields {
-		if err := c.addHiddenValue(object, f.Name, shape.Field(v, f.Index), at.child("."+f.Name, true)); err != nil {
+		if err := c.addUnencodedValue(object, f.Name, shape.Field(v, f.Index), at.child("."+f.Name, true)); err != nil {
 			return nil, err
 		}
 	}
@@ -220,45 +220,45 @@ func (c *jsonCorrector) correctField(v reflect.Value, m *jsonField, object map[s
 		if doc, present := object[m.jsonName]; present {
 			object[m.jsonName], err = c.correctValue(field, doc, inner)
 		}
-	case comparesHiddenField(m, at):
-		err = c.addHiddenValue(object, m.Name, field, inner)
+	case comparesUnencodedField(m, at):
+		err = c.addUnencodedValue(object, m.Name, field, inner)
 	case shape.Opaque(m.declaringType): // a connection, for example
-		c.noteIgnored(at.path)
+		c.addUncomparedPart(at.path)
 	case m.Type.Kind() != reflect.Func && m.Type.Kind() != reflect.Chan:
-		c.noteIgnored(inner.path)
+		c.addUncomparedPart(inner.path)
 	}
 	return err
 }
 
-// comparesHiddenField reports whether a field that encoding/json does not see counts for the fingerprint. The unexported fields of
+// comparesUnencodedField reports whether a field that encoding/json does not see counts for the fingerprint. The unexported fields of
 // the request itself do not count, because programs use them to note when and how the request arrived.
-func comparesHiddenField(m *jsonField, at valueLocation) bool {
+func comparesUnencodedField(m *jsonField, at valueLocation) bool {
 	switch {
 	case m.IsExported():
-		return !hasSyncState(m.Type)
+		return !hasLockChanOrFunc(m.Type)
 	case m.Tag.Get("protobuf") != "", m.Tag.Get("protobuf_oneof") != "":
 		return true
 	case shape.Opaque(m.declaringType):
-		return !at.behindPointer || !hasSyncState(m.declaringType)
-	case m.Anonymous && !hasSyncState(m.Type):
+		return !at.behindPointer || !hasLockChanOrFunc(m.declaringType)
+	case m.Anonymous && !hasLockChanOrFunc(m.Type):
 		return shape.Deref(m.Type).Kind() != reflect.Struct || holdsOnlyData(shape.Deref(m.Type))
 	}
-	return at.nested && holdsOnlyData(m.declaringType)
+	return at.belowRoot && holdsOnlyData(m.declaringType)
 }
 
-func (c *jsonCorrector) noteIgnored(path string) {
+func (c *jsonCorrector) addUncomparedPart(path string) {
 	text := "the fingerprint does not compare " + path + ", whose data is not exported: export it, or give the field the tag `json:\"-\"`"
-	if !slices.Contains(c.ignored, text) {
-		c.ignored = append(c.ignored, text)
+	if !slices.Contains(c.uncomparedParts, text) {
+		c.uncomparedParts = append(c.uncomparedParts, text)
 	}
 }
 
-// addHiddenValue adds v, which JSON has not seen, to object.
-func (c *jsonCorrector) addHiddenValue(object map[string]jsonNode, name string, v reflect.Value, at valueLocation) error {
-	c.changed = true
+// addUnencodedValue adds v, which JSON has not seen, to object.
+func (c *jsonCorrector) addUnencodedValue(object map[string]jsonNode, name string, v reflect.Value, at valueLocation) error {
+	c.jsonChanged = true
 	at.addressable = true
-	at.hiddenDepth++
-	if at.hiddenDepth > maxHiddenDepth {
+	at.unencodedDepth++
+	if at.unencodedDepth > maxUnencodedDepth {
 		return at.cannotCompareError(errCycle)
 	}
 	if isEmpty(v) {

@@ -57,7 +57,7 @@ func Fingerprint(secret []byte, request any, fields ...string) (Fingerprints, er
 		return Fingerprints{}, err
 	}
 	plain := hashRequest(secret, kindJSON, form)
-	if request == nil || len(fields) == 0 && !needsCorrection(reflect.TypeOf(request)) {
+	if request == nil || len(fields) == 0 && !needsJSONCorrection(reflect.TypeOf(request)) {
 		return Fingerprints{Current: plain}, nil
 	}
 
@@ -66,14 +66,14 @@ func Fingerprint(secret []byte, request any, fields ...string) (Fingerprints, er
 	if err != nil {
 		return Fingerprints{}, err
 	}
-	if !c.changed {
-		return Fingerprints{Current: plain, Ignored: c.ignored}, nil
+	if !c.jsonChanged {
+		return Fingerprints{Current: plain, Ignored: c.uncomparedParts}, nil
 	}
 	_, form, err = encodeCanonicalJSON(corrected, nil)
 	if err != nil {
 		return Fingerprints{}, err
 	}
-	return Fingerprints{Current: hashRequest(secret, kindJSON, form), Former: plain, Ignored: c.ignored}, nil
+	return Fingerprints{Current: hashRequest(secret, kindJSON, form), Former: plain, Ignored: c.uncomparedParts}, nil
 }
 
 // encodeCanonicalJSON returns the JSON of the request, or of the given fields of it, and its canonical form.
@@ -85,7 +85,7 @@ func encodeCanonicalJSON(request any, fields []string) (doc, form []byte, err er
 	if !isJSON(request) && canonical.HidesText(doc) {
 		return nil, nil, errors.New("the value for the fingerprint contains text that is not valid UTF-8: use WithFingerprintBytes")
 	}
-	if hidesFields(request, doc) {
+	if hasOnlyUnexportedFields(request, doc) {
 		return nil, nil, fmt.Errorf("the value for the fingerprint (%T) has only unexported fields, so it cannot be compared: "+
 			"use WithFingerprintBytes", request)
 	}
@@ -105,8 +105,8 @@ func encodeCanonicalJSON(request any, fields []string) (doc, form []byte, err er
 	return doc, form, err
 }
 
-// hidesFields reports whether the JSON of v is empty because encoding/json sees none of its fields.
-func hidesFields(v any, doc []byte) bool {
+// hasOnlyUnexportedFields reports whether the JSON of v is empty because encoding/json sees none of its fields.
+func hasOnlyUnexportedFields(v any, doc []byte) bool {
 	if _, chosen := v.(json.Marshaler); chosen || string(doc) != "{}" {
 		return false
 	}

@@ -73,20 +73,22 @@ func DownstreamKey(k driver.Key, purpose string, steps []string) string {
 	return UUID(append([]string{k.Scope, k.ID, purpose}, steps...)...)
 }
 
-// derivedUUID matches the results of [UUID].
-var derivedUUID = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
+// derivedUUIDPattern matches the results of [UUID].
+var derivedUUIDPattern = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 
 // IsUUID reports whether key has the form of a result of [UUID].
-func IsUUID(key string) bool { return derivedUUID.MatchString(key) }
+func IsUUID(key string) bool { return derivedUUIDPattern.MatchString(key) }
 
 // Blank reports whether s is empty or contains only white space.
 func Blank(s string) bool { return strings.TrimSpace(s) == "" }
 
-// unsetID matches the zero value of a UUID, an xid, an ObjectID, a ULID and a KSUID.
-var unsetID = regexp.MustCompile(`^(?:urn:uuid:|\{|ObjectID\(")?(?:0{8}(?:-0{4}){3}-0{12}|0{20}|0{24}|0{26}|0{27}|0{32})(?:\}|"\))?$`)
+// zeroIDPattern matches the zero value of a UUID, an xid, an ObjectID, a ULID and a KSUID.
+var zeroIDPattern = regexp.MustCompile(`^(?:urn:uuid:|\{|ObjectID\(")?(?:0{8}(?:-0{4}){3}-0{12}|0{20}|0{24}|0{26}|0{27}|0{32})(?:\}|"\))?$`)
 
 // Unset reports whether key is the text of an ID that nobody has set, such as the nil UUID.
-func Unset(key string) bool { return strings.Contains(key, "00000000") && unsetID.MatchString(key) }
+func Unset(key string) bool {
+	return strings.Contains(key, "00000000") && zeroIDPattern.MatchString(key)
+}
 
 // LaterScope follows the name of a function of idem.Later in the scopes of its keys. No function of a version without
 // Later has it, so no such version resumes or gives up these calls.

@@ -25,7 +25,7 @@ type jsonField struct {
 	reflect.StructField // Index and Name include the embedded structs
 
 	jsonName           string       // its name in JSON; empty: it is not exported
-	tagged             bool         // key comes from a tag
+	nameFromTag        bool         // key comes from a tag
 	shadowed           bool         // JSON leaves it out, because another field has the same key
 	viaEmbeddedPointer bool         // it belongs to an embedded pointer
 	isData             bool         // see [shape.DataFields]
@@ -41,7 +41,7 @@ var jsonFieldsOf = shape.Cached(func(t reflect.Type) []jsonField {
 	for i := range members {
 		m := &members[i]
 		m.shadowed = m.jsonName != "" && slices.ContainsFunc(members, func(rival jsonField) bool {
-			wins := len(m.Index) < len(rival.Index) || len(m.Index) == len(rival.Index) && m.tagged && !rival.tagged
+			wins := len(m.Index) < len(rival.Index) || len(m.Index) == len(rival.Index) && m.nameFromTag && !rival.nameFromTag
 			return rival.jsonName == m.jsonName && rival.Name != m.Name && !wins
 		})
 	}
@@ -59,7 +59,7 @@ func flattenFields(t reflect.Type, outer []reflect.Type) []jsonField {
 			continue
 		}
 		name := tagName(f)
-		m := jsonField{StructField: f, tagged: name != "", declaringType: t}
+		m := jsonField{StructField: f, nameFromTag: name != "", declaringType: t}
 		m.isData = slices.ContainsFunc(shape.DataFields(t), func(data reflect.StructField) bool { return data.Name == f.Name })
 
 		switch embedded := shape.Deref(f.Type); {
@@ -106,8 +106,8 @@ func marshalMethod(t reflect.Type, addressable bool) string {
 	return ""
 }
 
-// needsCorrection reports whether the JSON of some value of a type may need a [jsonCorrector].
-var needsCorrection = shape.Cached(func(t reflect.Type) bool {
+// needsJSONCorrection reports whether the JSON of some value of a type may need a [jsonCorrector].
+var needsJSONCorrection = shape.Cached(func(t reflect.Type) bool {
 	return shape.Contains(t, func(t reflect.Type) bool {
 		if t.Kind() != reflect.Struct {
 			return t.Kind() == reflect.Interface
@@ -123,9 +123,9 @@ var needsCorrection = shape.Cached(func(t reflect.Type) bool {
 	})
 })
 
-// hasSyncState reports whether a type contains locks, channels or functions, as a connection does. Other
+// hasLockChanOrFunc reports whether a type contains locks, channels or functions, as a connection does. Other
 // goroutines may change the unexported fields of such a value, so they must not be read.
-var hasSyncState = shape.Cached(func(t reflect.Type) bool {
+var hasLockChanOrFunc = shape.Cached(func(t reflect.Type) bool {
 	return shape.Contains(t, func(t reflect.Type) bool {
 		if t.Kind() == reflect.Struct {
 			return slices.ContainsFunc(shape.Fields(t), func(f reflect.StructField) bool { return shape.Deref(f.Type).PkgPath() == "sync" })
@@ -141,7 +141,7 @@ var holdsOnlyData = shape.Cached(func(t reflect.Type) bool {
 		return t.Kind() == reflect.Interface || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct
 	}
 	marshals := func(t reflect.Type) bool { return marshalMethod(shape.Deref(t), true) != "" }
-	return !hasSyncState(t) && !slices.ContainsFunc(shape.DataFields(t), func(f reflect.StructField) bool {
+	return !hasLockChanOrFunc(t) && !slices.ContainsFunc(shape.DataFields(t), func(f reflect.StructField) bool {
 		return shape.Hidden(f) && shape.Contains(f.Type, refers, marshals)
 	})
 })

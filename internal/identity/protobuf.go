@@ -21,11 +21,11 @@ func isProtobufOneofCase(t reflect.Type) bool {
 // random, so the message itself is compared. The bytes of an unknown message stay as they are.
 func (c *jsonCorrector) correctProtobufAny(v reflect.Value, doc jsonNode, at valueLocation) (jsonNode, error) {
 	message := unpackProtobufAny(v)
-	if !containsMap(message, 0) {
+	if !containsMultiEntryMap(message, 0) {
 		return doc, nil
 	}
 	object := map[string]jsonNode{}
-	return object, c.addHiddenValue(object, v.FieldByName("TypeUrl").String(), message, at)
+	return object, c.addUnencodedValue(object, v.FieldByName("TypeUrl").String(), message, at)
 }
 
 // unpackProtobufAny returns the message in an Any, or the zero Value.
@@ -37,28 +37,28 @@ func unpackProtobufAny(v reflect.Value) reflect.Value {
 	return results[0].Elem()
 }
 
-// containsMap reports whether a part of a message contains a map with several entries. v is inside
+// containsMultiEntryMap reports whether a part of a message contains a map with several entries. v is inside
 // the given number of Any messages.
-func containsMap(v reflect.Value, packed int) bool {
+func containsMultiEntryMap(v reflect.Value, packed int) bool {
 	switch v.Kind() { //nolint:exhaustive // values of other kinds have no parts
 	case reflect.Pointer, reflect.Interface:
-		return containsMap(v.Elem(), packed)
+		return containsMultiEntryMap(v.Elem(), packed)
 	case reflect.Map, reflect.Slice:
 		if v.Kind() == reflect.Map && v.Len() > 1 {
 			return true
 		}
 		for _, element := range v.Seq2() {
-			if containsMap(element, packed) {
+			if containsMultiEntryMap(element, packed) {
 				return true
 			}
 		}
 	case reflect.Struct:
 		if isProtobufAny(v.Type()) {
-			return packed < maxHiddenDepth && containsMap(unpackProtobufAny(v), packed+1)
+			return packed < maxUnencodedDepth && containsMultiEntryMap(unpackProtobufAny(v), packed+1)
 		}
 		return slices.ContainsFunc(shape.DataFields(v.Type()), func(f reflect.StructField) bool {
 			isContent := f.Tag.Get("protobuf") != "" || f.Tag.Get("protobuf_oneof") != ""
-			return isContent && containsMap(shape.Field(v, f.Index), packed)
+			return isContent && containsMultiEntryMap(shape.Field(v, f.Index), packed)
 		})
 	}
 	return false

@@ -22,7 +22,7 @@ func selectFields(doc []byte, fields []string) ([]byte, error) {
 			}
 			current, found = members[name]
 			if !found {
-				if err := checkSpelling(name, members, fields); err != nil {
+				if err := checkFieldSpelling(name, members, fields); err != nil {
 					return nil, err
 				}
 				break
@@ -40,9 +40,9 @@ func selectFields(doc []byte, fields []string) ([]byte, error) {
 
 var separatorRemover = strings.NewReplacer("_", "", "-", "", " ", "")
 
-// checkSpelling returns an error if an object has the absent member name in another spelling, and
+// checkFieldSpelling returns an error if an object has the absent member name in another spelling, and
 // that spelling is not selected too.
-func checkSpelling(name string, members map[string]json.RawMessage, fields []string) error {
+func checkFieldSpelling(name string, members map[string]json.RawMessage, fields []string) error {
 	selected := "." + strings.Join(fields, ".") + "."
 	for other := range members {
 		if strings.EqualFold(separatorRemover.Replace(other), separatorRemover.Replace(name)) && !strings.Contains(selected, "."+other+".") {
@@ -52,9 +52,9 @@ func checkSpelling(name string, members map[string]json.RawMessage, fields []str
 	return nil
 }
 
-// checkField returns an error if no value of the type t has the selected field. certain is false if
+// checkFieldExists returns an error if no value of the type t has the selected field. certain is false if
 // the type does not tell, as with a map.
-func checkField(t reflect.Type, field string) (certain bool, err error) {
+func checkFieldExists(t reflect.Type, field string) (certain bool, err error) {
 	for name := range strings.SplitSeq(field, ".") {
 		t = shape.Deref(t)
 		if t.Kind() != reflect.Struct || marshalMethod(t, true) != "" {
@@ -92,19 +92,20 @@ func jsonNamesOf(t reflect.Type) (keys []string) {
 // correctSelectedFields corrects doc, the result of [selectFields] for the request v.
 func (c *jsonCorrector) correctSelectedFields(v reflect.Value, doc map[string]jsonNode, fields []string, at valueLocation) error {
 	for _, field := range fields {
-		certain, err := checkField(v.Type(), field)
+		certain, err := checkFieldExists(v.Type(), field)
 		if err != nil {
 			return err
 		}
 		if _, present := doc[field]; !present && !certain {
-			c.ignored = append(c.ignored, fmt.Sprintf("a request has no field %q for its fingerprint: check the name, unless the field is optional", field))
+			c.uncomparedParts = append(c.uncomparedParts,
+				fmt.Sprintf("a request has no field %q for its fingerprint: check the name, unless the field is optional", field))
 		}
 	}
 
 	for field, part := range doc {
 		value, inner := v, at
 		for name := range strings.SplitSeq(field, ".") {
-			value, inner = descend(value, name, inner)
+			value, inner = childByJSONName(value, name, inner)
 		}
 		corrected, err := c.correctValue(value, part, inner)
 		if err != nil {
@@ -115,9 +116,9 @@ func (c *jsonCorrector) correctSelectedFields(v reflect.Value, doc map[string]js
 	return nil
 }
 
-// descend returns the part of v that has the given name in JSON. It returns the zero Value if a
+// childByJSONName returns the part of v that has the given name in JSON. It returns the zero Value if a
 // method has written that part.
-func descend(v reflect.Value, name string, at valueLocation) (reflect.Value, valueLocation) {
+func childByJSONName(v reflect.Value, name string, at valueLocation) (reflect.Value, valueLocation) {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		at.addressable = v.Kind() == reflect.Pointer
 		v = v.Elem()
