@@ -7,8 +7,8 @@ import (
 	"github.com/idem-go/idem/codec"
 )
 
-// maxOmitSearchDepth limits how deeply [omitsField] looks into a value.
-const maxOmitSearchDepth = 16
+// maxOmittedFieldDepth limits how deeply [hasOmittedZeroField] looks into a value.
+const maxOmittedFieldDepth = 16
 
 // skipReportingCodec is a codec that can tell whether it has skipped a stored field.
 type skipReportingCodec interface {
@@ -35,7 +35,7 @@ func Decode(c codec.Codec, stored []byte, v any) (dropped string, err error) {
 	}
 	before, after := parse(stored), parse(again)
 	path, found := findMissingPath(before, after)
-	if !found || !hasAddedMember(before, after) && !omitsField(reflect.ValueOf(v), c.Name(), maxOmitSearchDepth) {
+	if !found || !hasAddedMember(before, after) && !hasOmittedZeroField(reflect.ValueOf(v), c.Name(), maxOmittedFieldDepth) {
 		return "", nil
 	}
 	return path[strings.LastIndexByte(path, '.')+1:], nil
@@ -51,18 +51,18 @@ func hasAddedMember(before, after valueTree) bool {
 	return false
 }
 
-// omitsField reports whether v has a zero field that the codec with the given tag does not store.
+// hasOmittedZeroField reports whether v has a zero field that the codec with the given tag does not store.
 // depth limits how far it looks into v.
-func omitsField(v reflect.Value, tag string, depth int) bool {
+func hasOmittedZeroField(v reflect.Value, tag string, depth int) bool {
 	if depth == 0 {
 		return false
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		return omitsField(v.Elem(), tag, depth-1)
+		return hasOmittedZeroField(v.Elem(), tag, depth-1)
 	case reflect.Slice, reflect.Array, reflect.Map:
 		for _, element := range v.Seq2() {
-			if omitsField(element, tag, depth-1) {
+			if hasOmittedZeroField(element, tag, depth-1) {
 				return true
 			}
 		}
@@ -73,7 +73,7 @@ func omitsField(v reflect.Value, tag string, depth int) bool {
 			}
 			_, options, _ := strings.Cut(v.Type().Field(i).Tag.Get(tag), ",")
 			omitted := strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero")
-			if omitted && v.Field(i).IsZero() || omitsField(v.Field(i), tag, depth-1) {
+			if omitted && v.Field(i).IsZero() || hasOmittedZeroField(v.Field(i), tag, depth-1) {
 				return true
 			}
 		}

@@ -91,7 +91,7 @@ func ErrorType(err error) (name string) {
 			return false
 		}
 	})
-	if len(name) > maxShortText {
+	if len(name) > maxTruncatedTextSize {
 		return ""
 	}
 	return name

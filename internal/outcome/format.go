@@ -24,8 +24,8 @@ type Format struct {
 }
 
 const (
-	maxShortText        = 256      // how many bytes of a failure's text are stored if there is no room for all of it
-	maxPooledBufferSize = 64 << 10 // the largest buffer that is kept for another call, in bytes
+	maxTruncatedTextSize = 256      // how many bytes of a failure's text are stored if there is no room for all of it
+	maxPooledBufferSize  = 64 << 10 // the largest buffer that is kept for another call, in bytes
 )
 
 // bufferPool holds buffers for encoding. The outcome is then copied into a slice of its
@@ -53,7 +53,7 @@ func (f *Format) Result(key driver.Key, c codec.Codec, t *Type, v any) (stored [
 		return f.Omitted(key), false, nil
 	}
 	stored, err = f.seal(key, append(make([]byte, 0, len(plain)+envelope.SumSize), plain...))
-	if err != nil || f.tooLarge(len(stored)) {
+	if err != nil || f.exceedsStoreLimit(len(stored)) {
 		return f.Omitted(key), false, err
 	}
 	return stored, true, nil
@@ -91,14 +91,14 @@ func (f *Format) encodeFailure(key driver.Key, c codec.Codec, failure error, sho
 		first = known[0].registered.Name
 		rest = appendErrors(nil, c, known)
 	}
-	if short || !f.fits(len(text)+len(rest)) {
+	if short || !f.failureFitsWhole(len(text)+len(rest)) {
 		rest = nil
-		if len(text) > maxShortText {
-			text = strings.ToValidUTF8(text[:maxShortText], "") + "…"
+		if len(text) > maxTruncatedTextSize {
+			text = strings.ToValidUTF8(text[:maxTruncatedTextSize], "") + "…"
 		}
 	}
 	if traced && !short {
-		if longer := appendTraces(rest, failure); f.fits(len(text) + len(longer)) {
+		if longer := appendErrorHashes(rest, failure); f.failureFitsWhole(len(text) + len(longer)) {
 			rest = longer
 		}
 	}
@@ -109,10 +109,12 @@ func (f *Format) encodeFailure(key driver.Key, c codec.Codec, failure error, sho
 	return stored, nil
 }
 
-// fits reports whether a failure whose text and errors have n bytes can be stored whole.
-func (f *Format) fits(n int) bool { return n <= f.MaxResult && !f.tooLarge(n+maxShortText) }
+// failureFitsWhole reports whether a failure whose text and errors have n bytes can be stored whole.
+func (f *Format) failureFitsWhole(n int) bool {
+	return n <= f.MaxResult && !f.exceedsStoreLimit(n+maxTruncatedTextSize)
+}
 
-func (f *Format) tooLarge(n int) bool { return f.MaxStored > 0 && n > f.MaxStored }
+func (f *Format) exceedsStoreLimit(n int) bool { return f.MaxStored > 0 && n > f.MaxStored }
 
 // seal applies the transforms to an encoded outcome, and appends a checksum.
 func (f *Format) seal(key driver.Key, plain []byte) ([]byte, error) {

@@ -35,7 +35,7 @@ func (f *Format) Loss(key driver.Key, t *Type, v any, stored []byte) string {
 	if !lost {
 		return ""
 	}
-	return BaseType(original.Type()).String() + withoutLoops(path)
+	return BaseType(original.Type()).String() + removePathCycles(path)
 }
 
 // undecodableFieldPath returns the path of the innermost field of v that can be encoded but not decoded, or "".
@@ -57,8 +57,8 @@ func (t *Type) undecodableFieldPath(v reflect.Value) string {
 	return ""
 }
 
-// withoutLoops shortens a path through a type that contains itself, so that a type has few paths.
-func withoutLoops(path string) string {
+// removePathCycles shortens a path through a type that contains itself, so that a type has few paths.
+func removePathCycles(path string) string {
 	var names []string
 	for name := range strings.SplitSeq(path, ".") {
 		if i := slices.Index(names, name); i >= 0 {

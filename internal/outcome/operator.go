@@ -10,13 +10,13 @@ import (
 	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
-// operatorCodec is the codec of results that an operator has recorded. They are stored
+// operatorResultCodec is the codec of results that an operator has recorded. They are stored
 // without a type name, because an operator does not know the types of the program.
-const operatorCodec = "json"
+const operatorResultCodec = "json"
 
 // FromOperator returns the stored form of a result that an operator has recorded as JSON.
 func FromOperator(result []byte) []byte {
-	return envelope.Close(append(envelope.AppendHeader(nil, envelope.Value, operatorCodec, "", ""), result...))
+	return envelope.Close(append(envelope.AppendHeader(nil, envelope.Value, operatorResultCodec, "", ""), result...))
 }
 
 // FailureFromOperator returns the stored form of a failure that an operator has recorded.
@@ -26,7 +26,7 @@ func FailureFromOperator(text string) []byte {
 
 // IsFromOperator reports whether o is a result that an operator has recorded.
 func IsFromOperator(o *envelope.Outcome) bool {
-	return o.Kind == envelope.Value && o.Codec == operatorCodec && o.Name == ""
+	return o.Kind == envelope.Value && o.Codec == operatorResultCodec && o.Name == ""
 }
 
 // DecodeFromOperator decodes a result that an operator has recorded into v, a pointer. It

@@ -16,8 +16,8 @@ type Traces []errorHash
 
 type errorHash [16]byte
 
-// maxTraces limits the size of a stored failure.
-const maxTraces = 64
+// maxErrorHashes limits the size of a stored failure.
+const maxErrorHashes = 64
 
 // Traced is an error that stands for a stored failure with traces.
 type Traced interface{ Traces() Traces }
@@ -33,8 +33,8 @@ func (ts Traces) Has(target error) bool {
 	return target != nil && slices.Contains(ts, hashError(target))
 }
 
-// appendTraces appends the traces of the failure and of the errors that it wraps.
-func appendTraces(dst []byte, failure error) []byte {
+// appendErrorHashes appends the traces of the failure and of the errors that it wraps.
+func appendErrorHashes(dst []byte, failure error) []byte {
 	var all Traces
 	walkErrors(failure, func(err error) bool {
 		found := Traces{hashError(err)}
@@ -42,11 +42,11 @@ func appendTraces(dst []byte, failure error) []byte {
 			found = traced.Traces()
 		}
 		for _, t := range found {
-			if len(all) < maxTraces && !slices.Contains(all, t) {
+			if len(all) < maxErrorHashes && !slices.Contains(all, t) {
 				all = append(all, t)
 			}
 		}
-		return len(all) < maxTraces
+		return len(all) < maxErrorHashes
 	})
 
 	dst = binary.AppendUvarint(dst, 0)

@@ -11,9 +11,9 @@ import (
 )
 
 // An input can be stored with values of its caller's context. The text of its envelope then lists
-// their names and values, and valuesPrefix precedes the name of its type. A version that does not
+// their names and values, and contextValuesPrefix precedes the name of its type. A version that does not
 // know the prefix takes the input for one of another type, and so does not run it without the values.
-const valuesPrefix = "with values, version 1: "
+const contextValuesPrefix = "with values, version 1: "
 
 // WithValues returns a Type that stores an input of the type t together with the values.
 func (t *Type) WithValues(values map[string]string) *Type {
@@ -26,13 +26,13 @@ func (t *Type) WithValues(values map[string]string) *Type {
 	}
 
 	with := *t
-	with.header = envelope.AppendHeader(nil, envelope.Value, t.codec, valuesPrefix+t.Name, text.String())
+	with.header = envelope.AppendHeader(nil, envelope.Value, t.codec, contextValuesPrefix+t.Name, text.String())
 	return &with
 }
 
 // CutValues returns the name of the type of a stored input, and the values that were stored with it.
 func CutValues(o *envelope.Outcome) (name string, values map[string]string, err error) {
-	name, found := strings.CutPrefix(o.Name, valuesPrefix)
+	name, found := strings.CutPrefix(o.Name, contextValuesPrefix)
 	if !found {
 		return name, nil, nil
 	}

@@ -74,7 +74,7 @@ func findMissingPath(v, other valueTree) (path string, found bool) {
 		kept, ok := other.children[name]
 		if !ok && part.nonZero {
 			// A value under a name that was not stored has come from another name, for example through an alias.
-			renamed := slices.IndexFunc(added, func(name string) bool { return containsValues(other.children[name], part) })
+			renamed := slices.IndexFunc(added, func(name string) bool { return containsNonZeroParts(other.children[name], part) })
 			if renamed < 0 {
 				return "." + name, true
 			}
@@ -88,13 +88,13 @@ func findMissingPath(v, other valueTree) (path string, found bool) {
 	return "", false
 }
 
-// containsValues reports whether v has all non-zero parts of part, with the same values.
-func containsValues(v, part valueTree) bool {
+// containsNonZeroParts reports whether v has all non-zero parts of part, with the same values.
+func containsNonZeroParts(v, part valueTree) bool {
 	if !v.nonZero || v.text != part.text {
 		return false
 	}
 	for name, inner := range part.children {
-		if kept, ok := v.children[name]; ok && inner.nonZero && !containsValues(kept, inner) {
+		if kept, ok := v.children[name]; ok && inner.nonZero && !containsNonZeroParts(kept, inner) {
 			return false
 		}
 	}
