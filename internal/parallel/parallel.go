@@ -5,8 +5,8 @@ import "runtime"
 
 // goroutineExit is how the goroutine of a group ended.
 type goroutineExit struct {
-	panicValue any
-	exited     bool // it called runtime.Goexit
+	panicValue   any
+	calledGoexit bool // it called runtime.Goexit
 }
 
 // Groups calls handle for each index in groups, and returns when all calls have
@@ -19,7 +19,7 @@ func Groups(groups [][]int, limit int, handle func(i int)) {
 	for _, group := range groups {
 		slots <- struct{}{}
 		go func() {
-			e := goroutineExit{exited: true}
+			e := goroutineExit{calledGoexit: true}
 			defer func() {
 				if p := recover(); p != nil {
 					e = goroutineExit{panicValue: p}
@@ -30,7 +30,7 @@ func Groups(groups [][]int, limit int, handle func(i int)) {
 			for _, i := range group {
 				handle(i)
 			}
-			e.exited = false
+			e.calledGoexit = false
 		}()
 	}
 	var all goroutineExit
@@ -39,12 +39,12 @@ func Groups(groups [][]int, limit int, handle func(i int)) {
 		if all.panicValue == nil {
 			all.panicValue = e.panicValue
 		}
-		all.exited = all.exited || e.exited
+		all.calledGoexit = all.calledGoexit || e.calledGoexit
 	}
 	if all.panicValue != nil {
 		panic(all.panicValue)
 	}
-	if all.exited {
+	if all.calledGoexit {
 		runtime.Goexit()
 	}
 }
