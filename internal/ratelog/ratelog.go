@@ -14,11 +14,11 @@ const (
 
 // Limit decides which lines are logged. The zero value is ready for use, and it may be used concurrently.
 type Limit struct {
-	mu       sync.Mutex
-	end      time.Time // of the current period
-	lines    int
-	subjects map[string]bool
-	omitted  int // lines that have not been summed up yet
+	mu             sync.Mutex
+	periodEnd      time.Time // of the current period
+	loggedLines    int
+	loggedSubjects map[string]bool
+	omittedLines   int // lines that have not been summed up yet
 }
 
 // Allow reports whether a line may be logged. Of the lines about one subject, it allows the first in each period; the
@@ -29,24 +29,24 @@ func (l *Limit) Allow(subject string, sumUp func(omitted int)) bool {
 	defer l.mu.Unlock()
 
 	now := time.Now()
-	if !now.Before(l.end) {
-		l.end = now.Add(Period)
-		l.lines = 0
-		l.subjects = map[string]bool{}
+	if !now.Before(l.periodEnd) {
+		l.periodEnd = now.Add(Period)
+		l.loggedLines = 0
+		l.loggedSubjects = map[string]bool{}
 	}
 
 	switch {
-	case l.subjects[subject]:
+	case l.loggedSubjects[subject]:
 		return false
-	case l.lines < Lines:
-		l.lines++
-		l.subjects[subject] = subject != ""
+	case l.loggedLines < Lines:
+		l.loggedLines++
+		l.loggedSubjects[subject] = subject != ""
 		return true
 	}
 
-	l.omitted++
-	if l.omitted == 1 {
-		time.AfterFunc(l.end.Sub(now), func() { sumUp(l.takeOmitted()) })
+	l.omittedLines++
+	if l.omittedLines == 1 {
+		time.AfterFunc(l.periodEnd.Sub(now), func() { sumUp(l.takeOmitted()) })
 	}
 	return false
 }
@@ -54,7 +54,7 @@ func (l *Limit) Allow(subject string, sumUp func(omitted int)) bool {
 func (l *Limit) takeOmitted() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	omitted := l.omitted
-	l.omitted = 0
+	omitted := l.omittedLines
+	l.omittedLines = 0
 	return omitted
 }
