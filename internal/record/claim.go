@@ -16,7 +16,7 @@ func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimRes
 
 	var decision driver.Decision
 	switch {
-	case r.newerThan(p.Format):
+	case r.hasNewerFormatThan(p.Format):
 		return res, driver.ErrNewerFormat
 
 	// The claim was sent before.
@@ -41,7 +41,7 @@ func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimRes
 		return Grant(r, state, p, c), nil
 
 	// The key was released, or its lease has expired.
-	case r.hasOtherInput(p), r.reservedForOther(p, c):
+	case r.hasOtherInput(p), r.reservedForOtherRequest(p, c):
 		decision = driver.DecisionInFlight
 	default:
 		return Grant(r, state, p, c), nil
@@ -57,8 +57,8 @@ func (r *Record) hasOtherInput(p *driver.ClaimParams) bool {
 	return p.SameInput && r.Input() != nil && !bytes.Equal(r.Input(), p.Input)
 }
 
-// reservedForOther reports whether a key that nobody holds still belongs to a request with another fingerprint.
-func (r *Record) reservedForOther(p *driver.ClaimParams, c Clock) bool {
+// reservedForOtherRequest reports whether a key that nobody holds still belongs to a request with another fingerprint.
+func (r *Record) reservedForOtherRequest(p *driver.ClaimParams, c Clock) bool {
 	if driver.SameFingerprint(r.Fingerprint, p.Fingerprint) {
 		return false
 	}

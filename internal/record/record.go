@@ -107,8 +107,8 @@ func (r *Record) HalfDone() bool {
 	return r.State != driver.StateCompleted && (r.HasSteps || len(r.Payload) > 0)
 }
 
-// newerThan reports whether a call with the given format must leave the record alone.
-func (r *Record) newerThan(format int) bool { return int(r.Format) > format }
+// hasNewerFormatThan reports whether a call with the given format must leave the record alone.
+func (r *Record) hasNewerFormatThan(format int) bool { return int(r.Format) > format }
 
 // Clamp converts a number to the type of Attempt and Format. It returns the nearest number that fits.
 func Clamp[N int | int64](n N) int32 { return int32(max(min(n, math.MaxInt32), math.MinInt32)) }

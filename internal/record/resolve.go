@@ -47,7 +47,7 @@ func (r *Record) Show(k driver.Key, c Clock) (shown driver.Record, found bool) {
 func Resolve(r Record, p *driver.ResolveParams, c Clock) (res Result[driver.ResolveResult], eraseSteps bool, err error) {
 	state, _ := r.StateAt(c)
 	switch {
-	case r.newerThan(p.Format):
+	case r.hasNewerFormatThan(p.Format):
 		return res, false, driver.ErrNewerFormat
 	case p.Action == driver.ResolveErase && p.AppliesTo(state):
 		erased := Erase(r, c)

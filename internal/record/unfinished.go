@@ -53,7 +53,7 @@ func (r *Record) Inspect(p *driver.InspectParams, c Clock) (res driver.InspectRe
 
 // Postpone is the rule of [driver.Resumer.Postpone].
 func Postpone(r Record, p *driver.PostponeParams, c Clock) (res Result[driver.PostponeResult]) {
-	if !r.Due(c) || r.Fence != p.Fence || r.newerThan(p.Format) {
+	if !r.Due(c) || r.Fence != p.Fence || r.hasNewerFormatThan(p.Format) {
 		return res
 	}
 
