@@ -10,9 +10,9 @@ import (
 
 // MayLose reports whether an encoding of exported fields may lose data of a value of t: whether t
 // contains unexported fields, fields that are no plain data, or types that encode themselves.
-func MayLose(t reflect.Type) bool { return cachedMayLose(t) }
+func MayLose(t reflect.Type) bool { return cachedMayLoseData(t) }
 
-var cachedMayLose = Cached(func(t reflect.Type) bool {
+var cachedMayLoseData = Cached(func(t reflect.Type) bool {
 	return Contains(t, func(t reflect.Type) bool {
 		for _, name := range [...]string{"MarshalJSON", "MarshalText", "MarshalBinary", "MarshalMsgpack", "EncodeMsgpack", "UnmarshalJSON", "GobEncode"} {
 			if _, ok := methodLookups[name](reflect.PointerTo(t)); ok {
@@ -155,7 +155,7 @@ func (c Comparison) lossInStruct(original, decoded reflect.Value) (string, bool)
 // equalByMethod compares two addressable structs with their method Equal or Cmp, because a time or
 // a number can have several representations. known is false if there is no such method.
 func equalByMethod(a, b reflect.Value) (equal, known bool) {
-	method := comparingMethod(a.Type())
+	method := equalOrCmpMethod(a.Type())
 	if !method.IsValid() {
 		return false, false
 	}
@@ -171,7 +171,7 @@ func equalByMethod(a, b reflect.Value) (equal, known bool) {
 	return result.IsZero(), true
 }
 
-var comparingMethod = Cached(func(t reflect.Type) reflect.Value {
+var equalOrCmpMethod = Cached(func(t reflect.Type) reflect.Value {
 	for _, name := range [...]string{"Equal", "Cmp"} {
 		m, ok := methodLookups[name](reflect.PointerTo(t))
 		if ok && Opaque(t) && m.Type.NumIn() == 2 && Deref(m.Type.In(1)) == t && m.Type.NumOut() == 1 {
