@@ -27,9 +27,9 @@ type Set struct {
 	stallWatcher atomic.Pointer[stallWatcher] // nil: reads and writes may take any time
 	lastReplyAt  atomic.Int64                 // a monotonicTime; see [Set.SilentFor]
 
-	mu     sync.Mutex
-	open   map[*socket]io.Closer // the value is nil unless a handshake has returned the connection of the socket
-	closed bool
+	mu                 sync.Mutex
+	clientConnBySocket map[*socket]io.Closer // the value is nil unless a handshake has returned the connection of the socket
+	closed             bool
 }
 
 // DialFunc opens a socket.
@@ -55,11 +55,11 @@ func (s *Set) dial(ctx context.Context, network, address string, limit time.Dura
 	if s.closed {
 		return nil, errors.Join(net.ErrClosed, conn.Close())
 	}
-	if s.open == nil {
-		s.open = map[*socket]io.Closer{}
+	if s.clientConnBySocket == nil {
+		s.clientConnBySocket = map[*socket]io.Closer{}
 	}
 	c := s.newSocket(conn)
-	s.open[c] = nil
+	s.clientConnBySocket[c] = nil
 	return c, nil
 }
 
@@ -83,7 +83,7 @@ func Handshake[Conn io.Closer](s *Set, limit time.Duration, connect func(DialFun
 	case last == nil:
 	case err == nil:
 		last.ioTimeout.Store(0)
-		s.setOwner(last, conn)
+		s.setClientConn(last, conn)
 	default:
 		_ = last.Close() // clients forget it after some errors
 		return conn, last.asTimeoutError(err)
@@ -91,11 +91,11 @@ func Handshake[Conn io.Closer](s *Set, limit time.Duration, connect func(DialFun
 	return conn, err
 }
 
-func (s *Set) setOwner(c *socket, owner io.Closer) {
+func (s *Set) setClientConn(c *socket, owner io.Closer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, open := s.open[c]; open {
-		s.open[c] = owner
+	if _, open := s.clientConnBySocket[c]; open {
+		s.clientConnBySocket[c] = owner
 	}
 }
 
@@ -124,7 +124,7 @@ func (s *Set) Close(goodbye func() error) (err error) {
 func (s *Set) openSockets() []*socket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.open))
+	return slices.Collect(maps.Keys(s.clientConnBySocket))
 }
 
 // socket is a connection that notes how long it has been waiting for its server.
@@ -197,8 +197,8 @@ func (c *socket) asTimeoutError(err error) error {
 // Close implements [net.Conn]. It returns nil if the socket is closed already.
 func (c *socket) Close() error {
 	c.set.mu.Lock()
-	_, open := c.set.open[c]
-	delete(c.set.open, c)
+	_, open := c.set.clientConnBySocket[c]
+	delete(c.set.clientConnBySocket, c)
 	c.set.mu.Unlock()
 
 	if !open {

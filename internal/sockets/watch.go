@@ -35,7 +35,7 @@ func (s *Set) SilentFor() time.Duration { return monotonicNow() - monotonicTime(
 func (s *Set) Of(conn io.Closer) io.Closer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for c, owner := range s.open {
+	for c, owner := range s.clientConnBySocket {
 		if owner == conn {
 			return c
 		}
