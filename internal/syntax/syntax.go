@@ -41,20 +41,20 @@ func Word(text string) string {
 }
 
 var (
-	daysOrWeeks = regexp.MustCompile(`[0-9.]+[dw]`)
-	aroundUnit  = regexp.MustCompile(`[\s\p{Zs}]*(\pL+)[\s\p{Zs}]*`)
-	mayBeMonths = regexp.MustCompile(`^[0-9.]+M$`)
+	daysOrWeeksPattern     = regexp.MustCompile(`[0-9.]+[dw]`)
+	spacedUnitPattern      = regexp.MustCompile(`[\s\p{Zs}]*(\pL+)[\s\p{Zs}]*`)
+	ambiguousMonthsPattern = regexp.MustCompile(`^[0-9.]+M$`)
 )
 
 // Duration is like [time.ParseDuration], with the further units d (24 hours) and w (7 days). It accepts spaces
 // around units, and any letter case. It refuses an M that stands alone, which may mean months.
 func Duration(text string) (time.Duration, error) {
-	compact := aroundUnit.ReplaceAllString(strings.TrimSpace(text), "$1")
-	if mayBeMonths.MatchString(compact) {
+	compact := spacedUnitPattern.ReplaceAllString(strings.TrimSpace(text), "$1")
+	if ambiguousMonthsPattern.MatchString(compact) {
 		return 0, fmt.Errorf("the duration %q may mean minutes or months: write m for minutes, or a number of days, such as 30d", text)
 	}
 
-	inHours := daysOrWeeks.ReplaceAllStringFunc(strings.ToLower(compact), func(term string) string {
+	inHours := daysOrWeeksPattern.ReplaceAllStringFunc(strings.ToLower(compact), func(term string) string {
 		days, err := strconv.ParseFloat(term[:len(term)-1], 64)
 		if err != nil {
 			return term
@@ -71,12 +71,12 @@ func Duration(text string) (time.Duration, error) {
 	return d, nil
 }
 
-var variable = regexp.MustCompile(`^\$(?:\{(\w+)\}|(\w+))$`)
+var envVariablePattern = regexp.MustCompile(`^\$(?:\{(\w+)\}|(\w+))$`)
 
 // StoreAddress returns the address for the setting of a store: the value of an environment variable for ${NAME} or $NAME,
 // and otherwise the setting itself. Only a whole setting can be a variable, because a password may contain a dollar sign.
 func StoreAddress(setting string) (string, error) {
-	match := variable.FindStringSubmatch(setting)
+	match := envVariablePattern.FindStringSubmatch(setting)
 	if match == nil {
 		return setting, nil
 	}
@@ -89,14 +89,14 @@ func StoreAddress(setting string) (string, error) {
 
 // CheckVariable returns an error if only a part of the setting of a store looks like a variable.
 func CheckVariable(setting string) error {
-	if strings.Contains(setting, "${") && !variable.MatchString(setting) {
+	if strings.Contains(setting, "${") && !envVariablePattern.MatchString(setting) {
 		return errors.New("a variable must stand for the whole store, as in ${DATABASE_URL}; in a password, write %24 for $")
 	}
 	return nil
 }
 
-// foreignWildcard matches the wildcards of other routers: :id, <int:id>, [id] and {id:[0-9]+}.
-var foreignWildcard = regexp.MustCompile(`^(?::(\w+).*|<(?:\w+:)?(\w+)>|\[(\w+)\]|\{(\w+):.*\})$`)
+// otherRouterWildcardPattern matches the wildcards of other routers: :id, <int:id>, [id] and {id:[0-9]+}.
+var otherRouterWildcardPattern = regexp.MustCompile(`^(?::(\w+).*|<(?:\w+:)?(\w+)>|\[(\w+)\]|\{(\w+):.*\})$`)
 
 // CheckPath returns an error if the path of a route is written for another router than
 // net/http's, which would take it literally. The error has the right spelling.
@@ -106,7 +106,7 @@ func CheckPath(path string) error {
 		if strings.HasPrefix(segment, "*") {
 			segments[i] = "{name}"
 		} else {
-			segments[i] = foreignWildcard.ReplaceAllString(segment, "{$1$2$3$4}")
+			segments[i] = otherRouterWildcardPattern.ReplaceAllString(segment, "{$1$2$3$4}")
 		}
 	}
 	if right := strings.Join(segments, "/"); right != path {
