@@ -17,20 +17,20 @@ import (
 // A hook has to look for its value even in a context that lacks it, so one request shows what the client does. Place
 // cannot tell why a hook looks: a tracer counts too. It may be used concurrently, and a nil *Place is fixed.
 type Place struct {
-	clientPackage string // the import path of the client
-	optionName    string // the name of the option that calls [Place.Fix]
-	log           *Log
+	clientPackage          string // the import path of the client
+	passiveHooksOptionName string // the name of the option that calls [Place.Fix]
+	log                    *Log
 
-	hooksArePassive bool
-	sawReply        atomic.Bool
-	firstKeyRead    atomic.Pointer[string] // the type of the first key that the client has looked for; nil: none
-	logged          atomic.Bool
+	hooksArePassive     bool
+	sawReply            atomic.Bool
+	firstContextKeyRead atomic.Pointer[string] // the type of the first key that the client has looked for; nil: none
+	routingLogged       atomic.Bool
 }
 
 // NewPlace returns a Place for a client with the given import path, which may be empty. Keys that the client itself
 // declares do not count. driver is the name of the package whose option WithPassiveHooks calls [Place.Fix].
 func NewPlace(client, driver string, log *Log) *Place {
-	return &Place{clientPackage: client, optionName: driver + ".WithPassiveHooks", log: log}
+	return &Place{clientPackage: client, passiveHooksOptionName: driver + ".WithPassiveHooks", log: log}
 }
 
 // Fix records the program's promise that no hook chooses a tenant by the context. Call it before p is used.
@@ -45,7 +45,7 @@ func (p *Place) Observe(ctx context.Context) context.Context {
 	if p == nil || p.hooksArePassive {
 		return ctx
 	}
-	return &observedContext{ctx, p}
+	return &lookupTrackingContext{ctx, p}
 }
 
 // Answered records that an observed request has passed the hooks of the client.
@@ -58,13 +58,13 @@ func (p *Place) Answered() {
 // Varies reports whether the client has read a value. A call that has got an answer may share it if Varies is false.
 // The first time that it is true, Varies logs why.
 func (p *Place) Varies() bool {
-	if p == nil || p.firstKeyRead.Load() == nil {
+	if p == nil || p.firstContextKeyRead.Load() == nil {
 		return false
 	}
-	if !p.logged.Load() && !p.logged.Swap(true) {
+	if !p.routingLogged.Load() && !p.routingLogged.Swap(true) {
 		p.log.Logger().Info("idem: a hook of the store's client reads values from contexts, so it may choose a tenant by them, "+
-			"and concurrent calls share neither requests nor answers. If the hooks only trace, measure or log, pass "+p.optionName+" to the store",
-			slog.String("context_key", *p.firstKeyRead.Load()))
+			"and concurrent calls share neither requests nor answers. If the hooks only trace, measure or log, pass "+p.passiveHooksOptionName+" to the store",
+			slog.String("context_key", *p.firstContextKeyRead.Load()))
 	}
 	return true
 }
@@ -75,17 +75,17 @@ func (p *Place) Fixed() bool {
 	return p == nil || p.hooksArePassive || p.sawReply.Load() && !p.Varies()
 }
 
-type observedContext struct {
+type lookupTrackingContext struct {
 	context.Context //nolint:containedctx // observed implements context.Context
 
 	place *Place
 }
 
 // Value implements [context.Context].
-func (o *observedContext) Value(key any) any {
-	if key != cancelContextKey && o.place.firstKeyRead.Load() == nil && !o.place.isIgnoredKey(key) {
+func (o *lookupTrackingContext) Value(key any) any {
+	if key != cancelContextKey && o.place.firstContextKeyRead.Load() == nil && !o.place.isIgnoredContextKey(key) {
 		name := fmt.Sprintf("%T", key)
-		o.place.firstKeyRead.CompareAndSwap(nil, &name)
+		o.place.firstContextKeyRead.CompareAndSwap(nil, &name)
 	}
 	return o.Context.Value(key)
 }
@@ -99,7 +99,7 @@ var internalPackages = []string{
 	"github.com/idem-go/idem/internal/wait",
 }
 
-func (p *Place) isIgnoredKey(key any) bool {
+func (p *Place) isIgnoredContextKey(key any) bool {
 	if key == nil {
 		return false
 	}
@@ -112,20 +112,20 @@ var cancelContextKey = func() any {
 	parent, cancelParent := context.WithCancel(context.Background())
 	defer cancelParent()
 
-	r := &keyRecorder{Context: parent}
+	r := &keyCapturingContext{Context: parent}
 	_, cancel := context.WithCancel(r)
 	cancel()
 	return r.key
 }()
 
-type keyRecorder struct {
-	context.Context //nolint:containedctx // keyRecorder implements context.Context
+type keyCapturingContext struct {
+	context.Context //nolint:containedctx // keyCapturingContext implements context.Context
 
 	key any
 }
 
 // Value implements [context.Context].
-func (r *keyRecorder) Value(key any) any {
+func (r *keyCapturingContext) Value(key any) any {
 	r.key = key
 	return r.Context.Value(key)
 }
