@@ -6,13 +6,13 @@ var abilityCases = []testCase{
 	{
 		"abilities/overlapper-sees-the-same-records",
 		"An Overlapper says that a scope overlaps itself, on the same handle and on a peer, and that it does not overlap another scope.",
-		needs{overlapper}, overlapperSeesSameRecords,
+		needs{isOverlapper}, overlapperSeesSameRecords,
 	},
 }
 
 func overlapperSeesSameRecords(s *suite) {
 	o, _ := driver.As[driver.Overlapper](s.d)
-	for _, other := range s.handles(2) {
+	for _, other := range s.openHandles(2) {
 		if !o.Overlaps(driver.OverlapParams{Scope: "a", Other: other, OtherScope: "a"}).Overlap {
 			s.Errorf("Overlaps returned false for the same scope")
 		}

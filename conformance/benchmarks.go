@@ -56,28 +56,28 @@ type benchmarkWorker struct {
 	tx         driver.Transactor
 	keyCounter atomic.Int64
 
-	completed, committed, live driver.ClaimParams
+	completedClaim, committedClaim, liveClaim driver.ClaimParams
 }
 
 func newBenchmarkWorker(b *testing.B, h Harness, needs need) *benchmarkWorker {
 	b.Helper()
 	d := h.Open(b)
-	s := &suite{h: h, d: d, caps: d.Capabilities(), ctx: context.WithValue(b.Context(), driverKey{}, d)}
-	if !needs.met(s) {
-		b.Skip("needs " + needs.what)
+	s := &suite{h: h, d: d, caps: d.Capabilities(), ctx: context.WithValue(b.Context(), driverCtxKey{}, d)}
+	if !needs.isMet(s) {
+		b.Skip("needs " + needs.description)
 	}
-	w := &benchmarkWorker{s: s, completed: s.claimParams(), live: s.claimParams(), committed: exactlyOnce("committed")}
+	w := &benchmarkWorker{s: s, completedClaim: s.claimParams(), liveClaim: s.claimParams(), committedClaim: exactlyOnceClaim("committed")}
 	w.tx, _ = driver.As[driver.Transactor](d)
-	w.live.Key = key("live")
+	w.liveClaim.Key = key("live")
 	var err error
-	if declaresLeases.met(s) {
-		err = w.claimAndComplete(w.completed)
+	if declaresLeases.isMet(s) {
+		err = w.claimAndComplete(w.completedClaim)
 		if err == nil {
-			_, err = d.Claim(s.ctx, w.live)
+			_, err = d.Claim(s.ctx, w.liveClaim)
 		}
 	}
-	if err == nil && declaresExactlyOnce.met(s) {
-		err = w.transact(w.committed)
+	if err == nil && declaresExactlyOnce.isMet(s) {
+		err = w.transact(w.committedClaim)
 	}
 	if err != nil {
 		b.Fatal(err)
@@ -114,18 +114,20 @@ func (w *benchmarkWorker) release() error {
 }
 
 func (w *benchmarkWorker) replay() error {
-	_, err := w.s.d.Claim(w.s.ctx, withNewToken(w.completed))
+	_, err := w.s.d.Claim(w.s.ctx, withNewToken(w.completedClaim))
 	return err
 }
 
 func (w *benchmarkWorker) renew() error {
-	_, err := w.s.d.Renew(w.s.ctx, driver.RenewParams{Key: w.live.Key, Token: w.live.Token, Lease: longDuration})
+	_, err := w.s.d.Renew(w.s.ctx, driver.RenewParams{Key: w.liveClaim.Key, Token: w.liveClaim.Token, Lease: longDuration})
 	return err
 }
 
-func (w *benchmarkWorker) exactlyOnce() error { return w.transact(w.withNewKey(w.committed)) }
+func (w *benchmarkWorker) exactlyOnce() error { return w.transact(w.withNewKey(w.committedClaim)) }
 
-func (w *benchmarkWorker) exactlyOnceReplay() error { return w.transact(withNewToken(w.committed)) }
+func (w *benchmarkWorker) exactlyOnceReplay() error {
+	return w.transact(withNewToken(w.committedClaim))
+}
 
 func (w *benchmarkWorker) transact(p driver.ClaimParams) error {
 	for {

@@ -13,17 +13,17 @@ var cancellationCases = []testCase{
 	{
 		"cancellation/is-recognisable",
 		"If its context is cancelled, a call succeeds or returns an error that wraps context.Canceled, and it succeeds if it is sent again.",
-		needs{declaresLeases}, cancellationIsRecognisable,
+		needs{declaresLeases}, cancelWrapsContextCanceled,
 	},
 	{
 		"cancellation/deadline-is-recognisable",
 		"If its deadline has passed, a call succeeds or returns an error that wraps context.DeadlineExceeded.",
-		needs{declaresLeases}, deadlineIsRecognisable,
+		needs{declaresLeases}, timeoutWrapsDeadlineExceeded,
 	},
 	{
 		"cancellation/leaves-nothing-half-done",
 		"Even if claims are cancelled at any moment, the key has at most one owner, whose token is still recognised.",
-		needs{declaresLeases}, cancelledClaims,
+		needs{declaresLeases}, cancelledClaimsLeaveOneOwner,
 	},
 }
 
@@ -34,13 +34,13 @@ func (s *suite) wantNilOrCause(what string, err, cause error) {
 	}
 }
 
-func cancellationIsRecognisable(s *suite) {
+func cancelWrapsContextCanceled(s *suite) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	cancel()
 	s.checkCallsWithEndedContext(ctx, context.Canceled)
 }
 
-func deadlineIsRecognisable(s *suite) {
+func timeoutWrapsDeadlineExceeded(s *suite) {
 	ctx, cancel := context.WithDeadline(s.ctx, time.Now().Add(-time.Second))
 	defer cancel()
 	s.checkCallsWithEndedContext(ctx, context.DeadlineExceeded)
@@ -67,12 +67,12 @@ func (s *suite) checkCallsWithEndedContext(ctx context.Context, cause error) {
 	s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 }
 
-func cancelledClaims(s *suite) {
+func cancelledClaimsLeaveOneOwner(s *suite) {
 	for round := range 10 {
 		p := s.claimParams()
 		p.Key = key(fmt.Sprint("round", round))
 		callers := make([]driver.ClaimParams, 8)
-		s.parallel(len(callers), func(i int) {
+		s.runConcurrently(len(callers), func(i int) {
 			callers[i] = withNewToken(p)
 			ctx, cancel := context.WithCancel(s.ctx)
 			defer cancel()

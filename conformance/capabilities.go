@@ -17,7 +17,7 @@ var capabilityCases = []testCase{
 	{
 		"capabilities/shared-drivers-have-peers",
 		"A driver that declares Shared is tested with a second handle, which sees what the first one claims.",
-		needs{declaresLeases, shared}, sharedDriversHavePeers,
+		needs{declaresLeases, declaresShared}, sharedDriversHavePeers,
 	},
 	{
 		"capabilities/exactly-once-has-a-transactor",
@@ -27,17 +27,17 @@ var capabilityCases = []testCase{
 	{
 		"capabilities/transact-is-unsupported-unless-declared",
 		"A driver that does not declare ExactlyOnce has no Transactor, or one that returns errors.ErrUnsupported without calling fn.",
-		needs{lacksExactlyOnce}, transactIsUnsupported,
+		needs{lacksExactlyOnce}, undeclaredTransactIsUnsupported,
 	},
 	{
 		"capabilities/no-tombstones-unless-declared",
 		"Without FeatureTombstone, a key is free as soon as the retention of its outcome is over, and no claim returns DecisionExpired.",
-		needs{declaresLeases, not(tombstones)}, noTombstones,
+		needs{declaresLeases, not(declaresTombstone)}, noTombstonesUnlessDeclared,
 	},
 	{
 		"capabilities/no-reconciling-unless-declared",
 		"Without FeatureReconcile, no claim takes over an uncertain record.",
-		needs{declaresAtMostOnce, not(reconciling)}, noReconciling,
+		needs{declaresAtMostOnce, not(declaresReconcile)}, noReconcilingUnlessDeclared,
 	},
 }
 
@@ -73,7 +73,7 @@ func sharedDriversHavePeers(s *suite) {
 	}
 	p := s.claimParams()
 	s.wantGranted(p)
-	if d := s.claimOn(s.peer(), withNewToken(p)).Decision; d != driver.DecisionInFlight {
+	if d := s.claimOn(s.openPeer(), withNewToken(p)).Decision; d != driver.DecisionInFlight {
 		s.Errorf("a claim through the peer returned %v, want InFlight", d)
 	}
 }
@@ -87,12 +87,12 @@ func exactlyOnceHasATransactor(s *suite) {
 	}
 }
 
-func transactIsUnsupported(s *suite) {
+func undeclaredTransactIsUnsupported(s *suite) {
 	tx, ok := driver.As[driver.Transactor](s.d)
 	if !ok {
 		return
 	}
-	p := atLeastOnce(longDuration)
+	p := atLeastOnceClaim(longDuration)
 	p.Guarantee = driver.ExactlyOnce
 	_, err := tx.Transact(s.ctx, driver.TransactParams{Claim: p},
 		func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
@@ -104,20 +104,20 @@ func transactIsUnsupported(s *suite) {
 	}
 }
 
-func noTombstones(s *suite) {
+func noTombstonesUnlessDeclared(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	c := completeParams(p)
 	c.Retention, c.Tombstone = s.shortDuration(), longDuration
 	s.complete(c)
-	s.waitOut(c.Retention)
+	s.waitForExpiry(c.Retention)
 	s.wantGranted(withNewToken(p))
 }
 
-func noReconciling(s *suite) {
-	p := atMostOnce(longDuration)
+func noReconcilingUnlessDeclared(s *suite) {
+	p := atMostOnceClaim(longDuration)
 	over := s.wantGranted(p).Fence
-	s.complete(toUncertain(p))
+	s.complete(uncertainCompleteParams(p))
 	reconcile := withNewToken(p)
 	reconcile.Over = over
 	s.wantDecision(driver.DecisionUncertain, reconcile)

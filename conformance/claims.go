@@ -29,7 +29,7 @@ var claimCases = []testCase{
 	{
 		"claims/own-token-is-recognised-on-another-handle",
 		"A claim that is sent again with the same token is recognised by every handle of the store.",
-		needs{declaresLeases}, ownTokenIsRecognisedElsewhere,
+		needs{declaresLeases}, ownTokenIsRecognisedByPeer,
 	},
 	{
 		"claims/completed-key-is-replayed",
@@ -40,12 +40,12 @@ var claimCases = []testCase{
 	{
 		"claims/completed-key-knows-its-owner",
 		"A claim of a completed key returns Own only for the token that completed it.",
-		needs{declaresLeases}, completedKeyKnowsItsOwner,
+		needs{declaresLeases}, onlyCompletingTokenGetsOwn,
 	},
 	{
 		"claims/loser-replays-when-the-winner-completes",
 		"A claim that has returned DecisionInFlight returns DecisionCompleted as soon as the owner has completed the key.",
-		needs{declaresLeases}, loserReplays,
+		needs{declaresLeases}, duplicateReplaysAfterCompletion,
 	},
 	{
 		"claims/released-key-runs-again",
@@ -56,12 +56,12 @@ var claimCases = []testCase{
 	{
 		"claims/late-claim-of-a-released-token-is-lost",
 		"A claim that arrives after its token was released returns ErrLost, and the key stays free.",
-		needs{declaresLeases}, lateClaimIsLost,
+		needs{declaresLeases}, claimOfReleasedTokenIsLost,
 	},
 	{
 		"claims/broken-parameters-are-refused",
 		"A claim with invalid parameters returns ErrInvalid and stores nothing.",
-		needs{declaresLeases}, brokenParametersAreRefused,
+		needs{declaresLeases}, invalidClaimIsRefused,
 	},
 }
 
@@ -129,10 +129,10 @@ func ownTokenIsRecognised(s *suite) {
 	s.complete(completeParams(p))
 }
 
-func ownTokenIsRecognisedElsewhere(s *suite) {
+func ownTokenIsRecognisedByPeer(s *suite) {
 	p := s.claimParams()
 	won := s.wantGranted(p)
-	res := s.claimOn(s.peer(), p)
+	res := s.claimOn(s.openPeer(), p)
 	if res.Decision != driver.DecisionClaimed || !res.Own || res.Fence != won.Fence {
 		s.Errorf("the other handle returned %v, Own %v, fence %d; want Claimed, Own, fence %d",
 			res.Decision, res.Own, res.Fence, won.Fence)
@@ -163,7 +163,7 @@ func completedKeyIsReplayed(s *suite) {
 	}
 }
 
-func completedKeyKnowsItsOwner(s *suite) {
+func onlyCompletingTokenGetsOwn(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	s.complete(completeParams(p))
@@ -175,13 +175,13 @@ func completedKeyKnowsItsOwner(s *suite) {
 	}
 }
 
-func loserReplays(s *suite) {
+func duplicateReplaysAfterCompletion(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	loser := withNewToken(p)
 	s.wantDecision(driver.DecisionInFlight, loser)
 	s.complete(completeParams(p))
-	for _, d := range s.handles(2) {
+	for _, d := range s.openHandles(2) {
 		res := s.claimOn(d, loser)
 		if res.Decision != driver.DecisionCompleted || res.Own || !bytes.Equal(res.Outcome, testOutcome) {
 			s.Errorf("after the completion, the other claim returned %v, Own %v, outcome %q; want Completed, not Own, %q",
@@ -221,7 +221,7 @@ func releasedKeyRunsAgain(s *suite) {
 	}
 }
 
-func lateClaimIsLost(s *suite) {
+func claimOfReleasedTokenIsLost(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	s.release(p)
@@ -231,7 +231,7 @@ func lateClaimIsLost(s *suite) {
 	s.wantGranted(withNewToken(p))
 }
 
-func brokenParametersAreRefused(s *suite) {
+func invalidClaimIsRefused(s *suite) {
 	tooLong := strings.Repeat("k", driver.MaxKeyPart+1)
 	for what, spoil := range map[string]func(p *driver.ClaimParams){
 		"no lease":        func(p *driver.ClaimParams) { p.Lease = 0 },

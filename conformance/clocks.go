@@ -17,24 +17,24 @@ var clockCases = []testCase{
 	{
 		"clocks/lease-is-the-backends",
 		"Leases depend only on the store's clock: handles in applications whose clocks differ by decades see the same lease.",
-		needs{declaresAtLeastOnce, skewed}, leaseUsesBackendClock,
+		needs{declaresAtLeastOnce, harnessHasSkewed}, leaseUsesBackendClock,
 	},
 	{
 		"clocks/outcome-is-the-backends",
 		"Retentions depend only on the store's clock: handles in applications whose clocks differ by decades see the same retention.",
-		needs{declaresLeases, skewed}, retentionUsesBackendClock,
+		needs{declaresLeases, harnessHasSkewed}, retentionUsesBackendClock,
 	},
 	{
 		"clocks/guard-is-the-backends",
 		"The store's clock decides when an AtMostOnce key becomes uncertain, and for how long: handles in applications whose " +
 			"clocks differ by decades see the same.",
-		needs{declaresAtMostOnce, skewed}, uncertaintyUsesBackendClock,
+		needs{declaresAtMostOnce, harnessHasSkewed}, uncertaintyUsesBackendClock,
 	},
 	{
 		"clocks/transaction-is-the-backends",
 		"All times that a transaction stores come from the store's clock: handles in applications whose clocks differ by " +
 			"decades see the same times.",
-		needs{declaresExactlyOnce, skewed}, transactionUsesBackendClock,
+		needs{declaresExactlyOnce, harnessHasSkewed}, transactionUsesBackendClock,
 	},
 }
 
@@ -53,7 +53,7 @@ func (s *suite) withClockBehind(f func(b *suite)) {
 			r = runRecorded(t, func(r *recorder) {
 				b := *s
 				b.recorder, b.d = r, s.h.Skewed(r, s.d)
-				b.ctx = context.WithValue(r.Context(), driverKey{}, b.d)
+				b.ctx = context.WithValue(r.Context(), driverCtxKey{}, b.d)
 				f(&b)
 			})
 			time.Sleep(longDuration) // gives goroutines of the handle time to end
@@ -98,17 +98,18 @@ func withKeyID(p driver.ClaimParams, id string) driver.ClaimParams {
 }
 
 func leaseUsesBackendClock(s *suite) {
-	p, lapsed, theirs := atLeastOnce(longDuration), withKeyID(atLeastOnce(time.Millisecond), "lapsed"), withKeyID(atLeastOnce(longDuration), "theirs")
+	p, lapsed, theirs := atLeastOnceClaim(longDuration), withKeyID(atLeastOnceClaim(time.Millisecond), "lapsed"),
+		withKeyID(atLeastOnceClaim(longDuration), "theirs")
 	won := s.wantGranted(p)
 	s.wantGranted(lapsed)
-	s.waitOut(lapsed.Lease)
-	ending := withKeyID(atLeastOnce(time.Millisecond), "ending")
+	s.waitForExpiry(lapsed.Lease)
+	ending := withKeyID(atLeastOnceClaim(time.Millisecond), "ending")
 	s.withClockBehind(func(b *suite) {
 		res := b.wantDecision(driver.DecisionInFlight, withNewToken(p))
 		b.wantPositiveAtMost("LeaseLeft of a live lease", res.LeaseLeft, longDuration)
 		b.wantPositiveAtMost("LeaseLeft of a renewed lease", b.renew(p, longDuration).LeaseLeft, longDuration)
 		b.wantBackendTimes(res, won.ClaimedAt)
-		res = b.wantGranted(withKeyID(atLeastOnce(longDuration), "lapsed"))
+		res = b.wantGranted(withKeyID(atLeastOnceClaim(longDuration), "lapsed"))
 		b.wantPositiveAtMost("LeaseLeft of a lease that was taken over", res.LeaseLeft, longDuration)
 		b.wantBackendTimes(res, won.ClaimedAt)
 		b.wantGranted(theirs)
@@ -120,7 +121,7 @@ func leaseUsesBackendClock(s *suite) {
 		s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, longDuration)
 		s.wantBackendTimes(res, won.ClaimedAt)
 	}
-	s.waitOut(ending.Lease)
+	s.waitForExpiry(ending.Lease)
 	s.wantGranted(withNewToken(ending))
 }
 
@@ -136,7 +137,7 @@ func retentionUsesBackendClock(s *suite) {
 	}
 	s.wantGranted(over)
 	s.complete(brief(over))
-	s.waitOut(time.Millisecond)
+	s.waitForExpiry(time.Millisecond)
 	s.withClockBehind(func(b *suite) {
 		res := b.wantDecision(driver.DecisionCompleted, withNewToken(p))
 		b.wantPositiveAtMost("LifeLeft", res.LifeLeft, longDuration)
@@ -152,16 +153,17 @@ func retentionUsesBackendClock(s *suite) {
 	res := s.wantDecision(driver.DecisionCompleted, withNewToken(theirs))
 	s.wantPositiveAtMost("LifeLeft", res.LifeLeft, longDuration)
 	s.wantBackendTimes(res, won.ClaimedAt)
-	s.waitOut(time.Millisecond)
+	s.waitForExpiry(time.Millisecond)
 	s.wantGranted(withNewToken(ending))
 }
 
 func uncertaintyUsesBackendClock(s *suite) {
-	p, lapsed, theirs := atMostOnce(longDuration), withKeyID(atMostOnce(time.Millisecond), "lapsed"), withKeyID(atMostOnce(longDuration), "theirs")
+	p, lapsed, theirs := atMostOnceClaim(longDuration), withKeyID(atMostOnceClaim(time.Millisecond), "lapsed"),
+		withKeyID(atMostOnceClaim(longDuration), "theirs")
 	won := s.wantGranted(p)
 	s.wantGranted(lapsed)
-	s.waitOut(lapsed.Lease)
-	ending := withKeyID(atMostOnce(time.Millisecond), "ending")
+	s.waitForExpiry(lapsed.Lease)
+	ending := withKeyID(atMostOnceClaim(time.Millisecond), "ending")
 	s.withClockBehind(func(b *suite) {
 		b.wantDecision(driver.DecisionInFlight, withNewToken(p))
 		b.wantBackendTimes(b.wantDecision(driver.DecisionUncertain, withNewToken(lapsed)), won.ClaimedAt)
@@ -171,13 +173,13 @@ func uncertaintyUsesBackendClock(s *suite) {
 	res := s.wantDecision(driver.DecisionInFlight, withNewToken(theirs))
 	s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, longDuration)
 	s.wantBackendTimes(res, won.ClaimedAt)
-	s.waitOut(ending.Lease)
+	s.waitForExpiry(ending.Lease)
 	s.wantBackendTimes(s.wantDecision(driver.DecisionUncertain, withNewToken(ending)), won.ClaimedAt)
 }
 
 func transactionUsesBackendClock(s *suite) {
 	mine, theirs := newID(), newID()
-	p, q := exactlyOnce(mine), exactlyOnce(theirs)
+	p, q := exactlyOnceClaim(mine), exactlyOnceClaim(theirs)
 	won := s.transact(p, s.effectFunc(p, mine)).Claim
 	s.withClockBehind(func(b *suite) {
 		b.wantBackendTimes(b.transact(withNewToken(p), b.failIfCalled).Claim, won.ClaimedAt)

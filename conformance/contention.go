@@ -12,22 +12,22 @@ var contentionCases = []testCase{
 	{
 		"contention/one-of-many-claims",
 		"Of many claims of a new key at once, over several handles, exactly one is granted and all others are in flight.",
-		needs{declaresLeases}, oneOfManyClaims,
+		needs{declaresLeases}, oneConcurrentClaimIsGranted,
 	},
 	{
 		"contention/one-of-many-takes-over",
 		"Of many concurrent claims of a key whose lease has expired, exactly one takes it over.",
-		needs{declaresAtLeastOnce}, oneTakesOver,
+		needs{declaresAtLeastOnce}, oneConcurrentClaimTakesOver,
 	},
 	{
 		"contention/one-of-many-runs-after-a-release",
 		"Of many claims of a released key at once, exactly one is granted.",
-		needs{declaresLeases}, oneRunsAfterRelease,
+		needs{declaresLeases}, oneClaimWinsAfterRelease,
 	},
 	{
 		"contention/one-of-many-runs-after-the-retention",
 		"Of many claims of an expired key at once, exactly one is granted.",
-		needs{declaresLeases}, oneRunsAfterRetention,
+		needs{declaresLeases}, oneClaimWinsAfterRetention,
 	},
 	{
 		"contention/owners-exclude-each-other",
@@ -38,16 +38,16 @@ var contentionCases = []testCase{
 	{
 		"contention/keys-do-not-disturb-each-other",
 		"Concurrent claims of different keys are all granted, and can all be completed.",
-		needs{declaresLeases}, keysDoNotDisturb,
+		needs{declaresLeases}, distinctKeysAreIndependent,
 	},
 }
 
 // wantOneOfManyGranted makes many concurrent claims like p. It checks that one is granted, and that the rest get the given decision.
 func (s *suite) wantOneOfManyGranted(p driver.ClaimParams, others driver.Decision) {
 	const n = 64
-	handles := s.handles(4)
+	handles := s.openHandles(4)
 	var granted atomic.Int32
-	s.parallel(n, func(i int) {
+	s.runConcurrently(n, func(i int) {
 		switch d := s.claimOn(handles[i%len(handles)], withNewToken(p)).Decision; d {
 		case driver.DecisionClaimed:
 			granted.Add(1)
@@ -61,36 +61,38 @@ func (s *suite) wantOneOfManyGranted(p driver.ClaimParams, others driver.Decisio
 	}
 }
 
-func oneOfManyClaims(s *suite) { s.wantOneOfManyGranted(s.claimParams(), driver.DecisionInFlight) }
-
-func oneTakesOver(s *suite) {
-	s.wantGranted(atLeastOnce(time.Millisecond))
-	s.waitOut(time.Millisecond)
-	s.wantOneOfManyGranted(atLeastOnce(longDuration), driver.DecisionInFlight)
+func oneConcurrentClaimIsGranted(s *suite) {
+	s.wantOneOfManyGranted(s.claimParams(), driver.DecisionInFlight)
 }
 
-func oneRunsAfterRelease(s *suite) {
+func oneConcurrentClaimTakesOver(s *suite) {
+	s.wantGranted(atLeastOnceClaim(time.Millisecond))
+	s.waitForExpiry(time.Millisecond)
+	s.wantOneOfManyGranted(atLeastOnceClaim(longDuration), driver.DecisionInFlight)
+}
+
+func oneClaimWinsAfterRelease(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	s.release(p)
 	s.wantOneOfManyGranted(p, driver.DecisionInFlight)
 }
 
-func oneRunsAfterRetention(s *suite) {
+func oneClaimWinsAfterRetention(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	c := completeParams(p)
 	c.Retention = time.Millisecond
 	s.complete(c)
-	s.waitOut(c.Retention)
+	s.waitForExpiry(c.Retention)
 	s.wantOneOfManyGranted(p, driver.DecisionInFlight)
 }
 
 func ownersExcludeEachOther(s *suite) {
-	handles := s.handles(4)
+	handles := s.openHandles(4)
 	var owners atomic.Int32
 	var fence atomic.Int64
-	s.parallel(8, func(i int) {
+	s.runConcurrently(8, func(i int) {
 		d := handles[i%len(handles)]
 		for range 20 {
 			p := s.claimParams()
@@ -114,15 +116,15 @@ func ownersExcludeEachOther(s *suite) {
 	})
 }
 
-func keysDoNotDisturb(s *suite) {
-	handles := s.handles(4)
+func distinctKeysAreIndependent(s *suite) {
+	handles := s.openHandles(4)
 	callers := s.claimsOfDistinctKeys(32)
-	s.parallel(len(callers), func(i int) {
+	s.runConcurrently(len(callers), func(i int) {
 		if res := s.claimOn(handles[i%len(handles)], callers[i]); res.Decision != driver.DecisionClaimed {
 			s.Errorf("the claim of a key that nobody else claims returned %v", res.Decision)
 		}
 	})
-	s.parallel(len(callers), func(i int) {
+	s.runConcurrently(len(callers), func(i int) {
 		if _, err := handles[i%len(handles)].Complete(s.ctx, completeParams(callers[i])); err != nil {
 			s.Errorf("Complete returned %v", err)
 		}

@@ -10,37 +10,37 @@ var correctingCases = []testCase{
 	{
 		"correcting/replaces-an-outcome-once",
 		"ResolveCompleted from StateCompleted replaces the outcome and raises the fence, so that a second correction is refused.",
-		needs{declaresLeases, resolver, correcting}, replacesOnce,
+		needs{declaresLeases, isResolver, declaresCorrect}, correctionAppliesOnce,
 	},
 	{
 		"correcting/reopens-a-key",
 		"ResolveNotRun from StateCompleted releases the key in its generation, and StepsKept is false from then on.",
-		needs{declaresLeases, resolver, correcting}, reopensAKey,
+		needs{declaresLeases, isResolver, declaresCorrect}, notRunReopensCompletedKey,
 	},
 	{
 		"correcting/compares-the-state",
 		"With From, Resolve leaves a record alone that has another state or a lease that lasts.",
-		needs{declaresLeases, resolver, correcting}, comparesTheState,
+		needs{declaresLeases, isResolver, declaresCorrect}, correctionChecksFromState,
 	},
 	{
 		"correcting/ends-an-unfinished-key",
 		"ResolveCompleted with From gives an unfinished key an outcome, and Unfinished no longer returns it.",
-		needs{declaresAtLeastOnce, resolver, resumer, correcting}, endsUnfinished,
+		needs{declaresAtLeastOnce, isResolver, isResumer, declaresCorrect}, correctionEndsUnfinishedKey,
 	},
 	{
 		"correcting/giving-up-is-no-run",
 		"ResolveGiveUp makes an unfinished key uncertain, and keeps its input, its attempt and the time of its claim.",
-		needs{declaresAtLeastOnce, resolver, resumer, correcting}, givingUpIsNoRun,
+		needs{declaresAtLeastOnce, isResolver, isResumer, declaresCorrect}, giveUpKeepsAttemptAndInput,
 	},
 	{
 		"correcting/discards-no-readable-record",
 		"ResolveDiscard does not apply to a record that can be read.",
-		needs{declaresLeases, resolver, correcting}, discardsNoReadableRecord,
+		needs{declaresLeases, isResolver, declaresCorrect}, discardSkipsReadableRecord,
 	},
 	{
 		"correcting/retain-keeps-the-time",
 		"ResolveRetain does not change the time of the completion.",
-		needs{declaresLeases, resolver, correcting}, retainKeepsTheTime,
+		needs{declaresLeases, isResolver, declaresCorrect}, retainKeepsCompletedAt,
 	},
 }
 
@@ -57,7 +57,7 @@ func (s *suite) wantCorrectionApplied(p driver.ResolveParams) {
 	}
 }
 
-func replacesOnce(s *suite) {
+func correctionAppliesOnce(s *suite) {
 	p := s.claimParams()
 	won := s.wantGranted(p)
 	s.complete(completeParams(p))
@@ -71,9 +71,9 @@ func replacesOnce(s *suite) {
 	}
 }
 
-func reopensAKey(s *suite) {
+func notRunReopensCompletedKey(s *suite) {
 	p := s.claimParams()
-	p.KeepSteps = stepKeeper.met(s)
+	p.KeepSteps = isStepKeeper.isMet(s)
 	won := s.wantGranted(p)
 	s.complete(completeParams(p))
 
@@ -83,7 +83,7 @@ func reopensAKey(s *suite) {
 	}
 }
 
-func comparesTheState(s *suite) {
+func correctionChecksFromState(s *suite) {
 	p := s.claimParams()
 	won := s.wantGranted(p)
 	for _, a := range allActions {
@@ -101,13 +101,13 @@ func (s *suite) makeUnfinishedKey(state driver.State) (driver.ClaimParams, drive
 	p := resumableClaim(state.String(), time.Millisecond)
 	won := s.wantGranted(p)
 	if state == driver.StateReleased {
-		s.releaseAs(p, true)
+		s.releaseWithUnfinished(p, true)
 	}
-	s.waitOut(s.shortDuration())
+	s.waitForExpiry(s.shortDuration())
 	return p, won
 }
 
-func endsUnfinished(s *suite) {
+func correctionEndsUnfinishedKey(s *suite) {
 	for _, state := range []driver.State{driver.StateClaimed, driver.StateReleased} {
 		p, won := s.makeUnfinishedKey(state)
 		s.wantCorrectionApplied(correctionParams(p, won.Fence, state, driver.ResolveCompleted))
@@ -116,10 +116,10 @@ func endsUnfinished(s *suite) {
 	}
 }
 
-func givingUpIsNoRun(s *suite) {
+func giveUpKeepsAttemptAndInput(s *suite) {
 	p, won := s.makeUnfinishedKey(driver.StateReleased)
 	s.wantCorrectionApplied(correctionParams(p, won.Fence, driver.StateReleased, driver.ResolveGiveUp))
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after giving up")
 
 	res := s.wantDecision(driver.DecisionUncertain, withNewToken(p))
@@ -129,11 +129,11 @@ func givingUpIsNoRun(s *suite) {
 	}
 
 	s.wantResolved(p, res.Fence, driver.ResolveNotRun)
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after it was resolved as not run", p.Key.ID)
 }
 
-func discardsNoReadableRecord(s *suite) {
+func discardSkipsReadableRecord(s *suite) {
 	p := s.claimParams()
 	s.wantResolveRefused(resolveParams(p, 0, driver.ResolveDiscard), 0, 0)
 	won := s.wantGranted(p)
@@ -143,11 +143,11 @@ func discardsNoReadableRecord(s *suite) {
 	})
 }
 
-func retainKeepsTheTime(s *suite) {
+func retainKeepsCompletedAt(s *suite) {
 	p := s.claimParams()
 	retain := resolveParams(p, s.wantGranted(p).Fence, driver.ResolveRetain)
 	retain.Retention = 3 * longDuration
 	s.complete(completeParams(p))
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantRecordUnchanged(p, func() { s.wantCorrectionApplied(retain) })
 }

@@ -11,37 +11,37 @@ var erasingCases = []testCase{
 	{
 		"erasing/purge-erases-expired-outcomes",
 		"Purge erases the outcome of a record whose retention is over, whether it was completed or resolved, and keeps the tombstone.",
-		needs{erasing, declaresAtMostOnce, tombstones, resolver, purger, searchableStore}, purgeErasesOutcomes,
+		needs{declaresErase, declaresAtMostOnce, declaresTombstone, isResolver, isPurger, harnessHasContains}, purgeErasesOutcomes,
 	},
 	{
 		"erasing/spares-what-is-retained",
 		"Neither Purge nor ResolveErase erases an outcome whose retention lasts, even if an earlier retention of the key is over.",
-		needs{erasing, declaresLeases, tombstones, resolver, purger}, erasingSparesWhatIsRetained,
+		needs{declaresErase, declaresLeases, declaresTombstone, isResolver, isPurger}, retainedOutcomeIsNotErased,
 	},
 	{
 		"erasing/resolve-erases-one-outcome",
 		"ResolveErase erases an expired outcome whatever the fence is, and keeps the tombstone.",
-		needs{erasing, declaresLeases, tombstones, resolver, searchableStore}, resolveErasesOutcome,
+		needs{declaresErase, declaresLeases, declaresTombstone, isResolver, harnessHasContains}, resolveErasesOutcome,
 	},
 	{
 		"erasing/takes-the-steps-of-a-free-key",
 		"ResolveForget removes the steps of its key, and so does ResolveErase if the key has expired, but the steps of other keys stay.",
-		needs{erasing, declaresAtLeastOnce, stepKeeper, resolver, searchableStore}, erasingTakesSteps,
+		needs{declaresErase, declaresAtLeastOnce, isStepKeeper, isResolver, harnessHasContains}, erasingRemovesSteps,
 	},
 }
 
 // uniqueOutcome returns an outcome that no other record has.
 func uniqueOutcome() []byte { return []byte("secret " + newID()) }
 
-// wantStored checks whether the store has the text.
-func (s *suite) wantStored(what string, text []byte, want bool) {
+// wantStoreContains checks whether the store has the text.
+func (s *suite) wantStoreContains(what string, text []byte, want bool) {
 	if got := s.h.Contains(s, s.d, text); got != want {
 		s.Errorf("the store contains %s: %v, want %v", what, got, want)
 	}
 }
 
-// storeSecret completes a new key with an outcome that no other record has.
-func (s *suite) storeSecret(id string, retention, tombstone time.Duration) (p driver.ClaimParams, fence int64, outcome []byte) {
+// storeUniqueOutcome completes a new key with an outcome that no other record has.
+func (s *suite) storeUniqueOutcome(id string, retention, tombstone time.Duration) (p driver.ClaimParams, fence int64, outcome []byte) {
 	p = s.claimParams()
 	p.Key = key(id)
 	p.Fingerprint = fingerprint(id)
@@ -80,36 +80,36 @@ func (s *suite) purgeAll() {
 
 func purgeErasesOutcomes(s *suite) {
 	claims := map[string]driver.ClaimParams{}
-	for id, tombstone := range map[string]time.Duration{"a": weeks, "b": weeks, "c": driver.RetainForever, "d": driver.RetainForever} {
-		p, _, outcome := s.storeSecret(id, s.shortDuration(), tombstone)
+	for id, tombstone := range map[string]time.Duration{"a": severalWeeks, "b": severalWeeks, "c": driver.RetainForever, "d": driver.RetainForever} {
+		p, _, outcome := s.storeUniqueOutcome(id, s.shortDuration(), tombstone)
 		claims[string(outcome)] = p
 	}
 
-	p, won := s.uncertainClaim()
+	p, won := s.makeUncertainKey()
 	r := resolveParams(p, won.Fence, driver.ResolveCompleted)
 	r.Outcome = uniqueOutcome()
 	r.Retention = s.shortDuration()
-	r.Tombstone = weeks
+	r.Tombstone = severalWeeks
 	s.resolve(r)
 	claims[string(r.Outcome)] = p
 
-	s.waitOut(2 * s.shortDuration())
+	s.waitForExpiry(2 * s.shortDuration())
 	s.purgeAll()
 	for outcome, p := range claims {
-		s.wantStored("the expired outcome of "+p.Key.ID, []byte(outcome), false)
+		s.wantStoreContains("the expired outcome of "+p.Key.ID, []byte(outcome), false)
 		s.wantTombstone(p)
 	}
 }
 
-func erasingSparesWhatIsRetained(s *suite) {
-	lasting, fence, outcome := s.storeSecret("lasting", weeks, weeks)
+func retainedOutcomeIsNotErased(s *suite) {
+	lasting, fence, outcome := s.storeUniqueOutcome("lasting", severalWeeks, severalWeeks)
 	s.wantResolveRefused(resolveParams(lasting, fence, driver.ResolveErase), driver.StateCompleted, fence)
 
-	first, fence, _ := s.storeSecret("repeated", s.shortDuration(), weeks)
+	first, fence, _ := s.storeUniqueOutcome("repeated", s.shortDuration(), severalWeeks)
 	s.wantResolved(first, fence, driver.ResolveForget)
-	repeated, _, second := s.storeSecret("repeated", weeks, weeks)
+	repeated, _, second := s.storeUniqueOutcome("repeated", severalWeeks, severalWeeks)
 
-	s.waitOut(2 * s.shortDuration())
+	s.waitForExpiry(2 * s.shortDuration())
 	s.purgeAll()
 	for want, p := range map[string]driver.ClaimParams{string(outcome): lasting, string(second): repeated} {
 		if got := s.wantDecision(driver.DecisionCompleted, withNewToken(p)).Outcome; string(got) != want {
@@ -119,23 +119,23 @@ func erasingSparesWhatIsRetained(s *suite) {
 }
 
 func resolveErasesOutcome(s *suite) {
-	_, _, kept := s.storeSecret("kept", weeks, 0)
-	buried, _, ofBuried := s.storeSecret("buried", s.shortDuration(), weeks)
-	free, _, ofFree := s.storeSecret("free", s.shortDuration(), 0)
-	s.waitOut(s.shortDuration())
+	_, _, kept := s.storeUniqueOutcome("kept", severalWeeks, 0)
+	buried, _, ofBuried := s.storeUniqueOutcome("buried", s.shortDuration(), severalWeeks)
+	free, _, ofFree := s.storeUniqueOutcome("free", s.shortDuration(), 0)
+	s.waitForExpiry(s.shortDuration())
 
 	for range 2 { // sent again
 		s.wantResolved(buried, 0, driver.ResolveErase)
 		s.wantResolved(free, 0, driver.ResolveErase)
 	}
-	s.wantStored("an outcome that is retained", kept, true)
-	s.wantStored("the outcome under a tombstone", ofBuried, false)
-	s.wantStored("the outcome of a free key", ofFree, false)
+	s.wantStoreContains("an outcome that is retained", kept, true)
+	s.wantStoreContains("the outcome under a tombstone", ofBuried, false)
+	s.wantStoreContains("the outcome of a free key", ofFree, false)
 	s.wantTombstone(buried)
 	s.wantGranted(withNewToken(free))
 }
 
-func erasingTakesSteps(s *suite) {
+func erasingRemovesSteps(s *suite) {
 	type call struct {
 		p      driver.ClaimParams
 		fence  int64
@@ -143,14 +143,14 @@ func erasingTakesSteps(s *suite) {
 	}
 	calls := map[string]call{}
 	for _, id := range []string{"completed", "released", "expired", "other"} {
-		p := withSteps(atLeastOnce(longDuration), id)
+		p := withKeepSteps(atLeastOnceClaim(longDuration), id)
 		won := s.wantGranted(p)
-		step := atLeastOnce(longDuration)
+		step := atLeastOnceClaim(longDuration)
 		step.Key = driver.Key{Scope: "steps", ID: newID()}
 		s.wantGranted(step)
 		c := completeParams(step)
 		c.Outcome = uniqueOutcome()
-		c.Retention = weeks
+		c.Retention = severalWeeks
 		c.Step = &driver.StepOf{Key: p.Key, Generation: won.Generation, Name: "look up the address"}
 		s.complete(c)
 		calls[id] = call{p: p, fence: won.Fence, result: c.Outcome}
@@ -161,13 +161,13 @@ func erasingTakesSteps(s *suite) {
 	brief := completeParams(calls["expired"].p)
 	brief.Retention = s.shortDuration()
 	s.complete(brief)
-	s.waitOut(s.shortDuration())
+	s.waitForExpiry(s.shortDuration())
 
 	s.wantResolved(calls["completed"].p, calls["completed"].fence, driver.ResolveForget)
 	s.wantResolved(calls["released"].p, calls["released"].fence, driver.ResolveForget)
 	s.wantResolved(calls["expired"].p, 0, driver.ResolveErase)
 	s.resolve(resolveParams(calls["other"].p, 0, driver.ResolveErase)) // this key is still running
 	for id, c := range calls {
-		s.wantStored("the step of the "+id+" key", c.result, id == "other")
+		s.wantStoreContains("the step of the "+id+" key", c.result, id == "other")
 	}
 }

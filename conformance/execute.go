@@ -27,12 +27,12 @@ var executeCases = []testCase{
 	{
 		"execute/zero-results-are-results",
 		"Zero, empty and nil results are stored and replayed unchanged.",
-		needs{declaresAtLeastOnce}, zeroResultsAreResults,
+		needs{declaresAtLeastOnce}, zeroResultsAreReplayed,
 	},
 	{
 		"execute/one-of-many-runs",
 		"Of many concurrent calls, through several handles, one runs the function, and all that wait get its result.",
-		needs{declaresAtLeastOnce}, oneOfManyRuns,
+		needs{declaresAtLeastOnce}, oneConcurrentCallRuns,
 	},
 	{
 		"execute/in-progress-is-told",
@@ -43,12 +43,12 @@ var executeCases = []testCase{
 		"execute/mismatch-is-refused",
 		"A call with another fingerprint returns ErrMismatch while the function runs, after its lease has expired and after " +
 			"its completion, and does not block calls with the right one.",
-		needs{declaresAtLeastOnce}, mismatchIsRefused,
+		needs{declaresAtLeastOnce}, fingerprintMismatchIsRefused,
 	},
 	{
 		"execute/failures-replay-or-release",
 		"A permanent failure is stored and replayed, and after a transient one the next call runs the function.",
-		needs{declaresAtLeastOnce}, failuresReplayOrRelease,
+		needs{declaresAtLeastOnce}, onlyPermanentFailureReplays,
 	},
 }
 
@@ -75,16 +75,16 @@ func (n logWriter) Write(p []byte) (int, error) {
 
 // execute calls idem.ExecuteResult for a fixed key.
 func (s *suite) execute(op *idem.Operation, fn func(context.Context) (string, error), opts ...idem.ExecuteOption) (idem.Result[string], error) {
-	return idem.ExecuteResult(withHandle(s.ctx, op.Driver()), executeKey, fn, append(opts, idem.On(op))...)
+	return idem.ExecuteResult(contextWithHandle(s.ctx, op.Driver()), executeKey, fn, append(opts, idem.On(op))...)
 }
 
-func returning(v string) func(context.Context) (string, error) {
+func funcReturning(v string) func(context.Context) (string, error) {
 	return func(context.Context) (string, error) { return v, nil }
 }
 
 // wantRun makes a call, and checks that the function runs.
 func (s *suite) wantRun(op *idem.Operation, opts ...idem.ExecuteOption) idem.Result[string] {
-	res, err := s.execute(op, returning("ran"), opts...)
+	res, err := s.execute(op, funcReturning("ran"), opts...)
 	if err != nil || res.Value != "ran" || res.Replayed || !res.Recorded {
 		s.Errorf("the call returned %q (replayed %v, recorded %v), %v; want a new run", res.Value, res.Replayed, res.Recorded, err)
 	}
@@ -119,12 +119,12 @@ func (s *suite) checkRunsOnce(g idem.Guarantee) {
 	if first.Fence <= 0 || first.Attempt != 1 || first.CompletedAt.IsZero() {
 		s.Errorf("fence %d, attempt %d, completed at %v", first.Fence, first.Attempt, first.CompletedAt)
 	}
-	for _, d := range s.handles(2) {
+	for _, d := range s.openHandles(2) {
 		s.wantReplay(s.newOperation(d, g), "ran")
 	}
 }
 
-func zeroResultsAreResults(s *suite) {
+func zeroResultsAreReplayed(s *suite) {
 	op := s.newOperation(s.d, idem.AtLeastOnce)
 	checkZeroResult(s, op, "int", 0)
 	checkZeroResult(s, op, "string", "")
@@ -145,13 +145,13 @@ func checkZeroResult[T any](s *suite, op *idem.Operation, id string, v T) {
 	}
 }
 
-func oneOfManyRuns(s *suite) {
+func oneConcurrentCallRuns(s *suite) {
 	var ran atomic.Int32
 	var ops []*idem.Operation
-	for _, d := range s.handles(4) {
+	for _, d := range s.openHandles(4) {
 		ops = append(ops, s.newOperation(d, idem.AtLeastOnce, idem.WithWait(longDuration)))
 	}
-	s.parallel(40, func(i int) {
+	s.runConcurrently(40, func(i int) {
 		res, err := s.execute(ops[i%len(ops)], func(context.Context) (string, error) {
 			ran.Add(1)
 			time.Sleep(50 * time.Millisecond)
@@ -176,7 +176,7 @@ func duplicateGetsErrInProgress(s *suite) {
 		d, lasts = s.earlyRenewingDriver()
 	}
 	op := s.newOperation(d, idem.AtLeastOnce, idem.WithLeaseTTL(longDuration))
-	other := s.newOperation(s.peer(), idem.AtLeastOnce)
+	other := s.newOperation(s.openPeer(), idem.AtLeastOnce)
 	res, err := s.execute(op, func(context.Context) (string, error) {
 		for range 4 {
 			if e := s.wantExecuteError(other, idem.ErrInProgress); e.RetryAfter <= 0 {
@@ -213,10 +213,10 @@ func (s *suite) earlyRenewingDriver() (d driver.Driver, renewal func()) {
 	}
 }
 
-func mismatchIsRefused(s *suite) {
+func fingerprintMismatchIsRefused(s *suite) {
 	mine, others := idem.WithFingerprint("mine"), idem.WithFingerprint("other")
 	op := s.newOperation(s.d, idem.AtLeastOnce)
-	other := s.newOperation(s.peer(), idem.AtLeastOnce)
+	other := s.newOperation(s.openPeer(), idem.AtLeastOnce)
 	inFlight := idem.WithScope("in flight")
 	_, err := s.execute(op, func(context.Context) (string, error) {
 		s.wantExecuteError(other, idem.ErrMismatch, others, inFlight)
@@ -232,7 +232,7 @@ func mismatchIsRefused(s *suite) {
 	s.wantReplay(op, "ran", mine)
 }
 
-func failuresReplayOrRelease(s *suite) {
+func onlyPermanentFailureReplays(s *suite) {
 	op := s.newOperation(s.d, idem.AtLeastOnce)
 	fails := func(err error) func(context.Context) (string, error) {
 		return func(context.Context) (string, error) { return "", err }

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-var executeDeadCases = []testCase{
+var executeCrashCases = []testCase{
 	{
 		"execute/dead-owner-is-taken-over",
 		"If the owner of an AtLeastOnce key dies, duplicates return ErrInProgress until its lease expires, and then the next " +
@@ -22,23 +22,23 @@ var executeDeadCases = []testCase{
 		"execute/dead-guard-never-runs-again",
 		"If the owner of an AtMostOnce key dies, duplicates return ErrOutcomeUnknown, which is final after its lease has " +
 			"expired, and the function never runs again.",
-		needs{declaresAtMostOnce}, deadAtMostOnceKeyNeverRuns,
+		needs{declaresAtMostOnce}, crashedAtMostOnceNeverReruns,
 	},
 	{
 		"execute/held-key-never-runs-again",
 		"Under PolicyHold, the outcome of a key is unknown after a failure or the death of its owner, and the function never runs again.",
-		needs{declaresAtLeastOnce}, heldKeyNeverRuns,
+		needs{declaresAtLeastOnce}, policyHoldKeyNeverReruns,
 	},
 	{
 		"execute/operator-settles",
 		"After an operator has inspected and resolved an uncertain key, duplicates get the recorded outcome, and after Forget " +
 			"the function runs again.",
-		needs{declaresAtMostOnce, inspector, resolver}, operatorSettles,
+		needs{declaresAtMostOnce, isInspector, isResolver}, operatorResolvesUncertainKey,
 	},
 	{
 		"execute/reconciling-settles",
 		"WithReconcile finds out the outcome of an uncertain key once for all callers, and records it.",
-		needs{declaresAtMostOnce, reconciling}, reconcilingSettles,
+		needs{declaresAtMostOnce, declaresReconcile}, reconcileResolvesUncertainKey,
 	},
 }
 
@@ -55,36 +55,36 @@ func (crashingDriver) Release(context.Context, driver.ReleaseParams) (driver.Rel
 
 // simulateCrash simulates a process that dies during a call, and waits until its lease has expired.
 func (s *suite) simulateCrash(g idem.Guarantee, opts ...idem.ExecuteOption) idem.Result[string] {
-	res, err := s.execute(s.newOperation(crashingDriver{faults.WithLapsedLeases(s.d)}, g), returning("lost"), opts...)
+	res, err := s.execute(s.newOperation(crashingDriver{faults.WithLapsedLeases(s.d)}, g), funcReturning("lost"), opts...)
 	if err != nil || res.Recorded {
 		s.Errorf("the call of the process that dies returned recorded %v, %v", res.Recorded, err)
 	}
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	return res
 }
 
 func deadOwnerIsTakenOver(s *suite) {
 	before := s.simulateCrash(idem.AtLeastOnce)
-	op := s.newOperation(s.peer(), idem.AtLeastOnce)
+	op := s.newOperation(s.openPeer(), idem.AtLeastOnce)
 	if res := s.wantRun(op); res.Attempt != 2 || res.Fence <= before.Fence {
 		s.Errorf("attempt %d, fence %d; want 2, above %d", res.Attempt, res.Fence, before.Fence)
 	}
 	s.wantReplay(op, "ran")
 }
 
-func deadAtMostOnceKeyNeverRuns(s *suite) {
+func crashedAtMostOnceNeverReruns(s *suite) {
 	s.simulateCrash(idem.AtMostOnce)
-	for _, d := range s.handles(2) {
+	for _, d := range s.openHandles(2) {
 		if e := s.wantExecuteError(s.newOperation(d, idem.AtMostOnce), idem.ErrOutcomeUnknown); !e.Final {
 			s.Errorf("the outcome is unknown, but Final is false after the lease has expired")
 		}
 	}
 }
 
-func heldKeyNeverRuns(s *suite) {
+func policyHoldKeyNeverReruns(s *suite) {
 	hold := idem.WithFailurePolicy(idem.PolicyHold)
 	s.simulateCrash(idem.AtLeastOnce, hold)
-	s.wantExecuteError(s.newOperation(s.peer(), idem.AtLeastOnce), idem.ErrOutcomeUnknown)
+	s.wantExecuteError(s.newOperation(s.openPeer(), idem.AtLeastOnce), idem.ErrOutcomeUnknown)
 
 	op := s.newOperation(s.d, idem.AtLeastOnce, hold)
 	scope := idem.WithScope("fails")
@@ -95,7 +95,7 @@ func heldKeyNeverRuns(s *suite) {
 	s.wantExecuteError(op, idem.ErrOutcomeUnknown, scope)
 }
 
-func operatorSettles(s *suite) {
+func operatorResolvesUncertainKey(s *suite) {
 	s.simulateCrash(idem.AtMostOnce)
 	op := s.newOperation(s.d, idem.AtMostOnce)
 	rec, ok, err := op.Inspect(s.ctx, executeKey)
@@ -119,7 +119,7 @@ func operatorSettles(s *suite) {
 	}
 }
 
-func reconcilingSettles(s *suite) {
+func reconcileResolvesUncertainKey(s *suite) {
 	s.simulateCrash(idem.AtMostOnce)
 	var asked atomic.Int32
 	ask := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) {
@@ -127,8 +127,8 @@ func reconcilingSettles(s *suite) {
 		time.Sleep(20 * time.Millisecond)
 		return idem.Succeeded("found out"), nil
 	})
-	handles := s.handles(4)
-	s.parallel(8, func(i int) {
+	handles := s.openHandles(4)
+	s.runConcurrently(8, func(i int) {
 		op := s.newOperation(handles[i%len(handles)], idem.AtMostOnce, ask, idem.WithWait(longDuration))
 		res, err := s.execute(op, s.failIfRun)
 		if err != nil || res.Value != "found out" {

@@ -28,7 +28,7 @@ var executeExactlyOnceCases = []testCase{
 		"execute/wrapped-driver-keeps-its-promise",
 		"Through a wrapper that changes keys, idem.Execute upholds every guarantee that the driver declares, and its keys are " +
 			"separate from those of the driver itself.",
-		nil, wrappedDriverKeepsItsPromise,
+		nil, wrappedDriverKeepsGuarantees,
 	},
 }
 
@@ -43,7 +43,7 @@ func exactlyOnceCommitsOnce(s *suite) {
 	if err != nil || res.Value != "ran" || !res.Recorded {
 		s.Errorf("the call returned %q (recorded %v), %v; want a new run", res.Value, res.Recorded, err)
 	}
-	for _, d := range s.handles(2) {
+	for _, d := range s.openHandles(2) {
 		s.wantReplay(s.newOperation(d, idem.ExactlyOnce), "ran")
 	}
 	s.wantEffects(id, 1)
@@ -70,11 +70,11 @@ func exactlyOnceRollsBack(s *suite) {
 func oneExactlyOnceCallCommits(s *suite) {
 	id := newID()
 	var ops []*idem.Operation
-	for _, d := range s.handles(4) {
+	for _, d := range s.openHandles(4) {
 		ops = append(ops, s.newOperation(d, idem.ExactlyOnce, idem.WithWait(longDuration)))
 	}
 	var replayed atomic.Int32
-	s.parallel(16, func(i int) {
+	s.runConcurrently(16, func(i int) {
 		res, err := s.execute(ops[i%len(ops)], s.effectWriter(id))
 		if err != nil || res.Value != "ran" {
 			s.Errorf("a call returned %q, %v; want the result of the only run", res.Value, err)
@@ -89,7 +89,7 @@ func oneExactlyOnceCallCommits(s *suite) {
 	s.wantEffects(id, 1)
 }
 
-func wrappedDriverKeepsItsPromise(s *suite) {
+func wrappedDriverKeepsGuarantees(s *suite) {
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
 		if !s.caps.Guarantees.Has(g) {
 			continue

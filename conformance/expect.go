@@ -53,14 +53,14 @@ func withoutRelativeTimes(res driver.ClaimResult) driver.ClaimResult {
 	return res
 }
 
-// startTimer starts timing a call, and returns a function that stops the timer. The slowest call is remembered.
-func (s *suite) startTimer() func() {
+// trackSlowestCall starts timing a call, and returns a function that stops the timer. The slowest call is remembered.
+func (s *suite) trackSlowestCall() func() {
 	sent := time.Now()
 	return func() {
 		took := int64(time.Since(sent))
 		for {
-			slowest := s.slowest.Load()
-			if took <= slowest || s.slowest.CompareAndSwap(slowest, took) {
+			slowest := s.slowestCallNanos.Load()
+			if took <= slowest || s.slowestCallNanos.CompareAndSwap(slowest, took) {
 				return
 			}
 		}
@@ -70,14 +70,14 @@ func (s *suite) startTimer() func() {
 // wantSameTime checks that two times are equal. It allows for a backend that rounds them, or that reads its clock twice
 // in a call.
 func (s *suite) wantSameTime(what string, got, want time.Time) {
-	if d := got.Sub(want).Abs(); d > s.caps.ClockPrecision+s.skew()+time.Duration(s.slowest.Load()) {
+	if d := got.Sub(want).Abs(); d > s.caps.ClockPrecision+s.maxLeaseSkew()+time.Duration(s.slowestCallNanos.Load()) {
 		s.Errorf("%s is %v, want %v", what, got, want)
 	}
 }
 
 // wantPositiveAtMost checks that d is above 0 and at most limit, which may be rounded up to the precision of the backend's clock.
 func (s *suite) wantPositiveAtMost(what string, d, limit time.Duration) {
-	if d <= 0 || d-s.skew() > driver.RoundUp(limit, s.caps.ClockPrecision) {
+	if d <= 0 || d-s.maxLeaseSkew() > driver.RoundUp(limit, s.caps.ClockPrecision) {
 		s.Errorf("%s is %v, want more than 0 and at most %v", what, d, limit)
 	}
 }

@@ -21,23 +21,23 @@ var expiryCases = []testCase{
 	{
 		"expiry/retention-forever-outlives-decades",
 		"An outcome with RetainForever is replayed after decades and never purged.",
-		needs{declaresLeases, advanceableClock}, retainedForDecades,
+		needs{declaresLeases, harnessCanAdvanceClock}, retainedForDecades,
 	},
 	{
 		"expiry/tombstone-follows-the-retention",
 		"After the retention of an outcome, claims return DecisionExpired without the outcome until its tombstone is over, and " +
 			"then the key is free.",
-		needs{declaresLeases, tombstones}, tombstoneFollows,
+		needs{declaresLeases, declaresTombstone}, tombstoneFollowsRetention,
 	},
 	{
 		"expiry/expired-record-is-unchanged",
 		"A claim of an expired key changes nothing, and the owner's Renew and Release are ErrLost.",
-		needs{declaresLeases, tombstones}, expiredIsUnchanged,
+		needs{declaresLeases, declaresTombstone}, claimLeavesExpiredKeyUnchanged,
 	},
 	{
 		"expiry/stub-is-kept-for-fence-memory",
 		"A released key continues its generation for at least FenceMemory, even if Keep is shorter, and its fence also rises after that.",
-		needs{declaresLeases, advanceableClock}, releasedRecordIsKept,
+		needs{declaresLeases, harnessCanAdvanceClock}, releasedRecordIsKept,
 	},
 }
 
@@ -47,7 +47,7 @@ func retentionEndsOnTime(s *suite) {
 	s.advance(50 * time.Millisecond)
 	c := completeParams(p)
 	c.Retention = 300 * time.Millisecond
-	sent := s.now()
+	sent := s.elapsed()
 	s.wantPositiveAtMost("LifeLeft of the completion", s.complete(c).LifeLeft, c.Retention)
 	s.wantFreeAfter(c.Retention, sent, driver.DecisionCompleted, func() driver.ClaimResult {
 		res := s.claim(withNewToken(p))
@@ -68,7 +68,7 @@ func retainedForever(s *suite) {
 	if left := s.complete(c).LifeLeft; left != driver.RetainForever {
 		s.Errorf("LifeLeft of the completion is %v, want RetainForever", left)
 	}
-	s.waitOut(s.shortDuration())
+	s.waitForExpiry(s.shortDuration())
 	if left := s.wantDecision(driver.DecisionCompleted, withNewToken(p)).LifeLeft; left != driver.RetainForever {
 		s.Errorf("LifeLeft is %v, want RetainForever", left)
 	}
@@ -81,7 +81,7 @@ func retainedForDecades(s *suite) {
 	c.Retention = driver.RetainForever
 	s.complete(c)
 	for range 3 {
-		s.waitOut(10 * 365 * 24 * time.Hour)
+		s.waitForExpiry(10 * 365 * 24 * time.Hour)
 		if _, ok := driver.As[driver.Purger](s.d); ok {
 			s.purge(100)
 		}
@@ -98,12 +98,12 @@ func (s *suite) makeExpiredKey(tombstone time.Duration) driver.ClaimParams {
 	c := completeParams(p)
 	c.Retention, c.Tombstone = time.Millisecond, tombstone
 	s.complete(c)
-	s.waitOut(c.Retention)
+	s.waitForExpiry(c.Retention)
 	return p
 }
 
-func tombstoneFollows(s *suite) {
-	sent := s.now()
+func tombstoneFollowsRetention(s *suite) {
+	sent := s.elapsed()
 	tombstone := 300 * time.Millisecond
 	p := s.makeExpiredKey(tombstone)
 	s.wantFreeAfter(time.Millisecond+tombstone, sent, driver.DecisionExpired, func() driver.ClaimResult {
@@ -118,7 +118,7 @@ func tombstoneFollows(s *suite) {
 	})
 }
 
-func expiredIsUnchanged(s *suite) {
+func claimLeavesExpiredKeyUnchanged(s *suite) {
 	p := s.makeExpiredKey(longDuration)
 	s.wantRecordUnchanged(p, func() {
 		s.wantDecision(driver.DecisionExpired, withNewToken(p))
@@ -143,7 +143,7 @@ func releasedRecordIsKept(s *suite) {
 			res.Generation, res.Attempt, res.Fence, won.Generation, won.Fence)
 	}
 	s.release(p)
-	s.waitOut(2 * driver.FenceMemory)
+	s.waitForExpiry(2 * driver.FenceMemory)
 	if late := s.wantGranted(withNewToken(p)); late.Attempt != 1 || late.Generation != late.Fence || late.Fence <= res.Fence {
 		s.Errorf("long after the release: generation %d, attempt %d, fence %d; want a new generation above %d",
 			late.Generation, late.Attempt, late.Fence, res.Fence)

@@ -10,22 +10,22 @@ var fencingCases = []testCase{
 	{
 		"fencing/first-fence-is-the-clock",
 		"The first fence of a key is the store's clock in microseconds, so that fences also rise after the store has lost its data.",
-		needs{declaresLeases}, firstFenceIsTheClock,
+		needs{declaresLeases}, firstFenceIsStoreTime,
 	},
 	{
 		"fencing/rises-however-a-claim-ends",
 		"Each claim of a key has a higher fence than all previous ones, whether these were released, taken over or completed.",
-		needs{declaresAtLeastOnce}, fenceRises,
+		needs{declaresAtLeastOnce}, fenceRisesWithEachClaim,
 	},
 	{
 		"fencing/rises-after-a-forgotten-record",
 		"The first claim after ResolveForget has a higher fence than all previous ones.",
-		needs{declaresLeases, resolver}, fenceRisesAfterForget,
+		needs{declaresLeases, isResolver}, fenceRisesAfterForget,
 	},
 	{
 		"fencing/rises-after-a-purge",
 		"The first claim after the record of a key was purged has a higher fence than all previous ones.",
-		needs{declaresLeases, purger, advanceableClock}, fenceRisesAfterPurge,
+		needs{declaresLeases, isPurger, harnessCanAdvanceClock}, fenceRisesAfterPurge,
 	},
 	{
 		"fencing/generation-outlives-attempts",
@@ -34,7 +34,7 @@ var fencingCases = []testCase{
 	},
 }
 
-func firstFenceIsTheClock(s *suite) {
+func firstFenceIsStoreTime(s *suite) {
 	res := s.wantGranted(s.claimParams())
 	if d := time.UnixMicro(res.Fence).Sub(res.ClaimedAt).Abs(); d > longDuration {
 		s.Errorf("the fence %d is %v away from %v, when the claim was granted", res.Fence, d, res.ClaimedAt)
@@ -52,21 +52,21 @@ func (s *suite) risingFenceChecker() func(after string, res driver.ClaimResult) 
 	}
 }
 
-func fenceRises(s *suite) {
+func fenceRisesWithEachClaim(s *suite) {
 	rises := s.risingFenceChecker()
-	p := atLeastOnce(time.Millisecond)
+	p := atLeastOnceClaim(time.Millisecond)
 	rises("nothing", s.wantGranted(p))
 	for range 3 {
 		s.release(p)
 		p = withNewToken(p)
 		rises("a release", s.wantGranted(p))
-		s.waitOut(p.Lease)
+		s.waitForExpiry(p.Lease)
 		p = withNewToken(p)
 		rises("the end of the lease", s.wantGranted(p))
 		c := completeParams(p)
 		c.Retention = time.Millisecond
 		s.complete(c)
-		s.waitOut(c.Retention)
+		s.waitForExpiry(c.Retention)
 		p = withNewToken(p)
 		rises("a completion", s.wantGranted(p))
 	}
@@ -90,16 +90,16 @@ func fenceRisesAfterPurge(s *suite) {
 	for range 2 {
 		rises("a purge", s.wantGranted(p))
 		s.complete(completeParams(p))
-		s.waitOut(longDuration + driver.FenceMemory)
+		s.waitForExpiry(longDuration + driver.FenceMemory)
 		s.purge(100)
 		p = withNewToken(p)
 	}
 }
 
 func generationOutlivesAttempts(s *suite) {
-	p := atLeastOnce(time.Millisecond)
+	p := atLeastOnceClaim(time.Millisecond)
 	first := s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	p = withNewToken(p)
 	s.wantGranted(p)
 	s.release(p)
@@ -111,7 +111,7 @@ func generationOutlivesAttempts(s *suite) {
 	c := completeParams(p)
 	c.Retention = time.Millisecond
 	s.complete(c)
-	s.waitOut(c.Retention)
+	s.waitForExpiry(c.Retention)
 	res := s.wantGranted(withNewToken(p))
 	if res.Generation != res.Fence || res.Generation <= first.Generation || res.Attempt != 1 || res.TookOver {
 		s.Errorf("after the retention of the outcome: generation %d, fence %d, attempt %d, TookOver %v; want a new generation, attempt 1",

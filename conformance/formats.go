@@ -11,21 +11,21 @@ var formatCases = []testCase{
 	{
 		"formats/newer-record-is-left-alone",
 		"A claim with a lower Format than that of the record returns ErrNewerFormat in every state, and changes nothing.",
-		needs{declaresLeases}, newerRecordIsLeftAlone,
+		needs{declaresLeases}, newerFormatIsRefused,
 	},
 	{
 		"formats/older-record-is-served",
 		"A record with a lower Format than that of the claim is replayed, taken over or in flight as usual, and the claim " +
 			"returns the Format of the record.",
-		needs{declaresLeases}, olderRecordIsServed,
+		needs{declaresLeases}, olderFormatIsAccepted,
 	},
 }
 
-func newerRecordIsLeftAlone(s *suite) {
+func newerFormatIsRefused(s *suite) {
 	for what, end := range map[string]func(p driver.ClaimParams){
 		"live":      func(driver.ClaimParams) {},
 		"completed": func(p driver.ClaimParams) { s.complete(completeParams(p)) },
-		"uncertain": func(p driver.ClaimParams) { s.complete(toUncertain(p)) },
+		"uncertain": func(p driver.ClaimParams) { s.complete(uncertainCompleteParams(p)) },
 	} {
 		p := s.claimParams()
 		p.Key, p.Format = key(what), testFormat+1
@@ -41,11 +41,11 @@ func newerRecordIsLeftAlone(s *suite) {
 	if res := s.wantGranted(withNewToken(released)); res.Generation != gen || res.Attempt != 2 {
 		s.Errorf("released: generation %d, attempt %d; want %d, 2", res.Generation, res.Attempt, gen)
 	}
-	if declaresAtLeastOnce.met(s) {
-		p := atLeastOnce(time.Millisecond)
+	if declaresAtLeastOnce.isMet(s) {
+		p := atLeastOnceClaim(time.Millisecond)
 		p.Key, p.Format = key("expired"), testFormat+1
 		s.wantGranted(p)
-		s.waitOut(p.Lease)
+		s.waitForExpiry(p.Lease)
 		s.wantErrNewerFormat("expired", p)
 		s.renew(p, longDuration) // the owner must still own the key
 	}
@@ -61,7 +61,7 @@ func (s *suite) wantErrNewerFormat(what string, p driver.ClaimParams) {
 	}
 }
 
-func olderRecordIsServed(s *suite) {
+func olderFormatIsAccepted(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	next := withNewToken(p)
@@ -73,13 +73,13 @@ func olderRecordIsServed(s *suite) {
 	if res := s.wantDecision(driver.DecisionCompleted, next); res.Format != testFormat {
 		s.Errorf("after the completion the format is %d, want %d", res.Format, testFormat)
 	}
-	if !declaresAtLeastOnce.met(s) {
+	if !declaresAtLeastOnce.isMet(s) {
 		return
 	}
-	p = atLeastOnce(time.Millisecond)
+	p = atLeastOnceClaim(time.Millisecond)
 	p.Key = key("expired")
 	s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	next = withNewToken(p)
 	next.Format = testFormat + 1
 	if res := s.wantGranted(next); !res.TookOver || res.Format != testFormat+1 {

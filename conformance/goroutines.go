@@ -124,7 +124,7 @@ func (s *suite) callEveryMethod(ctx context.Context, n int) {
 
 func (s *suite) runEveryKindOfTransaction(ctx context.Context, n int) {
 	id := fmt.Sprint("transaction ", n, " ", newID())
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	withEachContextEnding(ctx, func(ctx context.Context) {
 		_, _ = s.transactOn(s.d, ctx, withNewToken(p), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 			return driver.CompleteParams{}, errors.Join(errors.New("fn failed"), s.h.Effect(ctx, id))

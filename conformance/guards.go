@@ -22,13 +22,13 @@ var atMostOnceCases = []testCase{
 	{
 		"guards/record-rule-wins",
 		"The OnLapse of the record decides: a claim with TakeOver does not take over an AtMostOnce key whose lease has expired.",
-		needs{declaresAtMostOnce}, storedUncertainRuleWins,
+		needs{declaresAtMostOnce}, storedOnLapseUncertainWins,
 	},
 	{
 		"guards/lease-rule-wins",
 		"The OnLapse of the record decides: a claim with Uncertain takes over an AtLeastOnce key whose lease has expired, and " +
 			"stores its own OnLapse.",
-		needs{declaresAtLeastOnce, declaresAtMostOnce}, storedTakeOverRuleWins,
+		needs{declaresAtLeastOnce, declaresAtMostOnce}, storedOnLapseTakeOverWins,
 	},
 	{
 		"guards/late-owner-completes",
@@ -43,7 +43,7 @@ var atMostOnceCases = []testCase{
 	{
 		"guards/lapsed-claim-knows-itself",
 		"An AtMostOnce claim that is sent again after its lease has expired is granted with Own and no lease left, and does not renew the lease.",
-		needs{declaresAtMostOnce}, func(s *suite) { s.lapsedClaimKnowsItself(atMostOnce(time.Millisecond)) },
+		needs{declaresAtMostOnce}, func(s *suite) { s.checkExpiredClaimGetsOwn(atMostOnceClaim(time.Millisecond)) },
 	},
 	{
 		"guards/given-back-guard-runs-again",
@@ -54,43 +54,43 @@ var atMostOnceCases = []testCase{
 		"guards/completing-to-uncertain-holds-at-once",
 		"As soon as a claim is completed to StateUncertain, other claims return DecisionUncertain for ever, and a second " +
 			"completion returns Already.",
-		needs{declaresAtMostOnce}, uncertainAtOnce,
+		needs{declaresAtMostOnce}, completeToUncertainBlocksKey,
 	},
 	{
 		"guards/kept-for-ever",
 		"An uncertain record with RetainForever never expires, and Purge does not delete it.",
-		needs{declaresAtMostOnce, advanceableClock}, uncertainKeyIsKeptForEver,
+		needs{declaresAtMostOnce, harnessCanAdvanceClock}, uncertainKeyIsKeptForEver,
 	},
 	{
 		"guards/retention-counts-from-the-lapse",
 		"The retention of an uncertain record begins at the end of its lease, and after it the next claim begins a new generation.",
-		needs{declaresAtMostOnce}, retentionCountsFromLapse,
+		needs{declaresAtMostOnce}, retentionStartsAtLeaseEnd,
 	},
 	{
 		"guards/tombstone-follows-the-retention",
 		"After the retention of an uncertain record, claims return DecisionExpired until its tombstone is over.",
-		needs{declaresAtMostOnce, tombstones}, uncertainTombstone,
+		needs{declaresAtMostOnce, declaresTombstone}, uncertainKeyLeavesTombstone,
 	},
 }
 
 func liveAtMostOnceClaimIsInFlight(s *suite) {
-	p := atMostOnce(longDuration)
+	p := atMostOnceClaim(longDuration)
 	s.wantGranted(p)
 	res := s.wantDecision(driver.DecisionInFlight, withNewToken(p))
 	s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, longDuration)
 }
 
-// uncertainClaim returns an AtMostOnce claim whose lease has expired, and its result.
-func (s *suite) uncertainClaim() (driver.ClaimParams, driver.ClaimResult) {
-	p := atMostOnce(time.Millisecond)
+// makeUncertainKey returns an AtMostOnce claim whose lease has expired, and its result.
+func (s *suite) makeUncertainKey() (driver.ClaimParams, driver.ClaimResult) {
+	p := atMostOnceClaim(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
 	res := s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	return p, res
 }
 
 func lapsedAtMostOnceClaimIsUncertain(s *suite) {
-	p, won := s.uncertainClaim()
+	p, won := s.makeUncertainKey()
 	s.wantRecordUnchanged(p, func() {
 		for _, other := range []string{"mine", "other"} {
 			dup := withNewToken(p)
@@ -108,26 +108,26 @@ func lapsedAtMostOnceClaimIsUncertain(s *suite) {
 	})
 }
 
-func storedUncertainRuleWins(s *suite) {
-	p, _ := s.uncertainClaim()
-	taker := atLeastOnce(longDuration)
+func storedOnLapseUncertainWins(s *suite) {
+	p, _ := s.makeUncertainKey()
+	taker := atLeastOnceClaim(longDuration)
 	taker.Fingerprint = p.Fingerprint
 	s.wantRecordUnchanged(p, func() { s.wantDecision(driver.DecisionUncertain, taker) })
 }
 
-func storedTakeOverRuleWins(s *suite) {
-	s.wantGranted(atLeastOnce(time.Millisecond))
-	s.waitOut(time.Millisecond)
-	p := atMostOnce(time.Millisecond)
+func storedOnLapseTakeOverWins(s *suite) {
+	s.wantGranted(atLeastOnceClaim(time.Millisecond))
+	s.waitForExpiry(time.Millisecond)
+	p := atMostOnceClaim(time.Millisecond)
 	if res := s.wantGranted(p); !res.TookOver || res.OnLapse != driver.Uncertain {
 		s.Errorf("TookOver %v, OnLapse %v; want TookOver, Uncertain", res.TookOver, res.OnLapse)
 	}
-	s.waitOut(p.Lease)
-	s.wantDecision(driver.DecisionUncertain, atLeastOnce(longDuration))
+	s.waitForExpiry(p.Lease)
+	s.wantDecision(driver.DecisionUncertain, atLeastOnceClaim(longDuration))
 }
 
 func lateAtMostOnceOwnerCompletes(s *suite) {
-	p, _ := s.uncertainClaim()
+	p, _ := s.makeUncertainKey()
 	s.wantDecision(driver.DecisionUncertain, withNewToken(p))
 	s.complete(completeParams(p))
 	if res := s.wantDecision(driver.DecisionCompleted, withNewToken(p)); !bytes.Equal(res.Outcome, testOutcome) {
@@ -136,13 +136,13 @@ func lateAtMostOnceOwnerCompletes(s *suite) {
 }
 
 func renewedAtMostOnceClaimIsInFlight(s *suite) {
-	p, _ := s.uncertainClaim()
+	p, _ := s.makeUncertainKey()
 	s.renew(p, longDuration)
 	s.wantDecision(driver.DecisionInFlight, withNewToken(p))
 }
 
 func releasedAtMostOnceKeyRunsAgain(s *suite) {
-	p := atMostOnce(longDuration)
+	p := atMostOnceClaim(longDuration)
 	s.wantGranted(p)
 	s.release(p)
 	if res := s.wantGranted(withNewToken(p)); res.TookOver || res.Attempt != 2 {
@@ -150,10 +150,10 @@ func releasedAtMostOnceKeyRunsAgain(s *suite) {
 	}
 }
 
-func uncertainAtOnce(s *suite) {
-	p := atMostOnce(longDuration)
+func completeToUncertainBlocksKey(s *suite) {
+	p := atMostOnceClaim(longDuration)
 	won := s.wantGranted(p)
-	done := s.complete(toUncertain(p))
+	done := s.complete(uncertainCompleteParams(p))
 	s.wantRecordUnchanged(p, func() {
 		res := s.wantDecision(driver.DecisionUncertain, withNewToken(p))
 		s.wantSameTime("CompletedAt", res.CompletedAt, done.CompletedAt)
@@ -169,13 +169,13 @@ func uncertainAtOnce(s *suite) {
 }
 
 func uncertainKeyIsKeptForEver(s *suite) {
-	p, _ := s.uncertainClaim()
+	p, _ := s.makeUncertainKey()
 	second := withNewToken(p)
 	second.Key = key("completed to uncertain")
 	s.wantGranted(second)
-	s.complete(toUncertain(second))
+	s.complete(uncertainCompleteParams(second))
 	for range 3 {
-		s.waitOut(1000 * time.Hour)
+		s.waitForExpiry(1000 * time.Hour)
 		if _, ok := driver.As[driver.Purger](s.d); ok {
 			s.purge(100)
 		}
@@ -184,12 +184,12 @@ func uncertainKeyIsKeptForEver(s *suite) {
 	}
 }
 
-func retentionCountsFromLapse(s *suite) {
-	p := atMostOnce(s.shortDuration())
+func retentionStartsAtLeaseEnd(s *suite) {
+	p := atMostOnceClaim(s.shortDuration())
 	p.Retention = 200 * time.Millisecond
-	sent := s.now()
+	sent := s.elapsed()
 	won := s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	s.wantFreeAfter(p.Lease+p.Retention, sent, driver.DecisionUncertain, func() driver.ClaimResult {
 		res := s.claim(withNewToken(p))
 		if res.Decision == driver.DecisionUncertain {
@@ -201,12 +201,12 @@ func retentionCountsFromLapse(s *suite) {
 	})
 }
 
-func uncertainTombstone(s *suite) {
-	p := atMostOnce(time.Millisecond)
+func uncertainKeyLeavesTombstone(s *suite) {
+	p := atMostOnceClaim(time.Millisecond)
 	p.Retention, p.Tombstone = time.Millisecond, 300*time.Millisecond
-	sent := s.now()
+	sent := s.elapsed()
 	s.wantGranted(p)
-	s.waitOut(p.Lease + p.Retention)
+	s.waitForExpiry(p.Lease + p.Retention)
 	s.wantFreeAfter(p.Lease+p.Retention+p.Tombstone, sent, driver.DecisionExpired, func() driver.ClaimResult {
 		return s.claim(withNewToken(p))
 	})

@@ -70,31 +70,31 @@ type Network interface {
 	Deliver()
 }
 
-type driverKey struct{}
+type driverCtxKey struct{}
 
 // DriverFrom returns the tested driver. ctx must be the context that was passed to [Harness.Effect],
 // [Harness.Effects] or [Harness.InTransaction].
 func DriverFrom(ctx context.Context) (driver.Driver, bool) {
-	d, ok := ctx.Value(driverKey{}).(driver.Driver)
+	d, ok := ctx.Value(driverCtxKey{}).(driver.Driver)
 	return d, ok
 }
 
-type handleKey struct{}
+type handleCtxKey struct{}
 
 // HandleFrom is like [DriverFrom], but returns the handle that runs the transaction in ctx, which may be one from
 // [Harness.Peer]. Use it if only the client that has begun a transaction can write in it.
 func HandleFrom(ctx context.Context) (driver.Driver, bool) {
-	if d, ok := ctx.Value(handleKey{}).(driver.Driver); ok {
+	if d, ok := ctx.Value(handleCtxKey{}).(driver.Driver); ok {
 		return d, true
 	}
 	return DriverFrom(ctx)
 }
 
-func withHandle(ctx context.Context, d driver.Driver) context.Context {
+func contextWithHandle(ctx context.Context, d driver.Driver) context.Context {
 	if w, ok := d.(prefixingDriver); ok {
 		d = w.d
 	}
-	return context.WithValue(ctx, handleKey{}, d)
+	return context.WithValue(ctx, handleCtxKey{}, d)
 }
 
 // canAdvanceClock reports whether a case can advance the clock without waiting in real time.
@@ -129,12 +129,12 @@ func allCases() []testCase {
 	for _, group := range [][]testCase{
 		capabilityCases, claimCases, claimEndCases, leaseCases, takeoverCases,
 		fencingCases, atMostOnceCases, uncertaintyCases, resolvingCases, resolvingRaceCases,
-		transactionCases, rollbackCases, nestingCases, hidingCases, expiryCases, purgingCases, erasingCases,
+		transactionCases, rollbackCases, nestingCases, hideTransactionCases, expiryCases, purgingCases, erasingCases,
 		keyCases, outcomeCases, cancellationCases, goroutineCases, clockCases, waitingCases,
 		contentionCases, lateOwnerCases, formatCases,
 		inspectingCases, resumingCases, schedulingCases,
 		stepCases, correctingCases, ownerCases, abilityCases, wrapperCases,
-		executeCases, executeDeadCases, executeExactlyOnceCases, silenceCases,
+		executeCases, executeCrashCases, executeExactlyOnceCases, hungConnectionCases,
 	} {
 		all = append(all, group...)
 	}

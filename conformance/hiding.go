@@ -7,34 +7,34 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-var hidingCases = []testCase{
+var hideTransactionCases = []testCase{
 	{
 		"hiding/rollback-loses-no-hidden-effect",
 		"After driver.HideTransactions, the client does not write in the transaction, so a rollback cannot lose the effect " +
 			"of a nested AtLeastOnce or AtMostOnce function.",
-		needs{declaresExactlyOnce}, hiddenEffect,
+		needs{declaresExactlyOnce}, rollbackKeepsEffectOutsideTx,
 	},
 	{
 		"hiding/other-transactions-stay",
 		"Hiding an outer transaction does not hide one that has begun inside it.",
-		needs{declaresExactlyOnce, not(singleWriter)}, otherTransactionsStay,
+		needs{declaresExactlyOnce, not(declaresSingleWriter)}, hidingKeepsInnerTransaction,
 	},
 	{
 		"hiding/found-transaction-is-joined",
 		"FindTransaction sets driver.TransactionKey only in a transaction of the application, and Transact joins that transaction.",
-		needs{declaresExactlyOnce, finder, ownTransactions}, foundIsJoined,
+		needs{declaresExactlyOnce, isTransactionFinder, harnessHasInTransaction}, foundTransactionIsJoined,
 	},
 	{
 		"hiding/found-transaction-is-hidden",
 		"After FindTransaction and driver.HideTransactions, the transaction of the application is neither found nor written in.",
-		needs{declaresExactlyOnce, finder, ownTransactions}, foundIsHidden,
+		needs{declaresExactlyOnce, isTransactionFinder, harnessHasInTransaction}, foundTransactionCanBeHidden,
 	},
 }
 
 var errRollBack = errors.New("roll back")
 
-// tryHiddenWrite tries to write an effect as an AtLeastOnce function would, and reports whether that has succeeded.
-func (s *suite) tryHiddenWrite(ctx context.Context, id string) bool {
+// tryWriteWithTxHidden tries to write an effect as an AtLeastOnce function would, and reports whether that has succeeded.
+func (s *suite) tryWriteWithTxHidden(ctx context.Context, id string) bool {
 	defer func() { _ = recover() }() // Effect may panic if the context carries no transaction
 
 	ctx, cancel := context.WithTimeout(ctx, s.hangTimeout())
@@ -49,11 +49,11 @@ func (s *suite) wantRollback(err error) {
 	}
 }
 
-func hiddenEffect(s *suite) {
+func rollbackKeepsEffectOutsideTx(s *suite) {
 	id := newID()
 	written := false
-	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(newID()), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
-		written = s.tryHiddenWrite(ctx, id)
+	_, err := s.transactOn(s.d, s.ctx, exactlyOnceClaim(newID()), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
+		written = s.tryWriteWithTxHidden(ctx, id)
 		return driver.CompleteParams{}, errRollBack
 	})
 
@@ -63,13 +63,13 @@ func hiddenEffect(s *suite) {
 	}
 }
 
-func otherTransactionsStay(s *suite) {
+func hidingKeepsInnerTransaction(s *suite) {
 	id := newID()
 	write := s.failingTransactFunc(id, func() error { return errRollBack })
-	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(newID()), func(outer context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
+	_, err := s.transactOn(s.d, s.ctx, exactlyOnceClaim(newID()), func(outer context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		apart, cancel := context.WithTimeout(driver.HideTransactions(outer), s.hangTimeout())
 		defer cancel()
-		_, err := s.transactOn(s.d, apart, exactlyOnce(id), func(inner context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+		_, err := s.transactOn(s.d, apart, exactlyOnceClaim(id), func(inner context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 			return write(driver.HideOuterTransactions(inner, outer), c)
 		})
 		return driver.CompleteParams{}, err
@@ -89,13 +89,13 @@ func (s *suite) findTransaction(ctx context.Context, want bool) context.Context 
 	return ctx
 }
 
-func foundIsJoined(s *suite) {
+func foundTransactionIsJoined(s *suite) {
 	s.findTransaction(s.ctx, false)
 
 	id := newID()
 	joinAndReturn := func(end error) error {
 		return s.h.InTransaction(s.ctx, func(ctx context.Context) error {
-			p := exactlyOnce(id)
+			p := exactlyOnceClaim(id)
 			res, err := s.transactOn(s.d, s.findTransaction(ctx, true), p, s.effectFunc(p, id))
 			if err != nil {
 				return err
@@ -116,13 +116,13 @@ func foundIsJoined(s *suite) {
 	s.wantEffects(id, 1)
 }
 
-func foundIsHidden(s *suite) {
+func foundTransactionCanBeHidden(s *suite) {
 	id := newID()
 	written := false
 	err := s.h.InTransaction(s.ctx, func(ctx context.Context) error {
 		ctx = s.findTransaction(ctx, true)
 		s.findTransaction(driver.HideTransactions(ctx), false)
-		written = s.tryHiddenWrite(ctx, id)
+		written = s.tryWriteWithTxHidden(ctx, id)
 		return errRollBack
 	})
 

@@ -14,39 +14,39 @@ var inspectingCases = []testCase{
 	{
 		"inspecting/shows-the-record-as-it-is-now",
 		"Inspect returns each record as it is now by the store's clock, with everything that its claim and its completion stored.",
-		needs{declaresLeases, inspector}, inspectShows,
+		needs{declaresLeases, isInspector}, inspectShowsCurrentRecord,
 	},
 	{
 		"inspecting/shows-lapses",
 		"After the lease has expired, Inspect returns StateClaimed with LeaseLeft 0 for an AtLeastOnce record, and " +
 			"StateUncertain for an AtMostOnce record.",
-		needs{inspector, declaresAtLeastOnce, declaresAtMostOnce}, inspectShowsLapses,
+		needs{isInspector, declaresAtLeastOnce, declaresAtMostOnce}, inspectShowsExpiredLeases,
 	},
 	{
 		"inspecting/shows-expiry",
 		"After the retention of a record, Inspect returns StateExpired until its tombstone is over, and then no record.",
-		needs{declaresLeases, inspector}, inspectShowsExpiry,
+		needs{declaresLeases, isInspector}, inspectShowsExpiredRetention,
 	},
 	{
 		"inspecting/changes-nothing",
 		"Inspect changes nothing.",
-		needs{declaresLeases, inspector}, inspectChangesNothing,
+		needs{declaresLeases, isInspector}, inspectChangesNothing,
 	},
 	{
 		"inspecting/lists-every-record",
 		"List returns all records of a scope page by page, each at least once, and those of all scopes if none is given;" +
 			" KeySpace leaves out none of that key space.",
-		needs{declaresLeases, lister}, listsEveryRecord,
+		needs{declaresLeases, isLister}, listsEveryRecord,
 	},
 	{
 		"inspecting/lists-by-state",
 		"List with a state returns the records that are in this state now, and no others; SkipCompleted leaves out only completed records.",
-		needs{declaresLeases, lister}, listsByState,
+		needs{declaresLeases, isLister}, listsByState,
 	},
 	{
 		"inspecting/limit-is-above-zero",
 		"List with a limit below 1 is ErrInvalid.",
-		needs{lister}, listLimitIsChecked,
+		needs{isLister}, listLimitIsChecked,
 	},
 }
 
@@ -68,7 +68,7 @@ func (s *suite) wantState(p driver.ClaimParams, want driver.State) driver.Record
 	return res.Record
 }
 
-func inspectShows(s *suite) {
+func inspectShowsCurrentRecord(s *suite) {
 	p := s.claimParams()
 	p.Fingerprint = fingerprint("mine")
 	if s.inspect(p.Key).Found {
@@ -97,7 +97,7 @@ func inspectShows(s *suite) {
 
 	p.Key = key("uncertain")
 	won = s.wantGranted(p)
-	s.complete(toUncertain(p))
+	s.complete(uncertainCompleteParams(p))
 	r = s.wantState(p, driver.StateUncertain)
 	s.wantRecordOfClaim(r, p, won)
 	if r.LifeLeft != driver.RetainForever || len(r.Outcome) != 0 {
@@ -121,13 +121,13 @@ func (s *suite) wantRecordOfClaim(r driver.Record, p driver.ClaimParams, won dri
 	s.wantSameTime("ClaimedAt", r.ClaimedAt, won.ClaimedAt)
 }
 
-func inspectShowsLapses(s *suite) {
-	p := atLeastOnce(time.Millisecond)
+func inspectShowsExpiredLeases(s *suite) {
+	p := atLeastOnceClaim(time.Millisecond)
 	s.wantGranted(p)
-	g := atMostOnce(time.Millisecond)
+	g := atMostOnceClaim(time.Millisecond)
 	g.Key = key("at-most-once")
 	s.wantGranted(g)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	if r := s.wantState(p, driver.StateClaimed); r.LeaseLeft != 0 {
 		s.Errorf("LeaseLeft is %v after the lease has expired, want 0", r.LeaseLeft)
 	}
@@ -137,8 +137,8 @@ func inspectShowsLapses(s *suite) {
 	}
 }
 
-func inspectShowsExpiry(s *suite) {
-	if tombstones.met(s) {
+func inspectShowsExpiredRetention(s *suite) {
+	if declaresTombstone.isMet(s) {
 		p := s.makeExpiredKey(longDuration)
 		r := s.wantState(p, driver.StateExpired)
 		s.wantPositiveAtMost("LifeLeft", r.LifeLeft, longDuration)
@@ -152,7 +152,7 @@ func inspectShowsExpiry(s *suite) {
 	c := completeParams(p)
 	c.Retention = time.Millisecond
 	s.complete(c)
-	s.waitOut(c.Retention)
+	s.waitForExpiry(c.Retention)
 	if res := s.inspect(p.Key); res.Found {
 		s.Errorf("Inspect still returns an expired record, in %v", res.Record.State)
 	}
@@ -244,7 +244,7 @@ func listsByState(s *suite) {
 	for state, end := range map[driver.State]func(p driver.ClaimParams){
 		driver.StateClaimed:   func(driver.ClaimParams) {},
 		driver.StateCompleted: func(p driver.ClaimParams) { s.complete(completeParams(p)) },
-		driver.StateUncertain: func(p driver.ClaimParams) { s.complete(toUncertain(p)) },
+		driver.StateUncertain: func(p driver.ClaimParams) { s.complete(uncertainCompleteParams(p)) },
 		driver.StateReleased:  s.release,
 	} {
 		for i := range 3 {
@@ -255,11 +255,11 @@ func listsByState(s *suite) {
 			want[p.Key] = state
 		}
 	}
-	if declaresAtMostOnce.met(s) {
-		g := atMostOnce(time.Millisecond)
+	if declaresAtMostOnce.isMet(s) {
+		g := atMostOnceClaim(time.Millisecond)
 		g.Key = key("expired at-most-once")
 		s.wantGranted(g)
-		s.waitOut(g.Lease)
+		s.waitForExpiry(g.Lease)
 		want[g.Key] = driver.StateUncertain
 	}
 	for state := driver.StateClaimed; state <= driver.StateReleased; state++ {

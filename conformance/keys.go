@@ -12,22 +12,22 @@ var keyCases = []testCase{
 	{
 		"keys/bytes-distinguish",
 		"Keys with different bytes have different records, even if they differ only in case, accents, blanks, NUL or invalid UTF-8.",
-		needs{declaresLeases}, keyBytesDistinguish,
+		needs{declaresLeases}, keysAreComparedByteWise,
 	},
 	{
 		"keys/every-byte-distinguishes",
 		"Each of the 256 byte values makes another key, at the start, in the middle and at the end.",
-		needs{declaresLeases}, everyByteDistinguishes,
+		needs{declaresLeases}, everyByteValueMakesNewKey,
 	},
 	{
 		"keys/scope-and-id-stay-apart",
 		"Keys with different scopes and IDs have different records, even if scope and ID read the same when they are joined.",
-		needs{declaresLeases}, scopeAndIDStayApart,
+		needs{declaresLeases}, scopeAndIDDoNotCollide,
 	},
 	{
 		"keys/long-ones-are-whole",
 		"Keys with MaxKeyPart bytes in both parts are accepted, and are different even if only the last byte differs.",
-		needs{declaresLeases}, longKeysAreWhole,
+		needs{declaresLeases}, longKeysAreNotTruncated,
 	},
 }
 
@@ -46,7 +46,7 @@ func (s *suite) wantDistinctRecords(keys []driver.Key) {
 		if s.h.Bubble {
 			callers = 1 // so that all runs in a bubble are the same
 		}
-		s.parallel(callers, func(caller int) {
+		s.runConcurrently(callers, func(caller int) {
 			for i := caller; i < len(keys); i += callers {
 				p := s.claimParams()
 				p.Key = keys[i]
@@ -71,7 +71,7 @@ func (s *suite) wantDistinctRecords(keys []driver.Key) {
 	})
 }
 
-func keyBytesDistinguish(s *suite) {
+func keysAreComparedByteWise(s *suite) {
 	ids := []string{
 		"Abc", "abc", "ABC", "abc ", " abc", "abc\t", "abc\n", "abc\x00",
 		"ábc", "a\u0301bc", "ß", "ss", "SS", "ı", "i", "İ", "K", "\u212a",
@@ -85,7 +85,7 @@ func keyBytesDistinguish(s *suite) {
 	s.wantDistinctRecords(keys)
 }
 
-func everyByteDistinguishes(s *suite) {
+func everyByteValueMakesNewKey(s *suite) {
 	var keys []driver.Key
 	for b := range 256 {
 		c := string([]byte{byte(b)})
@@ -94,7 +94,7 @@ func everyByteDistinguishes(s *suite) {
 	s.wantDistinctRecords(keys)
 }
 
-func scopeAndIDStayApart(s *suite) {
+func scopeAndIDDoNotCollide(s *suite) {
 	s.wantDistinctRecords([]driver.Key{
 		{Scope: "a:b", ID: "c"}, {Scope: "a", ID: "b:c"},
 		{Scope: "a", ID: "bc"}, {Scope: "ab", ID: "c"},
@@ -105,7 +105,7 @@ func scopeAndIDStayApart(s *suite) {
 	})
 }
 
-func longKeysAreWhole(s *suite) {
+func longKeysAreNotTruncated(s *suite) {
 	var keys []driver.Key
 	for _, unit := range []string{"k", "é", "🔑", "\x00", "\xff"} {
 		most := strings.Repeat(unit, driver.MaxKeyPart/len(unit))

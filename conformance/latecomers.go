@@ -14,32 +14,32 @@ var lateOwnerCases = []testCase{
 		"contention/late-completion-or-takeover",
 		"If an owner whose lease has expired completes its claim while others claim the key, either it succeeds and they get " +
 			"the outcome, or one of them takes over and it gets ErrLost.",
-		needs{declaresAtLeastOnce}, lateCompletionOrTakeover,
+		needs{declaresAtLeastOnce}, lateCompleteRacesWithTakeover,
 	},
 	{
 		"contention/late-renewal-or-takeover",
 		"If an owner whose lease has expired renews its claim while others claim the key, either it succeeds and they get " +
 			"DecisionInFlight, or one of them takes over and it gets ErrLost.",
-		needs{declaresAtLeastOnce}, lateRenewalOrTakeover,
+		needs{declaresAtLeastOnce}, lateRenewRacesWithTakeover,
 	},
 	{
 		"contention/late-release-or-takeover",
 		"If an owner whose lease has expired releases its claim while others claim the key, at most one of them is granted the " +
 			"key, and the release does not take it away again.",
-		needs{declaresAtLeastOnce}, lateReleaseOrTakeover,
+		needs{declaresAtLeastOnce}, lateReleaseRacesWithTakeover,
 	},
 }
 
-func lateCompletionOrTakeover(s *suite) {
-	handles := s.handles(4)
+func lateCompleteRacesWithTakeover(s *suite) {
+	handles := s.openHandles(4)
 	for round := range 10 {
-		p := atLeastOnce(time.Millisecond)
+		p := atLeastOnceClaim(time.Millisecond)
 		p.Key = key(fmt.Sprint("round", round))
 		s.wantGranted(p)
-		s.waitOut(p.Lease)
+		s.waitForExpiry(p.Lease)
 		p.Lease = longDuration
 		var completed, granted atomic.Int32
-		s.parallel(8, func(i int) {
+		s.runConcurrently(8, func(i int) {
 			d := handles[i%len(handles)]
 			if i == 0 {
 				if _, err := d.Complete(s.ctx, completeParams(p)); err == nil {
@@ -63,15 +63,15 @@ func (s *suite) raceLateOwnerWithTakeover(
 	call func(d driver.Driver, p driver.ClaimParams) error,
 	checkRound func(p driver.ClaimParams, err error, winners []driver.ClaimParams),
 ) {
-	handles := s.handles(4)
+	handles := s.openHandles(4)
 	for round := range 10 {
-		p := withKeyID(atLeastOnce(time.Millisecond), fmt.Sprint("round", round))
+		p := withKeyID(atLeastOnceClaim(time.Millisecond), fmt.Sprint("round", round))
 		s.wantGranted(p)
-		s.waitOut(p.Lease)
+		s.waitForExpiry(p.Lease)
 		callers := make([]driver.ClaimParams, 8)
 		granted := make([]bool, len(callers))
 		var err error
-		s.race(round, len(callers), func(i int) {
+		s.runStaggered(round, len(callers), func(i int) {
 			d := handles[i%len(handles)]
 			if i == 0 {
 				err = call(d, p)
@@ -91,7 +91,7 @@ func (s *suite) raceLateOwnerWithTakeover(
 	}
 }
 
-func lateRenewalOrTakeover(s *suite) {
+func lateRenewRacesWithTakeover(s *suite) {
 	s.raceLateOwnerWithTakeover(func(d driver.Driver, p driver.ClaimParams) error {
 		_, err := d.Renew(s.ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: longDuration})
 		return err
@@ -109,7 +109,7 @@ func lateRenewalOrTakeover(s *suite) {
 	})
 }
 
-func lateReleaseOrTakeover(s *suite) {
+func lateReleaseRacesWithTakeover(s *suite) {
 	s.raceLateOwnerWithTakeover(func(d driver.Driver, p driver.ClaimParams) error {
 		_, err := d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token})
 		return err

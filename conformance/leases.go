@@ -35,18 +35,18 @@ var leaseCases = []testCase{
 	{
 		"leases/lapsed-owner-still-owns",
 		"After its lease has expired, the owner can still renew, complete and release its claim, unless another claim has taken over the key.",
-		needs{declaresAtLeastOnce}, lapsedOwnerStillOwns,
+		needs{declaresAtLeastOnce}, ownerKeepsKeyUntilTakeover,
 	},
 	{
 		"leases/lapsed-claim-knows-itself",
 		"A claim that is sent again after its lease has expired is granted with Own and no lease left, and does not renew the lease.",
-		needs{declaresAtLeastOnce}, func(s *suite) { s.lapsedClaimKnowsItself(atLeastOnce(time.Millisecond)) },
+		needs{declaresAtLeastOnce}, func(s *suite) { s.checkExpiredClaimGetsOwn(atLeastOnceClaim(time.Millisecond)) },
 	},
 }
 
 func (s *suite) leaseEndsOnTime(ttl time.Duration) {
-	p := atLeastOnce(ttl)
-	sent := s.now()
+	p := atLeastOnceClaim(ttl)
+	sent := s.elapsed()
 	s.wantGranted(p)
 	s.wantFreeAfter(ttl, sent, driver.DecisionInFlight, func() driver.ClaimResult {
 		res := s.claim(withNewToken(p))
@@ -61,17 +61,17 @@ func (s *suite) leaseEndsOnTime(ttl time.Duration) {
 // decision until d has elapsed, and a granted claim afterwards. sent is the time at which the request that started the
 // lease or retention was sent; that request must have returned before wantFreeAfter is called.
 func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, claim func() driver.ClaimResult) {
-	began := s.now()
+	began := s.elapsed()
 	for {
-		asked := s.now()
+		asked := s.elapsed()
 		switch res := claim(); res.Decision {
 		case driver.DecisionClaimed:
-			if at := s.now() - sent; at < d {
+			if at := s.elapsed() - sent; at < d {
 				s.Errorf("the key was free after %v, want %v", at, d)
 			}
 			return
 		case while:
-			if late := asked - began - d; late > 2*s.caps.ClockPrecision+s.skew() {
+			if late := asked - began - d; late > 2*s.caps.ClockPrecision+s.maxLeaseSkew() {
 				s.Fatalf("the key was not free %v after its end", late)
 			}
 		default:
@@ -83,11 +83,11 @@ func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, clai
 
 func shortLeasesRoundUp(s *suite) {
 	for _, ttl := range []time.Duration{1, 500 * time.Microsecond} {
-		p := atLeastOnce(ttl)
+		p := atLeastOnceClaim(ttl)
 		p.Key = key(ttl.String())
 		res := s.wantGranted(p)
 		s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, max(ttl, s.caps.ClockPrecision))
-		s.waitOut(ttl)
+		s.waitForExpiry(ttl)
 		if next := s.wantGranted(withNewToken(p)); !next.TookOver {
 			s.Errorf("the next claim is not a takeover")
 		}
@@ -95,26 +95,26 @@ func shortLeasesRoundUp(s *suite) {
 }
 
 func renewalKeepsTheKey(s *suite) {
-	p := atLeastOnce(s.shortDuration())
+	p := atLeastOnceClaim(s.shortDuration())
 	s.wantGranted(p)
 	s.wantPositiveAtMost("LeaseLeft", s.renew(p, longDuration).LeaseLeft, longDuration)
-	s.waitOut(2 * p.Lease)
+	s.waitForExpiry(2 * p.Lease)
 	res := s.wantDecision(driver.DecisionInFlight, withNewToken(p))
 	s.wantPositiveAtMost("LeaseLeft for another caller", res.LeaseLeft, longDuration)
 	s.complete(completeParams(p))
 }
 
 func renewedLeaseEnds(s *suite) {
-	p := atLeastOnce(time.Millisecond)
+	p := atLeastOnceClaim(time.Millisecond)
 	s.wantGranted(p)
-	sent := s.now()
+	sent := s.elapsed()
 	s.renew(p, 300*time.Millisecond)
 	s.wantFreeAfter(300*time.Millisecond, sent, driver.DecisionInFlight, func() driver.ClaimResult {
 		return s.claim(withNewToken(p))
 	})
 }
 
-func lapsedOwnerStillOwns(s *suite) {
+func ownerKeepsKeyUntilTakeover(s *suite) {
 	for what, end := range map[string]func(p driver.ClaimParams){
 		"renew": func(p driver.ClaimParams) {
 			s.renew(p, longDuration)
@@ -131,17 +131,17 @@ func lapsedOwnerStillOwns(s *suite) {
 			}
 		},
 	} {
-		p := atLeastOnce(time.Millisecond)
+		p := atLeastOnceClaim(time.Millisecond)
 		p.Key = key(what)
 		s.wantGranted(p)
-		s.waitOut(p.Lease)
+		s.waitForExpiry(p.Lease)
 		end(p)
 	}
 }
 
-func (s *suite) lapsedClaimKnowsItself(p driver.ClaimParams) {
+func (s *suite) checkExpiredClaimGetsOwn(p driver.ClaimParams) {
 	won := s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	p.Lease = longDuration
 	res := s.wantGranted(p)
 	if !res.Own || res.Fence != won.Fence || res.Attempt != won.Attempt || res.LeaseLeft != 0 {

@@ -9,30 +9,30 @@ import (
 
 // Each cell of the table equals or begins with one of these strings.
 const (
-	kept         = "✓"
-	broken       = "**fails**"
-	knownFailure = "known failure: "
-	unproven     = "**unproven**: "
-	needsWord    = "needs "
+	cellPassed             = "✓"
+	cellFailed             = "**fails**"
+	cellKnownFailurePrefix = "known failure: "
+	cellUnprovenPrefix     = "**unproven**: "
+	needsPrefix            = "needs "
 )
 
-// matrix contains the results of all drivers, for a Markdown table with one row for each case and one column for each
+// resultTable contains the results of all drivers, for a Markdown table with one row for each case and one column for each
 // driver.
-type matrix map[string]column // by driver
+type resultTable map[string]resultColumn // by driver
 
-// column contains the results of a driver, by the name of the case.
-type column map[string]string
+// resultColumn contains the results of a driver, by the name of the case.
+type resultColumn map[string]string
 
-// severity returns a higher number for a worse result.
-func severity(cell string) int {
+// cellSeverity returns a higher number for a worse result.
+func cellSeverity(cell string) int {
 	switch {
-	case cell == broken:
+	case cell == cellFailed:
 		return 4
-	case strings.HasPrefix(cell, knownFailure):
+	case strings.HasPrefix(cell, cellKnownFailurePrefix):
 		return 3
-	case strings.HasPrefix(cell, unproven):
+	case strings.HasPrefix(cell, cellUnprovenPrefix):
 		return 2
-	case cell == kept:
+	case cell == cellPassed:
 		return 1
 	default:
 		return 0
@@ -40,9 +40,9 @@ func severity(cell string) int {
 }
 
 // mergeWorse merges the results of another run of the same driver into c. The worse result of each case counts.
-func (c column) mergeWorse(other column) {
+func (c resultColumn) mergeWorse(other resultColumn) {
 	for name, cell := range other {
-		if c[name] == "" || severity(cell) > severity(c[name]) {
+		if c[name] == "" || cellSeverity(cell) > cellSeverity(c[name]) {
 			c[name] = cell
 		}
 	}
@@ -51,13 +51,13 @@ func (c column) mergeWorse(other column) {
 const reportHeader = `# Conformance
 
 Each row is a test case of [package conformance](https://pkg.go.dev/github.com/idem-go/idem/conformance) and the rule that it
-checks. ` + kept + ` means that the driver keeps the rule. "needs" means that the case does not apply, because the driver or its test
+checks. ` + cellPassed + ` means that the driver keeps the rule. "needs" means that the case does not apply, because the driver or its test
 does not have what the cell names. "unproven" means that the rule applies, but was not tested.
 ` + "`go test -conformance.report=FILE`" + ` writes this file.
 `
 
 // String returns the report. The same results always give the same text.
-func (m matrix) String() string {
+func (m resultTable) String() string {
 	drivers := slices.Sorted(maps.Keys(m))
 	var b strings.Builder
 	b.WriteString(reportHeader + "\n")
@@ -67,7 +67,7 @@ func (m matrix) String() string {
 		title    string
 		severity int
 	}{{"rules kept", 1}, {"not applicable", 0}, {"unproven", 2}, {"known failures", 3}, {"failures", 4}} {
-		writeRow(&b, sum.title, mapStrings(drivers, func(d string) string { return strconv.Itoa(m[d].count(sum.severity)) }))
+		writeRow(&b, sum.title, mapStrings(drivers, func(d string) string { return strconv.Itoa(m[d].countWithSeverity(sum.severity)) }))
 	}
 	group := ""
 	for _, c := range Cases() {
@@ -83,9 +83,9 @@ func (m matrix) String() string {
 	return b.String()
 }
 
-func (c column) count(severe int) (n int) {
+func (c resultColumn) countWithSeverity(severe int) (n int) {
 	for _, one := range Cases() {
-		if cell := c[one.Name]; cell != "" && severity(cell) == severe {
+		if cell := c[one.Name]; cell != "" && cellSeverity(cell) == severe {
 			n++
 		}
 	}
@@ -114,10 +114,10 @@ func writeSeparatorRow(b *strings.Builder, columns int) {
 	b.WriteString("|---" + strings.Repeat("|---", columns) + "|\n")
 }
 
-// parseMatrix parses a text that String has returned. Cases that no longer exist are parsed too, but [matrix.String]
+// parseResultTable parses a text that String has returned. Cases that no longer exist are parsed too, but [resultTable.String]
 // does not print them.
-func parseMatrix(text string) matrix {
-	m := make(matrix)
+func parseResultTable(text string) resultTable {
+	m := make(resultTable)
 	var group string
 	var drivers []string
 	for line := range strings.Lines(text) {
@@ -135,7 +135,7 @@ func parseMatrix(text string) matrix {
 			name, _, _ := strings.Cut(strings.TrimPrefix(cells[0], "**"), "**")
 			for i, d := range drivers {
 				if m[d] == nil {
-					m[d] = make(column)
+					m[d] = make(resultColumn)
 				}
 				m[d][group+"/"+name] = cells[i+1]
 			}

@@ -53,7 +53,7 @@ func (f sessions) fault(name string) fault {
 
 func inSession(ctx context.Context, fn func(context.Context) error) error {
 	d, _ := DriverFrom(ctx)
-	p := driver.TransactParams{Claim: exactlyOnce(newID())}
+	p := driver.TransactParams{Claim: exactlyOnceClaim(newID())}
 	_, err := d.(*mutant).Store.Transact(ctx, p, func(tx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		s := &session{tx: tx.Value(driver.TransactionKey{})}
 		return completeParams(p.Claim), fn(context.WithValue(ctx, sessionKey{}, s))

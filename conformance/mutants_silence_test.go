@@ -19,7 +19,7 @@ var silenceFaults = []fault{
 func TestDriverThatReplacesItsSilentConnectionPasses(t *testing.T) {
 	t.Parallel()
 	h := fault{harness: withWire(wireFault{})}.harnessFor(true)
-	for _, c := range silenceCases {
+	for _, c := range hungConnectionCases {
 		if r := c.execute(t, h); r.Failed() || r.Skipped() {
 			t.Errorf("%s did not pass:\n%s", c.name, r.text())
 		}

@@ -87,7 +87,7 @@ func (f fault) breaks(t *testing.T) []string {
 	t.Helper()
 	var failed []string
 	for _, c := range allCases() {
-		if c.execute(t, f.harnessFor(!c.needs.has(skewed))).Failed() {
+		if c.execute(t, f.harnessFor(!c.needs.has(harnessHasSkewed))).Failed() {
 			failed = append(failed, c.name)
 		}
 	}

@@ -203,7 +203,7 @@ var transactionFaults = []fault{
 	}},
 	{name: "does not join", transact: func(m *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error) {
 		if m.Effect(ctx, "nested") == nil {
-			ctx = context.WithValue(context.Background(), driverKey{}, driver.Driver(m))
+			ctx = context.WithValue(context.Background(), driverCtxKey{}, driver.Driver(m))
 		}
 		return next(ctx, p, fn)
 	}},

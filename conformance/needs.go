@@ -9,8 +9,8 @@ import (
 
 // need is something that a case needs.
 type need struct {
-	what string
-	met  func(s *suite) bool
+	description string
+	isMet       func(s *suite) bool
 }
 
 type needs []need
@@ -19,16 +19,16 @@ type needs []need
 func (n needs) String() string {
 	words := make([]string, len(n))
 	for i := range n {
-		words[i] = n[i].what
+		words[i] = n[i].description
 	}
 	return strings.Join(words, ", ")
 }
 
-// missing returns the first need that is not met, or "" if all are.
-func (n needs) missing(s *suite) string {
+// firstUnmet returns the first need that is not met, or "" if all are.
+func (n needs) firstUnmet(s *suite) string {
 	for _, one := range n {
-		if !one.met(s) {
-			return one.what
+		if !one.isMet(s) {
+			return one.description
 		}
 	}
 	return ""
@@ -36,56 +36,56 @@ func (n needs) missing(s *suite) string {
 
 // has reports whether the list contains the need.
 func (n needs) has(other need) bool {
-	return slices.ContainsFunc(n, func(one need) bool { return one.what == other.what })
+	return slices.ContainsFunc(n, func(one need) bool { return one.description == other.description })
 }
 
 var (
-	declaresAtLeastOnce = declares(driver.AtLeastOnce)
-	declaresAtMostOnce  = declares(driver.AtMostOnce)
-	declaresExactlyOnce = declares(driver.ExactlyOnce)
+	declaresAtLeastOnce = declaresGuarantee(driver.AtLeastOnce)
+	declaresAtMostOnce  = declaresGuarantee(driver.AtMostOnce)
+	declaresExactlyOnce = declaresGuarantee(driver.ExactlyOnce)
 	lacksExactlyOnce    = not(declaresExactlyOnce)
-	tombstones          = feature(driver.FeatureTombstone, "FeatureTombstone")
-	reconciling         = feature(driver.FeatureReconcile, "FeatureReconcile")
-	correcting          = feature(driver.FeatureCorrect, "FeatureCorrect")
-	declaresNotBegun    = feature(driver.FeatureNotBegun, "FeatureNotBegun")
-	firstInput          = feature(driver.FeatureFirstInput, "FeatureFirstInput")
-	erasing             = feature(driver.FeatureErase, "FeatureErase")
-	counting            = feature(driver.FeatureCount, "FeatureCount")
-	dueTimes            = feature(driver.FeatureDueAt, "FeatureDueAt")
+	declaresTombstone   = declaresFeature(driver.FeatureTombstone, "FeatureTombstone")
+	declaresReconcile   = declaresFeature(driver.FeatureReconcile, "FeatureReconcile")
+	declaresCorrect     = declaresFeature(driver.FeatureCorrect, "FeatureCorrect")
+	declaresNotBegun    = declaresFeature(driver.FeatureNotBegun, "FeatureNotBegun")
+	declaresFirstInput  = declaresFeature(driver.FeatureFirstInput, "FeatureFirstInput")
+	declaresErase       = declaresFeature(driver.FeatureErase, "FeatureErase")
+	declaresCount       = declaresFeature(driver.FeatureCount, "FeatureCount")
+	declaresDueAt       = declaresFeature(driver.FeatureDueAt, "FeatureDueAt")
 
-	inspector  = implements[driver.Inspector]("an Inspector")
-	lister     = implements[driver.Lister]("a Lister")
-	resolver   = implements[driver.Resolver]("a Resolver")
-	purger     = implements[driver.Purger]("a Purger")
-	resumer    = implements[driver.Resumer]("a Resumer")
-	scheduler  = implements[driver.Scheduler]("a Scheduler")
-	stepKeeper = implements[driver.StepKeeper]("a StepKeeper")
-	overlapper = implements[driver.Overlapper]("an Overlapper")
-	finder     = implements[driver.TransactionFinder]("a TransactionFinder")
+	isInspector         = implements[driver.Inspector]("an Inspector")
+	isLister            = implements[driver.Lister]("a Lister")
+	isResolver          = implements[driver.Resolver]("a Resolver")
+	isPurger            = implements[driver.Purger]("a Purger")
+	isResumer           = implements[driver.Resumer]("a Resumer")
+	isScheduler         = implements[driver.Scheduler]("a Scheduler")
+	isStepKeeper        = implements[driver.StepKeeper]("a StepKeeper")
+	isOverlapper        = implements[driver.Overlapper]("an Overlapper")
+	isTransactionFinder = implements[driver.TransactionFinder]("a TransactionFinder")
 
-	savepoints      = need{"savepoints", func(s *suite) bool { return !s.caps.NoSavepoints }}
-	singleWriter    = need{"SingleWriter", func(s *suite) bool { return s.caps.SingleWriter }}
-	ownTransactions = need{"InTransaction", func(s *suite) bool { return s.h.InTransaction != nil }}
+	hasSavepoints           = need{"savepoints", func(s *suite) bool { return !s.caps.NoSavepoints }}
+	declaresSingleWriter    = need{"SingleWriter", func(s *suite) bool { return s.caps.SingleWriter }}
+	harnessHasInTransaction = need{"InTransaction", func(s *suite) bool { return s.h.InTransaction != nil }}
 
 	declaresLeases = need{"AtLeastOnce or AtMostOnce", func(s *suite) bool {
-		return declaresAtLeastOnce.met(s) || declaresAtMostOnce.met(s)
+		return declaresAtLeastOnce.isMet(s) || declaresAtMostOnce.isMet(s)
 	}}
-	advanceableClock = need{"Bubble or Advance", func(s *suite) bool {
+	harnessCanAdvanceClock = need{"Bubble or Advance", func(s *suite) bool {
 		return s.h.canAdvanceClock()
 	}}
-	shared          = need{"Shared", func(s *suite) bool { return s.caps.Shared }}
-	skewed          = need{"Skewed", func(s *suite) bool { return s.h.Skewed != nil }}
-	interrupts      = need{"Interrupt", func(s *suite) bool { return s.h.Interrupt != nil }}
-	remote          = need{"Remote", func(s *suite) bool { return s.h.Remote != nil }}
-	searchableStore = need{"Contains", func(s *suite) bool { return s.h.Contains != nil }}
-	limited         = need{"a MaxOutcome", func(s *suite) bool { return s.caps.MaxOutcome > 0 }}
+	declaresShared      = need{"Shared", func(s *suite) bool { return s.caps.Shared }}
+	harnessHasSkewed    = need{"Skewed", func(s *suite) bool { return s.h.Skewed != nil }}
+	harnessHasInterrupt = need{"Interrupt", func(s *suite) bool { return s.h.Interrupt != nil }}
+	harnessHasRemote    = need{"Remote", func(s *suite) bool { return s.h.Remote != nil }}
+	harnessHasContains  = need{"Contains", func(s *suite) bool { return s.h.Contains != nil }}
+	declaresMaxOutcome  = need{"a MaxOutcome", func(s *suite) bool { return s.caps.MaxOutcome > 0 }}
 )
 
-func declares(g driver.Guarantee) need {
+func declaresGuarantee(g driver.Guarantee) need {
 	return need{g.String(), func(s *suite) bool { return s.caps.Guarantees.Has(g) }}
 }
 
-func feature(f driver.Features, name string) need {
+func declaresFeature(f driver.Features, name string) need {
 	return need{name, func(s *suite) bool { return s.caps.Features.Has(f) }}
 }
 
@@ -97,5 +97,5 @@ func implements[T any](name string) need {
 }
 
 func not(n need) need {
-	return need{"no " + n.what, func(s *suite) bool { return !n.met(s) }}
+	return need{"no " + n.description, func(s *suite) bool { return !n.isMet(s) }}
 }

@@ -11,60 +11,60 @@ var nestingCases = []testCase{
 	{
 		"nesting/inner-joins-the-outer",
 		"Transact in the context of another transaction of the store joins it, returns Joined, and is committed together with it.",
-		needs{declaresExactlyOnce}, innerJoins,
+		needs{declaresExactlyOnce}, innerTransactionJoinsOuter,
 	},
 	{
 		"nesting/inner-failure-rolls-back-the-inner",
 		"If the fn of a joined transaction fails, only its own effect and claim are rolled back, its error is returned " +
 			"unchanged, and the outer transaction continues.",
-		needs{declaresExactlyOnce, savepoints}, innerFailure,
+		needs{declaresExactlyOnce, hasSavepoints}, innerFailureRollsBackOnlyInner,
 	},
 	{
 		"nesting/inner-failure-fails-the-whole",
 		"With NoSavepoints, nothing is committed after the fn of a joined transaction has failed or panicked, even if the " +
 			"outer fn ignores that and goes on writing.",
-		needs{declaresExactlyOnce, not(savepoints)}, innerFailsTheWhole,
+		needs{declaresExactlyOnce, not(hasSavepoints)}, innerFailureRollsBackOuter,
 	},
 	{
 		"nesting/held-inner-key-commits-all-or-nothing",
 		"With NoSavepoints, a joined transaction whose key another one holds is DecisionInFlight, or else it and the outer " +
 			"one return ErrConflict and commit nothing.",
-		needs{declaresExactlyOnce, not(savepoints), not(singleWriter)}, innerKeyIsHeld,
+		needs{declaresExactlyOnce, not(hasSavepoints), not(declaresSingleWriter)}, heldInnerKeyIsAllOrNothing,
 	},
 	{
 		"nesting/outer-failure-takes-the-inner-with-it",
 		"If the outer fn fails, a joined transaction that had succeeded is rolled back too.",
-		needs{declaresExactlyOnce}, outerFailure,
+		needs{declaresExactlyOnce}, outerFailureRollsBackInner,
 	},
 	{
 		"nesting/completed-inner-replays",
 		"A joined transaction of a completed key is DecisionCompleted and does not call fn.",
-		needs{declaresExactlyOnce}, innerReplays,
+		needs{declaresExactlyOnce}, innerTransactionReplays,
 	},
 	{
 		"nesting/claim-inside-is-refused-or-apart",
 		"A claim inside a transaction returns ErrNested at once if the driver is a SingleWriter, and otherwise is not a part " +
 			"of the transaction: others see it, and a rollback does not remove it.",
-		needs{declaresExactlyOnce, declaresLeases}, claimInside,
+		needs{declaresExactlyOnce, declaresLeases}, claimInTxIsRefusedOrSeparate,
 	},
 	{
 		"nesting/hidden-transaction-is-not-joined",
 		"The context of fn carries the transaction under driver.TransactionKey, and if a context hides it, Transact returns " +
 			"ErrNested at once if the driver is a SingleWriter, and otherwise begins another transaction.",
-		needs{declaresExactlyOnce}, hiddenTransaction,
+		needs{declaresExactlyOnce}, hiddenTransactionIsNotJoined,
 	},
 }
 
-func hiddenTransaction(s *suite) {
+func hiddenTransactionIsNotJoined(s *suite) {
 	outer, inner := newID(), newID()
 	failure := errors.New("outer fn failed")
-	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(outer), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
+	_, err := s.transactOn(s.d, s.ctx, exactlyOnceClaim(outer), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		if ctx.Value(driver.TransactionKey{}) == nil {
 			s.Errorf("the context of fn carries nothing under driver.TransactionKey")
 		}
 		ctx, cancel := context.WithTimeout(ctx, s.hangTimeout())
 		defer cancel()
-		q := exactlyOnce(inner)
+		q := exactlyOnceClaim(inner)
 		res, err := s.transactOn(s.d, driver.HideTransactions(ctx), q, s.effectFunc(q, inner))
 		switch {
 		case s.caps.SingleWriter && !errors.Is(err, driver.ErrNested):
@@ -82,11 +82,11 @@ func hiddenTransaction(s *suite) {
 	}
 }
 
-func innerJoins(s *suite) {
+func innerTransactionJoinsOuter(s *suite) {
 	outer, inner := newID(), newID()
-	p := exactlyOnce(outer)
+	p := exactlyOnceClaim(outer)
 	res := s.transact(p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-		q := exactlyOnce(inner)
+		q := exactlyOnceClaim(inner)
 		res, err := s.transactOn(s.d, ctx, q, s.effectFunc(q, inner))
 		if err != nil {
 			return driver.CompleteParams{}, err
@@ -101,31 +101,31 @@ func innerJoins(s *suite) {
 	}
 	for _, id := range []string{outer, inner} {
 		s.wantEffects(id, 1)
-		if d := s.transact(exactlyOnce(id), s.failIfCalled).Claim.Decision; d != driver.DecisionCompleted {
+		if d := s.transact(exactlyOnceClaim(id), s.failIfCalled).Claim.Decision; d != driver.DecisionCompleted {
 			s.Errorf("after the commit, a claim returned %v; want Completed", d)
 		}
 	}
 }
 
-func innerFailure(s *suite) {
+func innerFailureRollsBackOnlyInner(s *suite) {
 	outer, inner := newID(), newID()
-	p := exactlyOnce(outer)
+	p := exactlyOnceClaim(outer)
 	failure := errors.New("inner fn failed")
 	s.transact(p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-		_, err := s.transactOn(s.d, ctx, exactlyOnce(inner), s.failingTransactFunc(inner, func() error { return failure }))
+		_, err := s.transactOn(s.d, ctx, exactlyOnceClaim(inner), s.failingTransactFunc(inner, func() error { return failure }))
 		if err != failure { //nolint:errorlint // the error must be unchanged
 			s.Errorf("the inner Transact returned %v, want fn's error unchanged", err)
 		}
 		return s.effectFunc(p, outer)(ctx, c)
 	})
 	s.wantEffects(outer, 1)
-	s.wantRolledBack(exactlyOnce(inner), inner)
+	s.wantRolledBack(exactlyOnceClaim(inner), inner)
 }
 
 // transactAround runs a transaction that writes the effect id before and after it calls inner. It ignores a panic of inner, and
 // an error of the second write.
 func (s *suite) transactAround(id string, inner func(ctx context.Context)) error {
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		if err := s.h.Effect(ctx, id); err != nil {
 			s.Errorf("Effect returned %v", err)
@@ -140,39 +140,39 @@ func (s *suite) transactAround(id string, inner func(ctx context.Context)) error
 	return err
 }
 
-func innerFailsTheWhole(s *suite) {
+func innerFailureRollsBackOuter(s *suite) {
 	for how, end := range map[string]func() error{
 		"failed":   func() error { return errRollBack },
 		"panicked": func() error { panic(errRollBack) },
 	} {
 		outer, inner := newID(), newID()
 		err := s.transactAround(outer, func(ctx context.Context) {
-			_, err := s.transactOn(s.d, ctx, exactlyOnce(inner), s.failingTransactFunc(inner, end))
+			_, err := s.transactOn(s.d, ctx, exactlyOnceClaim(inner), s.failingTransactFunc(inner, end))
 			s.wantRollback(err)
 		})
 
 		if err == nil || isTransient(err) {
 			s.Errorf("after the inner fn %s, the outer Transact returned %v; want an error that is not retried", how, err)
 		}
-		s.wantRolledBack(exactlyOnce(inner), inner)
-		s.wantRolledBack(exactlyOnce(outer), outer)
+		s.wantRolledBack(exactlyOnceClaim(inner), inner)
+		s.wantRolledBack(exactlyOnceClaim(outer), outer)
 	}
 }
 
-func innerKeyIsHeld(s *suite) {
+func heldInnerKeyIsAllOrNothing(s *suite) {
 	outer, inner := newID(), newID()
-	s.whileTransactionOpen(exactlyOnce(inner), inner, func() {
+	s.whileTransactionOpen(exactlyOnceClaim(inner), inner, func() {
 		var res driver.TransactResult
 		var innerErr error
 		err := s.transactAround(outer, func(ctx context.Context) {
-			res, innerErr = s.transactOn(s.d, ctx, exactlyOnce(inner), s.failIfCalled)
+			res, innerErr = s.transactOn(s.d, ctx, exactlyOnceClaim(inner), s.failIfCalled)
 		})
 
 		switch {
 		case innerErr == nil && err == nil && res.Claim.Decision == driver.DecisionInFlight:
 			s.wantEffects(outer, 2)
 		case errors.Is(innerErr, driver.ErrConflict) && errors.Is(err, driver.ErrConflict):
-			s.wantRolledBack(exactlyOnce(outer), outer)
+			s.wantRolledBack(exactlyOnceClaim(outer), outer)
 		default:
 			s.Errorf("the inner Transact returned %v, %v, and the outer one %v; want InFlight and a commit, or ErrConflict twice",
 				res.Claim.Decision, innerErr, err)
@@ -181,11 +181,11 @@ func innerKeyIsHeld(s *suite) {
 	s.wantEffects(inner, 1)
 }
 
-func outerFailure(s *suite) {
+func outerFailureRollsBackInner(s *suite) {
 	outer, inner := newID(), newID()
 	failure := errors.New("outer fn failed")
-	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(outer), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
-		q := exactlyOnce(inner)
+	_, err := s.transactOn(s.d, s.ctx, exactlyOnceClaim(outer), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
+		q := exactlyOnceClaim(inner)
 		if _, err := s.transactOn(s.d, ctx, q, s.effectFunc(q, inner)); err != nil {
 			s.Errorf("the inner Transact returned %v", err)
 		}
@@ -194,15 +194,15 @@ func outerFailure(s *suite) {
 	if err != failure { //nolint:errorlint // the error must be unchanged
 		s.Errorf("Transact returned %v, want fn's error unchanged", err)
 	}
-	s.wantRolledBack(exactlyOnce(inner), inner)
-	s.wantRolledBack(exactlyOnce(outer), outer)
+	s.wantRolledBack(exactlyOnceClaim(inner), inner)
+	s.wantRolledBack(exactlyOnceClaim(outer), outer)
 }
 
-func innerReplays(s *suite) {
+func innerTransactionReplays(s *suite) {
 	outer, inner := newID(), newID()
-	q := exactlyOnce(inner)
+	q := exactlyOnceClaim(inner)
 	s.transact(q, s.effectFunc(q, inner))
-	p := exactlyOnce(outer)
+	p := exactlyOnceClaim(outer)
 	s.transact(p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 		res, err := s.transactOn(s.d, ctx, withNewToken(q), s.failIfCalled)
 		if err != nil || res.Claim.Decision != driver.DecisionCompleted {
@@ -214,10 +214,10 @@ func innerReplays(s *suite) {
 	s.wantEffects(inner, 1)
 }
 
-func claimInside(s *suite) {
+func claimInTxIsRefusedOrSeparate(s *suite) {
 	id := newID()
 	inside := s.claimParams()
-	_, err := s.transactOn(s.d, s.ctx, exactlyOnce(id), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
+	_, err := s.transactOn(s.d, s.ctx, exactlyOnceClaim(id), func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		var res driver.ClaimResult
 		var err error
 		s.wantNoLockWait("the claim inside", func() { res, err = s.d.Claim(ctx, inside) })

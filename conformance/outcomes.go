@@ -14,31 +14,31 @@ var outcomeCases = []testCase{
 	{
 		"outcomes/are-exact-bytes",
 		"Outcomes are returned unchanged, whatever bytes they contain: NUL, invalid UTF-8, digits, null.",
-		needs{declaresLeases}, outcomesAreExact,
+		needs{declaresLeases}, outcomeBytesAreUnchanged,
 	},
 	{
 		"outcomes/large-ones-are-whole",
 		"Outcomes of about 64 KiB and of 1 MiB are returned unchanged.",
-		needs{declaresLeases}, largeOutcomesAreWhole,
+		needs{declaresLeases}, largeOutcomesAreNotTruncated,
 	},
 	{
 		"outcomes/too-large-is-an-error",
 		"If an outcome is too large for the store, Complete returns ErrTooLarge, stores no part of it, and leaves the claim to its owner.",
-		needs{declaresLeases}, tooLargeIsAnError,
+		needs{declaresLeases}, oversizedOutcomeIsErrTooLarge,
 	},
 	{
 		"outcomes/limit-is-exact",
 		"An outcome of MaxOutcome bytes is stored, and one byte more is ErrTooLarge.",
-		needs{declaresLeases, limited}, limitIsExact,
+		needs{declaresLeases, declaresMaxOutcome}, maxOutcomeLimitIsExact,
 	},
 	{
 		"outcomes/fingerprints-are-exact-bytes",
 		"Fingerprints are returned unchanged and compared byte by byte.",
-		needs{declaresLeases}, fingerprintsAreExact,
+		needs{declaresLeases}, fingerprintBytesAreUnchanged,
 	},
 }
 
-func everyByte() []byte {
+func allByteValues() []byte {
 	all := make([]byte, 256)
 	for i := range all {
 		all[i] = byte(i)
@@ -59,16 +59,16 @@ func (s *suite) wantOutcomeRoundTrip(id string, want []byte) {
 	}
 }
 
-func outcomesAreExact(s *suite) {
+func outcomeBytesAreUnchanged(s *suite) {
 	for _, text := range []string{
 		"\x00", "\x00a", "a\x00", "a\x00b", "\xff\xfe", "0", "null", "{}", "''", `""`, " ", "\n", "1e3",
-		string(everyByte()),
+		string(allByteValues()),
 	} {
 		s.wantOutcomeRoundTrip(fmt.Sprintf("%.20q", text), []byte(text))
 	}
 }
 
-func largeOutcomesAreWhole(s *suite) {
+func largeOutcomesAreNotTruncated(s *suite) {
 	for _, n := range []int{1<<16 - 1, 1 << 16, 1<<16 + 1, 1 << 20} {
 		if s.caps.MaxOutcome == 0 || n <= s.caps.MaxOutcome {
 			s.wantOutcomeRoundTrip(fmt.Sprint(n, " bytes"), randomBytes(n))
@@ -94,7 +94,7 @@ var randomData = sync.OnceValue(func() []byte {
 	return b
 })
 
-func tooLargeIsAnError(s *suite) {
+func oversizedOutcomeIsErrTooLarge(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	c := completeParams(p)
@@ -112,7 +112,7 @@ func tooLargeIsAnError(s *suite) {
 	}
 }
 
-func limitIsExact(s *suite) {
+func maxOutcomeLimitIsExact(s *suite) {
 	n := s.caps.MaxOutcome
 	s.wantOutcomeRoundTrip("at the limit", randomBytes(n))
 	p := s.claimParams()
@@ -127,8 +127,10 @@ func limitIsExact(s *suite) {
 	s.complete(completeParams(p))
 }
 
-func fingerprintsAreExact(s *suite) {
-	for i, f := range [][]byte{everyByte()[:64], everyByte()[192:], []byte("v1: \x00"), []byte("v1: \x00\x00"), []byte("v1: A"), []byte("v1: a ")} {
+func fingerprintBytesAreUnchanged(s *suite) {
+	for i, f := range [][]byte{
+		allByteValues()[:64], allByteValues()[192:], []byte("v1: \x00"), []byte("v1: \x00\x00"), []byte("v1: A"), []byte("v1: a "),
+	} {
 		p := s.claimParams()
 		p.Key = key(fmt.Sprint("fingerprint", i))
 		p.Fingerprint = f

@@ -26,22 +26,22 @@ var ownerCases = []testCase{
 	{
 		"owners/text-is-unchanged",
 		"An Owner of MaxOwner bytes with quotes, line breaks and non-ASCII text is returned unchanged.",
-		needs{declaresLeases}, ownerIsUnchanged,
+		needs{declaresLeases}, ownerTextIsUnchanged,
 	},
 	{
 		"owners/records-show-their-owner",
 		"Inspect and List show the Owner of the last claim, but none for a released record.",
-		needs{declaresLeases, inspector}, recordsShowTheOwner,
+		needs{declaresLeases, isInspector}, recordsShowTheOwner,
 	},
 	{
 		"owners/transaction-stores-its-owner",
 		"A transaction stores the Owner of its claim, and while it runs, a duplicate gets that Owner or none.",
-		needs{declaresExactlyOnce, inspector}, transactionStoresTheOwner,
+		needs{declaresExactlyOnce, isInspector}, transactionStoresTheOwner,
 	},
 }
 
-// ownedBy returns p with a new token and this owner.
-func ownedBy(p driver.ClaimParams, owner string) driver.ClaimParams {
+// withOwner returns p with a new token and this owner.
+func withOwner(p driver.ClaimParams, owner string) driver.ClaimParams {
 	p = withNewToken(p)
 	p.Owner = owner
 	return p
@@ -49,17 +49,17 @@ func ownedBy(p driver.ClaimParams, owner string) driver.ClaimParams {
 
 // wantOwner checks that a duplicate of p gets the decision and the owner.
 func (s *suite) wantOwner(p driver.ClaimParams, d driver.Decision, owner string) {
-	if res := s.wantDecision(d, ownedBy(p, "a duplicate")); res.Owner != owner {
+	if res := s.wantDecision(d, withOwner(p, "a duplicate")); res.Owner != owner {
 		s.Errorf("the owner of the key is %q, want %q", res.Owner, owner)
 	}
 }
 
 func duplicateLearnsTheOwner(s *suite) {
-	p := ownedBy(s.claimParams(), "first")
+	p := withOwner(s.claimParams(), "first")
 	s.wantGranted(p)
 	s.wantOwner(p, driver.DecisionInFlight, "first")
 	s.release(p)
-	p = ownedBy(p, "second")
+	p = withOwner(p, "second")
 	s.wantGranted(p)
 	s.wantOwner(p, driver.DecisionInFlight, "second")
 	s.complete(completeParams(p))
@@ -67,35 +67,35 @@ func duplicateLearnsTheOwner(s *suite) {
 }
 
 func uncertainKeyTellsTheOwner(s *suite) {
-	p := ownedBy(atMostOnce(time.Millisecond), "expired")
+	p := withOwner(atMostOnceClaim(time.Millisecond), "expired")
 	s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	s.wantOwner(p, driver.DecisionUncertain, "expired")
 
-	p = ownedBy(atMostOnce(longDuration), "completed")
+	p = withOwner(atMostOnceClaim(longDuration), "completed")
 	p.Key = key("completed")
 	s.wantGranted(p)
-	s.complete(toUncertain(p))
+	s.complete(uncertainCompleteParams(p))
 	s.wantOwner(p, driver.DecisionUncertain, "completed")
 }
 
 func takeoverReplacesTheOwner(s *suite) {
 	for _, owner := range []string{"second", ""} {
-		p := ownedBy(atLeastOnce(time.Millisecond), "first")
+		p := withOwner(atLeastOnceClaim(time.Millisecond), "first")
 		p.Key = key("taken over by " + owner)
 		s.wantGranted(p)
-		s.waitOut(p.Lease)
-		p = ownedBy(p, owner)
+		s.waitForExpiry(p.Lease)
+		p = withOwner(p, owner)
 		p.Lease = longDuration
 		s.wantGranted(p)
 		s.wantOwner(p, driver.DecisionInFlight, owner)
 	}
 }
 
-func ownerIsUnchanged(s *suite) {
+func ownerTextIsUnchanged(s *suite) {
 	owner := "host-1 \"a\" 'b' \\ `c` %s $1 ? :id\r\n\tZürich Αθήνα 🔑 "
 	owner += strings.Repeat("x", driver.MaxOwner-len(owner))
-	p := ownedBy(s.claimParams(), owner)
+	p := withOwner(s.claimParams(), owner)
 	s.wantGranted(p)
 	s.wantOwner(p, driver.DecisionInFlight, owner)
 }
@@ -108,17 +108,17 @@ func recordsShowTheOwner(s *suite) {
 	}{
 		{driver.StateClaimed, func(driver.ClaimParams) {}, "host-1"},
 		{driver.StateCompleted, func(p driver.ClaimParams) { s.complete(completeParams(p)) }, "host-1"},
-		{driver.StateUncertain, func(p driver.ClaimParams) { s.complete(toUncertain(p)) }, "host-1"},
+		{driver.StateUncertain, func(p driver.ClaimParams) { s.complete(uncertainCompleteParams(p)) }, "host-1"},
 		{driver.StateReleased, s.release, ""},
 	} {
-		p := ownedBy(s.claimParams(), "host-1")
+		p := withOwner(s.claimParams(), "host-1")
 		p.Key = key(c.state.String())
 		s.wantGranted(p)
 		c.end(p)
 		if r := s.wantState(p, c.state); r.Owner != c.owner {
 			s.Errorf("Inspect shows the owner %q of a record in %v, want %q", r.Owner, c.state, c.owner)
 		}
-		if !lister.met(s) {
+		if !isLister.isMet(s) {
 			continue
 		}
 		if r := s.listRecords(driver.ListParams{Scope: p.Key.Scope, Limit: 10})[p.Key]; r.Owner != c.owner {
@@ -129,9 +129,9 @@ func recordsShowTheOwner(s *suite) {
 
 func transactionStoresTheOwner(s *suite) {
 	id := newID()
-	p := ownedBy(exactlyOnce(id), "first")
+	p := withOwner(exactlyOnceClaim(id), "first")
 	s.whileTransactionOpen(p, id, func() {
-		c := s.transact(ownedBy(p, "a duplicate"), s.failIfCalled).Claim
+		c := s.transact(withOwner(p, "a duplicate"), s.failIfCalled).Claim
 		if c.Decision != driver.DecisionInFlight || c.Owner != "" && c.Owner != p.Owner {
 			s.Errorf("a duplicate got %v, owner %q; want InFlight, %q or none", c.Decision, c.Owner, p.Owner)
 		}

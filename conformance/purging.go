@@ -14,27 +14,27 @@ var purgingCases = []testCase{
 	{
 		"purging/leaves-what-is-kept",
 		"Purge deletes no record too early: neither claims whose lease lasts nor uncertain, completed, expired or released records.",
-		needs{declaresLeases, purger}, purgeLeavesWhatIsKept,
+		needs{declaresLeases, isPurger}, purgeKeepsRetainedRecords,
 	},
 	{
 		"purging/spares-fence-memory",
 		"Purge deletes no record earlier than FenceMemory after its last change.",
-		needs{declaresAtLeastOnce, purger, advanceableClock}, purgeSparesFenceMemory,
+		needs{declaresAtLeastOnce, isPurger, harnessCanAdvanceClock}, purgeWaitsForFenceMemory,
 	},
 	{
 		"purging/deletes-what-is-over",
 		"Purge deletes expired records, up to Limit in each call, until a result below Limit says that there are no more.",
-		needs{declaresLeases, purger, advanceableClock}, purgeDeletesWhatIsOver,
+		needs{declaresLeases, isPurger, harnessCanAdvanceClock}, purgeDeletesExpiredRecords,
 	},
 	{
 		"purging/races-with-claims",
 		"If claims and purges of an expired key run at the same time, exactly one claim is granted, and its record is not deleted.",
-		needs{declaresLeases, purger}, purgeRacesWithClaims,
+		needs{declaresLeases, isPurger}, purgeRacesWithClaims,
 	},
 	{
 		"purging/limit-is-above-zero",
 		"Purge with a limit below 1 is ErrInvalid.",
-		needs{purger}, purgeLimitIsChecked,
+		needs{isPurger}, purgeLimitIsChecked,
 	},
 }
 
@@ -50,7 +50,7 @@ func (s *suite) purge(limit int) int {
 	return res.Purged
 }
 
-func purgeLeavesWhatIsKept(s *suite) {
+func purgeKeepsRetainedRecords(s *suite) {
 	live, done, released := s.claimParams(), s.claimParams(), s.claimParams()
 	done.Key, released.Key = key("done"), key("released")
 	s.wantGranted(live)
@@ -59,18 +59,18 @@ func purgeLeavesWhatIsKept(s *suite) {
 	gen := s.wantGranted(released).Generation
 	s.release(released)
 	var expired driver.ClaimParams
-	if declaresAtLeastOnce.met(s) {
-		expired = atLeastOnce(time.Millisecond)
+	if declaresAtLeastOnce.isMet(s) {
+		expired = atLeastOnceClaim(time.Millisecond)
 		expired.Key = key("expired")
 		s.wantGranted(expired)
 	}
 	var doubtful driver.ClaimParams
-	if declaresAtMostOnce.met(s) {
-		doubtful = atMostOnce(time.Millisecond)
+	if declaresAtMostOnce.isMet(s) {
+		doubtful = atMostOnceClaim(time.Millisecond)
 		doubtful.Key = key("doubtful")
 		s.wantGranted(doubtful)
 	}
-	s.waitOut(time.Millisecond)
+	s.waitForExpiry(time.Millisecond)
 	s.purge(100)
 	s.wantDecision(driver.DecisionInFlight, withNewToken(live))
 	s.complete(completeParams(live))
@@ -78,18 +78,18 @@ func purgeLeavesWhatIsKept(s *suite) {
 	if res := s.wantGranted(withNewToken(released)); res.Generation != gen || res.Attempt != 2 {
 		s.Errorf("the released key's generation is %d, attempt %d; want %d, 2", res.Generation, res.Attempt, gen)
 	}
-	if declaresAtLeastOnce.met(s) && !s.wantGranted(withNewToken(expired)).TookOver {
+	if declaresAtLeastOnce.isMet(s) && !s.wantGranted(withNewToken(expired)).TookOver {
 		s.Errorf("the claim whose lease has expired was deleted")
 	}
-	if declaresAtMostOnce.met(s) {
+	if declaresAtMostOnce.isMet(s) {
 		s.wantDecision(driver.DecisionUncertain, withNewToken(doubtful))
 	}
 }
 
-func purgeSparesFenceMemory(s *suite) {
-	p := atLeastOnce(longDuration)
+func purgeWaitsForFenceMemory(s *suite) {
+	p := atLeastOnceClaim(longDuration)
 	s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	s.advance(driver.FenceMemory - time.Second)
 	s.purge(100)
 	if res := s.wantGranted(withNewToken(p)); !res.TookOver || res.Attempt != 2 {
@@ -97,7 +97,7 @@ func purgeSparesFenceMemory(s *suite) {
 	}
 }
 
-func purgeDeletesWhatIsOver(s *suite) {
+func purgeDeletesExpiredRecords(s *suite) {
 	const n = 7
 	for i := range n {
 		p := s.claimParams()
@@ -110,7 +110,7 @@ func purgeDeletesWhatIsOver(s *suite) {
 	c := completeParams(keep)
 	c.Retention = driver.RetainForever
 	s.complete(c)
-	s.waitOut(longDuration + driver.FenceMemory)
+	s.waitForExpiry(longDuration + driver.FenceMemory)
 
 	var purged int
 	for {
@@ -137,7 +137,7 @@ func purgeDeletesWhatIsOver(s *suite) {
 }
 
 func purgeRacesWithClaims(s *suite) {
-	handles := s.handles(4)
+	handles := s.openHandles(4)
 	for round := range 5 {
 		p := s.claimParams()
 		p.Key = key(fmt.Sprint("round", round))
@@ -145,14 +145,14 @@ func purgeRacesWithClaims(s *suite) {
 		c := completeParams(p)
 		c.Retention = time.Millisecond
 		s.complete(c)
-		s.waitOut(c.Retention)
+		s.waitForExpiry(c.Retention)
 		if s.h.canAdvanceClock() {
-			s.waitOut(driver.FenceMemory)
+			s.waitForExpiry(driver.FenceMemory)
 		}
 		var granted atomic.Int32
 		var mu sync.Mutex
 		var winner driver.ClaimParams
-		s.parallel(16, func(i int) {
+		s.runConcurrently(16, func(i int) {
 			if i%4 == 3 {
 				s.purge(10)
 				return

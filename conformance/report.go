@@ -19,8 +19,8 @@ import (
 var reportFlag = flag.String("conformance.report", "",
 	"write the results of the conformance suite into a Markdown table in `file`; only one test process at a time may do that")
 
-// reports records the columns of the report that this process has begun to write. Its mutex also protects the file.
-var reports = struct {
+// startedReportColumns records the columns of the report that this process has begun to write. Its mutex also protects the file.
+var startedReportColumns = struct {
 	mu    sync.Mutex
 	begun map[[2]string]bool // by file and driver
 }{begun: make(map[[2]string]bool)}
@@ -28,7 +28,7 @@ var reports = struct {
 // runResults collects the results of one run.
 type runResults struct {
 	mu    sync.Mutex
-	cells column
+	cells resultColumn
 }
 
 func (f *runResults) add(name, cell string) {
@@ -40,24 +40,24 @@ func (f *runResults) add(name, cell string) {
 	f.cells[name] = cell
 }
 
-// cell returns the result of the case for the table. It is empty if the case was skipped for a reason other than an
+// resultCell returns the result of the case for the table. It is empty if the case was skipped for a reason other than an
 // unmet need, unless it is a case on clocks.
-func (c testCase) cell(knownFailures map[string]string, r *recorder) string {
+func (c testCase) resultCell(knownFailures map[string]string, r *recorder) string {
 	reason, known := knownFailures[c.name]
 	switch {
 	case r.Failed() && known:
-		return knownFailure + reason
+		return cellKnownFailurePrefix + reason
 	case r.Failed() || known:
-		return broken
-	case r.Skipped() && c.needs.has(skewed):
-		return unproven + "skipped"
-	case r.Skipped() && !strings.Contains(r.text(), needsWord):
+		return cellFailed
+	case r.Skipped() && c.needs.has(harnessHasSkewed):
+		return cellUnprovenPrefix + "skipped"
+	case r.Skipped() && !strings.Contains(r.text(), needsPrefix):
 		return ""
 	case r.Skipped():
-		_, what, _ := strings.Cut(r.text(), needsWord)
-		return needsWord + what
+		_, what, _ := strings.Cut(r.text(), needsPrefix)
+		return needsPrefix + what
 	default:
-		return kept
+		return cellPassed
 	}
 }
 
@@ -65,25 +65,25 @@ func (c testCase) cell(knownFailures map[string]string, r *recorder) string {
 // driver, and only the harness lacks something.
 func (s *suite) cellForUnmetNeed(what string) string {
 	hasOwnClock := s.caps.Shared && !s.caps.ApplicationClock && !s.h.Bubble
-	if what == skewed.what && hasOwnClock || what == ownTransactions.what {
-		return unproven + needsWord + what
+	if what == harnessHasSkewed.description && hasOwnClock || what == harnessHasInTransaction.description {
+		return cellUnprovenPrefix + needsPrefix + what
 	}
-	return needsWord + what
+	return needsPrefix + what
 }
 
 // publish writes the results to the file named by -conformance.report, or compares them with those in [Harness].Report.
 func (f *runResults) publish(t testing.TB, h Harness) {
 	t.Helper()
 	driver := cmp.Or(h.Name, t.Name())
-	reports.mu.Lock()
-	defer reports.mu.Unlock()
+	startedReportColumns.mu.Lock()
+	defer startedReportColumns.mu.Unlock()
 	switch {
 	case *reportFlag != "":
 		if err := f.write(*reportFlag, driver); err != nil {
 			t.Errorf("conformance: writing the report: %v", err)
 		}
 	case h.Report != "":
-		f.compare(t, h.Report, driver)
+		f.compareWithReport(t, h.Report, driver)
 	}
 }
 
@@ -92,27 +92,27 @@ func (f *runResults) write(file, driver string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	m := parseMatrix(string(text))
-	if id := [2]string{file, driver}; !reports.begun[id] { // replace the results of earlier processes
-		m[driver] = make(column)
-		reports.begun[id] = true
+	m := parseResultTable(string(text))
+	if id := [2]string{file, driver}; !startedReportColumns.begun[id] { // replace the results of earlier processes
+		m[driver] = make(resultColumn)
+		startedReportColumns.begun[id] = true
 	}
 	m[driver].mergeWorse(f.cells)
 	return os.WriteFile(file, []byte(m.String()), 0o644)
 }
 
-// compare fails the test if the report in the file differs from the results. It does not compare cases that did not
+// compareWithReport fails the test if the report in the file differs from the results. It does not compare cases that did not
 // run.
-func (f *runResults) compare(t testing.TB, file, driver string) {
+func (f *runResults) compareWithReport(t testing.TB, file, driver string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Errorf("conformance: %v: create the file with -conformance.report", err)
 		return
 	}
-	m := parseMatrix(string(text))
+	m := parseResultTable(string(text))
 	if m[driver] == nil {
-		m[driver] = make(column)
+		m[driver] = make(resultColumn)
 	}
 	maps.Copy(m[driver], f.cells)
 	if line, was, is, ok := firstDifference(string(text), m.String()); !ok {

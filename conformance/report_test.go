@@ -12,17 +12,17 @@ import (
 
 func TestParsedMatrixIsTheSame(t *testing.T) {
 	t.Parallel()
-	m := matrix{"a | b": make(column), "c": make(column)}
+	m := resultTable{"a | b": make(resultColumn), "c": make(resultColumn)}
 	for i, c := range Cases() {
-		m["a | b"][c.Name] = []string{kept, broken, knownFailure + "this | that", "needs a Lister"}[i%4]
-		m["c"][c.Name] = kept
+		m["a | b"][c.Name] = []string{cellPassed, cellFailed, cellKnownFailurePrefix + "this | that", "needs a Lister"}[i%4]
+		m["c"][c.Name] = cellPassed
 	}
 	text := m.String()
-	if again := parseMatrix(text).String(); again != text {
+	if again := parseResultTable(text).String(); again != text {
 		line, was, is, _ := firstDifference(text, again)
 		t.Errorf("line %d was\n%s\nand is now\n%s", line, was, is)
 	}
-	if len(parseMatrix("# Another text\n\n| a | table |\n")) != 0 {
+	if len(parseResultTable("# Another text\n\n| a | table |\n")) != 0 {
 		t.Error("parseMatrix found a column in a text without cases")
 	}
 }
@@ -38,14 +38,14 @@ func TestCellOfACase(t *testing.T) {
 		known map[string]string
 		want  string
 	}{
-		{r: passes, want: kept},
-		{r: passes, known: known, want: broken},
-		{r: fails, want: broken},
-		{r: fails, known: known, want: knownFailure + "the reason"},
+		{r: passes, want: cellPassed},
+		{r: passes, known: known, want: cellFailed},
+		{r: fails, want: cellFailed},
+		{r: fails, known: known, want: cellKnownFailurePrefix + "the reason"},
 		{r: runRecorded(t, func(r *recorder) { r.Log("opened"); r.Skip("needs more") }), want: "needs more"},
 		{r: runRecorded(t, func(r *recorder) { r.Skip("there is no server") }), want: ""},
 	} {
-		if got := c.cell(e.known, e.r); got != e.want {
+		if got := c.resultCell(e.known, e.r); got != e.want {
 			t.Errorf("the cell is %q, want %q", got, e.want)
 		}
 	}
@@ -55,14 +55,14 @@ func TestRunsWithTheSameNameShareAColumn(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "report.md")
 	first, second := Cases()[0].Name, Cases()[1].Name
-	stale := matrix{"shared": {first: broken}, "other": {first: kept}}
+	stale := resultTable{"shared": {first: cellFailed}, "other": {first: cellPassed}}
 	testenv.Must(t, os.WriteFile(file, []byte(stale.String()), 0o600))
-	for _, cells := range []column{{first: kept, second: broken}, {first: "needs more", second: kept}} {
+	for _, cells := range []resultColumn{{first: cellPassed, second: cellFailed}, {first: "needs more", second: cellPassed}} {
 		testenv.Must(t, (&runResults{cells: cells}).write(file, "shared"))
 	}
 	text, err := os.ReadFile(file)
 	testenv.Must(t, err)
-	want := matrix{"shared": {first: kept, second: broken}, "other": {first: kept}}
+	want := resultTable{"shared": {first: cellPassed, second: cellFailed}, "other": {first: cellPassed}}
 	if string(text) != want.String() {
 		t.Errorf("the report is\n%s", text)
 	}
@@ -72,15 +72,15 @@ func TestOutdatedReportFailsTheTest(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "report.md")
 	name := Cases()[0].Name
-	good := matrix{"mine": {name: kept}}.String()
+	good := resultTable{"mine": {name: cellPassed}}.String()
 	for what, e := range map[string]struct {
 		text   string
 		failed bool
 	}{
 		"the same results": {text: good},
-		"another result":   {text: strings.Replace(good, kept+" |", broken+" |", 1), failed: true},
+		"another result":   {text: strings.Replace(good, cellPassed+" |", cellFailed+" |", 1), failed: true},
 		"another rule":     {text: strings.Replace(good, Cases()[0].Rule, "An old rule.", 1), failed: true},
-		"no such column":   {text: matrix{"yours": {name: kept}}.String(), failed: true},
+		"no such column":   {text: resultTable{"yours": {name: cellPassed}}.String(), failed: true},
 		"no file":          {failed: true},
 	} {
 		_ = os.Remove(file)
@@ -88,7 +88,7 @@ func TestOutdatedReportFailsTheTest(t *testing.T) {
 			testenv.Must(t, os.WriteFile(file, []byte(e.text), 0o600))
 		}
 		v := &verdict{TB: t}
-		(&runResults{cells: column{name: kept}}).compare(v, file, "mine")
+		(&runResults{cells: resultColumn{name: cellPassed}}).compareWithReport(v, file, "mine")
 		if v.failed != e.failed {
 			t.Errorf("%s: the test failed: %v, with %q", what, v.failed, v.text)
 		}
@@ -100,7 +100,7 @@ func TestSharedDriverWithoutTheCasesOnClocksIsUnproven(t *testing.T) {
 	for shared, want := range map[bool]string{true: "**unproven**: needs Skewed", false: "needs Skewed"} {
 		h := fault{caps: func(c *driver.Capabilities) { c.Shared = shared }}.harnessFor(false)
 		h.Skewed = nil
-		found := &runResults{cells: make(column)}
+		found := &runResults{cells: make(resultColumn)}
 		h.applicableCases(t, found)
 
 		if got := found.cells["clocks/lease-is-the-backends"]; got != want {
@@ -118,7 +118,7 @@ func TestSkippedCaseOnClocksIsUnproven(t *testing.T) {
 	}
 
 	c := clockCases[0]
-	if got, want := c.cell(nil, c.execute(t, h)), "**unproven**: skipped"; got != want {
+	if got, want := c.resultCell(nil, c.execute(t, h)), "**unproven**: skipped"; got != want {
 		t.Errorf("got the cell %q, want %q", got, want)
 	}
 }

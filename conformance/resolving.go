@@ -12,54 +12,54 @@ var resolvingCases = []testCase{
 	{
 		"resolving/completed-settles-an-uncertain-record",
 		"ResolveCompleted completes an uncertain record with the outcome, and later calls of its owner return ErrLost.",
-		needs{declaresAtMostOnce, resolver}, resolveCompleted,
+		needs{declaresAtMostOnce, isResolver}, resolveCompletedStoresOutcome,
 	},
 	{
 		"resolving/not-run-frees-an-uncertain-record",
 		"ResolveNotRun releases an uncertain record, so that the next claim is granted in the same generation, and later calls " +
 			"of its owner return ErrLost.",
-		needs{declaresAtMostOnce, resolver}, resolveNotRun,
+		needs{declaresAtMostOnce, isResolver}, resolveNotRunReleasesKey,
 	},
 	{
 		"resolving/forget-starts-over",
 		"ResolveForget removes everything from a record but its fence, unless it is claimed and its lease has not expired.",
-		needs{declaresLeases, resolver}, resolveForget,
+		needs{declaresLeases, isResolver}, resolveForgetKeepsOnlyFence,
 	},
 	{
 		"resolving/forgets-a-lapsed-lease",
 		"ResolveForget also applies to a claim whose lease has expired, and later calls of its owner return ErrLost.",
-		needs{declaresAtLeastOnce, resolver}, forgetLapsedLease,
+		needs{declaresAtLeastOnce, isResolver}, forgetAppliesToExpiredLease,
 	},
 	{
 		"resolving/swaps-by-the-fence",
 		"Resolve with another fence than that of the record changes nothing, and returns the state and the fence of the record.",
-		needs{declaresAtMostOnce, resolver}, resolveSwapsByFence,
+		needs{declaresAtMostOnce, isResolver}, resolveRefusesWrongFence,
 	},
 	{
 		"resolving/live-claim-is-never-resolved",
 		"Resolve does not apply to a claim whose lease has not expired, and returns what is left of the lease.",
-		needs{declaresLeases, resolver}, liveClaimIsNotResolved,
+		needs{declaresLeases, isResolver}, liveClaimIsNotResolved,
 	},
 	{
 		"resolving/outcomes-are-not-replaced",
 		"ResolveCompleted and ResolveNotRun do not apply to a completed record.",
-		needs{declaresLeases, resolver}, outcomesAreNotReplaced,
+		needs{declaresLeases, isResolver}, outcomesAreNotReplaced,
 	},
 	{
 		"resolving/retain-prolongs-an-outcome",
 		"ResolveRetain keeps a completed record for at least the retention from now on, never shortens its life, and does not " +
 			"apply to other records.",
-		needs{declaresLeases, resolver}, retainProlongs,
+		needs{declaresLeases, isResolver}, retainExtendsRetention,
 	},
 	{
 		"resolving/absent-record-is-nothing",
 		"Resolve of a key without a record is not applied, and returns that there is none.",
-		needs{declaresLeases, resolver}, resolveAbsent,
+		needs{declaresLeases, isResolver}, resolveIgnoresMissingRecord,
 	},
 	{
 		"resolving/newer-format-is-left-alone",
 		"Resolve of a record in a newer format is ErrNewerFormat and changes nothing.",
-		needs{declaresAtMostOnce, resolver}, resolveNewerFormat,
+		needs{declaresAtMostOnce, isResolver}, resolveRefusesNewerFormat,
 	},
 }
 
@@ -99,8 +99,8 @@ func (s *suite) wantResolveRefused(p driver.ResolveParams, state driver.State, f
 	return res
 }
 
-func resolveCompleted(s *suite) {
-	p, won := s.uncertainClaim()
+func resolveCompletedStoresOutcome(s *suite) {
+	p, won := s.makeUncertainKey()
 	s.wantResolved(p, won.Fence, driver.ResolveCompleted)
 	res := s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 	if string(res.Outcome) != "resolved" || !bytes.Equal(res.Fingerprint, p.Fingerprint) {
@@ -110,8 +110,8 @@ func resolveCompleted(s *suite) {
 	s.wantRecordUnchanged(p, func() { s.wantErrLost(p, "Complete", "Release", "Renew") })
 }
 
-func resolveNotRun(s *suite) {
-	p, won := s.uncertainClaim()
+func resolveNotRunReleasesKey(s *suite) {
+	p, won := s.makeUncertainKey()
 	s.wantResolved(p, won.Fence, driver.ResolveNotRun)
 	s.wantErrLost(p, "Complete", "Release", "Renew")
 	res := s.wantGranted(withNewToken(p))
@@ -121,10 +121,10 @@ func resolveNotRun(s *suite) {
 	}
 }
 
-func resolveForget(s *suite) {
+func resolveForgetKeepsOnlyFence(s *suite) {
 	for what, end := range map[string]func(p driver.ClaimParams){
 		"completed": func(p driver.ClaimParams) { s.complete(completeParams(p)) },
-		"uncertain": func(p driver.ClaimParams) { s.complete(toUncertain(p)) },
+		"uncertain": func(p driver.ClaimParams) { s.complete(uncertainCompleteParams(p)) },
 		"released":  s.release,
 	} {
 		p := s.claimParams()
@@ -141,11 +141,11 @@ func resolveForget(s *suite) {
 	}
 }
 
-func forgetLapsedLease(s *suite) {
-	p := atLeastOnce(time.Millisecond)
+func forgetAppliesToExpiredLease(s *suite) {
+	p := atLeastOnceClaim(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
 	won := s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	s.wantResolved(p, won.Fence, driver.ResolveForget)
 	s.wantErrLost(p, "Complete", "Release", "Renew")
 	other := withNewToken(p)
@@ -155,8 +155,8 @@ func forgetLapsedLease(s *suite) {
 	}
 }
 
-func resolveSwapsByFence(s *suite) {
-	p, won := s.uncertainClaim()
+func resolveRefusesWrongFence(s *suite) {
+	p, won := s.makeUncertainKey()
 	s.wantRecordUnchanged(p, func() {
 		for _, a := range allActions {
 			for _, fence := range []int64{0, won.Fence - 1, won.Fence + 1} {
@@ -190,7 +190,7 @@ func outcomesAreNotReplaced(s *suite) {
 	})
 }
 
-func resolveAbsent(s *suite) {
+func resolveIgnoresMissingRecord(s *suite) {
 	p := s.claimParams()
 	for _, a := range allActions {
 		s.wantResolveRefused(resolveParams(p, 1, a), 0, 0)
@@ -198,11 +198,11 @@ func resolveAbsent(s *suite) {
 	s.wantGranted(p)
 }
 
-func resolveNewerFormat(s *suite) {
-	p := atMostOnce(time.Millisecond)
+func resolveRefusesNewerFormat(s *suite) {
+	p := atMostOnceClaim(time.Millisecond)
 	p.Format = testFormat + 1
 	won := s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	r, _ := driver.As[driver.Resolver](s.d)
 	s.wantRecordUnchanged(p, func() {
 		for _, a := range allActions {
@@ -213,7 +213,7 @@ func resolveNewerFormat(s *suite) {
 	})
 }
 
-func retainProlongs(s *suite) {
+func retainExtendsRetention(s *suite) {
 	p := s.claimParams()
 	won := s.wantGranted(p)
 	s.complete(completeParams(p))

@@ -13,12 +13,12 @@ var resolvingRaceCases = []testCase{
 	{
 		"resolving/one-of-many-applies",
 		"Of many concurrent calls of Resolve with the fence of one uncertain record, through several handles, exactly one is applied.",
-		needs{declaresAtMostOnce, resolver}, oneResolveApplies,
+		needs{declaresAtMostOnce, isResolver}, oneConcurrentResolveApplies,
 	},
 	{
 		"resolving/late-owner-or-operator",
 		"If the owner of an AtMostOnce claim completes it after its lease has expired, while an operator resolves it, exactly one of them succeeds.",
-		needs{declaresAtMostOnce, resolver}, lateOwnerOrOperator,
+		needs{declaresAtMostOnce, isResolver}, lateCompleteRacesWithResolve,
 	},
 }
 
@@ -32,20 +32,20 @@ func (s *suite) tryResolveOn(d driver.Driver, p driver.ResolveParams) bool {
 	return res.Applied
 }
 
-// uncertainClaimOf makes an AtMostOnce claim of the key and lets its lease expire. It returns the claim and its result.
-func (s *suite) uncertainClaimOf(id string) (driver.ClaimParams, driver.ClaimResult) {
-	p := withKeyID(atMostOnce(time.Millisecond), id)
+// makeUncertainKeyWithID makes an AtMostOnce claim of the key and lets its lease expire. It returns the claim and its result.
+func (s *suite) makeUncertainKeyWithID(id string) (driver.ClaimParams, driver.ClaimResult) {
+	p := withKeyID(atMostOnceClaim(time.Millisecond), id)
 	won := s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	return p, won
 }
 
-func oneResolveApplies(s *suite) {
-	handles := s.handles(4)
+func oneConcurrentResolveApplies(s *suite) {
+	handles := s.openHandles(4)
 	for round := range 10 {
-		p, won := s.uncertainClaimOf(fmt.Sprint("round", round))
+		p, won := s.makeUncertainKeyWithID(fmt.Sprint("round", round))
 		var applied atomic.Int32
-		s.race(round, 8, func(i int) {
+		s.runStaggered(round, 8, func(i int) {
 			action := []driver.ResolveAction{driver.ResolveCompleted, driver.ResolveNotRun}[i%2]
 			if s.tryResolveOn(handles[i/2], resolveParams(p, won.Fence, action)) {
 				applied.Add(1)
@@ -57,13 +57,13 @@ func oneResolveApplies(s *suite) {
 	}
 }
 
-func lateOwnerOrOperator(s *suite) {
-	handles := s.handles(4)
+func lateCompleteRacesWithResolve(s *suite) {
+	handles := s.openHandles(4)
 	for round := range 10 {
-		p, won := s.uncertainClaimOf(fmt.Sprint("round", round))
+		p, won := s.makeUncertainKeyWithID(fmt.Sprint("round", round))
 		var err error
 		var applied bool
-		s.race(round, 2, func(i int) {
+		s.runStaggered(round, 2, func(i int) {
 			d := handles[(i+round)%len(handles)]
 			if i == 0 {
 				_, err = d.Complete(s.ctx, completeParams(p))

@@ -13,78 +13,78 @@ var resumingCases = []testCase{
 	{
 		"resuming/finds-what-a-dead-owner-has-left",
 		"Unfinished returns the keys of a scope whose claims had an input and whose leases have expired, and no others.",
-		needs{declaresAtLeastOnce, resumer}, findsLapsedInputs,
+		needs{declaresAtLeastOnce, isResumer}, expiredLeaseWithInputIsUnfinished,
 	},
 	{
 		"resuming/release-drops-the-input-of-a-function-that-did-nothing",
 		"A released key is unfinished only if the release says so.",
-		needs{declaresAtLeastOnce, resumer}, releaseDecidesAboutInput,
+		needs{declaresAtLeastOnce, isResumer}, releaseSetsUnfinishedState,
 	},
 	{
 		"resuming/another-request-does-not-take-an-unfinished-key",
 		"For an unfinished key, a claim with another fingerprint returns DecisionInFlight, and a claim without an input keeps the stored one.",
-		needs{declaresAtLeastOnce, resumer}, unfinishedKeyKeepsItsRequest,
+		needs{declaresAtLeastOnce, isResumer}, unfinishedKeyKeepsItsRequest,
 	},
 	{
 		"resuming/one-caller-gets-a-key",
 		"Of several callers that postpone an unfinished key, one succeeds, and Unfinished leaves out the key until that time has passed.",
-		needs{declaresAtLeastOnce, resumer}, oneCallerPostpones,
+		needs{declaresAtLeastOnce, isResumer}, oneConcurrentPostponeWins,
 	},
 	{
 		"resuming/renewed-lease-is-not-unfinished",
 		"A key is not unfinished while its lease is renewed.",
-		needs{declaresAtLeastOnce, resumer}, renewedLeaseIsNotUnfinished,
+		needs{declaresAtLeastOnce, isResumer}, renewedLeaseIsNotUnfinished,
 	},
 	{
 		"resuming/purge-leaves-unfinished-keys",
 		"Purge deletes no unfinished key, however old it is.",
-		needs{declaresAtLeastOnce, resumer, purger, advanceableClock}, purgeLeavesUnfinished,
+		needs{declaresAtLeastOnce, isResumer, isPurger, harnessCanAdvanceClock}, purgeLeavesUnfinished,
 	},
 	{
 		"resuming/finds-uncertain-keys-that-can-be-asked-about",
 		"An AtMostOnce key whose claim had an input is unfinished after its lease has expired, or after a completion to " +
 			"StateUncertain with Unfinished, and it stays uncertain.",
-		needs{declaresAtLeastOnce, declaresAtMostOnce, resumer}, findsUncertainInputs,
+		needs{declaresAtLeastOnce, declaresAtMostOnce, isResumer}, uncertainKeyWithInputIsUnfinished,
 	},
 	{
 		"resuming/not-run-makes-a-key-unfinished",
 		"An uncertain key whose claim had an input is unfinished after it was resolved as not run.",
-		needs{declaresAtLeastOnce, declaresAtMostOnce, resumer, resolver}, notRunMakesUnfinished,
+		needs{declaresAtLeastOnce, declaresAtMostOnce, isResumer, isResolver}, notRunMakesUnfinished,
 	},
 	{
 		"resuming/keeps-the-first-input",
 		"A claim with SameInput and another input, or none, is not granted, and returns the stored input.",
-		needs{declaresAtLeastOnce, resumer, firstInput}, keepsTheFirstInput,
+		needs{declaresAtLeastOnce, isResumer, declaresFirstInput}, sameInputRefusesOtherInput,
 	},
 	{
 		"resuming/tells-a-death-from-a-failure",
 		"Lapsed is true for an uncertain key if its lease has expired, and false if its owner has completed it.",
-		needs{declaresAtMostOnce, resumer, firstInput}, tellsDeathFromFailure,
+		needs{declaresAtMostOnce, isResumer, declaresFirstInput}, lapsedMeansLeaseExpired,
 	},
 	{
 		"resuming/counts-only-runs-that-began",
 		"A claim that ends with NotBegun does not count as an attempt.",
-		needs{declaresAtMostOnce, reconciling, declaresNotBegun}, countsRunsThatBegan,
+		needs{declaresAtMostOnce, declaresReconcile, declaresNotBegun}, notBegunClaimIsNoAttempt,
 	},
 	{
 		"resuming/survives-a-claim-that-did-not-begin",
 		"After a release with NotBegun, a key is unfinished and resolved only if it was before the claim.",
-		needs{declaresAtLeastOnce, declaresAtMostOnce, resumer, resolver, declaresNotBegun}, survivesUnbegunClaim,
+		needs{declaresAtLeastOnce, declaresAtMostOnce, isResumer, isResolver, declaresNotBegun}, notBegunReleaseRestoresState,
 	},
 	{
 		"resuming/counts-postponed-and-running-keys",
 		"Total counts the keys of a scope that have an input, due or not, and Oldest is the age of the first claim among them.",
-		needs{declaresAtLeastOnce, resumer, counting}, countsKeysWithInputs,
+		needs{declaresAtLeastOnce, isResumer, declaresCount}, totalCountsKeysWithInputs,
 	},
 	{
 		"resuming/pages-go-past-keys-that-stay-due",
 		"Pages that begin at the latest DueAt of the page before contain every key, and none that was due earlier.",
-		needs{declaresAtLeastOnce, resumer, dueTimes}, pagesByDueAt,
+		needs{declaresAtLeastOnce, isResumer, declaresDueAt}, unfinishedPagesByDueAt,
 	},
 	{
 		"resuming/inspect-shows-the-input-and-when-it-is-due",
 		"With InspectParams.Unfinished, Inspect returns the input of an unfinished key, and a DueAt that Postpone moves.",
-		needs{declaresAtLeastOnce, resumer, inspector, dueTimes}, inspectsUnfinished,
+		needs{declaresAtLeastOnce, isResumer, isInspector, declaresDueAt}, inspectShowsUnfinishedKey,
 	},
 }
 
@@ -115,24 +115,24 @@ func (s *suite) wantUnfinished(when string, ids ...string) {
 
 // resumableClaim returns claim parameters with an Input, which makes the key resumable.
 func resumableClaim(id string, d time.Duration) driver.ClaimParams {
-	p := atLeastOnce(d)
+	p := atLeastOnceClaim(d)
 	p.Key = key(id)
 	p.Input = []byte("input of " + id)
 	return p
 }
 
-func findsLapsedInputs(s *suite) {
+func expiredLeaseWithInputIsUnfinished(s *suite) {
 	ttl := s.shortDuration()
 	expired, live, done, other := resumableClaim("expired", ttl), resumableClaim("live", time.Hour),
 		resumableClaim("done", ttl), resumableClaim("other", ttl)
 	other.Key.Scope += "2"
-	without := atLeastOnce(ttl)
+	without := atLeastOnceClaim(ttl)
 	without.Key = key("without")
 	for _, p := range []driver.ClaimParams{expired, live, done, other, without} {
 		s.wantGranted(p)
 	}
 	s.complete(completeParams(done))
-	s.waitOut(ttl)
+	s.waitForExpiry(ttl)
 	s.wantUnfinished("after the lease", "expired")
 	next := withNewToken(expired)
 	if res := s.wantGranted(next); !res.TookOver || res.Attempt != 2 {
@@ -142,20 +142,20 @@ func findsLapsedInputs(s *suite) {
 	s.wantUnfinished("after the completion")
 }
 
-func (s *suite) releaseAs(p driver.ClaimParams, unfinished bool) {
+func (s *suite) releaseWithUnfinished(p driver.ClaimParams, unfinished bool) {
 	if _, err := s.d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: time.Hour, Unfinished: unfinished}); err != nil {
 		s.Errorf("Release returned %v", err)
 	}
 }
 
-func releaseDecidesAboutInput(s *suite) {
+func releaseSetsUnfinishedState(s *suite) {
 	nothing, half := resumableClaim("nothing", time.Hour), resumableClaim("half", time.Hour)
 	s.wantGranted(nothing)
-	s.releaseAs(nothing, false)
+	s.releaseWithUnfinished(nothing, false)
 	s.wantGranted(half)
-	s.releaseAs(half, true)
-	s.releaseAs(half, true) // sent again
-	s.waitOut(0)
+	s.releaseWithUnfinished(half, true)
+	s.releaseWithUnfinished(half, true) // sent again
+	s.waitForExpiry(0)
 	s.wantUnfinished("after a release", "half")
 	next := withNewToken(half)
 	if res := s.wantGranted(next); !res.TookOver || res.Attempt != 2 {
@@ -165,8 +165,8 @@ func releaseDecidesAboutInput(s *suite) {
 		s.Errorf("the repeated claim returned %+v, want Own and TookOver", res)
 	}
 	s.wantUnfinished("while the next run has the key")
-	s.releaseAs(next, false)
-	s.waitOut(0)
+	s.releaseWithUnfinished(next, false)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after a release without Unfinished")
 }
 
@@ -176,10 +176,10 @@ func unfinishedKeyKeepsItsRequest(s *suite) {
 		p.Fingerprint = fingerprint("first")
 		s.wantGranted(*p)
 	}
-	s.releaseAs(released, true)
-	s.waitOut(expired.Lease)
+	s.releaseWithUnfinished(released, true)
+	s.waitForExpiry(expired.Lease)
 	if s.h.canAdvanceClock() {
-		s.waitOut(2 * driver.FenceMemory)
+		s.waitForExpiry(2 * driver.FenceMemory)
 	}
 	for _, p := range []driver.ClaimParams{released, expired} {
 		other := withNewToken(p)
@@ -190,17 +190,17 @@ func unfinishedKeyKeepsItsRequest(s *suite) {
 		same := withNewToken(p)
 		same.Input = nil
 		s.wantGranted(same)
-		s.releaseAs(same, true)
+		s.releaseWithUnfinished(same, true)
 	}
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after claims without an input", "expired", "released")
 }
 
-func oneCallerPostpones(s *suite) {
+func oneConcurrentPostponeWins(s *suite) {
 	const pause = time.Minute
 	p := resumableClaim("expired", time.Millisecond)
 	fence := s.wantGranted(p).Fence
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	r, _ := driver.As[driver.Resumer](s.d)
 	postpone := func(fence int64) bool {
 		res, err := r.Postpone(s.ctx, driver.PostponeParams{Key: p.Key, Fence: fence, For: pause, Format: testFormat})
@@ -213,7 +213,7 @@ func oneCallerPostpones(s *suite) {
 		s.Errorf("Postpone succeeded with a wrong fence")
 	}
 	var mine atomic.Int64
-	s.parallel(8, func(int) {
+	s.runConcurrently(8, func(int) {
 		if postpone(fence) {
 			mine.Add(1)
 		}
@@ -223,7 +223,7 @@ func oneCallerPostpones(s *suite) {
 	}
 	s.wantUnfinished("while the key is postponed")
 	if s.h.canAdvanceClock() {
-		s.waitOut(pause)
+		s.waitForExpiry(pause)
 		s.wantUnfinished("afterwards", "expired")
 	}
 }
@@ -233,24 +233,24 @@ func renewedLeaseIsNotUnfinished(s *suite) {
 	p := resumableClaim("renewed", ttl)
 	s.wantGranted(p)
 	s.renew(p, time.Hour)
-	s.waitOut(ttl)
+	s.waitForExpiry(ttl)
 	s.wantUnfinished("while the lease lasts")
 	q := resumableClaim("expired", ttl)
 	s.wantGranted(q)
 	s.renew(q, 2*ttl)
-	s.waitOut(2 * ttl)
+	s.waitForExpiry(2 * ttl)
 	s.wantUnfinished("after the renewed lease", "expired")
 }
 
 func purgeLeavesUnfinished(s *suite) {
 	p := resumableClaim("expired", time.Millisecond)
 	s.wantGranted(p)
-	s.waitOut(1000 * time.Hour)
+	s.waitForExpiry(1000 * time.Hour)
 	s.purge(100)
 	s.wantUnfinished("after weeks", "expired")
 }
 
-func findsUncertainInputs(s *suite) {
+func uncertainKeyWithInputIsUnfinished(s *suite) {
 	ttl := s.shortDuration()
 	var claims []driver.ClaimParams
 	for _, id := range []string{"asked", "given up", "expired"} {
@@ -259,11 +259,11 @@ func findsUncertainInputs(s *suite) {
 		s.wantGranted(p)
 		claims = append(claims, p)
 	}
-	asked := toUncertain(claims[0])
+	asked := uncertainCompleteParams(claims[0])
 	asked.Unfinished = true
 	s.complete(asked)
-	s.complete(toUncertain(claims[1]))
-	s.waitOut(ttl)
+	s.complete(uncertainCompleteParams(claims[1]))
+	s.waitForExpiry(ttl)
 	s.wantUnfinished("of three uncertain keys", "asked", "expired")
 	for _, p := range claims {
 		s.wantDecision(driver.DecisionUncertain, withNewToken(p))
@@ -274,21 +274,21 @@ func notRunMakesUnfinished(s *suite) {
 	p := resumableClaim("given up", time.Hour)
 	p.OnLapse, p.Retention = driver.Uncertain, driver.RetainForever
 	won := s.wantGranted(p)
-	s.complete(toUncertain(p))
-	s.waitOut(0)
+	s.complete(uncertainCompleteParams(p))
+	s.waitForExpiry(0)
 	s.wantUnfinished("while the outcome is unknown")
 	res := s.resolve(driver.ResolveParams{Key: p.Key, Fence: won.Fence, Action: driver.ResolveNotRun, Retention: time.Hour, Format: p.Format})
 	if !res.Applied {
 		s.Errorf("Resolve was not applied: %+v", res)
 	}
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after it was resolved as not run", "given up")
 	if k := s.listUnfinished(); len(k) != 1 || !k[0].Resolved {
 		s.Errorf("Unfinished returned %+v, want one key with Resolved", k)
 	}
 }
 
-func keepsTheFirstInput(s *suite) {
+func sameInputRefusesOtherInput(s *suite) {
 	for _, state := range []driver.State{driver.StateClaimed, driver.StateReleased} {
 		p, _ := s.makeUnfinishedKey(state)
 		p.SameInput = true
@@ -305,20 +305,20 @@ func keepsTheFirstInput(s *suite) {
 	}
 }
 
-func tellsDeathFromFailure(s *suite) {
+func lapsedMeansLeaseExpired(s *suite) {
 	for _, id := range []string{"died", "failed"} {
-		p := atMostOnce(time.Millisecond)
+		p := atMostOnceClaim(time.Millisecond)
 		p.Key = key(id)
 		p.Input = []byte("input of " + id)
 		s.wantGranted(p)
 		if id == "failed" {
-			c := toUncertain(p)
+			c := uncertainCompleteParams(p)
 			c.Unfinished = true
 			s.complete(c)
 		}
 	}
 
-	s.waitOut(time.Millisecond)
+	s.waitForExpiry(time.Millisecond)
 	s.wantUnfinished("after the lease", "died", "failed")
 	for _, k := range s.listUnfinished() {
 		if want := k.Key.ID == "died"; k.Lapsed != want {
@@ -336,8 +336,8 @@ func (s *suite) releaseNotBegun(p driver.ClaimParams) {
 	}
 }
 
-func countsRunsThatBegan(s *suite) {
-	p := atMostOnce(longDuration)
+func notBegunClaimIsNoAttempt(s *suite) {
+	p := atMostOnceClaim(longDuration)
 	s.wantGranted(p)
 	s.releaseNotBegun(p)
 
@@ -347,38 +347,38 @@ func countsRunsThatBegan(s *suite) {
 		if res.Attempt != want {
 			s.Errorf("claim %d has the attempt %d, want %d", i+2, res.Attempt, want)
 		}
-		c := toUncertain(p)
+		c := uncertainCompleteParams(p)
 		c.NotBegun = i > 0
 		s.complete(c)
 		p.Over = res.Fence
 	}
 }
 
-func survivesUnbegunClaim(s *suite) {
+func notBegunReleaseRestoresState(s *suite) {
 	fresh := resumableClaim("fresh", longDuration)
 	s.wantGranted(fresh)
 	s.releaseNotBegun(fresh)
 
 	p := resumableClaim("resolved", longDuration)
 	won := s.wantGranted(p)
-	s.complete(toUncertain(p))
+	s.complete(uncertainCompleteParams(p))
 	s.wantResolved(p, won.Fence, driver.ResolveNotRun)
 	for _, began := range []bool{false, true} {
 		p = withNewToken(p)
 		s.wantGranted(p)
 		if began {
-			s.releaseAs(p, true)
+			s.releaseWithUnfinished(p, true)
 		} else {
 			s.releaseNotBegun(p)
 		}
-		s.waitOut(0)
+		s.waitForExpiry(0)
 		if k := s.listUnfinished(); len(k) != 1 || k[0].Key != p.Key || k[0].Resolved == began {
 			s.Errorf("after a run that began (%v), Unfinished returned %+v; want %q with Resolved %v", began, k, p.Key.ID, !began)
 		}
 	}
 }
 
-func countsKeysWithInputs(s *suite) {
+func totalCountsKeysWithInputs(s *suite) {
 	r, _ := driver.As[driver.Resumer](s.d)
 	count := func() (int, time.Duration) {
 		res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 1, Count: true})
@@ -391,40 +391,40 @@ func countsKeysWithInputs(s *suite) {
 		s.Errorf("an empty scope has Total %d and Oldest %v", total, oldest)
 	}
 
-	postponed, began := resumableClaim("postponed", time.Hour), s.now()
+	postponed, began := resumableClaim("postponed", time.Hour), s.elapsed()
 	s.wantGranted(postponed)
-	s.releaseAs(postponed, true)
-	s.waitOut(s.shortDuration())
+	s.releaseWithUnfinished(postponed, true)
+	s.waitForExpiry(s.shortDuration())
 	postponed = withNewToken(postponed) // a second run does not make the key younger
 	fence := s.wantGranted(postponed).Fence
-	s.releaseAs(postponed, true)
+	s.releaseWithUnfinished(postponed, true)
 	if _, err := r.Postpone(s.ctx, driver.PostponeParams{Key: postponed.Key, Fence: fence, For: time.Hour, Format: postponed.Format}); err != nil {
 		s.Fatalf("Postpone returned %v", err)
 	}
 
 	due, done, other, without := resumableClaim("due", time.Hour), resumableClaim("done", time.Hour),
-		resumableClaim("other", time.Hour), atLeastOnce(time.Hour)
+		resumableClaim("other", time.Hour), atLeastOnceClaim(time.Hour)
 	other.Key.Scope += "2"
 	for _, p := range []driver.ClaimParams{due, done, other, without, resumableClaim("running", time.Hour)} {
 		s.wantGranted(p)
 	}
-	s.releaseAs(due, true)
+	s.releaseWithUnfinished(due, true)
 	s.complete(completeParams(done))
 
 	total, oldest := count()
-	if limit := s.now() - began + 2*s.caps.ClockPrecision + s.skew(); total != 3 || oldest < s.shortDuration() || oldest > limit {
+	if limit := s.elapsed() - began + 2*s.caps.ClockPrecision + s.maxLeaseSkew(); total != 3 || oldest < s.shortDuration() || oldest > limit {
 		s.Errorf("Total is %d and Oldest is %v, want 3 and from %v to %v", total, oldest, s.shortDuration(), limit)
 	}
 }
 
-func pagesByDueAt(s *suite) {
+func unfinishedPagesByDueAt(s *suite) {
 	r, _ := driver.As[driver.Resumer](s.d)
 	want := []string{"d", "a", "c", "b"}
 	for _, id := range want {
 		p := resumableClaim(id, time.Hour)
 		s.wantGranted(p)
-		s.releaseAs(p, true)
-		s.waitOut(2 * s.caps.ClockPrecision)
+		s.releaseWithUnfinished(p, true)
+		s.waitForExpiry(2 * s.caps.ClockPrecision)
 	}
 
 	var got []string
@@ -453,7 +453,7 @@ func pagesByDueAt(s *suite) {
 	}
 }
 
-func inspectsUnfinished(s *suite) {
+func inspectShowsUnfinishedKey(s *suite) {
 	r, _ := driver.As[driver.Resumer](s.d)
 	i, _ := driver.As[driver.Inspector](s.d)
 	p := resumableClaim("waiting", time.Hour)
@@ -465,16 +465,16 @@ func inspectsUnfinished(s *suite) {
 		return res.DueAt
 	}
 
-	began := s.now()
+	began := s.elapsed()
 	granted := s.wantGranted(p)
-	s.releaseAs(p, true)
-	s.waitOut(0)
+	s.releaseWithUnfinished(p, true)
+	s.waitForExpiry(0)
 	released := dueAt()
 	if _, err := r.Postpone(s.ctx, driver.PostponeParams{Key: p.Key, Fence: granted.Fence, For: time.Hour, Format: p.Format}); err != nil {
 		s.Fatalf("Postpone returned %v", err)
 	}
 
-	slack := s.now() - began + 2*s.caps.ClockPrecision + s.skew()
+	slack := s.elapsed() - began + 2*s.caps.ClockPrecision + s.maxLeaseSkew()
 	if d := released.Sub(granted.ClaimedAt); d < -slack || d > slack {
 		s.Errorf("after the release, DueAt is %v after the claim, want up to %v", d, slack)
 	}

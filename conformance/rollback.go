@@ -38,28 +38,28 @@ var rollbackCases = []testCase{
 	{
 		"rollback/late-cancellation-commits-all-or-nothing",
 		"If the context is cancelled while fn runs, but fn succeeds, effect and outcome are committed together or not at all.",
-		needs{declaresExactlyOnce}, lateCancellation,
+		needs{declaresExactlyOnce}, lateCancelIsAllOrNothing,
 	},
 	{
 		"rollback/cut-connection-commits-all-or-nothing",
 		"If the connection breaks while fn runs, repeating Transact with the same token leads to exactly one effect.",
-		needs{declaresExactlyOnce, interrupts}, cutConnection,
+		needs{declaresExactlyOnce, harnessHasInterrupt}, brokenConnectionCommitsOnce,
 	},
 	{
 		"rollback/cut-commit-is-told-as-it-is",
 		"If the connection breaks during the commit, Transact succeeds only if the transaction was committed, and returns " +
 			"ErrUnknown unless it was certainly rolled back.",
-		needs{declaresExactlyOnce, interrupts}, cutCommit,
+		needs{declaresExactlyOnce, harnessHasInterrupt}, brokenCommitReportsTrueStatus,
 	},
 	{
 		"rollback/earlier-record-stays",
 		"A transaction that fails does not change the record that existed before it.",
-		needs{declaresExactlyOnce, declaresLeases}, earlierRecordStays,
+		needs{declaresExactlyOnce, declaresLeases}, rollbackKeepsEarlierRecord,
 	},
 	{
 		"rollback/cancelled-before-it-begins",
 		"If its context is cancelled before it begins, Transact does not call fn and returns the error of the context.",
-		needs{declaresExactlyOnce}, cancelledBeforeItBegins,
+		needs{declaresExactlyOnce}, cancelledTransactSkipsFunc,
 	},
 }
 
@@ -83,7 +83,7 @@ func (s *suite) failingTransactFunc(id string, end func() error) driver.Transact
 
 func failureRollsBack(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	failure := errors.New("fn failed")
 	_, err := s.transactOn(s.d, s.ctx, p, s.failingTransactFunc(id, func() error { return failure }))
 	if err != failure { //nolint:errorlint // the error must be unchanged
@@ -94,7 +94,7 @@ func failureRollsBack(s *suite) {
 
 func panicRollsBack(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	value := new(int)
 	func() {
 		defer func() {
@@ -110,7 +110,7 @@ func panicRollsBack(s *suite) {
 
 func goexitRollsBack(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -126,7 +126,7 @@ func goexitRollsBack(s *suite) {
 
 func failedCompletionRollsBack(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	_, err := s.transactOn(s.d, s.ctx, p, s.failingTransactFunc(id, func() error { return nil })) // the parameters of the completion are not valid
 	if !errors.Is(err, driver.ErrInvalid) {
 		s.Errorf("Transact returned %v, want ErrInvalid", err)
@@ -137,7 +137,7 @@ func failedCompletionRollsBack(s *suite) {
 func cancellationRollsBack(s *suite) {
 	for range 3 {
 		id := newID()
-		p := exactlyOnce(id)
+		p := exactlyOnceClaim(id)
 		ctx, cancel := context.WithCancel(s.ctx)
 		_, err := s.transactOn(s.d, ctx, p, s.failingTransactFunc(id, func() error {
 			cancel()
@@ -150,9 +150,9 @@ func cancellationRollsBack(s *suite) {
 	}
 }
 
-func lateCancellation(s *suite) {
+func lateCancelIsAllOrNothing(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	_, err := s.transactOn(s.d, ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
@@ -169,9 +169,9 @@ func lateCancellation(s *suite) {
 	s.wantEffects(id, 1)
 }
 
-func cutConnection(s *suite) {
+func brokenConnectionCommitsOnce(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 		done, err := s.effectFunc(p, id)(ctx, c)
 		s.h.Interrupt(s, s.d)
@@ -184,14 +184,14 @@ func cutConnection(s *suite) {
 	s.wantEffects(id, 1)
 }
 
-// cutCommit breaks the connection during the commit, a little later in each round. Then another transaction of the key
+// brokenCommitReportsTrueStatus breaks the connection during the commit, a little later in each round. Then another transaction of the key
 // finds out whether the first one was committed. The second claim cannot be granted as long as the commit may still
 // take effect.
-func cutCommit(s *suite) {
+func brokenCommitReportsTrueStatus(s *suite) {
 	const rounds = 24
 	for round := range rounds {
 		id := newID()
-		p := exactlyOnce(id)
+		p := exactlyOnceClaim(id)
 		cut := make(chan struct{})
 		_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 			done, err := s.effectFunc(p, id)(ctx, c)
@@ -215,13 +215,13 @@ func cutCommit(s *suite) {
 	}
 }
 
-func earlierRecordStays(s *suite) {
+func rollbackKeepsEarlierRecord(s *suite) {
 	id := newID()
 	p := s.claimParams()
 	p.Key = key(id)
 	first := s.wantGranted(p)
 	s.release(p)
-	in := exactlyOnce(id)
+	in := exactlyOnceClaim(id)
 	for range 2 {
 		_, err := s.transactOn(s.d, s.ctx, withNewToken(in), s.failingTransactFunc(id, func() error { return errors.New("fn failed") }))
 		if err == nil {
@@ -234,9 +234,9 @@ func earlierRecordStays(s *suite) {
 	}
 }
 
-func cancelledBeforeItBegins(s *suite) {
+func cancelledTransactSkipsFunc(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	ctx, cancel := context.WithCancel(s.ctx)
 	cancel()
 	if _, err := s.transactOn(s.d, ctx, p, s.failIfCalled); !errors.Is(err, context.Canceled) {

@@ -13,7 +13,7 @@ func Run(t *testing.T, h Harness) {
 	if err := h.validate(); err != "" {
 		t.Fatal("conformance: " + err)
 	}
-	found := &runResults{cells: make(column)}
+	found := &runResults{cells: make(resultColumn)}
 	cases := h.applicableCases(t, found)
 	for len(cases) > 0 {
 		group, _, _ := strings.Cut(cases[0].name, "/")
@@ -35,7 +35,7 @@ func (h Harness) applicableCases(t *testing.T, found *runResults) (cases []testC
 	r := h.runRecorded(t, func(r *recorder) {
 		s := newSuite(r, h)
 		for _, c := range allCases() {
-			if what := c.needs.missing(s); what != "" {
+			if what := c.needs.firstUnmet(s); what != "" {
 				leftOut[what]++
 				found.add(c.name, s.cellForUnmetNeed(what))
 				continue
@@ -64,7 +64,7 @@ func runGroup(t *testing.T, h Harness, group string, cases []testCase, found *ru
 			t.Run(strings.TrimPrefix(c.name, group+"/"), func(t *testing.T) {
 				t.Parallel()
 				r := c.execute(t, h)
-				found.add(c.name, c.cell(h.KnownFailures, r))
+				found.add(c.name, c.resultCell(h.KnownFailures, r))
 				c.report(t, h.KnownFailures, r)
 			})
 		}
@@ -104,8 +104,8 @@ func (h Harness) validate() string {
 func (c testCase) execute(t *testing.T, h Harness) *recorder {
 	return h.runRecorded(t, func(r *recorder) {
 		s := newSuite(r, h)
-		if what := c.needs.missing(s); what != "" {
-			r.Skip(needsWord + what)
+		if what := c.needs.firstUnmet(s); what != "" {
+			r.Skip(needsPrefix + what)
 		}
 		c.run(s)
 	})

@@ -12,27 +12,27 @@ var schedulingCases = []testCase{
 	{
 		"scheduling/commit-makes-the-key-unfinished",
 		"A key that Schedule has stored is unfinished only after the commit, and its first claim is attempt 1.",
-		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, scheduler}, commitMakesUnfinished,
+		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler}, scheduleTakesEffectAtCommit,
 	},
 	{
 		"scheduling/rollback-stores-nothing",
 		"After a rollback, a key that Schedule has stored is free.",
-		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, scheduler}, rollbackSchedulesNothing,
+		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler}, rollbackSchedulesNothing,
 	},
 	{
 		"scheduling/keeps-an-outcome-and-an-input",
 		"Schedule does not change a key that has an outcome or another input, and the transaction can still commit.",
-		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, firstInput, scheduler}, scheduleKeepsRecords,
+		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, declaresFirstInput, isScheduler}, scheduleKeepsRecords,
 	},
 	{
 		"scheduling/needs-a-transaction",
 		"Without a transaction, Schedule returns ErrInvalid and stores nothing.",
-		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, scheduler}, scheduleNeedsTransaction,
+		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler}, scheduleNeedsTransaction,
 	},
 	{
 		"scheduling/savepoint-undoes-only-its-own-keys",
 		"The rollback of a nested call undoes what was scheduled with its context, and not what another goroutine has scheduled meanwhile.",
-		needs{declaresExactlyOnce, declaresAtLeastOnce, resumer, scheduler, savepoints}, savepointUndoesItsOwnKeys,
+		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler, hasSavepoints}, savepointUndoesItsOwnKeys,
 	},
 }
 
@@ -49,7 +49,7 @@ func (s *suite) schedule(ctx context.Context, p driver.ClaimParams, want driver.
 
 // inTransaction calls f in a transaction. The transaction commits unless f returns errRolledBack.
 func (s *suite) inTransaction(ctx context.Context, id string, f func(ctx context.Context) error) {
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	res, err := s.transactOn(s.d, ctx, p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		return completeParams(p), f(ctx)
 	})
@@ -58,7 +58,7 @@ func (s *suite) inTransaction(ctx context.Context, id string, f func(ctx context
 	}
 }
 
-func commitMakesUnfinished(s *suite) {
+func scheduleTakesEffectAtCommit(s *suite) {
 	p := resumableClaim("scheduled", time.Hour)
 	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
 		s.schedule(ctx, p, driver.DecisionClaimed)
@@ -67,7 +67,7 @@ func commitMakesUnfinished(s *suite) {
 		}
 		return nil
 	})
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after the commit", "scheduled")
 
 	if res := s.wantGranted(withNewToken(p)); res.Attempt != 1 {
@@ -81,7 +81,7 @@ func rollbackSchedulesNothing(s *suite) {
 		s.schedule(ctx, p, driver.DecisionClaimed)
 		return errRolledBack
 	})
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after the rollback")
 
 	if res := s.wantGranted(withNewToken(p)); res.TookOver {
@@ -94,7 +94,7 @@ func scheduleKeepsRecords(s *suite) {
 	s.wantGranted(done)
 	s.complete(completeParams(done))
 	s.wantGranted(waiting)
-	s.releaseAs(waiting, true)
+	s.releaseWithUnfinished(waiting, true)
 
 	withOtherInput := func(p driver.ClaimParams) driver.ClaimParams {
 		p = withNewToken(p)
@@ -108,7 +108,7 @@ func scheduleKeepsRecords(s *suite) {
 		s.schedule(ctx, withOtherInput(twice), driver.DecisionInFlight)
 		return nil
 	})
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after the commit", "twice", "waiting")
 	s.wantDecision(driver.DecisionCompleted, withNewToken(done))
 }
@@ -118,7 +118,7 @@ func scheduleNeedsTransaction(s *suite) {
 	if _, err := d.Schedule(s.ctx, resumableClaim("scheduled", time.Hour)); !errors.Is(err, driver.ErrInvalid) {
 		s.Errorf("Schedule returned %v, want ErrInvalid", err)
 	}
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after the call")
 }
 
@@ -145,6 +145,6 @@ func savepointUndoesItsOwnKeys(s *suite) {
 		}
 		return nil
 	})
-	s.waitOut(0)
+	s.waitForExpiry(0)
 	s.wantUnfinished("after the commit", "beside")
 }

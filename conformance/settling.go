@@ -12,27 +12,27 @@ var claimEndCases = []testCase{
 	{
 		"settling/completing-twice-keeps-the-first-outcome",
 		"A second completion with the same token succeeds with Already and changes nothing.",
-		needs{declaresLeases}, completingTwice,
+		needs{declaresLeases}, secondCompleteChangesNothing,
 	},
 	{
 		"settling/releasing-twice-succeeds",
 		"A second release with the same token succeeds.",
-		needs{declaresLeases}, releasingTwice,
+		needs{declaresLeases}, secondReleaseSucceeds,
 	},
 	{
 		"settling/completed-claim-cannot-be-renewed-or-released",
 		"Once the record is completed, Renew and Release with the owner's token are ErrLost and change nothing.",
-		needs{declaresLeases}, completedIsFinal,
+		needs{declaresLeases}, completedClaimIsFinal,
 	},
 	{
 		"settling/released-claim-cannot-be-completed-or-renewed",
 		"After a release, Complete and Renew with the same token return ErrLost, even if another claim holds the key.",
-		needs{declaresLeases}, releasedIsFinal,
+		needs{declaresLeases}, releasedClaimIsFinal,
 	},
 	{
 		"settling/absent-record-is-lost",
 		"Complete, Release and Renew of a key without a record are ErrLost and create nothing.",
-		needs{declaresLeases}, absentIsLost,
+		needs{declaresLeases}, missingRecordIsErrLost,
 	},
 	{
 		"settling/stranger-changes-nothing",
@@ -61,7 +61,7 @@ var claimEndCases = []testCase{
 	},
 }
 
-func completingTwice(s *suite) {
+func secondCompleteChangesNothing(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	first := s.complete(completeParams(p))
@@ -84,21 +84,21 @@ func completingTwice(s *suite) {
 	s.wantPositiveAtMost("LifeLeft", res.LifeLeft, longDuration)
 }
 
-func releasingTwice(s *suite) {
+func secondReleaseSucceeds(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	s.release(p)
 	s.release(p)
 }
 
-func completedIsFinal(s *suite) {
+func completedClaimIsFinal(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	s.complete(completeParams(p))
 	s.wantRecordUnchanged(p, func() { s.wantErrLost(p, "Renew", "Release") })
 }
 
-func releasedIsFinal(s *suite) {
+func releasedClaimIsFinal(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
 	s.release(p)
@@ -109,7 +109,7 @@ func releasedIsFinal(s *suite) {
 	s.complete(completeParams(next))
 }
 
-func absentIsLost(s *suite) {
+func missingRecordIsErrLost(s *suite) {
 	p := s.claimParams()
 	s.wantErrLost(p, "Complete", "Release", "Renew")
 	if res := s.wantGranted(p); res.Attempt != 1 {
@@ -131,11 +131,11 @@ func renewNeverShortens(s *suite) {
 	res := s.renew(p, 10*longDuration)
 	s.wantPositiveAtMost("LeaseLeft after prolonging", res.LeaseLeft, 10*longDuration)
 	res = s.renew(p, time.Millisecond)
-	if least := 10*longDuration - s.now() - time.Second; res.LeaseLeft < least {
+	if least := 10*longDuration - s.elapsed() - time.Second; res.LeaseLeft < least {
 		s.Errorf("a short renewal left %v of the lease, want at least %v", res.LeaseLeft, least)
 	}
 	dup := s.wantDecision(driver.DecisionInFlight, withNewToken(p))
-	if least := 10*longDuration - s.now() - time.Second; dup.LeaseLeft < least {
+	if least := 10*longDuration - s.elapsed() - time.Second; dup.LeaseLeft < least {
 		s.Errorf("another caller sees %v left of the lease, want at least %v", dup.LeaseLeft, least)
 	}
 }
@@ -149,13 +149,13 @@ func secondClaimIsRenewed(s *suite) {
 	p = withNewToken(p)
 	s.wantGranted(p)
 	s.renew(p, longDuration)
-	s.waitOut(2 * s.shortDuration())
+	s.waitForExpiry(2 * s.shortDuration())
 	s.wantDecision(driver.DecisionInFlight, withNewToken(p))
 	s.complete(completeParams(p))
 }
 
 func anyHandleEndsClaim(s *suite) {
-	other := s.peer()
+	other := s.openPeer()
 	p := s.claimParams()
 	s.wantGranted(p)
 	if _, err := other.Renew(s.ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: longDuration}); err != nil {

@@ -12,31 +12,31 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-var silenceCases = []testCase{
+var hungConnectionCases = []testCase{
 	{
 		"silence/outcome-is-stored-on-a-new-connection",
 		"If all connections go silent while a function runs, and new ones work, its outcome is stored.",
-		needs{declaresAtLeastOnce, remote}, outcomeOutlastsSilence,
+		needs{declaresAtLeastOnce, harnessHasRemote}, outcomeSurvivesHungConnection,
 	},
 	{
 		"silence/claim-is-sent-again",
 		"If the reply to a claim never arrives, and new connections work, the function runs once.",
-		needs{declaresAtLeastOnce, remote}, claimOutlastsSilence,
+		needs{declaresAtLeastOnce, harnessHasRemote}, claimSurvivesHungConnection,
 	},
 	{
 		"silence/late-claim-blocks-no-key",
 		"A call in a silent network returns when its context ends, and its claim does not block the key when it arrives late.",
-		needs{declaresAtLeastOnce, remote}, lateClaimBlocksNothing,
+		needs{declaresAtLeastOnce, harnessHasRemote}, lateClaimBlocksNothing,
 	},
 	{
 		"silence/dead-transaction-frees-its-key",
 		"If the connection of a transaction goes silent, and new ones work, a retry has the effect once.",
-		needs{declaresExactlyOnce, remote}, deadTransactionFreesItsKey,
+		needs{declaresExactlyOnce, harnessHasRemote}, hungTransactionFreesItsKey,
 	},
 }
 
-// silentLease is a lease with which the engine detects a hanging connection after a second.
-const silentLease = 3 * time.Second
+// hungConnectionLease is a lease with which the engine detects a hanging connection after a second.
+const hungConnectionLease = 3 * time.Second
 
 // remoteOperation returns an operation on a handle behind a network whose connections can be made to hang. The client has a
 // few idle connections.
@@ -50,8 +50,8 @@ func (s *suite) remoteOperation(g idem.Guarantee, opts ...idem.OperationOption) 
 		_ = op.Drain(ctx) // a case that has failed may leave work behind
 	})
 
-	s.parallel(4, func(int) {
-		p := atLeastOnce(longDuration)
+	s.runConcurrently(4, func(int) {
+		p := atLeastOnceClaim(longDuration)
 		p.Key = key(newID())
 		if _, err := d.Claim(s.ctx, p); err != nil {
 			s.Errorf("before the silence, Claim returned %v", err)
@@ -62,7 +62,7 @@ func (s *suite) remoteOperation(g idem.Guarantee, opts ...idem.OperationOption) 
 
 // callUntilItSucceeds repeats a call as a client would.
 func (s *suite) callUntilItSucceeds(op *idem.Operation, fn func(context.Context) (string, error)) {
-	ctx, cancel := context.WithTimeout(withHandle(s.ctx, op.Driver()), longDuration)
+	ctx, cancel := context.WithTimeout(contextWithHandle(s.ctx, op.Driver()), longDuration)
 	defer cancel()
 	for {
 		_, err := idem.Execute(ctx, executeKey, fn, idem.On(op))
@@ -86,8 +86,8 @@ func (s *suite) drain(op *idem.Operation) {
 	}
 }
 
-func outcomeOutlastsSilence(s *suite) {
-	op, network := s.remoteOperation(idem.AtLeastOnce, idem.WithLeaseTTL(silentLease))
+func outcomeSurvivesHungConnection(s *suite) {
+	op, network := s.remoteOperation(idem.AtLeastOnce, idem.WithLeaseTTL(hungConnectionLease))
 	s.callUntilItSucceeds(op, func(context.Context) (string, error) {
 		network.Silence(faults.ToServer, faults.ToClient)
 		return "ran", nil
@@ -96,8 +96,8 @@ func outcomeOutlastsSilence(s *suite) {
 	s.wantReplay(s.newOperation(s.d, idem.AtLeastOnce), "ran")
 }
 
-func claimOutlastsSilence(s *suite) {
-	op, network := s.remoteOperation(idem.AtLeastOnce, idem.WithLeaseTTL(silentLease))
+func claimSurvivesHungConnection(s *suite) {
+	op, network := s.remoteOperation(idem.AtLeastOnce, idem.WithLeaseTTL(hungConnectionLease))
 	network.Silence(faults.ToClient)
 
 	var runs atomic.Int64
@@ -127,7 +127,7 @@ func lateClaimBlocksNothing(s *suite) {
 	s.wantRun(s.newOperation(s.d, idem.AtLeastOnce))
 }
 
-func deadTransactionFreesItsKey(s *suite) {
+func hungTransactionFreesItsKey(s *suite) {
 	op, network := s.remoteOperation(driver.ExactlyOnce)
 	silence := sync.OnceFunc(func() { network.Silence(faults.ToServer, faults.ToClient) })
 

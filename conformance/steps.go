@@ -12,35 +12,35 @@ var stepCases = []testCase{
 	{
 		"steps/live-as-long-as-their-key",
 		"A finished step outlives its retention, and every purge, while its key has no outcome.",
-		needs{declaresAtLeastOnce, declaresAtMostOnce, stepKeeper}, stepsOutliveTheirRetention,
+		needs{declaresAtLeastOnce, declaresAtMostOnce, isStepKeeper}, stepsOutliveTheirRetention,
 	},
 	{
 		"steps/go-away-after-their-key",
 		"Purge deletes the steps of a key that was completed, has expired or was forgotten.",
-		needs{declaresAtLeastOnce, stepKeeper, resolver, purger, advanceableClock}, stepsGoAway,
+		needs{declaresAtLeastOnce, isStepKeeper, isResolver, isPurger, harnessCanAdvanceClock}, purgeDeletesStepsOfEndedKey,
 	},
 	{
 		"steps/are-listed",
 		"Steps returns the finished steps of one generation of one key, each of them once.",
-		needs{declaresAtLeastOnce, stepKeeper}, stepsAreListed,
+		needs{declaresAtLeastOnce, isStepKeeper}, stepsAreListed,
 	},
 	{
 		"steps/reserve-the-key-for-their-request",
 		"A key with a finished step is never granted to a claim with another fingerprint.",
-		needs{declaresAtLeastOnce, stepKeeper, advanceableClock}, stepsReserveTheKey,
+		needs{declaresAtLeastOnce, isStepKeeper, harnessCanAdvanceClock}, stepsReserveTheKey,
 	},
 	{
 		"steps/are-kept-only-if-every-claim-says-so",
 		"StepsKept survives every ending without an outcome, and is false from the first claim without KeepSteps on.",
-		needs{declaresAtLeastOnce, declaresAtMostOnce, stepKeeper, resolver}, stepsKeptByAllClaims,
+		needs{declaresAtLeastOnce, declaresAtMostOnce, isStepKeeper, isResolver}, stepsKeptNeedsEveryClaim,
 	},
 }
 
-const weeks = 1000 * time.Hour
+const severalWeeks = 1000 * time.Hour
 
 // finishStep stores a step with a short retention, and returns the claim of the step.
 func (s *suite) finishStep(of driver.Key, generation int64, name string) driver.ClaimParams {
-	p := atLeastOnce(longDuration)
+	p := atLeastOnceClaim(longDuration)
 	p.Key = driver.Key{Scope: "steps", ID: newID()}
 	s.wantGranted(p)
 
@@ -52,31 +52,31 @@ func (s *suite) finishStep(of driver.Key, generation int64, name string) driver.
 	return p
 }
 
-// withSteps returns p with the key id and with KeepSteps, as the engine sends a claim to a StepKeeper.
-func withSteps(p driver.ClaimParams, id string) driver.ClaimParams {
+// withKeepSteps returns p with the key id and with KeepSteps, as the engine sends a claim to a StepKeeper.
+func withKeepSteps(p driver.ClaimParams, id string) driver.ClaimParams {
 	p.Key = key(id)
 	p.KeepSteps = true
 	return p
 }
 
 func stepsOutliveTheirRetention(s *suite) {
-	p := withSteps(atMostOnce(longDuration), "unknown")
+	p := withKeepSteps(atMostOnceClaim(longDuration), "unknown")
 	step := s.finishStep(p.Key, s.wantGranted(p).Generation, "charge")
-	s.complete(toUncertain(p))
+	s.complete(uncertainCompleteParams(p))
 
-	s.waitOut(s.shortDuration())
+	s.waitForExpiry(s.shortDuration())
 	s.wantDecision(driver.DecisionCompleted, withNewToken(step))
-	if s.h.canAdvanceClock() && purger.met(s) {
-		s.waitOut(weeks)
+	if s.h.canAdvanceClock() && isPurger.isMet(s) {
+		s.waitForExpiry(severalWeeks)
 		s.purge(100)
 		s.wantDecision(driver.DecisionCompleted, withNewToken(step))
 	}
 }
 
-func stepsGoAway(s *suite) {
+func purgeDeletesStepsOfEndedKey(s *suite) {
 	var steps []driver.ClaimParams
 	for _, ending := range []string{"completed", "expired", "forgotten"} {
-		p := withSteps(atLeastOnce(longDuration), ending)
+		p := withKeepSteps(atLeastOnceClaim(longDuration), ending)
 		won := s.wantGranted(p)
 		steps = append(steps, s.finishStep(p.Key, won.Generation, "charge"))
 		if ending == "completed" {
@@ -92,7 +92,7 @@ func stepsGoAway(s *suite) {
 	}
 
 	for range 2 { // a driver may have to delete the key first
-		s.waitOut(weeks)
+		s.waitForExpiry(severalWeeks)
 		s.purge(100)
 	}
 	for _, step := range steps {
@@ -102,8 +102,8 @@ func stepsGoAway(s *suite) {
 
 func stepsAreListed(s *suite) {
 	prefix := strings.Repeat("k", driver.MaxKeyPart-1)
-	p := withSteps(atLeastOnce(longDuration), prefix+"1")
-	other := withSteps(atLeastOnce(longDuration), prefix+"2")
+	p := withKeepSteps(atLeastOnceClaim(longDuration), prefix+"1")
+	other := withKeepSteps(atLeastOnceClaim(longDuration), prefix+"2")
 	won := s.wantGranted(p)
 	want := []string{"7:charge,", strings.Repeat("\xff", driver.MaxKeyPart)}
 	for _, name := range want {
@@ -129,15 +129,15 @@ func stepsAreListed(s *suite) {
 
 func stepsReserveTheKey(s *suite) {
 	for _, ending := range []string{"released", "lapsed"} {
-		p := withSteps(atLeastOnce(longDuration), ending)
+		p := withKeepSteps(atLeastOnceClaim(longDuration), ending)
 		p.Fingerprint = fingerprint("first")
 		p.Retention = time.Hour
 		s.finishStep(p.Key, s.wantGranted(p).Generation, "charge")
 		if ending == "released" {
-			s.releaseAs(p, false)
+			s.releaseWithUnfinished(p, false)
 		}
 
-		s.waitOut(2 * driver.FenceMemory)
+		s.waitForExpiry(2 * driver.FenceMemory)
 		other := withNewToken(p)
 		other.Fingerprint = fingerprint("second")
 		s.wantDecision(driver.DecisionInFlight, other)
@@ -145,7 +145,7 @@ func stepsReserveTheKey(s *suite) {
 	}
 }
 
-func stepsKeptByAllClaims(s *suite) {
+func stepsKeptNeedsEveryClaim(s *suite) {
 	claim := func(p driver.ClaimParams, when string, want bool) int64 {
 		res := s.wantGranted(p)
 		if res.StepsKept != want {
@@ -154,25 +154,25 @@ func stepsKeptByAllClaims(s *suite) {
 		return res.Fence
 	}
 
-	p := withSteps(atLeastOnce(time.Millisecond), "key")
+	p := withKeepSteps(atLeastOnceClaim(time.Millisecond), "key")
 	claim(p, "in the first claim", true)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 
-	p = withSteps(atMostOnce(longDuration), "key")
+	p = withKeepSteps(atMostOnceClaim(longDuration), "key")
 	claim(p, "after an expired lease", true)
 	s.renew(p, 2*longDuration)
 	s.release(p)
 
 	p = withNewToken(p)
 	fence := claim(p, "after a release", true)
-	s.complete(toUncertain(p))
+	s.complete(uncertainCompleteParams(p))
 	s.wantResolved(p, fence, driver.ResolveNotRun)
 
 	p = withNewToken(p)
 	claim(p, "after an unknown outcome", true)
 	s.release(p)
 
-	earlier := atMostOnce(longDuration)
+	earlier := atMostOnceClaim(longDuration)
 	claim(earlier, "in a claim without KeepSteps", false)
 	s.release(earlier)
 	claim(withNewToken(p), "after a claim without KeepSteps", false)

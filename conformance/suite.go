@@ -20,14 +20,14 @@ const testFormat = 1
 // suite is passed to each case. It contains a driver with an empty store.
 type suite struct {
 	*recorder
-	h     Harness
-	d     driver.Driver
-	caps  driver.Capabilities
-	ctx   context.Context
-	began time.Time
-	ahead time.Duration // how far Advance has moved the clock ahead of the real time
+	h           Harness
+	d           driver.Driver
+	caps        driver.Capabilities
+	ctx         context.Context
+	startedAt   time.Time
+	clockOffset time.Duration // how far Advance has moved the clock ahead of the real time
 
-	slowest *atomic.Int64 // how long the slowest call took
+	slowestCallNanos *atomic.Int64 // how long the slowest call took
 }
 
 func newSuite(r *recorder, h Harness) *suite {
@@ -36,30 +36,30 @@ func newSuite(r *recorder, h Harness) *suite {
 		r.Fatal("Harness.Open returned no driver")
 	}
 	return &suite{
-		recorder: r, h: h, d: d, caps: d.Capabilities(), began: time.Now(), slowest: new(atomic.Int64),
-		ctx: context.WithValue(r.Context(), driverKey{}, d),
+		recorder: r, h: h, d: d, caps: d.Capabilities(), startedAt: time.Now(), slowestCallNanos: new(atomic.Int64),
+		ctx: context.WithValue(r.Context(), driverCtxKey{}, d),
 	}
 }
 
-// peer returns another handle on the same data.
-func (s *suite) peer() driver.Driver {
+// openPeer returns another handle on the same data.
+func (s *suite) openPeer() driver.Driver {
 	if s.h.Peer == nil {
 		return s.d
 	}
 	return s.h.Peer(s, s.d)
 }
 
-// handles returns n handles on the same data.
-func (s *suite) handles(n int) []driver.Driver {
+// openHandles returns n handles on the same data.
+func (s *suite) openHandles(n int) []driver.Driver {
 	list := []driver.Driver{s.d}
 	for len(list) < n {
-		list = append(list, s.peer())
+		list = append(list, s.openPeer())
 	}
 	return list
 }
 
-// now returns the time since the case began, including the time by which Advance has moved the clock.
-func (s *suite) now() time.Duration { return time.Since(s.began) + s.ahead }
+// elapsed returns the time since the case began, including the time by which Advance has moved the clock.
+func (s *suite) elapsed() time.Duration { return time.Since(s.startedAt) + s.clockOffset }
 
 func (s *suite) advance(d time.Duration) {
 	if s.h.Advance == nil {
@@ -68,24 +68,24 @@ func (s *suite) advance(d time.Duration) {
 	}
 	before := time.Now()
 	s.h.Advance(s.recorder, d)
-	s.ahead += max(0, d-time.Since(before))
+	s.clockOffset += max(0, d-time.Since(before))
 }
 
 // shortDuration returns a lease or retention whose end a case can wait for.
 func (s *suite) shortDuration() time.Duration {
-	return max(100*time.Millisecond, 20*s.caps.ClockPrecision, 2*s.skew())
+	return max(100*time.Millisecond, 20*s.caps.ClockPrecision, 2*s.maxLeaseSkew())
 }
 
-// skew returns by how much the end of a lease may be late, if the driver uses the clocks of the application.
-func (s *suite) skew() time.Duration { return 2 * s.caps.MaxClockSkew }
+// maxLeaseSkew returns by how much the end of a lease may be late, if the driver uses the clocks of the application.
+func (s *suite) maxLeaseSkew() time.Duration { return 2 * s.caps.MaxClockSkew }
 
-// waitOut waits until a lease or retention of length d that has already begun is certain to have ended.
-func (s *suite) waitOut(d time.Duration) {
-	s.advance(d + 2*s.caps.ClockPrecision + s.skew() + time.Millisecond)
+// waitForExpiry waits until a lease or retention of length d that has already begun is certain to have ended.
+func (s *suite) waitForExpiry(d time.Duration) {
+	s.advance(d + 2*s.caps.ClockPrecision + s.maxLeaseSkew() + time.Millisecond)
 }
 
-// parallel runs f n times at the same time, and waits for all of them.
-func (s *suite) parallel(n int, f func(i int)) {
+// runConcurrently runs f n times at the same time, and waits for all of them.
+func (s *suite) runConcurrently(n int, f func(i int)) {
 	start := make(chan struct{})
 	var wg sync.WaitGroup
 	for i := range n {
@@ -99,10 +99,10 @@ func (s *suite) parallel(n int, f func(i int)) {
 	wg.Wait()
 }
 
-// race does the same as parallel, but changes the order of the calls from round to round. In the first two rounds,
+// runStaggered does the same as parallel, but changes the order of the calls from round to round. In the first two rounds,
 // all calls begin at the same time. Later, they begin one after the other, in both orders and with growing pauses.
-func (s *suite) race(round, n int, f func(i int)) {
-	s.parallel(n, func(i int) {
+func (s *suite) runStaggered(round, n int, f func(i int)) {
+	s.runConcurrently(n, func(i int) {
 		place := i
 		if round%2 == 1 {
 			place = n - 1 - i
@@ -119,17 +119,17 @@ func newToken() (t driver.Token) {
 
 func key(id string) driver.Key { return driver.Key{Scope: "conformance", ID: id} }
 
-// atLeastOnce returns the parameters for a claim of an AtLeastOnce operation, with a new token.
-func atLeastOnce(ttl time.Duration) driver.ClaimParams {
+// atLeastOnceClaim returns the parameters for a claim of an AtLeastOnce operation, with a new token.
+func atLeastOnceClaim(ttl time.Duration) driver.ClaimParams {
 	return driver.ClaimParams{
 		Key: key("key"), Token: newToken(), Lease: ttl, OnLapse: driver.TakeOver,
 		Guarantee: driver.AtLeastOnce, Format: testFormat,
 	}
 }
 
-// atMostOnce returns the parameters for a claim of an AtMostOnce operation, with a new token.
-func atMostOnce(ttl time.Duration) driver.ClaimParams {
-	p := atLeastOnce(ttl)
+// atMostOnceClaim returns the parameters for a claim of an AtMostOnce operation, with a new token.
+func atMostOnceClaim(ttl time.Duration) driver.ClaimParams {
+	p := atLeastOnceClaim(ttl)
 	p.OnLapse, p.Guarantee, p.Retention = driver.Uncertain, driver.AtMostOnce, driver.RetainForever
 	return p
 }
@@ -137,9 +137,9 @@ func atMostOnce(ttl time.Duration) driver.ClaimParams {
 // claimParams returns the parameters for a claim with a long lease, under a guarantee that the driver declares.
 func (s *suite) claimParams() driver.ClaimParams {
 	if s.caps.Guarantees.Has(driver.AtLeastOnce) {
-		return atLeastOnce(longDuration)
+		return atLeastOnceClaim(longDuration)
 	}
-	return atMostOnce(longDuration)
+	return atMostOnceClaim(longDuration)
 }
 
 // withNewToken returns p with a new token, as another caller would send it.
@@ -154,7 +154,7 @@ func fingerprint(s string) []byte { return []byte("v1: " + s) }
 func (s *suite) claim(p driver.ClaimParams) driver.ClaimResult { return s.claimOn(s.d, p) }
 
 func (s *suite) claimOn(d driver.Driver, p driver.ClaimParams) driver.ClaimResult {
-	defer s.startTimer()()
+	defer s.trackSlowestCall()()
 	res, err := d.Claim(s.ctx, p)
 	if err != nil {
 		s.Fatalf("Claim returned %v", err)
@@ -185,15 +185,15 @@ func completeParams(p driver.ClaimParams) driver.CompleteParams {
 	}
 }
 
-// toUncertain returns the parameters for a completion to StateUncertain.
-func toUncertain(p driver.ClaimParams) driver.CompleteParams {
+// uncertainCompleteParams returns the parameters for a completion to StateUncertain.
+func uncertainCompleteParams(p driver.ClaimParams) driver.CompleteParams {
 	c := completeParams(p)
 	c.To, c.Outcome, c.Retention = driver.StateUncertain, nil, driver.RetainForever
 	return c
 }
 
 func (s *suite) complete(c driver.CompleteParams) driver.CompleteResult {
-	defer s.startTimer()()
+	defer s.trackSlowestCall()()
 	res, err := s.d.Complete(s.ctx, c)
 	if err != nil {
 		s.Fatalf("Complete returned %v", err)

@@ -28,7 +28,7 @@ var takeoverCases = []testCase{
 		"takeover/another-fingerprint-takes-nothing",
 		"A claim with another fingerprint does not take over a key whose lease has expired, but returns DecisionInFlight with " +
 			"LeaseLeft 0 and the stored fingerprint.",
-		needs{declaresAtLeastOnce}, anotherFingerprintTakesNothing,
+		needs{declaresAtLeastOnce}, otherFingerprintCannotTakeOver,
 	},
 	{
 		"takeover/incomparable-fingerprints-take-over",
@@ -43,21 +43,21 @@ var takeoverCases = []testCase{
 	{
 		"takeover/any-fingerprint-after-fence-memory",
 		"If a lease expired more than FenceMemory ago, a claim with any fingerprint is granted.",
-		needs{declaresAtLeastOnce, advanceableClock}, anyFingerprintAfterFenceMemory,
+		needs{declaresAtLeastOnce, harnessCanAdvanceClock}, fingerprintExpiresAfterFenceMemory,
 	},
 	{
 		"takeover/abandoned-lease-keeps-its-generation",
 		"A record whose lease has expired remembers its generation and attempt until its retention is over.",
-		needs{declaresAtLeastOnce, purger, advanceableClock}, abandonedLeaseKeepsItsGeneration,
+		needs{declaresAtLeastOnce, isPurger, harnessCanAdvanceClock}, abandonedLeaseKeepsItsGeneration,
 	},
 }
 
 func lapsedLeaseIsTakenOver(s *suite) {
-	p := atLeastOnce(time.Millisecond)
+	p := atLeastOnceClaim(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
 	before := s.wantGranted(p)
 	for attempt := 2; attempt <= 3; attempt++ {
-		s.waitOut(p.Lease)
+		s.waitForExpiry(p.Lease)
 		p = withNewToken(p)
 		res := s.wantGranted(p)
 		if res.Generation != before.Generation || res.Attempt != attempt || res.Fence <= before.Fence {
@@ -75,9 +75,9 @@ func lapsedLeaseIsTakenOver(s *suite) {
 
 // makeTakenOverKey returns two claims of one key: old, whose lease has expired, and now, which took over the key.
 func (s *suite) makeTakenOverKey() (old, now driver.ClaimParams) {
-	old = atLeastOnce(time.Millisecond)
+	old = atLeastOnceClaim(time.Millisecond)
 	s.wantGranted(old)
-	s.waitOut(old.Lease)
+	s.waitForExpiry(old.Lease)
 	now = withNewToken(old)
 	now.Lease = longDuration
 	s.wantGranted(now)
@@ -102,11 +102,11 @@ func staleClaimIsNotOwn(s *suite) {
 	}
 }
 
-func anotherFingerprintTakesNothing(s *suite) {
-	p := atLeastOnce(time.Millisecond)
+func otherFingerprintCannotTakeOver(s *suite) {
+	p := atLeastOnceClaim(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
 	s.wantGranted(p)
-	s.waitOut(p.Lease)
+	s.waitForExpiry(p.Lease)
 	for range 2 {
 		other := withNewToken(p)
 		other.Fingerprint = fingerprint("other")
@@ -124,11 +124,11 @@ func anotherFingerprintTakesNothing(s *suite) {
 
 func incomparableFingerprintsTakeOver(s *suite) {
 	for _, f := range [][2]string{{"v1: a", ""}, {"", "v1: a"}, {"v1: a", "v2: b"}} {
-		p := atLeastOnce(time.Millisecond)
+		p := atLeastOnceClaim(time.Millisecond)
 		p.Key = key(f[0] + " then " + f[1])
 		p.Fingerprint = []byte(f[0])
 		s.wantGranted(p)
-		s.waitOut(p.Lease)
+		s.waitForExpiry(p.Lease)
 		next := withNewToken(p)
 		next.Fingerprint = []byte(f[1])
 		if res := s.claim(next); res.Decision != driver.DecisionClaimed || !res.TookOver {
@@ -138,7 +138,7 @@ func incomparableFingerprintsTakeOver(s *suite) {
 }
 
 func takeoverKeepsTheFingerprint(s *suite) {
-	p := atLeastOnce(time.Millisecond)
+	p := atLeastOnceClaim(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")
 	s.wantGranted(p)
 	for _, f := range []struct{ given, before string }{
@@ -146,7 +146,7 @@ func takeoverKeepsTheFingerprint(s *suite) {
 		{"v2: new", "v1: mine"},
 		{"v2: new", "v2: new"},
 	} {
-		s.waitOut(p.Lease)
+		s.waitForExpiry(p.Lease)
 		next := withNewToken(p)
 		next.Fingerprint = []byte(f.given)
 		if res := s.wantGranted(next); string(res.Fingerprint) != f.before {
@@ -155,11 +155,11 @@ func takeoverKeepsTheFingerprint(s *suite) {
 	}
 }
 
-func anyFingerprintAfterFenceMemory(s *suite) {
-	p := atLeastOnce(longDuration)
+func fingerprintExpiresAfterFenceMemory(s *suite) {
+	p := atLeastOnceClaim(longDuration)
 	p.Fingerprint = fingerprint("mine")
 	before := s.wantGranted(p)
-	s.waitOut(p.Lease + driver.FenceMemory)
+	s.waitForExpiry(p.Lease + driver.FenceMemory)
 	other := withNewToken(p)
 	other.Fingerprint = fingerprint("other")
 	if res := s.wantGranted(other); res.Fence <= before.Fence {
@@ -172,10 +172,10 @@ func anyFingerprintAfterFenceMemory(s *suite) {
 }
 
 func abandonedLeaseKeepsItsGeneration(s *suite) {
-	p := atLeastOnce(longDuration)
+	p := atLeastOnceClaim(longDuration)
 	p.Retention = 3 * driver.FenceMemory
 	before := s.wantGranted(p)
-	s.waitOut(p.Lease + 2*driver.FenceMemory)
+	s.waitForExpiry(p.Lease + 2*driver.FenceMemory)
 	s.purge(100)
 	if res := s.wantGranted(withNewToken(p)); res.Generation != before.Generation || res.Attempt != 2 {
 		s.Errorf("generation %d, attempt %d; want %d, 2", res.Generation, res.Attempt, before.Generation)

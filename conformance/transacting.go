@@ -34,9 +34,9 @@ func (s *suite) hangTimeout() time.Duration {
 	return longDuration
 }
 
-// exactlyOnce returns the parameters for a claim of an ExactlyOnce operation, with a new token.
-func exactlyOnce(id string) driver.ClaimParams {
-	p := atLeastOnce(longDuration)
+// exactlyOnceClaim returns the parameters for a claim of an ExactlyOnce operation, with a new token.
+func exactlyOnceClaim(id string) driver.ClaimParams {
+	p := atLeastOnceClaim(longDuration)
 	p.Key = key(id)
 	p.Guarantee = driver.ExactlyOnce
 	return p
@@ -47,7 +47,7 @@ func (s *suite) transactOn(d driver.Driver, ctx context.Context, p driver.ClaimP
 	if !ok {
 		s.Fatal("the driver has no Transactor")
 	}
-	return tx.Transact(withHandle(ctx, d), driver.TransactParams{Claim: p}, fn)
+	return tx.Transact(contextWithHandle(ctx, d), driver.TransactParams{Claim: p}, fn)
 }
 
 // transact calls Transact, and fails the case if it returns an error.

@@ -30,49 +30,49 @@ var transactionCases = []testCase{
 	{
 		"transactions/own-commit-is-recognised-behind-a-tombstone",
 		"While a tombstone lasts, a Transact with the token that has committed returns DecisionCompleted with Own, even if the outcome was erased.",
-		needs{declaresExactlyOnce, tombstones}, ownCommitIsRecognisedBehindATombstone,
+		needs{declaresExactlyOnce, declaresTombstone}, ownCommitIsRecognisedAfterErase,
 	},
 	{
 		"transactions/loser-answers-at-once",
 		"A transaction of a key that another one holds is DecisionInFlight at once, without waiting for a lock and without calling fn.",
-		needs{declaresExactlyOnce}, loserAnswersAtOnce,
+		needs{declaresExactlyOnce}, duplicateTransactDoesNotBlock,
 	},
 	{
 		"transactions/in-flight-is-visible-as-declared",
 		"While a transaction runs, other claims see its fingerprint and lease if the driver declares InFlightVisible, and otherwise not.",
-		needs{declaresExactlyOnce}, inFlightIsVisible,
+		needs{declaresExactlyOnce}, inFlightIsVisibleAsDeclared,
 	},
 	{
 		"transactions/other-keys-go-on",
 		"While a transaction runs, those of other keys begin and commit, unless the driver is a SingleWriter.",
-		needs{declaresExactlyOnce, {"no SingleWriter", func(s *suite) bool { return !s.caps.SingleWriter }}}, otherKeysGoOn,
+		needs{declaresExactlyOnce, {"no SingleWriter", func(s *suite) bool { return !s.caps.SingleWriter }}}, transactDoesNotBlockOtherKeys,
 	},
 	{
 		"transactions/one-of-many-commits",
 		"Of many transactions of one key, over several handles, exactly one commits; all others replay it.",
-		needs{declaresExactlyOnce}, oneCommits,
+		needs{declaresExactlyOnce}, oneConcurrentTransactCommits,
 	},
 	{
 		"transactions/keep-out-of-a-live-claim",
 		"While another claim holds the key, Transact returns DecisionInFlight and does not call fn, and after the completion " +
 			"of that claim it replays the outcome.",
-		needs{declaresExactlyOnce, declaresLeases}, transactKeepsOut,
+		needs{declaresExactlyOnce, declaresLeases}, transactRespectsLiveClaim,
 	},
 	{
 		"transactions/retention-ends",
 		"After the retention of its outcome, a key can be claimed by a transaction again, in a new generation with a higher fence.",
-		needs{declaresExactlyOnce}, transactAfterRetention,
+		needs{declaresExactlyOnce}, transactRerunsAfterRetention,
 	},
 	{
 		"transactions/broken-parameters-are-refused",
 		"A transaction whose claim breaks the contract is ErrInvalid and does not call fn.",
-		needs{declaresExactlyOnce}, brokenTransactIsRefused,
+		needs{declaresExactlyOnce}, invalidTransactIsRefused,
 	},
 }
 
 func transactCommits(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	p.Fingerprint = fingerprint("mine")
 	var given driver.ClaimResult
 	res := s.transact(p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
@@ -93,10 +93,10 @@ func transactCommits(s *suite) {
 
 func transactReplays(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	p.Fingerprint = fingerprint("mine")
 	won := s.transact(p, s.effectFunc(p, id))
-	for _, d := range s.handles(2) {
+	for _, d := range s.openHandles(2) {
 		res, err := s.transactOn(d, s.ctx, withNewToken(p), s.failIfCalled)
 		if err != nil {
 			s.Fatalf("the duplicate returned %v", err)
@@ -112,7 +112,7 @@ func transactReplays(s *suite) {
 
 func ownCommitIsRecognised(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	s.transact(p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		c := completeParams(p)
 		c.Retention = s.shortDuration()
@@ -122,19 +122,19 @@ func ownCommitIsRecognised(s *suite) {
 		if res := s.transact(p, s.failIfCalled); res.Claim.Decision != driver.DecisionCompleted || !res.Claim.Own {
 			s.Errorf("the repeated Transact returned %v, Own %v; want Completed, Own", res.Claim.Decision, res.Claim.Own)
 		}
-		s.waitOut(s.shortDuration())
+		s.waitForExpiry(s.shortDuration())
 	}
 }
 
-func ownCommitIsRecognisedBehindATombstone(s *suite) {
-	p := exactlyOnce(newID())
+func ownCommitIsRecognisedAfterErase(s *suite) {
+	p := exactlyOnceClaim(newID())
 	s.transact(p, func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
 		c := completeParams(p)
 		c.Retention = time.Millisecond
 		c.Tombstone = longDuration
 		return c, nil
 	})
-	s.waitOut(time.Millisecond)
+	s.waitForExpiry(time.Millisecond)
 
 	recognised := func(when string) {
 		if res := s.transact(p, s.failIfCalled); res.Claim.Decision != driver.DecisionCompleted || !res.Claim.Own {
@@ -142,15 +142,15 @@ func ownCommitIsRecognisedBehindATombstone(s *suite) {
 		}
 	}
 	recognised("after the retention")
-	if erasing.met(s) && resolver.met(s) {
+	if declaresErase.isMet(s) && isResolver.isMet(s) {
 		s.resolve(driver.ResolveParams{Key: p.Key, Action: driver.ResolveErase, Format: p.Format})
 		recognised("after ResolveErase")
 	}
 }
 
-func loserAnswersAtOnce(s *suite) {
+func duplicateTransactDoesNotBlock(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	s.whileTransactionOpen(p, id, func() {
 		ctx, cancel := context.WithTimeout(s.ctx, s.hangTimeout())
 		defer cancel()
@@ -164,9 +164,9 @@ func loserAnswersAtOnce(s *suite) {
 	s.wantEffects(id, 1)
 }
 
-func inFlightIsVisible(s *suite) {
+func inFlightIsVisibleAsDeclared(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	p.Fingerprint = fingerprint("mine")
 	s.whileTransactionOpen(p, id, func() {
 		dup := withNewToken(p)
@@ -181,13 +181,13 @@ func inFlightIsVisible(s *suite) {
 	})
 }
 
-func otherKeysGoOn(s *suite) {
+func transactDoesNotBlockOtherKeys(s *suite) {
 	id, other := newID(), newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	s.whileTransactionOpen(p, id, func() {
 		ctx, cancel := context.WithTimeout(s.ctx, s.hangTimeout())
 		defer cancel()
-		q := exactlyOnce(other)
+		q := exactlyOnceClaim(other)
 		if _, err := s.transactOn(s.d, ctx, q, s.effectFunc(q, other)); err != nil {
 			s.Errorf("the transaction of another key returned %v", err)
 		}
@@ -196,12 +196,12 @@ func otherKeysGoOn(s *suite) {
 	s.wantEffects(id, 1)
 }
 
-func oneCommits(s *suite) {
+func oneConcurrentTransactCommits(s *suite) {
 	id := newID()
-	handles := s.handles(4)
+	handles := s.openHandles(4)
 	var ran, replayed atomic.Int32
-	s.parallel(16, func(i int) {
-		p := exactlyOnce(id)
+	s.runConcurrently(16, func(i int) {
+		p := exactlyOnceClaim(id)
 		switch c := s.transactUntilFinal(handles[i%len(handles)], p, s.effectFunc(p, id)).Claim; c.Decision {
 		case driver.DecisionClaimed:
 			ran.Add(1)
@@ -221,10 +221,10 @@ func oneCommits(s *suite) {
 	s.wantEffects(id, 1)
 }
 
-func transactKeepsOut(s *suite) {
+func transactRespectsLiveClaim(s *suite) {
 	p := s.claimParams()
 	s.wantGranted(p)
-	in := exactlyOnce(p.Key.ID)
+	in := exactlyOnceClaim(p.Key.ID)
 	if d := s.transact(in, s.failIfCalled).Claim.Decision; d != driver.DecisionInFlight {
 		s.Errorf("Transact returned %v, want InFlight", d)
 	}
@@ -234,15 +234,15 @@ func transactKeepsOut(s *suite) {
 	}
 }
 
-func transactAfterRetention(s *suite) {
+func transactRerunsAfterRetention(s *suite) {
 	id := newID()
-	p := exactlyOnce(id)
+	p := exactlyOnceClaim(id)
 	won := s.transact(p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		c := completeParams(p)
 		c.Retention = time.Millisecond
 		return c, nil
 	})
-	s.waitOut(time.Millisecond)
+	s.waitForExpiry(time.Millisecond)
 	c := s.wantCommit(p, id)
 	if c.Fence <= won.Claim.Fence || c.Generation != c.Fence || c.Attempt != 1 {
 		s.Errorf("fence %d, generation %d, attempt %d; want a new generation above fence %d",
@@ -250,8 +250,8 @@ func transactAfterRetention(s *suite) {
 	}
 }
 
-func brokenTransactIsRefused(s *suite) {
-	p := exactlyOnce(newID())
+func invalidTransactIsRefused(s *suite) {
+	p := exactlyOnceClaim(newID())
 	p.Lease = 0
 	if _, err := s.transactOn(s.d, s.ctx, p, s.failIfCalled); !errors.Is(err, driver.ErrInvalid) {
 		s.Errorf("Transact returned %v, want ErrInvalid", err)

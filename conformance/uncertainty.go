@@ -12,85 +12,85 @@ var uncertaintyCases = []testCase{
 		"uncertainty/reconciling-takes-by-the-fence",
 		"A claim whose Over is the fence of an uncertain record takes it over, with the same generation, the next attempt, a " +
 			"higher fence and TookOver.",
-		needs{declaresAtMostOnce, reconciling}, reconcilingTakes,
+		needs{declaresAtMostOnce, declaresReconcile}, overFenceTakesOverUncertainKey,
 	},
 	{
 		"uncertainty/another-fence-takes-nothing",
 		"A claim whose Over is another fence than that of the uncertain record returns DecisionUncertain and changes nothing.",
-		needs{declaresAtMostOnce, reconciling}, anotherFenceTakesNothing,
+		needs{declaresAtMostOnce, declaresReconcile}, wrongOverFenceCannotTakeOver,
 	},
 	{
 		"uncertainty/only-uncertain-records-are-reconciled",
 		"A claim with Over takes over neither a key whose lease lasts nor a completed one.",
-		needs{declaresAtMostOnce, reconciling}, onlyUncertainIsReconciled,
+		needs{declaresAtMostOnce, declaresReconcile}, onlyUncertainIsReconciled,
 	},
 	{
 		"uncertainty/one-of-many-reconciles",
 		"Of many claims whose Over is the fence of the same uncertain record, exactly one is granted.",
-		needs{declaresAtMostOnce, reconciling}, oneReconciles,
+		needs{declaresAtMostOnce, declaresReconcile}, oneConcurrentReconcileWins,
 	},
 	{
 		"uncertainty/old-owner-is-lost-after-reconciling",
 		"After a claim with Over, calls of the previous owner return ErrLost, and the key is uncertain again when the lease of " +
 			"the new claim expires.",
-		needs{declaresAtMostOnce, reconciling}, oldOwnerIsLost,
+		needs{declaresAtMostOnce, declaresReconcile}, reconcileInvalidatesOldOwner,
 	},
 }
 
-// withOver returns a copy of p with a new token, and with Over set to fence.
-func withOver(p driver.ClaimParams, fence int64) driver.ClaimParams {
+// withOverFence returns a copy of p with a new token, and with Over set to fence.
+func withOverFence(p driver.ClaimParams, fence int64) driver.ClaimParams {
 	p = withNewToken(p)
 	p.Over = fence
 	return p
 }
 
-func reconcilingTakes(s *suite) {
+func overFenceTakesOverUncertainKey(s *suite) {
 	for _, how := range []string{"expired", "completed to uncertain"} {
-		p := atMostOnce(time.Millisecond)
+		p := atMostOnceClaim(time.Millisecond)
 		p.Key = key(how)
 		won := s.wantGranted(p)
 		if how == "expired" {
-			s.waitOut(p.Lease)
+			s.waitForExpiry(p.Lease)
 		} else {
-			s.complete(toUncertain(p))
+			s.complete(uncertainCompleteParams(p))
 		}
 		p.Lease = longDuration
-		rec := withOver(p, won.Fence)
+		rec := withOverFence(p, won.Fence)
 		res := s.wantGranted(rec)
 		if res.Generation != won.Generation || res.Attempt != 2 || res.Fence <= won.Fence || !res.TookOver {
 			s.Errorf("%s: generation %d, attempt %d, fence %d, TookOver %v; want %d, 2, above %d, TookOver",
 				how, res.Generation, res.Attempt, res.Fence, res.TookOver, won.Generation, won.Fence)
 		}
-		s.wantDecision(driver.DecisionInFlight, withOver(p, won.Fence))
+		s.wantDecision(driver.DecisionInFlight, withOverFence(p, won.Fence))
 		s.complete(completeParams(rec))
 		s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 	}
 }
 
-func anotherFenceTakesNothing(s *suite) {
-	p, won := s.uncertainClaim()
+func wrongOverFenceCannotTakeOver(s *suite) {
+	p, won := s.makeUncertainKey()
 	s.wantRecordUnchanged(p, func() {
 		for _, fence := range []int64{won.Fence - 1, won.Fence + 1, 1} {
-			s.wantDecision(driver.DecisionUncertain, withOver(p, fence))
+			s.wantDecision(driver.DecisionUncertain, withOverFence(p, fence))
 		}
 	})
 }
 
 func onlyUncertainIsReconciled(s *suite) {
-	p := atMostOnce(longDuration)
+	p := atMostOnceClaim(longDuration)
 	won := s.wantGranted(p)
-	s.wantRecordUnchanged(p, func() { s.wantDecision(driver.DecisionInFlight, withOver(p, won.Fence)) })
+	s.wantRecordUnchanged(p, func() { s.wantDecision(driver.DecisionInFlight, withOverFence(p, won.Fence)) })
 	s.complete(completeParams(p))
-	s.wantRecordUnchanged(p, func() { s.wantDecision(driver.DecisionCompleted, withOver(p, won.Fence)) })
+	s.wantRecordUnchanged(p, func() { s.wantDecision(driver.DecisionCompleted, withOverFence(p, won.Fence)) })
 }
 
-func oneReconciles(s *suite) {
-	p, won := s.uncertainClaim()
+func oneConcurrentReconcileWins(s *suite) {
+	p, won := s.makeUncertainKey()
 	p.Lease = longDuration
-	handles := s.handles(4)
+	handles := s.openHandles(4)
 	var granted atomic.Int32
-	s.parallel(32, func(i int) {
-		switch d := s.claimOn(handles[i%len(handles)], withOver(p, won.Fence)).Decision; d {
+	s.runConcurrently(32, func(i int) {
+		switch d := s.claimOn(handles[i%len(handles)], withOverFence(p, won.Fence)).Decision; d {
 		case driver.DecisionClaimed:
 			granted.Add(1)
 		case driver.DecisionInFlight:
@@ -103,14 +103,14 @@ func oneReconciles(s *suite) {
 	}
 }
 
-func oldOwnerIsLost(s *suite) {
-	p, won := s.uncertainClaim()
-	rec := withOver(p, won.Fence)
+func reconcileInvalidatesOldOwner(s *suite) {
+	p, won := s.makeUncertainKey()
+	rec := withOverFence(p, won.Fence)
 	now := s.wantGranted(rec)
 	s.wantErrLost(p, "Complete", "Release", "Renew")
-	s.waitOut(rec.Lease)
+	s.waitForExpiry(rec.Lease)
 	if res := s.wantDecision(driver.DecisionUncertain, withNewToken(p)); res.Fence != now.Fence {
 		s.Errorf("the uncertain record has fence %d, want that of the claim with Over, %d", res.Fence, now.Fence)
 	}
-	s.wantDecision(driver.DecisionUncertain, withOver(p, won.Fence))
+	s.wantDecision(driver.DecisionUncertain, withOverFence(p, won.Fence))
 }

@@ -14,30 +14,30 @@ var waitingCases = []testCase{
 	{
 		"clocks/lease-begins-after-the-wait",
 		"If a claim waits for a transaction of its key, its lease begins after the wait.",
-		needs{declaresExactlyOnce, declaresAtLeastOnce}, leaseAfterWait,
+		needs{declaresExactlyOnce, declaresAtLeastOnce}, leaseStartsAfterLockWait,
 	},
 	{
 		"clocks/claims-are-timed-when-decided",
 		"If a claim waits for another one, it reads the clock after the wait, so that a claim with a higher fence is never " +
 			"granted at an earlier time.",
-		needs{declaresLeases}, timedWhenDecided,
+		needs{declaresLeases}, clockIsReadAfterLockWait,
 	},
 }
 
-func leaseAfterWait(s *suite) {
+func leaseStartsAfterLockWait(s *suite) {
 	const wait = 200 * time.Millisecond
 	id := newID()
-	p := atLeastOnce(longDuration)
+	p := atLeastOnceClaim(longDuration)
 	p.Key = key(id)
 	entered, ended := make(chan struct{}), make(chan struct{})
 	var over time.Duration // the earliest time at which the key was free
 	go func() {
 		defer close(ended)
 		defer s.recoverPanic()
-		_, _ = s.transactOn(s.d, s.ctx, exactlyOnce(id), s.failingTransactFunc(id, func() error {
+		_, _ = s.transactOn(s.d, s.ctx, exactlyOnceClaim(id), s.failingTransactFunc(id, func() error {
 			close(entered)
 			time.Sleep(wait)
-			over = s.now()
+			over = s.elapsed()
 			return errors.New("roll back")
 		}))
 	}()
@@ -47,13 +47,13 @@ func leaseAfterWait(s *suite) {
 		s.Fatal("the transaction did not call fn")
 	}
 	var claimed time.Duration
-	for began := s.now(); ; {
+	for began := s.elapsed(); ; {
 		res, err := s.d.Claim(s.ctx, p)
 		if err != nil && !isTransient(err) {
 			s.Errorf("Claim returned %v", err)
 			break
 		}
-		if claimed = s.now(); err == nil && res.Decision == driver.DecisionClaimed {
+		if claimed = s.elapsed(); err == nil && res.Decision == driver.DecisionClaimed {
 			break
 		}
 		if claimed-began > longDuration {
@@ -66,16 +66,16 @@ func leaseAfterWait(s *suite) {
 		return // the claim did not wait
 	}
 	left := s.wantDecision(driver.DecisionInFlight, withNewToken(p)).LeaseLeft
-	if least := longDuration - (s.now() - over) - s.caps.ClockPrecision; left < least {
+	if least := longDuration - (s.elapsed() - over) - s.caps.ClockPrecision; left < least {
 		s.Errorf("only %v are left of the lease, want at least %v: it began before the wait", left, least)
 	}
 }
 
-func timedWhenDecided(s *suite) {
-	handles := s.handles(4)
+func clockIsReadAfterLockWait(s *suite) {
+	handles := s.openHandles(4)
 	var mu sync.Mutex
 	var granted []driver.ClaimResult
-	s.parallel(8, func(i int) {
+	s.runConcurrently(8, func(i int) {
 		d := handles[i%len(handles)]
 		for range 20 {
 			p := s.claimParams()

@@ -11,12 +11,12 @@ var wrapperCases = []testCase{
 	{
 		"wrappers/prefixed-keys-are-the-same-records",
 		"Through a wrapper that changes keys, claims, Inspect and Resolve see the same records, which are separate from those of the driver itself.",
-		needs{declaresLeases, inspector, resolver}, prefixedKeys,
+		needs{declaresLeases, isInspector, isResolver}, prefixedCallsShareRecords,
 	},
 	{
 		"wrappers/prefixed-transactions-are-the-same-records",
 		"Through a wrapper that changes keys, transactions and claims see the same records.",
-		needs{declaresExactlyOnce, declaresLeases}, prefixedTransactions,
+		needs{declaresExactlyOnce, declaresLeases}, prefixedTransactsShareRecords,
 	},
 }
 
@@ -97,14 +97,14 @@ func (s *suite) withPrefixedKeys() *suite {
 	return &w
 }
 
-func prefixedKeys(s *suite) {
+func prefixedCallsShareRecords(s *suite) {
 	w := s.withPrefixedKeys()
 	p := s.claimParams()
 	s.wantGranted(p)
 	inside := withNewToken(p)
 	won := w.wantGranted(inside)
 	w.renew(inside, longDuration)
-	w.complete(toUncertain(inside))
+	w.complete(uncertainCompleteParams(inside))
 	w.wantState(inside, driver.StateUncertain)
 	s.wantState(p, driver.StateClaimed)
 	w.wantResolved(inside, won.Fence, driver.ResolveCompleted)
@@ -115,10 +115,10 @@ func prefixedKeys(s *suite) {
 	}
 }
 
-func prefixedTransactions(s *suite) {
+func prefixedTransactsShareRecords(s *suite) {
 	w := s.withPrefixedKeys()
 	id := newID()
-	in := exactlyOnce(id)
+	in := exactlyOnceClaim(id)
 	w.transact(in, w.effectFunc(in, id))
 	s.wantEffects(id, 1)
 	p := s.claimParams()
