@@ -13,29 +13,29 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// crashEnv is the environment variable with the number of the point at which a child process is killed.
-const crashEnv = "IDEM_FAULTS_CRASH_AT"
+// crashPointEnvVar is the environment variable with the number of the point at which a child process is killed.
+const crashPointEnvVar = "IDEM_FAULTS_CRASH_AT"
 
-// pointsFD is the file descriptor to which a child process writes the names of the points that it reaches.
-const pointsFD = 3
+// crashPointsFD is the file descriptor to which a child process writes the names of the points that it reaches.
+const crashPointsFD = 3
 
 // Crasher counts the points that a child process reaches, and kills the process at one of them. A nil Crasher does
 // nothing. A Crasher may be used concurrently.
 type Crasher struct {
-	crashAt int
-	out     *os.File
+	crashAtPoint int
+	out          *os.File
 
-	mu         sync.Mutex
-	pointCount int
+	mu            sync.Mutex
+	pointsReached int
 }
 
 // CrasherFromEnv returns the Crasher of a process that [Crash] has started. In other processes, it returns nil.
 func CrasherFromEnv() *Crasher {
-	at, err := strconv.Atoi(os.Getenv(crashEnv))
+	at, err := strconv.Atoi(os.Getenv(crashPointEnvVar))
 	if err != nil {
 		return nil
 	}
-	return &Crasher{crashAt: at, out: os.NewFile(pointsFD, "points")}
+	return &Crasher{crashAtPoint: at, out: os.NewFile(crashPointsFD, "points")}
 }
 
 // Point marks a place at which the process can be killed. If this is the point that was passed to [Crash], the
@@ -46,9 +46,9 @@ func (c *Crasher) Point(name string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pointCount++
+	c.pointsReached++
 	_, _ = fmt.Fprintln(c.out, name)
-	if c.pointCount != c.crashAt {
+	if c.pointsReached != c.crashAtPoint {
 		return
 	}
 	if p, err := os.FindProcess(os.Getpid()); err == nil {
@@ -72,7 +72,7 @@ func Crash(ctx context.Context, cmd *exec.Cmd, n int) (points []string, killed b
 	if cmd.Env == nil {
 		cmd.Env = os.Environ()
 	}
-	cmd.Env = append(cmd.Env, crashEnv+"="+strconv.Itoa(n))
+	cmd.Env = append(cmd.Env, crashPointEnvVar+"="+strconv.Itoa(n))
 	err = cmd.Start()
 	_ = w.Close() // the child process has a copy
 	if err != nil {

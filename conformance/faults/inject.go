@@ -31,7 +31,7 @@ type Call struct {
 // what plan returns. plan is called concurrently. For Transact, After means that the reply to the commit is lost, so
 // that Transact returns an error that wraps driver.ErrUnknown; Twice has no effect.
 func Inject(d driver.Driver, plan func(Call) CallFault) driver.Driver {
-	return &faultInjectingDriver{Driver: d, plan: plan, counts: map[string]int{}}
+	return &faultInjectingDriver{Driver: d, faultFor: plan, callsByMethod: map[string]int{}}
 }
 
 // Seeded returns a plan for [Inject] that selects a share of the calls at random, and one of the given faults for
@@ -54,10 +54,10 @@ func Seeded(seed uint64, share float64, ways ...CallFault) func(Call) CallFault 
 type faultInjectingDriver struct {
 	driver.Driver
 
-	plan func(Call) CallFault
+	faultFor func(Call) CallFault
 
-	mu     sync.Mutex
-	counts map[string]int
+	mu            sync.Mutex
+	callsByMethod map[string]int
 }
 
 var _ driver.Transactor = (*faultInjectingDriver)(nil)
@@ -66,10 +66,10 @@ func (d *faultInjectingDriver) Unwrap() driver.Driver { return d.Driver }
 
 func (d *faultInjectingDriver) nextFault(method string) CallFault {
 	d.mu.Lock()
-	d.counts[method]++
-	n := d.counts[method]
+	d.callsByMethod[method]++
+	n := d.callsByMethod[method]
 	d.mu.Unlock()
-	return d.plan(Call{Method: method, N: n})
+	return d.faultFor(Call{Method: method, N: n})
 }
 
 // callWithFault runs call with the fault f injected.

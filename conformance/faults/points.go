@@ -29,28 +29,28 @@ var _ driver.Transactor = (*crashPointDriver)(nil)
 
 func (p *crashPointDriver) Unwrap() driver.Driver { return p.Driver }
 
-func (p *crashPointDriver) markPoints(call string) (after func()) {
+func (p *crashPointDriver) crashPointsAround(call string) (after func()) {
 	p.crasher.Point("before " + call)
 	return func() { p.crasher.Point("after " + call) }
 }
 
 func (p *crashPointDriver) Claim(ctx context.Context, q driver.ClaimParams) (driver.ClaimResult, error) {
-	defer p.markPoints("Claim")()
+	defer p.crashPointsAround("Claim")()
 	return p.Driver.Claim(ctx, q)
 }
 
 func (p *crashPointDriver) Complete(ctx context.Context, q driver.CompleteParams) (driver.CompleteResult, error) {
-	defer p.markPoints("Complete")()
+	defer p.crashPointsAround("Complete")()
 	return p.Driver.Complete(ctx, q)
 }
 
 func (p *crashPointDriver) Release(ctx context.Context, q driver.ReleaseParams) (driver.ReleaseResult, error) {
-	defer p.markPoints("Release")()
+	defer p.crashPointsAround("Release")()
 	return p.Driver.Release(ctx, q)
 }
 
 func (p *crashPointDriver) Renew(ctx context.Context, q driver.RenewParams) (driver.RenewResult, error) {
-	defer p.markPoints("Renew")()
+	defer p.crashPointsAround("Renew")()
 	return p.Driver.Renew(ctx, q)
 }
 
@@ -59,9 +59,9 @@ func (p *crashPointDriver) Transact(ctx context.Context, q driver.TransactParams
 	if !ok {
 		return driver.TransactResult{}, errors.ErrUnsupported
 	}
-	defer p.markPoints("Transact")()
+	defer p.crashPointsAround("Transact")()
 	return t.Transact(ctx, q, func(ctx context.Context, claim driver.ClaimResult) (driver.CompleteParams, error) {
-		defer p.markPoints("the function")()
+		defer p.crashPointsAround("the function")()
 		return fn(ctx, claim)
 	})
 }

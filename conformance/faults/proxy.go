@@ -52,16 +52,16 @@ type Proxy struct {
 	roundTrips    int
 
 	newConnsSilenced silencedDirections // the directions in which new connections hang
-	delivered        chan struct{}      // closed and replaced by Deliver
+	deliverCalled    chan struct{}      // closed and replaced by Deliver
 }
 
 // connPair is a connection of a client and the matching connection to the server.
 type connPair struct {
-	client, server          net.Conn
-	serverSentLast, stopped bool               // serverSentLast and stopped are protected by Proxy.mu
-	silenced                silencedDirections // protected by Proxy.mu
-	closeOnce               sync.Once
-	closed                  chan struct{}
+	client, server                net.Conn
+	serverSentLast, faultInjected bool               // serverSentLast and stopped are protected by Proxy.mu
+	silenced                      silencedDirections // protected by Proxy.mu
+	closeOnce                     sync.Once
+	closed                        chan struct{}
 }
 
 // NewProxy returns a proxy that listens on a free local port. target is the address of the server, with its port. The
@@ -71,7 +71,7 @@ func NewProxy(target string) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{listener: l, target: target, connPairs: map[*connPair]struct{}{}, delivered: make(chan struct{})}
+	p := &Proxy{listener: l, target: target, connPairs: map[*connPair]struct{}{}, deliverCalled: make(chan struct{})}
 	p.goroutines.Go(p.accept)
 	return p, nil
 }
@@ -191,14 +191,14 @@ func (p *Proxy) decideFault(l *connPair, m *Message) Fault {
 	l.serverSentLast = m.Direction == ToClient
 	p.messageCounts[m.Direction]++
 	m.N = p.messageCounts[m.Direction]
-	if l.stopped {
+	if l.faultInjected {
 		return CutBefore
 	}
 	fault := Pass
 	if p.faultFor != nil {
 		fault = p.faultFor(*m)
 	}
-	l.stopped = fault != Pass
+	l.faultInjected = fault != Pass
 	return fault
 }
 

@@ -36,15 +36,15 @@ func (p *Proxy) Deliver() {
 	for l := range p.connPairs {
 		l.silenced = silencedDirections{}
 	}
-	close(p.delivered)
-	p.delivered = make(chan struct{})
+	close(p.deliverCalled)
+	p.deliverCalled = make(chan struct{})
 }
 
 // waitWhileSilenced waits while the connections of l hang in the direction d. It returns false if they are cut first.
 func (p *Proxy) waitWhileSilenced(l *connPair, d Direction) bool {
 	for {
 		p.mu.Lock()
-		silent, delivered := l.silenced[d], p.delivered
+		silent, delivered := l.silenced[d], p.deliverCalled
 		p.mu.Unlock()
 		if !silent {
 			return true
