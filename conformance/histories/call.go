@@ -19,18 +19,18 @@ const (
 	methodRelease           method = "release"
 )
 
-// never is the end time of a call whose result is unknown.
-const never = time.Duration(math.MaxInt64)
+// unboundedTime is the end time of a call whose result is unknown.
+const unboundedTime = time.Duration(math.MaxInt64)
 
 // call is one call of the driver. Its times are measured from the beginning of the history, with the monotonic clock.
 type call struct {
-	client, handle int
-	method         method
-	token          byte // names one of the history's tokens; 0: none
-	lease          time.Duration
-	onLapse        driver.OnLapse
-	fingerprint    string
-	outcome        string
+	client, handleIndex int
+	method              method
+	token               byte // names one of the history's tokens; 0: none
+	lease               time.Duration
+	onLapse             driver.OnLapse
+	fingerprint         string
+	outcome             string
 
 	start, end time.Duration
 }
@@ -45,8 +45,8 @@ type callResult struct {
 	leaseLeft        time.Duration // what is left of a renewed lease
 }
 
-// unknown reports whether the call failed in a way that leaves its effect unknown.
-func (r callResult) unknown() bool { return r.err != nil }
+// effectIsUnknown reports whether the call failed in a way that leaves its effect unknown.
+func (r callResult) effectIsUnknown() bool { return r.err != nil }
 
 func (c call) String() string {
 	text := fmt.Sprintf("%s %c", c.method, c.token)

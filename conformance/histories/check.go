@@ -38,9 +38,9 @@ type Options struct {
 	Parallel  int // how many histories run at the same time; default [DefaultParallel]
 }
 
-// The search ends after maxShown histories that break a rule or take too long to check. Several histories run at the
+// The search ends after maxFailuresShown histories that break a rule or take too long to check. Several histories run at the
 // same time, so a few more may be printed.
-const maxShown = 3
+const maxFailuresShown = 3
 
 // Check tests a driver with random histories. The test fails if the driver breaks a rule of package driver in one of
 // them. Check uses only Open and Peer of the harness. All histories use the same store, each with its own key, and run
@@ -60,12 +60,12 @@ func Check(t *testing.T, h conformance.Harness, o Options) {
 	t.Run("at once", func(t *testing.T) { checkConcurrent(t, handles, o) })
 }
 
-// totals contains the results of all histories.
-type totals struct {
-	mu                                    sync.Mutex
-	histories, calls, unknown             int
-	takeovers, lost, violations, timedOut int
-	reports                               []string
+// searchStats contains the results of all histories.
+type searchStats struct {
+	mu                                            sync.Mutex
+	histories, calls, unansweredCalls             int
+	takeovers, errLostCalls, violations, timedOut int
+	reports                                       []string
 }
 
 func checkConcurrent(t *testing.T, handles []driver.Driver, o Options) {
@@ -74,9 +74,9 @@ func checkConcurrent(t *testing.T, handles []driver.Driver, o Options) {
 		seed:        cmp.Or(*seedFlag, rand.Uint64()),
 		count:       cmp.Or(*countFlag, o.Histories, DefaultHistories),
 		parallel:    cmp.Or(o.Parallel, DefaultParallel),
-		maxFailures: maxShown, htmlDir: *htmlFlag,
+		maxFailures: maxFailuresShown, htmlDir: *htmlFlag,
 	}
-	found := s.explore(t, handles)
+	found := s.checkHistories(t, handles)
 	for _, text := range found.reports {
 		t.Error(text)
 	}
@@ -86,9 +86,9 @@ func checkConcurrent(t *testing.T, handles []driver.Driver, o Options) {
 	}
 }
 
-func (n *totals) summary(seed uint64) string {
+func (n *searchStats) summary(seed uint64) string {
 	return fmt.Sprintf("%d histories from seed %d: %d calls, %d of them without an answer, %d takeovers, %d calls that returned ErrLost, "+
-		"%d histories that break a rule", n.histories, seed, n.calls, n.unknown, n.takeovers, n.lost, n.violations)
+		"%d histories that break a rule", n.histories, seed, n.calls, n.unansweredCalls, n.takeovers, n.errLostCalls, n.violations)
 }
 
 // searchConfig says which histories to check.
@@ -99,20 +99,20 @@ type searchConfig struct {
 	htmlDir         string // the folder for drawings; empty: none
 }
 
-// explore checks s.count histories. It stops early once s.maxFailures of them have broken a rule or timed out.
-func (s searchConfig) explore(t testing.TB, handles []driver.Driver) *totals {
+// checkHistories checks s.count histories. It stops early once s.maxFailures of them have broken a rule or timed out.
+func (s searchConfig) checkHistories(t testing.TB, handles []driver.Driver) *searchStats {
 	t.Helper()
 	run := newKeyPrefix()
 	caps := handles[0].Capabilities()
 	m := newModel(caps)
-	n := &totals{}
+	n := &searchStats{}
 	seeds := make(chan uint64)
 	var wg sync.WaitGroup
 	for range s.parallel {
 		wg.Go(func() {
 			for seed := range seeds {
 				one := newHistory(seed, fmt.Sprintf("%s-%d", run, seed))
-				one.runProgram(t.Context(), handles, caps)
+				one.runRandomClients(t.Context(), handles, caps)
 				n.add(one, one.check(m), s.htmlDir)
 			}
 		})
@@ -131,23 +131,23 @@ func (s searchConfig) explore(t testing.TB, handles []driver.Driver) *totals {
 // newKeyPrefix returns a random key prefix, so that several tests can use the same store without sharing keys.
 func newKeyPrefix() string { return strconv.FormatUint(rand.Uint64(), 36) }
 
-func (n *totals) hasEnoughFailures(enough int) bool {
+func (n *searchStats) hasEnoughFailures(enough int) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.violations+n.timedOut >= enough
 }
 
-func (n *totals) add(h *history, o linearization, html string) {
+func (n *searchStats) add(h *history, o linearizabilityResult, html string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.histories++
 	n.calls += len(h.calls)
 	for _, result := range h.results {
 		switch {
-		case result.unknown():
-			n.unknown++
+		case result.effectIsUnknown():
+			n.unansweredCalls++
 		case result.lost:
-			n.lost++
+			n.errLostCalls++
 		case result.claim.TookOver:
 			n.takeovers++
 		}

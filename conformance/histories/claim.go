@@ -7,56 +7,56 @@ import (
 )
 
 // claim returns the possible states after a claim. There can be several, because the lease may have expired or not.
-func (m model) claim(s state, c call, result callResult) []state {
+func (m model) claim(s recordState, c call, result callResult) []recordState {
 	switch {
 	case s.status == 0:
 		return m.grant(s, c, result, false)
 	case s.status == driver.StateReleased && s.token == c.token:
-		return stateIf(s, result.lost)
+		return singleStateIf(s, result.lost)
 	case s.status == driver.StateReleased:
 		return m.claimFreeKey(s, c, result, false)
-	case result.lost || result.unknown() && s.status != driver.StateClaimed:
+	case result.lost || result.effectIsUnknown() && s.status != driver.StateClaimed:
 		return nil
 	case s.status == driver.StateCompleted:
 		r := result.claim
 		after, ok := s.mergeClaimResult(r)
-		return stateIf(after, ok && r.Decision == driver.DecisionCompleted && string(r.Outcome) == s.outcome && r.Own == (s.token == c.token))
+		return singleStateIf(after, ok && r.Decision == driver.DecisionCompleted && string(r.Outcome) == s.outcome && r.Own == (s.token == c.token))
 	case s.status == driver.StateUncertain:
 		after, ok := s.mergeClaimResult(result.claim)
-		return stateIf(after, ok && result.claim.Decision == driver.DecisionUncertain)
+		return singleStateIf(after, ok && result.claim.Decision == driver.DecisionUncertain)
 	case s.token == c.token:
 		return m.claimWithSameToken(s, c, result)
 	}
 	return append(m.claimDuringLease(s, c, result), m.claimAfterLease(s, c, result)...)
 }
 
-func stateIf(s state, ok bool) []state {
+func singleStateIf(s recordState, ok bool) []recordState {
 	if !ok {
 		return nil
 	}
-	return []state{s}
+	return []recordState{s}
 }
 
 // claimWithSameToken handles a claim that is sent again with the same token.
-func (m model) claimWithSameToken(s state, c call, result callResult) []state {
-	if result.unknown() {
+func (m model) claimWithSameToken(s recordState, c call, result callResult) []recordState {
+	if result.effectIsUnknown() {
 		return nil // the claim changes nothing
 	}
 	r := result.claim
 	after, ok := s.mergeClaimResult(r)
 	ok = ok && r.Decision == driver.DecisionClaimed && r.Own && r.LeaseLeft >= s.earliestLeaseEnd-c.end-m.tolerance()
-	return stateIf(after, ok && (s.latestLeaseEnd == never || r.LeaseLeft <= max(0, s.latestLeaseEnd-c.start)+m.tolerance()))
+	return singleStateIf(after, ok && (s.latestLeaseEnd == unboundedTime || r.LeaseLeft <= max(0, s.latestLeaseEnd-c.start)+m.tolerance()))
 }
 
 // claimDuringLease handles a claim of another caller while the lease lasts.
-func (m model) claimDuringLease(s state, c call, result callResult) []state {
-	if result.unknown() || !s.leaseMayBeValid(c) {
+func (m model) claimDuringLease(s recordState, c call, result callResult) []recordState {
+	if result.effectIsUnknown() || !s.leaseMayBeValid(c) {
 		return nil
 	}
 	r := result.claim
 	after, ok := s.mergeClaimResult(r)
 	ok = ok && r.Decision == driver.DecisionInFlight && !r.Own
-	if s.latestLeaseEnd != never {
+	if s.latestLeaseEnd != unboundedTime {
 		ok = ok && r.LeaseLeft <= s.latestLeaseEnd-c.start+m.tolerance()
 	}
 	if decided := micros(r.DecidedAt); decided != 0 && s.backendLeaseEnd != 0 {
@@ -65,18 +65,18 @@ func (m model) claimDuringLease(s state, c call, result callResult) []state {
 	if after.backendLeaseEnd == 0 && r.LeaseLeft > 0 {
 		after.backendLeaseEnd = leaseEndMicros(r)
 	}
-	return stateIf(after, ok)
+	return singleStateIf(after, ok)
 }
 
 // claimAfterLease handles a claim that another caller makes after the owner's lease has expired.
-func (m model) claimAfterLease(s state, c call, result callResult) []state {
+func (m model) claimAfterLease(s recordState, c call, result callResult) []recordState {
 	s, ok := s.afterLeaseExpiry(c)
 	switch {
 	case !ok:
 		return nil
-	case s.onLapse == driver.Uncertain && !result.unknown():
+	case s.onLapse == driver.Uncertain && !result.effectIsUnknown():
 		after, ok := s.mergeClaimResult(result.claim)
-		return stateIf(after, ok && result.claim.Decision == driver.DecisionUncertain && !result.claim.Own)
+		return singleStateIf(after, ok && result.claim.Decision == driver.DecisionUncertain && !result.claim.Own)
 	case s.onLapse == driver.Uncertain:
 		return nil
 	}
@@ -85,20 +85,20 @@ func (m model) claimAfterLease(s state, c call, result callResult) []state {
 
 // claimFreeKey handles a claim of a key that was released, or whose lease has expired. A claim with a different fingerprint
 // does not get the key.
-func (m model) claimFreeKey(s state, c call, result callResult, tookOver bool) []state {
+func (m model) claimFreeKey(s recordState, c call, result callResult, tookOver bool) []recordState {
 	switch {
 	case driver.SameFingerprint([]byte(s.fingerprint), []byte(c.fingerprint)):
 		return m.grant(s, c, result, tookOver)
-	case !result.unknown():
+	case !result.effectIsUnknown():
 		after, ok := s.mergeClaimResult(result.claim)
-		return stateIf(after, ok && result.claim.Decision == driver.DecisionInFlight && result.claim.LeaseLeft == 0)
+		return singleStateIf(after, ok && result.claim.Decision == driver.DecisionInFlight && result.claim.LeaseLeft == 0)
 	}
 	return nil
 }
 
 // grant returns the state after a claim that the driver has to grant. It returns nil if the answer is not a valid
 // grant.
-func (m model) grant(s state, c call, result callResult, tookOver bool) []state {
+func (m model) grant(s recordState, c call, result callResult, tookOver bool) []recordState {
 	end := s.backendLeaseEnd
 	s.earliestLeaseEnd, s.latestLeaseEnd = m.leaseEndBounds(c)
 	s.token, s.onLapse, s.outcome, s.fence, s.backendLeaseEnd = c.token, c.onLapse, "", 0, 0
@@ -110,8 +110,8 @@ func (m model) grant(s state, c call, result callResult, tookOver bool) []state 
 	if c.fingerprint != "" {
 		s.fingerprint = c.fingerprint
 	}
-	if result.unknown() {
-		return []state{s}
+	if result.effectIsUnknown() {
+		return []recordState{s}
 	}
 	r := result.claim
 	if result.lost || r.Decision != driver.DecisionClaimed || r.Own || r.TookOver != tookOver {
@@ -125,7 +125,7 @@ func (m model) grant(s state, c call, result callResult, tookOver bool) []state 
 	}
 	s.backendLeaseEnd = leaseEndMicros(r)
 	after, ok := s.mergeClaimResult(r)
-	return stateIf(after, ok)
+	return singleStateIf(after, ok)
 }
 
 // leaseEndMicros returns the end of the lease by the backend's clock, in µs, or 0 if the driver does not return it.

@@ -20,8 +20,8 @@ func newModel(caps driver.Capabilities) model {
 	return model{precision: caps.ClockPrecision + caps.MaxClockSkew}
 }
 
-// state is the state of a record, as far as the answers have shown it. It is comparable.
-type state struct {
+// recordState is the state of a record, as far as the answers have shown it. It is comparable.
+type recordState struct {
 	status  driver.State // zero: there is no record
 	token   byte
 	onLapse driver.OnLapse
@@ -40,13 +40,13 @@ type state struct {
 
 // step returns the possible states of the record after a call with this answer. If the rules do not allow the answer,
 // there is no possible state. If the call's result is unknown, there can be several states.
-func (m model) step(s state, c call, result callResult) []state {
+func (m model) step(s recordState, c call, result callResult) []recordState {
 	s.now = max(s.now, c.start)
 	if s.now > c.end {
 		return nil
 	}
-	var next []state
-	if result.unknown() {
+	var next []recordState
+	if result.effectIsUnknown() {
 		next = append(next, s) // the call did not take effect
 	}
 	if c.method == methodClaim {
@@ -60,7 +60,7 @@ func (m model) step(s state, c call, result callResult) []state {
 }
 
 // stepAll returns the possible states after the call, if the record was in one of the given states.
-func (m model) stepAll(states []state, c call, result callResult) (next []state) {
+func (m model) stepAll(states []recordState, c call, result callResult) (next []recordState) {
 	for _, s := range states {
 		next = append(next, m.step(s, c, result)...)
 	}
@@ -68,14 +68,14 @@ func (m model) stepAll(states []state, c call, result callResult) (next []state)
 }
 
 // applyOwnerCall handles the calls that only the owner of a claim may make.
-func (m model) applyOwnerCall(s state, c call, result callResult) (state, bool) {
+func (m model) applyOwnerCall(s recordState, c call, result callResult) (recordState, bool) {
 	owns := s.token == c.token
 	claimed := owns && s.status == driver.StateClaimed
 	already := owns && (c.method == methodComplete || c.method == methodCompleteUncertain) &&
 		(s.status == driver.StateCompleted || s.status == driver.StateUncertain)
 	released := owns && c.method == methodRelease && s.status == driver.StateReleased
 	ok := claimed || already || released
-	if !result.unknown() && (ok == result.lost || ok && already != result.alreadyCompleted) || result.unknown() && !claimed {
+	if !result.effectIsUnknown() && (ok == result.lost || ok && already != result.alreadyCompleted) || result.effectIsUnknown() && !claimed {
 		return s, false
 	}
 	if !claimed {
@@ -91,7 +91,7 @@ func (m model) applyOwnerCall(s state, c call, result callResult) (state, bool) 
 	case methodRenew:
 		first, last := m.leaseEndBounds(c)
 		s.earliestLeaseEnd, s.latestLeaseEnd, s.backendLeaseEnd = max(s.earliestLeaseEnd, first), max(s.latestLeaseEnd, last), 0
-		if !result.unknown() && result.leaseLeft < c.lease-(c.end-c.start)-m.tolerance() {
+		if !result.effectIsUnknown() && result.leaseLeft < c.lease-(c.end-c.start)-m.tolerance() {
 			return s, false
 		}
 	case methodClaim:
@@ -103,8 +103,8 @@ func (m model) applyOwnerCall(s state, c call, result callResult) (state, bool) 
 // during the call, perhaps before other calls see it.
 func (m model) leaseEndBounds(c call) (first, last time.Duration) {
 	first = c.start + c.lease - 2*m.precision // the clock advances only in steps of m.precision
-	if c.end == never {
-		return first, never
+	if c.end == unboundedTime {
+		return first, unboundedTime
 	}
 	return first, c.end + c.lease + 2*m.precision
 }
@@ -113,17 +113,17 @@ func (m model) leaseEndBounds(c call) (first, last time.Duration) {
 func (m model) tolerance() time.Duration { return clockReadTolerance + 2*m.precision }
 
 // afterLeaseExpiry returns the state after the lease has expired, and whether it can have expired before the end of the call.
-func (s state) afterLeaseExpiry(c call) (state, bool) {
+func (s recordState) afterLeaseExpiry(c call) (recordState, bool) {
 	s.now = max(s.now, s.earliestLeaseEnd)
 	return s, s.now <= c.end
 }
 
 // leaseMayBeValid reports whether the lease may still be valid.
-func (s state) leaseMayBeValid(c call) bool { return c.start < s.latestLeaseEnd }
+func (s recordState) leaseMayBeValid(c call) bool { return c.start < s.latestLeaseEnd }
 
 // mergeClaimResult compares the fields in an answer with those that are known, and returns false if they differ. It also records
 // the previously unknown fields in the returned state.
-func (s state) mergeClaimResult(r driver.ClaimResult) (state, bool) {
+func (s recordState) mergeClaimResult(r driver.ClaimResult) (recordState, bool) {
 	if r.Fence == 0 || r.Attempt != s.attempt || s.fence == 0 && r.Fence <= s.lastKnownFence {
 		return s, false
 	}

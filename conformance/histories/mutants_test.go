@@ -124,11 +124,11 @@ const seed = 1
 
 // find checks histories of the mutant in a bubble, so that the time for a lease does not depend on the speed of the
 // machine.
-func (m mutant) find(t *testing.T, html string) (n *totals) {
+func (m mutant) find(t *testing.T, html string) (n *searchStats) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		m.Store = tiny.New()
-		n = searchConfig{seed: seed, count: within, parallel: 4, maxFailures: 1, htmlDir: html}.explore(t, []driver.Driver{m, m, m})
+		n = searchConfig{seed: seed, count: within, parallel: 4, maxFailures: 1, htmlDir: html}.checkHistories(t, []driver.Driver{m, m, m})
 	})
 	return n
 }

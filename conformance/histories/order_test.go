@@ -17,8 +17,8 @@ func told(calls []call, answers []callResult) *history {
 	h := newHistory(0, "key")
 	for i, c := range calls {
 		c.start, c.end = time.Duration(2*i+1)*time.Minute, time.Duration(2*i+2)*time.Minute
-		if answers[i].unknown() {
-			c.end = never
+		if answers[i].effectIsUnknown() {
+			c.end = unboundedTime
 		}
 		h.calls, h.results = append(h.calls, c), append(h.results, answers[i])
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	scope           = "histories"
-	format          = 1
+	keyScope        = "histories"
+	recordFormat    = 1
 	recordRetention = time.Hour // the retention of records; no history takes that long
 	faultRate       = 0.08      // the share of calls with a fault
 )
@@ -42,7 +42,7 @@ type history struct {
 
 // newHistory returns a history without calls.
 func newHistory(seed uint64, id string) *history {
-	return &history{seed: seed, key: driver.Key{Scope: scope, ID: id}, startedAt: time.Now()}
+	return &history{seed: seed, key: driver.Key{Scope: keyScope, ID: id}, startedAt: time.Now()}
 }
 
 // client is one process of a history.
@@ -52,7 +52,7 @@ type client struct {
 	d             driver.Driver
 	rng           *rand.Rand
 	id            int
-	handle        int
+	handleIndex   int
 	token         byte // the token of the latest claim
 	holdsKey      bool // whether the client believes that it owns the key
 	previousToken byte // the token of an earlier claim
@@ -60,8 +60,8 @@ type client struct {
 	onLapse       driver.OnLapse
 }
 
-// runProgram runs the random program generated from h.seed. All clients run at the same time.
-func (h *history) runProgram(ctx context.Context, handles []driver.Driver, caps driver.Capabilities) {
+// runRandomClients runs the random program generated from h.seed. All clients run at the same time.
+func (h *history) runRandomClients(ctx context.Context, handles []driver.Driver, caps driver.Capabilities) {
 	rng := rand.New(rand.NewPCG(h.seed, 0))
 	count, lapses := 2+rng.IntN(3), driver.TakeOver
 	if caps.Guarantees.Has(driver.AtMostOnce) && (rng.IntN(4) == 0 || !caps.Guarantees.Has(driver.AtLeastOnce)) {
@@ -71,10 +71,10 @@ func (h *history) runProgram(ctx context.Context, handles []driver.Driver, caps 
 	for range count {
 		seed := rng.Uint64()
 		c := &client{
-			history: h, rng: rand.New(rand.NewPCG(seed, 1)), id: h.newClientID(), handle: rng.IntN(len(handles)),
+			history: h, rng: rand.New(rand.NewPCG(seed, 1)), id: h.newClientID(), handleIndex: rng.IntN(len(handles)),
 			onLapse: lapses, leases: []time.Duration{3 * time.Millisecond, 10 * time.Millisecond, 40 * time.Millisecond},
 		}
-		c.d = faults.Inject(handles[c.handle], faults.Seeded(seed, faultRate, injectedFaults...))
+		c.d = faults.Inject(handles[c.handleIndex], faults.Seeded(seed, faultRate, injectedFaults...))
 		steps := 4 + rng.IntN(6)
 		wg.Go(func() {
 			c.pause(2 * time.Millisecond)
@@ -122,7 +122,7 @@ func (c *client) crash() {
 
 // makeCall makes the call, and remembers what the answer says about the key.
 func (c *client) makeCall(ctx context.Context, m method, token byte) {
-	one := call{client: c.id, handle: c.handle, method: m, token: token}
+	one := call{client: c.id, handleIndex: c.handleIndex, method: m, token: token}
 	switch m {
 	case methodClaim:
 		one.onLapse = c.onLapse
@@ -141,7 +141,7 @@ func (c *client) makeCall(ctx context.Context, m method, token byte) {
 	}
 	result := c.sendAndRecord(ctx, c.d, one)
 	switch {
-	case result.unknown(): // the call may still take effect, so the timeline shows later calls as those of another client
+	case result.effectIsUnknown(): // the call may still take effect, so the timeline shows later calls as those of another client
 		c.id = c.newClientID()
 	case token == c.token && m == methodClaim:
 		c.holdsKey = result.claim.Decision == driver.DecisionClaimed
@@ -161,7 +161,7 @@ func (h *history) sendAndRecord(ctx context.Context, d driver.Driver, c call) ca
 	case errors.Is(result.err, driver.ErrConflict), errors.Is(result.err, driver.ErrBusy):
 		return result // the call has certainly changed nothing
 	case result.err != nil:
-		c.end = never
+		c.end = unboundedTime
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -179,14 +179,14 @@ func (h *history) send(ctx context.Context, d driver.Driver, c call) (result cal
 		}
 		result.claim, result.err = d.Claim(ctx, driver.ClaimParams{
 			Key: h.key, Token: token, Fingerprint: []byte(c.fingerprint), Lease: c.lease, OnLapse: c.onLapse,
-			Guarantee: guarantee, Retention: recordRetention, Format: format,
+			Guarantee: guarantee, Retention: recordRetention, Format: recordFormat,
 		})
 	case methodRenew:
 		var res driver.RenewResult
 		res, result.err = d.Renew(ctx, driver.RenewParams{Key: h.key, Token: token, Lease: c.lease})
 		result.leaseLeft = res.LeaseLeft
 	case methodComplete, methodCompleteUncertain:
-		p := driver.CompleteParams{Key: h.key, Token: token, To: driver.StateUncertain, Retention: recordRetention, Format: format}
+		p := driver.CompleteParams{Key: h.key, Token: token, To: driver.StateUncertain, Retention: recordRetention, Format: recordFormat}
 		if c.method == methodComplete {
 			p.To, p.Outcome = driver.StateCompleted, []byte(c.outcome)
 		}

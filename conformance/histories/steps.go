@@ -26,15 +26,15 @@ func checkSequential(t *testing.T, handles []driver.Driver) {
 		for range maxTokens {
 			h.newToken()
 		}
-		states := []state{{}}
+		states := []recordState{{}}
 		for range rapid.IntRange(1, 12).Draw(rt, "steps") {
 			c, pause := drawCall(rt, len(handles), caps)
 			if pause > 0 {
 				time.Sleep(pause)
 				continue
 			}
-			result := h.sendAndRecord(t.Context(), handles[c.handle], c)
-			if result.unknown() {
+			result := h.sendAndRecord(t.Context(), handles[c.handleIndex], c)
+			if result.effectIsUnknown() {
 				rt.Fatalf("%v → %s", c, result.describe(c.method, 0))
 			}
 			c = h.calls[len(h.calls)-1] // c now also has its start and end times
@@ -54,7 +54,7 @@ func drawCall(rt *rapid.T, handles int, caps driver.Capabilities) (call, time.Du
 	if what == "" {
 		return c, rapid.SampledFrom([]time.Duration{5 * time.Millisecond, 15 * time.Millisecond}).Draw(rt, "pause")
 	}
-	c.handle = rapid.IntRange(0, handles-1).Draw(rt, "handle")
+	c.handleIndex = rapid.IntRange(0, handles-1).Draw(rt, "handle")
 	c.token = tokenNames[rapid.IntRange(0, maxTokens-1).Draw(rt, "token")]
 	switch what {
 	case methodClaim:

@@ -9,8 +9,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// linearization is the result of porcupine's linearizability check of a history.
-type linearization struct {
+// linearizabilityResult is the result of porcupine's linearizability check of a history.
+type linearizabilityResult struct {
 	result porcupine.CheckResult
 	model  porcupine.Model
 	info   porcupine.LinearizationInfo
@@ -20,12 +20,12 @@ type linearization struct {
 const checkTimeout = time.Minute
 
 // check looks for an order of the calls that the model allows.
-func (h *history) check(m model) linearization {
+func (h *history) check(m model) linearizabilityResult {
 	base := h.firstFence()
 	nondeterministic := porcupine.NondeterministicModel{
-		Init: func() []any { return []any{state{}} },
+		Init: func() []any { return []any{recordState{}} },
 		Step: func(s, input, output any) (next []any) {
-			for _, one := range m.step(s.(state), input.(call), output.(callResult)) { //nolint:forcetypeassert // porcupine returns our values
+			for _, one := range m.step(s.(recordState), input.(call), output.(callResult)) { //nolint:forcetypeassert // porcupine returns our values
 				next = append(next, one)
 			}
 			return next
@@ -34,12 +34,12 @@ func (h *history) check(m model) linearization {
 			c := input.(call)                                                        //nolint:forcetypeassert // porcupine returns our values
 			return c.String() + " → " + output.(callResult).describe(c.method, base) //nolint:forcetypeassert // porcupine returns our values
 		},
-		DescribeState: func(s any) string { return s.(state).String() }, //nolint:forcetypeassert // porcupine returns our values
+		DescribeState: func(s any) string { return s.(recordState).String() }, //nolint:forcetypeassert // porcupine returns our values
 	}
-	o := linearization{model: nondeterministic.ToModel()}
+	o := linearizabilityResult{model: nondeterministic.ToModel()}
 	var end time.Duration // the end of all answered calls; one without an answer may take effect later
 	for _, c := range h.calls {
-		if end = max(end, c.start); c.end != never {
+		if end = max(end, c.start); c.end != unboundedTime {
 			end = max(end, c.end)
 		}
 	}
@@ -63,7 +63,7 @@ func (h *history) firstFence() int64 {
 	return 0
 }
 
-func (s state) String() string {
+func (s recordState) String() string {
 	if s.status == 0 {
 		return "no record"
 	}
@@ -72,7 +72,7 @@ func (s state) String() string {
 
 // timeline returns the history as text. It lists all calls by their start time, and then the longest sequence of these
 // calls that breaks no rule.
-func (h *history) timeline(o linearization) string {
+func (h *history) timeline(o linearizabilityResult) string {
 	type line struct {
 		call
 
@@ -81,11 +81,11 @@ func (h *history) timeline(o linearization) string {
 	lines := make([]line, len(h.calls))
 	for i, c := range h.calls {
 		to := "?"
-		if c.end != never {
+		if c.end != unboundedTime {
 			to = millis(c.end)
 		}
 		lines[i] = line{c, fmt.Sprintf("%9s … %9s ms  client %d on handle %d: %v → %s",
-			millis(c.start), to, c.client, c.handle, c, h.results[i].describe(c.method, h.firstFence()))}
+			millis(c.start), to, c.client, c.handleIndex, c, h.results[i].describe(c.method, h.firstFence()))}
 	}
 	slices.SortStableFunc(lines, func(a, b line) int { return int(a.start - b.start) })
 	var b strings.Builder
