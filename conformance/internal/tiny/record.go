@@ -6,18 +6,18 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// never is a time that the clock does not reach.
-var never = time.Unix(1<<55, 0)
+// farFuture is a time that the clock does not reach.
+var farFuture = time.Unix(1<<55, 0)
 
 func addRetention(t time.Time, d time.Duration) time.Time {
 	if d == driver.RetainForever {
-		return never
+		return farFuture
 	}
 	return t.Add(driver.RoundUp(d, Precision))
 }
 
 func timeLeft(now, t time.Time) time.Duration {
-	if t.Equal(never) {
+	if t.Equal(farFuture) {
 		return driver.RetainForever
 	}
 	return max(t.Sub(now), 0)
@@ -36,7 +36,7 @@ func (r Record) At(now time.Time) (driver.State, time.Time) {
 	state := r.State
 	switch {
 	case state == 0:
-		return 0, never
+		return 0, farFuture
 	case state == driver.StateClaimed && (now.Before(r.LeaseEnd) || r.OnLapse == driver.TakeOver):
 		return state, r.LeaseEnd
 	case state == driver.StateClaimed:
@@ -49,7 +49,7 @@ func (r Record) At(now time.Time) (driver.State, time.Time) {
 	if end = addRetention(end, r.Tombstone); now.Before(end) {
 		return driver.StateExpired, end
 	}
-	return 0, never
+	return 0, farFuture
 }
 
 // isDeletable reports whether the record may be deleted.

@@ -20,22 +20,22 @@ type tx struct {
 
 // undoEntry is a record as it was before the transaction.
 type undoEntry struct {
-	key    driver.Key
-	record Record
-	depth  int // the nesting depth of the Transact call that has changed the record
+	key     driver.Key
+	record  Record
+	txDepth int // the nesting depth of the Transact call that has changed the record
 }
 
-// depthKey is the context key for the number of calls of Transact that a context is inside of.
-type depthKey struct{}
+// txDepthCtxKey is the context key for the number of calls of Transact that a context is inside of.
+type txDepthCtxKey struct{}
 
-func depthOf(ctx context.Context) int {
-	depth, _ := ctx.Value(depthKey{}).(int)
+func txDepth(ctx context.Context) int {
+	depth, _ := ctx.Value(txDepthCtxKey{}).(int)
 	return depth
 }
 
 // Innermost returns a context whose writes are undone by the rollback of any savepoint that is open.
 func Innermost(ctx context.Context) context.Context {
-	return context.WithValue(ctx, depthKey{}, math.MaxInt)
+	return context.WithValue(ctx, txDepthCtxKey{}, math.MaxInt)
 }
 
 // txFromContext returns the transaction of this store that ctx carries.
@@ -57,8 +57,8 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 		t = &tx{store: s}
 		ctx = context.WithValue(ctx, driver.TransactionKey{}, t)
 	}
-	depth := depthOf(ctx) + 1
-	ctx = context.WithValue(ctx, depthKey{}, depth)
+	depth := txDepth(ctx) + 1
+	ctx = context.WithValue(ctx, txDepthCtxKey{}, depth)
 	savepoint, effects := len(t.undo), len(t.effects)
 	claim, err := s.claimInTx(t, depth, p.Claim)
 	claim.Joined = joined
@@ -106,7 +106,7 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	if !ok {
 		return driver.ClaimResult{}, driver.ErrInvalid
 	}
-	res, err := s.claimInTx(t, depthOf(ctx), p)
+	res, err := s.claimInTx(t, txDepth(ctx), p)
 	if err != nil || res.Decision != driver.DecisionClaimed {
 		return res, err
 	}
@@ -179,7 +179,7 @@ func (s *Store) rollback(t *tx, savepoint, depth int) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	for i := len(t.undo) - 1; i >= savepoint; i-- {
-		if b := t.undo[i]; b.depth >= depth {
+		if b := t.undo[i]; b.txDepth >= depth {
 			s.Records[b.key] = b.record
 			t.undo = slices.Delete(t.undo, i, i+1)
 		}
