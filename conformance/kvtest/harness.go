@@ -21,7 +21,7 @@ const clockSkew = 5 * time.Millisecond
 // programs. The clock of every second handle is ahead by the whole skew that the driver allows.
 func (c Config) Harness() conformance.Harness {
 	h := &harness{config: c}
-	return conformance.Harness{Open: h.open, Peer: h.peer, Advance: h.advance, Contains: h.contains}
+	return conformance.Harness{Open: h.open, Peer: h.openPeerDriver, Advance: h.advance, Contains: h.contains}
 }
 
 type harness struct {
@@ -44,10 +44,10 @@ func (h *harness) open(t testing.TB) driver.Driver {
 	return h.newDriver(t, p, p.backend, 0)
 }
 
-func (h *harness) peer(t testing.TB, d driver.Driver) driver.Driver {
+func (h *harness) openPeerDriver(t testing.TB, d driver.Driver) driver.Driver {
 	t.Helper()
 	p := h.storeFor(t, d)
-	return h.newDriver(t, p, h.config.peer(t, p.backend), time.Duration(p.peerCount.Add(1)%2)*clockSkew)
+	return h.newDriver(t, p, h.config.openSecondClient(t, p.backend), time.Duration(p.peerCount.Add(1)%2)*clockSkew)
 }
 
 // newDriver returns a driver whose clock is ahead of that of the testStore by the given offset.

@@ -65,7 +65,7 @@ func (c Config) open(t testing.TB) idemkv.Backend {
 	return b
 }
 
-func (c Config) peer(t testing.TB, b idemkv.Backend) idemkv.Backend {
+func (c Config) openSecondClient(t testing.TB, b idemkv.Backend) idemkv.Backend {
 	t.Helper()
 	if c.Peer == nil {
 		return b

@@ -54,20 +54,20 @@ func (s *backendUnderTest) racePuts(key, revision string) (versionedValue, error
 
 func createIsAtomic(s *backendUnderTest) error {
 	for round := range s.raceRounds {
-		if _, err := s.racePuts(fmt.Sprint(someKey, round), ""); err != nil {
+		if _, err := s.racePuts(fmt.Sprint(testKey, round), ""); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func swapIsAtomic(s *backendUnderTest) error {
-	last, err := s.putAndVerify(0, someKey, s.newValue(), "")
+func conditionalPutIsAtomic(s *backendUnderTest) error {
+	last, err := s.putAndVerify(0, testKey, s.newValue(), "")
 	if err != nil {
 		return err
 	}
 	for range s.raceRounds {
-		if last, err = s.racePuts(someKey, last.revision); err != nil {
+		if last, err = s.racePuts(testKey, last.revision); err != nil {
 			return err
 		}
 	}
@@ -76,7 +76,7 @@ func swapIsAtomic(s *backendUnderTest) error {
 
 func deleteIsAtomic(s *backendUnderTest) error {
 	for round := range s.raceRounds {
-		key := fmt.Sprint(someKey, round)
+		key := fmt.Sprint(testKey, round)
 		created, err := s.putAndVerify(0, key, s.newValue(), "")
 		if err != nil {
 			return err

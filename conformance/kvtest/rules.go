@@ -37,31 +37,31 @@ func (r rule) run(t testing.TB, c Config) error {
 var rules = []rule{
 	{"missing-key-is-no-error", "Get of a missing key returns an empty revision and no error.", missingKeyIsNoError},
 	{"failure-is-an-error", "A request that fails returns an error, and not a missing key, a mismatch or an empty folder.", failureIsAnError},
-	{"get-is-fresh", "Get returns the value and the revision of the last successful write, and never an earlier one.", getIsFresh},
-	{"values-are-exact-bytes", "A value is returned unchanged, whatever its bytes are, up to the size of idemkv.WithMaxValueSize.", valuesAreExact},
+	{"get-is-fresh", "Get returns the value and the revision of the last successful write, and never an earlier one.", getSeesLatestWrite},
+	{"values-are-exact-bytes", "A value is returned unchanged, whatever its bytes are, up to the size of idemkv.WithMaxValueSize.", valueBytesAreExact},
 	{"values-belong-to-the-caller", "A value that Get has returned does not change afterwards.", valuesStayUnchanged},
-	{"keys-are-whole", "Keys of up to 160 characters are different if any character differs.", keysAreWhole},
+	{"keys-are-whole", "Keys of up to 160 characters are different if any character differs.", keysAreNotTruncated},
 	{"create-needs-a-missing-key", "Put with an empty revision writes only if the key is missing, which includes a deleted one.", createNeedsMissingKey},
-	{"swap-compares-the-revision", "Put with a revision writes only if the key exists and has that revision.", swapCompares},
+	{"swap-compares-the-revision", "Put with a revision writes only if the key exists and has that revision.", putChecksRevision},
 	{"create-is-atomic", "Of concurrent Puts of a missing key, exactly one writes.", createIsAtomic},
-	{"swap-is-atomic", "Of concurrent Puts with the same revision, exactly one writes.", swapIsAtomic},
-	{"delete-compares-the-revision", "Delete deletes a key only if it has the given revision.", deleteCompares},
+	{"swap-is-atomic", "Of concurrent Puts with the same revision, exactly one writes.", conditionalPutIsAtomic},
+	{"delete-compares-the-revision", "Delete deletes a key only if it has the given revision.", deleteChecksRevision},
 	{"delete-is-atomic", "Of a Put and a Delete with the same revision, only one succeeds.", deleteIsAtomic},
 	{
 		"revisions-are-unique-or-count",
 		"Each write changes the revision. After a deletion, revisions either never come back, or always start again in the same way.",
-		revisionsAreUniqueOrCount,
+		revisionsAreUniqueOrCounters,
 	},
 	{"scan-skips-nothing", "Scan returns the first keys after the given one without a gap, and none only at the end.", scanSkipsNothing},
 	{"scan-stays-in-its-folder", "Scan returns only keys of its folder, and returns them whole.", scanStaysInFolder},
 	{"empty-folder-is-no-error", "Scan of a folder without keys returns none and no error.", emptyFolderIsNoError},
-	{"scan-is-fresh", "Scan sees every key that was created before it, and not those that were deleted.", scanIsFresh},
+	{"scan-is-fresh", "Scan sees every key that was created before it, and not those that were deleted.", scanSeesLatestWrites},
 }
 
-const someKey = "r/key"
+const testKey = "r/key"
 
 func missingKeyIsNoError(s *backendUnderTest) error {
-	_, err := s.expectValue(someKey, nil, "in an empty store")
+	_, err := s.expectValue(testKey, nil, "in an empty store")
 	return err
 }
 
@@ -100,9 +100,9 @@ func failureIsAnError(s *backendUnderTest) error {
 
 func emptyFolderIsNoError(s *backendUnderTest) error { return s.expectScan(0, "r/", "r/", 10, nil) }
 
-func getIsFresh(s *backendUnderTest) error {
+func getSeesLatestWrite(s *backendUnderTest) error {
 	return runConcurrently(4, func(i int) error {
-		key := fmt.Sprint(someKey, i)
+		key := fmt.Sprint(testKey, i)
 		if _, err := s.expectValue(key, nil, "in an empty store"); err != nil {
 			return err
 		}
@@ -114,7 +114,7 @@ func getIsFresh(s *backendUnderTest) error {
 	})
 }
 
-func valuesAreExact(s *backendUnderTest) (err error) {
+func valueBytesAreExact(s *backendUnderTest) (err error) {
 	everyByte := make([]byte, 256)
 	for i := range everyByte {
 		everyByte[i] = byte(i)
@@ -124,7 +124,7 @@ func valuesAreExact(s *backendUnderTest) (err error) {
 
 	var last versionedValue
 	for _, value := range [][]byte{{0}, []byte(" a\x00b \n"), []byte("\xff\xfe"), []byte("007"), everyByte, largest, []byte("short")} {
-		if last, err = s.putAndVerify(0, someKey, value, last.revision); err != nil {
+		if last, err = s.putAndVerify(0, testKey, value, last.revision); err != nil {
 			return fmt.Errorf("with a value of %d bytes: %w; if that is too large, add idemkv.WithMaxValueSize to Config.Options", len(value), err)
 		}
 	}
@@ -137,7 +137,7 @@ func valuesStayUnchanged(s *backendUnderTest) error {
 	for i := range 20 {
 		value := bytes.Repeat(s.newValue(), 200) // larger than the values that some stores keep inline with the key
 		var err error
-		if last, err = s.putAndVerify(i, someKey, slices.Clone(value), last.revision); err != nil {
+		if last, err = s.putAndVerify(i, testKey, slices.Clone(value), last.revision); err != nil {
 			return err
 		}
 		returned = append(returned, last.value)
@@ -149,7 +149,7 @@ func valuesStayUnchanged(s *backendUnderTest) error {
 	return nil
 }
 
-func keysAreWhole(s *backendUnderTest) error {
+func keysAreNotTruncated(s *backendUnderTest) error {
 	long := "s/" + strings.Repeat("0123456789abcdef", 4) + strings.Repeat("z", 93)
 	keys := []string{long + "a", long + "b", long, "r/1", "r/01", "r/10", "e/1"}
 	values := make([][]byte, len(keys))
@@ -169,64 +169,64 @@ func keysAreWhole(s *backendUnderTest) error {
 
 func createNeedsMissingKey(s *backendUnderTest) error {
 	for _, when := range []string{"for a new key", "for a key that was just deleted"} {
-		created, err := s.putAndVerify(0, someKey, s.newValue(), "")
+		created, err := s.putAndVerify(0, testKey, s.newValue(), "")
 		if err != nil {
 			return fmt.Errorf("%s: %w", when, err)
 		}
-		if err := cmp.Or(s.expectPutRefused(someKey, "", created.value, "the key exists"), s.deleteAndVerify(someKey, created.revision)); err != nil {
+		if err := cmp.Or(s.expectPutRefused(testKey, "", created.value, "the key exists"), s.deleteAndVerify(testKey, created.revision)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func swapCompares(s *backendUnderTest) error {
-	items, err := s.writeVersions(someKey, 3)
+func putChecksRevision(s *backendUnderTest) error {
+	items, err := s.writeVersions(testKey, 3)
 	if err != nil {
 		return err
 	}
 	last := items[2]
 	for _, old := range items[:2] {
-		if err := s.expectPutRefused(someKey, old.revision, last.value, "the key was written since"); err != nil {
+		if err := s.expectPutRefused(testKey, old.revision, last.value, "the key was written since"); err != nil {
 			return err
 		}
 	}
-	if err := s.deleteAndVerify(someKey, last.revision); err != nil {
+	if err := s.deleteAndVerify(testKey, last.revision); err != nil {
 		return err
 	}
-	return s.expectPutRefused(someKey, last.revision, nil, "the key was deleted since")
+	return s.expectPutRefused(testKey, last.revision, nil, "the key was deleted since")
 }
 
-func deleteCompares(s *backendUnderTest) error {
-	items, err := s.writeVersions(someKey, 2)
+func deleteChecksRevision(s *backendUnderTest) error {
+	items, err := s.writeVersions(testKey, 2)
 	if err != nil {
 		return err
 	}
-	deleted, err := s.tryDelete(1, someKey, items[0].revision)
+	deleted, err := s.tryDelete(1, testKey, items[0].revision)
 	if err != nil {
 		return fmt.Errorf("%w; want false and no error, because the key was written since", err)
 	}
 	if deleted {
-		return fmt.Errorf("Delete(%q) with an outdated revision returned true; want false", someKey)
+		return fmt.Errorf("Delete(%q) with an outdated revision returned true; want false", testKey)
 	}
-	if _, err := s.expectValue(someKey, items[1].value, "after a Delete with an outdated revision"); err != nil {
+	if _, err := s.expectValue(testKey, items[1].value, "after a Delete with an outdated revision"); err != nil {
 		return err
 	}
 
-	if err := s.deleteAndVerify(someKey, items[1].revision); err != nil {
+	if err := s.deleteAndVerify(testKey, items[1].revision); err != nil {
 		return err
 	}
-	if _, err := s.tryDelete(1, someKey, items[1].revision); err != nil {
+	if _, err := s.tryDelete(1, testKey, items[1].revision); err != nil {
 		return fmt.Errorf("%w; want no error for a missing key", err)
 	}
 	return nil
 }
 
-func revisionsAreUniqueOrCount(s *backendUnderTest) error {
+func revisionsAreUniqueOrCounters(s *backendUnderTest) error {
 	const lives, writes = 6, 4
 	var revisions [lives][]string
 	for life := range revisions {
-		items, err := s.writeVersions(someKey, writes)
+		items, err := s.writeVersions(testKey, writes)
 		if err != nil {
 			return err
 		}
@@ -240,7 +240,7 @@ func revisionsAreUniqueOrCount(s *backendUnderTest) error {
 		if _, err := s.writeVersions(fmt.Sprint("r/other", life), 1); err != nil { // reveals a revision that depends on writes of other keys
 			return err
 		}
-		if err := s.deleteAndVerify(someKey, items[writes-1].revision); err != nil {
+		if err := s.deleteAndVerify(testKey, items[writes-1].revision); err != nil {
 			return err
 		}
 	}

@@ -93,7 +93,7 @@ func scanStaysInFolder(s *backendUnderTest) error {
 	return nil
 }
 
-func scanIsFresh(s *backendUnderTest) error {
+func scanSeesLatestWrites(s *backendUnderTest) error {
 	for round := range 20 {
 		key := fmt.Sprint("u/", round)
 		created, err := s.putAndVerify(round, key, s.newValue(), "")

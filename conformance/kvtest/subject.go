@@ -26,7 +26,7 @@ type backendUnderTest struct {
 func newBackendUnderTest(t testing.TB, c Config) *backendUnderTest {
 	t.Helper()
 	b := c.open(t)
-	peer := c.peer(t, b)
+	peer := c.openSecondClient(t, b)
 
 	const overhead = 4 << 10 // see idemkv.WithMaxValueSize
 	return &backendUnderTest{
