@@ -34,8 +34,8 @@ type Function struct {
 	Backlog
 
 	Operation, Name string
-	Oldest          driver.Key // of the backlog
-	DeadLetters     int        // without those whose failure is encrypted
+	Oldest          driver.Key // the key of the oldest job in Backlog
+	DeadLetters     int        // the number of dead letters, not counting those whose failure is encrypted
 }
 
 // jobSummaries holds a [Function] for each operation and name.

@@ -62,7 +62,7 @@ func (s *Store) Examine(ctx context.Context) (Health, error) {
 		usable = usable && (f.Problem == "" || g != driver.AtLeastOnce)
 		h.Guarantees = append(h.Guarantees, f)
 	}
-	if usable { // otherwise h already says what is wrong
+	if usable { // otherwise the Problem of AtLeastOnce already says what is wrong
 		h.probeStore(ctx, s.driver)
 	}
 	return h, nil
@@ -99,7 +99,7 @@ func (h *Health) probeStore(ctx context.Context, d driver.Driver) {
 		h.Problem = fmt.Sprintf("a key cannot be released: %v", err)
 		return
 	}
-	if r, ok := driver.As[driver.Resolver](d); ok { // remove the key from lists
+	if r, ok := driver.As[driver.Resolver](d); ok { // forget the test key, so that lists of records do not show it
 		_, _ = r.Resolve(ctx, driver.ResolveParams{Key: p.Key, Fence: claim.Fence, Action: driver.ResolveForget, Format: engine.RecordFormat})
 	}
 }

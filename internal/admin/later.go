@@ -12,7 +12,7 @@ import (
 // Call is what the store knows about a call of idem.Later that has not succeeded.
 type Call struct {
 	StoredAt  time.Time
-	NextTry   time.Time // zero: the call does not wait, or the driver does not tell
+	NextTry   time.Time // zero: the job is not waiting, or the driver does not report due times
 	LastError *Outcome  // nil: none is stored
 	FailedAt  time.Time // when the last error was stored
 	Input     *Outcome  // nil: the call is running, or the driver does not tell
@@ -22,7 +22,7 @@ type Call struct {
 	input []byte // the stored form of the input of a dead letter
 }
 
-// overdueAfter is how late a call may be before that needs an explanation.
+// overdueAfter is how long a job may stay due before it counts as overdue.
 const overdueAfter = time.Minute
 
 // Overdue reports whether Resume should have run the call some time ago.
@@ -74,7 +74,7 @@ func (s *Store) describeJob(ctx context.Context, seen *driver.InspectResult) (*C
 		c.LastError = decodeForDisplay(last.Failure, "error")
 		c.FailedAt = last.WrittenAt
 	}
-	// The store learns of the backoff only after Resume has read the job.
+	// The job's due time in the store includes the backoff only after Resume has read the job, so compute it from the last failure.
 	pauseEnd := last.WrittenAt.Add(last.Pause)
 	if last.Fence == r.Fence && !seen.Resolved && !c.NextTry.IsZero() && pauseEnd.After(c.NextTry) {
 		c.NextTry = pauseEnd
@@ -82,7 +82,7 @@ func (s *Store) describeJob(ctx context.Context, seen *driver.InspectResult) (*C
 	return c, nil
 }
 
-// isDeadLetter reports whether the last failure has the input of the run that has ended the call.
+// isDeadLetter reports whether last holds the input of the run whose permanent failure has ended the job.
 func isDeadLetter(r *driver.Record, last *engine.LastFailure) bool {
 	ended := r.State == driver.StateCompleted && r.Fence == last.Fence
 	reopened := r.State == driver.StateReleased && !r.Unfinished && r.Fence == last.Fence+1 // Retry has stopped half way

@@ -44,7 +44,7 @@ type ListParams struct {
 // Page is a part of a list.
 type Page struct {
 	Records []Record // without outcomes
-	Backlog Backlog  // of the records that were read and that belong to the operation
+	Backlog Backlog  // counts only the records that were read and that belong to the operation
 	Found   int      // how many of the records that were read belong on this page or a later one
 	Scanned int      // how many records were read
 	Partial bool     // the store has records after those that were read, and they may be more urgent

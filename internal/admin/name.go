@@ -60,7 +60,8 @@ func isStepKey(k driver.Key) bool {
 		return ok && len(parts) > 1 && parts[len(parts)-1] == ""
 	}
 
-	// The empty part was cut off, which happens only after a first part of about the maximum length.
+	// The scope was shortened, so its empty last part may have been cut off. That happens only if its first part has about the maximum
+	// length.
 	length, _, _ := strings.Cut(k.Scope, ":")
 	n, _ := strconv.Atoi(length)
 	nearlyFull := n+len("256:,0:,") >= driver.MaxKeyPart && n <= driver.MaxKeyPart

@@ -42,7 +42,8 @@ func readOutcome(stored []byte) *Outcome { return decodeForDisplay(stored, "outc
 
 func readInput(stored []byte) *Outcome { return decodeForDisplay(stored, "input") }
 
-// decodeForDisplay reads anything that is stored like an outcome. what is its name in sentences.
+// decodeForDisplay decodes a value that is stored in an envelope, such as an outcome or an input. what names the value in the text
+// of Problem.
 func decodeForDisplay(stored []byte, what string) *Outcome {
 	o, err := parseOutcome(stored)
 	if err == nil {

@@ -12,9 +12,9 @@ type Overview struct {
 	Urgent    []Record                  // unknown ones, then stuck, unfinished and damaged ones; the oldest first
 	Running   []Record                  // the oldest first
 	Backlog   Backlog
-	Functions []*Function // those of idem.Later with waiting calls or dead letters, by name
+	Functions []*Function // the job handlers with waiting jobs or dead letters, sorted by name
 	Scanned   int         // how many records were read
-	Partial   bool        // the store has more records, so there may be older ones
+	Partial   bool        // the store has more records than were read, and they may be older
 
 	jobs jobSummaries
 }
@@ -57,7 +57,7 @@ func (o *Overview) add(records []driver.Record) {
 			o.Urgent = append(o.Urgent, found)
 		case Running:
 			o.Running = append(o.Running, found)
-		default: // nobody has to do anything
+		default: // the other statuses need no action by an operator
 		}
 	}
 }

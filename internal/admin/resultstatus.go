@@ -28,7 +28,8 @@ var (
 // IsRoute reports whether the first scope of the record is that of an HTTP route, such as "POST /payments".
 func (r Record) IsRoute() bool { return routeScopePattern.MatchString(r.Stored.Scope) }
 
-// statusOfResult returns the status of a result. The transports store a declined payment as a result too.
+// statusOfResult returns the status of a record whose outcome is a result. That status may be a failure, because the transports
+// also store an error response, such as a declined payment, as a result.
 func statusOfResult(r *driver.Record, o *envelope.Outcome) Status {
 	route := routeScopePattern.MatchString(r.Key.Scope)
 	entered := outcome.IsFromOperator(o) && (route && jsonStatusPattern.Match(o.Payload) || jsonResponsePattern.Match(o.Payload))
@@ -76,7 +77,8 @@ func statusOfMCPResult(payload []byte, truncated bool) Status {
 	return Succeeded
 }
 
-// decodeMsgpackField decodes a field of a struct in MessagePack, and reports whether it could. What follows the field may be missing.
+// decodeMsgpackField decodes one field of a struct in MessagePack, and reports whether it could. The payload may be truncated after
+// that field.
 func decodeMsgpackField[T any](o *envelope.Outcome, name string, into *T) bool {
 	d := msgpack.NewDecoder(bytes.NewReader(o.Payload))
 	n, err := d.DecodeMapLen()

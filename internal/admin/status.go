@@ -63,7 +63,8 @@ func statusOf(r *driver.Record) Status {
 // outcomePrefixSize is how many bytes of an outcome a list reads.
 const outcomePrefixSize = 1024
 
-// parseOutcomePrefix parses an outcome that a list may have cut off. Then the checksum cannot be verified.
+// parseOutcomePrefix parses an outcome that List may have truncated to outcomePrefixSize. The checksum of a truncated outcome
+// cannot be verified.
 func parseOutcomePrefix(stored []byte) (envelope.Outcome, error) {
 	if len(stored) != outcomePrefixSize {
 		return parseOutcome(stored)

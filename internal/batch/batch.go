@@ -1,7 +1,7 @@
 // Package batch lets concurrent requests to a store share a round trip.
 //
 // While a [Batcher] has few concurrent callers, each sends its own request. With many callers, all requests join batches. Only a
-// few batches are in flight at a time, each in a lane, and the next batch grows until a lane is free.
+// few batches are in flight at a time, each in a send slot, and the next batch grows until a slot is free.
 package batch
 
 import (
@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// Size is the most requests in a batch. A full batch does not wait for a lane.
+	// Size is the most requests in a batch. A full batch does not wait for a send slot.
 	Size = 64
 
-	// Stall is the time after which a lane is free again, although its batch has not returned.
+	// Stall is the time after which a send slot is free again, although its batch has not returned.
 	Stall = 50 * time.Millisecond
 
 	// keepBatchingFor is how long batching continues after there were many callers. Otherwise the first callers of each burst would be
@@ -33,9 +33,9 @@ type Send[T any] func(ctx context.Context, take func() []T)
 
 // Limits say when requests wait for a batch. With the zero value, they wait until they fill one.
 type Limits struct {
-	Lanes  int
+	Lanes  int           // the number of send slots: how many batches may be in flight at a time
 	Few    int64         // up to this many concurrent callers are not batched: over a network, that would cost more than it saves
-	Linger time.Duration // how long a batch that has a lane waits for more members
+	Linger time.Duration // how long a batch that has a send slot waits for more members
 }
 
 // Batcher forms batches. It may be used concurrently.
@@ -49,7 +49,7 @@ type Batcher[T any] struct {
 	disabled atomic.Bool // a batch has panicked
 
 	mu                sync.Mutex
-	freeSendSlots     int              // below 0 if full batches have started without a lane
+	freeSendSlots     int              // below 0 if full batches have started without a send slot
 	openBatch         *pendingBatch[T] // the batch that accepts members; may be nil
 	lastManyCallersAt time.Time        // when there last were more than a few callers
 }
@@ -162,7 +162,7 @@ func (b *Batcher[T]) closeToNewMembers(g *pendingBatch[T]) {
 	}
 }
 
-// startBatch gives g a lane, unless it has one. The caller holds b.mu.
+// startBatch gives g a send slot, unless it has one. The caller holds b.mu.
 func (b *Batcher[T]) startBatch(g *pendingBatch[T]) {
 	if g.cancel != nil {
 		return
@@ -178,7 +178,7 @@ func (b *Batcher[T]) startBatch(g *pendingBatch[T]) {
 }
 
 func (b *Batcher[T]) runBatch(ctx context.Context, g *pendingBatch[T]) {
-	// Callers come in waves, because a batch wakes many at once. Yield, so that the first of a wave is not sent alone.
+	// Callers come in bursts, because a batch wakes many at once. Yield, so that the first of a burst is not sent alone.
 	runtime.Gosched()
 	time.Sleep(b.limits.Linger)
 
@@ -218,7 +218,7 @@ func (b *Batcher[T]) takeRequests(g *pendingBatch[T]) []T {
 	return requests
 }
 
-// releaseSendSlot gives the lane of g to the next batch.
+// releaseSendSlot gives the send slot of g to the next batch.
 func (b *Batcher[T]) releaseSendSlot(g *pendingBatch[T]) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -61,7 +61,9 @@ func (e *Engine) claimParams(c *Call, unknownFence int64) driver.ClaimParams {
 		Format:      RecordFormat,
 	}
 	switch {
-	case e.guarantee == driver.ExactlyOnce: // the claim is visible without an outcome only if the function itself has committed the transaction
+	// Other calls see an ExactlyOnce claim without an outcome only if the function itself has committed the transaction. The outcome
+	// is then unknown.
+	case e.guarantee == driver.ExactlyOnce:
 		p.OnLapse = driver.Uncertain
 	case e.guarantee == driver.AtMostOnce, s.Policy == PolicyHold, unknownFence != 0:
 		p.OnLapse, p.Retention = driver.Uncertain, e.unknownOutcomeRetention(s, c.Input)

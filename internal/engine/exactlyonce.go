@@ -190,8 +190,8 @@ func (e *Engine) runInTransaction(
 var ErrWroteNothing = errors.New("the ExactlyOnce function has succeeded, but has written nothing in its transaction, " +
 	"except perhaps jobs of Later: that is right if it had nothing else to write, but what it has written on the pool can be written twice")
 
-// reportEmptyTransaction reports the first transaction in which the function has written nothing. A function that never asks for
-// its transaction is more likely a bug, so that is still reported afterwards.
+// reportEmptyTransaction reports the first transaction in which the function has written nothing. It does not suppress a later
+// [Engine.reportUnusedTransaction], because a function that never asks for its transaction is more likely a bug.
 func (e *Engine) reportEmptyTransaction(ctx context.Context, task Task, t *transactionResult) {
 	if t.driverResult.Complete.WroteNothing && !t.joined && !e.txMisuseReported.Load() && !e.emptyTxReported.Swap(true) {
 		task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: ErrWroteNothing})
@@ -199,8 +199,8 @@ func (e *Engine) reportEmptyTransaction(ctx context.Context, task Task, t *trans
 }
 
 // answerFromTransaction returns the answer of a call whose transaction has ended without an error. If the reply to the commit was
-// lost, t.driverResult comes from pollCommitStatus, and t.res.Claim.Own reports whether this call completed the record. inOuterTx reports
-// whether the call was made in a transaction.
+// lost, t.driverResult comes from pollCommitStatus, and t.driverResult.Claim.Own reports whether this call completed the record.
+// inOuterTx reports whether the call was made in a transaction.
 func (e *Engine) answerFromTransaction(c *Call, t *transactionResult, inOuterTx bool, snapshot cacheSnapshot) Answer {
 	a := Answer{Ran: t.ran, Record: t.driverResult.Claim}
 	if a.Record.Decision == driver.DecisionClaimed {

@@ -76,14 +76,14 @@ func (e *Engine) finishClaim(ctx context.Context, c *Call, claim *driver.ClaimPa
 	return a
 }
 
-// letLeaseExpire leaves a key claimed until its lease expires. The lease of an ephemeral driver lasts as long as a function
-// may run, so there the release is sent when an ordinary lease would expire.
+// letLeaseExpire leaves a key claimed until its lease expires. The lease of an ephemeral driver lasts for MaxLease, so with that
+// kind of driver letLeaseExpire releases the key when an ordinary lease would expire.
 func (e *Engine) letLeaseExpire(ctx context.Context, release driver.ReleaseParams, lease time.Duration) {
 	if !e.caps.Ephemeral {
 		return
 	}
 	time.AfterFunc(lease, func() {
-		_, _ = e.timeLimited.Release(context.WithoutCancel(ctx), release) // after an error, the long lease expires
+		_, _ = e.timeLimited.Release(context.WithoutCancel(ctx), release) // if the release fails, the key is free after MaxLease
 	})
 }
 
@@ -94,7 +94,9 @@ func (e *Engine) releaseParams(c *Call, claim *driver.ClaimParams, granted *driv
 	switch {
 	case partlyDone || granted.Attempt > 1:
 		p.Keep = c.Settings.HalfDoneRetention()
-	case c.Step != nil && !ran: // a short retention, so that the step's generation begins with a run that may have had its effect
+	// The step did not run, so keep its record only briefly. The generation of a step's record should begin with a run that may have
+	// had its effect.
+	case c.Step != nil && !ran:
 		p.Keep = driver.FenceMemory
 	}
 	return p

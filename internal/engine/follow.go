@@ -90,8 +90,8 @@ func (e *Engine) waitForLeader(ctx context.Context, c *Call, leader *inflight.Wo
 	}
 }
 
-// finalLeaderState returns what the followers get when their leader has ended with the answer a and the
-// error err. It returns the zero progress if followers have to ask the store themselves.
+// finalLeaderState returns what the followers get when their leader has ended with the answer a and the error err. It returns the
+// zero leaderState if the followers have to ask the store themselves.
 func (e *Engine) finalLeaderState(ctx context.Context, c *Call, a Answer, err error) leaderState {
 	problem, failed := err.(*Problem) //nolint:errorlint // a wrapped problem belongs to another call
 	switch {

@@ -111,7 +111,7 @@ func (e *Engine) WriteLastFailure(ctx context.Context, call driver.Key, f *LastF
 		}
 		return struct{}{}, e.writeLastFailure(ctx, claim, f, life)
 	}
-	_, err := request.Send(driver.HideTransactions(ctx), nil, request.Background, write, f, nil) // the snapshot of a transaction may lack the job
+	_, err := request.Send(driver.HideTransactions(ctx), nil, request.Background, write, f, nil) // a transaction's snapshot may lack the job
 	return err
 }
 
@@ -158,8 +158,8 @@ func (e *Engine) KeepsLastFailures() bool {
 	return inspects && resolves && e.caps.Features.Has(driver.FeatureCorrect)
 }
 
-// storeDeadLetterInput stores the input of a call whose failure is about to replace it. It returns false if the call must stay
-// unfinished, because its record has the only copy.
+// storeDeadLetterInput copies a job's input into a [LastFailure], because the job's failure is about to replace the input in its
+// record. It returns false if the copy has failed. The job must then stay unfinished, because its record has the only copy.
 func (e *Engine) storeDeadLetterInput(ctx context.Context, c *Call, granted *driver.ClaimResult, retention time.Duration) bool {
 	life := retention
 	if life != driver.RetainForever {

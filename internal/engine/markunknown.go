@@ -21,8 +21,8 @@ func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done
 	return res.Applied, err
 }
 
-// markUnknownByClaim works with every driver, and with a record that has expired. The claim looks like
-// another run of the function.
+// markUnknownByClaim makes the outcome of a key unknown by claiming the key and completing it as uncertain. That works with every
+// driver, and with a record that has expired. In the record, the claim looks like another run of the function.
 func (e *Engine) markUnknownByClaim(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	claim := driver.ClaimParams{
 		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: recordUpdateLease,

@@ -28,11 +28,11 @@ func (s *Settings) UntilReconciling(record *driver.ClaimResult) time.Duration {
 	return max(s.ReconcileAfter-max(now.Sub(record.CompletedAt), 0), 0)
 }
 
-// reconcile asks the task what the earlier runs of the key have done. The ending is NotStarted if the
-// function may run now. If the task cannot find out, the error says why.
+// reconcile asks the task what the earlier runs of the key have done. The ending is NotStarted if the function may run now. If the
+// task cannot find out, the error says why.
 //
-// The task gets a separate Run, which ends with r. So what it declares about its lookup, for example that the lookup had no effect,
-// does not apply to the key. Only a retention is passed on.
+// Task.Reconcile gets a separate Run, which ends with r. So what the task declares on that Run, for example NoEffect, does not
+// apply to the key. Only a retention is passed on to r.
 func (r *Run) reconcile() (runResult, error) {
 	lookup := &Run{
 		Context: lazyctx.Context{Parent: r}, Call: r.Call, engine: r.engine,

@@ -115,7 +115,8 @@ func (r *Run) Err() error {
 	r.mu.Lock()
 	long := r.keeper == nil && time.Until(r.leaseEnd) > r.Settings.LeaseTTL
 	r.mu.Unlock()
-	if !long { // an ephemeral driver needs no renewals: watch the lease only near its end
+	// The long lease of an ephemeral driver needs no renewals, so it is watched only near its end.
+	if !long {
 		r.awaitCancelIfLeaseOver()
 	}
 	return r.Context.Err()
@@ -248,8 +249,9 @@ func (r *Run) BeginStep(path string) (end func(Verdict)) {
 	}
 }
 
-// mayBeginStep reports whether a step that has no outcome at the given time, by the store's clock,
-// has certainly not finished. Otherwise a failure of the run leaves the outcome of its key unknown.
+// mayBeginStep reports whether a step whose record has no outcome at now, by the store's clock, has certainly never finished. If
+// the step may have finished and its record expired, mayBeginStep calls [Run.RefuseStep], so a failure of the run leaves the
+// outcome of its key unknown.
 func (r *Run) mayBeginStep(now time.Time) bool {
 	if r.stepsKept || r.Fence == r.Generation || now.Sub(time.UnixMicro(r.Generation)) < StepLife {
 		return true
@@ -304,7 +306,7 @@ func (r *Run) NoEffect(step string) error {
 	})
 }
 
-// hadNoEffect reports whether [Run.NoEffect] counts. The caller holds the mutex.
+// hadNoEffect reports whether [Run.NoEffect] was called, and no failed step may have had an effect. The caller holds the mutex.
 func (r *Run) hadNoEffect() bool { return len(r.noEffectStepPaths) > 0 && !r.stepMayHaveEffect }
 
 // Abandon declares that work which the function has begun continues after its return, and cannot be stopped. A key that would be

@@ -38,7 +38,8 @@ func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver
 		if record.Decision != driver.DecisionInFlight || !undecided || !driver.SameFingerprint(record.Fingerprint, c.Fingerprint) {
 			return ctx, record, nil
 		}
-		if len(record.Input) > 0 && record.LeaseLeft == 0 && try < maxScheduleTries { // the other call has died, or may still be revoked
+		// The call that began to store the job has died, or its claim may still be revoked. Finish storing its input.
+		if len(record.Input) > 0 && record.LeaseLeft == 0 && try < maxScheduleTries {
 			c.Input = record.Input
 			continue
 		}

@@ -115,9 +115,8 @@ func receiveTxReply(ctx context.Context, replies <-chan wait.Reply[driver.Transa
 	return wait.Receive(ctx, replies)
 }
 
-// runFunction calls the function. If it panics or calls runtime.Goexit, call waits until the
-// driver has rolled back the transaction, and then lets the panic or the exit
-// continue.
+// runFunction calls fn. If fn panics or calls runtime.Goexit, runFunction waits until the driver has rolled back the transaction,
+// and then lets the panic or the exit continue.
 func (g *grantedTxClaim) runFunction(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
 	end, returned := functionResult{err: errFunctionDidNotReturn}, false
 	defer func() {

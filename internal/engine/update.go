@@ -52,12 +52,12 @@ func endClaimRetryLimit(c *Call, claim *driver.ClaimParams) time.Duration {
 	return c.Settings.LeaseTTL
 }
 
-// sendEndClaim sends the update to the store, and repeats it while the store fails. It returns when the store has confirmed the
-// update, when LeaseTTL has passed, or one grace period after the end of ctx. The error is nil if the store has
+// sendEndClaim sends the request s to the store, and repeats it while the store fails. It returns when the store has confirmed the
+// request, when LeaseTTL has passed, or one grace period after the end of ctx. The error is nil if the store has
 // confirmed it. If sendEndClaim returns without a reply, the engine keeps retrying in the background; see [outcomeRetryLimit].
 // It does not repeat a request after an error that would stay the same, such as [driver.ErrLost].
 func (e *Engine) sendEndClaim(ctx context.Context, c *Call, s *endClaimRequest) (driver.CompleteResult, error) {
-	if e.caps.Ephemeral { // such a driver replies at once, so a context with a deadline would only cost time
+	if e.caps.Ephemeral { // an ephemeral driver replies at once, so a context with a deadline would only cost time
 		if res, err := e.sendEndClaimOnce(context.WithoutCancel(ctx), c, s); err == nil {
 			return res, nil
 		}
@@ -79,8 +79,9 @@ func (e *Engine) sendEndClaim(ctx context.Context, c *Call, s *endClaimRequest) 
 	}
 }
 
-// retryEndClaimInBackground repeats the update in the background. It was first sent at the time began, and has last failed with err.
-// After s.reportFailureAfter, retryEndClaimInBackground reports the failure and stops, unless the update is an outcome; see [outcomeRetryLimit].
+// retryEndClaimInBackground repeats the request s in the background. It was first sent at the time began, and has last failed with err.
+// After s.reportFailureAfter, retryEndClaimInBackground reports the failure and stops, unless the request stores an outcome; see
+// [outcomeRetryLimit].
 func (e *Engine) retryEndClaimInBackground(ctx context.Context, c Call, s endClaimRequest, began time.Time, err error) {
 	reported := false
 	report := func(err error, last bool) {
@@ -105,7 +106,7 @@ func (e *Engine) retryEndClaimInBackground(ctx context.Context, c Call, s endCla
 	}, func(err error) { report(err, true) })
 }
 
-// sendEndClaimOnce sends the update once. If the outcome is too large for the store, sendEndClaimOnce sends a second request: a
+// sendEndClaimOnce sends the request s once. If the outcome is too large for the store, sendEndClaimOnce sends a second request: a
 // success without its result, or a shortened failure.
 func (e *Engine) sendEndClaimOnce(ctx context.Context, c *Call, s *endClaimRequest) (res driver.CompleteResult, err error) {
 	if s.To != 0 {
@@ -120,7 +121,7 @@ func (e *Engine) sendEndClaimOnce(ctx context.Context, c *Call, s *endClaimReque
 	return res, err
 }
 
-// reportEndClaimFailure notifies the task that the update has failed with err, unless that is nil.
+// reportEndClaimFailure notifies the task that the request s has failed with err, unless that is nil.
 func reportEndClaimFailure(ctx context.Context, c *Call, s *endClaimRequest, err error) {
 	switch {
 	case err == nil:

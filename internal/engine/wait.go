@@ -17,8 +17,8 @@ const (
 	firstPollInterval = 10 * time.Millisecond
 	maxPollInterval   = 100 * time.Millisecond
 
-	// leaderReplyTimeout is how long a follower waits for the store's first reply to its leader (see
-	// progress). WithWait can extend this time.
+	// leaderReplyTimeout is how long a follower waits for the store's first reply to its leader; see [leaderState]. WithWait can
+	// extend this time.
 	leaderReplyTimeout = time.Second
 
 	// defaultRetryAfter is the default RetryAfter, used when the engine cannot tell how long the key will

@@ -15,8 +15,8 @@ type MarkedError struct {
 	Err  error
 	Kind driver.FailureKind
 
-	// UnfinishedSteps is set if idem itself has marked Err as transient, because it holds the transient failures of these steps
-	// beside the permanent failure of another.
+	// UnfinishedSteps holds the errors of the steps that have failed transiently. It is set only if idem, not the program, has marked
+	// Err as transient, which idem does when Err joins these errors with the permanent failure of another step.
 	UnfinishedSteps []error
 }
 
@@ -29,7 +29,7 @@ func (e *MarkedError) Unwrap() error { return e.Err }
 // Marked returns the kind of the outermost [MarkedError] in err, or KindUnknown.
 func Marked(err error) driver.FailureKind {
 	return outermostKind(err, func(err error) driver.FailureKind {
-		if marked, ok := err.(*MarkedError); ok { //nolint:errorlint // outermost unwraps the errors
+		if marked, ok := err.(*MarkedError); ok { //nolint:errorlint // outermostKind unwraps the errors
 			return marked.Kind
 		}
 		return driver.KindUnknown
@@ -48,8 +48,9 @@ func UnfinishedSteps(err error) (steps []error) {
 	return steps
 }
 
-// outermostKind returns the first kind that kindOf finds in err or in the errors that it wraps. Among
-// joined errors, a kind that is not stored has precedence, because part of the work has no answer.
+// outermostKind returns the first kind that kindOf finds in err or in the errors that it wraps. Among joined errors,
+// KindInfrastructure and KindBug take precedence over KindDomain: part of the work has no final result, so the failure must not be
+// stored.
 func outermostKind(err error, kindOf func(error) driver.FailureKind) driver.FailureKind {
 	if err == nil {
 		return driver.KindUnknown

@@ -54,7 +54,8 @@ func httpStatus(err error) int {
 		return status
 	}
 
-	// In other packages, fields with these names may hold the reason why a bank declines a card.
+	// Only the packages below keep an HTTP status in Code or Status. In other packages, these may hold the reason why a bank declines
+	// a card.
 	paths := httpStatusPaths
 	switch {
 	case DeclaredIn(err, "google.golang.org/api"):

@@ -23,11 +23,11 @@ const addedMemberPrefix = "\x00"
 // maxUnencodedDepth limits the nesting of values that encoding/json does not see. Deeper nesting is treated as a cycle.
 const maxUnencodedDepth = 32
 
-// jsonCorrector walks a request beside its JSON, and corrects the JSON where it would make different
-// requests equal, or equal ones different. Its rules never change, because fingerprints are stored.
+// jsonCorrector walks a request together with its JSON, and corrects the JSON where it would make different requests equal, or
+// equal ones different. Its rules never change, because fingerprints are stored.
 //
-// Data is added even if it is zero. Otherwise an amount of 0 would have the former fingerprint of
-// every other amount.
+// A value that encoding/json has left out is added even if it is zero. Otherwise the fingerprint of a request with an amount of 0
+// would equal the former, uncorrected fingerprint of the request with any other amount.
 type jsonCorrector struct {
 	jsonChanged     bool
 	uncomparedParts []string // see [Fingerprints]
@@ -36,7 +36,7 @@ type jsonCorrector struct {
 // valueLocation says where in a request a value is.
 type valueLocation struct {
 	path           string // for error messages; it contains no data
-	addressable    bool   // encoding/json has found the methods with a pointer receiver
+	addressable    bool   // the value is addressable, so encoding/json has used its methods with a pointer receiver
 	behindPointer  bool   // a pointer refers to the value
 	belowRoot      bool   // the value is not the request itself
 	unencodedDepth int    // how many of the surrounding values JSON does not see
@@ -173,7 +173,8 @@ func (c *jsonCorrector) correctStruct(v reflect.Value, doc jsonNode, at valueLoc
 		return doc, nil
 	}
 	if marshalMethod(t, true) != "" && slices.ContainsFunc(jsonFieldsOf(t), func(m jsonField) bool { return m.isData && m.jsonName == "" }) {
-		// The method needs a pointer, as that of big.Int does.
+		// The type's marshal method has a pointer receiver, as that of big.Int does, and encoding/json has not called it because the
+		// value is not addressable.
 		return object, c.addUnencodedValue(object, "", v, at)
 	}
 	for _, m := range jsonFieldsOf(t) {
@@ -189,7 +190,8 @@ func (c *jsonCorrector) replaceWithText(doc jsonNode, text string) jsonNode {
 	return text
 }
 
-// correctPromotedMarshaler corrects the JSON of a struct whose embedded field has encoded only itself.
+// correctPromotedMarshaler corrects the JSON of a struct that gets its marshal method from an embedded field. That method has
+// encoded only the embedded field.
 func (c *jsonCorrector) correctPromotedMarshaler(v reflect.Value, method string, doc jsonNode, at valueLocation) (jsonNode, error) {
 	fields := slices.DeleteFunc(slices.Clone(shape.DataFields(v.Type())), func(f reflect.StructField) bool {
 		return f.Tag.Get("json") == "-" || shape.Hidden(f) && !holdsOnlyData(v.Type())

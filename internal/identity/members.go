@@ -24,15 +24,15 @@ var (
 type jsonField struct {
 	reflect.StructField // Index and Name include the embedded structs
 
-	jsonName           string       // its name in JSON; empty: it is not exported
-	nameFromTag        bool         // key comes from a tag
-	shadowed           bool         // JSON leaves it out, because another field has the same key
+	jsonName           string       // the field's name in JSON; empty: the field is not exported
+	nameFromTag        bool         // jsonName comes from a json tag
+	shadowed           bool         // encoding/json leaves the field out, because another field has the same jsonName
 	viaEmbeddedPointer bool         // it belongs to an embedded pointer
 	isData             bool         // see [shape.DataFields]
 	declaringType      reflect.Type // the struct that declares it
 }
 
-// inJSON reports whether encoding/json sees the member.
+// inJSON reports whether encoding/json encodes the field.
 func (m *jsonField) inJSON() bool { return m.jsonName != "" && !m.shadowed }
 
 // jsonFieldsOf returns the fields of a struct, without those that have the tag `json:"-"`.

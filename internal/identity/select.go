@@ -40,8 +40,8 @@ func selectFields(doc []byte, fields []string) ([]byte, error) {
 
 var separatorRemover = strings.NewReplacer("_", "", "-", "", " ", "")
 
-// checkFieldSpelling returns an error if an object has the absent member name in another spelling, and
-// that spelling is not selected too.
+// checkFieldSpelling is called for a selected name that an object lacks. It returns an error if the object has that name in another
+// spelling, such as amount_due for amountDue, unless the other spelling is selected too.
 func checkFieldSpelling(name string, members map[string]json.RawMessage, fields []string) error {
 	selected := "." + strings.Join(fields, ".") + "."
 	for other := range members {
@@ -116,8 +116,8 @@ func (c *jsonCorrector) correctSelectedFields(v reflect.Value, doc map[string]js
 	return nil
 }
 
-// childByJSONName returns the part of v that has the given name in JSON. It returns the zero Value if a
-// method has written that part.
+// childByJSONName returns the field or map entry of v that has the given name in JSON. It returns the zero Value if a marshal
+// method has written the JSON of v.
 func childByJSONName(v reflect.Value, name string, at valueLocation) (reflect.Value, valueLocation) {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		at.addressable = v.Kind() == reflect.Pointer

@@ -57,7 +57,8 @@ func (t *Type) undecodableFieldPath(v reflect.Value) string {
 	return ""
 }
 
-// removePathCycles shortens a path through a type that contains itself, so that a type has few paths.
+// removePathCycles removes the repetitions from a field path through a recursive type, so that the number of different paths stays
+// small.
 func removePathCycles(path string) string {
 	var names []string
 	for name := range strings.SplitSeq(path, ".") {

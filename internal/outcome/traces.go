@@ -33,7 +33,7 @@ func (ts Traces) Has(target error) bool {
 	return target != nil && slices.Contains(ts, hashError(target))
 }
 
-// appendErrorHashes appends the traces of the failure and of the errors that it wraps.
+// appendErrorHashes appends the [Traces] of a failure: the hashes of the failure and of the errors that it wraps.
 func appendErrorHashes(dst []byte, failure error) []byte {
 	var all Traces
 	walkErrors(failure, func(err error) bool {

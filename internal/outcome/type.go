@@ -17,7 +17,8 @@ type Type struct {
 	Name   string   // stored with each result
 	Former []string // other names under which its results may be stored
 
-	// Fixed has the types with fixed names, which may be parts of this one: the name that is stored, then the former ones.
+	// Fixed holds the types that WithTypeName has named, which may occur inside this type. Each entry lists the name that is stored,
+	// then the former names.
 	Fixed map[reflect.Type][]string
 
 	codec      string      // the name of the codec

@@ -62,7 +62,8 @@ func (v *valueTree) add(name string, part valueTree) {
 
 // findMissingPath returns the path of a non-zero part of v that other lacks.
 func findMissingPath(v, other valueTree) (path string, found bool) {
-	if other.children == nil && other.nonZero { // the type has another encoding now, and has read the old one
+	// The type now encodes itself as a single value, and has decoded the old form.
+	if other.children == nil && other.nonZero {
 		return "", false
 	}
 	added := slices.DeleteFunc(slices.Sorted(maps.Keys(other.children)), func(name string) bool {

@@ -30,7 +30,7 @@ func (q *Queue) Add(job func()) bool {
 	return true
 }
 
-// run runs the job, and then starts the next one. Each job has its own goroutine, which it may end.
+// run runs the job, and then starts the next one. Each job has its own goroutine, so it may call runtime.Goexit.
 func (q *Queue) run(job func()) {
 	defer func() {
 		q.mu.Lock()

@@ -15,10 +15,10 @@ const (
 // Limit decides which lines are logged. The zero value is ready for use, and it may be used concurrently.
 type Limit struct {
 	mu             sync.Mutex
-	periodEnd      time.Time // of the current period
+	periodEnd      time.Time // when the current period ends
 	loggedLines    int
 	loggedSubjects map[string]bool
-	omittedLines   int // lines that have not been summed up yet
+	omittedLines   int // the lines left out since sumUp was last called
 }
 
 // Allow reports whether a line may be logged. Of the lines about one subject, it allows the first in each period; the

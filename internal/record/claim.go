@@ -24,7 +24,8 @@ func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimRes
 		decision = driver.DecisionClaimed
 	case own && r.State == driver.StateReleased:
 		return res, driver.ErrLost
-	case own && r.State == driver.StateCompleted: // even if the outcome has expired, or a committed transaction would run again
+	// Replay even if the outcome has expired. Otherwise a committed transaction would run again.
+	case own && r.State == driver.StateCompleted:
 		decision = driver.DecisionCompleted
 
 	case state == Free:
@@ -52,7 +53,7 @@ func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimRes
 	return res, nil
 }
 
-// hasOtherInput reports whether the claim insists on its input, and the record has another one.
+// hasOtherInput reports whether the claim has SameInput set, and the record has a different input.
 func (r *Record) hasOtherInput(p *driver.ClaimParams) bool {
 	return p.SameInput && r.Input() != nil && !bytes.Equal(r.Input(), p.Input)
 }

@@ -33,8 +33,8 @@ type Clock struct {
 	Now  Time
 	Unit time.Duration // above 0, and the same for all records of a store
 
-	// Tick is 0, or the multiple of Unit by which the clock advances. If it is set, a time has come only when the clock
-	// shows a later one. So a lease that began late in a tick is not too short.
+	// Tick is 0, or the multiple of Unit by which the clock advances. If Tick is set, a time counts as reached only when the clock
+	// shows a later time. So a lease that began late in a tick is not too short.
 	Tick time.Duration
 }
 
@@ -93,7 +93,7 @@ func (c Clock) Left(t Time) time.Duration {
 // after returns the time that is d from now.
 func (c Clock) after(d time.Duration) Time { return c.Now.Add(c.Span(d)) }
 
-// leaseEnd returns the end of a lease that begins now. Even the longest lease has one.
+// leaseEnd returns the end of a lease that begins now. It never returns [Never], even for the longest lease.
 func (c Clock) leaseEnd(lease time.Duration) Time {
 	return c.after(min(lease, driver.RetainForever-time.Second))
 }

@@ -2,7 +2,7 @@ package record
 
 import "github.com/idem-go/idem/driver"
 
-// setUnfinished sets whether the key is unfinished from r.End on. A key without an input never is.
+// setUnfinished sets whether the key is unfinished from r.End on. A key without an input is never unfinished.
 func (r *Record) setUnfinished(unfinished bool) {
 	r.ResumeAt = 0
 	if unfinished && r.Input() != nil {

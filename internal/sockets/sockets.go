@@ -28,7 +28,7 @@ type Set struct {
 	lastReplyAt  atomic.Int64                 // a monotonicTime; see [Set.SilentFor]
 
 	mu                 sync.Mutex
-	clientConnBySocket map[*socket]io.Closer // the value is nil unless a handshake has returned the connection of the socket
+	clientConnBySocket map[*socket]io.Closer // the open sockets; the value is the client's connection, or nil until a handshake has returned one
 	closed             bool
 }
 
@@ -85,7 +85,7 @@ func Handshake[Conn io.Closer](s *Set, limit time.Duration, connect func(DialFun
 		last.ioTimeout.Store(0)
 		s.setClientConn(last, conn)
 	default:
-		_ = last.Close() // clients forget it after some errors
+		_ = last.Close() // after some errors, clients do not close the socket
 		return conn, last.asTimeoutError(err)
 	}
 	return conn, err

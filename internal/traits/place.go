@@ -76,7 +76,7 @@ func (p *Place) Fixed() bool {
 }
 
 type lookupTrackingContext struct {
-	context.Context //nolint:containedctx // observed implements context.Context
+	context.Context //nolint:containedctx // lookupTrackingContext implements context.Context
 
 	place *Place
 }

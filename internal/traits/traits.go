@@ -9,8 +9,8 @@ import (
 
 // Traits describes a driver. The zero value describes the drivers of other people.
 type Traits struct {
-	// LimitsRequests means that the driver applies the limits of package wait. It does that better than the engine,
-	// because it can tell silence from a wait for a connection or a lock.
+	// LimitsRequests means that the driver applies the time limits of package wait. It does that better than the engine, because it
+	// can distinguish a hanging connection from a wait for a free connection or a lock.
 	LimitsRequests bool
 	// NeedsDeadline means that the client closes a silent connection only at a deadline, and not after a cancellation.
 	NeedsDeadline bool
@@ -22,7 +22,8 @@ type Traits struct {
 	WhyNoExactlyOnce string
 	// ClaimWait is how long the store may hold back its answer to a claim on purpose.
 	ClaimWait time.Duration
-	// Place says whether the client chooses the place of the records by the context. If it is nil, it does not.
+	// Place detects whether the client routes requests by values of their contexts, for example to a tenant's schema. If Place is nil,
+	// the client does not.
 	Place *Place
 	// Log is where the driver writes its log lines. It is nil if there are none.
 	Log *Log

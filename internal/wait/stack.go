@@ -4,7 +4,8 @@ package wait
 // stack by copying it, which is cheap only while it is empty.
 func GrowStack() { reserveLargeFrame(0) }
 
-// reserveLargeFrame has a large frame. The runtime makes room for it before the function begins, so it need not be written to.
+// reserveLargeFrame has a large stack frame. The runtime grows the stack before the function begins, so the function need not write
+// to the frame.
 //
 //go:noinline
 func reserveLargeFrame(used int) byte {

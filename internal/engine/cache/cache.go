@@ -26,7 +26,7 @@ type slot[K comparable, V any] struct {
 	key        K
 	value      V
 	expiresAt  time.Time
-	referenced *atomic.Bool // the entry has been read since the hand last passed it; nil: the slot is free
+	referenced *atomic.Bool // the entry has been read since clockHand last passed it; nil: the slot is free
 }
 
 // New returns a cache of at most size entries.

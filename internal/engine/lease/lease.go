@@ -55,7 +55,7 @@ type Keeper struct {
 	leaseEnd            time.Time   // when the lease ends
 	consecutiveFailures int         // how many renewals in a row have failed
 	renewTimer          *time.Timer // calls renew
-	expiryTimer         *time.Timer // calls expire shortly before end
+	expiryTimer         *time.Timer // calls expire shortly before leaseEnd
 }
 
 // Keep starts to renew a lease. The renewals carry the values of ctx, and continue after

@@ -15,13 +15,14 @@ import (
 const (
 	probeBurstTimeout = time.Second
 	probeInterval     = wait.Silence // the least time from the beginning of one probe to the next
-	largeProbeBackoff = wait.Longest // the least time between wide probes, if the last one got no reply
+	largeProbeBackoff = wait.Longest // the least time between large probes, if the last one got no reply
 )
 
 // The numbers of reads that a probe sends at once. The next burst follows only if no read was answered.
 var (
 	smallProbeBurstSizes = []int{5}
-	// A lease leaves time for only one more try that hangs, so its probe has to close all dead connections.
+	// Used when a lease may expire. The lease leaves time for only one more try that hangs, so the probe has to close all dead
+	// connections.
 	largeProbeBurstSizes = []int{16, 32}
 )
 

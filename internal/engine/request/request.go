@@ -127,7 +127,8 @@ func Send[P, R any](
 	}
 }
 
-// sendWithoutTimeout is Send for a driver that replies at once. Reading the clock and the context would be a tenth of its call.
+// sendWithoutTimeout is Send for a driver that replies at once. It sets no timeout, because reading the clock and the context would
+// take a tenth of the time of that driver's call.
 func sendWithoutTimeout[P, R any](
 	ctx context.Context, l *retryLimits, send func(context.Context, P) (R, error), p P, retrying func(error),
 ) (R, error) {
@@ -168,8 +169,9 @@ func sendOnce[P, R any](
 	return res, err
 }
 
-// withTryTimeout returns a context that ends after the limit. Its deadline is later unless the client needs it, because MongoDB's
-// client would make the server stop the request.
+// withTryTimeout returns a context that is cancelled after limit. Unless the client needs an exact deadline to close a hanging
+// connection, the context's deadline is later than that, because MongoDB's client would make the server stop the request at the
+// deadline.
 func (s *Store) withTryTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if s.traits.NeedsDeadline {
 		return context.WithTimeout(ctx, limit)
@@ -224,7 +226,8 @@ func isDeadlineOfOtherRequest(err error) bool {
 	return !ofNetwork
 }
 
-// isNetworkTimeout reports whether a limit of the client has ended a request.
+// isNetworkTimeout reports whether err is the timeout of a network operation other than a dial, which means that a time limit of
+// the store's client has ended the request.
 func isNetworkTimeout(err error) bool {
 	network, ok := errs.As[*net.OpError](err)
 	return ok && network.Timeout() && network.Op != "dial"

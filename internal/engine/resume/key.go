@@ -19,8 +19,8 @@ const (
 	minAttemptToRunAlone = 2
 	maxAttempts          = 10
 
-	// A key that this process cannot run is reported once in incompatibleReportInterval, and so are up to maxIncompatibleReports keys of a
-	// function.
+	// Each key that this process cannot run is reported once per incompatibleReportInterval. In one interval, at most
+	// maxIncompatibleReports keys of a function are reported.
 	incompatibleReportInterval = 2 * time.Minute
 	maxIncompatibleReports     = 1000
 )
@@ -67,7 +67,8 @@ func (s *dueKeyScanner) handleDueKey(ctx context.Context, k *driver.UnfinishedKe
 
 	run, incompatible := s.function.Prepare(k)
 	switch {
-	case incompatible != nil && k.DueAt.IsZero(): // with this driver, each round would read the key again
+	// The driver reports no due times, so the scan cannot skip the key, and each round would read it again unless it is postponed.
+	case incompatible != nil && k.DueAt.IsZero():
 		return s.applyInBackground(ctx, k, s.newIncompatibleKeyUpdate(k, incompatible), results)
 	case incompatible != nil:
 		s.reportIncompatible(ctx, k, incompatible)

@@ -19,8 +19,8 @@ func ScheduledPause(lease time.Duration, attempt int) time.Duration {
 	return min(retryBackoff(lease, attempt), maxJobBackoff)
 }
 
-// backoffForKey returns the backoff after the last claim of a key. A failed reconciliation of an unknown outcome is not an attempt,
-// so the backoff of such a key also grows with its age.
+// backoffForKey returns the backoff after the last claim of a key. A failed reconciliation does not count as an attempt, so the
+// backoff of a key with an unknown outcome also grows with the key's age.
 func backoffForKey(k *driver.UnfinishedKey, f *Function) time.Duration {
 	pause := retryBackoff(f.Lease, k.Attempt)
 	switch {

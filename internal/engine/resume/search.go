@@ -13,10 +13,11 @@ import (
 const (
 	pageSize = 50 // how many keys of a function are handled before those of the next function
 
-	// updateResultTimeout is how long a page waits for the updates of its last keys. An update that waits for a lock continues.
+	// updateResultTimeout is how long handlePage waits for the updates of the last keys of a page. An update that is still waiting for
+	// a lock then continues in the background.
 	updateResultTimeout = 200 * time.Millisecond
 
-	// storeClockTolerance is more than the unit of any store's clock.
+	// storeClockTolerance is longer than the resolution of any store's clock.
 	storeClockTolerance = time.Second
 )
 
@@ -24,21 +25,21 @@ const (
 //
 // A key that this process runs or postpones is no longer due. But some keys are skipped: those that it cannot read, and those that
 // are locked. They stay due for other processes, so there may be any number of them before the next key that can run. The main pass
-// of a round therefore begins after them, and a second pass reviews them, one page in each round:
+// of a round therefore begins after them, and a second pass rescans them, one page in each round:
 //
-//	earliest                         front                 now
-//	| keys that were left ........... | keys that can run . |
-//	        ^ review                  ^ main pass
+//	earliest                  mainPassMinDueAt             now
+//	| keys that were skipped ........ | keys that can run . |
+//	        ^ rescan                  ^ main pass
 type dueKeyScanner struct {
 	*resumer
 	function *Function
 
 	mainPassMinDueAt    time.Time // zero if no key is known to be skipped
 	rescanCursor        pageCursor
-	rescanHasSkippedKey bool // the review has skipped a key since it began with the earliest one
+	rescanHasSkippedKey bool // the current rescan has had to skip a key again
 
 	reportedIncompatible map[string]bool // the IDs that were reported as incompatible
-	reportsClearedAt     time.Time       // when reported was last cleared
+	reportsClearedAt     time.Time       // when reportedIncompatible was last cleared
 }
 
 func (r *resumer) scannerFor(f *Function) *dueKeyScanner {
@@ -125,7 +126,8 @@ type pageResult struct {
 // handlePage resumes the keys that follow the cursor. It returns an error if the store has not listed them, or has changed none.
 func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageResult, err error) {
 	var minIdle time.Duration
-	if !s.onceStartedAt.IsZero() { // Once must end, although calls fail again and new ones arrive
+	// Once must end even though calls fail again and new ones arrive, so it skips the keys that became due after it began.
+	if !s.onceStartedAt.IsZero() {
 		minIdle = time.Since(s.onceStartedAt) - storeClockTolerance
 	}
 	params := driver.UnfinishedParams{Scope: s.function.Scope, Limit: at.limit(), From: at.minDueAt}
