@@ -124,7 +124,7 @@ func resolveErasesOutcome(s *suite) {
 	free, _, ofFree := s.storeUniqueOutcome("free", s.shortDuration(), 0)
 	s.waitForExpiry(s.shortDuration())
 
-	for range 2 { // sent again
+	for range 2 { // repeat the requests, as after a lost reply
 		s.wantResolved(buried, 0, driver.ResolveErase)
 		s.wantResolved(free, 0, driver.ResolveErase)
 	}

@@ -40,8 +40,8 @@ func (f *runResults) add(name, cell string) {
 	f.cells[name] = cell
 }
 
-// resultCell returns the result of the case for the table. It is empty if the case was skipped for a reason other than an
-// unmet need, unless it is a case on clocks.
+// resultCell returns the result of the case for the report's table. The result is empty if the case was skipped for a reason other
+// than an unmet need. A skipped case that needs Harness.Skewed is reported as unproven instead.
 func (c testCase) resultCell(knownFailures map[string]string, r *recorder) string {
 	reason, known := knownFailures[c.name]
 	switch {

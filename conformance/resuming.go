@@ -327,7 +327,7 @@ func lapsedMeansLeaseExpired(s *suite) {
 	}
 }
 
-// releaseNotBegun sends the release twice, as after a lost reply.
+// releaseNotBegun releases the claim with NotBegun set. It sends the release twice, as after a lost reply.
 func (s *suite) releaseNotBegun(p driver.ClaimParams) {
 	for range 2 {
 		if _, err := s.d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: time.Hour, NotBegun: true}); err != nil {

@@ -62,7 +62,7 @@ func scheduleTakesEffectAtCommit(s *suite) {
 	p := resumableClaim("scheduled", time.Hour)
 	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
 		s.schedule(ctx, p, driver.DecisionClaimed)
-		if !s.caps.SingleWriter { // such a store may have only one connection
+		if !s.caps.SingleWriter { // a SingleWriter store may have only one connection, which the transaction holds
 			s.wantUnfinished("before the commit")
 		}
 		return nil

@@ -14,7 +14,7 @@ import (
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
-// clockSkew is short, so that leases expire in tests that run in real time.
+// clockSkew is the difference between the clocks of two handles. It is short, so that leases expire in tests that run in real time.
 const clockSkew = 5 * time.Millisecond
 
 // Harness returns the harness with which [Run] tests the driver. Pass it to histories.Check, which tests random
@@ -80,7 +80,7 @@ func (h *harness) advance(t testing.TB, d time.Duration) {
 	h.storeFor(t, t).clockOffset.Add(int64(d))
 }
 
-// contains reads the values of all records.
+// contains reports whether the value of any record contains the text. It reads the backend directly, not through the driver.
 func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
 	t.Helper()
 	b := h.storeFor(t, d).backend
@@ -100,7 +100,7 @@ func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
 	return false
 }
 
-// closableBackend keeps a sweep, which runs in the background, from using a backend after its test has ended.
+// closableBackend keeps the driver's background sweep of expired records from using a backend after its test has ended.
 type closableBackend struct {
 	backend idemkv.Backend
 

@@ -12,7 +12,8 @@ const (
 	maxRaceDuration   = time.Minute // after which no further round begins
 )
 
-// raceRounds yields the numbers of the rounds of a race. A store that makes the losers wait gets fewer of them.
+// raceRounds yields the round numbers of a concurrency test. It stops after maxRaceDuration, so a store that makes conflicting
+// writers wait gets fewer rounds.
 func (s *backendUnderTest) raceRounds(yield func(int) bool) {
 	start := time.Now()
 	for round := range maxRaceRounds {

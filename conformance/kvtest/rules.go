@@ -237,7 +237,8 @@ func revisionsAreUniqueOrCounters(s *backendUnderTest) error {
 			revisions[life] = append(revisions[life], it.revision)
 		}
 
-		if _, err := s.writeVersions(fmt.Sprint("r/other", life), 1); err != nil { // reveals a revision that depends on writes of other keys
+		// Write another key, to detect revisions that depend on the writes of other keys.
+		if _, err := s.writeVersions(fmt.Sprint("r/other", life), 1); err != nil {
 			return err
 		}
 		if err := s.deleteAndVerify(testKey, items[writes-1].revision); err != nil {
