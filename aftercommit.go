@@ -31,7 +31,7 @@ func AfterCommit(ctx context.Context, f func(context.Context)) error {
 	}
 
 	refused := configError("", "AfterCommit: %w", err)
-	if run := engine.FromContext(ctx); run != nil { // the program may ignore the error
+	if run := engine.FromContext(ctx); run != nil { // also send a notice, because the program may ignore the returned error
 		callOfRun(run).Notify(ctx, engine.Notice{Kind: engine.NoticeTransaction, Err: refused})
 	}
 	return refused

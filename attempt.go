@@ -135,8 +135,8 @@ func ContextWithPurpose(ctx context.Context, purpose string) context.Context {
 
 type downstreamPurposeCtxKey struct{}
 
-// recordPurposeAndCheckReuse records that the step p has used a purpose. It reports whether another step, neither inside nor around p, has used it
-// first.
+// recordPurposeAndCheckReuse records that the step p has asked for a downstream key with this purpose. It reports whether another
+// step of the same run, neither inside nor around p, has used the purpose first.
 func (s *stepTracker) recordPurposeAndCheckReuse(p stepPath, purpose string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

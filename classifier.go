@@ -251,7 +251,8 @@ func (c *call) runClassifiers(ctx context.Context, err error) (kind FailureKind,
 		return kind, true
 	}
 	if errors.Is(err, ErrResultOmitted) || errors.Is(err, ErrKeyExpired) {
-		// The nested function has run and may have succeeded, so this is no permanent failure.
+		// ErrResultOmitted and ErrKeyExpired come from a nested call whose function has run and may have succeeded, so they are not
+		// permanent failures.
 		return KindInfrastructure, false
 	}
 

@@ -27,14 +27,16 @@ type recordLocation struct {
 	ownerSuffix      string // see outerScopeOwnerSuffix
 }
 
-// locateAcrossVersions returns the record of a call. It has the present key, unless an earlier version has stored the
-// request under another one.
+// locateAcrossVersions returns the location of the record that the call uses. The record has the present key, unless an earlier
+// version of idem or of the program has stored the request under another key.
 func (c *call) locateAcrossVersions(ctx context.Context, present driver.Key, r *requestIdentity) (recordLocation, error) {
 	record, found, err := c.adoptFirstFormatRecord(ctx, present, r)
 	if err != nil && !c.settings.FailOpen {
 		return recordLocation{}, err
 	}
-	if found { // if the record expires now, its generation changes, and duplicates use the present key
+	// The call must keep the generation of this record. If the record expires now, the generation changes, and duplicates use the
+	// present key.
+	if found {
 		return recordLocation{key: record.Key, generation: record.Generation, skipStoringInput: true}, nil
 	}
 
@@ -82,8 +84,9 @@ func (c *call) handleEarlierVersionRecord(
 	return a, nil
 }
 
-// retryWithFormerFingerprint handles an answer whose record has another fingerprint. If that is a former fingerprint of the
-// request, it sets it in engineCall and executes the call again. So the engine and the drivers compare only one fingerprint.
+// retryWithFormerFingerprint handles an answer whose record has another fingerprint than the call. If the record's fingerprint is a
+// former fingerprint of the request, retryWithFormerFingerprint sets it in engineCall and executes the call again. So the engine
+// and the drivers compare only one fingerprint.
 func (c *call) retryWithFormerFingerprint(ctx context.Context, e *engine.Engine, engineCall *engine.Call, a engine.Answer) (engine.Answer, error) {
 	same, err := c.formerFingerprints.contains(a.Record.Fingerprint, c.op.fingerprintKey)
 	if err != nil {
@@ -121,7 +124,8 @@ const (
 	outerScopeOwnerSuffix = " (idem.WithOuterScope)"
 )
 
-// legacyMergedScopesAddress returns the address that earlier releases used for the request, or false if that is the present one.
+// legacyMergedScopesAddress returns the address that earlier releases used for the request, in which equal inherited scopes count
+// once. It returns false if that address equals the present one.
 func (r *requestIdentity) legacyMergedScopesAddress(key string) (identity.Address, bool) {
 	if r.inheritedScopes.to-r.inheritedScopes.from < 2 {
 		return identity.Address{}, false
@@ -178,7 +182,7 @@ func isMergedKeyMarker(outcome []byte, owner string) bool {
 // removeMergedKeyMarker deletes the marker under the key of a call, so that the call can run. It does nothing if the record has
 // changed.
 func (c *call) removeMergedKeyMarker(ctx context.Context, key driver.Key, fence int64) error {
-	if c.op.guarantee != ExactlyOnce { // the claim would wait for the transaction
+	if c.op.guarantee != ExactlyOnce { // if the marker were deleted in the transaction, the call's claim would wait for the commit
 		ctx = driver.HideTransactions(ctx)
 	}
 	defer c.op.engine.Forget(key)

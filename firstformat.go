@@ -51,7 +51,7 @@ func WithFirstFormat(look bool) Option {
 // firstFormatFuncLocator finds the first-format record of a wrapped function. In that format, the function's name was not part of
 // the scope.
 type firstFormatFuncLocator struct {
-	input bridge.FirstFormatInput // nil: the key was the same
+	input bridge.FirstFormatInput // nil: the call had the same key in the first format
 }
 
 // FirstFormatAddresses implements [bridge.FirstFormatOption].
@@ -94,7 +94,8 @@ func (c *call) adoptFirstFormatRecord(ctx context.Context, present driver.Key, r
 	}
 
 	settings := *c.settings
-	settings.ownerFunc = func(context.Context) string { return "" } // so that the record is still recognised after a takeover
+	// First-format records are recognised by their empty owner, so the owner must stay empty after a takeover.
+	settings.ownerFunc = func(context.Context) string { return "" }
 	c.settings = &settings
 	return record, true, nil
 }
@@ -172,7 +173,9 @@ func (c *call) findFirstFormatRecord(ctx context.Context, present driver.Key, ad
 // certain, it returns an error.
 func (c *call) isFirstFormat(ctx context.Context, record *driver.Record) (bool, error) {
 	store, asks := driver.As[firstformat.Judge](c.op.driver)
-	if !asks || c.settings.readFirstFormat != nil { // the program has said that the store was used with that format
+	// Trust the record if the store cannot check it, or if the program has said with WithFirstFormat that the store was used with the
+	// first format.
+	if !asks || c.settings.readFirstFormat != nil {
 		return true, nil
 	}
 	first, err := engine.Once(ctx, store.IsFirstFormat, *record)

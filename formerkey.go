@@ -225,7 +225,8 @@ func (c *call) markFormerKeyMoved(ctx context.Context, key driver.Key, owner str
 	}}
 	t.op, t.key, t.settings = c.op, c.key, &s
 
-	e := c.op.stepEngine // the marker must not become an unknown outcome
+	// stepEngine is AtLeastOnce, so a crash while the marker is written does not leave an unknown outcome.
+	e := c.op.stepEngine
 	if c.op.guarantee == ExactlyOnce || !c.op.caps.Guarantees.Has(AtLeastOnce) {
 		e = c.op.engine
 	}

@@ -116,7 +116,7 @@ func execute(ctx context.Context, key string, w anyTask, opts []ExecuteOption) (
 	c.engineCall.Task = w
 	info, a, err := c.callEngine(ctx, c.op.engine, w, &c.engineCall)
 	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
-		c.op.resolveHints.resultTypes.put(runID{c.engineCall.Key, a.Record.Fence}, c.storedResultType) // for Resolve
+		c.op.resolveHints.resultTypes.put(runID{c.engineCall.Key, a.Record.Fence}, c.storedResultType) // so that Resolve can check the result type
 	}
 	return info, err
 }
@@ -153,7 +153,7 @@ func (c *call) prepare(ctx context.Context, w anyTask, opts []ExecuteOption) (r 
 	return r, storeOuterStepFailures(ctx)
 }
 
-// newEngineCall returns which record the call uses, and what the call stores in it.
+// newEngineCall returns the engine call, which says which record the call uses and what it stores there.
 func (c *call) newEngineCall(ctx context.Context, r *requestIdentity) (engineCall engine.Call, ownerSuffix string, err error) {
 	if c.wrapInfo != nil && c.wrapInfo.resumedKey != nil {
 		return engineCallForResume(c.wrapInfo.resumedKey), "", nil

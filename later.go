@@ -351,7 +351,7 @@ func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey
 	}
 
 	format := op.outcomeFormat
-	format.Errors = nil // this error is never replayed
+	format.Errors = nil // a job's last error is never replayed, so registered errors need not be encoded
 	format.MaxResult = maxLastErrorSize
 	last := engine.LastFailure{Fence: fence}
 	// If encoding fails, the failure is stored without its text.

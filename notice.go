@@ -146,8 +146,8 @@ func (c *call) Notify(ctx context.Context, n engine.Notice) {
 	}
 }
 
-// logCallWarning logs a warning about a call. It names no scope, because that may be a principal: the fence tells apart the records
-// that have the same key.
+// logCallWarning logs a warning about a call. The line has no scope, because a scope may be a principal. The fence distinguishes
+// the records that have the same key.
 func (op *Operation) logCallWarning(ctx context.Context, message string, about Info, cause error, more ...slog.Attr) {
 	attrs := []slog.Attr{
 		slog.String("operation", string(op.alias)),

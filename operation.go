@@ -32,7 +32,7 @@ type Operation struct {
 	driver      driver.Driver
 	caps        driver.Capabilities
 	keySpace    string // the key space, as given
-	storedScope string // the stored form of space
+	storedScope string // the stored form of keySpace
 
 	nestedScopePrefix string // the stored prefix of all scopes nested in the key space
 
@@ -43,12 +43,12 @@ type Operation struct {
 	resultTypeCache         *sync.Map                 // from reflect.Type to *outcome.Type, for the codec of the operation
 	sentNoticesAndLogLimits *sync.Map                 // the texts that reportOnce has sent, and the log limit of each NoticeKind
 	logger                  *slog.Logger              // nil: slog.Default()
-	cacheSize               int                       // of the local cache; 0: off
+	cacheSize               int                       // the size of the local cache; 0: off
 
 	withoutOutcomes bool // see WithoutOutcomes
 
 	engine                  *engine.Engine
-	stepEngine              *engine.Engine  // see Step
+	stepEngine              *engine.Engine  // an AtLeastOnce engine on the same driver; see Step
 	resumables              *resumableFuncs // see Resume
 	resolveHints            *resolveHints   // see Resolve
 	firstFormatWarnedByFunc *sync.Map       // for each name, whether warnRecordLacksFuncName has logged it

@@ -36,7 +36,8 @@ func Failed(err error) Outcome { return Outcome{action: driver.ResolveCompleted,
 // NotRun says that the function did not run, or that it had no effect. The next call runs it.
 func NotRun() Outcome { return Outcome{action: driver.ResolveNotRun} }
 
-// checkAndAdaptOutcome returns a result or a failure in the form in which the function of the key returns it.
+// checkAndAdaptOutcome returns an error if o is not a valid result or failure. Otherwise it returns o in the form in which the
+// key's function returns it; see [OutcomeAdapter].
 func (c *call) checkAndAdaptOutcome(key driver.Key, o Outcome) (Outcome, error) {
 	switch {
 	case o.action != driver.ResolveCompleted:

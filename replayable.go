@@ -87,9 +87,8 @@ func WithoutErrorText() OperationOption {
 	return operationOnlyOption(func(op *Operation) error { op.outcomeFormat.HideText = true; return nil })
 }
 
-// binaryUnmarshalerFor returns an unmarshaler that decodes into *e, or nil if the type has no method
-// UnmarshalBinary. If E is a pointer type with this method, unmarshaler first sets *e to a new
-// value.
+// binaryUnmarshalerFor returns an unmarshaler that decodes into *e, or nil if the type has no method UnmarshalBinary. If E is a
+// pointer type with this method, binaryUnmarshalerFor first sets *e to a new value.
 func binaryUnmarshalerFor[E error](e *E) encoding.BinaryUnmarshaler {
 	v := reflect.ValueOf(e).Elem()
 	if v.Kind() != reflect.Pointer {

@@ -145,7 +145,7 @@ type targetRecord struct {
 	expectedFence int64        // the fence that the record must have; 0: any
 	expectedState driver.State // the state that the record must have; 0: any
 
-	funcInfo             scopeFuncInfo // the hint for the scope of the present key
+	funcInfo             scopeFuncInfo // describes the function that owns the scope of the present key
 	mayBelongToOtherCall bool          // see errAmbiguousFirstFormatRecord
 	isJob                bool          // the key is that of a job
 	jobKey               driver.Key    // the key of the job, if the first scope names a job handler; zero without a scope
@@ -320,7 +320,8 @@ func (t *targetRecord) forget(ctx context.Context) error {
 	return t.resolve(ctx, p)
 }
 
-// eraseExpired forgets a key that has no visible record. An expired record may still be in the store.
+// eraseExpired forgets a key for which Inspect finds no record. The store may still hold the data of an expired record, which
+// eraseExpired erases if the driver has [driver.FeatureErase].
 func (t *targetRecord) eraseExpired(ctx context.Context) error {
 	if !t.op.caps.Features.Has(driver.FeatureErase) {
 		return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveForget}) // sends nothing, but drops the key from the cache
@@ -386,7 +387,7 @@ type resolveHints struct {
 	mu      sync.RWMutex
 	byScope map[string]scopeFuncInfo // by the stored form of the first scope
 
-	resultTypes     recentRunCache[*outcome.Type] // of the calls whose runs have ended without an outcome
+	resultTypes     recentRunCache[*outcome.Type] // the result types of recent runs that have ended without an outcome
 	inspectedStates recentRunCache[driver.State]  // what Inspect has last returned
 }
 
@@ -399,8 +400,8 @@ type scopeFuncInfo struct {
 	isJob          bool          // the function is a job handler of [Later]
 }
 
-// setScopeFuncInfo sets the hint for a scope. If two functions have the same name but different result types, the scope keeps only its
-// adapter.
+// setScopeFuncInfo records which function the keys of a scope belong to. If two functions have the same name but different result
+// types, the scope keeps only its adapter.
 func (op *Operation) setScopeFuncInfo(scope string, e scopeFuncInfo) {
 	x := op.resolveHints
 	x.mu.Lock()

@@ -57,7 +57,7 @@ func WithUniqueKeys() Option {
 var errNoOuterScope = errors.New("WithOuterScope: no call around this one has a principal or a scope: " +
 	"pass on the context that the handler got, or name the principal with WithScope")
 
-// splitScopes returns the scopes in the field scope of a [requestIdentity], outermost first.
+// splitScopes splits the stored form of nested scopes, as in requestIdentity.scope, into the scopes, outermost first.
 func splitScopes(scope string) []string {
 	parts, ok := identity.SplitParts(scope)
 	if !ok {

@@ -28,7 +28,7 @@ type stepFailure struct {
 
 	mu                    sync.Mutex // held while the failure is being stored
 	continuedAfterFailure bool       // the function has gone on to another step
-	fence                 int64      // of the record in which this run has stored the failure; 0: none
+	fence                 int64      // the fence of the record in which this run has stored the failure; 0: not stored
 }
 
 // runStoredStep runs w as the given step of c's function. First it stores the failures of the other steps that the function has
@@ -51,7 +51,7 @@ func (c *call) runStoredStep(ctx context.Context, step stepPath, w anyTask) (eng
 
 	a, err := executeStepCall(ctx, step, w, engine.PolicyRelease)
 	if err == nil {
-		c.steps.dropFailures(step, true) // later runs do not enter this step
+		c.steps.dropFailures(step, true) // later runs replay this step, and so never reach the steps inside it
 		return engine.Success, nil
 	}
 
@@ -83,7 +83,8 @@ func (e *tracedError) Unwrap() error          { return e.error }
 func (e *tracedError) Is(target error) bool   { return e.traces.Has(target) }
 func (e *tracedError) Traces() outcome.Traces { return e.traces }
 
-// withWrappedErrorHashes returns the replayed failure of a step, with the traces in its stored form.
+// withWrappedErrorHashes adds to the replayed failure of a step the stored hashes of the errors that the original failure wrapped,
+// so that [errors.Is] finds those errors; see [outcome.Traces].
 func (c *call) withWrappedErrorHashes(replayed error, step stepPath, stored []byte) error {
 	plain, err := c.op.outcomeFormat.Open(step.recordKey(), stored)
 	if err != nil {
@@ -170,7 +171,7 @@ func (c *call) clearFailureBeforeRetry(ctx context.Context, f *stepFailure) erro
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.fence == 0 || !c.op.caps.Features.Has(driver.FeatureCorrect) {
-		f.continuedAfterFailure = true // a parallel step must not store it any more
+		f.continuedAfterFailure = true // so that a parallel step does not store the failure later
 		return nil
 	}
 
@@ -223,8 +224,9 @@ const divergedRunHazardText = "an earlier run has gone on after the failure of a
 	"a later run can recognise an error only with errors.Is, by its type and text, unless you register it with idem.Replayable or " +
 	"idem.ReplayableSentinel, and its text does not depend on unexported fields"
 
-// divergedFromEarlierRun reports whether the run has got the replayed failure of a step without its original errors, and has not
-// continued as the earlier run did. The function has then probably failed to recognise the error.
+// divergedFromEarlierRun reports whether a step of the run has replayed a failure whose original errors could not be decoded, and
+// the function has not continued with another step, as it did in the earlier run. The function has then probably failed to
+// recognise the error.
 func (s *stepTracker) divergedFromEarlierRun(run *engine.Run) bool {
 	return slices.ContainsFunc(s.failuresOf(run), func(f *stepFailure) bool {
 		f.mu.Lock()

@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/outcome"
 )
 
-// markTransientIfStepUnfinished marks err as transient if it joins the permanent failure of one step and the transient
-// failure of another. Without the mark, the permanent failure would make err the answer, and the other step would never be
+// markTransientIfStepUnfinished marks err as transient if it joins the permanent failure of one step and the transient failure of
+// another. Without the mark, err would be stored as a permanent failure, and the step with the transient failure would never be
 // repeated. ctx is the context of the function or the step that has returned err.
 func markTransientIfStepUnfinished(ctx context.Context, err error) error {
 	run := engine.FromContext(ctx)
@@ -41,10 +41,10 @@ func markTransientIfStepUnfinished(ctx context.Context, err error) error {
 // stepFailureList are failures of steps, in the order in which the steps have ended.
 type stepFailureList []*stepFailure
 
-// transientErrorsIn returns the errors of the transient failures in err, if err also holds a permanent one, and no [Permanent]
-// encloses them all. Otherwise it returns nil.
+// transientErrorsIn returns the errors of the transient step failures that err wraps, if err also wraps a permanent failure, and no
+// single [Permanent] wraps all of these failures. Otherwise it returns nil.
 func (all stepFailureList) transientErrorsIn(err error) (unfinished []error) {
-	held := map[*stepFailure]bool{} // true: it is inside a Permanent
+	held := map[*stepFailure]bool{} // the step failures in err; true: a Permanent wraps the failure
 	mostInOneMark := 0
 	for _, part := range failure.Find(err, func(err error) bool { return isMarkedPermanent(err) || all.has(err) }) {
 		if f := all.find(part); f != nil {
@@ -72,7 +72,8 @@ func (all stepFailureList) transientErrorsIn(err error) (unfinished []error) {
 			marked++
 		}
 	}
-	// The function itself may declare the failure of one step permanent, and leave that of another as it is.
+	// The function may have wrapped the transient failure of one step in Permanent, and not that of another step. The wrapped one then
+	// counts as permanent.
 	hasPermanent = hasPermanent || marked > 0 && marked < len(unfinished)
 	if !hasPermanent || mostInOneMark == len(held) {
 		return nil
@@ -87,9 +88,9 @@ func isMarkedPermanent(err error) bool {
 
 func (all stepFailureList) has(err error) bool { return all.find(err) != nil }
 
-// find returns the failure that err stands for, or nil. That is the failure of the last step that has returned this very
-// error, which is the outer one if a step has passed on the error of a step inside it. Otherwise it is a permanent failure
-// that wraps err: a function often returns the sentinel in place of the step's error, and a later run gets that error as a
+// find returns the step failure that err corresponds to, or nil. It first looks for the last step that has returned exactly err,
+// which is the outer step if a step has passed on the error of a step inside it. Then it looks for a permanent failure that wraps
+// err, because a function often returns a sentinel error in place of the step's error, and a later run gets the step's error as a
 // [*ReplayedError].
 func (all stepFailureList) find(err error) *stepFailure {
 	isComparable := reflect.ValueOf(err).Comparable()

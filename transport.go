@@ -151,7 +151,8 @@ func (b transportOperation) Prospect(ctx context.Context, isOutcome bool) bridge
 
 // IsTransient implements [bridge.Operation].
 func (b transportOperation) IsTransient(err error) bool {
-	if steps := failure.UnfinishedSteps(err); steps != nil { // idem's own mark does not say that there is an outage
+	// idem itself has marked err as transient, which does not mean that there is an outage. Classify the errors of the steps instead.
+	if steps := failure.UnfinishedSteps(err); steps != nil {
 		return slices.ContainsFunc(steps, b.IsTransient)
 	}
 	c := call{op: b.op, settings: &b.op.defaults}
@@ -165,7 +166,7 @@ func (b transportOperation) IsStrict() bool { return b.op.defaults.strict }
 // Abandon implements [bridge.Operation].
 func (transportOperation) Abandon(ctx context.Context) {
 	if a, ok := FromContext(ctx); ok {
-		_ = a.run.Abandon() // fails only after the run
+		_ = a.run.Abandon() // fails only after the function has returned
 	}
 }
 
@@ -190,7 +191,7 @@ func (b transportOperation) Backlogs(ctx context.Context) (all []bridge.Backlog,
 
 // EncodeFailure implements [bridge.Operation].
 func (b transportOperation) EncodeFailure(err error) (stored []byte, named bool) {
-	stored, _ = b.op.outcomeFormat.Failure(driver.Key{}, b.op.defaults.codec, err, false) // after an error, stored has no details
+	stored, _ = b.op.outcomeFormat.Failure(driver.Key{}, b.op.defaults.codec, err, false) // if encoding fails, stored is a failure without details
 	return stored, b.decodeFailure(stored).Err != nil
 }
 
@@ -226,7 +227,9 @@ func keyForOutgoingRequest(ctx context.Context) (string, error) {
 	}
 
 	c := attempt.call()
-	if c.op.guarantee == AtMostOnce || attempt.run.Ended() { // a function of AfterCommit does not run again either
+	// A random key is safe in code that never runs again: an AtMostOnce function, or an AfterCommit hook, which runs after the run has
+	// ended.
+	if c.op.guarantee == AtMostOnce || attempt.run.Ended() {
 		return "", nil
 	}
 	return "", c.refuseIfStrict(ctx, randomKeyHazardText)

@@ -76,7 +76,8 @@ type wrappedFunc[In, Out any] struct {
 	scopes      []string // the scopes of each call, if the function is resumable
 }
 
-// newWrapped checks the arguments of [Wrap]. caller is the name for errors.
+// newWrapped checks the arguments of [Wrap], and returns the wrapped function. caller is the name of the calling function, for
+// error messages.
 func newWrapped[In, Out any](
 	caller string, op *Operation, name string, key KeyFunc[In], fn func(context.Context, In) (Out, error), opts []WrapOption,
 ) (*wrappedFunc[In, Out], error) {
