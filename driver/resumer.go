@@ -53,9 +53,9 @@ type UnfinishedKey struct {
 	Record
 
 	Input []byte
-	Idle  time.Duration // since the lease expired, or the key was released
-	Age   time.Duration // since the generation began
-	DueAt time.Time     // since when Unfinished returns the key, or earlier, by the store's clock; see [FeatureDueAt]
+	Idle  time.Duration // the time since the lease expired, or since the key was released
+	Age   time.Duration // the time since the generation began
+	DueAt time.Time     // when the key became due for Unfinished, or an earlier time, by the store's clock; see [FeatureDueAt]
 
 	Resolved bool // [ResolveNotRun] was applied, and the key has not been claimed since
 	Lapsed   bool // the last lease expired, so its owner has probably died; see [FeatureFirstInput]
@@ -64,7 +64,7 @@ type UnfinishedKey struct {
 // PostponeParams are the parameters of [Resumer.Postpone].
 type PostponeParams struct {
 	Key   Key
-	Fence int64 // the one that Unfinished returned
+	Fence int64 // the fence that Unfinished returned for the key
 	For   time.Duration
 
 	Format int // a record with a higher format is not postponed

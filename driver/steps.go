@@ -28,7 +28,7 @@ type StepKeeper interface {
 type StepOf struct {
 	Key        Key
 	Generation int64
-	Name       string // for people; up to [MaxKeyPart] bytes, and not always unique
+	Name       string // the step's name, for display; up to [MaxKeyPart] bytes, and not always unique
 }
 
 // StepsParams are the parameters of [StepKeeper.Steps].
