@@ -96,8 +96,9 @@ func updateRecord[Answer any](ctx context.Context, s *Store, id recordID, decide
 	return updateFromSnapshot(ctx, s, seen, decide)
 }
 
-// updateClaimedRecord is like [updateRecord], but begins with the record as this process has claimed it, which saves a read. If that copy
-// is out of date, its write fails. An answer without a write always comes from a read.
+// updateClaimedRecord is like [updateRecord], but begins with the copy of the record in the claim cache, which saves a read. If the
+// copy is out of date, the compare-and-swap fails. If decide wants no write, nothing would check the copy, so the record is read
+// from the backend and decide is called again.
 func updateClaimedRecord[Answer any](ctx context.Context, s *Store, id recordID, decide func(*snapshot) (updatePlan[Answer], error)) (Answer, error) {
 	claimed, ok := s.claims.take(id)
 	if !ok {
@@ -172,7 +173,9 @@ func (s *Store) writeRecord(ctx context.Context, seen *snapshot, next storedReco
 		if latest, err = s.readRecord(ctx, seen.id); err != nil {
 			return latest, false, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
 		}
-		if latest.nonce != written.nonce { // otherwise the client has sent the write twice
+
+		// If the nonces are equal, the write has succeeded: the client has sent it twice, and has reported the second try.
+		if latest.nonce != written.nonce {
 			s.deleteUnusedEntries(ctx, added, &latest)
 			return latest, false, nil
 		}

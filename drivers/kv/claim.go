@@ -20,7 +20,8 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	res, err := updateRecord(ctx, s, recordIDOf(p.Key), func(seen *snapshot) (updatePlan[driver.ClaimResult], error) {
 		res, err := record.Claim(seen.Record, &p, seen.clock)
 		if res.Answer.Decision == driver.DecisionClaimed && !res.Changed && seen.mayLackIndexEntries(seen.clock) {
-			res.Changed = true // the function may run only if the record can be found
+			// Write the record again to restore its index entries. The function may run only if sweeps can find the record.
+			res.Changed = true
 			res.Record = seen.Record
 		}
 
@@ -50,7 +51,7 @@ func (s *Store) leaseWithSkew(lease time.Duration) time.Duration {
 	return min(lease, driver.RetainForever-s.skew) + s.skew
 }
 
-// leaseWithoutSkew returns how much of a stored lease its owner can count on.
+// leaseWithoutSkew undoes [Store.leaseWithSkew]. Given the time left of a stored lease, it returns how much the owner can count on.
 func (s *Store) leaseWithoutSkew(left time.Duration) time.Duration {
 	return max(left-driver.RoundUp(s.skew, clockUnit), 0)
 }

@@ -42,8 +42,8 @@ type storedRecord struct {
 	expiryEntry     string
 	unfinishedEntry string
 
-	isFirstWrite bool     // this write has created the key in the backend
-	step         stepLink // zero unless the record has been that of a finished step
+	isFirstWrite bool     // the write of this value created the key in the backend
+	step         stepLink // set once the record has been completed as a step of another key
 }
 
 // stepLink says which key a step belongs to.

@@ -8,33 +8,36 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// Two indexes say when a record needs attention: the expiry index when it has to be erased or deleted, the other when it is
-// unfinished. An index entry has its due time in its key, and the ID of the record in its value. The record stores the keys of its
-// entries.
+// Two indexes say when a record needs attention: the expiry index says when to erase or delete it, and the index of unfinished keys
+// says when to resume it. An index entry has its due time in its key, and the ID of the record in its value. The record stores the
+// keys of its entries.
 //
 // The invariant is that each entry that a record references exists, and is due no later than the record. An entry may be due too
 // early, or be unreferenced. So an entry is only a hint, and its reader must check the record. A backend cannot write two keys
 // atomically, so two rules keep the invariant:
 //
 //  1. A writer reads the record, then writes the entries that it lacks, then swaps the record. Each try has new entries. A
-//     crash in between leaves only an entry that nobody names.
-//  2. A cleaner reads an entry, then swaps the record for one that does not name this entry, then deletes the entry.
+//     crash in between leaves only an entry that no record references.
+//  2. A cleaner ([Store.cleanUpEntry]) reads an entry, then swaps the record for one that does not reference this entry, then
+//     deletes the entry.
 //
-// The cleaner swaps the record even if it names other entries already, because the entry may belong to a writer that is
-// about to swap. That writer has read the record before the entry existed, so its swap now fails.
+// The cleaner swaps the record even if the record references other entries already, because the entry may belong to a writer that
+// is about to swap. That writer has read the record before the entry existed, so the writer's swap now fails.
 //
-// If there is no record, the cleaner has nothing to swap, and cannot stop a writer that is about to create one. So it leaves
-// the entry for [orphanEntryGracePeriod]. A creation that takes longer than [maxRecordCreationTime] is not reported as a success,
-// so its function does not run, and the next writer gives the record new entries. If nobody asks for the key again, [Store.scrub]
-// does.
+// If there is no record, the cleaner has nothing to swap, and cannot stop a writer that is about to create one. So the cleaner
+// leaves the entry for [orphanEntryGracePeriod]. A claim that takes longer than [maxRecordCreationTime] to create its record is not
+// reported as a success, so its function does not run, and the next writer gives the record new entries. If nobody asks for the key
+// again, [Store.scrubNextKeys] writes those entries.
 const (
-	// maxRecordCreationTime is also too short for another record of the key to be created and deleted, which takes
-	// [driver.FenceMemory]. So a granted claim has a higher fence than all earlier ones.
+	// maxRecordCreationTime limits how long a claim may take to create a record. It is also too short for another record of the key to
+	// be created and deleted in between, which takes [driver.FenceMemory]. So a granted claim has a higher fence than all earlier
+	// claims of the key.
 	maxRecordCreationTime  = driver.FenceMemory / 2
 	orphanEntryGracePeriod = time.Hour
 )
 
-// mayLackIndexEntries reports whether the record may have been created so slowly that its entries were deleted before.
+// mayLackIndexEntries reports whether creating the record may have taken so long that a cleaner has deleted its index entries
+// before the record existed.
 func (r *storedRecord) mayLackIndexEntries(c record.Clock) bool {
 	return r.isFirstWrite && c.Reached(r.writtenAt.Add(toClockSpan(maxRecordCreationTime)))
 }
@@ -51,7 +54,7 @@ func (r *storedRecord) nextExpiryCheckAt(c record.Clock) record.Time {
 	}
 
 	due := unpinned.DeleteAt(c)
-	if due <= r.writtenAt { // it has outlived its retention, because its key can still run again
+	if due <= r.writtenAt { // the step is kept beyond its retention, because its parent key can still run again
 		return r.writtenAt.Add(toClockSpan(stepRecheckInterval))
 	}
 	return due
@@ -60,7 +63,7 @@ func (r *storedRecord) nextExpiryCheckAt(c record.Clock) record.Time {
 // indexEntry is an index entry that this process has written.
 type indexEntry struct {
 	key      string
-	revision string // empty if the backend has not told it
+	revision string // empty if the backend did not return the revision
 }
 
 // writeIndexEntries writes the index entries that next lacks, and returns them.
@@ -75,8 +78,8 @@ func (s *Store) writeIndexEntries(ctx context.Context, seen, next *snapshot, isC
 	case due == record.Never:
 		next.expiryEntry = ""
 	case entryDueTime(next.expiryEntry) > due:
-		// A claim does not know the retention of its outcome. An entry that is due at once is early enough for any, so the
-		// completion needs none. The next sweep moves it.
+		// A claim does not know the retention of its outcome. An index entry that is due at once is early enough for any retention, so
+		// the completion need not write another entry. The next sweep moves the entry to the right time.
 		if next.State == driver.StateClaimed && !isCleanup {
 			due = min(due, c.Now)
 		}
@@ -113,7 +116,7 @@ func (s *Store) addEntry(ctx context.Context, prefix string, due record.Time, id
 		return indexEntry{key, revision}, err
 	}
 
-	// Nobody else knows the key, so the client must have sent the write twice.
+	// The key is random, so it can only exist already if the client has sent the write twice.
 	_, revision, err = s.backend.get(ctx, key)
 	if err == nil && revision == "" {
 		err = errCreateRefused
@@ -121,7 +124,7 @@ func (s *Store) addEntry(ctx context.Context, prefix string, due record.Time, id
 	return indexEntry{key, revision}, err
 }
 
-// addUnfinishedEntry writes an entry that says when the record is unfinished. It uses a spare one if it can.
+// addUnfinishedEntry adds the record to the index of unfinished keys. It reuses one of the [spareEntries] if it can.
 func (s *Store) addUnfinishedEntry(ctx context.Context, next *snapshot) (indexEntry, error) {
 	prefix := next.id.unfinishedEntryPrefix()
 	halfway := next.clock.Now + (next.ResumeAt-next.clock.Now)/2
@@ -162,8 +165,8 @@ func (s *Store) releaseOldEntries(ctx context.Context, before, written *snapshot
 	}
 }
 
-// tryDeleteEntry deletes an entry that no record can name any more. It ignores errors, because a cleaner finds the entry when it
-// is due.
+// tryDeleteEntry deletes an index entry that no record can reference any more. It ignores errors, because a cleaner finds the entry
+// when the entry is due.
 func (s *Store) tryDeleteEntry(ctx context.Context, e indexEntry) {
 	_ = s.deleteKey(ctx, e.key, e.revision)
 }
@@ -190,8 +193,8 @@ type entryWithRecord struct {
 	record snapshot
 }
 
-// readEntryAndRecord reads an entry and its record. It returns false if the entry is gone, or if it or its record cannot be read. Such
-// entries stay, and must not hold up the others.
+// readEntryAndRecord reads an index entry and its record. ok is false if the entry is gone, or if the entry or the record cannot be
+// decoded. That is not an error: the entry stays in the index, and must not stop a scan from handling the other entries.
 func (s *Store) readEntryAndRecord(ctx context.Context, entryKey string) (f entryWithRecord, ok bool, err error) {
 	value, revision, err := s.backend.get(ctx, entryKey)
 	if err != nil || revision == "" {

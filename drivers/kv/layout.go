@@ -54,12 +54,12 @@ func parseID(text string) (recordID, bool) {
 // key returns the key of the record in the backend.
 func (id recordID) key() string { return recordFolder + string(id) }
 
-// unfinishedEntryPrefix returns the beginning of the keys of the entries that say when the record is unfinished.
+// unfinishedEntryPrefix returns the key prefix of the record's entries in the index of unfinished keys.
 func (id recordID) unfinishedEntryPrefix() string {
 	return unfinishedFolder + string(id[:hexNumberLength])
 }
 
-// stepLinkPrefix returns the beginning of the names of the links to the steps of the record.
+// stepLinkPrefix returns the key prefix, within stepLinkFolder, of the links from this record to its steps.
 func (id recordID) stepLinkPrefix() string { return string(id[hexNumberLength:]) }
 
 // newEntryKey returns a key that was never used before, for an index entry that is due at the given time.

@@ -9,8 +9,8 @@ import (
 )
 
 // scrubNextKeys checks the next few keys of each folder except the expiry index, so that repeated calls cover all keys. It repairs
-// what no index entry points to, because a process has died or a write has arrived very late. No call's result depends on these
-// repairs.
+// or deletes the data that no index entry points to, which is left if a process has died or a write has arrived very late. No
+// call's result depends on these repairs.
 func (s *Store) scrubNextKeys(ctx context.Context) error {
 	for _, round := range []struct {
 		folder string
@@ -60,8 +60,8 @@ func (s *Store) nextKeysToScrub(ctx context.Context, folder string, n int) ([]st
 	return keys, nil
 }
 
-// scrubUnfinishedEntry cleans an entry that is due. [Store.Unfinished] does that sooner, but only for the scopes that somebody
-// resumes.
+// scrubUnfinishedEntry cleans up an entry of the index of unfinished keys, if the entry is due and out of date. [Store.Unfinished]
+// does the same sooner, but only for the scopes that a program resumes.
 func (s *Store) scrubUnfinishedEntry(ctx context.Context, key string) error {
 	if !s.now().Reached(entryDueTime(key)) {
 		return nil

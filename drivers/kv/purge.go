@@ -38,7 +38,7 @@ func (s *Store) purgeByExpiryEntry(ctx context.Context, entryKey string) (res dr
 	}
 	r := &f.record
 	if r.State == driver.StateClaimed && !r.clock.Reached(r.End) && f.isInOrphanGracePeriod() {
-		return res, nil // the completion is about to make use of the entry
+		return res, nil // the function is still running, and its completion will reuse this entry
 	}
 
 	purged, err := s.purgeIfExpired(ctx, r)

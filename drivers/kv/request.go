@@ -86,7 +86,7 @@ func (b timeLimitedBackend) scanPage(ctx context.Context, folder, after string, 
 	return slices.Compact(keys), err
 }
 
-// keyRange is the part of a folder between two keys, without these.
+// keyRange is the keys of a folder that sort between after and before. Both bounds are exclusive.
 type keyRange struct{ folder, after, before string }
 
 // keyUpperBound comes after every character of a key.
@@ -119,8 +119,9 @@ func (b timeLimitedBackend) scanRange(ctx context.Context, r keyRange) iter.Seq2
 	}
 }
 
-// visitRange calls visit for each key of a range, and passes the results to use, in the order of the keys. Before each
-// group of concurrent visits, it asks wanted how many more results are needed, and returns if there are none.
+// visitRange calls the function visit for each key of a range, and passes the results to the function use, in the order of the
+// keys. Before each group of concurrent visits, it calls wanted to learn how many more results are needed, and stops if that number
+// is 0.
 func visitRange[T any](
 	ctx context.Context, b timeLimitedBackend, r keyRange,
 	wanted func() int, visit func(context.Context, string) (T, error), use func(key string, result T),
@@ -148,7 +149,7 @@ func visitRange[T any](
 	return nil
 }
 
-// wantAllResults is the wanted argument of visitRange for visiting every key.
+// wantAllResults makes [visitRange] visit every key, when it is passed as the argument wanted.
 func wantAllResults() int { return maxConcurrentVisits }
 
 // visitConcurrently calls visit for all keys at the same time. It returns their results, or the first error.

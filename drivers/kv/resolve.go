@@ -41,7 +41,8 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 		case eraseSteps:
 			ended = seen.Fence
 		case p.Action == driver.ResolveErase && seen.State == record.Free:
-			// Steps can outlive the record of their key. A generation that begins during this call has a higher number.
+			// Steps can outlive the record of their parent key, so the generation to erase is not known. Generations are numbered by the
+			// clock, and one that begins during this call has a higher number than this bound.
 			ended = int64(seen.clock.Now.Add(-toClockSpan(maxRecordCreationTime)))
 		default:
 			ended = 0

@@ -11,12 +11,12 @@ import (
 // maxSpareEntries limits the length of [spareEntries].
 const maxSpareEntries = 256
 
-// spareEntries holds entries of the index of unfinished keys whose calls have ended. The next resumable call points one
-// of them at its own record. That one request takes the place of two, a deletion and a creation. A cleaner deletes an entry
-// only if its revision is unchanged, so it cannot delete one that was used again.
+// spareEntries holds entries of the index of unfinished keys whose calls have ended. The next resumable call overwrites one of
+// these entries with the ID of its own record. That one request takes the place of two, a deletion and a creation. A cleaner
+// deletes an entry only if its revision is unchanged, so it cannot delete an entry that was reused.
 //
-// An entry that is not used again is cleaned when it is due. Their number depends on how many calls run at the same time,
-// and not on how many have ended.
+// An entry that is not reused is cleaned up when it is due. The number of spare entries depends on how many calls run at the same
+// time, and not on how many have ended.
 type spareEntries struct {
 	mu      sync.Mutex
 	entries []indexEntry // the oldest first

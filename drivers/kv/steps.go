@@ -18,8 +18,9 @@ import (
 // stepRecheckInterval is how often a purge looks at a step that has outlived its retention.
 const stepRecheckInterval = 24 * time.Hour
 
-// addStepLink reserves the key of a step for its request, and links it to the step. It does neither if the generation has
-// ended. It returns what the record of the step has to remember.
+// addStepLink sets HasSteps in the record of the step's parent key, which reserves that key for the request with the current
+// fingerprint, and writes a link from the parent to the step. It does neither if the parent's generation has ended. The caller
+// stores the returned stepLink in the record of the step.
 func (s *Store) addStepLink(ctx context.Context, step recordID, of *driver.StepOf) (stepLink, error) {
 	link := stepLink{parent: recordIDOf(of.Key), generation: of.Generation, name: of.Name[:min(len(of.Name), driver.MaxKeyPart)]}
 
@@ -32,7 +33,7 @@ func (s *Store) addStepLink(ctx context.Context, step recordID, of *driver.StepO
 		}
 		return d, nil
 	})
-	if isUnreadable(err) { // the step has had its effect, so its outcome is stored anyway
+	if isUnreadable(err) { // the parent is unreadable, but the step has had its effect, so its outcome is stored anyway
 		return link, nil
 	}
 	if err != nil || !open {
@@ -49,7 +50,7 @@ func (r *storedRecord) keepsSteps(generation int64) bool {
 	return r.KeepsSteps(generation, record.Clock{Unit: clockUnit})
 }
 
-// isStepNeeded reports whether the key of a step can still run again. It assumes so if that record cannot be read.
+// isStepNeeded reports whether the parent key of a step can still run again. It returns true if the parent's record is unreadable.
 func (s *Store) isStepNeeded(ctx context.Context, step stepLink) (bool, error) {
 	parent, err := s.readRecord(ctx, step.parent)
 	if isUnreadable(err) {
@@ -89,7 +90,8 @@ func (s *Store) readLinkedStep(ctx context.Context, key string) (snapshot, error
 	return step, nil
 }
 
-// eraseSteps forgets the finished steps of a key, up to a generation. A purge deletes what is left of them.
+// eraseSteps applies [driver.ResolveForget] to the finished steps of a parent key, up to and including a generation. A purge later
+// deletes their records and links.
 func (s *Store) eraseSteps(ctx context.Context, parent recordID, generation int64) error {
 	erase := func(ctx context.Context, key string) (driver.ResolveResult, error) {
 		step, err := s.readLinkedStep(ctx, key)

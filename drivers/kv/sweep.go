@@ -26,9 +26,9 @@ type sweeper struct {
 	mu        sync.Mutex
 	lastStart record.Time // when the last sweep began, or the store was created
 	running   bool
-	lastErr   error // of the last sweep
+	lastErr   error // the error of the last sweep
 
-	scrubCursors map[string]string // for each folder, the key after which the next patrol continues
+	scrubCursors map[string]string // for each folder, the key after which scrubNextKeys continues
 }
 
 // sweepIfDue starts a sweep in the background, unless one is running or has begun a short time ago.
@@ -47,8 +47,8 @@ func (s *Store) sweepIfDue() {
 	go s.sweepInBackground()
 }
 
-// sweepInBackground runs one sweep, and records how it has ended. No caller could recover a panic here, so that is a
-// failure too: some clients panic if they are used after they were closed.
+// sweepInBackground runs one sweep, and records its result. A panic is recorded as a failure, because no caller could recover it in
+// this goroutine. Some clients panic if they are used after they were closed.
 func (s *Store) sweepInBackground() {
 	ctx, cancel := context.WithTimeout(context.Background(), sweepTimeout)
 	defer cancel()

@@ -21,7 +21,8 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 		}
 	}
 
-	// DueAt is the time of the entry, because an entry can be earlier than its record, and the entries give the order.
+	// A key's DueAt is the due time of its index entry and not of its record, because the entry can be due earlier than the record,
+	// and the keys are returned in the order of their entries.
 	type dueRecord struct {
 		*snapshot
 		entryAt record.Time
@@ -67,7 +68,7 @@ func (s *Store) readUnfinishedOrCleanUp(ctx context.Context, entryKey string) (d
 	return due, err
 }
 
-// countUnfinished returns a result with Total and Oldest.
+// countUnfinished counts the pending records of a scope. It sets only Total and Oldest in the result.
 func (s *Store) countUnfinished(ctx context.Context, scope string) (res driver.UnfinishedResult, err error) {
 	follow := func(ctx context.Context, entryKey string) (snapshot, error) {
 		f, _, err := s.readEntryAndRecord(ctx, entryKey)

@@ -61,7 +61,7 @@ const (
 	revisionsAreReused
 )
 
-// revisionKind returns what a probe has found out.
+// revisionKind returns whether the backend reuses revisions. It probes the backend unless the answer is known already.
 func (s *Store) revisionKind(ctx context.Context) (revisionKind, error) {
 	if known := s.probedRevisionKind.Load(); known != nil {
 		return *known, nil
@@ -89,7 +89,8 @@ func (s *Store) probeRevisionKind(ctx context.Context) (revisionKind, error) {
 	return kind, nil
 }
 
-// createAndDeleteProbeKey returns the revision that the key has had. It checks the backend on the way.
+// createAndDeleteProbeKey creates a key, deletes it, and returns the revision that the key had in between. It returns an error if
+// these requests show that the backend is unfit.
 func (s *Store) createAndDeleteProbeKey(ctx context.Context, key string) (revision string, err error) {
 	value := newProbeValue()
 	for _, v := range [][]byte{value, newProbeValue()} { // the second write has to fail
@@ -122,7 +123,7 @@ func (s *Store) checkRevisions(ctx context.Context) error {
 		_, err := s.backend.delete(ctx, key, revision)
 		return err
 	}
-	// expect returns the revision of the key after a request that has returned err.
+	// expect checks that a request, whose error is err, has succeeded and has left the value want. It returns the key's revision.
 	expect := func(err error, want []byte, mistake string) (string, error) {
 		if err != nil {
 			return "", err
