@@ -11,7 +11,7 @@ import (
 // agenda is a heap of entries of one scope. The entry with the earliest ResumeAt is its root.
 type agenda struct {
 	byResumeAt []*entry
-	heapIndex  map[*entry]int // the index of each entry in byResumeAt; type entry has no room for another field
+	heapIndex  map[*entry]int // each entry's index in byResumeAt; a field of entry would put entry in a larger size class
 }
 
 func newAgenda() *agenda { return &agenda{heapIndex: make(map[*entry]int)} }

@@ -27,7 +27,8 @@ func (s *Store) findUnfinishedParent(of *driver.StepOf, c record.Clock) *entry {
 	return parent
 }
 
-// addStep adds a finished step to a key. A step whose first outcome was corrected is added twice, and its last name counts.
+// addStep adds a finished step to a key. A step whose first outcome was corrected is added twice, and the name that was added last
+// is used.
 func (s *Store) addStep(parent *entry, st step, c record.Clock) {
 	s.steps[parent] = append(s.steps[parent], st)
 	parent.HasSteps = true
@@ -54,7 +55,7 @@ func (s *Store) unpinSteps(parent *entry, c record.Clock) {
 	}
 }
 
-// dropSteps separates a key from the steps of its generation, which has ended.
+// dropSteps lets the steps of a key expire, and deletes the key's list of steps. It is called when their generation has ended.
 func (s *Store) dropSteps(parent *entry, c record.Clock) {
 	if !parent.HasSteps {
 		return
