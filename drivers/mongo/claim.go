@@ -12,8 +12,9 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// defaultSlowClaimThreshold is the wait after which a granted claim is renewed at once. A claim waits in the server while a transaction
-// has locked its key. The server reads its clock before that wait, so the wait uses up a part of the lease.
+// defaultSlowClaimThreshold is how long a claim may wait in the server before the store renews its lease right after the grant. A
+// claim waits in the server while a transaction has locked its key. The server reads its clock before that wait, so the wait uses
+// up a part of the lease.
 const defaultSlowClaimThreshold = 100 * time.Millisecond
 
 // Claim implements [driver.Driver]. It takes one round trip, and writes nothing unless the claim is granted. Claiming a
@@ -62,7 +63,9 @@ func (q queryRunner) claimUnless(
 			if q.hasCurrentDate {
 				waited = e.clock.Between(e.ClaimedAt, e.clock.Now)
 			}
-			first, err := record.Claim(record.Record{}, p, clockAt(serverTime(e.ClaimedAt))) // repeats what the server has computed
+
+			// Compute the result of the claim that the server has just inserted.
+			first, err := record.Claim(record.Record{}, p, clockAt(serverTime(e.ClaimedAt)))
 			return first.Answer, waited, err
 		}
 

@@ -85,7 +85,7 @@ func (q queryRunner) findExpiredOutcomes(ctx context.Context, limit int) (ids []
 		}
 		var d dueRecord
 		if bson.Unmarshal(document, &d) != nil {
-			continue // see [driver.ResolveDiscard]
+			continue // skip a corrupt record; [driver.ResolveDiscard] deletes it
 		}
 		if -d.At > d.Now {
 			break
@@ -96,7 +96,8 @@ func (q queryRunner) findExpiredOutcomes(ctx context.Context, limit int) (ids []
 	return ids, now, nil
 }
 
-// recomputeEraseTimes corrects the reviewAt of records that an earlier version of the store has changed.
+// recomputeEraseTimes rewrites the records whose reviewAt is an erase time, which computes that time anew. An earlier version of
+// the store may have changed the records without updating reviewAt.
 func (q queryRunner) recomputeEraseTimes(ctx context.Context, ids []recordID) error {
 	for _, id := range ids {
 		_, err := updateRecord(ctx, q, id.key(), func(e *recordSnapshot) (record.Result[struct{}], error) {

@@ -66,7 +66,7 @@ func isInterruption(err error) bool {
 
 	var dial *net.OpError
 	return mongo.IsNetworkError(err) || errors.As(err, &dial) || hasCode(err,
-		6, 7, 89, 9001, // between a router and a shard
+		6, 7, 89, 9001, // network errors between a router and a shard
 		91, 11600, // a shutdown
 		133, 134, 189, 262, 10107, 11602, 13435, 13436, // an election
 	)

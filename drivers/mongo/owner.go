@@ -117,7 +117,7 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	})
 }
 
-// renew also returns the time from which the rest of the lease is counted.
+// renew extends the lease. now is the server's time from which the remaining lease in res is counted.
 func (q queryRunner) renew(ctx context.Context, p driver.RenewParams) (res driver.RenewResult, now time.Time, err error) {
 	res, err = updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.RenewResult], error) {
 		now = e.clock.Date(e.clock.Now)

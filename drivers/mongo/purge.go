@@ -27,7 +27,7 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	}
 
 	return withQueryRunner(ctx, s, "purge", func(ctx context.Context, q queryRunner) (res driver.PurgeResult, err error) {
-		// Steps come last, because their keys have to be deleted first.
+		// Steps are purged last, because a step is kept until the record of its parent key has been deleted.
 		for _, purge := range []func(context.Context, int) (int, bool, error){q.purgeRecords, q.purgeSteps} {
 			for more := true; more && res.Purged < p.Limit; {
 				var purged int
@@ -146,7 +146,7 @@ func (q queryRunner) findDue(ctx context.Context, name string, limit int) (recor
 		}
 		var d dueRecord
 		if bson.Unmarshal(document, &d) != nil {
-			continue // see [driver.ResolveDiscard]
+			continue // skip a corrupt record; [driver.ResolveDiscard] deletes it
 		}
 		if d.At > d.Now {
 			break

@@ -72,7 +72,7 @@ type stored struct {
 	// Each of these fields has an index, and is omitted if the event will never happen.
 	DeleteAt serverTime `bson:"deleteAt,omitempty"` // when the server deletes the record
 	ResumeAt serverTime `bson:"resumeAt,omitempty"` // when Unfinished returns the key
-	ReviewAt serverTime `bson:"reviewAt,omitempty"` // when purgeSteps checks the step; below 0: see erase.go
+	ReviewAt serverTime `bson:"reviewAt,omitempty"` // when purgeSteps checks the step, or the negated time to erase the outcome; see erase.go
 }
 
 // recordSnapshot is the record of a key as it was read, with the server's clock. If the key has no document, the record is zero.
@@ -86,8 +86,8 @@ type recordSnapshot struct {
 	reviewAt serverTime
 }
 
-// newEmptySnapshot returns the snapshot of a key without a document. Its clock shows 0, so the times of a record that is made
-// with this clock are durations; see [stored.timeFieldExprs].
+// newEmptySnapshot returns the snapshot of a key without a document. The snapshot's clock shows 0, so each time in a record that is
+// made from it is an offset from now. [stored.timeFieldExprs] makes the server add its own time to these offsets.
 func newEmptySnapshot(k driver.Key) *recordSnapshot {
 	return &recordSnapshot{id: recordIDOf(k), clock: clockAt(0)}
 }

@@ -210,8 +210,7 @@ func (q queryRunner) mergeObjectsExpr(parts bson.A) bson.D {
 	return doc("$let", bson.D{field("vars", doc("now", q.nowExpr)), field("in", doc("$mergeObjects", parts))})
 }
 
-// timeFromNowExpr returns the expression for the server's time plus t. t is a time of a record that was made with a clock
-// that shows 0.
+// timeFromNowExpr returns the expression for the server's time plus the offset t; see [newEmptySnapshot].
 func timeFromNowExpr(t serverTime) bson.D { return doc("$add", bson.A{"$$now", int64(t)}) }
 
 // timeFieldExprs returns the expressions for the time fields of d, counted from the server's clock instead of from 0.

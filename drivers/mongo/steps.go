@@ -17,8 +17,8 @@ type step struct {
 	Name       []byte   `bson:"name"`
 }
 
-// markHasSteps sets hasSteps in the record of a key, before one of its steps is stored. The mark reserves the key for the
-// request with the current fingerprint.
+// markHasSteps sets hasSteps in the record of a parent key, before one of its steps is stored. The flag reserves the key for the
+// request with the current fingerprint: a claim with another fingerprint no longer gets the key.
 func (q queryRunner) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 	const hasSteps = "hasSteps"
 	_, err := q.records.UpdateOne(ctx,

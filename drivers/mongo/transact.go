@@ -87,7 +87,9 @@ func (q queryRunner) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (
 		return tx, claim, nil
 	}
 
-	if err == nil { // a transaction can read writes that no majority has yet; its commit waits until a majority has them
+	// Commit although the function does not run. The claim may have read a write that no majority has yet, and the commit waits until
+	// a majority has it.
+	if err == nil {
 		tx.committing = true
 		err = session.CommitTransaction(ctx)
 	}
@@ -196,9 +198,9 @@ func (tx *transaction) commit(ctx context.Context) error {
 
 var errTxEndedByFunction = fmt.Errorf("%w: the function has committed or aborted its transaction: leave that to idem", driver.ErrInvalid)
 
-// handleTxEndedByFunction is called if the function has committed or aborted the transaction, and has returned the error
-// failure, which may be nil. After a commit, it stores the outcome, or that the outcome is unknown; see
-// [driver.ErrCommitted].
+// handleTxEndedByFunction is called if the function has itself committed or aborted the transaction. failure is the error that the
+// function returned, or nil. If the function has committed, handleTxEndedByFunction stores the outcome, or after a failure marks
+// the outcome as unknown; see [driver.ErrCommitted].
 func (q queryRunner) handleTxEndedByFunction(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams, failure error) error {
 	if failure != nil {
 		c = &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}

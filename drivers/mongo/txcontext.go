@@ -31,8 +31,8 @@ type txContext struct {
 	ended atomic.Bool // the function has returned
 }
 
-// innermostTxKey is the context key of the innermost txContext. Other drivers replace the value of
-// [driver.TransactionKey].
+// innermostTxKey is the context key of the innermost txContext. [driver.TransactionKey] cannot serve for that, because other
+// drivers replace its value.
 type innermostTxKey struct{}
 
 func (s *Store) newTxContext(ctx context.Context, tx *transaction, depth int) *txContext {

@@ -50,7 +50,7 @@ func dueFromFilter(scope string, from time.Time) bson.D {
 	return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, doc("$gte", serverTime(clockAt(0).TimeOf(from))))}
 }
 
-// countUnfinished returns a result without keys, for the records that match the filter.
+// countUnfinished counts the records that match the filter. It sets only Total and Oldest in the result.
 func (q queryRunner) countUnfinished(ctx context.Context, filter bson.D) (res driver.UnfinishedResult, err error) {
 	ages := options.Find().SetProjection(bson.D{field(fieldID, 0), field(fieldGeneration, 1), field(snapshotFieldNow, q.nowExpr)})
 	for document, err := range q.find(ctx, filter, ages) {
@@ -65,7 +65,8 @@ func (q queryRunner) countUnfinished(ctx context.Context, filter bson.D) (res dr
 	return res, nil
 }
 
-// unfinishedBatchSize limits how many inputs Unfinished reads in vain, because their functions are still running.
+// unfinishedBatchSize is the batch size of the cursor in Unfinished. It limits how many records, each with its input, are fetched
+// but not returned because their functions are still running.
 const unfinishedBatchSize = 32
 
 // Postpone implements [driver.Resumer].

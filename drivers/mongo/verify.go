@@ -147,8 +147,8 @@ func (s *Store) checkJournal(ctx context.Context) (findings, error) {
 	return findings{}, nil
 }
 
-// checkWriteConcern checks what applies to the writes of AtLeastOnce and AtMostOnce functions, and to the commit of a
-// transaction that a call has joined.
+// checkWriteConcern warns unless the application's own write concern is majority. That write concern applies to the writes of
+// AtLeastOnce and AtMostOnce functions, and to the commit of a transaction that a call has joined.
 func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
 	const danger = " is not majority, so a failover can undo the application's own writes after a call has succeeded. Add w=majority to the URL."
 
