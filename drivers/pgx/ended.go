@@ -39,7 +39,8 @@ func (endedTx) CopyFrom(context.Context, pgx.Identifier, []string, pgx.CopyFromS
 
 func (endedTx) SendBatch(context.Context, *pgx.Batch) pgx.BatchResults { return endedBatch{} }
 
-// endedRows embeds its interface, as endedBatch does, so that it still compiles when pgx adds a method.
+// endedRows is the result of a query on an [endedTx]. It embeds pgx.Rows so that it still compiles when pgx adds a method to that
+// interface. endedBatch embeds its interface for the same reason.
 type endedRows struct{ pgx.Rows }
 
 func (endedRows) Close() {}

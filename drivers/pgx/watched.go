@@ -58,7 +58,8 @@ func (t conflictTrackingTx) Prepare(ctx context.Context, name, text string) (*pg
 }
 
 func (t conflictTrackingTx) LargeObjects() pgx.LargeObjects {
-	if t.state.endedByBatch.Load() { // the result cannot be made to fail, and would use another caller's connection
+	// pgx.LargeObjects is a struct whose methods cannot be made to fail, and they would use another caller's connection.
+	if t.state.endedByBatch.Load() {
 		panic("idempgx: LargeObjects was called after the transaction had ended: use it only until your function returns")
 	}
 	t.state.usedLargeObjects.Store(true)
