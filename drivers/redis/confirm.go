@@ -40,7 +40,7 @@ func (s *Store) claimAndConfirm(ctx context.Context, p *driver.ClaimParams) (dri
 	case again.Decision == driver.DecisionClaimed && len(again.Input) > 0:
 		err = s.addToUnfinishedIndex(ctx, p.Key, &again)
 	}
-	return again, err // the first claim was lost in a failover
+	return again, err // a failover has lost the first claim, so the result of the second one counts
 }
 
 // confirmClaim sends the claim again, and waits until the replicas or the disk have it.

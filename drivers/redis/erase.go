@@ -18,7 +18,7 @@ const (
 	maxErasuresPerCompletion = 2 // more than the one entry that a completion adds
 	eraseBatchSize           = 256
 
-	// eraseRecheckDelay postpones the entry of a record whose completion has not arrived yet.
+	// eraseRecheckDelay is how long an entry of the erase index is postponed if its record has not been completed yet.
 	eraseRecheckDelay = time.Minute
 )
 
@@ -74,7 +74,8 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.Pur
 func (s *Store) eraseDue(ctx context.Context, due []indexEntry) (erased int, err error) {
 	requests := make([]scriptRequest, len(due))
 	for i, e := range due {
-		requests[i] = eraseScript.request(s.redisKey(e.key), strconv.Itoa(math.MaxInt32)) // outcomes expire in every format, so accept any
+		// Pass the highest format, because the outcome of a record in any format expires.
+		requests[i] = eraseScript.request(s.redisKey(e.key), strconv.Itoa(math.MaxInt32))
 	}
 
 	changes := make([]scriptRequest, len(due))

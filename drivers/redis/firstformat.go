@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Redis has no schema that tells whether a store was used with the first format. So the keys are searched once, and the result is
-// stored under the key firstFormatMarkerKey for all later processes.
+// Redis has no schema that tells whether a store ever held records of the first format, which the earliest versions of idem wrote.
+// So the keys are searched once, and the result is stored under the key firstFormatMarkerKey for all later processes.
 const (
 	firstFormatMarkerKey = "first-format"
 	firstFormatFound     = "yes"
@@ -73,7 +73,8 @@ func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error
 	if probe.Err != nil {
 		return false, probe.Err
 	}
-	// A process sets the marker before it rewrites a record of the first format. So the marker is read after the record.
+	// A process sets the marker before it rewrites a record of the first format. So the marker is read after the record: if the record
+	// has been rewritten by then, the marker is set.
 	var found []string
 	if probe.Value == int64(1) {
 		found = []string{firstFormatFound}
@@ -86,7 +87,7 @@ func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error
 	case answer != "":
 		s.firstFormatSearch.result.Store(&answer)
 		return answer == firstFormatFound, nil
-	case r.State == driver.StateReleased: // it has no owner in any format
+	case r.State == driver.StateReleased: // a released record has no owner in any format, so the missing owner proves nothing
 		return false, nil
 	}
 	return false, errors.New("idemredis: the record has no owner, and may be one of the first format that a later version has rewritten")

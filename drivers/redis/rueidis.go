@@ -16,7 +16,7 @@ import (
 // them to replicas. So rueidisClient marks no command as a read.
 type rueidisClient struct {
 	client        rueidis.Client
-	tenantRouting *traits.Place // nil for a single node
+	tenantRouting *traits.Place // nil in the client of one node, as Nodes and DoOnNode make it
 	log           *traits.Log
 }
 
@@ -59,7 +59,8 @@ func (c rueidisClient) DoOnOneConn(ctx context.Context, commands ...Command) []R
 
 func (c rueidisClient) DoOnNode(ctx context.Context, addr string, commands ...Command) ([]Reply, error) {
 	for _, command := range commands {
-		// rueidis keeps forgetting a node that has no slots. It learns the node again when it follows a redirection.
+		// rueidis repeatedly drops a node that has no slots from its list of nodes, and adds the node again when it follows a
+		// redirection. So provoke a redirection with a script that does nothing.
 		if key := command.Key(); key > 0 && c.client.Nodes()[addr] == nil {
 			c.Do(ctx, newScriptCommand("EVAL", "return 0", command[key], nil))
 		}

@@ -57,7 +57,8 @@ func (s *Store) completeStep(ctx context.Context, p driver.CompleteParams) (driv
 		return driver.CompleteResult{}, opaqueErrorf("idemredis: complete: %v", err)
 	}
 
-	if kept { // after an error, the entries stay due
+	// Errors are ignored here, because the entries of the review index then stay due.
+	if kept {
 		if marked.verdict == verdictRefused {
 			_ = s.expireSteps(ctx, g)
 		}
@@ -89,8 +90,8 @@ func (s *Store) expireStepsIfEnded(ctx context.Context, g keyGeneration) error {
 	return err
 }
 
-// expireSteps lets the steps of a generation expire after their retention. It removes the entry in the index last, so
-// that a review repeats the work if it is interrupted.
+// expireSteps lets the steps of a generation expire after their retention. It removes the generation's entry from the review index
+// last, so that a later review repeats the work if expireSteps is interrupted.
 func (s *Store) expireSteps(ctx context.Context, g keyGeneration) error {
 	steps, err := s.readStepList(ctx, g)
 	if err != nil {

@@ -112,7 +112,8 @@ func (s *Store) readDueUnfinished(ctx context.Context, p driver.UnfinishedParams
 		}
 		k, ok := parseUnfinishedKey(due[i].key, a)
 		switch {
-		case errors.Is(err, driver.ErrNewerFormat): // a correction would hide it from the version that can read it
+		case errors.Is(err, driver.ErrNewerFormat):
+			// Keep the index entry: changing it would hide the key from the newer version that can read the record.
 			k.Record = driver.Record{Key: due[i].key, Format: math.MaxInt32}
 		case !ok || k.Generation != due[i].number:
 			corrections = append(corrections, x.fixStaleEntry(due[i], a))
@@ -131,7 +132,8 @@ func isUnreadable(err error) bool {
 }
 
 // fixStaleEntry returns a request that postpones or removes the entry of a key that is not unfinished. a is the reply of look.lua.
-// A claim updates the entry after the record, so the condition protects the entry of a claim that came after the record was read.
+// The request applies only if the entry is unchanged. A claim updates the entry after the record, so that condition protects the
+// entry of a claim that came after the record was read.
 func (x dueIndex) fixStaleEntry(e indexEntry, a scriptReply) scriptRequest {
 	r, readable := decodeRecord(a.bytesAt(2))
 	switch {

@@ -97,7 +97,8 @@ func (v *verification) run(ctx context.Context) error {
 		}
 	}
 
-	if len(v.errs) == 0 { // a write to a replica would make the store close its connection
+	// Write only if no check has failed: the server may be a replica, and a write to it would make the store close its connection.
+	if len(v.errs) == 0 {
 		v.nodePrefix = ""
 		v.checkWritePermissions(ctx)
 	}
@@ -218,7 +219,8 @@ func (v *verification) checkPersistence(ctx context.Context, m node) error {
 	}
 	v.checkAppendFsync(fsync)
 
-	if pauses, _ := configGet(ctx, m.client, "no-appendfsync-on-rewrite"); pauses == "yes" { // errors are reported above
+	// The error is ignored, because a failure of CONFIG GET has been reported above.
+	if pauses, _ := configGet(ctx, m.client, "no-appendfsync-on-rewrite"); pauses == "yes" {
 		v.warnf("With no-appendfsync-on-rewrite yes, nothing is synced during a rewrite or a snapshot. A power failure may then " +
 			"lose claims and outcomes, and their functions run again; with WithWaitAOF, claims time out. Set it to no.")
 	}

@@ -45,7 +45,7 @@ func sendPipeline(ctx context.Context, client redis.UniversalClient, commands []
 	for i, command := range sent {
 		replies[i] = toReply(command)
 		if replies[i].Value == nil && replies[i].Err == nil {
-			replies[i].Err = err // the server has refused the connection, for example its password
+			replies[i].Err = err // the command was not run: the server has refused the connection, for example for a wrong password
 		}
 	}
 	return replies
