@@ -12,8 +12,8 @@ const (
 	batchConnMaxLifetime = time.Second          // after this time, the connection returns to the pool even if batches keep coming
 )
 
-// batchConn is a connection on which batches run. On MySQL it takes a round trip to set one up, and another to restore
-// it. So a batch passes it on to the next one.
+// batchConn is a connection on which batches run. On MySQL, applying the dialect's BatchSetting to a connection takes a round trip,
+// and restoring the setting takes another. So a batch passes its connection on to the next batch.
 type batchConn struct {
 	*sqlconn.Conn
 

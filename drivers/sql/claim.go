@@ -48,7 +48,7 @@ func (s *Store) claimOutsideTx(ctx context.Context, p *driver.ClaimParams) (driv
 	in := executor{Store: s}
 	a := row.ClaimArgs(p, s.dialect.Unit)
 	var seen *row.Record
-	if s.dialect.SingleWriter { // a replay must not wait for the writer
+	if s.dialect.SingleWriter { // read first, so that a replay does not wait for the write lock
 		var res driver.ClaimResult
 		var err error
 		if seen, res, err = in.decideByReading(ctx, p, a); err != nil || res.Decision != 0 {
@@ -76,7 +76,8 @@ func (s *Store) claimOutsideTx(ctx context.Context, p *driver.ClaimParams) (driv
 // claimUnbatched claims the key with separate statements, when no batch has decided the claim. seen is the record that was read
 // before, or nil.
 func (s executor) claimUnbatched(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
-	// If the claim statement returns the existing record anyway, WithReadFirst would cost new keys more than it saves.
+	// If the claim statement returns the existing record anyway, WithReadFirst is ignored: the extra read for each new key would cost
+	// more than it saves.
 	readFirst := s.config.readFirst && !s.dialect.ClaimReturnsRecord && !s.dialect.SingleWriter
 	if seen == nil && readFirst {
 		if seen, res, err = s.decideByReading(ctx, p, a); err != nil || res.Decision != 0 {
@@ -141,7 +142,8 @@ func (s executor) insertClaim(ctx context.Context, p *driver.ClaimParams, a *row
 		site := cmp.Or(s.claimTable, new(claimTable))
 		now, existing, err = s.readStatusAndRecord(ctx, stmt.ClaimInTx, a, &site.schema, &site.searchPath, &site.hasRowSecurity)
 		if existing != nil && !recordDecidesClaim(existing, p) {
-			existing = nil // taking over needs the lock, and only reread tells whether this transaction has it
+			// Taking the key over needs the key's lock, and only readAfterNoOpWrite tells whether this transaction holds that lock.
+			existing = nil
 		}
 	case s.tx != nil:
 		now, _, err = s.writeRecord(ctx, stmt.ClaimInTx, a)

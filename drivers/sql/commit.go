@@ -111,7 +111,7 @@ func (s *Store) isCommitRejected(err error) bool {
 		return s.dialect.SingleWriter
 	case failure.Lost, failure.Unavailable:
 		return false
-	default: // a trigger can raise any code
+	default: // a trigger can raise any SQLSTATE, so every other error from the server is a rejection
 		_, answered := failure.State(err)
 		return answered
 	}

@@ -56,7 +56,8 @@ func (s *Store) completeOutsideTx(ctx context.Context, p *driver.CompleteParams)
 	return res, s.wrapIfBatchMaybeCommitted(m, err)
 }
 
-// extraUploadTimeout returns the extra time limit for sending a large outcome. During the upload, the server's session looks idle.
+// extraUploadTimeout returns the extra time limit for sending a large outcome. During the upload, the server's session looks idle,
+// so the watchdog would otherwise take the connection for dead.
 func extraUploadTimeout(outcome []byte) time.Duration {
 	const perMiB = 3 * time.Second
 	return time.Duration(len(outcome)>>20) * perMiB

@@ -26,8 +26,9 @@ const (
 	MariaDB    Dialect = 4
 )
 
-// dialects is the list of the databases. A server is offered to them in this order. MySQL does not name itself in its
-// version, so it comes after PostgreSQL and MariaDB, which answer the same query. The first entry with a name has its schema.
+// dialects lists the supported databases, in the order in which [queryDialect] tries to recognise a server. MySQL's version string
+// does not contain its name, so MySQL comes after PostgreSQL and MariaDB, which answer the same version query. If several entries
+// have the same name, the first one supplies the schema for that name.
 var dialects = []struct {
 	name Dialect
 	spec *dialect.Dialect
@@ -47,7 +48,7 @@ func (d Dialect) String() string {
 	return "Dialect(" + strconv.Itoa(int(d)) + ")"
 }
 
-// definition returns what the package knows of the dialect, or nil if there is no such dialect.
+// definition returns the statements, the schema and the settings of the dialect, or nil if there is no such dialect.
 func (d Dialect) definition() *dialect.Dialect {
 	for _, known := range dialects {
 		if known.name == d {
@@ -71,7 +72,8 @@ func detectDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	}
 }
 
-// queryDialect asks for the version in the ways of all dialects. If none works, it returns the first error.
+// queryDialect sends the version query of each dialect until one succeeds, and returns the dialect of that version. If all queries
+// fail, it returns the first error.
 func queryDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	var asked []string
 	var first error

@@ -93,8 +93,8 @@ func (s executor) eraseDue(ctx context.Context, due []eraseTask) (int, error) {
 	return len(expired), s.execForKeys(ctx, `DELETE FROM {table}`, done)
 }
 
-// recheckDelay reports whether the task must run again, and after how many µs. r is the task's record, which may be nil and has no
-// expired outcome.
+// recheckDelay reports whether the task must run again, and after how many µs. r is the record whose outcome the task is to erase,
+// or nil if there is none. The caller has checked that r has no expired outcome.
 func (m eraseTask) recheckDelay(r *row.Record) (after int64, again bool) {
 	switch {
 	case r == nil || r.Garbled:

@@ -57,7 +57,7 @@ func (s *Store) join(ctx context.Context, t *txContext, p *driver.ClaimParams, f
 	t.joinedByNestedCall.Store(true)
 	in, a := s.executorForTx(t), s.txClaimArgs(p)
 	if !s.dialect.LockEndsWithTx && !t.hasGuard { // the lock would outlast the transaction, and no guard would release it
-		a[param.Lock] = nil // nobody would release the lock
+		a[param.Lock] = nil
 	}
 	// Read first, because a claim would lock the key until the transaction ends, even if there is an outcome to replay.
 	in, res, err := in.locateTableAndRead(ctx, p, a)
@@ -85,7 +85,9 @@ func (s executor) runInSavepoint(
 		inExactlyOnceFunction: true, hasGuard: t.hasGuard, callLock: make(chan struct{}, 1),
 	}
 	inner.begunBy = t.begunBy
-	inner.exposedToApplication.Store(t.exposedToApplication.Load() || t.markedUsed.Load()) // fn may have got the transaction from its caller
+
+	// fn can use the transaction without asking for it if the caller of fn already has it.
+	inner.exposedToApplication.Store(t.exposedToApplication.Load() || t.markedUsed.Load())
 	defer inner.ended.Store(true)
 	var ran, closed, kept bool
 	defer func() {

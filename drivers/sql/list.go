@@ -97,7 +97,7 @@ func nextRequestedScope(p *driver.ListParams, from string) (scope string, ok boo
 	if strings.HasPrefix(from, nested) {
 		return from, true
 	}
-	starts := []string{nested, identity.JoinScope(p.KeySpace), p.KeySpace} // the name may be shortened already
+	starts := []string{nested, identity.JoinScope(p.KeySpace), p.KeySpace} // p.KeySpace may be a scope that is already shortened
 	starts = slices.DeleteFunc(starts, func(start string) bool { return start < from })
 	if len(starts) == 0 {
 		return "", false

@@ -60,7 +60,7 @@ func newLocalClaim() *localClaim {
 	return &localClaim{granted: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// remove ends an entry.
+// remove deletes the claim c of the key k, and wakes the calls that wait for its transaction to end.
 func (l *localClaims) remove(k driver.Key, c *localClaim) {
 	l.mu.Lock()
 	if l.byKey[k] == c {

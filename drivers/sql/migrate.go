@@ -137,8 +137,9 @@ var version1Columns = []string{
 	"claimed_at", "lease_end", "ended_at", "retention", "tombstone", "purge_at", "fingerprint", "outcome",
 }
 
-// schemaVersion returns the version of the schema, or 0 if there is no schema. A dump of the schema has no rows, and tests empty
-// all tables. So if the version table is empty, the version is inferred from the columns of the records table.
+// schemaVersion returns the version of the schema, or 0 if there is no schema. The version table can be empty, because a dump of
+// the schema has no rows, and because applications empty all tables in their tests. The version is then inferred from the columns
+// of the records table.
 func (s *Store) schemaVersion(ctx context.Context, conn *sql.Conn) (int, error) {
 	version, hasTable, err := s.recordedVersion(ctx, conn)
 	if err != nil || version > 0 || !hasTable {

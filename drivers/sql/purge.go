@@ -37,7 +37,8 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	return res, nil
 }
 
-// purge deletes up to limit records. Steps come last, because their keys have to be deleted first.
+// purge deletes up to limit records. Steps are purged last, because a step is kept until the record of its parent key has been
+// deleted.
 func (s executor) purge(ctx context.Context, limit int) (int, error) {
 	n, err := s.purgeRecords(ctx, 0, limit)
 	if err != nil {

@@ -41,8 +41,9 @@ func (s *Store) shouldReadBeforeClaim(streak *replayStreak) bool {
 	return streak.isActive() && s.clusterSyncSetting == nil && s.statements[stmt.Replay].SQL != ""
 }
 
-// tryReplayOutsideTx returns the stored outcome of the key during a replay streak. Otherwise the decision is 0. It does not read if
-// the pool is full, because a new key would then wait for a connection twice.
+// tryReplayOutsideTx reads the stored outcome of the key if the store is in a replay streak. The result's Decision is 0 if it has
+// not read, or has found no outcome. It does not read if the pool is full, because a call with a new key would then wait for a
+// connection twice.
 func (s executor) tryReplayOutsideTx(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	if !s.shouldReadBeforeClaim(&s.leaseReplayStreak) || s.choosePool(ctx).conns.Exhausted() {
 		return driver.ClaimResult{}, nil
@@ -50,8 +51,9 @@ func (s executor) tryReplayOutsideTx(ctx context.Context, p *driver.ClaimParams)
 	return s.readStoredOutcome(ctx, &s.leaseReplayStreak, p)
 }
 
-// tryReplayBeforeBegin is tryReplayOutsideTx for a transaction, on its connection. A hook that reads contexts may choose the table of
-// a tenant at BEGIN, which the read would miss.
+// tryReplayBeforeBegin is like tryReplayOutsideTx, but reads on the connection of a transaction that has not begun yet. It does not
+// read if a hook of the client reads contexts: that hook may choose the table of a tenant at BEGIN, and the read would use another
+// table.
 func (o *ownedTx) tryReplayBeforeBegin(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	if !o.shouldReadBeforeClaim(&o.txReplayStreak) || !o.tenantRouting.Fixed() || !o.conn.Connected() {
 		return driver.ClaimResult{}, nil

@@ -17,7 +17,7 @@ import (
 // the record has changed in between. If ctx carries a transaction of this store's pool, the change is a part of that
 // transaction.
 func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.ResolveResult, error) {
-	if in := s.executorFromContext(ctx); in.tx != nil { // so that it sees what the transaction has written
+	if in := s.executorFromContext(ctx); in.tx != nil { // join the transaction, to see what it has written
 		if err := p.Validate(); err != nil {
 			return driver.ResolveResult{}, err
 		}
@@ -92,7 +92,7 @@ func (s executor) writeResolution(ctx context.Context, p *driver.ResolveParams, 
 		return done, err
 	}
 
-	// The steps come last, because a key that can still run needs them.
+	// The steps are erased after the record has changed, because a key that can still run needs its steps.
 	return true, s.eraseSteps(ctx, p.Key, r.Generation)
 }
 

@@ -14,7 +14,7 @@ import (
 
 // On PostgreSQL, a transaction may change its search_path, for example to the schema of a tenant. A claim uses the table that the
 // path finds, so each tenant can have one. If the path finds no table, and after the function has run, the store needs its default
-// table: the one that the pool's own path finds. The schema store is a copy of the store whose statements qualify that table with
+// table: the one that the pool's own path finds. The qualified store is a copy of the store whose statements qualify that table with
 // its schema.
 
 // initQualifiedStore sets s.qualifiedStore if the database has a search path and the table exists.
@@ -60,8 +60,8 @@ type claimTable struct {
 	hasRowSecurity bool // row-level security applies; known only if the claim has found a record
 }
 
-// forQualifiedStore returns the executor with the statements of the schema store. If there is no schema store, it returns s and
-// false.
+// forQualifiedStore returns an executor whose statements qualify the default table with its schema. If there is no qualified store,
+// it returns s and false.
 func (s executor) forQualifiedStore() (executor, bool) {
 	qualified := s.qualifiedStore.Load()
 	if qualified == nil {

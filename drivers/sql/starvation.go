@@ -8,13 +8,13 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// poolStarvationDetector counts the ExactlyOnce functions that are running, each of which holds a connection. If they also use the
-// pool, they can take all its connections and wait for each other. The store cannot see their statements, so it warns when the pool
-// stays full and none of them ends.
+// poolStarvationDetector counts the ExactlyOnce functions that are running, each of which holds a connection. If these functions
+// also use the pool, they can take all its connections and wait for each other. The store cannot see their statements, so it warns
+// when the pool stays full and no function ends.
 type poolStarvationDetector struct {
 	runningFunctions atomic.Int64
 	endedFunctions   atomic.Int64
-	checkScheduled   atomic.Bool // a timer is set
+	checkScheduled   atomic.Bool // the timer of scheduleCheck is set
 }
 
 func (w *poolStarvationDetector) functionStarted(s *Store) {

@@ -41,9 +41,9 @@ type Store struct {
 	dueIndexCheck  atomic.Pointer[dueIndexCheck] // nil until the index has been checked
 
 	clusterSyncSetting *sqlconn.Setting      // nil unless the server is a node of a cluster with several primaries
-	qualifiedStore     atomic.Pointer[Store] // see initQualifiedStore
-	schema             string                // set only in a schema store: the schema of its table
-	searchPath         string                // set only in a schema store: the schemas of the pool's own search_path
+	qualifiedStore     atomic.Pointer[Store] // a copy whose statements name the table with its schema; see searchpath.go
+	schema             string                // set only in a qualified store: the schema of its table
+	searchPath         string                // set only in a qualified store: the schemas of the pool's own search_path
 
 	statements         [stmt.Total]dialect.Statement
 	localClaims        localClaims
@@ -51,7 +51,7 @@ type Store struct {
 	sweeps             sweepState
 	writerLock         chan struct{} // a semaphore of size 1 if the database allows one writer at a time; otherwise nil
 
-	leaseReplayStreak, txReplayStreak replayStreak // for Claim and for Transact
+	leaseReplayStreak, txReplayStreak replayStreak // the streaks of Claim and of Transact
 
 	claimBatcher, completionBatcher *batcher        // nil if requests are not batched
 	idleBatchConns                  chan *batchConn // see releaseBatchConn
@@ -179,7 +179,7 @@ func (s *Store) Capabilities() driver.Capabilities {
 		Shared:          true,
 		SingleWriter:    s.dialect.SingleWriter,
 		InFlightVisible: false,            // other transactions cannot see what is not committed
-		ObeysContext:    s.conns.Remote(), // SQLite waits for its busy timeout
+		ObeysContext:    s.conns.Remote(), // SQLite ignores the context until its busy timeout
 		ClockPrecision:  s.dialect.Unit,
 		Features: driver.FeatureTombstone | driver.FeatureReconcile | driver.FeatureCorrect | driver.FeatureNotBegun |
 			driver.FeatureFirstInput | driver.FeatureErase | driver.FeatureCount | driver.FeatureDueAt,

@@ -37,11 +37,11 @@ func (s *Store) maybeSweep(ctx context.Context) {
 	}
 }
 
-// maybeSweepInJoinedTx is sweep for a claim in a joined transaction. That transaction must not fail or hold locks because of a
-// sweep, and its connection may be the only one of the pool. So the sweep runs in the background.
+// maybeSweepInJoinedTx is like [Store.maybeSweep], for a claim in a joined transaction. That transaction must not fail or hold
+// locks because of a sweep, and its connection may be the only one of the pool. So the sweep runs in the background.
 //
-// With a single writer, the transaction has the only lock already, and other connections may never get their turn. The
-// sweep is then a part of the transaction, and its error is returned, because it may have caused a rollback.
+// With a single writer, the transaction already holds the write lock, and other connections may never get that lock. The sweep is
+// then a part of the transaction, and its error is returned, because the error may have caused a rollback.
 func (s executor) maybeSweepInJoinedTx(ctx context.Context) error {
 	switch {
 	case !s.sweepIsDue():
@@ -71,8 +71,8 @@ func (s *Store) sweepSQLite(ctx context.Context) {
 	_, _ = executor{Store: s}.sweepFrom(ctx, sweepCursor{}, func() {})
 }
 
-// sweepServer sweeps on one connection, and waits until the sweep or ctx has ended, for at most sweepTimeout. The sweep does
-// not end with ctx: its statement would go on anyway, and nobody would notice that it is slow.
+// sweepServer sweeps on one connection, and waits until the sweep or ctx has ended, for at most sweepTimeout. The sweep is not
+// cancelled with ctx: the server would keep running its statement anyway, and the store would not notice that sweeps are slow.
 func (s *Store) sweepServer(ctx context.Context) {
 	if s.sweeps.paused() {
 		return
@@ -104,7 +104,7 @@ func (s *Store) sweepServer(ctx context.Context) {
 // sweepAndCloseSender sweeps on the connection of to, within sweepTimeout and then stepSweepTimeout.
 func (s *Store) sweepAndCloseSender(ctx context.Context, to statementSender) {
 	defer func() {
-		if panicked := recover(); panicked != nil { // no caller could recover it in this goroutine
+		if panicked := recover(); panicked != nil { // no caller could recover a panic in this goroutine
 			s.log.Logger().ErrorContext(ctx, "idemsql: the client has panicked while expired records were deleted", "panic", panicked)
 		}
 	}()
@@ -127,9 +127,9 @@ func (s *Store) sweepAndCloseSender(ctx context.Context, to statementSender) {
 	}
 }
 
-// sweepFrom deletes twice as many expired records as claims add between two sweeps, and runs as many erase tasks. It returns where
-// the next sweep begins. Steps are deleted after records, because a step is kept as long as its key exists. It calls beforeSteps
-// between the two.
+// sweepFrom deletes up to twice as many expired records as claims add between two sweeps, and runs up to the same number of erase
+// tasks. It returns where the next sweep begins. Steps are deleted after records, because a step is kept as long as its parent key
+// exists. sweepFrom calls beforeSteps between the records and the steps.
 func (s executor) sweepFrom(ctx context.Context, from sweepCursor, beforeSteps func()) (next sweepCursor, err error) {
 	var now int64
 	var record, link, eraseTask sql.NullInt64

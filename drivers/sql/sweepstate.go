@@ -14,7 +14,8 @@ const (
 	sweepsPerFullScan = 64
 	fullScanInterval  = time.Minute // the longest time between full scans, for a store with few calls
 
-	// pauseAfterSlowSweep is how long no sweep begins after one has reached its time limit. Its statement may still have the connection.
+	// pauseAfterSlowSweep is how long no sweep begins after a sweep has reached its time limit. The statement of the slow sweep may
+	// still be holding its connection.
 	pauseAfterSlowSweep = time.Minute
 )
 

@@ -12,7 +12,7 @@ import (
 
 // txContext is an open transaction, and the context that carries it.
 type txContext struct {
-	context.Context //nolint:containedctx // transaction implements context.Context
+	context.Context //nolint:containedctx // txContext implements context.Context
 
 	tx                    NativeTx
 	poolID                poolIdentity // stores on this pool can join
@@ -54,8 +54,8 @@ func (t *txContext) Used() bool {
 	return t.exposedToApplication.Load() || t.isExemptFromWriteCheck() || t.scheduledJobCount.Load() > 0
 }
 
-// isExemptFromWriteCheck reports whether it is no mistake if the function writes nothing: it called MarkUsed, or a nested call
-// joined.
+// isExemptFromWriteCheck reports whether the function may write nothing without that counting as a mistake. That is so if the
+// function has called MarkUsed, or if a nested call has joined the transaction.
 func (t *txContext) isExemptFromWriteCheck() bool {
 	return t.markedUsed.Load() || t.joinedByNestedCall.Load()
 }
@@ -103,7 +103,7 @@ var errTransactionBusy = fmt.Errorf("%w for %v: another call runs in the same tr
 func (t *txContext) unlock() { <-t.callLock }
 
 // blockFurtherCalls prevents further calls in the transaction, because their claims could be committed without their outcomes. If
-// the function has returned while one of its calls still runs, close waits for the end of that call.
+// the function has returned while one of its calls still runs, blockFurtherCalls waits for the end of that call.
 func (t *txContext) blockFurtherCalls() error {
 	if t.lock(context.Background()) != nil {
 		return errors.New("the function has returned, but a call that it made in its transaction is still running: wait for all calls before you return")

@@ -80,7 +80,7 @@ func (v *verification) run(ctx context.Context) (err error) {
 			return dialect.Unfit("the table %s does not have the schema of its version: %v", v.config.table, err)
 		}
 		if p.conns.Remote() {
-			_ = v.prepareTxStatements(ctx, p) // the user may lack the right to write, which has been reported
+			_ = v.prepareTxStatements(ctx, p) // the database user may lack the right to write; checkWritePermissions warns of that
 		}
 		if qualified, ok := (executor{Store: v.Store, targetPool: p}).forQualifiedStore(); ok {
 			if _, err := qualified.prepare(ctx, qualified.targetPool, stmt.Locate); err != nil {

@@ -25,9 +25,9 @@ type Dialect struct {
 	Name, Title string
 
 	VersionQuery string                             // returns the version of the server
-	Recognises   func(version string) (bool, error) // an error refuses a server that only imitates this database
+	Recognises   func(version string) (bool, error) // returns an error for a server that only imitates this database
 	MinVersion   [2]int                             // the oldest version that is supported
-	HowToUpgrade string                             // the advice for an older version, if the database is no server
+	HowToUpgrade string                             // the advice for an older version; only for an embedded database
 
 	WhyNoExactlyOnce string // for error messages; empty: the database supports ExactlyOnce
 
@@ -40,7 +40,7 @@ type Dialect struct {
 	Templates            [stmt.Total]string
 	ClaimReturnsRecord   bool // stmt.Claim also returns the record that exists
 	TxClaimReturnsRecord bool // stmt.ClaimInTx also returns the record that exists
-	ReturnsViaInsertID   bool // writes return their number as the last insert ID, not as a row
+	ReturnsViaInsertID   bool // a write returns its numeric result as the last insert ID, not as a row
 
 	SingleWriter       bool
 	LockOf             func(table string, k driver.Key) any // the value of :lock; see [LockSum]
@@ -48,7 +48,8 @@ type Dialect struct {
 	NewGuard           func() Guard                         // nil: the database never ends a transaction by itself
 	WroteAfterRollback WroteAfterRollbackFunc               // set if NewGuard is set
 
-	// Batches returns the statements that concurrent calls share. It is nil for a single writer, whose calls share a transaction.
+	// Batches returns the functions that run the claims or the completions of concurrent calls as one batch. It is nil if SingleWriter
+	// is set; concurrent calls then share a transaction instead.
 	Batches      func(d *Dialect, table string) (claims, completions Batch)
 	BatchSetting *sqlconn.Setting // what the connection of a batch needs; may be nil
 
@@ -59,9 +60,9 @@ type Dialect struct {
 	MaxOutcome int // in bytes
 	// ReadSettings reads the settings that every call depends on, when a store is created. It may be nil.
 	ReadSettings func(ctx context.Context, db *sql.DB, unprepared bool) (Settings, error)
-	// Verify checks the settings of the server. The protocol checks the schema, the pool and the privileges.
+	// Verify checks the settings of the server. Package idemsql itself checks the schema, the pool and the privileges.
 	Verify func(context.Context, *Verification) error
-	// VerifyWrites replaces the protocol's trial writes and its checks of the pool. It may be nil.
+	// VerifyWrites replaces the trial writes and the checks of the pool that package idemsql would run. It may be nil.
 	VerifyWrites func(context.Context, *Verification) error
 
 	KindOf func(error) failure.Kind

@@ -19,8 +19,8 @@ func ClaimArgs(p *driver.ClaimParams, unit time.Duration) *Args {
 	a[param.Lease] = Micros(p.Lease, unit)
 	a.SetRetention(unit, p.Retention, p.Tombstone)
 	if p.OnLapse == driver.TakeOver {
-		// A lease that may be taken over leaves no outcome, so its retention is 0. purge_at already allows for the
-		// retention of the future outcome, so that Complete need not update the index on purge_at.
+		// If the lease of this claim expires, the key is taken over and there is no outcome to retain, so the stored retention is 0.
+		// purge_at already includes the retention of the future outcome, so that Complete need not update the index on purge_at.
 		a[param.Retention] = int64(0)
 		a[param.Tombstone] = int64(0)
 		if p.Retention == driver.RetainForever || p.Tombstone == driver.RetainForever {

@@ -85,8 +85,8 @@ func (f *numberParser) nextInt64() int64 {
 	return n.Int64
 }
 
-// nextUint8 returns the next field as a uint8, or 0 if it does not fit. It is used for fields that are never 0 in a valid
-// record.
+// nextUint8 returns the next field as a uint8, or 0 if the field does not fit. It is used for fields that are never 0 in a valid
+// record, so a value that does not fit makes the record invalid.
 func (f *numberParser) nextUint8() uint8 {
 	if n := f.nextNullInt64().Int64; n > 0 && n <= math.MaxUint8 {
 		return uint8(n)

@@ -35,7 +35,8 @@ func (s *stalledSocket) isConnDead(report *sessionReport) bool {
 	switch {
 	case report.startedAt.Before(s.Since()):
 		return false
-	case report.err != nil: // the check failed; an error from the server counts as traffic in SilentFor
+	case report.err != nil:
+		// The session check has failed, so only the time without traffic decides. SilentFor counts an error from the server as traffic.
 		return min(time.Since(s.Since()), s.dialer.Sockets.SilentFor()) >= s.dialer.Timeout
 	}
 	return len(report.activeSessions(func(running Session) bool { return running.SameUser })) == 0

@@ -36,8 +36,9 @@ type NativeConn struct {
 	Release, Detach func()
 }
 
-// acquireNativeConn returns a connection of the native pool. pgxpool pings a connection that has been idle, and keeps counting a
-// dead one for 15 s. So only half of the pool may be pinged at a time.
+// acquireNativeConn returns a connection of the native pool. pgxpool pings a connection that has been idle, and counts a dead
+// connection against its size for another 15 s. So at most half of the pool may be pinged at a time, or dead connections could fill
+// it.
 func (p *Pool) acquireNativeConn(ctx context.Context) (NativeConn, error) {
 	if p.Stats().Idle > 0 {
 		select {

@@ -72,7 +72,8 @@ func (b *underlyingPgxPool) exhausted() bool {
 	return stat.AcquiredConns() >= stat.MaxConns()
 }
 
-// discardIdle closes the idle connections, if there are any. The others are then closed when their users release them.
+// discardIdle resets the pool if it has idle connections. The reset closes the idle connections at once, and the connections in use
+// when they are released.
 func (b *underlyingPgxPool) discardIdle() {
 	if b == nil {
 		return

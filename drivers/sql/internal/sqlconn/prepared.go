@@ -27,7 +27,7 @@ type connCache struct {
 type cachedConn struct {
 	driverConn any
 	lastUse    int64
-	prepared   map[string]driverStmt // by SQL text; a nil value means that the text has to be sent
+	prepared   map[string]driverStmt // by SQL text; a nil value means that the statement must be sent unprepared
 
 	// socket is closed to interrupt a wait that ignores its context: any wait of lib/pq, and the MySQL client's wait for a COMMIT. It
 	// is nil unless the client is lib/pq, or the store has dialled the connection.
@@ -113,7 +113,8 @@ func unwrapPQConn(conn any) io.Closer {
 	return nil
 }
 
-// prepare returns the statement with this text, and prepares it if necessary. It returns nil if the text has to be sent.
+// prepare returns the statement with this text, and prepares it if necessary. It returns nil if the statement must be sent
+// unprepared.
 func (c *Conn) prepare(ctx context.Context, text string) (driverStmt, error) {
 	if _, ok := c.cacheEntry.prepared[text]; !ok {
 		err := c.doRequest(ctx, kindAutocommit, func(ctx context.Context) error {

@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	// sessionSampleInterval is the pause between the two samples of a session check. A request that was ahead of the check in a pooler's
-	// queue has run for that long by the second sample, or has finished.
+	// sessionSampleInterval is the pause between the two samples of a session check. A stalled request may have been waiting in a
+	// connection pooler's queue, ahead of the first sample. By the second sample, that request has run for this long, or has finished.
 	sessionSampleInterval = time.Second
-	// minSecondSampleAge is the least age that a request from a pooler's queue has in the second sample.
+	// minSecondSampleAge is the least age that the statement of a request has in the second sample, if the request was in a pooler's
+	// queue ahead of the first sample.
 	minSecondSampleAge = sessionSampleInterval * 9 / 10
 	// firstSampleTimeout limits the first sample on a pooled connection, which may be dead too.
 	firstSampleTimeout = time.Second
@@ -100,7 +101,7 @@ func (p *Pool) checkSessions(ctx context.Context, mayDial bool, onProgress func(
 	ctx = wait.WithSilence(ctx, wait.Silence)
 	report = &sessionReport{startedAt: time.Now()}
 	defer func() {
-		if cause := recover(); cause != nil { // no caller could recover it
+		if cause := recover(); cause != nil { // no caller could recover a panic in the watchdog's goroutine
 			report.err = fmt.Errorf("the client has panicked: %v", cause)
 		}
 	}()

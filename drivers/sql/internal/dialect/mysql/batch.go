@@ -16,8 +16,8 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// In these statements, {members} is a table with a row for each member of the batch, and a :parameter is a column of
-// that table. The order of joins and the index are fixed, because a scan would lock the rows of other keys.
+// In these statements, {members} is a table with a row for each request of the batch, and a :parameter is a column of that table.
+// The statements force the order of joins and the index, because a scan would lock the rows of other keys.
 const (
 	joinRecordsByKeySQL = ` STRAIGHT_JOIN {table} AS t FORCE INDEX (PRIMARY) ON t.scope = :scope AND t.id = :id`
 	whereClaimHeldSQL   = ` WHERE t.state = 1 AND t.token = :token AND t.format <= :format`
@@ -41,7 +41,7 @@ SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID({s
 	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + row.PurgeAt(`{started} + :lease`) + `, :outcome
 FROM {members}`
 
-	// With several tables, the order of assignments is not defined. So none uses the result of another.
+	// In an UPDATE of several tables, the order of assignments is not defined. So no assignment uses the result of another.
 	setOutcomeSQL = `
 SET ended_at = LAST_INSERT_ID({started}),
 	purge_at = IF(purge_at - {started} - :keep BETWEEN 0 AND :keep DIV 8, purge_at, ` + row.PurgeAt(`{started}`) + `),
@@ -59,8 +59,9 @@ ON DUPLICATE KEY UPDATE fence = {table}.fence RETURNING scope, id, ` + truncated
 UPDATE {members}` + joinRecordsByKeySQL + setOutcomeSQL + whereClaimHeldSQL
 )
 
-// shortRowLockWait limits the waits that MySQL's batches cannot refuse: for a locked gap of an index, and for a row that
-// was inserted after batchReadSQL. MySQL has no shorter limit, and none for a single statement.
+// shortRowLockWait sets a timeout of one second for the lock waits that a batch on MySQL cannot skip: the wait for a locked gap of
+// an index, and for a row that was inserted after batchReadSQL. MySQL has no shorter timeout, and no timeout for a single
+// statement.
 var shortRowLockWait = sqlconn.Setting{
 	On:  `SET @idem_lock_wait = @@SESSION.innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = 1`,
 	Off: `SET SESSION innodb_lock_wait_timeout = @idem_lock_wait, @idem_lock_wait = NULL`,
@@ -117,8 +118,8 @@ func newInsertReturningBatch(d *dialect.Dialect, table string) dialect.Batch {
 	}
 }
 
-// newCompletionBatch completes keys. An UPDATE only says how many rows it has changed. If some are missing, a second
-// statement finds out which.
+// newCompletionBatch returns the function that completes a batch of keys. An UPDATE only reports how many rows it has changed. If
+// it has changed fewer rows than the batch has keys, a second statement finds out which keys were completed.
 func newCompletionBatch(d *dialect.Dialect, table, template string) dialect.Batch {
 	completions := compileBatchStatement(d, table, template)
 	completed := compileBatchStatement(d, table, batchReadCompletionTimesSQL)

@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// autocommitGuard turns autocommit off. If a deadlock ends the transaction, the next statement begins another one, which
-// idem rolls back. guard also releases the locks of the keys.
+// autocommitGuard turns autocommit off. If a deadlock ends the transaction, the next statement begins another transaction, which
+// idem rolls back. The guard also releases the locks of the keys.
 type autocommitGuard struct{}
 
 func (autocommitGuard) Start(context.Context, *sqlx.Conn) error { return nil }

@@ -72,7 +72,7 @@ const unlockMigrationSQL = `SELECT RELEASE_LOCK(` + migrationLockNameSQL + `)`
 //go:embed schema
 var schemaFiles embed.FS
 
-// recognisesVersion accepts every version that names no other server, because that of MySQL is only a number.
+// recognisesVersion accepts every version string that names no other server, because MySQL's version string is only a number.
 func recognisesVersion(version string) (bool, error) {
 	if strings.Contains(version, "TiDB") {
 		return false, dialect.Unfit("The server is TiDB (%s). It uses the protocol of MySQL, but LAST_INSERT_ID(expr) and SYSDATE work differently, "+

@@ -12,14 +12,16 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// batchLockTimeoutAndPlanSQL ends the query for the members of a batch. Both conditions are always true.
+// batchLockTimeoutAndPlanSQL is the WHERE clause of the query that lists the requests of a batch. Both of its conditions are always
+// true, and are there for their side effects.
 //
-// The first makes the batch fail soon if a row is locked, so that only that member waits. The setting ends with the
-// statement. The second makes the planner expect one row, or else it would keep a plan that scans a table that was small.
+// The first condition sets a short lock timeout for this statement. If a row is locked, the batch fails soon, and only the request
+// for that row has to wait when it is sent alone. The second condition makes the planner expect one row. Otherwise the planner
+// would keep a plan that scans the whole table, made while the table was small.
 const batchLockTimeoutAndPlanSQL = ` WHERE (SELECT set_config('lock_timeout', '50ms', true)) IS NOT NULL AND place + 0 = place`
 
-// batchClaimSQL and batchCompleteSQL are stmt.Claim and stmt.Complete with an array for each parameter. A row begins with
-// the place of its member, counted from 1.
+// batchClaimSQL and batchCompleteSQL are stmt.Claim and stmt.Complete with an array for each parameter. Each returned row begins
+// with the position of its request in the batch, counted from 1.
 //
 //nolint:unqueryvet // the columns are named where the arrays are unnested
 var (

@@ -161,9 +161,9 @@ SELECT CAST(:scope AS bytea), CAST(:id AS bytea), CAST(:format AS smallint), 1, 
 	n, n + CAST(:lease AS bigint), CAST(:retention AS bigint), CAST(:tombstone AS bigint),
 	` + purgeAtWithCastsSQL(`n + CAST(:lease AS bigint)`) + `, CAST(:outcome AS bytea)`
 
-// completeSQL leaves purge_at unchanged if that delays the purge by at most an eighth of :keep, to avoid an index update.
-// cmin counts the earlier statements of the transaction that have written or locked rows. If all of them are the store's
-// own, the time is negated.
+// completeSQL leaves purge_at unchanged if that delays the purge by at most an eighth of :keep, to avoid an index update. The
+// system column cmin counts the earlier statements of the transaction that have written or locked rows. If all of them are the
+// store's own, the function has written nothing, and the statement reports that by negating the time that it returns.
 var completeSQL = `
 UPDATE {table} SET state = CAST(:to AS smallint), format = :format, lease_end = NULL, ended_at = {now},
 	outcome = :outcome,

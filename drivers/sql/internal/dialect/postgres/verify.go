@@ -43,8 +43,8 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	return nil
 }
 
-// checkErrorsHaveSQLState refuses a Go driver whose errors do not show their SQLSTATE. A deadlock would then be stored as an outcome
-// instead of being repeated. It provokes an error, which the server logs, only with a driver that it does not know.
+// checkErrorsHaveSQLState refuses a Go driver whose errors do not show their SQLSTATE. With that driver, a deadlock would be stored
+// as an outcome instead of being retried. The check provokes an error, which the server logs, so it is skipped for pgx and lib/pq.
 func checkErrorsHaveSQLState(ctx context.Context, v *dialect.Verification) error {
 	if v.Pgx || failure.DeclaredIn(v.DB.Driver(), "github.com/lib/pq") {
 		return nil

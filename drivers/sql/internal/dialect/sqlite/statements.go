@@ -89,8 +89,8 @@ const (
 	recordUnchangedSQL = `scope = :scope AND id = :id AND fence = :fence AND state = :state AND coalesce(lease_end, ended_at) = :base
 	AND {now} > :from AND {now} <= :until`
 
-	// dueIndexScopeExpr is the scope as the index of unfinished keys has it. In a table without that index, the cast keeps SQLite
-	// from using the primary key, with which it would read all finished records of the scope.
+	// dueIndexScopeExpr is the expression for the scope in the index of unfinished keys. In a table without that index, the cast keeps
+	// SQLite from using the primary key, with which it would read all finished records of the scope.
 	dueIndexScopeExpr = `CAST(scope AS BLOB)`
 )
 

@@ -1,4 +1,4 @@
-// Package stmt lists the statements that the protocol sends, and says what each must do. A dialect has their SQL.
+// Package stmt lists the statements that package idemsql sends, and says what each must do. A dialect has their SQL.
 // The files that the comments name are those of package idemsql.
 package stmt
 
@@ -61,7 +61,7 @@ const (
 
 	// ClaimInTx replaces Claim in a transaction. It locks the key without waiting. If it creates no record, ReadInTx returns
 	// RecordExists and the committed record, or LockedElsewhere. If Dialect.TxClaimReturnsRecord is set, ClaimInTx also returns the
-	// record that exists, even if it has not got the lock, and the columns of a claimSite; see searchpath.go.
+	// record that exists, even if it has not got the lock, and the columns of a claimTable; see searchpath.go.
 	ClaimInTx
 	ReadInTx
 	// CompleteOrFail is Complete, but fails if it changes no record. Only PostgreSQL has it.
