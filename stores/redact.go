@@ -11,14 +11,14 @@ import (
 var (
 	userAndPasswordPattern = regexp.MustCompile(`^[^:]*:/*([^:/]*):(.*?)@`)
 	secretParameterPattern = regexp.MustCompile(`(?i)[?&;][\w.-]*(?:password|passwd|pwd|secret|token|authMechanismProperties)[\w.-]*=([^&]*)`)
-	// A private key may stand where the name of its file should, also as bare base64.
+	// inlinePrivateKeyPattern matches a parameter whose value is a private key, in PEM or as bare base64, instead of a file name.
 	inlinePrivateKeyPattern = regexp.MustCompile(`(?i)[?&;][\w.-]*=([^&]*PRIVATE(?: |\+|%20)KEY[^&]*|(?:MI|MH|MC4|LS0t)[^&.]{60,})`)
 )
 
 // secrets returns the passwords and keys in the URL, both encoded and decoded. They are sorted by length, the longest first.
 func (u URL) secrets() []string {
 	var found []string
-	// Errors name the user, so hiding a password that equals the name would reveal it.
+	// A password that equals the user name is not hidden: errors show the user name, so hiding it there would reveal the password.
 	if match := userAndPasswordPattern.FindStringSubmatch(u.Address + "#" + u.Name); len(match) > 0 && match[1] != match[2] {
 		found = append(strings.Split(match[2], "#"), unescape(match[2]))
 	}
@@ -57,7 +57,7 @@ func (u URL) redact(err error) error {
 	return &redactedError{text: text, is: func(target error) bool { return errors.Is(err, target) }}
 }
 
-// redactedError has no method Unwrap, because some loggers print all wrapped errors.
+// redactedError is an error whose text contains no secrets. It has no method Unwrap, because some loggers print all wrapped errors.
 type redactedError struct {
 	text string
 	is   func(target error) bool

@@ -36,9 +36,9 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 		return stores.Store{}, err
 	}
 
-	// AskAfter is how long a statement may stall before the store asks the server whether it is still running. It is the whole
-	// timeout, because behind a load balancer that check may reach another server. A caller with a deadline need not wait so
-	// long: the client closes a socket when a context ends.
+	// AskAfter is how long a statement may stall before the store asks the server whether the statement is still running. AskAfter
+	// equals the store's whole timeout, because behind a load balancer that check may reach another server. A caller with a deadline
+	// need not wait so long: the client closes a socket when a context ends.
 	servers := &sqlpool.Servers{
 		Client:    &mysql.MySQLDriver{},
 		Handshake: sqlpool.HandshakeWait(len(configs), o) + configs[0].Timeout,

@@ -31,7 +31,8 @@ type Servers struct {
 	// Insist makes Connect fail if no host is suitable. Otherwise Connect falls back to a host that responds.
 	Insist bool
 
-	// AskAfter is the value for the field AskAfter of [sockets.Watched], unless the timeout of the store is shorter.
+	// AskAfter is how long a socket may wait for a reply before the store asks the server what it is running; see [sockets.Watched].
+	// If the timeout of the store is shorter, that timeout is used instead.
 	AskAfter time.Duration
 
 	sockets          sockets.Set
@@ -48,7 +49,8 @@ func HandshakeWait(hosts int, o stores.Options) time.Duration {
 
 // Open opens a store on the servers. It fills in source.NewPool.
 func (s *Servers) Open(ctx context.Context, source Source, o stores.Options) (stores.Store, error) {
-	s.sockets.Watch(o.Timeout, (*sockets.Wait).End) // until the store can query its server, any wait ends at the timeout
+	// The store cannot check the server's sessions before it is open, so until then every wait for a reply ends at the timeout.
+	s.sockets.Watch(o.Timeout, (*sockets.Wait).End)
 
 	source.NewPool = func() (*sql.DB, error) { return sql.OpenDB(s), nil }
 	source.Close = s.sockets.Close
@@ -70,8 +72,8 @@ func (s *Servers) Connect(ctx context.Context) (driver.Conn, error) {
 	return s.connect(ctx, s.Handshake)
 }
 
-// longHandshakeTimeoutConnector is a connector whose handshake is not shortened by a short timeout, so that a busy server is not
-// mistaken for one that hangs.
+// longHandshakeTimeoutConnector is a connector that gives a handshake its full time even if the store has a short timeout, so that
+// a busy server is not mistaken for a server that hangs.
 type longHandshakeTimeoutConnector struct{ *Servers }
 
 // Connect implements [driver.Connector].
@@ -105,7 +107,8 @@ func (s *Servers) connect(ctx context.Context, limit time.Duration) (driver.Conn
 			fallback = host
 		}
 		if ctx.Err() != nil {
-			s.lastSuitableHost.CompareAndSwap(int64(first), int64((index+1)%len(s.Hosts))) // or callers with short deadlines would all try this host
+			// Begin with the next host next time. Otherwise callers with short deadlines would all spend them on this host.
+			s.lastSuitableHost.CompareAndSwap(int64(first), int64((index+1)%len(s.Hosts)))
 			return nil, errors.Join(failures...)
 		}
 	}

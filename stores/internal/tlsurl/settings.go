@@ -91,7 +91,7 @@ func (s Settings) Config(names ...string) (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		// With the field Certificates, Go would send the certificate only if the server names its issuer.
+		// With tls.Config.Certificates, crypto/tls would send the client certificate only if the server lists that certificate's issuer.
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	}
 
@@ -99,7 +99,9 @@ func (s Settings) Config(names ...string) (*tls.Config, error) {
 	if check == Full && len(names) == 0 {
 		return config, nil
 	}
-	config.InsecureSkipVerify = true // crypto/tls can only check for exactly one name
+
+	// The check of crypto/tls accepts exactly one host name, so VerifyConnection replaces it.
+	config.InsecureSkipVerify = true
 	if check != None {
 		config.VerifyConnection = func(state tls.ConnectionState) error {
 			return verifyServerCertificate(state, config.RootCAs, check, names)
