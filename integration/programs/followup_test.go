@@ -58,8 +58,9 @@ func (f *followUps) snapshot() map[string]followUp {
 }
 
 // newEvents returns an operation with a function of Later, whose first run fails for every other call.
-func (w *world) newEvents(d driver.Driver) (*idem.Operation, func(context.Context, string) error, error) {
-	op, err := idem.NewOperation(idem.Alias(w.id+"-events"), d, idem.AtLeastOnce, idem.WithLeaseTTL(lease), idem.WithLogger(slog.New(slog.DiscardHandler)))
+func (w *world) newEvents(d driver.Driver, leaseTTL time.Duration) (*idem.Operation, func(context.Context, string) error, error) {
+	op, err := idem.NewOperation(idem.Alias(w.id+"-events"), d, idem.AtLeastOnce,
+		idem.WithLeaseTTL(leaseTTL), idem.WithLogger(slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -96,10 +97,7 @@ func (f frame) follow(ctx context.Context, by verb) (err error) {
 // checkFollowUps returns a description of a rule that Later or AfterCommit has broken, or "". It runs Resume until no
 // call is missing, or until ctx ends.
 func (w *world) checkFollowUps(ctx context.Context) (violation string, err error) {
-	events, _, err := w.newEvents(w.drivers[0])
-	if err != nil {
-		return "", err
-	}
+	began := time.Now()
 	for {
 		seen := w.followUps.snapshot()
 		if len(seen) == 0 {
@@ -127,6 +125,13 @@ func (w *world) checkFollowUps(ctx context.Context) (violation string, err error
 		}
 
 		time.Sleep(lease / 4) // the lease of a dead process has to expire
+
+		// idem begins no function if the store takes longer than half a lease to reply, as it may on a busy machine.
+		// So the lease grows with the wait.
+		events, _, err := w.newEvents(w.drivers[0], max(lease, time.Since(began)/2))
+		if err != nil {
+			return "", err
+		}
 		if err := events.Resume(resume.OneRound(ctx)); err != nil {
 			return "", err
 		}

@@ -145,7 +145,7 @@ func (w *world) start(i int) error {
 		}
 		return w.faults(c)
 	}
-	_, publish, err := w.newEvents(faults.Inject(w.driverOf(i, 0), plan))
+	_, publish, err := w.newEvents(faults.Inject(w.driverOf(i, 0), plan), lease)
 	if err != nil {
 		return err
 	}
