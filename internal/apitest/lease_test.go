@@ -61,6 +61,47 @@ func TestFunctionIsCancelledBeforeItsLeaseExpires(t *testing.T) {
 	}
 }
 
+// Three things happen at the same instant, in a random order: a renewal returns, the function uses its context, and the
+// lease is about to end.
+func TestContextNeverBlocksWhenARenewalReturnsAtTheLastMoment(t *testing.T) {
+	t.Parallel()
+	for name, use := range map[string]func(context.Context){
+		"Err":  func(ctx context.Context) { _ = ctx.Err() },
+		"Done": func(ctx context.Context) { ctx.Done() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for try := 0; try < 300 && !t.Failed(); try++ {
+				synctest.Test(t, func(t *testing.T) { useContextAtTheLastMoment(t, use) })
+			}
+		})
+	}
+}
+
+func useContextAtTheLastMoment(t *testing.T, use func(context.Context)) {
+	t.Helper()
+	lastMoment := time.Now().Add(900 * time.Millisecond)
+	store := newSpy(t)
+	store.set(&store.renews, func(_ context.Context, renew func() error) error {
+		if time.Until(lastMoment) > 200*time.Millisecond {
+			return driver.ErrConflict
+		}
+		err := renew()
+		time.Sleep(time.Until(lastMoment))
+		return err
+	})
+	op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Second), idem.WithMaxLease(time.Minute))
+
+	_ = idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
+		time.Sleep(time.Until(lastMoment))
+		use(ctx)
+		if blocked := time.Since(lastMoment); blocked != 0 {
+			t.Errorf("the context has blocked for %v", blocked)
+		}
+		return nil
+	}, idem.On(op))
+}
+
 func TestCallWaitsForTheNoticeOfItsLostLease(t *testing.T) {
 	t.Parallel()
 	lost := func(context.Context, func() error) error { return driver.ErrLost }

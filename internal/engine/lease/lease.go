@@ -52,6 +52,7 @@ type Keeper struct {
 
 	mu                  sync.Mutex
 	stopped             bool        // stopped or lost
+	reportedOver        bool        // Over has returned true
 	leaseEnd            time.Time   // when the lease ends
 	consecutiveFailures int         // how many renewals in a row have failed
 	renewTimer          *time.Timer // calls renew
@@ -132,17 +133,19 @@ func (k *Keeper) sendRenewal(lease time.Duration, try int) (driver.RenewResult, 
 
 // extendLease extends the lease to the given time. The caller holds the mutex.
 func (k *Keeper) extendLease(end time.Time) {
-	if end.After(k.leaseEnd) {
+	if !k.reportedOver && end.After(k.leaseEnd) {
 		k.leaseEnd = end
 		k.expiryTimer.Reset(k.untilExpiry())
 	}
 }
 
-// Over reports whether the lease is lost or about to end.
+// Over reports whether the lease is lost or about to end. After it has returned true, a late renewal no longer extends the
+// lease, so the caller can wait for the call of Params.Lost.
 func (k *Keeper) Over() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.stopped || k.untilExpiry() <= 0
+	k.reportedOver = k.stopped || k.untilExpiry() <= 0
+	return k.reportedOver
 }
 
 // expire reports the lease as lost if it was not renewed in time.
