@@ -11,9 +11,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// admin returns the handler for the admin address. /healthz succeeds while the process runs.
+// newAdminHandler returns the handler for the admin address. /healthz succeeds while the process runs.
 // /readyz succeeds while the gateway accepts requests and its store responds.
-func (g *Gateway) admin(c Config, logger *slog.Logger) http.Handler {
+func (g *Gateway) newAdminHandler(c Config, logger *slog.Logger) http.Handler {
 	ready := &readinessCheck{timeout: max(c.StoreTimeout, DefaultStoreTimeout), logger: logger}
 	if len(g.ops) > 0 { // otherwise no request needs the store
 		ready.store, _ = driver.As[driver.Inspector](g.store)

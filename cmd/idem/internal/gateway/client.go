@@ -8,74 +8,74 @@ import (
 	"time"
 )
 
-// timedUpload is a request body whose reads fail if the client sends nothing within the limit.
-type timedUpload struct {
+// timeoutRequestBody is a request body whose reads fail if the client sends nothing within the limit.
+type timeoutRequestBody struct {
 	io.ReadCloser
 
 	conn        *http.ResponseController
 	readTimeout time.Duration
-	call        *call
-	ended       bool
+	state       *requestState
+	readEnded   bool
 }
 
-func newTimedUpload(w http.ResponseWriter, body io.ReadCloser, limit time.Duration, c *call) *timedUpload {
-	u := &timedUpload{ReadCloser: body, conn: http.NewResponseController(w), readTimeout: limit, call: c}
+func newTimeoutRequestBody(w http.ResponseWriter, body io.ReadCloser, limit time.Duration, c *requestState) *timeoutRequestBody {
+	u := &timeoutRequestBody{ReadCloser: body, conn: http.NewResponseController(w), readTimeout: limit, state: c}
 	u.setDeadline(time.Now().Add(limit)) // if the request is refused unread, the server reads the body before it responds
 	return u
 }
 
 // Read implements [io.Reader].
-func (u *timedUpload) Read(p []byte) (int, error) {
-	if u.ended { // net/http now reads only to detect a disconnect; a deadline would cancel the request
+func (u *timeoutRequestBody) Read(p []byte) (int, error) {
+	if u.readEnded { // net/http now reads only to detect a disconnect; a deadline would cancel the request
 		return u.ReadCloser.Read(p)
 	}
 	u.setDeadline(time.Now().Add(u.readTimeout))
 	n, err := u.ReadCloser.Read(p)
-	u.ended = err != nil
+	u.readEnded = err != nil
 	switch {
 	case errors.Is(err, io.EOF):
 		u.setDeadline(time.Time{})
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		u.call.uploadStalled.Store(true)
+		u.state.uploadStalled.Store(true)
 	}
 	return n, err
 }
 
-func (u *timedUpload) setDeadline(t time.Time) {
+func (u *timeoutRequestBody) setDeadline(t time.Time) {
 	_ = u.conn.SetReadDeadline(t) // fails only if the connection is closed
 }
 
 // uploadHasStalled reports whether the client has stopped sending the body of r.
 func uploadHasStalled(r *http.Request) bool {
-	c := callOf(r.Context())
+	c := requestStateFrom(r.Context())
 	return c != nil && c.uploadStalled.Load()
 }
 
-// timedWriter is a response writer whose writes fail if they take longer than the limit. Without
+// timeoutResponseWriter is a response writer whose writes fail if they take longer than the limit. Without
 // the limit, a client that stops reading would block its key.
-type timedWriter struct {
+type timeoutResponseWriter struct {
 	http.ResponseWriter
 
 	writeTimeout time.Duration
 }
 
 // Unwrap gives [http.ResponseController] access to the connection.
-func (w timedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w timeoutResponseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Write implements [http.ResponseWriter].
-func (w timedWriter) Write(p []byte) (int, error) {
+func (w timeoutResponseWriter) Write(p []byte) (int, error) {
 	w.setDeadline(time.Now().Add(w.writeTimeout))
 	defer w.setDeadline(time.Time{})
 	return w.ResponseWriter.Write(p)
 }
 
 // FlushError sends the buffered part of the response. [http.ResponseController] calls it.
-func (w timedWriter) FlushError() error {
+func (w timeoutResponseWriter) FlushError() error {
 	w.setDeadline(time.Now().Add(w.writeTimeout))
 	defer w.setDeadline(time.Time{})
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
-func (w timedWriter) setDeadline(t time.Time) {
+func (w timeoutResponseWriter) setDeadline(t time.Time) {
 	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(t) // fails only if the connection is closed
 }

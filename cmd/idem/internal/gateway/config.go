@@ -86,7 +86,7 @@ const (
 	keyRequired = "required"
 	keyOptional = "optional"
 	keyIgnored  = "ignored"
-	none        = "none"
+	settingNone = "none"
 )
 
 // Tidy returns c normalized to the spelling of the guides: keywords are in lower case, and no value has surrounding spaces.
@@ -111,8 +111,8 @@ func (p Policy) normalized() Policy {
 	p.Compare = syntax.Word(p.Compare)
 	for _, name := range []*string{&p.Principal, &p.KeyFrom, &p.Webhook} {
 		*name = strings.TrimSpace(*name)
-		if strings.EqualFold(*name, none) {
-			*name = none
+		if strings.EqualFold(*name, settingNone) {
+			*name = settingNone
 		}
 	}
 	return p
@@ -232,8 +232,8 @@ func (p Policy) operationOptions() []idem.OperationOption {
 	return opts
 }
 
-// keyOptions returns the options for the middleware.
-func (p Policy) keyOptions() ([]idemhttp.Option, error) {
+// middlewareOptions returns the options for the middleware.
+func (p Policy) middlewareOptions() ([]idemhttp.Option, error) {
 	opts := []idemhttp.Option{
 		idemhttp.WithPrincipal(p.principal), idemhttp.WithMaxBody(int64(p.MaxBody)), idemhttp.WithMaxResponse(int(p.MaxResponse)),
 	}
@@ -296,7 +296,7 @@ var keySources = map[string]func(string) idemhttp.KeyFunc{
 
 // keySource returns the function for one of [KeySources], or nil if the text names none.
 func keySource(text string) (idemhttp.KeyFunc, error) {
-	if text == "" || text == none {
+	if text == "" || text == settingNone {
 		return nil, nil //nolint:nilnil // the setting is optional
 	}
 	kind, name, _ := strings.Cut(text, ":")

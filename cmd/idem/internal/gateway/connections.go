@@ -38,7 +38,7 @@ func newConnChoosingTransport() *connChoosingTransport {
 
 // RoundTrip implements [http.RoundTripper].
 func (c *connChoosingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if _, hasKey := idem.FromContext(r.Context()); hasKey && callOf(r.Context()).newConnection {
+	if _, hasKey := idem.FromContext(r.Context()); hasKey && requestStateFrom(r.Context()).needsNewConn {
 		return c.singleUse.RoundTrip(r)
 	}
 	return c.pooled.RoundTrip(r)

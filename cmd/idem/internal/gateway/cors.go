@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	allowOrigin      = "Access-Control-Allow-Origin"
-	allowCredentials = "Access-Control-Allow-Credentials"
-	allowHeaders     = "Access-Control-Allow-Headers"
-	exposeHeaders    = "Access-Control-Expose-Headers"
-	requestHeaders   = "Access-Control-Request-Headers"
+	allowOriginHeader      = "Access-Control-Allow-Origin"
+	allowCredentialsHeader = "Access-Control-Allow-Credentials"
+	allowHeadersHeader     = "Access-Control-Allow-Headers"
+	exposeHeadersHeader    = "Access-Control-Expose-Headers"
+	requestHeadersHeader   = "Access-Control-Request-Headers"
 
 	// exposedHeaderNames are the headers that a script in a browser must be able to read in order to retry requests.
 	exposedHeaderNames = idemhttp.DefaultKeyHeader + ", " + idemhttp.DefaultReplayed + ", Retry-After"
@@ -31,27 +31,27 @@ type cors struct {
 }
 
 // corsGrant is what the service has allowed an origin to do.
-type corsGrant struct{ read, credentials bool }
+type corsGrant struct{ allowsOrigin, allowsCredentials bool }
 
 func parseCORSGrant(response http.Header, origin string) corsGrant {
-	allowed := response.Get(allowOrigin)
+	allowed := response.Get(allowOriginHeader)
 	return corsGrant{
-		read:        allowed == origin || allowed == "*",
-		credentials: allowed == origin && response.Get(allowCredentials) == "true",
+		allowsOrigin:      allowed == origin || allowed == "*",
+		allowsCredentials: allowed == origin && response.Get(allowCredentialsHeader) == "true",
 	}
 }
 
 // write adds the grant to the header of a response.
 func (g corsGrant) write(response http.Header, origin string) {
-	response.Del(allowOrigin)
-	response.Del(allowCredentials)
+	response.Del(allowOriginHeader)
+	response.Del(allowCredentialsHeader)
 	response.Add("Vary", "Origin")
-	if g.read {
-		response.Set(allowOrigin, origin)
-		response.Add(exposeHeaders, exposedHeaderNames)
+	if g.allowsOrigin {
+		response.Set(allowOriginHeader, origin)
+		response.Add(exposeHeadersHeader, exposedHeaderNames)
 	}
-	if g.credentials {
-		response.Set(allowCredentials, "true")
+	if g.allowsCredentials {
+		response.Set(allowCredentialsHeader, "true")
 	}
 }
 
@@ -61,11 +61,11 @@ func (c *cors) rewritePreflight(out *http.Request) {
 	if c == nil || out.Method != http.MethodOptions {
 		return
 	}
-	names := strings.Split(strings.Join(out.Header.Values(requestHeaders), ","), ",")
+	names := strings.Split(strings.Join(out.Header.Values(requestHeadersHeader), ","), ",")
 	names = slices.DeleteFunc(names, func(name string) bool { return strings.EqualFold(strings.TrimSpace(name), idemhttp.DefaultKeyHeader) })
-	out.Header.Del(requestHeaders)
+	out.Header.Del(requestHeadersHeader)
 	if others := strings.Join(names, ","); others != "" {
-		out.Header.Set(requestHeaders, others)
+		out.Header.Set(requestHeadersHeader, others)
 	}
 }
 
@@ -73,26 +73,26 @@ func (c *cors) rewritePreflight(out *http.Request) {
 // that the response allows or exposes.
 func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	origin := r.Header.Get("Origin")
-	if c == nil || origin == "" || r.Method != http.MethodOptions && !isProtected(r.Method) {
+	if c == nil || origin == "" || r.Method != http.MethodOptions && !isProtectedMethod(r.Method) {
 		return
 	}
 
 	g := parseCORSGrant(res.Header, origin)
-	if g.read || res.StatusCode < http.StatusBadRequest { // error pages often lack the CORS headers
+	if g.allowsOrigin || res.StatusCode < http.StatusBadRequest { // error pages often lack the CORS headers
 		c.storeGrant(r, g)
 	}
 	switch {
-	case g.read && r.Method == http.MethodOptions:
-		res.Header.Set(allowHeaders, strings.Join(append(res.Header.Values(allowHeaders), idemhttp.DefaultKeyHeader), ", "))
-	case g.read:
-		res.Header.Set(exposeHeaders, strings.Join(append(res.Header.Values(exposeHeaders), exposedHeaderNames), ", "))
+	case g.allowsOrigin && r.Method == http.MethodOptions:
+		res.Header.Set(allowHeadersHeader, strings.Join(append(res.Header.Values(allowHeadersHeader), idemhttp.DefaultKeyHeader), ", "))
+	case g.allowsOrigin:
+		res.Header.Set(exposeHeadersHeader, strings.Join(append(res.Header.Values(exposeHeadersHeader), exposedHeaderNames), ", "))
 	}
 }
 
 // adaptReplay adapts the header of a stored response that was not made for the origin of r.
 func (c *cors) adaptReplay(response http.Header, r *http.Request) {
 	origin := r.Header.Get("Origin")
-	if c == nil || origin == "" || parseCORSGrant(response, origin).read {
+	if c == nil || origin == "" || parseCORSGrant(response, origin).allowsOrigin {
 		return
 	}
 	g, _ := c.loadGrant(r)
@@ -112,7 +112,7 @@ func (c *cors) addProblemHeaders(response http.Header, r *http.Request) {
 	// passed through another instance of the gateway.
 	preflighted := r.Header.Get(idemhttp.DefaultKeyHeader) != "" || strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
 	if !known && preflighted {
-		g = corsGrant{read: true, credentials: true}
+		g = corsGrant{allowsOrigin: true, allowsCredentials: true}
 	}
 	g.write(response, origin)
 }

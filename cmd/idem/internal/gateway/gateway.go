@@ -35,7 +35,7 @@ type Gateway struct {
 	patterns         []string                // in the order of the configuration
 	handlerByPattern map[string]http.Handler // the handler of each pattern
 	defaultHandler   http.Handler            // the handler for requests that match no pattern
-	ops              []operation             // one for each protected route
+	ops              []routeOperation        // one for each protected route
 
 	store      driver.Driver
 	draining   context.Context //nolint:containedctx // ends when the gateway begins to stop
@@ -50,8 +50,8 @@ type Gateway struct {
 	console          http.Handler // nil: the console is switched off
 }
 
-// operation is the operation of a route.
-type operation struct {
+// routeOperation is the operation of a route.
+type routeOperation struct {
 	*idem.Operation
 
 	description string // describes the route, for error messages
@@ -91,16 +91,16 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 		}
 	}
 
-	store = &timedStore{Driver: store, timeout: c.StoreTimeout, logger: logger}
+	store = &timeoutStore{Driver: store, timeout: c.StoreTimeout, logger: logger}
 	g.defaultHandler = g.newDefaultHandler(logger)
 	if len(c.Routes) == 0 {
-		g.defaultHandler, err = g.protect("every request", c.Policy, store, logger)
+		g.defaultHandler, err = g.newProtectedHandler("every request", c.Policy, store, logger)
 		return g, err
 	}
 	for _, route := range c.Routes {
 		what := fmt.Sprintf("the route %q", route.Match)
 		route.Policy = route.withDefaults(c.Policy)
-		h, err := g.protect(what, route.Policy, store, logger)
+		h, err := g.newProtectedHandler(what, route.Policy, store, logger)
 		if err != nil {
 			return nil, err
 		}
@@ -111,9 +111,9 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 	return g, nil
 }
 
-// protect returns a handler that applies the policy and then calls the proxy. what describes the
+// newProtectedHandler returns a handler that applies the policy and then calls the proxy. what describes the
 // route, for error messages.
-func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *slog.Logger) (http.Handler, error) {
+func (g *Gateway) newProtectedHandler(what string, p Policy, store driver.Driver, logger *slog.Logger) (http.Handler, error) {
 	if p.Key == keyIgnored {
 		return g.proxy, nil
 	}
@@ -129,8 +129,8 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
-	g.ops = append(g.ops, operation{op, what, p.Retention})
-	opts, err := p.keyOptions()
+	g.ops = append(g.ops, routeOperation{op, what, p.Retention})
+	opts, err := p.middlewareOptions()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
@@ -139,7 +139,7 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
-	if p.Principal == "" && cmp.Or(p.Webhook, none) == none {
+	if p.Principal == "" && cmp.Or(p.Webhook, settingNone) == settingNone {
 		hazard := what + " has no principal, so all callers share their keys: a caller who guesses another's key gets the other's " +
 			"response; set principal to the header that says who has sent a request, or to none if callers may share keys"
 		if g.strict {
@@ -147,44 +147,44 @@ func (g *Gateway) protect(what string, p Policy, store driver.Driver, logger *sl
 		}
 		logger.Warn(hazard)
 	}
-	return g.withCallAndTimeouts(protect(g.proxy), p), nil
+	return g.withStateAndTimeouts(protect(g.proxy), p), nil
 }
 
-// withCallAndTimeouts returns a handler that passes each request to the middleware, with its [call] and its time limits.
-func (g *Gateway) withCallAndTimeouts(protected http.Handler, p Policy) http.Handler {
+// withStateAndTimeouts returns a handler that passes each request to the middleware, with its [call] and its time limits.
+func (g *Gateway) withStateAndTimeouts(protected http.Handler, p Policy) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := &call{noEffectStatuses: p.NoEffect, newConnection: p.Guarantee == atMostOnce && !g.reuseConnections}
+		c := &requestState{noEffectStatuses: p.NoEffect, needsNewConn: p.Guarantee == atMostOnce && !g.reuseConnections}
 		ctx := r.Context()
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			// The request continues even if its client disconnects or stops reading, so that a retry finds the response.
 			ctx = context.WithoutCancel(ctx)
-			w = timedWriter{w, g.clientTimeout}
+			w = timeoutResponseWriter{w, g.clientTimeout}
 		}
-		ctx, c.cancel = context.WithCancel(ctx)
-		defer c.cancel()
+		ctx, c.cancelStoreWait = context.WithCancel(ctx)
+		defer c.cancelStoreWait()
 
-		r = r.WithContext(context.WithValue(ctx, callKey{}, c))
+		r = r.WithContext(context.WithValue(ctx, requestStateKey{}, c))
 		if r.ContentLength != 0 {
-			r.Body = newTimedUpload(w, r.Body, g.clientTimeout, c)
+			r.Body = newTimeoutRequestBody(w, r.Body, g.clientTimeout, c)
 		}
 		protected.ServeHTTP(w, r)
 	})
 }
 
-// call is what the store and the proxy need to know about a request on a protected route.
-type call struct {
-	noEffectStatuses []int              // see [Policy]
-	newConnection    bool               // if the request has a key, it must not be sent over an idle connection
-	cancel           context.CancelFunc // ends the wait for the store, but not the request to the service
-	timedOut         sync.Once
-	uploadStalled    atomic.Bool // the client has stopped sending its body
+// requestState is what the store and the proxy need to know about a request on a protected route.
+type requestState struct {
+	noEffectStatuses    []int              // see [Policy]
+	needsNewConn        bool               // if the request has a key, it must not be sent over an idle connection
+	cancelStoreWait     context.CancelFunc // ends the wait for the store, but not the request to the service
+	logStoreTimeoutOnce sync.Once
+	uploadStalled       atomic.Bool // the client has stopped sending its body
 }
 
-type callKey struct{}
+type requestStateKey struct{}
 
-// callOf returns the call of a request on a protected route, or nil.
-func callOf(ctx context.Context) *call {
-	c, _ := ctx.Value(callKey{}).(*call)
+// requestStateFrom returns the call of a request on a protected route, or nil.
+func requestStateFrom(ctx context.Context) *requestState {
+	c, _ := ctx.Value(requestStateKey{}).(*requestState)
 	return c
 }
 
@@ -196,7 +196,7 @@ func (g *Gateway) adaptReplay(res *idemhttp.Response, r *http.Request) {
 
 // ServeHTTP implements [http.Handler].
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if h, ok := g.handlerByPattern[g.match(r)]; ok {
+	if h, ok := g.handlerByPattern[g.matchPattern(r)]; ok {
 		h.ServeHTTP(w, r)
 		return
 	}
@@ -207,7 +207,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // and retention only once, so that their warnings are not repeated.
 func (g *Gateway) Verify(ctx context.Context) error {
 	for i, op := range g.ops {
-		same := func(other operation) bool {
+		same := func(other routeOperation) bool {
 			return other.Guarantee() == op.Guarantee() && other.retention == op.retention
 		}
 		if slices.ContainsFunc(g.ops[:i], same) {
@@ -224,7 +224,7 @@ func (g *Gateway) Verify(ctx context.Context) error {
 // hash of its value. The value is hashed because it may be a credential.
 func (p Policy) principal(r *http.Request) (string, error) {
 	host := strings.ToLower(cmp.Or(p.KeyHost, r.Host))
-	if p.Principal == "" || p.Principal == none {
+	if p.Principal == "" || p.Principal == settingNone {
 		return "host " + host, nil
 	}
 	values := r.Header.Values(p.Principal)

@@ -35,7 +35,7 @@ func reachedNoService(res *http.Response) bool {
 	return res.StatusCode == http.StatusBadGateway && fence != "" && res.Header.Get(unreachedHeader) == fence
 }
 
-var errNoInstance = &causedError{errUnreached, errors.New("its load balancer could not connect to the service")}
+var errBalancerFoundNoInstance = &causedError{errUpstreamUnreachable, errors.New("its load balancer could not connect to the service")}
 
 // newProxy returns a proxy to the service. It passes on the Host header, but no hop-by-hop
 // headers. It cancels a request if the service sends nothing within the timeout.
@@ -55,12 +55,12 @@ func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *s
 		},
 		ModifyResponse: func(res *http.Response) error {
 			if reachedNoService(res) {
-				return errNoInstance
+				return errBalancerFoundNoInstance
 			}
 			g.cors.extendResponse(res, res.Request)
-			streamOf(res.Request.Context()).handleResponse(res)
+			streamCloserFrom(res.Request.Context()).handleResponse(res)
 			ctx := res.Request.Context()
-			if run, ok := idem.FromContext(ctx); ok && slices.Contains(callOf(ctx).noEffectStatuses, res.StatusCode) {
+			if run, ok := idem.FromContext(ctx); ok && slices.Contains(requestStateFrom(ctx).noEffectStatuses, res.StatusCode) {
 				return run.NoEffect()
 			}
 			return nil
@@ -80,26 +80,26 @@ func (g *Gateway) newProxy(upstream *url.URL, trusted *trustedProxies, logger *s
 func withKeyHeader(proxy http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if key := w.Header()[idemhttp.DefaultKeyHeader]; key != nil {
-			w = keyWriter{w, key}
+			w = keyHeaderWriter{w, key}
 		}
 		proxy.ServeHTTP(w, r)
 	})
 }
 
-// keyWriter adds the key to each response that lacks it.
-type keyWriter struct {
+// keyHeaderWriter adds the key to each response that lacks it.
+type keyHeaderWriter struct {
 	http.ResponseWriter
 
-	key []string
+	keyHeaderValues []string
 }
 
 // Unwrap gives [http.ResponseController] access to the connection.
-func (w keyWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w keyHeaderWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // WriteHeader implements [http.ResponseWriter].
-func (w keyWriter) WriteHeader(status int) {
+func (w keyHeaderWriter) WriteHeader(status int) {
 	if w.Header()[idemhttp.DefaultKeyHeader] == nil {
-		w.Header()[idemhttp.DefaultKeyHeader] = w.key
+		w.Header()[idemhttp.DefaultKeyHeader] = w.keyHeaderValues
 	}
 	w.ResponseWriter.WriteHeader(status)
 }
@@ -161,7 +161,7 @@ func (g *Gateway) handleUpstreamError(w http.ResponseWriter, r *http.Request, er
 	if protected {
 		idemhttp.ReportError(w, r, idem.Transient(err))
 		// NoEffect and DoNotRecord cannot fail while the handler is running.
-		if errors.Is(err, errUnreached) {
+		if errors.Is(err, errUpstreamUnreachable) {
 			_ = run.NoEffect()
 		} else {
 			_ = run.DoNotRecord()

@@ -21,11 +21,11 @@ func (g *Gateway) addRoute(route Route, h http.Handler, logger *slog.Logger) err
 	if err != nil {
 		return err
 	}
-	if err := register(new(http.ServeMux), pattern); err != nil {
+	if err := registerPatterns(new(http.ServeMux), pattern); err != nil {
 		return fmt.Errorf("%w: write a pattern such as \"POST /payments/{id}\"", err)
 	}
-	if register(&g.routes, pattern) != nil { // the error of ServeMux names lines of Go code, so it is replaced
-		other := slices.IndexFunc(g.patterns, func(other string) bool { return register(new(http.ServeMux), other, pattern) != nil })
+	if registerPatterns(&g.routes, pattern) != nil { // the error of ServeMux names lines of Go code, so it is replaced
+		other := slices.IndexFunc(g.patterns, func(other string) bool { return registerPatterns(new(http.ServeMux), other, pattern) != nil })
 		return fmt.Errorf("it conflicts with the route %q, because some requests match both and neither is more specific: "+
 			"remove one, or make one match only a part of the other's requests", g.patterns[other])
 	}
@@ -34,8 +34,8 @@ func (g *Gateway) addRoute(route Route, h http.Handler, logger *slog.Logger) err
 	return nil
 }
 
-// register adds patterns to a mux, which panics if one is invalid or conflicts with another.
-func register(mux *http.ServeMux, patterns ...string) (err error) {
+// registerPatterns adds patterns to a mux, which panics if one is invalid or conflicts with another.
+func registerPatterns(mux *http.ServeMux, patterns ...string) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%v", p)
@@ -60,13 +60,13 @@ func (r Route) pattern(logger *slog.Logger) (string, error) {
 	where := "/" + after
 
 	switch {
-	case method != "" && !isProtected(method) && !isSafe(method) && r.Key != keyIgnored:
+	case method != "" && !isProtectedMethod(method) && !isSafeMethod(method) && r.Key != keyIgnored:
 		return "", errors.New("write one of the methods POST, PUT, PATCH and DELETE, or no method for all four")
 	case strings.ContainsAny(host, "*^") || strings.Count(host, ":") == 1:
 		return "", errors.New(`write a host without scheme, port and wildcard, as in "POST shop.example/payments", or only the path`)
 	case cleanPath(where) != where:
 		return "", fmt.Errorf("write the path as %q", cleanPath(where))
-	case isSafe(method) && r.Key != keyIgnored:
+	case isSafeMethod(method) && r.Key != keyIgnored:
 		logger.Warn("the route protects nothing, because requests with its method need no key", "route", r.Match)
 	case host != "" && host != "localhost" && !strings.ContainsAny(host, ".:"):
 		logger.Warn("the route matches only requests to the host "+host+"; if you mean a path, write /"+host+where, "route", r.Match)
@@ -81,17 +81,17 @@ func (r Route) pattern(logger *slog.Logger) (string, error) {
 	return strings.TrimSpace(method + " " + host + where), nil
 }
 
-func isProtected(method string) bool {
+func isProtectedMethod(method string) bool {
 	return method == http.MethodPost || method == http.MethodPut || method == http.MethodPatch || method == http.MethodDelete
 }
 
-func isSafe(method string) bool {
+func isSafeMethod(method string) bool {
 	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions || method == http.MethodTrace
 }
 
-// match returns the pattern that matches the request. It cleans the path first, because the mux
+// matchPattern returns the pattern that matches the request. It cleans the path first, because the mux
 // would answer an unclean path with a redirect.
-func (g *Gateway) match(r *http.Request) string {
+func (g *Gateway) matchPattern(r *http.Request) string {
 	u, err := url.Parse(cleanPath(r.URL.EscapedPath()))
 	if err != nil {
 		u = r.URL
@@ -114,7 +114,7 @@ func cleanPath(p string) string {
 func (g *Gateway) newDefaultHandler(logger *slog.Logger) http.Handler {
 	var warn sync.Once
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if isProtected(r.Method) && r.Header.Get(idemhttp.DefaultKeyHeader) != "" {
+		if isProtectedMethod(r.Method) && r.Header.Get(idemhttp.DefaultKeyHeader) != "" {
 			warn.Do(func() {
 				logger.Warn("a request with a key matches no route, and is not protected; add a route, with key: ignored if that is intended",
 					"method", r.Method, "path", r.URL.Path)

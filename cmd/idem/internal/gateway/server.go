@@ -29,7 +29,7 @@ func (g *Gateway) Serve(ctx context.Context, c Config, logger *slog.Logger) erro
 		return fmt.Errorf("%w; choose another address for /healthz, /readyz and /metrics with --admin, or with admin: in the configuration file", err)
 	}
 	service := newServer(g, logger)
-	admin := newServer(g.admin(c, logger), logger)
+	admin := newServer(g.newAdminHandler(c, logger), logger)
 	failed := make(chan error, 2)
 	go func() { failed <- service.Serve(front) }()
 	go func() { failed <- admin.Serve(back) }()

@@ -23,10 +23,10 @@ func (e *upstreamError) ErrorType() string { return e.kind }
 var (
 	// errUpstreamTimeout means that the request was cancelled because the service sent nothing for too long.
 	errUpstreamTimeout = &upstreamError{"upstream_timeout", "the upstream sent nothing within the timeout"}
-	// errUnreached means that the request was never sent, because the connection or its TLS handshake failed.
-	errUnreached = &upstreamError{"upstream_unreached", "the upstream cannot be reached"}
-	// errUpstreamBroken means that the service may have read the request.
-	errUpstreamBroken = &upstreamError{"upstream_broken", "the connection to the upstream ended without a valid response"}
+	// errUpstreamUnreachable means that the request was never sent, because the connection or its TLS handshake failed.
+	errUpstreamUnreachable = &upstreamError{"upstream_unreached", "the upstream cannot be reached"}
+	// errUpstreamConnBroken means that the service may have read the request.
+	errUpstreamConnBroken = &upstreamError{"upstream_broken", "the connection to the upstream ended without a valid response"}
 )
 
 // causedError is an [upstreamError] with the error of the transport.
@@ -59,7 +59,7 @@ func (t *idleTimeoutTransport) RoundTrip(r *http.Request) (*http.Response, error
 		timer.Reset(t.idleTimeout)
 	}}
 	r = r.WithContext(httptrace.WithClientTrace(ctx, sent))
-	sending := &timerResettingBody{ReadCloser: r.Body, timer: timer, idleTimeout: t.idleTimeout, hasDeadline: callOf(ctx) != nil}
+	sending := &timerResettingBody{ReadCloser: r.Body, timer: timer, idleTimeout: t.idleTimeout, bodyHasReadDeadline: requestStateFrom(ctx) != nil}
 	if r.Body != nil {
 		r.Body = sending
 	}
@@ -73,11 +73,11 @@ func (t *idleTimeoutTransport) RoundTrip(r *http.Request) (*http.Response, error
 		cancel(nil)
 		// A dial can also fail after GotConn: the transport replaces an idle connection that it could not write to.
 		if op, ok := errors.AsType[*net.OpError](err); !connected.Load() || ok && op.Op == "dial" {
-			return nil, &causedError{errUnreached, err}
+			return nil, &causedError{errUpstreamUnreachable, err}
 		}
-		return nil, &causedError{errUpstreamBroken, err}
+		return nil, &causedError{errUpstreamConnBroken, err}
 	case res.StatusCode != http.StatusSwitchingProtocols: // otherwise the body is the connection itself
-		res.Body = &timedBody{res.Body, timer, t.idleTimeout, cancel}
+		res.Body = &timeoutResponseBody{res.Body, timer, t.idleTimeout, cancel}
 	}
 	return res, nil
 }
@@ -86,9 +86,9 @@ func (t *idleTimeoutTransport) RoundTrip(r *http.Request) (*http.Response, error
 type timerResettingBody struct {
 	io.ReadCloser
 
-	timer       *time.Timer
-	idleTimeout time.Duration
-	hasDeadline bool // the body is a [timedUpload], which has a read deadline, or is in memory
+	timer               *time.Timer
+	idleTimeout         time.Duration
+	bodyHasReadDeadline bool // the body is a [timeoutRequestBody], which has a read deadline, or is in memory
 
 	mu      sync.Mutex
 	stopped bool
@@ -98,7 +98,7 @@ type timerResettingBody struct {
 func (b *timerResettingBody) Read(p []byte) (int, error) {
 	// The timer would fire just before the read deadline of the body. HTTP/2 does not wait for this read, so the service would
 	// be blamed for a client that stalls.
-	if b.hasDeadline {
+	if b.bodyHasReadDeadline {
 		b.pauseTimer()
 	}
 	defer b.restartTimer()
@@ -128,8 +128,8 @@ func (b *timerResettingBody) stopTimer() {
 	b.timer.Stop()
 }
 
-// timedBody is a response body that cancels its request if a Read takes longer than the limit.
-type timedBody struct {
+// timeoutResponseBody is a response body that cancels its request if a Read takes longer than the limit.
+type timeoutResponseBody struct {
 	io.ReadCloser
 
 	timer       *time.Timer
@@ -138,14 +138,14 @@ type timedBody struct {
 }
 
 // Read implements [io.Reader].
-func (b *timedBody) Read(p []byte) (int, error) {
+func (b *timeoutResponseBody) Read(p []byte) (int, error) {
 	b.timer.Reset(b.readTimeout)
 	defer b.timer.Stop()
 	return b.ReadCloser.Read(p)
 }
 
 // Close implements [io.Closer].
-func (b *timedBody) Close() error {
+func (b *timeoutResponseBody) Close() error {
 	defer b.cancel(nil)
 	return b.ReadCloser.Close()
 }

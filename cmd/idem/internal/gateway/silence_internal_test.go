@@ -52,7 +52,7 @@ func TestWaitForTheBodyOfAProtectedRouteIsNoSilenceOfTheService(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx := t.Context()
 			if row.protected {
-				ctx = context.WithValue(ctx, callKey{}, &call{})
+				ctx = context.WithValue(ctx, requestStateKey{}, &requestState{})
 			}
 			transport := &idleTimeoutTransport{silentService{}, limit}
 			_, err := transport.RoundTrip(httptest.NewRequestWithContext(ctx, http.MethodPost, "/", row.body)) //nolint:bodyclose // there is no response

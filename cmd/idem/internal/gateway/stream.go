@@ -11,19 +11,19 @@ import (
 
 var errDraining = errors.New("the gateway is shutting down")
 
-// stream is a GET request that may turn out to be an event stream. Such a stream has no end and no key, and its client
+// streamCloser is a GET request that may turn out to be an event stream. Such a stream has no end and no key, and its client
 // connects again, so the drain does not wait for it.
-type stream struct {
-	draining context.Context //nolint:containedctx // see [Gateway]
-	end      func()
-	stop     func() bool // keeps the drain from calling end; nil if end is not registered for the drain
+type streamCloser struct {
+	draining    context.Context //nolint:containedctx // see [Gateway]
+	closeStream func()
+	unregister  func() bool // keeps the drain from calling end; nil if end is not registered for the drain
 }
 
-type streamKey struct{}
+type streamCloserKey struct{}
 
-// streamOf returns the stream of a GET request, or nil.
-func streamOf(ctx context.Context) *stream {
-	s, _ := ctx.Value(streamKey{}).(*stream)
+// streamCloserFrom returns the stream of a GET request, or nil.
+func streamCloserFrom(ctx context.Context) *streamCloser {
+	s, _ := ctx.Value(streamCloserKey{}).(*streamCloser)
 	return s
 }
 
@@ -39,35 +39,35 @@ func (g *Gateway) endStreamsOnDrain(proxy http.Handler) http.Handler {
 		}
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
-		s := &stream{draining: g.draining, end: func() {
+		s := &streamCloser{draining: g.draining, closeStream: func() {
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(finalWriteTimeout)) // fails only if the connection is closed
 			cancel(errDraining)
 		}}
-		s.endAtDrain(isEventStream(r.Header.Get("Accept"))) // some services send the header only with the first event
-		defer s.endAtDrain(false)
-		proxy.ServeHTTP(w, r.WithContext(context.WithValue(ctx, streamKey{}, s)))
+		s.setCloseOnDrain(isEventStream(r.Header.Get("Accept"))) // some services send the header only with the first event
+		defer s.setCloseOnDrain(false)
+		proxy.ServeHTTP(w, r.WithContext(context.WithValue(ctx, streamCloserKey{}, s)))
 	})
 }
 
 // handleResponse decides by the response whether the request is a stream. s may be nil.
-func (s *stream) handleResponse(res *http.Response) {
+func (s *streamCloser) handleResponse(res *http.Response) {
 	if s == nil {
 		return
 	}
 	endless := res.StatusCode == http.StatusOK && res.ContentLength < 0 && isEventStream(res.Header.Get("Content-Type"))
-	s.endAtDrain(endless)
+	s.setCloseOnDrain(endless)
 	if endless {
 		res.Body = &eventStreamBody{res.Body, s}
 	}
 }
 
-func (s *stream) endAtDrain(end bool) {
-	if s.stop != nil {
-		s.stop()
-		s.stop = nil
+func (s *streamCloser) setCloseOnDrain(end bool) {
+	if s.unregister != nil {
+		s.unregister()
+		s.unregister = nil
 	}
 	if end {
-		s.stop = context.AfterFunc(s.draining, s.end)
+		s.unregister = context.AfterFunc(s.draining, s.closeStream)
 	}
 }
 
@@ -80,13 +80,13 @@ func isEventStream(mediaType string) bool {
 type eventStreamBody struct {
 	io.ReadCloser
 
-	stream *stream
+	closer *streamCloser
 }
 
 // Read implements [io.Reader].
 func (e *eventStreamBody) Read(p []byte) (int, error) {
 	n, err := e.ReadCloser.Read(p)
-	if err != nil && e.stream.draining.Err() != nil {
+	if err != nil && e.closer.draining.Err() != nil {
 		err = io.EOF
 	}
 	return n, err

@@ -15,8 +15,8 @@ import (
 	"github.com/idem-go/idem/internal/syntax"
 )
 
-// setFrom calls set with the text of a YAML value, unless that is empty.
-func setFrom(node []byte, set func(text string) error) error {
+// setFromYAML calls set with the text of a YAML value, unless that is empty.
+func setFromYAML(node []byte, set func(text string) error) error {
 	var text string
 	if yaml.Unmarshal(node, &text) != nil { // a list or a mapping, which set refuses with its own error message
 		text = strings.TrimSpace(string(node))
@@ -28,7 +28,7 @@ func setFrom(node []byte, set func(text string) error) error {
 }
 
 func unmarshalDuration(d *time.Duration, node []byte) error {
-	return setFrom(node, func(text string) (err error) {
+	return setFromYAML(node, func(text string) (err error) {
 		*d, err = syntax.Duration(text)
 		return err
 	})
@@ -43,7 +43,7 @@ type Wait struct {
 
 // UnmarshalYAML implements [yaml.BytesUnmarshaler].
 func (w *Wait) UnmarshalYAML(node []byte) error {
-	return setFrom(node, func(text string) (err error) {
+	return setFromYAML(node, func(text string) (err error) {
 		w.isSet = true
 		w.Duration, err = syntax.Duration(text)
 		return err
@@ -54,7 +54,7 @@ func (w *Wait) UnmarshalYAML(node []byte) error {
 type Retention time.Duration
 
 // UnmarshalYAML implements [yaml.BytesUnmarshaler].
-func (r *Retention) UnmarshalYAML(node []byte) error { return setFrom(node, r.Set) }
+func (r *Retention) UnmarshalYAML(node []byte) error { return setFromYAML(node, r.Set) }
 
 // Set reads a retention.
 func (r *Retention) Set(text string) error {
@@ -92,7 +92,7 @@ func (s *Size) UnmarshalYAML(node []byte) error {
 	if text, _, _ := strings.Cut(strings.TrimSpace(string(node)), " #"); ambiguousThousandsPattern.MatchString(text) { // YAML reads 1.000 as 1
 		return s.Set(text)
 	}
-	return setFrom(node, s.Set)
+	return setFromYAML(node, s.Set)
 }
 
 // Set reads a size. It refuses spellings that mean different sizes to different people.
