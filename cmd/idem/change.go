@@ -44,19 +44,19 @@ func userName() string {
 	return u.Username
 }
 
-var doneText = fmt.Sprintf("Done. Programs with a local cache may return the old answer for up to %.0f s.", idem.LocalCacheAge.Seconds())
+var changeDoneMessage = fmt.Sprintf("Done. Programs with a local cache may return the old answer for up to %.0f s.", idem.LocalCacheAge.Seconds())
 
-// withWarning puts a warning, if there is one, before the confirmation prompt, and after the message that reports the
+// addWarningToMessages puts a warning, if there is one, before the confirmation prompt, and after the message that reports the
 // change. A user who passes --yes reads only that message.
-func withWarning(warning, question string) (warnedQuestion, done string) {
+func addWarningToMessages(warning, question string) (warnedQuestion, done string) {
 	if warning == "" {
-		return question, doneText
+		return question, changeDoneMessage
 	}
-	return warning + " " + question, doneText + "\n" + warning
+	return warning + " " + question, changeDoneMessage + "\n" + warning
 }
 
-// apply asks for confirmation, changes the record, and prints done.
-func (f *changeFlags) apply(cmd *cobra.Command, r *admin.Record, question, done string, change func(admin.Record) error) error {
+// confirmAndApply asks for confirmation, changes the record, and prints done.
+func (f *changeFlags) confirmAndApply(cmd *cobra.Command, r *admin.Record, question, done string, change func(admin.Record) error) error {
 	if !f.yes {
 		showRecord(cmd, r)
 		if err := confirm(cmd, question); err != nil {
@@ -116,17 +116,17 @@ moves money, it moves money again.
 A job of idem.Later that has not succeeded has no next call: forget deletes its only copy, and an unsent event is lost.
 To run such a job, use idem retry.
 
-` + findHelp,
+` + recordLookupHelp,
 		Example: `  idem forget pay-42 --operation payments --why "test payment"`,
 		Args:    requireKeyArg,
 	}
 	f := addChangeFlags(cmd)
-	withStore(cmd, &f.auditLog, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+	setRunWithStore(cmd, &f.auditLog, func(cmd *cobra.Command, args []string, s *admin.Store) error {
 		r, err := f.find(cmd, s, args[0])
 		if err != nil {
 			return err
 		}
-		question, done := withWarning(r.ForgetWarning(), "Delete this record, and let the next call run the function again?")
+		question, done := addWarningToMessages(r.ForgetWarning(), "Delete this record, and let the next call run the function again?")
 		switch {
 		case r.Unsent():
 			question = "This is the only copy of an unsent job of idem.Later; idem retry would run it. Delete it, so that it never runs?"
@@ -135,7 +135,7 @@ To run such a job, use idem retry.
 			question = "This is the only copy of a job of idem.Later, which may not have sent its event. Delete it, so that it never runs again?"
 			done = "Done. The only copy of a job of idem.Later is deleted with its input. If it had not sent its event, that is lost."
 		}
-		return f.apply(cmd, &r, question, done, func(r admin.Record) error {
+		return f.confirmAndApply(cmd, &r, question, done, func(r admin.Record) error {
 			return s.Forget(cmd.Context(), r, f.reason)
 		})
 	})

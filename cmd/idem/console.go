@@ -33,7 +33,7 @@ With --actions, you can also record what happened to a key, run jobs of idem.Lat
 	actions := flags.Bool("actions", false, "let the page change records")
 	who := flags.String("who", userName(), "your name, for the audit log")
 	audit := flags.String("audit-log", "", "also append the audit log to this file")
-	withDriver(cmd, audit, func(cmd *cobra.Command, _ []string, d driver.Driver, log *slog.Logger) error {
+	setRunWithDriver(cmd, audit, func(cmd *cobra.Command, _ []string, d driver.Driver, log *slog.Logger) error {
 		opts := []console.Option{console.WithLogger(log)}
 		if *results {
 			opts = append(opts, console.WithResults())

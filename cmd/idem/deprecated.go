@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// withTwoDashes rewrites the flags of `idem serve` that have one dash, such as -listen. It leaves their values alone.
-func withTwoDashes(args []string) []string {
+// rewriteSingleDashFlags rewrites the flags of `idem serve` that have one dash, such as -listen. It leaves their values alone.
+func rewriteSingleDashFlags(args []string) []string {
 	if len(args) == 0 || args[0] != "serve" {
 		return args
 	}

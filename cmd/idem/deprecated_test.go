@@ -13,7 +13,7 @@ func TestServeAcceptsFlagsWithOneDash(t *testing.T) {
 		"serve -h -unknown":                     "serve -h -unknown",
 		"show -store":                           "show -store",
 	} {
-		if got := strings.Join(withTwoDashes(strings.Fields(given)), " "); got != want {
+		if got := strings.Join(rewriteSingleDashFlags(strings.Fields(given)), " "); got != want {
 			t.Errorf("%s: got %q, want %q", given, got, want)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/idem-go/idem/internal/syntax"
 )
 
-// maxClockGap is how far the store's clock may differ from this machine's before doctor warns.
-const maxClockGap = time.Minute
+// maxClockSkew is how far the store's clock may differ from this machine's before doctor warns.
+const maxClockSkew = time.Minute
 
 func doctorCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -33,7 +33,7 @@ this machine's. Below the table, it says what to change. Its exit status is then
 	only := cmd.Flags().StringSlice("guarantee", nil, "check only for this guarantee: "+strings.Join(names, ", ")+" (default all)")
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	_ = cmd.RegisterFlagCompletionFunc("guarantee", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp))
-	withStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
+	setRunWithStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
 		for i, name := range *only {
 			(*only)[i] = syntax.Word(name)
 			if !slices.Contains(names, (*only)[i]) {
@@ -47,7 +47,7 @@ this machine's. Below the table, it says what to change. Its exit status is then
 		h.Guarantees = slices.DeleteFunc(h.Guarantees, func(f admin.Fitness) bool {
 			return len(*only) > 0 && !slices.Contains(*only, guaranteeName(f.Guarantee))
 		})
-		addUnsupported(&h, *only)
+		addUnsupportedGuarantees(&h, *only)
 		if *asJSON {
 			err = printJSON(cmd.OutOrStdout(), toHealthJSON(&h))
 		} else {
@@ -61,8 +61,8 @@ this machine's. Below the table, it says what to change. Its exit status is then
 	return cmd
 }
 
-// addUnsupported adds a problem for each of the named guarantees that the store does not have.
-func addUnsupported(h *admin.Health, names []string) {
+// addUnsupportedGuarantees adds a problem for each of the named guarantees that the store does not have.
+func addUnsupportedGuarantees(h *admin.Health, names []string) {
 	for _, g := range []driver.Guarantee{driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce} {
 		supported := slices.ContainsFunc(h.Guarantees, func(f admin.Fitness) bool { return f.Guarantee == g })
 		if !supported && slices.Contains(names, guaranteeName(g)) {
@@ -74,16 +74,16 @@ func addUnsupported(h *admin.Health, names []string) {
 
 // healthJSON is the result of doctor in the form that --json prints.
 type healthJSON struct {
-	Version      string        `json:"version"`
-	Store        string        `json:"store"`
-	Fit          bool          `json:"fit"`
-	RoundTripMS  float64       `json:"roundTripMs"`
-	ClockAheadMS float64       `json:"clockAheadMs"`
-	Problem      string        `json:"problem,omitempty"`
-	Guarantees   []fitnessJSON `json:"guarantees"`
+	Version      string               `json:"version"`
+	Store        string               `json:"store"`
+	Fit          bool                 `json:"fit"`
+	RoundTripMS  float64              `json:"roundTripMs"`
+	ClockAheadMS float64              `json:"clockAheadMs"`
+	Problem      string               `json:"problem,omitempty"`
+	Guarantees   []guaranteeCheckJSON `json:"guarantees"`
 }
 
-type fitnessJSON struct {
+type guaranteeCheckJSON struct {
 	Guarantee string   `json:"guarantee"`
 	Fit       bool     `json:"fit"`
 	Problem   string   `json:"problem,omitempty"`
@@ -96,7 +96,7 @@ func toHealthJSON(h *admin.Health) healthJSON {
 		RoundTripMS: milliseconds(h.RoundTrip), ClockAheadMS: milliseconds(h.ClockAhead),
 	}
 	for _, f := range h.Guarantees {
-		v.Guarantees = append(v.Guarantees, fitnessJSON{guaranteeName(f.Guarantee), f.Problem == "", f.Problem, f.Warnings})
+		v.Guarantees = append(v.Guarantees, guaranteeCheckJSON{guaranteeName(f.Guarantee), f.Problem == "", f.Problem, f.Warnings})
 	}
 	return v
 }
@@ -133,7 +133,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 		}
 	}
 	add(h.Problem)
-	if h.ClockAhead.Abs() > maxClockGap {
+	if h.ClockAhead.Abs() > maxClockSkew {
 		add("The clocks differ. Leases do not depend on that, but the times that you see do: synchronize both machines.")
 	}
 	t.Render()

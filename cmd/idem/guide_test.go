@@ -21,7 +21,7 @@ func TestFileInTheGuideIsValid(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "idem.yaml")
 	testenv.Must(t, os.WriteFile(path, []byte(example), 0o600))
-	c, err := completeConfig(gateway.Config{Listen: "127.0.0.1:1"}, path)
+	c, err := fillUnsetConfig(gateway.Config{Listen: "127.0.0.1:1"}, path)
 	testenv.Must(t, err)
 	if c.Listen != "127.0.0.1:1" || c.Upstream == "" || len(c.Routes) < 2 || c.Routes[0].Match == "" {
 		t.Errorf("the configuration file of the guide was read as %+v", c)

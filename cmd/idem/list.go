@@ -42,7 +42,7 @@ statement, so that takes a while on a large table.
 	flags.StringVar(&p.After, "after", "", `show the next page: give the value of "next" that --json has printed`)
 	asJSON := flags.Bool("json", false, "print JSON")
 	_ = cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(statusNames(), cobra.ShellCompDirectiveNoFileComp))
-	withStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
+	setRunWithStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
 		if p.Status = admin.Status(syntax.Word(*status)); p.Status != "" && !p.Status.Known() {
 			return fmt.Errorf("%q is no status: use %s", *status, strings.Join(statusNames(), ", "))
 		}

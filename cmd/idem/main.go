@@ -36,7 +36,7 @@ const (
 // run runs a command and returns the exit status.
 func run(ctx context.Context, args []string, in io.Reader, out, stderr io.Writer) int {
 	root := rootCommand()
-	root.SetArgs(withTwoDashes(args))
+	root.SetArgs(rewriteSingleDashFlags(args))
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(stderr)
@@ -44,7 +44,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, stderr io.Writer
 	if err == nil {
 		return exitDone
 	}
-	if errors.Is(err, errLogged) {
+	if errors.Is(err, errAlreadyLogged) {
 		return exitFailed
 	}
 	text := admin.PrintableLines(strings.ReplaceAll(err.Error(), "\t", "  ")) // the error may quote a store or a server
@@ -75,9 +75,9 @@ type actionError struct{ error }
 
 func (e actionError) Unwrap() error { return e.error }
 
-// action turns f into the function that a command runs. It wraps the errors of f in actionError, to
+// wrapInActionError turns f into the function that a command runs. It wraps the errors of f in actionError, to
 // distinguish them from usage errors.
-func action(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
+func wrapInActionError(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := f(cmd, args); err != nil {
 			return actionError{err}

@@ -27,7 +27,7 @@ On MongoDB it creates the collection and its indexes, and behind a router it sha
 	}
 	printOnly := cmd.Flags().Bool("print", false, "print the SQL of all schema versions, also of applied ones, and change nothing")
 	address := addStoreFlag(cmd)
-	cmd.RunE = action(func(cmd *cobra.Command, _ []string) error {
+	cmd.RunE = wrapInActionError(func(cmd *cobra.Command, _ []string) error {
 		url, err := address()
 		if err != nil {
 			return err
@@ -87,7 +87,7 @@ You can interrupt it at any time.`,
 		Args:    requireNoArgs,
 	}
 	scan := cmd.Flags().Bool("scan", false, "also read all records, to erase the expired results that earlier versions of idem have stored")
-	withStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
+	setRunWithStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
 		progress := func(int) {}
 		if file, ok := cmd.ErrOrStderr().(*os.File); ok && term.IsTerminal(int(file.Fd())) {
 			bar := progressbar.NewOptions(-1, // the number of records is not known in advance

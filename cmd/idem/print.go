@@ -53,27 +53,27 @@ func newTable(w io.Writer) table.Writer {
 
 // recordJSON is a record in the form that --json prints.
 type recordJSON struct {
-	Operation    string         `json:"operation"`
-	Scopes       []string       `json:"scopes,omitempty"`
-	Key          string         `json:"key"`
-	Status       string         `json:"status"`
-	Guarantee    string         `json:"guarantee"`
-	Fence        int64          `json:"fence"`
-	Attempt      int            `json:"attempt"`
-	Owner        string         `json:"owner,omitempty"`
-	ClaimedAt    time.Time      `json:"claimedAt"`
-	EndedAt      *time.Time     `json:"endedAt,omitempty"`
-	LeaseSeconds float64        `json:"leaseSeconds,omitempty"`
-	KeptSeconds  float64        `json:"keptSeconds,omitempty"`
-	KeptForever  bool           `json:"keptForever,omitempty"`
-	Outcome      *outcomeJSON   `json:"outcome,omitempty"`
-	Steps        []stepJSON     `json:"steps,omitempty"`
-	Call         *laterCallJSON `json:"call,omitempty"`
-	Note         string         `json:"note,omitempty"`
+	Operation    string       `json:"operation"`
+	Scopes       []string     `json:"scopes,omitempty"`
+	Key          string       `json:"key"`
+	Status       string       `json:"status"`
+	Guarantee    string       `json:"guarantee"`
+	Fence        int64        `json:"fence"`
+	Attempt      int          `json:"attempt"`
+	Owner        string       `json:"owner,omitempty"`
+	ClaimedAt    time.Time    `json:"claimedAt"`
+	EndedAt      *time.Time   `json:"endedAt,omitempty"`
+	LeaseSeconds float64      `json:"leaseSeconds,omitempty"`
+	KeptSeconds  float64      `json:"keptSeconds,omitempty"`
+	KeptForever  bool         `json:"keptForever,omitempty"`
+	Outcome      *outcomeJSON `json:"outcome,omitempty"`
+	Steps        []stepJSON   `json:"steps,omitempty"`
+	Call         *jobJSON     `json:"call,omitempty"`
+	Note         string       `json:"note,omitempty"`
 }
 
-// laterCallJSON is a job of idem.Later that has not succeeded.
-type laterCallJSON struct {
+// jobJSON is a job of idem.Later that has not succeeded.
+type jobJSON struct {
 	StoredAt   time.Time    `json:"storedAt"`
 	NextTry    time.Time    `json:"nextTry,omitzero"`
 	LastError  *outcomeJSON `json:"lastError,omitempty"`
@@ -111,7 +111,7 @@ func toRecordJSON(r *admin.Record) recordJSON {
 	}
 	v.Outcome = toOutcomeJSON(r.Outcome)
 	if c := r.Call; c != nil {
-		v.Call = &laterCallJSON{
+		v.Call = &jobJSON{
 			StoredAt: c.StoredAt.UTC(), NextTry: c.NextTry, LastError: toOutcomeJSON(c.LastError), FailedAt: c.FailedAt,
 			Input: toOutcomeJSON(c.Input), DeadLetter: c.DeadLetter,
 		}

@@ -46,7 +46,7 @@ request whose response contains a new number or time after each run.`,
 	timeout := flags.Duration("timeout", 30*time.Second, "how long to wait for a response")
 	yes := flags.BoolP("yes", "y", false, "do not ask for confirmation")
 	asJSON := flags.Bool("json", false, "print JSON")
-	cmd.RunE = action(func(cmd *cobra.Command, args []string) error {
+	cmd.RunE = wrapInActionError(func(cmd *cobra.Command, args []string) error {
 		t.URL, t.Client = args[0], probeClient(*timeout)
 		if t.Parallel < 2 {
 			return errors.New("--parallel must be 2 or more")

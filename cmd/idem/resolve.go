@@ -24,20 +24,20 @@ For any other key, write the result as idem show prints one, or as encoding/json
 For an MCP tool, write its output. For a function that returns no result, write null. If a program cannot read the
 result, its calls return idem.ErrUnreadable until you replace it. The function does not run again.
 
-` + findHelp,
+` + recordLookupHelp,
 		Example: `  idem resolve pay-42 --http-status 201 --http-body '{"id":"ch_7"}' --why "found in the bank's list"
   idem resolve pay-42 --succeeded '{"id":"ch_7","cents":500}' --why "found in the bank's list"
   idem resolve pay-42 --not-run --why "the bank does not know it"
   idem resolve pay-42 --replace --failed "card declined" --why "ticket 7"`,
 		Args: requireKeyArg,
 	}
-	found := addFindingFlags(cmd)
+	found := addOutcomeFlags(cmd)
 	replace := cmd.Flags().Bool("replace", false, "replace the outcome that the key has; with --yes, this needs --fence")
 	unchecked := cmd.Flags().Bool("no-check", false, "do not check whether the key is that of an HTTP request")
 	f := addChangeFlags(cmd)
 
-	withStore(cmd, &f.auditLog, func(cmd *cobra.Command, args []string, s *admin.Store) error {
-		finding, question, err := found.finding(cmd)
+	setRunWithStore(cmd, &f.auditLog, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+		finding, question, err := found.toFinding(cmd)
 		if err != nil {
 			return err
 		}
@@ -58,19 +58,19 @@ result, its calls return idem.ErrUnreadable until you replace it. The function d
 		if err != nil {
 			return err
 		}
-		done := doneText
+		done := changeDoneMessage
 		if finding.Ends() {
-			question, done = withWarning(r.EndWarning(), question)
+			question, done = addWarningToMessages(r.EndWarning(), question)
 		}
-		return f.apply(cmd, &r, question, done, func(r admin.Record) error {
-			return withFlagAdvice(record(cmd.Context(), r, finding, f.reason), &r)
+		return f.confirmAndApply(cmd, &r, question, done, func(r admin.Record) error {
+			return addFlagHintToError(record(cmd.Context(), r, finding, f.reason), &r)
 		})
 	})
 	return cmd
 }
 
-// withFlagAdvice adds a hint about the flags to use to an error from resolving r.
-func withFlagAdvice(err error, r *admin.Record) error {
+// addFlagHintToError adds a hint about the flags to use to an error from resolving r.
+func addFlagHintToError(err error, r *admin.Record) error {
 	switch {
 	case errors.Is(err, admin.ErrNotUnknown) && r.Status.Ended():
 		return fmt.Errorf("%w; to correct it, add --replace --fence %d", err, r.Fence)
@@ -80,8 +80,8 @@ func withFlagAdvice(err error, r *admin.Record) error {
 	return err
 }
 
-// findingFlags are the flags that state the outcome of a key.
-type findingFlags struct {
+// outcomeFlags are the flags that state the outcome of a key.
+type outcomeFlags struct {
 	succeeded string
 	failed    string
 	notRun    bool
@@ -92,8 +92,8 @@ type findingFlags struct {
 	bodyFile string
 }
 
-func addFindingFlags(cmd *cobra.Command) *findingFlags {
-	f := new(findingFlags)
+func addOutcomeFlags(cmd *cobra.Command) *outcomeFlags {
+	f := new(outcomeFlags)
 	flags := cmd.Flags()
 	flags.StringVar(&f.succeeded, "succeeded", "", "the function succeeded with this result, in JSON")
 	flags.StringVar(&f.failed, "failed", "", "the function failed with this text")
@@ -109,11 +109,11 @@ func addFindingFlags(cmd *cobra.Command) *findingFlags {
 	return f
 }
 
-// finding returns the outcome that the flags state, and the prompt with which the user confirms it.
-func (f *findingFlags) finding(cmd *cobra.Command) (finding admin.Finding, question string, err error) {
+// toFinding returns the outcome that the flags state, and the prompt with which the user confirms it.
+func (f *outcomeFlags) toFinding(cmd *cobra.Command) (finding admin.Finding, question string, err error) {
 	switch given := cmd.Flags().Changed; {
 	case given("http-status"):
-		return f.response()
+		return f.toHTTPFinding()
 	case given("http-header"), given("http-body"), given("http-body-file"):
 		return finding, "", errors.New("the headers and the body of a response need --http-status")
 	case given("succeeded"):
@@ -131,7 +131,7 @@ func (f *findingFlags) finding(cmd *cobra.Command) (finding admin.Finding, quest
 	return admin.FoundNotRun(), "Let the next call run the function?", nil
 }
 
-func (f *findingFlags) response() (finding admin.Finding, question string, err error) {
+func (f *outcomeFlags) toHTTPFinding() (finding admin.Finding, question string, err error) {
 	body := []byte(f.body)
 	if f.bodyFile != "" {
 		if body, err = os.ReadFile(f.bodyFile); err != nil {

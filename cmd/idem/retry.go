@@ -24,12 +24,12 @@ idem.WithDeadLetterInput.
 
 An event often has the key of its request. retry passes over records that are not jobs of idem.Later.
 
-` + findHelp,
+` + recordLookupHelp,
 		Example: `  idem retry order-7 --why "the topic exists now"
   idem retry --operation events --function announce --why "the broker is back"`,
 	}
 	f := addChangeFlags(cmd)
-	f.record.onlyLater = true
+	f.record.onlyJobs = true
 	function := cmd.Flags().String("function", "", "instead of a key: the name of a job handler, as passed to idem.Later")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		given := cmd.Flags().Changed
@@ -46,7 +46,7 @@ An event often has the key of its request. retry passes over records that are no
 		return nil
 	}
 
-	withStore(cmd, &f.auditLog, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+	setRunWithStore(cmd, &f.auditLog, func(cmd *cobra.Command, args []string, s *admin.Store) error {
 		if len(args) == 0 {
 			return f.retryAll(cmd, s, *function)
 		}
@@ -61,9 +61,8 @@ An event often has the key of its request. retry passes over records that are no
 		case !r.Unsent():
 			return fmt.Errorf("%w: the status of this record is %s", admin.ErrNotUnsent, r.Status)
 		}
-		return f.apply(cmd, &r, "Let Resume run this job now?", "Done. The job is due now, and Operation.Resume runs it.", func(r admin.Record) error {
-			return s.Retry(cmd.Context(), r, f.reason)
-		})
+		return f.confirmAndApply(cmd, &r, "Let Resume run this job now?", "Done. The job is due now, and Operation.Resume runs it.",
+			func(r admin.Record) error { return s.Retry(cmd.Context(), r, f.reason) })
 	})
 	return cmd
 }

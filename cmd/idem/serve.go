@@ -32,8 +32,8 @@ requests. docs/how-to/run-the-gateway.md describes it.`,
 	}
 	var c gateway.Config
 	file := addServeFlags(cmd.Flags(), &c)
-	cmd.RunE = action(func(cmd *cobra.Command, _ []string) error {
-		c, err := completeConfig(c, *file)
+	cmd.RunE = wrapInActionError(func(cmd *cobra.Command, _ []string) error {
+		c, err := fillUnsetConfig(c, *file)
 		if err != nil {
 			return err
 		}
@@ -51,15 +51,15 @@ func serve(ctx context.Context, c gateway.Config, stderr io.Writer) error {
 		logger := slog.New(slog.NewJSONHandler(stderr, &slog.HandlerOptions{ReplaceAttr: durationAsText}))
 		if err := runGateway(ctx, c, logger); err != nil {
 			logger.Error("the gateway has failed", "error", err)
-			return errLogged
+			return errAlreadyLogged
 		}
 		return nil
 	}
 	return fmt.Errorf("there is no log format %q: use text or json", c.LogFormat)
 }
 
-// errLogged ends a command that has logged its error, so that no line of plain text follows lines of JSON.
-var errLogged = errors.New("the error is in the log")
+// errAlreadyLogged ends a command that has logged its error, so that no line of plain text follows lines of JSON.
+var errAlreadyLogged = errors.New("the error is in the log")
 
 // durationAsText writes a duration with its unit, instead of as a number of nanoseconds.
 func durationAsText(_ []string, a slog.Attr) slog.Attr {
@@ -176,9 +176,9 @@ func (f *durationFlag) String() string {
 // Type implements [pflag.Value].
 func (*durationFlag) Type() string { return "duration" }
 
-// completeConfig adds the settings that the flags leave out. It takes them from the file, then from
+// fillUnsetConfig adds the settings that the flags leave out. It takes them from the file, then from
 // the environment, and then from the defaults.
-func completeConfig(c gateway.Config, path string) (gateway.Config, error) {
+func fillUnsetConfig(c gateway.Config, path string) (gateway.Config, error) {
 	c = c.Tidy()
 	if path != "" {
 		file, err := os.ReadFile(path) //nolint:gosec // the user chooses the file

@@ -21,7 +21,7 @@ func showCommand() *cobra.Command {
 		Use:   "show KEY",
 		Short: "Show a record and its result",
 		Long: "show prints all that the store knows about a key, with the stored result as JSON. For a job of idem.Later\n" +
-			"that has not succeeded, it also prints the last error, the next try and the input.\n\n" + findHelp,
+			"that has not succeeded, it also prints the last error, the next try and the input.\n\n" + recordLookupHelp,
 		Example: "  idem show pay-42 --store postgres://idem@db/idem --operation payments",
 		Args:    requireKeyArg,
 	}
@@ -31,7 +31,7 @@ func showCommand() *cobra.Command {
 		"print only the key that the function has passed on to another service for this purpose (Attempt.DownstreamKey)")
 	steps := cmd.Flags().StringArray("step", nil,
 		"with --purpose: the step that has passed the key on (Attempt.StepKey); repeat it for nested steps, outermost first")
-	withStore(cmd, nil, func(cmd *cobra.Command, args []string, s *admin.Store) error {
+	setRunWithStore(cmd, nil, func(cmd *cobra.Command, args []string, s *admin.Store) error {
 		if len(*steps) > 0 && !cmd.Flags().Changed("purpose") {
 			return errors.New("--step names the step of a key that was passed on: add --purpose")
 		}
@@ -64,7 +64,7 @@ func requireKeyArg(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-const findHelp = `Without --operation, idem searches the whole store for the key. It also does that if you leave out --scope and the
+const recordLookupHelp = `Without --operation, idem searches the whole store for the key. It also does that if you leave out --scope and the
 operation has the key only in a scope. If there is one such record, or one with the fence of --fence, idem uses it. The
 search takes some seconds if the store has a million records. A change with --operation and --yes needs the scopes of
 the record, or its fence. If several records have the key, nothing is changed until you select one.`
@@ -75,7 +75,7 @@ type recordFlags struct {
 	scopes    []string
 	fence     int64
 
-	onlyLater bool // the command changes only jobs of idem.Later, so it ignores other records with the same key
+	onlyJobs bool // the command changes only jobs of idem.Later, so it ignores other records with the same key
 }
 
 func addRecordFlags(cmd *cobra.Command) *recordFlags {
@@ -87,9 +87,9 @@ func addRecordFlags(cmd *cobra.Command) *recordFlags {
 	return f
 }
 
-// maxCandidates limits how many records with the same key are searched for a fence. There can be many, because each tenant
+// maxRecordsWithSameKey limits how many records with the same key are searched for a fence. There can be many, because each tenant
 // may have the key "1".
-const maxCandidates = 100_000
+const maxRecordsWithSameKey = 100_000
 
 // find returns the record of a key. It searches the whole store if the flags do not identify the
 // record.
@@ -109,15 +109,15 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 			return r, err
 		}
 	}
-	page, err := s.List(cmd.Context(), admin.ListParams{Operation: f.operation, Key: key, Scan: admin.ScanAll, Limit: maxCandidates})
+	page, err := s.List(cmd.Context(), admin.ListParams{Operation: f.operation, Key: key, Scan: admin.ScanAll, Limit: maxRecordsWithSameKey})
 	if err != nil {
 		return admin.Record{}, err
 	}
 	if i := slices.IndexFunc(page.Records, f.hasFence); i >= 0 && !slices.ContainsFunc(page.Records[i+1:], f.hasFence) {
 		return s.Show(cmd.Context(), page.Records[i].Stored)
 	}
-	if f.onlyLater {
-		keepOnlyLaterCalls(&page)
+	if f.onlyJobs {
+		keepOnlyJobRecords(&page)
 	}
 	switch len(page.Records) {
 	case 0:
@@ -135,9 +135,9 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 
 func (f *recordFlags) hasFence(r admin.Record) bool { return f.fence != 0 && r.Fence == f.fence }
 
-// keepOnlyLaterCalls removes the records that are not jobs of idem.Later from a page that has such a job. It does not
+// keepOnlyJobRecords removes the records that are not jobs of idem.Later from a page that has such a job. It does not
 // change a page that lacks some of the records that were found.
-func keepOnlyLaterCalls(page *admin.Page) {
+func keepOnlyJobRecords(page *admin.Page) {
 	calls := slices.DeleteFunc(slices.Clone(page.Records), func(r admin.Record) bool { return r.Function() == "" })
 	if len(calls) > 0 && page.Found == len(page.Records) {
 		page.Records, page.Found = calls, len(calls)
@@ -205,13 +205,13 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 		row("note", o.Problem)
 	}
 	if r.Call != nil {
-		showCall(r.Call, row)
+		addJobRows(r.Call, row)
 	}
 	t.Render()
 }
 
-// showCall adds the rows about a job of idem.Later.
-func showCall(c *admin.Call, row func(name string, value any)) {
+// addJobRows adds the rows about a job of idem.Later.
+func addJobRows(c *admin.Call, row func(name string, value any)) {
 	row("stored", formatTime(c.StoredAt))
 	if o := c.LastError; o != nil {
 		row("last error", o.Failure+o.Problem)

@@ -32,18 +32,18 @@ func addStoreFlag(cmd *cobra.Command) func() (string, error) {
 	}
 }
 
-// withStore makes a command run f with the store that the flag --store selects. Changes to
+// setRunWithStore makes a command run f with the store that the flag --store selects. Changes to
 // records are logged to the standard error, and to the file that auditLog names.
-func withStore(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Command, args []string, s *admin.Store) error) {
-	withDriver(cmd, auditLog, func(cmd *cobra.Command, args []string, d driver.Driver, log *slog.Logger) error {
+func setRunWithStore(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Command, args []string, s *admin.Store) error) {
+	setRunWithDriver(cmd, auditLog, func(cmd *cobra.Command, args []string, d driver.Driver, log *slog.Logger) error {
 		return f(cmd, args, admin.New(d, admin.LogTo(log)))
 	})
 }
 
-// withDriver is like withStore, but f gets the driver of the store.
-func withDriver(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Command, args []string, d driver.Driver, log *slog.Logger) error) {
+// setRunWithDriver is like setRunWithStore, but f gets the driver of the store.
+func setRunWithDriver(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Command, args []string, d driver.Driver, log *slog.Logger) error) {
 	address := addStoreFlag(cmd)
-	cmd.RunE = action(func(cmd *cobra.Command, args []string) error {
+	cmd.RunE = wrapInActionError(func(cmd *cobra.Command, args []string) error {
 		url, err := address()
 		if err != nil {
 			return err
