@@ -22,8 +22,8 @@ import (
 
 // The first byte distinguishes a nil message from an empty one.
 const (
-	absent  = 0
-	present = 1
+	prefixNilMessage = 0
+	prefixMessage    = 1
 )
 
 type protobuf struct{}
@@ -31,7 +31,7 @@ type protobuf struct{}
 // New returns the codec, which is named "protobuf".
 func New() codec.Codec { return protobuf{} }
 
-var errForeignEncoding = errors.New("protobuf: the stored bytes were not written by this codec")
+var errNotWrittenByCodec = errors.New("protobuf: the stored bytes were not written by this codec")
 
 func (protobuf) Name() string { return "protobuf" }
 
@@ -41,9 +41,9 @@ func (p protobuf) Append(dst []byte, v any) ([]byte, error) {
 		return nil, err
 	}
 	if !m.ProtoReflect().IsValid() {
-		return append(dst, absent), nil
+		return append(dst, prefixNilMessage), nil
 	}
-	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(append(dst, present), m)
+	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(append(dst, prefixMessage), m)
 }
 
 func (p protobuf) Decode(data []byte, v any) error {
@@ -51,10 +51,10 @@ func (p protobuf) Decode(data []byte, v any) error {
 		return err
 	}
 	switch {
-	case len(data) == 1 && data[0] == absent:
+	case len(data) == 1 && data[0] == prefixNilMessage:
 		return nil
-	case len(data) == 0 || data[0] != present:
-		return errForeignEncoding
+	case len(data) == 0 || data[0] != prefixMessage:
+		return errNotWrittenByCodec
 	}
 	target := reflect.ValueOf(v).Elem()
 	target.Set(reflect.New(target.Type().Elem()))
