@@ -28,8 +28,8 @@ const (
 
 // The first byte of the stored form says whether the rest is compressed.
 const (
-	plain      = 0
-	compressed = 1
+	prefixUncompressed = 0
+	prefixCompressed   = 1
 )
 
 // ErrTooLarge means that an outcome is larger than [WithMaxSize] allows.
@@ -85,19 +85,19 @@ func (t *transform) Seal(dst, outcome, _ []byte) ([]byte, error) {
 	}
 	if len(outcome) >= t.threshold {
 		start := len(dst)
-		if packed := t.enc.EncodeAll(outcome, append(dst, compressed)); len(packed)-start <= len(outcome) {
+		if packed := t.enc.EncodeAll(outcome, append(dst, prefixCompressed)); len(packed)-start <= len(outcome) {
 			return packed, nil
 		}
 	}
-	return append(append(dst, plain), outcome...), nil
+	return append(append(dst, prefixUncompressed), outcome...), nil
 }
 
 // Open implements [codec.Transform].
 func (t *transform) Open(dst, stored, _ []byte) ([]byte, error) {
 	switch {
-	case len(stored) == 0 || stored[0] > compressed:
+	case len(stored) == 0 || stored[0] > prefixCompressed:
 		return nil, errors.New("zstd: the outcome was not written by this package")
-	case stored[0] == plain:
+	case stored[0] == prefixUncompressed:
 		return append(dst, stored[1:]...), nil
 	}
 	var head zstd.Header
