@@ -21,8 +21,8 @@ const (
 	actionRetryAll  = "retry-all"
 )
 
-// forgotUnsentMessageKey is the key of the message in doneMessages that is shown after an unsent job was deleted.
-const forgotUnsentMessageKey = "forget-unsent"
+// unsentJobDeletedMessageKey is the key of the message in successMessageByAction that is shown after an unsent job was deleted.
+const unsentJobDeletedMessageKey = "forget-unsent"
 
 // changeForm is what a user fills in to change a record.
 type changeForm struct {
@@ -49,8 +49,8 @@ func readForm(r *http.Request) changeForm {
 	}
 }
 
-// finding returns the outcome of the key that the user has entered in the form. Its errors are shown to the user.
-func (f changeForm) finding() (admin.Finding, error) {
+// toFinding returns the outcome of the key that the user has entered in the form. Its errors are shown to the user.
+func (f changeForm) toFinding() (admin.Finding, error) {
 	switch {
 	case f.Action == actionSucceeded:
 		return admin.FoundSuccess([]byte(f.Result))
@@ -70,17 +70,17 @@ func (f changeForm) finding() (admin.Finding, error) {
 	return admin.Finding{}, errors.New("choose what happened")
 }
 
-// doneMessages contains the messages that are shown after a change, by action.
-var doneMessages = map[string]string{
+// successMessageByAction contains the messages that are shown after a change, by action.
+var successMessageByAction = map[string]string{
 	actionSucceeded: "The result is recorded. Callers get it from now on.",
 	actionFailed:    "The failure is recorded. Callers get it from now on.",
 	actionResponse:  "The response is recorded. Clients get it from now on.",
 	actionNotRun:    "It is recorded that the function has not run. The next call runs it.",
 	actionForget: "The record is deleted. The next call runs the function. Programs with a local cache may return the old outcome for up to " +
 		idem.LocalCacheAge.String() + ".",
-	forgotUnsentMessageKey: "The job is deleted with its input, and will never run.",
-	actionRetry:            "The job is due now, and Operation.Resume runs it.",
-	actionRetryAll:         "The waiting jobs of the handler are due now, and Operation.Resume runs them.",
+	unsentJobDeletedMessageKey: "The job is deleted with its input, and will never run.",
+	actionRetry:                "The job is due now, and Operation.Resume runs it.",
+	actionRetryAll:             "The waiting jobs of the handler are due now, and Operation.Resume runs them.",
 }
 
 // handleChangeForm handles a submitted form. The first time, it asks for confirmation. Once the user has
@@ -91,7 +91,7 @@ func (h *handler) handleChangeForm(r *http.Request) (response, error) {
 		return messagePage(http.StatusForbidden, "Nothing was changed", refusal), nil
 	}
 	f, key := readForm(r), keyFromQuery(r.URL.Query())
-	finding, err := f.finding()
+	finding, err := f.toFinding()
 	if f.Action == actionForget || f.Action == actionRetry || f.Action == actionRetryAll { // these actions record no finding
 		err = nil
 	}
@@ -107,11 +107,11 @@ func (h *handler) handleChangeForm(r *http.Request) (response, error) {
 	if r.PostForm.Get("confirmed") == "" {
 		return h.confirmationPage(r, f, user)
 	}
-	return h.apply(r, f, finding.Unchecked(), user)
+	return h.applyChange(r, f, finding.Unchecked(), user)
 }
 
-// apply makes a change that the user has confirmed.
-func (h *handler) apply(r *http.Request, f changeForm, finding admin.Finding, user string) (res response, err error) {
+// applyChange makes a change that the user has confirmed.
+func (h *handler) applyChange(r *http.Request, f changeForm, finding admin.Finding, user string) (res response, err error) {
 	key := keyFromQuery(r.URL.Query())
 	shown := admin.Record{Stored: key, Fence: f.Fence, Status: f.Status}
 	reason := admin.Reason{Who: user, Why: f.Why}
@@ -136,7 +136,7 @@ func (h *handler) apply(r *http.Request, f changeForm, finding admin.Finding, us
 	case err != nil:
 		return response{}, err
 	case f.Action == actionForget && f.Unsent:
-		return response{redirect: "./?done=" + forgotUnsentMessageKey}, nil
+		return response{redirect: "./?done=" + unsentJobDeletedMessageKey}, nil
 	case f.Action == actionForget, f.Action == actionRetryAll:
 		return response{redirect: "./?done=" + f.Action}, nil
 	}

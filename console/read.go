@@ -15,7 +15,7 @@ const overviewListLength = 20
 
 func (h *handler) overview(r *http.Request) (response, error) {
 	query := r.URL.Query()
-	o, err := h.store.Overview(r.Context(), scanSize(query))
+	o, err := h.store.Overview(r.Context(), maxRecordsToScan(query))
 	if err != nil {
 		return response{}, err
 	}
@@ -31,13 +31,13 @@ func (h *handler) overview(r *http.Request) (response, error) {
 	}{
 		o.Urgent[:min(overviewListLength, len(o.Urgent))], o.Running[:min(overviewListLength, len(o.Running))],
 		o.Urgent[min(overviewListLength, len(o.Urgent)):], o.Running[min(overviewListLength, len(o.Running)):],
-		o.Counts, admin.Statuses(), o.Backlog, o.Functions, o.Scanned, o.Partial, doneMessages[query.Get("done")],
+		o.Counts, admin.Statuses(), o.Backlog, o.Functions, o.Scanned, o.Partial, successMessageByAction[query.Get("done")],
 	}}, nil
 }
 
-// scanSize returns how many records a page may read. If the store has more, the page shows a link
+// maxRecordsToScan returns how many records a page may read. If the store has more, the page shows a link
 // that reads all of them.
-func scanSize(query url.Values) int {
+func maxRecordsToScan(query url.Values) int {
 	if query.Has("all") {
 		return admin.ScanAll
 	}
@@ -48,7 +48,7 @@ func (h *handler) list(r *http.Request) (response, error) {
 	query := r.URL.Query()
 	p := admin.ListParams{
 		Operation: query.Get("operation"), Key: query.Get("key"), Status: admin.Status(query.Get("status")), After: query.Get("after"),
-		Scan: scanSize(query),
+		Scan: maxRecordsToScan(query),
 	}
 	if p.Status != "" && !p.Status.Known() {
 		return messagePage(http.StatusBadRequest, "There is no such status", "Choose one from the list of records."), nil
@@ -104,7 +104,7 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem string) (res
 	user, refusal := h.authorizedUser(r)
 	return response{template: "record", title: admin.Printable(record.Key), data: recordData{
 		Record: record, Now: time.Now(), Results: h.showResults, User: user, Refusal: refusal, Form: f, Problem: problem,
-		Corrects: h.store.Corrects(), Done: doneMessages[r.URL.Query().Get("done")],
+		Corrects: h.store.Corrects(), Done: successMessageByAction[r.URL.Query().Get("done")],
 	}}, nil
 }
 
