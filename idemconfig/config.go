@@ -66,7 +66,7 @@ type Operation struct {
 	// see [idem.ReplayableOnly]. Default: "default", which also stores errors that idem does not know.
 	StoredFailures string `json:"storedFailures" yaml:"storedFailures"`
 
-	invalidVariable string // the name of a variable that [FromEnv] could not read
+	invalidEnvVar string // the name of a variable that [FromEnv] could not read
 }
 
 var nonWordCharacter = regexp.MustCompile(`\W`)
@@ -92,7 +92,7 @@ func FromEnv(aliases ...idem.Alias) Config {
 		if text := strings.TrimSpace(os.Getenv(prefix + "STRICT")); text != "" {
 			var err error
 			if o.Strict, err = strconv.ParseBool(text); err != nil {
-				o.invalidVariable = prefix + "STRICT"
+				o.invalidEnvVar = prefix + "STRICT"
 			}
 		}
 		c.Operations[string(alias)] = o
@@ -100,8 +100,8 @@ func FromEnv(aliases ...idem.Alias) Config {
 	return c
 }
 
-// addressOf returns the address for the value of a field Store.
-func addressOf(store string) (string, error) {
+// resolveStoreAddress returns the address for the value of a field Store.
+func resolveStoreAddress(store string) (string, error) {
 	store = strings.TrimSpace(store)
 	if store == "" {
 		return "", errors.New("it has no store: give it a URL, such as sqlite:idem.db")
@@ -122,8 +122,8 @@ func (o *Operation) guarantee() (idem.Guarantee, error) {
 	return 0, errors.New("the guarantee must be at-least-once, at-most-once or exactly-once")
 }
 
-// classifier returns the option for StoredFailures, if it needs one.
-func (o *Operation) classifier() ([]idem.OperationOption, error) {
+// classifierOptions returns the option for StoredFailures, if it needs one.
+func (o *Operation) classifierOptions() ([]idem.OperationOption, error) {
 	switch strings.ToLower(strings.TrimSpace(o.StoredFailures)) {
 	case "":
 		return nil, nil
@@ -139,8 +139,8 @@ func (o *Operation) classifier() ([]idem.OperationOption, error) {
 }
 
 func (o *Operation) options() ([]idem.OperationOption, error) {
-	if o.invalidVariable != "" {
-		return nil, fmt.Errorf("the environment variable %s must be true or false", o.invalidVariable)
+	if o.invalidEnvVar != "" {
+		return nil, fmt.Errorf("the environment variable %s must be true or false", o.invalidEnvVar)
 	}
 
 	var opts []idem.OperationOption

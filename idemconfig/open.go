@@ -125,11 +125,11 @@ func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation,
 	if err != nil {
 		return nil, configError(alias, err)
 	}
-	classifier, err := o.classifier() // it goes first, so that it is asked after the classifiers of the program
+	classifier, err := o.classifierOptions() // it goes first, so that it is asked after the classifiers of the program
 	if err != nil {
 		return nil, configError(alias, err)
 	}
-	address, err := addressOf(cmp.Or(strings.TrimSpace(o.Store), b.config.Store))
+	address, err := resolveStoreAddress(cmp.Or(strings.TrimSpace(o.Store), b.config.Store))
 	if err != nil {
 		return nil, configError(alias, err)
 	}
