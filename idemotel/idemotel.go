@@ -93,18 +93,18 @@ func New(opts ...Option) (*Telemetry, error) {
 // Observer returns the observer that reports the calls of an operation. Pass it to
 // [idem.WithObserver].
 func (t *Telemetry) Observer() idem.Observer {
-	return idem.Observer{Begin: t.begin, Notice: t.notice, End: t.end}
+	return idem.Observer{Begin: t.observeBegin, Notice: t.observeNotice, End: t.observeEnd}
 }
 
-// begin starts the span of a call.
-func (t *Telemetry) begin(ctx context.Context, info idem.Info) context.Context {
+// observeBegin starts the span of a call.
+func (t *Telemetry) observeBegin(ctx context.Context, info idem.Info) context.Context {
 	ctx, _ = t.tracer.Start(ctx, "idem "+string(info.Operation), trace.WithAttributes( //nolint:spancheck // the method end ends it
-		operationKey.String(string(info.Operation)), guaranteeKey.String(info.Guarantee.String()), keyKey.String(info.Key)))
+		operationKey.String(string(info.Operation)), guaranteeKey.String(info.Guarantee.String()), idempotencyKeyKey.String(info.Key)))
 	return ctx
 }
 
-// notice counts an event, and adds it to the span of the call.
-func (t *Telemetry) notice(ctx context.Context, n idem.Notice) {
+// observeNotice counts an event, and adds it to the span of the call.
+func (t *Telemetry) observeNotice(ctx context.Context, n idem.Notice) {
 	kind := noticeKey.String(noticeName(n.Kind))
 	t.notices.Add(ctx, 1, callAttributes(n.Info, kind))
 	if n.Kind == idem.NoticeUnclassified || n.Kind == idem.NoticeIgnoredField || n.Kind == idem.NoticeTransaction || n.Kind == idem.NoticeHazard {
@@ -117,8 +117,8 @@ func (t *Telemetry) notice(ctx context.Context, n idem.Notice) {
 	trace.SpanFromContext(ctx).AddEvent(n.Kind.String(), trace.WithAttributes(attributes...))
 }
 
-// end records how the call ended, and ends its span.
-func (t *Telemetry) end(ctx context.Context, info idem.Info, err error, took time.Duration) {
+// observeEnd records how the call ended, and ends its span.
+func (t *Telemetry) observeEnd(ctx context.Context, info idem.Info, err error, took time.Duration) {
 	outcome, failure := outcomeOf(info, err)
 	attributes := []attribute.KeyValue{outcomeKey.String(outcome)}
 	if failure.Valid() {
@@ -136,7 +136,7 @@ func (t *Telemetry) end(ctx context.Context, info idem.Info, err error, took tim
 	}
 	span.SetAttributes(attributes...)
 	if !info.Ran && span.IsRecording() {
-		linkToRun(span, info.Owner)
+		linkToOwnerSpan(span, info.Owner)
 	}
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())

@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/bridge"
 )
 
-// countTimeout limits how long a collection of the metrics waits for the store.
-const countTimeout = 5 * time.Second
+// backlogQueryTimeout limits how long a collection of the metrics waits for the store.
+const backlogQueryTimeout = 5 * time.Second
 
 // ObserveLater reports, for each job handler that [idem.Later] has added to op, how many jobs have no outcome yet and the
 // age of the oldest. Each collection of the metrics asks the store, and takes time in proportion to the number of these
@@ -38,7 +38,7 @@ func (t *Telemetry) ObserveLater(op *idem.Operation) (metric.Registration, error
 	}
 
 	return t.meter.RegisterCallback(func(ctx context.Context, o metric.Observer) error {
-		ctx, cancel := context.WithTimeout(ctx, countTimeout)
+		ctx, cancel := context.WithTimeout(ctx, backlogQueryTimeout)
 		defer cancel()
 
 		backlogs, err := bridge.Of(op).Backlogs(ctx)

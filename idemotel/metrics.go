@@ -13,18 +13,18 @@ import (
 // The attributes of metrics and spans. The last four are only for spans, because their cardinality
 // is too high for metrics.
 const (
-	operationKey = attribute.Key("idem.operation")
-	guaranteeKey = attribute.Key("idem.guarantee")
-	outcomeKey   = attribute.Key("idem.outcome")
-	noticeKey    = attribute.Key("idem.notice")
-	functionKey  = attribute.Key("idem.function")
-	storeKey     = attribute.Key("idem.store")
-	requestKey   = attribute.Key("idem.request")
+	operationKey    = attribute.Key("idem.operation")
+	guaranteeKey    = attribute.Key("idem.guarantee")
+	outcomeKey      = attribute.Key("idem.outcome")
+	noticeKey       = attribute.Key("idem.notice")
+	functionKey     = attribute.Key("idem.function")
+	storeKey        = attribute.Key("idem.store")
+	storeRequestKey = attribute.Key("idem.request")
 
-	keyKey     = attribute.Key("idem.key")
-	attemptKey = attribute.Key("idem.attempt")
-	fenceKey   = attribute.Key("idem.fence")
-	errorKey   = attribute.Key("idem.error")
+	idempotencyKeyKey = attribute.Key("idem.key")
+	attemptKey        = attribute.Key("idem.attempt")
+	fenceKey          = attribute.Key("idem.fence")
+	errorKey          = attribute.Key("idem.error")
 )
 
 // durationBuckets contains the bounds of the histograms. A request to a store in memory takes

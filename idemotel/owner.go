@@ -36,10 +36,10 @@ func Owner(ctx context.Context) string {
 	return "trace " + header[traceparent] + ", " + processDescription
 }
 
-// linkToRun links the span of a call that did not run its function to the span of the call that
+// linkToOwnerSpan links the span of a call that did not run its function to the span of the call that
 // did. It reads the other span from owner, a string produced by [Owner]. There is no link if both
 // spans are the same, which happens if WithReconcile found the outcome.
-func linkToRun(span trace.Span, owner string) {
+func linkToOwnerSpan(span trace.Span, owner string) {
 	header := propagation.MapCarrier{traceparent: traceparentPattern.FindString(owner)}
 	run := trace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), header))
 	if run.IsValid() && run.SpanID() != span.SpanContext().SpanID() {

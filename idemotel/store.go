@@ -18,57 +18,57 @@ func (t *Telemetry) Store(d driver.Driver) driver.Driver {
 	if d == nil {
 		return nil // idem.New returns an error for a nil driver
 	}
-	return &store{Driver: d, requestDuration: t.requestDuration, name: d.Capabilities().Name}
+	return &measuredStore{Driver: d, requestDuration: t.requestDuration, name: d.Capabilities().Name}
 }
 
-// store measures the requests to a driver. Optional interfaces other than [driver.Transactor] are
+// measuredStore measures the requests to a driver. Optional interfaces other than [driver.Transactor] are
 // found through Unwrap.
-type store struct {
+type measuredStore struct {
 	driver.Driver
 
 	requestDuration metric.Float64Histogram
 	name            string
 }
 
-var _ driver.Transactor = (*store)(nil)
+var _ driver.Transactor = (*measuredStore)(nil)
 
 // Unwrap returns the underlying driver.
-func (s *store) Unwrap() driver.Driver { return s.Driver }
+func (s *measuredStore) Unwrap() driver.Driver { return s.Driver }
 
 // Claim implements [driver.Driver].
-func (s *store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+func (s *measuredStore) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	began := time.Now()
 	res, err := s.Driver.Claim(ctx, p)
-	s.record(ctx, "claim", time.Since(began), err)
+	s.recordRequestDuration(ctx, "claim", time.Since(began), err)
 	return res, err
 }
 
 // Complete implements [driver.Driver].
-func (s *store) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+func (s *measuredStore) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
 	began := time.Now()
 	res, err := s.Driver.Complete(ctx, p)
-	s.record(ctx, "complete", time.Since(began), err)
+	s.recordRequestDuration(ctx, "complete", time.Since(began), err)
 	return res, err
 }
 
 // Release implements [driver.Driver].
-func (s *store) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
+func (s *measuredStore) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
 	began := time.Now()
 	res, err := s.Driver.Release(ctx, p)
-	s.record(ctx, "release", time.Since(began), err)
+	s.recordRequestDuration(ctx, "release", time.Since(began), err)
 	return res, err
 }
 
 // Renew implements [driver.Driver].
-func (s *store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
+func (s *measuredStore) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error) {
 	began := time.Now()
 	res, err := s.Driver.Renew(ctx, p)
-	s.record(ctx, "renew", time.Since(began), err)
+	s.recordRequestDuration(ctx, "renew", time.Since(began), err)
 	return res, err
 }
 
 // Transact implements [driver.Transactor].
-func (s *store) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+func (s *measuredStore) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
 	below, ok := driver.As[driver.Transactor](s.Driver)
 	if !ok {
 		return driver.TransactResult{}, errors.ErrUnsupported
@@ -86,16 +86,16 @@ func (s *store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	})
 	took := time.Since(began) - inside
 	if failure != nil {
-		s.record(ctx, "transact", took, nil)
+		s.recordRequestDuration(ctx, "transact", took, nil)
 	} else {
-		s.record(ctx, "transact", took, err)
+		s.recordRequestDuration(ctx, "transact", took, err)
 	}
 	return res, err
 }
 
-// record reports how long a request took, and the error of the store.
-func (s *store) record(ctx context.Context, request string, took time.Duration, err error) {
-	attributes := []attribute.KeyValue{storeKey.String(s.name), requestKey.String(request)}
+// recordRequestDuration reports how long a request took, and the error of the store.
+func (s *measuredStore) recordRequestDuration(ctx context.Context, request string, took time.Duration, err error) {
+	attributes := []attribute.KeyValue{storeKey.String(s.name), storeRequestKey.String(request)}
 	if err != nil {
 		attributes = append(attributes, storeErrorType(err))
 	}
