@@ -15,7 +15,7 @@ import (
 // Such an effect may happen after the client has got its answer. But unless it is [Optional], it must happen once what it
 // follows has, even if the client never returns; see [Abandon].
 func After(names ...string) EffectOption {
-	return func(e *Effect) { e.after = &prerequisites{slices.Clone(names)} }
+	return func(e *Effect) { e.prerequisites = &prerequisites{slices.Clone(names)} }
 }
 
 // prerequisites are the effects that must happen before an effect. If there are none, the commit must happen first.
@@ -24,10 +24,10 @@ type prerequisites struct{ names []string }
 // missingPrerequisite returns the name of a prerequisite of e that has not happened, or "". pending are the uncommitted effects of
 // e's own transaction. The caller holds the mutex, or no process can act.
 func (w *world) missingPrerequisite(e *Effect, pending []effectOccurrence) string {
-	if len(e.after.names) == 0 && !w.committed {
+	if len(e.prerequisites.names) == 0 && !w.anyTxCommitted {
 		return "the commit"
 	}
-	for _, name := range e.after.names {
+	for _, name := range e.prerequisites.names {
 		if w.countOccurrences(name) == 0 && !slices.ContainsFunc(pending, func(o effectOccurrence) bool { return o.Name == name }) {
 			return name
 		}
@@ -37,13 +37,13 @@ func (w *world) missingPrerequisite(e *Effect, pending []effectOccurrence) strin
 
 // checkOrder reports a problem if the effect is about to happen before its prerequisites.
 func (e *Effect) checkOrder(ctx context.Context) {
-	if e.after == nil {
+	if e.prerequisites == nil {
 		return
 	}
 	w := e.process.world
 	tx := simulatedTxFromContext(ctx)
 	if ctx.Value(driver.TransactionKey{}) == nil {
-		w.applyJoinedCommits() // the service may have committed its own transaction
+		w.applyCommittedUserTxs() // the service may have committed its own transaction
 	}
 
 	var missing string
@@ -71,10 +71,12 @@ func (w *world) checkDependentEffects() {
 		return
 	}
 	for _, e := range w.declaredEffects() {
-		if e.after == nil {
+		if e.prerequisites == nil {
 			continue
 		}
-		undone := slices.ContainsFunc(e.after.names, func(name string) bool { return w.effects[name] != nil && w.countNotUndone(w.effects[name]) <= 0 })
+		undone := slices.ContainsFunc(e.prerequisites.names, func(name string) bool {
+			return w.effects[name] != nil && w.countNotUndone(w.effects[name]) <= 0
+		})
 		if e.optional || undone || w.countOccurrences(e.name) > 0 || w.missingPrerequisite(e, nil) != "" {
 			continue
 		}
@@ -92,7 +94,7 @@ func (w *world) checkDependentEffects() {
 }
 
 func (w *world) hasDependentEffects() bool {
-	return slices.ContainsFunc(w.declaredEffects(), func(e *Effect) bool { return e.after != nil && !e.optional })
+	return slices.ContainsFunc(w.declaredEffects(), func(e *Effect) bool { return e.prerequisites != nil && !e.optional })
 }
 
 // resumeLaterJobs lets Resume finish the calls of idem.Later.
@@ -117,14 +119,14 @@ func (s *processStore) Schedule(ctx context.Context, claim driver.ClaimParams) (
 	if !ok {
 		return driver.ClaimResult{}, errors.Join(driver.ErrInvalid, errors.ErrUnsupported)
 	}
-	p.checkSimulationFound(ctx)
-	if err := p.waitAndCheckLease(ctx); err != nil {
+	p.checkCallIsSimulated(ctx)
+	if err := p.waitAndCancelIfLeaseLost(ctx); err != nil {
 		return driver.ClaimResult{}, err
 	}
 
 	p.world.update(func() {
 		p.world.laterJobScheduled = true
-		p.logKeyf(claim.Key, "stores the call%s in the transaction", stepSuffix(claim.Key))
+		p.logKeyf(claim.Key, "stores the call%s in the transaction", stepOrJobLabel(claim.Key))
 	})
 	return scheduler.Schedule(context.WithoutCancel(ctx), claim)
 }

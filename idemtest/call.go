@@ -17,8 +17,8 @@ import (
 
 // Call is the call that a client makes and repeats. [Func], [Do], [HTTP] and [Message] return one.
 type Call struct {
-	send        func(context.Context) response
-	redelivered bool // the caller is a broker, which never gives up
+	send             func(context.Context) response
+	isBrokerDelivery bool // the caller is a broker, which never gives up
 }
 
 // response is what the client gets.
@@ -114,7 +114,7 @@ func (c mergedContext) Value(key any) any {
 // Message returns the delivery of a message to a handler of package idemqueue. The broker delivers it again until it is
 // acknowledged or a dead letter.
 func Message[M any](handle func(context.Context, M) idemqueue.Decision, message M) Call {
-	return Call{redelivered: true, send: func(ctx context.Context) response {
+	return Call{isBrokerDelivery: true, send: func(ctx context.Context) response {
 		d := handle(ctx, message)
 		text := d.Action.String()
 

@@ -10,7 +10,7 @@ import (
 )
 
 // problem is a mistake that a check has found, with its usual remedy.
-type problem struct{ what, remedy string }
+type problem struct{ description, remedy string }
 
 // timeoutProblem returns the problem of a process that does not answer.
 func (p *Process) timeoutProblem() problem {
@@ -33,15 +33,15 @@ func (w *world) addProblem(p problem) {
 	})
 }
 
-// checkWithoutFault keeps a test from passing because it tests nothing.
-func (w *world) checkWithoutFault(a response) {
+// checkBaselineRun keeps a test from passing because it tests nothing.
+func (w *world) checkBaselineRun(a response) {
 	switch {
 	case len(w.problems) > 0:
 	case a.status != statusSucceeded && !w.wantFailure:
 		w.addProblem(problem{"the call fails with " + quoteIfControlChars(a.text), "If it is meant to fail, pass idemtest.WantFailure."})
 	case a.status == statusSucceeded && w.wantFailure:
 		w.addProblem(problem{"the call succeeds", "Leave out idemtest.WantFailure."})
-	case !w.keyClaimed:
+	case !w.anyKeyClaimed:
 		w.addProblem(problem{"the call has claimed no key", "Create the operation on Process.Store, and return an empty store from WithStore."})
 	}
 }
@@ -68,7 +68,7 @@ func (w *world) checkResponse(a response) {
 
 	for _, e := range w.declaredEffects() {
 		switch {
-		case e.optional || e.after != nil || e.undoes != "" || w.countNotUndone(e) > 0:
+		case e.optional || e.prerequisites != nil || e.undoes != "" || w.countNotUndone(e) > 0:
 		case w.countOccurrences(e.name) > 0:
 			w.addProblem(problem{
 				"the call succeeded, but " + e.name + " was undone",
@@ -97,7 +97,7 @@ func (w *world) remedyForRepeated(e *Effect) string {
 		return writeInTransactionRemedy
 	case e.keyed:
 		return "Send the same key in each run: use Attempt.StepKey, and take the key of the call from the request."
-	case e.after != nil:
+	case e.prerequisites != nil:
 		return "What follows a commit can run again. Send Attempt.StepKey to a service that recognises it, or declare the effect with MayRepeat."
 	case w.usedTransaction:
 		return "A rollback does not undo a call of another service. Make it with idem.Later, and send Attempt.StepKey to a service that recognises it."
@@ -109,11 +109,11 @@ func (w *world) remedyForRepeated(e *Effect) string {
 }
 
 // checkFinalState checks the state after the last answer. withoutClient is the number of effects before the client's first retry.
-func (w *world) checkFinalState(last response, withoutClient int) {
+func (w *world) checkFinalState(last response, effectsBeforeRetry int) {
 	if len(w.problems) > 0 {
 		return
 	}
-	if last.status == statusRetry && w.redelivered {
+	if last.status == statusRetry && w.isBrokerDelivery {
 		w.addProblem(problem{
 			fmt.Sprintf("the message is retried for ever: %d deliveries have not ended it", maxRetries+1),
 			"Return idem.Permanent for a failure that no retry mends, and let the function continue after what an earlier run has done.",
@@ -128,8 +128,8 @@ func (w *world) checkFinalState(last response, withoutClient int) {
 		})
 		return
 	}
-	onlyLater := w.laterJobScheduled && !w.inputStored // Resume does not finish the call itself
-	if w.schedule.resume && !onlyLater && withoutClient > 0 && len(w.occurrences) > withoutClient {
+	onlyLater := w.laterJobScheduled && !w.resumableInputStored // Resume does not finish the call itself
+	if w.schedule.resumeBeforeRetry && !onlyLater && effectsBeforeRetry > 0 && len(w.occurrences) > effectsBeforeRetry {
 		w.addProblem(problem{"Resume has not finished the call", "Put what the function needs into its input, or save it with idem.WithResumeValues."})
 	}
 
@@ -153,7 +153,7 @@ func (w *world) checkFinalState(last response, withoutClient int) {
 
 	for _, check := range w.checks {
 		if err := check(end); err != nil {
-			w.addProblem(problem{err.Error(), w.remedyForCheck()})
+			w.addProblem(problem{err.Error(), w.remedyForFailedUserCheck()})
 		}
 	}
 }
@@ -172,7 +172,7 @@ func (w *world) leftoverEffectProblems() (problems []problem) {
 	return problems
 }
 
-func (w *world) remedyForCheck() string {
+func (w *world) remedyForFailedUserCheck() string {
 	if w.usedTransaction {
 		return "Has a write survived its rollback? " + writeInTransactionRemedy
 	}
@@ -212,7 +212,7 @@ func (w *world) failureReport() string {
 		return ""
 	}
 	first := w.problems[0]
-	return strings.TrimSpace(first.what + "\n  " + strings.Join(w.timeline, "\n  ") + "\n" + first.remedy)
+	return strings.TrimSpace(first.description + "\n  " + strings.Join(w.timeline, "\n  ") + "\n" + first.remedy)
 }
 
 func truncateForLog(text string) string {

@@ -9,41 +9,41 @@ import (
 // A function that continues with other steps after a transient failure takes a fallback path, such as a second provider. idem does
 // not store that failure. So if the process dies on the fallback path, the next run takes the usual path too.
 
-// stepEnd says how a process has ended a step.
-type stepEnd struct {
+// stepOutcome says how a process has ended a step.
+type stepOutcome struct {
 	process   int
-	step      string // as returned by stepSuffix
+	step      string // as returned by stepOrJobLabel
 	completed bool   // otherwise it was released
 }
 
-// recordStepEnd notes the end of a claim, if it is that of a step. err is the reply of the store.
-func (p *Process) recordStepEnd(key driver.Key, recorded bool, err error) {
-	if step := stepSuffix(key); step != "" && err == nil {
+// recordStepOutcome notes the end of a claim, if it is that of a step. err is the reply of the store.
+func (p *Process) recordStepOutcome(key driver.Key, recorded bool, err error) {
+	if step := stepOrJobLabel(key); step != "" && err == nil {
 		p.world.update(func() {
-			p.world.stepEnds = append(p.world.stepEnds, stepEnd{process: p.number, step: step, completed: recorded})
+			p.world.stepOutcomes = append(p.world.stepOutcomes, stepOutcome{process: p.number, step: step, completed: recorded})
 		})
 	}
 }
 
 // fallbackPath describes the second half of a schedule whose first fault makes the function take a fallback path.
 type fallbackPath struct {
-	crash        faultInjection // in the first process, when it has finished a step of the fallback path
-	failedStep   string         // the step whose failure led to the fallback path
-	usualEffects int            // how many effects the call has without faults
+	crashAfterStep      faultInjection // in the first process, when it has finished a step of the fallback path
+	failedStep          string         // the step whose failure led to the fallback path
+	baselineEffectCount int            // how many effects the call has without faults
 }
 
 // findFallbackPath returns the fallback path that the first process has taken, or false if it has taken none.
 func (w *world) findFallbackPath(baseline *world) (fallbackPath, bool) {
 	var failed []string
-	for _, end := range w.stepEnds {
-		usual := slices.ContainsFunc(baseline.stepEnds, func(other stepEnd) bool { return other.step == end.step })
+	for _, end := range w.stepOutcomes {
+		usual := slices.ContainsFunc(baseline.stepOutcomes, func(other stepOutcome) bool { return other.step == end.step })
 		switch {
 		case end.process != 1:
 		case !end.completed:
 			failed = append(failed, end.step)
 		case !usual && len(failed) > 0:
 			return fallbackPath{
-				crash: faultInjection{Crash, "after record" + end.step}, failedStep: failed[0], usualEffects: baseline.countNonRepeatable(),
+				crashAfterStep: faultInjection{Crash, "after record" + end.step}, failedStep: failed[0], baselineEffectCount: baseline.countNonRepeatable(),
 			}, true
 		default:
 			failed = slices.DeleteFunc(failed, func(step string) bool { return step == end.step })
@@ -55,8 +55,8 @@ func (w *world) findFallbackPath(baseline *world) (fallbackPath, bool) {
 // checkFallbackPath reports a problem if the function has had the effects of both paths.
 func (w *world) checkFallbackPath() {
 	d := w.schedule.fallback
-	returned := slices.ContainsFunc(w.stepEnds, func(end stepEnd) bool { return end.process > 1 && end.step == d.failedStep && end.completed })
-	if returned && w.countNonRepeatable() > d.usualEffects {
+	returned := slices.ContainsFunc(w.stepOutcomes, func(end stepOutcome) bool { return end.process > 1 && end.step == d.failedStep && end.completed })
+	if returned && w.countNonRepeatable() > d.baselineEffectCount {
 		w.addProblem(problem{
 			"the retry took another path than the first run, and both paths had their effects",
 			"Go on to another step only after a failure that is registered with idem.Replayable or idem.ReplayableSentinel. Return all other errors.",

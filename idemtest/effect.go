@@ -25,7 +25,7 @@ type Effect struct {
 	transactional bool
 	undoes        string
 	mayRemain     bool
-	after         *prerequisites // nil without [After]
+	prerequisites *prerequisites // nil without [After]
 }
 
 // EffectOption is an option of [Process.Effect].
@@ -76,7 +76,7 @@ type effectOccurrence struct{ Name, Key, ID string }
 // already ended. It returns the errors of [Timeout] and [Outage].
 func (e *Effect) Do(ctx context.Context, key string) (id string, err error) {
 	p := e.process
-	if err := p.waitAndCheckLease(ctx); err != nil {
+	if err := p.waitAndCancelIfLeaseLost(ctx); err != nil {
 		return "", err
 	}
 	e.checkClaimWasSimulated(ctx)
@@ -85,7 +85,7 @@ func (e *Effect) Do(ctx context.Context, key string) (id string, err error) {
 	}
 
 	name := p.uniquePointName(e.name)
-	fault, err := p.passFaultPoint(ctx, "before "+name, Outage)
+	fault, err := p.injectScheduledFault(ctx, "before "+name, Outage)
 	switch {
 	case err != nil:
 		return "", err
@@ -100,7 +100,7 @@ func (e *Effect) Do(ctx context.Context, key string) (id string, err error) {
 		return "", err
 	}
 
-	fault, err = p.passFaultPoint(ctx, "after "+name, Timeout)
+	fault, err = p.injectScheduledFault(ctx, "after "+name, Timeout)
 	switch {
 	case err != nil:
 		return "", err

@@ -63,8 +63,8 @@ func (c *config) exploreSchedule(t *testing.T, s faultSchedule, baseline *world)
 		})
 	}
 
-	if d, taken := w.findFallbackPath(baseline); taken && !s.abandoned && !slices.Contains(c.excludedFaults, Crash) {
-		try("and "+d.crash.String(), faultSchedule{first: s.first, fallback: d})
+	if d, taken := w.findFallbackPath(baseline); taken && !s.clientNeverRetries && !slices.Contains(c.excludedFaults, Crash) {
+		try("and "+d.crashAfterStep.String(), faultSchedule{first: s.first, fallback: d})
 	}
 
 	all := c.secondFaults(w)
@@ -107,18 +107,18 @@ func (i faultInjection) String() string {
 
 // faultSchedule says what goes wrong in one subtest.
 type faultSchedule struct {
-	first     faultInjection // in the first process
-	second    faultInjection // in the first process that recovers
-	resume    bool           // Resume recovers before the client returns
-	abandoned bool           // the client does not return
-	fallback  fallbackPath   // the zero value: the first process has only one fault
+	first              faultInjection // in the first process
+	second             faultInjection // in the first process that recovers
+	resumeBeforeRetry  bool           // Resume recovers before the client returns
+	clientNeverRetries bool           // the client does not return
+	fallback           fallbackPath   // the zero value: the first process has only one fault
 }
 
 func (s faultSchedule) String() string {
 	switch {
-	case s.resume:
+	case s.resumeBeforeRetry:
 		return s.first.String() + " and resume"
-	case s.abandoned:
+	case s.clientNeverRetries:
 		return s.first.String() + " and abandon"
 	}
 	return s.first.String()
@@ -130,10 +130,10 @@ func (c *config) singleFaultSchedules(baseline *world) (all []faultSchedule) {
 	for _, i := range c.possibleInjections(first) {
 		all = append(all, faultSchedule{first: i})
 		if i.fault == Crash && len(first.resumedOperations) > 0 {
-			all = append(all, faultSchedule{first: i, resume: true})
+			all = append(all, faultSchedule{first: i, resumeBeforeRetry: true})
 		}
-		if baseline.hasDependentEffects() && !baseline.redelivered && !slices.Contains(c.excludedFaults, Abandon) {
-			all = append(all, faultSchedule{first: i, abandoned: true})
+		if baseline.hasDependentEffects() && !baseline.isBrokerDelivery && !slices.Contains(c.excludedFaults, Abandon) {
+			all = append(all, faultSchedule{first: i, clientNeverRetries: true})
 		}
 	}
 	return all

@@ -220,7 +220,7 @@ func runVictim(k killing) error {
 	w := (&config{build: mistakes[k.Mistake].as(k.Faulty)}).newWorld(store.Driver, faultSchedule{})
 	w.onCrash = func() {
 		w.mu.Lock()
-		left := remains{Happened: w.occurrences, Committed: w.committed, Scheduled: w.laterJobScheduled, Verdict: verdict(w.failureReport())}
+		left := remains{Happened: w.occurrences, Committed: w.anyTxCommitted, Scheduled: w.laterJobScheduled, Verdict: verdict(w.failureReport())}
 		_ = json.NewEncoder(os.Stdout).Encode(left) //nolint:musttag // only this test reads it
 		testenv.Die()
 	}
@@ -248,7 +248,7 @@ func TestReallyKilledProcessGetsTheSameVerdict(t *testing.T) {
 				killed := c.newWorld(place.Open(t).Driver, s)
 				var left remains
 				testenv.Must(t, json.Unmarshal(printed, &left)) //nolint:musttag // see runVictim
-				killed.occurrences, killed.committed, killed.laterJobScheduled = left.Happened, left.Committed, left.Scheduled
+				killed.occurrences, killed.anyTxCommitted, killed.laterJobScheduled = left.Happened, left.Committed, left.Scheduled
 				(&Process{world: killed}).expireLeases()
 				killed.retryUntilFinal(response{})
 				killed.shutDown()

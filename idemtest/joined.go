@@ -7,27 +7,27 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// joinedCall is a call that has succeeded in a transaction which the service has begun. The service commits without
+// callInUserTx is a call that has succeeded in a transaction which the service has begun. The service commits without
 // this package, so only the record of the call tells whether its effects have happened.
-type joinedCall struct {
+type callInUserTx struct {
 	keyOwner
 
 	fence          int64
 	pendingEffects []effectOccurrence
 }
 
-// addJoinedCall adds a joined call. An earlier one with the same key was rolled back.
-func (w *world) addJoinedCall(call *joinedCall) {
+// addCallInUserTx adds a joined call. An earlier one with the same key was rolled back.
+func (w *world) addCallInUserTx(call *callInUserTx) {
 	w.update(func() {
-		w.joinedCalls = slices.DeleteFunc(w.joinedCalls, func(c *joinedCall) bool { return c.claim.Key == call.claim.Key })
-		w.joinedCalls = append(w.joinedCalls, call)
+		w.callsInUserTx = slices.DeleteFunc(w.callsInUserTx, func(c *callInUserTx) bool { return c.claim.Key == call.claim.Key })
+		w.callsInUserTx = append(w.callsInUserTx, call)
 	})
 }
 
-// applyJoinedCommits records the effects of the joined calls that have been committed. It is called when a process has stopped.
-func (w *world) applyJoinedCommits() {
-	var calls []*joinedCall
-	w.update(func() { calls, w.joinedCalls = w.joinedCalls, nil })
+// applyCommittedUserTxs records the effects of the joined calls that have been committed. It is called when a process has stopped.
+func (w *world) applyCommittedUserTxs() {
+	var calls []*callInUserTx
+	w.update(func() { calls, w.callsInUserTx = w.callsInUserTx, nil })
 
 	for _, call := range calls {
 		committed := w.isCommitted(call)
@@ -38,14 +38,14 @@ func (w *world) applyJoinedCommits() {
 			case call.process.dead:
 				call.process.logKeyf(call.claim.Key, "the joined call is rolled back")
 			default:
-				w.joinedCalls = append(w.joinedCalls, call)
+				w.callsInUserTx = append(w.callsInUserTx, call)
 			}
 		})
 	}
 }
 
 // isCommitted reports whether others see the outcome of the call. With a store that cannot tell, it returns true.
-func (w *world) isCommitted(call *joinedCall) bool {
+func (w *world) isCommitted(call *callInUserTx) bool {
 	inspector, ok := driver.As[driver.Inspector](w.store)
 	if !ok {
 		return true
@@ -55,7 +55,7 @@ func (w *world) isCommitted(call *joinedCall) bool {
 	defer cancel()
 	res, err := inspector.Inspect(ctx, driver.InspectParams{Key: call.claim.Key})
 	if err != nil {
-		w.addProblem(problem{what: "the record of a joined call cannot be read: " + err.Error()})
+		w.addProblem(problem{description: "the record of a joined call cannot be read: " + err.Error()})
 	}
 	return res.Found && res.Record.Fence == call.fence
 }

@@ -47,14 +47,14 @@ func (l *simulatedLeaseDriver) Complete(ctx context.Context, params driver.Compl
 	if err == nil && params.To == driver.StateUncertain {
 		l.process.world.update(func() { l.process.world.unknownOutcomes[params.Key] = true })
 	}
-	l.process.recordStepEnd(params.Key, true, err)
+	l.process.recordStepOutcome(params.Key, true, err)
 	return res, err
 }
 
 func (l *simulatedLeaseDriver) Release(ctx context.Context, params driver.ReleaseParams) (driver.ReleaseResult, error) {
 	res, err := l.Driver.Release(ctx, params)
 	l.process.recordClaimEnd(params.Key, "releases the key", err)
-	l.process.recordStepEnd(params.Key, false, err)
+	l.process.recordStepOutcome(params.Key, false, err)
 	return res, err
 }
 
@@ -67,7 +67,7 @@ func (p *Process) inFlightResult(claim driver.ClaimParams) (res driver.ClaimResu
 
 	w.update(func() {
 		o, owned := w.owners[claim.Key]
-		for _, call := range w.joinedCalls { // its transaction still holds the key
+		for _, call := range w.callsInUserTx { // its transaction still holds the key
 			if call.claim.Key == claim.Key && call.process != p {
 				o, owned = call.keyOwner, true
 			}
@@ -83,10 +83,10 @@ func (p *Process) inFlightResult(claim driver.ClaimParams) (res driver.ClaimResu
 		res = driver.ClaimResult{
 			Decision: driver.DecisionInFlight, Fingerprint: o.claim.Fingerprint, OnLapse: o.claim.OnLapse, LeaseLeft: claim.Lease, Format: claim.Format,
 		}
-		p.inFlightResults++
-		waits = p.isDuplicate && p.inFlightResults > 1
-		if p.inFlightResults == 1 {
-			p.logKeyf(claim.Key, "finds the key%s in progress", stepSuffix(claim.Key))
+		p.claimsFoundInFlight++
+		waits = p.handlesDuplicate && p.claimsFoundInFlight > 1
+		if p.claimsFoundInFlight == 1 {
+			p.logKeyf(claim.Key, "finds the key%s in progress", stepOrJobLabel(claim.Key))
 		}
 	})
 
@@ -100,16 +100,16 @@ func (p *Process) recordClaim(claim driver.ClaimParams, res driver.ClaimResult) 
 	w := p.world
 	w.update(func() {
 		w.seenFences[res.Fence] = true
-		p.lastClaimUncertain = res.Decision == driver.DecisionUncertain
+		p.lastClaimFoundUnknown = res.Decision == driver.DecisionUncertain
 		delete(w.unknownOutcomes, claim.Key)
 		if laterJobName(claim.Key) != "" {
-			w.lastFailureKeys[engine.LastFailureKey(claim.Key)] = true
+			w.jobLastErrorKeys[engine.LastFailureKey(claim.Key)] = true
 		}
-		switch step := stepSuffix(claim.Key); res.Decision {
+		switch step := stepOrJobLabel(claim.Key); res.Decision {
 		case driver.DecisionClaimed:
-			w.keyClaimed = true
+			w.anyKeyClaimed = true
 			w.laterJobScheduled = w.laterJobScheduled || laterJobName(claim.Key) != ""
-			w.inputStored = w.inputStored || laterJobName(claim.Key) == "" && len(claim.Input) > 0
+			w.resumableInputStored = w.resumableInputStored || laterJobName(claim.Key) == "" && len(claim.Input) > 0
 			w.owners[claim.Key] = keyOwner{p, claim}
 			if step == "" {
 				p.logKeyf(claim.Key, "claims the key")
@@ -131,13 +131,13 @@ func (p *Process) recordClaimEnd(key driver.Key, what string, err error) {
 			delete(p.world.owners, key)
 		}
 		if err == nil {
-			p.logKeyf(key, "%s%s", what, stepSuffix(key))
+			p.logKeyf(key, "%s%s", what, stepOrJobLabel(key))
 		}
 	})
 }
 
-// holdsOnlyLeases reports whether the process has a lease, and no transaction, which would not expire.
-func (p *Process) holdsOnlyLeases() bool {
+// holdsLeaseAndNoTx reports whether the process has a lease, and no transaction, which would not expire.
+func (p *Process) holdsLeaseAndNoTx() bool {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
 	for _, o := range p.world.owners {
@@ -154,7 +154,7 @@ func (p *Process) expireLeases() {
 	w.update(func() {
 		for key, o := range w.owners {
 			if o.process == p {
-				p.expiredKeys = append(p.expiredKeys, key)
+				p.expiredLeaseKeys = append(p.expiredLeaseKeys, key)
 				delete(w.owners, key)
 			}
 		}

@@ -43,8 +43,8 @@ func (l *undoLog) add(records ...driver.ResolveParams) {
 	l.records = append(l.records, records...)
 }
 
-// forgetParams returns the request that removes the record of a granted claim.
-func forgetParams(p *driver.ClaimParams, granted *driver.ClaimResult) driver.ResolveParams {
+// deleteRecordParams returns the request that removes the record of a granted claim.
+func deleteRecordParams(p *driver.ClaimParams, granted *driver.ClaimResult) driver.ResolveParams {
 	return driver.ResolveParams{Key: p.Key, Fence: granted.Fence, Action: driver.ResolveForget, Format: p.Format}
 }
 
@@ -58,7 +58,7 @@ func (m memoryStore) Schedule(ctx context.Context, p driver.ClaimParams) (driver
 		return res, err
 	}
 	if !res.TookOver {
-		log.add(forgetParams(&p, &res))
+		log.add(deleteRecordParams(&p, &res))
 	}
 	_, err = m.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true})
 	return res, err
@@ -75,7 +75,7 @@ func (m memoryStore) Transact(ctx context.Context, p driver.TransactParams, fn d
 	outer, joined := ctx.Value(driver.TransactionKey{}).(*undoLog)
 	res.Claim.Joined = joined
 	log := new(undoLog)
-	log.add(forgetParams(&p.Claim, &res.Claim))
+	log.add(deleteRecordParams(&p.Claim, &res.Claim))
 
 	outcome, err := fn(context.WithValue(ctx, driver.TransactionKey{}, log), res.Claim)
 	if err != nil {

@@ -14,29 +14,29 @@ import (
 
 // Process is a simulated process of your service. It handles one call. Use its methods while you build the service.
 type Process struct {
-	world             *world
-	number            int
-	store             driver.Driver
-	injections        []faultInjection
-	isDuplicate       bool // it runs while another process is suspended
-	resumedOperations []*idem.Operation
-	cancel            context.CancelFunc
-	died              chan struct{}
+	world               *world
+	number              int
+	store               driver.Driver
+	scheduledInjections []faultInjection
+	handlesDuplicate    bool // it runs while another process is suspended
+	resumedOperations   []*idem.Operation
+	cancel              context.CancelFunc
+	died                chan struct{}
 
 	// The mutex of the world guards the other fields.
-	possibleInjections []faultInjection
-	pointCounts        map[string]int // how often each request and effect has begun
-	suspended          bool
-	dead               bool
-	responseLost       bool            // its client does not get the answer
-	handlerDone        <-chan struct{} // is closed when the context ends that a server has given to the call; nil: there is none
-	activeCalls        int             // calls of idem that have not returned
-	activeRequests     int             // requests to the store that have not returned
-	openTransactions   int
-	expiredKeys        []driver.Key // the keys whose leases have expired
-	transactionTokens  []driver.Token
-	inFlightResults    int  // claims that found their key in progress
-	lastClaimUncertain bool // the last claim found an unknown outcome
+	possibleInjections    []faultInjection
+	pointCounts           map[string]int // how often each request and effect has begun
+	suspended             bool
+	dead                  bool
+	responseLost          bool            // its client does not get the answer
+	serverCtxDone         <-chan struct{} // is closed when the context ends that a server has given to the call; nil: there is none
+	activeCalls           int             // calls of idem that have not returned
+	activeRequests        int             // requests to the store that have not returned
+	openTransactions      int
+	expiredLeaseKeys      []driver.Key // the keys whose leases have expired
+	transactionTokens     []driver.Token
+	claimsFoundInFlight   int  // claims that found their key in progress
+	lastClaimFoundUnknown bool // the last claim found an unknown outcome
 }
 
 // Store returns the store as this process reaches it. Create all operations on it.
@@ -63,7 +63,7 @@ func (p *Process) Resume(op *idem.Operation) { p.resumedOperations = append(p.re
 // own goroutines.
 func (p *Process) Must(err error) {
 	if err != nil {
-		p.world.addProblem(problem{what: "the service cannot be built: " + err.Error()})
+		p.world.addProblem(problem{description: "the service cannot be built: " + err.Error()})
 		runtime.Goexit()
 	}
 }
@@ -83,13 +83,13 @@ func (p *Process) waitUntilRunnable() error {
 	return nil
 }
 
-// waitAndCheckLease returns when the process may act. If the run of ctx has lost its lease, it cancels the run, as the engine would.
-func (p *Process) waitAndCheckLease(ctx context.Context) error {
+// waitAndCancelIfLeaseLost returns when the process may act. If the run of ctx has lost its lease, it cancels the run, as the engine would.
+func (p *Process) waitAndCancelIfLeaseLost(ctx context.Context) error {
 	run := engine.FromContext(ctx)
 
 	p.world.mu.Lock()
 	err := p.waitUntilRunnable()
-	lost := run != nil && slices.Contains(p.expiredKeys, run.Key)
+	lost := run != nil && slices.Contains(p.expiredLeaseKeys, run.Key)
 	p.world.mu.Unlock()
 
 	if lost {
@@ -118,11 +118,11 @@ func (p *Process) uniquePointName(name string) string {
 	return name
 }
 
-// passFaultPoint injects the fault that is scheduled at a point, and returns it. The caller injects the faults that it lists in
+// injectScheduledFault injects the fault that is scheduled at a point, and returns it. The caller injects the faults that it lists in
 // own.
-func (p *Process) passFaultPoint(ctx context.Context, point string, own ...Fault) (Fault, error) {
-	faults := append([]Fault{Crash, Cancel, Duplicate}, own...)
-	if p.holdsOnlyLeases() {
+func (p *Process) injectScheduledFault(ctx context.Context, point string, callerInjected ...Fault) (Fault, error) {
+	faults := append([]Fault{Crash, Cancel, Duplicate}, callerInjected...)
+	if p.holdsLeaseAndNoTx() {
 		faults = append(faults, Pause)
 	}
 
@@ -138,7 +138,7 @@ func (p *Process) passFaultPoint(ctx context.Context, point string, own ...Fault
 		p.suspendForDuplicate(fault == Pause)
 	default:
 	}
-	return fault, p.waitAndCheckLease(ctx)
+	return fault, p.waitAndCancelIfLeaseLost(ctx)
 }
 
 // scheduledFaultAt notes which faults are possible at a point, and returns the one that the schedule has there, or "".
@@ -152,7 +152,7 @@ func (p *Process) scheduledFaultAt(point string, faults ...Fault) Fault {
 	for _, fault := range faults {
 		p.possibleInjections = append(p.possibleInjections, faultInjection{fault, point})
 	}
-	for _, i := range p.injections {
+	for _, i := range p.scheduledInjections {
 		if i.point == point && slices.Contains(faults, i.fault) {
 			p.logf("** %s", i)
 			return i.fault
@@ -168,7 +168,7 @@ func (p *Process) crash(ctx context.Context) {
 		p.world.onCrash()
 	}
 	p.markDead()
-	if tx, ok := ctx.Value(transactionKey{}).(*simulatedTx); ok && !tx.joined {
+	if tx, ok := ctx.Value(transactionKey{}).(*simulatedTx); ok && !tx.begunByUser {
 		return
 	}
 
@@ -193,14 +193,14 @@ func (p *Process) suspendForDuplicate(beyondLease bool) {
 	w.update(func() { p.suspended = true })
 	defer w.update(func() { p.suspended = false })
 	w.waitUntil(func() bool { return p.activeRequests == 0 })
-	w.applyJoinedCommits()
+	w.applyCommittedUserTxs()
 
 	if beyondLease {
 		w.update(func() { p.responseLost = true })
 		p.expireLeases()
 	}
 	other := w.newProcess()
-	other.isDuplicate = true
+	other.handlesDuplicate = true
 	w.sendCall(other)
 }
 

@@ -24,7 +24,7 @@ func (s simulation) Begin(ctx context.Context) (end func()) {
 	p := s.process
 	p.world.update(func() {
 		if !p.hasActiveCalls() {
-			p.handlerDone = served
+			p.serverCtxDone = served
 		}
 		p.activeCalls++
 	})
@@ -49,7 +49,7 @@ const disconnectTimeout = time.Second
 // awaitDisconnect lets a server cancel the context of its handler, so that [Cancel] takes effect at its point.
 func (p *Process) awaitDisconnect() {
 	var served <-chan struct{}
-	p.world.update(func() { served = p.handlerDone })
+	p.world.update(func() { served = p.serverCtxDone })
 	if served == nil {
 		return
 	}
@@ -59,8 +59,8 @@ func (p *Process) awaitDisconnect() {
 	}
 }
 
-// checkSimulationFound reports a problem if a request comes from a call that runs outside the simulation.
-func (p *Process) checkSimulationFound(ctx context.Context) {
+// checkCallIsSimulated reports a problem if a request comes from a call that runs outside the simulation.
+func (p *Process) checkCallIsSimulated(ctx context.Context) {
 	if engine.SimulationOf(ctx) == nil {
 		p.world.addProblem(problem{
 			"a call has escaped the simulation: a wrapper hides Process.Store from its operation",

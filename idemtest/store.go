@@ -35,7 +35,7 @@ func (s *processStore) Capabilities() driver.Capabilities {
 }
 
 func (s *processStore) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	s.process.checkSimulationFound(ctx)
+	s.process.checkCallIsSimulated(ctx)
 	return sendWithFaultPoints(ctx, s, "claim", p.Key, driver.Driver.Claim, p)
 }
 
@@ -57,11 +57,11 @@ func (s *processStore) Resolve(ctx context.Context, p driver.ResolveParams) (dri
 	if !ok {
 		return driver.ResolveResult{}, errors.ErrUnsupported
 	}
-	if err := s.process.waitAndCheckLease(ctx); err != nil {
+	if err := s.process.waitAndCancelIfLeaseLost(ctx); err != nil {
 		return driver.ResolveResult{}, err
 	}
-	if w := s.process.world; !w.isLastFailureKey(p.Key) {
-		w.update(func() { s.process.logKeyf(p.Key, "resolves the key%s: %v", stepSuffix(p.Key), p.Action) })
+	if w := s.process.world; !w.isJobLastErrorKey(p.Key) {
+		w.update(func() { s.process.logKeyf(p.Key, "resolves the key%s: %v", stepOrJobLabel(p.Key), p.Action) })
 	}
 	return resolver.Resolve(ctx, p)
 }
@@ -86,15 +86,15 @@ func sendWithFaultPoints[P, R any](
 	ctx context.Context, s *processStore, verb string, key driver.Key, send func(driver.Driver, context.Context, P) (R, error), params P,
 ) (none R, err error) {
 	p := s.process
-	if p.world.isLastFailureKey(key) {
-		if err := p.waitAndCheckLease(ctx); err != nil {
+	if p.world.isJobLastErrorKey(key) {
+		if err := p.waitAndCancelIfLeaseLost(ctx); err != nil {
 			return none, err
 		}
 		return send(p.world.store, context.WithoutCancel(ctx), params)
 	}
 
-	name := p.uniquePointName(verb + stepSuffix(key))
-	if _, err := p.passFaultPoint(ctx, "before "+name); err != nil {
+	name := p.uniquePointName(verb + stepOrJobLabel(key))
+	if _, err := p.injectScheduledFault(ctx, "before "+name); err != nil {
 		return none, err
 	}
 
@@ -110,7 +110,7 @@ func sendWithFaultPoints[P, R any](
 	result, err := send(below, context.WithoutCancel(ctx), params)
 	p.world.update(func() { p.activeRequests-- })
 
-	if _, err := p.passFaultPoint(ctx, "after "+name); err != nil {
+	if _, err := p.injectScheduledFault(ctx, "after "+name); err != nil {
 		return none, err
 	}
 	return result, err
@@ -124,12 +124,12 @@ func (s *processStore) driverFor(name string) driver.Driver {
 	return s.Driver
 }
 
-// isLastFailureKey reports whether the key is that of the last error of a call of idem.Later. Only operators read such a
+// isJobLastErrorKey reports whether the key is that of the last error of a call of idem.Later. Only operators read such a
 // record, so its requests have no points, and are not in the timeline.
-func (w *world) isLastFailureKey(key driver.Key) bool {
+func (w *world) isJobLastErrorKey(key driver.Key) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.lastFailureKeys[key]
+	return w.jobLastErrorKeys[key]
 }
 
 // keySpaceOf returns the key space of a record, which is the alias of its operation by default.
@@ -144,9 +144,9 @@ func keySpaceOf(key driver.Key) string {
 	return scopes[0]
 }
 
-// stepSuffix returns " of step NAME" if the key is that of a step, " of NAME" if it is that of a call of idem.Later, and
+// stepOrJobLabel returns " of step NAME" if the key is that of a step, " of NAME" if it is that of a call of idem.Later, and
 // otherwise "".
-func stepSuffix(key driver.Key) string {
+func stepOrJobLabel(key driver.Key) string {
 	if name := laterJobName(key); name != "" {
 		return " of " + name
 	}

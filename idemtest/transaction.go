@@ -12,7 +12,7 @@ import (
 // simulatedTx has the effects that happen when an ExactlyOnce call commits.
 type simulatedTx struct {
 	outer          *simulatedTx // the call that this one is nested in
-	joined         bool         // the service has begun the transaction itself
+	begunByUser    bool         // the service has begun the transaction itself
 	pendingEffects []effectOccurrence
 }
 
@@ -29,17 +29,17 @@ func simulatedTxFromContext(ctx context.Context) *simulatedTx {
 
 func (s *processStore) Transact(ctx context.Context, params driver.TransactParams, fn driver.TransactFunc) (none driver.TransactResult, _ error) {
 	p := s.process
-	p.checkSimulationFound(ctx)
-	if p.isRetryAfterCallerLeft(params.Claim.Token) {
+	p.checkCallIsSimulated(ctx)
+	if p.isTxRetryAfterCancel(params.Claim.Token) {
 		return none, errors.Join(driver.ErrUnknown, errProcessDead)
 	}
 
-	tx := &simulatedTx{outer: simulatedTxFromContext(ctx), joined: ctx.Value(driver.TransactionKey{}) != nil}
+	tx := &simulatedTx{outer: simulatedTxFromContext(ctx), begunByUser: ctx.Value(driver.TransactionKey{}) != nil}
 	if tx.outer != nil {
-		tx.joined = tx.outer.joined
+		tx.begunByUser = tx.outer.begunByUser
 	}
 	ctx = context.WithValue(ctx, transactionKey{}, tx)
-	if !tx.joined {
+	if !tx.begunByUser {
 		return s.transactWithFaultPoints(ctx, tx, params, fn)
 	}
 
@@ -66,32 +66,32 @@ func (s *processStore) transactWithFaultPoints(
 ) (none driver.TransactResult, _ error) {
 	p := s.process
 	claim, commit := p.uniquePointName("claim"), p.uniquePointName("commit")
-	if _, err := p.passFaultPoint(ctx, "before "+claim); err != nil {
+	if _, err := p.injectScheduledFault(ctx, "before "+claim); err != nil {
 		return none, err
 	}
 
 	below := s.Driver
-	if tx.outer == nil && !tx.joined { // otherwise the call does not commit
+	if tx.outer == nil && !tx.begunByUser { // otherwise the call does not commit
 		below = s.driverFor(commit)
 	}
 	transactor, _ := driver.As[driver.Transactor](below)
 	res, err := transactor.Transact(ctx, params, func(ctx context.Context, granted driver.ClaimResult) (driver.CompleteParams, error) {
 		outcome, err := fn(ctx, granted)
 		if err == nil {
-			_, err = p.passFaultPoint(ctx, "before "+commit)
+			_, err = p.injectScheduledFault(ctx, "before "+commit)
 		}
 		return outcome, err
 	})
 
-	if _, err := p.passFaultPoint(ctx, "after "+commit); err != nil {
+	if _, err := p.injectScheduledFault(ctx, "after "+commit); err != nil {
 		return none, err
 	}
 	return res, err
 }
 
-// isRetryAfterCallerLeft reports whether the engine asks how a transaction has ended, although the caller has left. It does
+// isTxRetryAfterCancel reports whether the engine asks how a transaction has ended, although the caller has left. It does
 // that only if the store was slow, so answering would make the timeline depend on the machine.
-func (p *Process) isRetryAfterCallerLeft(token driver.Token) bool {
+func (p *Process) isTxRetryAfterCancel(token driver.Token) bool {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
 
@@ -131,7 +131,7 @@ func (l *simulatedLeaseDriver) Transact(
 			p.recordClaim(params.Claim, claim)
 			return p.runUntilCrash(ctx, claim, fn)
 		})
-		if err != nil || res.Claim.Decision != driver.DecisionInFlight || p.isDuplicate {
+		if err != nil || res.Claim.Decision != driver.DecisionInFlight || p.handlesDuplicate {
 			break
 		}
 		time.Sleep(time.Millisecond) // the server has not yet rolled back the transaction of a dead process
@@ -146,7 +146,7 @@ func (l *simulatedLeaseDriver) Transact(
 		w.update(func() { tx.outer.pendingEffects = append(tx.outer.pendingEffects, tx.pendingEffects...) })
 		p.recordClaimEnd(params.Claim.Key, "ends the nested call", nil)
 	case res.Claim.Joined:
-		w.addJoinedCall(&joinedCall{keyOwner: keyOwner{p, params.Claim}, fence: res.Claim.Fence, pendingEffects: tx.pendingEffects})
+		w.addCallInUserTx(&callInUserTx{keyOwner: keyOwner{p, params.Claim}, fence: res.Claim.Fence, pendingEffects: tx.pendingEffects})
 		p.recordClaimEnd(params.Claim.Key, "ends the joined call", nil)
 	default:
 		w.update(func() { w.commitEffects(tx.pendingEffects) })
@@ -158,7 +158,7 @@ func (l *simulatedLeaseDriver) Transact(
 // commitEffects lets the effects of a transaction happen. The caller holds the mutex.
 func (w *world) commitEffects(pending []effectOccurrence) {
 	w.occurrences = append(w.occurrences, pending...)
-	w.committed = true
+	w.anyTxCommitted = true
 }
 
 // runUntilCrash calls fn. If the process dies, fn stays frozen, and the returned error rolls the transaction back.

@@ -29,28 +29,28 @@ type world struct {
 	onCrash         func()   // lets a test of this package kill the real process
 	goroutines      sync.WaitGroup
 
-	mu                sync.Mutex
-	changed           sync.Cond
-	finished          bool
-	processes         []*Process
-	owners            map[driver.Key]keyOwner
-	seenFences        map[int64]bool      // the fences that the store has returned
-	unknownOutcomes   map[driver.Key]bool // the keys whose outcome is unknown, and waits for an operator
-	lastFailureKeys   map[driver.Key]bool // see isLastFailureKey
-	effects           map[string]*Effect
-	occurrences       []effectOccurrence
-	stepEnds          []stepEnd
-	stepReplayed      bool          // a step was not run, because it had an outcome
-	joinedCalls       []*joinedCall // not known to be committed
-	firstResult       string        // the text of the first success
-	keyClaimed        bool          // a key was granted
-	usedTransaction   bool
-	committed         bool // an ExactlyOnce call was committed
-	laterJobScheduled bool // a call of idem.Later was made
-	inputStored       bool // another call has stored its input
-	redelivered       bool // the call is a message, which a broker delivers until it has ended
-	timeline          []string
-	problems          []problem
+	mu                   sync.Mutex
+	changed              sync.Cond
+	finished             bool
+	processes            []*Process
+	owners               map[driver.Key]keyOwner
+	seenFences           map[int64]bool      // the fences that the store has returned
+	unknownOutcomes      map[driver.Key]bool // the keys whose outcome is unknown, and waits for an operator
+	jobLastErrorKeys     map[driver.Key]bool // see isJobLastErrorKey
+	effects              map[string]*Effect
+	occurrences          []effectOccurrence
+	stepOutcomes         []stepOutcome
+	stepReplayed         bool            // a step was not run, because it had an outcome
+	callsInUserTx        []*callInUserTx // not known to be committed
+	firstResult          string          // the text of the first success
+	anyKeyClaimed        bool            // a key was granted
+	usedTransaction      bool
+	anyTxCommitted       bool // an ExactlyOnce call was committed
+	laterJobScheduled    bool // a call of idem.Later was made
+	resumableInputStored bool // another call has stored its input
+	isBrokerDelivery     bool // the call is a message, which a broker delivers until it has ended
+	timeline             []string
+	problems             []problem
 }
 
 // runSchedule runs a schedule to its end.
@@ -60,9 +60,9 @@ func (c *config) runSchedule(tb testing.TB, s faultSchedule) *world {
 	w := c.newWorld(c.openStore(tb), s)
 	defer w.shutDown()
 
-	first := w.sendCall(w.newProcess(s.first, s.fallback.crash))
+	first := w.sendCall(w.newProcess(s.first, s.fallback.crashAfterStep))
 	if s == (faultSchedule{}) {
-		w.checkWithoutFault(first)
+		w.checkBaselineRun(first)
 	}
 	w.retryUntilFinal(first)
 	return w
@@ -71,14 +71,14 @@ func (c *config) runSchedule(tb testing.TB, s faultSchedule) *world {
 func (c *config) newWorld(store driver.Driver, s faultSchedule) *world {
 	w := &world{
 		config: c, schedule: s, store: store, owners: map[driver.Key]keyOwner{}, seenFences: map[int64]bool{}, effects: map[string]*Effect{},
-		unknownOutcomes: map[driver.Key]bool{}, lastFailureKeys: map[driver.Key]bool{},
+		unknownOutcomes: map[driver.Key]bool{}, jobLastErrorKeys: map[driver.Key]bool{},
 	}
 	w.changed.L = &w.mu
 	return w
 }
 
 func (w *world) newProcess(injections ...faultInjection) *Process {
-	p := &Process{world: w, injections: injections, died: make(chan struct{}), pointCounts: map[string]int{}}
+	p := &Process{world: w, scheduledInjections: injections, died: make(chan struct{}), pointCounts: map[string]int{}}
 	p.store = newProcessStore(p)
 	w.update(func() {
 		w.processes = append(w.processes, p)
@@ -90,7 +90,7 @@ func (w *world) newProcess(injections ...faultInjection) *Process {
 // retryUntilFinal lets the client retry until it has a final answer, sends one more duplicate, and checks the end. If
 // the client has abandoned the call, only Resume runs.
 func (w *world) retryUntilFinal(last response) {
-	if w.schedule.abandoned {
+	if w.schedule.clientNeverRetries {
 		w.runResume(w.newProcess())
 		w.checkDependentEffects()
 		return
@@ -104,13 +104,13 @@ func (w *world) retryUntilFinal(last response) {
 		return w.recoveryProcess
 	}
 
-	if w.schedule.resume {
+	if w.schedule.resumeBeforeRetry {
 		w.runResume(next())
 		if w.schedule.second != (faultInjection{}) {
 			w.runResume(next())
 		}
 	}
-	withoutClient := len(w.occurrences)
+	effectsBeforeRetry := len(w.occurrences)
 
 	for try := 0; try < maxRetries && last.status == statusRetry && len(w.problems) == 0; try++ {
 		last = w.sendCall(next())
@@ -119,7 +119,7 @@ func (w *world) retryUntilFinal(last response) {
 	if last.status != statusRetry && len(w.problems) == 0 {
 		last = w.sendFinalDuplicate(last)
 	}
-	w.checkFinalState(last, withoutClient)
+	w.checkFinalState(last, effectsBeforeRetry)
 }
 
 // sendFinalDuplicate sends a duplicate after the final response. After a failure that is not stored, such as a dead letter, the
@@ -142,7 +142,7 @@ func (w *world) sendCall(p *Process) response {
 		return response{}
 	}
 
-	if a.status != statusSucceeded && p.lastClaimUncertain {
+	if a.status != statusSucceeded && p.lastClaimFoundUnknown {
 		a.status = statusUnknown
 	}
 	w.update(func() { p.logf("answers %s", truncateForLog(a.text)) })
@@ -170,7 +170,7 @@ func (w *world) runProcess(p *Process, work func(context.Context, Call) response
 		defer close(answers)
 		defer func() {
 			if value := recover(); value != nil {
-				w.addProblem(problem{what: fmt.Sprintf("the call panics: %v\n%s", value, debug.Stack())})
+				w.addProblem(problem{description: fmt.Sprintf("the call panics: %v\n%s", value, debug.Stack())})
 			}
 		}()
 
@@ -178,7 +178,7 @@ func (w *world) runProcess(p *Process, work func(context.Context, Call) response
 		if call.send == nil {
 			p.Must(errors.New("return the result of Func, Do, HTTP or Message"))
 		}
-		w.update(func() { w.redelivered = call.redelivered })
+		w.update(func() { w.isBrokerDelivery = call.isBrokerDelivery })
 		answers <- work(ctx, call)
 	})
 
@@ -195,7 +195,7 @@ func (w *world) runProcess(p *Process, work func(context.Context, Call) response
 	p.markDead()
 	w.waitUntil(func() bool { return p.activeRequests == 0 && p.openTransactions == 0 })
 	p.expireLeases()
-	w.applyJoinedCommits()
+	w.applyCommittedUserTxs()
 	return a, answered
 }
 
