@@ -24,7 +24,7 @@ var (
 
 // finishAfterTimeout ends a run in which a timeout middleware has already responded to the client.
 func (x *handlerRun) finishAfterTimeout(r *http.Request) (Response, error) {
-	end := x.adapter.End
+	end := x.adapterLink.End
 	if end.Fate == chain.Abandoned {
 		x.rec.endRecording()
 		x.warnOnce(r, errHandlerAbandoned.Error())
@@ -32,7 +32,7 @@ func (x *handlerRun) finishAfterTimeout(r *http.Request) (Response, error) {
 		return Response{}, handler.NotStored(x, x.op, errHandlerAbandoned)
 	}
 
-	x.rec.leaveToRouter()
+	x.rec.endWithoutSending()
 	x.warnOnce(r, errResponseLost.Error())
 	if end.Err() != nil || x.Err() != nil || x.op.Guarantee() == idem.ExactlyOnce {
 		return Response{}, handler.NotStored(x, x.op, cmp.Or(end.Err(), errResponseLost))
@@ -44,8 +44,8 @@ func (x *handlerRun) finishAfterTimeout(r *http.Request) (Response, error) {
 // router, where earlier middlewares may still change it. So the middleware never sees the response of the first request, and stores
 // the error if it can.
 func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
-	x.rec.leaveToRouter()
-	err, status := x.adapter.End.Err(), x.routerErrorStatus()
+	x.rec.endWithoutSending()
+	err, status := x.adapterLink.End.Err(), x.routerErrorStatus()
 	if x.isUnroutedStatus(r, status) {
 		return Response{}, x.releaseUnroutedKey()
 	}
@@ -53,25 +53,25 @@ func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 		return Response{}, handler.NotStored(x, x.op, err)
 	}
 
-	state := routerState{Unwritten: true, Status: x.adapter.End.Status}
+	state := routerState{Unwritten: true, Status: x.adapterLink.End.Status}
 	var lossless bool
 	state.Errors, lossless = x.encodeRouterErrors()
 	editable := x.redact != nil || x.beforeReplay != nil // these functions need a body
 	var res Response
 	var stores bool
 	switch {
-	case x.adapter.Render != nil && (!lossless || editable || status == 0 && !x.op.RecordsContext(x, err)):
+	case x.adapterLink.Render != nil && (!lossless || editable || status == 0 && !x.op.RecordsContext(x, err)):
 		state = routerState{Errors: state.Errors, Rendered: true}
 		res, stores = x.renderErrorForStorage(err)
 	case status != 0 && (lossless || x.op.Guarantee() != idem.AtLeastOnce):
-		res, stores = x.bodylessResponse(status), x.isOutcomeWith(status, x.rec.headerAtStatus)
+		res, stores = x.bodylessResponse(status), x.shouldStoreStatus(status, x.rec.headerAtStatus)
 	default: // if the error cannot be restored exactly, running the handler again is better than replaying its text
 		declared := lossless || x.op.Guarantee() == idem.AtMostOnce || failure.Marked(err) == idem.KindDomain
 		res = x.bodylessResponse(cmp.Or(status, http.StatusInternalServerError))
-		stores = declared && x.op.RecordsContext(x, err) && x.isOutcomeWith(cmp.Or(status, http.StatusBadRequest), x.rec.headerAtStatus)
+		stores = declared && x.op.RecordsContext(x, err) && x.shouldStoreStatus(cmp.Or(status, http.StatusBadRequest), x.rec.headerAtStatus)
 	}
 
-	mayBeFinal := stores || x.adapter.Render == nil && status == 0
+	mayBeFinal := stores || x.adapterLink.Render == nil && status == 0
 	if !lossless && mayBeFinal && x.op.Guarantee() != idem.ExactlyOnce { // an ExactlyOnce operation cannot register errors
 		x.warnOnce(r, "a duplicate cannot get the handler's error of the type "+cmp.Or(outcome.ErrorType(err), "*errors.errorString")+
 			" back as it was: if it is an answer, register it with idem.Replayable or idem.ReplayableSentinel")
@@ -88,10 +88,10 @@ func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 
 // routerErrorStatus returns the status with which the router is going to respond to the error, or 0 if that is not known.
 func (x *handlerRun) routerErrorStatus() int {
-	end := x.adapter.End
+	end := x.adapterLink.End
 	switch {
-	case x.adapter.Errors != nil:
-		return x.adapter.Errors.Status(end.Err())
+	case x.adapterLink.Errors != nil:
+		return x.adapterLink.Errors.Status(end.Err())
 	case end.Status >= http.StatusBadRequest:
 		return end.Status
 	}
@@ -106,7 +106,7 @@ func (x *handlerRun) errorMayBeOutcome(err error, status int) bool {
 	case status == http.StatusRequestTimeout: // a timeout middleware sends this status without knowing what the handler has done
 		return false
 	case x.op.Guarantee() == idem.ExactlyOnce && status == 0:
-		return x.adapter.Render != nil && x.commitsClientErrors()
+		return x.adapterLink.Render != nil && x.commitsClientErrors()
 	case x.op.Guarantee() == idem.ExactlyOnce:
 		return isClientError(status) && !x.isRollbackStatus(status)
 	case status == 0 && x.op.Guarantee() == idem.AtLeastOnce && x.isRetryAttempt(): // the earlier run may be the cause
@@ -147,10 +147,10 @@ func (x *handlerRun) bodylessResponse(status int) Response {
 func (x *handlerRun) renderErrorForStorage(err error) (res Response, stores bool) {
 	rec := newRecorder(chain.Discard(x.rec.header.Clone()), x.maxResponse, true)
 	rec.headerBeforeHandler = x.rec.headerBeforeHandler
-	x.adapter.Render(&rec, err)
+	x.adapterLink.Render(&rec, err)
 	rec.endRecording()
 
-	stores = x.isOutcomeWith(rec.status, rec.headerAtStatus)
+	stores = x.shouldStoreStatus(rec.status, rec.headerAtStatus)
 	if x.op.Guarantee() == idem.ExactlyOnce {
 		stores = stores && isClientError(rec.status)
 	}
@@ -160,17 +160,17 @@ func (x *handlerRun) renderErrorForStorage(err error) (res Response, stores bool
 // applyAdapterResult applies the status and the error that the router's adapter has reported. It is for a response that the handler
 // has written, or whose status the router has yet to write.
 func (x *handlerRun) applyAdapterResult(r *http.Request) {
-	end := x.adapter.End
+	end := x.adapterLink.End
 	if x.rec.status == 0 && end.Status != 0 {
 		x.rec.WriteHeader(end.Status)
-		x.rec.leaveToRouter()
+		x.rec.endWithoutSending()
 	}
 
 	switch err := end.Err(); {
 	case err == nil || end.Notes:
 	case x.op.Guarantee() == idem.ExactlyOnce && x.rec.status < http.StatusBadRequest: // the response announces a success that is rolled back
 		x.writeFailure(&x.rec, r, err)
-		x.adapter.Answered = true
+		x.adapterLink.Answered = true
 	default:
 		x.reportedErr = err
 	}
@@ -178,10 +178,10 @@ func (x *handlerRun) applyAdapterResult(r *http.Request) {
 
 // encodeRouterState returns the value of [Response].Router for a response that the handler has written.
 func (x *handlerRun) encodeRouterState() []byte {
-	if x.adapter == nil {
+	if x.adapterLink == nil {
 		return nil
 	}
-	state := routerState{Unwritten: x.rec.leftToRouter, Status: x.adapter.End.Status}
+	state := routerState{Unwritten: x.rec.routerSendsResponse, Status: x.adapterLink.End.Status}
 	state.Errors, _ = x.encodeRouterErrors()
 	return state.encode()
 }

@@ -20,7 +20,7 @@ type config struct {
 	ignoreHeader     bool      // only keyFuncs are used
 	keyOptional      bool
 	requireQuotedKey bool
-	equalPaths       [][]pathPattern // groups of equal paths; records are stored under the first path of a group
+	equalPathGroups  [][]pathPattern // groups of equal paths; records are stored under the first path of a group
 	sharedScopes     []sharedScope
 	principal        func(*http.Request) (string, error)
 	withoutPrincipal bool
@@ -36,7 +36,7 @@ type config struct {
 	beforeReplay     func(*Response, *http.Request)
 	renderer         FailureRenderer
 	writeProblem     func(http.ResponseWriter, *http.Request, Problem) // nil: application/problem+json
-	describedBy      string
+	problemDocsURL   string
 	logger           *slog.Logger
 	loggedWarnings   *sync.Map      // the texts that warnOnce has logged
 	keyErrorLogLimit *ratelog.Limit // shared by all handlers, because a router's adapter makes one for each request

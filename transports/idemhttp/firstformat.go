@@ -12,8 +12,8 @@ import (
 // In the first format, the scope of a request had the pattern of its route instead of its path, the fingerprint began
 // with the method and the path, and the function of WithKey took precedence over the header.
 
-// firstFormatRequest is the option that finds the record of the first format for a request.
-type firstFormatRequest struct {
+// firstFormatRequestOption is the option that finds the record of the first format for a request.
+type firstFormatRequestOption struct {
 	idem.ExecuteOption // nil; it makes this type an option
 
 	config  *config
@@ -28,8 +28,8 @@ type firstFormatRequest struct {
 	body            []byte
 }
 
-func (m *middleware) appendFirstFormat(opts []idem.ExecuteOption, r *http.Request) []idem.ExecuteOption {
-	f := &firstFormatRequest{
+func (m *middleware) appendFirstFormatOptions(opts []idem.ExecuteOption, r *http.Request) []idem.ExecuteOption {
+	f := &firstFormatRequestOption{
 		config: &m.config, request: r, method: r.Method, path: r.URL.EscapedPath(), query: r.URL.RawQuery,
 		contentType: firstHeaderValue(r.Header["Content-Type"]), contentEncoding: firstHeaderValue(r.Header["Content-Encoding"]),
 		body: bufferedBodyBytes(r),
@@ -37,15 +37,15 @@ func (m *middleware) appendFirstFormat(opts []idem.ExecuteOption, r *http.Reques
 	return append(opts, f, idem.WithFormerFingerprint(f.fingerprint))
 }
 
-func (f *firstFormatRequest) fingerprint() idem.ExecuteOption {
+func (f *firstFormatRequestOption) fingerprint() idem.ExecuteOption {
 	route := appendWithLength(appendWithLength(nil, f.method), f.path)
 	header := http.Header{"Content-Type": {f.contentType}, "Content-Encoding": {f.contentEncoding}}
 	return idem.WithFingerprintBytes(appendRawQueryAndBody(route, header, f.query, f.body))
 }
 
 // FirstFormatAddresses implements [bridge.FirstFormatOption].
-func (f *firstFormatRequest) FirstFormatAddresses(present identity.Address) []identity.Address {
-	former := withOutermostScope(present, routeScopeName(f.method, cmp.Or(f.request.Pattern, f.path)))
+func (f *firstFormatRequestOption) FirstFormatAddresses(present identity.Address) []identity.Address {
+	former := replaceOutermostScope(present, routeScopeName(f.method, cmp.Or(f.request.Pattern, f.path)))
 	addresses := []identity.Address{former}
 
 	for _, keyOf := range f.config.keyFuncs {
@@ -58,8 +58,8 @@ func (f *firstFormatRequest) FirstFormatAddresses(present identity.Address) []id
 	return addresses
 }
 
-// firstFormatRoute is the option that finds a record of the first format without its request.
-type firstFormatRoute struct {
+// firstFormatRouteOption is the option that finds a record of the first format without its request.
+type firstFormatRouteOption struct {
 	idem.KeyOption // nil; it makes this type an option
 
 	method string
@@ -67,16 +67,16 @@ type firstFormatRoute struct {
 }
 
 // FirstFormatAddresses implements [bridge.FirstFormatOption]. A pattern may or may not begin with the method.
-func (f firstFormatRoute) FirstFormatAddresses(present identity.Address) (addresses []identity.Address) {
+func (f firstFormatRouteOption) FirstFormatAddresses(present identity.Address) (addresses []identity.Address) {
 	for _, path := range f.paths {
 		route := routeScopeName(f.method, path)
-		addresses = append(addresses, withOutermostScope(present, route), withOutermostScope(present, routeScopeName(f.method, route)))
+		addresses = append(addresses, replaceOutermostScope(present, route), replaceOutermostScope(present, routeScopeName(f.method, route)))
 	}
 	return addresses
 }
 
-// withOutermostScope replaces the outermost scope of an address.
-func withOutermostScope(address identity.Address, scope string) identity.Address {
+// replaceOutermostScope replaces the outermost scope of an address.
+func replaceOutermostScope(address identity.Address, scope string) identity.Address {
 	address.Scopes = slices.Concat([]string{scope}, address.Scopes[1:])
 	return address
 }

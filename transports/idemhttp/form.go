@@ -62,7 +62,7 @@ func appendFields(dst []byte, fields []formField) []byte {
 		forEachUnescapedByte(f.header, count)
 		forEachUnescapedByte(f.content, count)
 	}
-	dst = grow(dst, size+2*len(fields))
+	dst = copyWithSpareCapacity(dst, size+2*len(fields))
 
 	write := func(c byte) { dst = append(dst, queryEscapeTable[c]...) }
 	for i, f := range fields {

@@ -37,17 +37,17 @@ func New(op *idem.Operation, opts ...Option) (func(http.Handler) http.Handler, e
 			"another's key gets the other's response; use WithPrincipal, or WithoutPrincipal if callers may share keys")
 	}
 	return func(next http.Handler) http.Handler {
-		return &middleware{config: m.config, op: m.op, next: next, routerShim: detectRouterShim(next)}
+		return &middleware{config: m.config, op: m.op, next: next, routerWrapper: detectRouterWrapper(next)}
 	}, nil
 }
 
 type middleware struct {
 	config
 
-	op         *idem.Operation
-	next       http.Handler
-	routerShim routerShim
-	lastScope  atomic.Pointer[pathScope]
+	op            *idem.Operation
+	next          http.Handler
+	routerWrapper routerWrapper
+	lastScope     atomic.Pointer[pathScope]
 }
 
 func newMiddleware(op *idem.Operation, opts []Option) (*middleware, error) {
@@ -82,15 +82,15 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var few [7]idem.ExecuteOption // avoids an allocation for up to seven options
 	opts := few[:0]
 	if refused == nil && key != "" {
-		opts, refused = m.appendOptions(opts, r, key)
+		opts, refused = m.appendExecuteOptions(opts, r, key)
 	}
 	switch {
 	case refused != nil:
 		m.writeRefusal(w, r, refused)
 	case key == "" && m.op.Guarantee() != idem.ExactlyOnce:
 		m.serveUnprotected(w, r)
-	case m.routerShim == fiberShim:
-		m.writeRefusal(w, r, m.misconfiguredRefusal(r, key, errFiberAdaptor))
+	case m.routerWrapper == fiberWrapper:
+		m.writeRefusal(w, r, m.misconfiguredRefusal(r, key, errFiberAdaptorUnsupported))
 	case key == "":
 		m.serveInTxWithoutKey(w, r)
 	default:
@@ -105,9 +105,9 @@ func (m *middleware) serveUnprotected(w http.ResponseWriter, r *http.Request) {
 	m.next.ServeHTTP(w, given)
 }
 
-// appendOptions appends the options that select the record of the request, and the fingerprint of
+// appendExecuteOptions appends the options that select the record of the request, and the fingerprint of
 // the request. It reads the body.
-func (m *middleware) appendOptions(opts []idem.ExecuteOption, r *http.Request, key string) ([]idem.ExecuteOption, *refusal) {
+func (m *middleware) appendExecuteOptions(opts []idem.ExecuteOption, r *http.Request, key string) ([]idem.ExecuteOption, *refusal) {
 	if refused := m.readBody(r); refused != nil {
 		return nil, refused
 	}
@@ -125,7 +125,7 @@ func (m *middleware) appendOptions(opts []idem.ExecuteOption, r *http.Request, k
 	if err != nil {
 		return nil, m.misconfiguredRefusal(r, key, fmt.Errorf("the function passed to WithFingerprint failed: %w", err))
 	}
-	return m.appendFirstFormat(opts, r), nil
+	return m.appendFirstFormatOptions(opts, r), nil
 }
 
 // requestPrincipal returns the principal of the request, or "" if callers share their keys.
@@ -152,7 +152,7 @@ func (m *middleware) serveWithKey(w http.ResponseWriter, r *http.Request, key st
 	}
 	switch stored, answered, err := m.executeHandler(w, r, key, opts); {
 	case answered:
-	case err != nil && (errors.Is(err, errNotRepeated) || !m.rendersReplayedError(err)):
+	case err != nil && (errors.Is(err, errCannotRerunHandler) || !m.rendersReplayedError(err)):
 		m.writeCallError(w, r, key, err)
 	case m.authorize != nil && m.authorize(r) != nil:
 		m.writeRefusal(w, r, &refusal{status: http.StatusForbidden, code: "forbidden"})

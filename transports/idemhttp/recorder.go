@@ -35,7 +35,7 @@ type recorder struct {
 	closed              bool  // the response is complete: later writes are ignored
 	statusImplied       bool  // the handler has begun its body without a status
 	wroteBody           bool  // the handler has called Write
-	leftToRouter        bool  // the recorder sends nothing, because the router or the server writes the response
+	routerSendsResponse bool  // the recorder sends nothing, because the router or the server writes the response
 }
 
 func newRecorder(w http.ResponseWriter, limit int, holdUntilCommit bool) recorder {
@@ -162,7 +162,7 @@ func (r *recorder) discard() bool {
 	}
 	restoreHeader(r.header, r.headerBeforeHandler)
 	r.headerAtStatus, r.status, r.bodyLength = nil, 0, 0
-	r.bodyOmitted, r.statusImplied, r.wroteBody, r.leftToRouter = false, false, false, false
+	r.bodyOmitted, r.statusImplied, r.wroteBody, r.routerSendsResponse = false, false, false, false
 	r.body.Reset()
 	return true
 }
@@ -200,16 +200,16 @@ func writeHeaderNow(w http.ResponseWriter) {
 	}
 }
 
-// leaveToRouter ends the response without sending it, because the router or the server does that.
-func (r *recorder) leaveToRouter() {
+// endWithoutSending ends the response without sending it, because the router or the server does that.
+func (r *recorder) endWithoutSending() {
 	r.setDefaultStatus()
-	r.leftToRouter = true
+	r.routerSendsResponse = true
 }
 
 // endRecording completes the response after the handler has returned, so that it can be stored.
 func (r *recorder) endRecording() {
 	if r.status == 0 {
-		r.leaveToRouter()
+		r.endWithoutSending()
 	}
 }
 
@@ -238,7 +238,7 @@ func (r *recorder) isFullySent() bool {
 
 // sendRemainder sends the rest of the response.
 func (r *recorder) sendRemainder() {
-	if !r.hijacked && !r.passThrough && !r.streaming && !r.leftToRouter {
+	if !r.hijacked && !r.passThrough && !r.streaming && !r.routerSendsResponse {
 		r.sendBuffered() // a write error is ignored: a client that has disconnected sends the request again
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-var bodyTooLarge = &refusal{status: http.StatusRequestEntityTooLarge, code: "body_too_large"}
+var refusalBodyTooLarge = &refusal{status: http.StatusRequestEntityTooLarge, code: "body_too_large"}
 
 var errBodyConsumed = errors.New("the body was read before this middleware: put the middleware around what reads the body")
 
@@ -62,11 +62,11 @@ func (m *middleware) readBody(r *http.Request) *refusal {
 		return nil
 	}
 	if r.ContentLength > m.maxBody {
-		return bodyTooLarge
+		return refusalBodyTooLarge
 	}
 	all, err := readAllLimited(r.Body, r.ContentLength, m.maxBody)
 	if _, tooLarge := errs.As[*http.MaxBytesError](err); tooLarge { // also for the limit of another middleware
-		return bodyTooLarge
+		return refusalBodyTooLarge
 	}
 	if err != nil { // the client has left, or another middleware cannot decode what it sent
 		return &refusal{status: http.StatusBadRequest, code: "body_unreadable"}

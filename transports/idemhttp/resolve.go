@@ -10,8 +10,8 @@ import (
 // maxStatus is the highest status that net/http can send.
 const maxStatus = 999
 
-// checkOutcome is the [idem.OutcomeAdapter] of requests. It refuses a result that no client could get.
-func checkOutcome(value any, failure error) (result any, err error) {
+// validateResolvedOutcome is the [idem.OutcomeAdapter] of requests. It refuses a result that no client could get.
+func validateResolvedOutcome(value any, failure error) (result any, err error) {
 	if p, ok := value.(*Response); ok && p != nil {
 		value = *p
 	}

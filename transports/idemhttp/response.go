@@ -87,7 +87,7 @@ func (m *middleware) replayResponse(w http.ResponseWriter, r *http.Request, res 
 		}
 	}
 	w.Header()[m.replayedHeader] = []string{replayed}
-	if m.replayToRouter(r, res) {
+	if m.passReplayToAdapter(r, res) {
 		return
 	}
 	w.WriteHeader(res.Status)

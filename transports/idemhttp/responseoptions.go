@@ -135,5 +135,5 @@ func WithProblemWriter(f func(w http.ResponseWriter, r *http.Request, p Problem)
 // WithDescribedBy sets the address of a documentation page. The middleware sends it as a link with
 // every problem document (Link: rel="describedby"). Default: no link.
 func WithDescribedBy(url string) Option {
-	return optionFunc(func(c *config) error { c.describedBy = url; return nil })
+	return optionFunc(func(c *config) error { c.problemDocsURL = url; return nil })
 }

@@ -20,16 +20,16 @@ func KeyOptions(method, path, principal string) []idem.KeyOption {
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
-	return append(opts, idem.WithOutcomeAdapter(checkOutcome), firstFormatRoute{method: method, paths: []string{path}})
+	return append(opts, idem.WithOutcomeAdapter(validateResolvedOutcome), firstFormatRouteOption{method: method, paths: []string{path}})
 }
 
 func routeScopeName(method, path string) string { return method + " " + path }
 
 // pathScope is the scope option for requests with one method and one path.
 type pathScope struct {
-	method, path string
-	option       idem.KeyOption
-	route        string // the method and the canonical path if the scope does not name them; otherwise ""
+	method, path        string
+	option              idem.KeyOption
+	routeForFingerprint string // the method and the canonical path if the scope does not name them; otherwise ""
 }
 
 // scopeForRequest returns the scope option for a request. It caches the most recent option, because most requests to a route
@@ -50,7 +50,7 @@ func (c *config) newPathScope(method, path string) *pathScope {
 	if i < 0 || c.sharedScopes[i].name == route {
 		return &pathScope{method: method, path: path, option: idem.WithScope(route)}
 	}
-	return &pathScope{method: method, path: path, option: idem.WithScope(c.sharedScopes[i].name), route: route}
+	return &pathScope{method: method, path: path, option: idem.WithScope(c.sharedScopes[i].name), routeForFingerprint: route}
 }
 
 // sharedScope is a route of [WithScope].
@@ -118,8 +118,8 @@ func (p pathPattern) match(path string) (values map[string]string, ok bool) {
 	return values, true
 }
 
-// fill returns the path that results if the wildcards have these values.
-func (p pathPattern) fill(values map[string]string) string {
+// fillWildcards returns the path that results if the wildcards have these values.
+func (p pathPattern) fillWildcards(values map[string]string) string {
 	segments := slices.Clone(p)
 	for i, segment := range p {
 		if name, ok := wildcardName(segment); ok {
@@ -133,10 +133,10 @@ func (p pathPattern) fill(values map[string]string) string {
 // in [WithEqualPaths].
 func (c *config) storedPath(path string) string {
 	path = canonicalPath(path)
-	for _, equal := range c.equalPaths {
+	for _, equal := range c.equalPathGroups {
 		for _, p := range equal {
 			if values, ok := p.match(path); ok {
-				return equal[0].fill(values)
+				return equal[0].fillWildcards(values)
 			}
 		}
 	}

@@ -33,7 +33,7 @@ type storedError struct {
 // replay gets errors that the program cannot tell from the originals.
 func (x *handlerRun) encodeRouterErrors() (stored []storedError, lossless bool) {
 	lossless = true
-	for _, e := range x.adapter.End.Errors {
+	for _, e := range x.adapterLink.End.Errors {
 		s, ok := x.encodeRouterError(e.Err)
 		s.Flags = e.Flags
 		stored = append(stored, s)
@@ -43,7 +43,7 @@ func (x *handlerRun) encodeRouterErrors() (stored []storedError, lossless bool) 
 }
 
 func (x *handlerRun) encodeRouterError(err error) (stored storedError, lossless bool) {
-	op, own := bridge.Of(x.op), x.adapter.Errors
+	op, own := bridge.Of(x.op), x.adapterLink.Errors
 	failure, named := op.EncodeFailure(err)
 	if own == nil {
 		return storedError{Failure: failure}, named
@@ -63,7 +63,7 @@ func (x *handlerRun) encodeRouterError(err error) (stored storedError, lossless 
 }
 
 // toError returns the error for a replay. own may be nil.
-func (s storedError) toError(op *idem.Operation, own chain.Errors) error {
+func (s storedError) toError(op *idem.Operation, routerErrors chain.Errors) error {
 	switch {
 	case s.Status == 0:
 		replayed := bridge.Of(op).DecodeFailure(s.Failure)
@@ -71,17 +71,17 @@ func (s storedError) toError(op *idem.Operation, own chain.Errors) error {
 			return named // routers and error handlers also compare errors with ==, and assert their types
 		}
 		return replayed
-	case own == nil: // another router has stored it
+	case routerErrors == nil: // another router has stored it
 		return errors.New(cmp.Or(s.Message, http.StatusText(s.Status)))
 	case s.Sentinel:
-		for _, sentinel := range own.Sentinels() {
-			if own.Status(sentinel) == s.Status {
+		for _, sentinel := range routerErrors.Sentinels() {
+			if routerErrors.Status(sentinel) == s.Status {
 				return sentinel
 			}
 		}
-		return own.New(s.Status, http.StatusText(s.Status))
+		return routerErrors.New(s.Status, http.StatusText(s.Status))
 	}
-	return own.New(s.Status, s.Message)
+	return routerErrors.New(s.Status, s.Message)
 }
 
 func (s routerState) encode() []byte {
@@ -95,9 +95,9 @@ func (s routerState) encode() []byte {
 	return encoded
 }
 
-// replayToRouter passes the stored status and errors of the first request to the router's adapter. It returns true if the router
+// passReplayToAdapter passes the stored status and errors of the first request to the router's adapter. It returns true if the router
 // writes the response.
-func (m *middleware) replayToRouter(r *http.Request, res Response) (unwritten bool) {
+func (m *middleware) passReplayToAdapter(r *http.Request, res Response) (unwritten bool) {
 	link := chain.From(r.Context())
 	if link == nil {
 		return false

@@ -32,7 +32,7 @@ func ReportError(w http.ResponseWriter, r *http.Request, err error) {
 // DoNotRepeat tells the middleware that the handler cannot run a second time for this request. If the
 // transaction of an ExactlyOnce request meets a conflict, the client then gets 503 with Retry-After.
 func DoNotRepeat(w http.ResponseWriter, r *http.Request) {
-	handlerRunFor(w, r).doNotRepeat = true
+	handlerRunFor(w, r).rerunForbidden = true
 }
 
 // reportedErrPreventsStoring reports whether the error given to [ReportError] keeps the response from being stored.
@@ -44,38 +44,38 @@ func (x *handlerRun) reportedErrPreventsStoring() bool {
 }
 
 var (
-	errNotRepeated      = errors.New("idemhttp: the transaction was rolled back, and the router cannot run the handler again")
-	errRecorderBypassed = errors.New("the handler has written its response around the middleware, so the request is not protected: " +
+	errCannotRerunHandler = errors.New("idemhttp: the transaction was rolled back, and the router cannot run the handler again")
+	errRecorderBypassed   = errors.New("the handler has written its response around the middleware, so the request is not protected: " +
 		"use the adapter for your router, such as idemgin")
 	errEchoWroteNothing = errors.New("the handler has written nothing, and echo.WrapMiddleware hides whether it has failed: " +
 		"use idemecho4 or idemecho5")
-	errFiberAdaptor = errors.New("adaptor.HTTPMiddleware runs the handler after the middleware has returned: use idemfiber2 or idemfiber3")
+	errFiberAdaptorUnsupported = errors.New("adaptor.HTTPMiddleware runs the handler after the middleware has returned: use idemfiber2 or idemfiber3")
 )
 
-// routerShim identifies a router's generic wrapper for net/http middlewares, if that wrapper hides something from them.
-type routerShim uint8
+// routerWrapper identifies a router's generic wrapper for net/http middlewares, if that wrapper hides something from them.
+type routerWrapper uint8
 
 const (
-	noShim routerShim = iota
-	echoShim
-	fiberShim
+	noRouterWrapper routerWrapper = iota
+	echoWrapper
+	fiberWrapper
 )
 
-// detectRouterShim recognises a shim by the function that it passes as the next handler.
-func detectRouterShim(next http.Handler) routerShim {
+// detectRouterWrapper recognises a shim by the function that it passes as the next handler.
+func detectRouterWrapper(next http.Handler) routerWrapper {
 	f, ok := next.(http.HandlerFunc)
 	if !ok || f == nil {
-		return noShim
+		return noRouterWrapper
 	}
 	function := runtime.FuncForPC(reflect.ValueOf(f).Pointer())
 	file, _ := function.FileLine(function.Entry())
 	switch name := function.Name(); {
 	case strings.Contains(file, "labstack/echo") && strings.Contains(name, "WrapMiddleware"):
-		return echoShim
+		return echoWrapper
 	case strings.Contains(file, "gofiber/") && strings.Contains(name, "HTTPMiddleware"):
-		return fiberShim
+		return fiberWrapper
 	}
-	return noShim
+	return noRouterWrapper
 }
 
 // ginStyleWriter is the writer of gin and similar routers. They keep it in an object that all handlers
@@ -93,9 +93,9 @@ func writerStatus(w http.ResponseWriter) (status int, written bool) {
 	return 0, false
 }
 
-// checkNothingWritten is called if the handler has written nothing to the recorder. It returns an error unless that means an empty
+// checkEmptyResponse is called if the handler has written nothing to the recorder. It returns an error unless that means an empty
 // 200. statusBefore is the status that the outer writer had when the handler began.
-func (x *handlerRun) checkNothingWritten(r *http.Request, statusBefore int) error {
+func (x *handlerRun) checkEmptyResponse(r *http.Request, statusBefore int) error {
 	status, written := writerStatus(x.rec.w)
 	transacts := x.op.Guarantee() == idem.ExactlyOnce
 
@@ -108,10 +108,10 @@ func (x *handlerRun) checkNothingWritten(r *http.Request, statusBefore int) erro
 	case x.reportedErr != nil:
 		x.rec.passThrough = true
 		return x.reportedErr
-	case x.routerShim == echoShim && transacts:
+	case x.routerWrapper == echoWrapper && transacts:
 		x.writeRefusal(&x.rec, r, x.misconfiguredRefusal(r, x.key, errEchoWroteNothing))
 		return errEchoWroteNothing
-	case x.routerShim == echoShim:
+	case x.routerWrapper == echoWrapper:
 		x.logger.WarnContext(x, "idemhttp: an empty 200 is stored", "method", r.Method, "path", r.URL.Path, "error", errEchoWroteNothing)
 	}
 	return nil
@@ -119,7 +119,7 @@ func (x *handlerRun) checkNothingWritten(r *http.Request, statusBefore int) erro
 
 // prepareForOuterRecovery lets an outer recovery middleware respond to a panic, even if its router still writes to the recorder.
 func (x *handlerRun) prepareForOuterRecovery(r *http.Request) {
-	if x.routerShim == echoShim && x.rec.status != 0 { // echo treats the response as sent, and would end it as an empty 200
+	if x.routerWrapper == echoWrapper && x.rec.status != 0 { // echo treats the response as sent, and would end it as an empty 200
 		x.rec.discard()
 		x.writeRefusal(x.rec.w, r, x.refusalAfterFailure(nil))
 		return
@@ -133,17 +133,17 @@ func (x *handlerRun) prepareForOuterRecovery(r *http.Request) {
 // chiRouteContext is what chi keeps in the context of a request. chi changes it while it routes the request.
 type chiRouteContext interface{ RoutePattern() string }
 
-// routeSnapshot records how far chi had routed a request when the handler began.
-type routeSnapshot struct {
+// chiRouteSnapshot records how far chi had routed a request when the handler began.
+type chiRouteSnapshot struct {
 	state   chiRouteContext
 	pattern string
 }
 
-// noteChiRoute is called with each value that the handler takes from the outer context. It records chi's route when it first sees
+// snapshotChiRouteOnce is called with each value that the handler takes from the outer context. It records chi's route when it first sees
 // it.
-func (x *handlerRun) noteChiRoute(value any) {
-	if state, ok := value.(chiRouteContext); ok && x.routeAtEntry.Load() == nil {
-		x.routeAtEntry.CompareAndSwap(nil, &routeSnapshot{state: state, pattern: state.RoutePattern()})
+func (x *handlerRun) snapshotChiRouteOnce(value any) {
+	if state, ok := value.(chiRouteContext); ok && x.chiRouteAtEntry.Load() == nil {
+		x.chiRouteAtEntry.CompareAndSwap(nil, &chiRouteSnapshot{state: state, pattern: state.RoutePattern()})
 	}
 }
 
@@ -152,14 +152,14 @@ func (x *handlerRun) isUnroutedStatus(r *http.Request, status int) bool {
 	if status != http.StatusNotFound && status != http.StatusMethodNotAllowed {
 		return false
 	}
-	if x.adapter != nil {
-		return x.adapter.End.Fate == chain.Unrouted
+	if x.adapterLink != nil {
+		return x.adapterLink.End.Fate == chain.Unrouted
 	}
 	if mux, ok := x.next.(*http.ServeMux); ok {
 		_, pattern := mux.Handler(r)
 		return pattern == ""
 	}
-	mark := x.routeAtEntry.Load()
+	mark := x.chiRouteAtEntry.Load()
 	return mark != nil && mark.state.RoutePattern() == ""
 }
 
@@ -176,24 +176,24 @@ func (x *handlerRun) releaseUnroutedKey() error {
 // canRerunHandler reports whether the handler may run again after this run.
 func (x *handlerRun) canRerunHandler() bool {
 	_, inChain := x.rec.w.(ginStyleWriter)
-	mark := x.routeAtEntry.Load()
+	mark := x.chiRouteAtEntry.Load()
 	routed := mark != nil && mark.state.RoutePattern() != mark.pattern
-	return !x.doNotRepeat && !inChain && !routed
+	return !x.rerunForbidden && !inChain && !routed
 }
 
-// seemsSkippedComparedTo reports whether this second run did less than the run first, as if an unknown router had skipped the
+// rerunSeemsToSkipHandler reports whether this second run did less than the run first, as if an unknown router had skipped the
 // handler.
-func (x *handlerRun) seemsSkippedComparedTo(first *handlerRun) bool {
+func (x *handlerRun) rerunSeemsToSkipHandler(first *handlerRun) bool {
 	switch {
 	case first.usedTransaction() && !x.usedTransaction():
 		return true
 	case !x.wroteNothing || first.wroteNothing:
 		return false
-	case first.succeeded:
+	case first.wroteSuccess:
 		return true
 	}
 	// The first run failed, so it does not tell what a success writes. Any other sign that the handler ran is enough.
-	return !x.usedTransaction() && !x.returnedNil.Load()
+	return !x.usedTransaction() && !x.handlerReturnedNil.Load()
 }
 
 func (x *handlerRun) usedTransaction() bool {

@@ -34,12 +34,12 @@ func (m *middleware) executeHandler(
 	stored, answered, err = handler.Run(r.Context(), storedKey, func(ctx context.Context) (Response, error) {
 		previous := x
 		if previous != nil && (keyless || !previous.canRerunHandler()) { // without a key, the body is not kept
-			return Response{}, errNotRepeated
+			return Response{}, errCannotRerunHandler
 		}
 		if previous != nil {
 			previous.rec.discard()
 		}
-		x = &handlerRun{middleware: m, Context: ctx, uri: r.RequestURI, isRecording: true, key: key, adapter: link}
+		x = &handlerRun{middleware: m, Context: ctx, uri: r.RequestURI, isRecording: true, key: key, adapterLink: link}
 		x.rec = newRecorder(w, m.maxResponse, m.op.Guarantee() == idem.ExactlyOnce)
 		return x.runHandler(r, previous)
 	}, opts...)
@@ -94,13 +94,13 @@ func (x *handlerRun) runHandler(r *http.Request, previous *handlerRun) (Response
 	x.request = r
 	rewindBody(r)
 	statusBefore, _ := writerStatus(x.rec.w)
-	if x.adapter != nil {
-		x.adapter.End, x.adapter.Answered = chain.End{}, false // clear what the previous run has reported
+	if x.adapterLink != nil {
+		x.adapterLink.End, x.adapterLink.Answered = chain.End{}, false // clear what the previous run has reported
 	}
 	x.next.ServeHTTP(&x.rec, r)
 
-	if x.adapter != nil {
-		switch end := x.adapter.End; {
+	if x.adapterLink != nil {
+		switch end := x.adapterLink.End; {
 		case end.Fate == chain.Abandoned || end.Fate == chain.Lost:
 			return x.finishAfterTimeout(r)
 		case x.rec.status == 0 && end.Err() != nil && !end.Notes:
@@ -111,21 +111,21 @@ func (x *handlerRun) runHandler(r *http.Request, previous *handlerRun) (Response
 	return x.finishAfterResponse(r, previous, statusBefore)
 }
 
-// finishAfterResponse ends a run whose response is in the recorder. statusBefore is explained at [handlerRun.checkNothingWritten].
+// finishAfterResponse ends a run whose response is in the recorder. statusBefore is explained at [handlerRun.checkEmptyResponse].
 func (x *handlerRun) finishAfterResponse(r *http.Request, previous *handlerRun, statusBefore int) (Response, error) {
-	if x.failureAppendedToSuccess() {
-		x.writeFailure(&x.rec, r, x.failure)
+	if x.errorBodyFollowsSuccess() {
+		x.writeFailure(&x.rec, r, x.handlerErr)
 	}
 
 	x.wroteNothing = x.rec.status == 0
-	x.succeeded = !x.wroteNothing && x.rec.status < http.StatusBadRequest && x.failure == nil && x.reportedErr == nil
+	x.wroteSuccess = !x.wroteNothing && x.rec.status < http.StatusBadRequest && x.handlerErr == nil && x.reportedErr == nil
 	if x.wroteNothing {
-		if err := x.checkNothingWritten(r, statusBefore); err != nil {
+		if err := x.checkEmptyResponse(r, statusBefore); err != nil {
 			return Response{}, handler.NotStored(x, x.op, err)
 		}
 	}
 	if x.Err() != nil { // the handler may have stopped in the middle
-		return Response{}, handler.NotStored(x, x.op, errInterrupted)
+		return Response{}, handler.NotStored(x, x.op, errHandlerContextEnded)
 	}
 	x.rec.endRecording()
 	if n, _ := x.rec.missingBodyBytes(); n > 0 {
@@ -135,10 +135,10 @@ func (x *handlerRun) finishAfterResponse(r *http.Request, previous *handlerRun, 
 	switch {
 	case x.isUnroutedStatus(r, x.rec.status):
 		return Response{}, x.releaseUnroutedKey()
-	case !x.isOutcome() || x.reportedErrPreventsStoring():
-		return Response{}, handler.NotStored(x, x.op, cmp.Or(x.failure, x.reportedErr, error(notFinalError(x.rec.status))))
-	case previous != nil && x.seemsSkippedComparedTo(previous):
-		return Response{}, errNotRepeated
+	case !x.shouldStoreResponse() || x.reportedErrPreventsStoring():
+		return Response{}, handler.NotStored(x, x.op, cmp.Or(x.handlerErr, x.reportedErr, error(notFinalError(x.rec.status))))
+	case previous != nil && x.rerunSeemsToSkipHandler(previous):
+		return Response{}, errCannotRerunHandler
 	case x.key == "":
 		return Response{}, nil // without a key, the response is never replayed
 	}
@@ -148,7 +148,7 @@ func (x *handlerRun) finishAfterResponse(r *http.Request, previous *handlerRun, 
 	return res, nil
 }
 
-var errInterrupted = errors.New("idemhttp: the context of the handler has ended, so its response may be incomplete")
+var errHandlerContextEnded = errors.New("idemhttp: the context of the handler has ended, so its response may be incomplete")
 
 // notFinalError is the status of a response that is not the outcome of its key, although the handler has reported no error.
 type notFinalError int
@@ -160,19 +160,19 @@ func (e notFinalError) Error() string {
 // ErrorType returns the status, which is the error.type of a response by the conventions of OpenTelemetry.
 func (e notFinalError) ErrorType() string { return strconv.Itoa(int(e)) }
 
-// isOutcome reports whether the response is the outcome of the key. If so, duplicates get it.
-func (x *handlerRun) isOutcome() bool {
-	if x.failure != nil && (x.mustAbortConn || !x.op.RecordsContext(x, x.failure)) {
+// shouldStoreResponse reports whether the response is the outcome of the key. If so, duplicates get it.
+func (x *handlerRun) shouldStoreResponse() bool {
+	if x.handlerErr != nil && (x.mustAbortConn || !x.op.RecordsContext(x, x.handlerErr)) {
 		return false
 	}
-	if x.failure != nil && !x.failureRendered {
+	if x.handlerErr != nil && !x.failureRendered {
 		return handler.IsOutcome(x.op, true, x.isRollbackStatus(x.rec.status))
 	}
-	return x.isOutcomeWith(x.rec.status, x.rec.headerAtStatus)
+	return x.shouldStoreStatus(x.rec.status, x.rec.headerAtStatus)
 }
 
-// isOutcomeWith reports whether a response with this status and header is the outcome of the key.
-func (m *middleware) isOutcomeWith(status int, header http.Header) bool {
+// shouldStoreStatus reports whether a response with this status and header is the outcome of the key.
+func (m *middleware) shouldStoreStatus(status int, header http.Header) bool {
 	retry := status >= http.StatusBadRequest && header.Get("Retry-After") != ""
 	return handler.IsOutcome(m.op, m.isFinalStatus(status) && !retry, m.isRollbackStatus(status))
 }

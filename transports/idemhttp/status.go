@@ -17,11 +17,13 @@ type KeyStatus struct {
 }
 
 var (
-	keyDone    = KeyStatus{"done", "Send the request again with the same key to get its response."}
-	keyExpired = KeyStatus{"done", "The request has run, and its response is no longer kept. Do not send it again."}
-	keyRunning = KeyStatus{"running", "Wait, and send the request again with the same key."}
-	keyUnknown = KeyStatus{"unknown", "The request may have had its effect. Ask the service what happened before you send it with a new key."}
-	keyNone    = KeyStatus{"none", "There is no response for this key, but the request may have had its effect. If you send it again, use the same key."}
+	keyStatusDone    = KeyStatus{"done", "Send the request again with the same key to get its response."}
+	keyStatusExpired = KeyStatus{"done", "The request has run, and its response is no longer kept. Do not send it again."}
+	keyStatusRunning = KeyStatus{"running", "Wait, and send the request again with the same key."}
+	keyStatusUnknown = KeyStatus{"unknown", "The request may have had its effect. Ask the service what happened before you send it with a new key."}
+	keyStatusNone    = KeyStatus{
+		"none", "There is no response for this key, but the request may have had its effect. If you send it again, use the same key.",
+	}
 )
 
 // StatusHandler returns a handler that tells a client what became of a request, for example after
@@ -79,21 +81,21 @@ func (s *statusHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.writeRefusal(w, r, refused)
 		return
 	}
-	opts := []idem.KeyOption{s.scopeForRequest(s.method, s.protectedPath(r)).option}
+	opts := []idem.KeyOption{s.scopeForRequest(s.method, s.originalRequestPath(r)).option}
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
-	opts = append(opts, firstFormatRoute{method: s.method, paths: []string{s.protectedPath(r), s.rawPath}})
+	opts = append(opts, firstFormatRouteOption{method: s.method, paths: []string{s.originalRequestPath(r), s.rawPath}})
 	record, found, err := s.op.Inspect(r.Context(), key, opts...)
 	if err != nil {
 		s.writeCallError(w, r, key, err)
 		return
 	}
-	status := keyNone
+	status := keyStatusNone
 	if found {
 		status = s.statusOf(record)
 	}
-	if status == keyRunning {
+	if status == keyStatusRunning {
 		w.Header().Set("Retry-After", "1")
 	}
 	w.Header().Set("Cache-Control", "no-store")
@@ -101,30 +103,30 @@ func (s *statusHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, status)
 }
 
-// protectedPath returns the path of the request that the client asks about.
-func (s *statusHandler) protectedPath(r *http.Request) string {
+// originalRequestPath returns the path of the request that the client asks about.
+func (s *statusHandler) originalRequestPath(r *http.Request) string {
 	values := map[string]string{}
 	for _, segment := range s.path {
 		if name, ok := wildcardName(segment); ok {
 			values[name] = url.PathEscape(r.PathValue(name))
 		}
 	}
-	return s.path.fill(values)
+	return s.path.fillWildcards(values)
 }
 
 func (s *statusHandler) statusOf(record idem.Record) KeyStatus {
 	switch record.State {
 	case driver.StateCompleted:
-		return keyDone
+		return keyStatusDone
 	case driver.StateExpired:
-		return keyExpired
+		return keyStatusExpired
 	case driver.StateUncertain:
-		return keyUnknown
+		return keyStatusUnknown
 	case driver.StateClaimed:
 		if record.LeaseLeft > 0 {
-			return keyRunning
+			return keyStatusRunning
 		}
 	case driver.StateReleased:
 	}
-	return keyNone
+	return keyStatusNone
 }
