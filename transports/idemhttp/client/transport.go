@@ -41,7 +41,7 @@ func NewTransport(base http.RoundTripper, opts ...Option) (*Transport, error) {
 // maxKeyLength is the maximum length of a key, in bytes.
 const maxKeyLength = 255
 
-type keyOfContext struct{}
+type idempotencyKeyContextKey struct{}
 
 // ContextWithKey returns a context that sets the key of the requests made with it. A key in the
 // header of a request has precedence. Use the context for one request. Another request with the
@@ -51,7 +51,7 @@ type keyOfContext struct{}
 // Inside a function that idem runs, use idem.ContextWithPurpose instead, which derives the key from
 // the run.
 func ContextWithKey(ctx context.Context, key string) context.Context {
-	return context.WithValue(ctx, keyOfContext{}, key)
+	return context.WithValue(ctx, idempotencyKeyContextKey{}, key)
 }
 
 var keyedMethods = []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
@@ -106,7 +106,7 @@ func (t *Transport) requestKey(r *http.Request) (string, error) {
 	default:
 		return "", errors.New("the request has two keys: set only one")
 	}
-	if key, ok := r.Context().Value(keyOfContext{}).(string); ok {
+	if key, ok := r.Context().Value(idempotencyKeyContextKey{}).(string); ok {
 		printable := func(c byte) bool { return c >= ' ' && c <= '~' }
 		if len(key) > maxKeyLength || strings.TrimSpace(key) == "" ||
 			slices.ContainsFunc([]byte(key), func(c byte) bool { return !printable(c) }) {
