@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
-// maxConcurrent is how many messages of a batch are handled at the same time.
-const maxConcurrent = 32
+// maxConcurrentMessages is how many messages of a batch are handled at the same time.
+const maxConcurrentMessages = 32
 
 // BatchHandler is like [Handler], but for a consumer that gets many messages at once. The returned
 // function handles each message as [Handler] does, up to 32 of them at the same time, and returns a
@@ -66,7 +66,7 @@ func (b batcher[M]) handleAll(ctx context.Context, messages []M) []Decision {
 	ctx, end := delivery.FinishingIfAsked(ctx)
 	defer end()
 
-	lanes, previous := b.assignLanes(messages)
+	sequences, previous := b.splitIntoSequences(messages)
 	decisions := make([]Decision, len(messages))
 	handle := func(i int) {
 		if before, ok := previous[i]; ok && decisions[before].Action == Retry {
@@ -77,7 +77,7 @@ func (b batcher[M]) handleAll(ctx context.Context, messages []M) []Decision {
 	}
 
 	if !b.sequential {
-		parallel.Groups(lanes, maxConcurrent, handle)
+		parallel.Groups(sequences, maxConcurrentMessages, handle)
 		return decisions
 	}
 	for i := range messages {
@@ -86,31 +86,31 @@ func (b batcher[M]) handleAll(ctx context.Context, messages []M) []Decision {
 	return decisions
 }
 
-// assignLanes returns the indexes of the messages, in lanes that may be handled at the same time. previous has, for each message
+// splitIntoSequences returns the indexes of the messages, in lanes that may be handled at the same time. previous has, for each message
 // that is not the first of its group, the index of the previous message of that group.
-func (b batcher[M]) assignLanes(messages []M) (lanes [][]int, previous map[int]int) {
-	type laneName struct{ group, key string }
-	laneOf := map[laneName]int{}
+func (b batcher[M]) splitIntoSequences(messages []M) (sequences [][]int, previous map[int]int) {
+	type sequenceID struct{ group, key string }
+	indexByID := map[sequenceID]int{}
 	previous = map[int]int{}
 
 	for i, m := range messages {
-		name := laneName{group: b.group(m)}
-		if name.group == "" {
-			name.key, _ = b.key(m) // handle reports the error
+		id := sequenceID{group: b.group(m)}
+		if id.group == "" {
+			id.key, _ = b.key(m) // handle reports the error
 		}
 
-		lane, known := laneOf[name]
+		index, known := indexByID[id]
 		switch {
-		case !known || name == laneName{}:
-			lane = len(lanes)
-			laneOf[name] = lane
-			lanes = append(lanes, nil)
-		case name.group != "":
-			previous[i] = lanes[lane][len(lanes[lane])-1]
+		case !known || id == sequenceID{}:
+			index = len(sequences)
+			indexByID[id] = index
+			sequences = append(sequences, nil)
+		case id.group != "":
+			previous[i] = sequences[index][len(sequences[index])-1]
 		}
-		lanes[lane] = append(lanes[lane], i)
+		sequences[index] = append(sequences[index], i)
 	}
-	return lanes, previous
+	return sequences, previous
 }
 
 // decideBlockedMessage returns the decision for a message that has to wait for an earlier one, whose decision is Retry.

@@ -15,18 +15,18 @@ import (
 
 // consumer implements [Handler], [Processor] and [BatchHandler].
 type consumer[M, Out any] struct {
-	op              *idem.Operation
-	key             idem.KeyFunc[M]
-	fn              func(context.Context, M) (Out, error)
-	wrapped         func(context.Context, M) (idem.Result[Out], error)
-	onResultOmitted Action // the action if fn has succeeded, but its result was not stored
-	optionalKey     bool
-	limit           failureLimit
-	reporter        reporter
+	op                    *idem.Operation
+	key                   idem.KeyFunc[M]
+	fn                    func(context.Context, M) (Out, error)
+	wrapped               func(context.Context, M) (idem.Result[Out], error)
+	actionIfResultOmitted Action // the action if fn has succeeded, but its result was not stored
+	optionalKey           bool
+	failureLimit          failureLimit
+	reporter              reporter
 }
 
 func newConsumer[M, Out any](
-	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) (Out, error), onResultOmitted Action, opts []idem.WrapOption,
+	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) (Out, error), actionIfResultOmitted Action, opts []idem.WrapOption,
 ) (*consumer[M, Out], error) {
 	if slices.ContainsFunc(opts, isOrderOption) {
 		return nil, configError("WithOrder is for BatchHandler, and its function must take the same type of message")
@@ -42,8 +42,8 @@ func newConsumer[M, Out any](
 	}
 
 	c := &consumer[M, Out]{
-		op: op, key: key, fn: fn, onResultOmitted: onResultOmitted, optionalKey: optionalKey,
-		limit: failureLimit{op: op, max: failures.n}, reporter: reporter{op: op, name: name},
+		op: op, key: key, fn: fn, actionIfResultOmitted: actionIfResultOmitted, optionalKey: optionalKey,
+		failureLimit: failureLimit{op: op, max: failures.n}, reporter: reporter{op: op, name: name},
 	}
 	c.wrapped, err = idem.WrapResult(op, name, key, c.run, opts...)
 	return c, err
@@ -58,7 +58,7 @@ func (c *consumer[M, Out]) handle(ctx context.Context, m M) (Out, Decision) {
 	if c.optionalKey && d.Action == DeadLetter && !res.Ran && c.hasNoKey(m) {
 		res, d = c.callUntilDecided(ctx, m, idem.AtLeastOnce, c.keylessCall())
 	}
-	d = c.limit.apply(ctx, res.Info, d)
+	d = c.failureLimit.apply(ctx, res.Info, d)
 	c.reporter.report(ctx, res.Info, d)
 	return res.Value, d
 }
@@ -76,12 +76,12 @@ func (c *consumer[M, Out]) callUntilDecided(
 		res, err = call(ctx, m)
 		d = decide(ctx, c.op, g, res.Info, err)
 		if d.Action == Ack && errors.Is(err, idem.ErrResultOmitted) {
-			d.Action = c.onResultOmitted
+			d.Action = c.actionIfResultOmitted
 		}
 		if rejected := delivery.MessageOf(ctx).Rejected; rejected != nil && rejected(err) {
 			d = Decision{Action: DeadLetter, Err: cmp.Or(err, delivery.ErrRejected)}
 		}
-		return reasonToKeep(ctx, m, res.Info, d)
+		return errorIfRetryInPlace(ctx, m, res.Info, d)
 	}
 
 	waiting, end := delivery.UntilStop(ctx)

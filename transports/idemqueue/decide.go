@@ -62,7 +62,7 @@ func retryDelay(err error) time.Duration {
 	case !ok:
 		return 0
 	case errors.Is(e.Reason, idem.ErrStore):
-		return longestPause
+		return maxBackoff
 	}
 	return max(e.RetryAfter, e.LeaseLeft) // wait out the lease, because brokers limit the number of deliveries
 }

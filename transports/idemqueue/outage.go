@@ -16,34 +16,34 @@ import (
 // failed tries: 100 ms after the first one, then twice as long each time, at most 5 s. Use it if
 // the Delay of a [Decision] is 0 and the broker has no delay for redeliveries.
 func Pause(failed int) time.Duration {
-	return wait.Backoff{First: firstPause, Longest: longestPause}.After(failed)
+	return wait.Backoff{First: firstBackoff, Longest: maxBackoff}.After(failed)
 }
 
 const (
-	firstPause   = 100 * time.Millisecond
-	longestPause = 5 * time.Second
+	firstBackoff = 100 * time.Millisecond
+	maxBackoff   = 5 * time.Second
 )
 
 // retryDuringOutage calls try until try returns nil or ctx ends. try returns the result of
-// [reasonToKeep], which is not nil while the store or the key is unavailable. The consumer keeps the message in the
+// [errorIfRetryInPlace], which is not nil while the store or the key is unavailable. The consumer keeps the message in the
 // meantime, because brokers drop a message that was delivered too often.
 func retryDuringOutage(ctx context.Context, logger *slog.Logger, try func() (outage error)) {
 	warned := false
 	for n := 1; ; n++ {
 		err := try()
-		if errors.Is(err, idem.ErrStore) && Pause(n) == longestPause && !warned {
+		if errors.Is(err, idem.ErrStore) && Pause(n) == maxBackoff && !warned {
 			warned = true
 			logger.WarnContext(ctx, "idemqueue: the store does not answer; the consumer keeps the message and tries again", "error", err)
 		}
-		if err == nil || !hasTimeFor(ctx, Pause(n)) || !wait.Sleep(ctx, Pause(n)) {
+		if err == nil || !deadlineAllowsPause(ctx, Pause(n)) || !wait.Sleep(ctx, Pause(n)) {
 			return
 		}
 	}
 }
 
-// hasTimeFor reports whether the deadline of ctx is at least twice the pause away. That leaves time to return the
+// deadlineAllowsPause reports whether the deadline of ctx is at least twice the pause away. That leaves time to return the
 // message to the broker.
-func hasTimeFor(ctx context.Context, pause time.Duration) bool {
+func deadlineAllowsPause(ctx context.Context, pause time.Duration) bool {
 	end, limited := ctx.Deadline()
 	return !limited || time.Until(end) >= 2*pause
 }
@@ -55,9 +55,9 @@ func Keep(ctx context.Context) context.Context {
 	return delivery.WithKeeping(ctx, delivery.ForStoreAndKey)
 }
 
-// reasonToKeep returns d.Err if the consumer keeps the message and tries again, and nil otherwise.
+// errorIfRetryInPlace returns d.Err if the consumer keeps the message and tries again, and nil otherwise.
 // The store or the key that the consumer waits for may belong to a call inside the handler.
-func reasonToKeep[M any](ctx context.Context, message M, info idem.Info, d Decision) error {
+func errorIfRetryInPlace[M any](ctx context.Context, message M, info idem.Info, d Decision) error {
 	if d.Action != Retry || isTxAbortedByHandler(info, d.Err) {
 		return nil
 	}

@@ -19,8 +19,8 @@ type reporter struct {
 	op   *idem.Operation
 	name string
 
-	mu      sync.Mutex
-	failing map[string]bool // the keys of messages whose last delivery has failed
+	mu          sync.Mutex
+	failingKeys map[string]bool // the keys of messages whose last delivery has failed
 }
 
 // report sends the notice for the decision d, if there is one.
@@ -36,7 +36,7 @@ func (r *reporter) report(ctx context.Context, info idem.Info, d Decision) {
 		kind = idem.NoticeDeadLetter
 	case d.Action == Ack && errors.Is(d.Err, idem.ErrOutcomeUnknown):
 		kind = idem.NoticeUnknownAcknowledged
-	case d.Action == Retry && isFailure(message, info, d.Err) && r.failsAgain(info):
+	case d.Action == Retry && isRetryDueToFailure(message, info, d.Err) && r.recordFailure(info):
 		kind = idem.NoticeRepeatedFailure
 	default:
 		return
@@ -49,34 +49,34 @@ func (r *reporter) report(ctx context.Context, info idem.Info, d Decision) {
 	handler.Notify(ctx, r.op, kind, r.name, info, reason)
 }
 
-// isFailure reports whether a message is delivered again because something has failed, and not because it has to wait.
-func isFailure(message delivery.Message, info idem.Info, err error) bool {
+// isRetryDueToFailure reports whether a message is delivered again because something has failed, and not because it has to wait.
+func isRetryDueToFailure(message delivery.Message, info idem.Info, err error) bool {
 	if info.Ran {
 		return message.Postponed == nil || !message.Postponed(err)
 	}
 	return !isAny(err, idem.ErrInProgress, idem.ErrOutcomeUnknown, context.Canceled)
 }
 
-// failsAgain records a failure, and reports whether the message has failed before. The store does not always know that:
+// recordFailure records a failure, and reports whether the message has failed before. The store does not always know that:
 // under ExactlyOnce, a failure leaves no record.
-func (r *reporter) failsAgain(info idem.Info) bool {
+func (r *reporter) recordFailure(info idem.Info) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	again := r.failing[info.Key] || info.Attempt > 1 || info.Key == "" // without a key, the first failure cannot be told apart
-	if len(r.failing) >= maxFailingMessages {                          // more messages may be failing in turn than the map can hold
+	again := r.failingKeys[info.Key] || info.Attempt > 1 || info.Key == "" // without a key, the first failure cannot be told apart
+	if len(r.failingKeys) >= maxFailingMessages {                          // more messages may be failing in turn than the map can hold
 		again = true
-		r.failing = nil
+		r.failingKeys = nil
 	}
-	if r.failing == nil {
-		r.failing = map[string]bool{}
+	if r.failingKeys == nil {
+		r.failingKeys = map[string]bool{}
 	}
-	r.failing[info.Key] = true
+	r.failingKeys[info.Key] = true
 	return again
 }
 
 func (r *reporter) forget(key string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.failing, key)
+	delete(r.failingKeys, key)
 }
