@@ -42,7 +42,7 @@ func (i *Interceptor[Req, Res]) Call(
 		case i.protocol.Status(err) != nil:
 			return res, err
 		case err != nil:
-			i.Logger.WarnContext(ctx, i.pkg+": a call was refused, because the function of WithPrincipal has failed", "method", name, "error", err)
+			i.Logger.WarnContext(ctx, i.publicPackage+": a call was refused, because the function of WithPrincipal has failed", "method", name, "error", err)
 			return res, i.protocol.Error(newStatus(Forbidden, ""))
 		case principal == "":
 			return res, i.protocol.Error(newStatus(Forbidden, ""))
@@ -81,7 +81,7 @@ func (i *Interceptor[Req, Res]) run(
 		res, err := handle(ctx)
 		result = i.toHandlerResult(res, bridge.Of(op).MarkIfUnfinished(ctx, err))
 		if result.handlerErr != nil && result.status.GetCode() == int32(code.Code_INTERNAL) { // the client does not learn the cause
-			handler.LoggerFor(i.Logger, key).ErrorContext(ctx, i.pkg+": the handler failed", "error", result.handlerErr)
+			handler.LoggerFor(i.Logger, key).ErrorContext(ctx, i.publicPackage+": the handler failed", "error", result.handlerErr)
 		}
 		if !i.isOutcome(ctx, op, result) {
 			return Response{}, handler.NotStored(ctx, op, cmp.Or(result.handlerErr, result.clientErr))
@@ -109,7 +109,7 @@ func (i *Interceptor[Req, Res]) errorForClient(ctx context.Context, key string, 
 		s = statusOf(e)
 	}
 	if c := code.Code(s.GetCode()); c == code.Code_INTERNAL || c == code.Code_UNAVAILABLE {
-		handler.LoggerFor(i.Logger, key).ErrorContext(ctx, i.pkg+": the client got no answer of the handler", "error", err)
+		handler.LoggerFor(i.Logger, key).ErrorContext(ctx, i.publicPackage+": the client got no answer of the handler", "error", err)
 	}
 	return i.protocol.Error(s)
 }

@@ -36,9 +36,9 @@ type Protocol[Req, Res any] interface {
 type Interceptor[Req, Res any] struct {
 	Config[Req]
 
-	pkg      string // the package that users import; for error messages
-	protocol Protocol[Req, Res]
-	methods  map[string]method
+	publicPackage string // the package that users import; for error messages
+	protocol      Protocol[Req, Res]
+	methods       map[string]method
 }
 
 // method is a protected method.
@@ -60,7 +60,7 @@ func New[Req, Res any](
 	if len(operations) == 0 {
 		return nil, ConfigError(pkg, errors.New("no method is protected: map each method to its operation"))
 	}
-	i := &Interceptor[Req, Res]{Config: c, pkg: pkg, protocol: p, methods: map[string]method{}}
+	i := &Interceptor[Req, Res]{Config: c, publicPackage: pkg, protocol: p, methods: map[string]method{}}
 	for name, op := range operations {
 		m, err := c.newMethod(name, op)
 		if err != nil {
@@ -73,10 +73,10 @@ func New[Req, Res any](
 		}
 		i.methods[name] = m
 	}
-	if err := i.setScopes(); err != nil {
+	if err := i.applyScopeOptions(); err != nil {
 		return nil, ConfigError(pkg, err)
 	}
-	if err := i.adaptOutcomes(); err != nil {
+	if err := i.registerOutcomeAdapters(); err != nil {
 		return nil, ConfigError(pkg, err)
 	}
 	if c.Principal == nil && !c.SharedKeys {
@@ -123,8 +123,8 @@ func MethodName(d protoreflect.MethodDescriptor) string {
 	return fmt.Sprintf("/%s/%s", d.Parent().FullName(), d.Name())
 }
 
-// setScopes applies the WithScope options.
-func (i *Interceptor[Req, Res]) setScopes() error {
+// applyScopeOptions applies the WithScope options.
+func (i *Interceptor[Req, Res]) applyScopeOptions() error {
 	given := map[string]string{}
 	for _, s := range i.Scopes {
 		for _, name := range s.Methods {
@@ -141,7 +141,7 @@ func (i *Interceptor[Req, Res]) setScopes() error {
 	}
 	operations := map[string]*idem.Operation{}
 	for name, m := range i.methods {
-		if other := operations[m.scope]; other != nil && !sameKeys(other, m.operation) {
+		if other := operations[m.scope]; other != nil && !sameAliasAndDriver(other, m.operation) {
 			return fmt.Errorf("WithScope(%q): %s has another operation than the other methods: methods that share keys need the same operation",
 				m.scope, name)
 		}
@@ -150,9 +150,11 @@ func (i *Interceptor[Req, Res]) setScopes() error {
 	return nil
 }
 
-// sameKeys reports whether two operations have the same name and the same driver. They may have
+// sameAliasAndDriver reports whether two operations have the same name and the same driver. They may have
 // different defaults; see [idem.Operation.With].
-func sameKeys(a, b *idem.Operation) bool { return a.Alias() == b.Alias() && a.Driver() == b.Driver() }
+func sameAliasAndDriver(a, b *idem.Operation) bool {
+	return a.Alias() == b.Alias() && a.Driver() == b.Driver()
+}
 
 // ConfigError returns an [idem.Error] whose Reason is [idem.ErrConfig].
 func ConfigError(pkg string, err error) error {

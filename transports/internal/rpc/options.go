@@ -35,7 +35,7 @@ type Scope struct {
 
 func newConfig[Req any](opts []Option[Req]) (Config[Req], error) {
 	c := Config[Req]{
-		KeyEntry: KeyEntry, Final: isFinal, Failed: func(uint32) bool { return true }, Undescribed: map[string]bool{},
+		KeyEntry: KeyEntry, Final: defaultIsFinalCode, Failed: func(uint32) bool { return true }, Undescribed: map[string]bool{},
 		Logger: slog.Default(),
 	}
 	for _, o := range opts {
@@ -95,17 +95,17 @@ type KeyEntryOption[Req any] interface {
 
 // WithKeyEntry returns the option that sets the name of the metadata entry with the key.
 func WithKeyEntry[Req any](option, name string) KeyEntryOption[Req] {
-	return keyEntryOption[Req]{option: option, name: name}
+	return keyMetadataNameOption[Req]{optionName: option, name: name}
 }
 
-type keyEntryOption[Req any] struct{ option, name string }
+type keyMetadataNameOption[Req any] struct{ optionName, name string }
 
-func (o keyEntryOption[Req]) apply(c *Config[Req]) (err error) {
+func (o keyMetadataNameOption[Req]) apply(c *Config[Req]) (err error) {
 	c.KeyEntry, err = o.keyEntry()
 	return err
 }
 
-func (o keyEntryOption[Req]) keyEntry() (string, error) {
+func (o keyMetadataNameOption[Req]) keyEntry() (string, error) {
 	var problem string
 	lower := strings.ToLower(o.name)
 	switch {
@@ -115,16 +115,16 @@ func (o keyEntryOption[Req]) keyEntry() (string, error) {
 		problem = "a name consists of letters, digits, '-', '_' and '.'"
 	case strings.HasSuffix(lower, "-bin"):
 		problem = "names that end with -bin are for binary values"
-	case isReserved(lower):
+	case isReservedHeader(lower):
 		problem = "the protocol reserves this name"
 	default:
 		return o.name, nil
 	}
-	return "", fmt.Errorf("%s(%q): %s: write a name such as \"payment-key\"", o.option, o.name, problem)
+	return "", fmt.Errorf("%s(%q): %s: write a name such as \"payment-key\"", o.optionName, o.name, problem)
 }
 
-// isReserved reports whether gRPC, Connect or HTTP uses a header with this name.
-func isReserved(name string) bool {
+// isReservedHeader reports whether gRPC, Connect or HTTP uses a header with this name.
+func isReservedHeader(name string) bool {
 	for _, prefix := range []string{"grpc-", "connect-", "content-", "accept-"} {
 		if strings.HasPrefix(name, prefix) {
 			return true

@@ -37,8 +37,8 @@ const (
 	Misconfigured      Reason = "MISCONFIGURED"
 )
 
-// problem describes the status that belongs to a reason.
-type problem struct {
+// statusSpec describes the status that belongs to a reason.
+type statusSpec struct {
 	reason     Reason
 	code       code.Code
 	err        error  // the Reason of the matching [idem.Error]; nil if there is none
@@ -47,8 +47,8 @@ type problem struct {
 	nestedText string // the message if a call inside the handler has the problem; "": report Misconfigured instead
 }
 
-// problems contains all problems. The order matters: problemForError returns the first match.
-var problems = []problem{
+// statusSpecs contains all problems. The order matters: specForError returns the first match.
+var statusSpecs = []statusSpec{
 	{KeyInvalid, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "the idempotency key is invalid", ""},
 	{KeyMissing, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "the call needs an idempotency key", ""},
 	{Forbidden, code.Code_PERMISSION_DENIED, nil, false, "the call is not allowed", ""},
@@ -76,29 +76,29 @@ var problems = []problem{
 
 const nestedUnavailableText = "another operation that this call needs is unavailable"
 
-// problemForReason returns the first problem with the reason, or an empty one.
-func problemForReason(r Reason) problem {
-	for _, p := range problems {
+// specForReason returns the first problem with the reason, or an empty one.
+func specForReason(r Reason) statusSpec {
+	for _, p := range statusSpecs {
 		if p.reason == r {
 			return p
 		}
 	}
-	return problem{}
+	return statusSpec{}
 }
 
-// problemForError returns the problem of an [idem.Error].
-func problemForError(e *idem.Error) problem {
-	for _, p := range problems {
+// specForError returns the problem of an [idem.Error].
+func specForError(e *idem.Error) statusSpec {
+	for _, p := range statusSpecs {
 		if p.err != nil && errors.Is(e.Reason, p.err) && (e.Final || !p.final) {
 			return p
 		}
 	}
-	return problemForReason(Misconfigured)
+	return specForReason(Misconfigured)
 }
 
 // newStatus returns the status for a reason. detail is added to the message; it may be empty.
 func newStatus(r Reason, detail string) *statuspb.Status {
-	p := problemForReason(r)
+	p := specForReason(r)
 	if detail != "" {
 		p.text += ": " + detail
 	}
@@ -106,13 +106,13 @@ func newStatus(r Reason, detail string) *statuspb.Status {
 }
 
 // statusOf returns the status for a call that ended with e.
-func statusOf(e *idem.Error) *statuspb.Status { return problemForError(e).status(e.RetryAfter, nil) }
+func statusOf(e *idem.Error) *statuspb.Status { return specForError(e).status(e.RetryAfter, nil) }
 
-// nestedStatus returns the status to send when a call inside the handler has ended with e. The
+// statusForNestedCall returns the status to send when a call inside the handler has ended with e. The
 // status never describes the inner call as if it were the client's own. For example, the client
 // does not get KEY_REUSED if the key of the inner call was reused.
-func nestedStatus(e *idem.Error) *statuspb.Status {
-	p := problemForError(e)
+func statusForNestedCall(e *idem.Error) *statuspb.Status {
+	p := specForError(e)
 	if p.nestedText == "" {
 		return newStatus(Misconfigured, "")
 	}
@@ -120,7 +120,7 @@ func nestedStatus(e *idem.Error) *statuspb.Status {
 	return p.status(e.RetryAfter, map[string]string{"nested": "true"})
 }
 
-func (p problem) status(retry time.Duration, metadata map[string]string) *statuspb.Status {
+func (p statusSpec) status(retry time.Duration, metadata map[string]string) *statuspb.Status {
 	if p.code == code.Code_UNAVAILABLE {
 		retry = time.Second
 	}
@@ -148,7 +148,7 @@ func ReasonOf(s *statuspb.Status) *idem.Error {
 		var retry errdetails.RetryInfo
 		switch {
 		case d.UnmarshalTo(&info) == nil && info.GetDomain() == Domain:
-			p := problemForReason(Reason(info.GetReason())) // empty for a reason that only a later version has
+			p := specForReason(Reason(info.GetReason())) // empty for a reason that only a later version has
 			e.Reason, e.Final = p.err, p.final
 		case d.UnmarshalTo(&retry) == nil:
 			e.RetryAfter = retry.GetRetryDelay().AsDuration()
@@ -160,8 +160,8 @@ func ReasonOf(s *statuspb.Status) *idem.Error {
 	return &e
 }
 
-// isFinal is the default of WithFinal. It reports whether a retry would get the same code.
-func isFinal(c uint32) bool {
+// defaultIsFinalCode is the default of WithFinal. It reports whether a retry would get the same code.
+func defaultIsFinalCode(c uint32) bool {
 	switch code.Code(c) { //nolint:exhaustive,gosec // the others are final; there are 17 codes
 	case code.Code_CANCELLED, code.Code_UNKNOWN, code.Code_DEADLINE_EXCEEDED, code.Code_RESOURCE_EXHAUSTED, code.Code_ABORTED,
 		code.Code_UNIMPLEMENTED, code.Code_INTERNAL, code.Code_UNAVAILABLE, code.Code_DATA_LOSS:

@@ -29,8 +29,8 @@ func KeyOptions[Req, Res any](p Protocol[Req, Res], scope, principal string) []i
 	return append(opts, idem.WithOutcomeAdapter(i.outcomeAdapter(responseTypes{response})))
 }
 
-// adaptOutcomes lets the operations accept the messages and the errors of handlers as outcomes.
-func (i *Interceptor[Req, Res]) adaptOutcomes() error {
+// registerOutcomeAdapters lets the operations accept the messages and the errors of handlers as outcomes.
+func (i *Interceptor[Req, Res]) registerOutcomeAdapters() error {
 	types := map[string]responseTypes{}
 	for _, m := range i.methods {
 		if !slices.Contains(types[m.scope], m.responseType) {
@@ -60,7 +60,7 @@ func (i *Interceptor[Req, Res]) outcomeAdapter(types responseTypes) idem.Outcome
 				return shown, nil
 			}
 		}
-		m, err := types.message(value)
+		m, err := types.toMessage(value)
 		if err != nil {
 			return nil, err
 		}
@@ -81,8 +81,8 @@ func parseResponseJSON(entered []byte) (r Response, ok bool) {
 	return r, err == nil
 }
 
-// message returns the message in the argument of [idem.Succeeded].
-func (types responseTypes) message(value any) (proto.Message, error) {
+// toMessage returns the message in the argument of [idem.Succeeded].
+func (types responseTypes) toMessage(value any) (proto.Message, error) {
 	switch v := value.(type) {
 	case json.RawMessage:
 		t, err := protoregistry.GlobalTypes.FindMessageByName(types[0])

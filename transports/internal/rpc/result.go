@@ -49,7 +49,7 @@ func (i *Interceptor[Req, Res]) toHandlerResult(res Res, err error) handlerResul
 		nested, _ = errs.As[*idem.Error](err)
 	}
 	if nested != nil {
-		s = nestedStatus(nested)
+		s = statusForNestedCall(nested)
 		return handlerResult[Res]{clientErr: i.protocol.Error(s), status: s, handlerErr: err}
 	}
 	return handlerResult[Res]{clientErr: err, status: &statuspb.Status{Code: int32(codeOf(err)), Message: err.Error()}, handlerErr: err}
