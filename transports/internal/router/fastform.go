@@ -13,7 +13,7 @@ import (
 // deterministicBody returns the body of a request, in a form that has the same bytes each time the same request is sent.
 // fasthttp parses most uploads before any handler runs, and keeps only maps of their fields. Its method Body then writes the
 // fields anew, in a random order.
-func deterministicBody(request fastRequest, contentType string) []byte {
+func deterministicBody(request fasthttpRequest, contentType string) []byte {
 	body := request.Body()
 	kind, params, err := mime.ParseMediaType(contentType)
 	if err != nil || kind != "multipart/form-data" || len(body) == 0 {

@@ -15,16 +15,16 @@ import (
 
 // These interfaces are the parts of valyala/fasthttp that [Fast] uses.
 type (
-	fastRequestCtx interface {
+	fasthttpRequestCtx interface {
 		Method() []byte
 		Host() []byte
 	}
-	fastHeader interface {
+	fasthttpHeader interface {
 		VisitAll(f func(name, value []byte))
 		Add(name, value string)
 		Del(name string)
 	}
-	fastRequest interface {
+	fasthttpRequest interface {
 		Body() []byte
 		BodyStream() io.Reader
 		SetBody(body []byte)
@@ -44,13 +44,13 @@ type FastResponse interface {
 type Fast[C any] struct {
 	Context C // see [Attach]
 
-	Server         fastRequestCtx
+	Server         fasthttpRequestCtx
 	URI            string
 	RemoteAddr     string
-	Request        fastRequest
-	RequestHeader  fastHeader
+	Request        fasthttpRequest
+	RequestHeader  fasthttpHeader
 	Response       FastResponse
-	ResponseHeader fastHeader
+	ResponseHeader fasthttpHeader
 	Errors         chain.Errors
 
 	GetContext func() context.Context
@@ -60,11 +60,11 @@ type Fast[C any] struct {
 	Routed     func() bool                 // reports whether the chain has reached a route
 	Timeout    func() (FastResponse, bool) // returns the response of a timeout middleware, if one has fired
 
-	link          chain.Link
-	requestCtx    context.Context //nolint:containedctx // the context of the request before the chain
-	initialStatus int             // the status of the response before the chain
-	passedThrough bool            // the chain has run without being recorded
-	recorded      bool
+	middlewareLink   chain.Link
+	requestCtx       context.Context //nolint:containedctx // the context of the request before the chain
+	initialStatus    int             // the status of the response before the chain
+	passedThrough    bool            // the chain has run without being recorded
+	responseRecorded bool
 }
 
 // Serve runs the rest of the chain inside protect. It returns an error for which the router has yet to write a response.
@@ -74,14 +74,14 @@ func (f *Fast[C]) Serve(protect func(http.Handler) http.Handler) (err error) {
 		f.Response.SetStatusCode(http.StatusBadRequest)
 		return nil
 	}
-	f.link = chain.Link{Errors: f.Errors, Render: f.renderCopy}
+	f.middlewareLink = chain.Link{Errors: f.Errors, Render: f.renderErrorTo}
 	f.requestCtx, f.initialStatus = f.GetContext(), f.Response.StatusCode()
 	out := &responseBuffer{header: toHTTPHeader(f.ResponseHeader)}
 	out.header.Del("Content-Type") // fasthttp reports one by default
 
 	defer func() {
 		p := recover()
-		if p != nil && f.recorded {
+		if p != nil && f.responseRecorded {
 			f.setHeader(out.header)
 		}
 		switch p {
@@ -92,7 +92,7 @@ func (f *Fast[C]) Serve(protect func(http.Handler) http.Handler) (err error) {
 			panic(p)
 		}
 	}()
-	protect(http.HandlerFunc(f.serveNext)).ServeHTTP(out, Attach(r.WithContext(f.requestCtx), f.Context, &f.link))
+	protect(http.HandlerFunc(f.serveNext)).ServeHTTP(out, Attach(r.WithContext(f.requestCtx), f.Context, &f.middlewareLink))
 	return f.writeResponse(out)
 }
 
@@ -115,17 +115,17 @@ func (f *Fast[C]) serveNext(w http.ResponseWriter, r *http.Request) {
 	if !idemhttp.Protects(w, r) {
 		f.passedThrough = true
 		f.SetContext(r.Context())
-		f.link.End.Errors = chain.Returned(f.Next())
+		f.middlewareLink.End.Errors = chain.Returned(f.Next())
 		return
 	}
 
 	idemhttp.DoNotRepeat(w, r)
-	f.recorded = true
+	f.responseRecorded = true
 	f.setHeader(w.Header())
 	lent := lend.New(r.Context(), f.requestCtx)
 	f.SetContext(lent)
 	defer func() {
-		if f.link.End.Fate != chain.Abandoned { // otherwise the handler is still using the request
+		if f.middlewareLink.End.Fate != chain.Abandoned { // otherwise the handler is still using the request
 			f.SetContext(lent.Outlive(f.GetContext()))
 		}
 	}()
@@ -134,11 +134,11 @@ func (f *Fast[C]) serveNext(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = f.runChain(w)
 	}
-	if fate := f.link.End.Fate; err == nil && (fate == chain.Handled || fate == chain.Unrouted) {
+	if fate := f.middlewareLink.End.Fate; err == nil && (fate == chain.Handled || fate == chain.Unrouted) {
 		w.WriteHeader(f.Response.StatusCode())
 		err = f.Response.BodyWriteTo(w)
 	}
-	f.link.End.Errors = chain.Returned(err)
+	f.middlewareLink.End.Errors = chain.Returned(err)
 }
 
 // restoreBody gives the request its body back, if the middleware has read it from a stream.
@@ -153,7 +153,7 @@ func (f *Fast[C]) restoreBody(r *http.Request) error {
 
 // runChain runs the rest of the chain, records in f.link.End who has produced the response, and copies the header to w.
 func (f *Fast[C]) runChain(w http.ResponseWriter) error {
-	end := &f.link.End
+	end := &f.middlewareLink.End
 	defer func() {
 		if end.Fate != chain.Abandoned {
 			copyHeader(w.Header(), f.ResponseHeader)
@@ -168,13 +168,13 @@ func (f *Fast[C]) runChain(w http.ResponseWriter) error {
 	case timedOut && err == nil && !f.stripTimeoutResponse(timeout):
 		end.Fate = chain.Lost
 	case !timedOut:
-		*end = f.chainEndFor(err)
+		*end = f.describeChainEnd(err)
 	}
 	return err
 }
 
-// chainEndFor returns how the rest of the chain has ended. err is the error that the chain has returned.
-func (f *Fast[C]) chainEndFor(err error) (end chain.End) {
+// describeChainEnd returns how the rest of the chain has ended. err is the error that the chain has returned.
+func (f *Fast[C]) describeChainEnd(err error) (end chain.End) {
 	status := f.Response.StatusCode()
 	if err != nil {
 		if status != f.initialStatus { // error handlers may keep this status
@@ -203,8 +203,8 @@ func (f *Fast[C]) stripTimeoutResponse(timeout FastResponse) bool {
 	return true
 }
 
-// renderCopy implements [chain.Link].Render.
-func (f *Fast[C]) renderCopy(w http.ResponseWriter, err error) {
+// renderErrorTo implements [chain.Link].Render.
+func (f *Fast[C]) renderErrorTo(w http.ResponseWriter, err error) {
 	before := &responseBuffer{header: toHTTPHeader(f.ResponseHeader), status: f.Response.StatusCode()}
 	before.body.Write(f.Response.Body())
 	defer f.setResponse(before)
@@ -220,7 +220,7 @@ func (f *Fast[C]) renderCopy(w http.ResponseWriter, err error) {
 
 // writeResponse copies out into the router's response, and returns the error for the earlier middlewares.
 func (f *Fast[C]) writeResponse(out *responseBuffer) error {
-	end := f.link.End
+	end := f.middlewareLink.End
 	switch {
 	case f.passedThrough || end.Fate == chain.Abandoned || end.Fate == chain.Lost:
 		return end.Err()
@@ -234,20 +234,20 @@ func (f *Fast[C]) writeResponse(out *responseBuffer) error {
 
 	f.setResponse(out)
 	switch {
-	case end.Err() == nil || !f.recorded: // the error handler would overwrite a stored response
+	case end.Err() == nil || !f.responseRecorded: // the error handler would overwrite a stored response
 		return nil
-	case f.link.Answered:
-		return &overruledError{answer: f.Errors.New(out.status, http.StatusText(out.status)), cause: end.Err()}
+	case f.middlewareLink.Answered:
+		return &overruledError{statusErr: f.Errors.New(out.status, http.StatusText(out.status)), cause: end.Err()}
 	}
 	return end.Err()
 }
 
 // overruledError is the error of a handler in whose place idem's middleware has responded. The router's error handler
 // overwrites that response, so the error carries the same status.
-type overruledError struct{ answer, cause error }
+type overruledError struct{ statusErr, cause error }
 
-func (e *overruledError) Error() string   { return e.answer.Error() }
-func (e *overruledError) Unwrap() []error { return []error{e.answer, e.cause} }
+func (e *overruledError) Error() string   { return e.statusErr.Error() }
+func (e *overruledError) Unwrap() []error { return []error{e.statusErr, e.cause} }
 
 // setResponse replaces the router's response with b.
 func (f *Fast[C]) setResponse(b *responseBuffer) {

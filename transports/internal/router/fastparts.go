@@ -8,13 +8,13 @@ import (
 )
 
 // copyHeader replaces the fields of to with the fields of from.
-func copyHeader(to http.Header, from fastHeader) {
+func copyHeader(to http.Header, from fasthttpHeader) {
 	clear(to)
 	maps.Copy(to, toHTTPHeader(from))
 }
 
 // toHTTPHeader copies a header, except the fields about the length, which fasthttp computes.
-func toHTTPHeader(from fastHeader) http.Header {
+func toHTTPHeader(from fasthttpHeader) http.Header {
 	header := http.Header{}
 	from.VisitAll(func(name, value []byte) { header.Add(string(name), string(value)) })
 	header.Del("Content-Length")
@@ -24,7 +24,7 @@ func toHTTPHeader(from fastHeader) http.Header {
 
 // lazyBody is a request body that is not fetched from fasthttp unless the middleware reads it.
 type lazyBody struct {
-	request     fastRequest
+	request     fasthttpRequest
 	contentType string
 	reader      io.Reader
 }
