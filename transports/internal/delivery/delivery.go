@@ -82,7 +82,7 @@ type handlerContext struct {
 
 func (c handlerContext) Value(key any) any {
 	switch key.(type) {
-	case messageKey, stopContextKey, stopLimitKey, beginLimitKey:
+	case messageKey, consumerContextKey, stopGracePeriodKey, handlerStartLimitKey:
 		return nil
 	}
 	return c.Context.Value(key)

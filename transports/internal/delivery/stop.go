@@ -14,20 +14,20 @@ import (
 const DefaultStopLimit = 20 * time.Second
 
 type (
-	stopLimitKey   struct{} // a time.Duration
-	stopContextKey struct{} // the context whose end stops the consumer
-	beginLimitKey  struct{} // a Limit
+	stopGracePeriodKey   struct{} // a time.Duration
+	consumerContextKey   struct{} // the context whose end stops the consumer
+	handlerStartLimitKey struct{} // a Limit
 )
 
 // WithStopLimit returns a context that carries the limit for [Finishing].
 func WithStopLimit(ctx context.Context, d time.Duration) context.Context {
-	return context.WithValue(ctx, stopLimitKey{}, d)
+	return context.WithValue(ctx, stopGracePeriodKey{}, d)
 }
 
 // Finishing returns the context for the handlers of a consumer that is stopped by the end of stop. It has the values of
 // stop, and ends when the limit has passed after the stop.
 func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
-	limit, ok := stop.Value(stopLimitKey{}).(time.Duration)
+	limit, ok := stop.Value(stopGracePeriodKey{}).(time.Duration)
 	if !ok {
 		limit = DefaultStopLimit
 	}
@@ -38,7 +38,7 @@ func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
 			cancel(fmt.Errorf("the handler has not finished within %v after its consumer was stopped: %w", limit, context.Canceled))
 		}
 	})
-	return context.WithValue(ctx, stopContextKey{}, stop), func() {
+	return context.WithValue(ctx, consumerContextKey{}, stop), func() {
 		unwatch()
 		cancel(nil)
 	}
@@ -61,7 +61,7 @@ func FinishingMessage(stop context.Context) (context.Context, context.CancelFunc
 
 // FinishingIfAsked calls [FinishingMessage] if ctx has a limit from [WithStopLimit] that no adapter has applied.
 func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc) {
-	if ctx.Value(stopLimitKey{}) == nil || ctx.Value(stopContextKey{}) != nil {
+	if ctx.Value(stopGracePeriodKey{}) == nil || ctx.Value(consumerContextKey{}) != nil {
 		return ctx, func() {}
 	}
 	return FinishingMessage(ctx)
@@ -70,7 +70,7 @@ func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc)
 // UntilStop returns a context that is cancelled as soon as the consumer is stopped, unless [Begin] was called with it
 // before. So a stop ends the wait for a store or a key, but not a handler.
 func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
-	stop, ok := ctx.Value(stopContextKey{}).(context.Context)
+	stop, ok := ctx.Value(consumerContextKey{}).(context.Context)
 	if !ok {
 		return ctx, func() {}
 	}
@@ -80,12 +80,12 @@ func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
 	if stop.Err() != nil {
 		cancel() // AfterFunc would cancel a moment later, when a request to the store may have been sent
 	}
-	return context.WithValue(ctx, beginLimitKey{}, limit), func() { limit.End() }
+	return context.WithValue(ctx, handlerStartLimitKey{}, limit), func() { limit.End() }
 }
 
 // Begin is [Limit.Begin] for the context of [UntilStop].
 func Begin(ctx context.Context) error {
-	if limit, ok := ctx.Value(beginLimitKey{}).(Limit); ok {
+	if limit, ok := ctx.Value(handlerStartLimitKey{}).(Limit); ok {
 		return limit.Begin(ctx)
 	}
 	return nil
