@@ -18,7 +18,7 @@ import (
 // after its client disconnects, so that a retry gets the response. Prepare returns an error if op
 // cannot store responses of type R.
 func Prepare[R any](op *idem.Operation) (*idem.Operation, error) {
-	opts := []idem.Option{idem.WithClassifier(classify), namedScope{}}
+	opts := []idem.Option{idem.WithClassifier(classify), firstScopeIsNameOption{}}
 	if op != nil && op.Guarantee() != idem.ExactlyOnce { // an ExactlyOnce handler is safe to cancel: its transaction rolls back
 		opts = append(opts, idem.WithoutCancel())
 	}
@@ -29,15 +29,15 @@ func Prepare[R any](op *idem.Operation) (*idem.Operation, error) {
 	return op, idem.CheckResultType[R](op)
 }
 
-// namedScope implements [bridge.NamedScope].
-type namedScope struct {
+// firstScopeIsNameOption implements [bridge.NamedScope].
+type firstScopeIsNameOption struct {
 	idem.Option // always nil; embedded only to implement idem.Option
 }
 
-var _ bridge.NamedScope = namedScope{}
+var _ bridge.NamedScope = firstScopeIsNameOption{}
 
 // FirstScopeIsName implements [bridge.NamedScope].
-func (namedScope) FirstScopeIsName() {}
+func (firstScopeIsNameOption) FirstScopeIsName() {}
 
 // ForRedelivery returns a copy of op for messages or events, which are delivered again after a
 // failure. Under AtLeastOnce, the copy therefore uses PolicyRelease if op uses PolicyCache. A
@@ -89,7 +89,7 @@ func Run[R any](
 ) (stored R, answered bool, err error) {
 	res, err := idem.ExecuteResult(ctx, key, handle, opts...)
 	if e, ok := err.(*notStoredError); ok { //nolint:errorlint // a stored failure may wrap the notStoredError of a nested call
-		return stored, e.interrupted == nil, e.interrupted
+		return stored, e.errIfInterrupted == nil, e.errIfInterrupted
 	}
 	return res.Value, err == nil && !res.Replayed, err
 }
@@ -117,13 +117,13 @@ func NotStored(ctx context.Context, op *idem.Operation, cause error) error {
 	if op.Guarantee() == idem.AtMostOnce || op.FailurePolicy() == idem.PolicyHold {
 		interrupted.Reason, interrupted.Final = idem.ErrOutcomeUnknown, true // the handler does not run again
 	}
-	e.interrupted = interrupted
+	e.errIfInterrupted = interrupted
 	return e
 }
 
 type notStoredError struct {
-	cause       error
-	interrupted error // what the client is told; nil: the handler was not interrupted
+	cause            error
+	errIfInterrupted error // what the client is told; nil: the handler was not interrupted
 }
 
 var _ bridge.Carrier = (*notStoredError)(nil)
@@ -153,18 +153,18 @@ func IsOutcome(op *idem.Operation, final, failed bool) bool {
 	return true // AtMostOnce: a retry would not run the handler again
 }
 
-// maxKey is the maximum length of a key, in bytes.
-const maxKey = 255
+// maxKeyLength is the maximum length of a key, in bytes.
+const maxKeyLength = 255
 
 // ErrKey is the error for a key that is not allowed. Its text is sent to clients.
 var ErrKey = errors.New("the key must be 1 to 255 printable ASCII characters")
 
 // CheckKey returns [ErrKey] if the key is not allowed in a request.
 func CheckKey(key string) error {
-	if len(key) > maxKey || strings.TrimSpace(key) == "" || strings.ContainsFunc(key, unprintable) {
+	if len(key) > maxKeyLength || strings.TrimSpace(key) == "" || strings.ContainsFunc(key, isUnprintable) {
 		return ErrKey
 	}
 	return nil
 }
 
-func unprintable(r rune) bool { return r < ' ' || r > '~' }
+func isUnprintable(r rune) bool { return r < ' ' || r > '~' }
