@@ -9,8 +9,8 @@ import (
 	"github.com/gin-gonic/gin"
 )
 
-// writer implements gin.ResponseWriter. Like gin's own, it keeps the status until the body begins.
-type writer struct {
+// responseWriter implements gin.ResponseWriter. Like gin's own, it keeps the status until the body begins.
+type responseWriter struct {
 	http.ResponseWriter
 
 	status    int
@@ -18,18 +18,18 @@ type writer struct {
 	size      int
 }
 
-// unwritten is the value of writer.size before the status is written.
-const unwritten = -1
+// sizeNotWritten is the value of writer.size before the status is written.
+const sizeNotWritten = -1
 
-func (w *writer) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-func (w *writer) Status() int { return w.status }
+func (w *responseWriter) Status() int { return w.status }
 
-func (w *writer) Size() int { return w.size }
+func (w *responseWriter) Size() int { return w.size }
 
-func (w *writer) Written() bool { return w.size != unwritten }
+func (w *responseWriter) Written() bool { return w.size != sizeNotWritten }
 
-func (w *writer) WriteHeader(status int) {
+func (w *responseWriter) WriteHeader(status int) {
 	if status > 0 && !w.Written() {
 		w.status, w.hasStatus = status, true
 		if outer, ok := w.ResponseWriter.(gin.ResponseWriter); ok { // true after the run, when finish has put gin's writer here
@@ -38,33 +38,33 @@ func (w *writer) WriteHeader(status int) {
 	}
 }
 
-func (w *writer) WriteHeaderNow() {
+func (w *responseWriter) WriteHeaderNow() {
 	if !w.Written() {
 		w.size = 0
 		w.ResponseWriter.WriteHeader(w.status)
 	}
 }
 
-func (w *writer) Write(p []byte) (int, error) {
+func (w *responseWriter) Write(p []byte) (int, error) {
 	w.WriteHeaderNow()
 	n, err := w.ResponseWriter.Write(p)
 	w.size += n
 	return n, err
 }
 
-func (w *writer) WriteString(s string) (int, error) {
+func (w *responseWriter) WriteString(s string) (int, error) {
 	w.WriteHeaderNow()
 	n, err := io.WriteString(w.ResponseWriter, s)
 	w.size += n
 	return n, err
 }
 
-func (w *writer) Flush() {
+func (w *responseWriter) Flush() {
 	w.WriteHeaderNow()
 	_ = http.NewResponseController(w.ResponseWriter).Flush()
 }
 
-func (w *writer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, buffered, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil {
 		w.size = max(w.size, 0)
@@ -73,6 +73,6 @@ func (w *writer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 }
 
 // CloseNotify never reports that the client has disconnected, because the handler continues.
-func (*writer) CloseNotify() <-chan bool { return nil }
+func (*responseWriter) CloseNotify() <-chan bool { return nil }
 
-func (*writer) Pusher() http.Pusher { return nil }
+func (*responseWriter) Pusher() http.Pusher { return nil }
