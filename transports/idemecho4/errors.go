@@ -6,17 +6,17 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// httpErrors implements chain.Errors.
-type httpErrors struct{}
+// echoErrorConverter implements chain.Errors.
+type echoErrorConverter struct{}
 
-func (httpErrors) Status(err error) int {
+func (echoErrorConverter) Status(err error) int {
 	if e, ok := errs.As[*echo.HTTPError](err); ok {
 		return e.Code
 	}
 	return 0
 }
 
-func (httpErrors) Message(err error) (string, bool) {
+func (echoErrorConverter) Message(err error) (string, bool) {
 	e, ok := err.(*echo.HTTPError) //nolint:errorlint // New cannot recreate errors that wrap it
 	if !ok || e.Internal != nil {
 		return "", false
@@ -25,9 +25,11 @@ func (httpErrors) Message(err error) (string, bool) {
 	return message, ok
 }
 
-func (httpErrors) New(status int, message string) error { return echo.NewHTTPError(status, message) }
+func (echoErrorConverter) New(status int, message string) error {
+	return echo.NewHTTPError(status, message)
+}
 
-func (httpErrors) Sentinels() []error {
+func (echoErrorConverter) Sentinels() []error {
 	return []error{
 		echo.ErrBadRequest, echo.ErrUnauthorized, echo.ErrPaymentRequired, echo.ErrForbidden, echo.ErrNotFound, echo.ErrMethodNotAllowed,
 		echo.ErrConflict, echo.ErrGone, echo.ErrStatusRequestEntityTooLarge, echo.ErrUnsupportedMediaType, echo.ErrUnprocessableEntity,
