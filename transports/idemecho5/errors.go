@@ -11,17 +11,17 @@ type statusError interface {
 	echo.HTTPStatusCoder
 }
 
-// httpErrors implements chain.Errors.
-type httpErrors struct{}
+// echoErrorConverter implements chain.Errors.
+type echoErrorConverter struct{}
 
-func (httpErrors) Status(err error) int {
+func (echoErrorConverter) Status(err error) int {
 	if e, ok := errs.As[statusError](err); ok {
 		return e.StatusCode()
 	}
 	return 0
 }
 
-func (httpErrors) Message(err error) (string, bool) {
+func (echoErrorConverter) Message(err error) (string, bool) {
 	e, ok := err.(*echo.HTTPError) //nolint:errorlint // New cannot recreate errors that wrap it
 	if !ok || e.Unwrap() != nil {
 		return "", false
@@ -29,9 +29,11 @@ func (httpErrors) Message(err error) (string, bool) {
 	return e.Message, true
 }
 
-func (httpErrors) New(status int, message string) error { return echo.NewHTTPError(status, message) }
+func (echoErrorConverter) New(status int, message string) error {
+	return echo.NewHTTPError(status, message)
+}
 
-func (httpErrors) Sentinels() []error {
+func (echoErrorConverter) Sentinels() []error {
 	return []error{
 		echo.ErrBadRequest, echo.ErrUnauthorized, echo.ErrForbidden, echo.ErrNotFound, echo.ErrMethodNotAllowed,
 		echo.ErrStatusRequestEntityTooLarge, echo.ErrUnsupportedMediaType, echo.ErrTooManyRequests, echo.ErrInternalServerError,

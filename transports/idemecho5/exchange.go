@@ -14,11 +14,11 @@ import (
 type exchange struct {
 	c               *echo.Context
 	next            echo.HandlerFunc
-	outer           http.ResponseWriter
+	originalWriter  http.ResponseWriter
 	originalRequest *http.Request
-	link            chain.Link
+	middlewareLink  chain.Link
 
-	inner *echo.Response // nil: the response was not recorded
+	handlerResponse *echo.Response // nil: the response was not recorded
 }
 
 // ServeHTTP runs the rest of the chain.
@@ -26,28 +26,28 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := x.c
 	if !idemhttp.Protects(w, r) {
 		c.SetRequest(r)
-		x.link.End.Errors = chain.Returned(x.next(c))
+		x.middlewareLink.End.Errors = chain.Returned(x.next(c))
 		return
 	}
 
 	loan := router.Lend(r, x.originalRequest)
-	x.inner = echo.NewResponse(w, x.c.Logger())
-	x.inner.Status = http.StatusOK
+	x.handlerResponse = echo.NewResponse(w, x.c.Logger())
+	x.handlerResponse.Status = http.StatusOK
 	c.SetRequest(loan.Request)
-	c.SetResponse(x.inner)
+	c.SetResponse(x.handlerResponse)
 	defer func() {
-		if x.link.End.Fate != chain.Lost { // otherwise echo has reused c for another request
+		if x.middlewareLink.End.Fate != chain.Lost { // otherwise echo has reused c for another request
 			c.SetRequest(loan.Return(c.Request()))
-			c.SetResponse(x.outer)
+			c.SetResponse(x.originalWriter)
 		}
 	}()
-	x.link.End.Errors = chain.Returned(x.next(c))
+	x.middlewareLink.End.Errors = chain.Returned(x.next(c))
 
 	switch {
 	case loan.Recycled(c.Request()):
-		x.link.End.Fate = chain.Lost
+		x.middlewareLink.End.Fate = chain.Lost
 	case isUnrouted(c):
-		x.link.End.Fate = chain.Unrouted
+		x.middlewareLink.End.Fate = chain.Unrouted
 	}
 }
 
@@ -56,8 +56,8 @@ func isUnrouted(c *echo.Context) bool {
 		c.RouteInfo().Method == echo.RouteNotFound
 }
 
-// render implements [chain.Link].Render.
-func (x *exchange) render(w http.ResponseWriter, err error) {
+// renderErrorTo implements [chain.Link].Render.
+func (x *exchange) renderErrorTo(w http.ResponseWriter, err error) {
 	defer x.c.SetResponse(x.c.Response())
 	x.c.SetResponse(echo.NewResponse(w, x.c.Logger()))
 	x.c.Echo().HTTPErrorHandler(x.c, err)
@@ -66,28 +66,28 @@ func (x *exchange) render(w http.ResponseWriter, err error) {
 // forwardResponseHooks lets the functions that later handlers have registered with Response.Before and After run when the router
 // writes the response.
 func (x *exchange) forwardResponseHooks() {
-	if x.inner == nil || x.link.End.Fate == chain.Lost || x.link.Answered || x.inner.Committed {
+	if x.handlerResponse == nil || x.middlewareLink.End.Fate == chain.Lost || x.middlewareLink.Answered || x.handlerResponse.Committed {
 		return
 	}
-	outer, err := echo.UnwrapResponse(x.outer)
+	outer, err := echo.UnwrapResponse(x.originalWriter)
 	if err != nil { // an earlier middleware hides the echo.Response
 		return
 	}
-	x.inner.ResponseWriter = chain.Discard(outer.Header())
-	outer.Before(func() { x.inner.WriteHeader(outer.Status) })
-	outer.After(func() { _, _ = x.inner.Write(nil) })
+	x.handlerResponse.ResponseWriter = chain.Discard(outer.Header())
+	outer.Before(func() { x.handlerResponse.WriteHeader(outer.Status) })
+	outer.After(func() { _, _ = x.handlerResponse.Write(nil) })
 }
 
-// finish returns the error for the earlier middlewares. If idem's middleware has written the response, finish keeps them
+// errorForOuterMiddleware returns the error for the earlier middlewares. If idem's middleware has written the response, finish keeps them
 // from adding to it, because not every error handler checks whether the response is committed.
-func (x *exchange) finish() error {
-	err := x.link.End.Err()
-	if err == nil || !x.link.Answered || x.link.End.Fate == chain.Lost {
+func (x *exchange) errorForOuterMiddleware() error {
+	err := x.middlewareLink.End.Err()
+	if err == nil || !x.middlewareLink.Answered || x.middlewareLink.End.Fate == chain.Lost {
 		return err
 	}
 
-	sealed := echo.NewResponse(chain.Discard(x.outer.Header().Clone()), x.c.Logger())
-	if outer, hidden := echo.UnwrapResponse(x.outer); hidden == nil {
+	sealed := echo.NewResponse(chain.Discard(x.originalWriter.Header().Clone()), x.c.Logger())
+	if outer, hidden := echo.UnwrapResponse(x.originalWriter); hidden == nil {
 		sealed.Status, sealed.Size = outer.Status, outer.Size
 	}
 	sealed.Committed = true
