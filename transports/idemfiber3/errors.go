@@ -6,17 +6,17 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// httpErrors implements chain.Errors.
-type httpErrors struct{}
+// fiberErrorConverter implements chain.Errors.
+type fiberErrorConverter struct{}
 
-func (httpErrors) Status(err error) int {
+func (fiberErrorConverter) Status(err error) int {
 	if e, ok := errs.As[*fiber.Error](err); ok {
 		return e.Code
 	}
 	return 0
 }
 
-func (httpErrors) Message(err error) (string, bool) {
+func (fiberErrorConverter) Message(err error) (string, bool) {
 	e, ok := err.(*fiber.Error) //nolint:errorlint // New cannot recreate errors that wrap it
 	if !ok {
 		return "", false
@@ -24,9 +24,11 @@ func (httpErrors) Message(err error) (string, bool) {
 	return e.Message, true
 }
 
-func (httpErrors) New(status int, message string) error { return fiber.NewError(status, message) }
+func (fiberErrorConverter) New(status int, message string) error {
+	return fiber.NewError(status, message)
+}
 
-func (httpErrors) Sentinels() []error {
+func (fiberErrorConverter) Sentinels() []error {
 	return []error{
 		fiber.ErrBadRequest, fiber.ErrUnauthorized, fiber.ErrPaymentRequired, fiber.ErrForbidden, fiber.ErrNotFound, fiber.ErrMethodNotAllowed,
 		fiber.ErrConflict, fiber.ErrGone, fiber.ErrRequestEntityTooLarge, fiber.ErrUnsupportedMediaType, fiber.ErrUnprocessableEntity,
