@@ -39,7 +39,7 @@ func ClientInterceptor(opts ...ClientOption) connect.Interceptor {
 			}
 			res, err := next(ctx, req)
 			if reason := rpc.ReasonOf(protocol{}.Status(err)); reason != nil {
-				return res, &remoteError{error: err, reason: reason}
+				return res, &remoteError{error: err, idemErr: reason}
 			}
 			return res, err
 		}
@@ -50,7 +50,7 @@ func ClientInterceptor(opts ...ClientOption) connect.Interceptor {
 type remoteError struct {
 	error
 
-	reason *idem.Error
+	idemErr *idem.Error
 }
 
-func (e *remoteError) Unwrap() []error { return []error{e.error, e.reason} }
+func (e *remoteError) Unwrap() []error { return []error{e.error, e.idemErr} }

@@ -102,16 +102,16 @@ func (protocol) Replay(_ context.Context, m proto.Message, s *statuspb.Status) (
 		e.Meta().Set(ReplayedHeader, "true")
 		return nil, e
 	}
-	res := replay{connect.NewResponse(&emptypb.Empty{}), m}
+	res := replayedResponse{connect.NewResponse(&emptypb.Empty{}), m}
 	res.Header().Set(ReplayedHeader, "true")
 	return res, nil
 }
 
-// replay is a response that contains a stored message.
-type replay struct {
+// replayedResponse is a response that contains a stored message.
+type replayedResponse struct {
 	connect.AnyResponse // carries the headers
 
 	message proto.Message
 }
 
-func (r replay) Any() any { return r.message }
+func (r replayedResponse) Any() any { return r.message }
