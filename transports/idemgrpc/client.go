@@ -42,7 +42,7 @@ func UnaryClientInterceptor(opts ...ClientOption) grpc.UnaryClientInterceptor {
 		}
 		err := invoke(ctx, method, req, reply, cc, opts...)
 		if reason := rpc.ReasonOf(protocol{}.Status(err)); reason != nil {
-			return &remoteError{error: err, reason: reason}
+			return &remoteError{error: err, idemErr: reason}
 		}
 		return err
 	}
@@ -52,10 +52,10 @@ func UnaryClientInterceptor(opts ...ClientOption) grpc.UnaryClientInterceptor {
 type remoteError struct {
 	error
 
-	reason *idem.Error
+	idemErr *idem.Error
 }
 
 // GRPCStatus lets [status.FromError] find the status.
 func (e *remoteError) GRPCStatus() *status.Status { return status.Convert(e.error) }
 
-func (e *remoteError) Unwrap() error { return e.reason }
+func (e *remoteError) Unwrap() error { return e.idemErr }

@@ -51,7 +51,7 @@ func UnaryServerInterceptor(methods map[string]*idem.Operation, opts ...Option) 
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		return i.Call(ctx, info.FullMethod, req, func(run context.Context, req any) (any, error) {
 			res, err := handler(&handlerContext{run, ctx}, req)
-			if err != nil && ctx.Err() != nil && strings.Contains(err.Error(), noStreamErrorText) {
+			if err != nil && ctx.Err() != nil && strings.Contains(err.Error(), streamMissingErrorText) {
 				err = idem.Transient(err)
 			}
 			return res, err
@@ -59,9 +59,9 @@ func UnaryServerInterceptor(methods map[string]*idem.Operation, opts ...Option) 
 	}, nil
 }
 
-// noStreamErrorText is the text of the error that [grpc.SetSendCompressor] returns after the client has disconnected. That error has
+// streamMissingErrorText is the text of the error that [grpc.SetSendCompressor] returns after the client has disconnected. That error has
 // neither a type nor a status, and must not become the outcome of the key.
-const noStreamErrorText = "failed to fetch the stream from the given context"
+const streamMissingErrorText = "failed to fetch the stream from the given context"
 
 // handlerContext is the context of a handler. While the client is connected, the context contains gRPC's own stream,
 // because [grpc.SetSendCompressor] accepts no other type.
@@ -75,18 +75,18 @@ type handlerContext struct {
 func (c *handlerContext) Value(key any) any {
 	v := c.Context.Value(key)
 	if s, ok := v.(grpc.ServerTransportStream); ok && c.clientCtx.Err() != nil {
-		return abandonedStream{s}
+		return disconnectedStream{s}
 	}
 	return v
 }
 
-// abandonedStream is the stream of a call whose client has disconnected. It drops headers and trailers without an error, so
+// disconnectedStream is the stream of a call whose client has disconnected. It drops headers and trailers without an error, so
 // that the handler continues.
-type abandonedStream struct{ grpc.ServerTransportStream }
+type disconnectedStream struct{ grpc.ServerTransportStream }
 
-func (abandonedStream) SetHeader(metadata.MD) error  { return nil }
-func (abandonedStream) SendHeader(metadata.MD) error { return nil }
-func (abandonedStream) SetTrailer(metadata.MD) error { return nil }
+func (disconnectedStream) SetHeader(metadata.MD) error  { return nil }
+func (disconnectedStream) SendHeader(metadata.MD) error { return nil }
+func (disconnectedStream) SetTrailer(metadata.MD) error { return nil }
 
 // protocol implements [rpc.Protocol].
 type protocol struct{}
