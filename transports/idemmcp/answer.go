@@ -66,11 +66,11 @@ func encodeOutput[Out any](out Out) (json.RawMessage, error) {
 func (a answer) encodeForStore(ctx context.Context, op *idem.Operation) ([]byte, error) {
 	var wrapped *jsonrpc.Error
 	switch {
-	case a.Error != nil && isPrecondition(a.Error):
+	case a.Error != nil && needsClientAction(a.Error):
 		attempt, _ := idem.FromContext(ctx)
 		_ = attempt.NoEffect() // cannot fail during the run
 		return nil, handler.NotStored(ctx, op, a.failure)
-	case errors.As(a.failure, &wrapped) && isPrecondition(wrapped): // the error may come from another server, after an effect
+	case errors.As(a.failure, &wrapped) && needsClientAction(wrapped): // the error may come from another server, after an effect
 		return nil, handler.NotStored(ctx, op, a.failure)
 	case a.Result != nil && (a.Result.InputRequests != nil || a.Result.RequestState != ""):
 		return nil, handler.NotStored(ctx, op, errNeedsClientInput)
@@ -80,9 +80,9 @@ func (a answer) encodeForStore(ctx context.Context, op *idem.Operation) ([]byte,
 	return json.Marshal(a)
 }
 
-// isPrecondition reports whether e is one of the protocol's ways to say that the request was not
+// needsClientAction reports whether e is one of the protocol's ways to say that the request was not
 // processed, and that the client has to do something before it repeats the request.
-func isPrecondition(e *jsonrpc.Error) bool {
+func needsClientAction(e *jsonrpc.Error) bool {
 	return e.Code == mcp.CodeURLElicitationRequired || e.Code == mcp.CodeMissingRequiredClientCapabilities
 }
 

@@ -38,7 +38,7 @@ func (s outputSchema) check(output json.RawMessage) error {
 		return err
 	}
 
-	if value == nil && s.resolved.Schema().Type == objectType {
+	if value == nil && s.resolved.Schema().Type == schemaTypeObject {
 		value = map[string]any{}
 	}
 	if _, isObject := value.(map[string]any); isObject {

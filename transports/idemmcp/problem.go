@@ -38,17 +38,17 @@ func (p *protectedTool) answerForError(ctx context.Context, key string, err erro
 		return errorAnswer("key_reused", fmt.Sprintf("Nothing was done, because this %s was used with other arguments. Use a new key for a new request. "+
 			"To repeat the earlier request, send exactly its arguments.", p.keyArgument))
 	case errors.Is(e.Reason, idem.ErrKeyExpired):
-		return p.unavailableAnswer(ctx, key, "key_expired", err)
+		return p.cannotReplayAnswer(ctx, key, "key_expired", err)
 	case errors.Is(e.Reason, idem.ErrResultOmitted):
-		return p.unavailableAnswer(ctx, key, "response_omitted", err)
+		return p.cannotReplayAnswer(ctx, key, "response_omitted", err)
 	case errors.Is(e.Reason, idem.ErrUnreadable):
-		return p.unavailableAnswer(ctx, key, "response_unreadable", err)
+		return p.cannotReplayAnswer(ctx, key, "response_unreadable", err)
 	}
 	return p.unfinishedAnswer(ctx, key, e)
 }
 
-// unavailableAnswer returns the answer for a call that was carried out before, and whose answer cannot be replayed.
-func (p *protectedTool) unavailableAnswer(ctx context.Context, key, code string, err error) answer {
+// cannotReplayAnswer returns the answer for a call that was carried out before, and whose answer cannot be replayed.
+func (p *protectedTool) cannotReplayAnswer(ctx context.Context, key, code string, err error) answer {
 	p.logger.WarnContext(ctx, "idemmcp: the stored answer is not available", "tool", p.name, "key", key, "error", err)
 	return errorAnswer(code, "This request was carried out before, and its answer is no longer available. Do not send it again. "+
 		p.statusAdvice("if you need to know how it ended"))
@@ -97,7 +97,7 @@ func (p *protectedTool) replayAnswer(ctx context.Context, key string, stored []b
 		return p.answerForError(ctx, key, &idem.Error{Reason: idem.ErrUnreadable, Err: err})
 	}
 	if err := p.output.check(a.Output); err != nil { // the SDK would respond with a protocol error
-		return p.unavailableAnswer(ctx, key, "response_unreadable", fmt.Errorf("the stored output no longer fits the schema of the tool: %w", err))
+		return p.cannotReplayAnswer(ctx, key, "response_unreadable", fmt.Errorf("the stored output no longer fits the schema of the tool: %w", err))
 	}
 	if a.Result != nil {
 		if a.Result.Meta == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// objectType is the type of an object in JSON Schema.
-const objectType = "object"
+// schemaTypeObject is the type of an object in JSON Schema.
+const schemaTypeObject = "object"
 
 // keyDescription tells a model how to use a key. It contains no example, because models copy
 // examples. It does not ask for a UUID, because models make up the same UUIDs again.
@@ -54,7 +54,7 @@ func schemaOf(schema any, t reflect.Type) (*jsonschema.Schema, error) {
 		return s.CloneSchemas(), nil
 	case nil:
 		if t == reflect.TypeFor[any]() {
-			return &jsonschema.Schema{Type: objectType}, nil
+			return &jsonschema.Schema{Type: schemaTypeObject}, nil
 		}
 		if t.Kind() == reflect.Pointer {
 			t = t.Elem()
@@ -73,7 +73,7 @@ func schemaOf(schema any, t reflect.Type) (*jsonschema.Schema, error) {
 // The argument is optional, because a call can have its key in _meta. Also, the SDK's error for a
 // missing required argument would not tell the model what to send.
 func (c *config) addKeyArgument(input *jsonschema.Schema) (key *jsonschema.Schema, err error) {
-	if input == nil || input.Type != objectType {
+	if input == nil || input.Type != schemaTypeObject {
 		return nil, errors.New("the input must be an object: use a struct or a map")
 	}
 	for _, name := range c.comparedArguments {
@@ -113,7 +113,7 @@ func mayHaveMember(s *jsonschema.Schema, path string) bool {
 	name, rest, deeper := strings.Cut(path, ".")
 	isTyped := s.Type != "" || s.Types != nil
 	switch member := s.Properties[name]; {
-	case name == "", isTyped && s.Type != objectType && !slices.Contains(s.Types, objectType):
+	case name == "", isTyped && s.Type != schemaTypeObject && !slices.Contains(s.Types, schemaTypeObject):
 		return false
 	case member == nil:
 		return len(s.Properties) == 0
