@@ -63,7 +63,7 @@ func Listener[E any](
 	case fn == nil:
 		return nil, configError("the listener %q is nil", name)
 	}
-	c := config[E]{key: keyOfIdentified[E]}
+	c := config[E]{key: keyFromEventMethod[E]}
 	for _, o := range opts {
 		if o == nil {
 			return nil, configError("the listener %q: an option must not be nil", name)
@@ -100,7 +100,7 @@ func isAlreadyHandled(g idem.Guarantee, err error) bool {
 		errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final && g == idem.AtMostOnce)
 }
 
-func keyOfIdentified[E any](e E) (string, error) {
+func keyFromEventMethod[E any](e E) (string, error) {
 	if i, ok := any(e).(Identified); ok {
 		return i.IdempotencyKey(), nil
 	}
