@@ -46,7 +46,7 @@ func Run(
 		ctx = delivery.WithKeeping(ctx, delivery.ForStoreAndKey)
 	}
 
-	r := &runner{consumer: consumer, config: config, handle: handle}
+	r := &workerPool{consumer: consumer, config: config, handle: handle}
 	fetchCtx, stop := context.WithCancel(ctx) // if one worker fails, the others finish their messages and stop
 	defer stop()
 	handlerCtx, end := delivery.Finishing(ctx)
@@ -63,8 +63,8 @@ func Run(
 	return errors.Join(errs...)
 }
 
-// runner is what the workers of [Run] share.
-type runner struct {
+// workerPool is what the workers of [Run] share.
+type workerPool struct {
 	consumer         jetstream.Consumer
 	config           jetstream.ConsumerConfig
 	handle           func(context.Context, jetstream.Msg) idemqueue.Decision
@@ -73,7 +73,7 @@ type runner struct {
 
 // runWorker handles one message after the other until fetchCtx ends. The handlers run
 // with ctx.
-func (r *runner) runWorker(ctx, fetchCtx context.Context) error {
+func (r *workerPool) runWorker(ctx, fetchCtx context.Context) error {
 	// Do not prefetch: the server would redeliver messages that wait too long in the client's
 	// buffer.
 	messages, err := r.consumer.Messages(jetstream.PullMaxMessages(1), jetstream.PullExpiry(pullExpiry(r.config)))
@@ -100,7 +100,7 @@ func (r *runner) runWorker(ctx, fetchCtx context.Context) error {
 }
 
 // process handles a message, and tells the server the decision.
-func (r *runner) process(ctx context.Context, m jetstream.Msg) error {
+func (r *workerPool) process(ctx context.Context, m jetstream.Msg) error {
 	return handleAndSettle(ctx, m, func(ctx context.Context, given jetstream.Msg) idemqueue.Decision {
 		release := keepInProgress(m, shortestAckWait(r.config)/3)
 		defer release()
@@ -133,7 +133,7 @@ func handleAndSettle(ctx context.Context, m jetstream.Msg, handle func(context.C
 
 // checkConsumerExists is called when a request for messages has had no response. It returns an error if the consumer no
 // longer exists: the server reports a deletion only to workers that wait at that moment.
-func (r *runner) checkConsumerExists(ctx context.Context) error {
+func (r *workerPool) checkConsumerExists(ctx context.Context) error {
 	if !r.existenceCheckMu.TryLock() { // another worker is checking
 		return nil
 	}
