@@ -57,7 +57,7 @@ func Settle(ctx context.Context, m amqp.Delivery, d idemqueue.Decision) error {
 		return m.Reject(false)
 	case idemqueue.Retry:
 	}
-	wait.Sleep(ctx, cmp.Or(d.Delay, idemqueue.Pause(deliveries(m))))
+	wait.Sleep(ctx, cmp.Or(d.Delay, idemqueue.Pause(deliveryCount(m))))
 
 	if d.Err != nil && d.Delay == 0 && ctx.Err() == nil { // from RabbitMQ 4.3 on, only a rejection counts towards the delivery limit
 		return m.Reject(true)
@@ -65,9 +65,9 @@ func Settle(ctx context.Context, m amqp.Delivery, d idemqueue.Decision) error {
 	return m.Nack(false, true)
 }
 
-// deliveries returns how many times the message was delivered. Only quorum queues count
+// deliveryCount returns how many times the message was delivered. Only quorum queues count
 // deliveries; for other queues it returns 1.
-func deliveries(m amqp.Delivery) int {
+func deliveryCount(m amqp.Delivery) int {
 	before, _ := m.Headers["x-delivery-count"].(int64)
 	return 1 + int(min(before, 100))
 }
