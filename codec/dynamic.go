@@ -27,8 +27,8 @@ var dynamicTypes = []reflect.Type{
 
 const untaggedTypeCount = 6
 
-// dynamicTag is what precedes the index of the type.
-var dynamicTag = []byte{0x92, formatFixExt1, extDynamicTypeTag}
+// typeTagPrefix is what precedes the index of the type.
+var typeTagPrefix = []byte{0x92, formatFixExt1, extDynamicTypeTag}
 
 // interfaceMemoryCost returns about how many bytes of memory a value of t takes behind an interface, without
 // its elements.
@@ -59,7 +59,7 @@ func writeDynamic(e *encoder, v reflect.Value) error {
 	if err := e.enterContainer(); err != nil {
 		return err
 	}
-	e.out = append(e.out, dynamicTag...)
+	e.out = append(e.out, typeTagPrefix...)
 	e.out = append(e.out, byte(index)) //nolint:gosec // there are few types
 	err := planOf(v.Type()).write(e, v)
 	e.depth--
@@ -71,7 +71,7 @@ func readDynamic(d *decoder, v reflect.Value) error {
 		return nil
 	}
 	t := d.untaggedType()
-	if rest, tagged := bytes.CutPrefix(d.data, dynamicTag); tagged {
+	if rest, tagged := bytes.CutPrefix(d.data, typeTagPrefix); tagged {
 		if int(rest[0]) >= len(dynamicTypes) {
 			return newMismatchError("of an unknown type", v.Type())
 		}
@@ -99,9 +99,9 @@ func (d *decoder) untaggedType() reflect.Type {
 		return reflect.TypeFor[float64]()
 	case d.nextIsText():
 		return reflect.TypeFor[string]()
-	case formatsByFirstByte[form].valuesPerUnit == valuesPerListElement:
+	case formatsByFirstByte[form].valuesPerElement == valuesPerListElement:
 		return reflect.TypeFor[[]any]()
-	case formatsByFirstByte[form].valuesPerUnit == valuesPerMapEntry:
+	case formatsByFirstByte[form].valuesPerElement == valuesPerMapEntry:
 		return reflect.TypeFor[map[string]any]()
 	}
 	return reflect.TypeFor[int]()

@@ -14,18 +14,18 @@ import (
 type guardedReader struct {
 	bytes.Reader
 
-	falseMapOffsets []int // the offsets of payloads that begin like a map and are none, in ascending order
+	invalidMapOffsets []int // the offsets of payloads that begin like a map and are none, in ascending order
 }
 
 // reset sets the input to data, which scan has checked.
 func (r *guardedReader) reset(data []byte) {
 	r.Reset(data)
-	r.falseMapOffsets = nil
+	r.invalidMapOffsets = nil
 
 	for d := (decoder{data: data}); len(d.data) > 0; {
 		h := formatsByFirstByte[d.data[0]]
-		if h.valuesPerUnit > 0 {
-			d.readLength(h.valuesPerUnit)
+		if h.valuesPerElement > 0 {
+			d.readLength(h.valuesPerElement)
 			continue
 		}
 		body := d.readPayload()
@@ -38,7 +38,7 @@ func (r *guardedReader) reset(data []byte) {
 		if rest, err := scan(payload, 0); err == nil && len(rest) == 0 {
 			d.data = data[offset:] // the map may contain further extensions
 		} else {
-			r.falseMapOffsets = append(r.falseMapOffsets, offset)
+			r.invalidMapOffsets = append(r.invalidMapOffsets, offset)
 		}
 	}
 }
@@ -51,12 +51,12 @@ func beginsLikeMap(payload []byte) bool {
 	if len(payload) == 1 && h.lengthWidth == 0 { // it declares at most 15 entries, and checked data follows
 		return false
 	}
-	return h.valuesPerUnit == valuesPerMapEntry || payload[0] == formatNil
+	return h.valuesPerElement == valuesPerMapEntry || payload[0] == formatNil
 }
 
 // ReadByte implements [io.ByteReader].
 func (r *guardedReader) ReadByte() (byte, error) {
-	if _, found := slices.BinarySearch(r.falseMapOffsets, int(r.Size())-r.Len()); found {
+	if _, found := slices.BinarySearch(r.invalidMapOffsets, int(r.Size())-r.Len()); found {
 		return 0, errMalformed
 	}
 	return r.Reader.ReadByte()

@@ -96,25 +96,25 @@ func newCompositePlan(t reflect.Type) *plan {
 
 // forms lists the pairs of methods with which a type can encode and decode itself, in the order
 // in which a codec looks for them.
-type forms []methodPair
+type forms []marshalerPair
 
-// methodPair is a pair of interfaces with one method each.
-type methodPair struct {
+// marshalerPair is a pair of interfaces with one method each.
+type marshalerPair struct {
 	writer, reader         reflect.Type
 	writerName, readerName string // of the methods
 }
 
-func newMethodPair[Writer, Reader any](writerName, readerName string) methodPair {
-	return methodPair{writer: reflect.TypeFor[Writer](), reader: reflect.TypeFor[Reader](), writerName: writerName, readerName: readerName}
+func newMarshalerPair[Writer, Reader any](writerName, readerName string) marshalerPair {
+	return marshalerPair{writer: reflect.TypeFor[Writer](), reader: reflect.TypeFor[Reader](), writerName: writerName, readerName: readerName}
 }
 
 var (
-	jsonForm     = newMethodPair[json.Marshaler, json.Unmarshaler]("MarshalJSON", "UnmarshalJSON")
-	textForm     = newMethodPair[encoding.TextMarshaler, encoding.TextUnmarshaler]("MarshalText", "UnmarshalText")
+	jsonForm     = newMarshalerPair[json.Marshaler, json.Unmarshaler]("MarshalJSON", "UnmarshalJSON")
+	textForm     = newMarshalerPair[encoding.TextMarshaler, encoding.TextUnmarshaler]("MarshalText", "UnmarshalText")
 	msgpackForms = forms{
-		newMethodPair[msgpack.CustomEncoder, msgpack.CustomDecoder]("EncodeMsgpack", "DecodeMsgpack"),
-		newMethodPair[msgpack.Marshaler, msgpack.Unmarshaler]("MarshalMsgpack", "UnmarshalMsgpack"),
-		newMethodPair[encoding.BinaryMarshaler, encoding.BinaryUnmarshaler]("MarshalBinary", "UnmarshalBinary"),
+		newMarshalerPair[msgpack.CustomEncoder, msgpack.CustomDecoder]("EncodeMsgpack", "DecodeMsgpack"),
+		newMarshalerPair[msgpack.Marshaler, msgpack.Unmarshaler]("MarshalMsgpack", "UnmarshalMsgpack"),
+		newMarshalerPair[encoding.BinaryMarshaler, encoding.BinaryUnmarshaler]("MarshalBinary", "UnmarshalBinary"),
 		textForm,
 	}
 )
@@ -136,14 +136,14 @@ func (fs forms) nilable(t reflect.Type) bool {
 // writer returns the index of the form that encodes t, or -1. Methods of t have precedence over
 // methods of *t.
 func (fs forms) writer(t reflect.Type) int {
-	return fs.find(t, func(f methodPair) reflect.Type { return f.writer })
+	return fs.indexImplementedBy(t, func(f marshalerPair) reflect.Type { return f.writer })
 }
 
 func (fs forms) reader(t reflect.Type) int {
-	return fs.find(t, func(f methodPair) reflect.Type { return f.reader })
+	return fs.indexImplementedBy(t, func(f marshalerPair) reflect.Type { return f.reader })
 }
 
-func (fs forms) find(t reflect.Type, method func(methodPair) reflect.Type) int {
+func (fs forms) indexImplementedBy(t reflect.Type, method func(marshalerPair) reflect.Type) int {
 	for _, t := range [...]reflect.Type{t, reflect.PointerTo(t)} {
 		for i, f := range fs {
 			if t.Implements(method(f)) {

@@ -163,7 +163,7 @@ func (d *decoder) consumeNil() bool {
 // readLength reads the length of a list or a map.
 func (d *decoder) readLength(values uint64) (n int, ok bool) {
 	h := formatsByFirstByte[d.data[0]]
-	if h.valuesPerUnit != values {
+	if h.valuesPerElement != values {
 		return 0, false
 	}
 	n = h.fixedLength
@@ -206,9 +206,9 @@ func (d *decoder) mismatchError(v reflect.Value) error {
 		what = "nil"
 	case form == 0xc2, form == 0xc3:
 		what = "a boolean"
-	case h.valuesPerUnit == valuesPerListElement:
+	case h.valuesPerElement == valuesPerListElement:
 		what = "a list"
-	case h.valuesPerUnit == valuesPerMapEntry:
+	case h.valuesPerElement == valuesPerMapEntry:
 		what = "a map or struct"
 	case d.nextIsText():
 		what = "text or bytes"

@@ -39,10 +39,10 @@ func scan(data []byte, depth int) ([]byte, error) {
 	if n > uint64(len(rest)) { // each value inside takes at least one byte
 		return nil, errMalformed
 	}
-	if h.valuesPerUnit == 0 {
+	if h.valuesPerElement == 0 {
 		return rest[n:], nil
 	}
-	for range n * h.valuesPerUnit {
+	for range n * h.valuesPerElement {
 		var err error
 		if rest, err = scan(rest, depth+1); err != nil {
 			return nil, err
@@ -54,11 +54,11 @@ func scan(data []byte, depth int) ([]byte, error) {
 // formatInfo describes how to read a value from its first byte. A big-endian length of width bytes
 // follows. Adding formatInfo.fixedLength to that length gives the number of bytes or elements that come next.
 type formatInfo struct {
-	valid         bool
-	lengthWidth   int
-	fixedLength   int
-	valuesPerUnit uint64 // inner values for each unit of the length; 0: the length counts bytes
-	isExtension   bool
+	valid            bool
+	lengthWidth      int
+	fixedLength      int
+	valuesPerElement uint64 // inner values for each unit of the length; 0: the length counts bytes
+	isExtension      bool
 }
 
 var formatsByFirstByte = func() (hs [256]formatInfo) {
@@ -67,9 +67,9 @@ var formatsByFirstByte = func() (hs [256]formatInfo) {
 		case b <= 0x7f, b >= 0xe0, b == 0xc0, b == 0xc2, b == 0xc3: // small integers, nil, booleans
 			hs[b] = formatInfo{valid: true}
 		case b <= 0x8f: // maps
-			hs[b] = formatInfo{valid: true, fixedLength: b & 0x0f, valuesPerUnit: 2}
+			hs[b] = formatInfo{valid: true, fixedLength: b & 0x0f, valuesPerElement: 2}
 		case b <= 0x9f: // arrays
-			hs[b] = formatInfo{valid: true, fixedLength: b & 0x0f, valuesPerUnit: 1}
+			hs[b] = formatInfo{valid: true, fixedLength: b & 0x0f, valuesPerElement: 1}
 		case b <= 0xbf: // strings
 			hs[b] = formatInfo{valid: true, fixedLength: b & 0x1f}
 		case b >= 0xca && b <= 0xd3: // numbers
@@ -84,8 +84,8 @@ var formatsByFirstByte = func() (hs [256]formatInfo) {
 		hs[0xd9+i] = formatInfo{valid: true, lengthWidth: width}                                    // strings
 	}
 	for i, width := range [...]int{2, 4} {
-		hs[0xdc+i] = formatInfo{valid: true, lengthWidth: width, valuesPerUnit: 1} // arrays
-		hs[0xde+i] = formatInfo{valid: true, lengthWidth: width, valuesPerUnit: 2} // maps
+		hs[0xdc+i] = formatInfo{valid: true, lengthWidth: width, valuesPerElement: 1} // arrays
+		hs[0xde+i] = formatInfo{valid: true, lengthWidth: width, valuesPerElement: 2} // maps
 	}
 	return hs
 }()

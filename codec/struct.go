@@ -15,8 +15,8 @@ type structPlan struct {
 	mayOmitFields bool           // some fields may be left out
 	size          int            // of the struct in memory, in bytes
 
-	supplement          *supplement // nil: the struct has none
-	canDecodeSupplement bool        // see supplementOf
+	supplement           *supplement // nil: the struct has none
+	hasSupplementDecoder bool        // see supplementOf
 }
 
 type fieldPlan struct {
@@ -40,7 +40,7 @@ func newStructPlan(t reflect.Type) *structPlan {
 		_, options := msgpackTag(f)
 		r.asArray, r.mayOmitFields = options["as_array"] || options["asArray"], options["omitempty"]
 	}
-	r.supplement, r.canDecodeSupplement = supplementOf(t)
+	r.supplement, r.hasSupplementDecoder = supplementOf(t)
 	all := r.mayOmitFields
 	for _, f := range storedFields(t, msgpackTag, msgpackForms) {
 		if (isOptional(f.StructField) || keepsItself(t)) && msgpackChecker.check(f.Type) != nil {

@@ -15,7 +15,7 @@ import (
 // as an unexported amount. The marshalled bytes are stored after the fields, as one more map entry. Releases that do not know that
 // entry skip it.
 type supplement struct {
-	methodPair
+	marshalerPair
 
 	memberName string // no field has this name, because a comma ends the name in a tag
 
@@ -33,16 +33,16 @@ type (
 //nolint:forcetypeassert // see the fields
 var supplements = []supplement{
 	{
-		methodPair: jsonForm,
-		memberName: ",json",
-		write:      func(pointer any) ([]byte, error) { return pointer.(json.Marshaler).MarshalJSON() },
-		read:       func(pointer any, data []byte) error { return pointer.(json.Unmarshaler).UnmarshalJSON(data) },
+		marshalerPair: jsonForm,
+		memberName:    ",json",
+		write:         func(pointer any) ([]byte, error) { return pointer.(json.Marshaler).MarshalJSON() },
+		read:          func(pointer any, data []byte) error { return pointer.(json.Unmarshaler).UnmarshalJSON(data) },
 	},
 	{
-		methodPair: newMethodPair[gobEncoder, gobDecoder]("GobEncode", "GobDecode"),
-		memberName: ",gob",
-		write:      func(pointer any) ([]byte, error) { return pointer.(gobEncoder).GobEncode() },
-		read:       func(pointer any, data []byte) error { return pointer.(gobDecoder).GobDecode(data) },
+		marshalerPair: newMarshalerPair[gobEncoder, gobDecoder]("GobEncode", "GobDecode"),
+		memberName:    ",gob",
+		write:         func(pointer any) ([]byte, error) { return pointer.(gobEncoder).GobEncode() },
+		read:          func(pointer any, data []byte) error { return pointer.(gobDecoder).GobDecode(data) },
 	},
 }
 
@@ -118,7 +118,7 @@ func (r *structPlan) writeWithMarshalerSupplement(e *encoder, v reflect.Value) e
 	if err != nil {
 		return &fieldError{path: path, instead: "the method that would keep it has failed: " + err.Error()}
 	}
-	if r.canDecodeSupplement && !r.asArray {
+	if r.hasSupplementDecoder && !r.asArray {
 		if _, err := r.supplement.decode(data, r.typ); err == nil {
 			e.cost += r.size
 			return e.addMember(start, r.supplement.memberName, data)
