@@ -95,8 +95,9 @@ func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	return r, nil
 }
 
-// scopeNeededError means that a command with --yes has found its key in a scope that it did not name. The script may have
-// meant a record without a scope. The value is the flags that select the record.
+// scopeNeededError means that a command with --yes has found the record of its key in a scope that the command line does not
+// name. Nothing is changed, because the script may have meant a record without a scope. The string contains the flags that select
+// the record that was found.
 type scopeNeededError string
 
 func (e scopeNeededError) Error() string {

@@ -58,7 +58,8 @@ func serve(ctx context.Context, c gateway.Config, stderr io.Writer) error {
 	return fmt.Errorf("there is no log format %q: use text or json", c.LogFormat)
 }
 
-// errAlreadyLogged ends a command that has logged its error, so that no line of plain text follows lines of JSON.
+// errAlreadyLogged is returned by a command that has written its error to the JSON log. The program then exits without printing
+// the error, so that no line of plain text follows the lines of JSON.
 var errAlreadyLogged = errors.New("the error is in the log")
 
 // durationAsText writes a duration with its unit, instead of as a number of nanoseconds.

@@ -87,8 +87,8 @@ func addRecordFlags(cmd *cobra.Command) *recordFlags {
 	return f
 }
 
-// maxRecordsWithSameKey limits how many records with the same key are searched for a fence. There can be many, because each tenant
-// may have the key "1".
+// maxRecordsWithSameKey limits how many records with the same key are read to find the one with the fence of --fence. There can
+// be many such records, because each tenant may have the key "1".
 const maxRecordsWithSameKey = 100_000
 
 // find returns the record of a key. It searches the whole store if the flags do not identify the
@@ -135,8 +135,8 @@ func (f *recordFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 
 func (f *recordFlags) hasFence(r admin.Record) bool { return f.fence != 0 && r.Fence == f.fence }
 
-// keepOnlyJobRecords removes the records that are not jobs of idem.Later from a page that has such a job. It does not
-// change a page that lacks some of the records that were found.
+// keepOnlyJobRecords removes all records that are not jobs of idem.Later from page. It leaves page unchanged if page contains no
+// job, or if the search has found more records than page contains.
 func keepOnlyJobRecords(page *admin.Page) {
 	calls := slices.DeleteFunc(slices.Clone(page.Records), func(r admin.Record) bool { return r.Function() == "" })
 	if len(calls) > 0 && page.Found == len(page.Records) {

@@ -15,7 +15,7 @@ import (
 // /readyz succeeds while the gateway accepts requests and its store responds.
 func (g *Gateway) newAdminHandler(c Config, logger *slog.Logger) http.Handler {
 	ready := &readinessCheck{timeout: max(c.StoreTimeout, DefaultStoreTimeout), logger: logger}
-	if len(g.ops) > 0 { // otherwise no request needs the store
+	if len(g.ops) > 0 { // without a protected route, no request needs the store
 		ready.store, _ = driver.As[driver.Inspector](g.store)
 	}
 

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// timeoutRequestBody is a request body whose reads fail if the client sends nothing within the limit.
+// timeoutRequestBody is a request body whose reads fail if the client sends nothing within readTimeout.
 type timeoutRequestBody struct {
 	io.ReadCloser
 
@@ -20,7 +20,8 @@ type timeoutRequestBody struct {
 
 func newTimeoutRequestBody(w http.ResponseWriter, body io.ReadCloser, limit time.Duration, c *requestState) *timeoutRequestBody {
 	u := &timeoutRequestBody{ReadCloser: body, conn: http.NewResponseController(w), readTimeout: limit, state: c}
-	u.setDeadline(time.Now().Add(limit)) // if the request is refused unread, the server reads the body before it responds
+	// The deadline is set now, because net/http reads the body before it responds, even if the request is refused unread.
+	u.setDeadline(time.Now().Add(limit))
 	return u
 }
 
@@ -51,8 +52,8 @@ func uploadHasStalled(r *http.Request) bool {
 	return c != nil && c.uploadStalled.Load()
 }
 
-// timeoutResponseWriter is a response writer whose writes fail if they take longer than the limit. Without
-// the limit, a client that stops reading would block its key.
+// timeoutResponseWriter is a response writer whose writes fail if they take longer than writeTimeout. Without that timeout, a
+// client that stops reading would block the handler, and the key of its request would stay claimed.
 type timeoutResponseWriter struct {
 	http.ResponseWriter
 

@@ -279,7 +279,7 @@ func (p Policy) duplicateOptions() (opts []idemhttp.Option, err error) {
 	switch p.Compare {
 	case "", "request":
 	case "content":
-		if p.Scope != "" || id != nil { // otherwise the default fingerprint is equivalent
+		if p.Scope != "" || id != nil { // without a scope or a webhook, the default fingerprint has the same effect
 			opts = append(opts, idemhttp.WithFingerprint(idemhttp.QueryAndBody))
 		}
 	case "nothing":

@@ -111,8 +111,8 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 	return g, nil
 }
 
-// newProtectedHandler returns a handler that applies the policy and then calls the proxy. what describes the
-// route, for error messages.
+// newProtectedHandler returns a handler that applies the policy and then calls the proxy. The argument what describes the route,
+// for error messages.
 func (g *Gateway) newProtectedHandler(what string, p Policy, store driver.Driver, logger *slog.Logger) (http.Handler, error) {
 	if p.Key == keyIgnored {
 		return g.proxy, nil
@@ -150,7 +150,8 @@ func (g *Gateway) newProtectedHandler(what string, p Policy, store driver.Driver
 	return g.withStateAndTimeouts(protect(g.proxy), p), nil
 }
 
-// withStateAndTimeouts returns a handler that passes each request to the middleware, with its [call] and its time limits.
+// withStateAndTimeouts returns a handler that adds a [requestState] and the client's read and write timeouts to each request, and
+// then calls protected.
 func (g *Gateway) withStateAndTimeouts(protected http.Handler, p Policy) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := &requestState{noEffectStatuses: p.NoEffect, needsNewConn: p.Guarantee == atMostOnce && !g.reuseConnections}
@@ -171,7 +172,8 @@ func (g *Gateway) withStateAndTimeouts(protected http.Handler, p Policy) http.Ha
 	})
 }
 
-// requestState is what the store and the proxy need to know about a request on a protected route.
+// requestState holds the settings and the state of one request on a protected route. [timeoutStore] and the proxy read it from
+// the request's context.
 type requestState struct {
 	noEffectStatuses    []int              // see [Policy]
 	needsNewConn        bool               // if the request has a key, it must not be sent over an idle connection
@@ -182,7 +184,7 @@ type requestState struct {
 
 type requestStateKey struct{}
 
-// requestStateFrom returns the call of a request on a protected route, or nil.
+// requestStateFrom returns the state in the context of a request, or nil if the request is not on a protected route.
 func requestStateFrom(ctx context.Context) *requestState {
 	c, _ := ctx.Value(requestStateKey{}).(*requestState)
 	return c

@@ -58,7 +58,8 @@ func invisibleCharacterHint(file []byte) string {
 
 var credentialsPattern = regexp.MustCompile(`(?i)([a-z]\w*:(?://)?)\S.*(@)|(password\s*=).*`)
 
-// withoutSecrets hides the credentials of URLs and DSNs in a message. After a typo, any value may end up in one.
+// withoutSecrets hides the credentials of URLs and DSNs in an error message. After a typo in the configuration, a message may
+// quote any value, including the URL of the store.
 func withoutSecrets(message string) string {
 	return credentialsPattern.ReplaceAllString(message, "${1}${3}xxxxx${2}")
 }

@@ -40,8 +40,8 @@ func (e *causedError) Error() string { return e.text + ": " + e.cause.Error() }
 
 func (e *causedError) Unwrap() []error { return []error{e.upstreamError, e.cause} }
 
-// idleTimeoutTransport is a transport that cancels a request if the service neither reads more of the request nor sends
-// more of the response within the time limit. The time to open a connection does not count.
+// idleTimeoutTransport is a transport that cancels a request if the service neither reads more of the request nor sends more of
+// the response within idleTimeout. The time to open a connection does not count.
 type idleTimeoutTransport struct {
 	http.RoundTripper
 
@@ -128,7 +128,7 @@ func (b *timerResettingBody) stopTimer() {
 	b.timer.Stop()
 }
 
-// timeoutResponseBody is a response body that cancels its request if a Read takes longer than the limit.
+// timeoutResponseBody is a response body that cancels its request if a Read takes longer than readTimeout.
 type timeoutResponseBody struct {
 	io.ReadCloser
 

@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// timeoutStore limits how long a client waits for the store. If the store does not respond in time, timeoutStore cancels the
-// client's request. The engine then returns, and finishes its work in the background. A deadline for the whole request
-// would also count the time that the service needs.
+// timeoutStore is a driver that limits how long a client waits for each Claim, Complete and Release. If the store does not
+// respond in time, timeoutStore cancels the context of the client's request. The engine then returns, and finishes its work in
+// the background. A deadline on that context cannot be used instead, because it would also count the time that the service needs.
 type timeoutStore struct {
 	driver.Driver
 

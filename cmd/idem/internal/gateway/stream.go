@@ -11,23 +11,23 @@ import (
 
 var errDraining = errors.New("the gateway is shutting down")
 
-// streamCloser is a GET request that may turn out to be an event stream. Such a stream has no end and no key, and its client
-// connects again, so the drain does not wait for it.
+// streamCloser closes a GET request when the gateway begins to drain, if the request turns out to be a stream of server-sent
+// events. The drain does not wait for an event stream, because the stream never ends, has no key, and is reopened by its client.
 type streamCloser struct {
 	draining    context.Context //nolint:containedctx // see [Gateway]
 	closeStream func()
-	unregister  func() bool // keeps the drain from calling end; nil if end is not registered for the drain
+	unregister  func() bool // keeps the drain from calling closeStream; nil if closeStream is not registered
 }
 
 type streamCloserKey struct{}
 
-// streamCloserFrom returns the stream of a GET request, or nil.
+// streamCloserFrom returns the streamCloser in the context of a GET request, or nil for other requests.
 func streamCloserFrom(ctx context.Context) *streamCloser {
 	s, _ := ctx.Value(streamCloserKey{}).(*streamCloser)
 	return s
 }
 
-// finalWriteTimeout is how long the client of a stream that is ended has for reading the rest.
+// finalWriteTimeout is how long a client may take to read the remaining data after the drain has closed its event stream.
 const finalWriteTimeout = time.Second
 
 // endStreamsOnDrain returns a handler that ends the event streams of GET requests when the drain begins.
@@ -49,7 +49,8 @@ func (g *Gateway) endStreamsOnDrain(proxy http.Handler) http.Handler {
 	})
 }
 
-// handleResponse decides by the response whether the request is a stream. s may be nil.
+// handleResponse checks whether the service has responded with an event stream. Only then does the drain close the request. s may
+// be nil.
 func (s *streamCloser) handleResponse(res *http.Response) {
 	if s == nil {
 		return
