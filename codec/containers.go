@@ -11,7 +11,7 @@ import (
 // listPlan encodes and decodes slices and arrays.
 type listPlan struct {
 	elem     func() *plan
-	elemSize int // of an element in memory, in bytes
+	elemSize int // the size of an element in memory, in bytes
 }
 
 func (l listPlan) write(e *encoder, v reflect.Value) error {
@@ -71,7 +71,7 @@ func (l listPlan) read(d *decoder, v reflect.Value) error {
 // mapPlan encodes and decodes maps.
 type mapPlan struct {
 	key, elem func() *plan
-	entrySize int // of a key and an element in memory, in bytes
+	entrySize int // the size of a key and an element in memory, in bytes
 	entryPool sync.Pool
 }
 

@@ -27,7 +27,7 @@ var dynamicTypes = []reflect.Type{
 
 const untaggedTypeCount = 6
 
-// typeTagPrefix is what precedes the index of the type.
+// typeTagPrefix begins the encoding of a value with a type tag. The index of the value's type in dynamicTypes follows it.
 var typeTagPrefix = []byte{0x92, formatFixExt1, extDynamicTypeTag}
 
 // interfaceMemoryCost returns about how many bytes of memory a value of t takes behind an interface, without

@@ -8,8 +8,8 @@ import (
 // fieldError says which part of a type or a value cannot be stored. It wraps [ErrUnsupportedType].
 type fieldError struct {
 	path    string       // such as "shop.Order.Lines[].Price"; it grows as the error is passed outwards
-	typ     reflect.Type // of the part; may be nil
-	instead string       // what to do
+	typ     reflect.Type // the type of the part at path; may be nil
+	instead string       // how the user can correct the type
 }
 
 func (e *fieldError) Error() string {

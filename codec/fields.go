@@ -63,8 +63,9 @@ func stores(f reflect.StructField, name string) bool {
 	return name != "-" && (f.IsExported() || f.Anonymous && f.Type.Kind() == reflect.Struct)
 }
 
-// isOptional reports whether f is left out, and not refused, if its type cannot be stored. SDKs keep
-// errors and responses in such fields.
+// isOptional reports whether the codec leaves out f if its type cannot be stored, instead of returning an error. That applies to
+// fields with the tag json:"-" and to fields whose type holds no data; see [shape.NoData]. SDKs keep errors and HTTP responses in
+// these fields.
 func isOptional(f reflect.StructField) bool {
 	return f.Tag.Get("json") == "-" || shape.NoData(f.Type)
 }

@@ -7,14 +7,14 @@ import (
 
 // guardedReader is the input of a type that decodes itself with vmihailenco/msgpack.
 //
-// When that package expects a map but finds an extension, it reads the extension's payload as the
-// map, and allocates space for the declared number of entries. The payload of a timestamp may begin
-// with any byte, so the data alone does not show the mistake. But the package reads a header with
-// ReadByte and a payload with Read.
+// When that package expects a map but finds an extension, it reads the extension's payload as the map, and allocates space for
+// the declared number of entries. The payload of a timestamp may begin with any byte, so the data alone does not show the
+// mistake. But the package reads a header with ReadByte and a payload with Read. So ReadByte returns an error at the start of a
+// payload that begins like a map but is not a valid one.
 type guardedReader struct {
 	bytes.Reader
 
-	invalidMapOffsets []int // the offsets of payloads that begin like a map and are none, in ascending order
+	invalidMapOffsets []int // the offsets of payloads that begin like a map but are not valid maps, in ascending order
 }
 
 // reset sets the input to data, which scan has checked.
@@ -48,7 +48,7 @@ func beginsLikeMap(payload []byte) bool {
 		return false
 	}
 	h := formatsByFirstByte[payload[0]]
-	if len(payload) == 1 && h.lengthWidth == 0 { // it declares at most 15 entries, and checked data follows
+	if len(payload) == 1 && h.lengthWidth == 0 { // one byte declares at most 15 entries, and validated data follows it
 		return false
 	}
 	return h.valuesPerElement == valuesPerMapEntry || payload[0] == formatNil

@@ -98,10 +98,10 @@ func newCompositePlan(t reflect.Type) *plan {
 // in which a codec looks for them.
 type forms []marshalerPair
 
-// marshalerPair is a pair of interfaces with one method each.
+// marshalerPair is a marshaler interface and its unmarshaler interface, such as [json.Marshaler] and [json.Unmarshaler].
 type marshalerPair struct {
 	writer, reader         reflect.Type
-	writerName, readerName string // of the methods
+	writerName, readerName string // the names of the two methods
 }
 
 func newMarshalerPair[Writer, Reader any](writerName, readerName string) marshalerPair {
@@ -133,8 +133,7 @@ func (fs forms) nilable(t reflect.Type) bool {
 	return (t.Kind() == reflect.Slice || t.Kind() == reflect.Map || t.Kind() == reflect.Interface) && !fs.any(t)
 }
 
-// writer returns the index of the form that encodes t, or -1. Methods of t have precedence over
-// methods of *t.
+// writer returns the index of the pair whose marshaler encodes t, or -1. Methods of t have precedence over methods of *t.
 func (fs forms) writer(t reflect.Type) int {
 	return fs.indexImplementedBy(t, func(f marshalerPair) reflect.Type { return f.writer })
 }

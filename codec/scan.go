@@ -51,13 +51,13 @@ func scan(data []byte, depth int) ([]byte, error) {
 	return rest, nil
 }
 
-// formatInfo describes how to read a value from its first byte. A big-endian length of width bytes
-// follows. Adding formatInfo.fixedLength to that length gives the number of bytes or elements that come next.
+// formatInfo describes the MessagePack format that the first byte of a value selects. A big-endian length of lengthWidth bytes
+// follows the first byte. That length plus fixedLength is the number of bytes or elements that come next.
 type formatInfo struct {
 	valid            bool
 	lengthWidth      int
 	fixedLength      int
-	valuesPerElement uint64 // inner values for each unit of the length; 0: the length counts bytes
+	valuesPerElement uint64 // 1 for a list and 2 for a map; 0: the length counts bytes
 	isExtension      bool
 }
 

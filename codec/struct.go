@@ -13,7 +13,7 @@ type structPlan struct {
 	indexByName   map[string]int // the index in fields, by stored name
 	asArray       bool           // the fields are stored as a list, without their names
 	mayOmitFields bool           // some fields may be left out
-	size          int            // of the struct in memory, in bytes
+	size          int            // the size of the struct in memory, in bytes
 
 	supplement           *supplement // nil: the struct has none
 	hasSupplementDecoder bool        // see supplementOf

@@ -17,14 +17,16 @@ import (
 type supplement struct {
 	marshalerPair
 
-	memberName string // no field has this name, because a comma ends the name in a tag
+	// memberName is the key of the additional map entry. It begins with a comma, so no field can have the same name: in a struct
+	// tag, a comma ends the name.
+	memberName string
 
-	// These call the methods. The pointer must implement the interface of the form.
+	// write and read call the marshalling methods. pointer must implement the matching interface of the marshalerPair.
 	write func(pointer any) ([]byte, error)
 	read  func(pointer any, data []byte) error
 }
 
-// The interfaces of encoding/gob, which programs need not link.
+// These are copies of the interfaces in encoding/gob, so that programs need not link that package.
 type (
 	gobEncoder interface{ GobEncode() ([]byte, error) }
 	gobDecoder interface{ GobDecode(data []byte) error }
@@ -46,7 +48,7 @@ var supplements = []supplement{
 	},
 }
 
-// supplementOf returns the supplement with which the struct t encodes itself, or nil. decodes
+// supplementOf returns the [supplement] whose marshalling method (MarshalJSON or GobEncode) the struct t has, or nil. decodes
 // reports whether t has the method for decoding too.
 func supplementOf(t reflect.Type) (found *supplement, decodes bool) {
 	pointer := reflect.PointerTo(t)
@@ -62,7 +64,7 @@ func supplementOf(t reflect.Type) (found *supplement, decodes bool) {
 	return found, false
 }
 
-// keepsItself reports whether the supplement of the struct t covers all its fields, including those
+// keepsItself reports whether the struct t has a [supplement] that can be decoded and that covers all its fields, including those
 // of types that cannot be stored.
 func keepsItself(t reflect.Type) bool {
 	s, decodes := supplementOf(t)
@@ -98,7 +100,8 @@ func callRecovering(t reflect.Type, method string, call func() error) (err error
 
 var msgpackComparison = shape.Comparison{Tag: "msgpack"}
 
-// writeWithMarshalerSupplement writes the fields of v, and its supplement if they lack some of its data.
+// writeWithMarshalerSupplement writes the fields of v. If the stored fields lack some of the data in v, it also writes the output
+// of the MarshalJSON or GobEncode method of v; see [supplement].
 func (r *structPlan) writeWithMarshalerSupplement(e *encoder, v reflect.Value) error {
 	start := len(e.out)
 	if err := r.write(e, v); err != nil || !v.CanInterface() {
@@ -125,7 +128,7 @@ func (r *structPlan) writeWithMarshalerSupplement(e *encoder, v reflect.Value) e
 		}
 	}
 	if same, _ := r.supplement.encode(fromFields); bytes.Equal(data, same) {
-		return nil // the type itself does not count the field as a part of its value
+		return nil // the type's own marshaler ignores the lost field too
 	}
 	return &fieldError{path: path, instead: fmt.Sprintf("export it, or give %v a method %s that reads what %s writes",
 		r.typ, r.supplement.readerName, r.supplement.writerName)}
@@ -145,7 +148,7 @@ func zeroExcludedFields(v reflect.Value) reflect.Value {
 	return v
 }
 
-// addMember adds a member to the map that begins at start and ends the output.
+// addMember adds an entry to the last encoded map, which extends from the offset start to the end of e.out.
 func (e *encoder) addMember(start int, name string, data []byte) error {
 	members := decoder{data: slices.Clone(e.out[start:])}
 	n, _ := members.readLength(valuesPerMapEntry)
@@ -161,8 +164,8 @@ func (e *encoder) addMember(start int, name string, data []byte) error {
 	return writeString(e, reflect.ValueOf(string(data)))
 }
 
-// readMarshalerSupplement decodes the supplement and merges it into v, whose fields have been read. A field keeps its value unless the
-// supplement has the same value and more.
+// readMarshalerSupplement decodes the supplement, and merges it into v, whose fields have been read. Each field keeps the value
+// that was read, unless its value in the supplement is equal to it apart from data that the stored field has lost.
 func (r *structPlan) readMarshalerSupplement(d *decoder, v reflect.Value, member string) error {
 	i := slices.IndexFunc(supplements, func(s supplement) bool { return s.memberName == member })
 	if i < 0 || !d.nextIsText() || !v.CanSet() || !v.Addr().Type().Implements(supplements[i].reader) {

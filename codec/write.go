@@ -77,10 +77,9 @@ func writeFloat(e *encoder, v reflect.Value) error {
 	return nil
 }
 
-// lengthFormats holds the MessagePack format bytes for one kind of variable-length value, such as
-// strings. A length below limit is a part of the first byte. A longer length follows the first
-// byte, and takes one, two or four bytes. lengthFormats.format8 is 0 if this kind has no format with a
-// one-byte length.
+// lengthFormats holds the MessagePack format bytes for one kind of variable-length value, such as strings. A length below
+// fixLimit is a part of the first byte. A longer length follows the first byte, and takes one, two or four bytes. format8 is 0 if
+// this kind has no format with a one-byte length.
 type lengthFormats struct {
 	fixFormat, fixLimit         int
 	format8, format16, format32 byte
