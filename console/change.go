@@ -27,14 +27,14 @@ const unsentJobDeletedMessageKey = "forget-unsent"
 // changeForm is what a user fills in to change a record.
 type changeForm struct {
 	Action              string
-	Result              string // JSON, if the action is succeeded
-	Failure             string // if the action is failed
-	Code, Headers, Body string // of the HTTP response, if the action is response
+	Result              string // the function's result as JSON, for actionSucceeded
+	Failure             string // the text of the function's error, for actionFailed
+	Code, Headers, Body string // the status, header lines and body of the HTTP response, for actionResponse
 	Why                 string
 	Fence               int64 // the fence of the record when the user saw it
 	Status              admin.Status
-	Replace             bool // the user corrects an outcome
-	Unsent              bool // the user has confirmed a change of a record that is an [admin.Record.OnlyCopy]
+	Replace             bool // the user replaces an outcome that the record already has
+	Unsent              bool // the confirmed change is to the only copy of a job; see [admin.Record.OnlyCopy]
 }
 
 func readForm(r *http.Request) changeForm {
@@ -92,7 +92,7 @@ func (h *handler) handleChangeForm(r *http.Request) (response, error) {
 	}
 	f, key := readForm(r), keyFromQuery(r.URL.Query())
 	finding, err := f.toFinding()
-	if f.Action == actionForget || f.Action == actionRetry || f.Action == actionRetryAll { // these actions record no finding
+	if f.Action == actionForget || f.Action == actionRetry || f.Action == actionRetryAll { // these actions record no outcome
 		err = nil
 	}
 	if err == nil {

@@ -122,7 +122,7 @@ func (o *Operation) guarantee() (idem.Guarantee, error) {
 	return 0, errors.New("the guarantee must be at-least-once, at-most-once or exactly-once")
 }
 
-// classifierOptions returns the option for StoredFailures, if it needs one.
+// classifierOptions returns the classifier option that the field StoredFailures selects, or no option for the default.
 func (o *Operation) classifierOptions() ([]idem.OperationOption, error) {
 	switch strings.ToLower(strings.TrimSpace(o.StoredFailures)) {
 	case "":
@@ -180,7 +180,8 @@ func toDurationOption(option func(time.Duration) idem.Option) durationOption {
 	return func(d time.Duration) idem.OperationOption { return option(d) }
 }
 
-// parseDuration reads a field. Its error does not quote the text, which after a typo may be the URL of the next line.
+// parseDuration parses text, the value of the field with the given name. Its error does not quote text, because after a typo text
+// may include the next line of the file, such as a store's URL with its password.
 func parseDuration(name, text string) (time.Duration, error) {
 	if strings.EqualFold(strings.TrimSpace(text), "forever") {
 		return idem.RetainForever, nil

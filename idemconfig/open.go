@@ -125,7 +125,8 @@ func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation,
 	if err != nil {
 		return nil, configError(alias, err)
 	}
-	classifier, err := o.classifierOptions() // it goes first, so that it is asked after the classifiers of the program
+	// This option is passed first, so that its classifier is asked after the classifiers of the program.
+	classifier, err := o.classifierOptions()
 	if err != nil {
 		return nil, configError(alias, err)
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/bridge"
 )
 
-// errorTypeKey is the attribute of the semantic conventions. Their package would require a recent OpenTelemetry.
+// errorTypeKey is the attribute error.type of OpenTelemetry's semantic conventions. It is declared here because importing the
+// package semconv would require a recent version of OpenTelemetry.
 const errorTypeKey = attribute.Key("error.type")
 
 // errorTypeOf returns the attribute for an error that is not nil: the result of its method ErrorType, or its Go type.

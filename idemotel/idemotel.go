@@ -98,7 +98,7 @@ func (t *Telemetry) Observer() idem.Observer {
 
 // observeBegin starts the span of a call.
 func (t *Telemetry) observeBegin(ctx context.Context, info idem.Info) context.Context {
-	ctx, _ = t.tracer.Start(ctx, "idem "+string(info.Operation), trace.WithAttributes( //nolint:spancheck // the method end ends it
+	ctx, _ = t.tracer.Start(ctx, "idem "+string(info.Operation), trace.WithAttributes( //nolint:spancheck // observeEnd ends the span
 		operationKey.String(string(info.Operation)), guaranteeKey.String(info.Guarantee.String()), idempotencyKeyKey.String(info.Key)))
 	return ctx
 }
@@ -108,7 +108,8 @@ func (t *Telemetry) observeNotice(ctx context.Context, n idem.Notice) {
 	kind := noticeKey.String(noticeName(n.Kind))
 	t.notices.Add(ctx, 1, callAttributes(n.Info, kind))
 	if n.Kind == idem.NoticeUnclassified || n.Kind == idem.NoticeIgnoredField || n.Kind == idem.NoticeTransaction || n.Kind == idem.NoticeHazard {
-		return // they are about the program, and only its first call would have the event
+		// These notices describe the program, not the call. Only the span of the first call would have the event.
+		return
 	}
 	var attributes []attribute.KeyValue
 	if n.Err != nil {

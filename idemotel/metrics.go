@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// The attributes of metrics and spans. The last four are only for spans, because their cardinality
-// is too high for metrics.
+// The attributes of metrics and spans. idem.key, idem.attempt, idem.fence and idem.error are only for spans, because their
+// cardinality is too high for metrics.
 const (
 	operationKey    = attribute.Key("idem.operation")
 	guaranteeKey    = attribute.Key("idem.guarantee")
