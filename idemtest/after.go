@@ -18,11 +18,12 @@ func After(names ...string) EffectOption {
 	return func(e *Effect) { e.prerequisites = &prerequisites{slices.Clone(names)} }
 }
 
-// prerequisites are the effects that must happen before an effect. If there are none, the commit must happen first.
+// prerequisites are the effects that must happen before an effect with [After]. If names is empty, the commit of an ExactlyOnce
+// call must happen first.
 type prerequisites struct{ names []string }
 
-// missingPrerequisite returns the name of a prerequisite of e that has not happened, or "". pending are the uncommitted effects of
-// e's own transaction. The caller holds the mutex, or no process can act.
+// missingPrerequisite returns the name of a prerequisite of e that has not happened, or "". pending are the uncommitted effects
+// of e's own transaction. The caller must hold w.mu, unless no process is running.
 func (w *world) missingPrerequisite(e *Effect, pending []effectOccurrence) string {
 	if len(e.prerequisites.names) == 0 && !w.anyTxCommitted {
 		return "the commit"
@@ -67,7 +68,7 @@ func (e *Effect) checkOrder(ctx context.Context) {
 
 // checkDependentEffects reports an effect with [After] that is missing although its prerequisites have happened.
 func (w *world) checkDependentEffects() {
-	if len(w.unknownOutcomes) > 0 { // an operator has yet to find out what is missing
+	if len(w.unknownOutcomes) > 0 { // while an outcome is unknown, an operator can still finish the request
 		return
 	}
 	for _, e := range w.declaredEffects() {
@@ -97,14 +98,14 @@ func (w *world) hasDependentEffects() bool {
 	return slices.ContainsFunc(w.declaredEffects(), func(e *Effect) bool { return e.prerequisites != nil && !e.optional })
 }
 
-// resumeLaterJobs lets Resume finish the calls of idem.Later.
+// resumeLaterJobs runs Resume in a new process to finish the jobs of idem.Later, if a job was stored and the service uses Resume.
 func (w *world) resumeLaterJobs() {
 	if w.laterJobScheduled && len(w.processes[0].resumedOperations) > 0 {
 		w.runResume(w.newProcess())
 	}
 }
 
-// laterJobName returns the name of the function of idem.Later that a key belongs to, or "".
+// laterJobName returns the name of the job handler if key is the key of a job of idem.Later, and otherwise "".
 func laterJobName(key driver.Key) string {
 	if scopes, _ := identity.SplitParts(key.Scope); len(scopes) > 2 && scopes[2] == identity.LaterScope {
 		return scopes[1]

@@ -12,7 +12,7 @@ import (
 // problem is a mistake that a check has found, with its usual remedy.
 type problem struct{ description, remedy string }
 
-// timeoutProblem returns the problem of a process that does not answer.
+// timeoutProblem returns the problem to report if the call in p has not returned within hangTimeout.
 func (p *Process) timeoutProblem() problem {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
@@ -33,7 +33,8 @@ func (w *world) addProblem(p problem) {
 	})
 }
 
-// checkBaselineRun keeps a test from passing because it tests nothing.
+// checkBaselineRun checks the response a of the run without faults. The call must end as the test expects and must claim a key;
+// otherwise the test could pass without testing anything.
 func (w *world) checkBaselineRun(a response) {
 	switch {
 	case len(w.problems) > 0:
@@ -46,7 +47,7 @@ func (w *world) checkBaselineRun(a response) {
 	}
 }
 
-// checkResponse checks an answer at the moment when the client gets it.
+// checkResponse checks the response a and the effects so far, at the moment when the client gets a.
 func (w *world) checkResponse(a response) {
 	for _, e := range w.declaredEffects() {
 		if n := w.countNotUndone(e); n > 1 && !e.mayRepeat && e.undoes == "" {
@@ -108,7 +109,8 @@ func (w *world) remedyForRepeated(e *Effect) string {
 		"Send Attempt.StepKey to a service that recognises it, or use AtMostOnce and repeat nothing yourself."
 }
 
-// checkFinalState checks the state after the last answer. withoutClient is the number of effects before the client's first retry.
+// checkFinalState checks the effects and the last response at the end of a schedule. effectsBeforeRetry is the number of effects
+// that had happened before the client's first retry.
 func (w *world) checkFinalState(last response, effectsBeforeRetry int) {
 	if len(w.problems) > 0 {
 		return
@@ -128,7 +130,7 @@ func (w *world) checkFinalState(last response, effectsBeforeRetry int) {
 		})
 		return
 	}
-	onlyLater := w.laterJobScheduled && !w.resumableInputStored // Resume does not finish the call itself
+	onlyLater := w.laterJobScheduled && !w.resumableInputStored // Resume can finish only the jobs, not the call that stored them
 	if w.schedule.resumeBeforeRetry && !onlyLater && effectsBeforeRetry > 0 && len(w.occurrences) > effectsBeforeRetry {
 		w.addProblem(problem{"Resume has not finished the call", "Put what the function needs into its input, or save it with idem.WithResumeValues."})
 	}
@@ -185,7 +187,7 @@ func (w *world) declaredEffects() []*Effect {
 	return slices.SortedFunc(maps.Values(w.effects), func(a, b *Effect) int { return strings.Compare(a.name, b.name) })
 }
 
-// countOccurrences returns how often an effect has happened. The caller holds the mutex, or no process can act.
+// countOccurrences returns how often an effect has happened. The caller must hold w.mu, unless no process is running.
 func (w *world) countOccurrences(name string) (n int) {
 	for _, o := range w.occurrences {
 		if o.Name == name {

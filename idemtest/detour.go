@@ -9,14 +9,15 @@ import (
 // A function that continues with other steps after a transient failure takes a fallback path, such as a second provider. idem does
 // not store that failure. So if the process dies on the fallback path, the next run takes the usual path too.
 
-// stepOutcome says how a process has ended a step.
+// stepOutcome records whether a process has completed or released a step.
 type stepOutcome struct {
 	process   int
 	step      string // as returned by stepOrJobLabel
-	completed bool   // otherwise it was released
+	completed bool   // false: the step's key was released
 }
 
-// recordStepOutcome notes the end of a claim, if it is that of a step. err is the reply of the store.
+// recordStepOutcome appends a [stepOutcome] if key is the key of a step or a job. recorded is true for Complete and false for
+// Release. err is the error of that request; if it is not nil, nothing is appended.
 func (p *Process) recordStepOutcome(key driver.Key, recorded bool, err error) {
 	if step := stepOrJobLabel(key); step != "" && err == nil {
 		p.world.update(func() {
@@ -25,9 +26,9 @@ func (p *Process) recordStepOutcome(key driver.Key, recorded bool, err error) {
 	}
 }
 
-// fallbackPath describes the second half of a schedule whose first fault makes the function take a fallback path.
+// fallbackPath describes the additional crash in a schedule whose first fault makes the function take a fallback path.
 type fallbackPath struct {
-	crashAfterStep      faultInjection // in the first process, when it has finished a step of the fallback path
+	crashAfterStep      faultInjection // injected into the first process after it has finished a step of the fallback path
 	failedStep          string         // the step whose failure led to the fallback path
 	baselineEffectCount int            // how many effects the call has without faults
 }
@@ -52,7 +53,7 @@ func (w *world) findFallbackPath(baseline *world) (fallbackPath, bool) {
 	return fallbackPath{}, false
 }
 
-// checkFallbackPath reports a problem if the function has had the effects of both paths.
+// checkFallbackPath reports a problem if the function has had the effects of both the usual path and the fallback path.
 func (w *world) checkFallbackPath() {
 	d := w.schedule.fallback
 	returned := slices.ContainsFunc(w.stepOutcomes, func(end stepOutcome) bool { return end.process > 1 && end.step == d.failedStep && end.completed })

@@ -107,10 +107,10 @@ func (i faultInjection) String() string {
 
 // faultSchedule says what goes wrong in one subtest.
 type faultSchedule struct {
-	first              faultInjection // in the first process
-	second             faultInjection // in the first process that recovers
-	resumeBeforeRetry  bool           // Resume recovers before the client returns
-	clientNeverRetries bool           // the client does not return
+	first              faultInjection // the fault in the first process
+	second             faultInjection // the fault in the first process that handles a retry or runs Resume
+	resumeBeforeRetry  bool           // Resume runs after the first fault, before the client retries
+	clientNeverRetries bool           // the client gives up after the first fault; see [Abandon]
 	fallback           fallbackPath   // the zero value: the first process has only one fault
 }
 

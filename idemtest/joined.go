@@ -7,8 +7,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// callInUserTx is a call that has succeeded in a transaction which the service has begun. The service commits without
-// this package, so only the record of the call tells whether its effects have happened.
+// callInUserTx is an ExactlyOnce call that has succeeded inside a transaction which the service under test has begun. This
+// package does not see the service's commit, so only the record of the call tells whether its effects have happened.
 type callInUserTx struct {
 	keyOwner
 
@@ -16,7 +16,7 @@ type callInUserTx struct {
 	pendingEffects []effectOccurrence
 }
 
-// addCallInUserTx adds a joined call. An earlier one with the same key was rolled back.
+// addCallInUserTx adds call to w.callsInUserTx. It removes an earlier call with the same key, which must have been rolled back.
 func (w *world) addCallInUserTx(call *callInUserTx) {
 	w.update(func() {
 		w.callsInUserTx = slices.DeleteFunc(w.callsInUserTx, func(c *callInUserTx) bool { return c.claim.Key == call.claim.Key })
@@ -24,7 +24,8 @@ func (w *world) addCallInUserTx(call *callInUserTx) {
 	})
 }
 
-// applyCommittedUserTxs records the effects of the joined calls that have been committed. It is called when a process has stopped.
+// applyCommittedUserTxs records the effects of each call in w.callsInUserTx whose transaction has been committed. It is called
+// when a process has stopped.
 func (w *world) applyCommittedUserTxs() {
 	var calls []*callInUserTx
 	w.update(func() { calls, w.callsInUserTx = w.callsInUserTx, nil })
@@ -44,7 +45,8 @@ func (w *world) applyCommittedUserTxs() {
 	}
 }
 
-// isCommitted reports whether others see the outcome of the call. With a store that cannot tell, it returns true.
+// isCommitted reports whether the record of call is visible outside its transaction. It returns true if the store cannot inspect
+// records.
 func (w *world) isCommitted(call *callInUserTx) bool {
 	inspector, ok := driver.As[driver.Inspector](w.store)
 	if !ok {

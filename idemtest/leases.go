@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 )
 
-// simulatedLeaseDriver makes a lease last until its process dies or pauses. In the underlying store, each lease expires at once, so
-// no schedule waits for a clock.
+// simulatedLeaseDriver is a driver whose leases last until their process dies or pauses. It tracks the leases itself. In the
+// underlying store each lease expires at once, so that no schedule has to wait for a lease to expire.
 type simulatedLeaseDriver struct {
 	driver.Driver
 
@@ -58,8 +58,9 @@ func (l *simulatedLeaseDriver) Release(ctx context.Context, params driver.Releas
 	return res, err
 }
 
-// inFlightResult returns the result for a claim of a key that another call holds. A duplicate that claims twice is polling for a
-// process that is suspended until the duplicate returns, so the duplicate is killed.
+// inFlightResult returns the result for claim, and true, if another call holds the key. If p handles a [Duplicate] and finds a
+// key in progress for the second time, inFlightResult kills p. p is then polling for the original process, which stays suspended
+// until p returns, so both would wait for ever.
 func (p *Process) inFlightResult(claim driver.ClaimParams) (res driver.ClaimResult, running bool) {
 	w := p.world
 	singleWriter := w.store.Capabilities().SingleWriter
@@ -67,7 +68,7 @@ func (p *Process) inFlightResult(claim driver.ClaimParams) (res driver.ClaimResu
 
 	w.update(func() {
 		o, owned := w.owners[claim.Key]
-		for _, call := range w.callsInUserTx { // its transaction still holds the key
+		for _, call := range w.callsInUserTx { // the uncommitted transaction of such a call still locks its key
 			if call.claim.Key == claim.Key && call.process != p {
 				o, owned = call.keyOwner, true
 			}
@@ -136,7 +137,8 @@ func (p *Process) recordClaimEnd(key driver.Key, what string, err error) {
 	})
 }
 
-// holdsLeaseAndNoTx reports whether the process has a lease, and no transaction, which would not expire.
+// holdsLeaseAndNoTx reports whether the process holds a lease and has no open transaction. Only then is [Pause] possible, because
+// a transaction does not expire.
 func (p *Process) holdsLeaseAndNoTx() bool {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()

@@ -20,7 +20,7 @@ type config struct {
 	maxSecondFaults int
 	wantFailure     bool
 
-	seenWarnings sync.Map // the warnings of Verify that have been returned to a process
+	seenWarnings sync.Map // the warnings that [processStore.Verify] has already returned in this test
 }
 
 func newConfig(build func(*Process) Call, opts []Option) (*config, error) {

@@ -18,7 +18,7 @@ type Process struct {
 	number              int
 	store               driver.Driver
 	scheduledInjections []faultInjection
-	handlesDuplicate    bool // it runs while another process is suspended
+	handlesDuplicate    bool // the process handles a duplicate while the original process is suspended
 	resumedOperations   []*idem.Operation
 	cancel              context.CancelFunc
 	died                chan struct{}
@@ -28,8 +28,8 @@ type Process struct {
 	pointCounts           map[string]int // how often each request and effect has begun
 	suspended             bool
 	dead                  bool
-	responseLost          bool            // its client does not get the answer
-	serverCtxDone         <-chan struct{} // is closed when the context ends that a server has given to the call; nil: there is none
+	responseLost          bool            // the client does not get the response of this process
+	serverCtxDone         <-chan struct{} // Done of the context that a server has given to the call; nil without a server
 	activeCalls           int             // calls of idem that have not returned
 	activeRequests        int             // requests to the store that have not returned
 	openTransactions      int
@@ -83,7 +83,8 @@ func (p *Process) waitUntilRunnable() error {
 	return nil
 }
 
-// waitAndCancelIfLeaseLost returns when the process may act. If the run of ctx has lost its lease, it cancels the run, as the engine would.
+// waitAndCancelIfLeaseLost blocks while the process is suspended or dead; see [Process.waitUntilRunnable]. If the run in ctx has
+// lost its lease, it then cancels the run, as the engine would.
 func (p *Process) waitAndCancelIfLeaseLost(ctx context.Context) error {
 	run := engine.FromContext(ctx)
 
@@ -98,15 +99,16 @@ func (p *Process) waitAndCancelIfLeaseLost(ctx context.Context) error {
 	return err
 }
 
-// isIdle reports whether the process has finished its background work. After its client has left, that includes a commit and a
-// handler behind a server. The caller holds the mutex of the world.
+// isIdle reports whether the process has finished its background work: it has no open transaction, and, if it is alive but its
+// client has disconnected, no call of idem is still running in the handler of a server. The caller holds the mutex of the world.
 func (p *Process) isIdle() bool {
 	return p.openTransactions == 0 && (!p.hasActiveCalls() || p.dead || !p.responseLost)
 }
 
 func (p *Process) hasActiveCalls() bool { return p.activeCalls > 0 }
 
-// uniquePointName returns the name of a request or an effect, with a number from its second use on.
+// uniquePointName returns the name of the fault point for a store request or an effect. If the process has used name before, a
+// counter is appended, as in "charge 2".
 func (p *Process) uniquePointName(name string) string {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
@@ -118,8 +120,8 @@ func (p *Process) uniquePointName(name string) string {
 	return name
 }
 
-// injectScheduledFault injects the fault that is scheduled at a point, and returns it. The caller injects the faults that it lists in
-// own.
+// injectScheduledFault injects the fault that is scheduled at point, and returns it. callerInjected lists further faults that are
+// possible at point. If one of those is scheduled, it is only returned, and the caller must inject it.
 func (p *Process) injectScheduledFault(ctx context.Context, point string, callerInjected ...Fault) (Fault, error) {
 	faults := append([]Fault{Crash, Cancel, Duplicate}, callerInjected...)
 	if p.holdsLeaseAndNoTx() {
@@ -161,8 +163,9 @@ func (p *Process) scheduledFaultAt(point string, faults ...Fault) Fault {
 	return ""
 }
 
-// crash kills the process. It cancels its contexts, which rolls back the transactions that the service has begun itself.
-// In an ExactlyOnce call, that would wake the engine; there the store rolls back instead.
+// crash kills the process. It cancels the contexts of the process, which rolls back the transactions that the service has begun
+// itself. It cancels nothing inside a transaction that an ExactlyOnce call has begun, because the engine would react to the
+// cancellation although its process is dead. [Process.runUntilCrash] rolls that transaction back instead.
 func (p *Process) crash(ctx context.Context) {
 	if p.world.onCrash != nil {
 		p.world.onCrash()

@@ -17,7 +17,8 @@ func (s *processStore) Simulation() engine.Simulation { return simulation{s.proc
 // Begin implements [engine.Simulation].
 func (s simulation) Begin(ctx context.Context) (end func()) {
 	var served <-chan struct{}
-	if engine.SimulationOf(ctx) == nil { // otherwise the context comes from the client, or from another call
+	// A context without a simulation comes from a server. Any other comes from the simulated client, or from an outer call.
+	if engine.SimulationOf(ctx) == nil {
 		served = ctx.Done()
 	}
 
@@ -46,7 +47,8 @@ func (s simulation) Background() context.Context {
 // disconnectTimeout is how long a server may take to notice that its client has left. Some servers never do.
 const disconnectTimeout = time.Second
 
-// awaitDisconnect lets a server cancel the context of its handler, so that [Cancel] takes effect at its point.
+// awaitDisconnect waits until a server has noticed that its client has disconnected, and has cancelled the context of its
+// handler. Without this wait, the fault [Cancel] would take effect later than at its fault point.
 func (p *Process) awaitDisconnect() {
 	var served <-chan struct{}
 	p.world.update(func() { served = p.serverCtxDone })

@@ -124,28 +124,29 @@ func (s *processStore) driverFor(name string) driver.Driver {
 	return s.Driver
 }
 
-// isJobLastErrorKey reports whether the key is that of the last error of a call of idem.Later. Only operators read such a
-// record, so its requests have no points, and are not in the timeline.
+// isJobLastErrorKey reports whether key is the key of the record that holds the last error of a job of idem.Later. Only operators
+// read that record, so the requests for it have no fault points, and are not in the timeline.
 func (w *world) isJobLastErrorKey(key driver.Key) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.jobLastErrorKeys[key]
 }
 
-// keySpaceOf returns the key space of a record, which is the alias of its operation by default.
+// keySpaceOf returns the key space in which key is stored; see [idem.WithKeySpace]. By default, the key space is the alias of the
+// operation.
 func keySpaceOf(key driver.Key) string {
 	scopes, ok := identity.SplitParts(key.Scope)
 	switch {
 	case !ok:
 		return key.Scope
-	case len(scopes) == 2 && scopes[1] == "": // a step, whose first part is the scope of its call
+	case len(scopes) == 2 && scopes[1] == "": // the scope of a step begins with the scope of the call that contains the step
 		return keySpaceOf(driver.Key{Scope: scopes[0]})
 	}
 	return scopes[0]
 }
 
-// stepOrJobLabel returns " of step NAME" if the key is that of a step, " of NAME" if it is that of a call of idem.Later, and
-// otherwise "".
+// stepOrJobLabel returns the text that identifies key in the timeline and in the names of fault points: " of step NAME" for a
+// step, " of NAME" for a job of idem.Later, and otherwise "".
 func stepOrJobLabel(key driver.Key) string {
 	if name := laterJobName(key); name != "" {
 		return " of " + name

@@ -9,9 +9,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// simulatedTx has the effects that happen when an ExactlyOnce call commits.
+// simulatedTx is the simulated transaction of an ExactlyOnce call. It holds the effects that happen when the call commits.
 type simulatedTx struct {
-	outer          *simulatedTx // the call that this one is nested in
+	outer          *simulatedTx // the transaction of the outer call, if this call is nested
 	begunByUser    bool         // the service has begun the transaction itself
 	pendingEffects []effectOccurrence
 }
@@ -43,7 +43,7 @@ func (s *processStore) Transact(ctx context.Context, params driver.TransactParam
 		return s.transactWithFaultPoints(ctx, tx, params, fn)
 	}
 
-	// A joined call returns after a crash, because only the service can roll its transaction back.
+	// A call in the service's own transaction must return after a crash, because only the service can roll that transaction back.
 	var res driver.TransactResult
 	ended := make(chan error, 1)
 	go func() {
@@ -71,7 +71,7 @@ func (s *processStore) transactWithFaultPoints(
 	}
 
 	below := s.Driver
-	if tx.outer == nil && !tx.begunByUser { // otherwise the call does not commit
+	if tx.outer == nil && !tx.begunByUser { // in any other case, the outer call or the service commits
 		below = s.driverFor(commit)
 	}
 	transactor, _ := driver.As[driver.Transactor](below)
@@ -89,8 +89,9 @@ func (s *processStore) transactWithFaultPoints(
 	return res, err
 }
 
-// isTxRetryAfterCancel reports whether the engine asks how a transaction has ended, although the caller has left. It does
-// that only if the store was slow, so answering would make the timeline depend on the machine.
+// isTxRetryAfterCancel records token, and reports whether the engine repeats Transact with it, to learn whether the transaction
+// was committed, after the client has disconnected. The engine does that only if the store was slow, so a reply would make the
+// timeline depend on the speed of the machine.
 func (p *Process) isTxRetryAfterCancel(token driver.Token) bool {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
@@ -171,7 +172,7 @@ func (p *Process) runUntilCrash(ctx context.Context, claim driver.ClaimResult, f
 	go func() {
 		outcome, err := fn(ctx, claim)
 		if err == nil {
-			err = ctx.Err() // a commit would race with the rollback
+			err = ctx.Err() // after a cancellation, a commit would race with the rollback
 		}
 		results <- result{outcome, err}
 	}()

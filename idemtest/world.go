@@ -25,7 +25,7 @@ type world struct {
 
 	schedule        faultSchedule
 	store           driver.Driver
-	recoveryProcess *Process // the process of the second fault
+	recoveryProcess *Process // the first process that handles a retry or runs Resume; it gets the second fault
 	onCrash         func()   // lets a test of this package kill the real process
 	goroutines      sync.WaitGroup
 
@@ -46,9 +46,9 @@ type world struct {
 	anyKeyClaimed        bool            // a key was granted
 	usedTransaction      bool
 	anyTxCommitted       bool // an ExactlyOnce call was committed
-	laterJobScheduled    bool // a call of idem.Later was made
-	resumableInputStored bool // another call has stored its input
-	isBrokerDelivery     bool // the call is a message, which a broker delivers until it has ended
+	laterJobScheduled    bool // a job of idem.Later was stored or claimed
+	resumableInputStored bool // a call that is not a job has stored its input for Resume
+	isBrokerDelivery     bool // the call is a message, which a broker redelivers until it is acknowledged or a dead letter
 	timeline             []string
 	problems             []problem
 }
@@ -162,7 +162,7 @@ func (w *world) runResume(p *Process) {
 
 // runProcess builds the service in a process, and lets it work. Afterwards the process is dead, and its keys are free.
 func (w *world) runProcess(p *Process, work func(context.Context, Call) response) (a response, answered bool) {
-	ctx, cancel := context.WithCancel(simulation{p}.Background()) // end calls it
+	ctx, cancel := context.WithCancel(simulation{p}.Background()) // shutDown calls cancel
 	p.cancel = cancel
 
 	answers := make(chan response, 1)
@@ -199,7 +199,7 @@ func (w *world) runProcess(p *Process, work func(context.Context, Call) response
 	return a, answered
 }
 
-// shutDown lets the frozen goroutines end.
+// shutDown ends the schedule. It unblocks the goroutines of dead and suspended processes, and waits for them to return.
 func (w *world) shutDown() {
 	w.update(func() { w.finished = true })
 	for _, p := range w.processes {
