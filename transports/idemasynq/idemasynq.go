@@ -109,8 +109,8 @@ func skipsRetry(err error) bool {
 	return errors.Is(err, asynq.SkipRetry) || errors.Is(err, asynq.RevokeTask)
 }
 
-// handleBeforeDeadline calls handle, and stops waiting for the store or the key while the task can still be delayed: at the
-// deadline, asynq counts the task as failed, whatever the handler returns.
+// handleBeforeDeadline calls handle. It stops waiting for the store or for the key well before the task's deadline, so that the
+// task can still be delayed instead of failing. At the deadline, asynq counts the task as failed, whatever the handler returns.
 func (w work) handleBeforeDeadline(ctx context.Context, handle func(context.Context, work) idemqueue.Decision) idemqueue.Decision {
 	retried, _ := asynq.GetRetryCount(ctx)
 	if allowed, ok := asynq.GetMaxRetry(ctx); ok && retried >= allowed {

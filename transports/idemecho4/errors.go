@@ -6,7 +6,7 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// echoErrorConverter implements chain.Errors.
+// echoErrorConverter implements chain.Errors for echo's HTTPError.
 type echoErrorConverter struct{}
 
 func (echoErrorConverter) Status(err error) int {

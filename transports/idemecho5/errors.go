@@ -11,7 +11,7 @@ type statusError interface {
 	echo.HTTPStatusCoder
 }
 
-// echoErrorConverter implements chain.Errors.
+// echoErrorConverter implements chain.Errors for echo's HTTPError.
 type echoErrorConverter struct{}
 
 func (echoErrorConverter) Status(err error) int {

@@ -18,7 +18,7 @@ type exchange struct {
 	originalRequest *http.Request
 	middlewareLink  chain.Link
 
-	handlerResponse *echo.Response // nil: the response was not recorded
+	handlerResponse *echo.Response // the response that the handlers write to; nil: the request is not protected
 }
 
 // ServeHTTP runs the rest of the chain.
@@ -78,8 +78,8 @@ func (x *exchange) forwardResponseHooks() {
 	outer.After(func() { _, _ = x.handlerResponse.Write(nil) })
 }
 
-// errorForOuterMiddleware returns the error for the earlier middlewares. If idem's middleware has written the response, finish keeps them
-// from adding to it, because not every error handler checks whether the response is committed.
+// errorForOuterMiddleware returns the error for the earlier middlewares. If idem's middleware has written the response, it keeps
+// them from adding to it, because not every error handler checks whether the response is committed.
 func (x *exchange) errorForOuterMiddleware() error {
 	err := x.middlewareLink.End.Err()
 	if err == nil || !x.middlewareLink.Answered || x.middlewareLink.End.Fate == chain.Lost {

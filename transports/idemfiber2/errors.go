@@ -6,7 +6,7 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// fiberErrorConverter implements chain.Errors.
+// fiberErrorConverter implements chain.Errors for fiber.Error.
 type fiberErrorConverter struct{}
 
 func (fiberErrorConverter) Status(err error) int {

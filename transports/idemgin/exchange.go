@@ -19,7 +19,7 @@ type exchange struct {
 	middlewareLink  chain.Link
 
 	chainRan         bool
-	handlerWriter    *responseWriter    // nil: the response was not recorded
+	handlerWriter    *responseWriter    // the writer that the handlers get; nil: the request is not protected
 	writerAfterChain gin.ResponseWriter // what the chain has left in c.Writer
 }
 
@@ -76,7 +76,8 @@ func (x *exchange) describeChainEnd(added []*gin.Error, inTransaction bool) chai
 	return end
 }
 
-// applyResultToContext gives the earlier middlewares what they would have got from the chain.
+// applyResultToContext sets the errors, the status and the writer of the gin.Context, so that the earlier middlewares see what
+// they would have seen without the adapter.
 func (x *exchange) applyResultToContext() {
 	c, end := x.c, x.middlewareLink.End
 	switch {
@@ -106,8 +107,8 @@ func (x *exchange) applyResultToContext() {
 	}
 }
 
-// written reports whether the response has begun. It checks both writers, because the writer of a timeout middleware does
-// not report that.
+// written reports whether the response has begun. It checks both writers, because originalWriter may belong to a timeout
+// middleware, whose Written does not report the start of the response.
 func (x *exchange) written() bool {
 	return x.originalWriter.Written() || x.handlerWriter != nil && x.handlerWriter.Written()
 }

@@ -18,7 +18,7 @@ type responseWriter struct {
 	size      int
 }
 
-// sizeNotWritten is the value of writer.size before the status is written.
+// sizeNotWritten is the value of responseWriter.size before the status is written.
 const sizeNotWritten = -1
 
 func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
@@ -32,7 +32,7 @@ func (w *responseWriter) Written() bool { return w.size != sizeNotWritten }
 func (w *responseWriter) WriteHeader(status int) {
 	if status > 0 && !w.Written() {
 		w.status, w.hasStatus = status, true
-		if outer, ok := w.ResponseWriter.(gin.ResponseWriter); ok { // true after the run, when finish has put gin's writer here
+		if outer, ok := w.ResponseWriter.(gin.ResponseWriter); ok { // true after the run; see applyResultToContext
 			outer.WriteHeader(status)
 		}
 	}

@@ -41,8 +41,8 @@ func (x *handlerRun) finishAfterTimeout(r *http.Request) (Response, error) {
 }
 
 // finishAfterRouterError ends a run whose handler has returned an error for the router to render. The error goes back to the
-// router, where earlier middlewares may still change it. So the middleware never sees the response of the first request, and stores
-// the error if it can.
+// router, where earlier middlewares may still change it. So this package never sees the response that the first client gets. It
+// stores the error instead, if the error can be restored for a replay.
 func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 	x.rec.endWithoutSending()
 	err, status := x.adapterLink.End.Err(), x.routerErrorStatus()
@@ -56,7 +56,7 @@ func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 	state := routerState{Unwritten: true, Status: x.adapterLink.End.Status}
 	var lossless bool
 	state.Errors, lossless = x.encodeRouterErrors()
-	editable := x.redact != nil || x.beforeReplay != nil // these functions need a body
+	editable := x.redact != nil || x.beforeReplay != nil // the functions of WithRedact and WithBeforeReplay need a body
 	var res Response
 	var stores bool
 	switch {
@@ -101,7 +101,7 @@ func (x *handlerRun) routerErrorStatus() int {
 // errorMayBeOutcome reports whether an error with the given status can be stored as the outcome of the key.
 func (x *handlerRun) errorMayBeOutcome(err error, status int) bool {
 	switch {
-	case failure.UnfinishedSteps(bridge.Of(x.op).MarkIfUnfinished(x, err)) != nil: // the status is that of only one step
+	case failure.UnfinishedSteps(bridge.Of(x.op).MarkIfUnfinished(x, err)) != nil: // the status describes only the failed step
 		return false
 	case status == http.StatusRequestTimeout: // a timeout middleware sends this status without knowing what the handler has done
 		return false
@@ -109,7 +109,7 @@ func (x *handlerRun) errorMayBeOutcome(err error, status int) bool {
 		return x.adapterLink.Render != nil && x.commitsClientErrors()
 	case x.op.Guarantee() == idem.ExactlyOnce:
 		return isClientError(status) && !x.isRollbackStatus(status)
-	case status == 0 && x.op.Guarantee() == idem.AtLeastOnce && x.isRetryAttempt(): // the earlier run may be the cause
+	case status == 0 && x.op.Guarantee() == idem.AtLeastOnce && x.isRetryAttempt(): // an earlier run may have caused the error
 		return x.op.RecordsContext(x, err)
 	}
 	return isClientError(status) || x.classify(err) != idem.KindInfrastructure

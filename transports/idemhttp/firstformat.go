@@ -12,14 +12,15 @@ import (
 // In the first format, the scope of a request had the pattern of its route instead of its path, the fingerprint began
 // with the method and the path, and the function of WithKey took precedence over the header.
 
-// firstFormatRequestOption is the option that finds the record of the first format for a request.
+// firstFormatRequestOption is the option with which a request finds its record in the first format, which earlier releases wrote.
 type firstFormatRequestOption struct {
 	idem.ExecuteOption // nil; it makes this type an option
 
 	config  *config
 	request *http.Request // only for use before the handler runs
 
-	// The fingerprint may be needed while the handler changes the request.
+	// These fields are copies of parts of the request, because the fingerprint may be computed while the handler changes the
+	// request.
 	method          string
 	path            string // escaped
 	query           string
@@ -58,7 +59,8 @@ func (f *firstFormatRequestOption) FirstFormatAddresses(present identity.Address
 	return addresses
 }
 
-// firstFormatRouteOption is the option that finds a record of the first format without its request.
+// firstFormatRouteOption is the option that finds a record in the first format by its method and path. [KeyOptions] and
+// [StatusHandler] use it, because they do not have the original request.
 type firstFormatRouteOption struct {
 	idem.KeyOption // nil; it makes this type an option
 

@@ -54,7 +54,7 @@ func parseSortedFields(text []byte) (fields []formField, ok bool) {
 	return fields, true
 }
 
-// appendFields appends the result of parseSortedFields, escaped as [url.QueryEscape] does it.
+// appendFields appends fields to dst as a query string, escaped as [url.QueryEscape] does it.
 func appendFields(dst []byte, fields []formField) []byte {
 	size := 0
 	count := func(c byte) { size += len(queryEscapeTable[c]) }
@@ -107,7 +107,8 @@ func forEachUnescapedByte(text []byte, use func(c byte)) bool {
 	return true
 }
 
-// parseMultipart returns the parts of a multipart body; those of a form are sorted. See readParts for ok.
+// parseMultipart returns the parts of a multipart body. The parts of multipart/form-data are sorted by name. ok is false if the
+// body is not a complete, valid multipart body; see readParts.
 func parseMultipart(h http.Header, body []byte) (parts []formField, ok bool) {
 	var contents bytes.Buffer // of all parts
 	kind, ok := readParts(h, body, func(part *multipart.Part) error {

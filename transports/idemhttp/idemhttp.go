@@ -172,7 +172,7 @@ func (m *middleware) serveInTxWithoutKey(w http.ResponseWriter, r *http.Request)
 	}
 	why := m.refusalFor(r, "", err)
 	if errors.Is(err, idem.ErrOutcomeUnknown) {
-		why.retryAfter = 0 // a retry would not be recognised
+		why.retryAfter = 0 // without a key, a retry could repeat the effect
 	}
 	m.writeRefusal(w, r, why)
 }

@@ -40,9 +40,8 @@ func bufferedBodyBytes(r *http.Request) []byte {
 	return nil
 }
 
-// rewindBody makes the body readable from its beginning. If a handler has already received the body,
-// rewind replaces it by a new one, because that handler may have left a goroutine that still
-// reads the old one.
+// rewindBody makes the body readable from its beginning. If a handler has already received the body, rewindBody replaces it by a
+// new one, because that handler may have left a goroutine that still reads the old one.
 func rewindBody(r *http.Request) {
 	b, ok := r.Body.(*bufferedBody)
 	switch {
@@ -117,7 +116,8 @@ func isForm(h http.Header) bool {
 	return err == nil && kind == "application/x-www-form-urlencoded"
 }
 
-// firstHeaderValue returns the first value of a header, or "". Unlike [http.Header.Get], it does not canonicalise the name.
+// firstHeaderValue returns the first of values, or "". Callers index the header map and pass the result, because
+// [http.Header.Get] would canonicalise the name each time.
 func firstHeaderValue(values []string) string {
 	if len(values) == 0 {
 		return ""

@@ -29,7 +29,7 @@ func routeScopeName(method, path string) string { return method + " " + path }
 type pathScope struct {
 	method, path        string
 	option              idem.KeyOption
-	routeForFingerprint string // the method and the canonical path if the scope does not name them; otherwise ""
+	routeForFingerprint string // the method and the canonical path if the scope is shared between routes; otherwise ""
 }
 
 // scopeForRequest returns the scope option for a request. It caches the most recent option, because most requests to a route

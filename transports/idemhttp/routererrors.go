@@ -12,7 +12,7 @@ import (
 	"github.com/idem-go/idem/transports/internal/chain"
 )
 
-// routerState is the content of [Response].Router: what a router gets back from the adapter in a replay.
+// routerState is the content of [Response].Router: the errors and the status that the adapter returns to its router in a replay.
 type routerState struct {
 	Errors    []storedError `json:"errors,omitempty"`
 	Unwritten bool          `json:"unwritten,omitempty"` // the router writes the response, now and in each replay
@@ -20,7 +20,8 @@ type routerState struct {
 	Rendered  bool          `json:"rendered,omitempty"`  // the response is the router's answer to the errors
 }
 
-// storedError is one of the router's own errors if it has a Status, and otherwise a failure as the operation stores it.
+// storedError is the stored form of a handler's error. If Status is not 0, the error has the router's own error type, such as
+// echo.HTTPError. Otherwise Failure holds the error as the operation encodes it.
 type storedError struct {
 	Status   int    `json:"status,omitempty"`
 	Message  string `json:"message,omitempty"`
@@ -62,7 +63,7 @@ func (x *handlerRun) encodeRouterError(err error) (stored storedError, lossless 
 	return storedError{Failure: failure}, false
 }
 
-// toError returns the error for a replay. own may be nil.
+// toError restores the error for a replay. routerErrors is nil if the router has no error type of its own.
 func (s storedError) toError(op *idem.Operation, routerErrors chain.Errors) error {
 	switch {
 	case s.Status == 0:
@@ -71,7 +72,7 @@ func (s storedError) toError(op *idem.Operation, routerErrors chain.Errors) erro
 			return named // routers and error handlers also compare errors with ==, and assert their types
 		}
 		return replayed
-	case routerErrors == nil: // another router has stored it
+	case routerErrors == nil: // the error was stored by a process that uses a different router
 		return errors.New(cmp.Or(s.Message, http.StatusText(s.Status)))
 	case s.Sentinel:
 		for _, sentinel := range routerErrors.Sentinels() {
@@ -113,7 +114,8 @@ func (m *middleware) passReplayToAdapter(r *http.Request, res Response) (unwritt
 		link.End.Errors = append(link.End.Errors, chain.Error{Err: stored.toError(m.op, link.Errors), Flags: stored.Flags})
 	}
 	link.Answered = state.Rendered
-	edited := len(res.Body) > 0 || len(state.Errors) == 0 && res.Status != cmp.Or(state.Status, http.StatusOK) // by WithBeforeReplay
+	// The function of WithBeforeReplay may have changed the stored response.
+	edited := len(res.Body) > 0 || len(state.Errors) == 0 && res.Status != cmp.Or(state.Status, http.StatusOK)
 	if edited {
 		link.End.Status = 0
 	}

@@ -61,7 +61,7 @@ const (
 	fiberWrapper
 )
 
-// detectRouterWrapper recognises a shim by the function that it passes as the next handler.
+// detectRouterWrapper recognises a wrapper by the function that it passes as the next handler.
 func detectRouterWrapper(next http.Handler) routerWrapper {
 	f, ok := next.(http.HandlerFunc)
 	if !ok || f == nil {
@@ -78,8 +78,8 @@ func detectRouterWrapper(next http.Handler) routerWrapper {
 	return noRouterWrapper
 }
 
-// ginStyleWriter is the writer of gin and similar routers. They keep it in an object that all handlers
-// share, together with the position in their chain.
+// ginStyleWriter is the response writer of gin and similar routers. These routers keep the writer, and the position in their
+// chain of handlers, in an object that all handlers share.
 type ginStyleWriter interface {
 	Written() bool
 	Status() int
@@ -93,8 +93,9 @@ func writerStatus(w http.ResponseWriter) (status int, written bool) {
 	return 0, false
 }
 
-// checkEmptyResponse is called if the handler has written nothing to the recorder. It returns an error unless that means an empty
-// 200. statusBefore is the status that the outer writer had when the handler began.
+// checkEmptyResponse is called if the handler has written nothing to the recorder. It returns nil if the response really is an
+// empty 200, and an error if the handler has failed, may have failed, or has bypassed the recorder. statusBefore is the status
+// that the outer writer had when the handler began.
 func (x *handlerRun) checkEmptyResponse(r *http.Request, statusBefore int) error {
 	status, written := writerStatus(x.rec.w)
 	transacts := x.op.Guarantee() == idem.ExactlyOnce
@@ -139,8 +140,8 @@ type chiRouteSnapshot struct {
 	pattern string
 }
 
-// snapshotChiRouteOnce is called with each value that the handler takes from the outer context. It records chi's route when it first sees
-// it.
+// snapshotChiRouteOnce is called with each value that the handler reads from the outer context. The first time that the value is
+// chi's route context, it saves the current route pattern in x.chiRouteAtEntry.
 func (x *handlerRun) snapshotChiRouteOnce(value any) {
 	if state, ok := value.(chiRouteContext); ok && x.chiRouteAtEntry.Load() == nil {
 		x.chiRouteAtEntry.CompareAndSwap(nil, &chiRouteSnapshot{state: state, pattern: state.RoutePattern()})
@@ -181,8 +182,8 @@ func (x *handlerRun) canRerunHandler() bool {
 	return !x.rerunForbidden && !inChain && !routed
 }
 
-// rerunSeemsToSkipHandler reports whether this second run did less than the run first, as if an unknown router had skipped the
-// handler.
+// rerunSeemsToSkipHandler reports whether x, the run after a rollback, did less than the earlier run first. That suggests that a
+// router which this package does not know has skipped the handler the second time.
 func (x *handlerRun) rerunSeemsToSkipHandler(first *handlerRun) bool {
 	switch {
 	case first.usedTransaction() && !x.usedTransaction():

@@ -150,7 +150,8 @@ func (x *handlerRun) finishAfterResponse(r *http.Request, previous *handlerRun, 
 
 var errHandlerContextEnded = errors.New("idemhttp: the context of the handler has ended, so its response may be incomplete")
 
-// notFinalError is the status of a response that is not the outcome of its key, although the handler has reported no error.
+// notFinalError says that a response is not stored as the outcome of its key, although the handler has reported no error. Its
+// value is the status of the response.
 type notFinalError int
 
 func (e notFinalError) Error() string {

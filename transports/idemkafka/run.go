@@ -96,7 +96,8 @@ func (h consumer) handleFetches(ctx context.Context, fetches kgo.Fetches) error 
 	return errors.Join(errs...)
 }
 
-// filterFetchError returns err, unless it is about a session that the client renews itself.
+// filterFetchError returns err, unless err says that the consumer has lost its session in the group, and the client joins the
+// group again automatically. In that case it logs a warning and returns nil.
 func filterFetchError(ctx context.Context, err error) error {
 	var session *kgo.ErrGroupSession
 	var refusal *kerr.Error

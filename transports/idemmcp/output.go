@@ -50,8 +50,8 @@ func (s outputSchema) check(output json.RawMessage) error {
 	return s.resolved.Validate(&value)
 }
 
-// withExactNumbers replaces each [json.Number] in a decoded value, because the validator takes a json.Number for a string.
-// A float64 would round a large ID.
+// withExactNumbers replaces each [json.Number] in a decoded value with a Go number, because the validator treats a json.Number as
+// a string. Integers become int64 or uint64, because a float64 would round a large ID.
 func withExactNumbers(value any) any {
 	switch v := value.(type) {
 	case json.Number:

@@ -86,8 +86,9 @@ func (b batcher[M]) handleAll(ctx context.Context, messages []M) []Decision {
 	return decisions
 }
 
-// splitIntoSequences returns the indexes of the messages, in lanes that may be handled at the same time. previous has, for each message
-// that is not the first of its group, the index of the previous message of that group.
+// splitIntoSequences splits the indexes of the messages into sequences. The messages of one sequence have the same group or key,
+// and must be handled in order; different sequences may be handled at the same time. previous has, for each message that is not
+// the first of its group, the index of the previous message of that group.
 func (b batcher[M]) splitIntoSequences(messages []M) (sequences [][]int, previous map[int]int) {
 	type sequenceID struct{ group, key string }
 	indexByID := map[sequenceID]int{}

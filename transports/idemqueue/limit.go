@@ -59,7 +59,8 @@ func identifyMessage(message delivery.Message, key string) (messageID, bool) {
 	return sha256.Sum256(append([]byte("name "+message.Name()), message.Content...)), true
 }
 
-// countsAsFailure reports whether err counts as a failure of the message. It does not if the cause is an outage or another consumer.
+// countsAsFailure reports whether err counts as a failure of the message. An error does not count if its cause is an outage, or
+// if another consumer holds the key.
 func (l *failureLimit) countsAsFailure(info idem.Info, err error) bool {
 	problem, ok := errs.As[*idem.Error](err)
 	switch {
@@ -82,7 +83,8 @@ func (l *failureLimit) addFailure(id messageID) int {
 		l.failures = map[messageID]int{}
 	}
 	if l.failures[id] == 0 && len(l.failures) >= maxCountedMessages {
-		for other := range l.failures { // evict a random entry: if messages fail in turn, the oldest is redelivered next
+		// Evict a random entry, not the oldest: if messages fail in rotation, the oldest is the next one to be redelivered.
+		for other := range l.failures {
 			delete(l.failures, other)
 			break
 		}

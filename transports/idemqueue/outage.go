@@ -55,8 +55,8 @@ func Keep(ctx context.Context) context.Context {
 	return delivery.WithKeeping(ctx, delivery.ForStoreAndKey)
 }
 
-// errorIfRetryInPlace returns d.Err if the consumer keeps the message and tries again, and nil otherwise.
-// The store or the key that the consumer waits for may belong to a call inside the handler.
+// errorIfRetryInPlace returns d.Err if the consumer should keep the message and try again instead of returning it to the broker,
+// and nil otherwise. The store or the key that the consumer waits for may belong to a call inside the handler.
 func errorIfRetryInPlace[M any](ctx context.Context, message M, info idem.Info, d Decision) error {
 	if d.Action != Retry || isTxAbortedByHandler(info, d.Err) {
 		return nil

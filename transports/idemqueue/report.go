@@ -63,8 +63,8 @@ func (r *reporter) recordFailure(info idem.Info) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	again := r.failingKeys[info.Key] || info.Attempt > 1 || info.Key == "" // without a key, the first failure cannot be told apart
-	if len(r.failingKeys) >= maxFailingMessages {                          // more messages may be failing in turn than the map can hold
+	again := r.failingKeys[info.Key] || info.Attempt > 1 || info.Key == "" // without a key, every failure counts as repeated
+	if len(r.failingKeys) >= maxFailingMessages {                          // more messages may be failing in rotation than the map can hold
 		again = true
 		r.failingKeys = nil
 	}

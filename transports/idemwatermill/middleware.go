@@ -81,7 +81,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 				return r.messagesToPublish(out), nil
 			case d.Action == idemqueue.DeadLetter && !r.rejected(d.Err):
 				return r.messagesAfterFailure(), &deadLetterError{d.Err}
-			case errors.Is(d.Err, errNacked): // with an error, other middlewares would retry or set aside the message too
+			case errors.Is(d.Err, errNacked): // after a Nack, an error would make other middlewares retry or dead-letter the message too
 				return r.messagesAfterFailure(), nil
 			}
 			return r.messagesAfterFailure(), d.Err

@@ -24,7 +24,7 @@ type Link struct {
 
 // End says how the rest of a chain has ended.
 type End struct {
-	Errors []Error // the errors that are returned to the router; the last one counts
+	Errors []Error // the errors that are returned to the router; the last one decides the response
 	Notes  bool    // the errors were only recorded for logging, and the request has succeeded
 	Status int     // a status that the router has been given, and has not written yet; 0: none
 	Fate   Fate

@@ -26,8 +26,8 @@ func WithKeeping(ctx context.Context, k Keeping) context.Context {
 	return context.WithValue(ctx, keepingKey{}, k)
 }
 
-// amqpDelivery is a message of RabbitMQ. Its adapter sees it only after the handler has returned,
-// so the adapter cannot use [WithKeeping].
+// amqpDelivery matches a message of RabbitMQ. [KeepingOf] recognises such a message by its methods, because idemrabbitmq.Settle
+// gets the message only after the handler has returned, which is too late to call [WithKeeping].
 type amqpDelivery interface {
 	Nack(multiple, requeue bool) error
 	Reject(requeue bool) error

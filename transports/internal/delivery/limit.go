@@ -26,7 +26,7 @@ func (l Limit) Begin(ctx context.Context) error {
 	if l.stopTimer() {
 		return nil
 	}
-	l.cancel() // the timer may not have done so yet
+	l.cancel() // the timer has fired, but may not have cancelled the context yet
 	if attempt, ok := idem.FromContext(ctx); ok {
 		_ = attempt.NoEffect() // fails under ExactlyOnce, where the returned error rolls the transaction back
 	}

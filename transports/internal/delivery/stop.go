@@ -78,7 +78,7 @@ func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	limit := Limit{stopTimer: sync.OnceValue(context.AfterFunc(stop, cancel)), cancel: cancel}
 	if stop.Err() != nil {
-		cancel() // AfterFunc would cancel a moment later, when a request to the store may have been sent
+		cancel() // AfterFunc cancels asynchronously, and by then a request to the store may have been sent
 	}
 	return context.WithValue(ctx, handlerStartLimitKey{}, limit), func() { limit.End() }
 }

@@ -24,7 +24,7 @@ func deterministicBody(request fasthttpRequest, contentType string) []byte {
 	}
 
 	sorted, err := sortParts(body, params["boundary"])
-	if err != nil { // the body is the text of fasthttp's error
+	if err != nil { // if fasthttp cannot write the form, Body returns the text of that error
 		return body
 	}
 	return sorted

@@ -63,7 +63,7 @@ type Fast[C any] struct {
 	middlewareLink   chain.Link
 	requestCtx       context.Context //nolint:containedctx // the context of the request before the chain
 	initialStatus    int             // the status of the response before the chain
-	passedThrough    bool            // the chain has run without being recorded
+	passedThrough    bool            // the request is not protected, so the chain has written directly to the response
 	responseRecorded bool
 }
 
@@ -77,7 +77,7 @@ func (f *Fast[C]) Serve(protect func(http.Handler) http.Handler) (err error) {
 	f.middlewareLink = chain.Link{Errors: f.Errors, Render: f.renderErrorTo}
 	f.requestCtx, f.initialStatus = f.GetContext(), f.Response.StatusCode()
 	out := &responseBuffer{header: toHTTPHeader(f.ResponseHeader)}
-	out.header.Del("Content-Type") // fasthttp reports one by default
+	out.header.Del("Content-Type") // fasthttp reports a default Content-Type even if none was set
 
 	defer func() {
 		p := recover()
@@ -86,7 +86,7 @@ func (f *Fast[C]) Serve(protect func(http.Handler) http.Handler) (err error) {
 		}
 		switch p {
 		case nil:
-		case http.ErrAbortHandler: // fasthttp would end the process. The client has got nothing yet.
+		case http.ErrAbortHandler: // on fasthttp, this panic would end the process; the client has got nothing yet
 			err = http.ErrAbortHandler
 		default:
 			panic(p)
@@ -260,7 +260,7 @@ func (f *Fast[C]) setResponse(b *responseBuffer) {
 // setHeader changes the fields of the response's header that differ from those of want.
 func (f *Fast[C]) setHeader(want http.Header) {
 	have := toHTTPHeader(f.ResponseHeader)
-	var stale []string // in the spelling of fasthttp
+	var stale []string // the names of the fields to delete, in the letter case that fasthttp has stored
 	f.ResponseHeader.VisitAll(func(spelling, _ []byte) {
 		name := http.CanonicalHeaderKey(string(spelling))
 		keptByDefault := name == "Content-Type" && want[name] == nil

@@ -71,5 +71,5 @@ func (l Loan) Recycled(left *http.Request) bool {
 	if l.originalRequest.Context().Err() == nil {
 		return false
 	}
-	return left == nil || left.URL != l.Request.URL && !l.runCtx.IsIn(left.Context()) // a handler may replace the context
+	return left == nil || left.URL != l.Request.URL && !l.runCtx.IsIn(left.Context()) // the URL counts too: a handler may replace the context
 }

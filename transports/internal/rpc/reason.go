@@ -37,17 +37,17 @@ const (
 	Misconfigured      Reason = "MISCONFIGURED"
 )
 
-// statusSpec describes the status that belongs to a reason.
+// statusSpec describes the gRPC status that is sent for a [Reason].
 type statusSpec struct {
 	reason     Reason
 	code       code.Code
 	err        error  // the Reason of the matching [idem.Error]; nil if there is none
-	final      bool   // the problem is only for an [idem.Error] whose Final is true
+	final      bool   // the entry is only for an [idem.Error] whose Final is true
 	text       string // the message for the client
-	nestedText string // the message if a call inside the handler has the problem; "": report Misconfigured instead
+	nestedText string // the message if the error comes from a call inside the handler; "": report Misconfigured instead
 }
 
-// statusSpecs contains all problems. The order matters: specForError returns the first match.
+// statusSpecs contains the status for each reason. The order matters: specForError returns the first match.
 var statusSpecs = []statusSpec{
 	{KeyInvalid, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "the idempotency key is invalid", ""},
 	{KeyMissing, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "the call needs an idempotency key", ""},
@@ -76,7 +76,7 @@ var statusSpecs = []statusSpec{
 
 const nestedUnavailableText = "another operation that this call needs is unavailable"
 
-// specForReason returns the first problem with the reason, or an empty one.
+// specForReason returns the first entry of statusSpecs with the reason, or an empty one.
 func specForReason(r Reason) statusSpec {
 	for _, p := range statusSpecs {
 		if p.reason == r {
@@ -86,7 +86,7 @@ func specForReason(r Reason) statusSpec {
 	return statusSpec{}
 }
 
-// specForError returns the problem of an [idem.Error].
+// specForError returns the entry of statusSpecs for an [idem.Error].
 func specForError(e *idem.Error) statusSpec {
 	for _, p := range statusSpecs {
 		if p.err != nil && errors.Is(e.Reason, p.err) && (e.Final || !p.final) {

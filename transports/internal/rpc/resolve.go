@@ -29,7 +29,8 @@ func KeyOptions[Req, Res any](p Protocol[Req, Res], scope, principal string) []i
 	return append(opts, idem.WithOutcomeAdapter(i.outcomeAdapter(responseTypes{response})))
 }
 
-// registerOutcomeAdapters lets the operations accept the messages and the errors of handlers as outcomes.
+// registerOutcomeAdapters registers an [idem.OutcomeAdapter] for the scope of each method, so that Resolve and Correct accept the
+// handler's response messages and errors as outcomes.
 func (i *Interceptor[Req, Res]) registerOutcomeAdapters() error {
 	types := map[string]responseTypes{}
 	for _, m := range i.methods {
