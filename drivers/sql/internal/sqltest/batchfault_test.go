@@ -71,7 +71,7 @@ func (c *cutting) everywhereInBatches(t *testing.T, b *bundle, proxy *faults.Pro
 		for i := range 4 {
 			all.Go(func() {
 				key := fmt.Sprintf("key-%d-%d-%d-%d", d, f, n, i)
-				value, err := idem.Execute(t.Context(), key, c.effect(b, key), idem.On(op))
+				value, err := c.executeAndDrain(t, b, op, key)
 				c.check(t, direct, key, value, err)
 			})
 		}

@@ -76,7 +76,7 @@ func (c *cutting) everywhere(t *testing.T, d faults.Direction, f faults.Fault) {
 			close(hit)
 			return f
 		})
-		value, err := idem.Execute(t.Context(), key, c.effect(b, key), idem.On(op))
+		value, err := c.executeAndDrain(t, b, op, key)
 		select {
 		case <-hit:
 			c.cuts++
@@ -94,6 +94,20 @@ func (c *cutting) operation(t *testing.T, b *bundle) *idem.Operation {
 		opts = append(opts, idem.WithLeaseTTL(5*time.Second))
 	}
 	return stores.Operation(t, "cuts", b.Store, c.guarantee, opts...)
+}
+
+// executeAndDrain calls the key. After a success, it waits until the outcome is stored: if the machine stalls for a whole
+// lease, the call returns first, and stores its outcome in the background.
+func (c *cutting) executeAndDrain(t *testing.T, b *bundle, op *idem.Operation, key string) (string, error) {
+	t.Helper()
+	value, err := idem.Execute(t.Context(), key, c.effect(b, key), idem.On(op))
+	if err != nil {
+		return value, err
+	}
+	if err := op.Drain(t.Context()); err != nil {
+		t.Errorf("%s: %v", key, err)
+	}
+	return value, nil
 }
 
 // effect returns a function that inserts an effect row: in the call's transaction under ExactlyOnce, and otherwise over
