@@ -197,7 +197,7 @@ func (op *Operation) notifyAboutMessageOrJob(ctx context.Context, message, handl
 	n.Info.Guarantee = op.guarantee
 	op.sendNotice(ctx, op.defaults.observer, n)
 
-	subject := "" // without a subject, each notice gets a line
+	subject := "" // without a subject, only the limit on all lines of this kind applies
 	if n.Kind == NoticeRepeatedFailure {
 		subject = JoinKey(handler, n.Info.Key)
 	}

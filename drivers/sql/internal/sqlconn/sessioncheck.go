@@ -155,10 +155,14 @@ func (p *Pool) TrySessionCheck(ctx context.Context) error {
 	return p.sampleSessions(ctx, new(sessionReport))
 }
 
-// connectForSessionCheck returns a connection for a session check after sampling on the pool has failed. It prefers a new
-// connection with the pool's settings, which waits in the same queue of a pooler but cannot have died with the pool. It calls
-// onServerReply when the server has accepted or refused that login. The server may be at its connection limit, so the pools of the
-// store are tried next, unless they are full.
+// connectForSessionCheck returns a connection for a session check after sampling on a pooled connection has failed.
+//
+// If mayDial is true, it first opens a connection outside the pool, because a network failure may have broken all pooled ones. That
+// connection has the pool's settings, so behind a pooler such as PgBouncer it waits in the same queue as the pool's requests.
+// onServerReply is called if the server accepts or refuses the login, because both show that the server is reachable.
+//
+// If no connection is opened, for example because the server is at its connection limit, connectForSessionCheck borrows one from
+// the store's other pool, or else from p. It skips a pool that is full.
 func (p *Pool) connectForSessionCheck(ctx context.Context, mayDial bool, onServerReply func()) (c *Conn, release func(), err error) {
 	err = errNoConnection
 	if connector := p.unpooledConnector(); connector != nil && mayDial {
