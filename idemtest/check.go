@@ -47,8 +47,8 @@ func (w *world) checkBaselineRun(a response) {
 	}
 }
 
-// checkResponse checks the response a and the effects so far, at the moment when the client gets a.
-func (w *world) checkResponse(a response) {
+// checkResponse checks the response a of p and the effects so far, at the moment when the client gets a.
+func (w *world) checkResponse(p *Process, a response) {
 	for _, e := range w.declaredEffects() {
 		if n := w.countNotUndone(e); n > 1 && !e.mayRepeat && e.undoes == "" {
 			w.addProblem(problem{fmt.Sprintf("%s happened %d times", e.name, n), w.remedyForRepeated(e)})
@@ -56,7 +56,7 @@ func (w *world) checkResponse(a response) {
 		}
 	}
 
-	if w.firstResult != "" && a.text != w.firstResult {
+	if w.firstResult != "" && a.text != w.firstResult && !w.isErrorOfSecondFault(p, a) {
 		w.addProblem(problem{
 			"a replay differs from the first result",
 			"Compute the whole result inside the function, keep it in fields that the codec stores, and fingerprint only what a retry repeats.",
@@ -80,6 +80,13 @@ func (w *world) checkResponse(a response) {
 			w.addProblem(problem{"the call succeeded without " + e.name, w.remedyForMissing()})
 		}
 	}
+}
+
+// isErrorOfSecondFault reports whether p asks its client to retry after the second fault has made one of its requests fail. Such a
+// response is not a replay. The response to the retry is one.
+func (w *world) isErrorOfSecondFault(p *Process, a response) bool {
+	failsRequest := slices.Contains([]Fault{Outage, Timeout, LostReply}, w.schedule.second.fault)
+	return failsRequest && p == w.recoveryProcess && a.status == statusRetry
 }
 
 func (w *world) remedyForMissing() string {

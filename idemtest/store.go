@@ -20,7 +20,7 @@ type processStore struct {
 }
 
 func newProcessStore(p *Process) *processStore {
-	below := &simulatedLeaseDriver{Driver: faults.WithLapsedLeases(p.world.store), process: p}
+	below := &simulatedLeaseDriver{Driver: faults.WithLapsedLeases(withLapsedPostponements(p.world.store)), process: p}
 	lossy := faults.Inject(below, func(faults.Call) faults.CallFault { return faults.CallFault{After: true} })
 	return &processStore{Driver: below, replyLosingDriver: lossy, process: p}
 }

@@ -146,7 +146,7 @@ func (w *world) sendCall(p *Process) response {
 		a.status = statusUnknown
 	}
 	w.update(func() { p.logf("answers %s", truncateForLog(a.text)) })
-	w.checkResponse(a)
+	w.checkResponse(p, a)
 	return a
 }
 
