@@ -78,6 +78,7 @@ func TestCorrectedHandlerPasses(t *testing.T) {
 
 func TestEachRunPrintsTheSame(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it explores each mistake twice")
 	eachMistake(t, func(t *testing.T, name string, m mistake) {
 		t.Helper()
 		first, second := reports(t, m.as(true)), reports(t, m.as(true))
@@ -97,6 +98,7 @@ func verdict(report string) string {
 
 func TestEachStoreGivesTheSameVerdicts(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it tries each fault on each store")
 	stores.Each(t, stores.Durable, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		m := mistakes["step alone"]
@@ -230,6 +232,7 @@ func runVictim(k killing) error {
 
 func TestReallyKilledProcessGetsTheSameVerdict(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it starts many processes")
 	eachMistake(t, func(t *testing.T, name string, m mistake) {
 		t.Helper()
 		for _, faulty := range []bool{true, false}[:testenv.Size(1, 2)] {

@@ -37,6 +37,7 @@ func TestTransactionalEffectCountsAsAUseOfTheTransaction(t *testing.T) {
 
 func TestEffectIsRolledBackWithTheTransactionOfTheService(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it tries each fault at each point")
 	db := sqlx.MustOpen("postgres", testenv.Backend(t, testenv.Postgres))
 	t.Cleanup(func() { _ = db.Close() })
 	table := testenv.UniqueName()

@@ -54,6 +54,7 @@ func (b *bundle) reads(f func()) (n int) {
 
 func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it fills a large table")
 	backlog.WantConstantCost(t, 20, func() backlog.Store {
 		b := setupOn(t, spawn(t).dial())
 		return backlog.Store{Driver: b.Store, Copy: b.copyCalls, Reads: b.reads}

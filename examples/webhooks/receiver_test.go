@@ -31,6 +31,7 @@ func TestEventIsBookedOnceAfterEveryFault(t *testing.T) {
 
 func TestAcknowledgedEventIsNeverLost(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it tries each fault at each point")
 	explore(t, func(p *idemtest.Process) idemtest.Call {
 		// The work must follow the commit, and calls a service that recognises a repeated key.
 		ship := p.Effect("ship", idemtest.After(), idemtest.Keyed())

@@ -170,6 +170,7 @@ func TestLaterRefusesTheTransactionOfAnotherStore(t *testing.T) {
 
 func TestLaterOutlastsAnOutageOfThreeDays(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it simulates days")
 	synctest.Test(t, func(t *testing.T) {
 		o := newOutbox(t, stores.Memory(t))
 		o.failWith(errors.New("an error that nobody has classified"))

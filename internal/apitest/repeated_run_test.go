@@ -202,6 +202,7 @@ func TestCallWhoseCallerGotAFailureIsListedAndNotResumed(t *testing.T) {
 
 func TestRetryContinuesACallThatResumeLeavesAlone(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it simulates days")
 	synctest.Test(t, func(t *testing.T) {
 		op := newOperation(t, idem.AtLeastOnce)
 		pay, _ := failInDoubt(t, op)

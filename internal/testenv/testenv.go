@@ -68,7 +68,7 @@ func SkipUnlessAll(tb testing.TB, why string) {
 const moreVariable = "IDEM_TEST_MORE"
 
 // SkipUnlessMore skips the test unless `make test-more` or `make test-all` runs it. It is for tests that would make a newcomer
-// wait, because they build programs or wait for real timeouts. The skip message includes the given reason.
+// wait, because they build programs, wait for real timeouts or try very many cases. The skip message includes the given reason.
 func SkipUnlessMore(tb testing.TB, why string) {
 	tb.Helper()
 

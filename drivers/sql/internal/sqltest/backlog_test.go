@@ -99,6 +99,7 @@ func (o *outboxTable) readSoFar() (n int) {
 
 func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it fills a large table")
 	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		for _, analyze := range []bool{true, false}[:testenv.Size(1, 2)] {
@@ -242,6 +243,7 @@ func TestLockedCallsDelayNoOther(t *testing.T) {
 // The statistics of the server know only the scope of the backlog, or none at all.
 func TestSearchReadsNoCallsOfAnotherFunction(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it fills a large table")
 	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		for _, analyze := range []bool{true, false} {

@@ -189,6 +189,7 @@ func TestALockedMemberDoesNotStallItsBatch(t *testing.T) {
 
 func TestMembersGetTheirAnswersIfTheReplyToABatchIsLost(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it cuts many connections")
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		b, proxy := s.through(t, s.open(t))

@@ -28,6 +28,7 @@ var leased = [2]idem.Guarantee{idem.AtMostOnce, idem.AtLeastOnce}
 
 func TestGuaranteesHoldWhenTheConnectionOfABatchBreaks(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it tries each fault at each point")
 	for _, name := range []string{"postgres", "postgres/pgx", "mysql", "mariadb"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -105,6 +105,7 @@ func (c contendSpec) contend(op *idem.Operation, db *sqlx.DB) (report contendRep
 // error that a call may return.
 func TestKeysRunOnceAlthoughManyProcessesCallThem(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it starts many processes")
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {

@@ -20,6 +20,7 @@ import (
 // effects must match the guarantee.
 func TestGuaranteesHoldWhenConnectionsBreak(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it tries each fault at each point")
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		ways := []server{s}

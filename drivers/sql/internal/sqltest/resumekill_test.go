@@ -132,6 +132,7 @@ func (n *noting) Complete(ctx context.Context, p driver.CompleteParams) (driver.
 
 func TestPaymentsAreFinishedAlthoughProcessesDieAndClientsLeave(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it starts many processes")
 	r := resumeSpec{Driver: "sqlite", Payments: testenv.Size(60, 600)}
 	s := setup(t)
 	r.DSN, r.Table = idemsql.SQLiteDSN(s.path), "idem_records"

@@ -105,6 +105,7 @@ func (s alwaysInSeries) Claim(ctx context.Context, p driver.ClaimParams) (driver
 
 func TestClaimsDuringASeriesFollowTheRules(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it compares long random histories")
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		b := s.open(t)

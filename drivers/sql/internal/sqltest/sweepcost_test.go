@@ -82,6 +82,7 @@ func (r *sweepTrial) claimNew(store *idemsql.Store, n int) {
 
 func TestSweepsBeginWhereTheLastOneEndedAndStillFindEarlierRows(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it fills a large table")
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		for kind := range sweptKinds {
