@@ -53,7 +53,7 @@ func TestMain(m *testing.M) {
 
 func TestPrograms(t *testing.T) {
 	t.Parallel()
-	for name, open := range map[string]func(testing.TB) *store{
+	checkStores(t, map[string]func(testing.TB) *store{
 		"memory": openMemory, "redis": openRedis,
 		"sqlite":   openSQL("sqlite", testenv.SQLite, idemsql.SQLiteDSN),
 		"postgres": openSQL("pgx", testenv.Postgres, func(dsn string) string { return dsn }),
@@ -61,11 +61,22 @@ func TestPrograms(t *testing.T) {
 		"mariadb":  openSQL("mysql", testenv.MariaDB, impatient),
 
 		"bbolt": openBolt, "etcd": openEtcd, "etcd-failover": openFailingEtcd,
+	})
+}
 
+func TestProgramsOnMongo(t *testing.T) {
+	t.Parallel()
+	checkStores(t, map[string]func(testing.TB) *store{
 		"mongo":          openMongo(testenv.Mongo),
 		"mongo-replicas": openMongo(testenv.MongoReplicas),
 		"mongo-sharded":  openMongo(testenv.MongoSharded),
-	} {
+	})
+}
+
+// checkStores runs the programs on each store, in a subtest.
+func checkStores(t *testing.T, openByName map[string]func(testing.TB) *store) {
+	t.Helper()
+	for name, open := range openByName {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			awaitTurn(t)

@@ -28,6 +28,7 @@ var (
 // parts lists the parts. The job test-all in .github/workflows/nightly.yml names them too.
 var parts = []part{
 	{name: "core", servers: with(usualServers, "pgbouncer"), folders: []string{"."}},
+	{name: "examples", servers: with(usualServers, "pgbouncer"), folders: []string{"examples", "drivers/kv"}},
 	{name: "sql", servers: with(sqlServers, "redis"), folders: []string{"drivers/sql"}, skip: "Conform"},
 	{name: "sql-conformance", servers: sqlServers, folders: []string{"drivers/sql"}, run: "Conform"},
 	{
@@ -42,8 +43,9 @@ var parts = []part{
 	},
 	{
 		name: "programs", servers: with(with(usualServers, "pgbouncer"), mongoServers...),
-		folders: []string{"integration/programs", "conformance/histories"},
+		folders: []string{"integration/programs", "conformance/histories"}, skip: "^TestProgramsOnMongo$",
 	},
+	{name: "programs-mongo", servers: mongoServers, folders: []string{"integration/programs"}, run: "^TestProgramsOnMongo$"},
 	{name: "compat", servers: with(usualServers, "mongo"), folders: []string{"integration/compat"}},
 	{name: "metrics", folders: []string{"examples/metrics"}, workspace: "examples/metrics"},
 }
