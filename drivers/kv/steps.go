@@ -12,7 +12,7 @@ import (
 // retention, a purge asks the record of that key whether the step is still needed.
 //
 // A link leads from the key to the step. It is written before the step's outcome, and is only a hint, like an index entry.
-// It is deleted with the step, or by [Store.scrub] if the step never got its outcome. Neither happens while the generation
+// It is deleted with the step, or by [Store.scrubStepLink] if the step never got its outcome. Neither happens while the generation
 // is open, so a late deletion cannot hit a link that is needed.
 
 // stepRecheckInterval is how often a purge looks at a step that has outlived its retention.
