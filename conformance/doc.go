@@ -12,6 +12,9 @@
 // Each [Case] has a stable name and a one-sentence rule. A failing case prints its rule. The suite skips cases that
 // need something that the driver does not have.
 //
+// If a slow request or a stall has kept a case from seeing when a lease or record ends, the case runs again with a new
+// driver from [Harness.Open].
+//
 // go test -conformance.report=$PWD/conformance.md writes a table of all cases and their results; see [Harness.Report].
 // The file testdata/mutants.txt lists the mistakes that the suite is known to find, each with the cases that fail.
 //

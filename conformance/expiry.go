@@ -132,15 +132,18 @@ func claimLeavesExpiredKeyUnchanged(s *suite) {
 func releasedRecordIsKept(s *suite) {
 	p := s.claimParams()
 	won := s.wantGranted(p)
+	keptUntil := s.elapsed() + driver.FenceMemory
 	if _, err := s.d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token}); err != nil {
 		s.Fatalf("Release returned %v", err)
 	}
-	s.advance(driver.FenceMemory - time.Second)
+	s.advanceToEndOfFenceMemory()
 	p = withNewToken(p)
 	res := s.wantGranted(p)
-	if res.Generation != won.Generation || res.Attempt != 2 || res.Fence <= won.Fence {
-		s.Errorf("generation %d, attempt %d, fence %d; want %d, 2, above %d",
-			res.Generation, res.Attempt, res.Fence, won.Generation, won.Fence)
+	if res.Generation != won.Generation || res.Attempt != 2 {
+		s.reportMissingRecordf(keptUntil, "generation %d, attempt %d; want %d, 2", res.Generation, res.Attempt, won.Generation)
+	}
+	if res.Fence <= won.Fence {
+		s.Errorf("the fence is %d after %d", res.Fence, won.Fence)
 	}
 	s.release(p)
 	s.waitForExpiry(2 * driver.FenceMemory)

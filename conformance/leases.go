@@ -62,15 +62,15 @@ func (s *suite) leaseEndsOnTime(ttl time.Duration) {
 // lease or retention was sent; that request must have returned before wantFreeAfter is called.
 func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, claim func() driver.ClaimResult) {
 	began := s.elapsed()
+	lastRefused := sent
 	for {
 		asked := s.elapsed()
 		switch res := claim(); res.Decision {
 		case driver.DecisionClaimed:
-			if at := s.elapsed() - sent; at < d {
-				s.Errorf("the key was free after %v, want %v", at, d)
-			}
+			s.wantNoEarlyEnd(d, sent, lastRefused)
 			return
 		case while:
+			lastRefused = asked
 			if late := asked - began - d; late > 2*s.caps.ClockPrecision+s.maxLeaseSkew() {
 				s.Fatalf("the key was not free %v after its end", late)
 			}
@@ -78,6 +78,24 @@ func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, clai
 			s.Fatalf("the claim returned %v, want %v until the key is free", res.Decision, while)
 		}
 		s.advance(d / 20)
+	}
+}
+
+// wantNoEarlyEnd checks that a lease or retention of length d, which is over now, has not ended early. It began after sent,
+// and ended after lastRefused.
+func (s *suite) wantNoEarlyEnd(d, sent, lastRefused time.Duration) {
+	now := s.elapsed()
+	if now-sent < d {
+		mayBeOver := s.elapsedAtMost()-sent >= d
+		if !mayBeOver || !s.tryAgain(stallTries) {
+			s.Errorf("the key was free after %v, want %v", now-sent, d)
+		}
+		return
+	}
+
+	// A delay at its beginning or its end makes a lease seem longer than it was.
+	if delay := max(time.Duration(s.slowestCallNanos.Load()), now-lastRefused); delay > d/10 {
+		s.tryAgain(stallTries)
 	}
 }
 

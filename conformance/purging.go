@@ -88,12 +88,13 @@ func purgeKeepsRetainedRecords(s *suite) {
 
 func purgeWaitsForFenceMemory(s *suite) {
 	p := atLeastOnceClaim(longDuration)
+	keptUntil := s.elapsed() + p.Lease + driver.FenceMemory
 	s.wantGranted(p)
 	s.waitForExpiry(p.Lease)
-	s.advance(driver.FenceMemory - time.Second)
+	s.advanceToEndOfFenceMemory()
 	s.purge(100)
 	if res := s.wantGranted(withNewToken(p)); !res.TookOver || res.Attempt != 2 {
-		s.Errorf("TookOver %v, attempt %d: the claim whose lease has expired was deleted", res.TookOver, res.Attempt)
+		s.reportMissingRecordf(keptUntil, "TookOver %v, attempt %d: the claim whose lease has expired was deleted", res.TookOver, res.Attempt)
 	}
 }
 

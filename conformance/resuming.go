@@ -412,7 +412,8 @@ func totalCountsKeysWithInputs(s *suite) {
 	s.complete(completeParams(done))
 
 	total, oldest := count()
-	if limit := s.elapsed() - began + 2*s.caps.ClockPrecision + s.maxLeaseSkew(); total != 3 || oldest < s.shortDuration() || oldest > limit {
+	limit := s.elapsedAtMost() - began + 2*s.caps.ClockPrecision + s.maxLeaseSkew()
+	if total != 3 || oldest < s.shortDuration() || oldest > limit {
 		s.Errorf("Total is %d and Oldest is %v, want 3 and from %v to %v", total, oldest, s.shortDuration(), limit)
 	}
 }
@@ -474,7 +475,7 @@ func inspectShowsUnfinishedKey(s *suite) {
 		s.Fatalf("Postpone returned %v", err)
 	}
 
-	slack := s.elapsed() - began + 2*s.caps.ClockPrecision + s.maxLeaseSkew()
+	slack := s.elapsedAtMost() - began + 2*s.caps.ClockPrecision + s.maxLeaseSkew()
 	if d := released.Sub(granted.ClaimedAt); d < -slack || d > slack {
 		s.Errorf("after the release, DueAt is %v after the claim, want up to %v", d, slack)
 	}

@@ -100,15 +100,23 @@ func (h Harness) validate() string {
 	return ""
 }
 
-// execute runs the case, and returns what it recorded.
+// execute runs the case until it fails or asks for no other try, and returns what the last try recorded.
 func (c testCase) execute(t *testing.T, h Harness) *recorder {
-	return h.runRecorded(t, func(r *recorder) {
-		s := newSuite(r, h)
-		if what := c.needs.firstUnmet(s); what != "" {
-			r.Skip(needsPrefix + what)
+	for try := 1; ; try++ {
+		var again bool
+		r := h.runRecorded(t, func(r *recorder) {
+			s := newSuite(r, h)
+			s.try = try
+			if what := c.needs.firstUnmet(s); what != "" {
+				r.Skip(needsPrefix + what)
+			}
+			c.run(s)
+			again = s.wantsAnotherTry
+		})
+		if r.Failed() || !again {
+			return r
 		}
-		c.run(s)
-	})
+	}
 }
 
 // runRecorded runs f, in a bubble of package synctest if the harness asks for one.

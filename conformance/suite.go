@@ -26,6 +26,10 @@ type suite struct {
 	ctx         context.Context
 	startedAt   time.Time
 	clockOffset time.Duration // how far Advance has moved the clock ahead of the real time
+	advanceTook time.Duration // the real time in Advance that was subtracted from clockOffset
+
+	try             int // counts the runs of the case, from 1
+	wantsAnotherTry bool
 
 	slowestCallNanos *atomic.Int64 // how long the slowest call took
 }
@@ -61,6 +65,9 @@ func (s *suite) openHandles(n int) []driver.Driver {
 // elapsed returns the time since the case began, including the time by which Advance has moved the clock.
 func (s *suite) elapsed() time.Duration { return time.Since(s.startedAt) + s.clockOffset }
 
+// elapsedAtMost is like elapsed, but allows for a store's clock that kept running while Advance moved it.
+func (s *suite) elapsedAtMost() time.Duration { return s.elapsed() + s.advanceTook }
+
 func (s *suite) advance(d time.Duration) {
 	if s.h.Advance == nil {
 		time.Sleep(d)
@@ -68,7 +75,9 @@ func (s *suite) advance(d time.Duration) {
 	}
 	before := time.Now()
 	s.h.Advance(s.recorder, d)
-	s.clockOffset += max(0, d-time.Since(before))
+	took := min(d, time.Since(before))
+	s.clockOffset += d - took
+	s.advanceTook += took
 }
 
 // shortDuration returns a lease or retention whose end a case can wait for.
@@ -217,6 +226,7 @@ func (s *suite) tryRenew(p driver.ClaimParams, d time.Duration) (driver.RenewRes
 }
 
 func (s *suite) renew(p driver.ClaimParams, d time.Duration) driver.RenewResult {
+	defer s.trackSlowestCall()()
 	res, err := s.tryRenew(p, d)
 	if err != nil {
 		s.Fatalf("Renew returned %v", err)

@@ -47,7 +47,8 @@ func leaseStartsAfterLockWait(s *suite) {
 		s.Fatal("the transaction did not call fn")
 	}
 	var claimed time.Duration
-	for began := s.elapsed(); ; {
+	began := s.elapsed()
+	for {
 		res, err := s.d.Claim(s.ctx, p)
 		if err != nil && !isTransient(err) {
 			s.Errorf("Claim returned %v", err)
@@ -68,6 +69,9 @@ func leaseStartsAfterLockWait(s *suite) {
 	left := s.wantDecision(driver.DecisionInFlight, withNewToken(p)).LeaseLeft
 	if least := longDuration - (s.elapsed() - over) - s.caps.ClockPrecision; left < least {
 		s.Errorf("only %v are left of the lease, want at least %v: it began before the wait", left, least)
+	}
+	if delay := s.elapsed() - over; delay > (over-began)/2 { // the delay may have hidden a lease that is too short
+		s.tryAgain(stallTries)
 	}
 }
 

@@ -1,0 +1,153 @@
+package conformance
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem/conformance/internal/tiny"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
+)
+
+const (
+	purgeCase   = "purging/spares-fence-memory"
+	releaseCase = "expiry/stub-is-kept-for-fence-memory"
+	leaseCase   = "leases/end-on-time"
+)
+
+// delayed returns f with a delay before each claim and completion. delay gets their number, which counts from 1 through
+// all tries of a case.
+func (f fault) delayed(delay func(call int64) time.Duration) fault {
+	var calls atomic.Int64
+	f.ctx = func(ctx context.Context) (context.Context, error) {
+		wait.Sleep(ctx, delay(calls.Add(1)))
+		return ctx, nil
+	}
+	return f
+}
+
+func (f fault) slowedBy(d time.Duration) fault {
+	return f.delayed(func(int64) time.Duration { return d })
+}
+
+func (f fault) stalledAt(stalled int64) fault {
+	return f.delayed(func(call int64) time.Duration {
+		if call == stalled {
+			return 20 * time.Second
+		}
+		return 0
+	})
+}
+
+func (f fault) runCase(t *testing.T, name string) *recorder {
+	t.Helper()
+	cases := allCases()
+	i := slices.IndexFunc(cases, func(c testCase) bool { return c.name == name })
+	return cases[i].execute(t, f.harnessFor(true))
+}
+
+// purgingAfter returns a driver whose Purge takes the given time, and deletes claims whose lease has ended memory ago.
+func purgingAfter(memory, takes time.Duration) fault {
+	return fault{purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
+		time.Sleep(takes)
+		m.purgeState(driver.StateClaimed, longDuration+memory)
+		return next(p)
+	}}
+}
+
+func keepingReleasedKeysFor(memory time.Duration) fault {
+	return fault{release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+		res, err := next(p)
+		m.tamper(p.Key, func(r *tiny.Record) { r.Retention = memory })
+		return res, err
+	}}
+}
+
+func TestSlowStoreMayDeleteRecordsAfterFenceMemory(t *testing.T) {
+	t.Parallel()
+	for name, f := range map[string]fault{
+		purgeCase:   purgingAfter(driver.FenceMemory, 10*time.Second),
+		releaseCase: keepingReleasedKeysFor(driver.FenceMemory).slowedBy(10 * time.Second),
+	} {
+		if r := f.runCase(t, name); r.Failed() {
+			t.Errorf("%s failed:\n%s", name, r.text())
+		}
+	}
+}
+
+func TestSlowStoreThatDeletesRecordsEarlyFails(t *testing.T) {
+	t.Parallel()
+	const memory = driver.FenceMemory - 30*time.Second
+	for name, f := range map[string]fault{
+		purgeCase:   purgingAfter(memory, 10*time.Second),
+		releaseCase: keepingReleasedKeysFor(memory).slowedBy(10 * time.Second),
+	} {
+		if r := f.runCase(t, name); !r.Failed() || strings.Contains(r.text(), "too slow") {
+			t.Errorf("%s: got Failed %v and %q, want a failure that does not blame the speed", name, r.Failed(), r.text())
+		}
+	}
+}
+
+func TestStoreThatIsTooSlowToBeCheckedFails(t *testing.T) {
+	t.Parallel()
+	r := purgingAfter(driver.FenceMemory, 2*time.Minute).runCase(t, purgeCase)
+	if !r.Failed() || !strings.Contains(r.text(), "too slow") {
+		t.Errorf("got Failed %v and %q, want a failure that blames the speed", r.Failed(), r.text())
+	}
+}
+
+func TestStallHidesNoEarlyEnd(t *testing.T) {
+	t.Parallel()
+	const memory = driver.FenceMemory - 2*time.Second
+	halvesLeases := fault{claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+		p.Lease /= 2
+		return next(p)
+	}}
+	for name, f := range map[string]fault{
+		purgeCase:   purgingAfter(memory, 0),
+		releaseCase: keepingReleasedKeysFor(memory),
+		leaseCase:   halvesLeases,
+	} {
+		for call := int64(1); call <= 5; call++ {
+			if !f.stalledAt(call).runCase(t, name).Failed() {
+				t.Errorf("%s passed with a stall in call %d", name, call)
+			}
+		}
+	}
+}
+
+func TestStallHidesNoLeaseThatBeginsBeforeTheWait(t *testing.T) {
+	t.Parallel()
+	const name = "clocks/lease-begins-after-the-wait"
+	table := readMutants(t)
+	for _, f := range allFaults() {
+		if slices.Contains(table[f.name], name) && !f.stalledAt(1).runCase(t, name).Failed() {
+			t.Errorf("the mutant that %s passed", f.name)
+		}
+	}
+}
+
+func TestStallInAdvanceFailsNoCorrectDriver(t *testing.T) {
+	t.Parallel()
+	var offset time.Duration
+	stalls := 1
+	f := fault{
+		now: func() time.Time { return time.Now().Add(offset) },
+		harness: func(h *Harness) {
+			h.Advance = func(_ testing.TB, d time.Duration) {
+				offset += d
+				if stalls > 0 {
+					stalls--
+					time.Sleep(100 * time.Millisecond)
+				}
+			}
+		},
+	}
+	if r := f.runCase(t, leaseCase); r.Failed() {
+		t.Errorf("%s failed:\n%s", leaseCase, r.text())
+	}
+}
