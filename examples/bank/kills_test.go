@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -25,6 +27,9 @@ const everySeventhCommitFails = `
 CREATE FUNCTION conflict() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE serialization_failure; END';
 CREATE CONSTRAINT TRIGGER conflict AFTER INSERT ON transfers INITIALLY DEFERRED
 FOR EACH ROW WHEN (NEW.id % 7 = 0) EXECUTE FUNCTION conflict()`
+
+// hangTimeout limits the wait for one order or event. The test as a whole takes as long as the machine needs.
+const hangTimeout = 5 * time.Minute
 
 // purchase is what three clients have seen who sent the same order.
 type purchase struct {
@@ -43,8 +48,7 @@ func TestEachOrderIsBookedPaidAndAnnouncedOnceDespiteDuplicatesDeparturesConflic
 		Listen: testenv.Address(t), Database: d.pool.Config().ConnString(), Provider: provider.URL,
 		Broker: testenv.Backend(t, testenv.Redis), Stream: testenv.UniqueName(),
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
-	defer cancel()
+	ctx := t.Context()
 
 	finished, slots := make(chan purchase), make(chan struct{}, 30)
 	for key := range transfers + payouts {
@@ -58,13 +62,7 @@ func TestEachOrderIsBookedPaidAndAnnouncedOnceDespiteDuplicatesDeparturesConflic
 
 	var purchases []purchase
 	for range kills {
-		process := service.Command(t, s)
-		testenv.Must(t, process.Start())
-		for range (transfers + payouts) / kills {
-			purchases = append(purchases, <-finished)
-		}
-		testenv.Must(t, process.Process.Kill())
-		_ = process.Wait()
+		purchases = append(purchases, serveAndKill(t, s, finished, (transfers+payouts)/kills)...)
 	}
 	service.Start(t, s) // it sends the events that the others have left
 
@@ -79,6 +77,37 @@ func TestEachOrderIsBookedPaidAndAnnouncedOnceDespiteDuplicatesDeparturesConflic
 	if payments != payouts {
 		t.Errorf("the provider has seen %d keys, want %d", payments, payouts)
 	}
+}
+
+// serveAndKill starts the service, and kills it after n purchases have finished.
+func serveAndKill(t *testing.T, s settings, finished <-chan purchase, n int) (purchases []purchase) {
+	t.Helper()
+	var output bytes.Buffer
+	process := service.Command(t, s)
+	process.Stderr = &output
+	testenv.Must(t, process.Start())
+	ended := make(chan struct{})
+	go func() {
+		_ = process.Wait()
+		close(ended)
+	}()
+
+	for len(purchases) < n {
+		select {
+		case p := <-finished:
+			purchases = append(purchases, p)
+		case <-ended:
+			t.Fatalf("the service has ended before it was killed: %v\n%s", process.ProcessState, &output)
+		case <-time.After(hangTimeout):
+			testenv.Must(t, process.Process.Signal(syscall.SIGQUIT)) // it prints its goroutines, and ends
+			<-ended
+			t.Fatalf("no order has finished for %v:\n%s", hangTimeout, &output)
+		}
+	}
+
+	testenv.Must(t, process.Process.Kill())
+	<-ended
+	return purchases
 }
 
 // checkPurchases checks that all clients of an order have the same receipt, and that none has read a stale balance.
@@ -120,9 +149,10 @@ func checkEvents(ctx context.Context, t *testing.T, s settings, booked []db.Tran
 
 	byKey, events := make(map[string]db.Transfer), 0
 	for last := "0"; len(byKey) < len(booked); {
-		streams, err := redis.Do(ctx, redis.B().Xread().Block(0).Streams().Key(s.Stream).Id(last).Build()).AsXRead()
+		read := redis.B().Xread().Block(hangTimeout.Milliseconds()).Streams().Key(s.Stream).Id(last).Build()
+		streams, err := redis.Do(ctx, read).AsXRead()
 		if err != nil {
-			t.Fatalf("%d of %d events have arrived: %v", len(byKey), len(booked), err)
+			t.Fatalf("%d of %d events have arrived, and waiting %v for another returned: %v", len(byKey), len(booked), hangTimeout, err)
 		}
 		for _, event := range streams[s.Stream] {
 			var announced db.Transfer
