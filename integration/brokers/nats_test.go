@@ -82,11 +82,12 @@ var natsBroker = broker{
 // connect returns a connection to the server. It panics if there is no server, because the test
 // cannot continue then.
 func connect(_ context.Context, address string) (*nats.Conn, jetstream.JetStream) {
-	nc, err := nats.Connect(address)
+	const timeout = 5 * time.Minute // a busy machine can exceed the client's defaults of 2 and 5 seconds
+	nc, err := nats.Connect(address, nats.Timeout(timeout))
 	if err != nil {
 		panic(err)
 	}
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(timeout))
 	if err != nil {
 		panic(err)
 	}
