@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
@@ -189,6 +190,7 @@ func buy(ctx context.Context, address, key string, isPayout bool) (p purchase) {
 }
 
 // insist repeats a request until it gets a receipt. An impatient client leaves after it has first sent the request.
+// It backs off after each refusal. Otherwise the retries can keep a slow service so busy that no payout keeps its lease.
 func insist(ctx context.Context, url, key string, impatient bool) (receipt string, replayed bool) {
 	first, leave := context.WithCancel(ctx)
 	defer leave()
@@ -196,7 +198,7 @@ func insist(ctx context.Context, url, key string, impatient bool) (receipt strin
 		time.AfterFunc(5*time.Millisecond, leave)
 	}})
 
-	for retry := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-retry {
+	for pause := 200 * time.Millisecond; ctx.Err() == nil; time.Sleep(pause/2 + rand.N(pause)) {
 		r := request(ctx, url, key, "bob")
 		if impatient && first.Err() == nil {
 			r = r.WithContext(first)
@@ -207,6 +209,7 @@ func insist(ctx context.Context, url, key string, impatient bool) (receipt strin
 			if err == nil && res.StatusCode == http.StatusCreated {
 				return string(body), res.Header.Get("Idempotency-Replayed") != ""
 			}
+			pause = min(pause*3/2, time.Minute)
 		}
 	}
 	return "", false
