@@ -29,12 +29,12 @@ func open(ctx context.Context, dir string) (js jetstream.JetStream, cons jetstre
 	if !s.ReadyForConnections(time.Minute) {
 		return nil, nil, s.Shutdown, errors.New("the server does not start")
 	}
-	nc, err := nats.Connect(s.ClientURL())
+	nc, err := nats.Connect(s.ClientURL(), nats.Timeout(time.Minute))
 	if err != nil {
 		return nil, nil, s.Shutdown, err
 	}
 	shut = func() { nc.Close(); s.Shutdown(); s.WaitForShutdown() }
-	if js, err = jetstream.New(nc); err != nil {
+	if js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute)); err != nil {
 		return nil, nil, shut, err
 	}
 	if _, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "orders", Subjects: []string{"orders"}}); err != nil {
