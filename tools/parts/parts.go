@@ -38,7 +38,7 @@ var parts = []part{
 	{name: "mongo", servers: with(usualServers, mongoServers...), folders: []string{"drivers/mongo", "integration/mongodb", "cmd"}},
 	{name: "transports", servers: with(usualServers, "rabbitmq"), folders: []string{"transports", "integration"}},
 	{
-		name: "outages", servers: with(usualServers, "redis-cluster", "redis-sentinel", "mongo"),
+		name: "outages", servers: with(with(usualServers, "redis-cluster", "redis-sentinel"), mongoServers...),
 		folders: []string{"integration/outages", "integration/processes", "integration/soak"},
 	},
 	{
