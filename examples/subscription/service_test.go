@@ -15,12 +15,10 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
-	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestSubscriptionSurvivesEveryFault(t *testing.T) {
 	t.Parallel()
-	testenv.SkipUnlessMore(t, "it tries each fault at each point")
 	var db *sql.DB
 	emptyStore := idemtest.WithStore(func(tb testing.TB) driver.Driver {
 		tb.Helper()
