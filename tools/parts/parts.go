@@ -28,7 +28,7 @@ var (
 // parts lists the parts. The job test-all in .github/workflows/nightly.yml names them too.
 var parts = []part{
 	{name: "core", servers: with(usualServers, "pgbouncer"), folders: []string{"."}},
-	{name: "examples", servers: with(usualServers, "pgbouncer"), folders: []string{"examples", "drivers/kv"}},
+	{name: "examples", servers: usualServers, folders: []string{"examples", "drivers/kv"}},
 	{name: "sql", servers: with(sqlServers, "redis"), folders: []string{"drivers/sql"}, skip: "Conform"},
 	{name: "sql-conformance", servers: sqlServers, folders: []string{"drivers/sql"}, run: "Conform"},
 	{
