@@ -19,6 +19,8 @@ type recorder struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
+	try int // counts the runs of the case, from 1
+
 	mu       sync.Mutex
 	lines    []string
 	failed   bool
@@ -88,6 +90,14 @@ func (r *recorder) Cleanup(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cleanups = append(r.cleanups, f)
+}
+
+// Name differs for each try, because a harness may name its tables after the test.
+func (r *recorder) Name() string {
+	if r.try <= 1 {
+		return r.TB.Name()
+	}
+	return fmt.Sprintf("%s-%d", r.TB.Name(), r.try)
 }
 
 func (r *recorder) Context() context.Context { return r.ctx }

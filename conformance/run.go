@@ -105,8 +105,8 @@ func (c testCase) execute(t *testing.T, h Harness) *recorder {
 	for try := 1; ; try++ {
 		var again bool
 		r := h.runRecorded(t, func(r *recorder) {
+			r.try = try
 			s := newSuite(r, h)
-			s.try = try
 			if what := c.needs.firstUnmet(s); what != "" {
 				r.Skip(needsPrefix + what)
 			}

@@ -151,3 +151,36 @@ func TestStallInAdvanceFailsNoCorrectDriver(t *testing.T) {
 		t.Errorf("%s failed:\n%s", leaseCase, r.text())
 	}
 }
+
+func TestEachTryHasItsOwnName(t *testing.T) {
+	t.Parallel()
+	var tables []string
+	f := fault{harness: func(h *Harness) {
+		open := h.Open
+		h.Open = func(tb testing.TB) driver.Driver {
+			tb.Helper()
+			if slices.Contains(tables, tb.Name()) {
+				tb.Fatalf("the table %s exists", tb.Name())
+			}
+			tables = append(tables, tb.Name())
+			return open(tb)
+		}
+	}}
+	if r := f.slowedBy(20*time.Millisecond).runCase(t, leaseCase); r.Failed() || len(tables) < 2 {
+		t.Errorf("got the tables %q and %q, want several and no failure", tables, r.text())
+	}
+}
+
+func TestAdvanceThatSleepsHidesNoEarlyDeletion(t *testing.T) {
+	t.Parallel()
+	const memory = driver.FenceMemory - 30*time.Second
+	for name, f := range map[string]fault{
+		purgeCase:   purgingAfter(memory, 0),
+		releaseCase: keepingReleasedKeysFor(memory),
+	} {
+		f.harness = func(h *Harness) { h.Advance = func(_ testing.TB, d time.Duration) { time.Sleep(d) } }
+		if !f.runCase(t, name).Failed() {
+			t.Errorf("%s passed", name)
+		}
+	}
+}

@@ -28,7 +28,6 @@ type suite struct {
 	clockOffset time.Duration // how far Advance has moved the clock ahead of the real time
 	advanceTook time.Duration // the real time in Advance that was subtracted from clockOffset
 
-	try             int // counts the runs of the case, from 1
 	wantsAnotherTry bool
 
 	slowestCallNanos *atomic.Int64 // how long the slowest call took
@@ -77,7 +76,9 @@ func (s *suite) advance(d time.Duration) {
 	s.h.Advance(s.recorder, d)
 	took := min(d, time.Since(before))
 	s.clockOffset += d - took
-	s.advanceTook += took
+	if slept := took == d && d >= longDuration; !slept { // an Advance that sleeps has moved the clock only once
+		s.advanceTook += took
+	}
 }
 
 // shortDuration returns a lease or retention whose end a case can wait for.
