@@ -133,6 +133,9 @@ func (s *store) check(t *testing.T) {
 		})
 	}
 	workers.Wait()
+	if repeated := s.repeatedPrograms.Load(); repeated > int64(count/5) {
+		t.Errorf("%d of %d programs had to run again, want at most a fifth: the machine is too busy, or their violations are real", repeated, count)
+	}
 	if seed := broken.Load(); seed != 0 {
 		if p, violation := s.shorten(t, newProgram(seed, s.guarantees()), seed, &left); violation != "" {
 			t.Errorf("shorter: %s\n%s", violation, p)
@@ -145,18 +148,20 @@ var programs atomic.Int64
 // run runs a program. If the program breaks a rule while the machine or the store is stalled, the
 // program is run again, and the violation counts only if no run passes. It is also run again, once, if it runs
 // out of time: MongoDB can keep the transaction of a broken connection for longer than a program may take.
+// Each such violation is logged, and counted by check.
 func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (violation string) {
 	t.Helper()
 	for try := range repeats {
 		began := time.Now()
 		violation = s.runOnce(t, p, seed, left)
-		if try == 0 && violation != "" && time.Since(began) >= programTime {
-			t.Logf("seed %d has run out of time, and runs again: %s", seed, violation)
-			continue
-		}
-		if violation == "" || !s.stalledSince(began) {
+		outOfTime := try == 0 && time.Since(began) >= programTime
+		if violation == "" || !outOfTime && !s.stalledSince(began) {
 			return violation
 		}
+		if try == 0 {
+			s.repeatedPrograms.Add(1)
+		}
+		t.Logf("seed %d has met a stall or run out of time, and runs again: %s", seed, violation)
 	}
 	return fmt.Sprintf("%s\n(in all %d runs, but the machine or the store was stalled in each)", violation, repeats)
 }

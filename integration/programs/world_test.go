@@ -31,6 +31,8 @@ type store struct {
 	db      database         // nil: the store has no transactions
 	stalled stalled
 
+	repeatedPrograms atomic.Int64 // how many programs have broken a rule during a stall, and were run again
+
 	ahead      driver.Driver // if it is set, the second process uses it: the same records, with a clock that is ahead
 	usualCount int           // of the programs outside of `make test-all`; 0: the default
 }
