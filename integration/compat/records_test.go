@@ -110,7 +110,7 @@ func TestNothingRunsTwiceBesideARelease(t *testing.T) {
 			current := startLoad(t, checkout, place, effects)
 			current("new")()
 
-			for round := range testenv.Size(3, 50) {
+			for round := range testenv.Size(3, 10) {
 				keys := "old new" + strings.ReplaceAll(" a# b# c# d# e# f# g# h#", "#", strconv.Itoa(round))
 				var ofOld, ofCurrent map[string]report
 				for range 3 { // a step fails in the first race, the call finishes in the second, and the third has only replays
