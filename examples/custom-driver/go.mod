@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261227043259-4080ef8f2e26
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261227043259-4080ef8f2e26
+	github.com/idem-go/idem v0.0.0-20261227071013-54e05baef71d
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261227071013-54e05baef71d
 	go.etcd.io/bbolt v1.5.0
 )
 

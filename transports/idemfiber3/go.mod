@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v3 v3.0.0
-	github.com/idem-go/idem v0.0.0-20261227043259-4080ef8f2e26
+	github.com/idem-go/idem v0.0.0-20261227071013-54e05baef71d
 )
 
 require (
