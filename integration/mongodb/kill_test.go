@@ -3,6 +3,7 @@ package mongodb
 import (
 	"context"
 	"slices"
+	"strconv"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -57,26 +58,31 @@ func TestRetryAfterAKilledProcessLeavesOneEffect(t *testing.T) {
 
 	url += "#records"
 
-	points, _, err := faults.Crash(t.Context(), payer.Command(t, payment{url, "rehearsal"}), 0)
-	if err != nil || !slices.Contains(points, "between the writes") {
-		t.Fatalf("got the points %q, %v, want one between the writes", points, err)
-	}
-
-	for i, point := range points {
-		if _, killed, err := faults.Crash(t.Context(), payer.Command(t, payment{url, point}), i+1); err != nil || !killed {
-			t.Fatalf("%s: got killed = %v, %v, want a killed process", point, killed, err)
+	// Each process is killed one point later than the one before, until one survives.
+	var killedAt []string
+	for {
+		n := len(killedAt)
+		points, killed, err := faults.Crash(t.Context(), payer.Command(t, payment{url, strconv.Itoa(n)}), n+1)
+		testenv.Must(t, err)
+		if !killed {
+			break
 		}
+		killedAt = append(killedAt, points[n])
+	}
+	if !slices.Contains(killedAt, "between the writes") {
+		t.Fatalf("got processes that were killed at %q, want one between the writes", killedAt)
 	}
 
-	for _, point := range points {
-		testenv.Must(t, payment{url, point}.pay(t.Context(), nil))
+	for n, point := range killedAt {
+		key := strconv.Itoa(n)
+		testenv.Must(t, payment{url, key}.pay(t.Context(), nil))
 
 		for _, collection := range []string{"debits", "credits"} {
-			if got, err := db.Collection(collection).CountDocuments(t.Context(), bson.M{"key": point}); err != nil || got != 1 {
+			if got, err := db.Collection(collection).CountDocuments(t.Context(), bson.M{"key": key}); err != nil || got != 1 {
 				t.Errorf("killed %s: got %d %s, %v, want 1", point, got, collection, err)
 			}
 		}
 	}
 
-	t.Logf("killed at %q", points)
+	t.Logf("killed at %q", killedAt)
 }

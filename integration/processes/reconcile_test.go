@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -21,10 +20,10 @@ import (
 // held returns an operation with PolicyHold. If the outcome of a key is
 // unknown, the operation reads the ledger to find out whether the card was
 // charged.
-func held(d driver.Driver, ledger string, c *faults.Crasher) (*idem.Operation, error) {
+func held(d driver.Driver, ledger string, killAt killPoint) (*idem.Operation, error) {
 	return idem.NewOperation("held", d, idem.AtLeastOnce, idem.WithWait(time.Minute),
 		idem.WithFailurePolicy(idem.PolicyHold), idem.WithReconcile(func(_ context.Context, key string) (idem.Outcome, error) {
-			if err := effect(ledger+".asked", key, c); err != nil {
+			if err := effect(ledger+".asked", key, killAt); err != nil {
 				return idem.Outcome{}, err
 			}
 			data, err := os.ReadFile(ledger)
@@ -38,36 +37,30 @@ func held(d driver.Driver, ledger string, c *faults.Crasher) (*idem.Operation, e
 		}))
 }
 
-func pay(do task, c *faults.Crasher) func(context.Context) (string, error) {
+func pay(do task) func(context.Context) (string, error) {
 	return func(context.Context) (string, error) {
-		c.Point("entered")
-		return "receipt of " + do.Key, effect(do.Ledger, "charged "+do.Key, c)
+		do.KillAt.reach("entered")
+		defer do.KillAt.reach("charged")
+		return "receipt of " + do.Key, effect(do.Ledger, "charged "+do.Key, "")
 	}
 }
 
-func charge(ctx context.Context, do task, d driver.Driver, c *faults.Crasher) error {
-	op, err := held(d, do.Ledger, c)
+func charge(ctx context.Context, do task, d driver.Driver) error {
+	op, err := held(d, do.Ledger, do.KillAt)
 	if err != nil {
 		return err
 	}
-	got, err := idem.Execute(ctx, do.Key, pay(do, c), idem.On(op))
+	got, err := idem.Execute(ctx, do.Key, pay(do), idem.On(op))
 	if err == nil && got != "receipt of "+do.Key {
 		err = fmt.Errorf("the call returned %q", got)
 	}
 	return err
 }
 
-// reconcile calls [charge]; it only provides a separate task name. Tests use it for the process
-// that reconciles a key by reading the ledger.
-func reconcile(ctx context.Context, do task, d driver.Driver, c *faults.Crasher) error {
-	return charge(ctx, do, d, c)
-}
-
 func TestKilledPaymentIsReconciledAndChargedOnce(t *testing.T) {
 	t.Parallel()
 	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
 		t.Helper()
-		points := task{Name: "charge", Where: where}.rehearse(t)
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		for _, row := range []struct {
@@ -79,18 +72,13 @@ func TestKilledPaymentIsReconciledAndChargedOnce(t *testing.T) {
 			{"after Complete", 0}, // the outcome is stored
 		} {
 			do := task{Name: "charge", Where: where, Key: "died-" + strings.ReplaceAll(row.point, " ", "-"), Ledger: filepath.Join(t.TempDir(), "ledger")}
-			if point := row.point; point == "charged" {
-				do.run(t, 4) // before Claim, after Claim, entered, effect
-			} else {
-				do.diesAt(t, point, points)
-			}
-			do.Name = "reconcile"
+			do.diesAt(t, row.point)
 			first, second := do.command(t), do.command(t)
 			wg.Go(func() { // this process and two others call the key at the same time
 				errs := make(chan error, 3)
 				go func() { errs <- first.Run() }()
 				go func() { errs <- second.Run() }()
-				go func() { errs <- charge(t.Context(), do, d, nil) }()
+				go func() { errs <- charge(t.Context(), do, d) }()
 				for range 3 {
 					if err := <-errs; err != nil {
 						t.Error(err)
@@ -111,17 +99,13 @@ func TestNextProcessReconcilesIfTheFirstIsKilled(t *testing.T) {
 	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
 		t.Helper()
 		do := task{Name: "charge", Where: where, Key: "pay-42", Ledger: filepath.Join(t.TempDir(), "ledger")}
-		do.run(t, 4)
+		do.diesAt(t, "charged")
 		plain := stores.Operation(t, "held", d, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold), idem.WithWait(time.Minute))
-		if _, err := idem.Execute(t.Context(), do.Key, pay(do, nil), idem.On(plain)); !errors.Is(err, idem.ErrOutcomeUnknown) {
+		if _, err := idem.Execute(t.Context(), do.Key, pay(do), idem.On(plain)); !errors.Is(err, idem.ErrOutcomeUnknown) {
 			t.Fatal("the outcome of the dead process should be unknown:", err)
 		}
-		do.Name = "reconcile"
-		points := do.run(t, 5) // before and after the first claim, before and after the claim to reconcile, and reading the ledger
-		if last := points[len(points)-1]; last != "effect "+do.Key {
-			t.Fatalf("%q", points)
-		}
-		testenv.Must(t, charge(t.Context(), do, d, nil))
+		do.diesAt(t, "effect "+do.Key) // the reconciler is about to read the ledger
+		testenv.Must(t, charge(t.Context(), do, d))
 		n, asked := counts(t, do.Ledger), counts(t, do.Ledger+".asked")
 		if n["charged "+do.Key] != 1 || asked[do.Key] != 2 {
 			t.Error(n, asked)

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -55,12 +54,12 @@ func checkFailure(err error) error {
 
 // fail calls an operation whose function fails, and checks that the caller gets
 // the original error.
-func fail(ctx context.Context, do task, d driver.Driver, _ *faults.Crasher) error {
+func fail(ctx context.Context, do task, d driver.Driver) error {
 	op, err := failing(d)
 	if err != nil {
 		return err
 	}
-	err = idem.Do(ctx, do.Key, func(context.Context) error { return errors.Join(effect(do.Ledger, "ran", nil), failure()) }, idem.On(op))
+	err = idem.Do(ctx, do.Key, func(context.Context) error { return errors.Join(effect(do.Ledger, "ran", ""), failure()) }, idem.On(op))
 	if _, ok := errors.AsType[*idem.ReplayedError](err); ok {
 		return errors.New("the first call returned a replayed failure")
 	}
@@ -69,12 +68,12 @@ func fail(ctx context.Context, do task, d driver.Driver, _ *faults.Crasher) erro
 
 // replay calls the key again, and checks that the caller gets the stored
 // failure of another process.
-func replay(ctx context.Context, do task, d driver.Driver, _ *faults.Crasher) error {
+func replay(ctx context.Context, do task, d driver.Driver) error {
 	op, err := failing(d)
 	if err != nil {
 		return err
 	}
-	err = idem.Do(ctx, do.Key, func(context.Context) error { return effect(do.Ledger, "ran", nil) }, idem.On(op))
+	err = idem.Do(ctx, do.Key, func(context.Context) error { return effect(do.Ledger, "ran", "") }, idem.On(op))
 	if _, ok := errors.AsType[*idem.ReplayedError](err); !ok {
 		return fmt.Errorf("the call did not return a replayed failure: %w", err)
 	}
@@ -86,9 +85,9 @@ func TestAnotherProcessReplaysTheNamedErrors(t *testing.T) {
 	everyStore(t, func(t *testing.T, where stores.Place, _ driver.Driver) {
 		t.Helper()
 		do := task{Name: "fail", Where: where, Key: "pay-42", Ledger: filepath.Join(t.TempDir(), "ledger")}
-		do.run(t, 0)
+		do.run(t)
 		do.Name = "replay"
-		do.run(t, 0)
+		do.run(t)
 		if n := counts(t, do.Ledger); n["ran"] != 1 {
 			t.Error(n)
 		}

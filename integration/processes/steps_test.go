@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -20,26 +19,26 @@ func trips(d driver.Driver) (*idem.Operation, error) {
 }
 
 // trip returns a function with three steps, each of which has an effect.
-func trip(ledger string, c *faults.Crasher) func(context.Context) (int, error) {
+func trip(ledger string, killAt killPoint) func(context.Context) (int, error) {
 	return func(ctx context.Context) (sum int, err error) {
 		for i, name := range []string{"flight", "hotel", "car"} {
-			n, err := idem.Step(ctx, name, func(context.Context) (int, error) { return i + 1, effect(ledger, name, c) })
+			n, err := idem.Step(ctx, name, func(context.Context) (int, error) { return i + 1, effect(ledger, name, killAt) })
 			if err != nil {
 				return 0, err
 			}
 			sum += n
-			c.Point("after " + name)
+			killAt.reach("after " + name)
 		}
 		return sum, nil
 	}
 }
 
-func steps(ctx context.Context, do task, d driver.Driver, c *faults.Crasher) error {
+func steps(ctx context.Context, do task, d driver.Driver) error {
 	op, err := trips(d)
 	if err != nil {
 		return err
 	}
-	_, err = idem.Execute(ctx, do.Key, trip(do.Ledger, c), idem.On(op))
+	_, err = idem.Execute(ctx, do.Key, trip(do.Ledger, do.KillAt), idem.On(op))
 	return err
 }
 
@@ -49,7 +48,6 @@ func TestRunAfterACrashSkipsFinishedSteps(t *testing.T) {
 		t.Helper()
 		op, err := trips(d)
 		testenv.Must(t, err)
-		points := task{Name: "steps", Where: where}.rehearse(t)
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		for point, want := range map[string]map[string]int{
@@ -59,7 +57,7 @@ func TestRunAfterACrashSkipsFinishedSteps(t *testing.T) {
 			"after car":    {"flight": 1, "hotel": 1, "car": 1},
 		} {
 			do := task{Name: "steps", Where: where, Key: "died " + point, Ledger: filepath.Join(t.TempDir(), "ledger")}
-			do.diesAt(t, point, points)
+			do.diesAt(t, point)
 			died := counts(t, do.Ledger)
 			wg.Go(func() { // at the same time, because each call waits for the lease of a dead process
 				if err := resume(t.Context(), do, op, want); err != nil {
@@ -75,7 +73,7 @@ func TestRunAfterACrashSkipsFinishedSteps(t *testing.T) {
 // the key once more, which repeats all steps.
 func resume(ctx context.Context, do task, op *idem.Operation, want map[string]int) error {
 	for generation := range 2 {
-		res, err := idem.ExecuteResult(ctx, do.Key, trip(do.Ledger, nil), idem.On(op))
+		res, err := idem.ExecuteResult(ctx, do.Key, trip(do.Ledger, ""), idem.On(op))
 		if err != nil || res.Value != 6 || res.Attempt != 2-generation {
 			return fmt.Errorf("generation %d: %+v, %w", generation, res, err)
 		}

@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -34,13 +32,13 @@ type task struct {
 	Name   string       `json:"name"`
 	Where  stores.Place `json:"where"`
 	Key    string       `json:"key"`
-	Ledger string       `json:"ledger"` // a file with a line for each effect
-	Dies   bool         `json:"dies"`   // the child is killed, and its leases expire at once
+	Ledger string       `json:"ledger"`  // a file with a line for each effect
+	KillAt killPoint    `json:"kill_at"` // if it is set, the leases of the child expire at once
 }
 
 // tasks maps task names to their functions.
-var tasks = map[string]func(context.Context, task, driver.Driver, *faults.Crasher) error{
-	"fail": fail, "replay": replay, "steps": steps, "charge": charge, "reconcile": reconcile,
+var tasks = map[string]func(context.Context, task, driver.Driver) error{
+	"fail": fail, "replay": replay, "steps": steps, "charge": charge,
 }
 
 func TestMain(m *testing.M) {
@@ -50,16 +48,16 @@ func TestMain(m *testing.M) {
 }
 
 func child(do task) error {
-	ctx, c := context.Background(), faults.CrasherFromEnv()
+	ctx := context.Background()
 	store, closeStore, err := connect(ctx, do.Where)
 	if err != nil {
 		return err
 	}
 	defer closeStore()
-	if do.Dies {
-		store = faults.WithLapsedLeases(store)
+	if do.KillAt != "" {
+		store = completionPointDriver{faults.WithLapsedLeases(store), do.KillAt}
 	}
-	return tasks[do.Name](ctx, do, faults.WithPoints(store, c), c)
+	return tasks[do.Name](ctx, do, store)
 }
 
 // mongoDriver marks a place on MongoDB, which package stores cannot open.
@@ -74,35 +72,49 @@ func connect(ctx context.Context, where stores.Place) (driver.Driver, func(), er
 	return opened.Driver, opened.Close, err
 }
 
-// run performs the task in a child process, which is killed at its n-th crash point. If n is 0, the
-// child is not killed. run returns the points that the child has reached.
-func (do task) run(t *testing.T, n int) (points []string) {
+// run performs the task in a child process.
+func (do task) run(t *testing.T) {
 	t.Helper()
-	do.Dies = n > 0
-	points, killed, err := faults.Crash(t.Context(), do.command(t), n)
-	if err != nil || killed != (n > 0) {
-		t.Fatalf("%s: killed %v at %d after %q, %v", do.Name, killed, n, points, err)
+	if err := do.command(t).Run(); err != nil {
+		t.Fatalf("%s: %v", do.Name, err)
 	}
-	return points
 }
 
-// rehearse performs the task with another key in a child process that is not killed, and returns all the
-// crash points that the child reached.
-func (do task) rehearse(t *testing.T) (points []string) {
+// diesAt performs the task in a child process that is killed at the named point.
+func (do task) diesAt(t *testing.T, point string) {
 	t.Helper()
-	do.Key, do.Ledger = "rehearsal", filepath.Join(t.TempDir(), "rehearsal")
-	return do.run(t, 0)
+	do.KillAt = killPoint(point)
+	if _, killed, err := faults.Crash(t.Context(), do.command(t), 1); err != nil || !killed {
+		t.Fatalf("%s: got killed = %v, %v; want a process that is killed at %q", do.Name, killed, err, point)
+	}
 }
 
-// diesAt performs the task in a child process that is killed at the named point. points is the result of
-// rehearse.
-func (do task) diesAt(t *testing.T, point string, points []string) {
-	t.Helper()
-	i := slices.Index(points, point)
-	if i < 0 {
-		t.Fatalf("%s has no point %q", do.Name, point)
+// killPoint names the place at which a child process is killed. The empty name kills no process. Points are named and
+// not counted, because a slow store adds retries and renewals to a call.
+type killPoint string
+
+// reach kills the process if name is the kill point.
+func (k killPoint) reach(name string) {
+	if name == string(k) {
+		faults.CrasherFromEnv().Point(name)
 	}
-	do.run(t, i+1)
+}
+
+// completionPointDriver reaches the point "after Complete" when the store has an outcome.
+type completionPointDriver struct {
+	driver.Driver
+
+	killAt killPoint
+}
+
+func (d completionPointDriver) Unwrap() driver.Driver { return d.Driver }
+
+func (d completionPointDriver) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+	res, err := d.Driver.Complete(ctx, p)
+	if err == nil {
+		d.killAt.reach("after Complete")
+	}
+	return res, err
 }
 
 func (do task) command(t *testing.T) *exec.Cmd {
@@ -131,14 +143,14 @@ func everyStore(t *testing.T, test func(t *testing.T, where stores.Place, d driv
 
 // effect writes a line to the ledger, and then reaches a point at which the
 // process may be killed.
-func effect(ledger, line string, c *faults.Crasher) error {
+func effect(ledger, line string, killAt killPoint) error {
 	f, err := os.OpenFile(ledger, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(f, line)
 	err = errors.Join(err, f.Close())
-	c.Point("effect " + line)
+	killAt.reach("effect " + line)
 	return err
 }
 

@@ -130,7 +130,8 @@ func (v victim) claimed() bool {
 }
 func (v victim) effected() bool { return v.reached("effect") }
 func (v victim) recorded() bool {
-	return v.reached("after Complete") || v.Driver != "" && v.reached("sent UPDATE")
+	completing := slices.Index(v.points, "before Complete") // an earlier UPDATE has renewed the lease
+	return v.reached("after Complete") || v.Driver != "" && completing >= 0 && slices.Contains(v.points[completing:], "sent UPDATE")
 }
 
 // wantEffects returns how many effects there must be after a retry.
@@ -173,18 +174,26 @@ func TestGuaranteesHoldWhenProcessesAreKilledOnServers(t *testing.T) {
 	})
 }
 
-// killAll kills n processes: the first at point 1 of the call, the second at point 2, and so on. Then it calls their
-// keys again, and counts the effects.
+// killAll kills n processes: the first at point 1 of the call, the second at point 2, and so on. When a process
+// survives, because its call has fewer points, the next is killed at point 1 again. Then killAll calls their keys again,
+// and counts the effects.
 func killAll(t *testing.T, s *bundle, k killSpec, n int) {
 	t.Helper()
 	op, err := k.operation(s.db, nil)
 	testenv.Must(t, err)
-	all := k.run(t, "alive", 0).points
 	var victims []victim
 	died := map[string]int{}
-	for i := range n {
+	for i, point := 0, 1; len(victims) < n; i++ {
 		began := time.Now()
-		v := k.run(t, fmt.Sprintf("key-%d", i), 1+i%len(all))
+		v, killed := k.run(t, fmt.Sprintf("key-%d", i), point)
+		if !killed {
+			if point == 1 {
+				t.Fatal("the process has reached no point")
+			}
+			point = 1
+			continue
+		}
+		point++
 		victims = append(victims, v)
 		died[v.points[len(v.points)-1]]++
 		if k.Guarantee == idem.AtMostOnce && v.claimed() && !v.recorded() {
@@ -203,18 +212,15 @@ func killAll(t *testing.T, s *bundle, k killSpec, n int) {
 }
 
 // run starts a process that makes one call with the key, and kills the process at its nth crash point (see
-// killProcess). If n is 0, it does not kill the process.
-func (k killSpec) run(t *testing.T, key string, n int) victim {
+// killProcess), if the call has that many.
+func (k killSpec) run(t *testing.T, key string, n int) (v victim, killed bool) {
 	t.Helper()
 	k.Key = key
 	cmd := killedChild.Command(t, k)
 	cmd.Stderr = os.Stderr
 	points, killed, err := faults.Crash(t.Context(), cmd, n)
 	testenv.Must(t, err)
-	if killed != (n > 0) {
-		t.Fatalf("point %d of %s: killed %v after %q", n, key, killed, points)
-	}
-	return victim{k, points}
+	return victim{k, points}, killed
 }
 
 // wantUnknownAtOnce calls an AtMostOnce key whose process was just killed. The call must return ErrOutcomeUnknown, and
