@@ -80,6 +80,11 @@ func run(ctx context.Context, c config) (*summary, error) {
 	cancel()
 	<-watched
 	s.length = time.Since(began)
+	for _, one := range s.stores {
+		if err := one.drain(); err != nil {
+			s.other = append(s.other, fmt.Sprintf("draining %s: %v", one.name, err))
+		}
+	}
 	for _, b := range list {
 		if err := b.close(); err != nil {
 			s.other = append(s.other, fmt.Sprintf("closing %s: %v", b.name, err))
@@ -120,15 +125,16 @@ func (s *summary) watch(ctx context.Context, progress io.Writer) {
 	}
 }
 
-// settle waits up to settleTime for goroutines to end, and then checks for goroutine and memory
-// leaks.
+// settle waits up to settleTime for goroutines to end and for memory to be freed, and then checks for leaks of both.
+// A closed client stays in memory while a timer refers to it, which needs no goroutine.
 func (s *summary) settle() {
 	for end := time.Now().Add(settleTime); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if s.goroutinesAfter = runtime.NumGoroutine(); s.goroutinesAfter <= s.goroutinesBefore {
+		s.goroutinesAfter, s.heapAfter = runtime.NumGoroutine(), heap()
+		if s.goroutinesAfter <= s.goroutinesBefore && s.heapAfter <= s.heapBefore+heapLimit {
 			break
 		}
 	}
-	if s.heapAfter = heap(); s.heapAfter > s.heapBefore+heapLimit {
+	if s.heapAfter > s.heapBefore+heapLimit {
 		s.other = append(s.other, fmt.Sprintf("%d MiB of memory are still in use", s.heapAfter>>20))
 	}
 	if s.goroutinesAfter > s.goroutinesBefore {

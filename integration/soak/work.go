@@ -108,6 +108,19 @@ func (s *soak) work(ctx context.Context) {
 	}
 }
 
+// drain waits for the requests that the operations still retry in the background. On a closed client, they would go on for an hour.
+func (s *soak) drain() error {
+	ctx, cancel := context.WithTimeout(context.Background(), auditDeadline)
+	defer cancel()
+	var errs []error
+	for _, side := range append([]map[idem.Guarantee]*idem.Operation{s.auditor}, s.sides...) {
+		for _, op := range side {
+			errs = append(errs, op.Drain(ctx))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // servers returns the masters of the store, or "" if it has no failover. After a
 // failover, acknowledged records may be lost.
 func (s *soak) servers() string {
