@@ -214,8 +214,11 @@ func TestCallersThatLeaveALockedTableBlockNoKeyAndTransactionsFreeThePool(t *tes
 	})
 }
 
+// The lease is kept only if the process gets to send its probes within a second, so no other test of the package runs beside this one.
+// TestLeaseIsKeptEachTimeThatAllIdleConnectionsDie checks the same rule in simulated time, without real clients.
+//
+//nolint:paralleltest,tparallel // see above
 func TestLeaseIsKeptIfManyConnectionsDie(t *testing.T) {
-	t.Parallel()
 	testenv.SkipUnlessAll(t, "functions that outlast the default lease")
 	const lease = 30 * time.Second
 	for _, c := range clients {

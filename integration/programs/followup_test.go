@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -58,9 +59,11 @@ func (f *followUps) snapshot() map[string]followUp {
 }
 
 // newEvents returns an operation with a function of Later, whose first run fails for every other call.
-func (w *world) newEvents(d driver.Driver, leaseTTL time.Duration) (*idem.Operation, func(context.Context, string) error, error) {
+func (w *world) newEvents(
+	d driver.Driver, leaseTTL time.Duration, logger *slog.Logger,
+) (*idem.Operation, func(context.Context, string) error, error) {
 	op, err := idem.NewOperation(idem.Alias(w.id+"-events"), d, idem.AtLeastOnce,
-		idem.WithLeaseTTL(leaseTTL), idem.WithLogger(slog.New(slog.DiscardHandler)))
+		idem.WithLeaseTTL(leaseTTL), idem.WithLogger(logger))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -98,6 +101,7 @@ func (f frame) follow(ctx context.Context, by verb) (err error) {
 // call is missing, or until ctx ends.
 func (w *world) checkFollowUps(ctx context.Context) (violation string, err error) {
 	began := time.Now()
+	var history resumeHistory
 	for {
 		seen := w.followUps.snapshot()
 		if len(seen) == 0 {
@@ -120,15 +124,21 @@ func (w *world) checkFollowUps(ctx context.Context) (violation string, err error
 				missing = name + " was stored with Later, and has never run"
 			}
 		}
-		if missing == "" || ctx.Err() != nil {
-			return missing, nil //nolint:nilerr // the end of the wait leaves these missing
+		if missing == "" {
+			return "", nil
+		}
+		if ctx.Err() != nil {
+			return missing + history.String(), nil //nolint:nilerr // the end of the wait leaves these missing
 		}
 
 		time.Sleep(lease / 4) // the lease of a dead process has to expire
 
 		// idem begins no function if the store takes longer than half a lease to reply, as it may on a busy machine.
 		// So the lease grows with the wait.
-		events, _, err := w.newEvents(w.drivers[0], max(lease, time.Since(began)/2))
+		leaseTTL := max(lease, time.Since(began)/2)
+		logger := slog.New(slog.NewTextHandler(&history, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		logger.InfoContext(ctx, "a round begins", "lease", leaseTTL)
+		events, _, err := w.newEvents(w.drivers[0], leaseTTL, logger)
 		if err != nil {
 			return "", err
 		}
@@ -136,4 +146,22 @@ func (w *world) checkFollowUps(ctx context.Context) (violation string, err error
 			return "", err
 		}
 	}
+}
+
+// resumeHistory collects the log of Resume, which explains why a call has not run.
+type resumeHistory struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (h *resumeHistory) Write(line []byte) (int, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.text.Write(line)
+}
+
+func (h *resumeHistory) String() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return "; Resume has logged:\n" + h.text.String()
 }

@@ -53,7 +53,7 @@ func TestMain(m *testing.M) {
 
 func TestPrograms(t *testing.T) {
 	t.Parallel()
-	checkStores(t, map[string]func(testing.TB) *store{
+	for name, open := range map[string]func(testing.TB) *store{
 		"memory": openMemory, "redis": openRedis,
 		"sqlite":   openSQL("sqlite", testenv.SQLite, idemsql.SQLiteDSN),
 		"postgres": openSQL("pgx", testenv.Postgres, func(dsn string) string { return dsn }),
@@ -61,30 +61,29 @@ func TestPrograms(t *testing.T) {
 		"mariadb":  openSQL("mysql", testenv.MariaDB, impatient),
 
 		"bbolt": openBolt, "etcd": openEtcd, "etcd-failover": openFailingEtcd,
-	})
-}
-
-func TestProgramsOnMongo(t *testing.T) {
-	t.Parallel()
-	checkStores(t, map[string]func(testing.TB) *store{
-		"mongo":          openMongo(testenv.Mongo),
-		"mongo-replicas": openMongo(testenv.MongoReplicas),
-		"mongo-sharded":  openMongo(testenv.MongoSharded),
-	})
-}
-
-// checkStores runs the programs on each store, in a subtest.
-func checkStores(t *testing.T, openByName map[string]func(testing.TB) *store) {
-	t.Helper()
-	for name, open := range openByName {
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			awaitTurn(t)
-			s := open(t)
-			s.name = name
-			s.check(t)
+			checkStore(t, name, open)
 		})
 	}
+}
+
+//nolint:paralleltest,tparallel // the programs on one deployment keep two cores busy
+func TestProgramsOnMongo(t *testing.T) {
+	t.Parallel()
+	for _, name := range []testenv.Name{testenv.Mongo, testenv.MongoReplicas, testenv.MongoSharded} {
+		t.Run(string(name), func(t *testing.T) { checkStore(t, string(name), openMongo(name)) })
+	}
+}
+
+// checkStore opens a store when it has its turn, and runs the programs on it.
+func checkStore(t *testing.T, name string, open func(testing.TB) *store) {
+	t.Helper()
+	awaitTurn(t)
+	s := open(t)
+	s.name = name
+	s.check(t)
 }
 
 // turns limits how many stores run programs at the same time. With all of them, a small machine is stalled most of the time.

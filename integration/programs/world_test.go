@@ -147,7 +147,7 @@ func (w *world) start(i int) error {
 		}
 		return w.faults(c)
 	}
-	_, publish, err := w.newEvents(faults.Inject(w.driverOf(i, 0), plan), lease)
+	_, publish, err := w.newEvents(faults.Inject(w.driverOf(i, 0), plan), lease, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
