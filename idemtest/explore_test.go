@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -81,7 +82,9 @@ func TestEachRunPrintsTheSame(t *testing.T) {
 	testenv.SkipUnlessMore(t, "it explores each mistake twice")
 	eachMistake(t, func(t *testing.T, name string, m mistake) {
 		t.Helper()
-		first, second := reports(t, m.as(true)), reports(t, m.as(true))
+		// In real time, the engine stops waiting for a rollback 25 ms after a cancellation, and that line can then come later.
+		var first, second map[string]string
+		synctest.Test(t, func(t *testing.T) { first, second = reports(t, m.as(true)), reports(t, m.as(true)) })
 		if strings.HasPrefix(name, "parallel") { // the scheduler decides how far the other step gets
 			first, second = map[string]string{"": verdict(first[m.schedule])}, map[string]string{"": verdict(second[m.schedule])}
 		}
