@@ -79,7 +79,7 @@ func TestEveryStoreServesTheGateway(t *testing.T) {
 			t.Parallel()
 			address := store(t, testenv.Backend(t, name))
 			service := upstream(t)
-			p := start(t, "--upstream", service, "--store", address, "--retention", "1m")
+			p := start(t, "--upstream", service, "--store", address, "--retention", "10m", "--store-timeout", "1m")
 			key := "idem-command-" + rand.Text() // other tests use the same Redis server
 			for range 2 {
 				if a := p.post("/pay", key, "500"); a.status != http.StatusCreated || a.body != `{"payment":1}` {

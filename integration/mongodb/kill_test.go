@@ -50,7 +50,8 @@ func (p payment) pay(ctx context.Context, crasher *faults.Crasher) error {
 func TestRetryAfterAKilledProcessLeavesOneEffect(t *testing.T) {
 	t.Parallel()
 
-	url := startCluster(t, testenv.Size(0, 2), 1, shortTransactions).URL()
+	// The retries wait for the server to end the transactions of the dead, and their own must outlast a stall.
+	url := startCluster(t, testenv.Size(0, 2), 1, "--setParameter=transactionLifetimeLimitSeconds=20").URL()
 	db := mongotest.Connect(t, url)
 	mongotest.Store(t, db, "records")
 	mongotest.Create(t, db, "debits")
@@ -58,16 +59,22 @@ func TestRetryAfterAKilledProcessLeavesOneEffect(t *testing.T) {
 
 	url += "#records"
 
-	// Each process is killed one point later than the one before, until one survives.
+	// Each process is killed one point later than the one before, until one survives. If a slow server has made a call begin
+	// a second transaction, the points have shifted, and the next process is killed at the same number.
 	var killedAt []string
-	for {
-		n := len(killedAt)
-		points, killed, err := faults.Crash(t.Context(), payer.Command(t, payment{url, strconv.Itoa(n)}), n+1)
+	for n := 1; ; {
+		points, killed, err := faults.Crash(t.Context(), payer.Command(t, payment{url, strconv.Itoa(len(killedAt))}), n)
 		testenv.Must(t, err)
 		if !killed {
 			break
 		}
-		killedAt = append(killedAt, points[n])
+		killedAt = append(killedAt, points[n-1])
+		if beganAgain := n > 1 && points[1] != "before the function"; !beganAgain {
+			n++
+		}
+		if len(killedAt) > 50 {
+			t.Fatalf("got processes that were killed at %q, want one that survives", killedAt)
+		}
 	}
 	if !slices.Contains(killedAt, "between the writes") {
 		t.Fatalf("got processes that were killed at %q, want one between the writes", killedAt)

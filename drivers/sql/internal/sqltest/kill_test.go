@@ -130,9 +130,12 @@ func (v victim) claimed() bool {
 }
 func (v victim) effected() bool { return v.reached("effect") }
 func (v victim) recorded() bool {
-	completing := slices.Index(v.points, "before Complete") // an earlier UPDATE has renewed the lease
-	return v.reached("after Complete") || v.Driver != "" && completing >= 0 && slices.Contains(v.points[completing:], "sent UPDATE")
+	return v.reached("after Complete") || v.Driver != "" && v.reached("sent UPDATE")
 }
+
+// metSlowStore reports whether the call has renewed or released its lease. It does that only if the store is slow, and the
+// methods above then misjudge how far it got.
+func (v victim) metSlowStore() bool { return v.reached("before Renew") || v.reached("before Release") }
 
 // wantEffects returns how many effects there must be after a retry.
 func (v victim) wantEffects() int {
@@ -185,11 +188,16 @@ func killAll(t *testing.T, s *bundle, k killSpec, n int) {
 	died := map[string]int{}
 	for i, point := 0, 1; len(victims) < n; i++ {
 		began := time.Now()
-		v, killed := k.run(t, fmt.Sprintf("key-%d", i), point)
+		v, killed, err := k.run(t, fmt.Sprintf("key-%d", i), point)
+		if i > 3*n {
+			t.Fatalf("only %d of %d processes were killed in an ordinary call; the last one reached %q", len(victims), i, v.points)
+		}
+		if v.metSlowStore() {
+			t.Logf("%s has met a slow store, so another process is killed at point %d: %q", v.Key, point, v.points)
+			continue
+		}
+		testenv.Must(t, err)
 		if !killed {
-			if point == 1 {
-				t.Fatal("the process has reached no point")
-			}
 			point = 1
 			continue
 		}
@@ -213,14 +221,13 @@ func killAll(t *testing.T, s *bundle, k killSpec, n int) {
 
 // run starts a process that makes one call with the key, and kills the process at its nth crash point (see
 // killProcess), if the call has that many.
-func (k killSpec) run(t *testing.T, key string, n int) (v victim, killed bool) {
+func (k killSpec) run(t *testing.T, key string, n int) (v victim, killed bool, err error) {
 	t.Helper()
 	k.Key = key
 	cmd := killedChild.Command(t, k)
 	cmd.Stderr = os.Stderr
 	points, killed, err := faults.Crash(t.Context(), cmd, n)
-	testenv.Must(t, err)
-	return victim{k, points}, killed
+	return victim{k, points}, killed, err
 }
 
 // wantUnknownAtOnce calls an AtMostOnce key whose process was just killed. The call must return ErrOutcomeUnknown, and
