@@ -12,7 +12,7 @@ type part struct {
 
 	// folders select the packages in and below them. A package belongs to the parts that name the nearest folder above it.
 	folders []string
-	// run and skip are the patterns of go test. They divide the tests of a folder that two parts name.
+	// run and skip are the patterns of go test. They divide the tests of a folder that several parts name.
 	run, skip string
 	// workspace is the folder of another go.work that has the packages; empty: that of the repository.
 	workspace string
@@ -43,9 +43,13 @@ var parts = []part{
 	},
 	{
 		name: "programs", servers: with(with(usualServers, "pgbouncer"), mongoServers...),
-		folders: []string{"integration/programs", "conformance/histories"}, skip: "^TestProgramsOnMongo$",
+		folders: []string{"integration/programs", "conformance/histories"}, skip: "^(TestProgramsOnMongo|TestRecoveryPrograms)$",
 	},
 	{name: "programs-mongo", servers: mongoServers, folders: []string{"integration/programs"}, run: "^TestProgramsOnMongo$"},
+	{
+		name: "programs-recovery", servers: with(usualServers, mongoServers...),
+		folders: []string{"integration/programs"}, run: "^TestRecoveryPrograms$",
+	},
 	{name: "compat", servers: with(usualServers, "mongo"), folders: []string{"integration/compat"}},
 	{name: "metrics", folders: []string{"examples/metrics"}, workspace: "examples/metrics"},
 }
