@@ -32,8 +32,8 @@ type task struct {
 	Name   string       `json:"name"`
 	Where  stores.Place `json:"where"`
 	Key    string       `json:"key"`
-	Ledger string       `json:"ledger"`  // a file with a line for each effect
-	KillAt killPoint    `json:"kill_at"` // if it is set, the leases of the child expire at once
+	Ledger string       `json:"ledger"` // a file with a line for each effect
+	KillAt killPoint    `json:"killAt"` // if it is set, the leases of the child expire at once
 }
 
 // tasks maps task names to their functions.
