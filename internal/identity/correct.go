@@ -172,7 +172,7 @@ func (c *jsonCorrector) correctStruct(v reflect.Value, doc jsonNode, at valueLoc
 	if !ok {
 		return doc, nil
 	}
-	if marshalMethod(t, true) != "" && slices.ContainsFunc(jsonFieldsOf(t), func(m jsonField) bool { return m.isData && m.jsonName == "" }) {
+	if marshalMethod(t, true) != "" && slices.ContainsFunc(jsonFieldsOf(t), func(m jsonField) bool { return m.mayHoldUserData && m.jsonName == "" }) {
 		// The type's marshal method has a pointer receiver, as that of big.Int does, and encoding/json has not called it because the
 		// value is not addressable.
 		return object, c.addUnencodedValue(object, "", v, at)
@@ -217,7 +217,7 @@ func (c *jsonCorrector) correctField(v reflect.Value, m *jsonField, object map[s
 	field := shape.Field(v, m.Index)
 	inner := at.child("."+m.Name, at.addressable || m.viaEmbeddedPointer)
 	switch {
-	case !m.isData || !field.IsValid():
+	case !m.mayHoldUserData || !field.IsValid():
 	case m.inJSON():
 		if doc, present := object[m.jsonName]; present {
 			object[m.jsonName], err = c.correctValue(field, doc, inner)

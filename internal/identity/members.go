@@ -28,7 +28,7 @@ type jsonField struct {
 	nameFromTag        bool         // jsonName comes from a json tag
 	shadowed           bool         // encoding/json leaves the field out, because another field has the same jsonName
 	viaEmbeddedPointer bool         // it belongs to an embedded pointer
-	isData             bool         // see [shape.DataFields]
+	mayHoldUserData    bool         // see [shape.DataFields]
 	declaringType      reflect.Type // the struct that declares it
 }
 
@@ -60,7 +60,7 @@ func flattenFields(t reflect.Type, outer []reflect.Type) []jsonField {
 		}
 		name := tagName(f)
 		m := jsonField{StructField: f, nameFromTag: name != "", declaringType: t}
-		m.isData = slices.ContainsFunc(shape.DataFields(t), func(data reflect.StructField) bool { return data.Name == f.Name })
+		m.mayHoldUserData = slices.ContainsFunc(shape.DataFields(t), func(data reflect.StructField) bool { return data.Name == f.Name })
 
 		switch embedded := shape.Deref(f.Type); {
 		case shape.Hidden(f):
@@ -113,7 +113,7 @@ var needsJSONCorrection = shape.Cached(func(t reflect.Type) bool {
 			return t.Kind() == reflect.Interface
 		}
 		return isProtobufAny(t) || marshalMethod(t, true) != "" ||
-			slices.ContainsFunc(jsonFieldsOf(t), func(m jsonField) bool { return m.isData && !m.inJSON() })
+			slices.ContainsFunc(jsonFieldsOf(t), func(m jsonField) bool { return m.mayHoldUserData && !m.inJSON() })
 	}, func(t reflect.Type) bool {
 		if t == timeType || t.Kind() == reflect.Pointer || t.Kind() == reflect.Interface {
 			return false
