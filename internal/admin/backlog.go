@@ -38,10 +38,10 @@ type Function struct {
 	DeadLetters     int        // the number of dead letters, not counting those whose failure is encrypted
 }
 
-// jobSummaries holds a [Function] for each operation and name.
-type jobSummaries map[[2]string]*Function
+// jobsByOperationAndName holds a [Function] for each operation and name.
+type jobsByOperationAndName map[[2]string]*Function
 
-func (all jobSummaries) add(r *driver.Record, found *Record) {
+func (all jobsByOperationAndName) add(r *driver.Record, found *Record) {
 	name := found.Function()
 	if name == "" || found.Status != Waiting && found.Status != Running && found.Status != Failed {
 		return
@@ -59,7 +59,7 @@ func (all jobSummaries) add(r *driver.Record, found *Record) {
 	}
 }
 
-func (all jobSummaries) sorted() []*Function {
+func (all jobsByOperationAndName) sorted() []*Function {
 	return slices.SortedFunc(maps.Values(all), func(a, b *Function) int {
 		return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Name, b.Name))
 	})

@@ -16,7 +16,7 @@ type Overview struct {
 	Scanned   int         // how many records were read
 	Partial   bool        // the store has more records than were read, and they may be older
 
-	jobs jobSummaries
+	jobs jobsByOperationAndName
 }
 
 // Overview counts the records, and returns those that are unknown, stuck, unfinished, damaged or running.
@@ -26,7 +26,7 @@ func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 	if err != nil {
 		return Overview{}, err
 	}
-	o := Overview{Counts: make(map[string]map[Status]int), jobs: make(jobSummaries)}
+	o := Overview{Counts: make(map[string]map[Status]int), jobs: make(jobsByOperationAndName)}
 	next, err := scanRecords(ctx, l, driver.ListParams{}, size, o.add)
 	if err != nil {
 		return Overview{}, err
