@@ -112,14 +112,14 @@ func (s connParams) behindPooler() bool {
 // parameterNeedingPgx returns the name of a security setting that lib/pq lacks, or "".
 func (s connParams) parameterNeedingPgx() string {
 	for _, name := range []string{"channel_binding", "require_auth", "sslpassword"} {
-		if valueDemandsFeature(s[name]) {
+		if isStricterThanPrefer(s[name]) {
 			return name
 		}
 	}
 	return ""
 }
 
-func valueDemandsFeature(value string) bool {
+func isStricterThanPrefer(value string) bool {
 	return value != "" && value != "prefer" && value != "disable"
 }
 
@@ -130,7 +130,7 @@ var clientTuningPattern = regexp.MustCompile(`^(pool_\w+|keepalives\w*|\w+_cache
 func (s connParams) withoutClientTuning() connParams {
 	kept := maps.Clone(s)
 	maps.DeleteFunc(kept, func(name, value string) bool {
-		return clientTuningPattern.MatchString(name) || (name == "channel_binding" || name == "gssencmode") && !valueDemandsFeature(value)
+		return clientTuningPattern.MatchString(name) || (name == "channel_binding" || name == "gssencmode") && !isStricterThanPrefer(value)
 	})
 	return kept
 }
