@@ -35,7 +35,7 @@ func BatchHandler[M any](
 		order.group = func(M) string { return "" }
 	}
 
-	key = serializeKeyFunc(key)
+	key = keyFuncWithMutex(key)
 	handle, err := Handler(op, name, key, fn, opts...)
 	if err != nil {
 		return nil, err
@@ -44,8 +44,8 @@ func BatchHandler[M any](
 	return b.handleAll, nil
 }
 
-// serializeKeyFunc returns a key function that may be called concurrently, although key may not.
-func serializeKeyFunc[M any](key idem.KeyFunc[M]) idem.KeyFunc[M] {
+// keyFuncWithMutex returns a key function that may be called concurrently, although key may not.
+func keyFuncWithMutex[M any](key idem.KeyFunc[M]) idem.KeyFunc[M] {
 	var mu sync.Mutex
 	return func(m M) (string, error) {
 		mu.Lock()
