@@ -27,11 +27,11 @@ func printJSON(w io.Writer, v any) error {
 	return err
 }
 
-// printableTable is a table whose cells cannot control the terminal. Any cell may come from a client or a server.
-type printableTable struct{ table.Writer }
+// terminalSafeTable is a table whose cells cannot control the terminal. Any cell may come from a client or a server.
+type terminalSafeTable struct{ table.Writer }
 
 // AppendRow implements [table.Writer].
-func (t printableTable) AppendRow(cells table.Row, configs ...table.RowConfig) {
+func (t terminalSafeTable) AppendRow(cells table.Row, configs ...table.RowConfig) {
 	printable := make(table.Row, len(cells))
 	for i, cell := range cells {
 		printable[i] = admin.Printable(fmt.Sprint(cell))
@@ -48,7 +48,7 @@ func newTable(w io.Writer) table.Writer {
 	style.Box.PaddingLeft, style.Box.PaddingRight = "", "  "
 	t.SetStyle(style)
 	t.SuppressTrailingSpaces() // otherwise the padding for one long cell would make every line wrap
-	return printableTable{t}
+	return terminalSafeTable{t}
 }
 
 // recordJSON is a record in the form that --json prints.

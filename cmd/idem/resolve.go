@@ -82,9 +82,9 @@ func addFlagHintToError(err error, r *admin.Record) error {
 
 // outcomeFlags are the flags that state the outcome of a key.
 type outcomeFlags struct {
-	succeeded string
-	failed    string
-	notRun    bool
+	resultJSON  string
+	failureText string
+	notRun      bool
 
 	status   int
 	headers  []string
@@ -95,8 +95,8 @@ type outcomeFlags struct {
 func addOutcomeFlags(cmd *cobra.Command) *outcomeFlags {
 	f := new(outcomeFlags)
 	flags := cmd.Flags()
-	flags.StringVar(&f.succeeded, "succeeded", "", "the function succeeded with this result, in JSON")
-	flags.StringVar(&f.failed, "failed", "", "the function failed with this text")
+	flags.StringVar(&f.resultJSON, "succeeded", "", "the function succeeded with this result, in JSON")
+	flags.StringVar(&f.failureText, "failed", "", "the function failed with this text")
 	flags.BoolVar(&f.notRun, "not-run", false, "the function had no effect; the next call runs it")
 	flags.IntVar(&f.status, "http-status", 0, "the HTTP request has a response with this status")
 	flags.StringArrayVar(&f.headers, "http-header", nil, `a header of that response, as "Name: value"; give the flag again for more`)
@@ -117,14 +117,14 @@ func (f *outcomeFlags) toFinding(cmd *cobra.Command) (finding admin.Finding, que
 	case given("http-header"), given("http-body"), given("http-body-file"):
 		return finding, "", errors.New("the headers and the body of a response need --http-status")
 	case given("succeeded"):
-		if finding, err = admin.FoundSuccess([]byte(f.succeeded)); err != nil {
+		if finding, err = admin.FoundSuccess([]byte(f.resultJSON)); err != nil {
 			return finding, "", fmt.Errorf("--succeeded: %w", err)
 		}
-		return finding, "Record that the function succeeded with " + admin.Printable(f.succeeded) + "?", nil
-	case given("failed") && f.failed == "":
+		return finding, "Record that the function succeeded with " + admin.Printable(f.resultJSON) + "?", nil
+	case given("failed") && f.failureText == "":
 		return finding, "", errors.New("--failed: write the text that callers get")
 	case given("failed"):
-		return admin.FoundFailure(f.failed), fmt.Sprintf("Record that the function failed with %q?", f.failed), nil
+		return admin.FoundFailure(f.failureText), fmt.Sprintf("Record that the function failed with %q?", f.failureText), nil
 	case !f.notRun:
 		return finding, "", errors.New("--not-run=false is not allowed: use --not-run, --succeeded or --failed")
 	}
