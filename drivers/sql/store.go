@@ -37,8 +37,8 @@ type Store struct {
 	config        config
 	maxOutcome    int // in bytes
 
-	hadFirstFormat   atomic.Pointer[bool]             // nil: not known yet
-	resumeIndexCheck atomic.Pointer[resumeIndexCheck] // nil until the index has been checked
+	hadFirstFormat    atomic.Pointer[bool]          // nil: not known yet
+	lastDueIndexCheck atomic.Pointer[dueIndexCheck] // nil until the index has been checked
 
 	clusterSyncSetting *sqlconn.Setting      // nil unless the server is a node of a cluster with several primaries
 	qualifiedStore     atomic.Pointer[Store] // a copy whose statements name the table with its schema; see searchpath.go
