@@ -14,6 +14,7 @@ import (
 // Parallel.
 type Harness struct {
 	// Open returns a driver with an empty store, whose data no other driver can see. It is required.
+	// If a slow store leaves a case undecided, the case calls Open again, and t.Name then ends with the number of the try.
 	Open func(t testing.TB) driver.Driver
 	// Peer returns another handle on the data of d, as another process would open it. It is required if the driver is
 	// Shared. Default: d itself.

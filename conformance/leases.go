@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"slices"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -63,11 +64,12 @@ func (s *suite) leaseEndsOnTime(ttl time.Duration) {
 func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, claim func() driver.ClaimResult) {
 	began := s.elapsed()
 	lastRefused := sent
+	var advanceTimes []time.Duration
 	for {
 		asked := s.elapsed()
 		switch res := claim(); res.Decision {
 		case driver.DecisionClaimed:
-			s.wantNoEarlyEnd(d, sent, lastRefused)
+			s.wantNoEarlyEnd(d, sent, lastRefused, totalStall(advanceTimes))
 			return
 		case while:
 			lastRefused = asked
@@ -77,16 +79,27 @@ func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, clai
 		default:
 			s.Fatalf("the claim returned %v, want %v until the key is free", res.Decision, while)
 		}
+
+		before := s.advanceTook
 		s.advance(d / 20)
+		advanceTimes = append(advanceTimes, s.advanceTook-before)
 	}
 }
 
+// totalStall returns the sum of the times by which equal calls were slower than the fastest of them.
+func totalStall(callTimes []time.Duration) (total time.Duration) {
+	for _, took := range callTimes {
+		total += took - slices.Min(callTimes)
+	}
+	return total
+}
+
 // wantNoEarlyEnd checks that a lease or retention of length d, which is over now, has not ended early. It began after sent,
-// and ended after lastRefused.
-func (s *suite) wantNoEarlyEnd(d, sent, lastRefused time.Duration) {
+// and ended after lastRefused. The store's clock may be ahead by advanceStall, the time for which Harness.Advance has stalled.
+func (s *suite) wantNoEarlyEnd(d, sent, lastRefused, advanceStall time.Duration) {
 	now := s.elapsed()
 	if now-sent < d {
-		mayBeOver := s.elapsedAtMost()-sent >= d
+		mayBeOver := now+advanceStall-sent >= d
 		if !mayBeOver || !s.tryAgain(stallTries) {
 			s.Errorf("the key was free after %v, want %v", now-sent, d)
 		}

@@ -152,6 +152,32 @@ func TestStallInAdvanceFailsNoCorrectDriver(t *testing.T) {
 	}
 }
 
+func TestEarlyEndWithoutAStallFailsInTheFirstTry(t *testing.T) {
+	t.Parallel()
+	for _, advanceTakes := range []time.Duration{0, 5 * time.Millisecond, time.Hour} {
+		var offset time.Duration
+		var shortened atomic.Bool
+		f := fault{
+			now: func() time.Time { return time.Now().Add(offset) },
+			claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+				if !shortened.Swap(true) {
+					p.Lease -= 50 * time.Millisecond
+				}
+				return next(p)
+			},
+			harness: func(h *Harness) {
+				h.Advance = func(_ testing.TB, d time.Duration) {
+					time.Sleep(min(d, advanceTakes))
+					offset += d - min(d, advanceTakes)
+				}
+			},
+		}
+		if !f.runCase(t, leaseCase).Failed() {
+			t.Errorf("%s passed with an Advance that takes up to %v", leaseCase, advanceTakes)
+		}
+	}
+}
+
 func TestEachTryHasItsOwnName(t *testing.T) {
 	t.Parallel()
 	var tables []string
