@@ -97,12 +97,13 @@ func (c *cutting) operation(t *testing.T, b *bundle) *idem.Operation {
 	return stores.Operation(t, "cuts", b.Store, c.guarantee, opts...)
 }
 
-// executeAndDrain calls the key. After a success, it waits until the outcome is stored: if the machine stalls for a whole
-// lease, the call returns first, and stores its outcome in the background.
+// executeAndDrain calls the key. After a slow success, it waits until the outcome is stored: if the machine stalls for a
+// whole lease, the call returns first, and stores its outcome in the background. A quick call must have stored it already.
 func (c *cutting) executeAndDrain(t *testing.T, b *bundle, op *idem.Operation, key string) (string, error) {
 	t.Helper()
+	began := time.Now()
 	value, err := idem.Execute(t.Context(), key, c.effect(b, key), idem.On(op))
-	if err != nil {
+	if err != nil || time.Since(began) < time.Second {
 		return value, err
 	}
 	if err := op.Drain(t.Context()); err != nil {
