@@ -109,7 +109,7 @@ func (s *suite) runConcurrently(n int, f func(i int)) {
 	wg.Wait()
 }
 
-// runStaggered does the same as parallel, but changes the order of the calls from round to round. In the first two rounds,
+// runStaggered is like runConcurrently, but changes the order of the calls from round to round. In the first two rounds,
 // all calls begin at the same time. Later, they begin one after the other, in both orders and with growing pauses.
 func (s *suite) runStaggered(round, n int, f func(i int)) {
 	s.runConcurrently(n, func(i int) {

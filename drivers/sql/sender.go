@@ -75,7 +75,7 @@ func (s executor) senderFor(ctx context.Context, id stmt.ID) (statementSender, e
 
 // txSender returns a sender for statements of the executor's transaction.
 func (s executor) txSender(statements sqlconn.Statements) statementSender {
-	if s.conn == nil { // the transaction belongs to the caller, so the client gets the caller's context
+	if s.conn == nil { // the caller owns the transaction, so the watchdog does not watch its statements
 		return statementSender{Statements: statements}
 	}
 	return statementSender{Statements: s.conn.InTransaction(statements)}

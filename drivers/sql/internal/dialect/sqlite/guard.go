@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// commitGuard uses SQLite's commit hook to reject every commit until Allow is called
+// commitGuard uses SQLite's commit hook to reject every commit until AllowCommit is called
 // (https://www.sqlite.org/c3ref/commit_hook.html). Without the hook, it uses [guardTriggers].
 type commitGuard struct {
 	isInstalled   bool
