@@ -4,6 +4,9 @@
 //	poison, err := middleware.PoisonQueueWithFilter(pub, "orders.dead", idemwatermill.IsDeadLetter)
 //	router.AddMiddleware(poison, once)
 //
+// Add Watermill's Retry middleware before both. Between them, it retries a dead letter, which
+// under AtMostOnce can then be acknowledged without reaching the poison queue.
+//
 // A message is marked as done after its handler has succeeded or, under AtMostOnce, if an earlier
 // run was interrupted. If the handler fails, the message is delivered again and the handler runs
 // again, except in the cases listed at the end. (Watermill's Deduplicator marks a message before
