@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261227071013-54e05baef71d
+require github.com/idem-go/idem v0.0.0-20261227125548-2a60f9179d1c
 
 require google.golang.org/protobuf v1.33.0
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/zstd
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261227071013-54e05baef71d
+	github.com/idem-go/idem v0.0.0-20261227125548-2a60f9179d1c
 	github.com/klauspost/compress v1.16.0
 )
 

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20261227071013-54e05baef71d
+	github.com/idem-go/idem v0.0.0-20261227125548-2a60f9179d1c
 )
 
 require (
