@@ -28,6 +28,7 @@ var (
 // parts lists the parts. The job test-all in .github/workflows/nightly.yml names them too.
 var parts = []part{
 	{name: "core", servers: with(usualServers, "pgbouncer"), folders: []string{"."}},
+	{name: "tools", folders: []string{"tools"}},
 	{name: "examples", servers: usualServers, folders: []string{"examples", "drivers/kv"}},
 	{name: "sql", servers: with(sqlServers, "redis"), folders: []string{"drivers/sql"}, skip: "Conform"},
 	{name: "sql-conformance", servers: sqlServers, folders: []string{"drivers/sql"}, run: "Conform"},
@@ -35,7 +36,8 @@ var parts = []part{
 		name: "drivers", servers: []string{"postgres", "pgbouncer", "redis", "redis-cluster", "redis-sentinel", "valkey"},
 		folders: []string{"drivers/pgx", "drivers/redis"},
 	},
-	{name: "mongo", servers: with(usualServers, mongoServers...), folders: []string{"drivers/mongo", "integration/mongodb", "cmd"}},
+	{name: "mongo", servers: with(usualServers, mongoServers...), folders: []string{"drivers/mongo", "cmd"}},
+	{name: "mongo-failovers", servers: mongoServers, folders: []string{"integration/mongodb"}},
 	{name: "transports", servers: with(usualServers, "rabbitmq"), folders: []string{"transports", "integration"}},
 	{
 		name: "outages", servers: with(with(usualServers, "redis-cluster", "redis-sentinel"), mongoServers...),
