@@ -12,8 +12,9 @@ import (
 
 // MessagePack returns the default codec. It encodes exported fields by name, in a compact form. It
 // understands the struct tags of vmihailenco/msgpack, such as `msgpack:"name,omitempty"`, and calls
-// the methods of types that encode themselves. If the exported fields of a struct lack some of its
-// data, it also calls the methods for JSON or gob.
+// the methods of types that encode themselves as MessagePack, binary or text. If the exported
+// fields of a struct lack some of its data, it also calls the methods for JSON or gob. So an
+// unexported field is kept if one of these methods encodes it, and its counterpart decodes it.
 //
 // What is stored comes back unchanged: nil slices and maps stay different from empty ones, and a
 // time keeps its instant, its offset and the abbreviation of its time zone.
