@@ -51,6 +51,9 @@
 // A call whose context ends returns at once, unless its function is still running or it has joined a transaction. The
 // wait for a free connection of the pool ends only with the context, also while new connections hang.
 //
+// A cancelled call keeps its connection until its statement has ended or the store has stopped it. While the table is
+// locked, that takes about a second, so allow for these connections in the size of the pool.
+//
 // The statements of an ExactlyOnce function, and of the nested calls in its transaction, have no timeout but that of
 // the context. Only the statement that enqueues a job times out by itself, after a minute; on a lib/pq pool that the
 // program has opened, it does so only if the call has a deadline. If a connection hangs, lib/pq keeps waiting after the
