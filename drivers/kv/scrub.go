@@ -18,7 +18,7 @@ func (s *Store) scrubNextKeys(ctx context.Context) error {
 		visit  func(ctx context.Context, key string) error
 	}{
 		{unfinishedFolder, pageSize, s.scrubUnfinishedEntry},
-		{recordFolder, maxConcurrentVisits, s.scrubRecord},
+		{recordFolder, maxConcurrentVisits, s.restoreIndexEntries},
 		{stepLinkFolder, maxConcurrentVisits, s.scrubStepLink},
 	} {
 		keys, err := s.nextKeysToScrub(ctx, round.folder, round.keys)
@@ -70,8 +70,8 @@ func (s *Store) scrubUnfinishedEntry(ctx context.Context, key string) error {
 	return err
 }
 
-// scrubRecord writes a record again if it may lack its entries, which gives it new ones.
-func (s *Store) scrubRecord(ctx context.Context, key string) error {
+// restoreIndexEntries writes a record again if it may lack its entries, which gives it new ones.
+func (s *Store) restoreIndexEntries(ctx context.Context, key string) error {
 	id, ok := parseID(strings.TrimPrefix(key, recordFolder))
 	if !ok {
 		return nil
