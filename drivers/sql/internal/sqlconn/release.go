@@ -52,7 +52,7 @@ func (c *Conn) abortWith(cause error, closeConn func()) {
 
 // freeSlot releases the connection's slot in the pool's queue. Further calls do nothing.
 func (c *Conn) freeSlot() {
-	if c.hasSlot.Swap(false) {
+	if c.holdsPoolQueueSlot.Swap(false) {
 		c.pool.queue.releaseSlot()
 	}
 }
