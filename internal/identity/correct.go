@@ -51,8 +51,8 @@ func (p valueLocation) cannotCompareError(why error) error {
 		"give its type a method MarshalText, leave it out with the tag `json:\"-\"`, or use WithFingerprintBytes", p.path, why)
 }
 
-// correctRequest returns the corrected form of data, which is the JSON of v or of the given fields of it.
-func (c *jsonCorrector) correctRequest(v reflect.Value, data []byte, fields []string) (jsonNode, error) {
+// normalizeRequestJSON returns the corrected form of data, which is the JSON of v or of the given fields of it.
+func (c *jsonCorrector) normalizeRequestJSON(v reflect.Value, data []byte, fields []string) (jsonNode, error) {
 	doc, err := decodeJSON(data)
 	if err != nil {
 		return nil, err

@@ -62,7 +62,7 @@ func Fingerprint(secret []byte, request any, fields ...string) (Fingerprints, er
 	}
 
 	var c jsonCorrector
-	corrected, err := c.correctRequest(reflect.ValueOf(request), doc, fields)
+	corrected, err := c.normalizeRequestJSON(reflect.ValueOf(request), doc, fields)
 	if err != nil {
 		return Fingerprints{}, err
 	}
