@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// noLockWaitLimit is the time limit for a call that must not wait for a lock. Even a slow server answers sooner, and the default
+// nonBlockingCallLimit is the time limit for a call that must not wait for a lock. Even a slow server answers sooner, and the default
 // lock timeouts of all databases are longer.
-const noLockWaitLimit = 2 * time.Second
+const nonBlockingCallLimit = 2 * time.Second
 
 // wantNoLockWait checks that call does not wait for a lock. It tries several times, because a call can also be slow on
 // a busy machine.
@@ -19,7 +19,7 @@ func (s *suite) wantNoLockWait(what string, call func()) {
 	for range 5 {
 		sent := time.Now()
 		call()
-		if took = time.Since(sent); took <= noLockWaitLimit {
+		if took = time.Since(sent); took <= nonBlockingCallLimit {
 			return
 		}
 	}
@@ -29,7 +29,7 @@ func (s *suite) wantNoLockWait(what string, call func()) {
 // hangTimeout returns the time limit for a call that could wait for ever. In a synctest bubble, a short limit is enough.
 func (s *suite) hangTimeout() time.Duration {
 	if s.h.Bubble {
-		return 2 * noLockWaitLimit
+		return 2 * nonBlockingCallLimit
 	}
 	return longDuration
 }
