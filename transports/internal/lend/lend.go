@@ -41,17 +41,17 @@ func (c *Context) Outlive(ctx context.Context) context.Context {
 	case !c.IsIn(ctx):
 		return ctx
 	}
-	return afterRunContext{Context: c.callerCtx, handlerCtx: context.WithoutCancel(ctx), runCtx: context.WithoutCancel(c)}
+	return contextWithHandlerValues{Context: c.callerCtx, handlerCtx: context.WithoutCancel(ctx), runCtx: context.WithoutCancel(c)}
 }
 
-type afterRunContext struct {
+type contextWithHandlerValues struct {
 	context.Context //nolint:containedctx // it is a context itself
 
-	handlerCtx, runCtx context.Context //nolint:containedctx // afterRunContext looks up values in both
+	handlerCtx, runCtx context.Context //nolint:containedctx // contextWithHandlerValues looks up values in both
 }
 
 // Value returns the caller's value, unless the handler has set another. All values that a run adds are comparable.
-func (o afterRunContext) Value(key any) any {
+func (o contextWithHandlerValues) Value(key any) any {
 	value := o.handlerCtx.Value(key)
 	if reflect.ValueOf(value).Comparable() && value == o.runCtx.Value(key) {
 		return o.Context.Value(key)
