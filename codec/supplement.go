@@ -64,9 +64,9 @@ func supplementOf(t reflect.Type) (found *supplement, decodes bool) {
 	return found, false
 }
 
-// keepsItself reports whether the struct t has a [supplement] that can be decoded and that covers all its fields, including those
+// marshalsAllFields reports whether the struct t has a [supplement] that can be decoded and that covers all its fields, including those
 // of types that cannot be stored.
-func keepsItself(t reflect.Type) bool {
+func marshalsAllFields(t reflect.Type) bool {
 	s, decodes := supplementOf(t)
 	return decodes && (t.NumField() == 1 || !shape.Promoted(t, s.writerName))
 }
