@@ -139,7 +139,7 @@ func (s executor) insertClaim(ctx context.Context, p *driver.ClaimParams, a *row
 	var now int64
 	switch {
 	case s.tx != nil && s.dialect.TxClaimReturnsRecord:
-		site := cmp.Or(s.claimTable, new(claimTable))
+		site := cmp.Or(s.tableOfClaim, new(tableOfClaim))
 		now, existing, err = s.readStatusAndRecord(ctx, stmt.ClaimInTx, a, &site.schema, &site.searchPath, &site.hasRowSecurity)
 		if existing != nil && !recordDecidesClaim(existing, p) {
 			// Taking the key over needs the key's lock, and only readAfterNoOpWrite tells whether this transaction holds that lock.

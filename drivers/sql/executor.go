@@ -19,9 +19,9 @@ type executor struct {
 	tx         NativeTx      // nil outside a transaction
 	conn       *sqlconn.Conn // the connection of a sweep or of an ownedTx, even before BEGIN; otherwise nil
 
-	claimTable        *claimTable // if not nil, a claim stores here which table it used
-	tableSchema       string      // if set, statements qualify the table with this schema; only in a transaction
-	scheduledJobCount int64       // how many times the function of tx has called Schedule; set before the completion
+	tableOfClaim      *tableOfClaim // if not nil, a claim stores here which table it used
+	tableSchema       string        // if set, statements qualify the table with this schema; only in a transaction
+	scheduledJobCount int64         // how many times the function of tx has called Schedule; set before the completion
 }
 
 // exec runs a statement that returns no rows.

@@ -103,7 +103,7 @@ func (s executor) runInSavepoint(
 		}
 		err = s.rollbackFailedFunction(detached, inner, name, p, err)
 	}()
-	s.claimTable = new(claimTable)
+	s.tableOfClaim = new(tableOfClaim)
 	if res.Claim, err = s.claim(ctx, p, a, nil); err != nil {
 		return driver.TransactResult{}, s.wrapError("join", s.wrapConflict(err))
 	}

@@ -65,7 +65,7 @@ func (o *ownedTx) tryReplayBeforeBegin(ctx context.Context, p *driver.ClaimParam
 // it resets the streak: a hook at BEGIN may set a search_path, or a variable that row-level security uses.
 func (o *ownedTx) updateReplayStreak(d driver.Decision) {
 	qualified := o.qualifiedStore.Load()
-	if o.dialect.SearchPath != nil && (qualified == nil || qualified.schema != string(o.claimTable.schema) || o.claimTable.hasRowSecurity) {
+	if o.dialect.SearchPath != nil && (qualified == nil || qualified.schema != string(o.tableOfClaim.schema) || o.tableOfClaim.hasRowSecurity) {
 		o.txReplayStreak.reset()
 		return
 	}

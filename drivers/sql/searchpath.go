@@ -52,8 +52,8 @@ func (s *Store) initQualifiedStore(ctx context.Context) error {
 // isSafeInTemplate reports whether name can be inserted into the template of a statement without escaping.
 func isSafeInTemplate(name string) bool { return !strings.ContainsAny(name, `:{'\`) }
 
-// claimTable identifies the table in which a transaction has claimed its key. Its fields are nil if the table is not known.
-type claimTable struct {
+// tableOfClaim identifies the table in which a transaction has claimed its key. Its fields are nil if the table is not known.
+type tableOfClaim struct {
 	schema     []byte // the schema of the table, quoted if necessary
 	searchPath []byte // the schemas of the search_path at that time, as an array
 
@@ -100,10 +100,10 @@ func (s executor) locateTableAndRead(ctx context.Context, p *driver.ClaimParams,
 
 // forClaimTable returns the executor with statements for the table that has the claim. If that is not known, it returns false.
 func (s executor) forClaimTable() (executor, bool) {
-	if s.claimTable == nil || s.claimTable.schema == nil {
+	if s.tableOfClaim == nil || s.tableOfClaim.schema == nil {
 		return s, false
 	}
-	if qualified, ok := s.forQualifiedStore(); ok && qualified.schema == string(s.claimTable.schema) {
+	if qualified, ok := s.forQualifiedStore(); ok && qualified.schema == string(s.tableOfClaim.schema) {
 		return qualified, true
 	}
 	return s, true
@@ -129,14 +129,14 @@ func (s executor) completeInClaimTable(ctx context.Context, c *driver.CompletePa
 // have set the path of a tenant.
 func (s executor) forOriginalSearchPath(ctx context.Context, t *txContext) (executor, error) {
 	qualified, hasQualified := s.forQualifiedStore()
-	if t.begunBy == nil || t.begunBy.claimTable.schema == nil {
+	if t.begunBy == nil || t.begunBy.tableOfClaim.schema == nil {
 		if s.tenantRouting.Varies() {
 			return s, nil
 		}
 		return qualified, nil
 	}
 
-	site := t.begunBy.claimTable
+	site := t.begunBy.tableOfClaim
 	schema := string(site.schema)
 	switch {
 	case hasQualified && qualified.searchPath == string(site.searchPath):

@@ -61,7 +61,7 @@ const (
 
 	// ClaimInTx replaces Claim in a transaction. It locks the key without waiting. If it creates no record, ReadInTx returns
 	// RecordExists and the committed record, or LockedElsewhere. If Dialect.TxClaimReturnsRecord is set, ClaimInTx also returns the
-	// record that exists, even if it has not got the lock, and the columns of a claimTable; see searchpath.go.
+	// record that exists, even if it has not got the lock, and the columns of a tableOfClaim; see searchpath.go.
 	ClaimInTx
 	ReadInTx
 	// CompleteOrFail is Complete, but fails if it changes no record. Only PostgreSQL has it.
