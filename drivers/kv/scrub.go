@@ -70,7 +70,7 @@ func (s *Store) scrubUnfinishedEntry(ctx context.Context, key string) error {
 	return err
 }
 
-// restoreIndexEntries writes a record again if it may lack its entries, which gives it new ones.
+// restoreIndexEntries rewrites a record whose index entries may be missing, because each write creates new entries.
 func (s *Store) restoreIndexEntries(ctx context.Context, key string) error {
 	id, ok := parseID(strings.TrimPrefix(key, recordFolder))
 	if !ok {

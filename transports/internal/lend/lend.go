@@ -44,6 +44,7 @@ func (c *Context) Outlive(ctx context.Context) context.Context {
 	return contextWithHandlerValues{Context: c.callerCtx, handlerCtx: context.WithoutCancel(ctx), runCtx: context.WithoutCancel(c)}
 }
 
+// contextWithHandlerValues is the caller's context with the values that the handler has added, but without those of the run.
 type contextWithHandlerValues struct {
 	context.Context //nolint:containedctx // it is a context itself
 
