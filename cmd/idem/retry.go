@@ -19,8 +19,8 @@ func retryCommand() *cobra.Command {
 		Long: `retry makes a waiting job of idem.Later due now. With --function, it does that for all waiting jobs of one job
 handler. A process of your program then runs them, in Operation.Resume.
 
-With the key of a dead letter, retry lets that job wait again. The program must have kept its input, with
-idem.WithDeadLetterInput.
+With the key of a dead letter, retry lets that job wait again. The program must have kept its input: an operation
+from idem.New does, and one from idem.NewOperation needs idem.WithDeadLetterInput.
 
 An event often has the key of its request. retry passes over records that are not jobs of idem.Later.
 
