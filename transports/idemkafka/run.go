@@ -29,7 +29,8 @@ type consumer struct {
 // Run handles the records that the client fetches, and commits the offsets of those that are
 // done. It handles the records of a partition one after the other, and different partitions at
 // the same time. If handle returns DeadLetter, Run passes the record to the function dead, and
-// retries that call until it returns nil.
+// retries that call until it returns nil. After a crash, dead can get the same record again, so
+// deduplicate by topic, partition and offset.
 //
 // Run returns nil when ctx ends or the client is closed. If a partition cannot be fetched or an
 // offset cannot be committed, Run handles the fetched records of the other partitions and returns

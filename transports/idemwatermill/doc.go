@@ -5,7 +5,8 @@
 //	router.AddMiddleware(poison, once)
 //
 // Add Watermill's Retry middleware before both. Between them, it retries a dead letter, which
-// under AtMostOnce can then be acknowledged without reaching the poison queue.
+// under AtMostOnce can then be acknowledged without reaching the poison queue. Add Recoverer
+// after both, so that a panic counts as a failure of the handler.
 //
 // A message is marked as done after its handler has succeeded or, under AtMostOnce, if an earlier
 // run was interrupted. If the handler fails, the message is delivered again and the handler runs
