@@ -13,7 +13,7 @@
 // need something that the driver does not have.
 //
 // If a slow request or a stall has kept a case from seeing when a lease or record ends, the case runs again with a new
-// driver from [Harness.Open].
+// driver from [Harness.Open]. If that happens in each try, the case passes, and logs that it was inconclusive.
 //
 // go test -conformance.report=$PWD/conformance.md writes a table of all cases and their results; see [Harness.Report].
 // The file testdata/mutants.txt lists the mistakes that the suite is known to find, each with the cases that fail.

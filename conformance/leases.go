@@ -64,12 +64,13 @@ func (s *suite) leaseEndsOnTime(ttl time.Duration) {
 func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, claim func() driver.ClaimResult) {
 	began := s.elapsed()
 	lastRefused := sent
+	earlierAdvanceTime := s.advanceTook // any of it may have been a stall
 	var advanceTimes []time.Duration
 	for {
 		asked := s.elapsed()
 		switch res := claim(); res.Decision {
 		case driver.DecisionClaimed:
-			s.wantNoEarlyEnd(d, sent, lastRefused, totalStall(advanceTimes))
+			s.wantNoEarlyEnd(d, sent, lastRefused, earlierAdvanceTime+totalStall(advanceTimes))
 			return
 		case while:
 			lastRefused = asked
@@ -86,8 +87,12 @@ func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, clai
 	}
 }
 
-// totalStall returns the sum of the times by which equal calls were slower than the fastest of them.
+// totalStall returns the sum of the times by which equal calls were slower than the fastest of them. A single call counts
+// whole, because it cannot be compared.
 func totalStall(callTimes []time.Duration) (total time.Duration) {
+	if len(callTimes) == 1 {
+		return callTimes[0]
+	}
 	for _, took := range callTimes {
 		total += took - slices.Min(callTimes)
 	}
@@ -108,7 +113,7 @@ func (s *suite) wantNoEarlyEnd(d, sent, lastRefused, advanceStall time.Duration)
 
 	// A delay at its beginning or its end makes a lease seem longer than it was.
 	if delay := max(time.Duration(s.slowestCallNanos.Load()), now-lastRefused); delay > d/10 {
-		s.tryAgain(stallTries)
+		s.tryAgainAfterDelay()
 	}
 }
 

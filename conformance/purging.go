@@ -90,7 +90,7 @@ func purgeWaitsForFenceMemory(s *suite) {
 	p := atLeastOnceClaim(longDuration)
 	keptUntil := s.elapsed() + p.Lease + driver.FenceMemory
 	s.wantGranted(p)
-	s.waitForExpiry(p.Lease)
+	s.advance(p.Lease) // waitForExpiry would add the clock skew, and so go beyond keptUntil
 	s.advanceToEndOfFenceMemory()
 	s.purge(100)
 	if res := s.wantGranted(withNewToken(p)); !res.TookOver || res.Attempt != 2 {

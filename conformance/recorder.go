@@ -19,7 +19,8 @@ type recorder struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	try int // counts the runs of the case, from 1
+	try          int  // counts the runs of the case, from 1
+	inconclusive bool // a delay may have hidden a fault, and no try is left
 
 	mu       sync.Mutex
 	lines    []string

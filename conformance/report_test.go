@@ -23,7 +23,7 @@ func TestParsedMatrixIsTheSame(t *testing.T) {
 		t.Errorf("line %d was\n%s\nand is now\n%s", line, was, is)
 	}
 	if len(parseResultTable("# Another text\n\n| a | table |\n")) != 0 {
-		t.Error("parseMatrix found a column in a text without cases")
+		t.Error("parseResultTable found a column in a text without cases")
 	}
 }
 

@@ -141,5 +141,7 @@ func (c testCase) report(t testing.TB, knownFailures map[string]string, r *recor
 		t.Skipf("%s", r.text())
 	case known:
 		t.Errorf("this case does not fail: remove it from KnownFailures (%s)", reason)
+	case r.inconclusive:
+		t.Logf("inconclusive because of a stall: in each of %d tries, a delay may have hidden a lease or retention that ends early", r.try)
 	}
 }

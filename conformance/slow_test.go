@@ -131,24 +131,60 @@ func TestStallHidesNoLeaseThatBeginsBeforeTheWait(t *testing.T) {
 	}
 }
 
-func TestStallInAdvanceFailsNoCorrectDriver(t *testing.T) {
-	t.Parallel()
-	var offset time.Duration
-	stalls := 1
-	f := fault{
-		now: func() time.Time { return time.Now().Add(offset) },
+// stallingInAdvance returns a correct driver whose harness stalls in one call of Advance. The calls count from 1.
+func stallingInAdvance(stalledCall int64, stall time.Duration) fault {
+	var offset, calls atomic.Int64
+	return fault{
+		now: func() time.Time { return time.Now().Add(time.Duration(offset.Load())) },
 		harness: func(h *Harness) {
 			h.Advance = func(_ testing.TB, d time.Duration) {
-				offset += d
-				if stalls > 0 {
-					stalls--
-					time.Sleep(100 * time.Millisecond)
+				offset.Add(int64(d))
+				if calls.Add(1) == stalledCall {
+					time.Sleep(stall)
 				}
 			}
 		},
 	}
-	if r := f.runCase(t, leaseCase); r.Failed() {
-		t.Errorf("%s failed:\n%s", leaseCase, r.text())
+}
+
+func TestStallInAdvanceFailsNoCorrectDriver(t *testing.T) {
+	t.Parallel()
+	for _, c := range allCases() {
+		if group, _, _ := strings.Cut(c.name, "/"); !slices.Contains([]string{"leases", "expiry", "guards", "purging"}, group) {
+			continue
+		}
+		for _, stall := range []time.Duration{100 * time.Millisecond, 290 * time.Millisecond, 2 * time.Second} {
+			for call := int64(1); call <= 2; call++ {
+				if r := c.execute(t, stallingInAdvance(call, stall).harnessFor(true)); r.Failed() {
+					t.Errorf("%s failed after a stall of %v in call %d of Advance:\n%s", c.name, stall, call, r.text())
+				}
+			}
+		}
+	}
+}
+
+func TestClockSkewHidesNoEarlyDeletion(t *testing.T) {
+	t.Parallel()
+	for _, skew := range []time.Duration{time.Second, 10 * time.Second, 17 * time.Second} {
+		for memory, wantFailed := range map[time.Duration]bool{
+			driver.FenceMemory - skew - time.Second: true,
+			driver.FenceMemory:                      false,
+		} {
+			f := purgingAfter(memory, 0)
+			f.caps = func(c *driver.Capabilities) { c.ApplicationClock, c.MaxClockSkew = true, skew }
+			if r := f.runCase(t, purgeCase); r.Failed() != wantFailed {
+				t.Errorf("skew %v, deletion after %v: got Failed %v and %q, want %v", skew, memory, r.Failed(), r.text(), wantFailed)
+			}
+		}
+	}
+}
+
+func TestCaseThatIsDelayedInEachTryIsInconclusive(t *testing.T) {
+	t.Parallel()
+	for delay, want := range map[time.Duration]bool{0: false, 200 * time.Millisecond: true} {
+		if r := (fault{}).slowedBy(delay).runCase(t, leaseCase); r.Failed() || r.inconclusive != want {
+			t.Errorf("delay %v: got Failed %v and inconclusive %v, want false and %v", delay, r.Failed(), r.inconclusive, want)
+		}
 	}
 }
 

@@ -23,6 +23,12 @@ func (s *suite) tryAgain(tries int) bool {
 	return s.wantsAnotherTry
 }
 
+// tryAgainAfterDelay asks for another try, because a delay may have hidden a fault. If no try is left, the case passes, and its
+// log says that it was inconclusive.
+func (s *suite) tryAgainAfterDelay() {
+	s.inconclusive = !s.tryAgain(stallTries)
+}
+
 // advanceToEndOfFenceMemory moves the clock by a little less than FenceMemory. It leaves a second for the next requests,
 // and twice as much in each try after the first stallTries.
 func (s *suite) advanceToEndOfFenceMemory() {

@@ -71,7 +71,7 @@ func leaseStartsAfterLockWait(s *suite) {
 		s.Errorf("only %v are left of the lease, want at least %v: it began before the wait", left, least)
 	}
 	if delay := s.elapsed() - over; delay > (over-began)/2 { // the delay may have hidden a lease that is too short
-		s.tryAgain(stallTries)
+		s.tryAgainAfterDelay()
 	}
 }
 
