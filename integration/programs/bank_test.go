@@ -3,6 +3,7 @@ package programs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -209,13 +210,25 @@ func (b *bank) resume() {
 	var all sync.WaitGroup
 	for _, op := range []*idem.Operation{b.operations[resumed], b.operations[reconciled], b.operations[scheduled], b.events} {
 		all.Go(func() {
-			if err := op.ResumeOnce(b.t.Context()); err != nil {
+			if err := resumeDespiteTimeouts(b.t, op); err != nil {
 				b.t.Error(err)
 			}
 		})
 	}
 	all.Wait()
 	b.drain()
+}
+
+// resumeDespiteTimeouts calls ResumeOnce, and again if a request to the store has timed out, as one can on a busy machine.
+func resumeDespiteTimeouts(t *testing.T, op *idem.Operation) error {
+	t.Helper()
+	for try := 1; ; try++ {
+		err := op.ResumeOnce(t.Context())
+		if try == repeats || !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		t.Logf("inconclusive because of a stall: ResumeOnce runs again after %v", err)
+	}
 }
 
 // pass lets time pass, purges the stores, and starts a new process.

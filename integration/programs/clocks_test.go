@@ -1,11 +1,11 @@
 package programs
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha1"
 	"database/sql"
 	sqldriver "database/sql/driver"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -124,10 +124,16 @@ type redisAhead struct {
 	names   sync.Map // from the SHA-1 of a script to that of the rewritten one
 }
 
+// Do sends the commands in one pipeline, as a real client does.
 func (r *redisAhead) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
-	replies := make([]idemredis.Reply, len(commands))
+	pipeline := make([]rueidis.Completed, len(commands))
 	for i, c := range commands {
-		replies[i].Value, replies[i].Err = r.do(ctx, slices.Clone(c))
+		pipeline[i] = r.client.B().Arbitrary(r.rewriteCommand(c)...).Build()
+	}
+
+	replies := make([]idemredis.Reply, len(commands))
+	for i, result := range r.client.DoMulti(ctx, pipeline...) {
+		replies[i].Value, replies[i].Err = result.ToAny()
 	}
 	return replies
 }
@@ -136,19 +142,20 @@ func (*redisAhead) Nodes(context.Context) (map[string]idemredis.Client, error) {
 	return map[string]idemredis.Client{}, nil
 }
 
-func (r *redisAhead) do(ctx context.Context, c idemredis.Command) (any, error) {
+// rewriteCommand returns a copy of c that runs the rewritten script.
+func (r *redisAhead) rewriteCommand(c idemredis.Command) idemredis.Command {
 	nameOf := func(script string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(script))) }
+	c = slices.Clone(c)
 	switch c[0] {
 	case "EVAL":
 		rewritten := r.rewrite.Replace(c[1])
 		r.names.Store(nameOf(c[1]), nameOf(rewritten))
 		c[1] = rewritten
 	case "EVALSHA":
-		name, ok := r.names.Load(c[1])
-		if !ok {
-			return nil, errors.New("NOSCRIPT send the text")
-		}
-		c[1] = name.(string)
+		// The server may know the original script. It answers an unknown name with NOSCRIPT, and the driver then sends the text.
+		name, _ := r.names.Load(c[1])
+		rewrittenName, _ := name.(string)
+		c[1] = cmp.Or(rewrittenName, nameOf("no such script"))
 	}
-	return r.client.Do(ctx, r.client.B().Arbitrary(c...).Build()).ToAny()
+	return c
 }
