@@ -2,7 +2,6 @@ package programs
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"strconv"
@@ -117,9 +116,9 @@ func (w *world) checkFollowUps(ctx context.Context) (violation string, err error
 			stands := !u.inTransaction || committed[name] > 0
 			switch {
 			case u.runs > 0 && !stands:
-				return fmt.Sprintf("%s (%s) has run, but its transaction was not committed", name, u.by), nil
+				return safetyViolationf("%s (%s) has run, but its transaction was not committed", name, u.by), nil
 			case u.runs > 1 && u.by == afterCommit:
-				return fmt.Sprintf("%s (%s) has run %d times", name, u.by, u.runs), nil
+				return safetyViolationf("%s (%s) has run %d times", name, u.by, u.runs), nil
 			case u.runs == 0 && stands && u.accepted:
 				missing = name + " was stored with Later, and has never run"
 			}

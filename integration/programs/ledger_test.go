@@ -165,7 +165,7 @@ func (l *ledger) violation(operations []operation, committed map[string]int) str
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.wrong != "" {
-		return l.wrong
+		return safetyViolationf("%s", l.wrong)
 	}
 	effects, ofCalls := make(map[subject]int), make(map[*action]int)
 	for id, r := range l.runs {
@@ -181,10 +181,10 @@ func (l *ledger) violation(operations []operation, committed map[string]int) str
 	for _, id := range l.told {
 		r := l.runs[id]
 		if r == nil {
-			return fmt.Sprintf("a caller got the result %q, which no run has returned", id)
+			return safetyViolationf("a caller got the result %q, which no run has returned", id)
 		}
 		if r.promised && !r.effect && committed[id] == 0 {
-			return fmt.Sprintf("a caller got the result of %s of %v, whose effect did not happen", id, r.of)
+			return safetyViolationf("a caller got the result of %s of %v, whose effect did not happen", id, r.of)
 		}
 	}
 	for s, n := range effects {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -142,25 +143,32 @@ func (s *store) check(t *testing.T) {
 	}
 }
 
+const safetyPrefix = "no stall excuses this: "
+
+// safetyViolationf describes a violation of a rule that holds even if leases expire and requests time out.
+func safetyViolationf(format string, args ...any) string {
+	return safetyPrefix + fmt.Sprintf(format, args...)
+}
+
 var programs atomic.Int64
 
 // run runs a program. If the program breaks a rule while the machine or the store is stalled, the
 // program is run again, and the violation counts only if no run passes. It is also run again, once, if it runs
 // out of time: MongoDB can keep the transaction of a broken connection for longer than a program may take.
-// Each such violation is logged, and counted by check.
+// Each such violation is logged, and counted by check and by tools/summary. A [safetyViolationf] always counts.
 func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (violation string) {
 	t.Helper()
 	for try := range repeats {
 		began := time.Now()
 		violation = s.runOnce(t, p, seed, left)
 		outOfTime := try == 0 && time.Since(began) >= programTime
-		if violation == "" || !outOfTime && !s.stalledSince(began) {
+		if violation == "" || strings.HasPrefix(violation, safetyPrefix) || !outOfTime && !s.stalledSince(began) {
 			return violation
 		}
 		if try == 0 {
 			s.repeatedPrograms.Add(1)
 		}
-		t.Logf("seed %d has met a stall or run out of time, and runs again: %s", seed, violation)
+		t.Logf("inconclusive because of a stall: seed %d runs again after: %s", seed, violation)
 	}
 	return fmt.Sprintf("%s\n(in all %d runs, but the machine or the store was stalled in each)", violation, repeats)
 }

@@ -1,6 +1,6 @@
 // Command summary reads the events of `go test -json`. It prints why tests were skipped, with one line for each reason,
-// and then how many tests passed, failed and were skipped. With -complete, it fails if a test was skipped for lack of a
-// server or a program.
+// how many checks a stall has left inconclusive, and then how many tests passed, failed and were skipped. With -complete,
+// it fails if a test was skipped for lack of a server or a program.
 package main
 
 import (
@@ -33,11 +33,15 @@ func main() {
 // summary counts tests and subtests.
 type summary struct {
 	passed, failed, skipped int
+	inconclusive            int // how many log lines begin with stallPrefix
 
 	reasons map[string]int // how many tests were skipped for each reason
 }
 
 // reason matches a line that contains the reason, such as "    file_test.go:12: the reason".
+// stallPrefix begins the line that a test logs if a stall of the machine or of a server has left a check without a result.
+const stallPrefix = "inconclusive because of a stall: "
+
 var reason = regexp.MustCompile(`^ +\w+\.go:\d+: (.*)`)
 
 // read counts the events. A package that fails without a failed test, for example because it does not compile, counts
@@ -58,6 +62,9 @@ func read(from io.Reader) (summary, error) {
 		}
 		if m := reason.FindStringSubmatch(e.Output); m != nil {
 			said[e.test] = m[1]
+			if strings.HasPrefix(m[1], stallPrefix) {
+				s.inconclusive++
+			}
 		}
 
 		switch isTest := e.Test != ""; {
@@ -91,6 +98,9 @@ func (s summary) String() string {
 	}
 	for _, why := range slices.Sorted(maps.Keys(s.reasons)) {
 		fmt.Fprintf(&text, "%5d  %s\n", s.reasons[why], why)
+	}
+	if s.inconclusive > 0 {
+		fmt.Fprintf(&text, "\nChecks that a stall has left inconclusive: %d. With -v, their tests log why.\n", s.inconclusive)
 	}
 	fmt.Fprintf(&text, "\n%d passed, %d failed, %d skipped\n", s.passed, s.failed, s.skipped)
 	return text.String()

@@ -36,3 +36,17 @@ func TestSkipForLackOfAServerIsToldFromOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestStallInATestThatPassesIsCounted(t *testing.T) {
+	t.Parallel()
+
+	s, err := read(strings.NewReader(`
+		{"Action":"output","Package":"good","Test":"TestA","Output":"    a_test.go:7: inconclusive because of a stall: seed 3\n"}
+		{"Action":"output","Package":"good","Test":"TestA","Output":"    a_test.go:9: 500 payouts\n"}
+		{"Action":"pass","Package":"good","Test":"TestA"}`))
+	testenv.Must(t, err)
+
+	if got, want := s.String(), "inconclusive: 1."; !strings.Contains(got, want) {
+		t.Errorf("got %q, want it to contain %q", got, want)
+	}
+}
