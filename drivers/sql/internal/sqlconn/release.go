@@ -154,7 +154,7 @@ func CloseAfterPanic(conn *sql.Conn) {
 
 // closeDriverConn closes the connection of the Go driver, and leaves conn open.
 func closeDriverConn(conn *sql.Conn) {
-	_ = conn.Raw(func(inner any) error {
+	withDriverConn(conn, func(inner any) error {
 		if closer, ok := inner.(io.Closer); ok {
 			_ = closer.Close()
 		}
@@ -164,5 +164,23 @@ func closeDriverConn(conn *sql.Conn) {
 
 // discardConn closes a connection, so that the pool does not use it again.
 func discardConn(conn *sql.Conn) {
-	_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
+	withDriverConn(conn, func(any) error { return sqldriver.ErrBadConn })
+}
+
+// withDriverConn calls f like conn.Raw, unless conn is closed.
+//
+// database/sql rolls a cancelled transaction back in its own goroutine, for which nobody can wait, and may then discard the
+// connection. If it does so just after Raw has found conn open, Raw dereferences a nil pointer before it calls f. That panic means
+// only that conn is closed. A panic of the client comes later, and is passed on.
+func withDriverConn(conn *sql.Conn, f func(driverConn any) error) {
+	wasOpen := false
+	defer func() {
+		if !wasOpen {
+			_ = recover()
+		}
+	}()
+	_ = conn.Raw(func(driverConn any) error {
+		wasOpen = true
+		return f(driverConn)
+	})
 }
