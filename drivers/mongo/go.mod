@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261227125548-2a60f9179d1c
+require github.com/idem-go/idem v0.0.0-20261227230024-f6d08b8b3955
 
 require go.mongodb.org/mongo-driver/v2 v2.7.0
 
