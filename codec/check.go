@@ -200,7 +200,7 @@ func (w *walk) fields(t reflect.Type, address bool) error {
 	if err := w.embedded(t); err != nil {
 		return err
 	}
-	kept := w.supplements && marshalsAllFields(t)
+	kept := w.supplements && keepsItself(t)
 	list := storedFields(t, w.tag, w.forms)
 	names := map[string]bool{}
 	for _, f := range list {

@@ -43,7 +43,7 @@ func newStructPlan(t reflect.Type) *structPlan {
 	r.supplement, r.hasSupplementDecoder = supplementOf(t)
 	all := r.mayOmitFields
 	for _, f := range storedFields(t, msgpackTag, msgpackForms) {
-		if (isOptional(f.StructField) || marshalsAllFields(t)) && msgpackChecker.check(f.Type) != nil {
+		if (isOptional(f.StructField) || keepsItself(t)) && msgpackChecker.check(f.Type) != nil {
 			continue
 		}
 		_, options := msgpackTag(f.StructField)

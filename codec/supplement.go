@@ -64,9 +64,9 @@ func supplementOf(t reflect.Type) (found *supplement, decodes bool) {
 	return found, false
 }
 
-// marshalsAllFields reports whether the struct t has JSON or gob methods that encode and decode the whole struct; see [supplement].
+// keepsItself reports whether the struct t has JSON or gob methods that encode and decode the whole struct; see [supplement].
 // Such a struct may have fields whose types cannot be stored otherwise.
-func marshalsAllFields(t reflect.Type) bool {
+func keepsItself(t reflect.Type) bool {
 	s, decodes := supplementOf(t)
 	return decodes && (t.NumField() == 1 || !shape.Promoted(t, s.writerName))
 }
