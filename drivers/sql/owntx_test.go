@@ -1,0 +1,52 @@
+package idemsql
+
+import (
+	"context"
+	"database/sql"
+	"path/filepath"
+	"testing"
+
+	_ "modernc.org/sqlite"
+)
+
+// txCancelledBeforeRollback cancels its context at the last moment, so that database/sql may roll back in the background.
+type txCancelledBeforeRollback struct {
+	NativeTx
+
+	cancel func()
+}
+
+func (tx txCancelledBeforeRollback) Rollback(ctx context.Context) error {
+	tx.cancel()
+	return tx.NativeTx.Rollback(ctx)
+}
+
+func TestConnectionIsDiscardedIfItsTransactionIsCancelledJustBeforeTheRollback(t *testing.T) {
+	t.Parallel()
+	db, err := sql.Open("sqlite", SQLiteDSN(filepath.Join(t.TempDir(), "idem.db")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = db.Close() })
+	store, err := Open(t.Context(), db)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, cancelled := range []bool{false, true} {
+		owned, err := store.newTx(t.Context(), &store.pool)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := owned.begin(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if cancelled {
+			owned.tx = txCancelledBeforeRollback{NativeTx: owned.tx, cancel: owned.conn.Cancel}
+		}
+		owned.end()
+		if discarded := owned.conn.Discarded(); discarded != cancelled {
+			t.Errorf("the transaction was cancelled: %v, but its connection was discarded: %v", cancelled, discarded)
+		}
+	}
+}
