@@ -15,7 +15,8 @@ const abortTimeout = 5 * time.Second
 // endTransaction aborts a transaction of the store unless it was committed, and ends its session. cause is the error that the call
 // returns. If no server can be reached, the transaction lasts until its time limit.
 func (q queryRunner) endTransaction(ctx context.Context, tx *transaction, cause error) {
-	// If the function has ended the session, the client may have reused the session for another caller by now.
+	// Abort only a transaction that may still be open. If the function has ended the session, the client may have given the session
+	// to another caller, whose transaction the abort would end.
 	if cause != nil && tx.committing || tx.session.TransactionRunning() {
 		_ = q.abort(ctx, tx, cause)
 	}

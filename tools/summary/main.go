@@ -38,10 +38,10 @@ type summary struct {
 	reasons map[string]int // how many tests were skipped for each reason
 }
 
-// reason matches a line that contains the reason, such as "    file_test.go:12: the reason".
 // stallPrefix begins the line that a test logs if a stall of the machine or of a server has left a check without a result.
 const stallPrefix = "inconclusive because of a stall: "
 
+// reason matches a line that contains the reason, such as "    file_test.go:12: the reason".
 var reason = regexp.MustCompile(`^ +\w+\.go:\d+: (.*)`)
 
 // read counts the events. A package that fails without a failed test, for example because it does not compile, counts
