@@ -162,7 +162,7 @@ func (m *mapPlan) read(d *decoder, v reflect.Value) error {
 // pointerPlan encodes and decodes pointers.
 type pointerPlan struct {
 	elem     func() *plan
-	typ      reflect.Type
+	elemType reflect.Type
 	elemSize int
 	nilable  bool // see [forms.nilable]
 }
@@ -203,7 +203,7 @@ func (r pointerPlan) read(d *decoder, v reflect.Value) error {
 	if err := d.take(1, r.elemSize); err != nil {
 		return err
 	}
-	v.Set(reflect.New(r.typ))
+	v.Set(reflect.New(r.elemType))
 	if r.nilable && bytes.HasPrefix(d.data, pointerToNilEncoding) {
 		d.data = d.data[len(pointerToNilEncoding):]
 		return nil

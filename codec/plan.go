@@ -79,7 +79,7 @@ func newCompositePlan(t reflect.Type) *plan {
 		m := &mapPlan{key: lazyPlanOf(t.Key()), elem: lazyPlanOf(t.Elem()), entrySize: int(t.Key().Size() + t.Elem().Size())}
 		p.write, p.read = m.write, m.read
 	case kind == reflect.Pointer:
-		r := pointerPlan{elem: lazyPlanOf(t.Elem()), typ: t.Elem(), elemSize: int(t.Elem().Size()), nilable: msgpackForms.nilable(t.Elem())}
+		r := pointerPlan{elem: lazyPlanOf(t.Elem()), elemType: t.Elem(), elemSize: int(t.Elem().Size()), nilable: msgpackForms.nilable(t.Elem())}
 		p.write, p.read = r.write, r.read
 	case kind == reflect.Struct:
 		r := newStructPlan(t)
