@@ -56,15 +56,15 @@ func StatusHandler(op *idem.Operation, route string, opts ...Option) (http.Handl
 	if err != nil {
 		return nil, fmt.Errorf("idemhttp: StatusHandler: %w", err)
 	}
-	return &statusHandler{middleware: m, method: method, path: p, rawPath: path}, nil
+	return &statusHandler{middleware: m, method: method, path: p, unparsedPath: path}, nil
 }
 
 type statusHandler struct {
 	*middleware
 
-	method  string
-	path    pathPattern
-	rawPath string // the path as StatusHandler got it
+	method       string
+	path         pathPattern
+	unparsedPath string // the path as StatusHandler got it
 }
 
 // ServeHTTP implements [http.Handler].
@@ -85,7 +85,7 @@ func (s *statusHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if principal != "" {
 		opts = append(opts, idem.WithScope(principal))
 	}
-	opts = append(opts, firstFormatRouteOption{method: s.method, paths: []string{s.originalRequestPath(r), s.rawPath}})
+	opts = append(opts, firstFormatRouteOption{method: s.method, paths: []string{s.originalRequestPath(r), s.unparsedPath}})
 	record, found, err := s.op.Inspect(r.Context(), key, opts...)
 	if err != nil {
 		s.writeCallError(w, r, key, err)
