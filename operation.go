@@ -88,9 +88,10 @@ func New(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOption) (*O
 //   - A renamed field of a result is replayed as zero. Pass [WithStrictResults].
 //   - A dead letter cannot be sent again. Pass [WithDeadLetterInput].
 //
-// Before a running service switches to New, fix what the lines "idem: hazard" in its log report,
-// and declare its permanent errors. Any other error then makes the function run again, or its
-// outcome unknown under AtMostOnce. WithOuterScope and JoinKey change the key; see [WithFormerKey].
+// Before a running service switches to New, fix what the lines "idem: hazard" and "no principal is
+// configured" in its log report, and declare its permanent errors. Any other error then makes the
+// function run again, or its outcome unknown under AtMostOnce. WithPrincipal, WithOuterScope and
+// JoinKey change the key, so old requests run again unless you pass [WithFormerKey].
 func NewOperation(alias Alias, d driver.Driver, g Guarantee, opts ...OperationOption) (*Operation, error) {
 	if identity.Blank(string(alias)) {
 		return nil, configError("", "the alias %q is blank: name the operation, for example \"payments\"", string(alias))
