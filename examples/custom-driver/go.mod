@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261227230024-f6d08b8b3955
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261227230024-f6d08b8b3955
+	github.com/idem-go/idem v0.0.0-20261227233904-9c4c7933be7b
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261227233904-9c4c7933be7b
 	go.etcd.io/bbolt v1.5.0
 )
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho5
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261227230024-f6d08b8b3955
+	github.com/idem-go/idem v0.0.0-20261227233904-9c4c7933be7b
 	github.com/labstack/echo/v5 v5.0.0
 )
 

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gin-gonic/gin v1.9.1
-	github.com/idem-go/idem v0.0.0-20261227230024-f6d08b8b3955
+	github.com/idem-go/idem v0.0.0-20261227233904-9c4c7933be7b
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemkafka
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261227230024-f6d08b8b3955
+	github.com/idem-go/idem v0.0.0-20261227233904-9c4c7933be7b
 	github.com/twmb/franz-go v1.20.0
 	github.com/twmb/franz-go/pkg/kmsg v1.12.0
 )

@@ -5,7 +5,7 @@ go 1.25.0
 require github.com/cenkalti/backoff/v5 v5.0.2
 
 require (
-	github.com/idem-go/idem v0.0.0-20261227230024-f6d08b8b3955
+	github.com/idem-go/idem v0.0.0-20261227233904-9c4c7933be7b
 	github.com/jmoiron/sqlx v1.3.5
 	modernc.org/sqlite v1.50.1
 )
