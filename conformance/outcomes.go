@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 var outcomeCases = []testCase{
@@ -95,6 +96,9 @@ var randomData = sync.OnceValue(func() []byte {
 })
 
 func oversizedOutcomeIsErrTooLarge(s *suite) {
+	// On a busy machine, decoding the reply can outlast the usual reply timeout, and idem's drivers would take the connection for dead.
+	s.ctx = wait.WithSilence(s.ctx, wait.Longest)
+
 	p := s.claimParams()
 	s.wantGranted(p)
 	c := completeParams(p)

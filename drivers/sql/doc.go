@@ -68,7 +68,8 @@
 //
 // If you raise idem.WithMaxResultSize, a result can be up to 1 GB on PostgreSQL. On MySQL and MariaDB, it can be almost
 // as large as the server's max_allowed_packet, or half of that with [WithoutPreparedStatements]. A larger result is not
-// stored: a duplicate gets idem.ErrResultOmitted.
+// stored: a duplicate gets idem.ErrResultOmitted. A duplicate fails as if its connection hung if the client is still
+// receiving or decoding the result after the reply timeout, usually five seconds, and the server has sent all of it.
 //
 // # search_path on PostgreSQL
 //
