@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v3 v3.0.0
-	github.com/idem-go/idem v0.0.0-20261227233904-9c4c7933be7b
+	github.com/idem-go/idem v0.0.0-20261228003331-49eeb2c412c3
 )
 
 require (
