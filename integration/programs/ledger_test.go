@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+
+	"github.com/idem-go/idem"
 )
 
 // subject is a key of an operation.
@@ -159,24 +161,13 @@ func (l *ledger) stepsAnew(s subject) {
 	l.anew[s]++
 }
 
-// violation returns a description of the rule that was broken, or "". The map holds the number of committed effects of
-// each run.
+// violation returns a description of the gravest rule that was broken, or "". The map holds the number of committed
+// effects of each run.
 func (l *ledger) violation(operations []operation, committed map[string]int) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.wrong != "" {
 		return safetyViolationf("%s", l.wrong)
-	}
-	effects, ofCalls := make(map[subject]int), make(map[*action]int)
-	for id, r := range l.runs {
-		n := committed[id]
-		if r.effect {
-			n++
-		}
-		effects[r.of] += n
-		if ofCalls[r.by] += n; ofCalls[r.by] > 1 {
-			return fmt.Sprintf("one call of %v had %d effects", r.of, ofCalls[r.by])
-		}
 	}
 	for _, id := range l.told {
 		r := l.runs[id]
@@ -187,15 +178,40 @@ func (l *ledger) violation(operations []operation, committed map[string]int) str
 			return safetyViolationf("a caller got the result of %s of %v, whose effect did not happen", id, r.of)
 		}
 	}
-	for s, n := range effects {
-		if most := 1 + l.excuse[s]; n > most && !operations[s.operation].short {
-			return fmt.Sprintf("%v has %d effects, at most %d are allowed", s, n, most)
-		}
-	}
+
+	violations := l.repeatedEffects(operations, committed)
 	for s, n := range l.steps {
 		if most := 1 + l.anew[s]; n > most {
-			return fmt.Sprintf("the step of %v has finished %d times, at most %d times are allowed", s, n, most)
+			violations = append(violations, fmt.Sprintf("the step of %v has finished %d times, at most %d times are allowed", s, n, most))
 		}
 	}
-	return ""
+	return gravest(violations...)
+}
+
+// repeatedEffects describes each call and each key that had too many effects. The caller holds l.mu.
+func (l *ledger) repeatedEffects(operations []operation, committed map[string]int) (violations []string) {
+	report := func(s subject, violation string) {
+		if operations[s.operation].guarantee == idem.ExactlyOnce { // it has no lease that a stall could end
+			violation = safetyViolationf("%s", violation)
+		}
+		violations = append(violations, violation)
+	}
+
+	effects, ofCalls := make(map[subject]int), make(map[*action]int)
+	for id, r := range l.runs {
+		n := committed[id]
+		if r.effect {
+			n++
+		}
+		effects[r.of] += n
+		if ofCalls[r.by] += n; ofCalls[r.by] > 1 {
+			report(r.of, fmt.Sprintf("one call of %v had %d effects", r.of, ofCalls[r.by]))
+		}
+	}
+	for s, n := range effects {
+		if most := 1 + l.excuse[s]; n > most && !operations[s.operation].short {
+			report(s, fmt.Sprintf("%v has %d effects, at most %d are allowed", s, n, most))
+		}
+	}
+	return violations
 }

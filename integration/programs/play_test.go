@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,11 +30,22 @@ func (p program) play(ctx context.Context, s *store, seed uint64, id string, lef
 		})
 	}
 	threads.Wait()
-	if violation, err := w.checkFollowUps(ctx); violation != "" || err != nil {
-		return violation, err
-	}
+	return w.checkRules(ctx)
+}
+
+// checkRules returns the gravest violation of a program that has ended. It also checks one that has run out of time, so it
+// can return both a violation and an error.
+func (w *world) checkRules(ctx context.Context) (violation string, err error) {
+	outOfTime := ctx.Err()
+	followUpViolation, followUpErr := w.checkFollowUps(ctx)
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), programTime)
+	defer cancel()
 	committed, err := w.committed(ctx)
-	return w.violation(p.operations, committed), err
+	if err != nil {
+		return followUpViolation, err
+	}
+	return gravest(followUpViolation, w.violation(w.settings, committed)), cmp.Or(outOfTime, followUpErr)
 }
 
 // act performs an action of a thread. It returns when the action has ended or

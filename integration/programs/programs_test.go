@@ -8,6 +8,7 @@ import (
 	"io"
 	"log"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -150,6 +151,16 @@ func safetyViolationf(format string, args ...any) string {
 	return safetyPrefix + fmt.Sprintf(format, args...)
 }
 
+func isSafetyViolation(violation string) bool { return strings.HasPrefix(violation, safetyPrefix) }
+
+// gravest returns the first violation that no stall excuses, or else the first that is not empty.
+func gravest(violations ...string) string {
+	if i := slices.IndexFunc(violations, isSafetyViolation); i >= 0 {
+		return violations[i]
+	}
+	return cmp.Or(violations...)
+}
+
 var programs atomic.Int64
 
 // run runs a program. If the program breaks a rule while the machine or the store is stalled, the
@@ -162,7 +173,7 @@ func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) 
 		began := time.Now()
 		violation = s.runOnce(t, p, seed, left)
 		outOfTime := try == 0 && time.Since(began) >= programTime
-		if violation == "" || strings.HasPrefix(violation, safetyPrefix) || !outOfTime && !s.stalledSince(began) {
+		if violation == "" || isSafetyViolation(violation) || !outOfTime && !s.stalledSince(began) {
 			return violation
 		}
 		if try == 0 {
@@ -181,7 +192,7 @@ func (s *store) runOnce(t *testing.T, p program, seed uint64, left *sync.WaitGro
 	id := fmt.Sprintf("p%d-%x", programs.Add(1), rand.Uint32())
 	violation, err := p.play(ctx, s, seed, id, left)
 	if err != nil {
-		return "the program cannot run: " + err.Error()
+		return gravest("the program cannot run: "+err.Error(), violation)
 	}
 	return violation
 }

@@ -2,7 +2,6 @@ package programs
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -16,23 +15,23 @@ const stall = lease / 4
 // fails during such a stall need not be a bug in idem: leases expire when nobody can renew them.
 func (s *store) watch(ctx context.Context) {
 	inspector, _ := driver.As[driver.Inspector](s.drivers[0])
-	last := time.Now()
+	s.lastReplyNanos.Store(time.Now().UnixNano())
 	for ctx.Err() == nil {
 		time.Sleep(stall / 10)
 		_, _ = inspector.Inspect(ctx, driver.InspectParams{Key: driver.Key{Scope: "programs", ID: "watch"}})
 		now := time.Now()
-		if now.Sub(last) > stall {
-			s.stalled.Store(now.UnixNano())
+		if s.isStalledAt(now) {
+			s.lastStallEndNanos.Store(now.UnixNano())
 		}
-		last = now
+		s.lastReplyNanos.Store(now.UnixNano())
 	}
+}
+
+func (s *store) isStalledAt(now time.Time) bool {
+	return now.Sub(time.Unix(0, s.lastReplyNanos.Load())) > stall
 }
 
 // stalledSince reports whether the machine or the store has stopped responding at any point since the given time.
 func (s *store) stalledSince(then time.Time) bool {
-	time.Sleep(stall / 5) // give watch the time to notice it
-	return s.stalled.Load() > then.UnixNano()
+	return s.isStalledAt(time.Now()) || s.lastStallEndNanos.Load() > then.UnixNano()
 }
-
-// stalled is the end of the last period in which the machine or the store did not respond, in Unix nanoseconds.
-type stalled struct{ atomic.Int64 }

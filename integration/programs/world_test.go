@@ -29,7 +29,8 @@ type store struct {
 	name    string
 	drivers [2]driver.Driver // in a database, each has its own table
 	db      database         // nil: the store has no transactions
-	stalled stalled
+
+	lastReplyNanos, lastStallEndNanos atomic.Int64 // Unix times, which watch sets
 
 	repeatedPrograms atomic.Int64 // how many programs have broken a rule during a stall, and were run again
 
