@@ -17,7 +17,10 @@ func ForceBatches(tb testing.TB) (force func(testing.TB) testing.TB) {
 
 	probe := new(batch.Probe)
 	tb.Cleanup(func() {
-		partial := tb.Skipped() || strings.Contains(flag.Lookup("test.run").Value.String(), "/")
+		if tb.Skipped() {
+			return // tools/summary takes the last line of the log for the reason
+		}
+		partial := strings.Contains(flag.Lookup("test.run").Value.String(), "/")
 		if probe.Shared() == 0 && !partial {
 			tb.Error("got no batch that has answered several requests, want some")
 		}
