@@ -57,7 +57,7 @@ test-all: $(GOTESTSUM) ## Test everything, part by part, with all servers, kille
 
 .PHONY: test-mongo
 test-mongo: ## Run the parts of test-all that use MongoDB's replica sets and shards
-	@$(MAKE) --no-print-directory test-all PARTS='mongo mongo-failovers outages programs programs-mongo programs-recovery'
+	@$(MAKE) --no-print-directory test-all PARTS='mongo mongo-failovers outages programs-mongo programs-recovery'
 
 # The tests of the root are in internal/apitest, so `go test -cover .` counts only its examples.
 # To count only some tests: make cover COVER='. ./internal/apitest'

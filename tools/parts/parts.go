@@ -44,7 +44,7 @@ var parts = []part{
 		folders: []string{"integration/outages", "integration/processes", "integration/soak"},
 	},
 	{
-		name: "programs", servers: with(with(usualServers, "pgbouncer"), mongoServers...),
+		name: "programs", servers: with(usualServers, "pgbouncer", "mongo"),
 		folders: []string{"integration/programs", "conformance/histories"}, skip: "^(TestProgramsOnMongo|TestRecoveryPrograms)$",
 	},
 	{name: "programs-mongo", servers: mongoServers, folders: []string{"integration/programs"}, run: "^TestProgramsOnMongo$"},
