@@ -190,13 +190,6 @@ func (l *ledger) violation(operations []operation, committed map[string]int) str
 
 // repeatedEffects describes each call and each key that had too many effects. The caller holds l.mu.
 func (l *ledger) repeatedEffects(operations []operation, committed map[string]int) (violations []string) {
-	report := func(s subject, violation string) {
-		if operations[s.operation].guarantee == idem.ExactlyOnce { // it has no lease that a stall could end
-			violation = safetyViolationf("%s", violation)
-		}
-		violations = append(violations, violation)
-	}
-
 	effects, ofCalls := make(map[subject]int), make(map[*action]int)
 	for id, r := range l.runs {
 		n := committed[id]
@@ -205,12 +198,17 @@ func (l *ledger) repeatedEffects(operations []operation, committed map[string]in
 		}
 		effects[r.of] += n
 		if ofCalls[r.by] += n; ofCalls[r.by] > 1 {
-			report(r.of, fmt.Sprintf("one call of %v had %d effects", r.of, ofCalls[r.by]))
+			// A stall can cause this: the reply to a commit is lost, and the record is forgotten or expires before idem asks for it.
+			violations = append(violations, fmt.Sprintf("one call of %v had %d effects", r.of, ofCalls[r.by]))
 		}
 	}
 	for s, n := range effects {
 		if most := 1 + l.excuse[s]; n > most && !operations[s.operation].short {
-			report(s, fmt.Sprintf("%v has %d effects, at most %d are allowed", s, n, most))
+			violation := fmt.Sprintf("%v has %d effects, at most %d are allowed", s, n, most)
+			if operations[s.operation].guarantee == idem.ExactlyOnce { // it has no lease that a stall could end
+				violation = safetyViolationf("%s", violation)
+			}
+			violations = append(violations, violation)
 		}
 	}
 	return violations

@@ -192,7 +192,7 @@ func (s *store) runOnce(t *testing.T, p program, seed uint64, left *sync.WaitGro
 	id := fmt.Sprintf("p%d-%x", programs.Add(1), rand.Uint32())
 	violation, err := p.play(ctx, s, seed, id, left)
 	if err != nil {
-		return gravest("the program cannot run: "+err.Error(), violation)
+		return strings.TrimSpace(violation + "\nthe program cannot run: " + err.Error())
 	}
 	return violation
 }

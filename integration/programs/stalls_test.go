@@ -68,3 +68,16 @@ func TestNeitherAStallNorTheTimeLimitExcusesASecondEffectOfExactlyOnce(t *testin
 		}
 	}
 }
+
+func TestStallExcusesACallThatRunsAgainAfterItsKeyWasForgotten(t *testing.T) {
+	t.Parallel()
+	l, order, onlyCall := newLedger(), subject{key: "order"}, new(action)
+	first := l.begin(order, onlyCall)
+	l.excused(order, true)
+	second := l.begin(order, onlyCall)
+
+	violation := l.violation([]operation{{guarantee: idem.ExactlyOnce}}, map[string]int{first: 1, second: 1})
+	if violation == "" || isSafetyViolation(violation) {
+		t.Errorf("got %q, want a violation that a stall excuses", violation)
+	}
+}
