@@ -20,8 +20,8 @@ type part struct {
 
 // The servers that several parts need.
 var (
-	usualServers = []string{"postgres", "mysql", "mariadb", "redis"}
-	sqlServers   = []string{"postgres", "mysql", "mariadb", "pgbouncer", "galera"}
+	sqlServers   = []string{"postgres", "mysql", "mariadb"}
+	usualServers = with(sqlServers, "redis")
 	mongoServers = []string{"mongo", "mongo-replicas", "mongo-sharded"}
 )
 
@@ -29,8 +29,8 @@ var (
 var parts = []part{
 	{name: "core", servers: with(usualServers, "pgbouncer"), folders: []string{"."}},
 	{name: "tools", folders: []string{"tools"}},
-	{name: "examples", servers: usualServers, folders: []string{"examples", "drivers/kv"}},
-	{name: "sql", servers: with(sqlServers, "redis"), folders: []string{"drivers/sql"}, skip: "Conform"},
+	{name: "examples", servers: []string{"postgres", "redis"}, folders: []string{"examples", "drivers/kv"}},
+	{name: "sql", servers: with(sqlServers, "pgbouncer", "galera"), folders: []string{"drivers/sql"}, skip: "Conform"},
 	{name: "sql-conformance", servers: sqlServers, folders: []string{"drivers/sql"}, run: "Conform"},
 	{
 		name: "drivers", servers: []string{"postgres", "pgbouncer", "redis", "redis-cluster", "redis-sentinel", "valkey"},
