@@ -16,5 +16,5 @@ func NeedProgram(tb testing.TB, name string) {
 	if os.Getenv("CI") != "" {
 		end = tb.Fatalf
 	}
-	end("testenv: this test runs %s, which is not in the PATH: install it", name)
+	end("testenv: this test runs %s, which is not in the PATH: install it, or run scripts/install-programs", name)
 }

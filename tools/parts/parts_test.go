@@ -2,6 +2,7 @@ package main
 
 import (
 	"go/ast"
+	"go/build"
 	"go/parser"
 	"go/token"
 	"io/fs"
@@ -24,7 +25,7 @@ func eachGoFile(t *testing.T, f func(path string, file *ast.File)) {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (name == "bin" || entry.Name() == "testdata" || name != "." && entry.Name()[0] == '.'):
+		case entry.IsDir() && (name == "bin" || entry.Name() == "testdata" || name != "." && strings.ContainsAny(entry.Name()[:1], "._")):
 			return fs.SkipDir
 		case path.Ext(name) != ".go":
 			return nil
@@ -66,7 +67,7 @@ func TestEachTestIsInExactlyOnePart(t *testing.T) {
 				return !selects(arguments[part], path.Join(module, path.Dir(name)), f.Name.Name)
 			})
 			if len(in) != 1 {
-				t.Errorf("%s of %s is in the parts %q, want one", f.Name.Name, name, in)
+				t.Errorf("%s of %s is in the parts %q, want one: add a new module to go.work, or change parts.go", f.Name.Name, name, in)
 				continue
 			}
 			tests[in[0]]++
@@ -77,6 +78,22 @@ func TestEachTestIsInExactlyOnePart(t *testing.T) {
 			t.Errorf("the part %s has no test", name)
 		}
 	}
+}
+
+func TestNoBuildConstraintHidesATestFromTheParts(t *testing.T) {
+	t.Parallel()
+	nightly := build.Default
+	nightly.GOOS, nightly.GOARCH, nightly.CgoEnabled, nightly.BuildTags = "linux", "amd64", true, []string{"race"}
+	eachGoFile(t, func(name string, _ *ast.File) {
+		if !strings.HasSuffix(name, "_test.go") {
+			return
+		}
+		built, err := nightly.MatchFile(path.Split(path.Join(root, name)))
+		testenv.Must(t, err)
+		if !built {
+			t.Errorf("no part builds %s: remove its build constraint; a slow test calls testenv.SkipUnlessAll", name)
+		}
+	})
 }
 
 func TestEachFolderOfAPartExists(t *testing.T) {
