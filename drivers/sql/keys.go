@@ -39,7 +39,7 @@ func (s executor) readRecordsByKeys(ctx context.Context, keys []driver.Key) (map
 	records := make(map[driver.Key]*row.Record)
 	err = to.Query(ctx, text+dialect.AllRows, values, func(scan func(...any) error) error {
 		var scope, id []byte // pgx cannot scan a bytea into a string
-		r := new(row.Record)
+		r := &row.Record{Unit: s.dialect.Unit}
 		if err := scan(&scope, &id, r.Numbers()); err != nil {
 			return err
 		}

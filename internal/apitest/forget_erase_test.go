@@ -5,11 +5,16 @@ import (
 	"errors"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/jmoiron/sqlx"
+
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/bubbledb"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -70,4 +75,31 @@ func TestLaterCallsEraseAnExpiredResultAndKeepItsTombstone(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPurgeInEachTickOfTheClockErasesAResultExactlyWhenItExpires(t *testing.T) {
+	t.Parallel()
+	const retention = 3 * time.Millisecond
+	for _, g := range stores.Guarantees(testenv.SQLite) {
+		synctest.Test(t, func(t *testing.T) {
+			db := sqlx.NewDb(bubbledb.New(t), "sqlite")
+			store, err := idemsql.Open(t.Context(), db, idemsql.WithTable("records"))
+			testenv.Must(t, err)
+			op := stores.Operation(t, "orders", store, g, idem.WithRetention(retention), idem.WithTombstone(idem.RetainForever))
+			order := func() error {
+				return testenv.ErrorOf(idem.Execute(t.Context(), "order-7", func(context.Context) (string, error) { return homeAddress, nil }, idem.On(op)))
+			}
+			testenv.Must(t, order())
+
+			for age := time.Duration(0); age <= 2*retention; age += time.Millisecond {
+				testenv.Must(t, testenv.ErrorOf(store.Purge(t.Context(), driver.PurgeParams{Limit: 10})))
+				erased := !stores.TableContains(t, db, "records", []byte(homeAddress))
+				expired := errors.Is(order(), idem.ErrKeyExpired)
+				if want := age > retention; erased != want || expired != want {
+					t.Errorf("%v after %v: got erased %v and expired %v, want both %v", g, age, erased, expired, want)
+				}
+				time.Sleep(time.Millisecond)
+			}
+		})
+	}
 }
