@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/anishathalye/porcupine v1.0.0
-	github.com/idem-go/idem v0.0.0-20261228003331-49eeb2c412c3
+	github.com/idem-go/idem v0.0.0-20261228044119-87847d7d983d
 	github.com/jackc/pgx/v5 v5.9.2
 	pgregory.net/rapid v1.1.0
 )

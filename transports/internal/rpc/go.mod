@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/internal/rpc
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261228003331-49eeb2c412c3
+	github.com/idem-go/idem v0.0.0-20261228044119-87847d7d983d
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20240318140521-94a12d6c2237
 	google.golang.org/protobuf v1.33.0
 )
