@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jmoiron/sqlx"
 
@@ -27,18 +28,21 @@ func TestWriteAfterADeadlockInAJoinedTransactionIsNotRepeated(t *testing.T) {
 
 func TestWriteAfterARollbackOfAJoinedTransactionOnSQLiteIsNotRepeated(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.table = "ledger"
-	b.db.MustExec("CREATE TABLE ledger_effects (id TEXT NOT NULL ON CONFLICT ROLLBACK)")
+	// The store has five seconds to block the key. On a simulated clock, a stalled machine can't use them up.
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		b.table = "ledger"
+		b.db.MustExec("CREATE TABLE ledger_effects (id TEXT NOT NULL ON CONFLICT ROLLBACK)")
 
-	checkJoinedRollback(t, b, func(ctx context.Context, tx *sqlx.Tx) error {
-		_, err := tx.ExecContext(ctx, "INSERT INTO ledger_effects VALUES (NULL)")
-		return err
-	})
-	checkJoinedRollback(t, b, func(ctx context.Context, tx *sqlx.Tx) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		return insertForEver(ctx, tx, cancel)
+		checkJoinedRollback(t, b, func(ctx context.Context, tx *sqlx.Tx) error {
+			_, err := tx.ExecContext(ctx, "INSERT INTO ledger_effects VALUES (NULL)")
+			return err
+		})
+		checkJoinedRollback(t, b, func(ctx context.Context, tx *sqlx.Tx) error {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			return insertForEver(ctx, tx, cancel)
+		})
 	})
 }
 
