@@ -35,6 +35,10 @@ func (s executor) blockKeyAfterEscapedWrites(ctx context.Context, p *driver.Clai
 	if err == nil && claim.Decision == driver.DecisionClaimed {
 		_, err = s.complete(ctx, unknownOutcomeParams(p))
 	}
+	if err != nil && errors.Is(cause, errIgnoredStatementFailure) {
+		// Add only the text. If err matched driver.ErrUnknown, the engine would assume that an outcome may be stored.
+		return fmt.Errorf("%w: the key could not be blocked: %s", escapedError{}, err.Error())
+	}
 	if err != nil {
 		cause = errors.Join(cause, fmt.Errorf("the key could not be blocked: %w", err))
 	}

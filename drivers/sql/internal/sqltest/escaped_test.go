@@ -3,6 +3,7 @@ package sqltest_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -44,6 +45,44 @@ func TestWriteAfterARollbackOfAJoinedTransactionOnSQLiteIsNotRepeated(t *testing
 			return insertForEver(ctx, tx, cancel)
 		})
 	})
+}
+
+func TestErrorAfterAnEscapedWriteSaysWhetherTheKeyCouldNotBeBlocked(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		returns    error
+		storeFails bool
+	}{
+		"the function succeeds":                     {},
+		"the function fails":                        {returns: errEffect},
+		"the function succeeds and the store fails": {storeFails: true},
+		"the function and the store fail":           {returns: errEffect, storeFails: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				b := setup(t)
+				b.db.MustExec("CREATE TABLE ledger (id TEXT NOT NULL ON CONFLICT ROLLBACK)")
+				if row.storeFails {
+					b.db.MustExec("CREATE TRIGGER outage BEFORE INSERT ON idem_records WHEN EXISTS (SELECT 1 FROM ledger) " +
+						"BEGIN SELECT RAISE(ABORT, 'an outage'); END")
+				}
+				op := stores.Operation(t, "transfers", b.Store, idem.ExactlyOnce)
+
+				tx := b.db.MustBegin()
+				err := idem.Do(b.Join(t.Context(), tx), newID(), func(ctx context.Context) error {
+					_, _ = tx.ExecContext(ctx, "INSERT INTO ledger VALUES (NULL)") // rolls the transaction back
+					tx.MustExecContext(ctx, "INSERT INTO ledger VALUES ('escaped')")
+					return row.returns
+				}, idem.On(op))
+				_ = tx.Rollback() // SQLite refuses a rollback after its own
+
+				if !errors.Is(err, idem.ErrOutcomeUnknown) || strings.Contains(err.Error(), "could not be blocked") != row.storeFails {
+					t.Errorf("got %v, want an unknown outcome that mentions the unblocked key: %t", err, row.storeFails)
+				}
+			})
+		})
+	}
 }
 
 // checkJoinedRollback checks that a key can be retried after rollBack if, and only if, the function wrote nothing more.
