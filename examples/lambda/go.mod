@@ -7,8 +7,8 @@ require (
 	github.com/aws/aws-sdk-go-v2 v1.48.0
 	github.com/aws/aws-sdk-go-v2/config v1.33.9
 	github.com/aws/aws-sdk-go-v2/service/dynamodb v1.74.1
-	github.com/idem-go/idem v0.0.0-20261228163445-8490135ed003
-	github.com/idem-go/idem/drivers/dynamodb v0.0.0-20261228163445-8490135ed003
+	github.com/idem-go/idem v0.0.0-20261228203732-64ed045ba0a2
+	github.com/idem-go/idem/drivers/dynamodb v0.0.0-20261228203732-64ed045ba0a2
 )
 
 require (
