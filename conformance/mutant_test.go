@@ -63,14 +63,19 @@ type mutant struct {
 // maxOutcome is small, so that the cases with larger outcomes are fast.
 const maxOutcome = 2 << 20
 
-func (f fault) open(t testing.TB) *mutant {
+func (f fault) open(t testing.TB, bubble bool) *mutant {
 	m := &mutant{
 		Store: tiny.New(), fault: f, seen: make(map[any]int), closed: make(chan struct{}),
 	}
 	t.Cleanup(func() { close(m.closed) })
-	m.MaxOutcome, m.Now = maxOutcome, m.backendClock()
-	if f.now != nil {
+	m.MaxOutcome = maxOutcome
+	switch {
+	case f.now != nil:
 		m.Now = f.now
+	case bubble:
+		m.Now = time.Now // every caller is in the backend's bubble, so backendClock would return the same time, only slower
+	default:
+		m.Now = m.backendClock()
 	}
 	return m
 }
@@ -111,7 +116,7 @@ func (f fault) harnessFor(bubble bool) Harness {
 	}
 	h := Harness{
 		Open: func(t testing.TB) driver.Driver {
-			m := f.open(t)
+			m := f.open(t, bubble)
 			if bubble {
 				m.CommitTime = commitTime
 			} else {
