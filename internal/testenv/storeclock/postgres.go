@@ -12,7 +12,8 @@ import (
 // runs statements on the server.
 //
 // The driver converts the server's time to a number with date_part. A schema that precedes pg_catalog in the search path replaces
-// that function, which works with every client and leaves the statements as they are.
+// that function, which works with every client and leaves the statements as they are. It costs the server more than
+// [Clock.Rewriting], so only pgx uses it.
 func (cs *Clocks) NewPostgres(tb testing.TB, exec func(tb testing.TB, statements string)) (urlParams string) {
 	tb.Helper()
 	schema := testenv.UniqueName() + "_clock"

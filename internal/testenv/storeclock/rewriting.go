@@ -4,12 +4,13 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
 
-// Rewriting returns a connector for MySQL, MariaDB, or SQLite whose statements read the clock c. Until the clock moves, they're
-// sent unchanged.
+// Rewriting returns a connector for lib/pq, MySQL, MariaDB, or SQLite whose statements read the clock c. Until the clock moves,
+// they're sent unchanged.
 func (c *Clock) Rewriting(d driver.Driver, dsn string) driver.Connector {
 	return rewritingConnector{driver: d, dsn: dsn, clock: c}
 }
@@ -19,10 +20,16 @@ func rewrite(statement string, ahead time.Duration) string {
 	if ahead == 0 {
 		return statement
 	}
-	return strings.NewReplacer(
-		"UTC_TIMESTAMP(6)", fmt.Sprintf("(UTC_TIMESTAMP(6) + INTERVAL %d MICROSECOND)", ahead.Microseconds()),
-		"unixepoch('subsec')", fmt.Sprintf("(unixepoch('subsec') + %.3f)", ahead.Seconds()),
-	).Replace(statement)
+	seconds := strconv.FormatFloat(ahead.Seconds(), 'f', 3, 64)
+	for _, clock := range []struct{ reading, offset string }{
+		{"date_part('epoch', clock_timestamp())", seconds},
+		{"date_part('epoch', statement_timestamp())", seconds},
+		{"UTC_TIMESTAMP(6)", fmt.Sprintf("INTERVAL %d MICROSECOND", ahead.Microseconds())},
+		{"unixepoch('subsec')", seconds},
+	} {
+		statement = strings.ReplaceAll(statement, clock.reading, "("+clock.reading+" + "+clock.offset+")")
+	}
+	return statement
 }
 
 type rewritingConnector struct {
@@ -58,7 +65,7 @@ func (r rewritingConnector) connect(ctx context.Context) (driver.Conn, error) {
 	return connector.Connect(ctx)
 }
 
-// fullConn has the optional methods that both clients implement, so that the wrapper hides none of them.
+// fullConn has the optional methods that all three clients implement, so that the wrapper hides none of them.
 type fullConn interface {
 	driver.Conn
 	driver.ConnBeginTx
@@ -77,6 +84,14 @@ type rewritingConn struct {
 
 // Unwrap lets the store find the client's connection.
 func (c *rewritingConn) Unwrap() driver.Conn { return c.fullConn }
+
+// CheckNamedValue lets the client convert arguments, if it does so without the wrapper.
+func (c *rewritingConn) CheckNamedValue(arg *driver.NamedValue) error {
+	if checker, ok := c.fullConn.(driver.NamedValueChecker); ok {
+		return checker.CheckNamedValue(arg)
+	}
+	return driver.ErrSkip
+}
 
 func (c *rewritingConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
 	return c.fullConn.ExecContext(ctx, rewrite(text, c.clock.ahead()), args)

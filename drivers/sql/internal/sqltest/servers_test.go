@@ -32,7 +32,7 @@ type server struct {
 	driver  string // the name of the Go driver
 	opts    []idemsql.Option
 	params  string            // appended to the DSN
-	clock   *storeclock.Clock // what the statements of MySQL and MariaDB read; nil: the clock of the server
+	clock   *storeclock.Clock // what the statements read, except with pgx; nil: the clock of the server
 }
 
 // servers lists the configurations under test. A plain name is a server with the default options; a name with a slash
@@ -126,7 +126,7 @@ func (s server) pool(t testing.TB, dsn string) *sqlx.DB {
 	return sqlx.NewDb(sql.OpenDB(withoutPings{stdlib.GetConnector(*config)}), s.driver)
 }
 
-// poolWithClock opens a pool on MySQL, MariaDB, or SQLite whose statements read the given clock.
+// poolWithClock opens a pool whose statements read the given clock.
 func poolWithClock(t testing.TB, driverName, dsn string, clock *storeclock.Clock) *sqlx.DB {
 	t.Helper()
 	plain, err := sql.Open(driverName, dsn)
@@ -138,7 +138,7 @@ func poolWithClock(t testing.TB, driverName, dsn string, clock *storeclock.Clock
 // withClock returns s with a new clock for the case of t.
 func (s server) withClock(t testing.TB, clocks *storeclock.Clocks) server {
 	t.Helper()
-	if s.backend != testenv.Postgres {
+	if s.driver != "pgx" {
 		s.clock = clocks.New(t)
 		return s
 	}
