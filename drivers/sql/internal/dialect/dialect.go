@@ -42,6 +42,10 @@ type Dialect struct {
 	TxClaimReturnsRecord bool // stmt.ClaimInTx also returns the record that exists
 	ReturnsViaInsertID   bool // a write returns its numeric result as the last insert ID, not as a row
 
+	// PlainReadTakesSnapshot is true if a transaction's first read without a lock decides what its later reads see, while its writes
+	// and locking reads don't. See snapshot.go in package idemsql.
+	PlainReadTakesSnapshot bool
+
 	SingleWriter       bool
 	LockOf             func(table string, k driver.Key) any // the value of :lock; see [LockSum]
 	LockEndsWithTx     bool                                 // the end of the transaction releases the lock; otherwise the Guard does

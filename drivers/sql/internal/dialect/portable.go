@@ -21,12 +21,15 @@ INSERT INTO {table} (scope, id, format, state, guarantee, on_lapse, token, fence
 // CountToResume is stmt.Count without the condition on the scope.
 const CountToResume = `SELECT COUNT(*), COALESCE({started} - MIN(generation), 0) FROM {table} WHERE ` + row.IsToResume
 
+// Links is stmt.Links.
+const Links = `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + AllRows
+
 // portableTemplates holds the statements that are the same in all dialects.
 var portableTemplates = [stmt.Total]string{
 	stmt.Discard:       `DELETE FROM {table} WHERE scope = :scope AND id = :id AND (token = :token OR fence = :fence)`,
 	stmt.Touch:         `UPDATE {table} SET attempt = attempt + :raise WHERE scope = :scope AND id = :id AND token = :token`,
 	stmt.DueAt:         `SELECT ` + row.DueAt + ` FROM {table} WHERE scope = :scope AND id = :id AND ` + row.IsToResume,
-	stmt.Links:         `SELECT scope, id, {record} FROM {table} WHERE scope = :scope AND id > :id AND id < :before` + AllRows,
+	stmt.Links:         Links,
 	stmt.DueLinks:      `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsDueLink + ` ORDER BY purge_at LIMIT :limit`,
 	stmt.DueEraseTasks: `SELECT scope, id, {record} FROM {table} WHERE ` + row.IsDueEraseTask + ` ORDER BY purge_at LIMIT :limit`,
 
@@ -39,3 +42,7 @@ SELECT {started},
 
 // AllRows ends a query that must return all its rows. It overrides MySQL's sql_select_limit.
 const AllRows = ` LIMIT 2147483647`
+
+// WithSharedLock ends a query that must not take the transaction's snapshot. It's only for a dialect with
+// [Dialect.PlainReadTakesSnapshot].
+const WithSharedLock = ` LOCK IN SHARE MODE`

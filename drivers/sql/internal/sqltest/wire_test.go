@@ -25,10 +25,10 @@ func TestNumberOfRoundTripsPerCall(t *testing.T) {
 	}{
 		{"postgres", nil, cost{1, 1, 4, 3, 5, 1}},
 		{"postgres", readFirst, cost{1, 1, 5, 1, 5, 1}},
-		{"mysql", nil, cost{1, 2, 6, 5, 5, 1}},
-		{"mysql", readFirst, cost{2, 1, 7, 1, 5, 1}},
-		{"mariadb", nil, cost{1, 1, 6, 5, 5, 1}},
-		{"mariadb", readFirst, cost{1, 1, 7, 1, 5, 1}},
+		{"mysql", nil, cost{1, 2, 6, 5, 4, 4}},
+		{"mysql", readFirst, cost{2, 1, 7, 1, 4, 4}},
+		{"mariadb", nil, cost{1, 1, 6, 5, 4, 4}},
+		{"mariadb", readFirst, cost{1, 1, 7, 1, 4, 4}},
 	} {
 		for _, s := range drivers(row.server) {
 			t.Run(fmt.Sprintf("%s/%s/%d options", row.server, s.driver, len(row.opts)), func(t *testing.T) {

@@ -23,6 +23,7 @@ var MariaDB = func() dialect.Dialect {
 	d.BatchSetting = nil
 	d.Schema.AddDueIndex = `SET STATEMENT ` + shortMetadataLockWait + ` FOR ` + addDueIndexSQL
 	d.Templates[stmt.Replay] = replayTemplate(`@@tx_isolation`)
+	d.Templates[stmt.ReadUnlessWritten] = `SET STATEMENT ` + mariadbNoRowLockWait + ` FOR ` + d.Templates[stmt.ReadInTx]
 	d.Templates[stmt.Purge] = `SET STATEMENT sql_safe_updates = 0 FOR` + d.Templates[stmt.Purge] // MariaDB ignores the hint
 	d.Templates[stmt.Claim] = `
 INSERT INTO {table} (` + claimColumns + `)
@@ -31,6 +32,10 @@ ON DUPLICATE KEY UPDATE fence = {table}.fence
 RETURNING IF(claimed_at = {started} AND token = :token, claimed_at, 0), {record}`
 	return d
 }()
+
+// mariadbNoRowLockWait has the effect of NOWAIT, which MariaDB treats as a timeout. If a timeout would roll back the whole
+// transaction, the statement waits instead.
+const mariadbNoRowLockWait = `innodb_lock_wait_timeout = IF(@@innodb_rollback_on_timeout, @@innodb_lock_wait_timeout, 0)`
 
 var mariadbClaimValuesSQL = `(:scope, :id, :format, 1, :guarantee, :on_lapse, :token, {started}, {started}, 1, 0,
 	:fingerprint, :owner, {started}, {started} + :lease, :retention, :tombstone, ` + row.PurgeAt(`{started} + :lease`) + `, :outcome)`

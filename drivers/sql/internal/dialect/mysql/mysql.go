@@ -30,6 +30,8 @@ var Dialect = dialect.Dialect{
 	NumericColumns: `CONCAT_WS(' ', format, state, guarantee, on_lapse, fence, generation, attempt, took_over, claimed_at,
 	COALESCE(lease_end, ''), COALESCE(ended_at, ''), COALESCE(retention, ''), COALESCE(tombstone, ''), {time})`,
 
+	PlainReadTakesSnapshot: true,
+
 	Templates:          templates,
 	ReturnsViaInsertID: true,
 	LockOf:             lockName,

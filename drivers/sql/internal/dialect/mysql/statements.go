@@ -20,17 +20,24 @@ var templates = [stmt.Total]string{
 
 	stmt.Replay: replayTemplate(`@@transaction_isolation`),
 
-	stmt.Claim: insertClaimSQL + `ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
+	stmt.Claim: `INSERT` + intoClaimSQL + `ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
 
 	// The lock belongs to the connection, see autocommitGuard. All databases of a server share their locks, so the name
 	// contains the database. Lock names are limited to 64 characters.
-	stmt.ClaimInTx: insertClaimSQL + `
+	//
+	// IGNORE takes a shared lock on an existing record, so replays don't wait for each other. ON DUPLICATE KEY would take an
+	// exclusive lock, which lasts until the transaction ends.
+	stmt.ClaimInTx: `INSERT IGNORE` + intoClaimSQL + `
 WHERE (:mark IS NULL OR GET_LOCK(CONCAT('idem:', :mark), 0) IS NOT NULL)
-	AND (:lock IS NULL OR GET_LOCK(CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), :lock), 256), 56)), 0) = 1 OR LAST_INSERT_ID(1) = 0)
-ON DUPLICATE KEY UPDATE fence = {table}.fence + LAST_INSERT_ID(0)`,
+	AND (:lock IS NULL OR GET_LOCK(CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), :lock), 256), 56)), 0) = 1 OR LAST_INSERT_ID(1) = 0)`,
 
 	// Without the lock, the read could return an outdated record from the transaction's snapshot.
-	stmt.ReadInTx: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id LOCK IN SHARE MODE`,
+	stmt.ReadInTx: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id` + dialect.WithSharedLock,
+
+	// SKIP LOCKED would lock the gap after the record that it skips, and so hold up the keys that follow it.
+	stmt.ReadUnlessWritten: `SELECT 0, {record} FROM {table} WHERE scope = :scope AND id = :id FOR SHARE NOWAIT`,
+
+	stmt.LockLinks: dialect.Links + dialect.WithSharedLock,
 
 	stmt.ClaimExisting: `
 UPDATE {table} SET claimed_at = LAST_INSERT_ID({now}), lease_end = claimed_at + :lease, ended_at = NULL,
@@ -124,8 +131,7 @@ const (
 	AND {now} > :from AND {now} <= :until`
 )
 
-var insertClaimSQL = `
-INSERT INTO {table} (` + claimColumns + `)
+var intoClaimSQL = ` INTO {table} (` + claimColumns + `)
 SELECT :scope, :id, :format, 1, :guarantee, :on_lapse, :token, LAST_INSERT_ID(n), n, 1, 0,
 	:fingerprint, :owner, n, n + :lease, :retention, :tombstone, ` + row.PurgeAt(`n + :lease`) + `, :outcome
 FROM (SELECT {now} AS n) AS c

@@ -43,8 +43,9 @@ UNION ALL SELECT 0, {record} FROM {table}, l WHERE got AND scope = :scope AND id
 
 	stmt.Locate: `
 WITH p AS MATERIALIZED (SELECT to_regclass('{unqualified}') AS found, CAST('{table}' AS regclass) AS home)
-SELECT CASE WHEN found IS NULL THEN 1 ELSE 2 END, ` + emptyRecordColumns + ` FROM p WHERE found IS DISTINCT FROM home
-UNION ALL SELECT 0, {record} FROM {table}, p WHERE found = home AND scope = :scope AND id = :id`,
+SELECT CASE WHEN found IS NULL THEN 1 ELSE 2 END, ` + emptyRecordColumns + `, ` + mayReadBeforeClaimSQL + `
+FROM p WHERE found IS DISTINCT FROM home
+UNION ALL SELECT 0, {record}, TRUE FROM {table}, p WHERE found = home AND scope = :scope AND id = :id AND ` + mayReadBeforeClaimSQL,
 
 	// The statement reads the clock after it has locked the row, because it may have to wait for the lock.
 	stmt.ClaimExisting: `
@@ -133,6 +134,10 @@ RETURNING claimed_at`, // the plus keeps the server from searching an index of p
 
 const (
 	hasDueIndexSQL = `SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('{table}_due') AND indisvalid`
+
+	// mayReadBeforeClaimSQL is false at SERIALIZABLE, where looking for a missing key conflicts with every claim in the same page of
+	// the index. A read-only transaction can't claim, so it has to read. The server evaluates the condition before it scans the table.
+	mayReadBeforeClaimSQL = `(current_setting('transaction_isolation') <> 'serializable' OR current_setting('transaction_read_only') = 'on')`
 
 	// setIdleTimeoutSQL sets how long the transaction may be idle, unless the server already has a limit. Without a limit, the
 	// transaction of a client that has disappeared would lock its key until the server notices.

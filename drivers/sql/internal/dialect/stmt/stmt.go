@@ -64,12 +64,17 @@ const (
 	// record that exists, even if it has not got the lock, and the columns of a tableOfClaim; see searchpath.go.
 	ClaimInTx
 	ReadInTx
+	// ReadUnlessWritten is ReadInTx, but fails immediately if another open transaction wrote the record. LockLinks is Links with a
+	// shared lock. Only a dialect with Dialect.PlainReadTakesSnapshot has these two.
+	ReadUnlessWritten
+	LockLinks
 	// CompleteOrFail is Complete, but fails if it changes no record. Only PostgreSQL has it.
 	CompleteOrFail
 	// Schedule inserts a released record with an input, whose function has not run, and returns the time. If there is a
 	// record, it returns RecordExists or no row.
 	Schedule
-	// Locate is like Read, but notices a changed search_path; see searchpath.go. Only PostgreSQL has it.
+	// Locate is like Read, but notices a changed search_path; see searchpath.go. Its last column says whether the transaction may
+	// read a record before it claims the key, and if it may not, Locate reads none. Only PostgreSQL has it.
 	Locate
 
 	// Total is the number of statements.

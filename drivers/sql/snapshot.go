@@ -1,0 +1,85 @@
+package idemsql
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
+	"github.com/idem-go/idem/internal/failure"
+)
+
+// At REPEATABLE READ, which is the default of MySQL and MariaDB, a transaction takes its snapshot at its first plain read, meaning a
+// read without a lock. Applications rely on that when they lock an account and then add up its ledger, because the sum includes
+// whatever the lock's last holder wrote. If the store read its own table first, the sum would come from before the lock, and two
+// withdrawals could spend the same balance.
+//
+// The store can't know the isolation level of a transaction that it didn't begin. On these databases, a claim therefore uses only
+// writes and locking reads in any transaction that goes on afterward.
+
+// claimOrReadIfReadOnly claims the key in a joined transaction. If the transaction isn't allowed to write, the call can still receive
+// a stored outcome. A plain read is harmless there, because no write can depend on its snapshot.
+func (s executor) claimOrReadIfReadOnly(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
+	res, claimErr := s.claim(ctx, p, a, nil)
+	if claimErr == nil || !s.dialect.PlainReadTakesSnapshot || !failure.MySQLWriteForbidden(claimErr) {
+		return res, claimErr
+	}
+
+	_, res, err := s.decideByReading(ctx, p, a)
+	if err == nil && (res.Decision == 0 || res.Decision == driver.DecisionClaimed) {
+		return driver.ClaimResult{}, claimErr
+	}
+	return res, err
+}
+
+// claimWithoutKeyLock continues a joined claim after another transaction turned out to hold the key's named lock. That transaction
+// may be running the key, or it may merely have replayed the key or rolled its call back, because the lock outlasts a savepoint.
+//
+// The key is in flight only if the other transaction wrote the record. In every other case, the read here locks the record or its gap,
+// so the claim has to go on. If it reported the key as in flight, the caller might wait for a transaction that waits for this read's
+// lock, and the server couldn't see that deadlock.
+func (s executor) claimWithoutKeyLock(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
+	_, seen, err := s.readStatusAndRecord(ctx, stmt.ReadUnlessWritten, a)
+	if failure.MySQLRowLocked(err) {
+		return driver.ClaimResult{Decision: driver.DecisionInFlight}, nil
+	}
+	if err != nil {
+		return driver.ClaimResult{}, err
+	}
+
+	withoutLock := *a
+	withoutLock[param.Lock] = nil
+	return s.claim(ctx, p, &withoutLock, seen)
+}
+
+// withoutSnapshotReads returns an executor that can look up a key's steps without taking its transaction's snapshot.
+func (s executor) withoutSnapshotReads() executor {
+	s.lockingReads = s.tx != nil && s.dialect.PlainReadTakesSnapshot
+	return s
+}
+
+// warnOfEarlySnapshot is called before a plain read in t, and logs one warning for each store. Such a read can't use a lock instead,
+// because locking a missing key would hold up unrelated new keys.
+func (s *Store) warnOfEarlySnapshot(ctx context.Context, t *txContext) {
+	if !s.dialect.PlainReadTakesSnapshot || !t.mayBeRepeatableRead() || s.warnedOfEarlySnapshot.Swap(true) {
+		return
+	}
+	s.log.Logger().WarnContext(ctx, "idemsql: looking up a record may take the transaction's snapshot early",
+		"table", s.config.table,
+		"hint", "at REPEATABLE READ, a read that follows a lock can then miss committed rows; use READ COMMITTED for transactions "+
+			"that look up former keys or call Inspect, Resolve, or Forget; see "+transactionGuideURL)
+}
+
+const transactionGuideURL = "https://github.com/idem-go/idem/blob/main/docs/how-to/write-exactly-once.md#what-your-transaction-can-notice"
+
+// mayBeRepeatableRead reports whether the transaction's isolation level is REPEATABLE READ or unknown. It's known only if a store
+// began the transaction with an explicit level.
+func (t *txContext) mayBeRepeatableRead() bool {
+	if t.begunBy == nil || t.begunBy.config.txOptions == nil {
+		return true
+	}
+	level := t.begunBy.config.txOptions.Isolation
+	return level == sql.LevelDefault || level == sql.LevelRepeatableRead
+}

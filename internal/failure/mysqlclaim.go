@@ -1,0 +1,29 @@
+package failure
+
+import "slices"
+
+// MySQLRowLocked reports whether MySQL or MariaDB gave up on a row lock, either immediately because of NOWAIT or after a timeout.
+func MySQLRowLocked(err error) bool {
+	return slices.Contains([]int{3572, 1205}, mysqlErrorNumber(err))
+}
+
+// MySQLWriteForbidden reports whether MySQL or MariaDB refused a write because the transaction, the user, the database, or the
+// server may only read. The transaction stays open after such an error.
+func MySQLWriteForbidden(err error) bool {
+	return ReadOnly(err) || slices.Contains([]int{
+		1142,       // the user lacks the privilege, which the server checks first
+		3989,       // ALTER DATABASE … READ ONLY
+		1036, 1874, // innodb_read_only
+	}, mysqlErrorNumber(err))
+}
+
+// mysqlErrorNumber returns the number of the first MySQLError in err's chain, or 0 if there's none.
+func mysqlErrorNumber(err error) int {
+	number, _ := findInChain(err, func(err error) (int, bool) {
+		if !DeclaredIn(err, MySQLClient) {
+			return 0, false
+		}
+		return intAtPaths(err, "Number"), true
+	})
+	return number
+}
