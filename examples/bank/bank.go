@@ -49,7 +49,7 @@ func newBank(store driver.Driver, o outside) *bank {
 		run, _ := idem.FromContext(ctx)
 		return b.send(ctx, run.StepKey("broker"), t)
 	}, idem.WithUniqueKeys())) // no two customers have a transfer with the same ID
-	b.payOutOnce = must(idem.Wrap(b.payouts, "pay out", payoutKey, b.payOut, idem.Resumable()))
+	b.payOutOnce = must(idem.Wrap(b.payouts, "pay out", payoutKey, b.payOut, idem.Resumable(), idem.WithInputFingerprint()))
 	return b
 }
 

@@ -14,10 +14,23 @@ type order struct {
 
 // transfer moves money between two accounts, in the transaction of ctx.
 func (b *bank) transfer(ctx context.Context, from string, o order) (db.Transfer, error) {
+	if err := lockAccounts(ctx, from, o.To); err != nil {
+		return db.Transfer{}, err
+	}
 	if _, err := b.add(ctx, from, -o.Cents); err != nil {
 		return db.Transfer{}, err
 	}
 	return b.book(ctx, from, o)
+}
+
+// lockAccounts locks two accounts in alphabetical order, so that transfers in opposite directions don't deadlock.
+func lockAccounts(ctx context.Context, one, other string) error {
+	for _, owner := range []string{min(one, other), max(one, other)} {
+		if _, err := queries(ctx).AddToBalance(ctx, db.AddToBalanceParams{Owner: owner, Cents: 0}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // book credits money that was debited from another account, and publishes the transfer after the commit.
