@@ -64,7 +64,12 @@ func InTx[T any](fn func(ctx context.Context, tx *sqlx.Tx) (T, error)) func(cont
 // However, if the pool has a hook that reads contexts (such as a tracer) and the store lacks
 // [WithPassiveHooks], they go into the table that the current search_path selects.
 //
-// On MySQL and MariaDB, a claim changes the value of LAST_INSERT_ID() in the transaction.
+// The transaction keeps its isolation level, regardless of [WithTxOptions]. If it's read-only, calls
+// can only replay stored outcomes.
+//
+// On MySQL and MariaDB, a call changes the value of LAST_INSERT_ID() in the transaction, and a replay
+// holds a shared lock on its record until the transaction ends. See docs/how-to/write-exactly-once.md
+// for everything that a transaction can notice.
 //
 // On SQLite, open the pool with _txlock=immediate (see [SQLiteDSN]). Otherwise, a transaction that
 // reads before writing fails if another transaction writes in between.

@@ -3,6 +3,7 @@ package stacks_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 
 	"entgo.io/ent/dialect"
 	entsql "entgo.io/ent/dialect/sql"
@@ -44,16 +45,44 @@ func joinBun(ctx context.Context, store *idemsql.Store, tx bun.Tx) context.Conte
 	return store.Join(ctx, &sqlx.Tx{Tx: tx.Tx})
 }
 
-func entIn(ctx context.Context, db dialect.Driver) dialect.Driver {
+func entOn(db *entsql.Driver) dialect.Driver { return entDriver{db} }
+
+type entDriver struct{ *entsql.Driver }
+
+func (d entDriver) conn(ctx context.Context) entsql.Conn {
 	if tx, ok := idemsql.Tx(ctx); ok {
-		return entTx{entsql.NewDriver(db.Dialect(), entsql.Conn{ExecQuerier: tx})}
+		return entsql.Conn{ExecQuerier: tx.Tx}
 	}
-	return db
+	return d.Conn
 }
 
-type entTx struct{ dialect.Driver }
+func (d entDriver) Exec(ctx context.Context, query string, args, v any) error {
+	return d.conn(ctx).Exec(ctx, query, args, v)
+}
 
-func (d entTx) Tx(context.Context) (dialect.Tx, error) { return dialect.NopTx(d), nil }
+func (d entDriver) Query(ctx context.Context, query string, args, v any) error {
+	return d.conn(ctx).Query(ctx, query, args, v)
+}
+
+func (d entDriver) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	return d.conn(ctx).ExecContext(ctx, query, args...)
+}
+
+func (d entDriver) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	return d.conn(ctx).QueryContext(ctx, query, args...)
+}
+
+func (d entDriver) Tx(ctx context.Context) (dialect.Tx, error) { return d.BeginTx(ctx, nil) }
+
+func (d entDriver) BeginTx(ctx context.Context, opts *sql.TxOptions) (dialect.Tx, error) {
+	if _, ok := idemsql.Tx(ctx); !ok {
+		return d.Driver.BeginTx(ctx, opts)
+	}
+	if opts != nil && opts.Isolation != sql.LevelDefault {
+		return nil, errors.New("a transaction is open; set its level with idemsql.WithTxOptions")
+	}
+	return &entsql.Tx{Conn: d.conn(ctx), Tx: dialect.NopTx(d)}, nil
+}
 
 type Manager struct {
 	pool  *pgxpool.Pool
@@ -74,4 +103,5 @@ func (m Manager) Do(ctx context.Context, fn func(context.Context) error) error {
 type Conn interface {
 	Begin(ctx context.Context) (pgx.Tx, error)
 	Exec(ctx context.Context, text string, args ...any) (pgconn.CommandTag, error)
+	Query(ctx context.Context, text string, args ...any) (pgx.Rows, error)
 }

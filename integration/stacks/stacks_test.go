@@ -8,10 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"entgo.io/ent/dialect"
-	entsql "entgo.io/ent/dialect/sql"
-	"entgo.io/ent/dialect/sql/sqlgraph"
-	"entgo.io/ent/schema/field"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/riverqueue/river"
@@ -115,26 +111,6 @@ func TestBunWritesInTheTransaction(t *testing.T) {
 		return err
 	}, func(ctx context.Context, fn work) error {
 		return db.RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error { return fn(joinBun(ctx, d.standard, tx)) })
-	})
-}
-
-// The test calls package sqlgraph as generated clients do. UpdateNode begins and commits a transaction.
-func TestEntWritesInTheTransaction(t *testing.T) {
-	t.Parallel()
-	d := newDatabase(t)
-	db := entsql.OpenDB(dialect.Postgres, d.standard.DB().DB)
-	d.check(t, d.standard, func(ctx context.Context) error {
-		create := sqlgraph.NewCreateSpec("notes", sqlgraph.NewFieldSpec("id", field.TypeInt))
-		testenv.Must(t, sqlgraph.CreateNode(ctx, entIn(ctx, db), create))
-		update := sqlgraph.NewUpdateSpec("notes", []string{"id"}, create.ID)
-		update.SetField("text", field.TypeString, "x")
-		return sqlgraph.UpdateNode(ctx, entIn(ctx, db), update)
-	}, func(ctx context.Context, fn work) error {
-		tx := d.standard.DB().MustBeginTx(ctx, nil)
-		if err := fn(d.standard.Join(ctx, tx)); err != nil {
-			return errors.Join(err, tx.Rollback())
-		}
-		return tx.Commit()
 	})
 }
 

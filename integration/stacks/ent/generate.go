@@ -1,0 +1,27 @@
+//go:build ignore
+
+// This program generates the client. The client has no migrations, so that only the generator needs their dependencies. After
+// changing the schema, run this in the same folder, and then run `make tidy`:
+//
+//	GOWORK=off go run -mod=mod generate.go
+package main
+
+import (
+	"log"
+
+	"entgo.io/ent/entc"
+	"entgo.io/ent/entc/gen"
+)
+
+func main() {
+	storage, err := gen.NewStorage("sql")
+	if err != nil {
+		log.Fatal(err)
+	}
+	storage.SchemaMode &^= gen.Migrate
+
+	config := &gen.Config{Storage: storage, Features: []gen.Feature{gen.FeatureLock, gen.FeatureExecQuery}}
+	if err := entc.Generate("./schema", config); err != nil {
+		log.Fatal(err)
+	}
+}
