@@ -71,7 +71,7 @@ cover: ## Test the main module without servers, and print the coverage of the ro
 
 .PHONY: compat
 compat: ## Check that the programs and records of released commits still work, and on main that the modules are pinned
-	@$(WITH_SERVERS) $(filter-out rabbitmq dynamodb,$(MORE_SERVERS)) -- go test -vet=off -count=1 -timeout=40m ./integration/compat $(ARGS)
+	@$(WITH_SERVERS) $(filter-out rabbitmq,$(MORE_SERVERS)) -- go test -vet=off -count=1 -timeout=40m ./integration/compat $(ARGS)
 	@$(if $(filter main,$(BRANCH)),scripts/release check,echo "$(BRANCH) is not main, so its modules need not be pinned")
 
 # The workspace selects the newest version of each library, because integration/go.mod requires it.

@@ -22,6 +22,7 @@ var baselines = []*version{
 	{commit: "5088082", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv}, stores.Durable...)},
 	{commit: "84415b3", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv}, stores.Durable...)},
 	{commit: "bdb5f9d", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv}, stores.Durable...)},
+	{commit: "b1f3d32b", format: 2, stores: append([]testenv.Name{testenv.Mongo, kv, testenv.DynamoDB}, stores.Durable...)},
 }
 
 // checkout is the code under test.
@@ -32,6 +33,8 @@ type version struct {
 	commit string
 	format int // of its records
 	stores []testenv.Name
+
+	otherModulesFrom *version // if set, the version is the checkout's main module with the other modules of this release
 
 	unpack, build sync.Once
 }
@@ -66,7 +69,7 @@ func (v *version) source(t *testing.T) string {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	testenv.Must(t, err)
-	if v == checkout {
+	if v == checkout || v.otherModulesFrom != nil {
 		return root
 	}
 
@@ -82,8 +85,11 @@ func (v *version) program(t *testing.T, name string) string {
 	v.build.Do(func() {
 		testenv.Must(t, os.RemoveAll(dir))
 		tags := fmt.Sprintf("-tags=format%d,commit_%s", v.format, v.commit)
-		run(t, v.source(t), "go", "build", "-buildvcs=false", "-ldflags=-w", tags, "-o", dir+"/",
-			"./integration/compat/caller", "./cmd/idem")
+		args := []string{"build", "-buildvcs=false", "-ldflags=-w", tags, "-o", dir + "/"}
+		if v.otherModulesFrom != nil {
+			args = append(args, "-overlay", overlayOfOtherModules(t, v.otherModulesFrom))
+		}
+		run(t, v.source(t), "go", append(args, "./integration/compat/caller", "./cmd/idem")...)
 	})
 	return filepath.Join(dir, name)
 }

@@ -1,5 +1,5 @@
 // Package compat checks the promises of docs/upgrading.md against the released commits. `make compat` runs it. It
-// needs the history of the repository.
+// needs the history of the repository. It also builds the last baseline's adapters and drivers with the current main module.
 //
 // To add a baseline, add a line to the variable baselines, and let that commit write its fixtures:
 //

@@ -15,7 +15,7 @@ func TestReleasesReadATombstoneWhoseResultIsErased(t *testing.T) {
 	t.Parallel()
 	eachBaseline(t, 2, func(t *testing.T, v *version) {
 		t.Helper()
-		withAddress := slices.DeleteFunc(slices.Clone(v.stores), func(store testenv.Name) bool { return store == kv })
+		withAddress := slices.DeleteFunc(slices.Clone(v.stores), func(store testenv.Name) bool { return store == kv || store == testenv.DynamoDB })
 		stores.Each(t, withAddress, func(t *testing.T, store testenv.Name) {
 			t.Helper()
 			f := readFixture(t, v, store)

@@ -23,6 +23,7 @@ type fixture struct {
 	Columns   []string          `json:"columns,omitempty"`
 	Rows      []string          `json:"rows,omitempty"`      // the values of the columns: NULL, a number, a boolean, or x and hexadecimal bytes
 	Documents []string          `json:"documents,omitempty"` // of MongoDB, in canonical Extended JSON
+	Items     []string          `json:"items,omitempty"`     // of DynamoDB, in its wire format
 	Pairs     map[string]string `json:"pairs,omitempty"`     // of a backend of package idemkv; the values are hexadecimal
 	Answers   map[string]report `json:"answers"`
 }
@@ -49,6 +50,9 @@ func dump(t *testing.T, v *version, place stores.Place) *fixture {
 		return f
 	case mongoDriver:
 		f.Documents = dumpMongo(t, place)
+		return f
+	case dynamoDriver:
+		f.Items = dumpDynamo(t, place)
 		return f
 	case kv:
 		f.Pairs = dumpKV(t, place)
@@ -94,6 +98,8 @@ func (f *fixture) restore(t *testing.T, place stores.Place) {
 		f.restoreRedis(t, place, f.Format, shift.Microseconds())
 	case mongoDriver:
 		restoreMongo(t, place, f.Documents, shift)
+	case dynamoDriver:
+		restoreDynamo(t, place, f.Items, shift)
 	case kv:
 		restoreKV(t, place, f.Pairs, shift)
 	default:

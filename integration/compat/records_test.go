@@ -110,7 +110,11 @@ func TestNothingRunsTwiceBesideARelease(t *testing.T) {
 			current := startLoad(t, checkout, place, effects)
 			current("new")()
 
-			for round := range testenv.Size(3, 10) {
+			rounds := testenv.Size(3, 10)
+			if store == testenv.DynamoDB {
+				rounds = 1 // the emulator is slow
+			}
+			for round := range rounds {
 				keys := "old new" + strings.ReplaceAll(" a# b# c# d# e# f# g# h#", "#", strconv.Itoa(round))
 				var ofOld, ofCurrent map[string]report
 				for range 3 { // a step fails in the first race, the call finishes in the second, and the third has only replays
@@ -167,6 +171,9 @@ func newPlace(t *testing.T, store testenv.Name) stores.Place {
 	t.Helper()
 	if store == testenv.Mongo {
 		return newMongoPlace(t)
+	}
+	if store == testenv.DynamoDB {
+		return newDynamoPlace(t)
 	}
 	if store == kv {
 		return newKVPlace(t)

@@ -53,7 +53,7 @@ var parts = []part{
 		name: "programs-recovery", servers: with(usualServers, mongoServers...),
 		folders: []string{"integration/programs"}, run: "^TestRecoveryPrograms$",
 	},
-	{name: "compat", servers: with(usualServers, "mongo"), folders: []string{"integration/compat"}},
+	{name: "compat", servers: with(usualServers, "mongo", "dynamodb"), folders: []string{"integration/compat"}},
 	{name: "metrics", folders: []string{"examples/metrics"}, workspace: "examples/metrics"},
 }
 

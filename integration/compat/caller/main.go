@@ -3,7 +3,7 @@
 //
 //	caller schema|first|again|load SQL-DRIVER DSN TABLE [SCENARIO...]
 //
-// An empty SQL-DRIVER stands for Redis, "mongo" for MongoDB, and "kv" for package idemkv on a SQLite file.
+// An empty SQL-DRIVER stands for Redis, "mongo" for MongoDB, "dynamodb" for DynamoDB, and "kv" for package idemkv on a SQLite file.
 package main
 
 import (
@@ -46,6 +46,8 @@ func (p place) open(ctx context.Context) driver.Driver {
 	switch p.sqlDriver {
 	case "mongo":
 		return openMongo(ctx, p.dsn, p.table)
+	case "dynamodb":
+		return openDynamoDB(p.dsn, p.table)
 	case "kv":
 		return openKV(ctx, p.dsn)
 	case "":
