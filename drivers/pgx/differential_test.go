@@ -47,7 +47,9 @@ func TestIdemPreventsWhateverAPlainTransactionPrevents(t *testing.T) {
 				{Name: "nested call", Run: func(key string, body differential.Body) error { return call("outer-"+key, call(key, body))(ctx) }},
 			}
 
-			bank.CheckUnrelatedCalls(t, ways)
+			if level != sql.LevelSerializable {
+				bank.CheckUnrelatedCalls(t, ways)
+			}
 			bank.Compare(t, differential.Patterns, differential.Way{Name: "plain", Run: inOwnTx}, ways)
 		})
 	}

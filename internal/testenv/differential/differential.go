@@ -77,12 +77,10 @@ func (b *Bank) Compare(t *testing.T, patterns []Pattern, plain Way, ways []Way) 
 }
 
 // CheckUnrelatedCalls checks that two calls that share no key and no row neither wait for each other nor fail or run again.
+// It isn't for PostgreSQL at SERIALIZABLE, which reports some needless conflicts depending on where the rows happen to be stored.
 func (b *Bank) CheckUnrelatedCalls(t *testing.T, ways []Way) {
 	t.Helper()
 	for _, w := range ways {
-		if w.ReadsBeforeClaim && b.Level == sql.LevelSerializable {
-			continue
-		}
 		got := b.race(t, &deposit, &w, 0)
 		if err := errors.Join(got.calls[0].err, got.calls[1].err); err != nil {
 			t.Errorf("%s: got %v, want both calls to commit", w.Name, err)

@@ -52,7 +52,11 @@ func TestUnrelatedCallsDoNotWaitForOrFailEachOther(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		for _, level := range []sql.IsolationLevel{sql.LevelDefault, sql.LevelSerializable} {
+		strictest := sql.LevelSerializable
+		if s.backend == testenv.Postgres {
+			strictest = sql.LevelRepeatableRead // see TestClaimOfANewKeyTakesNoPredicateLockOnPostgres
+		}
+		for _, level := range []sql.IsolationLevel{sql.LevelDefault, strictest} {
 			t.Run(level.String(), func(t *testing.T) {
 				b := openBank(t, s.backend, level, "")
 				b.CheckUnrelatedCalls(t, slices.Concat([]differential.Way{b.plain()}, b.newKeyWays()))

@@ -39,6 +39,13 @@ func TestNumberOfRoundTripsPerCall(t *testing.T) {
 	}
 }
 
+func TestJoinedReplayTakesFiveRoundTripsOnPostgresAtSerializable(t *testing.T) {
+	t.Parallel()
+	s := servers["postgres/pgx"]
+	s.params = "&default_transaction_isolation=serializable"
+	countTrips(t, s, cost{1, 1, 4, 3, 5, 5})
+}
+
 // drivers returns one configuration of the named server for each of its Go drivers.
 func drivers(name string) []server {
 	if name == "postgres" {
