@@ -15,7 +15,9 @@ import (
 func TestConcurrentEventsOfTheSameOrdersAreEachRecordedOnce(t *testing.T) {
 	t.Parallel()
 	const events = 24
-	one := func(i int) string { return fmt.Sprintf(`{"id":"event-%d","type":"paid","order":"%d","cents":%d}`, i, i%3, 1<<i) }
+	one := func(i int) string {
+		return fmt.Sprintf(`{"id":"event-%d","type":"paid","order":"%d","cents":%d}`, i, i%3, 1<<i)
+	}
 	overlapping := func(i int) string { return "[" + one((i+1)%events) + "," + one(i) + "]" }
 
 	for _, recipe := range []string{"handler", "inbox", "array"} {

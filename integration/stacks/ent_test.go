@@ -48,7 +48,9 @@ func TestEntWritesInTheTransaction(t *testing.T) {
 		}
 		return created.Update().AddCents(1).Exec(ctx) // begins and commits a transaction
 	}
-	exec := func(ctx context.Context, client *ent.Client) error { return testenv.ErrorOf(client.ExecContext(ctx, insert)) }
+	exec := func(ctx context.Context, client *ent.Client) error {
+		return testenv.ErrorOf(client.ExecContext(ctx, insert))
+	}
 	query := func(ctx context.Context, client *ent.Client) error {
 		rows, err := client.QueryContext(ctx, insert)
 		if err != nil {

@@ -232,7 +232,9 @@ func TestBunOverdrawsNoAccount(t *testing.T) {
 		return func(ctx context.Context, w withdrawal) error {
 			return l.withdraw(w,
 				func(query string, into *int) error { return db.NewRaw(query).Conn(bunIn(ctx, db)).Scan(ctx, into) },
-				func(statement string) error { return testenv.ErrorOf(db.NewRaw(statement).Conn(bunIn(ctx, db)).Exec(ctx)) })
+				func(statement string) error {
+					return testenv.ErrorOf(db.NewRaw(statement).Conn(bunIn(ctx, db)).Exec(ctx))
+				})
 		}
 	})
 }

@@ -133,4 +133,4 @@ func (b *Bank) exec(t *testing.T, statements ...string) {
 	}
 }
 
-func (b *Bank) withTableNames(sql string) string { return strings.ReplaceAll(sql, "@", b.Prefix+"_") }
+func (b *Bank) withTableNames(text string) string { return strings.ReplaceAll(text, "@", b.Prefix+"_") }

@@ -171,7 +171,9 @@ func useTx(ctx context.Context) error {
 
 func callOn(op *idem.Operation, opts ...idem.ExecuteOption) keyedCall {
 	opts = slices.Concat(opts, []idem.ExecuteOption{idem.On(op)})
-	return func(ctx context.Context, key string, body differential.Body) error { return idem.Do(ctx, key, body, opts...) }
+	return func(ctx context.Context, key string, body differential.Body) error {
+		return idem.Do(ctx, key, body, opts...)
+	}
 }
 
 // beforeBody makes a call that does nothing, and then runs the body in the surrounding transaction.
