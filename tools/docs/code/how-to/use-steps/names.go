@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -18,6 +19,12 @@ type Payout struct {
 	Customer, Key string
 	Cents         int64
 }
+
+type (
+	Invoice struct{ ID string }
+	Request func(context.Context, string, Invoice) (string, error)
+	Bank    struct{ Pay, Release Request }
+)
 
 var (
 	ctx         context.Context

@@ -1,0 +1,66 @@
+// Package parallel is the saga of docs/how-to/use-steps.md that pays several invoices at the same time.
+package parallel
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/idem-go/idem"
+)
+
+// ErrDeclined is the bank's final result for a payment. Register it with [idem.ReplayableSentinel].
+var ErrDeclined = errors.New("the payment was declined")
+
+// Invoice is an amount to pay, whose funds are already reserved. Its ID is unique.
+type Invoice struct {
+	ID    string
+	Cents int64
+}
+
+// Request sends a request that the bank deduplicates by key, and returns the bank's reference.
+type Request func(ctx context.Context, key string, invoice Invoice) (string, error)
+
+// Bank pays an invoice from its reserved funds, or releases them.
+type Bank struct {
+	Pay, Release Request
+}
+
+// PayAll pays the invoices in parallel, and returns the IDs of those that were declined.
+func PayAll(ctx context.Context, bank Bank, invoices []Invoice) (declined []string, err error) {
+	step := func(action string, send Request, invoice Invoice) error {
+		_, err := idem.Step(ctx, action+" "+invoice.ID, func(ctx context.Context) (string, error) {
+			run, _ := idem.FromContext(ctx)
+			return send(ctx, run.StepKey("bank"), invoice)
+		})
+		return err
+	}
+
+	errs := make([]error, len(invoices))
+	var payments sync.WaitGroup
+	for i, invoice := range invoices {
+		payments.Go(func() { errs[i] = step("pay", bank.Pay, invoice) })
+	}
+	payments.Wait() // a decline doesn't cancel the other payments
+
+	var unfinished []error
+	for _, err := range errs {
+		if err != nil && !errors.Is(err, ErrDeclined) {
+			unfinished = append(unfinished, err)
+		}
+	}
+	if len(unfinished) > 0 {
+		return nil, errors.Join(unfinished...) // without the declines
+	}
+
+	for i, invoice := range invoices {
+		if errs[i] == nil {
+			continue
+		}
+		if err := step("release", bank.Release, invoice); err != nil {
+			return nil, err
+		}
+		declined = append(declined, invoice.ID)
+	}
+	return declined, nil
+}

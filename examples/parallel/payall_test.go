@@ -1,0 +1,136 @@
+package parallel_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/examples/parallel"
+	"github.com/idem-go/idem/idemtest"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+var invoices = []parallel.Invoice{{ID: "rent", Cents: 900}, {ID: "closed account", Cents: 500}, {ID: "power", Cents: 100}}
+
+var declinedID = invoices[1].ID
+
+// wrap sets up PayAll as the guide does, and returns a call with a fixed key.
+func wrap(store driver.Driver, bank parallel.Bank) (*idem.Operation, func(context.Context) ([]string, error), error) {
+	op, err := idem.New("payouts", store, idem.AtLeastOnce,
+		idem.ReplayableSentinel("declined", parallel.ErrDeclined), idem.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return nil, nil, err
+	}
+
+	key := idem.KeyOf(func([]parallel.Invoice) string { return "march" })
+	payAll, err := idem.Wrap(op, "pay all", key, func(ctx context.Context, invoices []parallel.Invoice) ([]string, error) {
+		return parallel.PayAll(ctx, bank, invoices)
+	}, idem.Resumable(), idem.WithInputFingerprint(), idem.WithoutCancel())
+	return op, func(ctx context.Context) ([]string, error) { return payAll(ctx, invoices) }, err
+}
+
+func TestEachInvoiceIsPaidOrReleasedOnceAfterEveryFault(t *testing.T) {
+	t.Parallel()
+	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+		payments := map[string]*idemtest.Effect{
+			"rent":  p.Effect("pay rent", idemtest.Keyed()),
+			"power": p.Effect("pay power", idemtest.Keyed()),
+		}
+		release := p.Effect("release", idemtest.Keyed()) // fails the test if it happens for a second invoice
+
+		op, payAll, err := wrap(p.Store(), parallel.Bank{
+			Pay: func(ctx context.Context, key string, invoice parallel.Invoice) (string, error) {
+				if invoice.ID == declinedID {
+					return "", parallel.ErrDeclined
+				}
+				return payments[invoice.ID].Do(ctx, key)
+			},
+			Release: func(ctx context.Context, key string, _ parallel.Invoice) (string, error) { return release.Do(ctx, key) },
+		})
+		p.Must(err)
+		p.Resume(op)
+		return idemtest.Func(payAll)
+	})
+}
+
+// slowBank declines one invoice immediately, and takes a second to respond for the others. It loses its first response for the rent.
+type slowBank struct {
+	mu       sync.Mutex
+	requests []string
+}
+
+func (b *slowBank) record(request string) (first bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	first = !slices.Contains(b.requests, request)
+	b.requests = append(b.requests, request)
+	return first
+}
+
+func (b *slowBank) pay(ctx context.Context, _ string, invoice parallel.Invoice) (string, error) {
+	if invoice.ID == declinedID {
+		return "", fmt.Errorf("%s: %w", invoice.ID, parallel.ErrDeclined)
+	}
+	first := b.record("pay " + invoice.ID)
+	select {
+	case <-ctx.Done():
+		return "", context.Cause(ctx) // as net/http does
+	case <-time.After(time.Second):
+	}
+	if first && invoice.ID == "rent" {
+		return "", context.DeadlineExceeded
+	}
+	return "paid", nil
+}
+
+func (b *slowBank) release(_ context.Context, _ string, invoice parallel.Invoice) (string, error) {
+	b.record("release " + invoice.ID)
+	return "released", nil
+}
+
+func TestDeclineNeitherCancelsNorHidesAnotherPayment(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		bank := new(slowBank)
+		_, payAll, err := wrap(stores.Memory(t), parallel.Bank{Pay: bank.pay, Release: bank.release})
+		testenv.Must(t, err)
+
+		if _, err := payAll(t.Context()); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, parallel.ErrDeclined) {
+			t.Errorf("the first call returned %v, want only the timeout", err)
+		}
+		declined, err := payAll(t.Context())
+		if want := []string{declinedID}; err != nil || !slices.Equal(declined, want) {
+			t.Errorf("the retry returned %q, %v; want %q", declined, err, want)
+		}
+
+		slices.Sort(bank.requests)
+		if want := []string{"pay power", "pay rent", "pay rent", "release " + declinedID}; !slices.Equal(bank.requests, want) {
+			t.Errorf("the bank received %q, want %q", bank.requests, want)
+		}
+	})
+}
+
+func TestGuideShowsThisFunction(t *testing.T) {
+	t.Parallel()
+	guide, err := os.ReadFile("../../docs/how-to/use-steps.md")
+	testenv.Must(t, err)
+	source, err := os.ReadFile("payall.go")
+	testenv.Must(t, err)
+
+	const start = "// PayAll "
+	_, code, _ := strings.Cut(string(source), start)
+	if !strings.Contains(string(guide), "```go\n"+start+code+"```\n") {
+		t.Errorf("the guide doesn't show this code:\n%s%s", start, code)
+	}
+}
