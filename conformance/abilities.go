@@ -20,4 +20,5 @@ func overlapperSeesSameRecords(s *suite) {
 			s.Errorf("Overlaps returned true for two different scopes")
 		}
 	}
+	s.wantAwkwardScopesToOverlapOnlyThemselves(o)
 }

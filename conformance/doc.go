@@ -7,7 +7,8 @@
 //	}
 //
 // The suite reads the driver's [driver.Capabilities] and detects its optional interfaces. It then
-// checks that everything the driver declares works, and that it rejects everything else.
+// tests everything that the driver declares, and checks that it rejects everything else. It catches
+// most mistakes, but passing isn't a proof, so check your driver for [the gaps that remain].
 //
 // Each [Case] has a stable name and a one-sentence rule, which it prints on failure. Cases that
 // need a feature the driver lacks are skipped.
@@ -32,4 +33,6 @@
 // commit, which you can do with the Proxy in package faults.
 //
 // This package depends only on the standard library and other idem packages.
+//
+// [the gaps that remain]: https://github.com/idem-go/idem/blob/main/docs/how-to/write-a-driver.md#what-no-test-can-detect
 package conformance

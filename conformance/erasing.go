@@ -101,6 +101,7 @@ func purgeErasesOutcomes(s *suite) {
 		s.wantStoreContains("the expired outcome of "+p.Key.ID, []byte(outcome), false)
 		s.wantTombstone(p)
 	}
+	s.wantAwkwardOutcomesErased()
 
 	if s.h.canAdvanceClock() {
 		s.wantPostponedErasures()
@@ -212,4 +213,5 @@ func erasingRemovesSteps(s *suite) {
 	for id, c := range calls {
 		s.wantStoreContains("a step of the "+id+" key", c.result, id == "other")
 	}
+	s.wantAwkwardStepsForgotten()
 }

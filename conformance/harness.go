@@ -50,6 +50,7 @@ type Harness struct {
 	// Advance moves the store's clock forward by d, which ranges from a millisecond to decades. It
 	// receives the same t as Open, which it can use to find the store. If the store deletes expired
 	// records itself and the driver relies on that, Advance has to bring their deletion forward too.
+	// One case calls it while a transaction is open, and Advance may wait for that transaction to end.
 	//
 	// Without Advance, the suite sleeps instead, so it can prove how long records last only inside a
 	// bubble.

@@ -179,7 +179,8 @@ func (s *suite) listStates(p driver.ListParams) map[driver.Key]driver.State {
 func (s *suite) listRecords(p driver.ListParams) map[driver.Key]driver.Record {
 	l, _ := driver.As[driver.Lister](s.d)
 	all := make(map[driver.Key]driver.Record)
-	for range 100 {
+	const maxPages = 1000
+	for range maxPages {
 		res, err := l.List(s.ctx, p)
 		if err != nil {
 			s.Fatalf("List returned %v", err)
@@ -195,7 +196,7 @@ func (s *suite) listRecords(p driver.ListParams) map[driver.Key]driver.Record {
 		}
 		p.After = res.Next
 	}
-	s.Fatal("List has not returned a last page after 100 pages")
+	s.Fatalf("List has not returned a last page after %d pages", maxPages)
 	return nil
 }
 
@@ -220,21 +221,25 @@ func listsEveryRecord(s *suite) {
 			}
 		}
 	}
-	listsKeySpace(s)
+	for _, keySpace := range []string{"pay", `p[a]y*?%_\'`, "páy:\x00\xff"} {
+		listsKeySpace(s, keySpace)
+	}
+	s.wantAwkwardKeysListed()
 }
 
-func listsKeySpace(s *suite) {
+func listsKeySpace(s *suite, keySpace string) {
+	nested := fmt.Sprintf("%d:%s,", len(keySpace), keySpace)
 	var want []driver.Key
-	for _, scope := range []string{"3:pay,1:a,", "3:pay,1:b,", "pay"} {
+	for _, scope := range []string{nested + "1:a,", nested + "1:b,", keySpace} {
 		p := s.claimParams()
 		p.Key = driver.Key{Scope: scope, ID: "ID"}
 		s.wantGranted(p)
 		want = append(want, p.Key)
 	}
-	got := s.listStates(driver.ListParams{KeySpace: "pay", Limit: 2})
+	got := s.listStates(driver.ListParams{KeySpace: keySpace, Limit: 2})
 	for _, k := range want {
 		if got[k] != driver.StateClaimed {
-			s.Errorf("List with the key space \"pay\" returned %v, want also %v", got, k)
+			s.Errorf("List with the key space %q returned %v, want also %v", keySpace, got, k)
 		}
 	}
 }

@@ -83,6 +83,7 @@ func keysAreComparedByteWise(s *suite) {
 		keys = append(keys, key(id), driver.Key{Scope: id, ID: "id"})
 	}
 	s.wantDistinctRecords(keys)
+	s.wantCallsToFindAwkwardKeys()
 }
 
 func everyByteValueMakesNewKey(s *suite) {

@@ -28,6 +28,9 @@ type fault struct {
 	list     func(m *mutant, p driver.ListParams, next func(driver.ListParams) (driver.ListResult, error)) (driver.ListResult, error)
 	purge    func(m *mutant, p driver.PurgeParams, next func(driver.PurgeParams) (driver.PurgeResult, error)) (driver.PurgeResult, error)
 
+	unfinished func(m *mutant, p driver.UnfinishedParams, next unfinishedNext) (driver.UnfinishedResult, error)
+	steps      func(m *mutant, p driver.StepsParams, next stepsNext) (driver.StepsResult, error)
+
 	ctx      func(ctx context.Context) (context.Context, error) // changes the context of claims and completions
 	key      func(k driver.Key) driver.Key                      // changes the key in every method
 	transact func(m *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error)
@@ -46,6 +49,11 @@ type fault struct {
 	unfinishedOrder func(a, b driver.UnfinishedKey) int     // replaces the order of Unfinished
 	listsSteps      func(steps []driver.Step) []driver.Step // changes what Steps returns
 }
+
+type (
+	unfinishedNext = func(driver.UnfinishedParams) (driver.UnfinishedResult, error)
+	stepsNext      = func(driver.StepsParams) (driver.StepsResult, error)
+)
 
 type transactFunc func(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error)
 
@@ -266,7 +274,7 @@ func (m *mutant) Unfinished(ctx context.Context, p driver.UnfinishedParams) (dri
 	if m.unfinishedOrder != nil && limit > 0 {
 		p.Limit = math.MaxInt
 	}
-	res, err := m.Store.Unfinished(ctx, p)
+	res, err := through(m, p, m.unfinished, func(p driver.UnfinishedParams) (driver.UnfinishedResult, error) { return m.Store.Unfinished(ctx, p) })
 	if m.unfinishedOrder != nil && err == nil {
 		slices.SortFunc(res.Keys, m.unfinishedOrder)
 		res.Keys = res.Keys[:min(limit, len(res.Keys))]
@@ -278,7 +286,7 @@ func (m *mutant) Unfinished(ctx context.Context, p driver.UnfinishedParams) (dri
 }
 
 func (m *mutant) Steps(ctx context.Context, p driver.StepsParams) (driver.StepsResult, error) {
-	res, err := m.Store.Steps(ctx, p)
+	res, err := through(m, p, m.steps, func(p driver.StepsParams) (driver.StepsResult, error) { return m.Store.Steps(ctx, p) })
 	if m.listsSteps != nil {
 		res.Steps = m.listsSteps(res.Steps)
 	}

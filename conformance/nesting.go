@@ -120,6 +120,28 @@ func innerFailureRollsBackOnlyInner(s *suite) {
 	})
 	s.wantEffects(outer, 1)
 	s.wantRolledBack(exactlyOnceClaim(inner), inner)
+	s.wantCanceledInnerRolledBack()
+}
+
+// wantCanceledInnerRolledBack cancels the context of a joined transaction after its write, as a timeout would, so the driver can't
+// use that context for the rollback. The outer transaction may fail too, but it must not commit the write.
+func (s *suite) wantCanceledInnerRolledBack() {
+	inner := newID()
+	_ = s.transactAround(newID(), func(ctx context.Context) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		_, err := s.transactOn(s.d, ctx, exactlyOnceClaim(inner), s.failingTransactFunc(inner, func() error {
+			cancel()
+			return ctx.Err()
+		}))
+		if err == nil {
+			s.Errorf("the inner Transact returned no error, although its fn returned that of a canceled context")
+		}
+	})
+
+	if n, err := s.h.Effects(s.ctx, inner); n != 0 || err != nil {
+		s.Errorf("after the context of the inner Transact was canceled and its fn failed, Effects returned %d, %v; want 0", n, err)
+	}
 }
 
 // transactAround runs a transaction that writes the effect id before and after it calls inner. It ignores a panic of inner, and
@@ -157,6 +179,7 @@ func innerFailureRollsBackOuter(s *suite) {
 		s.wantRolledBack(exactlyOnceClaim(inner), inner)
 		s.wantRolledBack(exactlyOnceClaim(outer), outer)
 	}
+	s.wantCanceledInnerRolledBack()
 }
 
 func heldInnerKeyIsAllOrNothing(s *suite) {

@@ -140,6 +140,26 @@ func expiredLeaseWithInputIsUnfinished(s *suite) {
 	}
 	s.complete(completeParams(next))
 	s.wantUnfinished("after the completion")
+
+	s.wantUnfinishedAfterPollAndCrash()
+	s.wantAwkwardKeysUnfinishedAfterCrash()
+}
+
+// wantUnfinishedAfterPollAndCrash polls for unfinished keys while a call outlives its first lease. An index that renewals don't
+// update has an entry that is due by then, and the poll must not drop it.
+func (s *suite) wantUnfinishedAfterPollAndCrash() {
+	p := resumableClaim("renewed", s.shortDuration())
+	renewal := 5 * p.Lease
+	if s.h.canAdvanceClock() {
+		renewal = 2 * longDuration
+	}
+	s.wantGranted(p)
+	s.renew(p, renewal)
+	s.waitForExpiry(p.Lease)
+	s.listUnfinished()
+
+	s.waitForExpiry(renewal)
+	s.wantUnfinished("after the end of a renewed lease, during which Unfinished was called", "renewed")
 }
 
 func (s *suite) releaseWithUnfinished(p driver.ClaimParams, unfinished bool) {
@@ -232,6 +252,7 @@ func oneConcurrentPostponeWins(s *suite) {
 		s.waitForExpiry(pause)
 		s.wantUnfinished("afterwards", "expired")
 	}
+	s.wantAwkwardKeysPostponed()
 }
 
 func renewedLeaseIsNotUnfinished(s *suite) {
@@ -479,7 +500,13 @@ func unfinishedPagesByDueAt(s *suite) {
 		s.Errorf("the pages have the keys %q, want %q", got, want)
 	}
 
-	res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 2, From: from.Add(time.Nanosecond)})
+	// Many keys can have the same DueAt, so a page that left out this time would skip those that didn't fit on the page before.
+	res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 2, From: from})
+	if err != nil || len(res.Keys) != 1 {
+		s.Errorf("from the last DueAt on, Unfinished returned %d keys and %v, want the key that has this DueAt", len(res.Keys), err)
+	}
+
+	res, err = r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 2, From: from.Add(time.Nanosecond)})
 	if err != nil || len(res.Keys) != 0 {
 		s.Errorf("after the last DueAt, Unfinished returned %d keys and %v, want none", len(res.Keys), err)
 	}

@@ -62,23 +62,34 @@ func scheduleTakesEffectAtCommit(s *suite) {
 	p := resumableClaim("scheduled", time.Hour)
 	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
 		s.schedule(ctx, p, driver.DecisionClaimed)
+		s.scheduleInNestedCall(ctx)
 		if !s.caps.SingleWriter { // a SingleWriter store may have only one connection, which the transaction holds
 			s.wantUnfinished("before the commit")
 		}
 		return nil
 	})
 	s.waitForExpiry(0)
-	s.wantUnfinished("after the commit", "scheduled")
+	s.wantUnfinished("after the commit", "nested", "scheduled")
 
 	if res := s.wantGranted(withNewToken(p)); res.Attempt != 1 {
 		s.Errorf("the first claim is attempt %d, want 1", res.Attempt)
 	}
+	s.wantAwkwardKeysScheduled()
+}
+
+// scheduleInNestedCall schedules the key "nested" in a call that joins the transaction of ctx and succeeds.
+func (s *suite) scheduleInNestedCall(ctx context.Context) {
+	s.inTransaction(ctx, "inner", func(ctx context.Context) error {
+		s.schedule(ctx, resumableClaim("nested", time.Hour), driver.DecisionClaimed)
+		return nil
+	})
 }
 
 func rollbackSchedulesNothing(s *suite) {
 	p := resumableClaim("scheduled", time.Hour)
 	s.inTransaction(s.ctx, "outer", func(ctx context.Context) error {
 		s.schedule(ctx, p, driver.DecisionClaimed)
+		s.scheduleInNestedCall(ctx)
 		return errRolledBack
 	})
 	s.waitForExpiry(0)

@@ -92,6 +92,7 @@ func stepsOutliveTheirRetention(s *suite) {
 	p := withKeepSteps(atMostOnceClaim(longDuration), "unknown")
 	step := s.finishStep(p.Key, s.wantGranted(p).Generation, "charge")
 	s.complete(uncertainCompleteParams(p))
+	awkwardSteps := s.finishAwkwardSteps(atMostOnceClaim(longDuration))
 
 	s.waitForExpiry(s.shortDuration())
 	s.wantDecision(driver.DecisionCompleted, withNewToken(step))
@@ -100,6 +101,7 @@ func stepsOutliveTheirRetention(s *suite) {
 		s.purge(100)
 		s.wantDecision(driver.DecisionCompleted, withNewToken(step))
 	}
+	s.wantAwkwardStepsKept(awkwardSteps)
 }
 
 func purgeDeletesStepsOfEndedKey(s *suite) {
@@ -157,6 +159,7 @@ func stepsAreListed(s *suite) {
 	if got := len(s.listStepNames(other.Key, otherGeneration)); got != manySteps {
 		s.Errorf("Steps returned %d steps of a long function, want %d", got, manySteps)
 	}
+	s.wantAwkwardStepsListed()
 }
 
 // listStepNames returns the sorted names of a generation's finished steps.

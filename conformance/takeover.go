@@ -69,7 +69,18 @@ func lapsedLeaseIsTakenOver(s *suite) {
 				res.TookOver, res.Own, res.Fingerprint, p.Fingerprint)
 		}
 		s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, p.Lease)
+		s.wantResentTakeover(p, res)
 		before.Fence = res.Fence
+	}
+}
+
+// wantResentTakeover sends a claim that took over its key again, as after a lost reply. The engine then sees only the second
+// result, and without TookOver, it would treat the key as one whose earlier run had no effect.
+func (s *suite) wantResentTakeover(p driver.ClaimParams, first driver.ClaimResult) {
+	res := s.wantGranted(p)
+	if !res.TookOver || res.Fence != first.Fence || res.Generation != first.Generation || res.Attempt != first.Attempt {
+		s.Errorf("sent again, the takeover returned TookOver %v, fence %d, generation %d, attempt %d; want true, %d, %d, %d",
+			res.TookOver, res.Fence, res.Generation, res.Attempt, first.Fence, first.Generation, first.Attempt)
 	}
 }
 

@@ -108,6 +108,7 @@ func transactReplays(s *suite) {
 		}
 	}
 	s.wantEffects(id, 1)
+	s.wantTransactionsToFindAwkwardKeys()
 }
 
 func ownCommitIsRecognised(s *suite) {
@@ -219,6 +220,10 @@ func oneConcurrentTransactCommits(s *suite) {
 		s.Errorf("%d transactions ran and %d replayed, want 1 and 15", ran.Load(), replayed.Load())
 	}
 	s.wantEffects(id, 1)
+
+	if !s.caps.SingleWriter {
+		s.wantOneCommitAfterFreeze(handles[1])
+	}
 }
 
 func transactRespectsLiveClaim(s *suite) {

@@ -61,6 +61,7 @@ func overFenceTakesOverUncertainKey(s *suite) {
 			s.Errorf("%s: generation %d, attempt %d, fence %d, TookOver %v; want %d, 2, above %d, TookOver",
 				how, res.Generation, res.Attempt, res.Fence, res.TookOver, won.Generation, won.Fence)
 		}
+		s.wantResentTakeover(rec, res)
 		s.wantDecision(driver.DecisionInFlight, withOverFence(p, won.Fence))
 		s.complete(completeParams(rec))
 		s.wantDecision(driver.DecisionCompleted, withNewToken(p))

@@ -203,6 +203,18 @@ var mutants = map[string]map[string]mutant{
 			}
 			return keys[:min(len(keys), limit)], err
 		}},
+		"scan counts deleted keys toward its limit": {
+			delete: (*mutated).deleteAndLeaveMarker,
+			scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
+				return m.scanPageWithMarkers(folder, after, limit)
+			},
+		},
+		"scan ends at a page of a thousand deleted keys": {
+			delete: (*mutated).deleteAndLeaveMarker,
+			scan: func(m *mutated, folder, after string, _ int) ([]string, error) {
+				return m.scanPageWithMarkers(folder, after, 1000)
+			},
+		},
 		"scan needs a key that exists": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
 			if after != folder && m.revision(after) == "" {
 				return nil, nil
@@ -347,4 +359,21 @@ func (m *mutated) putInTwoSteps(key string, value []byte, revision string) (stri
 	}
 	time.Sleep(time.Millisecond)
 	return m.data.Set(key, value), true, nil
+}
+
+func (m *mutated) deleteAndLeaveMarker(key, revision string) (bool, error) {
+	m.notes.Store(key, "deleted")
+	return m.data.Delete(background, key, revision)
+}
+
+// scanPageWithMarkers reads one page, in which the markers of deleted keys take up room, and returns the keys that exist.
+func (m *mutated) scanPageWithMarkers(folder, after string, pageSize int) ([]string, error) {
+	keys, err := m.data.Scan(background, folder, after, pageSize)
+	for marker := range m.notes.Range {
+		if key := marker.(string); strings.HasPrefix(key, folder) && key > after {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return slices.DeleteFunc(keys[:min(len(keys), pageSize)], func(key string) bool { return m.revision(key) == "" }), err
 }

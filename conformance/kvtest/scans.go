@@ -43,6 +43,30 @@ func (s *backendUnderTest) createKeys(keys []string) error {
 	})
 }
 
+// deleteKeys deletes the keys, a few at a time.
+func (s *backendUnderTest) deleteKeys(keys []string) error {
+	return runConcurrently(concurrentWriters, func(racer int) error {
+		for i := racer; i < len(keys); i += concurrentWriters {
+			found, err := s.get(racer, keys[i])
+			if err != nil {
+				return err
+			}
+			if found.revision == "" {
+				return fmt.Errorf("Get(%q) returned no value after a successful Put", keys[i])
+			}
+
+			deleted, err := s.tryDelete(racer, keys[i], found.revision)
+			if err != nil {
+				return err
+			}
+			if !deleted {
+				return fmt.Errorf("Delete(%q) returned false, although the revision %.40q was the current one", keys[i], found.revision)
+			}
+		}
+		return nil
+	})
+}
+
 func scanSkipsNothing(s *backendUnderTest) error {
 	const many = 1100 // more than a page of most stores
 	keys := make([]string, many)
@@ -69,6 +93,15 @@ func scanSkipsNothing(s *backendUnderTest) error {
 		if err := s.expectScan(1, "e/", scan.after, scan.limit, scan.want); err != nil {
 			return err
 		}
+	}
+
+	// A store that leaves a marker for each deleted key can return whole pages of markers, and the scan must go on after them.
+	deleted, kept := keys[:many-10], keys[many-10:]
+	if err := s.deleteKeys(deleted); err != nil {
+		return err
+	}
+	if err := s.expectScan(1, "e/", "e/", 256, kept); err != nil {
+		return fmt.Errorf("after the first %d keys were deleted, %w", len(deleted), err)
 	}
 	return nil
 }

@@ -1,0 +1,122 @@
+package conformance
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/idem-go/idem/conformance/internal/tiny"
+	"github.com/idem-go/idem/driver"
+)
+
+// indexFaults are mistakes in the structures with which a driver finds its records. See [misreadingCalls] for more of them.
+var indexFaults = []fault{
+	{name: "drops the index entry of a renewed call", unfinished: dropRenewedCalls},
+	{
+		name: "begins a page after its From",
+		searches: func(p *driver.UnfinishedParams) {
+			if !p.From.IsZero() {
+				p.From = p.From.Add(time.Nanosecond)
+			}
+		},
+	},
+	{
+		name: "loses unfinished keys that have a colon",
+		unfinished: func(_ *mutant, p driver.UnfinishedParams, next unfinishedNext) (driver.UnfinishedResult, error) {
+			res, err := next(p)
+			res.Keys = slices.DeleteFunc(res.Keys, func(k driver.UnfinishedKey) bool { return strings.Contains(k.Key.ID, ":") })
+			return res, err
+		},
+	},
+	{
+		name: "takes the brackets in a scope for a pattern",
+		list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+			p.Scope = withoutBrackets(p.Scope)
+			return next(p)
+		},
+	},
+	{
+		name: "takes the brackets in a key space for a pattern",
+		list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+			if strings.Contains(p.KeySpace, "[") {
+				return driver.ListResult{}, nil
+			}
+			return next(p)
+		},
+	},
+	{
+		name: "mends a cursor that is no UTF-8",
+		list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+			p.After = strings.ToValidUTF8(p.After, "\ufffd")
+			return next(p)
+		},
+	},
+	{
+		name: "erases no outcome whose key has a colon",
+		purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
+			defer m.hideRecords(func(k driver.Key, _ tiny.Record) bool { return strings.Contains(k.ID, ":") })()
+			return next(p)
+		},
+	},
+	{
+		name: "forgets no step whose key has a colon",
+		resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
+			defer m.hideRecords(func(_ driver.Key, r tiny.Record) bool { return r.Step != nil && strings.Contains(r.Step.Key.ID, ":") })()
+			return next(p)
+		},
+	},
+	{
+		name: "loses the keys that a nested call has scheduled",
+		schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+			if joined, _ := ctx.Value(joinedKey{}).(bool); joined {
+				return driver.ClaimResult{Decision: driver.DecisionClaimed}, nil
+			}
+			return m.Store.Schedule(ctx, p)
+		},
+		transact: func(_ *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error) {
+			return next(ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+				return fn(context.WithValue(ctx, joinedKey{}, c.Joined), c)
+			})
+		},
+	},
+}
+
+// joinedKey is the context key for whether the innermost call of Transact joined a transaction.
+type joinedKey struct{}
+
+func withoutBrackets(s string) string { return strings.NewReplacer("[", "", "]", "").Replace(s) }
+
+// dropRenewedCalls is an Unfinished that never again returns a claim that it once found still running.
+func dropRenewedCalls(m *mutant, p driver.UnfinishedParams, next unfinishedNext) (driver.UnfinishedResult, error) {
+	type claim struct {
+		key   driver.Key
+		fence int64
+	}
+	for k, r := range m.snapshot() {
+		if r.State == driver.StateClaimed && !leaseExpired(r) && m.Now().After(r.ClaimedAt) {
+			m.seen[claim{k, r.Fence}]++
+		}
+	}
+
+	res, err := next(p)
+	res.Keys = slices.DeleteFunc(res.Keys, func(k driver.UnfinishedKey) bool { return k.Lapsed && m.seen[claim{k.Key, k.Fence}] > 0 })
+	return res, err
+}
+
+// hideRecords removes the matching records until restore is called.
+func (m *mutant) hideRecords(matches func(driver.Key, tiny.Record) bool) (restore func()) {
+	hidden := map[driver.Key]tiny.Record{}
+	for k, r := range m.snapshot() {
+		if matches(k, r) {
+			hidden[k] = r
+			m.remove(k)
+		}
+	}
+	return func() {
+		m.Mu.Lock()
+		defer m.Mu.Unlock()
+		maps.Copy(m.Records, hidden)
+	}
+}
