@@ -33,10 +33,10 @@ if action == RESOLVE_RETAIN then
 end
 token = string.rep('\0', 16) -- no claim has this token, so the former owner cannot change the record
 if from == COMPLETED then
-  fence, flags = fence + 1, 0
+  fence, flags = fence + 1, bit.band(flags, NO_ATTEMPT)
 end
 if action == RESOLVE_COMPLETED or action == RESOLVE_FORGET then
-  flags, input = bit.band(flags, TOOK_OVER), ''
+  flags, input = bit.band(flags, TOOK_OVER + NO_ATTEMPT), ''
 end
 if action == RESOLVE_COMPLETED then
   state, end_at = COMPLETED, now
