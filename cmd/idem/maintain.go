@@ -112,8 +112,9 @@ func purgeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge",
 		Short: "Delete expired records",
-		Long: `purge deletes expired records and erases the expired results of records with a tombstone. Your programs already do
-some of this as they make calls, so you need purge only if calls are rare or the table keeps growing. You can
+		Long: `purge deletes expired records and erases the expired results of records with a tombstone. On DynamoDB, only
+purge erases those results and expires the steps of abandoned calls, so run it daily. On other stores, your programs
+do some of this as they make calls, so you need purge only if calls are rare or the table keeps growing. You can
 interrupt it at any time.`,
 		Example: "  idem purge --store postgres://idem@db/idem",
 		Args:    requireNoArgs,

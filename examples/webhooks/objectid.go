@@ -15,9 +15,9 @@ type payment struct {
 }
 
 type refund struct {
-	ID       string
-	Cents    int64 // positive
-	Reversed bool  // the money came back to you
+	ID       string // unique across all payments
+	Cents    int64  // positive
+	Reversed bool   // the money came back to you
 }
 
 // receiveID fetches the payment that a request names, and records each state and refund once.

@@ -81,3 +81,31 @@ func TestRefundsThatArriveTogetherAreRecordedOnceAfterEveryFault(t *testing.T) {
 		return idemtest.HTTP(receiveID(newDeliveries(p.Store()), fetch), notification())
 	}, emptyStore, allAmounts)
 }
+
+func TestSendersThatDifferFromMollieLoseWhatThePageSays(t *testing.T) {
+	t.Parallel()
+	refunds := []refund{{ID: "1", Cents: 100}}
+	for name, c := range map[string]struct {
+		payments []payment
+		want     string
+	}{
+		"refunds are numbered per payment": {
+			payments: []payment{{ID: "a", Status: "paid", Cents: 900, Refunds: refunds}, {ID: "b", Status: "paid", Cents: 800, Refunds: refunds}},
+			want:     "900 -100 800",
+		},
+		"the status changes after a refund": {
+			payments: []payment{{ID: "a", Status: "refunded", Cents: 900, Refunds: refunds}},
+			want:     "-100",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newShop(t)
+			for _, p := range c.payments {
+				fetch := func(context.Context, string) (payment, error) { return p, nil }
+				wantAnswer(t, send(receiveID(s.deliveries, fetch), notification()), "200")
+			}
+			testenv.Must(t, s.checkAmounts(t.Context(), c.want))
+		})
+	}
+}

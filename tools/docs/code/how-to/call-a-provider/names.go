@@ -11,9 +11,18 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 type Order struct{ Amount int }
+
+var (
+	store        driver.Driver
+	mux          *http.ServeMux
+	customerOf   func(*http.Request) (string, error)
+	authenticate func(http.Handler) http.Handler
+)
 
 var (
 	ctx   context.Context
