@@ -13,7 +13,7 @@ import (
 
 // indexFaults are mistakes in the structures with which a driver finds its records. See [misreadingCalls] for more of them.
 var indexFaults = []fault{
-	{name: "drops the index entry of a renewed call", unfinished: dropRenewedCalls},
+	{name: "drops the index entry of a renewed call", claim: indexByFirstLease, unfinished: dropRenewedCalls},
 	{
 		name: "begins a page after its From",
 		searches: func(p *driver.UnfinishedParams) {
@@ -56,7 +56,7 @@ var indexFaults = []fault{
 	{
 		name: "erases no outcome whose key has a colon",
 		purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
-			defer m.hideRecords(func(k driver.Key, _ tiny.Record) bool { return strings.Contains(k.ID, ":") })()
+			defer m.hideRecords(func(k driver.Key, r tiny.Record) bool { return r.State == driver.StateCompleted && strings.Contains(k.ID, ":") })()
 			return next(p)
 		},
 	},
@@ -88,20 +88,38 @@ type joinedKey struct{}
 
 func withoutBrackets(s string) string { return strings.NewReplacer("[", "", "]", "").Replace(s) }
 
-// dropRenewedCalls is an Unfinished that never again returns a claim that it once found still running.
-func dropRenewedCalls(m *mutant, p driver.UnfinishedParams, next unfinishedNext) (driver.UnfinishedResult, error) {
-	type claim struct {
-		key   driver.Key
-		fence int64
+// indexEntry is written by a claim, and is due when the claim's first lease ends. Renewals don't move it.
+type indexEntry struct {
+	key   driver.Key
+	fence int64
+	dueAt time.Time
+}
+
+// droppedClaim marks a claim whose index entry is gone.
+type droppedClaim struct {
+	key   driver.Key
+	fence int64
+}
+
+func indexByFirstLease(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	res, err := next(p)
+	if res.Decision == driver.DecisionClaimed && !res.Own {
+		m.seen[indexEntry{p.Key, res.Fence, m.stored(p.Key).LeaseEnd}]++
 	}
-	for k, r := range m.snapshot() {
-		if r.State == driver.StateClaimed && !leaseExpired(r) && m.Now().After(r.ClaimedAt) {
-			m.seen[claim{k, r.Fence}]++
+	return res, err
+}
+
+// dropRenewedCalls is an Unfinished that drops a due entry if its call is still running.
+func dropRenewedCalls(m *mutant, p driver.UnfinishedParams, next unfinishedNext) (driver.UnfinishedResult, error) {
+	for seen := range m.seen {
+		entry, ok := seen.(indexEntry)
+		if r := m.stored(entry.key); ok && m.Now().After(entry.dueAt) && r.State == driver.StateClaimed && !leaseExpired(r) {
+			m.seen[droppedClaim{entry.key, entry.fence}]++
 		}
 	}
 
 	res, err := next(p)
-	res.Keys = slices.DeleteFunc(res.Keys, func(k driver.UnfinishedKey) bool { return k.Lapsed && m.seen[claim{k.Key, k.Fence}] > 0 })
+	res.Keys = slices.DeleteFunc(res.Keys, func(k driver.UnfinishedKey) bool { return k.Lapsed && m.seen[droppedClaim{k.Key, k.Fence}] > 0 })
 	return res, err
 }
 
