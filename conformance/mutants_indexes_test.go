@@ -56,14 +56,18 @@ var indexFaults = []fault{
 	{
 		name: "erases no outcome whose key has a colon",
 		purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
-			defer m.hideRecords(func(k driver.Key, r tiny.Record) bool { return r.State == driver.StateCompleted && strings.Contains(k.ID, ":") })()
+			restore := m.hideRecords(func(k driver.Key, r tiny.Record) bool {
+				return r.State == driver.StateCompleted && strings.Contains(k.ID, ":")
+			})
+			defer restore()
 			return next(p)
 		},
 	},
 	{
 		name: "forgets no step whose key has a colon",
 		resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
-			defer m.hideRecords(func(_ driver.Key, r tiny.Record) bool { return r.Step != nil && strings.Contains(r.Step.Key.ID, ":") })()
+			restore := m.hideRecords(func(_ driver.Key, r tiny.Record) bool { return r.Step != nil && strings.Contains(r.Step.Key.ID, ":") })
+			defer restore()
 			return next(p)
 		},
 	},

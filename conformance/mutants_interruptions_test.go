@@ -35,7 +35,7 @@ func keepWritesOfCanceledCall(
 		done, err := fn(txCtx, c)
 		if c.Joined && err != nil && ctx.Err() != nil {
 			failure = err
-			return completeParams(p.Claim), nil
+			return completeParams(p.Claim), nil //nolint:nilerr // this is the mistake
 		}
 		return done, err
 	})
