@@ -86,6 +86,10 @@ func (x *exchange) applyResultToContext() {
 		for _, e := range end.Errors {
 			c.Errors = append(c.Errors, &gin.Error{Err: e.Err, Type: gin.ErrorType(e.Flags)})
 		}
+	case end.Declined:
+		_ = c.Error(end.Err())
+		x.originalWriter.WriteHeader(http.StatusInternalServerError) // gin lets an error handler replace this status
+		return
 	case x.handlerWriter == nil || x.writerAfterChain == nil:
 		return
 	case x.writerAfterChain != gin.ResponseWriter(x.handlerWriter) && !x.middlewareLink.Answered: // a later middleware has not restored c.Writer

@@ -118,13 +118,18 @@ func (c *consumer[M, Out]) keylessCall() func(context.Context, M) (idem.Result[O
 	key, opts := handler.WithoutKey(c.op)
 	var out Out // no duplicate can request the result, so it is not stored
 	return func(ctx context.Context, m M) (idem.Result[Out], error) {
-		res, err := idem.ExecuteResult(ctx, key, func(ctx context.Context) (_ struct{}, err error) {
-			out, err = c.run(ctx, m)
+		var handlerErr error
+		res, err := idem.ExecuteResult(ctx, key, func(ctx context.Context) (struct{}, error) {
+			out, handlerErr = c.run(ctx, m)
 			if attempt, ok := idem.FromContext(ctx); ok && c.op.Guarantee() != idem.ExactlyOnce {
 				_ = attempt.NoEffect() // so a failure leaves no unknown outcome under the random key
 			}
-			return struct{}{}, err
+			return struct{}{}, handlerErr
 		}, opts...)
+		if err != nil && res.Ran && handlerErr == nil { // the commit was declined, so the result describes nothing that happened
+			var none Out
+			out = none
+		}
 		res.Key = ""
 		return idem.Result[Out]{Info: res.Info, Value: out}, err
 	}

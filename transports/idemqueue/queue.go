@@ -39,7 +39,8 @@ func (a Action) String() string {
 //
 // Under ExactlyOnce, a message that another consumer is handling gets Retry with a one-second
 // delay. The decision is also Retry if the database refuses to commit the handler's writes, for
-// example because of a deferred constraint.
+// example because of a deferred constraint. A failed condition on DynamoDB is different, because
+// its error counts as the handler's own.
 //
 // If a nested call returns idem.ErrUnreadable, the decision is Retry under AtLeastOnce and
 // ExactlyOnce, because another version of your program may be able to read that outcome.

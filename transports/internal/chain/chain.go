@@ -14,6 +14,9 @@ type Link struct {
 	// Render writes to w the response of the router's central error handler for err, and leaves the response of the request as
 	// it is. It is nil if the router has no such handler.
 	Render func(w http.ResponseWriter, err error)
+	// CollectsErrors is true if the router keeps a list of errors for earlier middleware, and the adapter adds the error of a
+	// declined commit to it.
+	CollectsErrors bool
 
 	// End is set by the adapter when the rest of the chain has returned, and by the middleware when it replays.
 	End End
@@ -28,6 +31,9 @@ type End struct {
 	Notes  bool    // the errors were only recorded for logging, and the request has succeeded
 	Status int     // a status that the router has been given, and has not written yet; 0: none
 	Fate   Fate
+
+	// Declined is true if the chain succeeded and the error comes from its commit. The router must drop the chain's response.
+	Declined bool
 }
 
 // Err returns the last of the errors, or nil.

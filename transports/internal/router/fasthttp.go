@@ -224,6 +224,10 @@ func (f *Fast[C]) writeResponse(out *responseBuffer) error {
 	switch {
 	case f.passedThrough || end.Fate == chain.Abandoned || end.Fate == chain.Lost:
 		return end.Err()
+	case end.Declined: // the error handler may keep the status or the body that it finds
+		f.ResponseHeader.Del("Content-Type")
+		f.setResponse(&responseBuffer{header: out.header, status: f.initialStatus})
+		return end.Err()
 	case out.status == 0:
 		f.setHeader(out.header)
 		if end.Status != 0 {
