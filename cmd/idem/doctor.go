@@ -133,7 +133,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 		}
 	}
 	add(h.Problem)
-	if h.ClockAhead.Abs() > maxClockSkew {
+	if h.ClockAhead.Abs() > maxClockSkew && !h.UsesLocalClock {
 		add("The clocks differ. Leases do not depend on that, but the times that you see do: synchronize both machines.")
 	}
 	t.Render()
@@ -143,7 +143,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 }
 
 func describeClock(h *admin.Health) string {
-	if h.Driver == "dynamodb" { // the driver reads this machine's clock, so the offset would always look fine
+	if h.ClockUnknown {
 		return "not reported by the store; keep your machines synchronized"
 	}
 	return formatClockOffset(h.ClockAhead)

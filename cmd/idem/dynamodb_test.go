@@ -1,9 +1,12 @@
 package main
 
 import (
+	"encoding/json"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/dynamo"
@@ -72,13 +75,35 @@ func TestCommandsCheckTheDynamoDBTableButNeverCreateIt(t *testing.T) {
 		{"migrate", withoutIndex, 1, `lacks the global secondary index "due"`},
 		{"migrate", withoutTTL, 0, "TTL is off"},
 		{"migrate", ready, 0, "up to date"},
-		{"doctor", ready, 0, "not reported by the store"},
+		{"doctor", ready, 0, "as here"},
 		{"purge", ready, 0, "0 expired records"},
 		{"show pay-42", ready, 3, "there is no record"},
 	} {
 		got := command(t, append(strings.Fields(step.command), "--store", "dynamodb://"+step.table)...)
 		if got.status != step.status || !strings.Contains(got.stdout+got.stderr, step.text) {
 			t.Errorf("%s: got %+v, want status %d and %q", step.command, got, step.status, step.text)
+		}
+	}
+}
+
+//nolint:paralleltest // sets the environment
+func TestDoctorShowsHowFarDynamoDBsClockIsOff(t *testing.T) {
+	const offset = 150 * time.Minute // the half hour allows for a slow response
+	proxy := useDynamoDB(t)
+	store := "dynamodb://" + proxy.CreateTable(t)
+
+	for ahead, direction := range map[time.Duration]string{offset: "ahead of", -offset: "behind"} {
+		proxy.SetClockAhead(ahead)
+		got := command(t, "doctor", "--store", store)
+		row := regexp.MustCompile(`2h\d+m\d+s ` + direction + " the clock here")
+		if got.status != 0 || !row.MatchString(got.stdout) || strings.Count(got.stdout, "ynchronize") != 1 {
+			t.Errorf("got %+v, want status 0, a row that matches %q, and the driver's warning once", got, row)
+		}
+
+		var health healthJSON
+		testenv.Must(t, json.Unmarshal([]byte(command(t, "doctor", "--json", "--store", store).stdout), &health))
+		if shown := time.Duration(health.ClockAheadMS) * time.Millisecond; (shown - ahead).Abs() > time.Minute {
+			t.Errorf("the JSON shows the store %v ahead, want %v", shown, ahead)
 		}
 	}
 }

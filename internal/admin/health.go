@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // Health says whether a store can be used.
@@ -18,6 +19,9 @@ type Health struct {
 	RoundTrip  time.Duration // the shortest time that a read took; 0: not measured
 	ClockAhead time.Duration // how far the store's clock is ahead of the local clock; below 0: it is behind
 	Problem    string        // why a key could not be claimed and released; empty on success, or if skipped because AtLeastOnce has a Problem
+
+	UsesLocalClock bool // leases depend on the local clock, and Verify warns if that clock is wrong
+	ClockUnknown   bool // the store didn't report its time, so ClockAhead means nothing
 }
 
 // Fitness says whether the settings of a store uphold a guarantee.
@@ -64,6 +68,15 @@ func (s *Store) Examine(ctx context.Context) (Health, error) {
 	}
 	if usable { // otherwise the Problem of AtLeastOnce already says what is wrong
 		h.probeStore(ctx, s.driver)
+	}
+	if measure := traits.Of(s.driver).ServerClockAhead; usable && measure != nil {
+		ahead, known, err := measure(ctx)
+		if err != nil {
+			return h, err
+		}
+		h.UsesLocalClock = true
+		h.ClockAhead = ahead
+		h.ClockUnknown = !known
 	}
 	return h, nil
 }

@@ -2,6 +2,7 @@
 package traits
 
 import (
+	"context"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -20,6 +21,9 @@ type Traits struct {
 	SkipsCompleted bool
 	// IndexesUnknown means that List finds [driver.StateUncertain], including the claims that lapsed into it, without a scan.
 	IndexesUnknown bool
+	// ServerClockAhead measures how far the server's clock is ahead of this machine's. It's nil unless the driver's records have
+	// this machine's times, which reveal nothing about the server's. known is false if the server didn't report its time.
+	ServerClockAhead func(ctx context.Context) (ahead time.Duration, known bool, err error)
 	// WhyNoExactlyOnce explains why the driver lacks ExactlyOnce on this server, although it has that guarantee on others.
 	WhyNoExactlyOnce string
 	// ClaimWait is how long the store may hold back its answer to a claim on purpose.

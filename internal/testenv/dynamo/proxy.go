@@ -18,7 +18,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -48,6 +50,8 @@ type Proxy struct {
 	motoURL   string
 	transport http.Transport
 	motoMu    sync.Mutex // held while moto works on a request
+
+	clockAhead atomic.Int64 // a duration; see SetClockAhead
 
 	mu         sync.Mutex
 	choose     func(Request) Fault
@@ -100,6 +104,9 @@ func (p *Proxy) Inject(choose func(Request) Fault) {
 	p.choose = choose
 }
 
+// SetClockAhead moves the time in the Date header of all responses by d.
+func (p *Proxy) SetClockAhead(d time.Duration) { p.clockAhead.Store(int64(d)) }
+
 // TakeRequests returns the requests that finished since the last call.
 func (p *Proxy) TakeRequests() []Request {
 	p.mu.Lock()
@@ -137,6 +144,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("Date", time.Now().Add(time.Duration(p.clockAhead.Load())).UTC().Format(http.TimeFormat))
 	w.Header().Set("X-Amz-Crc32", strconv.FormatUint(uint64(crc32.ChecksumIEEE(got.body)), 10))
 	w.WriteHeader(got.status)
 	_, _ = w.Write(got.body)
