@@ -24,7 +24,8 @@ var (
 	indexLag = flag.Duration("aws.index-lag", time.Second, "how long TestOnAWS waits before it reads an index")
 )
 
-// TestOnAWS runs the conformance suite on the real service. No proxy serializes its requests, so they can really conflict.
+// TestOnAWS runs concurrent debits of one item and the conformance suite on the real service. No proxy serializes its requests, so
+// they can really conflict.
 func TestOnAWS(t *testing.T) { //nolint:paralleltest // see TestConformance
 	if !*onAWS {
 		t.Skip("it needs an AWS account and the -aws flag")
@@ -34,10 +35,13 @@ func TestOnAWS(t *testing.T) { //nolint:paralleltest // see TestConformance
 	admin := dynamodb.NewFromConfig(cfg)
 	options := dynamodb.NewFromConfig(cfg, dynamodb.WithAPIOptions(delayIndexReads)).Options()
 
-	conformance.Run(t, harness(func(tb testing.TB) *table {
+	newTableOnAWS := func(tb testing.TB) *table {
 		tb.Helper()
 		return &table{name: createTableOnAWS(tb, admin), options: options, admin: admin, clock: time.Now}
-	}))
+	}
+
+	t.Run("Contention", func(t *testing.T) { checkContention(t, newTableOnAWS(t), 50) })
+	conformance.Run(t, harness(newTableOnAWS))
 }
 
 func createTableOnAWS(tb testing.TB, client *dynamodb.Client) string {

@@ -3,7 +3,7 @@ package idemdynamodb_test
 import (
 	"context"
 	"errors"
-	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -109,25 +109,31 @@ func TestInvalidTransactionCommitsNothingAndFreesTheKey(t *testing.T) {
 	plain := tab.proxy.CreateTableFrom(t, dynamo.PlainTableDefinition)
 	remove := types.TransactWriteItem{Delete: &types.Delete{TableName: &plain, Key: attributes{"id": text("a")}}}
 
+	tooMany := make([]types.TransactWriteItem, 99) // the effect and the call's record make 101
+	for i := range tooMany {
+		tooMany[i] = tab.create(strconv.Itoa(i))
+	}
+
 	for message, writes := range map[string][]types.TransactWriteItem{
-		"it has 101 items":                slices.Repeat([]types.TransactWriteItem{tab.create("a")}, 99),
+		"it has 101 items":                tooMany,
 		"multiple operations on one item": {remove, remove},
 		"size":                            {huge},
 		"check each TableName":            {{Put: &types.Put{TableName: aws.String("misspelled"), Item: tab.create("a").Put.Item}}},
 		"exactly one of":                  {{}},
 		"TableName":                       {{Put: &types.Put{Item: attributes{}}}},
 	} {
-		err := idem.Do(t.Context(), message, func(ctx context.Context) error {
+		key := testenv.UniqueName() // errors contain the key, so it must not be the expected message
+		err := idem.Do(t.Context(), key, func(ctx context.Context) error {
 			for _, w := range writes {
 				_ = idemdynamodb.Write(ctx, w, nil) // even a function that ignores errors must not commit only some writes
 			}
-			return tab.writeEffect(ctx, message)
+			return tab.writeEffect(ctx, key)
 		}, op)
 		wantError(t, err, idem.ErrConfig, message)
-		tab.wantEffects(t, message, 0)
+		tab.wantEffects(t, key, 0)
 
-		testenv.Must(t, idem.Do(t.Context(), message, tab.effect(message), op))
-		tab.wantEffects(t, message, 1)
+		testenv.Must(t, idem.Do(t.Context(), key, tab.effect(key), op))
+		tab.wantEffects(t, key, 1)
 	}
 }
 
