@@ -1,0 +1,48 @@
+package idemlambda
+
+import (
+	"slices"
+
+	"github.com/idem-go/idem"
+)
+
+// Option configures [Wrap], [SQS], or [FunctionURL].
+type Option interface {
+	apply(c *config)
+}
+
+type config struct {
+	operations []*idem.Operation // in the order in which they're drained
+}
+
+type optionFunc func(c *config)
+
+func (f optionFunc) apply(c *config) { f(c) }
+
+// WithOperations names the other operations that the handler uses, so that their jobs and outcomes
+// are finished before Lambda freezes the process. They're drained in order after the handler's own
+// operation, so list those that enqueue jobs before those that run them. Repeating the option adds
+// to the list.
+func WithOperations(ops ...*idem.Operation) Option {
+	return optionFunc(func(c *config) { c.operations = append(c.operations, ops...) })
+}
+
+func newConfig(op *idem.Operation, opts []Option) (config, error) {
+	c := config{operations: []*idem.Operation{op}}
+	for _, o := range opts {
+		if o == nil {
+			return c, configError("an option is nil")
+		}
+		o.apply(&c)
+	}
+	if slices.Contains(c.operations, nil) {
+		return c, configError("an operation is nil; create it with idem.New first")
+	}
+	return c, nil
+}
+
+var errNoHandler = configError("the handler is nil")
+
+func configError(detail string) error {
+	return &idem.Error{Reason: idem.ErrConfig, Detail: "idemlambda: " + detail}
+}
