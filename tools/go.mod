@@ -29,10 +29,18 @@ require (
 )
 
 require (
+	github.com/aws/aws-sdk-go-v2/credentials v1.20.9 // indirect
+	github.com/aws/aws-sdk-go-v2/feature/ec2/imds v1.20.3 // indirect
 	github.com/aws/aws-sdk-go-v2/internal/configsources v1.5.12 // indirect
 	github.com/aws/aws-sdk-go-v2/internal/endpoints/v2 v2.8.12 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/v4a v1.5.6 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.25 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/endpoint-discovery v1.13.12 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.6 // indirect
+	github.com/aws/aws-sdk-go-v2/service/signin v1.10.4 // indirect
+	github.com/aws/aws-sdk-go-v2/service/sso v1.38.4 // indirect
+	github.com/aws/aws-sdk-go-v2/service/ssooidc v1.43.4 // indirect
+	github.com/aws/aws-sdk-go-v2/service/sts v1.51.4 // indirect
 	github.com/aws/smithy-go v1.28.9 // indirect
 	github.com/bytedance/gopkg v0.1.3 // indirect
 	github.com/bytedance/sonic v1.15.0 // indirect
@@ -70,6 +78,7 @@ require (
 	entgo.io/ent v0.14.6
 	github.com/anishathalye/porcupine v1.3.1 // indirect
 	github.com/aws/aws-lambda-go v1.55.1
+	github.com/aws/aws-sdk-go-v2/config v1.33.9
 	github.com/cenkalti/backoff/v5 v5.0.3 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
@@ -82,6 +91,7 @@ require (
 	github.com/idem-go/idem/drivers/mongo v0.0.0-20261228203732-64ed045ba0a2
 	github.com/idem-go/idem/drivers/pgx v0.0.0-20261228203732-64ed045ba0a2
 	github.com/idem-go/idem/transports/idemgin v0.0.0-20261228203732-64ed045ba0a2
+	github.com/idem-go/idem/transports/idemlambda v0.0.0-20261228203732-64ed045ba0a2
 	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261228203732-64ed045ba0a2 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
@@ -144,3 +154,5 @@ replace github.com/idem-go/idem/drivers/mongo => ../drivers/mongo
 replace github.com/idem-go/idem/transports/idemfiber2 => ../transports/idemfiber2
 
 replace github.com/idem-go/idem/drivers/dynamodb => ../drivers/dynamodb
+
+replace github.com/idem-go/idem/transports/idemlambda => ../transports/idemlambda

@@ -25,7 +25,8 @@ func main() {
 	lambda.Start(handler)
 }
 
-func newHandler(ctx context.Context) (lambda.Handler, error) {
+// newHandler returns the function to pass to lambda.Start, whose type depends on the trigger.
+func newHandler(ctx context.Context) (any, error) {
 	for _, name := range []string{"TRIGGER", "IDEM_TABLE", "ACCOUNTS_TABLE", "PROVIDER_URL"} {
 		if os.Getenv(name) == "" {
 			return nil, fmt.Errorf("set the %s environment variable; see docs/how-to/run-on-lambda.md", name)
@@ -53,7 +54,7 @@ func newHandler(ctx context.Context) (lambda.Handler, error) {
 	case "sqs":
 		return s.sqsHandler()
 	case "schedule":
-		return s.scheduleHandler(), nil
+		return s.scheduleHandler()
 	default:
 		return nil, fmt.Errorf("TRIGGER is %q: use direct, http, sqs, or schedule", trigger)
 	}

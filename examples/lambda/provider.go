@@ -31,7 +31,7 @@ func (s *service) callProvider(ctx context.Context, path, key string, o order) e
 	case http.StatusOK, http.StatusCreated:
 		return nil
 	case http.StatusPaymentRequired:
-		return errRejected
+		return errDeclined
 	default:
 		return fmt.Errorf("the provider responded to %s with %s", path, response.Status)
 	}

@@ -1,4 +1,4 @@
-"""Serves moto's DynamoDB on a loopback port: dynamodb.py PORT READY_FILE
+"""Serves moto's DynamoDB and SQS on a loopback port: dynamodb.py PORT READY_FILE
 
 moto isn't atomic under concurrency, and several test programs share it, so this server passes it one request at a time.
 """
@@ -22,8 +22,9 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
+        service = "sqs" if self.headers.get("X-Amz-Target", "").startswith("AmazonSQS.") else "dynamodb"
         with self.server.moto_lock:
-            response = self.server.moto.post("/", data=body, headers=self.headers.items())
+            response = self.server.moto[service].post("/", data=body, headers=self.headers.items())
 
         self.send_response_only(response.status_code)
         for name, value in response.headers:
@@ -45,7 +46,7 @@ def load_moto():
     from moto.server import create_backend_app
     from werkzeug.test import Client
 
-    return Client(create_backend_app("dynamodb"), use_cookies=False)
+    return {service: Client(create_backend_app(service), use_cookies=False) for service in ("dynamodb", "sqs")}
 
 
 def main():

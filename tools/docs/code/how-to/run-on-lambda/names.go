@@ -4,47 +4,42 @@ package guide
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
+	"fmt"
+	"log"
 	"log/slog"
 	"net/http"
-	"runtime/debug"
-	"strings"
+	"os"
 	"time"
 
 	"github.com/aws/aws-lambda-go/events"
 	"github.com/aws/aws-lambda-go/lambda"
-	"github.com/aws/aws-lambda-go/lambdaurl"
+	"github.com/aws/aws-lambda-go/lambda/messages"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemdynamodb "github.com/idem-go/idem/drivers/dynamodb"
 	"github.com/idem-go/idem/transports/idemhttp"
+	"github.com/idem-go/idem/transports/idemlambda"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
-type order struct {
-	ID, Account string
-	Cents       int64
-}
+func (*service) callProvider(_ context.Context, path, key string, o order) error { return nil }
+func (*service) credit(order) (item types.TransactWriteItem)                     { return item }
+func (*service) postTopUp(http.ResponseWriter, *http.Request)                    {}
 
-type receipt struct {
-	ID    string
-	Order order
-}
-
-type service struct {
-	store                    *idemdynamodb.Store
-	payments, ledger, emails *idem.Operation
-
-	enqueueReceipt func(context.Context, receipt) error
-	callProvider   func(ctx context.Context, path, key string, o order) error
-	credit         func(order) types.TransactWriteItem
-	postTopUp      func(http.ResponseWriter, *http.Request)
+type gatewayAdapter interface {
+	ProxyWithContext(context.Context, events.APIGatewayV2HTTPRequest) (events.APIGatewayV2HTTPResponse, error)
 }
 
 var (
-	errRejected   error
+	s             *service
+	mux           *http.ServeMux
 	callerAccount func(*http.Request) (string, error)
+	httpadapter   struct {
+		NewV2 func(http.Handler) gatewayAdapter
+	}
 )

@@ -1,0 +1,86 @@
+//go:build unix
+
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+func TestDirectInvocationNamesItsErrorsTheSameWayInAReplay(t *testing.T) {
+	t.Parallel()
+	d := deploy(t)
+	d.onEffect(func(*http.Request, effect) { panic(http.ErrAbortHandler) })
+	in := d.start("direct")
+	errorType := func(event string) string {
+		var failure struct {
+			ErrorType string `json:"errorType"`
+		}
+		testenv.Must(t, json.Unmarshal([]byte(in.invoke(json.RawMessage(event), noTimeout).body), &failure))
+		return failure.ErrorType
+	}
+
+	for _, c := range []struct{ event, want string }{
+		{orderFor(declinedAccount), "CardDeclined"},
+		{strings.Replace(orderFor(declinedAccount), "500", "7", 1), "InvalidOrder"},
+		{`{"id": "no-amount", "account": "alice"}`, "InvalidOrder"},
+		{`{}`, "InvalidOrder"},
+		{orderFor("unlucky"), "Pending"},
+	} {
+		for range 2 {
+			var got string
+			d.retryUntil("the store responds in time", func() bool { // on a slow machine, any call can be pending
+				got = errorType(c.event)
+				return got != "Pending" || c.want == "Pending"
+			})
+			if got != c.want {
+				t.Errorf("%s: got the error type %q, want %q", c.event, got, c.want)
+			}
+		}
+	}
+}
+
+func TestConcurrentInvocationsInOneProcessLeaveNoWorkBehind(t *testing.T) {
+	t.Parallel()
+	const customers = 4
+	d := deployInRealTime(t)
+	in := startInstance(t, append([]string{"TRIGGER=direct", fmt.Sprint("AWS_LAMBDA_MAX_CONCURRENCY=", customers)}, d.env...))
+	go func() {
+		for {
+			select {
+			case <-in.idle: // such a process isn't frozen while it waits for invocations
+			case <-in.exited:
+				return
+			}
+		}
+	}()
+
+	// Each charge waits until all invocations are running.
+	charging, proceed := make(chan struct{}), make(chan struct{})
+	d.onEffect(func(*http.Request, effect) {
+		select {
+		case charging <- struct{}{}:
+			<-proceed
+		case <-proceed:
+		}
+	})
+	for i := range customers {
+		in.begin(json.RawMessage(orderFor(fmt.Sprint("customer-", i))), noTimeout)
+		<-charging
+	}
+	close(proceed)
+
+	for range customers {
+		if got := <-in.results; got.ending != responded {
+			t.Errorf("got %+v, want a response", got)
+		}
+	}
+	for i := range customers {
+		d.wantOneTopUp(fmt.Sprint("customer-", i))
+	}
+}
