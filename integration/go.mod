@@ -169,6 +169,7 @@ require (
 	filippo.io/edwards25519 v1.2.0 // indirect
 	github.com/andybalholm/brotli v1.2.0 // indirect
 	github.com/antithesishq/antithesis-sdk-go v0.9.0-default-no-op // indirect
+	github.com/aws/aws-lambda-go v1.55.1
 	github.com/bytedance/gopkg v0.1.3 // indirect
 	github.com/bytedance/sonic v1.15.0 // indirect
 	github.com/bytedance/sonic/loader v0.5.0 // indirect
@@ -200,6 +201,7 @@ require (
 	github.com/idem-go/idem/transports/idemfiber3 v0.0.0-20261228203732-64ed045ba0a2
 	github.com/idem-go/idem/transports/idemgin v0.0.0-20261228203732-64ed045ba0a2
 	github.com/idem-go/idem/transports/idemhttp/client v0.0.0-20261228203732-64ed045ba0a2
+	github.com/idem-go/idem/transports/idemlambda v0.0.0-20261228203732-64ed045ba0a2
 	github.com/idem-go/idem/transports/idemriver v0.0.0-20261228203732-64ed045ba0a2
 	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261228203732-64ed045ba0a2 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
@@ -295,3 +297,5 @@ replace github.com/idem-go/idem/examples/custom-driver => ../examples/custom-dri
 replace github.com/idem-go/idem/examples/etcd => ../examples/etcd
 
 replace github.com/idem-go/idem/drivers/dynamodb => ../drivers/dynamodb
+
+replace github.com/idem-go/idem/transports/idemlambda => ../transports/idemlambda
