@@ -157,12 +157,14 @@ func callSQS(t *testing.T, operation string, input dynamo.Object) (output sqsRes
 	request.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=test/20260101/"+dynamo.Region+"/sqs/aws4_request, SignedHeaders=host, Signature=0")
 
 	response, err := unpooledClient.Do(request)
-	testenv.Must(t, err)
+	if err != nil {
+		t.Fatalf("%s failed; if the emulator doesn't serve SQS, restart it with scripts/services: %v", operation, err)
+	}
 	defer response.Body.Close()
 	body, err = io.ReadAll(response.Body)
 	testenv.Must(t, err)
 	if response.StatusCode != http.StatusOK {
-		t.Fatalf("%s returned status %d; if the emulator doesn't serve SQS, restart it: %s", operation, response.StatusCode, body)
+		t.Fatalf("%s returned status %d: %s", operation, response.StatusCode, body)
 	}
 	if len(body) > 0 {
 		testenv.Must(t, json.Unmarshal(body, &output)) //nolint:musttag // the fields have SQS's names

@@ -8,8 +8,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/wait"
 )
 
 func TestDirectInvocationNamesItsErrorsTheSameWayInAReplay(t *testing.T) {
@@ -62,7 +64,11 @@ func TestConcurrentInvocationsInOneProcessLeaveNoWorkBehind(t *testing.T) {
 
 	// Each charge waits until all invocations are running.
 	charging, proceed := make(chan struct{}), make(chan struct{})
-	d.onEffect(func(*http.Request, effect) {
+	d.onEffect(func(r *http.Request, e effect) {
+		if e.path == receipts {
+			wait.Sleep(r.Context(), 500*time.Millisecond) // outlasts an invocation that doesn't drain
+			return
+		}
 		select {
 		case charging <- struct{}{}:
 			<-proceed
@@ -79,6 +85,9 @@ func TestConcurrentInvocationsInOneProcessLeaveNoWorkBehind(t *testing.T) {
 		if got := <-in.results; got.ending != responded {
 			t.Errorf("got %+v, want a response", got)
 		}
+	}
+	if d.hasUnfinishedJobs() {
+		t.Error("a job is unfinished after the last response")
 	}
 	for i := range customers {
 		d.wantOneTopUp(fmt.Sprint("customer-", i))

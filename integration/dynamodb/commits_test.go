@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -97,21 +98,29 @@ func newOperation(t *testing.T, store driver.Driver) *idem.Operation {
 	return op
 }
 
-func TestFailedConditionLooksLikeAReturnedErrorInEveryTransport(t *testing.T) { //nolint:tparallel // the emulator takes one request at a time
-	t.Parallel()
+// openDynamoDB returns a store, and a function that makes its transaction fail a condition with the given error.
+func openDynamoDB(t *testing.T) (store driver.Driver, failCondition func(error) work) {
+	t.Helper()
 	proxy := dynamo.NewProxy(t)
-	table, accounts := proxy.CreateTable(t), proxy.CreateTableFrom(t, dynamo.PlainTableDefinition)
 	client := dynamodb.New(dynamodb.Options{BaseEndpoint: &proxy.URL, Region: dynamo.Region, Credentials: aws.AnonymousCredentials{}})
-	store, err := idemdynamodb.New(client, table)
-	testenv.Must(t, err)
-	strict := newOperation(t, store)
-	lenient, err := idem.NewOperation("lenient", store, idem.ExactlyOnce, idem.WithLogger(quiet))
+	store, err := idemdynamodb.New(client, proxy.CreateTable(t))
 	testenv.Must(t, err)
 
 	check := types.TransactWriteItem{ConditionCheck: &types.ConditionCheck{
-		TableName: &accounts, ConditionExpression: aws.String("attribute_exists(id)"),
+		TableName: aws.String(proxy.CreateTableFrom(t, dynamo.PlainTableDefinition)), ConditionExpression: aws.String("attribute_exists(id)"),
 		Key: map[string]types.AttributeValue{"id": &types.AttributeValueMemberS{Value: "nobody"}},
 	}}
+	return store, func(failure error) work {
+		return func(ctx context.Context) error { return idemdynamodb.Write(ctx, check, failure) }
+	}
+}
+
+func TestFailedConditionLooksLikeAReturnedErrorInEveryTransport(t *testing.T) {
+	t.Parallel()
+	store, failCondition := openDynamoDB(t)
+	strict := newOperation(t, store)
+	lenient, err := idem.NewOperation("lenient", store, idem.ExactlyOnce, idem.WithLogger(quiet))
+	testenv.Must(t, err)
 	ownErrors := map[string]error{
 		"gRPC":    status.Error(codes.FailedPrecondition, "insufficient funds"),
 		"Connect": connect.NewError(connect.CodeFailedPrecondition, errFunds),
@@ -122,7 +131,7 @@ func TestFailedConditionLooksLikeAReturnedErrorInEveryTransport(t *testing.T) { 
 		t.Helper()
 		compare := func(op *idem.Operation, failure error) {
 			want := via(t, op, func(context.Context) error { return failure })
-			got := via(t, op, func(ctx context.Context) error { return idemdynamodb.Write(ctx, check, failure) })
+			got := via(t, op, failCondition(failure))
 			if got != want || strings.Contains(got, "paid") {
 				t.Errorf("%s, %#v:\nthe failed condition gave %s\nreturning its error gave  %s", op.Alias(), failure, got, want)
 			}
@@ -135,6 +144,22 @@ func TestFailedConditionLooksLikeAReturnedErrorInEveryTransport(t *testing.T) { 
 			compare(strict, own)
 		}
 	})
+}
+
+func TestFailedConditionReachesTheRendererIfTheHandlerCannotReturnErrors(t *testing.T) {
+	t.Parallel()
+	store, failCondition := openDynamoDB(t)
+	op := newOperation(t, store)
+	plainHandler := func(protect middleware, fn work) http.Handler {
+		return protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = pay(r.Context(), w, fn) }))
+	}
+
+	want := overHTTP(inPlainHTTP, withRenderer)(t, op, func(context.Context) error { return idem.Permanent(errFunds) })
+	for name, route := range map[string]router{"http.Handler": plainHandler, "gin": inGin()} {
+		if got := overHTTP(route, withRenderer)(t, op, failCondition(idem.Permanent(errFunds))); got != want {
+			t.Errorf("%s: got %s, want %s", name, got, want)
+		}
+	}
 }
 
 // checkFailedCommit compares each transport's response with testdata/failed-commits.txt, which was recorded before transports
