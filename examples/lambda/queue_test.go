@@ -32,7 +32,7 @@ type queue struct {
 type queueAddress struct{ url, arn string }
 
 type sqsMessage struct {
-	MessageID         string `json:"MessageId"`
+	MessageID         string
 	ReceiptHandle     string
 	Body              string
 	Attributes        map[string]string
@@ -42,7 +42,7 @@ type sqsMessage struct {
 func (m sqsMessage) account() string { return m.MessageAttributes["account"].StringValue }
 
 type sqsResponse struct {
-	QueueURL   string `json:"QueueUrl"`
+	QueueURL   string
 	Attributes map[string]string
 	Messages   []sqsMessage
 }

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -46,7 +47,9 @@ type queueScenario struct {
 }
 
 // The emulator has real queues with a redrive policy, but the function runs on a simulated clock.
-func TestQueueDoublesNoChargeAndLosesNoMessage(t *testing.T) { //nolint:paralleltest // replaces the default HTTP transport and logger
+//
+//nolint:paralleltest // replaces the default HTTP transport and logger
+func TestQueueDoublesNoChargeAndLosesNoMessage(t *testing.T) {
 	testenv.SkipUnlessAll(t, "it sends thousands of requests to the emulator")
 	defaultLogger := slog.Default()
 	slog.SetDefault(slog.New(slog.DiscardHandler))
@@ -205,7 +208,7 @@ func walletOf(account string) string { return "wallet-of-" + account }
 
 func (d *deployment) fillWallet(account string, funded bool) {
 	if funded {
-		item := dynamo.Object{"id": dynamo.Object{"S": walletOf(account)}, "balance": dynamo.Object{"N": fmt.Sprint(fullWallet)}}
+		item := dynamo.Object{"id": dynamo.Object{"S": walletOf(account)}, "balance": dynamo.Object{"N": strconv.Itoa(fullWallet)}}
 		d.proxy.Call(d.t, "PutItem", dynamo.Object{"TableName": d.accountsTable, "Item": item})
 	}
 }

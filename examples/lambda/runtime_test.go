@@ -65,6 +65,11 @@ type instance struct {
 
 func startInstance(t *testing.T, env []string) *instance {
 	t.Helper()
+	return startProgram(t, os.Args[0], env)
+}
+
+func startProgram(t *testing.T, program string, env []string) *instance {
+	t.Helper()
 	log, err := os.CreateTemp(t.TempDir(), "log")
 	testenv.Must(t, err)
 	defer log.Close()
@@ -79,7 +84,7 @@ func startInstance(t *testing.T, env []string) *instance {
 	api := httptest.NewServer(mux)
 	t.Cleanup(api.Close)
 
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd := exec.CommandContext(t.Context(), program)
 	cmd.Env = append([]string{"AWS_LAMBDA_RUNTIME_API=" + api.Listener.Addr().String(), "GORACE=halt_on_error=1"}, env...)
 	cmd.Stderr = log
 	testenv.Must(t, cmd.Start())

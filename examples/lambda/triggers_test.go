@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +15,27 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/wait"
 )
+
+func TestMinimalConsumerSkipsDuplicatesAndKeepsBadMessages(t *testing.T) {
+	t.Parallel()
+	testenv.SkipUnlessAll(t, "it builds a program")
+	d := deploy(t)
+	program := filepath.Join(t.TempDir(), "bootstrap")
+	if output, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "./minimal").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+
+	const book = `{"id": "1", "item": "book"}`
+	in := startProgram(t, program, d.env)
+	for range 2 {
+		if got := failedItems(t, in.invoke(batchOf("shipments", book, "not JSON", book, `{"item": "no ID"}`), noTimeout)); got != "1 3" {
+			t.Errorf("got the failed items %q, want 1 and 3", got)
+		}
+	}
+	if got := strings.Count(in.log(), `shipping "book"`); got != 1 {
+		t.Errorf("the book was shipped %d times, want once", got)
+	}
+}
 
 func TestDirectInvocationNamesItsErrorsTheSameWayInAReplay(t *testing.T) {
 	t.Parallel()

@@ -115,7 +115,7 @@ func openDynamoDB(t *testing.T) (store driver.Driver, failCondition func(error) 
 	}
 }
 
-func TestFailedConditionLooksLikeAReturnedErrorInEveryTransport(t *testing.T) {
+func TestFailedConditionLooksLikeAReturnedErrorInEveryTransport(t *testing.T) { //nolint:tparallel // the emulator takes one request at a time
 	t.Parallel()
 	store, failCondition := openDynamoDB(t)
 	strict := newOperation(t, store)

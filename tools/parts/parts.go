@@ -38,7 +38,7 @@ var parts = []part{
 	},
 	{name: "mongo", servers: with(with(usualServers, "dynamodb"), mongoServers...), folders: []string{"drivers/mongo", "cmd"}},
 	{name: "mongo-failovers", servers: mongoServers, folders: []string{"integration/mongodb"}},
-	{name: "dynamodb", servers: []string{"dynamodb", "postgres", "redis", "mongo"}, folders: []string{"drivers/dynamodb", "integration/dynamodb"}},
+	{name: "dynamodb", servers: with(usualServers, "dynamodb", "mongo"), folders: []string{"drivers/dynamodb", "integration/dynamodb"}},
 	{name: "transports", servers: with(usualServers, "rabbitmq", "dynamodb"), folders: []string{"transports", "integration"}},
 	{
 		name: "outages", servers: with(with(usualServers, "redis-cluster", "redis-sentinel"), mongoServers...),

@@ -31,16 +31,17 @@ func FunctionURL(
 	})), opts...)
 }
 
-// serveBuffered writes to w only after h has ended.
+// serveBuffered writes to w only after h ends.
 func serveBuffered(w http.ResponseWriter, r *http.Request, h http.Handler, logger *slog.Logger) {
 	returned := false
 	defer func() {
 		if p := recover(); p != nil {
 			logPanic(r.Context(), logger, p)
 		}
-		if !returned {
-			http.Error(w, "internal error; retry with the same key", http.StatusInternalServerError)
+		if returned {
+			return
 		}
+		http.Error(w, "internal error; retry with the same key", http.StatusInternalServerError)
 	}()
 
 	response := responseBuffer{header: http.Header{}}
