@@ -13,6 +13,10 @@ func TestMethodsThatReturnAnErrorRejectAnInvalidOperation(t *testing.T) {
 	for kind, op := range map[string]*idem.Operation{"nil": nil, "zero": {}} {
 		_, withErr := op.With()
 		_, _, inspectErr := op.Inspect(ctx, "k")
+		var unknownErr error
+		for _, err := range op.Unknown(ctx) {
+			unknownErr = err
+		}
 		for method, err := range map[string]error{
 			"With":       withErr,
 			"Verify":     op.Verify(ctx),
@@ -20,6 +24,7 @@ func TestMethodsThatReturnAnErrorRejectAnInvalidOperation(t *testing.T) {
 			"Resume":     op.Resume(ctx),
 			"ResumeOnce": op.ResumeOnce(ctx),
 			"Inspect":    inspectErr,
+			"Unknown":    unknownErr,
 			"Resolve":    op.Resolve(ctx, "k", idem.NotRun()),
 			"Correct":    op.Correct(ctx, "k", idem.NotRun()),
 			"Forget":     op.Forget(ctx, "k"),

@@ -71,12 +71,12 @@ func TestResolveRefusesAKeyWithoutAnUnknownOutcome(t *testing.T) {
 	other.Fence++
 	for says, err := range map[string]error{
 		"look at it again":            op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(other)),
-		"there is no record":          op.Resolve(t.Context(), "pay-43", idem.NotRun()),
+		"no record found":             op.Resolve(t.Context(), "pay-43", idem.NotRun()),
 		"Failed(nil)":                 op.Resolve(t.Context(), "pay-42", idem.Failed(nil)),
 		"the outcome is empty":        op.Resolve(t.Context(), "pay-42", idem.Outcome{}),
 		"the record is empty":         op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(idem.Record{})),
 		"cannot be stored":            op.Resolve(t.Context(), "pay-42", idem.Succeeded(make(chan int))),
-		"only an unknown outcome can": testenv.ErrorOf(false, resolveTwice(t, op)),
+		"may have settled it already": testenv.ErrorOf(false, resolveTwice(t, op)),
 	} {
 		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), says) {
 			t.Errorf("%v\n\tdoes not say %q", err, says)

@@ -1,0 +1,40 @@
+package rpc_test
+
+import (
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemgrpc"
+)
+
+func TestListedCallIsSettledInAnyProcess(t *testing.T) {
+	t.Parallel()
+	for code, outcome := range map[codes.Code]idem.Outcome{
+		codes.OK: idem.Succeeded(response("paid")), codes.NotFound: idem.Failed(status.Error(codes.NotFound, "no card")),
+	} {
+		for _, isServer := range []bool{true, false} {
+			op := operation(t, stores.Memory(t), idem.AtMostOnce)
+			s := lostCall(t, op)
+			var opts []idem.KeyOption
+			if !isServer {
+				op, opts = operation(t, op.Driver(), idem.AtMostOnce), idemgrpc.KeyOptions(unary, "")
+			}
+
+			for u, err := range op.Unknown(t.Context()) {
+				testenv.Must(t, err)
+				if _, err := u.Resolve(t.Context(), idem.Succeeded("not a message"), opts...); err == nil {
+					t.Errorf("in the server: %t: a string was accepted as the response", isServer)
+				}
+				testenv.Must(t, testenv.ErrorOf(u.Resolve(t.Context(), outcome, opts...)))
+			}
+			if a := s.call("k", "500"); a.status.Code() != code || !a.replayed || code == codes.OK && a.body != "paid" {
+				t.Errorf("in the server: %t: got %+v, want a replay of %v", isServer, a, code)
+			}
+		}
+	}
+}

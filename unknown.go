@@ -1,0 +1,129 @@
+package idem
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"time"
+
+	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/operator"
+)
+
+// UnknownOutcome is a record whose function may have taken effect, as returned by
+// [Operation.Unknown]. Its methods always refer to the record as it was listed, even if you change
+// the fields, and they're safe for concurrent use.
+type UnknownOutcome struct {
+	// Key is the key as stored. One of more than 255 bytes is shortened to its beginning and a hash.
+	Key string
+
+	// Scopes are the key's scopes, outermost first, such as a wrapped function's name, or a route and
+	// a principal. If they take more than about 250 bytes together with the operation's name, only
+	// their beginning is stored, and the last element ends with a hash of the rest.
+	Scopes []string
+
+	// Fence identifies the last run, and also appears in its "outcome unknown" log line.
+	Fence int64
+
+	// ClaimedAt is when the last run began, and EndedAt is when it ended or, after a crash, when its
+	// lease expired. Both use the store's clock. A failed attempt by a [ReconcileFunc] counts as a
+	// run, so the function itself may have run earlier.
+	ClaimedAt, EndedAt time.Time
+
+	// LifeLeft is how long the record was still going to be kept when it was listed, or
+	// [RetainForever]. Once the record expires, the next call runs the function again.
+	LifeLeft time.Duration
+
+	op     *Operation
+	listed operator.Listed
+}
+
+// Unknown iterates over the operation's unknown outcomes, in no particular order. It includes calls
+// that crashed and were never retried, as soon as their lease expires. You can resolve records
+// while you iterate. See docs/how-to/settle-an-unknown-outcome.md for a complete example.
+//
+// Unknown returns the records of all of the operation's functions and routes, so check
+// [UnknownOutcome.Scopes] before you decide what a record means.
+//
+// Iteration ends after the first error, which is [ErrStore] if the store fails or ctx is done, and
+// [ErrConfig] if the driver can't list records. In that case, the list is incomplete.
+//
+// Most stores have no index of unknown outcomes, so Unknown takes time proportional to the number
+// of records, and only ctx limits that time. It doesn't keep finished records in memory.
+//
+// # Rare cases
+//
+// An outcome that becomes unknown during the iteration may be missing, as are damaged records. If
+// the operation's name has more than 180 bytes and a record's scopes are shortened, Unknown may be
+// unable to tell whose record it is, and then returns ErrConfig.
+func (op *Operation) Unknown(ctx context.Context) iter.Seq2[UnknownOutcome, error] {
+	return func(yield func(UnknownOutcome, error) bool) {
+		if !op.isValid() {
+			yield(UnknownOutcome{}, configError("", "Unknown: the operation is nil or was not made by New or NewOperation"))
+			return
+		}
+		space := identity.NewKeySpace(op.keySpace)
+		for r, err := range operator.ListUnknown(ctx, op.driver, op.keySpace) {
+			if err != nil {
+				yield(UnknownOutcome{}, op.reporterFor("").publicError(err))
+				return
+			}
+			u := UnknownOutcome{
+				Key: r.Key.ID, Scopes: space.NestedScopes(r.Key.Scope), Fence: r.Fence,
+				ClaimedAt: r.ClaimedAt, EndedAt: r.CompletedAt, LifeLeft: r.LifeLeft,
+				op: op, listed: operator.Listed{Key: r.Key, Fence: r.Fence, EndedAt: r.CompletedAt},
+			}
+			if !yield(u, nil) {
+				return
+			}
+		}
+	}
+}
+
+// StepKey returns what [Attempt.StepKey] returns for purpose in the record's runs. If the function
+// called it inside a step, pass the step's name, or the names of nested steps, outermost first.
+//
+// idem computes the key and doesn't know what the function really sent. A misspelled purpose or
+// step also yields a key, which the provider has never seen, so the request looks as if it never
+// arrived. Recording [NotRun] would then repeat its effect. To prevent this, share a constant with
+// the function, and check that at least some of the keys match the provider's.
+func (u UnknownOutcome) StepKey(purpose string, steps ...string) string {
+	return identity.DownstreamKey(u.listed.Key, purpose, steps)
+}
+
+// Resolve records what happened, as [Operation.Resolve] does, but only if the record hasn't changed
+// since it was listed. It doesn't run your function, so update your own data first.
+//
+// Resolve returns true if it recorded o. It returns false and no error if the record changed,
+// because someone else settled it, its key ran again, or it expired. If that outcome is still
+// unknown, the next call to [Operation.Unknown] lists it again.
+//
+// [ErrConfig] always means a mistake in your program, such as a result of the wrong type. After
+// [ErrStore], o may or may not be recorded, and it's safe to call Resolve again.
+//
+// Before you record [NotRun], make sure that your evidence is newer than EndedAt by more than a
+// request can be in flight. Every run sends the same StepKey, so an older export from a provider
+// says nothing about the last run.
+//
+// Set up the operation as your service does, including its calls to [Wrap], so that Resolve knows
+// each function's result type, codec, and retention period. For a transport's record, pass the
+// result of that transport's KeyOptions as opts, which checks o and converts it to the form that the
+// transport stores. The options don't select a record, so their scopes are ignored.
+func (u UnknownOutcome) Resolve(ctx context.Context, o Outcome, opts ...KeyOption) (bool, error) {
+	if u.op == nil {
+		return false, &Error{Reason: ErrConfig, Key: u.Key, Err: errors.New("the UnknownOutcome was not returned by Operation.Unknown")}
+	}
+	t, _, err := u.op.newUnlocatedTarget(u.listed.Key.ID, opts)
+	if err != nil {
+		return false, err
+	}
+	t.record.Expect(u.listed)
+	t.funcInfo = u.op.resolveHints.funcInfoForKey(u.listed.Key)
+	t.record.IsJob = identity.IsJobScope(identity.NewKeySpace(u.op.keySpace).NestedScopes(u.listed.Key.Scope))
+
+	err = t.storeOutcome(ctx, o, false)
+	if operator.IsChanged(err) {
+		return false, nil
+	}
+	return err == nil, t.operatorError(err)
+}
