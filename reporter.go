@@ -242,14 +242,36 @@ func keyForLog(key string) string {
 // allowLogLine reports whether the limit for the kind allows another line; see [ratelog.Limit.Allow]. If not, a later line says how
 // many were left out.
 func (op *Operation) allowLogLine(kind NoticeKind, subject string) bool {
-	return op.logRateLimiter(kind).Allow(subject, func(omitted int) {
-		op.log().Warn("idem: "+kind.String()+": there were too many to log each",
-			slog.String("operation", string(op.alias)), slog.Int("omitted", omitted))
-	})
+	return op.logRateLimiter(kind).Allow(subject, func(omitted int) { op.logOmittedLines(kind.String(), omitted) })
+}
+
+// logOmittedLines logs how many lines with the message a limit left out.
+func (op *Operation) logOmittedLines(message string, omitted int) {
+	op.log().Warn("idem: "+message+": there were too many to log each", slog.String("operation", string(op.alias)), slog.Int("omitted", omitted))
 }
 
 // logRateLimiter returns the limit for the notices of one kind, so that a flood of one kind does not hide another.
 func (op *Operation) logRateLimiter(kind NoticeKind) *ratelog.Limit {
 	limit, _ := op.sentNoticesAndLogLimits.LoadOrStore(kind, new(ratelog.Limit))
 	return limit.(*ratelog.Limit) //nolint:forcetypeassert // nothing else is stored under a kind
+}
+
+// reconcilerLogLimitKey is the key of the limit for "reconciler failed" lines. They have their own limit so that retries can't
+// crowd out the "outcome unknown" lines, which are the only trace of each cause.
+type reconcilerLogLimitKey struct{}
+
+// logReconcilerFailure logs the error of the reconciler that ran with ctx. The call returns that error too, but a transport turns
+// it into an ordinary "outcome unknown" response, so none of the program's code would see it.
+func (r *reporter) logReconcilerFailure(ctx context.Context, cause error) {
+	const message = "reconciler failed"
+	op := r.op
+	limit, _ := op.sentNoticesAndLogLimits.LoadOrStore(reconcilerLogLimitKey{}, new(ratelog.Limit))
+	allowed := limit.(*ratelog.Limit).Allow("", func(omitted int) { //nolint:forcetypeassert // nothing else is stored under this key
+		op.logOmittedLines(message, omitted)
+	})
+	if allowed {
+		about := r.info()
+		about.Fence = engine.FromContext(ctx).Fence
+		op.logCallWarning(ctx, message, about, cause)
+	}
 }

@@ -70,6 +70,14 @@ func (c *call) IsRefusal(ctx context.Context, err error) bool {
 
 // Reconcile implements [engine.Task].
 func (c *call) Reconcile(ctx context.Context, key driver.Key) engine.Finding {
+	found := c.runReconciler(ctx, key)
+	if found.Err != nil {
+		c.logReconcilerFailure(ctx, found.Err)
+	}
+	return found
+}
+
+func (c *call) runReconciler(ctx context.Context, key driver.Key) engine.Finding {
 	o, err := c.settings.reconcile(ctx, c.key)
 	if err != nil {
 		return engine.Finding{Err: err}
