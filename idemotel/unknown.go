@@ -1,0 +1,153 @@
+package idemotel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/bridge"
+)
+
+// minCountTimeout is how long a count may take even if the interval is shorter.
+const minCountTimeout = time.Minute
+
+// ObserveUnknown reports how many of op's outcomes are unknown (idem.unknown.outcomes) and the age
+// of the oldest (idem.unknown.age), including calls that crashed and were never retried. All
+// processes report the same values, so don't sum them.
+//
+// Counting scans the store (see [idem.Operation.Unknown]), so it runs in the background, once
+// immediately and then with a pause of interval between counts. Collecting metrics never waits for
+// the store. See docs/how-to/monitor.md for how to choose the interval.
+//
+// A count fails if it takes longer than the interval or a minute, whichever is longer. Failures are
+// logged to op's logger. Until the first count succeeds, and whenever the latest one failed or is
+// overdue, neither value is reported and idem.unknown.stale is 1 instead of 0.
+//
+// ObserveUnknown returns an error if the interval is less than a second or the driver can't list
+// records. Unregister the result to stop counting before you close the store.
+func (t *Telemetry) ObserveUnknown(op *idem.Operation, interval time.Duration) (metric.Registration, error) {
+	if op == nil || op.Driver() == nil {
+		return nil, errors.New("idemotel: ObserveUnknown needs an operation created by idem.New")
+	}
+	if interval < time.Second {
+		return nil, fmt.Errorf("idemotel: invalid interval %v for ObserveUnknown; must be at least 1s", interval)
+	}
+	if _, ok := driver.As[driver.Lister](op.Driver()); !ok {
+		return nil, fmt.Errorf("idemotel: ObserveUnknown needs a driver that can list records: %w", errors.ErrUnsupported)
+	}
+
+	counter := &unknownCounter{op: op, interval: interval, timeout: max(interval, minCountTimeout)}
+	gauges, err := counter.registerGauges(t.meter)
+	if err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	go counter.run(ctx)
+	return unknownRegistration{Registration: gauges, stopCounting: stop}, nil
+}
+
+// unknownRegistration is a registration that also stops the background count.
+type unknownRegistration struct {
+	metric.Registration
+
+	stopCounting context.CancelFunc
+}
+
+// Unregister implements [metric.Registration].
+func (r unknownRegistration) Unregister() error {
+	r.stopCounting()
+	return r.Registration.Unregister()
+}
+
+// unknownCounter counts an operation's unknown outcomes in the background.
+type unknownCounter struct {
+	op       *idem.Operation
+	interval time.Duration
+	timeout  time.Duration
+	latest   atomic.Pointer[unknownCount] // nil before the first count and after a failure
+}
+
+// unknownCount is the result of a complete scan.
+type unknownCount struct {
+	outcomes int64
+	oldest   time.Time // zero if there are no outcomes
+	staleAt  time.Time // when the next count is overdue, which happens if a driver ignores the timeout
+}
+
+func (c *unknownCount) ageOfOldest() time.Duration {
+	if c.oldest.IsZero() {
+		return 0
+	}
+	return max(time.Since(c.oldest), 0) // the store's clock may be ahead
+}
+
+func (c *unknownCounter) registerGauges(meter metric.Meter) (metric.Registration, error) {
+	outcomes, outcomesErr := meter.Int64ObservableGauge("idem.unknown.outcomes", metric.WithUnit("{outcome}"),
+		metric.WithDescription("Unknown outcomes that no one has settled."))
+	age, ageErr := meter.Float64ObservableGauge("idem.unknown.age", metric.WithUnit("s"),
+		metric.WithDescription("Time since the oldest unsettled outcome became unknown."))
+	stale, staleErr := meter.Int64ObservableGauge("idem.unknown.stale",
+		metric.WithDescription("1 if there is no current count of unknown outcomes, otherwise 0."))
+	if err := errors.Join(outcomesErr, ageErr, staleErr); err != nil {
+		return nil, err
+	}
+
+	attributes := metric.WithAttributes(operationKey.String(string(c.op.Alias())))
+	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+		count := c.latest.Load()
+		if count == nil || time.Now().After(count.staleAt) {
+			o.ObserveInt64(stale, 1, attributes)
+			return nil
+		}
+		o.ObserveInt64(stale, 0, attributes)
+		o.ObserveInt64(outcomes, count.outcomes, attributes)
+		o.ObserveFloat64(age, count.ageOfOldest().Seconds(), attributes)
+		return nil
+	}, outcomes, age, stale)
+}
+
+// run counts until ctx is done.
+func (c *unknownCounter) run(ctx context.Context) {
+	for {
+		count, err := c.count(ctx)
+		c.latest.Store(count)
+		if err != nil && ctx.Err() == nil {
+			bridge.Of(c.op).Logger().LogAttrs(ctx, slog.LevelWarn, "idem: counting unknown outcomes failed",
+				slog.String("operation", string(c.op.Alias())), slog.Duration("timeout", c.timeout), slog.String("error", err.Error()))
+		}
+
+		select {
+		case <-time.After(c.interval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (c *unknownCounter) count(ctx context.Context) (*unknownCount, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+
+	var count unknownCount
+	for u, err := range c.op.Unknown(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		count.outcomes++
+		if count.oldest.IsZero() || u.EndedAt.Before(count.oldest) {
+			count.oldest = u.EndedAt
+		}
+	}
+	if err := ctx.Err(); err != nil { // the driver ignored the timeout, so what it read may be outdated
+		return nil, err
+	}
+	count.staleAt = time.Now().Add(c.interval).Add(c.timeout)
+	return &count, nil
+}
