@@ -152,7 +152,10 @@ func (h *handler) confirmationPage(r *http.Request, f changeForm, user string) (
 	if f.Action != actionRetryAll && (record.Fence != f.Fence || record.Status != f.Status) {
 		return h.refusalPage(r, f, http.StatusConflict, admin.ErrChanged)
 	}
-	return response{template: "confirm", title: "Is this right?", data: confirmation{Record: record, Form: f, User: user}}, nil
+	failsRequest := f.Action == actionFailed && h.store.IsRequest(r.Context(), record.Stored)
+	return response{template: "confirm", title: "Is this right?", data: confirmation{
+		Record: record, Form: f, User: user, FailsRequest: failsRequest,
+	}}, nil
 }
 
 // confirmation contains the data for the confirmation page.
@@ -160,6 +163,8 @@ type confirmation struct {
 	Record admin.Record
 	Form   changeForm
 	User   string
+
+	FailsRequest bool // the form records a function's failure for an HTTP request, whose client needs a response
 }
 
 // refusalPage shows the current record, and why it was not changed.

@@ -114,7 +114,8 @@ func messagePage(status int, title, text string) response {
 func (h *handler) errorPage(ctx context.Context, err error) response {
 	switch {
 	case errors.Is(err, admin.ErrNotFound):
-		return messagePage(http.StatusNotFound, "There is no such record", "The key has not run, or its record has expired or was deleted.")
+		return messagePage(http.StatusNotFound, "There is no such record",
+			"The function may still have run. Check the key and scopes, or whether the record expired or was deleted.")
 	case errors.Is(err, admin.ErrUnsupported):
 		return messagePage(http.StatusNotImplemented, "This store cannot do that", errorSentence(err))
 	case ctx.Err() == nil:

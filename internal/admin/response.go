@@ -109,15 +109,11 @@ func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
 		return nil
 	}
 
-	var types []string
-	scoped := len(NameOf(key).Scopes) > 0 || isShortened(key.Scope)
-	if scoped {
-		types = s.resultTypesInScope(ctx, key)
-	}
-	isRequest := slices.Contains(types, httpResponseTypeName) || len(types) == 0 && routeScopePattern.MatchString(key.Scope)
+	types := s.resultTypesInScope(ctx, key)
+	isRequest := isRequestScope(key.Scope, types)
 
 	switch {
-	case f.isResponse && !isRequest && (len(types) > 0 || !scoped):
+	case f.isResponse && !isRequest && (len(types) > 0 || !hasScopes(key)):
 		return fmt.Errorf("%w: the key is not that of an HTTP request: enter the result of the function", ErrWrongKind)
 	case !isRequest:
 		return nil
@@ -134,10 +130,22 @@ func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
 	return nil
 }
 
+// IsRequest reports whether the key appears to belong to an HTTP request, judging as [Store.Check] does.
+func (s *Store) IsRequest(ctx context.Context, key driver.Key) bool {
+	return isRequestScope(key.Scope, s.resultTypesInScope(ctx, key))
+}
+
+func isRequestScope(scope string, resultTypes []string) bool {
+	return slices.Contains(resultTypes, httpResponseTypeName) || len(resultTypes) == 0 && routeScopePattern.MatchString(scope)
+}
+
+func hasScopes(key driver.Key) bool { return len(NameOf(key).Scopes) > 0 || isShortened(key.Scope) }
+
 // resultTypesInScope returns the types of some results that programs have stored in the scope of the key, as far as the store tells.
+// It returns none for a key without scopes.
 func (s *Store) resultTypesInScope(ctx context.Context, key driver.Key) (types []string) {
 	l, ok := driver.As[driver.Lister](s.driver)
-	if !ok {
+	if !ok || !hasScopes(key) {
 		return nil
 	}
 	res, _ := l.List(ctx, driver.ListParams{Scope: key.Scope, Limit: DefaultLimit, MaxOutcome: outcomePrefixSize})
