@@ -22,7 +22,11 @@ func BenchmarkUnknown(b *testing.B) {
 			b.Run(s.name+"/"+strconv.Itoa(records), func(b *testing.B) {
 				table := openAging(b, s)
 				table.fillForADay(b, records)
-				listUnknown(b, table.lease.Driver())
+				op := listUnknown(b, table.lease.Driver())
+
+				before := table.pagesRead(b)
+				wantAllUnknown(b, op)
+				b.ReportMetric(table.pagesRead(b)-before, "pages")
 			})
 		}
 		b.Run("redis/"+strconv.Itoa(records), func(b *testing.B) {
@@ -34,7 +38,8 @@ func BenchmarkUnknown(b *testing.B) {
 	}
 }
 
-func listUnknown(b *testing.B, store driver.Driver) {
+// listUnknown adds the unknown outcomes, measures listing them, and returns their operation.
+func listUnknown(b *testing.B, store driver.Driver) *idem.Operation {
 	b.Helper()
 	op := stores.Operation(b, "payments", store, idem.AtMostOnce)
 	for range unknownOutcomes {
@@ -48,6 +53,7 @@ func listUnknown(b *testing.B, store driver.Driver) {
 	before := liveHeap()
 	wantAllUnknown(b, stores.Operation(b, "payments", heap, idem.AtMostOnce))
 	b.ReportMetric((heap.peak-before)/1e6, "live-MB")
+	return op
 }
 
 func wantAllUnknown(b *testing.B, op *idem.Operation) {

@@ -73,6 +73,14 @@ func wantResolved(t *testing.T, u idem.UnknownOutcome, o idem.Outcome, want bool
 
 func TestUnknownListsAndSettlesEveryKindOfKey(t *testing.T) {
 	t.Parallel()
+	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		settleEveryKindOfKey(t, operationOn(t, stores.Open(t, name), idem.AtMostOnce))
+	})
+}
+
+func settleEveryKindOfKey(t *testing.T, op *idem.Operation) {
+	t.Helper()
 	long := strings.Repeat("é", 200)
 	requests := [][]string{ // a key, followed by its scopes
 		{"k"},
@@ -86,39 +94,35 @@ func TestUnknownListsAndSettlesEveryKindOfKey(t *testing.T) {
 		{"\xff\x00k", "\xfe,1:"},
 	}
 
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
-		t.Helper()
-		store := stores.Open(t, name)
-		op := operationOn(t, store, idem.AtMostOnce)
-		sentBy := map[string][]string{}
-		for _, r := range requests {
-			sent, _ := timeOutWithStepKey(t.Context(), op, r[0], r[1:]...)
-			sentBy[sent] = r
-		}
-		for _, other := range []idem.Alias{"pay", "payments2", "8:payments,"} {
-			_, _ = timeOutWithStepKey(t.Context(), stores.Operation(t, other, store, idem.AtMostOnce), "k")
-		}
-		testenv.Must(t, idem.Do(t.Context(), "finished", func(context.Context) error { return nil }, idem.On(op)))
+	store := op.Driver()
+	sentBy := map[string][]string{}
+	for _, r := range requests {
+		sent, _ := timeOutWithStepKey(t.Context(), op, r[0], r[1:]...)
+		sentBy[sent] = r
+	}
+	for _, other := range []idem.Alias{"pay", "payments2", "8:payments,"} {
+		_, _ = timeOutWithStepKey(t.Context(), stores.Operation(t, other, store, idem.AtMostOnce), "k")
+	}
+	testenv.Must(t, idem.Do(t.Context(), "finished", func(context.Context) error { return nil }, idem.On(op)))
 
-		var listed []string
-		for u, err := range operationOn(t, store, idem.AtMostOnce).Unknown(t.Context()) {
-			testenv.Must(t, err)
-			sent := u.StepKey("payout", "pay")
-			listed = append(listed, sent)
-			wantStoredName(t, u, sentBy[sent])
-			wantResolved(t, u, idem.Succeeded(sent), true)
-		}
-		slices.Sort(listed)
-		if want := slices.Sorted(maps.Keys(sentBy)); !slices.Equal(listed, want) {
-			t.Errorf("got the step keys %q, want %q", listed, want)
-		}
+	var listed []string
+	for u, err := range operationOn(t, store, idem.AtMostOnce).Unknown(t.Context()) {
+		testenv.Must(t, err)
+		sent := u.StepKey("payout", "pay")
+		listed = append(listed, sent)
+		wantStoredName(t, u, sentBy[sent])
+		wantResolved(t, u, idem.Succeeded(sent), true)
+	}
+	slices.Sort(listed)
+	if want := slices.Sorted(maps.Keys(sentBy)); !slices.Equal(listed, want) {
+		t.Errorf("got the step keys %q, want %q", listed, want)
+	}
 
-		for sent, r := range sentBy {
-			if got, err := timeOutWithStepKey(t.Context(), op, r[0], r[1:]...); got != sent || err != nil {
-				t.Errorf("the retry of %q got %q, %v, want %q", r, got, err, sent)
-			}
+	for sent, r := range sentBy {
+		if got, err := timeOutWithStepKey(t.Context(), op, r[0], r[1:]...); got != sent || err != nil {
+			t.Errorf("the retry of %q got %q, %v, want %q", r, got, err, sent)
 		}
-	})
+	}
 }
 
 // wantStoredName checks that the key and scopes are those of the request, or begin like them if they're long.
