@@ -44,15 +44,15 @@ func userName() string {
 	return u.Username
 }
 
-var changeDoneMessage = fmt.Sprintf("Done. Programs with a local cache may return the old answer for up to %.0f s.", idem.LocalCacheAge.Seconds())
+var localCacheWarning = fmt.Sprintf("Programs with a local cache may return the old outcome for up to %.0f s.", idem.LocalCacheAge.Seconds())
 
 // addWarningToMessages puts a warning, if there is one, before the confirmation prompt, and after the message that reports the
 // change. A user who passes --yes reads only that message.
-func addWarningToMessages(warning, question string) (warnedQuestion, done string) {
+func addWarningToMessages(warning, question, done string) (warnedQuestion, warnedDone string) {
 	if warning == "" {
-		return question, changeDoneMessage
+		return question, done
 	}
-	return warning + " " + question, changeDoneMessage + "\n" + warning
+	return warning + " " + question, done + "\n" + warning
 }
 
 // confirmAndApply asks for confirmation, changes the record, and prints done.
@@ -127,7 +127,8 @@ lost. To run the job instead, use idem retry.
 		if err != nil {
 			return err
 		}
-		question, done := addWarningToMessages(r.ForgetWarning(), "Delete this record, and let the next call run the function again?")
+		question, done := addWarningToMessages(r.ForgetWarning(),
+			"Delete this record, and let the next call run the function again?", "Done. "+localCacheWarning)
 		switch {
 		case r.Unsent():
 			question = "This is the only copy of an unsent job of idem.Later; idem retry would run it. Delete it, so that it never runs?"

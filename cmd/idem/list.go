@@ -1,8 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -31,9 +31,10 @@ unknown, stuck, unfinished, running, waiting, or released. With --status, the se
 this command can't read the outcome, for example because it's encrypted. Under at-most-once, "released" means that
 your code or an operator determined that the run had no effect beyond its finished steps.
 
-` + hexHelp,
-		Example: "  idem list --store postgres://idem@db/idem --operation payments --status unknown",
-		Args:    requireNoArgs,
+` + stepKeyHelp + "\n\n" + hexHelp,
+		Example: `  idem list --store postgres://idem@db/idem --operation payments --status unknown
+  idem list --operation payouts --status unknown --scan 0 --limit 100000 --purpose payout --json`,
+		Args: requireNoArgs,
 	}
 	var p admin.ListParams
 	flags := cmd.Flags()
@@ -41,16 +42,23 @@ your code or an operator determined that the run had no effect beyond its finish
 	status := flags.String("status", "", "only records with this status: "+strings.Join(statusNames(), ", "))
 	flags.IntVar(&p.Limit, "limit", admin.DefaultLimit, "the maximum number of records to show, even with --scan 0 and --json")
 	flags.IntVar(&p.Scan, "scan", admin.DefaultScan,
-		"about how many records are read; 0: all. With --status, a SQL server may read many more to find them")
+		"approximate number of records to read, or 0 for all (with --status, a SQL server may read many more)")
 	flags.StringVar(&p.After, "after", "", `continue from the "next" value that --json printed`)
 	asJSON := flags.Bool("json", false, "print JSON")
+	stepKey := addStepKeyFlags(cmd, `add each record's Attempt.StepKey for this purpose ("stepKey" in JSON)`)
 	_ = cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(statusNames(), cobra.ShellCompDirectiveNoFileComp))
 	setRunWithStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
 		if p.Status = admin.Status(syntax.Word(*status)); p.Status != "" && !p.Status.Known() {
 			return fmt.Errorf("%q is no status: use %s", *status, strings.Join(statusNames(), ", "))
 		}
-		if p.Limit < 1 || p.Scan < 0 {
-			return errors.New("--limit must be above 0, and --scan not below 0")
+		if p.Limit < 1 {
+			return fmt.Errorf("invalid --limit %d; must be at least 1", p.Limit)
+		}
+		if p.Scan < 0 {
+			return fmt.Errorf("invalid --scan %d; must be at least 1, or 0 for all records", p.Scan)
+		}
+		if err := stepKey.check(); err != nil {
+			return err
 		}
 		if p.Scan == 0 {
 			p.Scan = admin.ScanAll
@@ -60,9 +68,10 @@ your code or an operator determined that the run had no effect beyond its finish
 			return err
 		}
 		if *asJSON {
-			return printPageJSON(cmd, &page)
+			return printPageJSON(cmd, &page, stepKey)
 		}
-		printPageTable(cmd, &page)
+		printPageTable(cmd, &page, stepKey)
+		printPageNotes(cmd.ErrOrStderr(), &page, p.Operation)
 		return nil
 	})
 	return cmd
@@ -75,11 +84,17 @@ func statusNames() (names []string) {
 	return names
 }
 
-// printPageJSON prints a page as JSON.
-func printPageJSON(cmd *cobra.Command, page *admin.Page) error {
+// printPageJSON prints a page as JSON, and says on standard error if the list is incomplete.
+func printPageJSON(cmd *cobra.Command, page *admin.Page, stepKey *stepKeyFlags) error {
+	noteLimit(cmd.ErrOrStderr(), page)
+	notePartialScan(cmd.ErrOrStderr(), page)
+
 	records := make([]recordJSON, len(page.Records))
 	for i := range page.Records {
 		records[i] = toRecordJSON(&page.Records[i])
+		if stepKey.isRequested() {
+			records[i].StepKey = stepKey.keyOf(&page.Records[i])
+		}
 	}
 	type backlog struct {
 		Calls int       `json:"calls"`
@@ -94,31 +109,64 @@ func printPageJSON(cmd *cobra.Command, page *admin.Page) error {
 }
 
 // printPageTable prints a page as a table.
-func printPageTable(cmd *cobra.Command, page *admin.Page) {
-	if len(page.Records) > 0 {
-		t := newTable(cmd.OutOrStdout())
-		t.AppendHeader(table.Row{"status", "began", "operation", "scopes", "key", "owner"})
-		for i := range page.Records {
-			r := &page.Records[i]
-			name := hexName(r.Name)
-			t.AppendRow(table.Row{r.Status, humanize.Time(r.ClaimedAt), name.Operation, strings.Join(name.Scopes, ", "), name.Key, r.Owner})
-		}
-		t.Render()
+func printPageTable(cmd *cobra.Command, page *admin.Page, stepKey *stepKeyFlags) {
+	if len(page.Records) == 0 {
+		return
 	}
-	out := cmd.ErrOrStderr()
-	switch shown := len(page.Records); {
-	case shown == 0:
+
+	t := newTable(cmd.OutOrStdout())
+	header := table.Row{"status", "began", "operation", "scopes", "key", "owner"}
+	if stepKey.isRequested() {
+		header = append(header, "step key")
+	}
+	t.AppendHeader(header)
+	for i := range page.Records {
+		r := &page.Records[i]
+		name := hexName(r.Name)
+		row := table.Row{r.Status, humanize.Time(r.ClaimedAt), name.Operation, strings.Join(name.Scopes, ", "), name.Key, r.Owner}
+		if stepKey.isRequested() {
+			row = append(row, stepKey.keyOf(r))
+		}
+		t.AppendRow(row)
+	}
+	t.Render()
+}
+
+// printPageNotes prints what the table of a page doesn't show. operation is empty unless the list is limited to one.
+func printPageNotes(out io.Writer, page *admin.Page, operation string) {
+	switch {
+	case len(page.Records) > 0:
+		noteLimit(out, page)
+	case operation != "":
+		_, _ = fmt.Fprintf(out, "No matching records for operation %q. Check the spelling, because a wrong name also matches nothing.\n", operation)
+	default:
 		_, _ = fmt.Fprintln(out, "No records were found.")
-	case page.Found > shown:
-		_, _ = fmt.Fprintf(out, "%d of %s records are shown. --limit shows more.\n", shown, humanize.Comma(int64(page.Found)))
 	}
 	if slices.ContainsFunc(page.Records, func(r admin.Record) bool { return needsHex(r.Name) }) {
 		_, _ = fmt.Fprintln(out, `To pass a key or scope that begins with "hex:" to another command, add --hex.`)
 	}
 	if b := page.Backlog; b.Calls > 0 {
 		_, _ = fmt.Fprintf(out, "Jobs of idem.Later without an outcome: %s. The oldest was stored %s.\n",
-			humanize.Comma(int64(b.Calls)), humanize.Time(b.Since))
+			formatCount(b.Calls, page), humanize.Time(b.Since))
 	}
+	notePartialScan(out, page)
+}
+
+// formatCount formats a number of records, which is only a lower bound if the page's scan was partial.
+func formatCount(n int, page *admin.Page) string {
+	if page.Partial {
+		return "at least " + humanize.Comma(int64(n))
+	}
+	return humanize.Comma(int64(n))
+}
+
+func noteLimit(out io.Writer, page *admin.Page) {
+	if shown := len(page.Records); page.Found > shown {
+		_, _ = fmt.Fprintf(out, "%d of %s records are shown. --limit shows more.\n", shown, formatCount(page.Found, page))
+	}
+}
+
+func notePartialScan(out io.Writer, page *admin.Page) {
 	if page.Partial {
 		_, _ = fmt.Fprintf(out, "Only %s records of the store were read. --scan 0 reads all of them.\n", humanize.Comma(int64(page.Scanned)))
 	}

@@ -57,6 +57,7 @@ type recordJSON struct {
 	Scopes       []string     `json:"scopes,omitempty"`
 	Key          string       `json:"key"`
 	Hex          *hexNameJSON `json:"hex,omitempty"`
+	StepKey      string       `json:"stepKey,omitempty"` // see list --purpose
 	Status       string       `json:"status"`
 	Guarantee    string       `json:"guarantee"`
 	Fence        int64        `json:"fence"`

@@ -35,7 +35,7 @@ func TestHTTPOutcomeIsCheckedAndCanBeReplaced(t *testing.T) {
 	_, _ = retry()
 
 	wantChange(t, address, exitFailed, "--http-status", "resolve", "k", "--succeeded", `{"id":"ch_7"}`)
-	wantChange(t, address, exitDone, "Done", "resolve", "k", "--http-status", "402")
+	wantChange(t, address, exitDone, "Outcome recorded", "resolve", "k", "--http-status", "402")
 	shown := parse[recordJSON](t, command(t, "show", "k", "--json", "--store", address))
 	fence := strconv.FormatInt(shown.Fence, 10)
 
@@ -81,7 +81,7 @@ func TestUnfinishedCallShowsItsStepsAsTextAndCanBeEnded(t *testing.T) {
 		}
 	}
 
-	wantChange(t, address, exitDone, "Done", "resolve", "k", "--failed", "refunded")
+	wantChange(t, address, exitDone, "Outcome recorded", "resolve", "k", "--failed", "refunded")
 	if _, err := payOnce(t.Context(), "k"); err == nil || err.Error() != "refunded" {
 		t.Errorf("the retry got %v, want the recorded failure", err)
 	}

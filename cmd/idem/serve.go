@@ -126,6 +126,7 @@ func addServeFlags(flags *pflag.FlagSet, c *gateway.Config) (file *string) {
 	flags.IntVar(&c.StoreConnections, "store-connections", 0,
 		fmt.Sprintf("the largest number of connections to a SQL or MongoDB store (default %d)", gateway.DefaultStoreConnections))
 	duration(&c.StoreTimeout, "store-timeout", gateway.DefaultStoreTimeout, "how long a request waits for the store before it gets 503")
+	duration(&c.CountUnknown, "count-unknown", "off", "how often to scan the store and report its unknown outcomes at /metrics, for example 5m")
 	flags.StringSliceVar(&c.TrustedProxies, "trusted-proxies", nil, "the addresses or networks of load balancers whose forwarding headers are passed on")
 	flags.BoolVar(&c.NoCORS, "no-cors", false, "don't add CORS headers, because a proxy in front of the gateway adds them")
 	flags.BoolVar(&c.Strict, "strict", false, "use safe defaults, and refuse to start if a protected route has no principal setting")
@@ -182,7 +183,7 @@ func (*durationFlag) Type() string { return "duration" }
 func fillUnsetConfig(c gateway.Config, path string) (gateway.Config, error) {
 	c = c.Tidy()
 	if path != "" {
-		file, err := os.ReadFile(path) //nolint:gosec // the user chooses the file
+		file, err := readLimitedFile(path)
 		if err != nil {
 			return c, err
 		}

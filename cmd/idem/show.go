@@ -22,19 +22,16 @@ func showCommand() *cobra.Command {
 		Use:   "show KEY",
 		Short: "Show a record and its result",
 		Long: "show prints everything the store knows about a key, including its result as JSON. For an idem.Later job\n" +
-			"that has not succeeded, it also prints the last error, the next try and the input.\n\n" + recordLookupHelp,
+			"that has not succeeded, it also prints the last error, the next try and the input.\n\n" + stepKeyHelp + "\n\n" + recordLookupHelp,
 		Example: "  idem show pay-42 --store postgres://idem@db/idem --operation payments",
 		Args:    requireKeyArg,
 	}
 	which := addRecordFlags(cmd)
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
-	purpose := cmd.Flags().String("purpose", "",
-		"print only the key that the function has passed on to another service for this purpose (Attempt.DownstreamKey)")
-	steps := cmd.Flags().StringArray("step", nil,
-		"with --purpose: the step that has passed the key on (Attempt.StepKey); repeat it for nested steps, outermost first")
+	stepKey := addStepKeyFlags(cmd, "print only the record's Attempt.StepKey for this purpose")
 	setRunWithStore(cmd, nil, func(cmd *cobra.Command, args []string, s *admin.Store) error {
-		if len(*steps) > 0 && !cmd.Flags().Changed("purpose") {
-			return errors.New("--step names the step of a key that was passed on: add --purpose")
+		if err := stepKey.check(); err != nil {
+			return err
 		}
 		r, err := which.find(cmd, s, args[0])
 		if err != nil {
@@ -44,8 +41,8 @@ func showCommand() *cobra.Command {
 			return fmt.Errorf("the record with this key has the fence %d, not %d: it has run again, or is another one; leave out --fence to see it",
 				r.Fence, which.fence)
 		}
-		if cmd.Flags().Changed("purpose") {
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), identity.DownstreamKey(r.Stored, *purpose, *steps))
+		if stepKey.isRequested() {
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), stepKey.keyOf(&r))
 			return err
 		}
 		if *asJSON {

@@ -29,6 +29,7 @@ type Config struct {
 
 	StoreConnections int           `yaml:"storeConnections"` // the size of the store's pool; default [DefaultStoreConnections]
 	StoreTimeout     time.Duration `yaml:"storeTimeout"`     // how long a request waits for the store; default [DefaultStoreTimeout]
+	CountUnknown     time.Duration `yaml:"countUnknown"`     // the interval of [idemotel.Telemetry.ObserveUnknown]; default: off
 	TrustedProxies   []string      `yaml:"trustedProxies"`   // addresses and networks whose forwarding headers are passed on
 	NoCORS           bool          `yaml:"noCors"`           // add no CORS headers
 	Strict           bool          `yaml:"strict"`           // see [idem.Strict]
@@ -129,6 +130,7 @@ func (c Config) Or(other Config) Config {
 	c.Drain = cmp.Or(c.Drain, other.Drain)
 	c.StoreConnections = cmp.Or(c.StoreConnections, other.StoreConnections)
 	c.StoreTimeout = cmp.Or(c.StoreTimeout, other.StoreTimeout)
+	c.CountUnknown = cmp.Or(c.CountUnknown, other.CountUnknown)
 	c.NoCORS = c.NoCORS || other.NoCORS
 	c.Strict = c.Strict || other.Strict
 	c.AcceptLostWrites = c.AcceptLostWrites || other.AcceptLostWrites
@@ -180,13 +182,15 @@ func (c Config) WithDefaults() Config {
 	})
 }
 
-// checkLimits returns an error if a limit is so low that no request could succeed.
+// checkLimits returns an error if a limit or an interval is too low to work.
 func (c Config) checkLimits() error {
 	switch {
 	case c.Timeout < time.Millisecond:
 		return fmt.Errorf("the timeout %v is too short: give it with its unit, for example %v", c.Timeout, DefaultTimeout)
 	case c.StoreTimeout < time.Millisecond:
 		return fmt.Errorf("the store timeout %v is too short: give it with its unit, for example %v", c.StoreTimeout, DefaultStoreTimeout)
+	case c.CountUnknown != 0 && c.CountUnknown < time.Second:
+		return fmt.Errorf("invalid interval %v for counting unknown outcomes; must be at least 1s, for example 5m", c.CountUnknown)
 	case c.StoreConnections < 1:
 		return fmt.Errorf("the store cannot have %d connections: give a number above 0", c.StoreConnections)
 	}

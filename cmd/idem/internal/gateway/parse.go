@@ -17,6 +17,12 @@ import (
 func Parse(file []byte) (Config, error) {
 	var c Config
 	file = bytes.ReplaceAll(syntax.Text(file), []byte("\r\n"), []byte("\n"))
+	if len(file) > maxParsedSize {
+		file = withoutCommentLines(file)
+	}
+	if len(file) > maxParsedSize {
+		return c, fmt.Errorf("the file has more than %d MiB of settings; check that it's the right file", maxParsedSize>>20)
+	}
 	if len(bytes.TrimSpace(file)) == 0 {
 		return c, nil
 	}
@@ -24,6 +30,20 @@ func Parse(file []byte) (Config, error) {
 		return c, errors.New(withoutSecrets(describeYAMLError(err)) + invisibleCharacterHint(file))
 	}
 	return c.Tidy(), nil
+}
+
+// maxParsedSize limits the text that the YAML library receives, because it can need several hundred times as much memory. That's
+// room for tens of thousands of routes.
+const maxParsedSize = 1 << 20
+
+// withoutCommentLines removes the lines that are blank or contain only a comment, which shifts the line numbers in errors.
+func withoutCommentLines(file []byte) (settings []byte) {
+	for line := range bytes.Lines(file) {
+		if text := bytes.TrimSpace(line); len(text) > 0 && text[0] != '#' {
+			settings = append(settings, line...)
+		}
+	}
+	return settings
 }
 
 // syntaxHintByKind says how to write the values of each kind of field.

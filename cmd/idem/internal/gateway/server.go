@@ -18,6 +18,12 @@ var errDrainTimeout = errors.New(`requests were still running, and were cut off:
 // GET requests, waits up to c.Drain for the other running requests, and returns. It returns an
 // error if an address is already in use, or if requests did not finish in time.
 func (g *Gateway) Serve(ctx context.Context, c Config, logger *slog.Logger) error {
+	stopCounting, err := g.countUnknown(c.CountUnknown)
+	if err != nil {
+		return err
+	}
+	defer stopCounting()
+
 	var listen net.ListenConfig
 	front, err := listen.Listen(ctx, "tcp", c.Listen)
 	if err != nil {
