@@ -9,7 +9,7 @@
 //
 // Calls with an invalid key or option aren't counted, because they're rejected before they begin. A
 // run that leaves its outcome unknown counts as "ran" or "panicked" and has an "outcome_unknown"
-// notice.
+// notice. To also see crashes, and how many outcomes are still unknown, use [Telemetry.ObserveUnknown].
 //
 // OpenTelemetry requires UTF-8, so any other byte in a key, a name, or an error message is reported
 // as an escape sequence, such as \xfc.

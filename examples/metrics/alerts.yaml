@@ -28,8 +28,19 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.idem_operation }}: nobody knows whether a function has had its effect"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: outcome unknown; check whether the function took effect before anyone repeats it"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemoutcomeunknown
+
+      - alert: IdemOutcomeUnsettled
+        expr: |
+          # Use the latest count, so that the alert stays on while processes restart or counting fails.
+          last_over_time((max by (idem_operation) (idem_unknown_outcomes))[6h:1m]) > 0
+        for: 15m # time for a reconciler
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.idem_operation }}: unknown outcomes that need to be settled: {{ $value }}"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemoutcomeunsettled
 
       - alert: IdemRunsWithoutProtection
         expr: |
@@ -224,6 +235,16 @@ groups:
         annotations:
           summary: "{{ $labels.idem_operation }}: a call of {{ $labels.idem_function }} has waited for {{ $value | humanizeDuration }}"
           runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+
+      - alert: IdemUnknownCountStale
+        expr: |
+          min by (idem_operation) (idem_unknown_stale) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.idem_operation }}: counting unknown outcomes failed, so new ones may go unnoticed"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemunknowncountstale
 
       - alert: IdemStoreSlow
         expr: |

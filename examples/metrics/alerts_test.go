@@ -77,6 +77,9 @@ var situations = map[string]situation{
 	}},
 }
 
+// alertsOfCounts use the background count of unknown outcomes, which needs a running clock. unknown_test.go has their timelines.
+var alertsOfCounts = []string{"IdemOutcomeUnsettled", "IdemUnknownCountStale"}
+
 // withoutAlert says why a kind of notice has no rule.
 var withoutAlert = map[idem.NoticeKind]string{
 	idem.NoticeWaiting:      "duplicates are what idem is for",
@@ -108,7 +111,7 @@ func TestEachAlertFiresOnlyInItsSituation(t *testing.T) {
 	t.Parallel()
 	alerts := readAlerts(t)
 	for _, a := range alerts {
-		if _, ok := situations[a.Alert]; !ok {
+		if _, ok := situations[a.Alert]; !ok && !slices.Contains(alertsOfCounts, a.Alert) {
 			t.Errorf("the test has no situation for the alert %s", a.Alert)
 		}
 	}

@@ -67,6 +67,7 @@ func TestAlertsAndDashboardUseOnlyExportedMetrics(t *testing.T) {
 	for _, s := range situations {
 		exported = append(exported, p.pass(t, s)...)
 	}
+	exported = append(exported, timeline{length: 1, traffic: busy}.scrapes(t)[0]...)
 	var metrics, labels []string
 	for _, s := range exported {
 		for label, value := range s.Metric {

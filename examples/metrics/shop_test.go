@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/model"
@@ -26,6 +27,7 @@ type shop struct {
 	order   func(context.Context, string) (string, error)
 	receipt func(context.Context, string) error
 	gateway *idem.Operation
+	payouts *idem.Operation
 	isDown  *atomic.Bool // every service that the shop calls after a charge fails
 }
 
@@ -65,6 +67,11 @@ func startShop(t *testing.T, store driver.Driver, isDown *atomic.Bool, opts ...i
 	_, err = telemetry.ObserveLater(orders)
 	noError(t, err)
 
+	s.payouts, err = idem.New("payouts", unlistableStore{store, isDown}, idem.AtMostOnce, opts...)
+	noError(t, err)
+	unknownGauges, err := telemetry.ObserveUnknown(s.payouts, 5*time.Minute)
+	noError(t, err)
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var resuming sync.WaitGroup
 	resuming.Go(func() {
@@ -74,10 +81,28 @@ func startShop(t *testing.T, store driver.Driver, isDown *atomic.Bool, opts ...i
 	})
 	s.stop = func() {
 		cancel()
+		noError(t, unknownGauges.Unregister())
 		resuming.Wait()
 		noError(t, orders.Drain(t.Context()))
 	}
 	return s
+}
+
+// unlistableStore is a store that can't list its records during the shop's outage.
+type unlistableStore struct {
+	driver.Driver
+
+	isDown *atomic.Bool
+}
+
+func (l unlistableStore) Unwrap() driver.Driver { return l.Driver }
+
+func (l unlistableStore) List(ctx context.Context, p driver.ListParams) (driver.ListResult, error) {
+	if l.isDown.Load() {
+		return driver.ListResult{}, errors.New("connection refused")
+	}
+	store, _ := driver.As[driver.Lister](l.Driver)
+	return store.List(ctx, p)
 }
 
 func (s *shop) failIfDown(err error) error {

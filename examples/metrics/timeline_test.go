@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"log/slog"
 	"maps"
 	"slices"
@@ -99,6 +100,7 @@ func busy(t *testing.T, s *shop, minute int) {
 		_, _ = s.order(t.Context(), key)
 		noError(t, s.receipt(t.Context(), key))
 		s.forward(t.Context(), key)
+		noError(t, idem.Do(t.Context(), key, func(context.Context) error { return nil }, idem.On(s.payouts)))
 	}
 }
 
