@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 var (
@@ -21,5 +22,18 @@ var (
 	login     func(http.Handler) http.Handler
 	bank      struct {
 		WhatHappenedTo func(context.Context, string) (idem.Outcome, error)
+		Pay            func(ctx context.Context, reference string, cents int) (string, error)
 	}
+
+	payouts, payments   *idem.Operation
+	updateRow           func(context.Context, idem.UnknownOutcome, Payment) error
+	export              Export
+	u                   idem.UnknownOutcome
+	body                []byte
+	reconcile, delay    idem.Option
+	key                 idem.KeyFunc[Payout]
+	payOut              func(context.Context, Payout) (string, error)
+	reserve, markAsPaid func(context.Context) (string, error)
 )
+
+type Payout struct{ Cents int }

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+)
+
+// Payout is a tenant's request. Different tenants may use the same key.
+type Payout struct {
+	Tenant, Key string
+	Cents       int
+}
+
+// service is one process of a payout service. A program that settles its payouts sets up the
+// operation in the same way.
+type service struct {
+	payouts *idem.Operation
+	payOut  func(context.Context, Payout) (string, error)
+}
+
+func newService(store driver.Driver, bank *provider, rows *table) (*service, error) {
+	payouts, err := idem.New("payouts", store, idem.AtMostOnce,
+		idem.ReplayableSentinel("declined", ErrDeclined), idem.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return nil, err
+	}
+
+	key := idem.KeyOf(func(p Payout) string { return idem.JoinKey(p.Tenant, p.Key) })
+	payOut, err := idem.Wrap(payouts, payoutFunc, key, func(ctx context.Context, p Payout) (string, error) {
+		run, _ := idem.FromContext(ctx)
+		reference := run.StepKey(payoutPurpose)
+		rows.save(Payment{Reference: reference, Status: "pending"})
+
+		payment, err := bank.pay(reference, p.Cents)
+		if err != nil {
+			return "", err
+		}
+		rows.save(payment)
+		if payment.Status == statusDeclined {
+			return "", ErrDeclined
+		}
+		return payment.ID, nil
+	})
+	return &service{payouts: payouts, payOut: payOut}, err
+}
+
+// table stands in for the service's own table of payouts.
+type table struct {
+	byReference sync.Map
+}
+
+func (t *table) save(p Payment) { t.byReference.Store(p.Reference, p) }
+
+func (t *table) updateRow(_ context.Context, _ idem.UnknownOutcome, p Payment) error {
+	t.save(p)
+	return nil
+}
+
+// outage is a way in which requests to the provider time out.
+type outage int
+
+const (
+	noOutage outage = iota
+	losesRequests
+	losesResponses
+)
+
+// maxCents is the largest amount that the provider doesn't decline.
+const maxCents = 10_000
+
+// provider stands in for a bank that doesn't deduplicate requests.
+type provider struct {
+	mu       sync.Mutex
+	outage   outage
+	payments []Payment
+}
+
+func (p *provider) setOutage(o outage) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.outage = o
+}
+
+func (p *provider) pay(reference string, cents int) (Payment, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.outage == losesRequests {
+		return Payment{}, context.DeadlineExceeded
+	}
+
+	payment := Payment{Reference: reference, ID: "py_" + strconv.Itoa(len(p.payments)+1), Status: statusPaid}
+	if cents > maxCents {
+		payment.Status = statusDeclined
+	}
+	p.payments = append(p.payments, payment)
+	if p.outage == losesResponses {
+		return Payment{}, context.DeadlineExceeded
+	}
+	return payment, nil
+}
+
+// export returns the payments of the last day.
+func (p *provider) export() Export {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	return Export{From: now.Add(-24 * time.Hour), Until: now, Payments: slices.Clone(p.payments)}
+}
