@@ -33,7 +33,7 @@ const (
 // call in ten stores an event.
 //
 // During "backup", a transaction is open, and two fifths as many records as the table has were deleted since it began: an hour
-// of 10 million calls a day. "unknown" is the search of docs/how-to/monitor.md. The metrics of the new table begin with "new-".
+// of 10 million calls a day. "unknown" is the search of idem list --status unknown. The metrics of the new table begin with "new-".
 func BenchmarkAged(b *testing.B) {
 	for _, s := range agedServers {
 		b.Run(s.name, func(b *testing.B) {
