@@ -27,9 +27,9 @@ func timeOutOnce(t *testing.T, bank *provider, o outage, payOut func(context.Con
 
 func resumeFor(t *testing.T, op *idem.Operation, d time.Duration) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), d)
-	defer cancel()
-	_ = op.Resume(ctx)
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Minute) {
+		testenv.Must(t, op.ResumeOnce(t.Context()))
+	}
 	testenv.Must(t, op.Drain(t.Context()))
 }
 
