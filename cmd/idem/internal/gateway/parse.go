@@ -20,8 +20,8 @@ func Parse(file []byte) (Config, error) {
 	if len(file) > maxParsedSize {
 		file = withoutCommentLines(file)
 	}
-	if len(file) > maxParsedSize {
-		return c, fmt.Errorf("the file has more than %d MiB of settings; check that it's the right file", maxParsedSize>>20)
+	if len(file) > maxParsedSize && !routesKeyPattern.Match(file) {
+		return c, fmt.Errorf("the file has more than %d MiB of settings but no routes; check that it's the right file", maxParsedSize>>20)
 	}
 	if len(bytes.TrimSpace(file)) == 0 {
 		return c, nil
@@ -32,9 +32,11 @@ func Parse(file []byte) (Config, error) {
 	return c.Tidy(), nil
 }
 
-// maxParsedSize limits the text that the YAML library receives, because it can need several hundred times as much memory. That's
-// room for tens of thousands of routes.
+// maxParsedSize limits the text that the YAML library receives, because it can need several hundred times as much memory. The
+// limit doesn't apply to a file with routes, since a real configuration can have any number of them.
 const maxParsedSize = 1 << 20
+
+var routesKeyPattern = regexp.MustCompile(`routes["']?\s*:`)
 
 // withoutCommentLines removes the lines that are blank or contain only a comment, which shifts the line numbers in errors.
 func withoutCommentLines(file []byte) (settings []byte) {

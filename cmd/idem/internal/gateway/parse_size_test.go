@@ -20,3 +20,12 @@ func TestOnlySettingsCountTowardTheSizeOfAFile(t *testing.T) {
 		t.Errorf("got %v, want an error that names the limit", err)
 	}
 }
+
+func TestFileWithManyRoutesMayBeLarge(t *testing.T) {
+	t.Parallel()
+	const routes = 300
+	route := "  - match: POST /" + strings.Repeat("x", 4<<10) + "\n"
+	if c, err := gateway.Parse([]byte("routes:\n" + strings.Repeat(route, routes))); err != nil || len(c.Routes) != routes {
+		t.Errorf("got %d routes and %v, want %d", len(c.Routes), err, routes)
+	}
+}
