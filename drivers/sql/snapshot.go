@@ -54,7 +54,7 @@ func (s executor) claimWithoutKeyLock(ctx context.Context, p *driver.ClaimParams
 	return s.claim(ctx, p, &withoutLock, seen)
 }
 
-// withoutSnapshotReads returns an executor that can look up a key's steps without taking its transaction's snapshot.
+// withoutSnapshotReads returns an executor that can read a record and its steps without taking its transaction's snapshot.
 func (s executor) withoutSnapshotReads() executor {
 	s.lockingReads = s.tx != nil && s.dialect.PlainReadTakesSnapshot
 	return s

@@ -113,8 +113,18 @@ func (b *bank) usedKeyWays() []differential.Way {
 		}
 		return b.age(key, driver.FenceMemory+time.Minute)
 	}
-	enqueue := b.enqueue()
+	emails, enqueue := b.jobs()
 	enqueueNow := func(key string) error { return enqueue(ctx, key, nil) }
+	finishJob := func(key string) error { return errors.Join(enqueueNow(key), emails.Drain(ctx)) }
+	expireJob := func(key string) error { return errors.Join(finishJob(key), b.age(key, 48*time.Hour)) }
+	forgetJob := func(key string) error { return errors.Join(finishJob(key), emails.Forget(ctx, key, idem.WithScope("send"))) }
+	failingCall := func(ctx context.Context, key string, _ differential.Body) error {
+		err := idem.Do(ctx, key, func(context.Context) error { return errEffect }, idem.On(payments))
+		if errors.Is(err, errEffect) {
+			return nil
+		}
+		return fmt.Errorf("got %w, want the function's error", err)
+	}
 	inTx := []position{joined, nested}
 
 	return slices.Concat(
@@ -125,6 +135,10 @@ func (b *bank) usedKeyWays() []differential.Way {
 		b.waysAt(inTx, "code after a replay", complete, beforeBody(callOn(payments))),
 		b.waysAt(inTx, "code after a job", nil, beforeBody(enqueue)),
 		b.waysAt(inTx, "code after a duplicate job", enqueueNow, beforeBody(enqueue)),
+		b.waysAt(inTx, "code after a finished job", finishJob, beforeBody(enqueue)),
+		b.waysAt(inTx, "code after an expired job", expireJob, beforeBody(enqueue)),
+		b.waysAt(inTx, "code after a forgotten job", forgetJob, beforeBody(enqueue)),
+		b.waysAt(inTx, "code after a failed call", nil, beforeBody(failingCall)),
 	)
 }
 
@@ -203,14 +217,14 @@ func (b *bank) wrapped(op *idem.Operation, opts ...idem.WrapOption) keyedCall {
 	}
 }
 
-// enqueue returns a call that enqueues a job and ignores the body.
-func (b *bank) enqueue() keyedCall {
+// jobs returns an operation, and a call that enqueues one of its jobs and ignores the body.
+func (b *bank) jobs() (*idem.Operation, keyedCall) {
 	b.t.Helper()
 	emails := b.operation("emails", b.store, idem.AtLeastOnce)
 	send, err := idem.Later(emails, "send", idem.KeyOf(func(key string) string { return key }), func(context.Context, string) error { return nil })
 	testenv.Must(b.t, err)
 	b.t.Cleanup(func() { testenv.Must(b.t, emails.Drain(context.WithoutCancel(b.t.Context()))) })
-	return func(ctx context.Context, key string, _ differential.Body) error { return send(ctx, key) }
+	return emails, func(ctx context.Context, key string, _ differential.Body) error { return send(ctx, key) }
 }
 
 func (b *bank) serveHTTP(op *idem.Operation, sendsKey bool) keyedCall {

@@ -136,8 +136,9 @@ const (
 	hasDueIndexSQL = `SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('{table}_due') AND indisvalid`
 
 	// mayReadBeforeClaimSQL is false at SERIALIZABLE, where looking for a missing key conflicts with every claim in the same page of
-	// the index. A read-only transaction can't claim, so it has to read. The server evaluates the condition before it scans the table.
-	mayReadBeforeClaimSQL = `(current_setting('transaction_isolation') <> 'serializable' OR current_setting('transaction_read_only') = 'on')`
+	// the index. A transaction that isn't allowed to claim has to read. The server evaluates the condition before it scans the table.
+	mayReadBeforeClaimSQL = `(current_setting('transaction_isolation') <> 'serializable' OR current_setting('transaction_read_only') = 'on'
+	OR NOT has_table_privilege(coalesce(to_regclass('{unqualified}'), CAST('{table}' AS regclass)), 'INSERT'))`
 
 	// setIdleTimeoutSQL sets how long the transaction may be idle, unless the server already has a limit. Without a limit, the
 	// transaction of a client that has disappeared would lock its key until the server notices.
