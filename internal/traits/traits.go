@@ -35,13 +35,19 @@ type Traits struct {
 	Log *Log
 }
 
-// Holder gives traits to the driver that embeds it, without adding to its exported names.
-type Holder struct{ driverTraits Traits }
+// Holder gives traits to the driver that embeds it, without adding to its exported names. It holds a pointer because drivers must be
+// comparable, and Traits isn't.
+type Holder struct{ driverTraits *Traits }
 
 // Hold returns a holder of t.
-func Hold(t Traits) Holder { return Holder{driverTraits: t} }
+func Hold(t Traits) Holder { return Holder{driverTraits: &t} }
 
-func (h Holder) traits() Traits { return h.driverTraits }
+func (h Holder) traits() Traits {
+	if h.driverTraits == nil {
+		return Traits{}
+	}
+	return *h.driverTraits
+}
 
 // Of returns the traits of d, or of a driver that d wraps.
 func Of(d driver.Driver) Traits {
