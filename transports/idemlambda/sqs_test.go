@@ -161,6 +161,15 @@ func TestCopyThatWaitedDoesNotStartInTheSecondHalf(t *testing.T) {
 	})
 }
 
+func TestFirstFailureOfAMessageIsLogged(t *testing.T) {
+	t.Parallel()
+	simulate(t, idem.AtLeastOnce, func(f *function) {
+		c := consumer{deliveries: 1, timeout: time.Minute, handle: func(context.Context, string) error { return errors.New("the bank is down") }}
+		f.wantDeadLetters(c, messagesOf(standardQueue, "payment"), "payment")
+		f.wantLog("payment", "the bank is down")
+	})
+}
+
 func TestUnreadableMessageIsLoggedAndKept(t *testing.T) {
 	t.Parallel()
 	simulate(t, idem.AtLeastOnce, func(f *function) {

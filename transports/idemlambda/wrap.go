@@ -34,7 +34,8 @@ const (
 // still returns the results of fn, because an error would cause a retry of finished work.
 //
 // The handler is safe for concurrent use. If invocations overlap in one process, only the last one
-// to finish drains, and it stops waiting when another one begins.
+// to finish drains, for as long as its own timeout allows, and it stops waiting when another one
+// begins.
 //
 // # Rare cases
 //
