@@ -123,7 +123,7 @@ func resumableClaim(id string, d time.Duration) driver.ClaimParams {
 
 func expiredLeaseWithInputIsUnfinished(s *suite) {
 	ttl := s.shortDuration()
-	expired, live, done, other := resumableClaim("expired", ttl), resumableClaim("live", time.Hour),
+	expired, live, done, other := resumableClaim("expired", ttl), resumableClaim("live", severalWeeks),
 		resumableClaim("done", ttl), resumableClaim("other", ttl)
 	other.Key.Scope += "2"
 	without := atLeastOnceClaim(ttl)
