@@ -35,6 +35,7 @@ package idemotel
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel"
@@ -57,6 +58,8 @@ type Telemetry struct {
 
 	meter  metric.Meter
 	tracer trace.Tracer
+
+	unknownCounters *sync.Map // the *unknownCounter of each idem.Alias that's being counted
 }
 
 // Option configures [New].
@@ -92,7 +95,7 @@ func New(opts ...Option) (*Telemetry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Telemetry{meter: meter, tracer: to.tracers.Tracer(instrumentationScope), instruments: created}, nil
+	return &Telemetry{meter: meter, tracer: to.tracers.Tracer(instrumentationScope), instruments: created, unknownCounters: new(sync.Map)}, nil
 }
 
 // Observer returns the observer that reports the calls of an operation. Pass it to

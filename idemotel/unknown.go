@@ -30,8 +30,9 @@ const minCountTimeout = time.Minute
 // logged to op's logger. Until the first count succeeds, and whenever the latest one failed or is
 // overdue, neither value is reported and idem.unknown.stale is 1 instead of 0.
 //
-// ObserveUnknown returns an error if the interval is less than a second or the driver can't list
-// records. Unregister the result to stop counting before you close the store.
+// ObserveUnknown returns an error if the interval is less than a second, the driver can't list
+// records, or t is already counting for an operation with the same alias. Unregister the result to
+// stop counting before you close the store.
 func (t *Telemetry) ObserveUnknown(op *idem.Operation, interval time.Duration) (metric.Registration, error) {
 	if op == nil || op.Driver() == nil {
 		return nil, errors.New("idemotel: ObserveUnknown needs an operation created by idem.New")
@@ -44,11 +45,20 @@ func (t *Telemetry) ObserveUnknown(op *idem.Operation, interval time.Duration) (
 	}
 
 	counter := &unknownCounter{op: op, interval: interval, timeout: max(interval, minCountTimeout)}
+	if _, taken := t.unknownCounters.LoadOrStore(op.Alias(), counter); taken { // one count would hide the other
+		return nil, fmt.Errorf("idemotel: ObserveUnknown is already counting for %q; give operations on different stores different aliases",
+			op.Alias())
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	stop := func() {
+		cancel()
+		t.unknownCounters.CompareAndDelete(op.Alias(), counter)
+	}
 	gauges, err := counter.registerGauges(t.meter)
 	if err != nil {
+		stop()
 		return nil, err
 	}
-	ctx, stop := context.WithCancel(context.Background())
 	go counter.run(ctx)
 	return unknownRegistration{Registration: gauges, stopCounting: stop}, nil
 }
@@ -57,7 +67,7 @@ func (t *Telemetry) ObserveUnknown(op *idem.Operation, interval time.Duration) (
 type unknownRegistration struct {
 	metric.Registration
 
-	stopCounting context.CancelFunc
+	stopCounting func()
 }
 
 // Unregister implements [metric.Registration].

@@ -162,3 +162,19 @@ func TestObserveUnknownRejectsWhatItCannotCount(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyOneCountAtATimeMayUseAnAlias(t *testing.T) {
+	t.Parallel()
+	r := newRecorder(t)
+	first, err := r.ObserveUnknown(r.operation(t, stores.Memory(t), idem.AtMostOnce), time.Minute)
+	testenv.Must(t, err)
+	onOtherStore := r.operation(t, stores.Memory(t), idem.AtMostOnce)
+	if _, err := r.ObserveUnknown(onOtherStore, time.Minute); err == nil || !strings.Contains(err.Error(), "already counting") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+
+	testenv.Must(t, first.Unregister())
+	second, err := r.ObserveUnknown(onOtherStore, time.Minute)
+	testenv.Must(t, err)
+	testenv.Must(t, second.Unregister())
+}
