@@ -82,6 +82,7 @@ func (op *Operation) Unknown(ctx context.Context) iter.Seq2[UnknownOutcome, erro
 
 // StepKey returns what [Attempt.StepKey] returns for purpose in the record's runs. If the function
 // called it inside a step, pass the step's name, or the names of nested steps, outermost first.
+// It can't compute a key that was sent inside [StepOn].
 //
 // idem computes the key and doesn't know what the function really sent. A misspelled purpose or
 // step also yields a key, which the provider has never seen, so the request looks as if it never
@@ -106,9 +107,13 @@ func (u UnknownOutcome) StepKey(purpose string, steps ...string) string {
 // says nothing about the last run.
 //
 // Set up the operation as your service does, including its calls to [Wrap], so that Resolve knows
-// each function's result type, codec, and retention period. For a transport's record, pass the
-// result of that transport's KeyOptions as opts, which checks o and converts it to the form that the
-// transport stores. The options don't select a record, so their scopes are ignored.
+// each function's result type, codec, and retention period. It finds the function by the record's
+// first scope, and otherwise uses the operation's settings. For a record under a function's former
+// name (see [WithFormerKey]), call Operation.Resolve with the current name instead.
+//
+// For a transport's record, you must pass the result of that transport's KeyOptions as opts. They
+// check o and convert it to the form that the transport stores, and without them, retries may be
+// unable to read it. The options don't select a record, so their scopes are ignored.
 func (u UnknownOutcome) Resolve(ctx context.Context, o Outcome, opts ...KeyOption) (bool, error) {
 	if u.op == nil {
 		return false, &Error{Reason: ErrConfig, Key: u.Key, Err: errors.New("the UnknownOutcome was not returned by Operation.Unknown")}

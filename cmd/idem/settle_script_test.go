@@ -149,6 +149,29 @@ func TestSettleScriptLeavesWhatTheExportDoesNotCover(t *testing.T) {
 	in.wantRetries(t, map[tenantRequest]string{globexPayout: `402 {"error": "declined"}`, missingPayout: "unknown"})
 }
 
+func TestSettleScriptRecordsNothingAsNotRunWhileARowHasNoRecord(t *testing.T) {
+	t.Parallel()
+	in := newGatewayIncident(t, "X-Tenant", acmePayout, globexPayout, missingPayout)
+	for _, row := range []string{`"tenant": "Acme", "key": "po-2"`, `"tenant": "acme", "key": "PO-2"`, `"tenant": "acme", "key": "po-2\r"`} {
+		in.settle(t, in.export+"{"+row+`, "status": 201, "body": "paid"}`, "", 1, "rows that have no record")
+	}
+	in.settle(t, in.export+`{"tenant": "Acme", "key": "po-2", "status": 201, "body": "paid"}`, "--apply", 1, "'po-2' for the tenant 'Acme'")
+	in.wantRetries(t, map[tenantRequest]string{acmePayout: `201 {"payment": "py_1"}`, missingPayout: "unknown"})
+}
+
+func TestSettleScriptLeavesAKeyThatTwoHostsShare(t *testing.T) {
+	t.Parallel()
+	in := newGatewayIncident(t, "X-Tenant", acmePayout, globexPayout)
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, in.gateway.url+acmePayout.path, strings.NewReader("{}"))
+	testenv.Must(t, err)
+	r.Host, r.Header = "localhost", http.Header{"Idempotency-Key": {acmePayout.key}, "X-Tenant": {acmePayout.tenant}}
+	_, err = do(r)
+	testenv.Must(t, err)
+
+	in.settle(t, in.export, "--apply", 1, "another host")
+	in.wantRetries(t, map[tenantRequest]string{acmePayout: "unknown", globexPayout: `402 {"error": "declined"}`})
+}
+
 func TestSettleScriptRefusesAnExportThatMatchesNothing(t *testing.T) {
 	t.Parallel()
 	in := newGatewayIncident(t, "none", missingPayout)
@@ -156,9 +179,10 @@ func TestSettleScriptRefusesAnExportThatMatchesNothing(t *testing.T) {
 	in.settle(t, other, "--apply", 1, "no key matches")
 	in.settle(t, "", "--apply", 1, "no key matches")
 	in.settle(t, other, "--apply --allow-no-match --until 2999-01-01T00:00Z", 1, "in the future")
-	in.settle(t, other, "--apply --allow-no-match --until 2026-12-18T09:00", 2, "invalid time")
+	in.settle(t, other, "--apply --allow-no-match --until 2026-12-18T09:00", 2, "needs a time zone")
 	in.settle(t, other+`{"tenant": null, "key": "po-`, "--apply --allow-no-match", 1, "line 2")
 	in.settle(t, `{"tenant": null, "key": 7, "status": 201, "body": null}`, "--apply --allow-no-match", 1, "line 1")
+	in.settle(t, `{"tenant": null, "key": "po-2", "status": 201, "body": 1234567890.123456789}`, "--apply", 1, "would be rounded")
 	in.wantRetries(t, map[tenantRequest]string{missingPayout: "unknown"})
 
 	in.settle(t, other, "--apply --allow-no-match", 0, "not run")

@@ -42,6 +42,6 @@ func run(ctx context.Context) (map[string]int, error) {
 		}
 	}
 
-	settler := Settler{Payouts: s.payouts, UpdateRow: rows.updateRow, Apply: true}
+	settler := Settler{Payouts: s.payouts, CreatedAt: rows.createdAt, UpdateRow: rows.updateRow, Apply: true}
 	return settler.Settle(ctx, bank.export())
 }

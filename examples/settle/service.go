@@ -25,9 +25,9 @@ type service struct {
 	payOut  func(context.Context, Payout) (string, error)
 }
 
-func newService(store driver.Driver, bank *provider, rows *table) (*service, error) {
-	payouts, err := idem.New("payouts", store, idem.AtMostOnce,
-		idem.ReplayableSentinel("declined", ErrDeclined), idem.WithLogger(slog.New(slog.DiscardHandler)))
+func newService(store driver.Driver, bank *provider, rows *table, opts ...idem.OperationOption) (*service, error) {
+	opts = append(opts, idem.ReplayableSentinel("declined", ErrDeclined), idem.WithLogger(slog.New(slog.DiscardHandler)))
+	payouts, err := idem.New("payouts", store, idem.AtMostOnce, opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -53,10 +53,20 @@ func newService(store driver.Driver, bank *provider, rows *table) (*service, err
 
 // table stands in for the service's own table of payouts.
 type table struct {
-	byReference sync.Map
+	byReference   sync.Map // of Payment
+	creationTimes sync.Map // of time.Time, by reference
 }
 
-func (t *table) save(p Payment) { t.byReference.Store(p.Reference, p) }
+func (t *table) save(p Payment) {
+	t.creationTimes.LoadOrStore(p.Reference, time.Now())
+	t.byReference.Store(p.Reference, p)
+}
+
+func (t *table) createdAt(_ context.Context, u idem.UnknownOutcome) (time.Time, error) {
+	stored, _ := t.creationTimes.Load(u.StepKey(payoutPurpose))
+	createdAt, _ := stored.(time.Time)
+	return createdAt, nil
+}
 
 func (t *table) updateRow(_ context.Context, _ idem.UnknownOutcome, p Payment) error {
 	t.save(p)

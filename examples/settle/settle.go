@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"regexp"
 	"slices"
 	"time"
 
@@ -36,11 +37,19 @@ type Export struct {
 
 type Payment struct{ Reference, ID, Status string }
 
+// stepKeyForm matches what StepKey returns.
+var stepKeyForm = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+
 type Settler struct {
-	Payouts      *idem.Operation
-	UpdateRow    func(context.Context, idem.UnknownOutcome, Payment) error // must be repeatable
-	Apply        bool                                                      // false for a dry run
-	AllowNoMatch bool                                                      // see Settle
+	Payouts *idem.Operation
+	// CreatedAt returns when your service first received the payout, or zero if it can't tell.
+	CreatedAt func(context.Context, idem.UnknownOutcome) (time.Time, error)
+	// UpdateRow writes the provider's result to your own data. It must be safe to repeat.
+	UpdateRow func(context.Context, idem.UnknownOutcome, Payment) error
+	// Apply is false for a dry run.
+	Apply bool
+	// AllowNoMatch records payouts as not run even if no payout at all is in the export.
+	AllowNoMatch bool
 }
 
 // Settle settles the unknown payouts, and returns how many of them ended in each way.
@@ -50,37 +59,49 @@ func (s Settler) Settle(ctx context.Context, export Export) (map[string]int, err
 	}
 	payments := map[string][]Payment{}
 	for _, p := range export.Payments {
+		if !stepKeyForm.MatchString(p.Reference) { // it may be a paid payout that would look missing
+			return nil, fmt.Errorf("the reference %q isn't a lowercase UUID; correct it, or remove "+
+				"the payment from the export if it isn't a payout", p.Reference)
+		}
 		payments[p.Reference] = append(payments[p.Reference], p)
 	}
 
+	counts := map[string]int{}
+	report := func(u idem.UnknownOutcome, result string) {
+		log.Printf("%q %q: %s", u.Scopes, u.Key, result)
+		counts[result]++
+	}
 	var missing, found []idem.UnknownOutcome
 	for u, err := range s.Payouts.Unknown(ctx) {
 		switch {
 		case err != nil:
 			return nil, err
 		case len(u.Scopes) == 0 || u.Scopes[0] != payoutFunc:
-			log.Printf("%q %q: skipped, because it isn't a payout", u.Scopes, u.Key)
+			report(u, "LEFT: it isn't a payout")
 		case len(payments[u.StepKey(payoutPurpose)]) == 0:
 			missing = append(missing, u)
 		default:
 			found = append(found, u)
 		}
 	}
-	if len(found) == 0 && len(missing) > 0 && !s.AllowNoMatch {
-		return nil, errors.New("no reference matches; check the purpose, the step, and the export, " +
-			"and set AllowNoMatch only if none of these payouts reached the provider")
-	}
 
 	// The missing payouts go first, so that some references still match if you rerun after a crash.
-	counts := map[string]int{}
 	for _, u := range slices.Concat(missing, found) {
-		covered := u.ClaimedAt.After(export.From) && u.EndedAt.Add(maxInFlight).Before(export.Until)
+		createdAt, err := s.CreatedAt(ctx, u)
+		if err != nil {
+			return counts, fmt.Errorf("%q %q: %w", u.Scopes, u.Key, err)
+		}
+		covered := createdAt.After(export.From) && u.EndedAt.Add(maxInFlight).Before(export.Until)
+		if covered && len(found) == 0 && !s.AllowNoMatch {
+			return counts, errors.New("no reference matches; check the purpose, the step, and the " +
+				"export, and set AllowNoMatch only if none of these payouts reached the provider")
+		}
+
 		result, err := s.settleOne(ctx, u, payments[u.StepKey(payoutPurpose)], covered)
 		if err != nil {
 			return counts, fmt.Errorf("%q %q: %w", u.Scopes, u.Key, err)
 		}
-		log.Printf("%q %q: %s", u.Scopes, u.Key, result)
-		counts[result]++
+		report(u, result)
 	}
 	return counts, nil
 }
@@ -95,7 +116,7 @@ func (s Settler) settleOne(
 	case len(payments) == 1 && payments[0].Status == statusPaid:
 		result, outcome = statusPaid, idem.Succeeded(payments[0].ID)
 	case !covered:
-		return "LEFT: the export doesn't cover its last run", nil
+		return "LEFT: the export doesn't cover all of its runs", nil
 	case len(payments) == 0:
 		result, outcome = "not run", idem.NotRun()
 	case payments[0].Status == statusDeclined:
@@ -115,7 +136,7 @@ func (s Settler) settleOne(
 	}
 	settled, err := u.Resolve(ctx, outcome)
 	if !settled {
-		return "changed since it was listed", err
+		return "LEFT: it was settled, ran again, or expired in the meantime", err
 	}
 	return result, nil
 }

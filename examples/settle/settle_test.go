@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"maps"
@@ -25,7 +26,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-const notCovered = "LEFT: the export doesn't cover its last run"
+const notCovered = "LEFT: the export doesn't cover all of its runs"
 
 // incident is a service whose payouts timed out an hour ago. A third of them were paid, a third were declined, and the rest
 // never arrived. Each key is used by three tenants, with a different result for each.
@@ -76,7 +77,7 @@ func (in *incident) timeOut(t *testing.T, p Payout, o outage) {
 
 func (in *incident) settler(t *testing.T) Settler {
 	t.Helper()
-	return Settler{Payouts: in.newProcess(t, in.store).payouts, UpdateRow: in.rows.updateRow, Apply: true}
+	return Settler{Payouts: in.newProcess(t, in.store).payouts, CreatedAt: in.rows.createdAt, UpdateRow: in.rows.updateRow, Apply: true}
 }
 
 func wantCounts(t *testing.T, s Settler, export Export, want map[string]int) {
@@ -129,7 +130,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 	t.Parallel()
 	duringIncident(t, func(t *testing.T, in *incident) {
 		t.Helper()
-		dry := Settler{Payouts: in.payouts}
+		dry := Settler{Payouts: in.payouts, CreatedAt: in.rows.createdAt}
 		wantCounts(t, dry, in.bank.export(), map[string]int{"dry run: paid": 4, "dry run: declined": 4, "dry run: not run": 4})
 		wantCounts(t, in.settler(t), in.bank.export(), allSettled)
 		in.wantAllSettled(t)
@@ -214,7 +215,7 @@ func TestNothingIsRecordedIfNoReferenceMatches(t *testing.T) {
 		t.Helper()
 		export := in.bank.export()
 		for i := range export.Payments {
-			export.Payments[i].Reference = "for another purpose " + strconv.Itoa(i)
+			export.Payments[i].Reference = fmt.Sprintf("00000000-0000-8000-8000-%012d", i)
 		}
 		s := in.settler(t)
 		if _, err := s.Settle(t.Context(), export); err == nil || !strings.Contains(err.Error(), "no reference matches") {
@@ -223,6 +224,44 @@ func TestNothingIsRecordedIfNoReferenceMatches(t *testing.T) {
 
 		s.AllowNoMatch = true
 		wantCounts(t, s, export, map[string]int{"not run": 3 * payoutsPerResult})
+	})
+}
+
+func TestNothingIsRecordedIfOneReferenceWasAltered(t *testing.T) {
+	t.Parallel()
+	duringIncident(t, func(t *testing.T, in *incident) {
+		t.Helper()
+		sent := in.bank.export().Payments[0].Reference
+		for _, altered := range []string{strings.ToUpper(sent), " " + sent, sent + "\n", sent[:35], strings.ReplaceAll(sent, "-", ""), "NULL", ""} {
+			export := in.bank.export()
+			export.Payments[0].Reference = altered
+			if _, err := in.settler(t).Settle(t.Context(), export); err == nil || !strings.Contains(err.Error(), strconv.Quote(altered)) {
+				t.Errorf("%q: got %v, want an error that names it", altered, err)
+			}
+		}
+		wantCounts(t, in.settler(t), in.bank.export(), allSettled)
+	})
+}
+
+func TestFailedReconcilerDoesNotHideARunFromBeforeTheExport(t *testing.T) {
+	t.Parallel()
+	duringIncident(t, func(t *testing.T, in *incident) {
+		t.Helper()
+		from := time.Now()
+		time.Sleep(time.Hour)
+		fail := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Outcome{}, io.ErrUnexpectedEOF })
+		reconciling, err := newService(in.store, in.bank, in.rows, fail, idem.WithReconcileAfter(maxInFlight))
+		testenv.Must(t, err)
+		for _, request := range in.requests {
+			if _, err := reconciling.payOut(t.Context(), request); !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Fatalf("got %v, want the reconciler's error", err)
+			}
+		}
+		time.Sleep(time.Hour)
+
+		s := in.settler(t)
+		s.AllowNoMatch = true
+		wantCounts(t, s, Export{From: from, Until: time.Now()}, map[string]int{notCovered: len(in.requests)})
 	})
 }
 
@@ -237,6 +276,7 @@ func TestPayoutThatRanAfterTheExportIsLeft(t *testing.T) {
 		time.Sleep(time.Hour)
 
 		wantCounts(t, in.settler(t), outdated, map[string]int{"paid": 4, "declined": 4, "not run": 3, notCovered: 1})
+		wantCounts(t, in.settler(t), outdated, map[string]int{notCovered: 1})
 		wantCounts(t, in.settler(t), in.bank.export(), map[string]int{"paid": 1})
 		in.wantAllSettled(t)
 	})
@@ -292,7 +332,9 @@ func TestOtherFunctionsOfTheOperationAreSkipped(t *testing.T) {
 		_ = idem.Do(t.Context(), "po-0", timeOut, idem.On(in.payouts), idem.WithScope("refund"))
 		_ = idem.Do(t.Context(), "po-0", timeOut, idem.On(in.payouts))
 		time.Sleep(time.Hour)
-		wantCounts(t, in.settler(t), in.bank.export(), allSettled)
+		want := maps.Clone(allSettled)
+		want["LEFT: it isn't a payout"] = 2
+		wantCounts(t, in.settler(t), in.bank.export(), want)
 	})
 }
 
