@@ -1,35 +1,52 @@
 package idemsql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"sync/atomic"
 
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 )
 
+// preparedStatements holds the statements of one table that were prepared on one pool.
+type preparedStatements [stmt.Total]atomic.Pointer[sql.Stmt]
+
+// preparedFor returns the place of the table's prepared statements.
+func (p *pool) preparedFor(t *table) *preparedStatements {
+	if t.isQualified() {
+		return &p.preparedQualified
+	}
+	return &p.prepared
+}
+
 // prepare returns the prepared statement, which database/sql prepares again on each connection that it uses. A caller
 // that holds a connection must not call prepare, which may need a second connection.
-func (s *Store) prepare(ctx context.Context, p *pool, id stmt.ID) (*sql.Stmt, error) {
-	if st := p.prepared[id].Load(); st != nil {
+func (p *pool) prepare(ctx context.Context, t *table, id stmt.ID) (*sql.Stmt, error) {
+	slot := &p.preparedFor(t)[id]
+	if st := slot.Load(); st != nil {
 		return st, nil
 	}
-	st, err := p.db.PrepareContext(ctx, s.statements[id].SQL)
+	st, err := p.db.PrepareContext(ctx, t.statements[id].SQL)
 	if err != nil {
 		return nil, err
 	}
-	if !p.prepared[id].CompareAndSwap(nil, st) {
+	if !slot.CompareAndSwap(nil, st) {
 		// Another call prepared the statement first. Close runs in the background, because its connection may now wait for a lock.
 		go func() { _ = st.Close() }()
-		return p.prepared[id].Load(), nil
+		return slot.Load(), nil
 	}
 	return st, nil
 }
 
+// completionTable returns the table on which a transaction's completion is prepared. That's the qualified one if it's known, because
+// the function may change the search path.
+func (s *Store) completionTable() *table { return cmp.Or(s.qualifiedTable.Load(), s.table) }
+
 // txStatementsPrepared reports whether the statements of a transaction are prepared on p, or need no preparation.
 func (s *Store) txStatementsPrepared(p *pool) bool {
-	qualified, _ := executor{Store: s, targetPool: p}.forQualifiedStore()
 	return s.config.unprepared || s.config.isPgx ||
-		p.prepared[stmt.ClaimExisting].Load() != nil && qualified.targetPool.prepared[stmt.Complete].Load() != nil
+		p.preparedFor(s.table)[stmt.ClaimExisting].Load() != nil && p.preparedFor(s.completionTable())[stmt.Complete].Load() != nil
 }
 
 // prepareTxStatements prepares the statements of a transaction before it begins.
@@ -43,14 +60,13 @@ func (s *Store) prepareTxStatements(ctx context.Context, p *pool) error {
 	}
 	defer c.Release()
 
-	qualified, _ := executor{Store: s, targetPool: p}.forQualifiedStore()
 	for _, id := range [...]stmt.ID{stmt.ClaimInTx, stmt.ReadInTx, stmt.ClaimExisting, stmt.Complete} {
-		in := executor{Store: s, targetPool: p}
+		t := s.table
 		if id == stmt.Complete {
-			in = qualified
+			t = s.completionTable()
 		}
 		err := c.Do(ctx, func(ctx context.Context) error {
-			_, err := in.prepare(ctx, in.targetPool, id)
+			_, err := p.prepare(ctx, t, id)
 			return err
 		})
 		if err != nil {

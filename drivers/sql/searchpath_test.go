@@ -18,11 +18,11 @@ func TestQualifiedExecutorIsNotQualifiedAgain(t *testing.T) {
 	s.dialect = &withSearchPath
 	testenv.Must(t, s.Migrate(t.Context()))
 
-	once, ok := executor{Store: s}.forQualifiedStore()
+	once, ok := s.poolExecutor().forQualifiedTable()
 	if !ok {
 		t.Fatal("the store doesn't know its table's schema")
 	}
-	if twice, ok := once.forQualifiedStore(); ok || twice.statement(stmt.Complete) != once.statement(stmt.Complete) {
+	if twice, ok := once.forQualifiedTable(); ok || twice.statement(stmt.Complete) != once.statement(stmt.Complete) {
 		t.Errorf("qualifying again returned %v and %s, want false and the same statement", ok, twice.statement(stmt.Complete).SQL)
 	}
 }

@@ -67,7 +67,7 @@ func (s *Store) warnOfEarlySnapshot(ctx context.Context, t *txContext) {
 		return
 	}
 	s.log.Logger().WarnContext(ctx, "idemsql: looking up a record may take the transaction's snapshot early",
-		"table", s.config.table,
+		"table", s.table.name,
 		"hint", "at REPEATABLE READ, a read that follows a lock can then miss committed rows; use READ COMMITTED for transactions "+
 			"that look up former keys or call Inspect, Resolve, or Forget; see "+transactionGuideURL)
 }
