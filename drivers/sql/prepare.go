@@ -27,7 +27,7 @@ func (p *pool) prepare(ctx context.Context, t *table, id stmt.ID) (*sql.Stmt, er
 	if st := slot.Load(); st != nil {
 		return st, nil
 	}
-	st, err := p.db.PrepareContext(ctx, t.statements[id].SQL)
+	st, err := p.handle.PrepareContext(ctx, t.statements[id].SQL)
 	if err != nil {
 		return nil, err
 	}
@@ -41,17 +41,17 @@ func (p *pool) prepare(ctx context.Context, t *table, id stmt.ID) (*sql.Stmt, er
 
 // completionTable returns the table on which a transaction's completion is prepared. That's the qualified one if it's known, because
 // the function may change the search path.
-func (s *Store) completionTable() *table { return cmp.Or(s.qualifiedTable.Load(), s.table) }
+func (db *database) completionTable() *table { return cmp.Or(db.qualifiedTable.Load(), db.table) }
 
 // txStatementsPrepared reports whether the statements of a transaction are prepared on p, or need no preparation.
-func (s *Store) txStatementsPrepared(p *pool) bool {
-	return s.config.unprepared || s.config.isPgx ||
-		p.preparedFor(s.table)[stmt.ClaimExisting].Load() != nil && p.preparedFor(s.completionTable())[stmt.Complete].Load() != nil
+func (db *database) txStatementsPrepared(p *pool) bool {
+	return db.config.unprepared || db.config.isPgx ||
+		p.preparedFor(db.table)[stmt.ClaimExisting].Load() != nil && p.preparedFor(db.completionTable())[stmt.Complete].Load() != nil
 }
 
 // prepareTxStatements prepares the statements of a transaction before it begins.
-func (s *Store) prepareTxStatements(ctx context.Context, p *pool) error {
-	if s.txStatementsPrepared(p) {
+func (db *database) prepareTxStatements(ctx context.Context, p *pool) error {
+	if db.txStatementsPrepared(p) {
 		return nil
 	}
 	c, err := p.conns.Reserve(ctx) // the pool chooses the connections
@@ -61,9 +61,9 @@ func (s *Store) prepareTxStatements(ctx context.Context, p *pool) error {
 	defer c.Release()
 
 	for _, id := range [...]stmt.ID{stmt.ClaimInTx, stmt.ReadInTx, stmt.ClaimExisting, stmt.Complete} {
-		t := s.table
+		t := db.table
 		if id == stmt.Complete {
-			t = s.completionTable()
+			t = db.completionTable()
 		}
 		err := c.Do(ctx, func(ctx context.Context) error {
 			_, err := p.prepare(ctx, t, id)

@@ -13,9 +13,9 @@ import (
 func TestQualifiedExecutorIsNotQualifiedAgain(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
-	withSearchPath := *s.dialect
+	withSearchPath := *s.db.dialect
 	withSearchPath.SearchPath = &dialect.SearchPath{DefaultSchemaQuery: "SELECT 'main', '{main}'"}
-	s.dialect = &withSearchPath
+	s.db.dialect = &withSearchPath
 	testenv.Must(t, s.Migrate(t.Context()))
 
 	once, ok := s.poolExecutor().forQualifiedTable()

@@ -23,7 +23,7 @@ import (
 // a stored outcome. A plain read is harmless there, because no write can depend on its snapshot.
 func (s executor) claimOrReadIfReadOnly(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
 	res, claimErr := s.claim(ctx, p, a, nil)
-	if claimErr == nil || !s.dialect.PlainReadTakesSnapshot || !failure.MySQLWriteForbidden(claimErr) {
+	if claimErr == nil || !s.db.dialect.PlainReadTakesSnapshot || !failure.MySQLWriteForbidden(claimErr) {
 		return res, claimErr
 	}
 
@@ -56,18 +56,18 @@ func (s executor) claimWithoutKeyLock(ctx context.Context, p *driver.ClaimParams
 
 // withoutSnapshotReads returns an executor that can read a record and its steps without taking its transaction's snapshot.
 func (s executor) withoutSnapshotReads() executor {
-	s.lockingReads = s.tx != nil && s.dialect.PlainReadTakesSnapshot
+	s.lockingReads = s.tx != nil && s.db.dialect.PlainReadTakesSnapshot
 	return s
 }
 
 // warnOfEarlySnapshot is called before a plain read in t, and logs one warning for each store. Such a read can't use a lock instead,
 // because locking a missing key would hold up unrelated new keys.
-func (s *Store) warnOfEarlySnapshot(ctx context.Context, t *txContext) {
-	if !s.dialect.PlainReadTakesSnapshot || !t.mayBeRepeatableRead() || s.warnedOfEarlySnapshot.Swap(true) {
+func (db *database) warnOfEarlySnapshot(ctx context.Context, t *txContext) {
+	if !db.dialect.PlainReadTakesSnapshot || !t.mayBeRepeatableRead() || db.warnedOfEarlySnapshot.Swap(true) {
 		return
 	}
-	s.log.Logger().WarnContext(ctx, "idemsql: looking up a record may take the transaction's snapshot early",
-		"table", s.table.name,
+	db.log.Logger().WarnContext(ctx, "idemsql: looking up a record may take the transaction'db snapshot early",
+		"table", db.table.name,
 		"hint", "at REPEATABLE READ, a read that follows a lock can then miss committed rows; use READ COMMITTED for transactions "+
 			"that look up former keys or call Inspect, Resolve, or Forget; see "+transactionGuideURL)
 }
@@ -77,9 +77,9 @@ const transactionGuideURL = "https://github.com/idem-go/idem/blob/main/docs/how-
 // mayBeRepeatableRead reports whether the transaction's isolation level is REPEATABLE READ or unknown. It's known only if a store
 // began the transaction with an explicit level.
 func (t *txContext) mayBeRepeatableRead() bool {
-	if t.begunBy == nil || t.begunBy.config.txOptions == nil {
+	if t.begunBy == nil || t.begunBy.db.config.txOptions == nil {
 		return true
 	}
-	level := t.begunBy.config.txOptions.Isolation
+	level := t.begunBy.db.config.txOptions.Isolation
 	return level == sql.LevelDefault || level == sql.LevelRepeatableRead
 }
