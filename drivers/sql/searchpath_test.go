@@ -18,7 +18,7 @@ func TestQualifiedExecutorIsNotQualifiedAgain(t *testing.T) {
 	s.db.dialect = &withSearchPath
 	testenv.Must(t, s.Migrate(t.Context()))
 
-	once, ok := s.poolExecutor().forQualifiedTable()
+	once, ok := s.db.poolExecutor().forQualifiedTable()
 	if !ok {
 		t.Fatal("the store doesn't know its table's schema")
 	}

@@ -21,13 +21,13 @@ import (
 
 // claimOrReadIfReadOnly claims the key in a joined transaction. If the transaction isn't allowed to write, the call can still receive
 // a stored outcome. A plain read is harmless there, because no write can depend on its snapshot.
-func (s executor) claimOrReadIfReadOnly(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
-	res, claimErr := s.claim(ctx, p, a, nil)
-	if claimErr == nil || !s.db.dialect.PlainReadTakesSnapshot || !failure.MySQLWriteForbidden(claimErr) {
+func (e executor) claimOrReadIfReadOnly(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
+	res, claimErr := e.claim(ctx, p, a, nil)
+	if claimErr == nil || !e.db.dialect.PlainReadTakesSnapshot || !failure.MySQLWriteForbidden(claimErr) {
 		return res, claimErr
 	}
 
-	_, res, err := s.decideByReading(ctx, p, a)
+	_, res, err := e.decideByReading(ctx, p, a)
 	if err == nil && (res.Decision == 0 || res.Decision == driver.DecisionClaimed) {
 		return driver.ClaimResult{}, claimErr
 	}
@@ -40,8 +40,8 @@ func (s executor) claimOrReadIfReadOnly(ctx context.Context, p *driver.ClaimPara
 // The key is in flight only if the other transaction wrote the record. In every other case, the read here locks the record or its gap,
 // so the claim has to go on. If it reported the key as in flight, the caller might wait for a transaction that waits for this read's
 // lock, and the server couldn't see that deadlock.
-func (s executor) claimWithoutKeyLock(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
-	_, seen, err := s.readStatusAndRecord(ctx, stmt.ReadUnlessWritten, a)
+func (e executor) claimWithoutKeyLock(ctx context.Context, p *driver.ClaimParams, a *row.Args) (driver.ClaimResult, error) {
+	_, seen, err := e.readStatusAndRecord(ctx, stmt.ReadUnlessWritten, a)
 	if failure.MySQLRowLocked(err) {
 		return driver.ClaimResult{Decision: driver.DecisionInFlight}, nil
 	}
@@ -51,13 +51,13 @@ func (s executor) claimWithoutKeyLock(ctx context.Context, p *driver.ClaimParams
 
 	withoutLock := *a
 	withoutLock[param.Lock] = nil
-	return s.claim(ctx, p, &withoutLock, seen)
+	return e.claim(ctx, p, &withoutLock, seen)
 }
 
 // withoutSnapshotReads returns an executor that can read a record and its steps without taking its transaction's snapshot.
-func (s executor) withoutSnapshotReads() executor {
-	s.lockingReads = s.tx != nil && s.db.dialect.PlainReadTakesSnapshot
-	return s
+func (e executor) withoutSnapshotReads() executor {
+	e.lockingReads = e.tx != nil && e.db.dialect.PlainReadTakesSnapshot
+	return e
 }
 
 // warnOfEarlySnapshot is called before a plain read in t, and logs one warning for each store. Such a read can't use a lock instead,
