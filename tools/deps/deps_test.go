@@ -178,7 +178,7 @@ func TestSeparateModulesKeepToTheirLayer(t *testing.T) {
 func TestOnlyTheRootImportsItsProtocols(t *testing.T) {
 	t.Parallel()
 
-	protocols := []string{"internal/former", "internal/jobs", "internal/operator", "internal/steps"}
+	protocols := []string{"internal/former", "internal/operator", "internal/steps"}
 	usedByRoot := map[string]bool{}
 	eachImport(t, ".", func(file, imported string) {
 		switch {

@@ -1,4 +1,4 @@
-package jobs
+package resume
 
 import (
 	"context"
@@ -7,24 +7,23 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/outcome"
 )
 
-// maxLastErrorSize is the longest text of a last error that is stored whole, in bytes.
+// maxLastErrorSize is the longest last error that is stored without being shortened, in bytes.
 const maxLastErrorSize = 4 << 10
 
 // LastError is the error of a job that will be retried.
 type LastError struct {
 	Err     error
 	Job     *driver.UnfinishedKey // as it was before the run
-	Ran     bool                  // false: the function has panicked, or the values of its caller could not be restored
+	Ran     bool                  // false if the function panicked, or if its caller's context values couldn't be restored
 	Fence   int64
 	Attempt int
 	Lease   time.Duration
 }
 
-// Store stores the error for operators.
+// Store saves the error next to the job, where the command and the console show it.
 func (l LastError) Store(ctx context.Context, e *engine.Engine, d driver.Driver, format outcome.Format, c codec.Codec) error {
 	if !l.Ran {
 		seen, err := engine.Inspect(ctx, d, l.Job.Key)
@@ -40,7 +39,7 @@ func (l LastError) Store(ctx context.Context, e *engine.Engine, d driver.Driver,
 	// If encoding fails, the failure is stored without its text.
 	last.Failure, _ = format.Failure(engine.LastFailureKey(l.Job.Key), c, l.Err, false)
 	if l.Attempt > l.Job.Attempt {
-		last.Pause = resume.ScheduledPause(l.Lease, l.Attempt)
+		last.Pause = ScheduledPause(l.Lease, l.Attempt)
 	}
 	return e.WriteLastFailure(ctx, l.Job.Key, &last, engine.LastFailureRetention)
 }

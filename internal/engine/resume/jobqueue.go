@@ -1,5 +1,4 @@
-// Package jobs starts the jobs that this process has stored, and stores their last errors. Package resume runs all other jobs.
-package jobs
+package resume
 
 import (
 	"context"
@@ -10,27 +9,27 @@ import (
 	"github.com/idem-go/idem/internal/parallel"
 )
 
-// A process runs up to maxRunning jobs of each job handler at the same time, and queues up to maxQueued more. It leaves
-// further jobs to Resume.
+// A process runs up to maxRunningJobs jobs of each handler at the same time, and queues up to maxQueuedJobs more. Any others wait in
+// the store until Resume finds them.
 const (
-	maxRunning = 64
-	maxQueued  = 4096
+	maxRunningJobs = 64
+	maxQueuedJobs  = 4096
 )
 
-// Queue holds the first runs of the jobs of one handler.
-type Queue struct {
+// JobQueue starts the jobs of one handler that this process enqueued, so that they don't have to wait for Resume's next poll.
+type JobQueue struct {
 	runs   *parallel.Queue
 	engine *engine.Engine
-	gate   *Gate
+	gate   *JobGate
 }
 
-// NewQueue returns a queue for whose jobs e.Drain waits.
-func NewQueue(e *engine.Engine, gate *Gate) *Queue {
-	return &Queue{runs: parallel.NewQueue(maxRunning, maxQueued), engine: e, gate: gate}
+// NewJobQueue returns an empty queue. e.Drain waits for the jobs in it.
+func NewJobQueue(e *engine.Engine, gate *JobGate) *JobQueue {
+	return &JobQueue{runs: parallel.NewQueue(maxRunningJobs, maxQueuedJobs), engine: e, gate: gate}
 }
 
 // Add queues the first run of a stored job.
-func (q *Queue) Add(start func()) {
+func (q *JobQueue) Add(start func()) {
 	closings := q.gate.closings.Load()
 	done := q.engine.Track()
 	queued := q.runs.Add(func() {
@@ -46,15 +45,15 @@ func (q *Queue) Add(start func()) {
 	}
 }
 
-// Gate lets Drain skip the queued jobs of an operation, which Resume then runs.
-type Gate struct {
+// JobGate lets Drain skip the queued jobs of an operation, which Resume then runs.
+type JobGate struct {
 	closings atomic.Int64 // incremented by Drain; a queued job is skipped if this has changed since it was queued
 	skipped  atomic.Int64 // how many jobs were skipped since the last report
 }
 
-// CloseAtHalfDeadline makes the queued jobs be skipped once half of the time until the deadline of ctx has passed. Call
-// end when Drain returns. It calls report if jobs were skipped.
-func (g *Gate) CloseAtHalfDeadline(ctx context.Context, report func(skipped int64)) (end func()) {
+// CloseAtHalfDeadline closes the gate halfway to ctx's deadline, so that the jobs that are still queued then are skipped. Call end
+// when Drain returns. If any jobs were skipped, end calls report.
+func (g *JobGate) CloseAtHalfDeadline(ctx context.Context, report func(skipped int64)) (end func()) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return func() {}
