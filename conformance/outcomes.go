@@ -97,7 +97,7 @@ var randomData = sync.OnceValue(func() []byte {
 
 func oversizedOutcomeIsErrTooLarge(s *suite) {
 	// On a busy machine, decoding the reply can outlast the usual reply timeout, and idem's drivers would take the connection for dead.
-	s.ctx = wait.WithSilence(s.ctx, wait.Longest)
+	s.ctx = wait.WithReplyTimeout(s.ctx, wait.Longest)
 
 	p := s.claimParams()
 	s.wantGranted(p)

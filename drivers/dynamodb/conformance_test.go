@@ -120,7 +120,7 @@ func harness(create func(testing.TB) *table) conformance.Harness {
 			tb.Helper()
 			n := network.New(tb)
 			store := tableOf(d).openThrough(tb, n.DialContext)
-			store.SetTxRequestTimeout(wait.Silence)
+			store.SetTxRequestTimeout(wait.ReplyTimeout)
 			register(tb, store, tableOf(d))
 			return store, n
 		},

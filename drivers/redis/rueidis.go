@@ -16,13 +16,13 @@ import (
 // them to replicas. So rueidisClient marks no command as a read.
 type rueidisClient struct {
 	client        rueidis.Client
-	tenantRouting *traits.Place // nil in the client of one node, as Nodes and DoOnNode make it
+	tenantRouting *traits.TenantRouting // nil in the client of one node, as Nodes and DoOnNode make it
 	log           *traits.Log
 }
 
 func newRueidisClient(client rueidis.Client) rueidisClient {
 	log := new(traits.Log)
-	return rueidisClient{client: client, tenantRouting: traits.NewPlace("", "idemredis", log), log: log}
+	return rueidisClient{client: client, tenantRouting: traits.NewTenantRouting("", "idemredis", log), log: log}
 }
 
 // Traits is for [traits.OfClient].

@@ -10,7 +10,7 @@ import (
 )
 
 // localClaims contains the running ExactlyOnce calls of this process, by their keys. A duplicate gets its result from here, so it
-// needs no connection. That is correct only if all calls use the same table; see [traits.Place].
+// needs no connection. That is correct only if all calls use the same table; see [traits.TenantRouting].
 type localClaims struct {
 	mu    sync.Mutex
 	byKey map[driver.Key]*localClaim
@@ -29,8 +29,8 @@ type localClaim struct {
 
 // addOrAwaitOther returns a new entry if no other transaction of this process has claimed the key.
 // Otherwise it returns the entry of that transaction. While another call is claiming the key, add waits for the result.
-func (l *localClaims) addOrAwaitOther(ctx context.Context, k driver.Key, place *traits.Place) (own, other *localClaim, err error) {
-	for !place.Varies() {
+func (l *localClaims) addOrAwaitOther(ctx context.Context, k driver.Key, routing *traits.TenantRouting) (own, other *localClaim, err error) {
+	for !routing.Varies() {
 		l.mu.Lock()
 		c := l.byKey[k]
 		if c == nil {
@@ -45,7 +45,7 @@ func (l *localClaims) addOrAwaitOther(ctx context.Context, k driver.Key, place *
 		l.mu.Unlock()
 		select {
 		case <-c.granted:
-			if !place.Varies() {
+			if !routing.Varies() {
 				return nil, c, nil
 			}
 		case <-c.ended:

@@ -32,7 +32,7 @@ func (b *backgroundWork) retryUntil(ctx context.Context, lease time.Duration, un
 	var later func(n int, pause time.Duration)
 	later = func(n int, pause time.Duration) {
 		time.AfterFunc(pause, func() {
-			err := send(wait.WithSilence(ctx, wait.SilenceOf(lease, n)))
+			err := send(wait.WithReplyTimeout(ctx, wait.ReplyTimeoutFor(lease, n)))
 			if err != nil && !request.IsFinal(err) && time.Now().Before(until) {
 				later(n+1, backgroundBackoff.Jittered(n))
 				return

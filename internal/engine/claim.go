@@ -25,7 +25,7 @@ func (e *Engine) claim(ctx context.Context, c *Call, p *driver.ClaimParams) (res
 	}
 	claimCtx := ctx
 	if e.timeLimited.store != nil {
-		claimCtx = wait.WithSilence(ctx, wait.SilenceOf(p.Lease, 1)+e.timeLimited.claimWait)
+		claimCtx = wait.WithReplyTimeout(ctx, wait.ReplyTimeoutFor(p.Lease, 1)+e.timeLimited.claimWait)
 	}
 	res, err := request.Send(claimCtx, e.timeLimited.store, request.Claim, e.timeLimited.claim, *p, retrying)
 	if err != nil {
@@ -98,7 +98,7 @@ func (e *Engine) renewIfHalfExpired(ctx context.Context, claim *driver.ClaimPara
 		return end, &Problem{Reason: StoreFailed, Detail: "the reply of the store came after the end of the lease: raise WithLeaseTTL"}
 	}
 	sent := time.Now()
-	res, err := e.timeLimited.Renew(wait.WithSilence(ctx, max(claim.Lease/2, wait.SilenceOf(claim.Lease, 1))),
+	res, err := e.timeLimited.Renew(wait.WithReplyTimeout(ctx, max(claim.Lease/2, wait.ReplyTimeoutFor(claim.Lease, 1))),
 		driver.RenewParams{Key: claim.Key, Token: claim.Token, Lease: claim.Lease})
 	if err != nil {
 		return end, StoreProblem(ctx, err)

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// timeLimitedDriver sends one try of a request, with the time limit that [wait.SilenceIn] finds in its context. It keeps the
+// timeLimitedDriver sends one try of a request, with the time limit that [wait.ReplyTimeoutIn] finds in its context. It keeps the
 // methods of the driver as values, which would otherwise be allocated for each request.
 type timeLimitedDriver struct {
 	store     *request.Store // nil if the driver is ephemeral
@@ -33,7 +33,7 @@ func newTimeLimitedDriver(d driver.Driver) *timeLimitedDriver {
 
 // Claim is [driver.Driver.Claim].
 func (d *timeLimitedDriver) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	return request.Send(wait.WithSilence(ctx, wait.SilenceIn(ctx)+d.claimWait), d.store, request.Update, d.claim, p, nil)
+	return request.Send(wait.WithReplyTimeout(ctx, wait.ReplyTimeoutIn(ctx)+d.claimWait), d.store, request.Update, d.claim, p, nil)
 }
 
 // Complete is [driver.Driver.Complete].
@@ -69,7 +69,7 @@ func inspect(ctx context.Context, d driver.Driver, store *request.Store, key dri
 	if !ok {
 		return driver.InspectResult{}, errors.ErrUnsupported
 	}
-	return request.Send(wait.WithSilence(ctx, wait.Silence), store, request.Read, inspector.Inspect, driver.InspectParams{Key: key}, nil)
+	return request.Send(wait.WithReplyTimeout(ctx, wait.ReplyTimeout), store, request.Read, inspector.Inspect, driver.InspectParams{Key: key}, nil)
 }
 
 // Resolve changes a record for a call.

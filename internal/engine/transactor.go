@@ -47,7 +47,7 @@ func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driv
 		begin := func(limit context.Context, claim driver.ClaimParams) (pendingTransaction, error) {
 			return e.beginTransaction(ctx, limit, claim)
 		}
-		t, err = request.Send(wait.WithSilence(ctx, wait.Silence), e.timeLimited.store, request.Begin, begin, claim, nil)
+		t, err = request.Send(wait.WithReplyTimeout(ctx, wait.ReplyTimeout), e.timeLimited.store, request.Begin, begin, claim, nil)
 	}
 	if err != nil {
 		return res, err

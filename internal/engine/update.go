@@ -66,7 +66,7 @@ func (e *Engine) sendEndClaim(ctx context.Context, c *Call, s *endClaimRequest) 
 	sending, cancel := withCancelGrace(ctx, began.Add(c.Settings.LeaseTTL))
 	defer cancel()
 	for try := 1; ; try++ {
-		res, err := e.sendEndClaimOnce(wait.WithSilence(sending, wait.SilenceOf(c.Settings.LeaseTTL, try)), c, s)
+		res, err := e.sendEndClaimOnce(wait.WithReplyTimeout(sending, wait.ReplyTimeoutFor(c.Settings.LeaseTTL, try)), c, s)
 		if err == nil || request.IsFinal(err) {
 			reportEndClaimFailure(ctx, c, s, err)
 			return res, err

@@ -30,7 +30,7 @@ type Traits struct {
 	ClaimWait time.Duration
 	// Place detects whether the client routes requests by values of their contexts, for example to a tenant's schema. If Place is nil,
 	// the client does not.
-	Place *Place
+	Place *TenantRouting
 	// Log is where the driver writes its log lines. It is nil if there are none.
 	Log *Log
 }

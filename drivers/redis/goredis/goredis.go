@@ -47,13 +47,13 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 
 // contextReadDetector notices whether the hooks of a client read the context.
 type contextReadDetector struct {
-	tenantRouting *traits.Place
+	tenantRouting *traits.TenantRouting
 	log           *traits.Log
 }
 
 func newContextReadDetector() contextReadDetector {
 	log := new(traits.Log)
-	return contextReadDetector{tenantRouting: traits.NewPlace("github.com/redis/go-redis/v9", "idemredis", log), log: log}
+	return contextReadDetector{tenantRouting: traits.NewTenantRouting("github.com/redis/go-redis/v9", "idemredis", log), log: log}
 }
 
 // Traits is for [traits.OfClient].

@@ -23,7 +23,7 @@ const (
 	maxRetryDelay   = time.Second           // the longest pause after a renewal that failed
 )
 
-// Renewer is the part of a driver that a [Keeper] needs. It applies the limit of [wait.SilenceIn].
+// Renewer is the part of a driver that a [Keeper] needs. It applies the limit of [wait.ReplyTimeoutIn].
 type Renewer interface {
 	Renew(ctx context.Context, p driver.RenewParams) (driver.RenewResult, error)
 }
@@ -125,7 +125,7 @@ func (k *Keeper) renew() {
 // sendRenewal sends one renewal. Its time limit is at most a third of the lease, which leaves time to retry on another
 // connection.
 func (k *Keeper) sendRenewal(lease time.Duration, try int) (driver.RenewResult, error) {
-	ctx := wait.WithSilence(&k.ctx, min(wait.SilenceOf(k.params.Renew.Lease, try), k.params.Renew.Lease/3))
+	ctx := wait.WithReplyTimeout(&k.ctx, min(wait.ReplyTimeoutFor(k.params.Renew.Lease, try), k.params.Renew.Lease/3))
 	p := k.params.Renew
 	p.Lease = lease
 	return k.renewer.Renew(ctx, p)

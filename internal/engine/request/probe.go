@@ -14,8 +14,8 @@ import (
 
 const (
 	probeBurstTimeout = time.Second
-	probeInterval     = wait.Silence // the least time from the beginning of one probe to the next
-	largeProbeBackoff = wait.Longest // the least time between large probes, if the last one got no reply
+	probeInterval     = wait.ReplyTimeout // the least time from the beginning of one probe to the next
+	largeProbeBackoff = wait.Longest      // the least time between large probes, if the last one got no reply
 )
 
 // The numbers of reads that a probe sends at once. The next burst follows only if no read was answered.

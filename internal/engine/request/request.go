@@ -31,7 +31,7 @@ const (
 
 // retryLimits are the time limits and the retries for one kind of request.
 type retryLimits struct {
-	// fixedTimeout is the time limit of the only try, on every store. If it is 0, the first try may hang for [wait.SilenceIn], and
+	// fixedTimeout is the time limit of the only try, on every store. If it is 0, the first try may hang for [wait.ReplyTimeoutIn], and
 	// each further try for twice as long. That does not apply to a driver that limits its own requests.
 	fixedTimeout time.Duration
 	// hangRetryBudget is the total time for which a request that hangs is sent again.
@@ -60,7 +60,7 @@ var limitsByKind = [...]retryLimits{
 }
 
 // BackgroundLimit is the limit of a request of the kind [Background].
-const BackgroundLimit = 2 * wait.Silence
+const BackgroundLimit = 2 * wait.ReplyTimeout
 
 // Backoff gives the pauses between the tries of a request while its caller waits.
 var Backoff = wait.Backoff{First: 10 * time.Millisecond, Longest: time.Second}
@@ -100,7 +100,7 @@ func Send[P, R any](
 		return sendWithoutTimeout(ctx, l, send, p, retrying)
 	}
 
-	began, limit, failures := time.Now(), wait.SilenceIn(ctx), 0
+	began, limit, failures := time.Now(), wait.ReplyTimeoutIn(ctx), 0
 	for try := 1; ; try++ {
 		res, err := sendOnce(ctx, s, l, limit, send, p)
 		if err == nil {
@@ -148,7 +148,7 @@ func sendOnce[P, R any](
 	ctx context.Context, s *Store, l *retryLimits, limit time.Duration, send func(context.Context, P) (R, error), p P,
 ) (R, error) {
 	if s.traits.LimitsRequests {
-		return sendOrAbandonOnCancel(wait.WithSilence(ctx, limit), l.waitAfterCancel || s.obeysContext, send, p)
+		return sendOrAbandonOnCancel(wait.WithReplyTimeout(ctx, limit), l.waitAfterCancel || s.obeysContext, send, p)
 	}
 
 	limited, cancel := s.withTryTimeout(ctx, limit)

@@ -20,7 +20,7 @@ const (
 	orphanKillRetryTimeout = 15 * time.Minute // how long the store keeps trying in the background
 )
 
-var orphanKillBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: wait.Silence}
+var orphanKillBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: wait.ReplyTimeout}
 
 // NewTxLockID returns the number that the transaction on c has to lock.
 func (c *Conn) NewTxLockID() int64 {

@@ -35,7 +35,7 @@ func (c *Conn) abortAndCancelQuery() {
 	c.abortWith(errAbandoned, func() {
 		c.cancel()
 		if socket := c.socket(); socket != nil { // lib/pq sends no cancel request once its socket is closed
-			time.AfterFunc(wait.Silence/2, func() { _ = socket.Close() })
+			time.AfterFunc(wait.ReplyTimeout/2, func() { _ = socket.Close() })
 		}
 	})
 }
@@ -101,7 +101,7 @@ func (c *Conn) closeWhenRequestReturns(r *request) {
 
 // awaitAbortedRequest waits until the client returns from a request on an aborted connection, and warns if that takes long.
 func (p *Pool) awaitAbortedRequest(returned <-chan struct{}) {
-	if p.watchdog != nil && !wait.For(context.Background(), returned, wait.Silence) {
+	if p.watchdog != nil && !wait.For(context.Background(), returned, wait.ReplyTimeout) {
 		p.stuckConns.Add(1)
 		defer p.stuckConns.Add(-1)
 		p.config.Log.Logger().Warn("idemsql: the Go driver has not closed a connection that went silent, and the pool still counts it. " +

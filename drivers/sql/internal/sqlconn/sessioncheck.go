@@ -26,7 +26,7 @@ const (
 	// firstSampleTimeout limits the first sample on a pooled connection, which may be dead too.
 	firstSampleTimeout = time.Second
 	// sessionCheckTimeout limits the rest of a session check, after sampling on the pool has failed.
-	sessionCheckTimeout = 2 * wait.Silence
+	sessionCheckTimeout = 2 * wait.ReplyTimeout
 	// pgxCloseDelay is how long pgx keeps a connection open after it has cancelled a statement that the server does not stop.
 	pgxCloseDelay = 15 * time.Second
 )
@@ -98,7 +98,7 @@ func (report *sessionReport) collectSamples(sample func() error, onSample func(*
 // It prefers the connections of the pool. They need no login and no extra slot in a pooler, and they reach the same server as the
 // stalled requests even after a failover. mayDial allows it to open a connection outside the pool.
 func (p *Pool) checkSessions(ctx context.Context, mayDial bool, onProgress func(*sessionReport)) (report *sessionReport) {
-	ctx = wait.WithSilence(ctx, wait.Silence)
+	ctx = wait.WithReplyTimeout(ctx, wait.ReplyTimeout)
 	report = &sessionReport{startedAt: time.Now()}
 	defer func() {
 		if cause := recover(); cause != nil { // no caller could recover a panic in the watchdog's goroutine
@@ -133,7 +133,7 @@ func (p *Pool) sampleSessionsWithTimeout(ctx context.Context, report *sessionRep
 	}
 	limit := firstSampleTimeout
 	if report.samples > 0 { // the pool has just answered
-		limit = wait.Silence
+		limit = wait.ReplyTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -102,7 +102,7 @@ func (w *watchedStatements) send(ctx context.Context, text string, f func(contex
 
 	err := c.doRequest(ctx, w.kind, func(ctx context.Context) error { return f(ctx, client) })
 	if err == nil && !c.forSessionCheck {
-		c.pool.config.Place.Answered()
+		c.pool.config.TenantRouting.Answered()
 	}
 	return err
 }
@@ -148,30 +148,30 @@ func (s sqlRunner) Query(ctx context.Context, text string, args []any, row func(
 
 // Stmt runs a statement that database/sql has prepared. It ignores the text that it gets.
 type Stmt struct {
-	Stmt  *sql.Stmt
-	Tx    *sqlx.Tx      // the transaction in which it runs; may be nil
-	Place *traits.Place // observes the contexts; may be nil
+	Stmt          *sql.Stmt
+	Tx            *sqlx.Tx              // the transaction in which it runs; may be nil
+	TenantRouting *traits.TenantRouting // observes the contexts; may be nil
 }
 
 // Exec implements [Statements].
 func (s Stmt) Exec(ctx context.Context, _ string, args ...any) (sql.Result, error) {
-	ctx = s.Place.Observe(ctx)
+	ctx = s.TenantRouting.Observe(ctx)
 	res, err := s.stmtForTx(ctx).ExecContext(ctx, args...)
 	if err == nil {
-		s.Place.Answered()
+		s.TenantRouting.Answered()
 	}
 	return res, err
 }
 
 // Query implements [Statements].
 func (s Stmt) Query(ctx context.Context, _ string, args []any, row func(scan func(...any) error) error) error {
-	ctx = s.Place.Observe(ctx)
+	ctx = s.TenantRouting.Observe(ctx)
 	rows, err := s.stmtForTx(ctx).QueryContext(ctx, args...)
 	if err == nil {
 		err = eachRow(rows, row)
 	}
 	if err == nil {
-		s.Place.Answered()
+		s.TenantRouting.Answered()
 	}
 	return err
 }

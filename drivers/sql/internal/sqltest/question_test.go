@@ -150,8 +150,8 @@ func TestServerThatRefusesLoginsIsAskedOnlyEveryFewSeconds(t *testing.T) {
 	})
 	began := time.Now()
 	_, err := b.Complete(impatient(t), completionOf(claim, "x"))
-	if took := time.Since(began); err != nil || took < wait.Silence {
-		t.Errorf("got %v, and the second login after %v; want a success, and a pause of %v", err, took, wait.Silence)
+	if took := time.Since(began); err != nil || took < wait.ReplyTimeout {
+		t.Errorf("got %v, and the second login after %v; want a success, and a pause of %v", err, took, wait.ReplyTimeout)
 	}
 }
 

@@ -15,7 +15,7 @@ type tenantKey struct{}
 func TestPlaceVariesOnceAHookLooksForAValue(t *testing.T) {
 	t.Parallel()
 	for _, key := range []any{tenantKey{}, "tenant", new(int), 0} {
-		place := traits.NewPlace("example.com/client", "driver", nil)
+		place := traits.NewTenantRouting("example.com/client", "driver", nil)
 		place.Observe(t.Context()).Value(key) // the context need not have the value
 		place.Answered()
 		if !place.Varies() || place.Fixed() {
@@ -26,7 +26,7 @@ func TestPlaceVariesOnceAHookLooksForAValue(t *testing.T) {
 
 func TestPlaceIsFixedAfterARequestThatOnlyUsesTheStandardLibrary(t *testing.T) {
 	t.Parallel()
-	place := traits.NewPlace("", "driver", nil)
+	place := traits.NewTenantRouting("", "driver", nil)
 	ctx, cancel := context.WithTimeout(place.Observe(t.Context()), time.Minute)
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -52,7 +52,7 @@ func TestPlaceIsFixedAfterARequestThatOnlyUsesTheStandardLibrary(t *testing.T) {
 
 func TestLookingForATransactionOfIdemLeavesThePlaceFixed(t *testing.T) {
 	t.Parallel()
-	place := traits.NewPlace("", "driver", nil)
+	place := traits.NewTenantRouting("", "driver", nil)
 	driver.HideTransactions(place.Observe(t.Context()))
 	if place.Varies() {
 		t.Error("got a place that varies, want one that does not")
